@@ -101,7 +101,7 @@ const ERRORS: Readonly<Record<number, readonly [string, string, Readonly<Record<
   ],
   501: [
     "Not Implemented",
-    "The route needs a plug-in that the Worker or its Durable Objects lack. `detail` names the import.",
+    "The route needs a plug-in that the Worker or its Durable Objects lack. `detail` says what to import.",
     { example: { code: "missing-plugin", detail: "this route needs the metrics plug-in: ..." } },
   ],
   503: [
@@ -113,7 +113,7 @@ const ERRORS: Readonly<Record<number, readonly [string, string, Readonly<Record<
 
 const RETRY_AFTER = {
   "Retry-After": {
-    description: "Seconds to wait. Absent if `repeatable` is false.",
+    description: "Seconds to wait before you repeat the call. Absent if `repeatable` is false.",
     schema: { type: "integer" },
   },
 };
@@ -203,7 +203,9 @@ export function buildDocument(): OpenApiDocument {
       securitySchemes: {
         ADMIN_TOKEN: describeToken("Can call every route."),
         VIEW_TOKEN: describeToken("Can only read."),
-        COUNT_TOKEN: describeToken("Can only count, under the rules in COUNT_TOKEN_RULES if that is set."),
+        COUNT_TOKEN: describeToken(
+          "Can only count requests. If the variable COUNT_TOKEN_RULES is set, the token works only for the rules listed there.",
+        ),
       },
       responses: buildErrorResponses(),
       schemas: convertSchemas({ ...REQUEST_SCHEMAS, ...RESPONSE_SCHEMAS }),

@@ -2,7 +2,7 @@
 import type { Permission } from "../../plugins/api/permissions.ts";
 import { ACCOUNT, ALLOWED, CHANGE, CLIENT, HASH, NOW, RECEIPT, REJECTED, REQUEST, RULE } from "./examples.ts";
 import type { JsonSchema, Schemas } from "./json-schema.ts";
-import { QUERIES, type REQUEST_SCHEMAS } from "./requests.ts";
+import { INACTIVE_DEFINITION, QUERIES, type REQUEST_SCHEMAS } from "./requests.ts";
 import type { RESPONSE_SCHEMAS } from "./responses.ts";
 
 export interface Content<Name extends string = string> {
@@ -47,7 +47,7 @@ const COUNTING: readonly Operation[] = [
   {
     ...{ route: "POST /v1/limit", id: "limit", permission: "count", summary: "Count a request" },
     description:
-      "The decision says whether to allow the request. A rejection is also status 200, so read `success`. A batch can contain errors in place of decisions.",
+      "Counts a request, and returns the decision whether to allow it. A rejection also has status 200, so read `decision.success`. The body is one request, one request under several rules (`all`), or a batch of independent requests (`requests`). In the response to a batch, each item is a decision or an error.",
     body: {
       schema: "LimitBody",
       examples: {
@@ -79,7 +79,7 @@ const COUNTING: readonly Operation[] = [
       permission: "any",
       summary: "Check a request without counting it",
     },
-    description: "Returns the decision that `limit` would make now.",
+    description: "Returns the decision that `POST /v1/limit` would make now.",
     body: json("PeekBody", REQUEST),
     result: [json("LimitResult", { decision: REJECTED })],
   },
@@ -90,22 +90,29 @@ const COUNTING: readonly Operation[] = [
       permission: "count",
       summary: "Wait for quota and reserve it",
     },
-    description: "Waits in a global first-come, first-served queue, and reserves the cost until `settle`.",
+    description:
+      "Waits up to `waitMs` until the client has enough quota, and then sets the cost aside as a reservation. Waiting callers are served in order of arrival, worldwide. An allowed decision has a `receipt`. When your work is done, pass that receipt to `POST /v1/settle`.",
     body: json("AcquireRequest", { ...REQUEST, waitMs: 5_000 }),
     result: [
       json("DecisionResult", { decision: { ...ALLOWED, source: "owner", how: "owner", receipt: RECEIPT } }),
     ],
   },
   {
-    ...{ route: "POST /v1/settle", id: "settle", permission: "count", summary: "Settle a reservation" },
-    description: "Reports the actual cost. A second call changes nothing.",
+    ...{
+      route: "POST /v1/settle",
+      id: "settle",
+      permission: "count",
+      summary: "Report the actual cost of reserved work",
+    },
+    description:
+      "Ends a reservation that `POST /v1/acquire` made, or that `POST /v1/limit` made with `holdMs`. The client is charged the actual cost instead of the reserved cost. A second call with the same receipt changes nothing.",
     body: json("SettleRequest", { receipt: RECEIPT, cost: 3 }),
     result: [json("SettleResult", { found: true })],
   },
   {
     ...{ route: "POST /v1/record", id: "record", permission: "count", summary: "Record usage" },
     description:
-      "Adds an amount to the client's usage report, such as the cost of a reservation. The amount does not count against the limit.",
+      "Adds an amount to the client's usage report, without counting it against the limit. Use it to bill the cost of a reservation, which the report does not include otherwise.",
     body: json("RecordRequest", { ...REQUEST, amount: 250 }),
     result: [json("RecordResult", { recorded: true })],
     errors: [501],
@@ -122,9 +129,9 @@ const showQuota = (limit: number, remaining: number) => [
 
 const ADJUSTMENTS: readonly Operation[] = [
   {
-    ...{ route: "POST /v1/top-up", id: "topUp", permission: "admin", summary: "Top up a client's quota" },
+    ...{ route: "POST /v1/top-up", id: "topUp", permission: "admin", summary: "Give a client extra quota" },
     description:
-      "Adds quota until the current period ends, on top of whichever limit applies. The rule must have a calendar window or the algorithm `fixed-window`.",
+      "A top-up adds `amount` to the client's limit until its quota next resets. The rule must have a calendar window, such as `month`, or the algorithm `fixed-window`.",
     body: json("TopUpRequest", { ...CUSTOMER, amount: 500, idempotencyKey: "payment-8113" }),
     result: showQuota(1_500, 500),
   },
@@ -135,13 +142,15 @@ const ADJUSTMENTS: readonly Operation[] = [
       permission: "admin",
       summary: "Set a client's counter",
     },
-    description: "Replaces the counter. The count is not recorded as usage, and sends no quota warning.",
+    description:
+      "Sets how much of its quota the client has used, for example when you migrate from another rate limiter. The call does not change the usage report, and does not trigger a quota warning.",
     body: json("SetCountRequest", { ...CUSTOMER, count: 640, idempotencyKey: "migration" }),
     result: showQuota(1_000, 360),
   },
   {
     ...{ route: "POST /v1/refund", id: "refund", permission: "admin", summary: "Refund a cost" },
-    description: "Lowers the counter, but not below 0. Usage records do not change.",
+    description:
+      "Subtracts `cost` from the client's counter, but not below 0. The usage report does not change.",
     body: json("RefundRequest", { ...CUSTOMER, cost: 5, idempotencyKey: "job-52" }),
     result: showQuota(1_000, 365),
   },
@@ -150,12 +159,14 @@ const ADJUSTMENTS: readonly Operation[] = [
 const CLIENTS: readonly Operation[] = [
   {
     ...{ route: "POST /v1/inspect", id: "inspect", permission: "view", summary: "Inspect a client" },
-    description: "Returns the client's global counter, ban and override.",
+    description:
+      "Returns the client's global counter. If the client has a ban or an override, the response shows that too.",
     body: json("ClientRequest", CLIENT),
     result: showAccount(),
   },
   {
     ...{ route: "POST /v1/find", id: "find", permission: "view", summary: "Find a client under all rules" },
+    description: "Does the same as `POST /v1/inspect`, under every rule for which `key` is a valid key.",
     body: json("FindRequest", { key: CLIENT.key }),
     result: [
       json("FindResult", {
@@ -164,9 +175,14 @@ const CLIENTS: readonly Operation[] = [
     ],
   },
   {
-    ...{ route: "GET /v1/claims", id: "listClaims", permission: "view", summary: "List claimed clients" },
+    ...{
+      route: "GET /v1/claims",
+      id: "listClaims",
+      permission: "view",
+      summary: "List heavy and rejected clients",
+    },
     description:
-      "Lists the clients that are claimed, over their limit or banned. A client is usually claimed once it has used a quarter of its limit.",
+      "Lists the clients that are over their limit, banned or claimed. A client is claimed when all data centers have been told to report its requests, which usually happens once it has used a quarter of its limit.",
     query: QUERIES.claims,
     result: [
       json("ClaimsResult", {
@@ -177,6 +193,7 @@ const CLIENTS: readonly Operation[] = [
   },
   {
     ...{ route: "POST /v1/block", id: "block", permission: "admin", summary: "Ban a client" },
+    description: "Rejects all of the client's requests under this rule until the ban ends.",
     body: json("BlockRequest", { ...CLIENT, seconds: 3_600, who: "Anna" }),
     result: showAccount({ blockedUntil: NOW + 3_600_000 }),
   },
@@ -188,7 +205,7 @@ const CLIENTS: readonly Operation[] = [
   },
   {
     ...{ route: "POST /v1/reset", id: "reset", permission: "admin", summary: "Reset a client's counter" },
-    description: "Sets the counter to 0, and lifts any ban. Overrides and top-ups stay.",
+    description: "Sets the counter to 0, and lifts any ban. The client keeps its override and its top-ups.",
     body: json("ResetRequest", CLIENT),
     result: showAccount({ count: 0 }, true),
   },
@@ -198,6 +215,8 @@ const CLIENTS: readonly Operation[] = [
       id: "override",
       permission: "admin",
       summary: "Give a client its own limit",
+      description:
+        "Sets an override, which replaces the rule's limit for this client. To remove the override, pass `null` as `limit`.",
     },
     body: {
       schema: "OverrideBody",
@@ -223,6 +242,8 @@ const CLIENTS: readonly Operation[] = [
   },
   {
     ...{ route: "POST /v1/forget", id: "forget", permission: "admin", summary: "Erase a person's data" },
+    description:
+      "Erases what Onecount stores about one client, under all rules. If `complete` is false in the response, some data may remain.",
     body: json("ForgetRequest", { key: CLIENT.key }),
     result: [
       json("ForgetResult", {
@@ -244,13 +265,14 @@ const LISTS: readonly Operation[] = [
   {
     ...{ route: "GET /v1/blocks", id: "listBlocks", permission: "view", summary: "List manual bans" },
     description:
-      "Returns a page of the manual bans that are in force. Bans from a rule's `block_for` are not listed.",
+      "Returns one page of the current bans that an operator or your code has set. Automatic bans, which a rule sets with `block_for`, are not listed.",
     query: QUERIES.list,
     result: [json("BlockPage", { blocks: [ENTRY], cursor: null })],
   },
   {
     ...{ route: "GET /v1/overrides", id: "listOverrides", permission: "view", summary: "List overrides" },
-    description: "Returns a page of the overrides that are in force.",
+    description:
+      "Returns one page of the current overrides. An override is a limit for one client, which replaces the limit of the rule.",
     query: QUERIES.list,
     result: [json("OverridePage", { overrides: [{ ...ENTRY, limit: 100 }], cursor: null })],
   },
@@ -262,7 +284,7 @@ const LISTS: readonly Operation[] = [
       summary: "Import bans and overrides",
     },
     description:
-      "Sets up to 100 entries, such as a page of a list. A bad entry does not stop the others, so read `failed`. An import removes nothing and never shortens a ban. It is safe to repeat.",
+      "Sets up to 100 bans and overrides in one call. You can send a response of `GET /v1/blocks` or `GET /v1/overrides` unchanged. If one entry fails, the others are still imported, so check `failed` in the response. An import removes nothing and never shortens a ban. It is safe to repeat.",
     body: json("ImportRequest", {
       blocks: [{ ...CLIENT, until: "forever" }],
       overrides: [{ ...REQUEST, limit: 100, until: "forever" }],
@@ -270,9 +292,13 @@ const LISTS: readonly Operation[] = [
     result: [json("ImportResult", { imported: 2, expired: 0, failed: [] })],
   },
   {
-    ...{ route: "POST /v1/prune", id: "prune", permission: "admin", summary: "Delete inactive entries" },
-    description:
-      "Deletes up to 50 inactive bans and 50 inactive overrides. An entry is inactive if its rule was removed, if an edit has reset the counters of its rule, or if KEY_SECRET has changed.",
+    ...{
+      route: "POST /v1/prune",
+      id: "prune",
+      permission: "admin",
+      summary: "Delete inactive bans and overrides",
+    },
+    description: `Deletes up to 50 inactive bans and 50 inactive overrides. ${INACTIVE_DEFINITION}`,
     body: json("PruneRequest", { rule: "login" }),
     result: [json("PruneResult", { removed: 12, complete: true })],
   },
@@ -291,7 +317,8 @@ const RULES: readonly Operation[] = [
       permission: "admin",
       summary: "Change a rule temporarily",
     },
-    description: "Applies to all clients, keeps their counters, and replaces the previous change.",
+    description:
+      "Changes a rule's limit, ban duration or mode for `seconds`, without a deployment. The change applies to all clients, and they keep their counters. It replaces any earlier temporary change of the rule.",
     body: {
       schema: "RuleChangeRequest",
       examples: { change: { limit: 10, seconds: 3_600, who: "Anna" }, end: { seconds: 0, who: "Anna" } },
@@ -344,7 +371,7 @@ const MONITORING: readonly Operation[] = [
   {
     ...{ route: "GET /v1/live", id: "streamEvents", permission: "view", summary: "Stream events" },
     description:
-      "Sends the dashboard's Server-Sent Events for up to 10 minutes. The events are meant for the dashboard. The sample shows a keep-alive event.",
+      "Streams the Server-Sent Events that the dashboard displays, for up to 10 minutes. The sample shows a keep-alive event.",
     ...{ query: QUERIES.live, result: liveResult, errors: [501] },
   },
   {

@@ -1,6 +1,7 @@
 /** Generates the route reference of the manual from the OpenAPI document. */
 import { type ContentMap, getRefName, listOperations, type OpenApiDocument } from "./document.ts";
 import type { JsonSchema } from "./json-schema.ts";
+import { createTermLinker } from "./terms.ts";
 
 type ListedOperation = ReturnType<typeof listOperations>[number];
 
@@ -72,25 +73,28 @@ const getRoute = ({ method, path }: ListedOperation): string => `${method} ${pat
 
 function formatOperation(operation: ListedOperation): readonly string[] {
   const { summary, description = "", parameters = [], requestBody, responses } = operation;
+  const linkTerms = createTermLinker();
+  const introduction = `**${summary}.** ${linkTerms(description)}`.trimEnd();
   const rows = parameters.map((one) =>
-    formatField(one.name, one.required === true, one.schema, one.description),
+    formatField(one.name, one.required === true, one.schema, linkTerms(one.description)),
   );
   return [
     `### ${getRoute(operation)}`,
-    `${summary}. ${description}`.trimEnd(),
+    introduction,
     ...(rows.length > 0 ? [formatTable(["Parameter", "Type", "Description"], rows)] : []),
     ...formatContent("Request", requestBody?.content),
     ...formatContent("Response", responses[200]?.content),
-    `Errors: ${Object.keys(responses).slice(1).join(", ")}`,
+    `${formatLink("Errors", "Error responses")}: ${Object.keys(responses).slice(1).join(", ")}`,
   ];
 }
 
 function formatSchema([name, schema]: readonly [string, JsonSchema]): readonly string[] {
   const { properties, required = [], description = "" } = schema;
+  const linkTerms = createTermLinker();
   if (properties === undefined)
-    return [`### ${name}`, `Type: ${formatType(schema)}. ${description}`.trimEnd()];
+    return [`### ${name}`, `Type: ${formatType(schema)}. ${linkTerms(description)}`.trimEnd()];
   const rows = Object.entries(properties).map(([field, type]) =>
-    formatField(field, required.includes(field), type, type.description),
+    formatField(field, required.includes(field), type, linkTerms(type.description)),
   );
   return [`### ${name}`, formatTable(["Field", "Type", "Description"], rows)];
 }
@@ -104,18 +108,19 @@ function buildReference(document: OpenApiDocument): string {
     listTokens(operation),
   ]);
   const errors = Object.entries(responses).flatMap(([name, { description = "", content }]) => [
-    `**${name.replace(/\B[A-Z]/g, " $&")}.** ${description}`,
+    `**${name.replace(/\B[A-Z]/g, " $&")}.** ${createTermLinker()(description)}`,
     ...formatContent("Body", content),
   ]);
   return [
     ...[
       "## Routes",
+      "The last column lists the [tokens](#tokens) that can call each route. A parameter or field with `?` is optional.",
       formatTable(["Route", "Purpose", "Tokens"], overview),
       ...operations.flatMap(formatOperation),
     ],
     ...["## Error responses", ...errors],
     "## Schemas",
-    "A field with `?` is optional. Times are Unix time in milliseconds, unless stated otherwise. [Terms](#terms) explains words such as *owner*, *account* and *claimed*.",
+    "A field with `?` is optional. Times are Unix time in milliseconds, unless stated otherwise.",
     ...Object.entries(schemas).flatMap(formatSchema),
   ].join("\n\n");
 }

@@ -48,11 +48,13 @@ const withItems = (list: typeof batchSchema.entries.requests, item: v.GenericSch
 const rule = "The name of a rule.";
 const key = "The client, such as an IP address or a user ID.";
 const who = "Your name, for the audit log.";
+export const INACTIVE_DEFINITION =
+  "A ban or an override is inactive when it is still stored but has no effect. That happens if you remove its rule, if an edit resets the counters of its rule, or if you change KEY_SECRET.";
 const by = "Set it to `hash` if `key` holds the hash of a key instead of the key itself.";
 const cost = "How many requests this one counts as. The default is 1. A fraction is rounded up.";
-const plan = "The client's plan, for a rule with plans.";
+const plan = "The name of the client's plan, such as `pro`, if the rule has a limit for each plan.";
 const anchor =
-  "The start of the client's subscription, as an ISO date or Unix time in milliseconds. With `2026-03-15`, a monthly quota resets on the 15th. The default is the value that you last passed for this client. Only for rules with a calendar window.";
+  "The date from which the client's billing periods are counted, as an ISO date or Unix time in milliseconds. With `2026-03-15`, a monthly quota resets on the 15th. The default is the value that you last passed for this client. The rule must have a calendar window.";
 const counted = { rule, key, cost, plan, anchor };
 
 const LimitRequest = v.strictObject(
@@ -60,9 +62,9 @@ const LimitRequest = v.strictObject(
     ...counted,
     cost: `${cost} It cannot be 0. A negative cost is a refund, and needs ADMIN_TOKEN.`,
     holdMs:
-      "Reserves the cost until you call `settle`, for at most this many milliseconds. The cost must be positive.",
+      "Makes the cost a reservation, which you can correct later with `POST /v1/settle`. If you do not call that route within this many milliseconds, the full cost is charged. The cost must be positive.",
     drain:
-      "If true, a request whose cost does not fit is rejected but still uses up the remaining quota. It cannot be combined with `holdMs`.",
+      "If true, a request that costs more than the remaining quota is rejected, but still uses up that quota. You cannot combine `drain` with `holdMs`.",
   }),
 );
 const { holdMs: _, ...ruleFields } = limitRequestSchema.entries;
@@ -70,7 +72,7 @@ const RuleRequest = v.strictObject(describeFields({ entries: ruleFields }, count
 const MultiRuleRequest = v.strictObject({
   all: describe(
     withItems(multiRuleSchema.entries.all, RuleRequest),
-    "One entry for each rule. Either all rules allow the request, or none counts it.",
+    "One entry for each rule. If any rule rejects the request, no rule counts it.",
   ),
 });
 const buildBatch = (item: v.GenericSchema) =>
@@ -97,11 +99,13 @@ const ruleChange = describeFields(ruleChangeSchema, {
   seconds:
     "How long the change lasts. To end the current change, pass 0 and omit `limit`, `block_for` and `mode`.",
   limit: "The new limit.",
-  block_for: 'A ban duration from "1s" to "30d". It cannot be shorter than the rule\'s own `block_for`.',
-  mode: "`shadow` counts requests but rejects none. `off` does not count them either.",
+  block_for:
+    'How long to ban a client that exceeds the limit, from "1s" to "30d". It cannot be shorter than the rule\'s own `block_for`.',
+  mode: "With `shadow`, the rule counts requests but allows them all. With `off`, it allows them all without counting them.",
   plan: "Changes only this plan.",
   who,
-  confirm: "The number from a 409 response, or `true` to proceed in any case.",
+  confirm:
+    "If the call failed with status 409, repeat it with the `confirm` number from that response. `true` skips the confirmation.",
 });
 
 const adjustment = {
@@ -117,28 +121,28 @@ const usageQuery = {
     key: "Reports only this client.",
     format: "The format of the response. The default is `json`.",
     anchor:
-      "The anchor that the requests of `key` have. The report then follows that client's billing periods.",
-    at: "Any time in the one period to report. It cannot be combined with `from` or `to`.",
+      "Makes the report follow the billing periods of the client in `key`. Pass the same anchor (the date from which those periods are counted) as in that client's requests.",
+    at: "Reports only the billing period that contains this time. You cannot combine `at` with `from` or `to`.",
   }),
   ...describeFields(periodQuerySchema, {
-    from: "The start, as ISO 8601, an HTTP date or Unix time in milliseconds. The default is the start of this month.",
-    to: "The end, which is not included. The default is now.",
-    by: "How much time each row covers: an `hour`, `day` or `month` in UTC, or one `period` of the rule's calendar window. With `anchor` or `at`, the default is `period`. Without them, it is `day`.",
+    from: "The start of the report, as ISO 8601, an HTTP date or Unix time in milliseconds. The default is the start of this month.",
+    to: "The end of the report (exclusive), in the same formats. The default is now.",
+    by: "How much time each row covers. `hour`, `day` and `month` are in UTC. `period` is the time from one reset of the rule's calendar window to the next. The default is `period` if you pass `anchor` or `at`, and otherwise `day`.",
   }),
 };
 const person = "A key such as `ip=203.0.113.9`, or only its value, such as `203.0.113.9`.";
 
 const entry = {
   rule,
-  plan: "Ignored.",
-  key: "The client. Without it, the entry needs `hash` and `hashId`.",
-  label: "The `label` of an exported entry.",
-  hash: "The hash of an exported entry.",
+  plan: "Ignored. The field is accepted so that you can import an exported entry unchanged.",
+  key: "The client, such as an IP address or a user ID. If you omit it, pass `hash` and `hashId`.",
+  label: "The key for display, as `GET /v1/blocks` or `GET /v1/overrides` returned it.",
+  hash: "The hash of the key, as one of those routes returned it.",
   hashId:
-    "The `hashId` of an exported entry. The hash is used only if KEY_SECRET and the rule's id are the same as in the export.",
-  until: "The end: `forever`, Unix time in milliseconds, or a time in ISO 8601.",
-  by: "What set the entry. The default is the start of your token's SHA-256 hash.",
-  who: "The author of the entry.",
+    "The value that was returned with `hash`. Onecount uses it to check that KEY_SECRET and the rule's id have not changed since the export. If either has changed, `hash` is not used.",
+  until: "When the ban or override ends: `forever`, Unix time in milliseconds, or a time in ISO 8601.",
+  by: "Identifies the token or program that set the entry. The default is the first characters of your token's SHA-256 hash.",
+  who: "The name of the person who set the entry.",
   at: "When the entry was set. The default is now.",
 };
 const ImportedBlock = v.strictObject(describeFields(blockEntrySchema, entry));
@@ -159,15 +163,15 @@ export const REQUEST_SCHEMAS = {
     describeFields(acquireRequestSchema, {
       ...counted,
       holdMs:
-        "If it is not settled, the reservation is charged in full after this many milliseconds. The default is 2 minutes.",
-      waitMs: "The longest wait, in milliseconds. The default is 0.",
+        "How long the reservation lasts, in milliseconds. If you do not call `POST /v1/settle` within that time, the full cost is charged. The default is 2 minutes.",
+      waitMs: "How long to wait for quota, in milliseconds. The default is 0.",
       ticket:
-        "The ticket of an earlier decision, which keeps your position in the queue. You can also pass your own, of 16 random lowercase hex digits, to make the call safe to repeat.",
+        "If an earlier call ran out of waiting time, pass the `ticket` from its decision to keep your position in the queue. You can also generate a ticket yourself, from 16 random lowercase hex digits. The call is then safe to repeat.",
     }),
   ),
   SettleRequest: v.strictObject(
     describeFields(settlementSchema, {
-      receipt: "The receipt of a decision.",
+      receipt: "The `receipt` from the decision that made the reservation.",
       cost: "The actual cost. The default is the reserved cost.",
     }),
   ),
@@ -176,11 +180,15 @@ export const REQUEST_SCHEMAS = {
       rule,
       key,
       amount: "The usage to add. A fraction is rounded up.",
-      anchor: "The anchor that the client's requests have.",
+      anchor:
+        "The date from which the client's billing periods are counted. Pass the same anchor as in the client's requests.",
     }),
   ),
   TopUpRequest: v.strictObject(
-    describeFields(topUpSchema, { ...adjustment, amount: "The quota to add until the current period ends." }),
+    describeFields(topUpSchema, {
+      ...adjustment,
+      amount: "The extra quota. It expires when the client's quota next resets.",
+    }),
   ),
   SetCountRequest: v.strictObject(
     describeFields(setCountSchema, { ...adjustment, count: "The quota that the client has used." }),
@@ -197,7 +205,7 @@ export const REQUEST_SCHEMAS = {
       by,
       who,
       anchor:
-        "The client's new anchor, as an ISO date or Unix time in milliseconds. It applies immediately. Without it, the client keeps its anchor.",
+        "A new anchor, which is the date from which the client's billing periods are counted. Pass an ISO date or Unix time in milliseconds. The new date applies immediately. If you omit it, the billing periods do not change.",
     }),
   ),
   BlockRequest: v.strictObject({ ...client, ...block }),
@@ -206,10 +214,10 @@ export const REQUEST_SCHEMAS = {
   BulkRequest: v.strictObject(
     describeFields(bulkChangeSchema, {
       ...{ rule, who },
-      what: "The action.",
+      what: "`block` bans the clients. `unblock` lifts their bans and resets their counters.",
       keys: "The hashes of the clients' keys.",
       common: "What the clients have in common, for the audit log.",
-      seconds: "How long the ban lasts. `block` requires it.",
+      seconds: "How long the bans last. Required if `what` is `block`.",
     }),
   ),
   RuleChangeRequest: v.strictObject({
@@ -220,19 +228,26 @@ export const REQUEST_SCHEMAS = {
   FindRequest: v.object(describeFields(keySchema, { key: person })),
   ForgetRequest: v.strictObject(describeFields(forgetRequestSchema, { key: person, who })),
   ImportRequest: v.strictObject({
-    blocks: listEntries(ImportedBlock, "The bans. Both lists together can have up to 100 entries."),
+    blocks: listEntries(
+      ImportedBlock,
+      "The bans. `blocks` and `overrides` together can have up to 100 entries.",
+    ),
     overrides: listEntries(ImportedOverride, "The overrides."),
     ...describeFields(
       { entries: { cursor: importSchema.entries.cursor, who: importSchema.entries.who } },
       {
-        cursor: "Ignored, so that you can send a page of a list unchanged.",
-        who: "Your name, for the audit log and for entries that have no author.",
+        cursor:
+          "Ignored. The field is accepted so that you can send a response of `GET /v1/blocks` or `GET /v1/overrides` unchanged.",
+        who: "Your name, for the audit log. It is also stored with each entry that has no `who` of its own.",
       },
     ),
   }),
   ...{ ImportedBlock, ImportedOverride },
   PruneRequest: v.strictObject(
-    describeFields(pruneSchema, { rule: "The rule name that the entries were set under.", who }),
+    describeFields(pruneSchema, {
+      rule: "The name that the rule had when the bans and overrides were set.",
+      who,
+    }),
   ),
   BlockTerms: v.strictObject(block),
   OverrideTerms: v.strictObject(override),
@@ -249,20 +264,27 @@ export const QUERIES = {
     rule: oneRule,
     cursor: "The `cursor` of the previous page.",
     limit: "The maximum number of entries, from 1 to 1,000. The default is 100.",
-    inactive:
-      "With `true`, lists the inactive entries instead. An entry is inactive if its rule was removed, if an edit has reset the counters of its rule, or if KEY_SECRET has changed.",
+    inactive: `Pass \`true\` to list the inactive entries instead of the active ones. ${INACTIVE_DEFINITION}`,
   }),
   history: describeFields(historyQuerySchema, {
-    from: "The start, as Unix time in milliseconds.",
-    at: "Without `at`, the response has totals by minute and by hour. Pass the start time of one of them to get its counts for each POP and rule. If a minute and an hour both start then, you get the minute.",
+    from: "The start of the report, as Unix time in milliseconds.",
+    at: "The start time of one minute or hour from an earlier response. The response then breaks that minute or hour down by data center and rule. If both a minute and an hour start at that time, you get the minute. Without `at`, the response has the totals of each minute and hour.",
     rule: oneRule,
   }),
   live: {
-    ...describeFields(liveQuerySchema, { rule: "With `key`, selects a client to follow.", key }),
+    ...describeFields(liveQuerySchema, {
+      rule: "Pass `rule` and `key` to also get events about that client.",
+      key,
+    }),
     ...hashQuery,
   },
   // The route only checks whether the parameter is present.
-  rules: { details: describe(v.exactOptional(v.string()), "Any value adds `details` to the response.") },
+  rules: {
+    details: describe(
+      v.exactOptional(v.string()),
+      "If present, with any value, the response also describes the configuration of the Worker.",
+    ),
+  },
 } satisfies Record<string, Schemas>;
 
 export const PATH_PARAMETERS: Schemas = describeFields(

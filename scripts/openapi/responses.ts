@@ -40,8 +40,11 @@ const integer = v.pipe(v.number(), v.integer());
 const long = v.pipe(integer, v.metadata({ format: "int64" }));
 
 const rule = describe(text, "The name of the rule.");
-const plan = optional(text, "The plan, for a rule with plans.");
-const key = describe(text, "The key, or its hash if KEY_DISPLAY hides it.");
+const plan = optional(text, "The name of the plan, if the rule has a limit for each plan.");
+const key = describe(
+  text,
+  "The client's key. Depending on the variable KEY_DISPLAY, it is shown in full, shortened, or as a hash.",
+);
 const hash = describe(text, "The hash of the key.");
 const limit = describe(long, "The limit that applies to the client.");
 const reset = describe(long, "When the quota resets.");
@@ -53,7 +56,8 @@ const bannedUntil = optional(
   v.nullable(long),
   "When the manual or automatic ban ends. Null if the client is not banned. A permanent ban ends in the year 9999.",
 );
-const remainingText = "The remaining quota, in units of cost.";
+const remainingText =
+  "The remaining quota. If each request costs 1, this is the number of requests that are left.";
 
 const Quota = defineObject<HttpQuota>({
   ...{ rule, limit, remaining: describe(long, remainingText), reset },
@@ -62,11 +66,14 @@ const Quota = defineObject<HttpQuota>({
 
 const Decision = defineObject<HttpDecision>({
   success: describe(flag, "Whether the request is allowed."),
-  rule: describe(text, "The name of the rule. With several rules, the one that rejected the request."),
+  rule: describe(
+    text,
+    "The name of the rule. If a request with `all` is rejected, this is the rule that rejected it.",
+  ),
   limit,
   remaining: optional(
     long,
-    `${remainingText} Absent in shadow mode. It can also be absent in a window over two minutes, until the isolate has contacted the owner.`,
+    `${remainingText} The field is absent in shadow mode. If the rule's window is longer than two minutes, the field can also be absent until the isolate has fetched the client's global counter.`,
   ),
   reset,
   retryAfter: describe(
@@ -75,19 +82,25 @@ const Decision = defineObject<HttpDecision>({
   ),
   reason: optional(
     v.picklist(["limit", "blocked", "denied", "too-large", "unavailable"]),
-    "Why the request is rejected. `limit`: the quota is used up. `blocked`: the client is banned. `denied`: the client is on the `deny` list, or its limit is 0. `too-large`: the cost can never fit the limit. `unavailable`: the owner is unreachable, and the rule fails closed.",
+    "Why the request is rejected. `limit`: the quota is used up. `blocked`: the client is banned. `denied`: the client is on the rule's `deny` list, or its limit is 0. `too-large`: the cost is higher than the whole quota. `unavailable`: the Durable Object that holds the counter is unreachable, and the rule sets `on_failure` to `closed`.",
   ),
   source: describe(
     v.picklist(["local", "owner", "fallback"]),
-    "What made the decision: the isolate (`local`), the key's Durable Object (`owner`), or the rule's `on_failure` setting (`fallback`).",
+    "Where the decision was made. `local`: in the Worker, without a network call. `owner`: in the Durable Object that holds the client's counter. `fallback`: that Durable Object was unreachable, so the rule's `on_failure` setting decided.",
   ),
   quotas: optional(v.array(Quota), "The quota under each rule. Only for a request with `all`."),
-  receipt: optional(text, "Set if the cost was reserved. Pass it to `settle`."),
-  ticket: optional(text, "Pass it to `acquire` within a minute to keep the position in the queue."),
+  receipt: optional(
+    text,
+    "Present if the call made a reservation. Pass it to `POST /v1/settle` with the actual cost.",
+  ),
+  ticket: optional(
+    text,
+    "Present if `POST /v1/acquire` ran out of waiting time. To keep your position in the queue, call that route again with this ticket within a minute.",
+  ),
   admitted: describe(flag, "The same as `success`."),
   how: describe(
     v.picklist(["credit", "owner", "blocked", "degraded"]),
-    "A more detailed form of `source`. The isolate allowed the request (`credit`) or rejected it (`blocked`), the owner decided (`owner`), or `on_failure` decided (`degraded`).",
+    "A more detailed form of `source`. `credit`: the Worker allowed the request locally. `blocked`: the Worker rejected it locally. `owner`: the Durable Object that holds the counter decided. `degraded`: that Durable Object was unreachable, so the rule's `on_failure` setting decided.",
   ),
   resetAt: optional(long, "An older form of `reset`, which can be absent. Use `reset`."),
   retryAfterSeconds: optional(integer, "The same as `retryAfter`, but absent instead of 0."),
@@ -115,40 +128,52 @@ const Override = v.object({
 // The omitted fields belong to commands that these routes do not send.
 const Account = defineObject<Omit<AccountState, "none" | "duplicate" | "remaining" | "retryAt" | "turn">>({
   ...{ rule, key, plan },
-  count: describe(long, "The cost that counts against the limit now."),
+  count: describe(long, "How much of its quota the client has used."),
   limit,
   topUp: optional(
     long,
-    "The total of the top-ups in the current period. `limit` includes it, unless `limit` is 0.",
+    "The extra quota that top-ups have added since the quota last reset. It is already included in `limit`, unless `limit` is 0.",
   ),
   resetAt: reset,
-  periodStart: optional(long, "When the current period started. Set if the client has an anchor."),
+  periodStart: optional(
+    long,
+    "When the client's current billing period started. Present if the client has an anchor (its own billing date).",
+  ),
   blockedUntil,
   bannedUntil,
-  override: describe(v.nullable(Override), "The client's own limit."),
-  found: optional(flag, "Whether there was anything to reset, unblock or remove."),
+  override: describe(
+    v.nullable(Override),
+    "The client's own limit, which replaces the limit of the rule. Null if it has none.",
+  ),
+  found: optional(
+    flag,
+    "Present after a reset, an unblock or the removal of an override. False if there was nothing to change.",
+  ),
   everywhereBy: optional(
     long,
-    "After `reset` or `unblock`, the time from which all isolates allow the client again.",
+    "Present after a reset or an unblock, which takes a moment to reach every data center. From this time on, all of them allow the client again.",
   ),
   claimed: describe(
     flag,
-    "Despite its name, this is true even before the client is claimed: as soon as one isolate has reported the client, or if it has an override.",
+    "True if at least one isolate has reported the client's requests to the owner, or if the client has an override. Despite the field's name, the client may not be claimed yet.",
   ),
-  claimedBy: describe(text, "The POP that contacted the owner first."),
-  lent: optional(long, "The quota that isolates hold as leases. It is not included in `count`."),
-  sources: describe(integer, "How many isolates have recently reported the client."),
+  claimedBy: describe(text, "The data center that reported the client first, such as `LHR`."),
+  lent: optional(
+    long,
+    "The quota that the owner has granted to isolates in advance, as leases. It is not included in `count`.",
+  ),
+  sources: describe(integer, "How many isolates have recently reported requests of the client."),
   busy: optional(flag, "Whether the owner is under high load."),
   window: describe(long, "The index of the current window, counted from 1970. For debugging."),
   epoch: describe(
     long,
-    "A number that increases each time the owner loads its record of the key. It is 0 if the owner has no record.",
+    "A number that increases each time the owner loads this record into memory. It is 0 if the owner has no record of the client. For debugging.",
   ),
   reserved: optional(integer, "Always 0. Only older releases use this field."),
 });
 const accounts = list(
   Account,
-  "The owner's records of the key. There is one, unless the rule's plans have separate counters: then there is one for each plan.",
+  "The client's counter, ban and override. The list usually has one entry. If the rule keeps a separate counter for each plan, it has one entry for each plan.",
 );
 
 const CalendarWindow = defineObject<Calendar>({
@@ -162,30 +187,48 @@ const Rule = defineObject<RuleSummary>({
   plan,
   limit: describe(long, setting("limit")),
   windowMs: describe(long, "The length of the window, in milliseconds."),
-  calendar: optional(CalendarWindow, "Set for a calendar window."),
+  calendar: optional(CalendarWindow, "Present if the rule has a calendar window, such as `month`."),
   algorithm: describe(text, setting("algorithm")),
-  mode: describe(text, setting("mode")),
-  onFailure: describe(text, setting("on_failure")),
+  mode: describe(
+    text,
+    "The rule's `mode`, which says whether the rule rejects requests or only counts them.",
+  ),
+  onFailure: describe(
+    text,
+    "The rule's `on_failure`, which says how requests are decided while the counter is unreachable.",
+  ),
   threshold: describe(
     long,
-    "The rule's threshold. If the threshold is automatic, this is its highest value.",
+    "The number of a client's requests at which an isolate contacts the owner. If the rule sets `threshold` to `auto`, this is the highest value that Onecount may choose.",
   ),
-  excessMax: optional(v.number(), setting("excess_max")),
-  lease: optional(v.union([text, v.number()]), setting("lease")),
-  grace: optional(v.number(), setting("grace")),
-  strict: optional(v.number(), "Present if the rule sets `strict`. Ignore the number."),
-  spread: optional(text, setting("spread")),
-  usage: optional(flag, setting("usage")),
+  excessMax: optional(
+    v.number(),
+    "The rule's `excess_max`: how far a client may exceed the limit under an automatic threshold, as a fraction of the limit.",
+  ),
+  lease: optional(
+    v.union([text, v.number()]),
+    "The rule's `lease`: the fraction of the remaining quota that an isolate may get in advance.",
+  ),
+  grace: optional(
+    v.number(),
+    "The rule's `grace`: how many requests an isolate may allow while it waits for the owner's first reply.",
+  ),
+  strict: optional(
+    v.number(),
+    "Present if the rule sets `strict`, which is an older way to set `threshold` to 1. Ignore the value.",
+  ),
+  spread: optional(
+    text,
+    "The rule's `spread`, which says whether to detect a client that sends a few requests to each of many isolates.",
+  ),
+  usage: optional(flag, "True if the rule records usage for `GET /v1/usage`."),
   maxOverride: optional(
     long,
-    "The highest limit that an override can have. Set only if a token bucket's `burst` lowers that maximum.",
+    "The highest limit that you can give one client with an override. Present only for a token bucket whose `burst` makes that maximum lower than usual.",
   ),
-  guarantee: describe(text, "A description of the maximum overshoot."),
+  guarantee: describe(text, "A text that states how far a client can exceed the limit in the worst case."),
   version: describe(text, "The rule's id, under which its counters are stored."),
-  variantId: optional(
-    text,
-    "An id that tells this plan from the rule's other plans, which have the same `version`.",
-  ),
+  variantId: optional(text, "The id of this plan. Present if the rule's plans all have the same `version`."),
 });
 
 const RuleChange = defineObject<AttributedRuleChange>({
@@ -195,37 +238,49 @@ const RuleChange = defineObject<AttributedRuleChange>({
   mode: optional(text, "`shadow` or `off`."),
   until: describe(long, "When the change ends."),
   who: optional(text, "The name that the operator gave."),
-  by: describe(text, "The start of the SHA-256 hash of the token that made the change."),
-  id: describe(long, "A later change has a higher id."),
+  by: describe(
+    text,
+    "Identifies the token that made the change, by the first characters of its SHA-256 hash.",
+  ),
+  id: describe(long, "The id of the change. A later change has a higher id."),
   ruleVersion: describe(
     text,
-    "Identifies what was changed: the `variantId` of the plan if it has one, and otherwise the `version` of the rule.",
+    "The id of the changed rule or plan. It matches `variantId` in `GET /v1/rules`, or `version` if there is no `variantId`.",
   ),
   keptUntil: describe(
     long,
-    "When hubs delete their record of the change. That is later than `until` if the change replaced a longer one.",
+    "When Onecount deletes its record of the change. This is later than `until` if the change replaced one that would have lasted longer.",
   ),
 });
 
 const Rotation = defineObject<SecretRotation>({
   at: describe(long, "When the new secret was first used."),
-  previous: describe(text, "The state of KEY_SECRET_PREVIOUS: `correct`, `missing` or `wrong`."),
+  previous: describe(
+    text,
+    "Whether KEY_SECRET_PREVIOUS holds the secret that was used before: `correct`, `missing` or `wrong`.",
+  ),
 });
 
 const Deployment = defineObject<DeploymentDetails>({
   limiters: list(
     v.record(text, v.unknown()),
-    "The rule ids of each limiter, for `onecount check` and `onecount ids`.",
+    "One entry for each limiter in the Worker, with the ids of its rules. The commands `onecount check` and `onecount ids` read this field.",
   ),
-  jurisdiction: optional(text, "The variable JURISDICTION."),
+  jurisdiction: optional(
+    text,
+    "The value of the variable JURISDICTION, which restricts where data is stored.",
+  ),
   missingSecrets: list(text, "The secrets that the Worker needs and lacks."),
-  problems: list(text, "The problems of the configuration."),
+  problems: list(text, "One message for each mistake in the Worker's configuration."),
   rotation: optional(Rotation, "The latest change of KEY_SECRET, if there was one."),
 });
 
 const ClaimedClient = defineObject<Claim>({
   ...{ rule, plan, key },
-  claimedUntil: describe(v.nullable(long), "When the claim ends."),
+  claimedUntil: describe(
+    v.nullable(long),
+    "Until when the client is claimed, which means that all data centers report its requests. Null if it is not claimed.",
+  ),
   blockedUntil,
   bannedUntil,
 });
@@ -234,22 +289,31 @@ const nullableText = (description: string) => describe(v.nullable(text), descrip
 const entry = {
   rule,
   plan: optional(text, "The plan, if it has its own counter."),
-  key: nullableText('The whole key. Null unless the entry was set under `KEY_DISPLAY = "plain"`.'),
-  label: nullableText(
-    'The key for display. Under `KEY_DISPLAY = "masked"`, its end is replaced by `*`. Null under `KEY_DISPLAY = "hash"`.',
+  key: nullableText(
+    "The client's key. Null unless the variable KEY_DISPLAY was `plain` when the entry was set.",
   ),
-  hash: describe(text, 'The hash of the key. Pass it with `"by": "hash"` to remove the entry.'),
-  hashId: nullableText("Identifies the KEY_SECRET and the rule id that the hash was computed with."),
+  label: nullableText(
+    "The key for display. If KEY_DISPLAY is `masked`, the end of the key is replaced by `*`. If it is `hash`, the label is null.",
+  ),
+  hash: describe(
+    text,
+    'The hash of the key. To remove the entry, pass this hash as `key`, with `"by": "hash"`, to `POST /v1/unblock` or `POST /v1/override`.',
+  ),
+  hashId: nullableText(
+    "A fingerprint of the KEY_SECRET and the rule id that `hash` was computed with. An import uses it to check that `hash` is still valid.",
+  ),
   until: describe(v.union([long, v.literal("forever")]), "When the entry ends."),
   by: nullableText(
-    "What set the entry: `code`, `service-binding` or the start of an API token's SHA-256 hash. Null if version 0.1.0 set it.",
+    "Where the entry came from: `code` (your Worker), `service-binding` (another Worker), or the first characters of an API token's SHA-256 hash. Null if Onecount 0.1.0 set the entry.",
   ),
-  who: nullableText("The name that the author gave."),
+  who: nullableText("The name of the person who set the entry, if one was given."),
   at: describe(v.nullable(long), "When the entry was set."),
 };
 const ListedBlock = defineObject<BlockEntry>(entry);
 const ListedOverride = defineObject<OverrideEntry>({ ...entry, limit });
-const cursor = nullableText("Pass it to get the next page. Null on the last page.");
+const cursor = nullableText(
+  "To get the next page, pass this value as the parameter `cursor`. Null on the last page.",
+);
 const FailedEntry = defineObject<ImportFailure>({
   list: describe(text, "`blocks` or `overrides`."),
   index: describe(integer, "The position of the entry in that list, from 0."),
@@ -261,41 +325,47 @@ const Match = defineObject<FoundClient>({
   rule,
   hash,
   key: optional(text, "The key in the form that this rule uses, such as `ip=203.0.113.9`."),
-  accounts: list(Account, "The owner's records of the key. Empty if the owner is unreachable."),
+  accounts: list(
+    Account,
+    "The client's counter, ban and override under this rule. Empty if the Durable Object that holds them is unreachable.",
+  ),
 });
 
 const ErasedData = v.object({
-  rules: list(text, "The rules under which an owner had a record of the client."),
-  history: describe(integer, "The number of entries in the history."),
-  usage: describe(integer, "The number of days with usage, added up over the rules."),
-  accuracy: describe(integer, "The number of records that were kept to measure the limiter's accuracy."),
+  rules: list(text, "The rules under which a counter, a ban or an override of the client was erased."),
+  history: describe(integer, "How many entries were erased from the history that the dashboard shows."),
+  usage: describe(integer, "How many days of recorded usage were erased. A day counts once for each rule."),
+  accuracy: describe(integer, "How many of the samples that measure the limiter's accuracy were erased."),
 });
 const UnreachedRule = v.object({
   rule,
-  key: list(text, "The parts of the rule's key. Repeat the call with a value for each."),
+  key: list(
+    text,
+    "The parts that make up this rule's key, such as `ip` and `header:x-api-key`. Repeat the call with a `key` that has a value for each part.",
+  ),
 });
 
 const ClientUsage = v.object({
   key,
   from: describe(text, "The start of the period, as ISO 8601."),
-  admitted: describe(long, "The cost of the allowed requests."),
-  denied: describe(long, "The cost of the rejected requests."),
+  admitted: describe(long, "The total cost of the allowed requests."),
+  denied: describe(long, "The total cost of the rejected requests."),
 });
 
 const DenialPeriod = defineObject<DenialPeriodView>({
   name: rule,
-  rule: describe(text, "The `version` of the rule."),
+  rule: describe(text, "The id of the rule, which `GET /v1/rules` returns as `version`."),
   ...{ key, hash },
   others: list(
     v.array(text),
-    "The same client under other rules. Each entry is a pair: the `version` of a rule, and the hash of the client's key under it.",
+    "Identifies the same client under other rules. Each entry is `[rule id, key hash]`.",
   ),
   limit: optional(long, "The client's limit, if it differs from the rule's."),
   since: describe(long, "The time of the first rejection."),
   last: describe(long, "The time of the last rejection."),
   denied: describe(long, "The number of rejected requests."),
   perSecond: describe(v.number(), "The current number of rejections per second."),
-  pops: describe(v.record(text, long), "The number of rejections at each POP."),
+  pops: describe(v.record(text, long), "The number of rejections in each data center."),
   about: describe(
     v.nullable(v.record(text, text)),
     "The `path`, `country` and `agent` of one rejected request, if the variable DENIED_DETAILS is on.",
@@ -303,26 +373,33 @@ const DenialPeriod = defineObject<DenialPeriodView>({
   letInAt: optional(long, "When an operator unblocked the client."),
 });
 const spans = (unit: string) =>
-  list(
-    v.array(long),
-    `One entry for each ${unit}: its start time, the number of requests, and the number of rejections.`,
-  );
+  list(v.array(long), `One entry for each ${unit}, in the form \`[start time, requests, rejections]\`.`);
 const RegionHistory = defineObject<HistoryView>({
   minutes: spans("minute"),
   hours: spans("hour"),
   episodes: list(DenialPeriod, "One entry for each period during which a client was being rejected."),
-  rule: optional(text, "The requested rule."),
+  rule: optional(text, "The value of the parameter `rule`, if you passed it."),
 });
 const RegionDecisions = list(
   v.array(v.unknown()),
-  "Returned if the call has the parameter `at`. Each row is `[pop, rule, credit, owner, blocked, degraded, rejected]`. The first four numbers count the decisions with that value of `how`, and the last counts all rejections.",
+  [
+    '`GET /v1/history` returns this list if you pass `at`. It has one row for each data center and rule, such as `["LHR", "login", 90, 8, 30, 0, 33]`. A row has seven values:',
+    "",
+    "1. The data center.",
+    "2. The name of the rule.",
+    "3. The number of requests that the Worker allowed locally.",
+    "4. The number of requests that were decided by the Durable Object that holds the client's counter.",
+    "5. The number of requests that the Worker rejected locally.",
+    "6. The number of requests that the rule's `on_failure` setting decided, because that Durable Object was unreachable.",
+    "7. The total number of rejected requests. These requests are also counted in values 4 to 6.",
+  ].join("\n"),
 );
 
 const problem = {
   status: describe(integer, "The HTTP status."),
-  code: optional(ErrorCode, "The kind of error. Absent in the 404 for a wrong token."),
+  code: optional(ErrorCode, "The kind of error. Absent if the token is wrong or missing."),
   detail: describe(text, "An explanation for people. Its wording may change."),
-  title: describe(text, "The name of the status."),
+  title: describe(text, "The name of the HTTP status, such as `Bad Request`."),
   type: describe(text, "Always `about:blank`."),
 };
 
@@ -333,25 +410,28 @@ export const RESPONSE_SCHEMAS = {
   SettleResult: defineObject<SettlementResult>({
     found: describe(
       flag,
-      "False if the call changed nothing, for example because the reservation was already settled.",
+      "False if the call changed nothing, for example because an earlier call has already ended the reservation.",
     ),
   }),
   AdjustmentResult: v.object({
     decision: Decision,
     duplicate: describe(
       flag,
-      "True if the idempotency key was used before, so that this call changed nothing.",
+      "True if an earlier call had the same `idempotencyKey`. In that case, this call changed nothing.",
     ),
   }),
   RecordResult: v.object({ recorded: describe(flag, "Always true.") }),
   UsageResult: v.object({
     rule,
-    by: describe(text, "`hour`, `day`, `month` or `period`."),
+    by: describe(
+      text,
+      "How much time each entry of `usage` covers: `hour`, `day`, `month` or `period` (a billing period).",
+    ),
     from: describe(text, "The start of the report, as ISO 8601."),
-    to: describe(text, "The end of the report, which is not included."),
+    to: describe(text, "The end of the report (exclusive), as ISO 8601."),
     differs: describe(
       v.nullable(v.array(text)),
-      "The periods on which the collectors disagree. The collectors are two Durable Objects that record the same usage. Null if one of them is unreachable.",
+      "Onecount stores two copies of all usage. This field lists the periods for which the copies differ. It is usually empty, or lists only the current period. Null if one copy is unreachable.",
     ),
     usage: list(ClientUsage, "One entry for each client and period."),
   }),
@@ -360,29 +440,38 @@ export const RESPONSE_SCHEMAS = {
     rule,
     found: optional(
       flag,
-      "Whether there was anything to reset, unblock or remove in at least one of `accounts`.",
+      "Present after a reset, an unblock or the removal of an override. False if there was nothing to change.",
     ),
     accounts,
   }),
   ...{ Account, Override },
   BulkResult: defineObject<BulkChangeResult>({
     reached: describe(integer, "The number of clients that were changed."),
-    failed: describe(integer, "The number of clients whose owner did not reply."),
+    failed: describe(
+      integer,
+      "The number of clients for which the change was not confirmed, because their Durable Object did not reply.",
+    ),
   }),
   BlockPage: defineObject<BlockPage>({ blocks: list(ListedBlock, "The bans."), cursor }),
   OverridePage: defineObject<OverridePage>({ overrides: list(ListedOverride, "The overrides."), cursor }),
   ImportResult: defineObject<ImportResult>({
-    imported: describe(integer, "The number of entries that are in force."),
-    expired: describe(integer, "The number of entries that were skipped, because they have ended."),
-    failed: list(FailedEntry, "The other entries. Import those with the code `unavailable` again."),
+    imported: describe(integer, "How many of the entries that you sent now apply."),
+    expired: describe(integer, "How many entries were skipped, because their `until` is in the past."),
+    failed: list(
+      FailedEntry,
+      "The entries that could not be imported. If an entry has the code `unavailable`, import it again.",
+    ),
   }),
   PruneResult: defineObject<PruneResult>({
     removed: describe(integer, "The number of entries that were deleted."),
-    complete: describe(flag, "False if the rule has more inactive entries. Call the route again."),
+    complete: describe(
+      flag,
+      "False if the rule has more inactive bans or overrides. In that case, call the route again.",
+    ),
   }),
   ...{ ListedBlock, ListedOverride, FailedEntry, Rotation },
   FindResult: v.object({
-    found: list(Match, "One entry for each rule under which the value is a valid key."),
+    found: list(Match, "One entry for each rule under which the `key` that you passed is a valid key."),
   }),
   Match,
   ForgetResult: v.object({
@@ -390,42 +479,45 @@ export const RESPONSE_SCHEMAS = {
     complete: describe(flag, "False if some rules may still have data of the client."),
     unreached: list(
       UnreachedRule,
-      "The rules under which data may remain, because the `key` that you passed is not a complete key for them.",
+      "The rules that may still have data of the client. These rules identify a client by other or more values than the `key` that you passed.",
     ),
   }),
   ...{ ErasedData, UnreachedRule },
   ClaimsResult: v.object({ claims: list(ClaimedClient, "At most 1,000 clients, newest first.") }),
   ClaimedClient,
   RulesResult: v.object({
-    rules: list(Rule, "One entry for each rule and plan."),
+    rules: list(Rule, "One entry for each rule. A rule with plans has one entry for each plan."),
     changes: describe(
       v.nullable(v.array(RuleChange)),
-      "The temporary changes. Null if the hub is unreachable.",
+      "The current temporary rule changes. Null if the Durable Object that stores them is unreachable.",
     ),
-    details: optional(Deployment, "Only with the parameter `details`."),
+    details: optional(
+      Deployment,
+      "The Worker's configuration. Present if you passed the parameter `details`.",
+    ),
   }),
   ...{ Rule, CalendarWindow, Deployment },
   RuleChangeResult: v.object({
     changes: list(RuleChange, "The changes that apply now."),
-    replaced: list(RuleChange, "The changes that applied before."),
+    replaced: list(RuleChange, "The earlier changes that this call replaced."),
   }),
   RuleChange,
   HistoryResult: v.object({
     regions: describe(
       v.record(text, v.union([RegionHistory, RegionDecisions])),
-      "The history of each region whose hub replied.",
+      "The history of each Cloudflare region, such as `weur` for Western Europe. A region is missing if its Durable Object did not reply.",
     ),
   }),
   ...{ RegionHistory, RegionDecisions, DenialPeriod },
   HealthResult: v.object({
     ok: describe(flag, "Always true."),
-    pop: describe(text, "The POP that served the call."),
-    rules: describe(integer, "The number of rules and plans."),
+    pop: describe(text, "The data center that served the call, such as `LHR`."),
+    rules: describe(integer, "The number of rules. A rule with plans counts once for each plan."),
   }),
   Problem: v.object({ ...problem, repeatable }),
   ConfirmationProblem: v.object({
     ...problem,
-    confirm: describe(long, "Repeat the call with this number to proceed."),
+    confirm: describe(long, "To proceed, repeat the call with this number as `confirm`."),
     clients: describe(integer, "At least this many clients would be rejected immediately."),
     changes: list(RuleChange, "The changes that would be replaced."),
   }),
