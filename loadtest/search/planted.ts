@@ -4,7 +4,7 @@ import { quote } from "../../shared/quote.ts";
 import type { Mutant } from "../../test/unit/core/mutant.ts";
 import { MUTANTS } from "../../test/unit/core/mutants.ts";
 import { CHANGE_MUTANTS } from "../../test/unit/core/mutants-change.ts";
-import { ISOLATE_MUTANTS } from "../../test/unit/core/mutants-isolate.ts";
+import { ISOLATE_MUTANTS, MODEL_CHECKER_MUTANTS } from "../../test/unit/core/mutants-isolate.ts";
 import { OWNER_MUTANTS } from "../../test/unit/core/mutants-owner.ts";
 import { SETTLE_MUTANTS } from "../../test/unit/core/mutants-settle.ts";
 import { formatFinding } from "./finding.ts";
@@ -15,6 +15,7 @@ import { WORLDS } from "./worlds.ts";
 const BUGS: readonly Mutant[] = [
   ...MUTANTS,
   ...ISOLATE_MUTANTS,
+  ...MODEL_CHECKER_MUTANTS,
   ...OWNER_MUTANTS,
   ...SETTLE_MUTANTS,
   ...CHANGE_MUTANTS,

@@ -16,6 +16,7 @@ export const FOUND_IN: Readonly<Record<string, readonly string[]>> = {
     "a block by hand is carried out, and kept nowhere",
     "a command is in no row when it is acknowledged",
   ],
+  ban: ["an isolate keeps a forgotten owner's epoch"],
   day: ["an isolate has its silent credit anew before a day of the calendar is over"],
   costs: [
     "a quiet request does not look at what its client's owner said",

@@ -13,6 +13,8 @@ interface Setting {
   readonly midway?: boolean;
   /** Whether the client comes back after each order, for the checkers of `Retry-After` and of blocks. */
   readonly encore?: boolean;
+  /** Whether the client is banned in a new isolate after each order, once its owner has forgotten it. */
+  readonly banElsewhere?: boolean;
 }
 
 /** One set of rules, and one sequence of requests. */

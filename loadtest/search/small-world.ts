@@ -26,6 +26,7 @@ import type { Request } from "../simulator/request.ts";
 import { Watch } from "../simulator/watch.ts";
 import { START, World } from "../simulator/world.ts";
 import type { Random } from "../tools/random.ts";
+import { checkBanElsewhere } from "./ban-elsewhere.ts";
 import { type Action, BUDGET, EVERYTHING, FAULT_OF, OWNER_DEATHS, type WorldEvent } from "./events.ts";
 import { LEFTOVERS } from "./leftovers.ts";
 import { Mail, type Message } from "./mail.ts";
@@ -82,17 +83,7 @@ export class SmallWorld extends World {
     this.#left = left;
     this.#mail = new Mail(late);
     this.#moments = new Moments(script, rules, agenda, this.#mail);
-    this.isolates = places.map(({ code }, place) => {
-      const own = {
-        isolate: `${place + 1}`.padStart(16, "0"),
-        pop: code,
-        place,
-        seed: 1,
-        table: { sets: 1 },
-      };
-      const ways = { region: REGION, links: this.links[place] as Links, clock: new Clock(agenda) };
-      return new ListeningIsolate(this, { ...own, ...ways, rules, hashers, idle: false, unlimited: false });
-    });
+    this.isolates = places.map((_, place) => this.#createIsolate(place + 1, place));
     rules.forEach((rule, index) => {
       const name = getOwnerName(rule, (hashers[index] as KeyHasher).hash(CLIENT));
       this.owners.set(name, new Owner(this, name, 0, new Clock(agenda)));
@@ -113,6 +104,14 @@ export class SmallWorld extends World {
       ...Object.values(ALGORITHMS),
     ]);
     this.#leftOut.add(this.#leftOut);
+  }
+
+  #createIsolate(id: number, place: number): Isolate {
+    const { rules, hashers, agenda } = this;
+    const pop = this.places[place]?.code as string;
+    const own = { isolate: `${id}`.padStart(16, "0"), pop, place, seed: 1, table: { sets: 1 } };
+    const ways = { region: REGION, links: this.links[place] as Links, clock: new Clock(agenda) };
+    return new ListeningIsolate(this, { ...own, ...ways, rules, hashers, idle: false, unlimited: false });
   }
 
   get violation(): Violation | undefined {
@@ -295,6 +294,7 @@ export class SmallWorld extends World {
     this.agenda.now = this.#moments.quietAt;
     this.#story.say(() => "all is quiet");
     this.checks.afterQuiet();
+    if (this.#script.banElsewhere === true) this.#banElsewhere();
     const [isolate] = this.isolates;
     if (this.#script.encore !== true || isolate === undefined) return;
     this.#story.say(() => "the client comes back");
@@ -303,5 +303,15 @@ export class SmallWorld extends World {
     const request = isolate.request({ client: CLIENT, cost: 1, rules }, () => {});
     goOn(this, RETURN_MS);
     this.checks.returned([request]);
+  }
+
+  #banElsewhere(): void {
+    this.#story.say(() => "the client exceeds its limit in a new isolate, and then tries the others");
+    this.#story.end();
+    const newIsolate = this.#createIsolate(this.places.length + 1, 0);
+    this.isolates = [...this.isolates, newIsolate];
+    const text = checkBanElsewhere(this, newIsolate, CLIENT);
+    if (text !== undefined)
+      this.checks.violations.push({ checker: "penalty", text, atMs: this.agenda.now - START });
   }
 }

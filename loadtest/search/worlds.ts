@@ -45,6 +45,13 @@ export const WORLDS: readonly WorldSpec[] = [
     { encore: true },
   ),
   world(
+    "ban",
+    "Limit 3 with a ban. After the owner has forgotten the client, the client is banned in a new isolate.",
+    [1, 4, 0],
+    each(silent(3, { ...BARS, lease: 0 })),
+    { banElsewhere: true },
+  ),
+  world(
     "edges",
     "Sliding window, fixed window and token bucket. The clock also jumps to 1 ms before each event.",
     [2, 2, 1],

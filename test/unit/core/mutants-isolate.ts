@@ -161,3 +161,18 @@ export const ISOLATE_MUTANTS: readonly Mutant[] = [
     strict: "all",
   },
 ];
+
+/** The simulator's random worlds do not expose these. `test/unit/search/search.test.ts` runs the model checker on them. */
+export const MODEL_CHECKER_MUTANTS: readonly Mutant[] = [
+  {
+    name: "an isolate keeps a forgotten owner's epoch",
+    edits: [
+      edit(
+        "isolate/blocks.ts",
+        "if (after(this.#receivedAt, durationMs(2 * this.limits.rule.window)) > now) return;",
+        "if (now > 0) return;",
+      ),
+    ],
+    caughtBy: ["penalty"],
+  },
+];

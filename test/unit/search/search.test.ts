@@ -6,12 +6,14 @@ import type { WorldEvent } from "../../../loadtest/search/events.ts";
 import { explore, lengthOf, transcriptOf } from "../../../loadtest/search/explore.ts";
 import { firstFinding } from "../../../loadtest/search/finding.ts";
 import { load } from "../../../loadtest/search/load.ts";
+import { FOUND_IN } from "../../../loadtest/search/reach.ts";
 import { behaviourOf, readRecord, tableOf } from "../../../loadtest/search/record.ts";
 import { open, rewrite } from "../../../loadtest/search/rewrite.ts";
 import { type Script, scriptsOf, type WorldSpec } from "../../../loadtest/search/scripts.ts";
 import { SmallWorld } from "../../../loadtest/search/small-world.ts";
 import { Camera, ReadableWeakMap } from "../../../loadtest/search/snapshot.ts";
 import { WORLDS } from "../../../loadtest/search/worlds.ts";
+import { MODEL_CHECKER_MUTANTS } from "../core/mutants-isolate.ts";
 import { OWNER_MUTANTS } from "../core/mutants-owner.ts";
 
 const World = await load();
@@ -176,6 +178,16 @@ it("a planted bug changes what a world does, and is shown by the shortest of all
     "lending: the owner of ip=a under rule-1 gives credit, where 2 of 1 count",
   ]);
 });
+
+it.each(MODEL_CHECKER_MUTANTS)(
+  "finds a mutant that the simulator misses: $name",
+  async ({ name, edits, caughtBy }) => {
+    const worlds = WORLDS.filter((world) => FOUND_IN[world.name]?.includes(name));
+    expect(firstFinding(World, worlds)).toBeUndefined();
+    const violation = firstFinding(await load(edits), worlds)?.transcript.at(-1);
+    expect(caughtBy).toContain(violation?.split(":")[0]);
+  },
+);
 
 it("the manual lists the worlds that there are, with the orders of the record", () => {
   expect(Object.keys(readRecord())).toEqual(WORLDS.map(({ name }) => name));
