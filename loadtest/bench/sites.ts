@@ -6,6 +6,7 @@ export type Frame = keyof typeof FRAMES;
 export const LIMITERS = {
   near: 'ours, "near"',
   default: "ours, default headers",
+  created: 'ours, createLimiter with "near"',
   none: "no limiter",
   memory: "hono-rate-limiter, memory store",
   binding: "Cloudflare's binding, as Wrangler runs it",
@@ -17,7 +18,7 @@ export type Limiter = keyof typeof LIMITERS;
 
 /** In Hono the binding is called by hono-rate-limiter. */
 export const LIMITERS_IN: Readonly<Record<Frame, readonly Limiter[]>> = {
-  plain: ["near", "default", "none", "binding", "free", "upstash", "object"],
-  hono: ["near", "default", "none", "memory", "binding", "free", "upstash", "object"],
+  plain: ["near", "default", "created", "none", "binding", "free", "upstash", "object"],
+  hono: ["near", "default", "created", "none", "memory", "binding", "free", "upstash", "object"],
   itty: ["near", "default", "none"],
 };

@@ -22,8 +22,15 @@ test.for([
   },
 );
 
-test("ours admits the limit, and no more than its bound", async () => {
-  const admitted = await admittedBy("plain", "near");
-  expect(admitted).toBeGreaterThanOrEqual(limit);
-  expect(admitted).toBeLessThanOrEqual(35);
-});
+test.for([
+  ["plain", "near"],
+  ["plain", "created"],
+  ["hono", "created"],
+] as const)(
+  "in %s, Onecount (%s) allows the limit, and at most its maximum overshoot",
+  async ([frame, limiter]) => {
+    const admitted = await admittedBy(frame, limiter);
+    expect(admitted).toBeGreaterThanOrEqual(limit);
+    expect(admitted).toBeLessThanOrEqual(35);
+  },
+);

@@ -6,8 +6,9 @@ import { Hono, type MiddlewareHandler } from "hono";
 import { rateLimiter as honoRateLimiter } from "hono-rate-limiter";
 import { AutoRouter } from "itty-router";
 import wranglersBinding from "miniflare/dist/src/workers/ratelimit/ratelimit.worker.js";
-import { rateLimiter } from "../../../presets/hono.ts";
+import { rateLimit as honoRateLimit, rateLimiter } from "../../../presets/hono.ts";
 import { rateLimit } from "../../../presets/itty.ts";
+import { createLimiter } from "../../../presets/library.ts";
 import { withRateLimit } from "../../../presets/plain.ts";
 import type { Frame, Limiter } from "../sites.ts";
 import type { Counter, Quota } from "./counter.ts";
@@ -72,6 +73,7 @@ const call = callOf();
 
 function plain(): ExportedHandler {
   if (isOurs) return withRateLimit({ fetch: page });
+  if (LIMITER === "created") return createLimiter().protect({ fetch: page });
   if (call === undefined) return { fetch: page };
   return { fetch: async (request) => ((await call(addressOf(request))).success ? page(request) : denied()) };
 }
@@ -79,6 +81,7 @@ function plain(): ExportedHandler {
 function honoLimiter(): MiddlewareHandler | undefined {
   const keyGenerator = ({ req }: { readonly req: { readonly raw: Request } }): string => addressOf(req.raw);
   if (isOurs) return rateLimiter();
+  if (LIMITER === "created") return honoRateLimit(createLimiter());
   if (binding !== undefined) return honoRateLimiter({ binding, keyGenerator });
   if (LIMITER !== "memory")
     return call && (async (c, next) => ((await call(keyGenerator(c))).success ? next() : denied()));
