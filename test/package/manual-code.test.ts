@@ -22,7 +22,7 @@ const LIMIT = 5;
 
 let site: Dev;
 beforeAll(async () => {
-  const code = blocksOf(readManual("docs/reference/configuration.md"), "Middleware options").find(
+  const code = blocksOf(readManual("docs/reference/standalone-middleware.md"), "Read the request body").find(
     (block: Block) => block.code.includes("keyOf"),
   )?.code;
   const rule = { name: "login", match: { path: "/login", methods: ["POST"] }, window: "1h" };
