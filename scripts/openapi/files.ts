@@ -5,7 +5,7 @@ import { ROOT } from "../entries.ts";
 import { buildDocument } from "./document.ts";
 import { updateReference } from "./reference.ts";
 
-const PAGE = "docs/reference/http-api.md";
+const PAGE = "docs/reference/http-routes.md";
 
 /** Returns the text of each file, by its path in the repository. */
 export function buildFiles(): Readonly<Record<string, string>> {

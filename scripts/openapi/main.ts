@@ -8,7 +8,7 @@ import { buildFiles } from "./files.ts";
 const HELP = `Usage: npm run openapi
 
 Reads the API's request schemas and the descriptions in scripts/openapi/. Writes schema/openapi.json, the copy that the
-Worker serves, and the route reference in docs/reference/http-api.md.`;
+Worker serves, and the route reference in docs/reference/http-routes.md.`;
 
 await runCli(() => {
   parseOptions({}, HELP);

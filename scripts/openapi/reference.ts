@@ -102,9 +102,10 @@ function formatSchema([name, schema]: readonly [string, JsonSchema]): readonly s
 function buildReference(document: OpenApiDocument): string {
   const operations = listOperations(document);
   const { schemas, responses } = document.components;
+  const linkOverviewTerms = createTermLinker();
   const overview = operations.map((operation) => [
     formatLink(`\`${getRoute(operation)}\``, getRoute(operation)),
-    operation.summary,
+    linkOverviewTerms(operation.summary),
     listTokens(operation),
   ]);
   const errors = Object.entries(responses).flatMap(([name, { description = "", content }]) => [
@@ -114,7 +115,7 @@ function buildReference(document: OpenApiDocument): string {
   return [
     ...[
       "## Routes",
-      "The last column lists the [tokens](#tokens) that can call each route. A parameter or field with `?` is optional.",
+      "The last column lists the [tokens](http-api.md#tokens) that can call each route. A parameter or field with `?` is optional.",
       formatTable(["Route", "Purpose", "Tokens"], overview),
       ...operations.flatMap(formatOperation),
     ],

@@ -2,13 +2,17 @@
 
 /** The pattern of each term, and the location of its definition relative to the reference page. */
 const TERMS: readonly (readonly [pattern: string, target: string])[] = [
-  ["isolates?", "#terms"],
-  ["owners?", "#terms"],
-  ["leases?", "#terms"],
-  ["claimed", "#terms"],
-  ["reservations?", "#reservations"],
-  ["usage report", "#usage"],
-  ["anchor|billing periods?", "periods.md#anchors"],
+  ["isolates?", "../concepts/glossary.md#isolate"],
+  ["owners?", "../concepts/glossary.md#owner"],
+  ["leases?", "../concepts/glossary.md#lease"],
+  ["claimed", "../concepts/glossary.md#claim"],
+  ["threshold", "../concepts/glossary.md#threshold"],
+  ["overshoot", "../concepts/glossary.md#overshoot"],
+  ["idempotency key", "top-ups.md#idempotency-keys"],
+  ["reservations?", "http-api.md#reservations"],
+  ["usage report|[Uu]sage records", "http-api.md#usage"],
+  ["anchor", "periods.md#anchors"],
+  ["billing periods?", "periods.md"],
   ["calendar window", "periods.md#calendar-windows"],
   ["top-ups?", "top-ups.md#top-ups"],
   ["plans?", "rules.md#plans"],
@@ -20,7 +24,7 @@ const TERMS: readonly (readonly [pattern: string, target: string])[] = [
   ["KEY_DISPLAY|KEY_SECRET|DENIED_DETAILS", "configuration.md#variables"],
   ["JURISDICTION", "configuration.md#data-location"],
   ["rule(?:'s)? id", "../operations/editing-rules.md"],
-  ["temporary rule changes?", "../operations/on-call.md#change-a-rule-without-a-deploy"],
+  ["temporary (?:rule )?changes?", "../operations/on-call.md#change-a-rule-without-a-deploy"],
   ["plug-in", "../guides/plugins.md"],
 ];
 
