@@ -91,6 +91,26 @@ describe.each([false, true])("a second after a change (everything killed in betw
   });
 });
 
+describe("a lowered limit caps the local allowance", () => {
+  it.each([1, 2, 4, 5, 10])("at a limit of %i, for new clients and for known ones", (limit) => {
+    const { world, change, admitted } = site({});
+    /** How many requests of a burst one isolate allows without waiting for the owner. */
+    const countLocal = (place: number, client: string): number =>
+      Array.from({ length: 10 }, () =>
+        (world.isolates[place] as Isolate).request({ client, cost: 1, rules: [0] }, () => {}),
+      ).filter(({ decision }) => decision?.admitted).length;
+    expect(countLocal(0, "before")).toBe(5);
+    // The claim gives this client a record in every isolate.
+    expect(admitted(4, 0, "known")).toBe(4);
+    goOn(world, 59_000);
+    change({ limit });
+    goOn(world, 1_000);
+    const expected = Math.min(5, limit);
+    expect([countLocal(1, "new"), countLocal(1, "known")]).toEqual([expected, expected]);
+    goOn(world, 5_000);
+  });
+});
+
 describe("a change ends on time while nothing runs", () => {
   it("a lower limit: the client is told to come back then, and has the rest of the deployed one", () => {
     const { world, change, admitted, send } = site({ window: "1d", threshold: 1 });
