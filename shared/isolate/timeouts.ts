@@ -6,7 +6,7 @@ export const ACTIVE_TIMEOUT: DurationMs = durationMs(3_000);
 
 /**
  * Twice the longest allowed deadline of 10 s. After this time a request's context is assumed to have ended:
- * the request stops waiting, and its reservation is released.
+ * the request stops waiting, and its reservation is released. It must not exceed GRANT_TTL, on which owners rely.
  */
 export const WAIT_MAX: DurationMs = durationMs(20_000);
 

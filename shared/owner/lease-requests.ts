@@ -217,6 +217,7 @@ function applyUsageReport(
       useDelayMs,
     },
     granted: toGrantedCost(now, request.kept, request.keptOpen),
+    isShortHold: request.shortHold === true,
     // If requests are waiting, the isolate's lease is too small for them, and the isolate returns it with
     // this message.
     unused: request.want.length > 0 ? 0 : Math.max(0, request.credit - request.spent - request.kept),

@@ -3,7 +3,7 @@
  * table also contains the queue slots that callers hold by ticket (`queue`).
  */
 
-import { type LeaseRequest, REVOKE_TIMEOUT } from "../protocol/messages.ts";
+import { GRANT_TTL, type LeaseRequest, REVOKE_TIMEOUT } from "../protocol/messages.ts";
 import { getIsolateId } from "../protocol/policy.ts";
 import { RESPONSE_TIME_MAX } from "../rules/response-cost.ts";
 import { SOURCES_MAX } from "../rules/rule-schema.ts";
@@ -61,6 +61,8 @@ export interface LeaseRecord {
   unused: number;
   /** The grant for requests that were waiting. It is spent by now, or is about to be. */
   granted: GrantedCost | undefined;
+  /** The isolate spends or releases `granted` within GRANT_TTL. */
+  isShortHold: boolean;
   /** When the lease and the grant expire. */
   until: EpochMs;
   seenAt: EpochMs;
@@ -116,10 +118,8 @@ export class LeaseTable {
       const { unused, granted } = record;
       const last = getLastUsableAt(record);
       add(unused, last);
-      // A grant may be in flight, or reserved while its request waits for another rule or for its response.
-      // During that time it may be spent at any moment.
       if (granted !== undefined)
-        add(granted.cost, isAssumedSpent(record) ? granted.at : after(last, RESPONSE_TIME_MAX));
+        add(granted.cost, isAssumedSpent(record) ? granted.at : getLastChargeAt(record, granted));
     }
     if (spendableNow > 0) entries.push({ at: now, cost: spendableNow });
     return entries;
@@ -144,7 +144,7 @@ export class LeaseTable {
       const open = isLost || withOpen ? 0 : (granted.open ?? 0);
       // Date a lost grant as `getPotentialUsage` does. Otherwise the owner would wait for quota that it
       // counts as used itself, or charge a grant from the previous month to this one.
-      const lostAt = earlier(later(now, last), after(last, RESPONSE_TIME_MAX));
+      const lostAt = earlier(later(now, last), getLastChargeAt(record, granted));
       const at = isLost ? lostAt : isAssumedSpent(record) ? record.seenAt : granted.at;
       if (granted.cost > open) entries.push({ at, cost: granted.cost - open });
     }
@@ -318,3 +318,14 @@ const isRecentlyReserved = ({ unused, granted, willReport, seenAt }: LeaseRecord
 
 /** Returns the last moment at which an isolate can spend what it holds. */
 export const getLastUsableAt = ({ until }: LeaseRecord): EpochMs => epochMs(until - 1);
+
+/**
+ * Returns the last moment at which an isolate can spend a grant. Until then the grant may be in flight, or reserved while
+ * its request waits for another rule or for its response.
+ */
+function getLastChargeAt(record: LeaseRecord, granted: GrantedCost): EpochMs {
+  const last = getLastUsableAt(record);
+  return record.isShortHold
+    ? later(last, epochMs(granted.at + GRANT_TTL - 1))
+    : after(last, RESPONSE_TIME_MAX);
+}

@@ -86,6 +86,8 @@ const rowSchema = v.object({
     ),
     [],
   ),
+  /** The sources in `shares` whose grant has `isShortHold`. Older releases cannot read a longer tuple there. */
+  shortHolds: v.exactOptional(v.array(v.string()), []),
   /**
    * Queue slots: ticket, cost, time of the request, maximum reservation time, start of the reservation, and
    * whether the caller was notified.
@@ -117,6 +119,9 @@ export function encodeRow(
 ): Uint8Array {
   const { key, policy, label, claimedBy, epoch, slots, leases, override, former } = account;
   const { bannedUntil, autoBan, forgivenUntil, commandedAt, change } = account;
+  const shortHolds = [...leases.all].flatMap(([source, { granted, isShortHold }]) =>
+    granted !== undefined && isShortHold ? [source] : [],
+  );
   const row = {
     ...ROLLBACK_FIELDS,
     ...{ key, policy: encodePolicy(policy), label, claimedBy, epoch, former, override },
@@ -132,6 +137,7 @@ export function encodeRow(
       ...[source, seq, spent, unused, until, seenAt],
       ...(granted === undefined ? [] : [granted.at, granted.cost]),
     ]),
+    shortHolds: shortHolds.length > 0 ? shortHolds : undefined,
     turns: leases.queue.all.map(encodeQueueSlot),
     expiredTurns:
       leases.queue.expired.length > 0
@@ -160,6 +166,7 @@ export function decodeRow(bytes: unknown): Account | undefined {
     meter,
     slots,
     shares,
+    shortHolds,
     turns,
     expiredTurns,
     foldedUntil,
@@ -177,7 +184,9 @@ export function decodeRow(bytes: unknown): Account | undefined {
   };
   account.slots = slots === undefined ? convertLegacyCounters(meter, policy) : decodeUsageLog(slots);
   account.leases.foldedUntil = slots === undefined ? getLegacyReportExpiry(meter, policy) : foldedUntil;
-  for (const tuple of shares) account.leases.all.set(tuple[0], decodeLeaseRecord(tuple, policy));
+  const shortHoldSources = new Set(shortHolds);
+  for (const tuple of shares)
+    account.leases.all.set(tuple[0], decodeLeaseRecord(tuple, policy, shortHoldSources.has(tuple[0])));
   account.leases.queue.all = turns.map(decodeQueueSlot);
   account.leases.queue.expired = expiredTurns.map(([ticket, cost, at]) => ({ ticket, cost, at }));
   return account;
@@ -217,8 +226,9 @@ type LeaseTuple = readonly [string, number, number, number, EpochMs, EpochMs, Ep
 const decodeLeaseRecord = (
   [source, seq, spent, unused, until, seenAt, at, cost]: LeaseTuple,
   { atOnce }: RulePolicy,
+  isShortHold: boolean,
 ): LeaseRecord => ({
-  ...{ seq, spent, unused, seenAt },
+  ...{ seq, spent, unused, seenAt, isShortHold },
   // Isolates of commit 314bc4d spent their grants immediately and never report them. Their source names
   // contain a colon.
   until: at !== undefined && source.includes(":") ? at : until,

@@ -44,6 +44,13 @@ export const SHORT_WAIT_MAX: DurationMs = durationMs(150);
  */
 export const ONCE_GRANT_TTL: DurationMs = durationMs(600);
 
+/**
+ * How long an isolate may reserve a grant for a request that other rules have yet to decide, counted from when it sent
+ * the lease request. A grant that is never reported therefore counts in the next fixed window if it is made this close
+ * to the end of its own.
+ */
+export const GRANT_TTL: DurationMs = durationMs(20_000);
+
 /** Cost that was allowed at one moment, `agoMs` ago. */
 export interface RecentUsage {
   readonly agoMs: DurationMs;
@@ -134,6 +141,11 @@ const leaseRequestSchema = v.object({
    * `creditMs` or sends a new lease request, so the owner can count the grant as spent by then.
    */
   once: flag,
+  /**
+   * The isolate spends or releases `kept` and the grant for `want` within GRANT_TTL. Without this flag, it may reserve
+   * them until a response arrives.
+   */
+  shortHold: flag,
   /** The request only shows the isolate's usage to an inspection. It changes no state in the isolate or in the owner. */
   passive: flag,
   /**

@@ -6,8 +6,8 @@ import { type Accounts, getAccountName } from "../../../shared/owner/accounts.ts
 import type { LeaseRecord } from "../../../shared/owner/leases.ts";
 import { getQuota } from "../../../shared/owner/quota.ts";
 import { decodeRow, encodeRow } from "../../../shared/owner/row.ts";
-import type { LeaseReply, LeaseRequest } from "../../../shared/protocol/messages.ts";
-import { RESPONSE_TIME_MAX } from "../../../shared/rules/response-cost.ts";
+import { GRANT_TTL, type LeaseReply, type LeaseRequest } from "../../../shared/protocol/messages.ts";
+import { dependsOnResponse, RESPONSE_TIME_MAX } from "../../../shared/rules/response-cost.ts";
 import { type EpochMs, NEVER, windowAt } from "../../../shared/time.ts";
 import { type CarriedOut, type Owner, sumLeases } from "../owner.ts";
 import { getCapacity } from "./capacity.ts";
@@ -71,7 +71,8 @@ export class Lending extends Checker {
     const isBarred = !isLifted && barredUntil > now;
     this.#changeIds.set(account, account.change?.id);
     this.#barredUntil.set(account, account.bannedUntil);
-    const counted = countedBy(account, now);
+    const rule = this.truth.byAccount(nameOf(account))?.rule;
+    const counted = countedBy(account, rule === undefined || dependsOnResponse(rule), now);
     const most = isBarred ? 0 : getCapacity(getQuota(account));
     if (isGiven && counted > most)
       this.fail(
@@ -93,16 +94,21 @@ export const creditOf = ({ spent, unused, granted }: LeaseRecord): number =>
 
 const nameOf = ({ policy, key }: Account): string => getAccountName({ rule: policy, key });
 
-/** Spent in the last window, and all that isolates may still spend, by the plainest reckoning there is. */
-function countedBy(account: Account, now: EpochMs): number {
+/**
+ * Spent in the last window, and all that isolates may still spend, by the plainest reckoning there is.
+ * @param awaitsResponse whether the rule charges a request only when its response arrives
+ */
+function countedBy(account: Account, awaitsResponse: boolean, now: EpochMs): number {
   const { slots, leases, policy } = account;
   const quota = getQuota(account);
   const { algorithm, grid, limit, former = [] } = quota;
+  const getGrantExpiry = (at: number, until: number): number =>
+    awaitsResponse ? until + RESPONSE_TIME_MAX : Math.max(until, at + GRANT_TTL);
   const held = [...leases.all.values()].flatMap(({ unused, granted, until }) => [
     { at: Math.min(now, until - 1), cost: unused },
     // Of what is taken for spent, nobody says later when that was.
     {
-      at: Math.min(now, granted?.at === until ? until : until - 1 + RESPONSE_TIME_MAX),
+      at: Math.min(now, granted?.at === until ? until : getGrantExpiry(granted?.at ?? 0, until) - 1),
       cost: granted?.cost ?? 0,
     },
   ]);
@@ -199,9 +205,12 @@ const keptOf = (account: Account, now: EpochMs): object => {
     warnedUntil: account.warnedUntil,
     forgivenUntil: account.forgivenUntil,
     foldedUntil: still(leases.foldedUntil),
-    shares: Array.from(leases.all, ([source, { seq, spent, unused, until, seenAt, granted }]) => ({
-      ...{ source, seq, spent, unused, until, seenAt },
-      paid: granted && { at: granted.at, cost: granted.cost },
-    })),
+    shares: Array.from(
+      leases.all,
+      ([source, { seq, spent, unused, until, seenAt, granted, isShortHold }]) => ({
+        ...{ source, seq, spent, unused, until, seenAt },
+        paid: granted && { at: granted.at, cost: granted.cost, isShortHold },
+      }),
+    ),
   };
 };

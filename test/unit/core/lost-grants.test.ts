@@ -1,5 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { readRules } from "../../../loadtest/clients/rules.ts";
+import { WAIT_MAX } from "../../../shared/isolate/timeouts.ts";
+import { GRANT_TTL } from "../../../shared/protocol/messages.ts";
 import { epochMs } from "../../../shared/time.ts";
 import { isAdmitted, World } from "./by-hand.ts";
 
@@ -49,6 +51,10 @@ it("the counter includes the lease of an evicted isolate before any request need
   expect(world.count()).toBe(0);
 });
 
+it("a reservation that a lease request reports expires before the owner stops counting it", () => {
+  expect(WAIT_MAX).toBeLessThanOrEqual(GRANT_TTL);
+});
+
 describe("a grant from the end of a month", () => {
   const MIDNIGHT = Date.parse("2027-11-01T00:00Z");
   const RULE = { limit: LIMIT, window: "month", threshold: 1, lease: 0, deadline: "10s" };
@@ -93,9 +99,41 @@ describe("a grant from the end of a month", () => {
     expect(world.count()).toBe(600);
   });
 
-  it("does not count in the next month if it was made 2.5 minutes before", () => {
-    const { world } = grantBeforeMidnight(150_000);
+  describe.each([false, true])("(the owner restarts: %s)", (restarts) => {
+    it.each([
+      [20_000, {}, 0],
+      [19_999, {}, 600],
+      [150_000, { count: { status: [200] } }, 0],
+      [149_000, { count: { status: [200] } }, 600],
+    ])("made %i ms before the end under %j counts as %i in the next month", (beforeMs, fields, counted) => {
+      const { world } = grantBeforeMidnight(beforeMs, fields);
+      if (restarts) world.kill();
+      world.now = epochMs(MIDNIGHT);
+      expect(requestElsewhere(world, LIMIT - counted + 1)).toBe(false);
+      expect(requestElsewhere(world, LIMIT - counted)).toBe(true);
+    });
+  });
+
+  it("is not spent in the next month if it does not count there", () => {
+    const { world, request } = grantBeforeMidnight(20_000);
+    const { client, answer } = world.take("answer");
+    // The reply is slow, and the request that waits for it is suspended until after midnight.
+    client.sender.onReply(answer, epochMs(world.now + 9_000), 0.5);
     world.now = epochMs(MIDNIGHT);
-    expect(requestElsewhere(world, LIMIT)).toBe(true);
+    expect(isAdmitted(world.ask(1, { cost: LIMIT }))).toBe(true);
+    world.pass(5_000);
+    expect(isAdmitted(request)).toBe(false);
+  });
+
+  it("counts in the next month if its isolate runs an older release, which may hold it for longer", () => {
+    const world = new World({ nodes: 2, rules: readRules([RULE]) });
+    world.now = epochMs(MIDNIGHT - 3_600_000);
+    world.ask(0);
+    world.pass(3_600_000 - 25_000);
+    world.request(0, { cost: 600 });
+    const message = world.take("ask");
+    world.deliver({ ...message, ask: { ...message.ask, shortHold: undefined } });
+    world.now = epochMs(MIDNIGHT);
+    expect([requestElsewhere(world, 401), requestElsewhere(world, 400)]).toEqual([false, true]);
   });
 });

@@ -42,6 +42,7 @@ function usedBy(isolates: number, requests: number): Account {
 const share: LeaseRecord = {
   ...{ seq: 1, spent: 2, unused: 3, granted: { at: NOW, cost: 4 }, until: after(NOW, durationMs(5)) },
   ...{ seenAt: NOW, revokedAt: NEVER, willReport: false, useDelayMs: durationMs(0), isLost: false },
+  isShortHold: true,
 };
 
 describe("the row of an account", () => {
