@@ -256,7 +256,10 @@ export function createMethods(engine: Engine): Methods {
       return run(target, async (session, name): Promise<LimitReservation> => {
         const request = resolveRequest(session, name, key, options);
         const operations = getOperations(session);
-        const decision = await operations.acquire(request, { waitMs, holdMs });
+        const decision = await operations.acquire(request, {
+          waitMs,
+          holdMs: holdMs ?? getSlotHoldMs(request.rule),
+        });
         const { receipt, ticket } = decision;
         if (ticket !== undefined) await operations.leaveQueue(request, ticket);
         // Another request may settle the reservation, so that needs a session of its own.
@@ -439,3 +442,7 @@ async function waitForBan(session: CallSession, key: NamedKey, until: EpochMs): 
     await sleep(ANNOUNCEMENT_POLL_MS);
   }
 }
+
+/** Returns `hold_max` for a concurrency limit, which stores that field as its window. */
+const getSlotHoldMs = ({ atOnce, window }: Rule): number | undefined =>
+  atOnce === true ? Math.min(window, HOLD_MS_MAX) : undefined;

@@ -181,7 +181,10 @@ export interface BlockOptions extends OverrideOptions {
 export interface ReserveOptions<Plan = AnyPlan> extends CountOptions<Plan>, WindowOption {
   /** How long to wait for quota in a first-come, first-served queue, as a duration or in seconds. The default is 0, the maximum 15 minutes. */
   readonly wait?: Duration | number | undefined;
-  /** After this time an unsettled reservation is charged in full, until `settle` corrects that. The default is 2 minutes, the maximum 1 hour. */
+  /**
+   * After this time an unsettled reservation is charged in full, until `settle` corrects that. The default is 2 minutes, or the
+   * rule's `hold_max` under a concurrency limit. The maximum is 1 hour.
+   */
   readonly hold?: Duration | number | undefined;
 }
 
