@@ -152,7 +152,11 @@ export async function buildConfig(
     listLimiters: () => ConfigLoader.listLimiters(bindings, settings),
     problems,
   } as const;
-  const rules = settings.costAfter === undefined ? parsed.rules : parsed.rules.map(withCostFromCode);
+  const configured = settings.costAfter === undefined ? parsed.rules : parsed.rules.map(withCostFromCode);
+  // Owners need this flag, so that they can lift the automatic bans from a trial run once enforcement is on.
+  const rules = isEnabled(env.ENFORCE, true)
+    ? configured
+    : configured.map((rule): Rule => ({ ...rule, enforceOff: true }));
   const skippedRules = parsed.ok ? [] : parsed.skippedRules;
   // It is unknown which requests an invalid rule was meant to match, so failing closed rejects all requests.
   const failsClosed = skippedRules.length > 0 && isEnabled(env.FAIL_CLOSED_ON_BAD_CONFIG, false);

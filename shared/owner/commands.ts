@@ -243,6 +243,8 @@ function applyAction(
       applyAdjustment(account, action, now);
       return true;
     case "block":
+      // An automatic ban from shadow mode ends when the rule is enforced, so it must not stand in for this ban.
+      if (account.autoBan?.shadow === true) clearAutoBan(account);
       if (action.keepsLonger === true && account.bannedUntil >= action.until) return false;
       account.bannedUntil = action.until;
       account.banStamp = action.stamp;

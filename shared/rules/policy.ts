@@ -23,7 +23,8 @@ export const buildPolicy = (rule: Rule, alignment: WindowAlignment): RulePolicy 
   version: rule.version,
   name: rule.name,
   ...(rule.sharesId === true && { plan: rule.plan?.name }),
-  ...(rule.stableId === true && !isEnforced(rule) && { shadow: true }),
+  // Without a stable id, editing `mode` starts new counters, so only ENFORCE can turn enforcement on for these.
+  ...((rule.stableId ?? rule.enforceOff) === true && !isEnforced(rule) && { shadow: true }),
   algorithm: rule.algorithm,
   limit: Math.max(1, rule.limit),
   ...(rule.limit === 0 && { none: true }),

@@ -176,6 +176,8 @@ export interface Rule {
   readonly spread: "auto" | "off";
   /** `shadow` counts and reports, but never rejects a request. */
   readonly mode: "enforce" | "shadow";
+  /** Set by the Worker if the variable ENFORCE is off. It is not part of the version. */
+  readonly enforceOff?: true;
   /**
    * Records each client's usage by the hour. It is not part of the version, so changing it keeps the
    * counters.

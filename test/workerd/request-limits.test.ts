@@ -299,6 +299,52 @@ describe("an edit and a rollback", () => {
   });
 });
 
+describe.each([{ RULE_IDS: {} }, { RULE_IDS: undefined }])("ENFORCE = false, with %j", (ids) => {
+  const rule = { ...EXACT, limit: 2, window: "1m", algorithm: "sliding-window", block_for: "7d" };
+
+  function createDeploys() {
+    const now = vi.spyOn(Date, "now").mockReturnValue(Date.now());
+    const project = createProject();
+    /** Deploys the rule after all earlier requests have left the window. */
+    return (ENFORCE: string) => {
+      now.mockReturnValue(Date.now() + 200_000);
+      return project.startIsolate(rule, { ...ids, ENFORCE });
+    };
+  }
+
+  it("imposes automatic bans that end when enforcement is turned on", async () => {
+    const deploy = createDeploys();
+    const trial = await deploy("false");
+    expect(await trial.countAllowed(3)).toBe(3);
+    expect(await trial.command("inspect")).toMatchObject({ accounts: [{ bannedUntil: expect.any(Number) }] });
+    expect(await (await deploy("true")).countAllowed(3)).toBe(2);
+    expect(await (await deploy("true")).countAllowed(1)).toBe(0);
+  });
+
+  it("decides a banned client's requests without calling the owner each time", async () => {
+    const trial = await createDeploys()("false");
+    await trial.countAllowed(3);
+    const decision = { admitted: true, how: "blocked" };
+    await vi.waitFor(async () => expect(await trial.command("limit")).toMatchObject({ decision }), PATIENCE);
+  });
+
+  it("suspends an earlier automatic ban, and does not lift it", async () => {
+    const deploy = createDeploys();
+    expect(await (await deploy("true")).countAllowed(3)).toBe(2);
+    expect(await (await deploy("false")).countAllowed(5)).toBe(5);
+    expect(await (await deploy("true")).countAllowed(1)).toBe(0);
+  });
+
+  it("keeps a manual ban", async () => {
+    const deploy = createDeploys();
+    const trial = await deploy("false");
+    await trial.countAllowed(3);
+    await trial.command("block", { seconds: 3_600 });
+    expect(await trial.countAllowed(1)).toBe(1);
+    expect(await (await deploy("true")).countAllowed(1)).toBe(0);
+  });
+});
+
 it("a new isolate shows the true remaining quota of a long window, or none", async () => {
   const project = createProject();
   const rule = { ...MONTHLY, limit: 100 };
@@ -319,6 +365,7 @@ describe("queued requests follow a temporary change", () => {
   it.each([
     [{ limit: 0 }, 429, false],
     [{ mode: "off" }, 200, true],
+    [{ mode: "shadow" }, 200, true],
   ])("%j", async (change, status, admitted) => {
     // The clock stands, so no turn ever comes and no wait ever times out.
     vi.spyOn(Date, "now").mockReturnValue(Date.now());
