@@ -3,7 +3,7 @@ import { createExecutionContext } from "cloudflare:test";
 import { env } from "cloudflare:workers";
 import { Hono } from "hono";
 import { AutoRouter } from "itty-router";
-import { describe, expect, it, vi } from "vitest";
+import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { createLimiter, type DecisionEvent, type Limiter, LimiterError } from "../../presets/core.ts";
 import { rateLimit } from "../../presets/core-hono.ts";
 import { rateLimit as ittyRateLimit } from "../../presets/core-itty.ts";
@@ -132,6 +132,26 @@ it("a limiter that is created for each call keeps its local counters, also under
   const create = () => createLimiter({ rules: { api: { ...rule, limit: 12 } }, env: bindings });
   expect(await countAllowed(14, () => create().limit("api", "k"))).toBe(12);
   expect(await countAllowed(14, () => create().limit("api", "k", { window: "29d" }))).toBe(12);
+});
+
+it("a local refund reports the quota of the client's plan, unless the call names another", async () => {
+  // The clock stands still, so the request stays in the window.
+  const now = vi.spyOn(Date, "now").mockReturnValue(Date.now());
+  onTestFinished(() => now.mockRestore());
+  const api = {
+    ...rule,
+    window: "1m",
+    limit: 100,
+    threshold: 20,
+    limits: { pro: 1_000, team: 2_000 },
+  } as const;
+  const limiter = createLimiter({ rules: { api }, env: createEnv() });
+  await limiter.limit("api", "k", { plan: "pro", cost: 5 });
+  expect(await limiter.refund("api", "k")).toMatchObject({ source: "local", limit: 1_000, remaining: 996 });
+  expect(await limiter.refund("api", "k", { plan: "team" })).toMatchObject({
+    limit: 2_000,
+    remaining: 1_997,
+  });
 });
 
 it("a limiter's only rule needs no match, in every framework", async () => {

@@ -79,11 +79,16 @@ export class NamedKeys {
 
   /**
    * Like `checkAccessLists`, for calls that would otherwise go straight to the owner. Owners do not know a
-   * rule's mode, so this also allows the request if the rule was temporarily set to `shadow` or `off`.
+   * rule's mode, so this also allows the request if the rule was temporarily set to `off`.
    */
   decideWithoutOwner(index: number, key: string): boolean | undefined {
+    return this.getChangedMode(index) === "off" || this.checkAccessLists(index, key);
+  }
+
+  /** Returns the mode that a temporary change currently sets. */
+  getChangedMode(index: number): RuleChange["mode"] {
     const { limiter, localIndex } = this.#host.locate(index);
-    return limiter.clients.modes[localIndex] ? true : this.checkAccessLists(index, key);
+    return limiter.clients.modes[localIndex];
   }
 
   /** False in shadow mode, with `ENFORCE = false`, and for a rule that only tags requests. Owners know none of these. */

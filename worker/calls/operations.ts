@@ -1,6 +1,6 @@
 /**
  * The operations on a key that go to its owner. `createLimiter`, the service binding and the HTTP API all use them, each after
- * validating its own input. Every call throws `Unavailable` if the owner is unreachable.
+ * validating its own input. Every call throws `Unavailable` if the owner is unreachable, except as `#allowInOutage` describes.
  */
 
 import type { Env } from "../../platform/env.ts";
@@ -12,6 +12,7 @@ import { type EpochMs, epochMs } from "../../shared/time.ts";
 import { acquireSlot, newTicket } from "./acquire.ts";
 import { assertAdjustable, hashIdempotencyKey } from "./adjustments.ts";
 import { forbidRepeat, sendCommand } from "./command.ts";
+import { Unavailable } from "./errors.ts";
 import {
   describeRetry,
   getLargestCost,
@@ -50,8 +51,21 @@ export class Operations {
     return sendCommand(this.#env, rule, key, action, this.#keys.background);
   }
 
+  /**
+   * Allows a request whose owner is unreachable, if a temporary change has stopped the rule from rejecting. Operators make such a
+   * change to end an incident. Otherwise rethrows the error.
+   */
+  #allowInOutage({ index, rule }: ResolvedRequest, error: unknown): LimitDecision {
+    if (!(error instanceof Unavailable) || this.#keys.getChangedMode(index) === undefined) throw error;
+    return { admitted: true, how: "degraded", rule: rule.name, limit: rule.limit };
+  }
+
   /** Returns the decision that the request would get, and charges nothing. */
-  async peek(request: ResolvedRequest): Promise<LimitDecision> {
+  peek(request: ResolvedRequest): Promise<LimitDecision> {
+    return this.#peek(request).catch((error: unknown) => this.#allowInOutage(request, error));
+  }
+
+  async #peek(request: ResolvedRequest): Promise<LimitDecision> {
     const { index, rule, key, cost } = request;
     const isAllowed = this.#keys.decideWithoutOwner(index, key);
     if (isAllowed !== undefined) return toLimitDecision(createUncountedDecision(rule, isAllowed), rule);
@@ -143,19 +157,23 @@ export class Operations {
     for (;;) {
       const named = this.#resolveKey(request);
       const isAllowed = this.#keys.decideWithoutOwner(index, key);
-      const decideUncounted = (admitted: boolean): LimitDecision => ({
-        ...toLimitDecision(createUncountedDecision(rule, admitted), rule),
-        ...(admitted && { receipt: `${rule.version}.${named.hash}.${NO_RESERVATION_TICKET}` }),
-      });
-      if (isAllowed !== undefined) return decideUncounted(isAllowed);
+      const receipt = `${rule.version}.${named.hash}.${NO_RESERVATION_TICKET}`;
+      if (isAllowed !== undefined)
+        return {
+          ...toLimitDecision(createUncountedDecision(rule, isAllowed), rule),
+          ...(isAllowed && { receipt }),
+        };
       const isEnforced = this.#keys.isEnforced(index);
       const isOutdated = (): boolean => this.#keys.getRuleChange(index)?.id !== named.change?.id;
-      const decision = await acquireSlot(this.#env, rule, named, {
+      const decision: LimitDecision = await acquireSlot(this.#env, rule, named, {
         ...options,
         ...(!isEnforced && { waitMs: 0 }),
         ...{ cost, since, isOutdated, ctx: this.#keys.background },
-      });
-      if (!decision.admitted && !isEnforced) return decideUncounted(true);
+      }).catch((error: unknown) => ({ ...this.#allowInOutage(request, error), receipt }));
+      if (!decision.admitted && !isEnforced) {
+        const { reason: _, retryAfterSeconds: __, ticket: ___, ...quota } = decision;
+        return { ...quota, admitted: true, receipt };
+      }
       if (decision.ticket === undefined || !isOutdated()) return decision;
     }
   }

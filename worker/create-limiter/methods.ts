@@ -382,12 +382,12 @@ async function adjustRequest(
     forgetRejection(session, session.keys.find(index, key, true) as NamedKey);
     return { ...fromLimitDecision(decision, rule), duplicate };
   }
-  // A local refund reports the quota under the rule's limit, not under the call's.
+  // The decision of a local refund has the rule's limit, and not the call's or the client's.
   const resolved = resolveSuppliedKey(
     session.limiter.keyExtractors[index] as KeyExtractor,
     key,
   ) as ResolvedKey;
-  const { rule: _, ...quota } = estimateLocalQuota(session.limiter, index, resolved.key, limit, calendar);
+  const { rule: _, ...quota } = estimateLocalQuota(session.limiter, index, resolved.key, stated, calendar);
   return { ...fromLimitDecision({ ...decision, ...quota }, rule), duplicate };
 }
 
@@ -417,7 +417,8 @@ async function command(
       if (stamp) session.limiter.clients.setListed(named.hash, true);
       if (action.kind === "block") await waitForBan(session, named, action.until);
       else if (action.kind !== "peek") forgetRejection(session, named);
-      return fromAccount(account, rule);
+      const isAllowed = !session.keys.isEnforced(index) || session.keys.checkAccessLists(index, keyText);
+      return fromAccount(account, rule, isAllowed);
     }),
   );
   return results[0] as LimitResult;

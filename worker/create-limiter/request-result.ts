@@ -9,8 +9,13 @@ function readResult(source: object): LimitResult | undefined {
   const decision = last?.requestContext.decision;
   if (decision === undefined) return undefined;
   const quotas: Quota[] = [];
-  for (let result = last; result !== undefined; result = result.previous)
-    quotas.unshift(...listQuotas(result.requestContext));
+  // A rule on trial must not lower the quota that an enforced rule reports.
+  const collect = (includesUnenforced: boolean): void => {
+    for (let result = last; result !== undefined; result = result.previous)
+      quotas.unshift(...listQuotas(result.requestContext, includesUnenforced));
+  };
+  collect(false);
+  if (quotas.length === 0) collect(true);
   return fromDecision(decision, quotas);
 }
 

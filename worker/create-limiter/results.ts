@@ -27,12 +27,13 @@ const SOURCES: Readonly<Record<DecisionSource, LimitResult["source"]>> = {
 /**
  * Returns a key's quota as far as this isolate knows it. A decision omits such a quota if the rule is in shadow mode, or if it has a
  * long window and the owner has not replied yet.
+ * @param limit `undefined` selects the plan under which this isolate began to count the key
  */
 export function estimateLocalQuota(
   { clients }: Limiter,
   index: number,
   key: KeyMessage,
-  limit: RequestLimit,
+  limit: RequestLimit | undefined,
   calendar: ClientCalendar | undefined,
 ): Quota {
   const now = epochMs(Date.now());
@@ -42,8 +43,14 @@ export function estimateLocalQuota(
   const slot = clients.table.lookup(hi, lo);
   const client = slot < 0 ? undefined : clients.getRecordAt(slot);
   const used = slot < 0 || client !== undefined ? 0 : clients.table.used(slot, now);
-  const limits = (clients.localLimits[index] as LocalLimits).forRequest(limit, undefined, now, calendar);
-  return estimateQuota({ ...createPart(limits, index), slot, hi, lo, client, used }, clients.table, now);
+  const planIndex = limit === undefined && slot >= 0 ? clients.table.getRuleIndex(slot) : index;
+  const limits = (clients.localLimits[planIndex] as LocalLimits).forRequest(
+    limit ?? "rule",
+    undefined,
+    now,
+    calendar,
+  );
+  return estimateQuota({ ...createPart(limits, planIndex), slot, hi, lo, client, used }, clients.table, now);
 }
 
 function toLimitQuota(rule: Rule, limit: number, remaining: number, resetAt: number): LimitQuota {
@@ -104,25 +111,34 @@ export function fromFailure(rules: readonly [Rule, ...Rule[]], env: Env): LimitR
   );
 }
 
-/** Describes a key's state after a command. */
-export function fromAccount(account: CommandResult, rule: Rule): LimitResult {
+/**
+ * Describes a key's state after a command.
+ * @param isAllowed set if the key's requests are allowed or rejected regardless of its account
+ */
+export function fromAccount(account: CommandResult, rule: Rule, isAllowed: boolean | undefined): LimitResult {
   const { limit, count, blockedUntil } = account;
   const resetAt = getResetAt(rule, account, epochMs(Date.now()));
   const capacity = limit === rule.limit ? getCapacity(rule) : limit;
-  const admitted = blockedUntil === null && limit > 0;
-  const rejection = {
-    reason: getOwnerReason(account, false),
-    ...(blockedUntil !== null && describeRetry(blockedUntil, epochMs(Date.now()))),
-  };
-  const quota = toLimitQuota(rule, limit, admitted ? capacity - count : 0, resetAt);
+  const hasQuota = blockedUntil === null && limit > 0 && isAllowed !== false;
+  const admitted = isAllowed ?? hasQuota;
+  const rejection =
+    isAllowed === false
+      ? { reason: "denied" as const }
+      : {
+          reason: getOwnerReason(account, false),
+          ...(blockedUntil !== null && describeRetry(blockedUntil, epochMs(Date.now()))),
+        };
+  const quota = toLimitQuota(rule, limit, hasQuota ? capacity - count : 0, resetAt);
   return buildResult({ admitted, how: "owner", ...(!admitted && rejection) }, quota);
 }
 
-/** For a request under a rule that may report no quota: returns this isolate's estimates for all of its rules. */
-export const quotaEstimators: WeakMap<RequestContext, () => readonly Quota[]> = new WeakMap();
+type QuotaEstimator = (includesUnenforced: boolean) => readonly Quota[];
 
-export function listQuotas(requestContext: RequestContext): readonly Quota[] {
+/** For a request under a rule that may report no quota: returns this isolate's estimates for its rules. */
+export const quotaEstimators: WeakMap<RequestContext, QuotaEstimator> = new WeakMap();
+
+export function listQuotas(requestContext: RequestContext, includesUnenforced = false): readonly Quota[] {
   const known = requestContext.decision?.quotas ?? [];
-  const estimates = quotaEstimators.get(requestContext)?.() ?? [];
+  const estimates = quotaEstimators.get(requestContext)?.(includesUnenforced) ?? [];
   return [...known, ...estimates.filter(({ rule }) => !known.some((quota) => quota.rule === rule))];
 }

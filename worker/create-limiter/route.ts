@@ -155,11 +155,15 @@ class RouteCallbacks<Env, Context> implements MiddlewareCallbacks<Env, Context> 
         );
       },
       onResolved({ indexes, enforced }, current) {
-        if (!enforced.some(({ window }) => isLongWindow(window))) return;
+        const isUnenforced = enforced.length === 0 && indexes.length > 0;
+        if (!isUnenforced && !enforced.some(({ window }) => isLongWindow(window))) return;
         const requested = current.copy();
-        quotaEstimators.set(requestContext, () =>
+        quotaEstimators.set(requestContext, (includesUnenforced) =>
           indexes
-            .filter((index) => enforced.includes(limiter.rules[index] as Rule))
+            .filter((index) => {
+              const rule = limiter.rules[index] as Rule;
+              return includesUnenforced ? !rule.isCandidate : enforced.includes(rule);
+            })
             .map((index) =>
               estimateLocalQuota(
                 limiter,
