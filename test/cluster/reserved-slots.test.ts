@@ -27,24 +27,18 @@ const { site } = await startWorkers(
 const reserve = async (afterMinutes: number, ...args: unknown[]): Promise<unknown> =>
   (await fetch(`${site}`, { method: "POST", body: JSON.stringify({ afterMinutes, args }) })).json();
 
-it("keeps the slot for a hold_max above the usual two minutes", async () => {
-  expect(await reserve(0, "long", "a")).toBe(true);
-  expect(await reserve(10, "long", "a")).toBe(false);
-  expect(await reserve(11, "long", "a")).toBe(true);
-});
-
-it("frees the slot after a hold_max below the usual two minutes", async () => {
-  expect(await reserve(0, "short", "b")).toBe(true);
-  expect(await reserve(1.1, "short", "b")).toBe(true);
-});
-
-it("keeps the slot for at most an hour", async () => {
-  expect(await reserve(0, "longest", "c")).toBe(true);
-  expect(await reserve(50, "longest", "c")).toBe(false);
-  expect(await reserve(11, "longest", "c")).toBe(true);
-});
-
-it("prefers the option hold", async () => {
-  expect(await reserve(0, "long", "d", { hold: "5m" })).toBe(true);
-  expect(await reserve(6, "long", "d")).toBe(true);
-});
+it.each([
+  { rule: "short", options: {}, takenAt: 0.2, freeAt: 1.1 },
+  { rule: "long", options: {}, takenAt: 10, freeAt: 21 },
+  { rule: "long", options: { hold: "5m" }, takenAt: 3, freeAt: 6 },
+  { rule: "longest", options: {}, takenAt: 50, freeAt: 61 },
+])(
+  "$rule with $options: the slot is taken after $takenAt minutes, and free after $freeAt",
+  async ({ rule, options, takenAt, freeAt }) => {
+    // A rejection leaves a timer in the owner, and a Durable Object's clock cannot jump past a timer. So each check has its own key.
+    const [early, late] = [`early ${takenAt}`, `late ${takenAt}`];
+    for (const key of [early, late]) expect(await reserve(0, rule, key, options)).toBe(true);
+    expect(await reserve(takenAt, rule, early)).toBe(false);
+    expect(await reserve(freeAt - takenAt, rule, late)).toBe(true);
+  },
+);
