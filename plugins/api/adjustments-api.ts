@@ -4,7 +4,7 @@
  */
 import type { Env } from "../../platform/env.ts";
 import type { Adjustment } from "../../shared/protocol/commands.ts";
-import { roundCost } from "../../shared/rules/cost.ts";
+import { ceilCost, roundCost } from "../../shared/rules/cost.ts";
 import { resolveAnchor } from "../../worker/calls/anchor.ts";
 import { BadRequest } from "../../worker/calls/errors.ts";
 import type { NamedKey } from "../../worker/calls/named-key.ts";
@@ -35,7 +35,7 @@ export class AdjustmentsApi {
     const { amount, idempotencyKey, who, ...client } = parseAdjustment(type, input);
     const { index, rule } = this.#rules.resolve(client);
     const { key, plan } = client;
-    const cost = type === "refund" ? roundCost(rule.cost * Math.ceil(amount)) : amount;
+    const cost = type === "refund" ? roundCost(rule.cost * ceilCost(amount)) : amount;
     // An operator may have copied the key from a list or a report. Otherwise `key=bob` would adjust another client than bob.
     const displayed = this.#keys.find(index, key, false);
     const request = {

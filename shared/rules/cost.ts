@@ -2,11 +2,17 @@
 import { LIMIT_MAX } from "./rule-schema.ts";
 
 /**
+ * Rounds a cost up, but ignores floating-point noise: `0.07 * 100` is 7.000000000000001, and must not cost 8. The relative
+ * tolerance covers large costs, and the absolute one covers sums and differences of prices. A positive cost is at least 1.
+ */
+export const ceilCost = (cost: number): number => Math.ceil(cost > 1 ? cost * (1 - 1e-15) - 1e-9 : cost);
+
+/**
  * Rounds a cost up. No limit covers more than LIMIT_MAX, so a larger cost is rejected whatever its size. The cap
  * keeps such a cost a safe integer.
  */
-export const roundCost = (cost: number): number => Math.min(Math.ceil(cost), LIMIT_MAX + 1);
+export const roundCost = (cost: number): number => Math.min(ceilCost(cost), LIMIT_MAX + 1);
 
 /** Parses a number such as `25`, `24.5` or `2.5e3`, and rounds it up. Returns NaN for any other text. */
 export const parseCostText = (text = ""): number =>
-  /^\d+(\.\d+)?(e[+-]?\d+)?$/i.test(text) ? Math.ceil(Number(text)) : Number.NaN;
+  /^\d+(\.\d+)?(e[+-]?\d+)?$/i.test(text) ? ceilCost(Number(text)) : Number.NaN;

@@ -9,7 +9,7 @@ import { type HiddenIpCause, readCaller } from "../request/caller.ts";
 import { getPartValue, hasConflictingValues, type KeyPart, parseKeyPart } from "../request/key-parts.ts";
 import { escapeKeyValue } from "../request/key-text.ts";
 import { isPreflight } from "../request/preflight.ts";
-import { parseCostText, roundCost } from "./cost.ts";
+import { ceilCost, parseCostText, roundCost } from "./cost.ts";
 import type { Rule } from "./rule.ts";
 
 /** The key and cost of a request, by rule index. */
@@ -264,6 +264,6 @@ export class ParsedRequest implements CountedRequest {
     const extractor = this.#extractors[ruleIndex] as KeyExtractor;
     const factor = typeof this.#cost === "number" ? this.#cost : this.#cost(ruleIndex);
     const cost = extractor.cost ?? extractor.getCost(this.#attributes as RequestAttributes);
-    return factor === 1 ? cost : roundCost(cost * Math.ceil(factor));
+    return factor === 1 ? cost : roundCost(cost * ceilCost(factor));
   }
 }

@@ -25,6 +25,7 @@ import { CONFIGURED_ALGORITHM_NAMES, DEFAULT_ALGORITHM } from "../algorithms/tab
 import { CALENDAR_UNITS, isTimeZone } from "../calendar.ts";
 import { type DurationMs, formatDuration } from "../time.ts";
 import * as v from "../validator/index.ts";
+import { ceilCost } from "./cost.ts";
 import { choiceField, field, formatChoices, jsonSchema } from "./field.ts";
 import { RULE_PATH_MAX } from "./path-pattern.ts";
 import {
@@ -421,7 +422,7 @@ export const costHold = field(v.optional(positiveSchema), "an integer from 1 to 
 
 const COST_FIELDS = { by: costBy, max: costMax, hold: costHold };
 
-const fixedCostSchema = v.pipe(v.number(), v.gtValue(0), v.maxValue(LIMIT_MAX), v.transform(Math.ceil));
+const fixedCostSchema = v.pipe(v.number(), v.gtValue(0), v.maxValue(LIMIT_MAX), v.transform(ceilCost));
 
 /**
  * How much of the limit one request uses, rounded up. A request is allowed only if its whole cost fits.

@@ -4,7 +4,7 @@
  */
 
 import type { Env } from "../../platform/env.ts";
-import { roundCost } from "../../shared/rules/cost.ts";
+import { ceilCost, roundCost } from "../../shared/rules/cost.ts";
 import { resolveAnchor } from "./anchor.ts";
 import { toLimitDecision, toRuleQuota } from "./limit-decision.ts";
 import {
@@ -74,7 +74,7 @@ export class RequestsApi {
   /** Settles a reservation. A second call changes nothing. */
   async settle(input: unknown): Promise<SettlementResult> {
     const { receipt, cost } = parseSettlement(input);
-    return { found: await this.#operations.settle(receipt, cost && Math.ceil(cost)) };
+    return { found: await this.#operations.settle(receipt, cost && ceilCost(cost)) };
   }
 
   /** Returns what `limit` would return. Calls the key's owner, and charges nothing. */
@@ -99,7 +99,7 @@ export class RequestsApi {
       rule,
       key,
       calendar: resolveAnchor(rule, request.anchor),
-      cost: Math.sign(cost) * roundCost(rule.cost * Math.ceil(Math.abs(cost))),
+      cost: Math.sign(cost) * roundCost(rule.cost * ceilCost(Math.abs(cost))),
     };
   }
 

@@ -4,7 +4,7 @@ import { quote } from "../../shared/quote.ts";
 import { ClientAddress } from "../../shared/request/address.ts";
 import { readCaller } from "../../shared/request/caller.ts";
 import type { TrustedProxies } from "../../shared/request/proxies.ts";
-import { roundCost } from "../../shared/rules/cost.ts";
+import { ceilCost, roundCost } from "../../shared/rules/cost.ts";
 import type { KeyExtractor } from "../../shared/rules/request-key.ts";
 import { isTable, WINDOW_MAX, WINDOW_MIN } from "../../shared/rules/rule-schema.ts";
 import { type DurationMs, durationMs, formatDuration, parseDuration } from "../../shared/time.ts";
@@ -43,8 +43,8 @@ export function checkOptions(
  * @param max by default a cost of any size is valid, because it may come from a client. Its request is then rejected.
  */
 export function parseCost(cost: unknown, min: 0 | 1, max?: number): number {
-  if (typeof cost === "number" && cost >= 0 && cost <= (max ?? Number.MAX_VALUE) && Math.ceil(cost) >= min)
-    return Math.ceil(cost);
+  if (typeof cost === "number" && cost >= 0 && cost <= (max ?? Number.MAX_VALUE) && ceilCost(cost) >= min)
+    return ceilCost(cost);
   const hint = typeof cost === "number" && cost < 0 ? " (use refund to give cost back)" : "";
   throw createArgumentError(
     "cost",
