@@ -190,6 +190,7 @@ function toDashboardAnnouncement(announcement: RetainedAnnouncement): LiveAnnoun
     claimedBy: announcement.claimedBy ?? null,
     claimedUntil: announcement.claimedUntil || null,
     blockedUntil: later(announcement.overLimitUntil, announcement.bannedUntil) || null,
+    ...(announcement.bannedUntil > 0 && { bannedUntil: announcement.bannedUntil }),
     released: announcement.released === true,
   };
 }

@@ -121,6 +121,8 @@ export interface LiveAnnouncement {
   readonly claimedBy: string | null;
   readonly claimedUntil: number | null;
   readonly blockedUntil: number | null;
+  /** The end of a manual or automatic ban, if there is one. Hubs of older releases omit it. */
+  readonly bannedUntil?: number;
   /** True if a block was lifted manually. */
   readonly released: boolean;
 }

@@ -222,9 +222,11 @@ describe("a live page", () => {
     // What the first announcement set off may come once more.
     if (news2.news[0]?.version === 1) news2 = await page.next("news");
     expect([news2.standing, news2.news]).toEqual([false, [{ ...told, version: 2, blockedUntil: time }]]);
-    await hub.announce(encodeAnnouncements([{ ...news, version: 3, released: true }]));
+    await hub.announce(encodeAnnouncements([{ ...news, version: 3, barredMs: claimedMs }]));
+    expect((await page.next("news")).news).toMatchObject([{ version: 3, bannedUntil: time }]);
+    await hub.announce(encodeAnnouncements([{ ...news, version: 4, released: true }]));
     const released = await page.next("news");
-    expect(released.news).toMatchObject([{ version: 3, key: HASH, blockedUntil: null, released: true }]);
+    expect(released.news).toMatchObject([{ version: 4, key: HASH, blockedUntil: null, released: true }]);
     await hub.report(reportOf(2, 20));
     expect((await page.next("counts")).pops[0]?.unlimited).toBe(20);
     expect((await hub.story(RULE, HASH.slice(0, 16))).map(({ what, pop }) => [what, pop])).toEqual([

@@ -2,6 +2,7 @@
 
 import { isForever } from "../../../shared/forever.ts";
 import type { LiveClient } from "../../../shared/protocol/dashboard-stream.ts";
+import { AnnouncedBans } from "./announced-bans.ts";
 import type { LimitedRow } from "./denial-history.ts";
 import { formatCount, formatTimeLeft } from "./format.ts";
 import { formatAuthor, formatCurrentWindow, formatTimeOfDay, formatTimes } from "./phrases.ts";
@@ -30,7 +31,7 @@ const matchesClient =
  * @param accounts the owners' replies; empty if the owners are unreachable
  */
 export function describeClientStatus(
-  { rules, everywhere: globalView }: Pick<State, "rules" | "everywhere">,
+  { rules, claims, everywhere: globalView }: Pick<State, "rules" | "claims" | "everywhere">,
   limited: readonly LimitedRow[],
   client: SelectedClient,
   accounts: LiveClient["accounts"],
@@ -39,7 +40,10 @@ export function describeClientStatus(
   const row = limited.find(matchesClient(client));
   const account = accounts.toSorted((a, b) => b.count - a.count || b.epoch - a.epoch)[0];
   const until = Math.max(row?.until ?? 0, account?.blockedUntil ?? 0, account?.retryAt ?? 0);
-  const by = row?.blocked === undefined ? "" : `, banned by ${formatAuthor(row.blocked)}`;
+  const isBanned =
+    (account?.bannedUntil ?? new AnnouncedBans({ rules, claims }, now).getEnd(client) ?? 0) > now;
+  const by =
+    row?.blocked !== undefined ? `, banned by ${formatAuthor(row.blocked)}` : isBanned ? ", now banned" : "";
   if (row?.blocked !== undefined && row.denied === 0)
     return `banned by ${formatAuthor(row.blocked)} since ${formatTimeOfDay(row.since, now)}${formatNextTry(until, now)}`;
   if (row !== undefined)
@@ -50,8 +54,7 @@ export function describeClientStatus(
   const rule = Array.from(rules.values()).find(({ name }) => name === client.rule);
   const used =
     `${formatCount(account.count)} of ${formatCount(account.limit)} ${rule === undefined ? "" : formatCurrentWindow(rule)}`.trim();
-  if ((account.bannedUntil ?? 0) > now)
-    return `banned under ${client.rule}, ${used}${formatNextTry(until, now)}`;
+  if (isBanned) return `banned under ${client.rule}, ${used}${formatNextTry(until, now)}`;
   if (until > now || isLimited) return `limited by ${client.rule}, ${used}${formatNextTry(until, now)}`;
   return `${account.count > 0 ? "allowed" : "not limited"}, ${used}`;
 }

@@ -2,6 +2,7 @@
 import type { ManualChangeView } from "../../../shared/protocol/dashboard-stream.ts";
 import type { ActiveManualChange } from "../logic/global-view.ts";
 import type { OutlierReason } from "../logic/limited-summary.ts";
+import { AnnouncedBans } from "./announced-bans.ts";
 import { listManualChanges, UNBLOCKING_CHANGES } from "./denial-history.ts";
 import type { ClientLine, GroupLine, LimitedLine } from "./limited-overview.ts";
 import type { ClientRow, Overview } from "./overview.ts";
@@ -51,6 +52,8 @@ interface Changes {
   readonly latest: ReadonlyMap<string, ManualChangeView>;
   readonly bans: ReadonlyMap<string, ActiveManualChange>;
   readonly overrides: ReadonlyMap<string, ActiveManualChange>;
+  /** `undefined` for a time in the past. */
+  readonly announced: AnnouncedBans | undefined;
 }
 
 /** Returns the active ban of a group, if there is one. */
@@ -80,9 +83,10 @@ export function buildTableRows(
     latest: new Map(newestLast.map((change) => [getId(change), change])),
     bans: indexChanges("block"),
     overrides: indexChanges("override"),
+    announced: snapshot && new AnnouncedBans(state, snapshot.now),
   };
   const limited = lines.map((line) =>
-    line.kind === "client" ? buildLimitedRow(line, changes) : buildGroupRow(line, changes, state),
+    line.kind === "client" ? buildLimitedRow(line, changes) : buildGroupRow(line, changes, state, lines),
   );
   if (snapshot === undefined) return limited;
   const listed = new Set(limited.map(({ id }) => id));
@@ -104,29 +108,39 @@ export function buildTableRows(
   return [...limited, ...nearest.map(({ row }) => row)];
 }
 
-function buildLimitedRow({ id, row, why: reason }: ClientLine, { latest, bans }: Changes): TableRow {
+function buildLimitedRow(
+  { id, row, why: reason }: ClientLine,
+  { latest, bans, announced }: Changes,
+): TableRow {
   const change = latest.get(id);
   const ban = bans.get(id);
   const isReleased =
     change !== undefined && UNBLOCKING_CHANGES.includes(change.what) && change.at >= row.last;
-  const status = ban !== undefined ? "banned" : isReleased ? "unblocked" : "over";
+  const bannedUntil = ban?.until ?? (isReleased ? undefined : announced?.getEnd(row));
+  const status = bannedUntil !== undefined ? "banned" : isReleased ? "unblocked" : "over";
   const limit = row.quota?.limit;
   return {
     ...{ id, target: { client: row }, rule: row.rule, status, reason, limit },
     used: status === "over" ? limit : undefined,
     ...{ rejected: row.denied, since: row.since, pops: row.pops.map(([pop]) => pop) },
-    until: status === "unblocked" ? undefined : Math.max(ban?.until ?? 0, row.until) || undefined,
+    until: status === "unblocked" ? undefined : Math.max(bannedUntil ?? 0, row.until) || undefined,
   };
 }
 
-function buildGroupRow(group: GroupLine, { bans }: Changes, { rules }: State): TableRow {
-  const [rule, ...plans] = [...rules.values()].filter(({ name }) => name === group.rule);
+function buildGroupRow(
+  group: GroupLine,
+  { bans, announced }: Changes,
+  state: State,
+  lines: readonly LimitedLine[],
+): TableRow {
+  const [rule, ...plans] = [...state.rules.values()].filter(({ name }) => name === group.rule);
   const ban = findGroupBan(bans.values(), group);
-  const banned = ban?.clients ?? 0;
+  const banned = ban?.clients ?? announced?.countInGroup(state, group, lines) ?? 0;
+  const status = ban !== undefined || banned > 0 ? "banned" : "over";
   return {
     ...{ id: group.id, target: { group }, rule: group.rule, since: group.since, until: ban?.until, pops: [] },
-    status: ban === undefined ? "over" : "banned",
-    ...(ban === undefined && plans.length === 0 && { used: rule?.limit, limit: rule?.limit }),
+    status,
+    ...(status === "over" && plans.length === 0 && { used: rule?.limit, limit: rule?.limit }),
     ...(banned > 0 && banned < group.clients && { banned }),
   };
 }
@@ -147,12 +161,14 @@ function buildBusyRow(
   const hasPlans = state.deployed.some(({ version, variantId }) => version === client.version && variantId);
   const ruleLimit = hasPlans || client.used > (rule?.limit ?? 0) ? undefined : rule?.limit;
   const limit = changes.overrides.get(id)?.limit ?? ruleLimit;
+  const bannedUntil = ban?.until ?? (isReset ? undefined : changes.announced?.getEnd(client));
   const usageStatus = getUsageStatus({ used, limit }, client.blockedUntil > 0 && !isReset);
   return {
     ...{ id: client.hash === null ? client.id : id, target: { client }, rule: client.rule, used, limit },
-    status: ban !== undefined ? "banned" : isReset && usageStatus === "allowed" ? "unblocked" : usageStatus,
+    status:
+      bannedUntil !== undefined ? "banned" : isReset && usageStatus === "allowed" ? "unblocked" : usageStatus,
     ...{
-      until: ban?.until ?? (usageStatus === "at-limit" ? client.blockedUntil || undefined : undefined),
+      until: bannedUntil ?? (usageStatus === "at-limit" ? client.blockedUntil || undefined : undefined),
       pops: client.where,
     },
   };

@@ -2,6 +2,7 @@
 import { describe, expect, it } from "vitest";
 import { formatUrlState, parseUrlState } from "../../../plugins/dashboard/page/address-bar.ts";
 import { describeClientStatus } from "../../../plugins/dashboard/page/client-status.ts";
+import { buildTableRows } from "../../../plugins/dashboard/page/client-table.ts";
 import {
   createCachedHistory,
   listDenialPeriods,
@@ -10,8 +11,12 @@ import {
   mergeHistory,
 } from "../../../plugins/dashboard/page/denial-history.ts";
 import { estimateOverLimit } from "../../../plugins/dashboard/page/estimate.ts";
+import { getCurrentOverview } from "../../../plugins/dashboard/page/limited-overview.ts";
+import { buildOverview } from "../../../plugins/dashboard/page/overview.ts";
 import { createState, type State } from "../../../plugins/dashboard/page/state.ts";
 import { applyMessage } from "../../../plugins/dashboard/page/state-updates.ts";
+import { LimitedClientSet } from "../../../plugins/metrics/logic/limited-client-set.ts";
+import { parseTag } from "../../../shared/keys/key.ts";
 import type {
   DenialPeriodView,
   HistoryView,
@@ -19,6 +24,7 @@ import type {
   LiveRule,
   ManualChangeView,
 } from "../../../shared/protocol/dashboard-stream.ts";
+import { epochMs, NEVER } from "../../../shared/time.ts";
 
 const T0 = Date.UTC(2026, 10, 25, 12);
 const HASH = "5f".repeat(16);
@@ -53,6 +59,57 @@ function stateWith(...messages: readonly LimitedClients[]): State {
 
 const shown = (state: State, now = T0 + 12_000) =>
   listLimitedNow(state, now).map(({ key, denied, pops }) => [key, denied, pops.map(([pop]) => pop).join()]);
+
+describe("an automatic ban", () => {
+  const NOW = T0 + 12_000;
+  function announce(state: State, hashes: readonly string[], bannedUntil?: number): void {
+    const news = hashes.map((hash) => ({
+      ...{ rule: RULE.version, key: hash, hash, epoch: 1, version: 1, claimedBy: null, claimedUntil: null },
+      ...{ blockedUntil: T0 + 600_000, released: false, ...(bannedUntil !== undefined && { bannedUntil }) },
+    }));
+    applyMessage(state, { kind: "news", at: NOW, standing: false, news });
+  }
+  function listRows(state: State) {
+    const { lines } = getCurrentOverview(state, listLimitedNow(state, NOW), NOW);
+    return buildTableRows(state, lines, buildOverview(state, undefined, NOW));
+  }
+
+  it.each([
+    [T0 + 600_000, "banned"],
+    [NOW, "over"],
+    [undefined, "over"],
+  ])("that ends at %s gives a rejected client the status %s", (bannedUntil, status) => {
+    const state = stateWith(limited("weur", [episode({})]));
+    announce(state, [HASH], bannedUntil);
+    expect(listRows(state)).toMatchObject([{ status }]);
+    const client = { rule: "login", hash: HASH, key: HASH, others: [] };
+    const sentence = describeClientStatus(state, listLimitedNow(state, NOW), client, [], NOW);
+    expect(sentence.includes("banned")).toBe(status === "banned");
+  });
+
+  it("is shown for a client that has not been rejected yet", () => {
+    const state = stateWith();
+    announce(state, [HASH], T0 + 600_000);
+    expect(listRows(state)).toMatchObject([{ status: "banned", until: T0 + 600_000 }]);
+  });
+
+  it.each([
+    [0, { status: "over" }],
+    [30, { status: "banned", banned: 30 }],
+    [40, { status: "banned" }],
+  ])("of %i in a group of 40 clients gives it %j", (count, expected) => {
+    const hashes = Array.from({ length: 40 }, (_, index) => index.toString(16).padStart(2, "0").repeat(16));
+    const set = new LimitedClientSet();
+    for (const [id, hash] of hashes.entries())
+      set.recordDenial(parseTag(hash), epochMs(T0 + 600_000), epochMs(T0), () => ({
+        ...{ hash, id, regular: 0, texts: [RULE.version, "", "", "", ""] },
+      }));
+    const state = stateWith();
+    applyMessage(state, { kind: "roster", region: "weur", ...set.getDelta(NEVER, epochMs(T0)) });
+    announce(state, hashes.slice(0, count), T0 + 600_000);
+    expect(listRows(state).map(({ status, banned }) => ({ status, banned }))).toEqual([expected]);
+  });
+});
 
 describe("a client that is denied", () => {
   it("is one line with the sum of all regions, at the POPs where it was", () => {

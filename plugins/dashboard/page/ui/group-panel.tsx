@@ -4,7 +4,7 @@ import { useState } from "preact/hooks";
 import { formatKey } from "../../../../shared/keys/display.ts";
 import { changeGroup, type GroupAction } from "../actions.ts";
 import type { ActionDuration } from "../admin.ts";
-import { findGroupBan } from "../client-table.ts";
+import { buildTableRows, findGroupBan } from "../client-table.ts";
 import { formatCount, pluralize } from "../format.ts";
 import type { GroupLine } from "../limited-overview.ts";
 import { formatAuthor, formatQuota, formatTimeOfDay, formatUntil } from "../phrases.ts";
@@ -27,13 +27,15 @@ export function GroupPanel({ selected }: { readonly selected: GroupLine }): VNod
   const group = line?.kind === "group" ? line : selected;
   const { rule, common, clients, since } = group;
   const ban = findGroupBan(model.activeChanges, group);
+  const rows = buildTableRows(store.state, model.shown.lines, store.past ? undefined : model.snapshot);
+  const row = rows.find(({ id }) => id === selected.id);
   const quota = model.rules.get(rule);
   return (
     <Panel
       title={pluralize(clients, "similar client")}
       subtitle={
         <>
-          {(ban || line) && <StatusPill status={ban ? "banned" : "over"} />} Rule <b>{rule}</b>
+          {row ? <StatusPill {...row} /> : ban && <StatusPill status="banned" />} Rule <b>{rule}</b>
         </>
       }
     >
