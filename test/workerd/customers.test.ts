@@ -186,6 +186,27 @@ describe("customerOf", () => {
     expect(logged()).toEqual([]);
   });
 
+  it.each([[RULES], [[ruleOf({ limit: 3, threshold: 1 })]]])(
+    "with a number in a string is logged once, and the rule's limit holds",
+    async (rules) => {
+      const logged = faults();
+      expect(await passing(siteOf({ rules, customerOf: () => ({ key: "ann", limit: "500" }) }))).toBe(3);
+      expect(logged()).toEqual([expect.stringContaining('returned the limit "500", which is a string')]);
+    },
+  );
+
+  it.each([
+    ["500", { "500": 6 }, 6],
+    ["1", { "2": 6 }, 3],
+    ["4711", { like: { "47*": 6 } }, 6],
+    ["free", { pro: 6 }, 3],
+  ])("with the plan %j is not logged if the plans are %j", async (limit, plans, admitted) => {
+    const logged = faults();
+    const rules = [ruleOf({ limit: 3, threshold: 1, limits: { by: "code", ...plans } })];
+    expect(await passing(siteOf({ rules, customerOf: () => ({ key: "ann", limit }) }))).toBe(admitted);
+    expect(logged()).toEqual([]);
+  });
+
   it("with a fractional limit is logged, and gets the next integer", async () => {
     const logged = faults();
     expect(await passing(siteOf({ customerOf: () => ({ key: "ann", limit: 4.5 }) }))).toBe(5);

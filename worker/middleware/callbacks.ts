@@ -1,4 +1,5 @@
 /** The callbacks among the options of `withRateLimit`, `rateLimiter` and itty-router's `rateLimit`. */
+import { quote } from "../../shared/quote.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import type { CountingOverrides, Limiter } from "../limiter.ts";
 import type { RequestContext } from "../request-context.ts";
@@ -162,6 +163,11 @@ export class Callbacks<Env, Context> implements MiddlewareCallbacks<Env, Context
         // A candidate rule tests its own limit, so the customer's limit does not apply.
         if (customer === undefined || rule.isCandidate) return { key, calendar };
         const { limit = null } = customer;
+        if (typeof limit === "string" && isMistakenLimit(limit, requestContext.config.limiter?.rules))
+          this.#runner.report(
+            "customerOf",
+            `returned the limit ${quote(limit)}, which is a string and so names a plan. Convert it with Number()`,
+          );
         if (limit === null || typeof limit === "string") return { key, limit, calendar };
         // The key applies even if the limit is invalid. Otherwise the customer would get a new counter for each IP address.
         return { key, limit: this.#runner.checkLimit("customerOf", limit, rule), calendar };
@@ -191,6 +197,10 @@ export class Callbacks<Env, Context> implements MiddlewareCallbacks<Env, Context
     return onDenied && this.#runner.awaitResponse(async () => onDenied(denied, request, env, ctx));
   }
 }
+
+/** True for a number in a string, unless the application uses numbers as the names of its plans. */
+const isMistakenLimit = (limit: string, rules: readonly Rule[] = []): boolean =>
+  /^\s*[\d.]+\s*$/.test(limit) && !rules.some(({ plan }) => /^\d/.test(plan?.like ?? plan?.name ?? ""));
 
 /** `limit` and `anchor` are validated later, against the rule. */
 function isCustomer(value: unknown): value is Customer | typeof REFUSE {
