@@ -183,6 +183,8 @@ function addQuotaHeaders(
   style: ResolvedConfig["headers"],
   now: EpochMs,
 ): void {
+  // A permanent ban has no reset. Its end in the year 9999 would overflow a client's timer, which then fires at once.
+  if (quotas.some(({ resetAt }) => isForever(resetAt))) return;
   if (style === "draft-10" || style === "both" || style === "near") {
     headers["RateLimit-Policy"] = formatPolicyHeader(quotas, now);
     headers.RateLimit = formatRateLimitHeader(quotas, now);

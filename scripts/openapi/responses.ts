@@ -47,7 +47,10 @@ const key = describe(
 );
 const hash = describe(text, "The hash of the key.");
 const limit = describe(long, "The limit that applies to the client.");
-const reset = describe(long, "When the quota resets.");
+const reset = describe(
+  long,
+  "When the quota resets. For a permanently banned client, this can be a time in the year 9999.",
+);
 const blockedUntil = describe(
   v.nullable(long),
   "When the client is allowed again. Null if it is neither banned nor over its limit.",

@@ -276,6 +276,8 @@ describe("a permanent entry", () => {
       for (const ip of [banned, banned, closed, closed]) {
         const response = await isolate.visit(`/${rule}`, ip);
         expect([response.status, response.headers.get("Retry-After")]).toEqual([429, null]);
+        // A reset in the year 9999 would overflow a client's timer, which then fires at once.
+        expect(response.headers.get("RateLimit") ?? "").not.toMatch(/t=\d{9}/);
         if (ip === banned)
           expect(await response.json()).toMatchObject({ detail: "You are blocked permanently." });
       }

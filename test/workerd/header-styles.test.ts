@@ -1,6 +1,8 @@
 /** `HEADERS`: which fields tell a client of its quota, on what is admitted and on what is denied. */
 import { parseDictionary, parseList } from "structured-headers";
 import { describe, expect, it } from "vitest";
+import { HEADER_STYLES } from "../../shared/headers.ts";
+import { clientAt } from "./fresh-api.ts";
 import { freshWorker, ruleOf } from "./fresh-worker.ts";
 
 const DRAFT = ["ratelimit", "ratelimit-policy"];
@@ -40,6 +42,16 @@ describe.each([
     await worker.fetch("/a");
     expect((await worker.fetch("/a")).headers.get("Retry-After")).toMatch(/^[1-9]\d*$/);
   });
+});
+
+// A reset in the year 9999 would overflow a client's timer, which then fires at once.
+it.each(HEADER_STYLES)("HEADERS = %s reports no time to a permanently banned client", async (HEADERS) => {
+  const worker = await freshWorker({ RULES, HEADERS, ADMIN_TOKEN: "secret" });
+  await clientAt(worker, "secret").block("narrow", "203.0.113.9", "forever");
+  for (const response of [await worker.fetch("/"), await worker.fetch("/")]) {
+    expect(await response.json()).toMatchObject({ status: 429, detail: "You are blocked permanently." });
+    expect([response.headers.get("Retry-After"), told(response)]).toEqual([null, []]);
+  }
 });
 
 describe("near", () => {
