@@ -292,9 +292,9 @@ export class RateLimiterClient {
     return this.#adjust("/v1/refund", request);
   }
 
-  /** Resets a key's counter and lifts its block. */
-  async reset(rule: string, key: string): Promise<Done> {
-    return this.#command("/v1/reset", { rule, key }, SYNC_EXTRA_MS);
+  /** Resets a key's counter and lifts its block. A new `anchor` applies immediately. */
+  async reset(rule: string, key: string, { anchor }: Pick<LimitRequest, "anchor"> = {}): Promise<Done> {
+    return this.#command("/v1/reset", { rule, key, anchor }, SYNC_EXTRA_MS);
   }
 
   /** Bans a key for this many seconds or `"forever"`, regardless of its counter. */

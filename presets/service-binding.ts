@@ -99,9 +99,11 @@ export class RateLimiter extends WorkerEntrypoint<Env> {
     return (await this.#createApi()).accounts.inspect(rule, key);
   }
 
-  /** Resets a key's counter and lifts its block. */
-  reset(rule: string, key: string): Promise<readonly AccountState[]> {
-    return this.#applyManualChange({ what: "reset" }, rule, key, ({ accounts }) => accounts.reset(rule, key));
+  /** Resets a key's counter and lifts its block. A new `anchor` applies immediately. */
+  reset(rule: string, key: string, options?: Pick<LimitRequest, "anchor">): Promise<readonly AccountState[]> {
+    return this.#applyManualChange({ what: "reset" }, rule, key, ({ accounts }) =>
+      accounts.reset(rule, key, false, options?.anchor),
+    );
   }
 
   /** Bans a key for this many seconds, or `"forever"`. */

@@ -1,7 +1,7 @@
 /** The client and the API that it was made for: each reads what the other writes. */
 
 import { describe, expect, it } from "vitest";
-import { clientAt } from "./fresh-api.ts";
+import { clientAt, freshBinding } from "./fresh-api.ts";
 import { freshWorker, ruleOf } from "./fresh-worker.ts";
 
 const request = { rule: "test", key: "ip=203.0.113.9" };
@@ -78,6 +78,18 @@ describe("the client and the API", () => {
     expect(await client.reset("test", request.key)).toEqual({ kind: "done" });
     await look();
     expect(kinds).toEqual(["admitted", "denied", "admitted", "denied", "admitted"]);
+  });
+
+  it("pass the anchor of a reset, as the service binding does", async () => {
+    const bindings = { RULES: [{ name: "test", limit: 5, window: "year" }], KEY_SECRET: crypto.randomUUID() };
+    const client = clientAt(await freshWorker({ ...bindings, ADMIN_TOKEN: "secret" }), "secret");
+    const binding = await freshBinding(bindings);
+    const [first, second] = [Date.now() - 2 * 86_400_000, Date.now() - 86_400_000];
+    expect(await client.reset("test", "ann", { anchor: new Date(first) })).toEqual({ kind: "done" });
+    expect(await binding.reset("test", "ann")).toMatchObject([{ periodStart: first }]);
+    expect(await binding.reset("test", "ann", { anchor: second })).toMatchObject([{ periodStart: second }]);
+    expect(await client.reset("test", "ann", { anchor: "soon" })).toMatchObject({ kind: "failed" });
+    await expect(binding.reset("test", "ann", { anchor: "soon" })).rejects.toThrow("anchor: expected");
   });
 
   it("tell a wrong token from a rule that is not there", async () => {
