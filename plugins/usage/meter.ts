@@ -139,10 +139,14 @@ export class UsageMeter implements UsageRecorder, PendingUsage {
     return buffers.some(({ hasUnacked }) => hasUnacked) ? RESEND_INTERVAL : undefined;
   }
 
+  /** Returns one message for each rule and source, because a hub acknowledges only one source of a message. */
   getPendingMessages(): readonly string[] {
-    return Array.from(this.#buffers, ([rule, buffer]) => ({ rule, parts: buffer.takePartsToSend() }))
-      .filter(({ parts }) => parts.length > 0)
-      .map(stringifyRuleParts);
+    return [...this.#buffers].flatMap(([rule, buffer]) => {
+      const parts = buffer.takePartsToSend();
+      return Array.from(new Set(parts.map(({ source }) => source)), (source) =>
+        stringifyRuleParts({ rule, parts: parts.filter((part) => part.source === source) }),
+      );
+    });
   }
 
   /** Starts new parts, because a client was erased at this time. */
@@ -154,9 +158,9 @@ export class UsageMeter implements UsageRecorder, PendingUsage {
   onMessage(text: string): void {
     const cutAt = parseUsageCut(text);
     if (cutAt !== undefined) this.cut(cutAt);
-    const ackedSeqs = parseUsageAck(text);
-    if (ackedSeqs === undefined) return;
-    for (const [rule, buffer] of this.#buffers)
-      buffer.acknowledge(ackedSeqs[`${rule} ${buffer.source}`] ?? 0);
+    for (const [name, seq] of Object.entries(parseUsageAck(text) ?? {})) {
+      const [rule = "", source] = name.split(" ");
+      this.#buffers.get(rule)?.acknowledge(seq, source);
+    }
   }
 }

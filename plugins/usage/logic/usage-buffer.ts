@@ -4,7 +4,7 @@
  */
 import type { EpochMs } from "../../../shared/time.ts";
 import { CounterTable, type UsageIdentity } from "./counter-table.ts";
-import { SOURCE_HOURS } from "./ledger.ts";
+import { isHourExpired } from "./ledger.ts";
 import { foldIntoOthers, OTHERS } from "./others.ts";
 import { HOUR_MS, toEpochHour, type UsagePart, type UsagePartRow } from "./parts.ts";
 
@@ -28,10 +28,11 @@ const SEND_ROWS_MAX = 40_000;
 const UNACKED_ROWS_MAX = 100_000;
 
 /**
- * After this many hours without a part, the isolate takes a new source id. Collectors drop the old id a
- * little later, and would then wait for its first parts again.
+ * After this many hours without an acknowledged part, the isolate takes a new source id. A collector accepts a source's parts only in
+ * order, and only for 48 hours. Without a new id, one expired part would block all later parts. With it, every part can be delivered
+ * for at least 36 hours.
  */
-const SOURCE_RENEWAL_HOURS = SOURCE_HOURS - 12;
+const SOURCE_RENEWAL_HOURS = 12;
 
 /** A client whose usage is known only after its request. */
 export interface MeteredClient extends UsageIdentity {
@@ -54,9 +55,9 @@ export class UsageBuffer {
   /** True if a cut has closed a part that was not sent yet. */
   #hasUnsentCut = false;
   #seq = 0;
-  /** The hour of the last closed part. */
-  #lastPartHour = 0;
-  /** Unacknowledged parts, oldest first. */
+  /** The hour of the current source's last acknowledged part, or else of its first part. */
+  #confirmedHour = 0;
+  /** Unacknowledged parts, oldest first. They can belong to earlier sources. */
   #unacked: UsagePart[] = [];
 
   constructor(isolate: string) {
@@ -111,6 +112,7 @@ export class UsageBuffer {
         label === undefined ? [key, admitted, denied] : [key, admitted, denied, label],
     );
     this.#renewSource();
+    this.#dropExpiredSources();
     let freeRows = UNACKED_ROWS_MAX - this.#unackedRows;
     const rows = foldIntoOthers(allRows, () => freeRows-- > 0);
     for (let from = 0; from < rows.length; from += ROWS_MAX) {
@@ -132,12 +134,18 @@ export class UsageBuffer {
   }
 
   #renewSource(): void {
-    if (this.#seq > 0 && this.#hour - this.#lastPartHour >= SOURCE_RENEWAL_HOURS) {
+    if (this.#seq > 0 && this.#hour - this.#confirmedHour >= SOURCE_RENEWAL_HOURS) {
       this.#source = `${this.#isolate}.${this.#hour}`;
       this.#seq = 0;
-      this.#unacked = [];
     }
-    this.#lastPartHour = this.#hour;
+    if (this.#seq === 0) this.#confirmedHour = this.#hour;
+  }
+
+  /** Drops the parts that no collector accepts any more: an expired part, and the later parts of its source. */
+  #dropExpiredSources(): void {
+    for (const { source, hour } of this.#unacked)
+      if (isHourExpired(hour, this.#hour))
+        this.#unacked = this.#unacked.filter((part) => part.source !== source);
   }
 
   /** True if some usage has never been sent. */
@@ -161,9 +169,12 @@ export class UsageBuffer {
     });
   }
 
-  /** Drops the parts up to this sequence number, which a collector has stored. */
-  acknowledge(seq: number): void {
-    this.#unacked = this.#unacked.filter((part) => part.seq > seq);
+  /** Drops a source's parts up to this sequence number, which a collector has stored. */
+  acknowledge(seq: number, source: string = this.#source): void {
+    const isStored = (part: UsagePart): boolean => part.source === source && part.seq <= seq;
+    if (source === this.#source)
+      this.#confirmedHour = this.#unacked.findLast(isStored)?.hour ?? this.#confirmedHour;
+    this.#unacked = this.#unacked.filter((part) => !isStored(part));
   }
 
   get source(): string {
