@@ -155,6 +155,7 @@ export class HubRole implements HubCoreMethods {
     this.#broadcast(frames);
     const announcements = frames.flatMap((frame) => frame.announcements);
     this.#notify((observer) => observer.onDelivered?.(announcements));
+    this.#lists.saveTags(epochMs(Date.now()));
   }
 
   #broadcast(frames: readonly HubFrame[]): void {

@@ -24,6 +24,9 @@ const CACHE_ROW = "list-tags";
 /** The most tags that isolates receive. They take 0.9 MB in a frame, and 1.8 MB in the cache row, of at most 1 MiB and 2 MB. */
 export const LIST_TAGS_MAX = 100_000;
 
+/** The shortest interval between two writes of `saveTags`. Otherwise an import would rewrite the cache row 40 times a second. */
+const SAVE_INTERVAL_MS = 1_000;
+
 /** The end of each listed client's last entry, by its tag. */
 type TagEnds = Map<number, number>;
 
@@ -38,6 +41,7 @@ export class ListStore {
   readonly #ends: TagEnds;
   /** `undefined` if the tags have changed since they were last sent. */
   #version: TagVersion | undefined;
+  #nextSaveAt = 0;
 
   constructor({ kv }: { readonly kv: Kv }, now: EpochMs) {
     this.#kv = kv;
@@ -79,6 +83,13 @@ export class ListStore {
   #invalidate(): void {
     if (this.#version?.id) this.#kv.delete(CACHE_ROW);
     this.#version = undefined;
+  }
+
+  /** Writes the cache row if the tags have changed. If the hub hibernates without that row, it reads every entry when it wakes up. */
+  saveTags(now: EpochMs): void {
+    if (this.#version !== undefined || now < this.#nextSaveAt) return;
+    this.#nextSaveAt = now + SAVE_INTERVAL_MS;
+    this.getTags("", now);
   }
 
   has(key: string): boolean {

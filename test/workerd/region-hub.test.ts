@@ -120,6 +120,17 @@ describe.each([
     for (const { socket } of [watcher, stranger, returning]) socket.close();
   });
 
+  it("caches the changed list of bans before it hibernates, even if no isolate connects", async () => {
+    const hub = newHub();
+    const watcher = await watch(hub);
+    await watcher.next();
+    await hub.announce(encodeAnnouncements([blocked(1, 1, 3_600_000)]));
+    await watcher.next();
+    const cached = await runInDurableObject(hub, (_hub, { storage }) => storage.kv.get("list-tags"));
+    expect(cached).toMatchObject([{}, { size: 1 }]);
+    watcher.socket.close();
+  });
+
   it("remembers them also where no isolate has reported yet, when its alarm has looked", async () => {
     const hub = hubs.getByName("oc");
     await hub.announce(encodeAnnouncements([blocked(1, 1, 3_600_000)]));

@@ -91,6 +91,16 @@ describe.each([1_000, 10_000])("%d imported overrides", (count) => {
     expect([kv.reads, kv.writes]).toEqual([1, 0]);
   });
 
+  it("take one row when the hub wakes up after a change", () => {
+    const { kv, store } = fill(count);
+    store.saveTags(at(0));
+    store.record(retainAnnouncement(announce(count), at(5_000)), at(5_000));
+    store.saveTags(at(5_000));
+    [kv.reads, kv.writes] = [0, 0];
+    expect(new ListStore({ kv }, at(60_000)).getTags("", at(60_000))?.tags).toHaveLength(count + 1);
+    expect([kv.reads, kv.writes]).toEqual([1, 0]);
+  });
+
   it("take no record in an isolate, and leave the feed", () => {
     const clients = new ClientStore({
       isolate: "0".repeat(16),
@@ -107,6 +117,17 @@ describe.each([1_000, 10_000])("%d imported overrides", (count) => {
     expect([clients.listed.size, clients.table.size, [...clients.records()]]).toEqual([count, 0, []]);
     expect(feed.catchUp("", 0, at(BLOCK_TTL)).flatMap(({ announcements }) => announcements)).toEqual([]);
   });
+});
+
+it("writes the tags at most once a second during an import, and loses none of them", () => {
+  const { kv, store } = fill(0);
+  for (let client = 0; client < 100; client += 1) {
+    store.record(retainAnnouncement(announce(client), at(25 * client)), at(25 * client));
+    store.saveTags(at(25 * client));
+  }
+  // The row of the tags is written and deleted three times.
+  expect(kv.writes).toBe(100 + 2 * 3);
+  expect(new ListStore({ kv }, at(60_000)).getTags("", at(60_000))?.tags).toHaveLength(100);
 });
 
 it("sends at most as many tags as fit into one message", () => {
