@@ -193,7 +193,8 @@ const CLIENTS: readonly Operation[] = [
   },
   {
     ...{ route: "POST /v1/block", id: "block", permission: "admin", summary: "Ban a client" },
-    description: "Rejects all of the client's requests under this rule until the ban ends.",
+    description:
+      "Rejects all of the client's requests under this rule until the ban ends. The new ban replaces any current ban, even a longer or a permanent one.",
     body: json("BlockRequest", { ...CLIENT, seconds: 3_600, who: "Anna" }),
     result: showAccount({ blockedUntil: NOW + 3_600_000 }),
   },
