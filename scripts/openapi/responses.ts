@@ -76,7 +76,7 @@ const Decision = defineObject<HttpDecision>({
   limit,
   remaining: optional(
     long,
-    `${remainingText} `POST /v1/limit` omits the field in shadow mode. If the rule's window is longer than two minutes, the field can also be absent until the isolate has fetched the client's global counter.`,
+    `${remainingText} \`POST /v1/limit\` omits the field in shadow mode. If the rule's window is longer than two minutes, the field can also be absent until the isolate has fetched the client's global counter.`,
   ),
   reset,
   retryAfter: describe(
