@@ -23,19 +23,20 @@ const LOGIN = {
   lease: 0,
   grace: 0,
   spread: "off",
+  algorithm: "sliding-window",
 } as const;
 
 test("with the default mix", () => {
   expect(estimateRuleCost(LOGIN, DEFAULT_TRAFFIC_MIX)).toEqual({
     asks: 190_000, // 200,000 claimed − 10,000 blocked
-    // Of 10 requests a minute at three isolates e^(−3 s × 10 ÷ 3 min) = 0.846 have no other within 3 s that says when they were
-    // let in: so many more calls. And 200,000 ÷ 10 = 20,000 claims × 2 further isolates.
-    ownerRequests: 390_832,
+    // At 10 requests per minute, no request follows within 3 s to carry the report, so each causes two calls.
+    // Add 200,000 ÷ 10 = 20,000 claims × 2 further isolates.
+    ownerRequests: 420_000,
     hubMessages: 270_000, // (20,000 claims + 10,000 blocks) × 9 regions
-    rowsWritten: 430_832, // those and 2 × 20,000
-    // Requests (390,832 + 270,000 + 20,000 alarms) × $0.15 + rows × $1 + 390,832 rows read × $0.001, and
-    // 390,832 × 10 ms + 30,000 × 300 ms + 270,000 × 25 ms = 19,658 s × 0.128 GB × $12.50: all per million.
-    usd: 0.5648,
+    rowsWritten: 460_000, // those and 2 × 20,000
+    // Requests (420,000 + 270,000 + 20,000 alarms) × $0.15 + rows × $1 + 420,000 rows read × $0.001, and
+    // 420,000 × 10 ms + 30,000 × 300 ms + 270,000 × 25 ms = 19,950 s × 0.128 GB × $12.50: all per million.
+    usd: 0.5988,
   });
 });
 
@@ -76,9 +77,9 @@ test("costs are counted against the limit: fewer requests of a client fill a win
 test("with threshold = 1 every request asks, and nobody has anything to report", () => {
   expect(estimateRuleCost({ ...LOGIN, threshold: 1 }, DEFAULT_TRAFFIC_MIX)).toMatchObject({
     asks: 990_000,
-    ownerRequests: 1_950_832, // 800,000 × 2, and 190,000 × 1.846
+    ownerRequests: 1_980_000, // 800,000 × 2, and 190,000 × 2
     hubMessages: 830_000 * 9, // 800,000 clients of one request, 20,000 busy ones, 10,000 blocks
-    rowsWritten: 1_950_832 + 2 * 820_000,
+    rowsWritten: 1_980_000 + 2 * 820_000,
   });
 });
 
