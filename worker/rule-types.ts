@@ -73,7 +73,7 @@ export interface PlanOptions {
    */
   readonly by?: PlanSelector | undefined;
   /**
-   * Limits for the plans whose names match a case-insensitive pattern.
+   * Limits for the plans whose names match a pattern. `*` matches any characters, and case is ignored.
    *
    * An exact plan name takes precedence. Otherwise the first matching pattern applies.
    *
@@ -251,11 +251,12 @@ export interface RateRuleFields extends CommonRuleFields {
    */
   readonly window: Duration | "hour" | "day" | "week" | "month" | "year";
   /**
-   * The number of requests (or units of cost) at which an isolate contacts the key's Durable Object. Below
-   * it, requests are decided locally, with no added latency. A threshold of 1 makes the limit exact.
+   * The number of requests (or units of cost) at which an isolate contacts the key's Durable Object. A
+   * threshold of 1 makes the limit exact, and `"auto"` lets Onecount choose the threshold.
    *
-   * `"auto"` picks the highest threshold that keeps the overshoot within `excess_max`, based on how many
-   * isolates see the rule's busiest clients.
+   * Below the threshold, requests are decided locally, with no added latency. `"auto"` picks the highest
+   * threshold that keeps the overshoot within `excess_max`, based on how many isolates see the rule's busiest
+   * clients.
    *
    * Expects `"auto"` or an integer from 1 to the limit.
    *
@@ -385,7 +386,7 @@ export interface RateRuleFields extends CommonRuleFields {
    */
   readonly align?: "key" | "clock" | undefined;
   /**
-   * An older way to set `threshold` to 1. Use `threshold` instead.
+   * Only for older projects: another way to set `threshold` to 1.
    *
    * A number has the same effect as `true`. It cannot be combined with a token bucket or an automatic
    * threshold.
@@ -668,7 +669,7 @@ export interface CostDefinition {
    */
   readonly max: number;
   /**
-   * The cost that is reserved until the response reports the actual cost.
+   * The amount of quota that is reserved until the response reports the actual cost.
    *
    * Expects an integer from 1 to cost.max.
    *
@@ -945,7 +946,7 @@ export interface DenyActionDefinition {
    *
    * Expects a string of up to 4096 characters.
    *
-   * Default: problem details as JSON.
+   * Default: a JSON error that names the rule.
    * @example
    * ```ts
    * { action: { kind: "deny", body: "Slow down." } }

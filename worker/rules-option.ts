@@ -316,7 +316,7 @@ export interface RuleOption {
      */
     readonly by?: string | number | Readonly<Record<string, number | undefined>> | undefined;
     /**
-     * Limits for the plans whose names match a case-insensitive pattern.
+     * Limits for the plans whose names match a pattern. `*` matches any characters, and case is ignored.
      *
      * An exact plan name takes precedence. Otherwise the first matching pattern applies.
      *
@@ -358,11 +358,12 @@ export interface RuleOption {
    */
   readonly time_zone?: string | undefined;
   /**
-   * The number of requests (or units of cost) at which an isolate contacts the key's Durable Object. Below
-   * it, requests are decided locally, with no added latency. A threshold of 1 makes the limit exact.
+   * The number of requests (or units of cost) at which an isolate contacts the key's Durable Object. A
+   * threshold of 1 makes the limit exact, and `"auto"` lets Onecount choose the threshold.
    *
-   * `"auto"` picks the highest threshold that keeps the overshoot within `excess_max`, based on how many
-   * isolates see the rule's busiest clients.
+   * Below the threshold, requests are decided locally, with no added latency. `"auto"` picks the highest
+   * threshold that keeps the overshoot within `excess_max`, based on how many isolates see the rule's busiest
+   * clients.
    *
    * Expects `"auto"` or an integer from 1 to the limit.
    *
@@ -507,7 +508,7 @@ export interface RuleOption {
      */
     readonly max: number;
     /**
-     * The cost that is reserved until the response reports the actual cost.
+     * The amount of quota that is reserved until the response reports the actual cost.
      *
      * Expects an integer from 1 to cost.max.
      *
@@ -662,7 +663,7 @@ export interface RuleOption {
    */
   readonly align?: string | undefined;
   /**
-   * An older way to set `threshold` to 1. Use `threshold` instead.
+   * Only for older projects: another way to set `threshold` to 1.
    *
    * A number has the same effect as `true`. It cannot be combined with a token bucket or an automatic
    * threshold.
@@ -809,7 +810,7 @@ export interface RuleOption {
      *
      * Expects a string of up to 4096 characters.
      *
-     * Default: problem details as JSON.
+     * Default: a JSON error that names the rule.
      * @example
      * ```ts
      * { action: { kind: "deny", body: "Slow down." } }

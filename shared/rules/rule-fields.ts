@@ -262,7 +262,7 @@ export const limitsBy = field(
 );
 
 /**
- * Limits for the plans whose names match a case-insensitive pattern.
+ * Limits for the plans whose names match a pattern. `*` matches any characters, and case is ignored.
  * @remarks An exact plan name takes precedence. Otherwise the first matching pattern applies.
  * @example limits = { by = "header:x-tenant", like = { "acme-*" = 500 } }
  */
@@ -313,10 +313,11 @@ export const time_zone = field(
 );
 
 /**
- * The number of requests (or units of cost) at which an isolate contacts the key's Durable Object. Below it,
- * requests are decided locally, with no added latency. A threshold of 1 makes the limit exact.
- * @remarks `"auto"` picks the highest threshold that keeps the overshoot within `excess_max`, based on how
- * many isolates see the rule's busiest clients.
+ * The number of requests (or units of cost) at which an isolate contacts the key's Durable Object. A
+ * threshold of 1 makes the limit exact, and `"auto"` lets Onecount choose the threshold.
+ * @remarks Below the threshold, requests are decided locally, with no added latency. `"auto"` picks the highest
+ * threshold that keeps the overshoot within `excess_max`, based on how many isolates see the rule's busiest
+ * clients.
  * @default {@link THRESHOLD_DEFAULT}, but at most the limit or burst. In `createLimiter`, 1 if the limit is
  * 10 or less, or if the window is a calendar day, week, month or year.
  * Also 1 for a rule that queues requests.
@@ -414,7 +415,7 @@ export const costBy = field(
 export const costMax = field(positiveSchema, "a positive integer");
 
 /**
- * The cost that is reserved until the response reports the actual cost.
+ * The amount of quota that is reserved until the response reports the actual cost.
  * @default 1
  * @example cost = { by = "response-header:x-tokens", hold = 2, max = 10 }
  */
@@ -555,7 +556,7 @@ export const deadline = field(
 export const align = choiceField(["key", "clock"], "key");
 
 /**
- * An older way to set `threshold` to 1. Use `threshold` instead.
+ * Only for older projects: another way to set `threshold` to 1.
  * @remarks A number has the same effect as `true`. It cannot be combined with a token bucket or an automatic
  * threshold.
  * @example strict = true
@@ -640,7 +641,7 @@ export const actionStatus = field(v.optional(integer(400, 599), 429), "a status 
 
 /**
  * The response body of the rejection, if `kind` is `"deny"`.
- * @default problem details as JSON
+ * @default a JSON error that names the rule
  * @example action = { kind = "deny", body = "Slow down." }
  */
 export const actionBody = field(
