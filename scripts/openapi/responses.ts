@@ -158,7 +158,7 @@ const Account = defineObject<Omit<AccountState, "none" | "duplicate" | "remainin
   ),
   claimed: describe(
     flag,
-    "True if at least one isolate has reported the client's requests to the owner, or if the client has an override. Despite the field's name, the client may not be claimed yet.",
+    "For debugging. True if at least one isolate has reported the client's requests to the owner, or if the client has an override.",
   ),
   claimedBy: describe(text, "The data center that reported the client first, such as `LHR`."),
   lent: optional(
@@ -231,7 +231,10 @@ const Rule = defineObject<RuleSummary>({
   ),
   guarantee: describe(text, "A text that states how far a client can exceed the limit in the worst case."),
   version: describe(text, "The rule's id, under which its counters are stored."),
-  variantId: optional(text, "The id of this plan. Present if the rule's plans all have the same `version`."),
+  variantId: optional(
+    text,
+    "The id of this plan, which `ruleVersion` in a rule change refers to. Present if the rule's plans share one counter for each client.",
+  ),
 });
 
 const RuleChange = defineObject<AttributedRuleChange>({
