@@ -45,7 +45,8 @@ const formatField = (
   description = "",
 ): readonly string[] => [
   `\`${name}${isRequired ? "" : "?"}\``,
-  formatType(schema),
+  // The API accepts longer names than a rule can have, so the maximum length would mislead.
+  name === "rule" && schema.type === "string" ? "string" : formatType(schema),
   schema.default === undefined || description.includes("default")
     ? description
     : `${description} The default is \`${schema.default}\`.`,
