@@ -27,7 +27,7 @@ export interface RuleOption {
    *
    * Expects an object with any of path, methods, hosts, headers, query, country, asn and not, or false.
    *
-   * Default: all requests; in `createLimiter`, only where you name the rule, unless it is the only rule.
+   * Default: all requests, except in `createLimiter`.
    * @example
    * ```ts
    * { match: { path: "/login", methods: ["POST"] } }

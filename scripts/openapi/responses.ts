@@ -158,7 +158,7 @@ const Account = defineObject<Omit<AccountState, "none" | "duplicate" | "remainin
   ),
   claimed: describe(
     flag,
-    "For debugging. True if at least one isolate has reported the client's requests to the owner, or if the client has an override.",
+    "For debugging. True if at least one isolate has reported the client's requests to the owner, or if the client has an override. To list the clients that all isolates must report, use `GET /v1/claims` instead.",
   ),
   claimedBy: describe(text, "The data center that reported the client first, such as `LHR`."),
   lent: optional(

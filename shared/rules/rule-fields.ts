@@ -198,7 +198,7 @@ const MATCH_FIELDS = { ...CONDITION_FIELDS, not: matchNot };
 /**
  * The conditions that a request must meet for the rule to apply. With `false`, the rule applies only when your
  * code or an API call names it.
- * @default all requests; in `createLimiter`, only where you name the rule, unless it is the only rule
+ * @default all requests, except in `createLimiter`
  * @example match = { path = "/login", methods = ["POST"] }
  */
 export const match = field(

@@ -8,7 +8,7 @@ const TSCONFIG = {
     module: "esnext",
     moduleResolution: "bundler",
     lib: ["esnext"],
-    types: ["@cloudflare/vitest-pool-workers/types"],
+    types: ["@cloudflare/vitest-plugin/types"],
     strict: true,
     noEmit: true,
     allowJs: true,

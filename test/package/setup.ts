@@ -55,4 +55,9 @@ export function linkInto(folder: string): void {
     mkdirSync(dirname(path), { recursive: true });
     symlinkSync(join(ROOT, "node_modules", name), path);
   }
+  // This repository installs the package under its former name. The documentation uses the current one.
+  symlinkSync(
+    join(ROOT, "node_modules/@cloudflare/vitest-pool-workers"),
+    join(folder, "node_modules/@cloudflare/vitest-plugin"),
+  );
 }

@@ -46,7 +46,7 @@ const TERMS: Readonly<Record<string, RegExp>> = {
 
 /** These terms have their everyday meaning, or nearly so. */
 const EVERYDAY_TERMS = [
-  ...["Rule", "Client", "Cost", "Plan", "Operator", "Ban"],
+  ...["Rule", "Client", "Quota", "Token bucket", "Cost", "Plan", "Operator", "Ban"],
   ...["Key hash", "History", "Limiter", "HTTP API"],
 ];
 
