@@ -63,7 +63,7 @@ export interface ClientStoreOptions {
  * reservations in this record.
  */
 const isPinned = ({ sender, lease }: Client, now: EpochMs): boolean =>
-  sender.hasWaiters(now) || lease.hasReservations(now);
+  sender.hasWaiters(now) || lease.balance.hasReservations(now);
 
 /**
  * Returns true if another request would wait in vain. That is the case if the limit was just exhausted, and
@@ -181,7 +181,7 @@ export class ClientStore {
   #locate(part: RulePart, now: EpochMs): void {
     part.slot = this.table.findOrCreate(part.index, part.hi, part.lo, now);
     part.client = part.slot < 0 ? undefined : this.getRecordAt(part.slot);
-    if (part.client?.lease.shouldBeReplaced(now) && !isPinned(part.client, now)) {
+    if (part.client?.lease.balance.shouldBeReplaced(now) && !isPinned(part.client, now)) {
       this.table.remove(part.slot, now);
       this.#locate(part, now);
       return;
@@ -297,7 +297,7 @@ export class ClientStore {
     const counted =
       client === undefined
         ? used
-        : client.lease.getUsedOrReserved(now) + client.lease.getFallbackReserved(now);
+        : client.lease.balance.getUsedOrReserved(now) + client.lease.balance.getFallbackReserved(now);
     return queued + counted + cost <= capacity + (client?.lease.blocks.getTopUp(now) ?? 0);
   }
 
@@ -414,11 +414,11 @@ export class ClientStore {
       victim = client;
       // Prefer records known only from announcements. Otherwise a flood of claims elsewhere would evict the
       // state of this isolate's own clients.
-      if (client.lease.isAnnouncedOnly(now) || client.lease.knownUntil(now) <= now) break;
+      if (client.lease.balance.isAnnouncedOnly(now) || client.lease.knownUntil(now) <= now) break;
     }
     if (victim === undefined) return undefined;
     const { slot, lease } = victim;
-    if (lease.isAnnouncedOnly(now)) {
+    if (lease.balance.isAnnouncedOnly(now)) {
       // Nothing was allowed here, so leave no floor that would reduce the next client's local allowance.
       this.#drop(this.table.getRecordIndex(slot));
       this.table.link(slot, -1);

@@ -32,8 +32,8 @@ function estimateFromUsage(part: RulePart, table: ClientTable, now: EpochMs): Qu
     return buildQuota(
       limits,
       limit + topUp,
-      lease.getRemaining(capacity + topUp, now),
-      lease.getResetAt(now),
+      lease.balance.getRemaining(capacity + topUp, now),
+      lease.usage.estimate.getResetAt(now),
     );
   }
   // Another rule's client may have evicted the entry.

@@ -274,7 +274,7 @@ export class RequestDecider {
   #reserve(part: RulePart, request: UndecidedRequest, isOpen: boolean, now: EpochMs): void {
     const client = this.#getOrCreateRecord(part, request, now);
     if (client === undefined) return;
-    const until = client.lease.getReservableUntil(part.cost, now);
+    const until = client.lease.balance.getReservableUntil(part.cost, now);
     const reservation = client.lease.reserve(part.cost, until, isOpen);
     part.settled = { how: "credit", client, reservation };
   }
@@ -304,7 +304,7 @@ export class RequestDecider {
     ) {
       // Another rule's client may have evicted the record, and a reservation in it would never be read.
       if (client === undefined || client.slot < 0 || request.parts.length === 1) return undefined;
-      const reservation = client.lease.reserveForFallback(part.cost, after(now, WAIT_MAX));
+      const reservation = client.lease.balance.reserveForFallback(part.cost, after(now, WAIT_MAX));
       part.settled = { how: "degraded", cause, client, reservation };
       return undefined;
     }
@@ -436,7 +436,12 @@ export class RequestDecider {
     const until = after(now, isFree ? rule.window : durationMs(Math.min(RESPONSE_TIME_MAX, rule.window)));
     const reservation = isDenied(part)
       ? createPlaceholderReservation(cost)
-      : client.lease.reserveUntilResponse(cost, until, isFree ? "free" : "charge", settled?.reservation);
+      : client.lease.balance.reserveUntilResponse(
+          cost,
+          until,
+          isFree ? "free" : "charge",
+          settled?.reservation,
+        );
     const held = { part: { ...part, client }, client, reservation };
     return meter === undefined ? held : { ...held, user: meter.getUser(request.keyAndCost, part) };
   }

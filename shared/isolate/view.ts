@@ -52,7 +52,7 @@ export function* listClientStates(
 export function getAvailableAt(clients: ClientStore, slot: number, now: EpochMs): number {
   const floor = clients.getFloor(slot, now);
   const client = clients.getRecordAt(slot);
-  if (client !== undefined) return client.lease.getAvailable(floor, now);
+  if (client !== undefined) return client.lease.balance.getAvailable(floor, now);
   const { localAllowance } = clients.localLimits[clients.table.getRuleIndex(slot)] as LocalLimits;
   return Math.max(0, localAllowance - floor - clients.table.used(slot, now));
 }
@@ -70,7 +70,7 @@ export function isQuotaExhausted(clients: ClientStore, slot: number, now: EpochM
   const remaining =
     lease === undefined
       ? capacity - clients.table.used(slot, now)
-      : lease.getRemaining(lease.blocks.getLimit(now).capacity + lease.blocks.getTopUp(now), now);
+      : lease.balance.getRemaining(lease.blocks.getLimit(now).capacity + lease.blocks.getTopUp(now), now);
   return remaining < rule.cost;
 }
 
@@ -83,7 +83,7 @@ export const getRuleAt = (clients: ClientStore, slot: number) =>
   clients.rules[clients.table.getRuleIndex(slot)] as ClientStore["rules"][number];
 
 export const getUsedAt = (clients: ClientStore, slot: number, now: EpochMs): number =>
-  clients.getRecordAt(slot)?.lease.getUsedOrReserved(now) ?? clients.table.used(slot, now);
+  clients.getRecordAt(slot)?.lease.balance.getUsedOrReserved(now) ?? clients.table.used(slot, now);
 
 export const getCurrentWindow = (clients: ClientStore, slot: number, now: EpochMs): number =>
   windowAt(getWindowAlignment(getRuleAt(clients, slot), clients.table.getTag(slot).lo, now), now);

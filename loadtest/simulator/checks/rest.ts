@@ -121,7 +121,7 @@ export class Known extends Checker {
         `the owner of ${client} under ${rule.name} does not count ${untold} that ${isolate.name} admitted`,
       );
     // Merged with a later one, an admission counts for longer, but never for two windows.
-    const held = record.lease.getUsedOrReserved(isolate.now()) - own(0, now - 2 * rule.window);
+    const held = record.lease.balance.getUsedOrReserved(isolate.now()) - own(0, now - 2 * rule.window);
     if (held > 0)
       this.fail(`${isolate.name} holds ${held} of ${client}'s credit under ${rule.name} for nobody`);
   }

@@ -128,7 +128,7 @@ describe("an isolate that ends the month with credit", () => {
     goTo(world, END);
     for (const { clients } of world.nodes)
       for (const { lease } of clients.records())
-        expect([lease.getLeased(END), lease.getUsedOrReserved(END)]).toEqual([0, 0]);
+        expect([lease.getLeased(END), lease.balance.getUsedOrReserved(END)]).toEqual([0, 0]);
     expect(world.count()).toBe(0);
   });
 

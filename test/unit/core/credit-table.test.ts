@@ -153,7 +153,7 @@ function isolateWith(sets: number, ...rules: readonly Rule[]) {
       clients.onAnnouncement({ ...claim, key: keyOf(client), recall: [] }, at(ms), 0);
     },
     used: (client: number, ms = 0): number =>
-      clients.getRecordAt(find(client, ms))?.lease.getUsedOrReserved(at(ms)) ??
+      clients.getRecordAt(find(client, ms))?.lease.balance.getUsedOrReserved(at(ms)) ??
       table.used(find(client, ms), at(ms)),
   };
 }

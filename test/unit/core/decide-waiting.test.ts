@@ -12,7 +12,8 @@ const used = (world: World, rule = 0): number => {
   for (const slot of clients.table.slots())
     if (clients.table.getRuleIndex(slot) === rule)
       return (
-        clients.getRecordAt(slot)?.lease.getUsedOrReserved(world.now) ?? clients.table.used(slot, world.now)
+        clients.getRecordAt(slot)?.lease.balance.getUsedOrReserved(world.now) ??
+        clients.table.used(slot, world.now)
       );
   return 0;
 };

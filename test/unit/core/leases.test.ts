@@ -16,7 +16,7 @@ const leasing = (limit: number, more: Partial<Rule> = {}): Rule =>
 /** What a node may spend without asking. */
 const held = (world: World, at: number): number => {
   const [client] = world.node(at).known;
-  return client?.lease.getAvailable(0, world.now) ?? 0;
+  return client?.lease.balance.getAvailable(0, world.now) ?? 0;
 };
 const ask = (world: World, at: number, cost = 1): Request => world.ask(at, { cost });
 const worldOf = (rule: Rule, nodes = 1): World => new World({ nodes, rules: [rule] });

@@ -26,7 +26,11 @@ export const CHANGE_MUTANTS: readonly Mutant[] = [
     name: "a change is heard late: an isolate uses up its loan first",
     seed: 141,
     edits: [
-      edit("isolate/lease-state.ts", "isWithinLimit(this.#leaseLimit, this.blocks.getLimit(now))", "now > 0"),
+      edit(
+        "isolate/lease-balance.ts",
+        "isWithinLimit(this.leaseLimit, this.#blocks.getLimit(now))",
+        "now > 0",
+      ),
     ],
     caughtBy: ["bound"],
     ...CHANGED,

@@ -39,8 +39,18 @@ export const ISOLATE_MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         "isolate/lease-state.ts",
-        "= this.#undecided.release(reservation);",
-        "= cost > 0 && this.#undecided.release(reservation);",
+        "const awaited = this.balance.release(reservation, now);",
+        "const awaited = this.balance.release(reservation, now, cost);",
+      ),
+      edit(
+        "isolate/lease-balance.ts",
+        "release(reservation: Reservation, now: EpochMs)",
+        "release(reservation: Reservation, now: EpochMs, cost: number)",
+      ),
+      edit(
+        "isolate/lease-balance.ts",
+        "if (this.#undecided.release(reservation))",
+        "if (cost > 0 && this.#undecided.release(reservation))",
       ),
     ],
     caughtBy: ["known", "room", "decided"],
@@ -93,7 +103,7 @@ export const ISOLATE_MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         "isolate/lease-state.ts",
-        "return this.claimedUntil > now || this.#recent.used(now) > this.limits.reportThreshold;",
+        "return this.claimedUntil > now || this.usage.recent.used(now) > this.limits.reportThreshold;",
         "return now < 0;",
       ),
     ],
@@ -122,7 +132,11 @@ export const ISOLATE_MUTANTS: readonly Mutant[] = [
     name: "an Ask does not say what is left for requests that come meanwhile",
     seed: 3,
     edits: [
-      edit("isolate/lease-state.ts", "      credit: this.#ceiling,\n", "      credit: this.#spent + kept,\n"),
+      edit(
+        "isolate/lease-state.ts",
+        "      credit: this.balance.ceiling,\n",
+        "      credit: this.usage.spent + kept,\n",
+      ),
     ],
     caughtBy: ["lending", "spending", "bound"],
   },

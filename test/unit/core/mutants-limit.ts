@@ -5,13 +5,13 @@ const NO_FAULTS = { limits: "only", faults: [] } as const;
 const WITH_COMMANDS = { limits: "only", faults: ["command"] } as const;
 const WITH_CHANGES = { ...NO_FAULTS, changes: "all" } as const;
 
-const SPENDABLE = "isWithinLimit(this.#leaseLimit, this.blocks.getLimit(now))";
+const SPENDABLE = "isWithinLimit(this.leaseLimit, this.#blocks.getLimit(now))";
 const APPLY = "  Object.assign(account, changes, { policy: keepAnchor(request.rule, account.policy, now) });";
 
 export const LIMIT_MUTANTS: readonly Mutant[] = [
   {
     name: "a request spends a lease that was granted under a higher limit",
-    edits: [edit("isolate/lease-state.ts", SPENDABLE, "now > 0")],
+    edits: [edit("isolate/lease-balance.ts", SPENDABLE, "now > 0")],
     caughtBy: ["own-limit"],
     ...NO_FAULTS,
   },
@@ -19,7 +19,11 @@ export const LIMIT_MUTANTS: readonly Mutant[] = [
     name: "a lease outlasts a lower override",
     seed: 20,
     edits: [
-      edit("isolate/lease-state.ts", SPENDABLE, `this.blocks.getOverride(now) !== undefined || ${SPENDABLE}`),
+      edit(
+        "isolate/lease-balance.ts",
+        SPENDABLE,
+        `this.#blocks.getOverride(now) !== undefined || ${SPENDABLE}`,
+      ),
     ],
     caughtBy: ["own-limit"],
     ...WITH_COMMANDS,

@@ -32,7 +32,7 @@ export const PERIOD_MUTANTS: readonly Mutant[] = [
     name: "a request with an anchor uses the local allowance",
     edits: [
       edit("isolate/local-limits.ts", "this.anchored !== undefined || ", ""),
-      edit("isolate/lease-state.ts", "this.blocks.calendar?.anchor !== undefined", "false"),
+      edit("isolate/lease-balance.ts", "this.#blocks.calendar?.anchor !== undefined", "false"),
     ],
     caughtBy: ["period-limit", "period-end"],
     ...NO_FAULTS,

@@ -10,7 +10,13 @@ export const SETTLE_MUTANTS: readonly Mutant[] = [
   {
     name: "an answer that never came cost nothing",
     seed: 10,
-    edits: [edit("isolate/lease-state.ts", "      else this.#add(reservation.cost, reservation.until);", "")],
+    edits: [
+      edit(
+        "isolate/lease-balance.ts",
+        "      else this.#usage.add(reservation.cost, reservation.until);",
+        "",
+      ),
+    ],
     caughtBy,
   },
   {

@@ -80,9 +80,9 @@ export const MUTANTS: readonly Mutant[] = [
     trace: "silent credit counts everything admitted here",
     edits: [
       edit(
-        "isolate/lease-state.ts",
-        "this.limits.localAllowance - floor - this.getUsedOrReserved(now)",
-        "this.limits.localAllowance - floor - Math.max(0, this.getUsedOrReserved(now) - this.#confirmed)",
+        "isolate/lease-balance.ts",
+        "limits.localAllowance - floor - this.getUsedOrReserved(now)",
+        "limits.localAllowance - floor - Math.max(0, this.getUsedOrReserved(now) - this.#usage.confirmed)",
       ),
     ],
     caughtBy: ["bound", "spending"],
@@ -94,9 +94,9 @@ export const MUTANTS: readonly Mutant[] = [
     trace: "lent credit ends after one window",
     edits: [
       edit(
-        "isolate/lease-state.ts",
-        "return this.#leaseUntil > now ? Math.max",
-        "return this.#leaseUntil > 0 ? Math.max",
+        "isolate/lease-balance.ts",
+        "return this.leaseUntil > now ? Math.max",
+        "return this.leaseUntil > 0 ? Math.max",
       ),
     ],
     caughtBy: ["bound", "spending"],
@@ -193,17 +193,19 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         "isolate/lease-state.ts",
-        "this.#spent > (this.#leaseUntil > now && !isReportRequested ? this.#ceiling : this.#confirmed)",
+        "usage.spent > (balance.leaseUntil > now && !isReportRequested ? balance.ceiling : usage.confirmed)",
         "now < 0",
       ),
-      edit("isolate/lease-state.ts", "return this.claimedUntil > now || this.#recent", "return this.#recent"),
+      edit("isolate/lease-state.ts", "return this.claimedUntil > now || this.usage", "return this.usage"),
     ],
     caughtBy: ["known", "room"],
   },
   {
     name: "who is barred may use what was lent",
     seed: 21,
-    edits: [edit("isolate/lease-state.ts", "this.blocks.isBanned(now)\n      ? 0\n      :", "now < 0 ? 0 :")],
+    edits: [
+      edit("isolate/lease-balance.ts", "this.#blocks.isBanned(now)\n      ? 0\n      :", "now < 0 ? 0 :"),
+    ],
     caughtBy: ["penalty"],
   },
   {

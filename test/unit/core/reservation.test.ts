@@ -41,9 +41,9 @@ it("exactly the reservations that are neither released nor due are counted", () 
 it("a renewal keeps the client's record, so that a request that outlasts its window can still be charged", () => {
   const [rule] = parseRules([{ name: "tokens", limit: 100, window: "10s" }]).rules as [Rule];
   const lease = new LeaseState(new LocalLimits(rule));
-  const reservation = lease.reserveUntilResponse(5, epochMs(11_000), "free");
+  const reservation = lease.balance.reserveUntilResponse(5, epochMs(11_000), "free");
   lease.renew(reservation, epochMs(6_000));
-  expect(lease.getUsedOrReserved(epochMs(11_000))).toBe(0);
-  expect(lease.hasReservations(epochMs(125_999))).toBe(true);
-  expect(lease.hasReservations(epochMs(126_000))).toBe(false);
+  expect(lease.balance.getUsedOrReserved(epochMs(11_000))).toBe(0);
+  expect(lease.balance.hasReservations(epochMs(125_999))).toBe(true);
+  expect(lease.balance.hasReservations(epochMs(126_000))).toBe(false);
 });
