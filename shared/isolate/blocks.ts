@@ -118,10 +118,11 @@ export class BlockState {
   /** Returns until when this cost is rejected locally, or NEVER if it is not. */
   getBlockedUntil(now: EpochMs, cost = 1): EpochMs {
     if (this.#validUntil <= now) return NEVER;
-    const { bansOnDenial: bars, recoveryMs } = this.limits;
+    const { bansOnDenial: bars, change, recoveryMs } = this.limits;
     const isBanned = this.isBanned(now);
-    // Under `block_for` a rejection bans the client, and only the owner can do that.
-    if (bars && !isBanned) return NEVER;
+    // Under `block_for` a rejection bans the client, and only the owner can do that. It bans no client while a
+    // temporary change sets a mode.
+    if (bars && !isBanned && change?.mode === undefined) return NEVER;
     if (!this.#covers(now)) return isBanned ? this.bannedUntil : NEVER;
     // The first request over the limit goes to the owner, which rejects it and announces the block.
     const exhaustedUntil = this.#announcedUntil > now ? this.#exhaustedUntil : NEVER;

@@ -13,7 +13,8 @@ import { getRequestLimit } from "./quota.ts";
 
 /**
  * Returns the ban for a client that is being rejected. Returns `undefined` if the rule has no `block_for`,
- * the client is already banned, or its quota is not used up.
+ * the client is already banned, or its quota is not used up. A rule that a temporary change has put in shadow
+ * mode or turned off bans no client, because the ban would outlast the change.
  */
 export function computeAutoBan(
   { policy, override, bannedUntil, autoBan, change }: Account,
@@ -22,7 +23,7 @@ export function computeAutoBan(
 ): AutoBan | undefined {
   const isNew =
     (policy.blockForMs ?? change?.blockForMs) !== undefined && bannedUntil <= now && overLimitUntil !== NEVER;
-  if (!isNew) return undefined;
+  if (!isNew || change?.mode !== undefined) return undefined;
   // If the rule has no `block_for`, the temporary change alone sets the duration.
   const { blockForMs = durationMs(1), blockAgainMs = [] } = policy;
   const lengths = [blockForMs, ...blockAgainMs];

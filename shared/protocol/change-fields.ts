@@ -7,11 +7,11 @@ export const changeTermsSchema = v.object({
   until: time,
   limit: v.optional(count),
   blockForMs: v.optional(length),
+  mode: v.optional(v.picklist(["shadow", "off"])),
 });
 
 export const changeSchema = v.object({
   ...changeTermsSchema.entries,
   ruleVersion: hex(16),
   keptUntil: time,
-  mode: v.optional(v.picklist(["shadow", "off"])),
 });

@@ -20,6 +20,8 @@ export interface ChangeTerms {
   readonly until: EpochMs;
   readonly limit?: number | undefined;
   readonly blockForMs?: DurationMs | undefined;
+  /** In either mode the rule rejects no requests, so owners impose no automatic bans. */
+  readonly mode?: "shadow" | "off" | undefined;
 }
 
 export interface RuleChange extends ChangeTerms {
@@ -29,7 +31,6 @@ export interface RuleChange extends ChangeTerms {
    * component may still apply one of them and needs the update.
    */
   readonly keptUntil: EpochMs;
-  readonly mode?: "shadow" | "off" | undefined;
 }
 
 const IDS_PER_MS = 1_000;

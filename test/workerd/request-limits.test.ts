@@ -345,6 +345,18 @@ describe.each([{ RULE_IDS: {} }, { RULE_IDS: undefined }])("ENFORCE = false, wit
   });
 });
 
+it("a client is not banned for exceeding a rule that a temporary change has put in shadow mode", async () => {
+  const now = vi.spyOn(Date, "now").mockReturnValue(Date.now());
+  const project = createProject();
+  const rule = { ...EXACT, limit: 2, window: "1m", algorithm: "sliding-window", block_for: "7d" };
+  const isolate = await project.startIsolate(rule);
+  await isolate.changeRule({ mode: "shadow", seconds: 60 });
+  await vi.waitFor(() => expect(isolate.limiter.clients.localLimits[0]?.change).toBeDefined(), PATIENCE);
+  expect(await isolate.countAllowed(5)).toBe(5);
+  now.mockReturnValue(Date.now() + 200_000);
+  expect(await (await project.startIsolate(rule)).countAllowed(3)).toBe(2);
+});
+
 it("a new isolate shows the true remaining quota of a long window, or none", async () => {
   const project = createProject();
   const rule = { ...MONTHLY, limit: 100 };

@@ -111,6 +111,48 @@ describe("a lowered limit caps the local allowance", () => {
   });
 });
 
+describe("a temporary change to shadow mode", () => {
+  const rule = { limit: 10, threshold: 1, block_for: ["10m", "7d"] };
+  const getBanMinutes = ({ retryAt }: Decision, now: number) => Math.round((retryAt - now) / 60_000);
+
+  it.each(["expires", "is ended"])("leaves no ban and no escalation when it %s", (end) => {
+    const { world, now, change, admitted, send } = site(rule);
+    change({ mode: "shadow" }, end === "expires" ? 90_000 : HOUR);
+    expect(admitted(15)).toBe(15);
+    goOn(world, 90_000);
+    if (end === "is ended") change({}, 0);
+    expect([admitted(5), admitted(5, 1)]).toEqual([5, 5]);
+    expect(getBanMinutes(send(), now())).toBe(10);
+  });
+
+  it("suspends an earlier ban, and neither lifts nor extends it", () => {
+    const { world, now, change, admitted, send } = site(rule);
+    expect(admitted(11)).toBe(10);
+    change({ mode: "shadow" }, 120_000);
+    expect(admitted(15)).toBe(15);
+    goOn(world, 120_000);
+    expect(send()).toMatchObject({ admitted: false, ban: "automatic" });
+    expect(getBanMinutes(send(1), now())).toBe(8);
+  });
+
+  it("still applies after the owner restarts", () => {
+    const { world, change, admitted, killAll } = site(rule, false);
+    change({ mode: "shadow" }, 90_000);
+    expect(admitted(5)).toBe(5);
+    killAll();
+    expect(admitted(15)).toBe(15);
+    goOn(world, 150_000);
+    expect(admitted(1)).toBe(1);
+  });
+
+  it("decides the requests over the limit without calling the owner each time", () => {
+    const { change, admitted, send } = site(rule);
+    change({ mode: "shadow" });
+    admitted(11);
+    expect(send()).toMatchObject({ admitted: true, how: "blocked" });
+  });
+});
+
 describe("a change ends on time while nothing runs", () => {
   it("a lower limit: the client is told to come back then, and has the rest of the deployed one", () => {
     const { world, change, admitted, send } = site({ window: "1d", threshold: 1 });
