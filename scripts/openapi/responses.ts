@@ -89,7 +89,7 @@ const Decision = defineObject<HttpDecision>({
   ),
   source: describe(
     v.picklist(["local", "owner", "fallback"]),
-    "Where the decision was made. `local`: in the Worker, without a network call. `owner`: in the Durable Object that holds the client's counter. `fallback`: that Durable Object was unreachable, so the rule's `on_failure` setting decided.",
+    "Where the decision was made. `local`: in the Worker, without a network call. `owner`: in the Durable Object that holds the client's counter. `fallback`: the request needed that Durable Object, but was decided without it, as in an outage.",
   ),
   quotas: optional(v.array(Quota), "The quota under each rule. Only for a request with `all`."),
   receipt: optional(
@@ -103,7 +103,7 @@ const Decision = defineObject<HttpDecision>({
   admitted: describe(flag, "The same as `success`."),
   how: describe(
     v.picklist(["credit", "owner", "blocked", "degraded"]),
-    "A more detailed form of `source`. `credit`: the Worker allowed the request locally. `blocked`: the Worker rejected it locally. `owner`: the Durable Object that holds the counter decided. `degraded`: that Durable Object was unreachable, so the rule's `on_failure` setting decided.",
+    "A more detailed form of `source`. `credit`: the Worker allowed the request locally. `blocked`: the Worker rejected it locally. `owner`: the Durable Object that holds the counter decided. `degraded`: the request needed that Durable Object, but was decided without it, as in an outage.",
   ),
   resetAt: optional(long, "An older form of `reset`, which can be absent. Use `reset`."),
   retryAfterSeconds: optional(integer, "The same as `retryAfter`, but absent instead of 0."),
