@@ -95,7 +95,8 @@ function toRuleItem(rule: ProposedRule): ProposalItem {
         `${formatNumber(basis.clients)} of ${formatCount(basis.population, "legitimate client")} sent ${formatRate(basis.peak, windowMs)} or more.`,
       busiest !== undefined &&
         `The busiest legitimate client within the limit, ${busiest}, sent ${formatRate(honest, windowMs)}.`,
-      suspects.length > 0 && `The limit stops ${formatCount(suspects.length, "suspect")}, at ${range}.`,
+      suspects.length > 0 &&
+        `The limit stops ${formatCount(suspects.length, "suspect")}, which sent ${range}.`,
       doubts.length > 0 && `Start with mode = "shadow": ${doubts.join("; ")}.`,
     ].filter((line) => line !== false),
   };

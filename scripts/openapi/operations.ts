@@ -179,7 +179,7 @@ const CLIENTS: readonly Operation[] = [
       route: "GET /v1/claims",
       id: "listClaims",
       permission: "view",
-      summary: "List heavy and rejected clients",
+      summary: "List busy and rejected clients",
     },
     description:
       "Lists the clients that are over their limit, banned or claimed. A client is claimed when all data centers have been told to report its requests, which usually happens once it has used a quarter of its limit.",
@@ -196,7 +196,7 @@ const CLIENTS: readonly Operation[] = [
     description:
       "Rejects all of the client's requests under this rule until the ban ends. The new ban replaces any current ban, even a longer or a permanent one.",
     body: json("BlockRequest", { ...CLIENT, seconds: 3_600, who: "Anna" }),
-    result: showAccount({ blockedUntil: NOW + 3_600_000 }),
+    result: showAccount({ blockedUntil: NOW + 3_600_000, bannedUntil: NOW + 3_600_000 }),
   },
   {
     ...{ route: "POST /v1/unblock", id: "unblock", permission: "admin", summary: "Unblock a client" },

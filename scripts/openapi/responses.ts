@@ -396,7 +396,7 @@ const RegionDecisions = list(
     "3. The number of requests that the Worker allowed locally.",
     "4. The number of requests that were decided by the Durable Object that holds the client's counter.",
     "5. The number of requests that the Worker rejected locally.",
-    "6. The number of requests that the rule's `on_failure` setting decided, because that Durable Object was unreachable.",
+    "6. The number of requests that needed that Durable Object, but were decided without it, as in an outage.",
     "7. The total number of rejected requests. These requests are also counted in values 4 to 6.",
   ].join("\n"),
 );

@@ -26,7 +26,7 @@ const proposalOf = async (log: string): Promise<Proposal> => JSON.parse(await re
 /** What only this site has to get right. */
 const SAID = {
   shop: [
-    /wrong-login: 10 in 10 minutes.*\n(?: {4}.*\n)* {4}The limit stops \d suspects, at \d+ to \d+ in 10/,
+    /wrong-login: 10 in 10 minutes.*\n(?: {4}.*\n)* {4}The limit stops \d suspects, which sent \d+ to \d+ in 10/,
     /Googlebot: 700 requests, verified.*\n.*allow = \["66\.249\.64\.0\/19"\]/,
     /user agent: claims to be Googlebot, but is outside/,
     /paths: 100 or more different paths\n {4}no pause: active for 24 consecutive hours/,
