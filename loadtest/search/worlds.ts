@@ -46,7 +46,7 @@ export const WORLDS: readonly WorldSpec[] = [
   ),
   world(
     "ban",
-    "Limit 3 with `block_for`. Later, the client exceeds the limit at one more isolate, and the first must learn of the ban.",
+    "Limit 3 with `block_for`. After the four requests, the client gets banned at an extra isolate.",
     [1, 4, 0],
     each(silent(3, { ...BARS, lease: 0 })),
     { banElsewhere: true },
