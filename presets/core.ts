@@ -2,7 +2,7 @@
 
 export { createKeyOwner, createRegionHub } from "../coordinator/compose.ts";
 export type { ObjectPlugin } from "../coordinator/object-plugin.ts";
-/** The bindings and variables that the limiter reads. Use it as `interface Env extends RateLimitEnv { … }`. */
+/** The bindings and variables that the limiter reads. Without bindings, extend `Partial<RateLimitEnv>`. */
 export type { Env as RateLimitEnv } from "../platform/env.ts";
 export type { Anchor } from "../shared/anchor.ts";
 export type { HeaderStyle } from "../shared/headers.ts";

@@ -3,9 +3,7 @@
  * export. It is a preset: the core with the plug-ins `metrics`, `accuracy` and `usage`.
  */
 
-/**
- * The bindings and variables that the limiter reads. Use it as `interface Env extends RateLimitEnv { … }`.
- */
+/** The bindings and variables that the limiter reads. Without bindings, extend `Partial<RateLimitEnv>`. */
 export type { Env as RateLimitEnv } from "../platform/env.ts";
 export type { Anchor } from "../shared/anchor.ts";
 export type { HeaderStyle } from "../shared/headers.ts";
