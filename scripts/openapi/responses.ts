@@ -233,7 +233,7 @@ const Rule = defineObject<RuleSummary>({
   version: describe(text, "The rule's id, under which its counters are stored."),
   variantId: optional(
     text,
-    "The id of this plan, which `ruleVersion` in a rule change refers to. Present if the rule's plans share one counter for each client.",
+    "Identifies this plan. A temporary change of the plan has this value in `ruleVersion`. Present if the rule's plans share one counter for each client.",
   ),
 });
 
