@@ -7,7 +7,18 @@ import { readRules } from "../../../loadtest/clients/rules.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
 
 /** The estimate may be this many times the measurement. */
-const FACTOR_MAX = 2.5;
+const FACTOR_MAX = 2;
+/** In these cases, the estimate misses `FACTOR_MAX`. The test fails if one of them meets it, or exceeds `MISSED_FACTOR_MAX`. */
+const MISSES = [
+  "10m, exact, 100 ms, 3 isolates",
+  "1h, exact, 100 ms, 3 isolates",
+  "day, exact, 100 ms, 3 isolates",
+  "day, default, 100 ms, 3 isolates",
+  "month, exact, 100 ms, 3 isolates",
+  "month, default, 100 ms, 3 isolates",
+  "1m, default, 600 ms, 3 isolates",
+];
+const MISSED_FACTOR_MAX = 2.4;
 /** The fraction of waiting requests is measured on a sample, so it may exceed its average by this much. */
 const SAMPLING_ERROR = 0.01;
 
@@ -25,6 +36,11 @@ function buildRule({ fields, gapMs, pace }: Case): Rule {
   return parse(Math.round(parse(100).window / gapMs / pace));
 }
 
+const isKnownMiss = ({ fields, gapMs, isolates }: Case): boolean =>
+  MISSES.includes(
+    `${fields.window}, ${fields.threshold === 1 ? "exact" : "default"}, ${gapMs} ms, ${isolates} isolates`,
+  );
+
 function expectCloseUpperEstimate(testCase: Case): void {
   const { gapMs, isolates, pace } = testCase;
   const rule = buildRule(testCase);
@@ -40,7 +56,10 @@ function expectCloseUpperEstimate(testCase: Case): void {
   ] as const) {
     const measured = Math.round(1e6 * Math.max(...runs.map((run) => run[field])));
     expect(estimated, field).toBeGreaterThanOrEqual(measured);
-    expect(estimated, field).toBeLessThanOrEqual(FACTOR_MAX * measured);
+    if (isKnownMiss(testCase)) {
+      expect(estimated, field).toBeGreaterThan(FACTOR_MAX * measured);
+      expect(estimated, field).toBeLessThanOrEqual(MISSED_FACTOR_MAX * measured);
+    } else expect(estimated, field).toBeLessThanOrEqual(FACTOR_MAX * measured);
   }
   for (const { waiting } of runs)
     expect(estimate.asks / 1e6).toBeGreaterThanOrEqual(waiting - SAMPLING_ERROR);
