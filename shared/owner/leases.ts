@@ -314,10 +314,15 @@ export function settleGrant(record: LeaseRecord): readonly Spending[] {
   if (granted === undefined) return [];
   record.spent += granted.cost;
   record.granted = undefined;
-  return [
-    { at: granted.at, cost: granted.cost, spanMs: between(earlier(record.seenAt, granted.at), granted.at) },
-  ];
+  return [toGrantSpending(record, granted)];
 }
+
+/** Returns the usage to charge for a grant that was spent at some moment since the isolate was last seen. */
+export const toGrantSpending = ({ seenAt }: LeaseRecord, { at, cost }: Spending): Spending => ({
+  at,
+  cost,
+  spanMs: between(earlier(seenAt, at), at),
+});
 
 /**
  * Whether the isolate has just reported that all of its quota is reserved. After a while it is asked again,

@@ -9,7 +9,13 @@ import { after, between, durationMs, NEVER } from "../time.ts";
 import type { Account } from "./account.ts";
 import { getAlgorithm } from "./algorithms.ts";
 import { chargeAccount } from "./charges.ts";
-import { type GrantedCost, getHeldCost, type LeaseRecord } from "./leases.ts";
+import {
+  type GrantedCost,
+  getHeldCost,
+  isAssumedSpent,
+  type LeaseRecord,
+  toGrantSpending,
+} from "./leases.ts";
 
 /**
  * Records the usage that an isolate reports. Returns the cost that it has spent since its last lease request,
@@ -23,12 +29,15 @@ export function applyUsageReport(
 ): number {
   const { leases, policy } = account;
   const newCost = leases.getNewUsage(request, now);
+  const confirmedCost = previous === undefined ? 0 : getConfirmedGrantCost(request, previous);
   let remaining = newCost;
   let useDelayMs = previous?.useDelayMs ?? durationMs(0);
   for (const { agoMs, cost } of request.recent) {
     if (remaining <= 0) break;
     const at = after(now, durationMs(-agoMs));
-    chargeAccount(account, { at, cost: Math.min(cost, remaining) }, now);
+    const usage = { at, cost: Math.min(cost, remaining) };
+    const isLate = previous !== undefined && remaining <= confirmedCost && at > previous.until;
+    chargeAccount(account, isLate ? toGrantSpending(previous, { ...usage, at: previous.until }) : usage, now);
     remaining -= cost;
     // The delay is capped: usage long after the grant was paid from a lease, or waited for another rule.
     if (previous?.granted !== undefined && at >= previous.granted.at)
@@ -59,6 +68,13 @@ export function applyUsageReport(
   // Usage without a timestamp is old. An owner that has forgotten the client need not store it.
   return newCost - remaining;
 }
+
+/**
+ * Returns how much of a grant with `once` the isolate has spent. That is the oldest part of the new usage. It was spent
+ * before the grant expired, although a delayed report dates it later.
+ */
+const getConfirmedGrantCost = ({ confirmed }: LeaseRequest, previous: LeaseRecord): number =>
+  isAssumedSpent(previous) ? Math.min(confirmed - previous.spent, previous.granted?.cost ?? 0) : 0;
 
 export const toGrantedCost = (at: EpochMs, cost: number, open = 0): GrantedCost | undefined =>
   cost > 0 ? { at, cost, ...(open > 0 && { open }) } : undefined;
