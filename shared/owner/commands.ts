@@ -176,7 +176,7 @@ function handleBlock(
   if (error !== undefined) return refuse(error);
   const before = beginChange(account, keepPlan(account, command), now);
   const buildResult = () => inspectAccount(account, now);
-  if (!applyBan(account, action)) return replyUnchanged(buildResult());
+  if (!applyBan(account, action)) return confirmUnchanged(buildResult());
   const effect = isReleased(account, before, now) ? "releases" : "blocks";
   return commitChange(account, command, { command: effect }, buildResult, now);
 }
@@ -192,7 +192,9 @@ function handleOverride(
   const before = beginChange(account, keepPlan(account, command), now);
   const removal = action.limit === null && { found: account.override !== undefined };
   const buildResult = () => ({ ...inspectAccount(account, now), ...removal });
-  if (!applyOverride(account, action, now)) return replyUnchanged(buildResult());
+  // Code repeats its override with later requests, so it needs no confirmation.
+  if (!applyOverride(account, action, now))
+    return (action.byCode === true ? replyUnchanged : confirmUnchanged)(buildResult());
   const effect = isReleased(account, before, now) ? "releases" : "other";
   return commitChange(account, command, { command: effect }, buildResult, now);
 }
@@ -257,6 +259,15 @@ const keepPlan = ({ policy }: Account, command: Command): StatedLimit =>
 const refuse = (error: CommandRefusal): CommandOutcome => ({ reply: { error }, step: EMPTY_STEP });
 
 const replyUnchanged = (result: CommandResult): CommandOutcome => ({ reply: { result }, step: EMPTY_STEP });
+
+/**
+ * Replies to a command that found its change already made. A replaced instance of the owner may see an outdated
+ * account, and only a write reveals that. Without it, the caller would be told of a change that never happened.
+ */
+const confirmUnchanged = (result: CommandResult): CommandOutcome => ({
+  reply: { result },
+  step: { ...EMPTY_STEP, store: true },
+});
 
 const replyWithSlot = (
   account: Account,

@@ -309,12 +309,13 @@ describe("override", () => {
     expect(reply).not.toHaveProperty("askFirstMs");
   });
 
-  it("is removed by a limit of null, which restores the local allowance and does nothing without an override", () => {
+  it("is removed by a limit of null, which restores the local allowance and changes nothing without an override", () => {
     const owner = new TestOwner({ limit: 4, lease: 0.5 });
     owner.getReply({ want: [1] });
     const before = structuredClone(owner.account);
-    const noEffects = { stored: false, announcement: undefined };
-    expect(owner.command({ kind: "override", limit: null })).toMatchObject(noEffects);
+    // The write shows that this instance of the owner has not been replaced.
+    const onlyStored = { stored: true, announcement: undefined };
+    expect(owner.command({ kind: "override", limit: null })).toMatchObject(onlyStored);
     expect(structuredClone(owner.account)).toEqual(before);
     const overridden = owner.command({ kind: "override", limit: 9, until: at(600_000) });
     expect(overridden.announcement).toMatchObject({ askFirstMs: 600_000 });
