@@ -15,7 +15,6 @@ import { type ClientCalendar, getCalendarWindow } from "../calendar.ts";
 import { keepNewestChanges, type RuleChange } from "../protocol/change.ts";
 import { type RequestLimit, resolveLimit } from "../protocol/limit.ts";
 import { getLocalAllowance } from "../rules/bound.ts";
-import { isLongWindow } from "../rules/lease-limits.ts";
 import { getCapacity, type Rule } from "../rules/rule.ts";
 import {
   type AutoThresholdInputs,
@@ -150,10 +149,10 @@ export class LocalLimits {
 
   /**
    * True if a client may have a top-up that no announcement has reported, so the owner has to confirm that a
-   * cost is too large. A hub forgets announcements when it restarts, which is likely within a long period.
+   * cost is too large. An isolate keeps no announcement about an unknown client, and a hub forgets it when it restarts.
    */
   get mayHaveTopUp(): boolean {
-    return this.limit > 0 && this.algorithm.hasFixedWindows && isLongWindow(this.rule.window);
+    return this.limit > 0 && this.algorithm.hasFixedWindows;
   }
 
   /**

@@ -73,7 +73,12 @@ it("a client gets the same decisions with a full record as with only a table ent
         new ManualWorld({ rules, sets: 64 }),
       ];
       let requests: [Request, Request][] = [];
-      for (const { rules: set, client, cost, ms, fate } of sequence) {
+      for (const { rules: set, client, cost: drawnCost, ms, fate } of sequence) {
+        // A cost above the limit of a fixed window may fit with a top-up. Only a record can know that there is none.
+        const fixed = rules.filter(
+          ({ algorithm }, index) => algorithm === "fixed-window" && set.includes(index),
+        );
+        const cost = Math.min(drawnCost, ...fixed.map((rule) => Math.floor(rule.limit / rule.cost)));
         // In this world, each client gets a record before its first request.
         const { clients } = recorded.node(0);
         for (const index of set) {

@@ -269,7 +269,7 @@ it.each([
 
 it.each<[string, Partial<Rule>, number, number]>([
   ["within its limit", {}, 5, 300],
-  ["in shadow mode, beyond its limit", { mode: "shadow" }, 6, 300],
+  ["in shadow mode, beyond its limit", { mode: "shadow", algorithm: "sliding-window" }, 6, 300],
   ["with a concurrency limit", { atOnce: true }, 1, 1],
 ])("the usage meter receives the charged cost under a rule %s", (_, fields, cost, expected) => {
   const ruleFields =

@@ -63,7 +63,8 @@ describe("several rules on one request", () => {
   });
 
   it("reject a cost above one rule's limit at once, without a charge or a message", () => {
-    const world = new ManualWorld({ rules: createRules({ threshold: 1 }, { limit: 3, threshold: 1 }) });
+    const rules = createRules({ threshold: 1 }, { limit: 3, threshold: 1, algorithm: "sliding-window" });
+    const world = new ManualWorld({ rules });
     expect(world.request(0, { cost: 4 }).decision).toMatchObject({ admitted: false, rule: { name: "b" } });
     expect(world.network).toEqual([]);
     expect([getUsed(world, 0), getUsed(world, 1)]).toEqual([[], []]);
