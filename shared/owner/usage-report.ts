@@ -1,5 +1,6 @@
 /** Applies the usage that a lease request reports to the account, and replaces the isolate's lease record. */
 
+import { ALGORITHMS } from "../algorithms/table.ts";
 import type { LeaseRequest } from "../protocol/messages.ts";
 import { REVOKE_TIMEOUT } from "../protocol/messages.ts";
 import { getIsolateId, type RulePolicy } from "../protocol/policy.ts";
@@ -44,10 +45,13 @@ export function applyUsageReport(
       useDelayMs = durationMs(Math.min(REVOKE_TIMEOUT, between(previous.granted.at, at)));
   }
   // `recent` covers only one window, but a token bucket must be charged for older usage too. That usage is
-  // dated to the isolate's previous lease request.
+  // dated to the isolate's previous lease request. A grant with `once` is dated as if it had not been reported.
   const olderCost = previous === undefined ? 0 : Math.min(remaining, getHeldCost(previous));
-  if (previous !== undefined && olderCost > 0)
-    chargeAccount(account, { at: previous.seenAt, cost: olderCost }, now);
+  if (previous !== undefined && olderCost > 0) {
+    const isOnce = isAssumedSpent(previous) && ALGORITHMS[policy.algorithm].refillsEvenly;
+    const older = { at: isOnce ? previous.until : previous.seenAt, cost: olderCost };
+    chargeAccount(account, isOnce ? toGrantSpending(previous, older) : older, now);
+  }
   if (previous === undefined) leases.markLost(getIsolateId(request.source));
   const wasRevoked = previous !== undefined && (previous.willReport || previous.revokedAt !== NEVER);
   leases.all.set(request.source, {
