@@ -113,22 +113,29 @@ export function chargeCredits(account: Account, now: EpochMs): void {
   const { credits } = account;
   if (credits === undefined) return;
   let balance: Balance = credits;
-  const periods = credits.periods.map((stored): CreditPeriod => {
+  const changes = credits.periods.map((stored) => {
     const isCurrent = stored === getCurrentPeriod(credits);
     const limit = isCurrent ? getOwnLimit(account) : stored.limit;
     // Under a higher limit, unused leases come from the period's own quota again.
     const returnable = limit > stored.limit ? 0 : stored.returnable;
     const period = { ...stored, ...measure(account, stored, isCurrent), limit, returnable };
-    const cost = period.counted - stored.counted;
-    if (cost === 0) return period;
+    return { stored, period, cost: period.counted - stored.counted };
+  });
+  // A report can move usage to an earlier period, which then needs the credits that the later period returns.
+  for (const change of [
+    ...changes.filter(({ cost }) => cost < 0),
+    ...changes.filter(({ cost }) => cost > 0),
+  ]) {
+    const { stored, period, cost } = change;
     // A lease came from the period's own quota. Its return frees credits only as far as that quota can replace them.
     const returned = Math.min(-cost, Math.max(0, stored.leased - period.leased));
-    const aboveLimit = Math.min(returned, Math.max(0, period.own - limit));
+    const aboveLimit = Math.min(returned, Math.max(0, period.own - period.limit));
     const creditsMax = Math.min(period.returnable, -cost - aboveLimit);
     const result = cost > 0 ? pay(balance, period, cost) : repay(balance, period, -cost, creditsMax, now);
     balance = result.balance;
-    return result.period;
-  });
+    change.period = result.period;
+  }
+  const periods = changes.map(({ period }) => period);
   account.credits = { ...credits, lots: balance.lots, owed: balance.owed, periods };
 }
 
