@@ -211,6 +211,7 @@ export class HubConnection {
     if (!this.#connections.delete(connection) || !isolate.alive) return;
     if (connection.connected) this.onClosed();
     const now = isolate.now();
+    if (connection.connected && how === "lost") isolate.clients.invalidateBlocks(now);
     const again = this.schedule.onEnded(how, until, now, isolate.world.random());
     if (again !== undefined)
       isolate.world.scheduler.after(between(now, again), () => this.connect(until, timing));

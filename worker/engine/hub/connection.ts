@@ -257,6 +257,8 @@ export class HubConnection {
     this.#connected.delete(session);
     this.#outbox.onDisconnect(session);
     this.#closedAt = epochMs(Date.now());
+    // A hub that crashes loses the announcements that it has not sent yet, and one of them may have lifted a block.
+    if (outcome === "lost") this.#clients.invalidateBlocks(this.#closedAt);
     socket.close(1000, "reconnecting");
     return outcome;
   }
