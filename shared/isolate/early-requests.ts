@@ -9,6 +9,7 @@
 import { after, type DurationMs, durationMs, type EpochMs, later, NEVER, soonest } from "../time.ts";
 import type { Client } from "./client.ts";
 import type { RulePart } from "./part.ts";
+import type { Waiter } from "./sender.ts";
 
 /** Shorter than ONCE_GRANT_TTL, so that the owner learns of a release before it counts the grant as spent. */
 export const EARLY_HOLD_MAX: DurationMs = durationMs(500);
@@ -35,17 +36,21 @@ export function chooseEarlyParts(
   return hasSideEffects || isLikelyRejected ? [] : others;
 }
 
-const getHoldEnd = ({ early }: RulePart): EpochMs =>
-  early === undefined ? NEVER : after(early.waiter.queuedAt, EARLY_HOLD_MAX);
+/** After the clock was set back, the age of a grant is unknown, so the hold ends at once. */
+function getHoldEnd({ queuedAt }: Waiter, now: EpochMs): EpochMs {
+  return now < queuedAt ? now : after(queuedAt, EARLY_HOLD_MAX);
+}
 
 /** Gives up the early grants that have been held for too long. Returns when to check again, or NEVER. */
 export function expireEarlyGrants(parts: readonly RulePart[], now: EpochMs): EpochMs {
   let nextAt = NEVER;
   for (const part of parts) {
-    const state = part.early?.waiter.state;
-    if (state === "granted" && getHoldEnd(part) <= now) cancelEarlyRequest(part, now);
-    else if (state === "granted") nextAt = soonest(nextAt, getHoldEnd(part));
-    else if (state === "waiting") nextAt = soonest(nextAt, later(getHoldEnd(part), after(now, EARLY_POLL)));
+    if (part.early === undefined) continue;
+    const { state } = part.early.waiter;
+    const holdEnd = getHoldEnd(part.early.waiter, now);
+    if (state === "granted" && holdEnd <= now) cancelEarlyRequest(part, now);
+    else if (state === "granted") nextAt = soonest(nextAt, holdEnd);
+    else if (state === "waiting") nextAt = soonest(nextAt, later(holdEnd, after(now, EARLY_POLL)));
   }
   return nextAt;
 }

@@ -1,7 +1,7 @@
 /** A request under several rules asks all of their owners at once. */
 import { describe, expect, it } from "vitest";
 import { readRules } from "../../../../loadtest/tools/read-rules.ts";
-import { EARLY_HOLD_MAX } from "../../../../shared/isolate/early-requests.ts";
+import { EARLY_HOLD_MAX, expireEarlyGrants } from "../../../../shared/isolate/early-requests.ts";
 import { LEASE_AFTER } from "../../../../shared/isolate/pace.ts";
 import { isAdmitted, ManualWorld, type Message } from "../../support/manual-world.ts";
 
@@ -69,6 +69,21 @@ describe("a request under two exact rules", () => {
       [false, true],
       [1, 1],
     ]);
+  });
+
+  it("gives up an early grant when the clock is set back, which would extend the grant", () => {
+    const world = createWorld({}, {});
+    const request = world.request(0);
+    deliverNext(world, isFor("second", 0));
+    deliverNext(world, ({ kind }) => kind === "reply");
+    const getReserved = () =>
+      [...world.node(0).known].reduce(
+        (sum, { lease }) => sum + lease.balance.getReserved(world.now - 1_000),
+        0,
+      );
+    expect(getReserved()).toBe(1);
+    expireEarlyGrants(request.pending.parts, world.now - 1_000);
+    expect(getReserved()).toBe(0);
   });
 
   it("is not banned under the second rule if the first one rejects it", () => {
