@@ -42,6 +42,9 @@ const MAIN_WORLDS = [
     "a reservation that is released during a lease request does not become a lease under a lower limit",
   ],
   [190, "a row that has expired when it is written is still deleted"],
+  [941_002_003, "cheaper requests do not keep taking the tokens that an expensive request waits for"],
+  [941_003_631, "an early grant is not used late after a clock is set back"],
+  [941_015_986, "a bucket is not charged too early for a grant that is reported after more than a window"],
 ] as const;
 
 const LIMIT_WORLDS = [
@@ -63,11 +66,22 @@ const LIMIT_WORLDS = [
   [41_820, "a refund under a higher limit ends a block"],
   [910_000_731, "a request is not allowed far beyond its own limit of 2"],
   [910_002_805, "a cached block does not reject a client that has remaining quota"],
+  [941_000_325, "a stale duplicate of an owner does not confirm that an override is removed"],
+  [941_006_335, "a stale duplicate of an owner does not confirm a delayed removal of an override"],
+] as const;
+
+const BILLING_WORLDS = [
+  [
+    941_012_070,
+    "a top-up in a short window covers a cost above the limit, in an isolate that does not know the client",
+  ],
+  [941_019_936, "a block ends although the hub crashes before it announces a top-up"],
 ] as const;
 
 const CASES = [
   ...MAIN_WORLDS.map(([seed, title]) => ({ kind: "main", limits: "none", seed, title })),
   ...LIMIT_WORLDS.map(([seed, title]) => ({ kind: "limit", limits: "only", seed, title })),
+  ...BILLING_WORLDS.map(([seed, title]) => ({ kind: "billing", limits: "billing", seed, title })),
 ];
 
 for (const { kind, limits, seed, title } of CASES)
