@@ -80,7 +80,7 @@ export interface OwnerExtension {
 /** What a hub offers to its extensions. */
 export interface HubHost extends ObjectHost {
   readonly region: Region;
-  readonly feed: Pick<Feed, "emptyFrame" | "isNewest" | "listActive" | "listClaims">;
+  readonly feed: Pick<Feed, "emptyFrame" | "getNewest" | "isNewest" | "listActive" | "listClaims">;
   listRuleChanges(now: EpochMs): readonly AttributedRuleChange[];
   /** Returns the number of clients that spread detection has claimed, by rule name. */
   getSpreadCounts(): ReadonlyMap<string, number>;

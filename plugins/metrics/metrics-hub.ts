@@ -8,7 +8,7 @@ import type { RegionMetrics } from "../../shared/hub/region-metrics.ts";
 import type { RetainedAnnouncement } from "../../shared/protocol/announcements.ts";
 import type { Cell, HistoryView } from "../../shared/protocol/dashboard-stream.ts";
 import { SCHEMA, SCHEMA_MIN } from "../../shared/protocol/schema.ts";
-import { type EpochMs, epochMs } from "../../shared/time.ts";
+import { type EpochMs, epochMs, later } from "../../shared/time.ts";
 import { ErasedClients } from "../common/erased-clients.ts";
 import { HubHistory } from "./hub-history.ts";
 import {
@@ -43,9 +43,15 @@ export class MetricsHub implements HubExtension {
   }
 
   onAnnouncements(announcements: readonly RetainedAnnouncement[], now: EpochMs): void {
-    // A repeated announcement may be older than the latest denial.
-    for (const announcement of announcements)
-      if (this.#hub.feed.isNewest(announcement)) this.hubHistory.recordAnnouncement(announcement, now);
+    for (const announcement of announcements) {
+      const newest = this.#hub.feed.getNewest(announcement);
+      // Only one announcement reports a release, so an overtaken one still counts, unless the client is blocked again.
+      const isStillReleased =
+        announcement.released === true &&
+        newest !== undefined &&
+        later(newest.overLimitUntil, newest.bannedUntil) <= now;
+      if (newest === announcement || isStillReleased) this.hubHistory.recordAnnouncement(announcement, now);
+    }
   }
 
   /** Sends the isolate the receipt for its last stored report. */

@@ -153,7 +153,12 @@ export class Feed {
 
   /** False for an announcement that was not accepted, or has been replaced. */
   isNewest(announcement: RetainedAnnouncement): boolean {
-    return this.#entries.get(getEntryName(announcement))?.announcement === announcement;
+    return this.getNewest(announcement) === announcement;
+  }
+
+  /** Returns the newest announcement about the same key. */
+  getNewest(announcement: RetainedAnnouncement): RetainedAnnouncement | undefined {
+    return this.#entries.get(getEntryName(announcement))?.announcement;
   }
 
   /**

@@ -3,6 +3,7 @@
 import { evictDurableObject } from "cloudflare:test";
 import { env } from "cloudflare:workers";
 import { describe, expect, it, vi } from "vitest";
+import { LimitedClientSet } from "../../plugins/metrics/logic/limited-client-set.ts";
 import {
   ACCEPTS_REPORTS_HEADER,
   decodeReceipt,
@@ -12,11 +13,12 @@ import {
 import { REPORT_INTERVAL_MAX } from "../../plugins/metrics/logic/reporter.ts";
 import { encodeSpreadSamples } from "../../shared/hub/spread/samples.ts";
 import { QUIET_REQUESTS } from "../../shared/hub/watch-schedule.ts";
+import { parseTag } from "../../shared/keys/key.ts";
 import { HIGH_LOAD_PER_SECOND } from "../../shared/owner/load.ts";
 import { encodeAnnouncements } from "../../shared/protocol/announcements.ts";
 import type { LiveMessage } from "../../shared/protocol/dashboard-stream.ts";
 import { SCHEMA } from "../../shared/protocol/schema.ts";
-import { durationMs, epochMs } from "../../shared/time.ts";
+import { durationMs, epochMs, NEVER } from "../../shared/time.ts";
 import { awaitWithFakeClock } from "./advance-clock.ts";
 import { connect, decodeFeedFrame } from "./black-box.ts";
 import { createRule, freshWorker } from "./fresh-worker.ts";
@@ -245,6 +247,30 @@ describe("a hub's dashboard stream", () => {
     ]);
     page.socket.close();
   });
+
+  it.each([
+    ["no longer lists", "claims it", {}, 0],
+    ["still lists", "finds it over its limit again", { fullMs: durationMs(60_000) }, 1],
+  ])(
+    "%s a client as limited if its reset arrives after an announcement that %s",
+    async (_, __, newer, count) => {
+      const hub = createHub();
+      const now = epochMs(Date.now());
+      const limited = new LimitedClientSet();
+      const client = { hash: HASH, id: 1, texts: [RULE, "", "", "", ""], regular: 0 };
+      limited.recordDenial(parseTag(HASH), now, now, () => client);
+      await hub.report(buildReport(1, 10, { roster: limited.getDelta(NEVER, now) }));
+      const claim = { key: HASH, ruleVersion: RULE, epoch: 2, claimedMs: durationMs(60_000), recall: [] };
+      await hub.announce(encodeAnnouncements([{ ...claim, version: 2, ...newer }]));
+      await hub.announce(encodeAnnouncements([{ ...claim, version: 1, released: true }]));
+
+      const page = await connectDashboard(hub, "");
+      const shown = new LimitedClientSet();
+      shown.merge(await page.next("roster"), now);
+      expect(shown.listLimited(epochMs(Date.now()))).toHaveLength(count);
+      page.socket.close();
+    },
+  );
 
   it("lists the watched clients first, and then the others by descending usage", async () => {
     const hub = createHub();
