@@ -1,7 +1,7 @@
 /** The Workers of the cold start benchmark. Each responds with "hello", and has its own limiter. */
 import { type RuleTable, toRawRules } from "../../shared/rules/rule-table.ts";
 import type { Compatibility } from "../cluster/config.ts";
-import { RELEASE_0_1, releasedSource } from "../tools/released.ts";
+import { RELEASE_0_2, releasedSource } from "../tools/released.ts";
 import {
   bundleProject,
   initProject,
@@ -25,7 +25,7 @@ export const STARTUP_CASES = {
   "init-hub": "init, 2 rules, and the hub starts too",
   separate: "init --separate-objects, 2 rules",
   preset: "full preset, 2 rules",
-  "preset-released": `full preset of ${RELEASE_0_1}, 2 rules`,
+  "init-released": "init of version 0.2.0, 2 rules",
 } as const;
 
 export type StartupCase = keyof typeof STARTUP_CASES;
@@ -117,11 +117,6 @@ export async function buildWorkers(scope: Scope, names: readonly StartupCase[]):
     bundleProject(await writeProject(parent, name, code, date));
   const init = await bundleProject(project);
   const limited = { vars: withRules(2), objects: "shared" } as const;
-  // Both presets get the list form, because the earlier release cannot read a table.
-  const listed = {
-    ...limited,
-    vars: { ...limited.vars, RULES: toRawRules(limited.vars.RULES), RULE_IDS: {}, HEADERS: "near" },
-  };
   const builders: Record<StartupCase, () => Promise<Omit<StartupWorker, "name"> | undefined>> = {
     empty: async () => ({ ...(await bundleCode("empty", EMPTY)), vars: {} }),
     upstash: async () => ({ ...(await bundleCode("upstash", UPSTASH)), vars: UPSTASH_VARS }),
@@ -135,13 +130,21 @@ export async function buildWorkers(scope: Scope, names: readonly StartupCase[]):
     "init-35": async () => ({ ...init, ...limited, vars: withRules(35) }),
     "init-hub": async () => ({ ...init, ...limited, objects: "own" }),
     separate: async () => ({ ...(await bundleProject(separate)), ...limited }),
-    preset: async () => ({ ...(await bundleCode("preset", PRESET)), ...listed }),
-    async "preset-released"() {
-      const source = releasedSource(RELEASE_0_1);
+    preset: async () => ({
+      ...(await bundleCode("preset", PRESET)),
+      ...limited,
+      vars: { ...limited.vars, RULE_IDS: {}, HEADERS: "near" },
+    }),
+    async "init-released"() {
+      const source = releasedSource(RELEASE_0_2);
       if (source === undefined) return undefined;
       const installation = await scope.folder();
       await installPackage(installation, source);
-      return { ...(await bundleCode("preset", PRESET, installation)), ...listed };
+      const released = await initProject(installation, "init");
+      const config = await readConfig(released);
+      // That release reads the rules as a list.
+      const releasedVars = { ...config.vars, ...limited.vars, RULES: toRawRules(limited.vars.RULES) };
+      return { ...(await bundleProject(released)), ...limited, vars: releasedVars };
     },
   };
   const workers: StartupWorker[] = [];

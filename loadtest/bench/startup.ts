@@ -1,6 +1,5 @@
 /** What a new isolate costs in workerd: loading the Worker's code, and handling the first request. */
 
-import { RELEASE_0_1 } from "../tools/released.ts";
 import { GZIP_KIB_TARGETS } from "../tools/size-limits.ts";
 import { median } from "../tools/statistics.ts";
 import {
@@ -95,11 +94,11 @@ export const bench = ({ rounds, progress, starts }: Context): Promise<Outcome> =
         "separate",
       ),
       ...createGoal(
-        `the full preset starts no slower than in ${RELEASE_0_1}`,
+        "a cold start costs no more than in version 0.2.0",
         "totalMs",
         1,
-        "preset",
-        "preset-released",
+        "init",
+        "init-released",
       ),
     ]);
   });
