@@ -75,6 +75,30 @@ it("under steady traffic, the next connection opens before the current one close
   expect(counts.reduce((sum, count) => sum + count, 0)).toBe(requests);
 });
 
+it("after the hub drops the connection, the owner has to confirm a cached rejection", async () => {
+  const worker = await freshWorker({ RULES: [createRule({ limit: 1, threshold: 1 })] });
+  const getStatus = async () => (await awaitWithFakeClock(worker.fetch("/"))).status;
+  expect([await getStatus(), await getStatus()]).toEqual([200, 429]);
+  let before = 0;
+  const isRejectedFromMemory = async () => {
+    before = worker.ownerCalls();
+    return (await getStatus()) === 429 && (await countSockets()) === 1 && worker.ownerCalls() === before;
+  };
+  await vi.waitUntil(isRejectedFromMemory, { timeout: 30_000 });
+
+  // The isolate cannot reconnect, and the cached rejection cannot expire, while the clock stands still.
+  await runInDurableObject(env.REGION_HUB.getByName("enam"), (_hub, state) => {
+    for (const socket of state.getWebSockets()) socket.close(1011, "restart");
+  });
+  for (let tries = 0; tries < 100 && worker.ownerCalls() === before; tries += 1) {
+    await countSockets();
+    void worker.fetch("/");
+  }
+  expect(worker.ownerCalls()).toBeGreaterThan(before);
+  await vi.advanceTimersByTimeAsync(60_000);
+  await awaitWithFakeClock(worker.settle());
+});
+
 it("an unreachable hub is retried with exponential backoff, and requests still get their responses", async () => {
   const REGION_HUB = {
     calls: 0,

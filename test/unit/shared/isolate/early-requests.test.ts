@@ -3,6 +3,7 @@ import { describe, expect, it } from "vitest";
 import { readRules } from "../../../../loadtest/tools/read-rules.ts";
 import { EARLY_HOLD_MAX, expireEarlyGrants } from "../../../../shared/isolate/early-requests.ts";
 import { LEASE_AFTER } from "../../../../shared/isolate/pace.ts";
+import { epochMs } from "../../../../shared/time.ts";
 import { isAdmitted, ManualWorld, type Message } from "../../support/manual-world.ts";
 
 const createWorld = (first: object, second: object) =>
@@ -76,13 +77,11 @@ describe("a request under two exact rules", () => {
     const request = world.request(0);
     deliverNext(world, isFor("second", 0));
     deliverNext(world, ({ kind }) => kind === "reply");
+    const setBack = epochMs(world.now - 1_000);
     const getReserved = () =>
-      [...world.node(0).known].reduce(
-        (sum, { lease }) => sum + lease.balance.getReserved(world.now - 1_000),
-        0,
-      );
+      [...world.node(0).known].reduce((sum, { lease }) => sum + lease.balance.getReserved(setBack), 0);
     expect(getReserved()).toBe(1);
-    expireEarlyGrants(request.pending.parts, world.now - 1_000);
+    expireEarlyGrants(request.pending?.parts ?? [], setBack);
     expect(getReserved()).toBe(0);
   });
 

@@ -239,6 +239,14 @@ describe("block and unblock", () => {
     expect(owner.account.bannedUntil).toBe(at(10_000));
   });
 
+  it("keeps a longer ban if asked to, and confirms that with a write, which fails in a replaced instance", () => {
+    const owner = new TestOwner({ limit: 4 });
+    owner.command({ kind: "block", until: at(90_000) });
+    const outcome = owner.command({ kind: "block", until: at(10_000), keepsLonger: true });
+    expect(outcome).toMatchObject({ stored: true, announcement: undefined });
+    expect(owner.account.bannedUntil).toBe(at(90_000));
+  });
+
   it("unblock lifts the ban and resets the counter", () => {
     const owner = createExhaustedOwner();
     owner.command({ kind: "block", until: at(90_000) });
