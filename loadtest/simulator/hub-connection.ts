@@ -35,7 +35,7 @@ export interface Subscriber {
   readonly links: Links;
   readonly place: number;
   readonly alive: boolean;
-  readonly clients: Pick<ClientStore, "listed" | "listId" | "leasableSince" | "records">;
+  readonly clients: Pick<ClientStore, "invalidateBlocks" | "listed" | "listId" | "leasableSince" | "records">;
   now(): EpochMs;
   hear(announcement: Announcement): void;
   change(changes: readonly RuleChange[]): void;
