@@ -30,10 +30,11 @@ const NONE = durationMs(0);
 const AUTO = { deadline: "auto" } as const;
 
 /** Returns a client with one locally allowed request at T0. */
-function createClient(fields: Partial<Rule> = {}): Client {
+function createClient(fields: Partial<Rule> = {}, isConnected = true): Client {
   const { clients } = new ManualWorld({ rules: [ruleWith({ deadline: durationMs(200), ...fields })] }).node(
     0,
   );
+  clients.isListOutdated = !isConnected;
   const { hi, lo } = parseTag(KEY);
   const slot = clients.table.findOrCreate(0, hi, lo, T0);
   clients.table.add(slot, 1, T0);
@@ -497,4 +498,19 @@ it("an isolate returns a revoked lease without waiting for the reply to its repo
   expect(world.takeMessage("lease-request").leaseRequest.want).toEqual([]);
   const elsewhere = world.requestAndDeliver(1, { cost: 20 - spent });
   expect(isAdmitted(elsewhere)).toBe(true);
+});
+
+describe("a block in a reply", () => {
+  it.each([
+    ["is trusted by a connected isolate", true, [], true],
+    ["is trusted after a rejection, because the isolate then connects", false, [1], true],
+    ["is not trusted by an isolate that stays disconnected, which would miss its end", false, [], false],
+  ])("%s", (_, isConnected, costs, isTrusted) => {
+    const { sender, lease } = createClient({}, isConnected);
+    for (const cost of costs) enqueue(sender, cost, T0);
+    const call = sender.startCall(T0);
+    const retryMs = costs.map(() => MINUTE);
+    receiveReply(sender, call, 10, { credit: call.request.spent, retryMs, barredMs: MINUTE, fullMs: MINUTE });
+    expect(lease.check(1, 0, at(5_000))).toBe(isTrusted ? "denied" : "needs-owner");
+  });
 });
