@@ -5,12 +5,13 @@ import type { CommandResult } from "../protocol/command-result.ts";
 import { getCapacity } from "../rules/capacity.ts";
 import { after, type EpochMs, later, NEVER, windowAt } from "../time.ts";
 import type { Account } from "./account.ts";
+import type { ClientQuota } from "./algorithms.ts";
 import { computeAutoBan } from "./auto-ban.ts";
 import { getBalance, getSpentCredits } from "./credits.ts";
 import { computeGrant, type GrantContext, RETRY_NOW } from "./grant.ts";
 import {
   getOverLimitUntil,
-  getQuota,
+  getShownQuota,
   getUsedQuota,
   isSuspended,
   projectAccount,
@@ -31,7 +32,7 @@ export function peek(account: Account, cost: number | undefined, now: EpochMs): 
   for (const waiting of account.waiting)
     computeGrant(viewAccount(account, waiting.request, now), waiting.request, context, now);
   const [delayMs] = computeGrant(account, request, context, now).retryMs;
-  const capacity = getCapacity(getQuota(account));
+  const capacity = getCapacity(getShownQuota(account, now));
   // After RETRY_NOW, a request is allowed once leases are revoked or usage expires. If it needs reserved quota, it
   // is rejected, unless that quota happens to be released while the request waits.
   const needsReserved =
@@ -51,17 +52,18 @@ export function peek(account: Account, cost: number | undefined, now: EpochMs): 
   };
 }
 
-/** @param remaining the remaining quota. Credits are spent last, so reservations hold those that exceed it. */
+/** Credits are spent last, so reservations hold those that exceed the remaining quota. */
 function describeCredits(
   account: Account,
-  remaining: number,
+  quota: ClientQuota,
+  used: number,
 ): Pick<CommandResult, "credits" | "creditQuota" | "creditsSpent" | "creditLots"> {
   const { credits } = account;
   if (credits === undefined) return {};
   const balance = getBalance(credits);
   return {
-    credits: isSuspended(account) ? balance : Math.min(balance, Math.max(0, remaining)),
-    creditQuota: getQuota(account).credits ?? 0,
+    credits: isSuspended(account) ? balance : Math.min(balance, Math.max(0, getCapacity(quota) - used)),
+    creditQuota: quota.credits ?? 0,
     creditsSpent: getSpentCredits(credits),
     creditLots: credits.lots,
   };
@@ -71,7 +73,7 @@ function describeCredits(
 export function inspectAccount(stored: Account, now: EpochMs): CommandResult {
   const account = projectAccount(stored, now);
   const { policy, label, key, epoch, claimedBy, leases, bannedUntil, announced, override } = account;
-  const quota = getQuota(account);
+  const quota = getShownQuota(account, now);
   const used = getUsedQuota(account, now);
   const blockedUntil = later(bannedUntil, getOverLimitUntil(account, now));
   const period = policy.calendar?.anchor === undefined ? undefined : getCalendarWindow(policy.calendar, now);
@@ -90,7 +92,7 @@ export function inspectAccount(stored: Account, now: EpochMs): CommandResult {
     limit: quota.limit,
     ...(quota.none === true && { none: true }),
     ...(account.topUp !== undefined && { topUp: account.topUp.amount }),
-    ...describeCredits(account, getCapacity(quota) - used.cost),
+    ...describeCredits(account, quota, used.cost),
     resetAt: later(later(used.resetAt, bannedUntil), period?.end ?? NEVER),
     ...(period !== undefined && { periodStart: period.start }),
     claimed: announced.claimedUntil > now || override !== undefined || leases.all.size > 0,

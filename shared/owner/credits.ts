@@ -22,7 +22,7 @@ import { after, type EpochMs, later, NEVER, windowAt, windowStart } from "../tim
 import type { Account } from "./account.ts";
 import { appendLots, type Balance, deposit, splitLots, sumLots, withdraw } from "./credit-balance.ts";
 import type { CreditPeriod, Credits } from "./credit-state.ts";
-import { getLastUsableAt, isAssumedSpent } from "./leases.ts";
+import { getLastUsableAt, isAbandoned, isAssumedSpent } from "./leases.ts";
 import { getOwnLimit, getPeriodEnd } from "./period-quota.ts";
 
 /**
@@ -52,6 +52,21 @@ export function getCreditQuota(credits: Credits, ownLimit: number): number {
   if (available === 0) return ownLimit === 0 ? 0 : getSpentCredits(credits);
   // After a downgrade, the usage above the new limit was paid for by the old one.
   return available + getSpentCredits(credits) + Math.max(0, getCurrentPeriod(credits).own - ownLimit);
+}
+
+/**
+ * Returns the part of `getCreditQuota` that only covers unused leases from before a downgrade. It ends when they are
+ * returned, so it is not remaining quota.
+ */
+export function getLeasedExcess(account: Account, now: EpochMs): number {
+  const { credits, leases } = account;
+  if (credits === undefined || credits.lots.length === 0) return 0;
+  const period = getCurrentPeriod(credits);
+  let leased = 0;
+  for (const record of leases.all.values())
+    if (!record.isLost && !isAbandoned(record, now) && contains(period, getLastUsableAt(record)))
+      leased += record.unused;
+  return Math.max(0, Math.min(leased, period.own - getOwnLimit(account)));
 }
 
 /** Returns when the current period ends. */

@@ -14,6 +14,7 @@ import {
   getOverLimitUntil,
   getQuota,
   getRequestLimit,
+  getShownQuota,
   getUsedQuota,
 } from "./quota.ts";
 
@@ -65,7 +66,7 @@ export function buildGrantReply(
     retryMs: retryMs.map((ms) => (ms > 0 ? durationMs(Math.max(ms, banMs)) : ms)),
     ...(isLeaseRevoked && { revoked: true }),
     ...(isLeaseExhausted && { moreMs: durationMs(moreMs) }),
-    remaining: Math.max(0, getCapacity(quota) - used.cost),
+    remaining: Math.max(0, getCapacity(getShownQuota(account, now)) - used.cost),
     resetMs: between(now, used.resetAt),
     ...(request.codeLimit === undefined &&
       override?.byCode === true && { codeLimit: getRequestLimit(account) }),

@@ -163,7 +163,7 @@ export class LeaseTable {
    */
   getAbandonedLeases(now: EpochMs): Spending[] {
     return [...this.all.values()]
-      .filter(({ unused, until, isLost }) => unused > 0 && !isLost && after(until, MESSAGE_AGE_MAX) <= now)
+      .filter((record) => record.unused > 0 && !record.isLost && isAbandoned(record, now))
       .map((record) => ({ at: getLastUsableAt(record), cost: record.unused }));
   }
 
@@ -251,8 +251,7 @@ export class LeaseTable {
       }
       // The lease request behind this grant can no longer be repeated. Once the record holds nothing, it can
       // be evicted.
-      if (isAssumedSpent(record) && after(record.until, MESSAGE_AGE_MAX) <= now)
-        toCharge.push(...settleGrant(record));
+      if (isAssumedSpent(record) && isAbandoned(record, now)) toCharge.push(...settleGrant(record));
       if (after(record.until, windowMs) > now) continue;
       const { granted, isLost } = record;
       if (awaitsResponses && !isLost && granted?.open && getLastChargeAt(record, granted) > now) continue;
@@ -298,6 +297,10 @@ export class LeaseTable {
     return new Set(Array.from(this.all.keys(), getIsolateId)).size;
   }
 }
+
+/** Whether a record's lease expired so long ago that its isolate will not report on it. */
+export const isAbandoned = ({ until }: LeaseRecord, now: EpochMs): boolean =>
+  after(until, MESSAGE_AGE_MAX) <= now;
 
 /** Returns all quota that an isolate is known to hold: its unused lease plus its grant. */
 export const getHeldCost = ({ unused, granted }: LeaseRecord): number => unused + (granted?.cost ?? 0);

@@ -11,7 +11,13 @@ import { after, durationMs, earlier, epochMs, later, NEVER, soonest } from "../t
 import type { Account } from "./account.ts";
 import { type ClientQuota, getAlgorithm } from "./algorithms.ts";
 import { advanceAnchor } from "./anchor.ts";
-import { advanceCredits, getCreditPeriodEnd, getCreditQuota, getSpentCredits } from "./credits.ts";
+import {
+  advanceCredits,
+  getCreditPeriodEnd,
+  getCreditQuota,
+  getLeasedExcess,
+  getSpentCredits,
+} from "./credits.ts";
 import { getBaseQuota, getPeriodEnd, getPeriodQuota, isSuspended, readLimit } from "./period-quota.ts";
 
 export { getOwnLimit, getPeriodEnd, isSuspended } from "./period-quota.ts";
@@ -40,6 +46,15 @@ export function getQuota(account: Account): ClientQuota {
     topUp: (quota.topUp ?? 0) + credits,
     credits,
   };
+}
+
+/** Returns the quota that goes with `getUsedQuota`, which does not count unused leases. */
+export function getShownQuota(account: Account, now: EpochMs): ClientQuota {
+  const quota = getQuota(account);
+  const { limit, topUp = 0, credits } = quota;
+  if (credits === undefined) return quota;
+  const excess = getLeasedExcess(account, now);
+  return { ...quota, limit: limit - excess, topUp: topUp - excess, credits: credits - excess };
 }
 
 /** Returns when the client's top-ups end, or NEVER if it has none. */
