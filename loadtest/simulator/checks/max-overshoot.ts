@@ -149,7 +149,10 @@ export class MaxOvershoot extends Checker {
       const quotas = isChanged ? [highest, ...ordered.filter(({ isOverride }) => isOverride)] : ordered;
       const limit = Math.max(...quotas.map((quota) => quota.limit));
       const burst = Math.max(...quotas.map((quota) => quota.capacity)) + granted;
-      const clockErrorMs = this.truth.getErrorSince(history, one.at - window) + CLOCK_ROUNDING_MS;
+      // An override ends by the owner's clock, so every error of that clock since its start moves its end.
+      const overrideStarts = ordered.filter(({ isOverride }) => isOverride).map(({ at }) => at);
+      const measuredSince = Math.min(one.at - window, ...overrideStarts);
+      const clockErrorMs = this.truth.getErrorSince(history, measuredSince) + CLOCK_ROUNDING_MS;
       const windows = (now - one.at + clockErrorMs) / window;
       const allowances = isolates.add(one) * getUnreportedAllowance(rule) * (Math.ceil(windows) + 1);
       const flowed = isChanged ? limit * (now - one.at) : orders.flowed(one.at, now);

@@ -9,7 +9,10 @@ import { type Entry, type Ledger, sumCharged } from "../ledger.ts";
 import { getMaxCapacity, type Span } from "../oracle.ts";
 import { describeEntry, LimitChecker } from "./checker.ts";
 
-type Counted = Pick<Entry, "from" | "until" | "charged">;
+interface Counted extends Pick<Entry, "until" | "charged"> {
+  /** The earliest time at which a refund can have covered this cost. */
+  readonly refundableFrom: number;
+}
 
 export class OwnLimit extends LimitChecker {
   readonly name = "own-limit";
@@ -55,14 +58,24 @@ export class OwnLimit extends LimitChecker {
           other === entry ||
           (isSameCredit(other) && other.knownAt <= history.now)),
     );
+    const counted = allowed.map((other) => this.#toCounted(other));
     const set = ledger.getSetCount(history.now);
-    if (set === undefined || set.at <= since || !allowed.includes(entry)) return allowed;
+    if (set === undefined || set.at <= since || !allowed.includes(entry)) return counted;
     // A lease from before a set count may be spent until its isolate has received the revocation.
     const isRevoked =
       entry.paidBy === "owner" && history.hasReceived(entry.isolate, set.storedAt, entry.from);
     return entry.grantedAt > set.storedAt || isRevoked
-      ? [{ from: set.at, until: set.at, charged: set.cost }, ...allowed]
-      : allowed;
+      ? [{ refundableFrom: set.at, until: set.at, charged: set.cost }, ...counted]
+      : counted;
+  }
+
+  /**
+   * An owner also refunds grants that are still in flight, and the lease of an isolate that it cannot reach. It cannot
+   * know whether that lease is spent, and a refund must not be lost.
+   */
+  #toCounted({ isolate, from, until, charged, grantedAt }: Entry): Counted {
+    const isUnreachable = grantedAt > 0 && this.history.network.getLastDisconnectedAt(isolate) >= grantedAt;
+    return { refundableFrom: isUnreachable ? Math.min(from, grantedAt) : from, until, charged };
   }
 
   #checkWindow(ledger: Ledger, entry: Entry, limits: readonly LimitValue[]): string | undefined {
@@ -104,13 +117,17 @@ export class OwnLimit extends LimitChecker {
 }
 
 /**
- * Returns the most that refunds can have taken off the counted requests. An owner also refunds grants that are still in flight. A
- * refund from before `since` therefore counts too, but only up to the cost of the requests that were waiting at that time.
+ * Returns the most that refunds can have taken off the counted requests. A refund from before `since` counts too, but
+ * only up to the cost that was refundable at that time.
  */
 function sumRefunds({ refunds }: Ledger, counted: readonly Counted[], since: number): number {
   let [earlier, recent] = [0, 0];
   for (const { at, cost } of refunds)
     if (at >= since) recent += cost;
-    else earlier = Math.min(earlier + cost, sumCharged(counted.filter(({ from }) => from <= at)));
+    else
+      earlier = Math.min(
+        earlier + cost,
+        sumCharged(counted.filter(({ refundableFrom }) => refundableFrom <= at)),
+      );
   return earlier + recent;
 }
