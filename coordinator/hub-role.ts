@@ -9,8 +9,8 @@
  *
  * Isolates also send reports and usage over their WebSockets.
  *
- * Rule changes, manual bans and overrides are stored. The rest of the feed is lost in a restart. Those announcements
- * would expire anyway, and until then the owners reject the affected clients.
+ * Rule changes, manual bans, overrides and the tags of automatic bans are stored. The rest of the feed is lost in a
+ * restart. Those announcements would expire anyway, and until then the owners reject the affected clients.
  */
 
 import type { HubCoreMethods, WindowNames } from "../platform/object-methods.ts";

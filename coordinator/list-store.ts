@@ -8,7 +8,7 @@
  *
  * An isolate gives a listed client no local allowance, so the client's first request goes to its owner. A tag
  * takes 9 bytes, whereas an announcement would take a record of 1 KB in every isolate. A tag that is out of
- * date only adds a round trip.
+ * date only adds a round trip. Isolates also receive the tags of automatic bans (`auto-ban-store.ts`).
  *
  * A hub hibernates after 10 idle seconds. The tags are therefore cached in one row, so that waking up does
  * not read every entry.
@@ -19,6 +19,7 @@ import type { ListQuery, StoredEntry } from "../shared/protocol/list-entries.ts"
 import { getListTag, LIST_TAGS_MAX } from "../shared/protocol/manual-state.ts";
 import type { FeedFrame } from "../shared/protocol/messages.ts";
 import type { EpochMs } from "../shared/time.ts";
+import { AutoBanStore } from "./auto-ban-store.ts";
 import type { Kv } from "./kv.ts";
 
 const PREFIX = "list:";
@@ -42,19 +43,27 @@ interface TagVersion {
 export class ListStore {
   readonly #kv: Kv;
   readonly #ends: TagEnds;
+  readonly #autoBans: AutoBanStore;
   /** `undefined` if the tags have changed since they were last sent. */
   #version: TagVersion | undefined;
   #nextSaveAt = 0;
 
   constructor({ kv }: { readonly kv: Kv }, now: EpochMs) {
     this.#kv = kv;
+    this.#autoBans = new AutoBanStore(kv);
     const cached = kv.get(CACHE_ROW) as readonly [TagVersion, TagEnds] | undefined;
     [this.#version, this.#ends] = cached ?? [undefined, new Map()];
-    if (cached === undefined) this.deleteExpired(now);
+    if (cached === undefined) this.#readEntries(now);
   }
 
-  /** Updates a client's entries from its newest announcement. Returns true if the client has any. */
+  /** Applies a client's newest announcement. Returns true if the hub now stores something that has to expire. */
   record(announcement: RetainedAnnouncement, now: EpochMs): boolean {
+    const isNewAutoBan = this.#autoBans.record(announcement, now);
+    return this.#recordEntries(announcement, now) || isNewAutoBan;
+  }
+
+  /** Returns true if the client has any entries. */
+  #recordEntries(announcement: RetainedAnnouncement, now: EpochMs): boolean {
     const { ruleVersion, key, label, manual, quota, byHand, bannedUntil } = announcement;
     const tag = getListTag(key);
     if (manual === undefined && !byHand && !this.#ends.has(tag)) return false;
@@ -98,7 +107,7 @@ export class ListStore {
   saveTags(now: EpochMs): void {
     if (this.#version !== undefined || now < this.#nextSaveAt) return;
     this.#nextSaveAt = now + SAVE_INTERVAL_MS;
-    this.getTags("", now);
+    this.#getVersion(now);
   }
 
   get isEmpty(): boolean {
@@ -111,6 +120,16 @@ export class ListStore {
 
   /** Returns the tags for an isolate that connects, unless it has them already. Empty lists have the id "". */
   getTags(knownId: string, now: EpochMs): FeedFrame["listed"] {
+    this.#autoBans.save(now);
+    const banned = this.#autoBans.listRestored(now);
+    // Tags are parts of hashes, so this identifies the set.
+    const bannedId = banned.length === 0 ? "" : `.${banned.reduce((sum, tag) => (sum + tag) % 2 ** 52)}`;
+    const id = this.#getVersion(now).id + bannedId;
+    return id === knownId ? undefined : { id, tags: [...banned, ...this.#ends.keys()].slice(-LIST_TAGS_MAX) };
+  }
+
+  /** Drops the tags of entries that have ended, and writes the cache row if the tags have changed. */
+  #getVersion(now: EpochMs): TagVersion {
     const ends = this.#ends;
     if (this.#version !== undefined && this.#version.until <= now) this.#invalidate();
     if (this.#version === undefined) {
@@ -121,8 +140,7 @@ export class ListStore {
       this.#version = { id: ends.size === 0 ? "" : crypto.randomUUID(), until };
       if (ends.size > 0 && ends.size <= LIST_TAGS_MAX) this.#kv.put(CACHE_ROW, [this.#version, ends]);
     }
-    const { id } = this.#version;
-    return id === knownId ? undefined : { id, tags: [...ends.keys()].slice(-LIST_TAGS_MAX) };
+    return this.#version;
   }
 
   /**
@@ -163,8 +181,14 @@ export class ListStore {
     }
   }
 
-  /** Deletes the entries that have ended, and collects the tags of the others. Returns true if any remain. */
+  /** Deletes the entries and automatic bans that have ended. Returns true if any remain. */
   deleteExpired(now: EpochMs): boolean {
+    this.#readEntries(now);
+    return this.#autoBans.deleteExpired(now) || !this.isEmpty;
+  }
+
+  /** Deletes the entries that have ended, and collects the tags of the others. */
+  #readEntries(now: EpochMs): void {
     const expired: string[] = [];
     for (const [name, { key, until }] of this.#kv.list<StoredEntry>({ prefix: PREFIX })) {
       const tag = getListTag(key);
@@ -173,6 +197,6 @@ export class ListStore {
     }
     for (const name of expired) this.#kv.delete(name);
     // This drops expired tags from the cache row too.
-    return this.getTags("", now) !== undefined;
+    this.#getVersion(now);
   }
 }

@@ -3,10 +3,13 @@ import { evictDurableObject, runDurableObjectAlarm, runInDurableObject } from "c
 import { env } from "cloudflare:workers";
 import { beforeEach, describe, expect, it, vi } from "vitest";
 import { KeyHasher } from "../../shared/keys/key.ts";
+import { getListTag } from "../../shared/protocol/manual-state.ts";
+import { LEASE_SCHEMA } from "../../shared/protocol/schema.ts";
 import { ClientAddress } from "../../shared/request/address.ts";
 import { getOwnerName } from "../../shared/rules/owner-name.ts";
 import { parseRules } from "../../shared/rules/rule.ts";
 import { deriveSecret } from "../../worker/engine/secret.ts";
+import { connect, decodeFeedFrame } from "./black-box.ts";
 import { type FreshWorker, freshWorker } from "./fresh-worker.ts";
 
 const BAN_MS = 30_000;
@@ -35,10 +38,11 @@ async function createDeployment() {
   const rule = parsed.ok ? parsed.rules[0] : undefined;
   if (rule === undefined) throw new Error("the rule is invalid");
   const hasher = new KeyHasher(await deriveSecret("keys", KEY_SECRET), rule.version);
-  const owner = env.KEY_OWNER.getByName(getOwnerName(rule, hasher.hash(new ClientAddress().read(IP))));
+  const key = hasher.hash(new ClientAddress().read(IP));
+  const owner = env.KEY_OWNER.getByName(getOwnerName(rule, key));
   /** Returns the end of the client's ban, according to the owner. */
   const getBlockedUntil = async () => (await owner.inspect())[0]?.blockedUntil;
-  return { isolates, owner, getBlockedUntil };
+  return { isolates, owner, getBlockedUntil, rule, key };
 }
 
 const fetchStatuses = (isolates: readonly FreshWorker[]): Promise<number[]> =>
@@ -87,6 +91,19 @@ describe("block_for = 30s on a window of 2 s", () => {
     // Isolates receive the ban as a duration, so it ends later there by the latency of the message.
     setClock(end + 500);
     expect(await fetchStatuses(isolates)).toEqual([200, 200, 200, 200]);
+  });
+
+  it("tells an isolate of the ban, although the hub has hibernated since", async () => {
+    const { isolates, rule, key } = await createDeployment();
+    const hub = env.REGION_HUB.getByName("apac");
+    await exhaust(isolates.slice(0, 1));
+    const hasBan = async () =>
+      (await hub.claims([rule.version], 1_000)).some((claim) => claim.key === key && claim.penaltyUntil);
+    await vi.waitUntil(hasBan, { timeout: 10_000 });
+    await evictDurableObject(hub);
+    const { next, socket } = await connect(hub, `/watch?schema=${LEASE_SCHEMA}&listed=`, decodeFeedFrame);
+    expect((await next()).listed?.tags).toContain(getListTag(key));
+    socket.close();
   });
 
   it("starts a new ban at the first rejection after the previous ban has ended, and not before", async () => {

@@ -281,7 +281,7 @@ export class NamedKeys {
     this.#host.locate(index).limiter.clients.setListed(hash, true);
   }
 
-  /** Returns what this isolate knows of a client's ban. A client that is `listed` has a manual ban or an override. */
+  /** Returns what this isolate knows of a client's ban. A client that is `listed` may have a ban or an override. */
   readBan(index: number, hash: KeyHash, now: EpochMs): "banned" | "listed" | "unknown" | "none" {
     const { listed, isListOutdated } = this.#host.locate(index).limiter.clients;
     const blocks = this.#findRecord(index, hash)?.lease.blocks;

@@ -45,6 +45,7 @@ const MAIN_WORLDS = [
   [941_002_003, "cheaper requests do not keep taking the tokens that an expensive request waits for"],
   [941_003_631, "an early grant is not used late after a clock is set back"],
   [941_015_986, "a bucket is not charged too early for a grant that is reported after more than a window"],
+  [952_006_387, "an override of a bucket ends by the owner's clock, which was corrected in the meantime"],
 ] as const;
 
 const LIMIT_WORLDS = [
@@ -68,6 +69,10 @@ const LIMIT_WORLDS = [
   [910_002_805, "a cached block does not reject a client that has remaining quota"],
   [941_000_325, "a stale duplicate of an owner does not confirm that an override is removed"],
   [941_006_335, "a stale duplicate of an owner does not confirm a delayed removal of an override"],
+  [952_001_275, "a new isolate learns of an automatic ban from a hub that has lost its feed"],
+  [952_003_535, "a new isolate learns of an automatic ban after a deployment and the loss of the feed"],
+  [952_003_828, "a new isolate learns of a shadow rule's automatic ban from a hub that has lost its feed"],
+  [952_016_025, "a refund may cover the lease of an unreachable isolate"],
 ] as const;
 
 const BILLING_WORLDS = [
