@@ -28,7 +28,12 @@ const createEntry = (from: number, until: number, cost: number): Entry => ({
 });
 
 /** Returns the violations that the checker reports when a request with `cost` is allowed after the `earlier` request. */
-function findViolations(earlier: Entry, refunds: readonly Refund[], cost: number): readonly string[] {
+function findViolations(
+  earlier: Entry,
+  refunds: readonly Refund[],
+  cost: number,
+  disconnectedAt = 0,
+): readonly string[] {
   const entry = createEntry(NOW - 10, NOW, cost);
   const ledger = new Ledger("client", "key", { hi: 0, lo: 0 });
   ledger.allowed.push(earlier, entry);
@@ -36,7 +41,7 @@ function findViolations(earlier: Entry, refunds: readonly Refund[], cost: number
   const history = {
     now: NOW,
     shape: { algorithm: "sliding-window" },
-    network: { propagationMs: 0 },
+    network: { propagationMs: 0, getLastDisconnectedAt: () => disconnectedAt },
     oracle: { getLimits: () => [{ limit: LIMIT, capacity: LIMIT }] },
     getEntry: () => entry,
     getLedger: () => ledger,
@@ -67,6 +72,12 @@ describe("the own-limit checker, after a refund just before the window", () => {
 
   it("subtracts no more than the cost of that request, however many refunds there were", () => {
     expect(findViolations(inFlight, [createRefund(5), createRefund(5)], LIMIT + 1)).toEqual(overByOne);
+  });
+
+  it("counts a request from an older lease, unless its isolate was unreachable", () => {
+    const leased = { ...createEntry(WINDOW_START + 10, WINDOW_START + 10, 1), grantedAt: WINDOW_START - 500 };
+    expect(findViolations(leased, [createRefund(5)], LIMIT)).toEqual(overByOne);
+    expect(findViolations(leased, [createRefund(5)], LIMIT, WINDOW_START - 100)).toEqual([]);
   });
 
   it("counts a request that arrived after the refund", () => {
