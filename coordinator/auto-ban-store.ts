@@ -40,13 +40,14 @@ export class AutoBanStore {
   }
 
   /** Updates a client's tag from its newest announcement. Returns true if that announces a new ban. */
-  record({ key, penalty, exact, bannedUntil }: RetainedAnnouncement, now: EpochMs): boolean {
+  record({ key, penalty, bannedUntil, released }: RetainedAnnouncement, now: EpochMs): boolean {
     const tag = getListTag(key);
-    const isBanned = penalty !== undefined && exact !== true && bannedUntil > now;
+    const isBanned = penalty !== undefined && bannedUntil > now;
     const knownEnd = this.#ends.get(tag);
     const isNew = isBanned && (knownEnd === undefined || bannedUntil > knownEnd + SAME_BAN_MS);
-    const isOver = !isBanned && knownEnd !== undefined;
-    if (isNew || isOver) {
+    // The end of a ban is not worth a write, but the erasure of a client is. That has `released`.
+    const isLifted = !isBanned && knownEnd !== undefined && (knownEnd > now || released === true);
+    if (isNew || isLifted) {
       this.#ends.delete(tag);
       this.#isChanged = true;
     }

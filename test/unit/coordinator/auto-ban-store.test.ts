@@ -11,12 +11,8 @@ import { at, MINUTE, TestOwner } from "../support/test-owner.ts";
 
 const getKey = (client: number): string => client.toString(16).padStart(13, "0").padEnd(32, "0");
 
-/** Returns the announcement of an owner that has just banned a client for a minute. */
-function announceBan(threshold: number): Announcement {
-  const owner = new TestOwner({ limit: 1, threshold, grace: 0, blockForMs: MINUTE });
-  return owner.getAnnouncement({ want: [1, 1] }) as Announcement;
-}
-const BAN = announceBan(2);
+/** The announcement of an owner that has just banned a client for a minute. */
+const BAN = new TestOwner({ limit: 1, blockForMs: MINUTE }).getAnnouncement({ want: [1, 1] }) as Announcement;
 
 class TestHub {
   readonly kv = new MemoryRows();
@@ -62,12 +58,14 @@ describe("an automatic ban", () => {
     expect([...hub.kv.list({ prefix: "" })]).toEqual([]);
   });
 
-  it("is not stored under an exact rule, where every request goes to the owner", () => {
+  it("costs no write when it ends, and is deleted when the client is erased afterwards", () => {
     const hub = new TestHub();
-    const ban = announceBan(1);
-    expect(ban.penalty).toBeDefined();
-    expect(hub.announce(1, 0, ban)).toBe(false);
-    expect(hub.put).not.toHaveBeenCalled();
+    hub.announce(1, 0);
+    const ended = { barredMs: undefined, penalty: undefined };
+    hub.announce(1, MINUTE + 1, ended);
+    expect([...hub.kv.list({ prefix: "" })]).toHaveLength(1);
+    hub.announce(1, MINUTE + 2, { ...ended, released: true });
+    expect([...hub.kv.list({ prefix: "" })]).toEqual([]);
   });
 });
 

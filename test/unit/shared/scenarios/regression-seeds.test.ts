@@ -73,6 +73,10 @@ const LIMIT_WORLDS = [
   [952_003_535, "a new isolate learns of an automatic ban after a deployment and the loss of the feed"],
   [952_003_828, "a new isolate learns of a shadow rule's automatic ban from a hub that has lost its feed"],
   [952_016_025, "a refund may cover the lease of an unreachable isolate"],
+  [
+    963_004_262,
+    "an automatic ban under an exact rule still applies after a deployment adds a local allowance",
+  ],
 ] as const;
 
 const BILLING_WORLDS = [
