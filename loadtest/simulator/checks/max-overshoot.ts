@@ -6,12 +6,14 @@
  *
  * L is the highest limit that was in force when the lease can have been granted. It is at least the local allowance,
  * which an isolate may use before it learns of a lower limit. A reset starts a new interval, and grants from just
- * before the reset come on top.
+ * before the reset come on top. So does one local allowance in a long window, if an isolate has recorded requests from
+ * before and after the reset under one timestamp.
  *
  * Under rule changes, L is the highest limit that can have covered the latest request of any of these isolates. An
  * isolate uses no lease of an older limit once it has received a change, but its earlier usage still counts.
  */
 import type { Decision } from "../../../shared/isolate/decision.ts";
+import { getPrecision } from "../../../shared/isolate/spend-history.ts";
 import { epochMs, windowAt, windowStart } from "../../../shared/time.ts";
 import type { Request } from "../request.ts";
 import { Checker } from "./checker.ts";
@@ -65,10 +67,12 @@ export class MaxOvershoot extends Checker {
     let limit = Math.max(getUnreportedAllowance(rule), ...limits) + granted;
     const isolates = new IsolateCounter((isolate) => this.#hasShiftedPeriods(history, isolate));
     let sum = 0;
+    let isBackdated = false;
     for (const one of admissions.toReversed()) {
       if (one.at < since) break;
       if (!one.isCovered) continue;
       sum += one.cost;
+      isBackdated ||= this.#isDatedBeforeReset(history, one);
       const before = isolates.size;
       if (isolates.add(one) > before && limits.length < quotas.length)
         for (const { capacity } of this.truth.listLimits(history, one.isolate, one.cameAt, one.at))
@@ -76,7 +80,7 @@ export class MaxOvershoot extends Checker {
       // A request that waits for another rule keeps its grant, even into the next fixed window.
       if (one.cameAt < leasedSince)
         limit = Math.max(limit, this.#getLimitWhileWaiting(history, one) + granted);
-      const max = limit + (isolates.size - 1) * getUnreportedAllowance(rule);
+      const max = limit + (isolates.size - (isBackdated ? 0 : 1)) * getUnreportedAllowance(rule);
       if (sum <= max) continue;
       const ms = this.truth.world.scheduler.now - one.at;
       this.fail(
@@ -85,6 +89,16 @@ export class MaxOvershoot extends Checker {
       );
       return;
     }
+  }
+
+  /** True if the isolate's table can have given this request the timestamp of one from before the last reset. */
+  #isDatedBeforeReset({ rule, orders, admissions }: ClientHistory, request: AllowedRequest): boolean {
+    const unitMs = 2 ** getPrecision(rule).bits;
+    const reset = orders.resetBefore(request.at);
+    if (reset === undefined || request.waited || request.at - reset.at >= unitMs) return false;
+    return admissions.some(
+      ({ isolate, at }) => isolate === request.isolate && at <= reset.at && request.at - at < unitMs,
+    );
   }
 
   /** Returns the highest limit under which the owner can have granted this request. */
