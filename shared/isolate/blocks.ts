@@ -183,7 +183,7 @@ export class BlockState {
     this.#denials.set(cost, until);
   }
 
-  /** Call this after more quota is spent: the cached retry times are then too early. */
+  /** Call this when the usage has changed, because the cached retry times are then wrong. */
   clearDenials(): void {
     if (this.#denials.size > 0) this.#denials.clear();
   }

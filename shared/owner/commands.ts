@@ -352,6 +352,8 @@ function getRefundTriggers(
   // Returned credits change the limit that isolates report.
   if (before.hadCredits) return { command: "other" };
   if (isReleased(account, before, now)) return { command: "releases" };
+  // Isolates cache the retry time of a large cost, which may fit now.
+  if (account.costDeniedUntil > now) return { command: "other" };
   // Any other refund matters only to isolates that reject the client. Their block may be based on another limit than
   // the refund's, or may now last too long.
   const { sentOverLimitUntil, bannedUntil } = account.announced;

@@ -157,3 +157,41 @@ describe("an override", () => {
     ]);
   });
 });
+
+describe("an isolate that has rejected a large cost", () => {
+  const createWorld = () =>
+    new ManualWorld({ rules: [ruleWith({ threshold: 1, lease: 0, algorithm: "sliding-window" })] });
+  function send(world: ManualWorld, cost: number): boolean | undefined {
+    const request = world.request(0, { cost });
+    world.deliverAll();
+    return request.decision?.admitted;
+  }
+
+  it("allows it after a refund, although the client was never over its limit", () => {
+    const world = createWorld();
+    expect([send(world, 7), send(world, 5)]).toEqual([true, false]);
+    world.command({ kind: "refund", cost: 4 });
+    world.deliverAll();
+    expect(send(world, 5)).toBe(true);
+  });
+
+  it("forgets its retry time after a refund that leaves the client over its limit", () => {
+    const world = createWorld();
+    const wait = (ms: number): void => {
+      for (let left = ms; left > 0; left -= 50) {
+        world.tick(50);
+        world.deliverAll();
+      }
+    };
+    send(world, 4);
+    wait(5_000);
+    expect(send(world, 6)).toBe(true);
+    world.command({ kind: "override", limit: 5, until: at(10 * MINUTE) });
+    wait(MINUTE - 7_000);
+    expect(send(world, 3)).toBe(false);
+    world.command({ kind: "refund", cost: 4 });
+    world.deliverAll();
+    wait(3_000);
+    expect(send(world, 3)).toBe(true);
+  });
+});

@@ -37,7 +37,7 @@ describe("the owner", () => {
     expect(owner.inspect(MINUTE)).toMatchObject({ count: 0 });
   });
 
-  it("announces a refund only if the client had no remaining quota", () => {
+  it("announces a refund only if the client had no remaining quota, unless a large cost was rejected", () => {
     const owner = new TestOwner();
     owner.getReply({ spent: 9, credit: 9, recent: [ago(0, 9)] });
     expect(owner.command({ kind: "refund", cost: 1 }).announcement).toBeUndefined();

@@ -78,7 +78,15 @@ describe("the row of an account", () => {
     // Every field must differ from a new account's. Otherwise the test would not notice that the row omits
     // it.
     const fresh = new Account({ rule: POLICY, key: account.key });
-    const others = ["key", "waiting", "announced", "epochUnwritten", "loadedEpoch", "isBusy"];
+    const others = [
+      "key",
+      "waiting",
+      "costDeniedUntil",
+      "announced",
+      "epochUnwritten",
+      "loadedEpoch",
+      "isBusy",
+    ];
     for (const [field, value] of Object.entries(account))
       if (!others.includes(field)) expect(value, field).not.toEqual(fresh[field as keyof Account]);
     expect(decodeRow(encodeRow(account, NOW))).toEqual({

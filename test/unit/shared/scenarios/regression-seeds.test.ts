@@ -46,6 +46,7 @@ const MAIN_WORLDS = [
   [941_003_631, "an early grant is not used late after a clock is set back"],
   [941_015_986, "a bucket is not charged too early for a grant that is reported after more than a window"],
   [952_006_387, "an override of a bucket ends by the owner's clock, which was corrected in the meantime"],
+  [963_101_461, "a reset may forgive local requests that share a timestamp with an earlier one"],
 ] as const;
 
 const LIMIT_WORLDS = [
@@ -77,6 +78,7 @@ const LIMIT_WORLDS = [
     963_004_262,
     "an automatic ban under an exact rule still applies after a deployment adds a local allowance",
   ],
+  [963_008_238, "a restarted owner does not count quota that it had set aside for a rejected request"],
 ] as const;
 
 const BILLING_WORLDS = [
@@ -85,6 +87,10 @@ const BILLING_WORLDS = [
     "a top-up in a short window covers a cost above the limit, in an isolate that does not know the client",
   ],
   [941_019_936, "a block ends although the hub crashes before it announces a top-up"],
+  [
+    963_101_280,
+    "a refund ends the cached rejection of a large cost, although the client was not over its limit",
+  ],
 ] as const;
 
 const CASES = [
