@@ -370,8 +370,10 @@ export class History extends Observer {
       ledger.resets.push(at);
       ledger.setCounts.push({ at, storedAt: this.now, cost: amount });
     } else {
-      const until = this.getPeriod(ledger, at + aheadMs).end - aheadMs;
-      ledger.topUps.push({ amount, from: at, storedAt: this.now, until });
+      const periodEnd = this.getPeriod(ledger, at + aheadMs).end;
+      const until = periodEnd - aheadMs;
+      const joinedUntil = Math.max(periodEnd, ...ledger.topUps.map((other) => other.periodEnd)) - aheadMs;
+      ledger.topUps.push({ amount, from: at, storedAt: this.now, until, periodEnd, joinedUntil });
     }
   }
 }

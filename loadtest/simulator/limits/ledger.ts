@@ -46,6 +46,10 @@ export interface TopUp {
   readonly storedAt: number;
   /** When its period ends. */
   readonly until: number;
+  /** The same by the owner's clock. */
+  readonly periodEnd: number;
+  /** If the owner's clock was set back into the previous period, it joins the earlier top-ups and ends with them. */
+  readonly joinedUntil: number;
 }
 
 export interface SetCount {

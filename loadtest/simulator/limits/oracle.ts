@@ -110,9 +110,9 @@ export class LimitOracle {
 /** Returns the top-ups that apply throughout the span, and those that may apply at some time of it. */
 export function getTopUpRange({ topUps }: Ledger, span: Span): readonly [min: number, max: number] {
   let [min, max] = [0, 0];
-  for (const { amount, storedAt, until } of topUps) {
+  for (const { amount, storedAt, until, joinedUntil } of topUps) {
     if (storedAt < span.from && until - span.errorMs > span.until) min += amount;
-    if (until + span.errorMs >= span.from) max += amount;
+    if (joinedUntil + span.errorMs >= span.from) max += amount;
   }
   return [min, max];
 }

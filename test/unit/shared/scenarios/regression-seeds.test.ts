@@ -91,6 +91,10 @@ const BILLING_WORLDS = [
     963_101_280,
     "a refund ends the cached rejection of a large cost, although the client was not over its limit",
   ],
+  [
+    963_014_874,
+    "a top-up joins the current one after the owner's clock is set back into the previous period",
+  ],
 ] as const;
 
 const CASES = [
