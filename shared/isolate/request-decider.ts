@@ -14,6 +14,7 @@
  */
 
 import { getUsageExpiry } from "../calendar.ts";
+import { GRANT_TTL } from "../protocol/messages.ts";
 import type { KeyAndCost } from "../rules/request-key.ts";
 import { dependsOnResponse } from "../rules/response-cost.ts";
 import { isEnforced } from "../rules/rule.ts";
@@ -243,6 +244,10 @@ export class RequestDecider {
     if (!this.#clients.tryClaim(client, keyAndCost, now)) return "claim-budget";
     const waiter = client.sender.enqueue(part.cost, now, isOpen || dependsOnResponse(rule));
     if (typeof waiter === "string") return waiter;
+    // An owner forgets an unreported grant after a window, and another rule can delay the request for longer. A second
+    // grant lasts longer, because two slow owners could otherwise make each other's grants expire forever.
+    if (request.parts.length > 1 && !part.hasExpired)
+      waiter.holdMs = durationMs(Math.min(GRANT_TTL, rule.window));
     this.#waiterLimit.add(waiter, now);
     if (rule.usage === true) this.#options.meter?.onWait?.(keyAndCost, part, client);
     return { client, waiter, changeId: latestChange?.id };

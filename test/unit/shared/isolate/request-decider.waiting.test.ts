@@ -3,6 +3,7 @@ import { describe, expect, it } from "vitest";
 import { UNAVAILABLE_RETRY } from "../../../../shared/isolate/request-decider.ts";
 import { PROBE_UNREACHABLE_MAX, WAITERS_MAX } from "../../../../shared/isolate/sender.ts";
 import type { Rule } from "../../../../shared/rules/rule.ts";
+import { durationMs } from "../../../../shared/time.ts";
 import {
   createRules,
   getOutcome,
@@ -190,4 +191,16 @@ describe("waiting requests", () => {
     expect(next.map(isAdmitted)).toEqual([true, true, true, true, true]);
     expect(getUsed(world)).toBe(5);
   });
+});
+
+it("decides a request although both of its owners take longer than their windows", () => {
+  const slow = { threshold: 1, window: durationMs(1_000), deadline: durationMs(10_000) };
+  const world = new ManualWorld({ rules: createRules(slow, slow) });
+  const request = world.request(0, { rules: [0, 1] });
+  for (let trip = 0; trip < 12 && request.decision === undefined; trip += 1) {
+    world.deliverInFlight();
+    world.tick(1_200);
+    world.deliverInFlight();
+  }
+  expect(getOutcome(request)).toBe("owner");
 });

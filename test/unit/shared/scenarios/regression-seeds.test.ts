@@ -47,6 +47,7 @@ const MAIN_WORLDS = [
   [941_015_986, "a bucket is not charged too early for a grant that is reported after more than a window"],
   [952_006_387, "an override of a bucket ends by the owner's clock, which was corrected in the meantime"],
   [963_101_461, "a reset may forgive local requests that share a timestamp with an earlier one"],
+  [963_018_101, "a request that waits for a second rule does not use a grant that its owner has forgotten"],
 ] as const;
 
 const LIMIT_WORLDS = [
