@@ -183,7 +183,10 @@ export class Owner {
       action.kind === "adjust" ||
       (action.kind === "peek" && action.cost !== undefined);
     if (maySurvey && incarnation.accounts.needsSurvey(command, this.clock.now())) {
-      this.#announce([incarnation.accounts.buildSurvey(command, this.clock.now())]);
+      const survey = incarnation.accounts.buildSurvey(command, this.clock.now());
+      // A Durable Object holds back its calls during a write, and the write of a stale incarnation fails.
+      const isWriteFailing = incarnation !== this.current && incarnation.writtenAt > scheduler.now;
+      if (!isWriteFailing) this.#announce([survey]);
       incarnation.openCalls += 1;
       scheduler.after(SURVEY_MS, () => {
         incarnation.openCalls -= 1;
