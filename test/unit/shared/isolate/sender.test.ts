@@ -447,6 +447,22 @@ describe("a report without waiting requests", () => {
     expect(sender.isNeeded(at(1))).toBe(true);
   });
 
+  it("is sent after a reply that ends an outage, even if the context has run out of time", () => {
+    const { sender, lease } = createClient({ threshold: 1 });
+    const probe = sender.startCall(at(CONTEXT_MAX));
+    sender.markUnreachable("deadline", at(CONTEXT_MAX + 200), 0);
+    // `on_failure` allows a request in a context that ends at once.
+    lease.spend(1, at(CONTEXT_MAX + 250));
+    receiveReply(sender, probe, CONTEXT_MAX + 300);
+    const report = send(sender, CONTEXT_MAX + 300);
+    expect(report.request).toMatchObject({ spent: 2, want: [] });
+    // The context sends only this one report.
+    lease.spend(1, at(CONTEXT_MAX + 310));
+    receiveReply(sender, report, CONTEXT_MAX + 320);
+    expect(sender.isNeeded(at(CONTEXT_MAX + 320))).toBe(true);
+    expect(nextStep(sender, CONTEXT_MAX + 320).kind).toBe("done");
+  });
+
   it("is left to a later request if it is due after CONTEXT_MAX", () => {
     const hour = durationMs(3_600_000);
     const world = new ManualWorld({
