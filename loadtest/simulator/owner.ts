@@ -135,6 +135,7 @@ export class Owner {
       return;
     }
     world.tally.asks += leaseRequests.length;
+    world.lastLeaseRequestAt = world.scheduler.now;
     for (const leaseRequest of leaseRequests) this.#served(incarnation, getAccountName(leaseRequest));
     if (crashPoint === "taken") this.#fail(incarnation, reply);
     else this.#applyEffects(incarnation, taken, crashPoint, () => this.#fail(incarnation, reply));

@@ -6,6 +6,7 @@
 import { getErrorMessage } from "../../cli/terminal/run.ts";
 import { SWEEP_INTERVAL } from "../../shared/owner/accounts.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
+import { CLOCK_SKEW_MAX } from "../../shared/time.ts";
 import { drawBelow, type Random, seededRandom, seedFor, shuffled } from "../tools/random.ts";
 import { Checks, ObserverGroup } from "./checks/all.ts";
 import { command } from "./commands.ts";
@@ -171,9 +172,11 @@ function runPhases(
   if (!runUntil(rest + REPORTED_MS)) return;
   checks.afterRecovery();
   if (!runUntil(idleAt)) return;
+  // An isolate may send its last report when its hub connection ends, long after the last request.
+  if (!runUntil(Math.max(idleAt, world.lastLeaseRequestAt + getRetentionMs(plan.rules)))) return;
   checks.afterIdle();
   const returning = sendReturningClients(world, plan, random);
-  if (runUntil(idleAt + RETURN_MS)) checks.afterReturn(returning);
+  if (runUntil(world.scheduler.now + RETURN_MS)) checks.afterReturn(returning);
 }
 
 /** Requests arrive alone and in bursts, at any isolate, with costs of 1 to 3. */
@@ -223,6 +226,10 @@ function getIdleMs(rules: readonly Rule[]): number {
   const longest = Math.max(...rules.map(({ window, blockFor = 0 }) => 5 * window + blockFor));
   return longest + 2 * SWEEP_INTERVAL;
 }
+
+/** Returns how long after a report its row may remain. The client is claimed for two windows, then retained for two. */
+const getRetentionMs = (rules: readonly Rule[]): number =>
+  4 * Math.max(...rules.map(({ window }) => window)) + 2 * CLOCK_SKEW_MAX + SWEEP_INTERVAL;
 
 /** Each client returns with one request per isolate, at as many isolates as its limits allow. */
 function sendReturningClients(world: World, plan: Plan, random: Random): readonly Request[] {

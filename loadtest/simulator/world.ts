@@ -82,6 +82,8 @@ export class World implements HubWorld, IsolateWorld, OwnerWorld {
   readonly random: Random;
   readonly scheduler: VirtualScheduler;
   readonly tally = new Tally();
+  /** When an owner last received a lease request. */
+  lastLeaseRequestAt = 0;
   readonly network: Network;
   readonly hashers: readonly KeyHasher[];
   readonly wire: "bytes" | "values";

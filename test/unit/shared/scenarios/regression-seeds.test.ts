@@ -48,6 +48,8 @@ const MAIN_WORLDS = [
   [952_006_387, "an override of a bucket ends by the owner's clock, which was corrected in the meantime"],
   [963_101_461, "a reset may forgive local requests that share a timestamp with an earlier one"],
   [963_018_101, "a request that waits for a second rule does not use a grant that its owner has forgotten"],
+  [974_001_023, "usage from an outage is reported when a late reply ends the outage"],
+  [974_020_762, "a row is deleted after a report that was sent at the end of a hub connection"],
 ] as const;
 
 const LIMIT_WORLDS = [
