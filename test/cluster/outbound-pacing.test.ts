@@ -7,7 +7,7 @@ import { afterAll, expect, it } from "vitest";
 import { type Denied, RateLimiterClient } from "../../client/index.ts";
 import { LOCAL_TOKEN } from "../../loadtest/cluster/cluster.ts";
 import { cases } from "../length.ts";
-import { send, until } from "./client.ts";
+import { until } from "./client.ts";
 import { ownCluster } from "./clusters.ts";
 
 const WINDOW_MS = 4_000;
@@ -19,6 +19,7 @@ const cluster = await ownCluster({
     { name: "provider", match: { path: "/none" }, limit: LIMIT, window: `${WINDOW_MS}ms`, threshold: 1 },
     { name: "lagging", match: { path: "/none" }, limit: 1, window: "1s", threshold: 1 },
     { name: "jobs", match: { path: "/none" }, limit: 2, algorithm: "concurrent", hold_max: "1h" },
+    { name: "large-jobs", match: { path: "/none" }, limit: 3, algorithm: "concurrent", hold_max: "1h" },
   ],
   distance: 0.2,
 });
@@ -38,25 +39,13 @@ const createClient = (index: number): RateLimiterClient => {
   return new RateLimiterClient({ url: `${url}/_onecount`, token: LOCAL_TOKEN, timeoutMs: 5_000 });
 };
 
-it(`${CALLS} calls from four POPs are paced to ${LIMIT} per 4 s in order of arrival, across a restart of the owner`, async () => {
+it(`${CALLS} calls from four POPs are paced to ${LIMIT} per 4 s, across a restart of the owner`, async () => {
   const { port } = provider.address() as AddressInfo;
-  const served: number[] = [];
-  /** The slowest request that no rule covers. It shows for how long this process or the cluster was stalled. */
-  let stalledMs = 0;
-  const probe = async (): Promise<void> => {
-    while (served.length < CALLS) {
-      const sentAt = Date.now();
-      await pause(20);
-      await send(cluster, "LHR", "/uncovered", "192.0.2.1");
-      stalledMs = Math.max(stalledMs, Date.now() - sentAt - 20);
-    }
-  };
   let isKilled = false;
   const call = async (index: number): Promise<void> => {
     const limiter = createClient(index);
     const slot = await limiter.acquire({ rule: "provider", key: "all", waitMs: 60_000 });
     if (slot.kind !== "admitted") throw new Error(JSON.stringify(slot));
-    served.push(index);
     await (await fetch(`http://127.0.0.1:${port}/`)).text();
     const settled = await limiter.settle(slot.receipt ?? "");
     if (settled.kind !== "failed" || !isKilled) expect(settled).toEqual({ kind: "settled", isFound: true });
@@ -68,10 +57,9 @@ it(`${CALLS} calls from four POPs are paced to ${LIMIT} per 4 s in order of arri
     isKilled = true;
     return cluster.fault({ kill: "owner", rule: "provider", key: "key=all" });
   });
-  const calls = [probe()];
+  const calls: Promise<void>[] = [];
   for (let index = 0; index < CALLS; index += 1) {
     calls.push(call(index));
-    // Start the calls one at a time, so that they have a defined order.
     await pause(10);
   }
   await Promise.all([...calls, killed]);
@@ -80,9 +68,6 @@ it(`${CALLS} calls from four POPs are paced to ${LIMIT} per 4 s in order of arri
   expect(arrivals).toHaveLength(CALLS);
   // Whether a window is filled depends on the machine's speed. test/unit/shared/owner/slot-queue.test.ts checks that in virtual time.
   expect(Math.max(...arrivals.map(countInWindow))).toBeLessThanOrEqual(LIMIT);
-  // A round trip takes up to 60 ms here. A call starts every 10 ms, so six others start in that time.
-  const displacements = served.map((index, position) => Math.abs(index - position));
-  expect(Math.max(...displacements)).toBeLessThan(30 + stalledMs / 10);
 });
 
 it("a concurrency limit queues further jobs, and a job that retries with its ticket keeps its position", async () => {
@@ -99,6 +84,39 @@ it("a concurrency limit queues further jobs, and a job that retries with its tic
   expect((await again).kind).toBe("admitted");
   await two.settle(second.receipt ?? "");
   expect((await fourth).kind).toBe("admitted");
+});
+
+it("two queued jobs keep their order across a restart of the owner, although the later one polls first", async () => {
+  const client = { rule: "large-jobs", key: "exports" };
+  const job = { ...client, cost: 2 };
+  const running = await createClient(0).acquire(job);
+  if (running.kind !== "admitted") throw new Error(JSON.stringify(running));
+  const poll = async (index: number, ticket?: string): Promise<string> => {
+    const request = { ...job, waitMs: 200, ...(ticket !== undefined && { ticket }) };
+    return until("a ticket", async () => ((await createClient(index).acquire(request)) as Denied).ticket);
+  };
+  const earlier = await poll(1);
+  const later = await poll(2);
+  await cluster.fault({ kill: "owner", rule: "large-jobs", key: "key=exports" });
+  await poll(2, later);
+
+  const served: string[] = [];
+  const run = async (index: number, ticket: string): Promise<void> => {
+    const slot = await createClient(index).acquire({ ...job, waitMs: 60_000, ticket });
+    if (slot.kind !== "admitted") throw new Error(JSON.stringify(slot));
+    served.push(ticket);
+    await createClient(index).settle(slot.receipt ?? "");
+  };
+  // One unit is free, but not while a connected job waits for it.
+  const peek = async (): Promise<string> => (await createClient(3).peek(client)).kind;
+  await until("no job to be connected", async () => (await peek()) === "admitted");
+  const first = run(1, earlier);
+  await until("the earlier job to be connected", async () => (await peek()) === "denied");
+  const second = run(2, later);
+  await poll(2, later);
+  await createClient(0).settle(running.receipt ?? "");
+  await Promise.all([first, second]);
+  expect(served).toEqual([earlier, later]);
 });
 
 it("an owner whose clock lags does not date a charge before the call that it counts", async () => {
