@@ -68,7 +68,8 @@ function createRequest({ colo, continent, longitude }: Pop, client: number, id =
 export const createOnecount = (bundle: Bundle): Limiter => ({
   loadObjectClass: (globals) => (bundle(globals) as Package).KeyOwner,
   loadWorker(globals, { clock, env, waitUntil }, pop, { api, rule, secondRule }) {
-    const rules = { ...(secondRule && { second: secondRule }), main: rule };
+    const main = api === "middleware" ? { ...rule, match: { path: "/" } } : rule;
+    const rules = { ...(secondRule && { second: secondRule }), main };
     const limiter = (bundle(globals) as Package).createLimiter({ rules });
     const peek = async (client: number) => (await limiter.peek("main", `u${client}`)).remaining;
 
