@@ -76,6 +76,7 @@ export interface OwnerWorld extends Environment {
   readonly observer: OwnerObserver;
   readonly drawCrash: (owner: Owner) => CrashPoint | undefined;
   readonly reachesStale: () => boolean;
+  lastLeaseRequestAt: number;
   hub(region: Region): Hub;
 }
 
