@@ -20,6 +20,7 @@ const TABLE = {
   api: { ...EXACT, limit: 10, limits: { pro: 20 }, window: "month" },
   login: { ...EXACT, match: { path: "/login" }, limit: 5, window: "day" },
   keyed: { ...EXACT, match: { path: "/keyed" }, key: ["header:x-api-key"], limit: 10, window: "month" },
+  strict: { ...EXACT, limit: 1, window: "1h", block_for: "7d" },
   slots: { limit: 2, algorithm: "concurrent", hold_max: "1h", deadline: "10s" },
 };
 const LIST = Object.entries(TABLE).map(([name, rule]) => ({
@@ -277,8 +278,18 @@ describe.skipIf(SOURCE_0_2 === undefined).each(OLD_CONFIGURATIONS)(
       );
     });
 
-    it("a rollback with the old configuration keeps the counters and the reservations", async () => {
+    it("the current build bans a client automatically", async () => {
+      await call("new", "limit", "strict", "eve");
+      await call("new", "limit", "strict", "eve");
+      expect(summarize(await call("new", "peek", "strict", "eve"))).toBe("blocked");
+    });
+
+    it("a rollback with the old configuration keeps the counters, bans and reservations", async () => {
       await deploy("old");
+      expect(summarize(await call("old", "limit", "strict", "eve"))).toBe("blocked");
+      // The hubs, which have stored the automatic ban in a row that the old release does not know, still reply.
+      const { blocks } = await call<{ blocks: object[] }>("old", "listBlocks", { rule: "api" });
+      expect(blocks).toContainEqual(expect.objectContaining({ until: expect.any(Number) }));
       expect(await readClients("old")).toEqual(AFTER_UPGRADE);
       expect(await call("old", "settle", receipts.newSlot, 0)).toBe(true);
       expect(await call("old", "settle", receipts.newWeek, 1)).toBe(true);
