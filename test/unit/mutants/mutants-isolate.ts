@@ -142,7 +142,13 @@ export const ISOLATE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "request contexts wake each other forever instead of sending",
-    edits: [edit("isolate/sender.ts", "if (now <= endsAt) return { kind", "if (now < 0) return { kind")],
+    edits: [
+      edit(
+        "isolate/sender.ts",
+        "if (now <= endsAt || (this.#hasRecovered",
+        "if (now < 0 || (this.#hasRecovered",
+      ),
+    ],
     caughtBy: ["progress", "decided-in-time"],
   },
   {
