@@ -183,23 +183,25 @@ const getMergedUntil = (slots: readonly Spending[]): EpochMs =>
 
 /**
  * Adds `others` to the log. A lease that may be spent later counts as spent now. Otherwise the bucket would
- * appear to have tokens when it has none.
+ * appear to have tokens when it has none. The same applies to a grant that a refund has moved into the log
+ * before it expired.
  */
-const mergeUsage = (
+function mergeUsage(
   slots: readonly Spending[],
   others: readonly Spending[],
   { grid }: RulePolicy,
   now: EpochMs,
-): readonly Spending[] =>
-  others.length === 0
-    ? slots
-    : [
-        ...slots,
-        ...others.map(({ at, cost }) => ({
-          at: earlier(later(at, getMergedUntil(slots)), now),
-          cost: cost * grid.lengthMs,
-        })),
-      ].sort((a, b) => a.at - b.at);
+): readonly Spending[] {
+  if (others.length === 0 && (slots.at(-1)?.at ?? now) <= now) return slots;
+  const isStillUsable = ({ at, spanMs = durationMs(0) }: Spending): boolean => at > now && at - spanMs <= now;
+  return [
+    ...slots.map((entry) => (isStillUsable(entry) ? { at: now, cost: entry.cost } : entry)),
+    ...others.map(({ at, cost }) => ({
+      at: earlier(later(at, getMergedUntil(slots)), now),
+      cost: cost * grid.lengthMs,
+    })),
+  ].sort((a, b) => a.at - b.at);
+}
 
 type BucketLimit = Pick<RulePolicy, "limit" | "burst">;
 

@@ -256,6 +256,7 @@ export class LeaseTable {
       const { granted, isLost } = record;
       if (awaitsResponses && !isLost && granted?.open && getLastChargeAt(record, granted) > now) continue;
       this.all.delete(source);
+      if (isAssumedSpent(record)) toCharge.push(...settleGrant(record));
       if (getHeldCost(record) > 0) toCharge.push({ at: getLastUsableAt(record), cost: getHeldCost(record) });
     }
     return toCharge;

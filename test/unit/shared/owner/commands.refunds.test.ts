@@ -66,6 +66,15 @@ describe("the owner", () => {
     expect(owner.getReply({ source: "b.1", want: [10] }, 2_000)).toMatchObject({ credit: 10 });
   });
 
+  it("returns only the refunded tokens while a grant that is never reported can still be used", () => {
+    const second = { lengthMs: durationMs(1_000), offsetMs: durationMs(0) };
+    const owner = new TestOwner({ algorithm: "token-bucket", limit: 100, grid: second });
+    owner.getReply({ spent: 90, credit: 90, recent: [ago(0, 90)] });
+    expect(owner.getReply({ source: "b.1", want: [10], once: true })).toMatchObject({ credit: 10 });
+    expect(owner.result({ kind: "refund", cost: 1 })).toMatchObject({ count: 99, remaining: 1 });
+    expect(owner.restart().getReply({ source: "c.1", want: [50, 1] })).toMatchObject({ credit: 1 });
+  });
+
   it("always counts exactly the charges minus the refunds", () => {
     const step = fc.record({ cost: fc.integer({ min: 1, max: 6 }), isRefund: fc.boolean() });
     fc.assert(

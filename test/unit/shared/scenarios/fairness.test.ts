@@ -287,3 +287,23 @@ it("an isolate that got the last unit for an undecided request asks for a lease 
   const last = { spent: 2, credit: 2, recent: [ago(0, 2)], want: [1], wantOpen: [0], refill: true };
   expect(owner.getReply(last)).toMatchObject({ credit: 3, moreMs: 60_000 });
 });
+
+// Without the mechanism, it waits for as long as the cheaper requests continue.
+it("a request that has waited as long as it may is rejected if cheaper requests take the refill", () => {
+  const second = { lengthMs: durationMs(1_000), offsetMs: durationMs(0) };
+  const owner = new TestOwner({ algorithm: "token-bucket", limit: 20, grid: second });
+  const expensive = { spent: 20, credit: 20, recent: [ago(0, 20)], want: [3], isLast: true } as const;
+  expect(owner.receive({ ...expensive, patienceMs: durationMs(600) })).toMatchObject({ reply: undefined });
+  expect(owner.getReply({ source: B, want: [1] }, 50)).toMatchObject({ credit: 1 });
+  expect(owner.accounts.servePending(at(150)).replies).toMatchObject([{ reply: { retryMs: [50] } }]);
+});
+
+// Without the mechanism, it is rejected again for 0.6 s.
+it("a retry at the stated time is not rejected after the owner has dropped the record of an unreported grant", () => {
+  const tenSeconds = { lengthMs: durationMs(10_000), offsetMs: durationMs(0) };
+  const owner = new TestOwner({ algorithm: "token-bucket", limit: 1, burst: 3, grid: tenSeconds });
+  owner.getReply({ want: [3], once: true });
+  expect(owner.getReply({ source: B, want: [3] }, 2_000)).toMatchObject({ retryMs: [28_000] });
+  expect(owner.getReply({ source: B, seq: 2, want: [3] }, 30_000)).toMatchObject({ retryMs: [0] });
+  expect(owner.getReply({ source: B, seq: 3, want: [3] }, 30_600)).toMatchObject({ credit: 3 });
+});

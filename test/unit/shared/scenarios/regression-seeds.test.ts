@@ -50,6 +50,9 @@ const MAIN_WORLDS = [
   [963_018_101, "a request that waits for a second rule does not use a grant that its owner has forgotten"],
   [974_001_023, "usage from an outage is reported when a late reply ends the outage"],
   [974_020_762, "a row is deleted after a report that was sent at the end of a hub connection"],
+  [976_020_876, "a retry at the stated time is allowed after the record of an unreported grant is dropped"],
+  [976_025_741, "an expensive request is decided in time while cheaper ones take a bucket's refill"],
+  [976_033_318, "an expensive request is decided in time under a short deadline"],
 ] as const;
 
 const LIMIT_WORLDS = [
@@ -82,6 +85,8 @@ const LIMIT_WORLDS = [
     "an automatic ban under an exact rule still applies after a deployment adds a local allowance",
   ],
   [963_008_238, "a restarted owner does not count quota that it had set aside for a rejected request"],
+  [976_015_138, "a refund does not refill a bucket up to the expiry of an unreported grant"],
+  [976_017_225, "a refund returns only its own tokens during a gradual deployment"],
 ] as const;
 
 const BILLING_WORLDS = [
