@@ -352,12 +352,11 @@ function getRefundTriggers(
   // Returned credits change the limit that isolates report.
   if (before.hadCredits) return { command: "other" };
   if (isReleased(account, before, now)) return { command: "releases" };
-  // Isolates cache the retry time of a large cost, which may fit now.
-  if (account.costDeniedUntil > now) return { command: "other" };
-  // Any other refund matters only to isolates that reject the client. Their block may be based on another limit than
-  // the refund's, or may now last too long.
+  // Any other refund matters only to isolates that reject the client. They may have cached the retry time of a large
+  // cost, or a block under another limit than the refund's, so the refund's own result cannot tell whether it ends.
   const { sentOverLimitUntil, bannedUntil } = account.announced;
-  return later(sentOverLimitUntil, bannedUntil) > now ? {} : undefined;
+  if (later(account.costDeniedUntil, sentOverLimitUntil) > now) return { command: "other" };
+  return bannedUntil > now ? {} : undefined;
 }
 
 /** Whether an action only reads an account for display. */

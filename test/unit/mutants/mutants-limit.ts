@@ -284,7 +284,11 @@ export const LIMIT_MUTANTS: readonly Mutant[] = [
     name: "a refund under a higher limit leaves a block in place",
     seed: 41_820,
     edits: [
-      edit("owner/commands.ts", "later(sentOverLimitUntil, bannedUntil) > now ? {} : undefined", "undefined"),
+      edit(
+        "owner/commands.ts",
+        "later(account.costDeniedUntil, sentOverLimitUntil)",
+        "account.costDeniedUntil",
+      ),
     ],
     caughtBy: ["limit-no-false-rejections"],
     limits: "only",

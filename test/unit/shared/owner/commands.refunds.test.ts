@@ -50,6 +50,15 @@ describe("the owner", () => {
     });
   });
 
+  it("announces a refund under a lower limit, which ends a rejection under a higher limit", () => {
+    const owner = new TestOwner();
+    expect(owner.getReply({ spent: 10, credit: 10, recent: [ago(0, 10)], want: [1] }).fullMs).toBe(MINUTE);
+    const rule = { ...owner.rule, limit: 5 };
+    const command = { rule, key: owner.account.key, action: { kind: "refund", cost: 2 } } as const;
+    const { announcements } = owner.accounts.executeCommand(command, at(0));
+    expect(announcements).toMatchObject([{ quota: { limit: 5 } }]);
+  });
+
   it("asks isolates for reports first if the refund exceeds the known usage", () => {
     const owner = new TestOwner();
     const { rule, accounts } = owner;

@@ -87,6 +87,7 @@ const LIMIT_WORLDS = [
   [963_008_238, "a restarted owner does not count quota that it had set aside for a rejected request"],
   [976_015_138, "a refund does not refill a bucket up to the expiry of an unreported grant"],
   [976_017_225, "a refund returns only its own tokens during a gradual deployment"],
+  [977_010_365, "a refund from a version with a lower limit ends a rejection under the higher limit"],
 ] as const;
 
 const BILLING_WORLDS = [
