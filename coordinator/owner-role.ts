@@ -106,6 +106,9 @@ const clearsUsage = (action: Command["action"] | undefined): boolean =>
 
 type SurveyTarget = Pick<Command, "rule" | "key"> & Partial<Pick<Command, "action">>;
 
+/** What ends a call's wait for a slot before its time runs out. */
+type SlotEvent = "granted" | "settled";
+
 export class OwnerRole implements OwnerMethods {
   /** Accounts are loaded from storage on first use. */
   readonly #accounts = new Accounts();
@@ -115,7 +118,7 @@ export class OwnerRole implements OwnerMethods {
   /** Under load, lease requests are batched so that they share one write. */
   readonly #batcher = new Batcher<LeaseCall>((calls) => this.#processRequests(calls));
   /** The resolvers of requests that wait for a slot, by ticket. */
-  readonly #slotWaiters = new Map<string, () => void>();
+  readonly #slotWaiters = new Map<string, (event: SlotEvent) => void>();
   /** The time at which waiting lease requests are next served, or NEVER if no timer is set. */
   #serveAt: EpochMs = NEVER;
   /** Batches the clients for the next survey of local allowance usage. */
@@ -240,7 +243,7 @@ export class OwnerRole implements OwnerMethods {
 
   /**
    * Handles commands for queue and concurrency slots. An `acquire` waits here until it gets a slot or the
-   * caller's wait time runs out.
+   * caller's wait time runs out, or until its ticket is settled.
    */
   async #handleSlotCommand(command: Command, action: QueueAction): Promise<CommandReply> {
     if (action.kind === "acquire" && action.usage && !this.#extended) this.#plugins.reportMissing("usage");
@@ -256,14 +259,17 @@ export class OwnerRole implements OwnerMethods {
     };
     if (action.kind === "settle" && action.cost !== 0 && command.rule.atOnce !== true)
       await waitForClock(action.sentAt);
+    if (action.kind === "settle") this.#slotWaiters.get(action.ticket)?.("settled");
     const since = epochMs(Date.now());
     const reply = await execute(action);
     if (action.kind !== "acquire" || !("result" in reply) || reply.result.turn?.state !== "waits")
       return reply;
     const { ticket, waitMs } = action;
-    const slotReady = new Promise<void>((resolve) => this.#slotWaiters.set(ticket, resolve));
-    await withTimeout(slotReady, Math.max(waitMs, REVOKE_TIMEOUT));
+    const nextEvent = new Promise<SlotEvent>((resolve) => this.#slotWaiters.set(ticket, resolve));
+    const event = await withTimeout(nextEvent, Math.max(waitMs, REVOKE_TIMEOUT));
     this.#slotWaiters.delete(ticket);
+    // Asking again would queue the ticket for a caller that has left, and its slot would be charged.
+    if (event === "settled") return reply;
     const waitedMs = durationMs(action.waitedMs + between(since, epochMs(Date.now())));
     return execute({ ...action, waitMs: durationMs(0), waitedMs });
   }
@@ -302,7 +308,7 @@ export class OwnerRole implements OwnerMethods {
         this.#pendingReplies.delete(call);
       }
     }
-    for (const ticket of grantedTickets) this.#slotWaiters.get(ticket)?.();
+    for (const ticket of grantedTickets) this.#slotWaiters.get(ticket)?.("granted");
     this.#scheduleServe();
     // The existing alarm may be months away, for example because of a permanent ban.
     if (alarmAt !== undefined) await this.#alarm.advanceTo(alarmAt, retainUntil);

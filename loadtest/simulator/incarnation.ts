@@ -15,7 +15,7 @@ export class Incarnation {
   /** Commands that are in progress. They keep the object awake. */
   openCalls = 0;
   /** Calls that wait for a slot in a queue, by ticket. */
-  readonly queued = new Map<string, () => void>();
+  readonly queued = new Map<string, (event: "granted" | "settled") => void>();
 }
 
 export function sendReplies(calls: Incarnation["calls"], replies: readonly AddressedReply[]): void {

@@ -203,16 +203,22 @@ export class Owner {
         reply(result);
         return;
       }
+      let isSettled = false;
       const wake = once(() => {
         incarnation.openCalls -= 1;
         incarnation.queued.delete(action.ticket);
         const waitedMs = durationMs(action.waitedMs + Math.floor(scheduler.now - since));
-        resume({ ...command, action: { ...action, waitMs: durationMs(0), waitedMs } });
+        if (isSettled) reply(result);
+        else resume({ ...command, action: { ...action, waitMs: durationMs(0), waitedMs } });
       });
       incarnation.openCalls += 1;
-      incarnation.queued.set(action.ticket, wake);
+      incarnation.queued.set(action.ticket, (event) => {
+        isSettled = event === "settled";
+        wake();
+      });
       scheduler.after(Math.max(action.waitMs, REVOKE_TIMEOUT), wake);
     };
+    if (action.kind === "settle") incarnation.queued.get(action.ticket)?.("settled");
     this.command(command, wait, incarnation);
   }
 
@@ -254,7 +260,7 @@ export class Owner {
     const sendMessages = (): void => {
       sendReplies(incarnation.calls, effects.replies);
       reply();
-      for (const ticket of effects.grantedTickets) incarnation.queued.get(ticket)?.();
+      for (const ticket of effects.grantedTickets) incarnation.queued.get(ticket)?.("granted");
     };
     const leave = (): void => {
       const isStored = incarnation.alive && commit();

@@ -186,3 +186,25 @@ describe("a command", () => {
     }
   });
 });
+
+it("does not queue a ticket again that was settled while its call was waiting for a slot", async () => {
+  const owner = newOwner();
+  const acquire = (ticket: string, waitMs: number) =>
+    applyCommand(owner, {
+      kind: "acquire",
+      ticket,
+      cost: policy.limit,
+      holdMs: durationMs(MINUTE_MS),
+      waitMs: durationMs(waitMs),
+      waitedMs: durationMs(0),
+    });
+  const [holder, waiter] = ["00000000000000aa", "00000000000000bb"];
+  expect((await acquire(holder, 0)).turn).toEqual({ state: "held" });
+  const waiting = acquire(waiter, 3_000);
+  // Calls to one object arrive in order, and each of these waits for the writes before it.
+  await applyCommand(owner, { kind: "peek" });
+  await applyCommand(owner, { kind: "settle", ticket: waiter, cost: 0 });
+  await applyCommand(owner, { kind: "settle", ticket: holder, cost: 0 });
+  expect((await waiting).turn?.state).toBe("waits");
+  expect(await applyCommand(owner, { kind: "peek" })).toMatchObject({ count: 0 });
+});

@@ -147,7 +147,7 @@ export class WaitQueue {
     if (signal?.aborted || (isOutdated() && !hasSlot)) {
       this.#entries.delete(entry);
       ctx.waitUntil(settleTicket(0));
-      // A call that is still in flight registers the ticket again when it ends, and may even get the slot.
+      // A call that is still in flight may reach the owner after the settlement, and may even get the slot.
       if (reply === undefined) ctx.waitUntil(acquiring.then(() => settleTicket(0)));
       return signal?.aborted ? undefined : { slotQuota: undefined, settle: () => {} };
     }

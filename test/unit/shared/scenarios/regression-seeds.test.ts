@@ -88,6 +88,7 @@ const LIMIT_WORLDS = [
   [976_015_138, "a refund does not refill a bucket up to the expiry of an unreported grant"],
   [976_017_225, "a refund returns only its own tokens during a gradual deployment"],
   [977_010_365, "a refund from a version with a lower limit ends a rejection under the higher limit"],
+  [978_005_585, "a ticket that is settled during its wait takes no slot when the wait ends"],
 ] as const;
 
 const BILLING_WORLDS = [
