@@ -1,9 +1,10 @@
 /** Runs asynchronous code in virtual time, and tracks which isolate or Durable Object is running. */
+import { AsyncLocalStorage } from "node:async_hooks";
 import { setImmediate as runMicrotasks } from "node:timers/promises";
 import { VirtualScheduler } from "../../../cli/traffic/replay/scheduler.ts";
 import type { Place } from "./places.ts";
 
-/** An isolate or a Durable Object. */
+/** An isolate, one invocation of a Worker, or a Durable Object. */
 export interface Actor {
   readonly place: Place;
   /** An actor that has ended runs no more tasks. */
@@ -11,6 +12,11 @@ export interface Actor {
   /** Keeps a Durable Object awake until the matching `release`. */
   hold?(): void;
   release?(): void;
+  /** The isolate of an invocation, or the Durable Object of an instance. */
+  readonly parent?: Actor;
+  /** Keeps an invocation running after its response. */
+  waitUntil?(work: Promise<unknown>): void;
+  onEnd?(listener: () => void): void;
 }
 
 export interface Task {
@@ -19,19 +25,34 @@ export interface Task {
   isPending: boolean;
 }
 
+/** As in workerd, the code after an `await` belongs to the actor that waited, whichever actor resolved the promise. */
+const running = new AsyncLocalStorage<Actor>();
+
 export class Clock {
-  /** All promise callbacks run before the next task starts, so they belong to the actor of the last task. */
-  current: Actor;
+  readonly #outside: Actor;
   readonly #scheduler: VirtualScheduler;
   #hasRunTask = false;
 
-  constructor(start: number, firstActor: Actor) {
+  /** @param outside the actor of code that no task has started */
+  constructor(start: number, outside: Actor) {
     this.#scheduler = new VirtualScheduler(start);
-    this.current = firstActor;
+    this.#outside = outside;
+  }
+
+  get current(): Actor {
+    return running.getStore() ?? this.#outside;
+  }
+
+  get isInTask(): boolean {
+    return running.getStore() !== undefined;
   }
 
   get now(): number {
     return this.#scheduler.now;
+  }
+
+  runAs<T>(actor: Actor, run: () => T): T {
+    return running.run(actor, run);
   }
 
   at(time: number, actor: Actor, run: () => void): Task {
@@ -39,9 +60,8 @@ export class Clock {
     this.#scheduler.at(time, () => {
       if (!task.isPending || actor.hasEnded) return;
       task.isPending = false;
-      this.current = actor;
       this.#hasRunTask = true;
-      run();
+      running.run(actor, run);
     });
     return task;
   }
@@ -50,10 +70,11 @@ export class Clock {
     return new Promise((resolve) => this.at(this.now + ms, this.current, resolve));
   }
 
+  /** As on Cloudflare, the delay is truncated to whole milliseconds. */
   readonly setTimeout = (run: () => void, ms = 0): Task => {
     const actor = this.current;
     actor.hold?.();
-    return this.at(this.now + ms, actor, () => {
+    return this.at(this.now + (Math.trunc(ms) || 0), actor, () => {
       run();
       actor.release?.();
     });
@@ -65,13 +86,16 @@ export class Clock {
     task.actor.release?.();
   };
 
+  /** Runs the next task, without its promise callbacks. Returns false if none is due by `time`. */
+  step(time: number): boolean {
+    this.#hasRunTask = false;
+    while (!this.#hasRunTask && this.#scheduler.nextAt <= time) this.#scheduler.step();
+    return this.#hasRunTask;
+  }
+
   async runUntil(time: number): Promise<void> {
-    await runMicrotasks();
-    while (this.#scheduler.nextAt <= time) {
-      this.#hasRunTask = false;
-      this.#scheduler.step();
-      if (this.#hasRunTask) await runMicrotasks();
-    }
+    do await runMicrotasks();
+    while (this.step(time));
     this.#scheduler.runUntil(time);
   }
 }

@@ -3,8 +3,10 @@
  * instance is dropped after ten idle seconds, as on Cloudflare, but its storage and its WebSockets remain.
  */
 import type { Actor, Clock } from "./clock.ts";
+import type { Faults } from "./faults.ts";
 import { getRole, type Meter, type Role } from "./meter.ts";
 import { getOneWayMs, type Place } from "./places.ts";
+import { Connection, type ServerSocket } from "./socket.ts";
 import { MeteredStorage } from "./storage.ts";
 
 const HIBERNATE_AFTER_MS = 10_000;
@@ -12,6 +14,11 @@ const HIBERNATE_AFTER_MS = 10_000;
 const START_MS = 5;
 const EVENT_MS = 1;
 const WRITE_MS = 10;
+/** An object with a limited capacity refuses events once this much work is queued. */
+const QUEUE_MAX_MS = 1_000;
+/** A failed alarm is repeated after this delay, which doubles each time. */
+const ALARM_RETRY_MS = 2_000;
+const ALARM_RETRIES = 6;
 
 export type Instance = Readonly<Record<string, ((...args: unknown[]) => unknown) | undefined>>;
 export type ObjectClass = new (ctx: never, env: object) => object;
@@ -19,23 +26,50 @@ export type ObjectClass = new (ctx: never, env: object) => object;
 export interface ObjectHost {
   readonly clock: Clock;
   readonly meter: Meter;
+  readonly faults: Faults | undefined;
   createInstance(ctx: object): Instance;
   onError(error: unknown): void;
 }
 
-type Frame = string | Uint8Array;
-const toEventData = (frame: Frame): unknown =>
-  typeof frame === "string" ? frame : new Uint8Array(frame).buffer;
+/** The actor of an object's code until the next reset, which therefore stops its timers and calls. */
+interface Incarnation extends Actor {
+  /** For each event in progress, a function that fails it. */
+  readonly events: Set<(error: Error) => void>;
+}
+
+export interface Delivery {
+  /** Extra time on the way to the object. */
+  readonly delayMs?: number | undefined;
+  readonly signal?: AbortSignal | undefined;
+}
+
+export const createOverloadError = (): Error =>
+  Object.assign(new Error("Durable Object is overloaded. Requests queued for too long."), {
+    overloaded: true,
+  });
+
+export const createResetError = (reason = "Durable Object reset because its code was updated."): Error =>
+  Object.assign(new Error(reason), { durableObjectReset: true });
+
+/** The rejection is handled only when it reaches the caller, which Node would report as too late. */
+function rejectLater(error: Error): Promise<never> {
+  const result = Promise.reject(error);
+  result.catch(() => {});
+  return result;
+}
 
 export class VirtualObject implements Actor {
   readonly place: Place;
+  readonly name: string;
+  readonly role: Role;
+  readonly storage: MeteredStorage;
+  readonly tagsByConnection = new Map<Connection, readonly string[]>();
   /** The sender of the event that is being handled. */
   #caller: Actor = this;
-  readonly #name: string;
-  readonly #role: Role;
   readonly #host: ObjectHost;
-  readonly #storage: MeteredStorage;
-  readonly #tagsBySocket = new Map<object, readonly string[]>();
+  #incarnation: Incarnation;
+  #changes: { readonly durableAt: number; revert(): void }[] = [];
+  #queueEndsAt = 0;
   #instance: Instance | undefined;
   #holds = 0;
   #awakeSince = 0;
@@ -45,10 +79,11 @@ export class VirtualObject implements Actor {
 
   constructor(name: string, place: Place, host: ObjectHost) {
     this.place = place;
-    this.#name = name;
-    this.#role = getRole(name);
+    this.name = name;
+    this.role = getRole(name);
     this.#host = host;
-    this.#storage = new MeteredStorage({
+    this.#incarnation = this.#createIncarnation();
+    this.storage = new MeteredStorage({
       onRead: (rows) => {
         this.counts.rowsRead += rows;
       },
@@ -58,13 +93,24 @@ export class VirtualObject implements Actor {
       },
       onAlarmSet: (time) => {
         this.counts.alarmsSet += 1;
-        host.clock.at(time, this, () => this.#fireAlarm(time));
+        this.#scheduleAlarm(time);
       },
+      beforeChange: host.faults && ((revert) => this.#recordChange(revert)),
     });
   }
 
   get counts(): Meter[Role] {
-    return this.#host.meter[this.#role];
+    return this.#host.meter[this.role];
+  }
+
+  /** True while the object is billed for its duration. */
+  get isAwake(): boolean {
+    return this.#holds > 0;
+  }
+
+  /** When a message that is sent now passes the output gate. */
+  get replyTime(): number {
+    return Math.max(this.#host.clock.now + EVENT_MS, this.#durableAt);
   }
 
   hold(): void {
@@ -89,119 +135,179 @@ export class VirtualObject implements Actor {
       this.#instance = undefined;
   }
 
+  /** Fails the events in progress, closes the sockets, stops the timers, and loses the writes that are not yet durable. */
+  reset(error: Error = createResetError()): void {
+    const ended = this.#incarnation;
+    ended.hasEnded = true;
+    this.#incarnation = this.#createIncarnation();
+    this.#instance = undefined;
+    this.meterAwakeTime();
+    this.#holds = this.#durableAt = this.#queueEndsAt = 0;
+    for (const { durableAt, revert } of this.#changes.splice(0).reverse())
+      if (durableAt > this.#host.clock.now) revert();
+    if (this.storage.alarm !== null) this.#scheduleAlarm(this.storage.alarm);
+    for (const connection of this.tagsByConnection.keys()) connection.drop();
+    for (const fail of ended.events) fail(error);
+  }
+
+  /** Runs `send` once the writes so far are durable, unless the object is reset first. */
+  passOutputGate(send: () => void): void {
+    const { clock, faults } = this.#host;
+    if (faults === undefined || this.#durableAt < clock.now) send();
+    else clock.at(this.#durableAt, clock.current, send);
+  }
+
   /** Sends an event from the running actor. Its result returns once the object's writes are durable. */
-  send(onArrival: () => void, handle: (instance: Instance) => unknown): Promise<unknown> {
+  send(
+    onArrival: () => void,
+    handle: (instance: Instance) => unknown,
+    { delayMs = 0, signal }: Delivery = {},
+  ): Promise<unknown> {
     const { clock } = this.#host;
     const caller = clock.current;
     const oneWayMs = getOneWayMs(caller.place, this.place);
     caller.hold?.();
-    return new Promise((resolve) =>
-      clock.at(clock.now + oneWayMs, this, () => {
-        onArrival();
-        this.#dispatch(caller, handle, (result) =>
-          clock.at(clock.now + oneWayMs, caller, () => {
-            resolve(result);
-            caller.release?.();
-          }),
-        );
-      }),
-    );
+    return new Promise((resolve) => {
+      let isPending = true;
+      const settle = (result: Promise<unknown>): void => {
+        if (!isPending) return;
+        isPending = false;
+        resolve(result);
+        caller.release?.();
+      };
+      signal?.addEventListener("abort", () => settle(rejectLater(signal.reason)));
+      if (caller.hasEnded || delayMs === Number.POSITIVE_INFINITY) return;
+      const depart = (): void =>
+        void clock.at(clock.now + oneWayMs + delayMs, this, () => {
+          onArrival();
+          this.#enqueue(caller, handle, (result) =>
+            clock.at(clock.now + oneWayMs, caller, () => settle(result)),
+          );
+        });
+      if (caller.parent instanceof VirtualObject) caller.parent.passOutputGate(depart);
+      else depart();
+    });
   }
 
   /** Creates a `WebSocketPair` between this object and the sender of the current event. */
   createSocketPair(): object {
-    const { clock, onError } = this.#host;
-    const peer = this.#caller;
-    const oneWayMs = getOneWayMs(peer.place, this.place);
-    const listeners = new Map<string, (event: object) => void>();
-    let isClosed = false;
-    let lastArrival = 0;
-    const server = {
-      close: (): void => {},
-      send: (frame: Frame): void => {
-        if (peer.hasEnded) return void this.#tagsBySocket.delete(server);
-        const data = toEventData(frame);
-        lastArrival = Math.max(lastArrival, this.#getReplyTime() + oneWayMs + 0.01);
-        clock.at(lastArrival, peer, () => isClosed || listeners.get("message")?.({ data }));
-      },
-    };
-    const client = {
-      accept: (): void => {},
-      addEventListener: (type: string, listener: (event: object) => void) => listeners.set(type, listener),
-      send: (frame: Frame): void => {
-        const data = toEventData(frame);
-        this.send(
-          () => this.counts.messages++,
-          (instance) => instance.webSocketMessage?.(server, data),
-        ).catch(onError);
-      },
-      // The close event wakes the object, but it is not billed as a request.
-      close: (): void => {
-        isClosed = true;
-        this.send(
-          () => this.#tagsBySocket.delete(server),
-          (instance) => instance.webSocketClose?.(server, 1000),
-        ).catch(onError);
-      },
-    };
+    const { client, server } = new Connection(this.#caller, this, this.#host);
     return { 0: client, 1: server };
   }
 
-  #getReplyTime(): number {
-    return Math.max(this.#host.clock.now + EVENT_MS, this.#durableAt);
+  #createIncarnation(): Incarnation {
+    const incarnation: Incarnation = {
+      place: this.place,
+      parent: this,
+      events: new Set(),
+      hold: () => incarnation.hasEnded || this.hold(),
+      release: () => incarnation.hasEnded || this.release(),
+    };
+    return incarnation;
   }
 
-  #fireAlarm(time: number): void {
-    if (this.#storage.alarm !== time) return;
-    this.#storage.alarm = null;
-    this.counts.alarmsFired += 1;
-    this.#dispatch(
-      this,
-      (instance) => instance.alarm?.(),
-      (result) => void result.catch(this.#host.onError),
-    );
+  #recordChange(revert: () => void): void {
+    const { now, current, isInTask } = this.#host.clock;
+    // Rows that a test prepares are durable at once.
+    if (!isInTask) return;
+    if (current.hasEnded) throw createResetError();
+    if ((this.#changes[0]?.durableAt ?? now) <= now)
+      this.#changes = this.#changes.filter(({ durableAt }) => durableAt > now);
+    this.#durableAt = now + WRITE_MS;
+    this.#changes.push({ durableAt: this.#durableAt, revert });
+  }
+
+  #scheduleAlarm(time: number, retries = 0): void {
+    const { clock, onError } = this.#host;
+    clock.at(time, this, () => {
+      if (this.storage.alarm !== time) return;
+      this.storage.alarm = null;
+      this.counts.alarmsFired += 1;
+      const incarnation = this.#incarnation;
+      const retry = (error: unknown): void => {
+        if (!incarnation.hasEnded) onError(error);
+        if (this.storage.alarm !== null || retries === ALARM_RETRIES) return;
+        this.storage.alarm = Math.floor(clock.now) + ALARM_RETRY_MS * 2 ** retries;
+        this.#scheduleAlarm(this.storage.alarm, retries + 1);
+      };
+      this.#dispatch(
+        this,
+        (instance) => instance.alarm?.(),
+        (result) => void result.catch(retry),
+      );
+    });
+  }
+
+  #enqueue(
+    caller: Actor,
+    handle: (instance: Instance) => unknown,
+    onDone: (result: Promise<unknown>) => void,
+  ): void {
+    const { clock, faults } = this.#host;
+    const startAt = Math.max(clock.now, this.#queueEndsAt);
+    if (startAt - clock.now > QUEUE_MAX_MS) onDone(rejectLater(createOverloadError()));
+    else {
+      this.#queueEndsAt = startAt + 1_000 / (faults?.getCapacity(this) ?? Number.POSITIVE_INFINITY);
+      this.#dispatch(caller, handle, onDone, startAt);
+    }
   }
 
   #dispatch(
     caller: Actor,
     handle: (instance: Instance) => unknown,
     onDone: (result: Promise<unknown>) => void,
+    notBefore = 0,
   ): void {
     const { clock } = this.#host;
+    const incarnation = this.#incarnation;
+    const fail = (error: Error): void => onDone(rejectLater(error));
+    incarnation.events.add(fail);
     this.hibernateIfIdle();
     this.hold();
     if (this.#instance === undefined) {
       this.#readyAt = clock.now + START_MS;
-      this.#instance = this.#host.createInstance(this.#createContext());
+      try {
+        this.#instance = clock.runAs(incarnation, () => this.#host.createInstance(this.#createContext()));
+      } catch (error) {
+        this.reset(createResetError(String(error)));
+        this.#host.onError(error);
+        return;
+      }
     }
     const instance = this.#instance;
     const start = (): void => {
       this.#caller = caller;
       const result = (async () => handle(instance))();
       const finish = (): void =>
-        void clock.at(this.#getReplyTime(), this, () => {
+        void clock.at(this.replyTime, incarnation, () => {
+          incarnation.events.delete(fail);
           onDone(result);
           this.release();
         });
       result.then(finish, finish);
     };
-    if (this.#readyAt > clock.now) clock.at(this.#readyAt, this, start);
-    else start();
+    const startAt = Math.max(this.#readyAt, notBefore);
+    if (startAt > clock.now) clock.at(startAt, incarnation, start);
+    else clock.runAs(incarnation, start);
   }
 
   #createContext(): object {
+    const incarnation = this.#incarnation;
     return {
-      id: { name: this.#name, toString: () => this.#name },
-      storage: this.#storage,
-      waitUntil: (work: unknown) => void Promise.resolve(work).catch(this.#host.onError),
+      id: { name: this.name, toString: () => this.name },
+      storage: this.storage,
+      waitUntil: (work: unknown) =>
+        void Promise.resolve(work).catch((error) => incarnation.hasEnded || this.#host.onError(error)),
       abort: (reason: string) => {
-        this.#instance = undefined;
-        throw new Error(reason);
+        const error = createResetError(reason);
+        if (!incarnation.hasEnded) this.reset(error);
+        throw error;
       },
-      acceptWebSocket: (socket: object, tags: readonly string[] = []) => this.#tagsBySocket.set(socket, tags),
+      acceptWebSocket: ({ connection }: ServerSocket, tags: readonly string[] = []) =>
+        this.tagsByConnection.set(connection, tags),
       getWebSockets: (tag?: string) =>
-        [...this.#tagsBySocket].flatMap(([socket, tags]) =>
-          tag === undefined || tags.includes(tag) ? [socket] : [],
+        [...this.tagsByConnection].flatMap(([{ server }, tags]) =>
+          tag === undefined || tags.includes(tag) ? [server] : [],
         ),
     };
   }

@@ -2,11 +2,12 @@
  * The Workers platform in virtual time. It runs the package's real bundle, including its Durable Objects and plug-ins,
  * and meters what Cloudflare bills. A Durable Object is created at its location hint, or else next to its first caller.
  */
-import { createHash } from "node:crypto";
 import { type Random, seededRandom } from "../../tools/random.ts";
 import type { Globals } from "./bundle.ts";
 import { Clock } from "./clock.ts";
 import { type Instance, type ObjectClass, type ObjectHost, VirtualObject } from "./durable-object.ts";
+import { createConnectionError, type Faults, requireActor } from "./faults.ts";
+import { createCrypto, createTimeGlobals, HTTP_GLOBALS } from "./globals.ts";
 import { createMeter, type Meter } from "./meter.ts";
 import { getHintedPlace, POPS, type Pop } from "./places.ts";
 import { copy } from "./storage.ts";
@@ -20,7 +21,20 @@ interface FetchOptions {
   readonly method?: string;
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: Uint8Array;
+  readonly signal?: AbortSignal;
 }
+
+export interface PlatformOptions {
+  /** Unix time in milliseconds. */
+  readonly start?: number | undefined;
+  /**
+   * Decides what goes wrong. With it, an object's outgoing calls also wait at its output gate, and a reset loses the
+   * writes that are not yet durable.
+   */
+  readonly faults?: Faults;
+}
+
+type ObjectLoader = (globals: Globals, clock: Clock) => ObjectClass;
 
 /** Node's `Response` refuses the status 101, and reads its body outside virtual time. */
 class ObjectResponse {
@@ -42,7 +56,8 @@ class ObjectResponse {
 }
 
 export class Platform implements ObjectHost {
-  readonly clock = new Clock(START, { place: POPS[0] as Pop });
+  readonly clock: Clock;
+  readonly faults: Faults | undefined;
   meter: Meter = createMeter();
   /** How often each event was logged with `console.warn` or `console.error`. */
   readonly warnings: Record<string, number> = {};
@@ -57,22 +72,40 @@ export class Platform implements ObjectHost {
   };
   readonly #objects = new Map<string, VirtualObject>();
   readonly #random: Random;
-  readonly #objectClass: ObjectClass;
+  #createObject!: (ctx: object) => object;
   #isLoading = false;
 
-  constructor(seed: number, loadObjectClass: (globals: Globals, clock: Clock) => ObjectClass) {
+  constructor(seed: number, loadObjectClass: ObjectLoader, { start = START, faults }: PlatformOptions = {}) {
+    this.clock = new Clock(start, { place: POPS[0] as Pop });
+    this.faults = faults;
     this.#random = seededRandom(seed);
-    this.#objectClass = this.load((globals) =>
-      loadObjectClass({ ...globals, Response: ObjectResponse }, this.clock),
-    );
+    this.deployObjects(loadObjectClass, this.env);
+  }
+
+  /** The objects that have been called so far. */
+  get objects(): readonly VirtualObject[] {
+    return [...this.#objects.values()];
   }
 
   readonly onError = (error: unknown): void => void this.errors.push(error);
 
-  readonly waitUntil = (work: unknown): void => void Promise.resolve(work).catch(this.onError);
+  readonly waitUntil = (work: unknown): void => {
+    const ended = Promise.resolve(work).catch(this.onError);
+    this.clock.current.waitUntil?.(ended);
+  };
+
+  /** Resets all objects. They start again with this class and these variables, and keep their storage. */
+  deployObjects(loadObjectClass: ObjectLoader, env: object): void {
+    const Class = this.load(
+      (globals) => loadObjectClass({ ...globals, Response: ObjectResponse }, this.clock),
+      env,
+    );
+    this.#createObject = (ctx) => new Class(ctx as never, env);
+    for (const object of this.#objects.values()) object.reset();
+  }
 
   createInstance(ctx: object): Instance {
-    return new this.#objectClass(ctx as never, this.env) as Instance;
+    return this.#createObject(ctx) as Instance;
   }
 
   /** Returns what was counted since the last call, and starts again at zero. */
@@ -89,25 +122,23 @@ export class Platform implements ObjectHost {
   }
 
   /** Runs the top level of a new isolate. As on Cloudflare, the time is 0 there, and random values are refused. */
-  load<T>(evaluate: (globals: Globals) => T): T {
+  load<T>(evaluate: (globals: Globals) => T, env: object = this.env, clockOffsetMs = 0): T {
     this.#isLoading = true;
     try {
-      return evaluate(this.#createGlobals());
+      return evaluate(this.#createGlobals(env, clockOffsetMs));
     } finally {
       this.#isLoading = false;
     }
   }
 
-  #createGlobals(): Globals {
-    const { clock, env, waitUntil } = this;
+  #createGlobals(env: object, clockOffsetMs: number): Globals {
+    const { clock, waitUntil } = this;
     const random = this.#random;
     const warn = (line: unknown): void => {
       const text = typeof line === "string" ? line : JSON.stringify(line);
       const event = /"event":"([^"]+)/.exec(text)?.[1] ?? text;
       this.warnings[event] = (this.warnings[event] ?? 0) + 1;
     };
-    const drawHex = (length: number): string =>
-      Array.from({ length }, () => Math.floor(random() * 16).toString(16)).join("");
     class Entrypoint {
       constructor(ctx: object, env: object) {
         Object.assign(this, { ctx, env });
@@ -121,27 +152,14 @@ export class Platform implements ObjectHost {
         exports: {},
         waitUntil,
       }),
-      Response,
+      ...HTTP_GLOBALS,
+      ...createTimeGlobals(clock, () => (this.#isLoading ? 0 : Math.floor(clock.now + clockOffsetMs))),
       WebSocketPair: new Proxy(Object, {
-        construct: () => (clock.current as VirtualObject).createSocketPair(),
+        construct: () => (clock.current.parent as VirtualObject).createSocketPair(),
       }),
       console: { log: () => {}, info: () => {}, warn, error: warn },
-      crypto: {
-        getRandomValues: (values: Uint8Array | Uint32Array) => {
-          if (this.#isLoading) throw new Error("Disallowed operation called within global scope");
-          values.set(values.map(() => random() * 2 ** 32));
-          return values;
-        },
-        randomUUID: () => [8, 4, 4, 4, 12].map(drawHex).join("-"),
-        // Node's own digest would finish outside virtual time.
-        subtle: {
-          digest: async (_: string, data: Uint8Array) =>
-            new Uint8Array(createHash("sha256").update(data).digest()).buffer,
-        },
-      },
-      setTimeout: clock.setTimeout,
-      clearTimeout: clock.clearTimeout,
-      virtualNow: () => (this.#isLoading ? 0 : Math.floor(clock.now)),
+      crypto: createCrypto(random, () => this.#isLoading),
+      fetch: () => Promise.reject(createConnectionError()),
       virtualRandom: random,
     };
   }
@@ -154,19 +172,33 @@ export class Platform implements ObjectHost {
   }
 
   #createStub(name: string, locationHint: string | undefined): Stub {
+    const { clock, faults } = this;
+    const creator = clock.current;
     /** @param method `undefined` for a WebSocket upgrade */
-    const call = (method: string | undefined, handle: (instance: Instance) => unknown): Promise<unknown> => {
+    const call = (
+      method: string | undefined,
+      args: readonly unknown[],
+      handle: (instance: Instance) => unknown,
+      signal?: AbortSignal,
+    ): Promise<unknown> => {
+      requireActor(creator, this);
       const object = this.#getObject(name, locationHint);
-      return object.send(() => {
+      const { error, delayMs, losesReply } =
+        faults?.onMessage(creator, object, method ?? "connect", args) ?? {};
+      const count = (): void => {
         const { counts } = object;
         if (method === undefined) counts.connections += 1;
         else {
           counts.calls += 1;
           counts.callsByMethod[method] = (counts.callsByMethod[method] ?? 0) + 1;
         }
-      }, handle);
+      };
+      if (error !== undefined)
+        return new Promise((_, reject) => clock.setTimeout(() => reject(error), 1 + (delayMs ?? 0)));
+      const reply = object.send(count, handle, { delayMs, signal });
+      return losesReply ? reply.then(() => Promise.reject(createConnectionError())) : reply;
     };
-    const fetch = (url: string, { method = "GET", headers = {}, body }: FetchOptions = {}) => {
+    const fetch = (url: string, { method = "GET", headers = {}, body, signal }: FetchOptions = {}) => {
       const bytes = copy(body);
       const request = {
         url,
@@ -175,15 +207,20 @@ export class Platform implements ObjectHost {
         arrayBuffer: async () => bytes,
       };
       const path = headers.Upgrade === undefined ? url.slice(url.lastIndexOf("/") + 1) : undefined;
-      return call(path, (instance) => instance.fetch?.(request));
+      return call(path, [bytes ?? url], (instance) => instance.fetch?.(request), signal);
     };
     const bindMethod =
       (method: string) =>
       (...args: unknown[]) => {
         const sent = copy(args);
-        return call(method, async (instance) => {
-          if (instance[method] === undefined) throw new TypeError(`${name} has no method "${method}"`);
-          return copy(await instance[method](...sent));
+        return call(method, sent, async (instance) => {
+          try {
+            if (instance[method] === undefined)
+              throw new TypeError(`The RPC receiver does not implement the method "${method}".`);
+            return copy(await instance[method](...sent));
+          } catch (error) {
+            throw Object.assign(structuredClone(error) as Error, error, { remote: true });
+          }
         });
       };
     return new Proxy(

@@ -8,6 +8,8 @@ export interface StorageListener {
   onRead(rows: number): void;
   onWrite(rows: number): void;
   onAlarmSet(time: number): void;
+  /** Is called before each change, with a function that reverts it. Changes must be reverted newest first. */
+  readonly beforeChange?: ((revert: () => void) => void) | undefined;
 }
 
 interface ListOptions {
@@ -35,11 +37,18 @@ export class MeteredStorage {
   /** The time of the alarm. The platform clears it when the alarm fires. */
   alarm: number | null = null;
   readonly #listener: StorageListener;
-  readonly #rows = new Map<string, unknown>();
+  #rows = new Map<string, unknown>();
+  /** The statements that built the database, if changes can be reverted. SQLite could not commit just the older ones. */
+  #history: (readonly [query: string, values: SQLInputValue[]])[] = [];
   #database: { readonly sqlite: DatabaseSync; readonly statements: Map<string, StatementSync> } | undefined;
 
   constructor(listener: StorageListener) {
     this.#listener = listener;
+  }
+
+  /** The key-value rows, for inspection. Reading them is not counted. */
+  get rows(): ReadonlyMap<string, unknown> {
+    return this.#rows;
   }
 
   readonly kv = {
@@ -48,10 +57,12 @@ export class MeteredStorage {
       return copy(this.#rows.get(key));
     },
     put: (key: string, value: unknown): void => {
+      this.#beforeRowChange(key);
       this.#listener.onWrite(1);
       this.#rows.set(key, copy(value));
     },
     delete: (key: string): boolean => {
+      if (this.#rows.has(key)) this.#beforeRowChange(key);
       const existed = this.#rows.delete(key);
       if (existed) this.#listener.onWrite(1);
       return existed;
@@ -70,13 +81,18 @@ export class MeteredStorage {
   readonly sql = {
     exec: (query: string, ...values: SQLInputValue[]): object => {
       // Most objects never create a table, and a database for each would take too much memory.
-      if (this.#database === undefined && /^\s*SELECT .* FROM sqlite_master/is.test(query))
+      if (
+        this.#database === undefined &&
+        this.#history.length === 0 &&
+        /^\s*SELECT .* FROM sqlite_master/is.test(query)
+      )
         return toCursor([]);
       const countChanges = (): number => Number(this.#prepare("SELECT total_changes() AS n").get()?.n);
       const before = countChanges();
-      const rows = /\?\d/.test(query)
-        ? this.#prepare(query).all(Object.fromEntries(values.map((value, index) => [`?${index + 1}`, value])))
-        : this.#prepare(query).all(...values);
+      const isRecorded = this.#listener.beforeChange !== undefined && !/^\s*SELECT/i.test(query);
+      if (isRecorded) this.#beforeDatabaseChange();
+      const rows = this.#execute(query, values);
+      if (isRecorded) this.#history.push([query, values]);
       this.#listener.onWrite(countChanges() - before);
       this.#listener.onRead(Math.max(1, rows.length));
       return toCursor(rows);
@@ -89,26 +105,71 @@ export class MeteredStorage {
   }
 
   async setAlarm(time: number): Promise<void> {
+    this.#beforeAlarmChange();
     this.alarm = time;
     this.#listener.onWrite(1);
     this.#listener.onAlarmSet(time);
   }
 
   async deleteAlarm(): Promise<void> {
-    if (this.alarm !== null) this.#listener.onWrite(1);
+    if (this.alarm === null) return;
+    this.#beforeAlarmChange();
+    this.#listener.onWrite(1);
     this.alarm = null;
   }
 
   /** Counts one written row for each key. */
   async deleteAll(): Promise<void> {
-    this.#listener.onWrite(this.#rows.size);
-    this.#rows.clear();
+    const rows = this.#rows;
+    this.#listener.beforeChange?.(() => {
+      this.#rows = rows;
+    });
+    this.#beforeDatabaseChange();
+    this.#listener.onWrite(rows.size);
+    this.#rows = new Map();
+    this.#history = [];
+    this.#closeDatabase();
+  }
+
+  #beforeRowChange(key: string): void {
+    const value = this.#rows.get(key);
+    this.#listener.beforeChange?.(() =>
+      value === undefined ? this.#rows.delete(key) : this.#rows.set(key, value),
+    );
+  }
+
+  #beforeAlarmChange(): void {
+    const { alarm } = this;
+    this.#listener.beforeChange?.(() => {
+      this.alarm = alarm;
+    });
+  }
+
+  #beforeDatabaseChange(): void {
+    const history = this.#history;
+    const { length } = history;
+    this.#listener.beforeChange?.(() => {
+      this.#history = history.slice(0, length);
+      this.#closeDatabase();
+    });
+  }
+
+  #closeDatabase(): void {
     this.#database?.sqlite.close();
     this.#database = undefined;
   }
 
+  #execute(query: string, values: SQLInputValue[]): unknown[] {
+    return /\?\d/.test(query)
+      ? this.#prepare(query).all(Object.fromEntries(values.map((value, index) => [`?${index + 1}`, value])))
+      : this.#prepare(query).all(...values);
+  }
+
   #prepare(query: string): StatementSync {
-    this.#database ??= { sqlite: new DatabaseSync(":memory:"), statements: new Map() };
+    if (this.#database === undefined) {
+      this.#database = { sqlite: new DatabaseSync(":memory:"), statements: new Map() };
+      for (const statement of this.#history) this.#execute(...statement);
+    }
     const { sqlite, statements } = this.#database;
     const statement = statements.get(query) ?? sqlite.prepare(query);
     statements.set(query, statement);
