@@ -119,6 +119,19 @@ export default defineConfig({
           sequence: { groupOrder: 1 },
         },
       },
+      // The package's bundle on the virtual platform, in Node. Files share a process, which builds the bundle once.
+      {
+        test: {
+          ...inNode,
+          name: "virtual",
+          include: ["test/virtual/**/*.test.ts"],
+          exclude,
+          isolate: false,
+          testTimeout: 120_000,
+          maxWorkers: availableParallelism(),
+          sequence: { groupOrder: 1 },
+        },
+      },
       // The Worker and its Durable Objects, in workerd.
       {
         plugins: [bundled(hasFileFilter), cloudflareTest(WORKER)],

@@ -1,0 +1,111 @@
+/** Bundles all entry points of the package, once per process. Each isolate evaluates only those that it uses. */
+import { existsSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+import type { Plugin } from "esbuild";
+import { type Bundle, buildBundle } from "../../../loadtest/bench/bill/bundle.ts";
+import { ENTRIES, ROOT } from "../../../scripts/entries.ts";
+
+interface Entries {
+  index: typeof import("../../../presets/library.ts");
+  itty: typeof import("../../../presets/itty.ts");
+  hono: typeof import("../../../presets/hono.ts");
+  core: typeof import("../../../presets/core.ts");
+  "core-hono": typeof import("../../../presets/core-hono.ts");
+  "core-itty": typeof import("../../../presets/core-itty.ts");
+  "live-page": typeof import("../../../presets/live-page.ts");
+  adapters: typeof import("../../../presets/adapters.ts");
+  llm: typeof import("../../../presets/llm.ts");
+  metrics: typeof import("../../../plugins/metrics/index.ts");
+  accuracy: typeof import("../../../plugins/accuracy/index.ts");
+  usage: typeof import("../../../plugins/usage/index.ts");
+  api: typeof import("../../../plugins/api/index.ts");
+  dashboard: typeof import("../../../plugins/dashboard/index.ts");
+  client: typeof import("../../../client/index.ts");
+  worker: typeof import("../../../worker/index.ts");
+  /** The exports of `Code.program`. */
+  program: Readonly<Record<string, unknown>>;
+}
+
+/** One isolate's copy of the package: the exports of `onecount`, and `load("api")` for `onecount/api`. */
+export type Package = Entries["index"] & { load<Name extends keyof Entries>(entry: Name): Entries[Name] };
+
+export interface Code {
+  /** The folder with a release's source. The default is this repository. */
+  readonly source?: string | undefined;
+  /** The text of a module that is bundled with the package. It can import `onecount`, and files relative to `source`. */
+  readonly program?: string | undefined;
+  /** Replaces the values of the package's top-level constants, by name. */
+  readonly constants?: Readonly<Record<string, number>> | undefined;
+  /** Bundles are cached by the names of these plug-ins. */
+  readonly esbuildPlugins?: readonly Plugin[] | undefined;
+}
+
+const PAGE = `export const FILES = { "index.html": "<!doctype html>" }, VERSION = "test";`;
+
+const resolvePackage = (source: string, program: string): Plugin => ({
+  name: "onecount",
+  setup({ onResolve, onLoad }) {
+    onResolve({ filter: /^onecount(\/|$)/ }, ({ path }) => {
+      const entry = path.split("/").slice(1).join("-") || "index";
+      return { path: join(source, ENTRIES[entry as keyof typeof ENTRIES]) };
+    });
+    // A release's source lacks this generated file.
+    onResolve({ filter: /\/openapi-text\.json$/ }, () => ({
+      path: join(ROOT, "plugins/api/openapi-text.json"),
+    }));
+    onResolve({ filter: /^onecount:/ }, ({ path }) => ({ path, namespace: "onecount" }));
+    onLoad({ filter: /./, namespace: "onecount" }, ({ path }) => ({
+      contents: path === "onecount:page" ? PAGE : program,
+      loader: "ts",
+      resolveDir: source,
+    }));
+  },
+});
+
+const replaceConstants = (constants: Readonly<Record<string, number>>): Plugin => ({
+  name: "constants",
+  setup({ onLoad, onEnd }) {
+    const missing = new Set(Object.keys(constants));
+    const declaration = new RegExp(`^((?:export )?const (${[...missing].join("|")})\\b[^=]*=)[^;]+`, "gm");
+    onLoad({ filter: /\.ts$/, namespace: "file" }, ({ path }) => ({
+      contents: readFileSync(path, "utf8").replace(declaration, (_, start: string, name: string) => {
+        missing.delete(name);
+        return `${start} ${constants[name]}`;
+      }),
+      loader: "ts",
+    }));
+    onEnd(() => ({ errors: [...missing].map((name) => ({ text: `the package has no constant ${name}` })) }));
+  },
+});
+
+function buildEntryModule(source: string): string {
+  const loaders = Object.entries(ENTRIES)
+    .filter(([name, file]) => name !== "testing" && existsSync(join(source, file)))
+    .map(([name, file]) => `"${name}": () => require("./${file}")`);
+  return `const entries = { ${loaders.join(", ")}, program: () => require("onecount:program") };
+    module.exports = { ...entries.index(), load: (name) => entries[name]() };`;
+}
+
+const bundles = new Map<string, Promise<Bundle>>();
+
+export function getBundle({
+  source = ROOT,
+  program = "",
+  constants,
+  esbuildPlugins = [],
+}: Code): Promise<Bundle> {
+  const key = JSON.stringify([source, program, constants, esbuildPlugins]);
+  const bundle =
+    bundles.get(key) ??
+    buildBundle(source, {
+      stdin: { contents: buildEntryModule(source), resolveDir: source },
+      nodePaths: [join(ROOT, "node_modules")],
+      plugins: [
+        ...esbuildPlugins,
+        resolvePackage(source, program),
+        ...(constants ? [replaceConstants(constants)] : []),
+      ],
+    });
+  bundles.set(key, bundle);
+  return bundle;
+}
