@@ -80,7 +80,7 @@ function encodeTarget(target: string): string {
   return target.replace(/[^\x21-\x7e]+|#/gu, (part) =>
     Array.from(
       Buffer.from(part, "utf8"),
-      (byte) => `%${byte.toString(16).toUpperCase().padStart(2, "0")}`,
+      (byte: number) => `%${byte.toString(16).toUpperCase().padStart(2, "0")}`,
     ).join(""),
   );
 }
