@@ -1,0 +1,44 @@
+/**
+ * Runs the shipped bundle beside a plain Durable Object, without faults, and judges only what clients send and receive.
+ * `SEED=7` replays one case, and `SEED=1000 SEEDS=500` runs 500 cases from that seed on.
+ */
+import { describe, expect, it } from "vitest";
+import { cases } from "../length.ts";
+import type { Case, Rule } from "./plain-object/case.ts";
+import { judge } from "./plain-object/checks.ts";
+import { drawCase } from "./plain-object/draw.ts";
+import { runOnecount } from "./plain-object/onecount.ts";
+import { runPlain } from "./plain-object/plain.ts";
+
+const { SEED, SEEDS = SEED === undefined ? cases(300) : 1 } = process.env;
+const seeds = Array.from({ length: Number(SEEDS) }, (_, index) => Number(SEED ?? 1) + index);
+
+it.each(seeds)("decides as well as a plain Durable Object with SEED=%i", async (seed) => {
+  const testCase = drawCase(seed);
+  const description = `SEED=${seed} ${JSON.stringify({ ...testCase, arrivals: testCase.arrivals.length })}`;
+  const plain = await runPlain(testCase);
+  expect(judge(testCase, plain, plain), `the plain object itself fails ${description}`).toEqual([]);
+  expect(judge(testCase, await runOnecount(testCase, seed), plain), description).toEqual([]);
+});
+
+describe.each(["middleware", "call"] as const)("an evenly paced client of a %s", (api) => {
+  it.each<Rule & { gapMs: number; isolates: number }>([
+    { algorithm: "sliding-window", limit: 1, window: "1s", gapMs: 1_250, isolates: 4 },
+    { algorithm: "sliding-window", limit: 1, window: "1m", gapMs: 60_200, isolates: 4 },
+    { algorithm: "token-bucket", limit: 1, window: "1s", gapMs: 1_176, isolates: 1 },
+  ])(
+    "is allowed after one round trip: $algorithm of $limit per $window, every $gapMs ms",
+    async ({ gapMs, isolates, ...rule }) => {
+      const arrivals = Array.from({ length: 40 }, (_, index) => ({
+        atMs: index * gapMs,
+        client: 0,
+        isolate: index % isolates,
+        cost: 1,
+      }));
+      const testCase: Case = { rules: [rule], api, isolates, pops: 1, arrivals };
+      const exchanges = await runOnecount(testCase);
+      expect(exchanges.filter(({ isAllowed }) => !isAllowed).length).toBe(0);
+      expect(judge(testCase, exchanges, await runPlain(testCase))).toEqual([]);
+    },
+  );
+});
