@@ -73,9 +73,16 @@ export const findKey = (
 ): NamedKey => keys.find(index, key, !isLookup, limit, calendar) as NamedKey;
 
 /** Sends a command to the client's owner, and counts it towards the calls of the current request. */
-export const sendToOwner = (
+export function sendToOwner(
   scope: Scope,
   request: ResolvedRequest,
   action: CommandAction,
-): Promise<CommandResult> =>
-  sendCommand(scope.env, request.rule, findKey(scope, request), action, scope.keys.background);
+): Promise<CommandResult> {
+  const key = findKey(scope, request);
+  if (readsCounter(action)) scope.keys.reportUsage(request.index, key);
+  return sendCommand(scope.env, request.rule, key, action, scope.keys.background);
+}
+
+/** An inspection, which is a peek without a cost, is left out. A report could change how the client is counted. */
+const readsCounter = (action: CommandAction): boolean =>
+  action.kind === "peek" ? action.cost !== undefined : action.kind === "refund" || action.kind === "adjust";

@@ -184,6 +184,8 @@ async function sendToCounter(
 ): Promise<CounterOutcome> {
   const { hash } = named;
   const stamp = "until" in action && { stamp: keys.createStamp(index, caller.by, who) };
+  // Only a connected isolate receives the survey, and shows the owner its own usage.
+  if (action.kind === "peek" && keys.hasCounted(index, hash)) keys.listen(index);
   const reply = await sendCommand(env, rule, named, { ...action, ...stamp }, keys.background);
   if (stamp) keys.markListed(index, hash);
   if (action.kind === "block") {

@@ -67,14 +67,14 @@ export interface ResolvedRequest extends NamedRequest {
 export class NamedKeys {
   readonly #host: RuleHost;
   readonly background: WaitUntilContext;
-  readonly #connection: ClientConnection | undefined;
+  readonly connection: ClientConnection | undefined;
 
   /**
    * @param host a limiter, or all limiters of the Worker. Every `index` refers to its `rules`.
    * @param background the `waitUntil` context of the current call
    */
   constructor(host: RuleHost, background: WaitUntilContext, connection?: ClientConnection) {
-    this.#connection = connection;
+    this.connection = connection;
     this.#host = host;
     this.background = background;
   }
@@ -149,7 +149,7 @@ export class NamedKeys {
       fromExplicitKeys(parts),
       now,
       this.background,
-      this.#connection,
+      this.connection,
     );
     if (decision === undefined) return createUncountedDecision(firstRule, true);
     if (decision.reservedCharges === undefined) return decision;
@@ -269,6 +269,24 @@ export class NamedKeys {
   hasCounted(index: number, hash: KeyHash): boolean {
     const record = this.#findRecord(index, hash);
     return record === null || (record !== undefined && record.sender.seq > 0);
+  }
+
+  /**
+   * Sends the owner the usage that only this isolate knows. The owner's survey asks for it too, but does not reach
+   * an isolate that is not connected to its hub.
+   */
+  reportUsage(index: number, { hash, label }: NamedKey): void {
+    const { limiter } = this.#host.locate(index);
+    const now = epochMs(Date.now());
+    const { hi, lo } = parseTag(hash);
+    const slot = limiter.clients.table.lookup(hi, lo);
+    const client = slot < 0 ? undefined : limiter.clients.openRecord(slot, hash, label, now);
+    if (client === undefined) return;
+    const { usage, balance, limits } = client.lease;
+    const mayDecideLocally = limits.localAllowance > 0 || balance.hasUnreturnedLease(now);
+    if (!mayDecideLocally || usage.spent <= usage.confirmed) return;
+    balance.scheduleReport(now);
+    limiter.flushClient(client, this.background);
   }
 
   /** Makes this isolate's next call ask the owner, even if the owner's announcement is late. */

@@ -17,6 +17,7 @@ import { type Env, isEnabled } from "../../platform/env.ts";
 import { sleep } from "../../platform/timer.ts";
 import type { ClientCalendar } from "../../shared/calendar.ts";
 import { buildSpreadSample } from "../../shared/hub/spread/build-sample.ts";
+import type { Client } from "../../shared/isolate/client.ts";
 import type { TableSize } from "../../shared/isolate/client-table.ts";
 import { ClientStore } from "../../shared/isolate/clients.ts";
 import { createRefusal, type Decision } from "../../shared/isolate/decision.ts";
@@ -453,6 +454,11 @@ export class Limiter implements RuleHost {
     const { modes } = this.clients;
     this.#match = compileMatcher(this.rules, this.#enforce, modes);
     this.noRules = RuleSet.empty(this.rules, this.#enforce, modes);
+  }
+
+  /** Sends a client's lease request, if one is due. */
+  flushClient(client: Client, ctx: WaitUntilContext): void {
+    this.#owners.flush(client, ctx);
   }
 
   /** Sends pending data to the hubs from this request's context, unless another request already does. */

@@ -153,7 +153,8 @@ export interface ConnectionOptions {
   /**
    * The HTTP request that a Worker is handling. It lets a busy isolate keep leases between calls, which saves
    * calls to owners, and selects the nearest hub. You do not need it if the key is a `Request`. Leave it out in a
-   * Durable Object, because it could keep the object awake.
+   * Durable Object, because it could keep the object awake. A queued call leaves the queue when this request's
+   * client disconnects.
    */
   readonly request?: Request | undefined;
   /**
@@ -302,8 +303,8 @@ export interface OnecountLimiter<Plans extends RulePlanNames = RulePlanNames> {
 
   /**
    * Returns the key's quota, and whether `limit` would allow a request now. It counts nothing. It collects the
-   * counts of all isolates, which takes about half a second. Pass the same `plan` or `limit` as to `limit`.
-   * Otherwise the result is for the rule's own limit.
+   * counts of this isolate and of all that are connected to a hub, which takes about half a second. Pass the same
+   * `plan` or `limit` as to `limit`. Otherwise the result is for the rule's own limit.
    *
    * @example
    * const { remaining, reset } = await limiter.peek("api", user.id, { plan: user.plan });
