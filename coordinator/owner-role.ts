@@ -17,7 +17,12 @@ import { Accounts, getAccountName, type LeaseCall, type OwnerEffects } from "../
 import type { AccountEvent } from "../shared/owner/announcements.ts";
 import { isInspection, isReleaseAction } from "../shared/owner/commands.ts";
 import { addPassiveReports } from "../shared/owner/inspection.ts";
-import { isQueueAction, type QueueAction } from "../shared/owner/queue-commands.ts";
+import {
+  buildFinalPoll,
+  getCallWait,
+  isQueueAction,
+  type QueueAction,
+} from "../shared/owner/queue-commands.ts";
 import type { CommandResult } from "../shared/protocol/command-result.ts";
 import type { Command, CommandReply } from "../shared/protocol/commands.ts";
 import {
@@ -32,7 +37,6 @@ import {
   type LeaseReply,
   type LeaseRequest,
   ONCE_GRANT_TTL,
-  REVOKE_TIMEOUT,
 } from "../shared/protocol/messages.ts";
 import { SCHEMA, SCHEMA_MIN } from "../shared/protocol/schema.ts";
 import {
@@ -264,14 +268,16 @@ export class OwnerRole implements OwnerMethods {
     const reply = await execute(action);
     if (action.kind !== "acquire" || !("result" in reply) || reply.result.turn?.state !== "waits")
       return reply;
-    const { ticket, waitMs } = action;
+    const { ticket } = action;
     const nextEvent = new Promise<SlotEvent>((resolve) => this.#slotWaiters.set(ticket, resolve));
-    const event = await withTimeout(nextEvent, Math.max(waitMs, REVOKE_TIMEOUT));
+    const waiter = this.#slotWaiters.get(ticket);
+    const event = await withTimeout(nextEvent, getCallWait(action, reply.result.turn, since));
+    // The caller has repeated its call, so the end of this one does not mean that it leaves.
+    if (this.#slotWaiters.get(ticket) !== waiter) return reply;
     this.#slotWaiters.delete(ticket);
     // Asking again would queue the ticket for a caller that has left, and its slot would be charged.
     if (event === "settled") return reply;
-    const waitedMs = durationMs(action.waitedMs + between(since, epochMs(Date.now())));
-    return execute({ ...action, waitMs: durationMs(0), waitedMs });
+    return execute(buildFinalPoll(action, between(since, epochMs(Date.now()))));
   }
 
   /**

@@ -6,15 +6,11 @@
 import { once } from "../../cli/traffic/replay/scheduler.ts";
 import type { Account } from "../../shared/owner/account.ts";
 import { type Accounts, getAccountName, type OwnerEffects } from "../../shared/owner/accounts.ts";
+import { buildFinalPoll, getCallWait } from "../../shared/owner/queue-commands.ts";
 import { REGIONS, type Region } from "../../shared/places/region.ts";
 import { encodeAnnouncements } from "../../shared/protocol/announcements.ts";
 import type { Command, CommandReply } from "../../shared/protocol/commands.ts";
-import {
-  type Announcement,
-  type LeaseReply,
-  type LeaseRequest,
-  REVOKE_TIMEOUT,
-} from "../../shared/protocol/messages.ts";
+import type { Announcement, LeaseReply, LeaseRequest } from "../../shared/protocol/messages.ts";
 import { between, durationMs, type EpochMs, NEVER } from "../../shared/time.ts";
 import type { Clock } from "./clock.ts";
 import type { Environment } from "./environment.ts";
@@ -198,8 +194,8 @@ export class Owner {
     }
     const since = scheduler.now;
     const wait = (result: CommandReply | "failed"): void => {
-      const isWaiting = result !== "failed" && "result" in result && result.result.turn?.state === "waits";
-      if (action.kind !== "acquire" || !isWaiting) {
+      const turn = result !== "failed" && "result" in result ? result.result.turn : undefined;
+      if (action.kind !== "acquire" || turn?.state !== "waits") {
         reply(result);
         return;
       }
@@ -207,16 +203,16 @@ export class Owner {
       const wake = once(() => {
         incarnation.openCalls -= 1;
         incarnation.queued.delete(action.ticket);
-        const waitedMs = durationMs(action.waitedMs + Math.floor(scheduler.now - since));
+        const elapsedMs = durationMs(Math.floor(scheduler.now - since));
         if (isSettled) reply(result);
-        else resume({ ...command, action: { ...action, waitMs: durationMs(0), waitedMs } });
+        else resume({ ...command, action: buildFinalPoll(action, elapsedMs) });
       });
       incarnation.openCalls += 1;
       incarnation.queued.set(action.ticket, (event) => {
         isSettled = event === "settled";
         wake();
       });
-      scheduler.after(Math.max(action.waitMs, REVOKE_TIMEOUT), wake);
+      scheduler.after(getCallWait(action, turn, this.clock.now()), wake);
     };
     if (action.kind === "settle") incarnation.queued.get(action.ticket)?.("settled");
     this.command(command, wait, incarnation);

@@ -9,6 +9,7 @@ import {
   type CommandAction,
   type CommandReply,
   type CommandResult,
+  getLongPollWait,
 } from "../../shared/protocol/commands.ts";
 import { buildLimitFields } from "../../shared/rules/policy.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
@@ -16,8 +17,6 @@ import { getWindowAlignment } from "../../shared/rules/window-alignment.ts";
 import { after, between, durationMs, type EpochMs, epochMs } from "../../shared/time.ts";
 import type { Environment } from "./environment.ts";
 
-/** The longest wait within one call to an owner. */
-const CALL_WAIT_MS = COMMAND_TIMEOUT - 2_000;
 /** The pause after a failed call. */
 const RETRY_MS = 200;
 /** A queued request checks this often whether its rule was changed. */
@@ -74,6 +73,8 @@ export class Queue {
   readonly #isolate: QueueHost;
   /** Requests that have been turned away because the queue was full. */
   readonly #turnedAway = new Set<QueuedRequest>();
+  /** The virtual time of each request's latest slot. Its wait under another rule begins then. */
+  readonly #grantedAt = new WeakMap<QueuedRequest, number>();
   #tickets = 0;
 
   constructor(isolate: QueueHost) {
@@ -86,7 +87,9 @@ export class Queue {
     const { world } = isolate;
     const { rule, overLimitPart, how, tooLarge, retryAt, quotas } = denial;
     const { waitMax = durationMs(0), window } = rule;
-    const since = epochMs(isolate.now() - Math.floor(world.scheduler.now - request.at));
+    const since = epochMs(
+      isolate.now() - Math.floor(world.scheduler.now - (this.#grantedAt.get(request) ?? request.at)),
+    );
     const until = after(since, waitMax);
     if (overLimitPart?.client === undefined || how === "degraded" || tooLarge || retryAt >= until)
       return false;
@@ -124,6 +127,7 @@ export class Queue {
       }
       hasLeft = true;
       const state = result?.turn?.state ?? "none";
+      if (state === "held") this.#grantedAt.set(request, world.scheduler.now);
       if (state === "none") this.#turnedAway.add(request);
       world.observer.onDequeued(
         request,
@@ -131,7 +135,7 @@ export class Queue {
       );
       const turn = result === undefined || state !== "held" ? undefined : readQuota(rule, result);
       const settle = ({ admitted }: Decision): void => {
-        if (state !== "none") settleTicket(admitted && turn !== undefined ? cost : 0);
+        if (state !== "none" || result === undefined) settleTicket(admitted && turn !== undefined ? cost : 0);
       };
       exit({ turn, settle });
     };
@@ -148,12 +152,12 @@ export class Queue {
     end: (result: CommandResult | undefined) => void,
   ): void {
     const isolate = this.#isolate;
-    const leftMs = Math.max(0, between(isolate.now(), getDeadline()));
+    const remainingMs = durationMs(Math.max(0, between(isolate.now(), getDeadline())));
     const waitedMs = durationMs(Math.max(0, between(asked.cameAt, isolate.now())));
-    const waitMs = durationMs(Math.min(leftMs, CALL_WAIT_MS));
+    const times = { waitedMs, remainingMs, waitMs: getLongPollWait(remainingMs), holdMs: COMMAND_TIMEOUT };
     const again = (): void => this.#acquire(send, asked, getDeadline, end);
-    send({ kind: "acquire", ...asked, waitedMs, waitMs, holdMs: COMMAND_TIMEOUT }, (result) => {
-      if (result === undefined && leftMs > RETRY_MS) isolate.world.scheduler.after(RETRY_MS, again);
+    send({ kind: "acquire", ...asked, ...times, countsFromGrant: true }, (result) => {
+      if (result === undefined && remainingMs > RETRY_MS) isolate.world.scheduler.after(RETRY_MS, again);
       else if (result?.turn?.state === "waits" && isolate.now() < getDeadline()) again();
       else end(result);
     });

@@ -98,14 +98,19 @@ export class RequestDecider {
 
   /**
    * Decides a request under all its rules, or returns which owner it has to wait for.
-   * @param slotQuota the quota of a rule under which the request has already queued and holds a slot
+   * @param slotQuotas the quotas of the rules under which the request has already queued and holds a slot
    */
-  decide(set: RuleSet, keyAndCost: KeyAndCost, now: EpochMs, slotQuota?: Quota): Decision | WaitingRequest {
+  decide(
+    set: RuleSet,
+    keyAndCost: KeyAndCost,
+    now: EpochMs,
+    slotQuotas?: readonly Quota[],
+  ): Decision | WaitingRequest {
     const fastDecision =
-      set.indexes.length === 1 && slotQuota === undefined && this.#tryFastPath(set, keyAndCost, now);
+      set.indexes.length === 1 && slotQuotas === undefined && this.#tryFastPath(set, keyAndCost, now);
     if (fastDecision) return fastDecision;
     const parts = set.indexes.map((index) => this.#parts[index] as RulePart);
-    if (slotQuota !== undefined) {
+    for (const slotQuota of slotQuotas ?? []) {
       const position = parts.findIndex(({ limits }) => limits.rule === slotQuota.rule);
       parts[position] = { ...(parts[position] as RulePart), settled: { how: "owner", slotQuota } };
     }

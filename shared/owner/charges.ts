@@ -28,6 +28,15 @@ export function chargeAccount(account: Account, spending: Spending, now: EpochMs
   }
 }
 
+/** Charges the cost that a queue slot has reserved. */
+export function chargeSlot(account: Account, spending: Spending, now: EpochMs): void {
+  const quota = getQuota(account);
+  // The quota of an expired charge may have been granted again. That must not turn the charge into a debt.
+  const mayBecomeDebt = quota.carries === true && account.credits === undefined;
+  if (mayBecomeDebt && getAlgorithm(quota).count([], [spending], quota, now) === 0) return;
+  chargeAccount(account, spending, now);
+}
+
 /**
  * Expires the override, the leases and the unsettled reservations whose time is over. The result need not be
  * stored, because a restarted owner derives the same from its row.
@@ -51,6 +60,6 @@ export function expireOverdue(account: Account, now: EpochMs): void {
   expireTemporaryLimits(account, now);
   const overdue = account.leases.queue.expire(now);
   if (account.policy.atOnce === true) return;
-  for (const { at, cost } of overdue) chargeAccount(account, { at, cost }, now);
+  for (const { at, cost } of overdue) chargeSlot(account, { at, cost }, now);
   rememberExpiredSlots(account, overdue, now);
 }

@@ -4,17 +4,18 @@
  */
 import type { QueueSlotResult } from "../protocol/command-result.ts";
 import type { ActionByKind, CommandAction } from "../protocol/commands.ts";
-import type { StatedLimit } from "../protocol/messages.ts";
+import { REVOKE_TIMEOUT, type StatedLimit } from "../protocol/messages.ts";
 import { getCapacity } from "../rules/capacity.ts";
 import { LIMIT_MAX } from "../rules/rule-schema.ts";
-import { after, durationMs, type EpochMs, later, NEVER } from "../time.ts";
+import { after, type DurationMs, durationMs, type EpochMs, later, NEVER } from "../time.ts";
 import type { Account } from "./account.ts";
-import { advanceAccount, chargeAccount } from "./charges.ts";
+import { advanceAccount, chargeAccount, chargeSlot } from "./charges.ts";
 import { refundCredits } from "./credits.ts";
 import { reduceCharge, takeExpiredSlot } from "./expired-slots.ts";
 import { createQuotaProbe } from "./grant.ts";
 import { type AccountStep, servePending } from "./lease-requests.ts";
 import { findEarliestFit, getQuota, SLOT_RETRY_DELAY } from "./quota.ts";
+import { getChargeTime } from "./slot-queue.ts";
 
 export type QueueAction = ActionByKind<"acquire" | "settle">;
 
@@ -26,13 +27,40 @@ export interface QueueOutcome {
   readonly slotResult: QueueSlotResult;
 }
 
+/**
+ * Returns how long the runtime layer keeps a call open whose caller has to wait. If the cost fits already, revoked
+ * leases get time to return.
+ */
+export const getCallWait = (
+  { waitMs }: ActionByKind<"acquire">,
+  { retryAt = NEVER }: QueueSlotResult,
+  now: EpochMs,
+): DurationMs => (retryAt > now ? waitMs : durationMs(Math.max(waitMs, REVOKE_TIMEOUT)));
+
+/** Returns the action that the runtime layer executes at the end of that wait, to get the call's reply. */
+export function buildFinalPoll(
+  action: ActionByKind<"acquire">,
+  elapsedMs: DurationMs,
+): ActionByKind<"acquire"> {
+  const { waitedMs, waitMs, remainingMs } = action;
+  return {
+    ...action,
+    waitMs: durationMs(0),
+    waitedMs: durationMs(waitedMs + elapsedMs),
+    ...(remainingMs !== undefined && {
+      remainingMs: durationMs(Math.max(0, remainingMs - elapsedMs)),
+      leaves: remainingMs <= waitMs,
+    }),
+  };
+}
+
 export function acquireSlot(
   account: Account,
   action: ActionByKind<"acquire">,
   limit: StatedLimit,
   now: EpochMs,
 ): QueueOutcome {
-  const { ticket, cost, waitedMs, waitMs, holdMs, places, cameAt } = action;
+  const { ticket, cost, waitedMs, waitMs, remainingMs, holdMs, places, cameAt } = action;
   const { queue } = account.leases;
   // Top-ups can raise a quota above LIMIT_MAX, but a larger cost has been capped and must not fit.
   const exceedsCapacity = cost > Math.min(getCapacity(getQuota(account)), LIMIT_MAX);
@@ -42,6 +70,9 @@ export function acquireSlot(
     holdMs,
     limit,
     requestedAt: cameAt ?? after(now, durationMs(-waitedMs)),
+    givesUpAt: remainingMs === undefined ? undefined : after(now, remainingMs),
+    // Credits outlast the period of the grant, so they have to stay reserved until they are charged.
+    countsFromGrant: action.countsFromGrant === true && account.credits === undefined,
   };
   const isNew = queue.find(ticket) === undefined;
   const isQueueFull = isNew && places !== undefined && queue.getWaiting(now).length >= places;
@@ -59,6 +90,7 @@ export function acquireSlot(
   // rejected although quota remains.
   const isWaiting = isQueued && (waitMs > 0 || waitedMs > 0 || !isNew || probe.wouldFit(cost));
   if (!isWaiting) queue.remove(ticket);
+  else if (action.leaves === true && slot !== undefined) queue.leave(slot, now);
   // A caller that does not wait gets the same time as from `limit`: reservations may be released at any moment.
   const retryAt =
     isWaiting || isQueueFull
@@ -83,7 +115,7 @@ export function settleSlot(
   // Only the cost beyond the slot's reservation becomes a debt. The rest fitted under the slot's own limit,
   // which may be higher than the latest one.
   const held = Math.min(spent, slot?.cost ?? 0);
-  if (held > 0) chargeAccount(account, { at: now, cost: held }, now);
+  if (isHeld && held > 0) chargeSlot(account, { at: getChargeTime(slot, now), cost: held }, now);
   if (spent > held) chargeAccount(account, { at: now, cost: spent - held }, now, true);
   const isCorrected = slot === undefined && cost !== undefined && settleLate(account, ticket, cost, now);
   const step = servePending(account, now);

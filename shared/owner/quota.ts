@@ -174,8 +174,15 @@ function backdateOnceGrants(slots: readonly Spending[]): readonly Spending[] {
  * Returns the earliest time at which a cost fits, assuming no further usage and that all leases are returned.
  * The result is never before the end of a ban.
  * @param paid cost that is spent ahead of this one
+ * @param reserved the reservations that are assumed to be charged
  */
-export function findEarliestFit(account: Account, cost: number, paid: number, now: EpochMs): EpochMs {
+export function findEarliestFit(
+  account: Account,
+  cost: number,
+  paid: number,
+  now: EpochMs,
+  reserved: readonly Spending[] = [],
+): EpochMs {
   const { policy, leases, bannedUntil } = account;
   const slots = backdateOnceGrants(account.slots);
   const others = leases.getAssumedUsage(now);
@@ -184,7 +191,7 @@ export function findEarliestFit(account: Account, cost: number, paid: number, no
   if (paid > 0) afterLost?.usage.push({ at: now, cost: paid });
   const findFitUnder = (quota: ClientQuota, from: EpochMs): EpochMs => {
     const findFit = (usage: readonly Spending[]): EpochMs =>
-      getAlgorithm(quota).whenAtMost(getCapacity(quota) - cost, slots, usage, quota, from);
+      getAlgorithm(quota).whenAtMost(getCapacity(quota) - cost, slots, usage.concat(reserved), quota, from);
     const fitsAt = findFit(others);
     // Otherwise isolates would go on rejecting the client after a lost grant has stopped counting.
     return afterLost === undefined

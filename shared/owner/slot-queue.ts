@@ -6,16 +6,21 @@
  *         └────────────────────quota────────────────────▲   └──not settled──▶ charged on expiry (`expired-slots.ts`)
  *
  * A reservation counts for as long as it is held, and the charge counts from the time of settlement. So an
- * upstream service that counts calls on arrival never sees more than the limit.
+ * upstream service that counts calls on arrival never sees more than the limit. A queued request
+ * (`over = "wait"`) counts from its grant instead. Otherwise each slot would cost the queue a round trip.
+ *
+ * Quota is set aside for a waiting caller, so that smaller costs cannot starve it. That ends when the caller
+ * leaves, and does not apply if its cost cannot fit before then.
  *
  * Waiting callers poll with their tickets every few seconds. This survives a restart of the owner, which
  * restores the queue order from its row. The row does not say whether its callers are still there, and may be
  * weeks old. They therefore count as absent until one of them polls again.
  */
 
+import { SLOT_WAIT_MAX } from "../protocol/commands.ts";
 import type { StatedLimit } from "../protocol/messages.ts";
-import type { Spending } from "../spending.ts";
-import { after, type DurationMs, durationMs, type EpochMs, earlier, later, NEVER } from "../time.ts";
+import { insertSpending, type Spending } from "../spending.ts";
+import { after, type DurationMs, durationMs, type EpochMs, earlier, later, NEVER, soonest } from "../time.ts";
 
 /** The maximum number of slots per client, reserved or waiting. They all fit into a row. */
 export const QUEUE_SLOTS_MAX = 4_096;
@@ -52,13 +57,27 @@ export interface QueueSlot {
    * The limit of the caller's request. It is not stored, so it is missing after a restart until the caller asks again.
    */
   limit?: StatedLimit | undefined;
+  /** The cost counts from `heldAt`. Like the fields below, this is not stored. A restart only dates the cost later. */
+  countsFromGrant?: boolean | undefined;
+  /** When the caller stops waiting, if it has said so. */
+  givesUpAt?: EpochMs | undefined;
+  /** Set once a wait has timed out. A caller that has returned with its ticket is expected to do so again. */
+  afterTimeout?: "left" | "returned";
+  /** The cost cannot fit before the caller gives up, so others need not wait for it. */
+  isSkipped?: boolean;
 }
+
+/** What a caller states with each poll. */
+export type SlotRequest = Pick<
+  QueueSlot,
+  "ticket" | "cost" | "requestedAt" | "holdMs" | "limit" | "countsFromGrant" | "givesUpAt"
+>;
 
 /** A reservation that was not settled in time. */
 export interface ExpiredSlot {
   readonly ticket: string;
   readonly cost: number;
-  /** When the reservation expired, which is also the time of its charge. */
+  /** The time of its charge. */
   readonly at: EpochMs;
 }
 
@@ -78,6 +97,8 @@ export interface QuotaProbe {
   wouldFit(cost: number): boolean;
   /** When the cost would fit if there is no further usage. */
   fitsAt(cost: number): EpochMs;
+  /** When the cost would fit if all reservations were released too. */
+  couldFitAt(cost: number): EpochMs;
 }
 
 export class SlotQueue {
@@ -97,10 +118,12 @@ export class SlotQueue {
     return this.all.reduce((sum, { cost, heldAt }) => (heldAt === NEVER ? sum : sum + cost), 0);
   }
 
-  /** Returns the reservations as usage at `now`. */
+  /** Returns the reservations as the usage that they would be if they were settled now. */
   getReservedUsage(now: EpochMs): Spending[] {
-    const cost = this.reservedCost;
-    return cost === 0 ? [] : [{ at: now, cost }];
+    const usage: Spending[] = [];
+    for (const slot of this.all)
+      if (!isWaiting(slot)) insertSpending(usage, { at: getChargeTime(slot, now), cost: slot.cost });
+    return usage;
   }
 
   /** Returns the slots of the callers that are waiting and still connected. */
@@ -108,9 +131,9 @@ export class SlotQueue {
     return this.all.filter((slot) => isWaiting(slot) && slot.presentUntil > now);
   }
 
-  /** Returns the total cost of the waiting callers. That quota is not available to others. */
+  /** Returns the quota that is set aside for waiting callers. */
   getWaitingCost(now: EpochMs): number {
-    return this.getWaiting(now).reduce((sum, { cost }) => sum + cost, 0);
+    return this.getWaiting(now).reduce((sum, { cost, isSkipped }) => (isSkipped ? sum : sum + cost), 0);
   }
 
   /**
@@ -127,11 +150,7 @@ export class SlotQueue {
    *   time.
    * @returns false if the queue is full
    */
-  enqueue(
-    request: Pick<QueueSlot, "ticket" | "cost" | "requestedAt" | "holdMs" | "limit">,
-    waitMs: DurationMs,
-    now: EpochMs,
-  ): boolean {
+  enqueue(request: SlotRequest, waitMs: DurationMs, now: EpochMs): boolean {
     const presentUntil = after(now, durationMs(waitMs + POLL_GRACE));
     const existing = this.find(request.ticket);
     if (existing !== undefined) {
@@ -144,7 +163,10 @@ export class SlotQueue {
           for (const slot of this.all)
             if (slot !== existing && slot.limit === undefined) slot.presentUntil = after(now, POLL_GRACE);
       }
+      if (existing.afterTimeout === "left") existing.afterTimeout = "returned";
       existing.limit = request.limit;
+      existing.countsFromGrant = request.countsFromGrant;
+      existing.givesUpAt = existing.afterTimeout === "returned" ? undefined : request.givesUpAt;
       return true;
     }
     if (this.all.length >= QUEUE_SLOTS_MAX) return false;
@@ -152,6 +174,18 @@ export class SlotQueue {
     const slot = { ...request, heldAt: NEVER, presentUntil, isNotified: false };
     this.all.splice(index < 0 ? this.all.length : index, 0, slot);
     return true;
+  }
+
+  /**
+   * Ends the wait of a caller that has timed out. It keeps its position, but no quota. A caller that polls with its
+   * ticket gets POLL_GRACE, because it would otherwise lose the quota that it has waited for between any two polls.
+   */
+  leave(slot: QueueSlot, now: EpochMs): void {
+    if (slot.afterTimeout === "returned") return;
+    slot.afterTimeout = "left";
+    slot.presentUntil = now;
+    // The callers behind it may fit.
+    this.wakeAt = now;
   }
 
   /**
@@ -181,7 +215,11 @@ export class SlotQueue {
     if (expired.length > 0) this.all = this.all.filter((slot) => !expired.includes(slot));
     return expired
       .filter(({ isNotified }) => isNotified)
-      .map((slot) => ({ ticket: slot.ticket, at: getReservationExpiry(slot), cost: slot.cost }));
+      .map((slot) => ({
+        ticket: slot.ticket,
+        at: getChargeTime(slot, getReservationExpiry(slot)),
+        cost: slot.cost,
+      }));
   }
 
   /** Grants slots in queue order, for as long as each fits under its own limit. */
@@ -189,21 +227,31 @@ export class SlotQueue {
     this.wakeAt = NEVER;
     const tickets: string[] = [];
     let needsRevocation = false;
+    let skipped: { readonly slot: QueueSlot; readonly couldFitAt: EpochMs } | undefined;
     for (const slot of this.getWaiting(now)) {
+      const givesUpAt = later(now, slot.givesUpAt ?? after(now, SLOT_WAIT_MAX));
+      // A probe scans the usage log, which is too slow for each of thousands of callers.
+      slot.isSkipped =
+        skipped !== undefined && skipped.couldFitAt > givesUpAt && needsAsMuch(slot, skipped.slot);
+      if (slot.isSkipped) continue;
       const probe = getProbe(slot.limit);
       if (probe.fits(slot.cost)) {
         slot.heldAt = now;
         tickets.push(slot.ticket);
         continue;
       }
-      // No caller may overtake the first one. Otherwise a large cost would starve.
-      needsRevocation = probe.wouldFit(slot.cost);
       // Check again within POLL_GRACE: waiting callers, or callers that were granted a slot, may disconnect
       // before the cost fits.
-      this.wakeAt = earlier(
-        later(probe.fitsAt(slot.cost), after(now, durationMs(1))),
-        after(now, POLL_GRACE),
-      );
+      const fitsAt = later(probe.fitsAt(slot.cost), after(now, durationMs(1)));
+      this.wakeAt = soonest(this.wakeAt, earlier(fitsAt, after(now, POLL_GRACE)));
+      const couldFitAt = probe.couldFitAt(slot.cost);
+      if (couldFitAt > givesUpAt) {
+        slot.isSkipped = true;
+        skipped = { slot, couldFitAt };
+        continue;
+      }
+      // No caller may overtake this one. Otherwise a large cost would starve.
+      needsRevocation = probe.wouldFit(slot.cost);
       break;
     }
     return { tickets, needsRevocation };
@@ -211,6 +259,17 @@ export class SlotQueue {
 }
 
 const isWaiting = ({ heldAt }: QueueSlot): boolean => heldAt === NEVER;
+
+/** Whether a slot cannot fit sooner than another one. */
+const needsAsMuch = ({ cost, limit }: QueueSlot, other: QueueSlot): boolean =>
+  cost >= other.cost &&
+  limit?.rule.limit === other.limit?.rule.limit &&
+  limit?.rule.plan === other.limit?.rule.plan &&
+  limit?.codeLimit === other.limit?.codeLimit;
+
+/** Returns the time from which a reservation counts if it ends at `endsAt`. */
+export const getChargeTime = ({ countsFromGrant, heldAt }: QueueSlot, endsAt: EpochMs): EpochMs =>
+  countsFromGrant ? heldAt : endsAt;
 
 /** Returns the deadline for settling a reservation, or NEVER for a waiting slot. */
 const getReservationExpiry = ({ heldAt, holdMs }: QueueSlot): EpochMs =>

@@ -23,6 +23,21 @@ export type { CommandResult } from "./command-result.ts";
  */
 export const COMMAND_TIMEOUT: DurationMs = durationMs(5_000);
 
+/** The longest time that a caller can wait for a queue slot. */
+export const SLOT_WAIT_MAX: DurationMs = durationMs(900_000);
+
+/** The maximum wait for a slot within one call. The owner must reply before the call times out. */
+const LONG_POLL_MAX: DurationMs = durationMs(COMMAND_TIMEOUT - 2_000);
+
+/**
+ * Returns the `waitMs` of a caller's next `acquire`. The last two calls share the remaining time. Otherwise it could
+ * run out between two calls, and the owner would not know that the caller has left.
+ */
+export const getLongPollWait = (remainingMs: DurationMs): DurationMs =>
+  remainingMs <= LONG_POLL_MAX
+    ? remainingMs
+    : durationMs(Math.min(LONG_POLL_MAX, Math.floor(remainingMs / 2)));
+
 /**
  * A different limit for one client, until it expires or is removed. The client's usage is kept. `none` marks
  * a limit of 0, as in a policy.
@@ -126,7 +141,13 @@ const actionSchema = v.union([
     waitedMs: length,
     /** How long the caller waits in this call. 0 means that it does not wait. */
     waitMs: length,
+    /** How long the caller waits in this and all later calls. Versions up to 0.3.0 neither send nor read it. */
+    remainingMs: v.optional(length),
+    /** The caller leaves unless it gets its slot now. The owner sets this itself, at the end of the last call. */
+    leaves: flag,
     holdMs: length,
+    /** The cost counts from the grant instead of the settlement. Owners up to version 0.3.0 ignore it. */
+    countsFromGrant: flag,
     /**
      * The maximum queue length: a new ticket is refused while this many callers wait. Owners before version
      * 0.1.0 ignore it.

@@ -9,12 +9,12 @@ import { hex64 } from "../../shared/keys/hash.ts";
 import type { QueueSlotResult } from "../../shared/protocol/command-result.ts";
 import {
   type ActionByKind,
-  COMMAND_TIMEOUT,
   type CommandAction,
   type CommandResult,
+  getLongPollWait,
 } from "../../shared/protocol/commands.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
-import { between, type DurationMs, durationMs, type EpochMs, epochMs } from "../../shared/time.ts";
+import { between, durationMs, type EpochMs, epochMs } from "../../shared/time.ts";
 import type { WaitUntilContext } from "../engine/owners/wait-until.ts";
 import { sendCommand } from "./command.ts";
 import { Unavailable } from "./errors.ts";
@@ -25,9 +25,6 @@ import { getLargestCost, getOwnerReason, type RuleVerdict } from "./outcome.ts";
 /** The default duration of a reservation. */
 const DEFAULT_HOLD_MS = 120_000;
 
-/** The maximum wait within one call to the owner. The owner must reply before the call times out. */
-const LONG_POLL_MAX: DurationMs = durationMs(COMMAND_TIMEOUT - 2_000);
-
 /**
  * The backoff after failed calls. A crashed owner restarts at once, but an unreachable one should not be
  * called continuously.
@@ -36,7 +33,7 @@ const RETRY_DELAYS_MS = [0, 50, 200, 500, 1_000];
 
 export interface AcquireOptions extends Pick<AcquireRequest, "waitMs" | "holdMs" | "ticket"> {
   readonly cost: number;
-  /** For an HTTP request: when it arrived. It has been waiting since then. */
+  /** For an HTTP request: when it arrived. It has been waiting since then, and counts from its grant. */
   readonly arrivedAt?: EpochMs;
   /** When the caller began to wait, if that was before this call. */
   readonly since?: EpochMs;
@@ -71,7 +68,7 @@ export async function acquireSlot(
   const since = arrivedAt ?? options.since ?? epochMs(Date.now());
   let failures = 0;
   for (;;) {
-    signal?.throwIfAborted();
+    if (signal?.aborted) throw new Unavailable("the caller has disconnected");
     const waitedMs = between(since, epochMs(Date.now()));
     const remainingMs = durationMs(Math.max(0, waitMs - waitedMs));
     try {
@@ -84,7 +81,9 @@ export async function acquireSlot(
         cameAt: arrivedAt,
         holdMs: durationMs(holdMs),
         usage: options.usage,
-        waitMs: durationMs(Math.min(remainingMs, LONG_POLL_MAX)),
+        waitMs: getLongPollWait(remainingMs),
+        remainingMs,
+        ...(arrivedAt !== undefined && { countsFromGrant: true }),
       };
       const result = await sendCommand(env, rule, key, action, options.ctx);
       failures = 0;

@@ -11,7 +11,8 @@ import { roundCost } from "../../shared/rules/cost.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import { type EpochMs, epochMs } from "../../shared/time.ts";
 import { writeLog } from "../engine/log.ts";
-import { acquireSlot, newTicket } from "./acquire.ts";
+import type { WaitUntilContext } from "../engine/owners/wait-until.ts";
+import { type AcquireOptions, acquireSlot, newTicket } from "./acquire.ts";
 import { type Call, findKey, resolveCall, type Scope, sendToOwner } from "./call.ts";
 import { listCandidates, pickInUse, rankUse } from "./candidates.ts";
 import { forbidRepeat, sendCommand } from "./command.ts";
@@ -146,24 +147,53 @@ export async function reserve(scope: Scope, call: Call, options: QueueOptions): 
   // A concurrency limit stores `hold_max` as its window.
   const defaultHoldMs = rule.atOnce === true ? Math.min(rule.window, HOLD_MS_MAX) : undefined;
   const { waitMs, holdMs = defaultHoldMs, ticket = newTicket() } = options;
-  const waiting = waitForSlot(scope, request, { waitMs, holdMs, ticket }, epochMs(Date.now()));
+  const { keepsQueuePosition } = scope.caller.frontEnd;
+  const { background, connection } = scope.keys;
+  // Code that calls the limiter's method is still there after its own client has disconnected.
+  const signal = keepsQueuePosition ? connection?.signal : undefined;
+  const waiting = waitForSlot(scope, request, { waitMs, holdMs, ticket, signal }, epochMs(Date.now()));
+  const release = (): Promise<unknown> =>
+    sendToOwner(scope, request, { kind: "settle", ticket, cost: 0 }).catch(() => undefined);
   // The owner recognizes a repeat by its ticket, and the caller never learns a generated one.
-  const verdict = await (options.ticket ? waiting : forbidRepeat(waiting, "the cost could be charged twice"));
-  if (verdict.ticket !== undefined && scope.caller.frontEnd.keepsQueuePosition)
-    return buildOutcome(rule, verdict);
+  const verdict = await (options.ticket
+    ? waiting
+    : forbidRepeat(
+        releaseIfAbandoned(waiting, release, signal, background),
+        "the cost could be charged twice",
+      ));
+  if (verdict.ticket !== undefined && keepsQueuePosition) return buildOutcome(rule, verdict);
   recordReservation(scope.keys, request, verdict.admitted);
   if (verdict.ticket === undefined) return buildOutcome(rule, verdict);
-  // Otherwise the owner would keep the position for the next poll, and reject later callers whose cost fits. If this
-  // call fails, the position stops blocking others after a second.
-  await sendToOwner(scope, request, { kind: "settle", ticket, cost: 0 }).catch(() => undefined);
+  // Otherwise the position would stay in the owner's row for a minute.
+  await release();
   return buildOutcome(rule, { ...verdict, ticket: undefined });
+}
+
+/** Releases a slot whose receipt cannot reach the caller, because the wait fails or the caller disconnects. */
+async function releaseIfAbandoned(
+  waiting: Promise<RuleVerdict>,
+  release: () => Promise<unknown>,
+  signal: AbortSignal | undefined,
+  background: WaitUntilContext,
+): Promise<RuleVerdict> {
+  // A call that is still in flight may reach the owner after the first release.
+  const onAbort = (): void => background.waitUntil(Promise.all([release(), waiting.then(release, release)]));
+  signal?.addEventListener("abort", onAbort);
+  try {
+    return await waiting;
+  } catch (error) {
+    if (!signal?.aborted) background.waitUntil(release());
+    throw error;
+  } finally {
+    signal?.removeEventListener("abort", onAbort);
+  }
 }
 
 /** Starts over, with the same ticket, whenever a temporary change of the rule begins or ends. */
 async function waitForSlot(
   scope: Scope,
   request: ResolvedRequest,
-  options: QueueOptions,
+  options: QueueOptions & Pick<AcquireOptions, "signal">,
   since: EpochMs,
 ): Promise<RuleVerdict> {
   const { env, keys } = scope;

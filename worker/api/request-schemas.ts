@@ -5,6 +5,7 @@
 
 import * as v from "valibot";
 import { BULK_CHANGE_MAX } from "../../shared/protocol/bulk-change.ts";
+import { SLOT_WAIT_MAX } from "../../shared/protocol/commands.ts";
 import { BLOCK_FOR_MAX, BLOCK_FOR_MIN, durationSchema, LIMIT_MAX } from "../../shared/rules/rule-schema.ts";
 import { KEY_HASH_PATTERN } from "./named-key.ts";
 
@@ -18,7 +19,7 @@ export const BLOCK_SECONDS_MAX: number = 30 * 86_400;
 export const OVERRIDE_SECONDS_MAX: number = 90 * 86_400;
 /** The maximum duration of a reservation (one hour), and the maximum wait for one (15 minutes). */
 export const HOLD_MS_MAX = 3_600_000;
-export const WAIT_MS_MAX = 900_000;
+export const WAIT_MS_MAX: number = SLOT_WAIT_MAX;
 export const COUNT_MAX: number = LIMIT_MAX;
 /** The maximum length of an operator's name. */
 export const WHO_MAX = 64;

@@ -63,7 +63,8 @@ export function openSession(
     env: { ...env, ...objects },
     background,
     rules: new RuleLookup(limiter.rules),
-    keys: new NamedKeys(limiter, background),
+    // The request of a message has only opened the connection, so its signal says nothing about the sender.
+    keys: new NamedKeys(limiter, background, message === undefined ? request : undefined),
   };
 }
 

@@ -300,7 +300,9 @@ export class Limiter implements RuleHost {
   ): Promise<Decision> {
     let outcome: Decision | WaitingRequest =
       first.kind === "waiting" ? { ...first, keyAndCost: requested } : first;
-    let queueResult: WaitQueueResult | undefined;
+    // A request keeps its slots while it waits under another rule. Otherwise it would alternate between the queues.
+    const queueResults: WaitQueueResult[] = [];
+    let queuedAt = since;
     for (;;) {
       while (outcome.kind === "waiting") {
         for (const client of outcome.due) this.#owners.flush(client, ctx);
@@ -313,16 +315,20 @@ export class Limiter implements RuleHost {
           await sleep(CATCH_UP_POLL_MS);
         outcome = this.#requests.resume(outcome, epochMs(Date.now()), Math.random());
       }
-      queueResult?.settle(outcome);
       if (outcome.overLimitPart === undefined) break;
       // Return what other rules had reserved before the request joins the queue.
       for (const client of outcome.due) this.#owners.flush(client, ctx);
-      queueResult = await this.#waitQueue.wait(outcome, since, ctx, connection?.signal, () =>
+      const queueResult = await this.#waitQueue.wait(outcome, queuedAt, ctx, connection?.signal, () =>
         this.listen(ctx),
       );
       if (queueResult === undefined) break;
-      outcome = this.#requests.decide(set, requested, epochMs(Date.now()), queueResult.slotQuota);
+      queueResults.push(queueResult);
+      // A full queue grants its slots just before `wait_max`, which would leave no time for the next queue.
+      if (queueResult.slotQuota !== undefined) queuedAt = epochMs(Date.now());
+      const slotQuotas = queueResults.flatMap(({ slotQuota }) => slotQuota ?? []);
+      outcome = this.#requests.decide(set, requested, epochMs(Date.now()), slotQuotas);
     }
+    for (const result of queueResults) result.settle(outcome);
     const now = epochMs(Date.now());
     if (outcome.overLimitPart !== undefined && outcome.rule.usage)
       this.meter?.count(requested, outcome.overLimitPart, false, now);

@@ -84,7 +84,7 @@ export class WaitQueue {
   /**
    * Queues a rejected request until it gets a slot. Returns `undefined` immediately if the request cannot be
    * queued, in which case the rejection stands.
-   * @param since the request's arrival time
+   * @param since when the request arrived, or got its slot under another rule
    * @param signal aborted when the client disconnects; the rejection then stands as well
    * @param listen keeps the isolate connected to its hub, so that a rule change arrives during the wait
    */
@@ -146,6 +146,8 @@ export class WaitQueue {
       await sleep(ORDER_POLL);
     if (signal?.aborted || (isOutdated() && !hasSlot)) {
       this.#entries.delete(entry);
+      // The cached retry times assume that this request gets its slot.
+      client.lease.blocks.clearDenials();
       ctx.waitUntil(settleTicket(0));
       // A call that is still in flight may reach the owner after the settlement, and may even get the slot.
       if (reply === undefined) ctx.waitUntil(acquiring.then(() => settleTicket(0)));
@@ -165,7 +167,9 @@ export class WaitQueue {
       settle: ({ admitted, reservedCharges }) => {
         const open = reservedCharges?.find(({ part }) => part.index === overLimitPart.index);
         if (hasSlot && open !== undefined) this.#openSlots.set(open.reservation, settleTicket);
-        else if (hasTicket) ctx.waitUntil(settleTicket(admitted && hasSlot ? cost : 0));
+        // A call that has failed may still have got the slot.
+        else if (hasTicket || reply === undefined)
+          ctx.waitUntil(settleTicket(admitted && hasSlot ? cost : 0));
       },
     };
   }

@@ -70,7 +70,7 @@ it.each([400, 700])(
     const [rule, { requests }] = [rules[0] as Rule, nodes[0] as ManualWorld["nodes"][number]];
     const keyAndCost = { getKey: () => "ip=c", getCost: () => 400 };
     const slotQuota = { rule, limit: 1, remaining: 600, resetAt: now };
-    const decision = requests.decide(RuleSet.empty(rules).withRule(0), keyAndCost, now, slotQuota);
+    const decision = requests.decide(RuleSet.empty(rules).withRule(0), keyAndCost, now, [slotQuota]);
     if (decision.kind === "waiting") throw new Error("a request with a slot does not wait");
     requests.onResponse(decision, () => cost, now);
     expect(decision.reservedCharges?.[0]?.client.lease.usage.spent).toBe(0);

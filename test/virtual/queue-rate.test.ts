@@ -1,0 +1,87 @@
+/** A rule with `over = "wait"` serves at its rate, however far away the owner is. */
+import { describe, expect, it } from "vitest";
+import { deploy, type Rules, SECOND } from "./support/deployment.ts";
+
+const QUEUE = { match: { path: "/**" }, limit: 5, window: "1s", over: "wait", wait_max: "2s" } as const;
+const SPACED = { ...QUEUE, algorithm: "token-bucket", burst: 1 } as const;
+
+interface Traffic {
+  readonly perSecond: number;
+  readonly seconds?: number;
+  readonly isolateCount?: number;
+  readonly delayMs?: number;
+  readonly via?: "middleware" | "method" | "service binding";
+}
+
+/** Sends steadily. Returns the times at which requests were allowed. */
+async function send(
+  rules: Rules,
+  { perSecond, seconds = 10, isolateCount = 1, delayMs = 150, via }: Traffic,
+): Promise<number[]> {
+  const site = await deploy({ rules });
+  const isolates = site.startIsolates(isolateCount);
+  site.network.slow({ from: "isolate", to: "owner" }, delayMs);
+  const start = site.now;
+  const times: number[] = [];
+  const request = async (index: number): Promise<void> => {
+    await site.advance((index * SECOND) / perSecond);
+    const { fetch, limiter, service } = isolates[index % isolateCount] as (typeof isolates)[0];
+    const isAllowed = {
+      middleware: async () => (await fetch("/", { method: "HEAD" })).ok,
+      method: async () => (await limiter.limit("hooks", "ann")).success,
+      "service binding": async () => (await service.limit({ rule: "hooks", key: "ann" })).success,
+    }[via ?? "middleware"];
+    if (await isAllowed()) times.push(site.now - start);
+  };
+  await Promise.all(Array.from({ length: perSecond * seconds }, (_, index) => request(index)));
+  return times;
+}
+
+it.each(["middleware", "method", "service binding"] as const)(
+  "allows all of 4 requests a second under 5 a second with a burst of 1, through the %s",
+  async (via) => {
+    expect(
+      await send({ hooks: { ...SPACED, wait_max: "5s" } }, { perSecond: 4, seconds: 20, via }),
+    ).toHaveLength(80);
+  },
+);
+
+describe.each<[string, Rules]>([
+  ["a bucket with a burst of 1", { hooks: SPACED }],
+  ["a bucket with a burst of 5", { hooks: { ...SPACED, burst: 5 } }],
+  ["a sliding window", { hooks: QUEUE }],
+  ["a fixed window", { hooks: { ...QUEUE, algorithm: "fixed-window" } }],
+  ["a cost of 3", { hooks: { ...QUEUE, limit: 15, cost: 3 } }],
+  [
+    "a second exact rule",
+    { hooks: SPACED, daily: { match: QUEUE.match, limit: 1_000, window: "1d", exact: true } },
+  ],
+  ["two queues of different rates", { hooks: { ...QUEUE, limit: 7 }, spaced: SPACED }],
+  ["two queues of the same rate", { hooks: QUEUE, spaced: SPACED }],
+])("%s", (_title, rules) => {
+  it.each([
+    { isolateCount: 1, delayMs: 300 },
+    { isolateCount: 4, delayMs: 100 },
+  ])("serves a client over its limit at the full rate (%j)", async (network) => {
+    // The rate is measured for six seconds, once the queues have filled. Two of them take longer.
+    const from = "spaced" in rules ? 10 : 4;
+    const times = await send(rules, { perSecond: 8, seconds: from + 6, ...network });
+    const { length } = times.filter((at) => at >= from * SECOND && at < (from + 6) * SECOND);
+    expect(length).toBeOneOf([29, 30, 31]);
+  });
+
+  it("rejects nothing under the limit", async () => {
+    expect(await send(rules, { perSecond: 4, isolateCount: 4 })).toHaveLength(40);
+  });
+});
+
+it("still counts a reservation from its settlement", async () => {
+  const site = await deploy({ rules: { hooks: { ...QUEUE, limit: 1 } } });
+  const { limiter } = site.startIsolate();
+  const { receipt = "" } = await limiter.reserve("hooks", "ann");
+  await site.advance(2 * SECOND);
+  const settledAt = site.now;
+  await limiter.settle(receipt);
+  expect((await limiter.reserve("hooks", "ann", { wait: "5s" })).success).toBe(true);
+  expect(site.now - settledAt).toBeGreaterThanOrEqual(SECOND);
+});
