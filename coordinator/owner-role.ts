@@ -31,7 +31,6 @@ import {
   type Announcement,
   type LeaseReply,
   type LeaseRequest,
-  ONCE_GRANT_TTL,
   REVOKE_TIMEOUT,
 } from "../shared/protocol/messages.ts";
 import { SCHEMA, SCHEMA_MIN } from "../shared/protocol/schema.ts";
@@ -100,9 +99,6 @@ async function waitForDelivery(sent: Promise<boolean>): Promise<boolean> {
   });
   return (await withTimeout(delivered, SURVEY_TIMEOUT)) ?? false;
 }
-
-const clearsUsage = (action: Command["action"] | undefined): boolean =>
-  action?.kind === "reset" || (action?.kind === "adjust" && action.type === "set-count");
 
 type SurveyTarget = Pick<Command, "rule" | "key"> & Partial<Pick<Command, "action">>;
 
@@ -343,14 +339,10 @@ export class OwnerRole implements OwnerMethods {
     startTimer(() => this.#ctx.waitUntil(serve()), Math.max(1, between(epochMs(Date.now()), at)));
   }
 
-  /**
-   * Asks isolates what they have spent from their local allowance, and waits SURVEY_TIMEOUT for their
-   * reports. Before usage is cleared, it also waits until earlier grants with `once` have expired. They would
-   * count afterwards.
-   */
+  /** Asks isolates what they have spent from their local allowance, and waits SURVEY_TIMEOUT for their reports. */
   async #survey(clients: readonly SurveyTarget[]): Promise<void> {
     this.#ctx.waitUntil(this.#announceSurveys(clients));
-    await sleep(clients.some(({ action }) => clearsUsage(action)) ? ONCE_GRANT_TTL : SURVEY_TIMEOUT);
+    await sleep(SURVEY_TIMEOUT);
   }
 
   /** A survey states the whole account. Resolves to false if a hub missed it. */

@@ -12,6 +12,9 @@ export interface Spending {
   readonly spanMs?: DurationMs;
 }
 
+export const sumCosts = (entries: readonly Pick<Spending, "cost">[]): number =>
+  entries.reduce((sum, { cost }) => sum + cost, 0);
+
 /**
  * Inserts an entry in time order. Entries may arrive in any order.
  * @param getExpiry returns when usage at a given time stops counting. Entries with the same expiry are

@@ -19,8 +19,6 @@ import {
 const DEADLINE_MIN_MS = 200;
 /** The longest default timeout of a call to an owner, including the time to revoke leases. */
 const DEADLINE_MAX_MS = 1_600;
-/** How long an isolate may use a grant. If it ends without a report, the owner has to assume the last moment. */
-const GRANT_MS = 20_000;
 /** How soon a ban reaches a connected isolate. */
 const BAN_DELAY_MS = 1_000;
 /** An isolate that ends can lose the usage that it saw in this time. */
@@ -44,24 +42,17 @@ const isDisturbed = (client: ClientHistory, disruptions: readonly Disruption[], 
   listTroubleTimes(client, disruptions).some((at) => at <= time);
 
 /**
- * Returns the latest time from which an allowed request may count. The owner learns the request's age from its
- * isolate's next report, so it counts later by the time that the report was under way. That can be a whole outage.
+ * Returns the latest time from which an allowed request may count. If its isolate has decided it, the owner learns its
+ * age from a report, so it counts later by the time that the report was under way. That can be a whole outage.
  */
 function getLatestCountedAt(call: Call, troubleTimes: readonly number[], windowMs: number): number {
+  if (call.source === "owner") return call.receivedAt;
   const outageEnd = troubleTimes.reduce(
     (end, at) => (at > end && at < end + windowMs ? at : end),
     call.receivedAt,
   );
   return outageEnd + DEADLINE_MAX_MS;
 }
-
-/** Whether the owner has allowed this request, and its isolate may have ended before it reported when the request ran. */
-const isUnreportedGrant = (call: Call, disruptions: readonly Disruption[]): boolean =>
-  isAllowed(call) &&
-  call.source === "owner" &&
-  disruptions.some(
-    ({ endedIsolate, at }) => endedIsolate === call.isolate && at < call.receivedAt + GRANT_MS,
-  );
 
 const countIsolates = (calls: readonly Call[]): number => new Set(calls.map(({ isolate }) => isolate)).size;
 
@@ -122,12 +113,9 @@ function createUsageBound(
 ): (rejection: Call, time: number) => number {
   const { windowMs, leasesMax } = client.guarantee;
   const troubleTimes = listTroubleTimes(client, disruptions);
-  const allowed = client.calls.filter(isAllowed).map((call) => {
-    const countedAt = isUnreportedGrant(call, disruptions)
-      ? call.receivedAt + GRANT_MS
-      : getLatestCountedAt(call, troubleTimes, windowMs);
-    return { ...call, expiresAt: countedAt + windowMs };
-  });
+  const allowed = client.calls
+    .filter(isAllowed)
+    .map((call) => ({ ...call, expiresAt: getLatestCountedAt(call, troubleTimes, windowMs) + windowMs }));
   const unconfirmed = findUnconfirmed(client.calls);
   return (rejection, time) => {
     const isEarlier = ({ sentAt }: Call): boolean => sentAt <= rejection.receivedAt;
@@ -198,9 +186,6 @@ const checkRetryNotEarly: Check = (client, disruptions) => {
     if (retry.sentAt < first.receivedAt + (first.retryAfter ?? 0) * 1_000) continue;
     if (guarantee.leasesMax > 0 && isDisturbed(client, disruptions, retry.receivedAt)) continue;
     if (unreported.some((call) => call.sentAt <= retry.receivedAt)) continue;
-    const mayStillCount = (call: Call): boolean =>
-      call.sentAt <= retry.receivedAt && call.receivedAt + GRANT_MS + guarantee.windowMs >= retry.sentAt;
-    if (calls.some((call) => isUnreportedGrant(call, disruptions) && mayStillCount(call))) continue;
     return `the request at ${formatTime(first.sentAt)} was told to wait ${first.retryAfter ?? 0} s, but its retry was rejected too`;
   }
   return undefined;

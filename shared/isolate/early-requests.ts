@@ -11,7 +11,7 @@ import type { Client } from "./client.ts";
 import type { RulePart } from "./part.ts";
 import type { Waiter } from "./sender.ts";
 
-/** Shorter than ONCE_GRANT_TTL, so that the owner learns of a release before it counts the grant as spent. */
+/** Shorter than RELEASE_TIMEOUT, so that the owner learns of a release before it rejects another request. */
 export const EARLY_HOLD_MAX: DurationMs = durationMs(500);
 
 /** After EARLY_HOLD_MAX, how often a request checks whether an early grant has arrived. That reply does not wake it. */

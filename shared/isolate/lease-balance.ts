@@ -13,6 +13,7 @@ import { isWithinLimit, type LimitValue } from "../protocol/limit.ts";
 import { RESPONSE_TIME_MAX } from "../rules/response-cost.ts";
 import { after, type EpochMs, earlier, NEVER, soonest } from "../time.ts";
 import type { BlockState } from "./blocks.ts";
+import type { ChargedGrant } from "./grant-ledger.ts";
 import type { LocalUsage } from "./local-usage.ts";
 import { type Reservation, Reservations } from "./reservation.ts";
 import { WAIT_MAX } from "./timeouts.ts";
@@ -34,8 +35,6 @@ export class LeaseBalance {
   leaseLimit: LimitValue = NO_LIMIT;
   /** True while a lease request is in flight. That request has committed this isolate to `ceiling`. */
   isInFlight = false;
-  /** True if the last lease request had `once` set. The owner then counts the grant as spent without a report. */
-  isOnce = false;
   /** When a background lease request has to report a change of the balance, or NEVER. */
   reportDueAt: EpochMs = NEVER;
   /** Cost reserved for requests that wait for other rules. */
@@ -139,8 +138,8 @@ export class LeaseBalance {
   }
 
   /** Reserves cost for a request that other rules have yet to decide. */
-  reserve(cost: number, until: EpochMs, isOpen: boolean): Reservation {
-    return this.#undecided.add({ cost, until, onExpiry: "free", isOpen, isExpired: false });
+  reserve(cost: number, until: EpochMs, isOpen: boolean, grant?: ChargedGrant): Reservation {
+    return this.#undecided.add({ cost, until, onExpiry: "free", isOpen, grant, isExpired: false });
   }
 
   /**
@@ -208,7 +207,9 @@ export class LeaseBalance {
     for (const reservation of [...this.#undecided.expire(now), ...this.#awaitingResponse.expire(now)]) {
       if (reservation.onExpiry === "free") this.ceiling = Math.max(0, this.ceiling - reservation.cost);
       else this.#usage.add(reservation.cost, reservation.until);
-      if (this.ceiling > 0 || this.isOnce) this.scheduleReport(now);
+      const { grant } = reservation;
+      if (grant !== undefined) grant.released += reservation.cost;
+      if (this.ceiling > 0 || grant !== undefined) this.scheduleReport(now);
       // The limit may be exhausted only because the owner counts this cost.
       if (reservation.onExpiry === "free") this.#blocks.invalidate(now);
     }

@@ -16,7 +16,7 @@ export const RECENT_SLOTS = 64;
 export class LocalUsage {
   /** The total cost allowed here over the lifetime of the client's record. It only grows. */
   spent = 0;
-  /** The part of `spent` that a reply has confirmed. */
+  /** The part of `spent` that the owner is known to have counted. */
   confirmed = 0;
   /** When the cost of the last window was allowed. */
   readonly recent: RecentSpending;
@@ -59,6 +59,12 @@ export class LocalUsage {
   confirm(spent: number, until: EpochMs): void {
     this.confirmed = Math.max(this.confirmed, spent);
     this.recent.markReported(until);
+  }
+
+  /** Records that the owner has already charged the cost that was just added. */
+  confirmCharge(cost: number, now: EpochMs): void {
+    this.confirmed += cost;
+    if (this.confirmed === this.spent) this.recent.markReported(now);
   }
 
   /** Returns the recent usage as a lease request reports it. */

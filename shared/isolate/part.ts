@@ -36,8 +36,6 @@ export interface RulePart {
   settled: SettledPart | undefined;
   /** Set if the owner was asked while the request waited for an earlier rule (`early-requests.ts`). */
   early: OwnerWait | undefined;
-  /** True if a reservation for this rule has expired while the request waited. */
-  hasExpired: boolean;
 }
 
 /** A part's place in the queue for its owner. */
@@ -75,7 +73,6 @@ export const createPart = (limits: LocalLimits, index: number): RulePart => ({
   used: 0,
   anchored: undefined,
   verdict: "needs-owner",
-  hasExpired: false,
   settled: undefined,
   early: undefined,
 });

@@ -14,7 +14,6 @@
  */
 
 import { getUsageExpiry } from "../calendar.ts";
-import { GRANT_TTL } from "../protocol/messages.ts";
 import type { KeyAndCost } from "../rules/request-key.ts";
 import { dependsOnResponse } from "../rules/response-cost.ts";
 import { isEnforced } from "../rules/rule.ts";
@@ -151,12 +150,7 @@ export class RequestDecider {
     const { latestChange, change } = part.limits;
     if (waiter.state === "denied" && waiting.changeId !== latestChange?.id && change?.mode === undefined)
       return this.#evaluate(waiting, now);
-    // Another rule has come to need its owner. A grant with `once` could expire during that wait, and would
-    // count as spent.
-    const mustWaitAgain = waiting.parts.some((other) => other !== part && other.verdict === "needs-owner");
-    if (waiter.reservation !== undefined && waiter.isOnce && mustWaitAgain)
-      client.lease.settle(waiter.reservation, 0, now);
-    else if (waiter.reservation !== undefined)
+    if (waiter.reservation !== undefined)
       part.settled = { how: "owner", client, reservation: waiter.reservation };
     else if (waiter.state !== "denied") {
       const denial = this.#applyOnFailure(waiting, part, sender.cause ?? "deadline", now);
@@ -220,13 +214,7 @@ export class RequestDecider {
       const early = this.#enqueue(other, request, true, now);
       if (typeof early !== "string") other.early = early;
     }
-    const lastOwner = parts.filter((other) => other.verdict === "needs-owner").at(-1);
-    const due: Client[] = [];
-    for (const other of parts) {
-      const { client = other.client, waiter } = (other === part ? wait : other.early) ?? {};
-      if (waiter !== undefined) waiter.isLastOwner = other === lastOwner;
-      if (client !== undefined) due.push(client);
-    }
+    const due = parts.flatMap((other) => (other === part ? wait : other.early)?.client ?? other.client ?? []);
     return keepWaiting({ kind: "waiting", ...request, ...wait, part, due, until: now }, now);
   }
 
@@ -244,10 +232,6 @@ export class RequestDecider {
     if (!this.#clients.tryClaim(client, keyAndCost, now)) return "claim-budget";
     const waiter = client.sender.enqueue(part.cost, now, isOpen || dependsOnResponse(rule));
     if (typeof waiter === "string") return waiter;
-    // An owner forgets an unreported grant after a window, and another rule can delay the request for longer. A second
-    // grant lasts longer, because two slow owners could otherwise make each other's grants expire forever.
-    if (request.parts.length > 1 && !part.hasExpired)
-      waiter.holdMs = durationMs(Math.min(GRANT_TTL, rule.window));
     this.#waiterLimit.add(waiter, now);
     if (rule.usage === true) this.#options.meter?.onWait?.(keyAndCost, part, client);
     return { client, waiter, changeId: latestChange?.id };

@@ -1,5 +1,6 @@
 /** Quota that an isolate has reserved for a client's requests that are not charged yet. */
 import { type EpochMs, NEVER } from "../time.ts";
+import type { ChargedGrant } from "./grant-ledger.ts";
 
 export interface Reservation {
   readonly cost: number;
@@ -15,6 +16,8 @@ export interface Reservation {
    * less.
    */
   readonly isOpen: boolean;
+  /** Set if the owner has already charged the cost. */
+  readonly grant?: ChargedGrant | undefined;
   /** Set on expiry, and cleared if the request is settled afterwards. */
   isExpired: boolean;
 }
@@ -46,6 +49,7 @@ export class Reservations {
     this.#earliestExpiry = Math.min(this.#earliestExpiry, reservation.until);
     this.cost += reservation.cost;
     if (reservation.isOpen) this.open += reservation.cost;
+    if (reservation.grant !== undefined) reservation.grant.held += reservation.cost;
     return reservation;
   }
 
@@ -54,6 +58,7 @@ export class Reservations {
     const wasPresent = this.#all.delete(reservation);
     if (wasPresent) this.cost -= reservation.cost;
     if (wasPresent && reservation.isOpen) this.open -= reservation.cost;
+    if (wasPresent && reservation.grant !== undefined) reservation.grant.held -= reservation.cost;
     return wasPresent;
   }
 

@@ -21,7 +21,7 @@ import { type Balance, deposit, withdraw } from "./credit-balance.ts";
 import type { Credits } from "./credit-state.ts";
 import { acceptCounter, getBalance, getDebt, openCredits, refundCredits } from "./credits.ts";
 import { recordIdempotencyKey } from "./idempotency.ts";
-import { getLastUsableAt, isAssumedSpent, type LeaseRecord, settleGrant } from "./leases.ts";
+import { getLastUsableAt, type LeaseRecord } from "./leases.ts";
 import { countUsage, getPeriodEnd, getQuota } from "./quota.ts";
 
 export const isRefund = ({ type }: Adjustment): boolean => type.startsWith("refund");
@@ -119,19 +119,15 @@ export function clearUsage(account: Account, now: EpochMs): void {
   account.slots.length = 0;
   account.setCount = undefined;
   account.forgivenUntil = epochMs(now + 1);
-  // Keep unexpired `once` grants: their requests may be allowed after the reset, and no isolate will
-  // report them.
-  for (const record of account.leases.all.values())
-    if (!isAssumedSpent(record) || record.until <= now) record.granted = undefined;
+  for (const record of account.leases.all.values()) {
+    record.granted = undefined;
+    record.charges = record.charges.map((charge) => ({ ...charge, at: NEVER }));
+  }
   acceptCounter(account, true);
 }
 
 /** @param chargedAt when the cost was charged. Without it, the refund applies to the newest usage. */
 export function applyRefund(account: Account, cost: number, now: EpochMs, chargedAt?: EpochMs): void {
-  // No isolate will report these grants, so charge them before the refund.
-  for (const record of account.leases.all.values())
-    if (isAssumedSpent(record))
-      for (const spending of settleGrant(record)) chargeAccount(account, spending, now);
   const { policy } = account;
   const at = earlier(chargedAt ?? now, now);
   const { hasFixedWindows } = ALGORITHMS[policy.algorithm];

@@ -183,8 +183,7 @@ const getMergedUntil = (slots: readonly Spending[]): EpochMs =>
 
 /**
  * Adds `others` to the log. A lease that may be spent later counts as spent now. Otherwise the bucket would
- * appear to have tokens when it has none. The same applies to a grant that a refund has moved into the log
- * before it expired.
+ * appear to have tokens when it has none.
  */
 function mergeUsage(
   slots: readonly Spending[],
@@ -192,10 +191,9 @@ function mergeUsage(
   { grid }: RulePolicy,
   now: EpochMs,
 ): readonly Spending[] {
-  if (others.length === 0 && (slots.at(-1)?.at ?? now) <= now) return slots;
-  const isStillUsable = ({ at, spanMs = durationMs(0) }: Spending): boolean => at > now && at - spanMs <= now;
+  if (others.length === 0) return slots;
   return [
-    ...slots.map((entry) => (isStillUsable(entry) ? { at: now, cost: entry.cost } : entry)),
+    ...slots,
     ...others.map(({ at, cost }) => ({
       at: earlier(later(at, getMergedUntil(slots)), now),
       cost: cost * grid.lengthMs,
@@ -268,6 +266,21 @@ export function refundUsageAt(
     if (remaining <= 0) return;
     const rest = entry.cost > remaining ? [{ ...entry, cost: entry.cost - remaining }] : [];
     slots.splice(slots.indexOf(entry), 1, ...rest);
+    remaining -= entry.cost;
+  }
+}
+
+/**
+ * Removes a charge from the log, as if it had never been made. If a refund has already taken its entry, older usage is
+ * removed instead. Newer usage never is.
+ */
+export function cancelUsage(slots: Spending[], { at, cost }: Spending, policy: RulePolicy): void {
+  let remaining = ALGORITHMS[policy.algorithm].refillsEvenly ? cost * policy.grid.lengthMs : cost;
+  for (let index = slots.length - 1; index >= 0 && remaining > 0; index -= 1) {
+    const entry = slots[index] as Spending;
+    if (entry.at - (entry.spanMs ?? 0) > at) continue;
+    if (entry.cost > remaining) slots[index] = { ...entry, cost: entry.cost - remaining };
+    else slots.splice(index, 1);
     remaining -= entry.cost;
   }
 }

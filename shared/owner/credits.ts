@@ -22,7 +22,7 @@ import { after, type EpochMs, later, NEVER, windowAt, windowStart } from "../tim
 import type { Account } from "./account.ts";
 import { appendLots, type Balance, deposit, splitLots, sumLots, withdraw } from "./credit-balance.ts";
 import type { CreditPeriod, Credits } from "./credit-state.ts";
-import { getLastUsableAt, isAbandoned, isAssumedSpent } from "./leases.ts";
+import { getLastUsableAt, isAbandoned } from "./leases.ts";
 import { getOwnLimit, getPeriodEnd } from "./period-quota.ts";
 
 /**
@@ -100,7 +100,7 @@ function measure(
     // Quota that is set aside for an isolate's retry can belong to a later period than the isolate's record.
     if (!contains(period, later(lastUsableAt, at))) continue;
     // An open grant is a reservation, unless its isolate will not report that it was spent.
-    granted += record.isLost || isAssumedSpent(record) ? cost : cost - open;
+    granted += record.isLost ? cost : cost - open;
   }
   return { logged, leased, counted: logged + leased + granted };
 }
@@ -225,11 +225,12 @@ function updatePeriods(
 }
 
 /**
- * Call this for all usage that is added to the log. Usage in a period that has ended may have to be paid with credits.
+ * Call this for all usage that is added to the log, and with a negative cost for a released grant. Usage in a period
+ * that has ended may have to be paid with credits.
  */
 export function noteLateUsage(account: Account, { at, cost }: Spending): void {
   updatePeriods(account, (period, isCurrent) =>
-    !isCurrent && contains(period, at) ? { ...period, logged: period.logged + cost } : period,
+    !isCurrent && contains(period, at) ? { ...period, logged: Math.max(0, period.logged + cost) } : period,
   );
 }
 

@@ -3,11 +3,13 @@
 import { isWithinLimit } from "../protocol/limit.ts";
 import type { GrantReply, LeaseRequest } from "../protocol/messages.ts";
 import { getCapacity } from "../rules/capacity.ts";
+import { sumCosts } from "../spending.ts";
 import type { DurationMs, EpochMs } from "../time.ts";
 import { between, durationMs, earlier, later, NEVER } from "../time.ts";
 import type { Account } from "./account.ts";
 import { buildLimitStatus } from "./announcements.ts";
 import { type Grant, getLeaseBudget } from "./grant.ts";
+import { isChargedAtGrant } from "./grant-charges.ts";
 import {
   findEarliestFit,
   getLimitValue,
@@ -40,9 +42,8 @@ export function buildGrantReply(
   // Wait for one unit per isolate. Otherwise all isolates would request every unit that becomes free. The
   // grant that was just made is assumed to be spent.
   const getRefillCost = (): number => Math.min(getCapacity(quota), leases.isolateCount);
-  const fitsAt = isLeaseExhausted
-    ? findEarliestFit(account, getRefillCost(), record?.granted?.open ?? 0, now)
-    : NEVER;
+  const getOpenCost = (): number => (record?.granted?.open ?? 0) + sumCosts(leases.getOpenCharges(now));
+  const fitsAt = isLeaseExhausted ? findEarliestFit(account, getRefillCost(), getOpenCost(), now) : NEVER;
   const moreMs = Math.max(between(now, fitsAt), getLeaseBudget(account) > 0 ? 0 : LEASE_RETRY_DELAY);
   // A lease under an override or a temporary limit expires with that limit, whether or not the isolate knows
   // of it.
@@ -60,6 +61,7 @@ export function buildGrantReply(
     seq: request.seq,
     ...buildLimitStatus(account, now, overLimitUntil),
     credit: request.spent + request.kept + granted + unused,
+    ...(granted > 0 && isChargedAtGrant(request) && { charged: true }),
     // The lease must not outlast the owner's record of it: a repeated grant may belong to a window that has
     // ended.
     creditMs: durationMs(Math.max(0, between(now, usableUntil))),

@@ -8,7 +8,7 @@ import { GRANT_TTL, type LeaseRequest, REVOKE_TIMEOUT } from "../protocol/messag
 import { getIsolateId } from "../protocol/policy.ts";
 import { RESPONSE_TIME_MAX } from "../rules/response-cost.ts";
 import { SOURCES_MAX } from "../rules/rule-schema.ts";
-import type { Spending } from "../spending.ts";
+import { type Spending, sumCosts } from "../spending.ts";
 import {
   after,
   between,
@@ -51,10 +51,25 @@ export interface GrantedCost extends Spending {
   readonly open?: number;
 }
 
+/** A grant that is in the usage log, and that its isolate may still release (`grant-charges.ts`). */
+export interface GrantCharge {
+  /** The `seq` of its lease request. */
+  readonly seq: number;
+  /** When it was charged, or NEVER if a reset has removed it from the log. */
+  readonly at: EpochMs;
+  /** The part that is not known to be spent or released. */
+  readonly cost: number;
+  /** The part that has been refunded. */
+  readonly refunded: number;
+  /** The part whose requests another rule may reject, and until when others wait for that. Not stored. */
+  readonly open?: { readonly cost: number; readonly until: EpochMs } | undefined;
+}
+
 export interface LeaseRecord {
   seq: number;
-  /** The total cost that the isolate has reported as allowed. */
+  /** The total cost that the isolate has reported as allowed, plus `charges`. */
   spent: number;
+  charges: readonly GrantCharge[];
   /**
    * Quota that is leased and, as far as the owner knows, not spent. It counts until the isolate reports on
    * it.
@@ -62,7 +77,10 @@ export interface LeaseRecord {
   unused: number;
   /** The limit under which the last reply has added to the lease. Not stored. */
   leaseLimit?: LimitValue;
-  /** The grant for requests that were waiting. It is spent by now, or is about to be. */
+  /**
+   * Quota that is reserved for requests, and not charged yet: their cost depends on the response, or they hold part of
+   * a lease while another rule decides, or the quota is set aside for the isolate's retry.
+   */
   granted: GrantedCost | undefined;
   /** The isolate spends or releases `granted` within GRANT_TTL. */
   isShortHold: boolean;
@@ -79,11 +97,6 @@ export interface LeaseRecord {
    * spent or released. Not stored.
    */
   willReport: boolean;
-  /**
-   * The delay between a grant and its use, according to the isolate's last report. This is about one round
-   * trip. Not stored.
-   */
-  useDelayMs: DurationMs;
   /** The isolate did not respond to a revocation. Its lease counts as spent until it does. Not stored. */
   isLost: boolean;
 }
@@ -100,10 +113,20 @@ export class LeaseTable {
   readonly queue: SlotQueue = new SlotQueue();
   #checkedAt: EpochMs = NEVER;
 
-  /** Returns the cost that a lease request reports for the first time. */
+  /** Returns the cost that a lease request reports for the first time. Call `settleCharges` before. */
   getNewUsage({ source, spent, confirmed }: LeaseRequest, now: EpochMs): number {
-    const known = this.all.get(source)?.spent ?? (this.foldedUntil > now ? confirmed : 0);
-    return Math.max(0, spent - known);
+    const record = this.all.get(source);
+    const known = record?.spent ?? (this.foldedUntil > now ? confirmed : 0);
+    return Math.max(0, spent + sumCosts(record?.charges ?? []) - known);
+  }
+
+  /** Returns the charges that are refunded if another rule rejects their requests. */
+  getOpenCharges(now: EpochMs): Spending[] {
+    const entries: Spending[] = [];
+    for (const { charges } of this.all.values())
+      for (const { at, open } of charges)
+        if (open !== undefined && open.until > now) entries.push({ at, cost: open.cost });
+    return entries;
   }
 
   /**
@@ -121,8 +144,7 @@ export class LeaseTable {
       const { unused, granted } = record;
       const last = getLastUsableAt(record);
       add(unused, last);
-      if (granted !== undefined)
-        add(granted.cost, isAssumedSpent(record) ? granted.at : getLastChargeAt(record, granted));
+      if (granted !== undefined) add(granted.cost, getLastChargeAt(record, granted));
     }
     if (spendableNow > 0) entries.push({ at: now, cost: spendableNow });
     return entries;
@@ -138,19 +160,16 @@ export class LeaseTable {
   getAssumedUsage(now: EpochMs, withOpen = false, except?: string): Spending[] {
     const entries: Spending[] = [];
     for (const [source, record] of this.all) {
-      const { unused, granted } = record;
+      const { unused, granted, isLost } = record;
       if (source === except) continue;
-      const isLost = record.isLost && !isAssumedSpent(record);
       const last = getLastUsableAt(record);
       if (isLost && unused > 0) entries.push({ at: last, cost: unused });
       if (granted === undefined) continue;
-      // An isolate reports the release of a grant with `once` before that grant expires.
-      const isFinal = isLost || (isAssumedSpent(record) && record.until <= now);
-      const open = isFinal || withOpen ? 0 : (granted.open ?? 0);
+      const open = isLost || withOpen ? 0 : (granted.open ?? 0);
       // Date a lost grant as `getPotentialUsage` does. Otherwise the owner would wait for quota that it
       // counts as used itself, or charge a grant from the previous month to this one.
       const lostAt = earlier(later(now, last), getLastChargeAt(record, granted));
-      const at = isLost ? lostAt : isAssumedSpent(record) ? record.seenAt : granted.at;
+      const at = isLost ? lostAt : granted.at;
       if (granted.cost > open) entries.push({ at, cost: granted.cost - open });
     }
     return entries;
@@ -176,8 +195,7 @@ export class LeaseTable {
   getUsageAfterLostGrants(windowMs: DurationMs): { from: EpochMs; usage: Spending[] } | undefined {
     let from = NEVER;
     for (const record of this.all.values())
-      if (record.isLost && record.granted !== undefined && !isAssumedSpent(record))
-        from = soonest(from, after(record.until, windowMs));
+      if (record.isLost && record.granted !== undefined) from = soonest(from, after(record.until, windowMs));
     return from === NEVER ? undefined : { from, usage: this.getAssumedUsage(NEVER) };
   }
 
@@ -211,8 +229,7 @@ export class LeaseTable {
   getHolders(except: string): readonly LeaseRecord[] {
     const holders: LeaseRecord[] = [];
     for (const [source, record] of this.all)
-      if (getHeldCost(record) > 0 && !record.isLost && source !== except && !isAssumedSpent(record))
-        holders.push(record);
+      if (getHeldCost(record) > 0 && !record.isLost && source !== except) holders.push(record);
     return holders;
   }
 
@@ -235,9 +252,8 @@ export class LeaseTable {
   }
 
   /**
-   * Advances all records to `now`, and returns the usage to charge. That is the grants that isolates will not
-   * report, and the expired leases that they may have spent without reporting. In a window algorithm, those
-   * leases no longer count by then.
+   * Advances all records to `now`, and returns the usage to charge. That is the expired leases that isolates may
+   * have spent without reporting. In a window algorithm, those leases no longer count by then.
    * @param awaitsResponses keeps a reservation while its response may still release it, however short the window
    */
   advance(windowMs: DurationMs, now: EpochMs, awaitsResponses = false): readonly Spending[] {
@@ -249,14 +265,10 @@ export class LeaseTable {
         record.revokedAt = after(record.revokedAt, stalledMs);
         if (after(record.revokedAt, REVOKE_TIMEOUT) <= now) record.isLost = true;
       }
-      // The lease request behind this grant can no longer be repeated. Once the record holds nothing, it can
-      // be evicted.
-      if (isAssumedSpent(record) && isAbandoned(record, now)) toCharge.push(...settleGrant(record));
       if (after(record.until, windowMs) > now) continue;
       const { granted, isLost } = record;
       if (awaitsResponses && !isLost && granted?.open && getLastChargeAt(record, granted) > now) continue;
       this.all.delete(source);
-      if (isAssumedSpent(record)) toCharge.push(...settleGrant(record));
       if (getHeldCost(record) > 0) toCharge.push({ at: getLastUsableAt(record), cost: getHeldCost(record) });
     }
     return toCharge;
@@ -285,14 +297,6 @@ export class LeaseTable {
       if (source.startsWith(isolate) && getIsolateId(source) === isolate) record.isLost = true;
   }
 
-  /**
-   * Isolates allow requests shortly after the grant, and report that time later. Until then the owner counts
-   * from the time of the grant, so the retry times that it gives can be too early by this much.
-   */
-  get useDelayMs(): DurationMs {
-    return durationMs(Math.max(0, ...Array.from(this.all.values(), ({ useDelayMs }) => useDelayMs)));
-  }
-
   /** How many isolates are known to have seen the client. */
   get isolateCount(): number {
     return new Set(Array.from(this.all.keys(), getIsolateId)).size;
@@ -305,28 +309,6 @@ export const isAbandoned = ({ until }: LeaseRecord, now: EpochMs): boolean =>
 
 /** Returns all quota that an isolate is known to hold: its unused lease plus its grant. */
 export const getHeldCost = ({ unused, granted }: LeaseRecord): number => unused + (granted?.cost ?? 0);
-
-/**
- * Whether the owner counts an isolate's grant as spent without a report (`assumeSpent` in `lease-requests.ts`). Only
- * in that case does the time of the grant equal the record's expiry.
- */
-export const isAssumedSpent = (record: LeaseRecord): boolean => record.granted?.at === record.until;
-
-/** Moves a grant into the isolate's `spent` total, and returns the usage to charge. */
-export function settleGrant(record: LeaseRecord): readonly Spending[] {
-  const { granted } = record;
-  if (granted === undefined) return [];
-  record.spent += granted.cost;
-  record.granted = undefined;
-  return [toGrantSpending(record, granted)];
-}
-
-/** Returns the usage to charge for a grant that was spent at some moment since the isolate was last seen. */
-export const toGrantSpending = ({ seenAt }: LeaseRecord, { at, cost }: Spending): Spending => ({
-  at,
-  cost,
-  spanMs: between(earlier(seenAt, at), at),
-});
 
 /**
  * Whether the isolate has just reported that all of its quota is reserved. After a while it is asked again,

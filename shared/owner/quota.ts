@@ -3,13 +3,12 @@
 import { ALGORITHMS } from "../algorithms/table.ts";
 import { isForever } from "../forever.ts";
 import type { LimitValue } from "../protocol/limit.ts";
-import { ONCE_GRANT_TTL } from "../protocol/messages.ts";
 import { getCapacity } from "../rules/capacity.ts";
 import type { Spending } from "../spending.ts";
 import type { DurationMs, EpochMs } from "../time.ts";
-import { after, durationMs, earlier, epochMs, later, NEVER, soonest } from "../time.ts";
+import { after, durationMs, earlier, later, NEVER, soonest } from "../time.ts";
 import type { Account } from "./account.ts";
-import { type ClientQuota, getAlgorithm } from "./algorithms.ts";
+import { type ClientQuota, cancelUsage, getAlgorithm } from "./algorithms.ts";
 import { advanceAnchor } from "./anchor.ts";
 import {
   advanceCredits,
@@ -141,33 +140,29 @@ export function countUsage(account: Account, others: readonly Spending[], now: E
 /**
  * Returns the used quota as it is shown to isolates, callers and operators, and when all of it is free again
  * (`resetAt`). Unused leases do not count, because they are revoked when they are needed.
- * @param except an isolate to leave out, because it knows itself how much of its lease it has spent
+ * @param except an isolate to leave out, because it knows itself how much of its lease and its grants it has spent
  */
 export function getUsedQuota(
   account: Account,
   now: EpochMs,
   except?: string,
 ): { cost: number; resetAt: EpochMs } {
-  const { leases, slots } = account;
+  const { leases } = account;
+  const slots = omitCharges(account, leases.all.get(except ?? "")?.charges ?? []);
   const quota = getQuota(account);
   const others = [...leases.getAssumedUsage(now, true, except), ...leases.queue.getReservedUsage(now)];
   // Otherwise an account page would show quota that an evicted isolate may have spent, and that no request can get.
   if (except === undefined) others.push(...leases.getAbandonedLeases(now));
   const resetAt = getAlgorithm(quota).whenAtMost(0, slots, others, quota, now);
-  return { cost: countUsage(account, others, now), resetAt };
+  return { cost: getAlgorithm(quota).count(slots, others, quota, now), resetAt };
 }
 
-/**
- * The log dates an unreported `once` grant to its expiry, which preserves the maximum overshoot. A rejection
- * must be based on the start of the grant instead.
- */
-function backdateOnceGrants(slots: readonly Spending[]): readonly Spending[] {
-  if (!slots.some(({ spanMs }) => spanMs === ONCE_GRANT_TTL)) return slots;
-  return slots
-    .map((entry) =>
-      entry.spanMs === ONCE_GRANT_TTL ? { ...entry, at: epochMs(entry.at - ONCE_GRANT_TTL) } : entry,
-    )
-    .sort((a, b) => a.at - b.at);
+/** Returns the usage log as it would be without these charges. */
+export function omitCharges({ slots, policy }: Account, charges: readonly Spending[]): readonly Spending[] {
+  if (charges.length === 0) return slots;
+  const rest = [...slots];
+  for (const charge of charges) cancelUsage(rest, charge, policy);
+  return rest;
 }
 
 /**
@@ -177,7 +172,7 @@ function backdateOnceGrants(slots: readonly Spending[]): readonly Spending[] {
  */
 export function findEarliestFit(account: Account, cost: number, paid: number, now: EpochMs): EpochMs {
   const { policy, leases, bannedUntil } = account;
-  const slots = backdateOnceGrants(account.slots);
+  const slots = omitCharges(account, leases.getOpenCharges(now));
   const others = leases.getAssumedUsage(now);
   const afterLost = leases.getUsageAfterLostGrants(policy.grid.lengthMs);
   if (paid > 0) others.push({ at: now, cost: paid });

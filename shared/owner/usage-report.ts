@@ -1,66 +1,48 @@
 /** Applies the usage that a lease request reports to the account, and replaces the isolate's lease record. */
 
-import { ALGORITHMS } from "../algorithms/table.ts";
 import type { LeaseRequest } from "../protocol/messages.ts";
-import { REVOKE_TIMEOUT } from "../protocol/messages.ts";
 import { getIsolateId, type RulePolicy } from "../protocol/policy.ts";
 import { getLeaseTtl } from "../rules/lease-limits.ts";
+import { sumCosts } from "../spending.ts";
 import type { EpochMs } from "../time.ts";
-import { after, between, durationMs, NEVER } from "../time.ts";
+import { after, durationMs, NEVER } from "../time.ts";
 import type { Account } from "./account.ts";
 import { getAlgorithm } from "./algorithms.ts";
 import { chargeAccount } from "./charges.ts";
-import {
-  type GrantedCost,
-  getHeldCost,
-  isAssumedSpent,
-  type LeaseRecord,
-  toGrantSpending,
-} from "./leases.ts";
+import { getReservedCost, settleCharges } from "./grant-charges.ts";
+import { type GrantedCost, getHeldCost, type LeaseRecord } from "./leases.ts";
 
-/**
- * Records the usage that an isolate reports. Returns the cost that it has spent since its last lease request,
- * within the last window.
- */
+/** Records the usage that an isolate reports, and refunds the grants that it has released. Returns true if there were any. */
 export function applyUsageReport(
   account: Account,
   request: LeaseRequest,
   previous: LeaseRecord | undefined,
   now: EpochMs,
-): number {
+): boolean {
   const { leases, policy } = account;
+  const refunded = previous === undefined ? 0 : settleCharges(account, previous, request, now);
   const newCost = leases.getNewUsage(request, now);
-  const confirmedCost = previous === undefined ? 0 : getConfirmedGrantCost(request, previous);
   let remaining = newCost;
-  let useDelayMs = previous?.useDelayMs ?? durationMs(0);
   for (const { agoMs, cost } of request.recent) {
     if (remaining <= 0) break;
-    const at = after(now, durationMs(-agoMs));
-    const usage = { at, cost: Math.min(cost, remaining) };
-    const isLate = previous !== undefined && remaining <= confirmedCost && at > previous.until;
-    chargeAccount(account, isLate ? toGrantSpending(previous, { ...usage, at: previous.until }) : usage, now);
+    chargeAccount(account, { at: after(now, durationMs(-agoMs)), cost: Math.min(cost, remaining) }, now);
     remaining -= cost;
-    // The delay is capped: usage long after the grant was paid from a lease, or waited for another rule.
-    if (previous?.granted !== undefined && at >= previous.granted.at)
-      useDelayMs = durationMs(Math.min(REVOKE_TIMEOUT, between(previous.granted.at, at)));
   }
   // `recent` covers only one window, but a token bucket must be charged for older usage too. That usage is
-  // dated to the isolate's previous lease request. A grant with `once` is dated as if it had not been reported.
+  // dated to the isolate's previous lease request.
   const olderCost = previous === undefined ? 0 : Math.min(remaining, getHeldCost(previous));
-  if (previous !== undefined && olderCost > 0) {
-    const isOnce = isAssumedSpent(previous) && ALGORITHMS[policy.algorithm].refillsEvenly;
-    const older = { at: isOnce ? previous.until : previous.seenAt, cost: olderCost };
-    chargeAccount(account, isOnce ? toGrantSpending(previous, older) : older, now);
-  }
+  if (previous !== undefined && olderCost > 0)
+    chargeAccount(account, { at: previous.seenAt, cost: olderCost }, now);
   if (previous === undefined) leases.markLost(getIsolateId(request.source));
   const wasRevoked = previous !== undefined && (previous.willReport || previous.revokedAt !== NEVER);
+  const charges = previous?.charges ?? [];
   leases.all.set(request.source, {
     seq: request.seq,
-    spent: request.spent,
+    spent: request.spent + sumCosts(charges),
+    charges,
     seenAt: now,
     until: getLeaseExpiry(policy, now),
-    useDelayMs,
-    granted: toGrantedCost(now, request.kept, request.keptOpen),
+    granted: toGrantedCost(now, getReservedCost(request, charges), request.keptOpen),
     isShortHold: request.shortHold === true,
     // If requests are waiting, the isolate's lease is too small for them, and the isolate returns it with
     // this message.
@@ -70,18 +52,11 @@ export function applyUsageReport(
     willReport: request.keptOpen !== undefined && wasRevoked,
   });
   // Usage without a timestamp is old. An owner that has forgotten the client need not store it.
-  return newCost - remaining;
+  return refunded > 0 || newCost > remaining;
 }
 
-/**
- * Returns how much of a grant with `once` the isolate has spent. That is the oldest part of the new usage. It was spent
- * before the grant expired, although a delayed report dates it later.
- */
-const getConfirmedGrantCost = ({ confirmed }: LeaseRequest, previous: LeaseRecord): number =>
-  isAssumedSpent(previous) ? Math.min(confirmed - previous.spent, previous.granted?.cost ?? 0) : 0;
-
 export const toGrantedCost = (at: EpochMs, cost: number, open = 0): GrantedCost | undefined =>
-  cost > 0 ? { at, cost, ...(open > 0 && { open }) } : undefined;
+  cost > 0 ? { at, cost, ...(open > 0 && { open: Math.min(open, cost) }) } : undefined;
 
 /**
  * Returns when a lease that is granted now expires. A concurrency slot is held for as long as its rule

@@ -6,7 +6,8 @@ import type { QuotaWarning } from "../protocol/quota-warning.ts";
 import { getCapacity } from "../rules/capacity.ts";
 import { type DurationMs, durationMs, type EpochMs } from "../time.ts";
 import type { Account } from "./account.ts";
-import { countUsage, getPeriodEnd, getQuota } from "./quota.ts";
+import { getAlgorithm } from "./algorithms.ts";
+import { getPeriodEnd, getQuota, omitCharges } from "./quota.ts";
 
 /**
  * The minimum delay before a warning is sent again. Each delay equals the age of the warning, so the delays
@@ -18,8 +19,10 @@ export const WARNING_RETRY_MIN: DurationMs = durationMs(10_000);
 export function takeDueWarning(account: Account, now: EpochMs): QuotaWarning | undefined {
   const { policy, key, label = key, leases, warnedUntil, setCount } = account;
   if (policy.warnAt === undefined || warnedUntil > now) return undefined;
-  const limit = getCapacity(getQuota(account));
-  const used = countUsage(account, leases.getAssumedUsage(now), now);
+  const quota = getQuota(account);
+  const limit = getCapacity(quota);
+  const slots = omitCharges(account, leases.getOpenCharges(now));
+  const used = getAlgorithm(quota).count(slots, leases.getAssumedUsage(now), quota, now);
   // Divide instead of multiplying: in floating point, 0.55 × 100 is more than 55.
   if (limit === 0 || used / limit < policy.warnAt) return undefined;
   // A count that was set above the warning level sends no warning. This is checked here, because the client's

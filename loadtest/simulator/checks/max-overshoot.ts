@@ -4,6 +4,9 @@
  * `on_failure` allows are not counted. There are only two other exceptions. A fast clock shortens the window by its
  * error, and an isolate counts twice if its clock is wrong at the end of a calendar period.
  *
+ * A request counts from one moment between its arrival and its decision. It therefore belongs to an interval if that
+ * contains both.
+ *
  * L is the highest limit that was in force when the lease can have been granted. It is at least the local allowance,
  * which an isolate may use before it learns of a lower limit. A reset starts a new interval, and grants from just
  * before the reset come on top. So does one local allowance in a long window, if an isolate has recorded requests from
@@ -70,16 +73,13 @@ export class MaxOvershoot extends Checker {
     let isBackdated = false;
     for (const one of admissions.toReversed()) {
       if (one.at < since) break;
-      if (!one.isCovered) continue;
+      if (!one.isCovered || one.cameAt < since) continue;
       sum += one.cost;
       isBackdated ||= this.#isDatedBeforeReset(history, one);
       const before = isolates.size;
       if (isolates.add(one) > before && limits.length < quotas.length)
         for (const { capacity } of this.truth.listLimits(history, one.isolate, one.cameAt, one.at))
           limit = Math.max(limit, capacity + granted);
-      // A request that waits for another rule keeps its grant, even into the next fixed window.
-      if (one.cameAt < leasedSince)
-        limit = Math.max(limit, this.#getLimitWhileWaiting(history, one) + granted);
       const max = limit + (isolates.size - (isBackdated ? 0 : 1)) * getUnreportedAllowance(rule);
       if (sum <= max) continue;
       const ms = this.truth.world.scheduler.now - one.at;
@@ -99,16 +99,6 @@ export class MaxOvershoot extends Checker {
     return admissions.some(
       ({ isolate, at }) => isolate === request.isolate && at <= reset.at && request.at - at < unitMs,
     );
-  }
-
-  /** Returns the highest limit under which the owner can have granted this request. */
-  #getLimitWhileWaiting(history: ClientHistory, { isolate, cameAt, at }: AllowedRequest): number {
-    const limits = this.#quotas(history, cameAt).flatMap(({ isOverride, limit }) =>
-      isOverride
-        ? [limit]
-        : this.truth.listLimits(history, isolate, cameAt, at).map(({ capacity }) => capacity),
-    );
-    return Math.max(...limits);
   }
 
   /**
@@ -150,8 +140,8 @@ export class MaxOvershoot extends Checker {
     /** The highest of the rule's limits in the interval. */
     const highest = { limit: 0, capacity: 0 };
     let sum = 0;
-    for (const one of admissions.toReversed()) {
-      if (one.at < since) break;
+    for (const one of admissions.toSorted((a, b) => b.cameAt - a.cameAt)) {
+      if (one.cameAt < since) break;
       if (!one.isCovered) continue;
       sum += one.cost;
       if (isChanged)
@@ -159,21 +149,21 @@ export class MaxOvershoot extends Checker {
           highest.limit = Math.max(highest.limit, limit);
           highest.capacity = Math.max(highest.capacity, capacity);
         }
-      const ordered = this.#quotas(history, one.at - window);
+      const ordered = this.#quotas(history, one.cameAt - window);
       const quotas = isChanged ? [highest, ...ordered.filter(({ isOverride }) => isOverride)] : ordered;
       const limit = Math.max(...quotas.map((quota) => quota.limit));
       const burst = Math.max(...quotas.map((quota) => quota.capacity)) + granted;
       // An override ends by the owner's clock, so every error of that clock since its start moves its end.
       const overrideStarts = ordered.filter(({ isOverride }) => isOverride).map(({ at }) => at);
-      const measuredSince = Math.min(one.at - window, ...overrideStarts);
+      const measuredSince = Math.min(one.cameAt - window, ...overrideStarts);
       const clockErrorMs = this.truth.getErrorSince(history, measuredSince) + CLOCK_ROUNDING_MS;
-      const windows = (now - one.at + clockErrorMs) / window;
+      const windows = (now - one.cameAt + clockErrorMs) / window;
       const allowances = isolates.add(one) * getUnreportedAllowance(rule) * (Math.ceil(windows) + 1);
-      const flowed = isChanged ? limit * (now - one.at) : orders.flowed(one.at, now);
+      const flowed = isChanged ? limit * (now - one.cameAt) : orders.flowed(one.cameAt, now);
       const max = burst + (flowed + limit * clockErrorMs) / window + allowances;
       if (sum <= max) continue;
       this.fail(
-        `${client} was allowed ${sum} within ${(now - one.at).toFixed(1)} ms by ${isolates.size} isolates, ` +
+        `${client} was allowed ${sum} within ${(now - one.cameAt).toFixed(1)} ms by ${isolates.size} isolates, ` +
           `at most ${max.toFixed(2)} (limit ${limit}, burst ${burst}, threshold ${rule.threshold}, grace ${rule.grace})`,
       );
       return;

@@ -5,8 +5,6 @@
 import type { Decision } from "../../../shared/isolate/decision.ts";
 import type { Account } from "../../../shared/owner/account.ts";
 import { getAccountName } from "../../../shared/owner/accounts.ts";
-import { isReleaseAction } from "../../../shared/owner/commands.ts";
-import { isAssumedSpent } from "../../../shared/owner/leases.ts";
 import { REVOKE_TIMEOUT } from "../../../shared/protocol/messages.ts";
 import { between, epochMs, windowAt, windowStart } from "../../../shared/time.ts";
 import type { ExecutedCommand, Owner } from "../owner.ts";
@@ -25,23 +23,11 @@ export class NoFalseRejections extends Checker {
   readonly name = "no-false-rejections";
   readonly #bannedUntilByClient = new Map<ClientHistory, number>();
   readonly #lost = new Map<ClientHistory, LostLeases[]>();
-  /**
-   * Grants from just before a reset. They still count, because no isolate reports whether it used them before or after
-   * the reset.
-   */
-  readonly #grantsBeforeReset = new Map<ClientHistory, number>();
 
   override onCommandExecuted({ clock }: Owner, done: ExecutedCommand): void {
     const history = this.truth.byAccount(getAccountName(done.command));
     const until = getBanEnd(done);
     const { now } = this.truth.world.scheduler;
-    if (history !== undefined && isReleaseAction(done.command.action)) {
-      const shares = [...(done.account?.leases.all.values() ?? [])].filter(isAssumedSpent);
-      this.#grantsBeforeReset.set(
-        history,
-        shares.reduce((sum, { granted }) => sum + (granted?.cost ?? 0), 0),
-      );
-    }
     if (history !== undefined && until !== undefined)
       this.#bannedUntilByClient.set(history, Math.max(now, until - clock.aheadMs));
   }
@@ -102,8 +88,7 @@ export class NoFalseRejections extends Checker {
     for (const { request, cost, from, until, isAdmitted } of history.requests)
       if (from <= then && until + (isAdmitted ? 0 : backMs) > then && request !== except) open += cost;
     const lost = this.#lost.get(history)?.findLast(({ at }) => at <= then)?.cost ?? 0;
-    const grantsBeforeReset = this.#grantsBeforeReset.get(history) ?? 0;
-    return countUsageAt(history, then, this.truth.maxLatencyMs) + open + lost + grantsBeforeReset;
+    return countUsageAt(history, then, this.truth.maxLatencyMs) + open + lost;
   }
 }
 

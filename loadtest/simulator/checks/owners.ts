@@ -112,11 +112,7 @@ function countUsage(account: Account, awaitsResponse: boolean, now: EpochMs): nu
     awaitsResponse ? until + RESPONSE_TIME_MAX : Math.max(until, at + GRANT_TTL);
   const held = [...leases.all.values()].flatMap(({ unused, granted, until }) => [
     { at: Math.min(now, until - 1), cost: unused },
-    // A grant that is assumed to be spent is never followed by a report of its time.
-    {
-      at: Math.min(now, granted?.at === until ? until : getGrantExpiry(granted?.at ?? 0, until) - 1),
-      cost: granted?.cost ?? 0,
-    },
+    { at: Math.min(now, getGrantExpiry(granted?.at ?? 0, until) - 1), cost: granted?.cost ?? 0 },
   ]);
   if (algorithm === "token-bucket") {
     const inMs = slots.map(({ at, cost }) => ({ at: at as number, cost: cost / grid.lengthMs }));
@@ -222,13 +218,14 @@ const getDurableState = (account: Account, now: EpochMs): object => {
     foldedUntil: still(leases.foldedUntil),
     shares: Array.from(
       leases.all,
-      ([source, { seq, spent, unused, until, seenAt, granted, isShortHold }]) => ({
+      ([source, { seq, spent, unused, until, seenAt, granted, charges, isShortHold }]) => ({
         source,
         seq,
         spent,
         unused,
         until,
         seenAt,
+        charges: charges.map(({ open: _, ...charge }) => charge),
         paid: granted && { at: granted.at, cost: granted.cost, isShortHold },
       }),
     ),

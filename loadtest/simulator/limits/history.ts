@@ -345,11 +345,11 @@ export class History extends Observer {
     const { action, key } = command;
     const ledger = this.findLedger(key);
     if (ledger === undefined || "error" in reply) return;
-    if (action.kind === "refund") ledger.refunds.push({ at, cost: action.cost });
+    if (action.kind === "refund") this.#addRefund(ledger, action.cost, done);
     if (action.kind === "unblock") ledger.resets.push(at);
     if (action.kind === "adjust" && !ledger.adjustments.has(action.id)) {
       ledger.adjustments.set(action.id, done);
-      this.#addAdjustment(ledger, action, at, clock.aheadMs);
+      this.#addAdjustment(ledger, action, done, clock.aheadMs);
     }
     if (action.kind !== "override") return;
     const last = ledger.overrides.at(-1);
@@ -363,9 +363,15 @@ export class History extends Observer {
     });
   }
 
+  #addRefund(ledger: Ledger, cost: number, { at, lost }: ExecutedCommand): void {
+    const isolates = lost.flatMap((source) => this.#leaseRequests.get(`${source} 1`)?.isolate ?? []);
+    ledger.refunds.push({ at, cost, lost: isolates });
+  }
+
   /** @param aheadMs how far the owner's clock is ahead */
-  #addAdjustment(ledger: Ledger, { type, amount }: Adjustment, at: number, aheadMs: number): void {
-    if (type === "refund") ledger.refunds.push({ at, cost: amount });
+  #addAdjustment(ledger: Ledger, { type, amount }: Adjustment, done: ExecutedCommand, aheadMs: number): void {
+    const { at } = done;
+    if (type === "refund") this.#addRefund(ledger, amount, done);
     else if (type === "set-count") {
       ledger.resets.push(at);
       ledger.setCounts.push({ at, storedAt: this.now, cost: amount });

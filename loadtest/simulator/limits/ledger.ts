@@ -37,6 +37,8 @@ export interface Entry extends Statement {
 export interface Refund {
   readonly at: number;
   readonly cost: number;
+  /** The isolates whose leases the owner had given up as lost. */
+  readonly lost: readonly Isolate[];
 }
 
 export interface TopUp {

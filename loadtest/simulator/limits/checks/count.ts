@@ -1,7 +1,7 @@
 /** The most that can count against a client at a given time, in a world where nothing fails. */
 import { COMMAND_TIMEOUT } from "../../../../shared/protocol/commands.ts";
 import type { LimitValue } from "../../../../shared/protocol/limit.ts";
-import { ONCE_GRANT_TTL, REVOKE_TIMEOUT } from "../../../../shared/protocol/messages.ts";
+import { REVOKE_TIMEOUT } from "../../../../shared/protocol/messages.ts";
 import type { Isolate } from "../../isolate.ts";
 import { SURVEY_MS } from "../../owner.ts";
 import type { WorldPlace } from "../../world.ts";
@@ -51,8 +51,7 @@ function listSpends(
   except: Entry | undefined,
 ): readonly Spend[] {
   const lateMs = getLateMs(history);
-  // A grant that no isolate reports is taken for spent only when it expires, so it may count after a reset, as in `checks/no-false-rejections.ts`.
-  const resetAt = ledger.getLastReset(then) - lateMs - ONCE_GRANT_TTL;
+  const resetAt = ledger.getLastReset(then) - lateMs;
   const allowed = ledger.allowed
     .filter(({ until }) => until > resetAt && until <= then)
     .map(({ until, charged }) => ({ at: until, cost: charged }));

@@ -5,14 +5,11 @@
  */
 import type { LimitValue } from "../../../../shared/protocol/limit.ts";
 import type { Request } from "../../request.ts";
-import { type Entry, type Ledger, sumCharged } from "../ledger.ts";
+import { type Entry, type Ledger, type Refund, sumCharged } from "../ledger.ts";
 import { getMaxCapacity, type Span } from "../oracle.ts";
 import { describeEntry, LimitChecker } from "./checker.ts";
 
-interface Counted extends Pick<Entry, "until" | "charged"> {
-  /** The earliest time at which a refund can have covered this cost. */
-  readonly refundableFrom: number;
-}
+type Counted = Pick<Entry, "from" | "charged"> & Partial<Pick<Entry, "isolate" | "grantedAt">>;
 
 export class OwnLimit extends LimitChecker {
   readonly name = "own-limit";
@@ -52,30 +49,20 @@ export class OwnLimit extends LimitChecker {
     const allowed = ledger.allowed.filter(
       (other) =>
         other.paidBy !== "fallback" &&
-        other.until > since &&
+        other.from > since &&
         other.from > arrivedAfter &&
         (other.knownAt < entry.grantedAt ||
           other === entry ||
           (isSameCredit(other) && other.knownAt <= history.now)),
     );
-    const counted = allowed.map((other) => this.#toCounted(other));
     const set = ledger.getSetCount(history.now);
-    if (set === undefined || set.at <= since || !allowed.includes(entry)) return counted;
+    if (set === undefined || set.at <= since || !allowed.includes(entry)) return allowed;
     // A lease from before a set count may be spent until its isolate has received the revocation.
     const isRevoked =
       entry.paidBy === "owner" && history.hasReceived(entry.isolate, set.storedAt, entry.from);
     return entry.grantedAt > set.storedAt || isRevoked
-      ? [{ refundableFrom: set.at, until: set.at, charged: set.cost }, ...counted]
-      : counted;
-  }
-
-  /**
-   * An owner also refunds grants that are still in flight, and the lease of an isolate that it cannot reach. It cannot
-   * know whether that lease is spent, and a refund must not be lost.
-   */
-  #toCounted({ isolate, from, until, charged, grantedAt }: Entry): Counted {
-    const isUnreachable = grantedAt > 0 && this.history.network.getLastDisconnectedAt(isolate) >= grantedAt;
-    return { refundableFrom: isUnreachable ? Math.min(from, grantedAt) : from, until, charged };
+      ? [{ from: set.at, charged: set.cost }, ...allowed]
+      : allowed;
   }
 
   #checkWindow(ledger: Ledger, entry: Entry, limits: readonly LimitValue[]): string | undefined {
@@ -96,13 +83,15 @@ export class OwnLimit extends LimitChecker {
     const driftMs = history.getDrift(ledger, since - window);
     const getExcess = ({ limit, capacity }: LimitValue): number => {
       let [missing, last] = [0, since];
-      for (const { until, charged } of counted) {
+      // Each request counts from its arrival at the earliest, and all of them count by now.
+      const arrivals = [...counted.toSorted((a, b) => a.from - b.from), { from: history.now, charged: 0 }];
+      for (const { from, charged } of arrivals) {
         // A debt of more than one window is forgiven.
         missing = Math.min(
           capacity + limit,
-          Math.max(0, missing - (limit * (until - last)) / window) + charged,
+          Math.max(0, missing - (limit * (from - last)) / window) + charged,
         );
-        last = until;
+        last = from;
       }
       return (
         Math.max(entry.cost, missing - sumRefunds(ledger, counted, since) - (limit * driftMs) / window) -
@@ -118,16 +107,20 @@ export class OwnLimit extends LimitChecker {
 
 /**
  * Returns the most that refunds can have taken off the counted requests. A refund from before `since` counts too, but
- * only up to the cost that was refundable at that time.
+ * only up to the cost that was paid from leases that it has covered.
  */
 function sumRefunds({ refunds }: Ledger, counted: readonly Counted[], since: number): number {
   let [earlier, recent] = [0, 0];
-  for (const { at, cost } of refunds)
-    if (at >= since) recent += cost;
+  for (const refund of refunds)
+    if (refund.at >= since) recent += refund.cost;
     else
       earlier = Math.min(
-        earlier + cost,
-        sumCharged(counted.filter(({ refundableFrom }) => refundableFrom <= at)),
+        earlier + refund.cost,
+        Math.max(earlier, sumCharged(counted.filter((one) => isCovered(one, refund)))),
       );
   return earlier + recent;
 }
+
+/** An owner cannot know whether a lost lease is spent, and a refund must not be lost. It therefore covers that lease. */
+const isCovered = ({ isolate, grantedAt = 0 }: Counted, { at, lost }: Refund): boolean =>
+  grantedAt > 0 && grantedAt <= at && lost.some((other) => other === isolate);

@@ -85,15 +85,6 @@ describe("an outage", () => {
 });
 
 describe("a rejection", () => {
-  it("may come 20 s later if an isolate ended before it could report its grants", () => {
-    const ended = (endedIsolate: string) => ({
-      disruptions: [{ at: 5_000, description: "ended", endedIsolate }],
-    });
-    expect(check([...series(4), rejected(79_000)], ended("a"))).toEqual([]);
-    expect(check([...series(4), rejected(81_000)], ended("a"))).toEqual(["false-rejection"]);
-    expect(check([...series(4), rejected(79_000)], ended("b"))).toEqual(["false-rejection"]);
-  });
-
   it("needs the whole limit to be in use", () => {
     expect(check([...series(4), rejected(1_000)])).toEqual([]);
     expect(check([...series(3), rejected(1_000)])).toEqual(["false-rejection"]);

@@ -1,0 +1,88 @@
+/**
+ * The owner charges a waiting request at the moment that it grants it, as one central counter would. The isolate does
+ * not have to report that it has allowed the request. If it does not allow the request after all, its next lease
+ * request says so, and the owner refunds the charge.
+ *
+ *     grant ──▶ in the usage log, and in the record's `charges` ─┬─ spent ─────▶ stays in the log
+ *                                                                ├─ still held ▶ stays in both
+ *                                                                └─ released ──▶ refunded
+ *
+ * A rule that depends on the response does not know its cost yet. Its grants are reservations (`LeaseRecord.granted`).
+ */
+
+import { type LeaseRequest, RELEASE_TIMEOUT } from "../protocol/messages.ts";
+import { sumCosts } from "../spending.ts";
+import { after, type EpochMs } from "../time.ts";
+import type { Account } from "./account.ts";
+import { cancelUsage, getAlgorithm } from "./algorithms.ts";
+import { noteLateUsage } from "./credits.ts";
+import type { Grant } from "./grant.ts";
+import type { GrantCharge, LeaseRecord } from "./leases.ts";
+import { getQuota } from "./quota.ts";
+
+/** Isolates up to version 0.3.0 send no `grants`. Without `once`, they report when they have spent a grant. */
+export const isChargedAtGrant = ({ grants, once }: LeaseRequest): boolean =>
+  grants !== undefined || once === true;
+
+const toReleasable = (cost: number, now: EpochMs): GrantCharge["open"] =>
+  cost > 0 ? { cost, until: after(now, RELEASE_TIMEOUT) } : undefined;
+
+/** Returns what the record's latest lease request has been charged, or `undefined` if nothing. */
+export const getLatestCharge = ({ charges, seq }: LeaseRecord): GrantCharge | undefined =>
+  charges.find((charge) => charge.seq === seq);
+
+/** Returns the part of a lease request's `kept` that has not been charged. */
+export const getReservedCost = ({ kept, seq }: LeaseRequest, charges: readonly GrantCharge[]): number =>
+  Math.max(0, kept - sumCosts(charges.filter((charge) => charge.seq < seq)));
+
+/** Charges the grant for the record's latest lease request. A repeated grant is not charged again. */
+export function chargeGrant(
+  account: Account,
+  record: LeaseRecord,
+  { granted: cost, open }: Pick<Grant, "granted" | "open">,
+  now: EpochMs,
+): void {
+  if (cost === 0 || getLatestCharge(record) !== undefined) return;
+  // `chargeAccount` would forgive a grant that follows a reset within the same millisecond.
+  getAlgorithm(account.policy).add(account.slots, { at: now, cost }, getQuota(account), now);
+  noteLateUsage(account, { at: now, cost });
+  record.spent += cost;
+  const charge = { seq: record.seq, at: now, cost, refunded: 0, open: toReleasable(open, now) };
+  record.charges = [...record.charges, charge];
+}
+
+/**
+ * Refunds the charges that a new lease request reports as released, and keeps only those that the isolate still holds.
+ * Returns the refunded cost.
+ */
+export function settleCharges(
+  account: Account,
+  record: LeaseRecord,
+  request: LeaseRequest,
+  now: EpochMs,
+): number {
+  const { grants, keptOpen = 0 } = request;
+  // An older isolate adds a grant to `confirmed` when it spends it.
+  const total = grants === undefined ? request.confirmed : request.spent;
+  let newlySpent = Math.max(0, total - (record.spent - sumCosts(record.charges)));
+  let refunded = 0;
+  const stillHeld: GrantCharge[] = [];
+  for (const charge of record.charges) {
+    const [, released = 0, held = 0] = grants?.find(([seq]) => seq === charge.seq) ?? [];
+    const newlyReleased = Math.max(0, released - charge.refunded);
+    const spent = Math.min(newlySpent, Math.max(0, charge.cost - held - newlyReleased));
+    const cost = Math.max(0, charge.cost - held - spent);
+    newlySpent -= spent;
+    refunded += cost;
+    if (cost > 0) {
+      cancelUsage(account.slots, { at: charge.at, cost }, account.policy);
+      noteLateUsage(account, { at: charge.at, cost: -cost });
+    }
+    if (held === 0) continue;
+    const open = toReleasable(Math.min(held, keptOpen), now);
+    stillHeld.push({ ...charge, cost: Math.min(held, charge.cost), refunded: charge.refunded + cost, open });
+  }
+  record.spent -= refunded;
+  record.charges = stillHeld;
+  return refunded;
+}
