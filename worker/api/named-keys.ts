@@ -281,11 +281,8 @@ export class NamedKeys {
     const { hi, lo } = parseTag(hash);
     const slot = limiter.clients.table.lookup(hi, lo);
     const client = slot < 0 ? undefined : limiter.clients.openRecord(slot, hash, label, now);
-    if (client === undefined) return;
-    const { usage, balance, limits } = client.lease;
-    const mayDecideLocally = limits.localAllowance > 0 || balance.hasUnreturnedLease(now);
-    if (!mayDecideLocally || usage.spent <= usage.confirmed) return;
-    balance.scheduleReport(now);
+    if (client === undefined || client.lease.usage.spent <= client.lease.usage.confirmed) return;
+    client.lease.balance.scheduleReport(now);
     limiter.flushClient(client, this.background);
   }
 

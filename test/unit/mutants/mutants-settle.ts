@@ -76,8 +76,8 @@ export const SETTLE_MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         "owner/queue-commands.ts",
-        "chargeAccount(account, { at: now, cost: held }",
-        "chargeAccount(account, { at: slot?.heldAt ?? now, cost: held }",
+        "getChargeTime(slot, now)",
+        "slot.heldAt",
       ),
     ],
     caughtBy: ["queue-slots"],
