@@ -5,7 +5,7 @@ import { deploy, MINUTE, type Rules, SECOND } from "./support/deployment.ts";
 /** Makes three calls under a limit of 60 per hour, and pauses. */
 async function start(rule: Partial<Rules[string]>, pauseMs = 5 * SECOND) {
   const site = await deploy({
-    rules: { api: { limit: 60, window: "1h", key: ["header:x-user"], ...rule } } as Rules,
+    rules: { api: { limit: 60, window: "1h", ...rule } } as Rules,
   });
   const { limiter, service } = site.startIsolate();
   for (let call = 0; call < 3; call += 1) await limiter.limit("api", "ann");
@@ -37,7 +37,7 @@ it("the service binding counts the calls", async () => {
 });
 
 it("an inspection counts the calls", async () => {
-  const { service } = await start({});
+  const { service } = await start({ key: ["header:x-user"] });
   expect(await service.inspect("api", "ann")).toMatchObject([{ count: 3 }]);
 });
 

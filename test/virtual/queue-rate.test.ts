@@ -64,10 +64,12 @@ describe.each<[string, Rules]>([
     { isolateCount: 4, delayMs: 100 },
   ])("serves a client over its limit at the full rate (%j)", async (network) => {
     // The rate is measured for six seconds, once the queues have filled. Two of them take longer.
-    const from = "spaced" in rules ? 10 : 4;
+    const from = "spaced" in rules ? 16 : 4;
     const times = await send(rules, { perSecond: 8, seconds: from + 6, ...network });
     const { length } = times.filter((at) => at >= from * SECOND && at < (from + 6) * SECOND);
-    expect(length).toBeOneOf([29, 30, 31]);
+    expect(length).toBeGreaterThanOrEqual(29);
+    // Responses are delayed by different amounts, so the limit is checked from the start. A fixed window may end early.
+    expect(times.filter((at, index) => index >= 5 * (Math.ceil(at / SECOND) + 1))).toEqual([]);
   });
 
   it("rejects nothing under the limit", async () => {

@@ -184,7 +184,7 @@ it("a request that holds a queue slot is not counted locally, because its owner 
       RuleSet.empty(rules).withRule(0),
       { getKey: () => "ip=1", getCost: () => 1 },
       world.now,
-      slotQuota,
+      slotQuota && [slotQuota],
     );
   const [slotQuota] = (decide() as Decision).quotas;
   expect(decide(slotQuota)).toMatchObject({ admitted: true, how: "owner" });
