@@ -61,7 +61,7 @@ export class LocalLimits {
   /** The time without allowed requests after which the full quota is available again. */
   readonly recoveryMs: DurationMs;
   /**
-   * How long an isolate that needs no lease may delay reporting that it used a grant. The next lease request
+   * How long an isolate that needs no lease may delay reporting that it used its last one. The next lease request
    * usually carries the report anyway, and the report has no effect before the window ends.
    */
   readonly reportDelayMs: DurationMs;

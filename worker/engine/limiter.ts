@@ -303,7 +303,8 @@ export class Limiter implements RuleHost {
     for (;;) {
       while (outcome.kind === "waiting") {
         for (const client of outcome.due) this.#owners.flush(client, ctx);
-        if (this.#hubConnection.holdsLease) this.listen(ctx);
+        const isLikelyRejected = outcome.client.lease.blocks.wasBlocked(since);
+        if (this.#hubConnection.holdsLease || isLikelyRejected) this.listen(ctx);
         await this.#owners.waitForReply(outcome, ctx);
         // The rule may have been changed while this isolate was not connected. Only a rejection waits for the hub to
         // report such changes.

@@ -89,7 +89,7 @@ export class OwnLimit extends LimitChecker {
         // A debt of more than one window is forgiven.
         missing = Math.min(
           capacity + limit,
-          Math.max(0, missing - (limit * (from - last)) / window) + charged,
+          Math.max(0, missing - (limit * Math.max(0, from - last)) / window) + charged,
         );
         last = from;
       }

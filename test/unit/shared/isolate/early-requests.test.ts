@@ -28,13 +28,13 @@ function deliverNext(world: ManualWorld, matches: (message: Message) => boolean)
 }
 
 describe("a request under two exact rules", () => {
-  it("waits for one round trip, and reports only the grant of the first rule", () => {
+  it("waits for one round trip, and reports neither grant", () => {
     const world = createWorld({}, {});
     const request = world.request(0);
     for (const _ of ["lease requests", "replies"]) world.deliverInFlight();
     expect(isAdmitted(request)).toBe(true);
     world.pass(120_000);
-    expect([getCounts(world), getCalls(world)]).toEqual([[1, 1], 3]);
+    expect([getCounts(world), getCalls(world)]).toEqual([[1, 1], 2]);
   });
 
   it.each([

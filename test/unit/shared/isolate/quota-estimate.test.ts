@@ -7,7 +7,6 @@ import { describe, expect, it } from "vitest";
 import { getCalendarWindow } from "../../../../shared/calendar.ts";
 import type { Decision, Quota } from "../../../../shared/isolate/decision.ts";
 import type { CommandAction, CommandResult } from "../../../../shared/protocol/commands.ts";
-import { ONCE_GRANT_TTL } from "../../../../shared/protocol/messages.ts";
 import { getLocalAllowance } from "../../../../shared/rules/bound.ts";
 import { getCapacity } from "../../../../shared/rules/capacity.ts";
 import { getMaxLeased } from "../../../../shared/rules/lease-limits.ts";
@@ -281,8 +280,6 @@ class ThreeIsolates {
   }
 
   reset(): void {
-    // An owner lets its grants with `once` expire before it clears the usage.
-    this.pass(ONCE_GRANT_TTL);
     this.world.command({ kind: "reset" });
     this.pass(100);
     this.#history = [];

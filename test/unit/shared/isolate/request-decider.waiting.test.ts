@@ -154,7 +154,7 @@ describe("waiting requests", () => {
     expect(world.network).toEqual([]);
   });
 
-  it("count in the new window if the window ends while their lease request is in flight", () => {
+  it("count in the window of their grant if it ends while the reply is in flight", () => {
     const world = new ManualWorld({ rules: createRules({ limit: 2, threshold: 1 }) });
     world.tick(MINUTE - 50);
     const before = world.request(0);
@@ -163,8 +163,7 @@ describe("waiting requests", () => {
     const after = [world.request(0), world.request(0), world.request(0)];
     world.deliverAll();
     expect(isAdmitted(before)).toBe(true);
-    // The first request was allowed in the new window and counts there, so only one more fits.
-    expect(after.map(isAdmitted)).toEqual([true, false, false]);
+    expect(after.map(isAdmitted)).toEqual([true, true, false]);
   });
 
   it("are charged under another rule from the time they are allowed, not from their arrival", () => {

@@ -467,14 +467,14 @@ describe("a report without waiting requests", () => {
     const hour = durationMs(3_600_000);
     const world = new ManualWorld({
       rules: createRules({
-        limit: 3,
+        limit: 16,
         threshold: 1,
         window: hour,
         lease: "auto",
         algorithm: "sliding-window",
       }),
     });
-    for (let times = 0; times < 4; times += 1) {
+    for (let times = 0; times < 17; times += 1) {
       world.request(0);
       world.pass(1_000);
     }

@@ -6,7 +6,6 @@ import { LocalLimits } from "../../../../shared/isolate/local-limits.ts";
 import { WAITERS_MAX, type Waiter } from "../../../../shared/isolate/sender.ts";
 import { WAIT_MAX } from "../../../../shared/isolate/timeouts.ts";
 import { WAITERS_MAX_ALL, WaiterLimit } from "../../../../shared/isolate/waiter-limit.ts";
-import { GRANT_TTL } from "../../../../shared/protocol/messages.ts";
 import { DEADLINE_MAX } from "../../../../shared/rules/rule-schema.ts";
 import { type EpochMs, NEVER } from "../../../../shared/time.ts";
 import { cases } from "../../../length.ts";
@@ -21,9 +20,6 @@ const createWaiter = (queuedAt: EpochMs): Waiter => ({
   reservation: undefined,
   retryAt: NEVER,
   limits: new LocalLimits(ruleWith()),
-  isLastOwner: true,
-  holdMs: GRANT_TTL,
-  isOnce: false,
   wake: () => {},
 });
 /** Adds waiting requests for one key until the limit refuses more. */

@@ -48,7 +48,7 @@ const leaseRecord: LeaseRecord = {
   seenAt: NOW,
   revokedAt: NEVER,
   willReport: false,
-  useDelayMs: durationMs(0),
+  charges: [{ seq: 1, at: NOW, cost: 2, refunded: 1 }],
   isLost: false,
   isShortHold: true,
 };

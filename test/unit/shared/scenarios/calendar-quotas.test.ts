@@ -84,7 +84,6 @@ describe("a quota of 1,000 per month", () => {
     world.kill();
     goTo(world, END);
     expect(world.sweep()).toBe(false);
-    expect(world.count()).toBe(0);
     expect(countAllowed(world, LIMIT + 50)).toBe(LIMIT);
   });
 

@@ -1,7 +1,6 @@
 /** Leases: how they are granted, spent, renewed and returned. */
 import { describe, expect, it } from "vitest";
 import { IDLE_GAPS, IDLE_MIN, REFILL_AT } from "../../../../shared/isolate/lease-state.ts";
-import { ONCE_GRANT_TTL, SHORT_WAIT_MAX } from "../../../../shared/protocol/messages.ts";
 import { getMaxLeased } from "../../../../shared/rules/lease-limits.ts";
 import type { Rule } from "../../../../shared/rules/rule.ts";
 import { durationMs } from "../../../../shared/time.ts";
@@ -275,10 +274,8 @@ describe("a lease", () => {
     world.kill();
     const others = Array.from({ length: 20 }, () => send(world, 1));
     expect(others.filter(isAdmitted)).toHaveLength(19);
-    // A retry at the stated time waits until the first request has certainly expired.
     world.pass((others.at(-1)?.decision?.retryAt ?? world.now) - world.now);
     const next = send(world, 1);
-    world.pass(ONCE_GRANT_TTL + SHORT_WAIT_MAX);
     expect(isAdmitted(next)).toBe(true);
   });
 
@@ -293,9 +290,7 @@ describe("a lease", () => {
     const others = Array.from({ length: 20 }, () => send(world, 1));
     expect(others.filter(isAdmitted)).toHaveLength(19);
     world.pass((others.at(-1)?.decision?.retryAt ?? world.now) - world.now);
-    // The owner knows the time of the first request only to within ONCE_GRANT_TTL, so this one may wait for that long.
     const retry = send(world, 1);
-    world.pass(ONCE_GRANT_TTL);
     expect(isAdmitted(retry)).toBe(true);
   });
 

@@ -7,7 +7,6 @@ import { isAdmitted, ManualWorld } from "../../support/manual-world.ts";
 
 const LIMIT = 1_000;
 const DAY = 86_400_000;
-/** A client with a lease reports its grants. A slow client's grants count as spent at once. */
 const ALWAYS_LEASES = { leaseAfter: 0 };
 
 /** Sends a request to isolate 1, while all messages of isolate 0 are lost. */
@@ -87,13 +86,13 @@ describe("a grant from the end of a month", () => {
     return { world, request };
   }
 
-  it("counts in the next month, because a slow reply lets the isolate spend it there", () => {
+  it("counts in its own month, even if its reply arrives in the next", () => {
     const { world, request } = grantBeforeMidnight(100);
     const replies = world.network.splice(0);
     world.tick(200);
     for (const reply of replies) world.deliver(reply);
     expect([isAdmitted(request), request.decidedAt > MIDNIGHT]).toEqual([true, true]);
-    expect([requestElsewhere(world, 401), requestElsewhere(world, 400)]).toEqual([false, true]);
+    expect([requestElsewhere(world, LIMIT), requestElsewhere(world, 1)]).toEqual([true, false]);
   });
 
   it("counts in the next month, because a slow response is charged there", () => {
@@ -109,7 +108,7 @@ describe("a grant from the end of a month", () => {
   describe.each([false, true])("(the owner restarts: %s)", (restarts) => {
     it.each([
       [20_000, {}, 0],
-      [19_999, {}, 600],
+      [1, {}, 0],
       [150_000, { count: { status: [200] } }, 0],
       [149_000, { count: { status: [200] } }, 600],
     ])("made %i ms before the end under %j counts as %i in the next month", (beforeMs, fields, counted) => {
@@ -139,7 +138,10 @@ describe("a grant from the end of a month", () => {
     world.pass(3_600_000 - 25_000);
     world.request(0, { cost: 600 });
     const message = world.takeMessage("lease-request");
-    world.deliver({ ...message, leaseRequest: { ...message.leaseRequest, shortHold: undefined } });
+    world.deliver({
+      ...message,
+      leaseRequest: { ...message.leaseRequest, shortHold: undefined, grants: undefined, once: undefined },
+    });
     world.now = epochMs(MIDNIGHT);
     expect([requestElsewhere(world, 401), requestElsewhere(world, 400)]).toEqual([false, true]);
   });

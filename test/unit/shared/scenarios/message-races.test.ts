@@ -1,10 +1,9 @@
 /** Two races that random schedules reach in fewer than one of 100,000 runs. */
 import { expect, it } from "vitest";
 import { readRules } from "../../../../loadtest/tools/read-rules.ts";
-import { epochMs } from "../../../../shared/time.ts";
 import { isAdmitted, ManualWorld } from "../../support/manual-world.ts";
 
-it("a retry at the stated time waits for a grant that was used later than the owner assumed", () => {
+it("a retry at the stated time is allowed at once, however late the earlier grant was used", () => {
   const rules = readRules([
     { limit: 1, window: "10s", algorithm: "sliding-window", threshold: 1, deadline: "2s" },
   ]);
@@ -15,14 +14,14 @@ it("a retry at the stated time waits for a grant that was used later than the ow
   const retryAt = world.requestAndDeliver(1).decision?.retryAt ?? world.now;
   world.tick(400);
   world.deliver(slowReply);
-  // The isolate reports when it used the grant, as it does when its hub connection ends.
+  // The isolate returns what it holds, as it does when its hub connection ends.
   for (const client of world.node(0).known) client.lease.returnLease(world.now);
   world.send(world.node(0));
   world.pass(retryAt - world.now);
 
   const retry = world.requestAndDeliver(1);
   world.pass(1_000);
-  expect([isAdmitted(retry), retry.decidedAt]).toEqual([true, epochMs(retryAt + 400)]);
+  expect([isAdmitted(retry), retry.decidedAt]).toEqual([true, retryAt]);
 });
 
 it("a reservation that is released while a lease request is in flight does not become a lease", () => {

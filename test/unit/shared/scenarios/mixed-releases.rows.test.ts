@@ -6,7 +6,7 @@ import { getAlgorithm } from "../../../../shared/owner/algorithms.ts";
 import { SOURCES_HARD_MAX } from "../../../../shared/owner/leases.ts";
 import { decodeRow } from "../../../../shared/owner/row.ts";
 import { decodeEnvelope, encode } from "../../../../shared/protocol/codec.ts";
-import { ONCE_GRANT_TTL, REVOKE_TIMEOUT } from "../../../../shared/protocol/messages.ts";
+import { REVOKE_TIMEOUT } from "../../../../shared/protocol/messages.ts";
 import { type EpochMs, epochMs } from "../../../../shared/time.ts";
 import { cases } from "../../../length.ts";
 import { NOW, POLICY } from "../../support/lease-request-fixtures.ts";
@@ -78,9 +78,9 @@ describe.skipIf(released === undefined).each(COMPATIBLE)(
               fleet.now = plus(fleet.now, ms);
               const [before, current] = getCounts(fleet);
               if (current === before) continue;
-              // An earlier release dates an unreported grant to its expiry, so it counts the grant for that much longer.
+              // An earlier release dates an unreported grant to its expiry, so it counts the grant for 600 ms longer.
               const { now } = fleet;
-              fleet.now = plus(now, -ONCE_GRANT_TTL);
+              fleet.now = plus(now, -600);
               expect(before).toSatisfy((count) => count > current && count <= fleet.count);
               fleet.now = now;
             }

@@ -6,7 +6,7 @@ import { CITY_PLACES } from "../../../../loadtest/simulator/plan.ts";
 import { START, World } from "../../../../loadtest/simulator/world.ts";
 import { seededRandom } from "../../../../loadtest/tools/random.ts";
 import { readRules } from "../../../../loadtest/tools/read-rules.ts";
-import { ONCE_GRANT_TTL } from "../../../../shared/protocol/messages.ts";
+import { RELEASE_TIMEOUT } from "../../../../shared/protocol/messages.ts";
 import type { Rule } from "../../../../shared/rules/rule.ts";
 import { after, durationMs } from "../../../../shared/time.ts";
 import { isAdmitted, ManualWorld, ruleWith } from "../../support/manual-world.ts";
@@ -113,7 +113,7 @@ function sendAndTime(world: ManualWorld, at: number, cost = 1): readonly [boolea
   return [isAdmitted(request), request.decidedAt - cameAt];
 }
 
-it("under a high limit, only a request that needs the quota of an unreported first grant waits for that grant to expire", () => {
+it("under a high limit, the quota of an unreported first grant is free one window later", () => {
   const world = createHourlyWorld({ limit: 1_000 });
   world.requestAndDeliver(0);
   world.pass(1_500);
@@ -121,18 +121,18 @@ it("under a high limit, only a request that needs the quota of an unreported fir
   world.requestAndDeliver(1);
   world.pass(HOUR_MS - 1_500 - 1_000);
   expect(sendAndTime(world, 1)).toEqual([false, 0]);
-  expect(sendAndTime(world, 2)).toEqual([true, ONCE_GRANT_TTL]);
+  expect(sendAndTime(world, 2)).toEqual([true, 0]);
   // The next unit becomes free in 0.5 s, and the time of its use was reported.
   expect(sendAndTime(world, 1)).toEqual([false, 0]);
 });
 
-it("a token bucket that takes hours to refill delays a request for an unreported first grant, instead of rejecting it", () => {
+it("a token bucket that takes hours to refill refills from the moment of an unreported first grant", () => {
   const world = createHourlyWorld({ algorithm: "token-bucket", limit: 1, burst: 3 });
   world.requestAndDeliver(0, { cost: 3 });
   world.pass(2 * HOUR_MS + 1_000);
   world.requestAndDeliver(1, { cost: 2 });
   world.pass(HOUR_MS - 1_000);
-  expect(sendAndTime(world, 2)).toEqual([true, ONCE_GRANT_TTL]);
+  expect(sendAndTime(world, 2)).toEqual([true, 0]);
 });
 
 it("a request with a late reply is not rejected because its own grant has used up the limit", () => {
@@ -141,7 +141,7 @@ it("a request with a late reply is not rejected because its own grant has used u
   world.deliver(world.takeMessage("lease-request"));
   const reply = world.takeMessage("reply");
   world.requestAndDeliver(1);
-  world.tick(ONCE_GRANT_TTL);
+  world.tick(RELEASE_TIMEOUT);
   world.deliver(reply);
   world.deliverAll();
   expect(isAdmitted(late)).toBe(true);
@@ -160,7 +160,7 @@ it("returning a lost first grant does not remove a later request from the counte
   expect(sendAndTime(world, 2, 2)[0]).toBe(false);
 });
 
-it("one of two requests is allowed even if the first grant expires before its request reads it", () => {
+it("one of two requests is allowed even if the first request reads its grant late", () => {
   const world = createHourlyWorld({ limit: 1 }, true);
   const requests = [world.request(0), world.request(0)];
   world.deliver(world.takeMessage("lease-request"));
@@ -169,7 +169,7 @@ it("one of two requests is allowed even if the first grant expires before its re
   client.sender.onReply(reply, world.now, 0.5);
   world.send(node);
   world.deliver(world.takeMessage("lease-request"));
-  world.now = after(world.now, ONCE_GRANT_TTL);
+  world.now = after(world.now, RELEASE_TIMEOUT);
   world.pass(2_000);
   expect(requests.map(isAdmitted).sort()).toEqual([false, true]);
 });

@@ -117,7 +117,7 @@ describe("the mechanisms of the protocol", () => {
     expect(admitted(requests)).toEqual([true, false, true]);
   });
 
-  it("a grant that arrives after its window has ended counts in the next window", () => {
+  it("a grant that arrives after its window has ended does not count in the next window", () => {
     const { world, settle, send } = createWorld(2, 2);
     const end = Math.ceil(world.scheduler.now / 60_000) * 60_000;
     for (const { fromOwner } of world.links) fromOwner.delayMs = 150;
@@ -126,10 +126,9 @@ describe("the mechanisms of the protocol", () => {
     world.runUntil(end + 300);
     expect(late.decision).toMatchObject({ admitted: true });
     for (const { fromOwner } of world.links) fromOwner.delayMs = 0;
-    // The request was allowed in the new window, so it counts there.
     const next = [send(0), send(1), send(1)];
     settle();
-    expect(admitted(next).filter((isAllowed) => isAllowed)).toHaveLength(1);
+    expect(admitted(next).filter((isAllowed) => isAllowed)).toHaveLength(2);
   });
 
   it("a reply that was sent before a ban and arrives after it does not lift the ban", () => {

@@ -1,7 +1,4 @@
-/**
- * An owner counts a grant before its reply reaches the isolate, so a refund can cancel a request that is allowed a moment
- * later. That request then leaves the sliding window after its refund does.
- */
+/** Which requests the simulator's own-limit checker counts after a refund. */
 import { describe, expect, it } from "vitest";
 import { OwnLimit } from "../../../../loadtest/simulator/limits/checks/own-limit.ts";
 import type { History } from "../../../../loadtest/simulator/limits/history.ts";
@@ -28,12 +25,7 @@ const createEntry = (from: number, until: number, cost: number): Entry => ({
 });
 
 /** Returns the violations that the checker reports when a request with `cost` is allowed after the `earlier` request. */
-function findViolations(
-  earlier: Entry,
-  refunds: readonly Refund[],
-  cost: number,
-  disconnectedAt = 0,
-): readonly string[] {
+function findViolations(earlier: Entry, refunds: readonly Refund[], cost: number): readonly string[] {
   const entry = createEntry(NOW - 10, NOW, cost);
   const ledger = new Ledger("client", "key", { hi: 0, lo: 0 });
   ledger.allowed.push(earlier, entry);
@@ -41,7 +33,7 @@ function findViolations(
   const history = {
     now: NOW,
     shape: { algorithm: "sliding-window" },
-    network: { propagationMs: 0, getLastDisconnectedAt: () => disconnectedAt },
+    network: { propagationMs: 0 },
     oracle: { getLimits: () => [{ limit: LIMIT, capacity: LIMIT }] },
     getEntry: () => entry,
     getLedger: () => ledger,
@@ -58,30 +50,29 @@ function findViolations(
 }
 
 describe("the own-limit checker, after a refund just before the window", () => {
-  const inFlight = createEntry(WINDOW_START - 100, WINDOW_START + 10, 3);
-  const createRefund = (cost: number): Refund => ({ at: WINDOW_START - 10, cost });
+  const leased = { ...createEntry(WINDOW_START + 10, WINDOW_START + 10, 3), grantedAt: WINDOW_START - 500 };
+  const createRefund = (cost: number, lost = [leased.isolate]): Refund => ({
+    at: WINDOW_START - 10,
+    cost,
+    lost,
+  });
   const overByOne = [expect.stringContaining(`${LIMIT + 1} of ${LIMIT}`)];
 
-  it("does not count a request that was refunded while its grant was in flight", () => {
-    expect(findViolations(inFlight, [createRefund(5)], LIMIT)).toEqual([]);
+  it("counts a request from an older lease, unless the owner had given that lease up as lost", () => {
+    expect(findViolations(leased, [createRefund(5, [])], LIMIT - 2)).toEqual(overByOne);
+    expect(findViolations(leased, [createRefund(5)], LIMIT)).toEqual([]);
   });
 
   it("counts the part of that request that exceeds the refund", () => {
-    expect(findViolations(inFlight, [createRefund(2)], LIMIT)).toEqual(overByOne);
+    expect(findViolations(leased, [createRefund(2)], LIMIT)).toEqual(overByOne);
   });
 
   it("subtracts no more than the cost of that request, however many refunds there were", () => {
-    expect(findViolations(inFlight, [createRefund(5), createRefund(5)], LIMIT + 1)).toEqual(overByOne);
+    expect(findViolations(leased, [createRefund(5), createRefund(5)], LIMIT + 1)).toEqual(overByOne);
   });
 
-  it("counts a request from an older lease, unless its isolate was unreachable", () => {
-    const leased = { ...createEntry(WINDOW_START + 10, WINDOW_START + 10, 1), grantedAt: WINDOW_START - 500 };
-    expect(findViolations(leased, [createRefund(5)], LIMIT)).toEqual(overByOne);
-    expect(findViolations(leased, [createRefund(5)], LIMIT, WINDOW_START - 100)).toEqual([]);
-  });
-
-  it("counts a request that arrived after the refund", () => {
-    const later = createEntry(WINDOW_START - 5, WINDOW_START + 10, 1);
-    expect(findViolations(later, [createRefund(5)], LIMIT)).toEqual(overByOne);
+  it("counts a request from a lease that was granted after the refund", () => {
+    const later = { ...leased, grantedAt: WINDOW_START - 5 };
+    expect(findViolations(later, [createRefund(5)], LIMIT - 2)).toEqual(overByOne);
   });
 });
