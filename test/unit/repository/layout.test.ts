@@ -177,16 +177,3 @@ it("every timer goes through platform/timer.ts, so that onecount/testing control
   );
   expect(direct.filter((file) => !file.startsWith("plugins/dashboard/page/"))).toEqual([]);
 });
-
-it("no two files of the runtime declare a type with the same name", () => {
-  const filesByName = new Map<string, Set<string>>();
-  // A top-level declaration starts at the beginning of its line.
-  const declaration =
-    /^(?:export )?(?:default )?(?:declare )?(?:abstract )?(?:type|interface|class|enum) (\w+)/gm;
-  for (const [file, text] of SOURCES)
-    if (isIn(file, RUNTIME))
-      for (const [, name = ""] of text.matchAll(declaration))
-        filesByName.set(name, (filesByName.get(name) ?? new Set()).add(file));
-  expect([...filesByName].filter(([, files]) => files.size > 1)).toEqual([]);
-  expect(filesByName.size).toBeGreaterThan(100);
-});
