@@ -14,6 +14,13 @@ beforeAll(async () => {
   const provider = join(folder, "provider.js");
   replaceInFile(provider, '"ann bob"', '"ann bob midst early never friend broken"');
   replaceInFile(provider, "stream_options?.include_usage === true", `max_tokens !== ${ABORTED_TOKENS - 1}`);
+  // The provider reports a request with `hangs`, and never responds to it.
+  replaceInFile(provider, "const { messages,", "const { hangs, messages,");
+  replaceInFile(
+    provider,
+    "const prompt =",
+    'if (hangs) return console.log("request hangs");\n  const prompt =',
+  );
   gateway = await startDevServer(folder, "npm", "start", "--");
 });
 afterAll(() => gateway?.stop());
@@ -72,12 +79,16 @@ it("charges each API key its exact token usage, and forwards streams without buf
 it.each<[string, string, object, number | undefined]>([
   ["in the middle of a stream", "midst", { stream: true }, 3],
   ["as a stream begins", "early", { stream: true }, 0],
-  ["before the response arrives", "never", {}, undefined],
+  ["before the response arrives", "never", { hangs: true }, undefined],
 ])("charges the whole reservation if the client disconnects %s", async (_when, key, extra, chunks) => {
-  for (let attempt = 1; attempt <= 5; attempt += 1) {
+  // Each reservation includes an estimate of the prompt, so only four fit into the limit.
+  for (let attempt = 1; attempt <= 4; attempt += 1) {
     const client = new AbortController();
     const completionRequest = requestCompletion(gateway.url, key, 2_000, extra, client.signal);
-    if (chunks === undefined) await new Promise((resolve) => setTimeout(resolve, 50));
+    if (chunks === undefined)
+      await expect
+        .poll(() => gateway.printed().match(/request hangs/g), { timeout: 60_000 })
+        .toHaveLength(attempt);
     else {
       const reader = (await completionRequest).body?.getReader();
       for (let read = 0; read < chunks; read += 1) await reader?.read();

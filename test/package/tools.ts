@@ -111,8 +111,6 @@ export interface DevServer {
   /** Returns the server's output so far. */
   readonly printed: () => string;
   stop(): Promise<void>;
-  /** Kills the server with SIGKILL. */
-  kill(): Promise<void>;
 }
 
 /** Starts `wrangler dev` on a free port. The command must accept Wrangler's options at its end. */
@@ -150,16 +148,11 @@ export async function startServer(cwd: string, command: string, ...args: string[
     url,
     printed: () => printed,
     stop: () => stopProcessGroup(child, exited),
-    kill: () => stopProcessGroup(child, exited, "SIGKILL"),
   };
 }
 
 /** Stops a process and its child processes. */
-async function stopProcessGroup(
-  child: ChildProcess,
-  exited: Promise<void>,
-  first: NodeJS.Signals = "SIGTERM",
-): Promise<void> {
+async function stopProcessGroup(child: ChildProcess, exited: Promise<void>): Promise<void> {
   const signal = (name: NodeJS.Signals): void => {
     try {
       if (child.pid !== undefined) process.kill(-child.pid, name);
@@ -167,7 +160,7 @@ async function stopProcessGroup(
       // The process group has already exited.
     }
   };
-  signal(first);
+  signal("SIGTERM");
   const timer = setTimeout(() => signal("SIGKILL"), 5_000);
   await exited;
   clearTimeout(timer);

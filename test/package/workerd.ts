@@ -36,13 +36,9 @@ export async function startInWorkerd(
   options: WorkersOptions = {},
 ): Promise<DevServer> {
   const lines: string[] = [];
-  const { urls, pid, stop } = await runWorkers(
+  const { urls, stop } = await runWorkers(
     { site: readWorkerSpec(folder, variables) },
     { ...options, storageFolder: join(folder, "stored"), onOutput: (line) => lines.push(line) },
   );
-  const kill = (): Promise<void> => {
-    process.kill(pid, "SIGKILL");
-    return stop();
-  };
-  return { url: urls.site ?? "", printed: () => lines.join("\n"), stop, kill };
+  return { url: urls.site ?? "", printed: () => lines.join("\n"), stop };
 }

@@ -1,6 +1,6 @@
 /** Tests the client of the HTTP API against a local server that also sends invalid responses. */
 import type { IncomingMessage, ServerResponse } from "node:http";
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { admittedOr, type Outcome, RateLimiterClient } from "../../../client/index.ts";
 import { NOT_FOUND_MESSAGE } from "../../../shared/status.ts";
 import { serve } from "../http-server.ts";
@@ -22,7 +22,7 @@ async function startClient(respond: Responder, options: { timeoutMs?: number; pa
     respond(response, request, body);
   });
   const url = origin + (options.path ?? "/_onecount");
-  const client = new RateLimiterClient({ url, token: "secret", timeoutMs: options.timeoutMs ?? 5_000 });
+  const client = new RateLimiterClient({ url, token: "secret", timeoutMs: options.timeoutMs ?? 60_000 });
   return { client, requests };
 }
 
@@ -53,9 +53,8 @@ describe("a rate limit decision", () => {
     ]);
   });
 
-  it("gets a longer timeout for a refund or a drain, which wait for all isolates", async () => {
-    const respondLate: Responder = (...call) => setTimeout(() => json({ decision: DECISION })(...call), 100);
-    const { client, requests } = await startClient(respondLate, { timeoutMs: 1 });
+  it("can be a refund or a drain", async () => {
+    const { client, requests } = await startClient(json({ decision: DECISION }));
     expect(await client.limit({ ...request, cost: -2 })).toEqual(ADMITTED);
     expect(await client.limit({ ...request, drain: true })).toEqual(ADMITTED);
     expect(requests.map(({ body }) => body)).toEqual([
@@ -186,7 +185,7 @@ describe("a failed call returns the reason instead of throwing", () => {
   });
 
   it("a refused connection", async () => {
-    const client = new RateLimiterClient({ url: "http://127.0.0.1:1", token: "t" });
+    const client = new RateLimiterClient({ url: "http://127.0.0.1:1", token: "t", timeoutMs: 60_000 });
     expect(await client.limit(request)).toMatchObject({ kind: "failed", reason: "unreachable" });
   });
 
@@ -196,6 +195,8 @@ describe("a failed call returns the reason instead of throwing", () => {
   });
 
   it("a timeout, which is 500 ms longer for calls that first wait for the isolates", async () => {
+    vi.useFakeTimers();
+    onTestFinished(() => void vi.useRealTimers());
     const client = new RateLimiterClient({
       url: "http://limiter.example",
       token: "t",
@@ -210,8 +211,11 @@ describe("a failed call returns the reason instead of throwing", () => {
       client.peek(request),
       client.reset(rule, key),
       client.unblock(rule, key),
+      client.limit({ ...request, cost: -2 }),
+      client.limit({ ...request, drain: true }),
     ];
-    const timeouts = [20, 20, 20, 520, 520, 520];
+    await vi.advanceTimersByTimeAsync(520);
+    const timeouts = [20, 20, 20, 520, 520, 520, 520, 520];
     expect(await Promise.all(calls)).toEqual(
       timeouts.map((ms) => ({ kind: "failed", reason: "timeout", message: `no response within ${ms} ms` })),
     );

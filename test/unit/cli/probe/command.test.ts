@@ -92,14 +92,16 @@ const probe = async (stub: Stub, ...args: string[]): ReturnType<typeof run> =>
 beforeEach(() => {
   calls = [];
   vi.stubEnv("ONECOUNT_TOKEN", TOKEN);
-  // A pause takes no real time, but advances the probe's clock.
-  let skippedMs = 0;
+  // The probe's clock advances with each pause, and a little with each reading. Real time does not move it.
+  let nowMs = 0;
   vi.spyOn(timers, "setTimeout").mockImplementation(async (ms = 0) => {
-    skippedMs += ms;
+    nowMs += ms;
   });
   syncBuiltinESMExports();
-  const now = performance.now.bind(performance);
-  vi.spyOn(performance, "now").mockImplementation(() => now() + skippedMs);
+  vi.spyOn(performance, "now").mockImplementation(() => {
+    nowMs += 0.01;
+    return nowMs;
+  });
 });
 afterEach(() => {
   vi.restoreAllMocks();
