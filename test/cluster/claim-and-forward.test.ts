@@ -1,0 +1,39 @@
+/** The protocol from end to end, at four POPs in workerd. Each step waits for the state that the next one needs. */
+import { expect, it } from "vitest";
+import { getOwnerState, newAddress, send, until } from "./client.ts";
+import { ownCluster, POPS } from "./clusters.ts";
+
+const cluster = await ownCluster({
+  // Without leases and grace, every request of a claimed client goes to its owner. The long deadline keeps a slow
+  // machine from looking like an outage.
+  rules: [{ name: "site", limit: 10, window: "30d", threshold: 4, lease: 0, grace: 0, deadline: "10s" }],
+  pops: POPS,
+  distance: 0.1,
+});
+const ip = newAddress();
+
+/** Sends one request to each POP in turn. Returns each status, and where the request was decided. */
+async function sendTo(...pops: readonly string[]): Promise<string[]> {
+  const results: string[] = [];
+  for (const pop of pops) {
+    const { status, decision } = await send(cluster, pop, "/", ip);
+    results.push(`${status} ${decision}`);
+  }
+  return results;
+}
+
+it("POPs count a client locally until one claims it, and then forward its requests to the owner", async () => {
+  expect(await sendTo("LHR", "LHR", "LHR", "CDG", "CDG")).toEqual(Array(5).fill("200 credit"));
+  expect(await getOwnerState(cluster, ip)).toBeUndefined();
+
+  expect(await sendTo("LHR")).toEqual(["200 owner"]);
+  await until("all POPs to receive the claim", async () =>
+    (await cluster.state()).pops.every(({ keys }) => keys.some(({ claimed }) => claimed)),
+  );
+  await until("CDG to report its two requests", async () => (await getOwnerState(cluster, ip))?.count === 6);
+
+  expect(await sendTo(...POPS)).toEqual(Array(4).fill("200 owner"));
+  // A POP rejects the client from memory if the owner's announcement has arrived, and otherwise asks the owner.
+  expect(await sendTo(...POPS)).toEqual(Array(4).fill(expect.stringMatching(/^429 /)));
+  expect(await getOwnerState(cluster, ip)).toMatchObject({ count: 10, claimedBy: "LHR" });
+});
