@@ -4,16 +4,20 @@ import { cloudflareTest } from "@cloudflare/vitest-pool-workers";
 import { configDefaults, defineConfig } from "vitest/config";
 import { parseCLI } from "vitest/node";
 import { bundled } from "./test/bundle-plugin.ts";
-import { isFull, LONG_FILES } from "./test/length.ts";
-import { IdleFilesLastSequencer } from "./test/sequencer.ts";
+import { CI_FILES, isFull, RELEASE_FILES } from "./test/length.ts";
 import { keepFilesInMemory } from "./test/tmpfs.ts";
 
 const { filter, options } = parseCLI(["vitest", ...process.argv.slice(2)], { allowUnknownOptions: true });
-/** A file that is named on the command line always runs, even if it is one of the long files. */
+/** A file that is named on the command line always runs, whatever its level. */
 const hasFileFilter = filter.length > 0;
-const exclude = isFull || hasFileFilter ? [] : LONG_FILES;
+const exclude = hasFileFilter ? [] : [...RELEASE_FILES, ...(isFull ? [] : CI_FILES)];
+/** A plain `npm test` runs only one file of the projects `cluster`, `browser` and `package`. */
+const isPlainRun = !isFull && !hasFileFilter && options.project === undefined;
 const skippedFilesReporter = {
-  onTestRunEnd: () => console.log("SKIPPED: the long files of test/length.ts; TEST_LENGTH=full runs them"),
+  onTestRunEnd: () =>
+    console.log(
+      "SKIPPED: slow tests, and those that need a browser, an installed package or the Git history. See test/README.md.",
+    ),
 };
 
 /**
@@ -93,13 +97,11 @@ export default defineConfig({
   test: {
     // Print the logs of failed tests only.
     silent: "passed-only",
-    ...(exclude.length > 0 && { reporters: [...configDefaults.reporters, skippedFilesReporter] }),
+    ...(isPlainRun && { reporters: [...configDefaults.reporters, skippedFilesReporter] }),
     slowTestThreshold: Number.POSITIVE_INFINITY,
     // Cluster tests spend most of their time waiting, so it takes six files at a time to saturate two cores. The full
     // run has long tests in real time, which need spare CPU.
     maxWorkers: isFull ? 4 : 6,
-    // A custom sequencer would prevent Vitest from shuffling the files, so `--sequence` options turn it off.
-    ...(options.sequence === undefined && { sequence: { sequencer: IdleFilesLastSequencer } }),
     projects: [
       // The core and the tools, in Node.
       // Property tests run thousands of cases, so the timeout is long. It only stops tests that hang.
@@ -139,13 +141,13 @@ export default defineConfig({
           ...inWorkerd,
           name: "workerd",
           include: ["test/workerd/**/*.test.ts"],
-          exclude: FIRST_IN_ISOLATE,
+          exclude: [...exclude, ...FIRST_IN_ISOLATE],
           isolate: false,
         },
       },
       {
         plugins: [bundled(hasFileFilter), cloudflareTest(WORKER)],
-        test: { ...inWorkerd, name: "workerd-first", include: FIRST_IN_ISOLATE },
+        test: { ...inWorkerd, name: "workerd-first", include: FIRST_IN_ISOLATE, exclude },
       },
       // End-to-end tests over HTTP, in a local cluster. Most files in a process share a cluster, so each client gets a
       // unique IP address.
@@ -153,7 +155,7 @@ export default defineConfig({
         test: {
           ...overHttp,
           name: "cluster",
-          include: ["test/cluster/**/*.test.ts"],
+          include: [isPlainRun ? "test/cluster/claim-and-forward.test.ts" : "test/cluster/**/*.test.ts"],
           setupFiles: [...overHttp.setupFiles, "test/cluster/production-rules.ts"],
         },
       },
@@ -162,7 +164,7 @@ export default defineConfig({
         test: {
           ...overHttp,
           name: "browser",
-          include: ["test/browser/**/*.test.ts"],
+          include: isPlainRun ? [] : ["test/browser/**/*.test.ts"],
           // The full run simulates thousands of bots, and the browser then needs the whole CPU. These files therefore run last.
           ...(isFull && { sequence: { groupOrder: 3 }, maxWorkers: 2 }),
         },
@@ -172,7 +174,7 @@ export default defineConfig({
         test: {
           ...overHttp,
           name: "package",
-          include: ["test/package/**/*.test.ts"],
+          include: isPlainRun ? [] : ["test/package/**/*.test.ts"],
           globalSetup: ["test/package/setup.ts"],
           // These two features of `wrangler dev` take a third of its time. The test of the README's commands leaves them on.
           env: { X_LOCAL_EXPLORER: "false", X_LOCAL_OBSERVABILITY: "false" },

@@ -12,8 +12,11 @@ jobs:
   test:
     uses: ./.github/workflows/ci.yml
 
+  release-check:
+    uses: ./.github/workflows/scheduled.yml
+
   publish:
-    needs: test
+    needs: [test, release-check]
     runs-on: ubuntu-latest
     timeout-minutes: 15
     environment: npm

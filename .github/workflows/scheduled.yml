@@ -1,64 +1,31 @@
-# Runs what is too slow for every commit: all worlds of the model checker, and simulations and fault runs with new seeds.
-name: Scheduled checks
+# Runs the release check every night, and for release.yml. Its parts run in parallel.
+name: Release check
 
 on:
   schedule:
     - cron: "17 3 * * *"
   workflow_dispatch:
+  workflow_call:
 
 permissions:
   contents: read
 
 jobs:
-  model-checker:
-    runs-on: ubuntu-latest
-    timeout-minutes: 90
-    steps:
-      - uses: actions/checkout@v6
-        with:
-          persist-credentials: false
-      - uses: actions/setup-node@v6
-        with:
-          node-version: 24
-          cache: npm
-      - run: npm ci
-      - run: npm run search
-
-  simulator:
+  check:
     runs-on: ubuntu-latest
     timeout-minutes: 180
-    env:
-      SEEDS: 20000
+    strategy:
+      fail-fast: false
+      matrix:
+        part: [tests, integrations, api-clients, frameworks, faults, model-checker, fixed-seeds, new-seeds]
     steps:
       - uses: actions/checkout@v6
         with:
-          persist-credentials: false
-      - uses: actions/setup-node@v6
-        with:
-          node-version: 24
-          cache: npm
-      - run: npm ci
-      # Each run takes the next range of seeds, even if the commit is the same. A rerun repeats its range.
-      - run: npm run simulate -- --seeds "$SEEDS" --from "$((1000000000 + GITHUB_RUN_NUMBER * SEEDS))"
-
-  faults:
-    runs-on: ubuntu-latest
-    timeout-minutes: 120
-    env:
-      SEEDS: 64
-    steps:
-      - uses: actions/checkout@v6
-        with:
-          persist-credentials: false
-          # An upgrade starts from the commit of an earlier release.
+          # The fault runs upgrade from the commit of an earlier release.
           fetch-depth: 0
+          persist-credentials: false
       - uses: actions/setup-node@v6
         with:
           node-version: 24
           cache: npm
-      - run: npm ci
-      - run: |
-          "$CONDA/bin/conda" create -y -q -p "$RUNNER_TEMP/seaweedfs" --override-channels -c conda-forge seaweedfs
-          echo "$RUNNER_TEMP/seaweedfs/bin" >> "$GITHUB_PATH"
-      - run: npm run faults -- --mutants
-      - run: npm run faults -- --seeds "$SEEDS" --from "$((1000 + GITHUB_RUN_NUMBER * SEEDS))"
+      - run: .ci/before-release ${{ matrix.part }}

@@ -26,9 +26,6 @@ interface Project {
   readonly checks: readonly string[];
 }
 
-/** In CI, no project starts after this time, so that the whole CI run stays within 15 minutes. */
-const CI_TIME_MS = 180_000;
-
 const WRANGLER = "npx --no-install wrangler";
 const TYPES = `${WRANGLER} types && npx --no-install tsc --noEmit`;
 const BUILD = `npm run build && ${WRANGLER} deploy --dry-run`;
@@ -195,13 +192,6 @@ async function testProject(folder: string, name: string, project: Project): Prom
   }
 }
 
-const isOutOfTime = (): boolean => process.env.CI !== undefined && performance.now() > CI_TIME_MS;
-
-function skipForTime(name: string): Outcome {
-  console.log(`SKIPPED: ${name} (the time limit for CI has passed)`);
-  return "skipped";
-}
-
 type NamedProject = readonly [name: string, project: Project];
 
 /** Creates, installs and tests projects in a folder: either one with its own `node_modules`, or several that share it. */
@@ -211,7 +201,6 @@ async function testProjects(
   tarball: string,
 ): Promise<Outcome[]> {
   mkdirSync(folder);
-  if (isOutOfTime()) return projects.map(([name]) => skipForTime(name));
   const created: NamedProject[] = [];
   for (const [name, project] of projects)
     if (await generateProject(folder, name, project)) created.push([name, project]);
@@ -232,7 +221,7 @@ async function testProjects(
   // Each test spends much of its time waiting, so two run concurrently.
   const testRemaining = async (): Promise<void> => {
     for (let next = created.shift(); next !== undefined; next = created.shift()) {
-      outcomes.push(isOutOfTime() ? skipForTime(next[0]) : await testProject(folder, ...next));
+      outcomes.push(await testProject(folder, ...next));
     }
   };
   await Promise.all([testRemaining(), testRemaining()]);

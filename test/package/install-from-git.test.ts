@@ -4,7 +4,6 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parse } from "smol-toml";
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { isFull } from "../length.ts";
 import { BASIC_EXAMPLES, expectLimits } from "./basic-examples.ts";
 import { linkPackages } from "./setup.ts";
 import { copyExample, copyRepository, run } from "./tools.ts";
@@ -31,7 +30,7 @@ beforeAll(async () => {
 }, 600_000);
 
 // The other test files install the package from a tarball.
-it.runIf(isFull)("every export of the package installed from Git points to an existing file", () => {
+it("every export of the package installed from Git points to an existing file", () => {
   const installed = join(projects, "node_modules/onecount");
   const { exports } = JSON.parse(readFileSync(join(installed, "package.json"), "utf8"));
   const targets = Object.values(exports).flatMap((target) =>
@@ -50,7 +49,7 @@ function copyExampleAsJsonc(name: string): string {
   return project;
 }
 
-it.runIf(isFull).each(BASIC_EXAMPLES)(
+it.each(BASIC_EXAMPLES)(
   "the example %s, with a wrangler.jsonc, passes `npx onecount check` and enforces its limit",
   async (name) => {
     const project = copyExampleAsJsonc(name);

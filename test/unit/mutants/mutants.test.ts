@@ -11,16 +11,8 @@ import { World } from "../../../loadtest/simulator/world.ts";
 import { seededRandom } from "../../../loadtest/tools/random.ts";
 import { readRules } from "../../../loadtest/tools/read-rules.ts";
 import { isFull } from "../../length.ts";
+import { ALL_MUTANTS, CONTROLS } from "./all-mutants.ts";
 import type { Mutant } from "./mutant.ts";
-import { MERGING_CONTROL, MUTANTS } from "./mutants.ts";
-import { BILLING_MUTANTS } from "./mutants-billing.ts";
-import { CHANGE_MUTANTS } from "./mutants-change.ts";
-import { CREDIT_MUTANTS } from "./mutants-credits.ts";
-import { ISOLATE_MUTANTS } from "./mutants-isolate.ts";
-import { LIMIT_MUTANTS } from "./mutants-limit.ts";
-import { EVICTION_CONTROL, OWNER_MUTANTS } from "./mutants-owner.ts";
-import { PERIOD_MUTANTS } from "./mutants-periods.ts";
-import { SETTLE_MUTANTS } from "./mutants-settle.ts";
 import type { MutantResult, MutantTrials } from "./mutate-trials.ts";
 
 const SLOW_MS = 120_000;
@@ -28,18 +20,6 @@ const SLOW_MS = 120_000;
 const SEEDS = Array.from({ length: 200 }, (_, at) => at + 1);
 /** A control runs all its seeds, so the short test run uses fewer. */
 const CONTROL_SEEDS = SEEDS.slice(0, isFull ? SEEDS.length : 2);
-
-const ALL = [
-  ...MUTANTS,
-  ...ISOLATE_MUTANTS,
-  ...OWNER_MUTANTS,
-  ...SETTLE_MUTANTS,
-  ...CHANGE_MUTANTS,
-  ...LIMIT_MUTANTS,
-  ...BILLING_MUTANTS,
-  ...CREDIT_MUTANTS,
-  ...PERIOD_MUTANTS,
-];
 
 const found = new Set<string>();
 
@@ -87,12 +67,12 @@ const findFailingCheckers = (mutant: Mutant): Promise<readonly string[]> =>
 
 /** Lists the mutants that a checker may catch, starting with those that name it first. */
 const listMutantsFor = (checker: string): readonly Mutant[] =>
-  ALL.filter(({ caughtBy }) => caughtBy.includes(checker)).toSorted(
+  ALL_MUTANTS.filter(({ caughtBy }) => caughtBy.includes(checker)).toSorted(
     (a, b) => a.caughtBy.indexOf(checker) - b.caughtBy.indexOf(checker),
   );
 
 describe("a mutant", () => {
-  for (const mutant of ALL)
+  for (const mutant of ALL_MUTANTS)
     it(
       `${mutant.name}: is caught by ${mutant.caughtBy.join(" or ")}`,
       async () => {
@@ -101,7 +81,7 @@ describe("a mutant", () => {
       SLOW_MS,
     );
 
-  it.each([MERGING_CONTROL, EVICTION_CONTROL])(
+  it.each(CONTROLS)(
     "that breaks no invariant triggers no checker: $name",
     async (control) => expect(await runMutant(control, CONTROL_SEEDS)).toEqual([]),
     5 * SLOW_MS,

@@ -43,8 +43,8 @@ async function readSources(): Promise<ReadonlyMap<string, Source>> {
   );
 }
 
-/** Compiles a file with its edits applied. */
-async function compileEdited(file: string, edits: readonly Edit[]): Promise<Body> {
+/** Returns a file's source with its edits applied. Throws if a text to replace does not occur exactly once. */
+export async function applyEdits(file: string, edits: readonly Edit[]): Promise<string> {
   let source = await readFile(join(ROOT, file), "utf8");
   for (const { find, replace } of edits.filter((edit) => edit.file === file)) {
     const parts = source.split(find);
@@ -52,6 +52,11 @@ async function compileEdited(file: string, edits: readonly Edit[]): Promise<Body
       throw new Error(`${file} must contain this text once, not ${parts.length - 1} times: ${find}`);
     source = parts.join(replace);
   }
+  return source;
+}
+
+async function compileEdited(file: string, edits: readonly Edit[]): Promise<Body> {
+  const source = await applyEdits(file, edits);
   return compile((await transform(source, { ...COMMON, loader: "ts" })).code, file);
 }
 

@@ -16,6 +16,7 @@ import { fileURLToPath } from "node:url";
 import { parse } from "jsonc-parser";
 import { beforeEach, describe, expect, it, onTestFinished } from "vitest";
 import { writeChanges } from "../../../../cli/init/files.ts";
+import { isFull } from "../../../length.ts";
 import { enterProject, write } from "../../temp-project.ts";
 import { init } from "./run-init.ts";
 
@@ -120,7 +121,7 @@ export default limiter.protect({
     expect(readAllFiles()).toEqual(before);
   });
 
-  it.runIf(process.platform === "linux").each([
+  it.runIf(isFull && process.platform === "linux").each([
     ["n\n", "Nothing was changed", false],
     // Ctrl-D
     ["\u0004", "Nothing was changed", false],

@@ -17,7 +17,7 @@ import { getAccountExpiry } from "../../../../shared/owner/lease-requests.ts";
 import { type RetainedAnnouncement, retainAnnouncement } from "../../../../shared/protocol/announcements.ts";
 import { WINDOW_MIN } from "../../../../shared/rules/rule-schema.ts";
 import { durationMs, NEVER } from "../../../../shared/time.ts";
-import { cases } from "../../../length.ts";
+import { cases, isFull } from "../../../length.ts";
 import { at, T0, TestOwner } from "../../support/test-owner.ts";
 
 const createAnnouncement = (
@@ -213,7 +213,7 @@ describe("a hub's feed", () => {
     expect(listAnnounced(feed.catchUp("", 0, later))).toEqual(["3:1.1", "4:1.1", "5:1.1"]);
   });
 
-  it.each([
+  it.runIf(isFull).each([
     ["superseded or expired", 3_000, 16_384, 20_000],
     ["evicted", 300, 100, 1e9],
   ])(

@@ -11,6 +11,7 @@ import type { LeaseRequest } from "../../../../shared/protocol/messages.ts";
 import { LIMIT_MAX } from "../../../../shared/rules/rule-schema.ts";
 import { durationMs } from "../../../../shared/time.ts";
 import { hashIdempotencyKey } from "../../../../worker/api/idempotency-key.ts";
+import { isFull } from "../../../length.ts";
 import { buildLeaseRequest } from "../../support/lease-request-fixtures.ts";
 import { getOutcome, ManualWorld } from "../../support/manual-world.ts";
 import { ago, at, B, MINUTE, T0, TestOwner } from "../../support/test-owner.ts";
@@ -337,7 +338,7 @@ describe("an idempotency key", () => {
     expect(owner.accounts.sweep([[name, owner.row]], at(IDEMPOTENCY_TTL)).expired).toEqual([name]);
   });
 
-  it("is refused beyond the maximum for its operation, which bounds the row", () => {
+  it.runIf(isFull)("is refused beyond the maximum for its operation, which bounds the row", () => {
     const owner = new TestOwner();
     for (let index = 0; index < IDEMPOTENCY_KEYS_MAX; index += 1) owner.result(refund(LIMIT_MAX, `${index}`));
     expect(owner.row?.byteLength).toBeLessThan(45_000);

@@ -11,7 +11,7 @@ import type { CommandAction } from "../../../../shared/protocol/commands.ts";
 import { buildLimitFields } from "../../../../shared/rules/policy.ts";
 import type { Rule } from "../../../../shared/rules/rule.ts";
 import { getWindowAlignment } from "../../../../shared/rules/window-alignment.ts";
-import { cases } from "../../../length.ts";
+import { cases, isFull } from "../../../length.ts";
 
 const DAY = 86_400_000;
 const LIMIT = 100;
@@ -68,7 +68,7 @@ function countQuotas(getAnchor: (day: number, now: number) => unknown): number {
 }
 
 describe("an anchor that keeps changing", () => {
-  it("gives one short period at most if it flips between two dates", () => {
+  it.runIf(isFull)("gives one short period at most if it flips between two dates", () => {
     expect(countQuotas(() => "2026-01-01")).toBe(12);
     for (const other of ["2026-01-02", "2026-01-15", "2026-01-31"])
       for (const run of [1, 2, 17, 45])
@@ -146,7 +146,7 @@ describe("a changed anchor", () => {
   });
 });
 
-it.each([0, "auto"])(
+it.runIf(isFull).each([0, "auto"])(
   "an isolate stays exact after it has allowed more than 2^53 in total (lease = %s)",
   (lease) => {
     const limit = 10 ** 13 - 1;
@@ -182,26 +182,30 @@ it("the unreported grant of an evicted isolate does not count in the next period
   expect(runPeriodTrial({ seed: 158, faults: FAULT_NAMES }).violation).toBeUndefined();
 });
 
-it("the simulator draws every window, anchors and large limits, without a violation", () => {
-  const drawn = new Set<string>();
-  for (let seed = 1; seed <= Math.max(40, cases(150)); seed += 1) {
-    const { plan, tally, violation } = runPeriodTrial({ seed, faults: FAULT_NAMES });
-    expect(violation, `seed ${seed}`).toBeUndefined();
-    const { calendar, algorithm, limit } = plan.rules[0] as Rule;
-    drawn.add(calendar?.unit ?? algorithm);
-    if (plan.changesAnchor) drawn.add("change");
-    if (limit === 10 ** 13 && tally.admitted > 0 && tally.admitted < tally.requests) drawn.add("large");
-  }
-  const expected = [
-    "hour",
-    "day",
-    "week",
-    "month",
-    "year",
-    "fixed-window",
-    "sliding-window",
-    "change",
-    "large",
-  ];
-  expect([...drawn].sort()).toEqual(expected.sort());
-}, 60_000);
+it.runIf(isFull)(
+  "the simulator draws every window, anchors and large limits, without a violation",
+  () => {
+    const drawn = new Set<string>();
+    for (let seed = 1; seed <= Math.max(40, cases(150)); seed += 1) {
+      const { plan, tally, violation } = runPeriodTrial({ seed, faults: FAULT_NAMES });
+      expect(violation, `seed ${seed}`).toBeUndefined();
+      const { calendar, algorithm, limit } = plan.rules[0] as Rule;
+      drawn.add(calendar?.unit ?? algorithm);
+      if (plan.changesAnchor) drawn.add("change");
+      if (limit === 10 ** 13 && tally.admitted > 0 && tally.admitted < tally.requests) drawn.add("large");
+    }
+    const expected = [
+      "hour",
+      "day",
+      "week",
+      "month",
+      "year",
+      "fixed-window",
+      "sliding-window",
+      "change",
+      "large",
+    ];
+    expect([...drawn].sort()).toEqual(expected.sort());
+  },
+  60_000,
+);

@@ -1,0 +1,41 @@
+# shellcheck shell=bash
+# The start of every script in this folder.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+# `npm ci` installs Node there. The system's Node may be too old to run TypeScript.
+PATH="$PWD/node_modules/.bin:$PATH"
+# Tools are installed outside the repository.
+cache="${XDG_CACHE_HOME:-$HOME/.cache}/onecount"
+
+skip() { echo "SKIPPED: $*"; }
+
+# Runs a command, and prints its duration. All durations are printed again when the script ends.
+step() {
+  local started=$SECONDS line
+  current_step="$*"
+  trap print_summary EXIT
+  printf '\n==> %s\n' "$*"
+  "$@"
+  printf -v line '%5d s  %s' "$((SECONDS - started))" "$*"
+  echo "$line"
+  durations+="$line"$'\n'
+}
+durations=
+
+print_summary() {
+  local status=$?
+  printf '\n%s%5d s  in total\n' "$durations" "$SECONDS"
+  [ "$status" = 0 ] || echo "FAILED: $current_step" >&2
+}
+
+# Puts a program on the PATH, and returns 1 if it cannot be installed.
+# Usage: install_tool PROGRAM CONDA_PACKAGE [GO_PACKAGE]
+install_tool() {
+  local prefix="$cache/${2/=/-}" conda
+  PATH="$PATH:$prefix/bin"
+  if command -v "$1" >/dev/null; then return 0; fi
+  if conda=$(command -v micromamba || command -v conda) &&
+    "$conda" create -y -q -p "$prefix" --override-channels -c conda-forge "$2"; then return 0; fi
+  # Building with Go takes minutes, so that is the last resort.
+  [ $# = 3 ] && GOBIN="$prefix/bin" go install "$3"
+}
