@@ -47,7 +47,7 @@ export const CREDIT_MUTANTS: readonly Mutant[] = [
   createMutant(
     "usage that is reported after its period costs no credits",
     3,
-    editCredits("logged: period.logged + cost", "logged: period.logged"),
+    editCredits("period.logged + cost", "period.logged"),
   ),
   createMutant(
     "a lease is not revoked while credits are spent",

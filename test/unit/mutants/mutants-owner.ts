@@ -20,6 +20,30 @@ export const EARLY_EVICTION: readonly Edit[] = [
 
 export const OWNER_MUTANTS: readonly Mutant[] = [
   {
+    name: "a released grant is not refunded",
+    edits: [edit("owner/grant-charges.ts", "if (cost > 0) {", "if (cost < 0) {")],
+    caughtBy: ["no-false-rejections"],
+    faults: [],
+  },
+  {
+    name: "a spent grant is refunded",
+    edits: [
+      edit(
+        "owner/grant-charges.ts",
+        "if (cost > 0) {",
+        "cancelUsage(account.slots, charge, account.policy); if (cost < 0) {",
+      ),
+    ],
+    caughtBy: ["max-overshoot"],
+    faults: [],
+  },
+  {
+    name: "a grant counts from before its request has arrived",
+    edits: [edit("owner/grant-charges.ts", "(account.slots, { at: now,", "(account.slots, { at: now - 300,")],
+    caughtBy: ["max-overshoot"],
+    faults: [],
+  },
+  {
     name: "the simulated owner replies before its write is durable",
     trace: "write-ahead",
     edits: [

@@ -57,7 +57,7 @@ export const MUTANTS: readonly Mutant[] = [
     name: "usage counts from the time of its report",
     seed: 4,
     trace: "usage is reported with its age",
-    edits: [edit("owner/usage-report.ts", "const at = after(now, durationMs(-agoMs));", "const at = now;")],
+    edits: [edit("owner/usage-report.ts", "at: after(now, durationMs(-agoMs))", "at: now")],
     caughtBy: ["no-false-rejections"],
     faults: NO_FAULTS,
   },
@@ -65,7 +65,7 @@ export const MUTANTS: readonly Mutant[] = [
     name: "an owner counts reported usage again",
     seed: 31,
     trace: "an owner counts only new usage",
-    edits: [edit("owner/leases.ts", "Math.max(0, spent - known)", "Math.max(0, spent)")],
+    edits: [edit("owner/leases.ts", " - known);", ");")],
     caughtBy: ["no-false-rejections"],
     faults: NO_FAULTS,
   },
@@ -188,7 +188,7 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         "isolate/lease-state.ts",
-        "usage.spent > (balance.leaseUntil > now && !isReportRequested ? balance.ceiling : usage.confirmed)",
+        "usage.spent > (balance.leaseUntil > now && !announcement.tell ? balance.ceiling : usage.confirmed)",
         "now < 0",
       ),
       edit("isolate/lease-state.ts", "return this.claimedUntil > now || this.usage", "return this.usage"),
@@ -274,8 +274,8 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         "owner/adjustments.ts",
-        "    if (!isAssumedSpent(record) || record.until <= now) record.granted = undefined;\n",
-        "    {}\n",
+        "record.granted = undefined;",
+        "account.slots.push(...record.charges.map(({ cost }) => ({ at: now, cost })));",
       ),
     ],
     caughtBy: ["no-false-rejections"],
@@ -298,8 +298,8 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         "owner/adjustments.ts",
-        "    if (!isAssumedSpent(record) || record.until <= now) record.granted = undefined;\n",
-        "        [record.granted, record.unused] = [undefined, 0];\n",
+        "record.granted = undefined;",
+        "[record.granted, record.unused] = [undefined, 0];",
       ),
     ],
     caughtBy: ["usage-reported", "max-overshoot", "grants-within-limit"],

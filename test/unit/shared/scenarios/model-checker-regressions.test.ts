@@ -55,37 +55,31 @@ it.each(["sliding-window", "token-bucket"])(
   },
 );
 
-it.each([
-  ["is lost, and the isolate is evicted", ["lose", "end"], [undefined, true]],
-  ["is granted, and the isolate is evicted", ["arrive", "arrive", "end"], [true, false]],
-] as const)(
-  "a first request in a long window counts only if it was allowed, when its reply is late and its second lease request %s",
-  (_, then, all) => {
-    const requests = [0, 1].map((isolate) => ({ isolate, cost: 1, rules: [0] }));
-    const rules = [{ limit: 1, window: "10m", deadline: "2s" }];
-    const world = new ModelWorld({
-      rules,
-      requests,
-      pauses: 1,
-      slow: true,
-      faults: { late: 1, loss: 1, death: 1 },
-    });
-    const forgottenAt = START + 600_600;
-    const next = (action: Action): WorldEvent | undefined =>
-      world.events(() => [forgottenAt]).find((event) => event.action === action);
-    const play = (...actions: readonly Action[]): void => {
-      for (const action of actions) world.play(next(action) as WorldEvent);
-    };
-    play("request", "arrive", "pass", "arrive", ...then);
-    while (world.scheduler.now < forgottenAt)
-      world.play((next("arrive") ?? next("wake") ?? next("pass")) as WorldEvent);
-    play("request");
-    while (world.requests[1]?.decision === undefined)
-      world.play((next("arrive") ?? next("wake") ?? next("pass")) as WorldEvent);
-    expect(world.requests.map(({ decision }) => decision?.admitted)).toEqual(all);
-    expect(world.violation).toBeUndefined();
-  },
-);
+it("a first request in a long window counts from its grant, when its reply is late and its isolate is evicted", () => {
+  const requests = [0, 1].map((isolate) => ({ isolate, cost: 1, rules: [0] }));
+  const rules = [{ limit: 1, window: "10m", deadline: "2s" }];
+  const world = new ModelWorld({
+    rules,
+    requests,
+    pauses: 1,
+    slow: true,
+    faults: { late: 1, death: 1 },
+  });
+  const forgottenAt = START + 600_000;
+  const next = (action: Action): WorldEvent | undefined =>
+    world.events(() => [forgottenAt]).find((event) => event.action === action);
+  const play = (...actions: readonly Action[]): void => {
+    for (const action of actions) world.play(next(action) as WorldEvent);
+  };
+  play("request", "arrive", "pass", "arrive", "end");
+  while (world.scheduler.now < forgottenAt)
+    world.play((next("arrive") ?? next("wake") ?? next("pass")) as WorldEvent);
+  play("request");
+  while (world.requests[1]?.decision === undefined)
+    world.play((next("arrive") ?? next("wake") ?? next("pass")) as WorldEvent);
+  expect(world.requests.map(({ decision }) => decision?.admitted)).toEqual([true, true]);
+  expect(world.violation).toBeUndefined();
+});
 
 /**
  * Creates three isolates under a rule with a window of one hour. Without announcements, no isolate is asked to report.
