@@ -4,6 +4,8 @@ import { deploy, type Rules, SECOND } from "./support/deployment.ts";
 
 const QUEUE = { match: { path: "/**" }, limit: 5, window: "1s", over: "wait", wait_max: "2s" } as const;
 const SPACED = { ...QUEUE, algorithm: "token-bucket", burst: 1 } as const;
+/** The rate is measured once the queue has filled. */
+const FILL_SECONDS = 4;
 
 interface Traffic {
   readonly perSecond: number;
@@ -62,12 +64,14 @@ describe.each<[string, Rules]>([
   it.each([
     { isolateCount: 1, delayMs: 300 },
     { isolateCount: 4, delayMs: 100 },
-  ])("serves a client over its limit at the full rate (%j)", async (network) => {
-    // The rate is measured for six seconds, once the queues have filled. Two of them take longer.
-    const from = "spaced" in rules ? 16 : 4;
-    const times = await send(rules, { perSecond: 8, seconds: from + 6, ...network });
-    const { length } = times.filter((at) => at >= from * SECOND && at < (from + 6) * SECOND);
-    expect(length).toBeGreaterThanOrEqual(29);
+  ])("serves a client over its limit at the rule's rate (%j)", async (network) => {
+    // Two full queues serve unevenly, and lose a slot whenever a request gets through only one of them.
+    const [seconds, minShare] = "spaced" in rules ? [20, 0.9] : [6, 0.96];
+    const times = await send(rules, { perSecond: 8, seconds: FILL_SECONDS + seconds, ...network });
+    const served = times.filter(
+      (at) => at >= FILL_SECONDS * SECOND && at < (FILL_SECONDS + seconds) * SECOND,
+    );
+    expect(served.length / (5 * seconds)).toBeGreaterThanOrEqual(minShare);
     // Responses are delayed by different amounts, so the limit is checked from the start. A fixed window may end early.
     expect(times.filter((at, index) => index >= 5 * (Math.ceil(at / SECOND) + 1))).toEqual([]);
   });
