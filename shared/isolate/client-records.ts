@@ -97,6 +97,8 @@ export class ClientRecords implements RecordHooks {
       this.#clockHand = (this.#clockHand + 1) % this.#records.length;
       const client = this.#records[this.#clockHand];
       if (client === undefined || isPinned(client, now)) continue;
+      // An evicted lease counts as spent, so a flood of new keys would take quota from other clients.
+      if (victim !== undefined && client.lease.balance.hasUnreturnedLease(now)) continue;
       victim = client;
       // Prefer records known only from announcements. Otherwise a flood of claims elsewhere would evict the
       // state of this isolate's own clients.

@@ -203,11 +203,13 @@ export class DecisionRecorder {
     const { set, keyAndCost, parts } = request;
     const { rule } = denied.limits;
     const cause = denied.settled?.cause;
-    const unavailable = how === "degraded" && cause !== "claim-budget" && rule.onFailure === "closed";
+    const isDeferred = denied.settled?.isDeferred === true;
+    const unavailable = isDeferred || (how === "degraded" && rule.onFailure === "closed");
     const retryAt = later(until, now);
-    this.recordAudit(denied, rule, true, now);
+    if (!isDeferred) this.recordAudit(denied, rule, true, now);
     const mayWait = rule.waitMax !== undefined;
-    if (rule.usage === true && !mayWait) this.#options.meter?.count(keyAndCost, denied, false, now);
+    if (rule.usage === true && !mayWait && !isDeferred)
+      this.#options.meter?.count(keyAndCost, denied, false, now);
     let due = this.#isDue(denied.client, keyAndCost, now) ? [denied.client] : NONE_DUE;
     const quotas: Quota[] = [];
     for (const part of parts) {
@@ -241,7 +243,7 @@ export class DecisionRecorder {
       cause,
       ban: blocks?.isBanned(now) ? (blocks.isAutoBan ? "automatic" : "manual") : undefined,
       ...(tooLarge && { tooLarge }),
-      ...(mayWait && { overLimitPart: { ...denied } }),
+      ...(isDeferred ? { deferredPart: { ...denied } } : mayWait && { overLimitPart: { ...denied } }),
     };
   }
 

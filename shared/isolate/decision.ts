@@ -26,7 +26,10 @@ export interface Decision {
   readonly how: DecisionSource;
   /** The rule that rejected the request, else the one whose owner was contacted, else the first. */
   readonly rule: Rule;
-  /** True if the owner was unreachable and the rule fails closed. The status is then 503 instead of 429. */
+  /**
+   * True if the owner was unreachable and the rule fails closed, or if the request is deferred. The status is then 503
+   * instead of 429.
+   */
   readonly unavailable: boolean;
   /** For a rejected request: when a retry may succeed. */
   readonly retryAt: EpochMs;
@@ -53,6 +56,11 @@ export interface Decision {
    * the rejection.
    */
   readonly overLimitPart?: RulePart;
+  /**
+   * The part that must ask its owner, if the isolate cannot take another waiting request. The runtime layer decides the
+   * request again shortly (`backlog.ts`), or else meters the rejection.
+   */
+  readonly deferredPart?: RulePart;
   /** True if the client is on the rule's deny list, so a retry cannot succeed. */
   readonly isDenyListed?: true;
   /**

@@ -10,7 +10,7 @@ import { between, type DurationMs, durationMs, type EpochMs, NEVER } from "../ti
 /**
  * The rate and burst of first claims per isolate, for keys that have their own Durable Object. Cloudflare
  * limits how fast an account can look up new objects, so a flood of keys must not create a flood of objects.
- * Beyond this budget, the isolate counts the client locally.
+ * Beyond this budget, the isolate counts the client locally. Exact and fail-closed rules are exempt.
  */
 export const CLAIMS_PER_SECOND = 50;
 export const CLAIMS_BURST = 200;

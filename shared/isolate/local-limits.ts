@@ -174,6 +174,11 @@ export class LocalLimits {
     return true;
   }
 
+  /** True under an exact or fail-closed rule. Only a failed call then makes the isolate decide in the owner's place. */
+  get mustAskOwner(): boolean {
+    return this.#allowanceMax === 0 || this.rule.onFailure === "closed";
+  }
+
   /** True if a rejection by the owner triggers an automatic ban. */
   get bansOnDenial(): boolean {
     return (this.rule.blockFor ?? this.change?.blockForMs) !== undefined;

@@ -56,6 +56,8 @@ export interface SettledPart {
   /** True if a rule that does not reject requests would have rejected this one. */
   readonly isDenied?: true;
   readonly cause?: FailureCause;
+  /** See `Decision.deferredPart`. */
+  readonly isDeferred?: true;
   /**
    * Set if the request holds a queue slot, which the owner charges. The value is the quota that the owner
    * reported.

@@ -280,6 +280,11 @@ export class RequestDecider {
     // exceeds every known limit.
     if (isTooLarge(part, now) && this.#isEnforced(part))
       return this.#recorder.deny(request, part, "blocked", getLocalRetryAt(part, now), now);
+    const isIsolateFull = cause === "no-room" && part.client?.sender.cause === undefined;
+    if (isIsolateFull && part.limits.mustAskOwner && this.#isEnforced(part)) {
+      part.settled = { how: "degraded", cause, isDeferred: true };
+      return this.#recorder.deny(request, part, "degraded", after(now, UNAVAILABLE_RETRY), now);
+    }
     // An exhausted claim budget is not an outage: count locally until the client can be claimed, regardless
     // of `on_failure`.
     const onFailure = cause === "claim-budget" || isRefused(part, now) ? "local" : rule.onFailure;

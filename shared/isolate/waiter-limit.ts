@@ -12,9 +12,9 @@ import type { Waiter } from "./sender.ts";
 import { WAIT_MAX } from "./timeouts.ts";
 
 /**
- * The maximum number of waiting requests in one isolate, across all keys. `on_failure` decides any beyond
- * that. A waiting request takes 5 KB of heap (measured in workerd with 4,000 requests), so the total is 41 MB
- * in addition to the table and the records.
+ * The maximum number of waiting requests in one isolate, across all keys. Any further request is deferred
+ * (`backlog.ts`) under an exact or fail-closed rule, and otherwise decided by `on_failure`. A waiting request takes
+ * 5 KB of heap (measured in workerd with 4,000 requests), so the total is 41 MB in addition to the table and the records.
  */
 export const WAITERS_MAX_ALL = 8_192;
 

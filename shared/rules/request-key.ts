@@ -65,7 +65,7 @@ export const fromExplicitKeys = (parts: ReadonlyMap<number, ExplicitKey>): Count
 };
 
 /** The largest IPv6 network that one customer usually gets. */
-const NETWORK_PREFIX_BITS = 48;
+export const NETWORK_PREFIX_BITS = 48;
 /** The prefix of a readable key that is an IP address. */
 export const IP_PREFIX = "ip=";
 /** The prefix of a readable key that the application's code or an API call supplied. */

@@ -45,6 +45,7 @@ import { Outbox } from "./hub/outbox.ts";
 import { KeyLabels } from "./key-labels.ts";
 import { getCurrentPop, readLocation, UNKNOWN_POP } from "./location.ts";
 import { lacksLocation, reportLocationRules } from "./location-rules.ts";
+import { DeferredRequests } from "./owners/deferred-requests.ts";
 import { OwnerClient } from "./owners/owner-client.ts";
 import type { WaitUntilContext } from "./owners/wait-until.ts";
 import type { IsolateHooks, UsageRecorder } from "./plugin-hooks.ts";
@@ -132,6 +133,7 @@ export class Limiter implements RuleHost {
   #match: Matcher;
   readonly #enforce: boolean;
   readonly #owners: OwnerClient;
+  readonly #deferred: DeferredRequests;
   readonly #waitQueue: WaitQueue;
   readonly #hubConnection: HubConnection;
   readonly #degradedLog: DegradedLog;
@@ -218,6 +220,7 @@ export class Limiter implements RuleHost {
       (...args) => runner.emit((hooks) => hooks.onOwnerReply?.(...args)),
       (request) => this.#hubConnection.onLeaseRequest(request),
     );
+    this.#deferred = new DeferredRequests(this.clients, this.#owners);
     this.#waitQueue = new WaitQueue(env);
     this.#outbox = new Outbox(env, runner.channels);
     this.#hubConnection = new HubConnection(
@@ -278,7 +281,11 @@ export class Limiter implements RuleHost {
       return this.#afterDecision(createRefusal(set.refusedBy), set, requested, now, ctx);
     const outcome = this.#requests.decide(set, requested, now);
     this.keyLabels.remember(set, requested);
-    if (outcome.kind === "decided" && outcome.overLimitPart === undefined)
+    if (
+      outcome.kind === "decided" &&
+      outcome.overLimitPart === undefined &&
+      outcome.deferredPart === undefined
+    )
       return this.#afterDecision(outcome, set, requested, now, ctx);
     // The request waits, and `requested` is reused for the next one: copy it.
     const decided = this.#waitForDecision(outcome, set, requested.copy(), now, ctx, connection);
@@ -312,6 +319,12 @@ export class Limiter implements RuleHost {
           await sleep(CATCH_UP_POLL_MS);
         outcome = this.#requests.resume(outcome, epochMs(Date.now()), Math.random());
       }
+      if (outcome.deferredPart !== undefined) {
+        outcome = await this.#deferred.retry(outcome, requested, since, ctx, (now) =>
+          this.#requests.decide(set, requested, now, queueResult?.slotQuota),
+        );
+        if (outcome.kind === "waiting") continue;
+      }
       queueResult?.settle(outcome);
       if (outcome.overLimitPart === undefined) break;
       // Return what other rules had reserved before the request joins the queue.
@@ -323,8 +336,8 @@ export class Limiter implements RuleHost {
       outcome = this.#requests.decide(set, requested, epochMs(Date.now()), queueResult.slotQuota);
     }
     const now = epochMs(Date.now());
-    if (outcome.overLimitPart !== undefined && outcome.rule.usage)
-      this.meter?.count(requested, outcome.overLimitPart, false, now);
+    const unmetered = outcome.overLimitPart ?? outcome.deferredPart;
+    if (unmetered !== undefined && outcome.rule.usage) this.meter?.count(requested, unmetered, false, now);
     return this.#afterDecision(outcome, set, requested, now, ctx);
   }
 
