@@ -9,6 +9,7 @@ export const OLDER_RELEASE = "314bc4d";
 /** Version 0.1.0. Its Workers and objects run side by side with today's, and a rollback to it keeps the counters. */
 export const RELEASE_0_1 = "a346ff38";
 export const RELEASE_0_2 = "889b4318";
+export const RELEASE_0_3 = "7759ac5c";
 export const NO_HISTORY = `skipped: the Git history does not contain the release ${RELEASE}`;
 
 const ROOT = path.resolve(import.meta.dirname, "../..");

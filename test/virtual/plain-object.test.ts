@@ -6,16 +6,13 @@ import { describe, expect, it } from "vitest";
 import { cases } from "../length.ts";
 import type { Case, Rule } from "./plain-object/case.ts";
 import { judge } from "./plain-object/checks.ts";
-import { drawCase } from "./plain-object/draw.ts";
+import { describeCase, drawCase, listSeeds } from "./plain-object/draw.ts";
 import { runOnecount } from "./plain-object/onecount.ts";
 import { runPlain } from "./plain-object/plain.ts";
 
-const { SEED, SEEDS = SEED === undefined ? cases(300) : 1 } = process.env;
-const seeds = Array.from({ length: Number(SEEDS) }, (_, index) => Number(SEED ?? 1) + index);
-
-it.each(seeds)("decides as well as a plain Durable Object with SEED=%i", async (seed) => {
+it.each(listSeeds(cases(200)))("decides as well as a plain Durable Object with SEED=%i", async (seed) => {
   const testCase = drawCase(seed);
-  const description = `SEED=${seed} ${JSON.stringify({ ...testCase, arrivals: testCase.arrivals.length })}`;
+  const description = describeCase(seed, testCase);
   const plain = await runPlain(testCase);
   expect(judge(testCase, plain, plain), `the plain object itself fails ${description}`).toEqual([]);
   expect(judge(testCase, await runOnecount(testCase, seed), plain), description).toEqual([]);

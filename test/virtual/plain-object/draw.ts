@@ -102,6 +102,8 @@ function drawCrowd({ rules, isolates }: Setup, firstClient: number): Arrival[] {
   );
 }
 
+/** Neither includes the crowd. */
+export const CLIENTS_MAX = 4;
 const REQUESTS_MAX = 600;
 
 export function drawCase(seed: number): Case {
@@ -114,10 +116,19 @@ export function drawCase(seed: number): Case {
     isolates,
     pops: Math.min(isolates, pick(random, [1, 2, 4])),
   };
-  const clients = pick(random, [1, 1, 2, 4]);
+  const clients = pick(random, [1, 1, 2, CLIENTS_MAX]);
   const arrivals = Array.from({ length: clients }, (_, client) =>
     drawClient(random, setup, client, REQUESTS_MAX / clients),
   ).flat();
   if (random() < 0.08) arrivals.push(...drawCrowd(setup, clients));
   return { ...setup, arrivals: arrivals.sort((a, b) => a.atMs - b.atMs) };
 }
+
+/** `SEED=7` replays one case, and `SEED=1000 SEEDS=500` runs 500 cases from that seed on. */
+export function listSeeds(defaultCount: number): number[] {
+  const { SEED, SEEDS = SEED === undefined ? defaultCount : 1 } = process.env;
+  return Array.from({ length: Number(SEEDS) }, (_, index) => Number(SEED ?? 1) + index);
+}
+
+export const describeCase = (seed: number, { arrivals, ...setup }: Case): string =>
+  `SEED=${seed}: ${arrivals.length} requests under ${JSON.stringify(setup)}`;

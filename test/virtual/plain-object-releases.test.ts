@@ -1,0 +1,93 @@
+/** Version 0.3.0 and the current code keep the bound side by side, and through an upgrade and a rollback. */
+import { describe, expect, it } from "vitest";
+import { RELEASE_0_3, releasedSource } from "../../loadtest/tools/released.ts";
+import { cases } from "../length.ts";
+import { type Case, type Exchange, getPop, type Rule } from "./plain-object/case.ts";
+import { checkUpperBound, judge } from "./plain-object/checks.ts";
+import { CLIENTS_MAX, describeCase, drawCase, listSeeds } from "./plain-object/draw.ts";
+import { createWorker } from "./plain-object/onecount.ts";
+import { sendArrivals, type Worker } from "./plain-object/send.ts";
+import { deploy, type Isolate } from "./support/deployment.ts";
+
+const SOURCES = { old: releasedSource(RELEASE_0_3), new: undefined };
+
+interface Stage {
+  readonly objects: keyof typeof SOURCES;
+  /** The versions that receive requests in turn. */
+  readonly workers: readonly (keyof typeof SOURCES)[];
+}
+
+/** Each stage gets an equal share of the requests. */
+const ROLLOUTS: Readonly<Record<string, readonly Stage[]>> = {
+  "both versions under old objects": [{ objects: "old", workers: ["old", "new"] }],
+  "both versions under new objects": [{ objects: "new", workers: ["old", "new"] }],
+  "an upgrade and a rollback": [
+    { objects: "old", workers: ["old"] },
+    { objects: "new", workers: ["old", "new"] },
+    { objects: "new", workers: ["new"] },
+    { objects: "old", workers: ["old", "new"] },
+    { objects: "old", workers: ["old"] },
+  ],
+};
+
+async function runRollout(stages: readonly Stage[], testCase: Case, seed = 1): Promise<Exchange[]> {
+  const getStage = (index: number) =>
+    stages[Math.floor((index * stages.length) / testCase.arrivals.length)] as Stage;
+  // Isolates with even numbers run the old version.
+  const arrivals = testCase.arrivals.map((arrival, index) => {
+    const { workers } = getStage(index);
+    return { ...arrival, isolate: 2 * arrival.isolate + Number(workers[index % workers.length] === "new") };
+  });
+  let { objects } = getStage(0);
+  const site = await deploy({
+    seed,
+    source: SOURCES[objects],
+    worker: (scope) => createWorker(scope, testCase),
+  });
+  const isolates: Isolate<Worker>[] = [];
+  return sendArrivals(site, arrivals, async (arrival) => {
+    const stage = getStage(arrivals.indexOf(arrival));
+    if (stage.objects !== objects) await site.redeployObjects({ source: SOURCES[stage.objects] });
+    objects = stage.objects;
+    const { isolate } = arrival;
+    if (isolates[isolate] === undefined) {
+      await site.redeployWorkers({ source: isolate % 2 === 0 ? SOURCES.old : SOURCES.new });
+      isolates[isolate] = site.startIsolate(getPop(testCase, Math.floor(isolate / 2)));
+    }
+    return isolates[isolate];
+  });
+}
+
+describe.skipIf(SOURCES.old === undefined).each(Object.entries(ROLLOUTS))("%s", (_, stages) => {
+  it.each(listSeeds(cases(40)))("keep the upper bound with SEED=%i", async (seed) => {
+    const drawn = drawCase(seed);
+    const testCase: Case = {
+      ...drawn,
+      // A deployment fails the calls in flight, and the bound does not cover what a local fallback then allows.
+      rules: drawn.rules.map((rule) => ({ ...rule, on_failure: "closed" })),
+      // Version 0.3.0 decides a flood of new clients locally.
+      arrivals: drawn.arrivals.filter(({ client }) => client < CLIENTS_MAX),
+    };
+    const exchanges = await runRollout(stages, testCase, seed);
+    expect(exchanges.some(({ isAllowed }) => isAllowed)).toBe(true);
+    expect(judge(testCase, exchanges, [], [checkUpperBound]), describeCase(seed, testCase)).toEqual([]);
+  });
+
+  describe.each([300, 20_000])("with a request every %i ms", (gapMs) => {
+    it.each<Pick<Rule, "algorithm" | "window">>([
+      { algorithm: "sliding-window", window: "24h" },
+      { algorithm: "fixed-window", window: "month" },
+      { algorithm: "token-bucket", window: "30d" },
+    ])("count each request once in a $algorithm", async (rule) => {
+      const arrivals = Array.from({ length: 50 }, (_, index) => ({
+        atMs: index * gapMs,
+        client: 0,
+        isolate: index % 3,
+        cost: 1,
+      }));
+      const rules = [{ ...rule, limit: 45, exact: true }];
+      const exchanges = await runRollout(stages, { rules, api: "call", isolates: 3, pops: 3, arrivals });
+      expect(exchanges.filter(({ isAllowed }) => isAllowed).length).toBe(45);
+    });
+  });
+});
