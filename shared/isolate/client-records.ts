@@ -26,6 +26,9 @@ const isExpired = (client: Client, now: EpochMs): boolean =>
   client.sender.cause === undefined &&
   !isPinned(client, now);
 
+/** The number of records that one eviction examines. */
+const EVICTION_TRIES = 64;
+
 export class ClientRecords implements RecordHooks {
   readonly #records: (Client | undefined)[] = [];
   readonly #freeIndexes: number[] = [];
@@ -93,12 +96,14 @@ export class ClientRecords implements RecordHooks {
   /** Evicts a record that is not pinned, using a rotating hand as in CLOCK page replacement. */
   #evict(table: ClientTable, now: EpochMs): number | undefined {
     let victim: Client | undefined;
-    for (let tries = 0; tries < 64; tries += 1) {
+    let leased = 0;
+    for (let tries = 0; tries < EVICTION_TRIES; tries += 1) {
       this.#clockHand = (this.#clockHand + 1) % this.#records.length;
       const client = this.#records[this.#clockHand];
       if (client === undefined || isPinned(client, now)) continue;
-      // An evicted lease counts as spent, so a flood of new keys would take quota from other clients.
-      if (victim !== undefined && client.lease.balance.hasUnreturnedLease(now)) continue;
+      // An evicted lease counts as spent, so a flood of new keys would take quota from other clients. A record with a
+      // lease is therefore evicted only if all candidates have one.
+      if (client.lease.balance.getLeased(now) > 0 && ++leased < EVICTION_TRIES) continue;
       victim = client;
       // Prefer records known only from announcements. Otherwise a flood of claims elsewhere would evict the
       // state of this isolate's own clients.

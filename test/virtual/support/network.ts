@@ -49,6 +49,8 @@ const isOnLink = ({ from, to, method }: Message, link: Link): boolean =>
 const isFrame = (method: string): boolean => method.startsWith("frame-");
 
 export class Network implements Faults {
+  /** Paid plans allow 10,000. */
+  callsPerInvocation: number = CALLS_PER_INVOCATION;
   readonly #messages: Message[] = [];
   readonly #faults = new Set<(message: Message) => Fault | undefined>();
   readonly #capacities = new Set<{ readonly objects: Selector | undefined; readonly perSecond: number }>();
@@ -116,7 +118,7 @@ export class Network implements Faults {
   onMessage(peer: Actor, to: VirtualObject, method: string, args: readonly unknown[]): Fault {
     const message = { at: this.#getTime(), from: peer.parent ?? peer, to, method, args };
     this.#messages.push(message);
-    if (peer instanceof Invocation && !isFrame(method) && ++peer.calls > CALLS_PER_INVOCATION) {
+    if (peer instanceof Invocation && !isFrame(method) && ++peer.calls > this.callsPerInvocation) {
       const error = new Error("Too many API requests by single Worker invocation.");
       this.#onError(error);
       return { error };

@@ -57,19 +57,21 @@ it.each([
 });
 
 describe("an isolate under a flood of clients", () => {
-  const flood = { nodes: 2, rules: [ruleWith({ threshold: 1 })], sets: 512 };
+  /** A request of cost 2 exceeds the local allowance. */
+  const rule = ruleWith({ threshold: 2, onFailure: "local" });
+  const flood = { nodes: 2, rules: [rule], sets: 512 };
   /** Sends one request for each of `count` new clients. Returns the clients that exceeded the claim budget. */
   function sendFlood(world: ManualWorld, count: number, prefix = "c"): string[] {
     const refused: string[] = [];
     for (let client = 0; client < count; client += 1) {
-      const { decision } = world.request(0, { client: `${prefix}${client}` });
+      const { decision } = world.request(0, { client: `${prefix}${client}`, cost: 2 });
       if (decision?.cause === "claim-budget") refused.push(`${prefix}${client}`);
       world.deliverAll();
     }
     return refused;
   }
 
-  it("claims clients until its budget is empty, and decides the rest by on_failure with the cause claim-budget", () => {
+  it("claims clients until its budget is empty, and decides the rest locally with the cause claim-budget", () => {
     const world = new ManualWorld(flood);
     expect(sendFlood(world, CLAIMS_BURST + 50)).toHaveLength(50);
     expect(world.owners.size).toBe(CLAIMS_BURST);
@@ -79,25 +81,25 @@ describe("an isolate under a flood of clients", () => {
   });
 
   it("claims a client once the budget has refilled, and reports what on_failure allowed before", () => {
-    const world = new ManualWorld({ ...flood, rules: [ruleWith({ threshold: 1, onFailure: "local" })] });
+    const world = new ManualWorld(flood);
     const [refused] = sendFlood(world, CLAIMS_BURST + 1);
     expect(refused).toBe(`c${CLAIMS_BURST}`);
     world.tick(1_000);
     const request = world.requestAndDeliver(0, { client: refused ?? "" });
     expect(request.decision).toMatchObject({ admitted: true, how: "owner" });
     const owner = [...world.owners.values()].at(-1);
-    expect(owner?.accounts.inspect(world.now)).toMatchObject([{ count: 2 }]);
+    expect(owner?.accounts.inspect(world.now)).toMatchObject([{ count: 3 }]);
   });
 
   it("still contacts the owners of clients that are already claimed", () => {
     const world = new ManualWorld(flood);
-    // Under an exact rule, an owner announces a client only once it is over its limit. It is then reset, and stays claimed.
+    // The client stays claimed after the reset.
     for (let sent = 0; sent <= 10; sent += 1) world.requestAndDeliver(1, { client: "elsewhere" });
     world.command({ kind: "reset" }, "elsewhere");
     world.deliverAll();
     sendFlood(world, CLAIMS_BURST + 1);
     for (const client of ["c0", "c1", "elsewhere"]) {
-      const request = world.requestAndDeliver(0, { client });
+      const request = world.requestAndDeliver(0, { client, cost: 2 });
       expect(request.decision).toMatchObject({ admitted: true, how: "owner" });
     }
   });
@@ -105,23 +107,27 @@ describe("an isolate under a flood of clients", () => {
   it("charges one claim for several concurrent requests of a new client", () => {
     const world = new ManualWorld(flood);
     for (let client = 0; client < CLAIMS_BURST; client += 1) {
-      world.request(0, { client: `c${client}` });
-      world.request(0, { client: `c${client}` });
+      world.request(0, { client: `c${client}`, cost: 2 });
+      world.request(0, { client: `c${client}`, cost: 2 });
     }
     expect(world.node(0).waiting.size).toBe(2 * CLAIMS_BURST);
     world.deliverAll();
     expect(world.owners.size).toBe(CLAIMS_BURST);
   });
 
-  it("applies no budget to clients that share owners, because they create no Durable Objects", () => {
-    const world = new ManualWorld({ ...flood, rules: [ruleWith({ threshold: 1, owners: 64 })] });
-    expect(sendFlood(world, 3 * CLAIMS_BURST)).toEqual([]);
+  it.each([
+    ["shared owners", { owners: 64 }],
+    ["an exact rule", { threshold: 1 }],
+    ["a fail-closed rule", { onFailure: "closed" }],
+  ] as const)("applies no budget to %s", (_, fields) => {
+    const world = new ManualWorld({ ...flood, rules: [{ ...rule, ...fields }] });
+    expect(sendFlood(world, CLAIMS_BURST + 10)).toEqual([]);
   });
 
   it("stays within its budget when 50,000 clients reach the threshold in a minute at four isolates", () => {
     const world = new ManualWorld({
       nodes: 4,
-      rules: [ruleWith({ threshold: 2 })],
+      rules: [rule],
       sets: 4_096,
       announces: false,
     });

@@ -99,13 +99,14 @@ describe("when the owner does not reply in time", () => {
     expect(getUsed(world)).toBe(0);
   });
 
-  it("a request beyond WAITERS_MAX is decided by on_failure at once", () => {
+  it("a request beyond WAITERS_MAX is deferred under a fail-closed rule", () => {
     const world = onFailure({ onFailure: "closed", limit: 10_000 });
     for (let n = 0; n < WAITERS_MAX; n += 1) world.request(0);
     expect(world.request(0).decision).toMatchObject({
       admitted: false,
       how: "degraded",
       cause: "no-room",
+      deferredPart: {},
       unavailable: true,
     });
   });

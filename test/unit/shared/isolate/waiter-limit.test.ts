@@ -107,15 +107,18 @@ describe("requests that wait in one isolate", () => {
   const rule = ruleWith({ threshold: 1, limit: 1_000_000, owners: 1, onFailure: "closed" });
   /** Sends a client's requests until one is decided without waiting. */
   const fillQueue = (world: ManualWorld, client: string): void => {
-    while (world.request(0, { client }).decision === undefined);
+    while (world.request(0, { client, cost: 2 }).decision === undefined);
   };
 
-  it("are capped over all clients: on_failure decides further ones, but a new client's request can still wait", () => {
+  it("are capped over all clients: further ones are deferred, but a new client's request can still wait", () => {
     const world = new ManualWorld({ rules: [rule], sets: 64 });
     for (let client = 0; client < 4; client += 1) fillQueue(world, `c${client}`);
     const left = (WAITERS_MAX_ALL - WAITERS_MAX) / 2 ** 3;
     expect(world.node(0).waiting.size).toBe(WAITERS_MAX_ALL - left);
-    expect(world.request(0, { client: "c0" }).decision).toMatchObject({ how: "degraded", unavailable: true });
+    expect(world.request(0, { client: "c0" }).decision).toMatchObject({
+      deferredPart: {},
+      unavailable: true,
+    });
     expect(world.request(0, { client: "new" }).decision).toBeUndefined();
   });
 
@@ -130,12 +133,18 @@ describe("requests that wait in one isolate", () => {
   });
 
   it("do not use up the claim budget while the waiter limit refuses them", () => {
-    const world = new ManualWorld({ rules: [{ ...rule, owners: 0 }], sets: 64 });
+    const world = new ManualWorld({
+      rules: [{ ...rule, owners: 0, threshold: 2, onFailure: "local" }],
+      sets: 64,
+    });
     for (let client = 0; client < 40; client += 1) fillQueue(world, `c${client}`);
-    for (let client = 0; client < CLAIMS_BURST; client += 1) world.request(0, { client: `d${client}` });
+    for (let client = 0; client < CLAIMS_BURST; client += 1)
+      world.request(0, { client: `d${client}`, cost: 2 });
     world.deliverAll();
     world.tick(1);
-    const others = Array.from({ length: 100 }, (_, client) => world.request(0, { client: `e${client}` }));
+    const others = Array.from({ length: 100 }, (_, client) =>
+      world.request(0, { client: `e${client}`, cost: 2 }),
+    );
     expect(others.filter(({ decision }) => decision === undefined).length).toBe(others.length);
   });
 
