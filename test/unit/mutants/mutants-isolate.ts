@@ -153,12 +153,12 @@ export const ISOLATE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "the claim budget is never refilled",
-    seed: 85,
+    faults: [],
     edits: [
       {
         file: "shared/isolate/fair-claims.ts",
         find: "export const CLAIMS_BURST = 200;",
-        replace: "export const CLAIMS_BURST = 2;",
+        replace: "export const CLAIMS_BURST = 1;",
       },
       {
         file: "shared/isolate/fair-claims.ts",

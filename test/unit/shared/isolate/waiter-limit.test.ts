@@ -1,7 +1,6 @@
 /** The limit on waiting requests in one isolate, over all clients. */
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { CLAIMS_BURST } from "../../../../shared/isolate/fair-claims.ts";
 import { LocalLimits } from "../../../../shared/isolate/local-limits.ts";
 import { WAITERS_MAX, type Waiter } from "../../../../shared/isolate/sender.ts";
 import { WAIT_MAX } from "../../../../shared/isolate/timeouts.ts";
@@ -132,20 +131,11 @@ describe("requests that wait in one isolate", () => {
     expect(world.request(0, { client: "new" }).decision).toBeUndefined();
   });
 
-  it("do not use up the claim budget while the waiter limit refuses them", () => {
-    const world = new ManualWorld({
-      rules: [{ ...rule, owners: 0, threshold: 2, onFailure: "local" }],
-      sets: 64,
-    });
-    for (let client = 0; client < 40; client += 1) fillQueue(world, `c${client}`);
-    for (let client = 0; client < CLAIMS_BURST; client += 1)
-      world.request(0, { client: `d${client}`, cost: 2 });
-    world.deliverAll();
-    world.tick(1);
-    const others = Array.from({ length: 100 }, (_, client) =>
-      world.request(0, { client: `e${client}`, cost: 2 }),
-    );
-    expect(others.filter(({ decision }) => decision === undefined).length).toBe(others.length);
+  it("are decided by on_failure beyond the cap if the rule is neither exact nor fail-closed", () => {
+    const world = new ManualWorld({ rules: [{ ...rule, threshold: 2, onFailure: "local" }], sets: 64 });
+    fillQueue(world, "c0");
+    const { decision } = world.request(0, { client: "c0", cost: 2 });
+    expect(decision).toMatchObject({ admitted: true, how: "degraded", cause: "no-room" });
   });
 
   it.each([
