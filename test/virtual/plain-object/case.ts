@@ -1,5 +1,5 @@
 /** The input and the output of one run: rules, the requests that clients send, and the responses that they receive. */
-import { getOneWayMs, POPS, type Pop } from "../../../loadtest/bench/bill/places.ts";
+import { getOneWayMs, type Place, POPS, type Pop } from "../../../loadtest/bench/bill/places.ts";
 
 export const WINDOWS_MS = {
   "1s": 1_000,
@@ -87,7 +87,7 @@ export const getPop = ({ pops }: Setup, isolate: number): Pop => POPS[isolate % 
 /** On the virtual platform, a Durable Object takes at most this long to start and to write. */
 const OBJECT_MS = 16;
 
-export const getRoundTripMs = (from: Pop, to: Pop): number =>
+export const getRoundTripMs = (from: Place, to: Place): number =>
   Math.ceil(2 * getOneWayMs(from, to) + OBJECT_MS);
 
 /** Returns the margin for the network's delay: two round trips between the most distant POPs. In one POP it is 42 ms. */

@@ -2,6 +2,7 @@
  * The promises, stated in terms of what a client sends and receives. Each check takes one client's exchanges in order
  * of arrival, and describes the first violation that it finds.
  */
+import { getHintedPlace } from "../../../loadtest/bench/bill/places.ts";
 import {
   type Exchange,
   getAllowance,
@@ -127,7 +128,33 @@ function findFirstContention(setup: Setup, rule: Rule, exchanges: readonly Excha
   return holdsQuota ? findFirstExcess(setup, rule, exchanges, 0) : Number.POSITIVE_INFINITY;
 }
 
-/** A request for which no lease has to be revoked waits for one round trip. */
+/** If quota returns within this time, the owner waits for it instead of rejecting the request. */
+const QUOTA_WAIT_MS = 150;
+
+/** True if the request does not fit beside those that were allowed, or were undecided while it waited. */
+function isOverLimit(setup: Setup, exchanges: readonly Exchange[], exchange: Exchange): boolean {
+  const others = exchanges.filter(
+    (other) =>
+      other !== exchange &&
+      other.arrivedAt <= exchange.decidedAt &&
+      (other.isAllowed || other.decidedAt >= exchange.arrivedAt),
+  );
+  const counted = others
+    .map((other) => ({ ...other, arrivedAt: other.decidedAt }))
+    .sort((a, b) => a.arrivedAt - b.arrivedAt);
+  return setup.rules.some((rule) => getHeadroom(rule, [...counted, exchange], getMarginMs(setup)) < 0);
+}
+
+/** Before it rejects a request, a quiet isolate asks its hub whether the limit was raised. A job's hub can be far away. */
+function getHubWaitMs(setup: Setup, isolate: number): number {
+  const region = setup.api === "job" ? "enam" : REGIONS[getPop(setup, isolate).continent];
+  return getRoundTripMs(getPop(setup, isolate), getHintedPlace(region ?? "")) + HUB_POLL_MS;
+}
+
+const REGIONS: Readonly<Record<string, string>> = { EU: "weur", NA: "enam", AS: "apac" };
+const HUB_POLL_MS = 10;
+
+/** A request within its limit, for which no lease has to be revoked, waits for one round trip. */
 const checkOneRoundTrip: Check = (setup, exchanges) => {
   const contendedAt = Math.min(...setup.rules.map((rule) => findFirstContention(setup, rule, exchanges)));
   // An owner is created next to its first caller. With a local allowance, that can be any of the client's isolates.
@@ -146,7 +173,9 @@ const checkOneRoundTrip: Check = (setup, exchanges) => {
         other.decidedAt >= arrivedAt &&
         other.arrivedAt <= decidedAt,
     );
-    const maxMs = overlaps ? 2.25 * roundTripMs : roundTripMs;
+    const callMs = roundTripMs + (isOverLimit(setup, exchanges, exchange) ? QUOTA_WAIT_MS : 0);
+    const hubMs = exchange.isAllowed ? 0 : getHubWaitMs(setup, isolate);
+    const maxMs = (overlaps ? 2.25 * callMs : callMs) + hubMs;
     if (decidedAt - arrivedAt > maxMs && arrivedAt + maxMs < contendedAt)
       return `slow ${exchange.isAllowed ? "grant" : "rejection"}: ${describe(exchange)} waited ${decidedAt - arrivedAt} ms, and a round trip takes ${roundTripMs} ms`;
   }
