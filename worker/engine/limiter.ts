@@ -46,6 +46,7 @@ import { Outbox } from "./hub/outbox.ts";
 import { KeyLabels } from "./key-labels.ts";
 import { getCurrentPop, readLocation, UNKNOWN_POP } from "./location.ts";
 import { lacksLocation, reportLocationRules } from "./location-rules.ts";
+import { DeferredRequests } from "./owners/deferred-requests.ts";
 import { OwnerClient } from "./owners/owner-client.ts";
 import type { WaitUntilContext } from "./owners/wait-until.ts";
 import type { IsolateHooks, UsageRecorder } from "./plugin-hooks.ts";
@@ -133,6 +134,7 @@ export class Limiter implements RuleHost {
   #match: Matcher;
   readonly #enforce: boolean;
   readonly #owners: OwnerClient;
+  readonly #deferred: DeferredRequests;
   readonly #waitQueue: WaitQueue;
   readonly #hubConnection: HubConnection;
   readonly #degradedLog: DegradedLog;
@@ -219,6 +221,7 @@ export class Limiter implements RuleHost {
       (...args) => runner.emit((hooks) => hooks.onOwnerReply?.(...args)),
       (request) => this.#hubConnection.onLeaseRequest(request),
     );
+    this.#deferred = new DeferredRequests(this.clients, this.#owners);
     this.#waitQueue = new WaitQueue(env);
     this.#outbox = new Outbox(env, runner.channels);
     this.#hubConnection = new HubConnection(
@@ -279,7 +282,11 @@ export class Limiter implements RuleHost {
       return this.#afterDecision(createRefusal(set.refusedBy), set, requested, now, ctx);
     const outcome = this.#requests.decide(set, requested, now);
     this.keyLabels.remember(set, requested);
-    if (outcome.kind === "decided" && outcome.overLimitPart === undefined)
+    if (
+      outcome.kind === "decided" &&
+      outcome.overLimitPart === undefined &&
+      outcome.deferredPart === undefined
+    )
       return this.#afterDecision(outcome, set, requested, now, ctx);
     // The request waits, and `requested` is reused for the next one: copy it.
     const decided = this.#waitForDecision(outcome, set, requested.copy(), now, ctx, connection);
@@ -302,6 +309,10 @@ export class Limiter implements RuleHost {
       first.kind === "waiting" ? { ...first, keyAndCost: requested } : first;
     // A request keeps its slots while it waits under another rule. Otherwise it would alternate between the queues.
     const queueResults: WaitQueueResult[] = [];
+    const decideAgain = (now: EpochMs): Decision | WaitingRequest => {
+      const slotQuotas = queueResults.flatMap(({ slotQuota }) => slotQuota ?? []);
+      return this.#requests.decide(set, requested, now, slotQuotas);
+    };
     let queuedAt = since;
     for (;;) {
       while (outcome.kind === "waiting") {
@@ -316,6 +327,10 @@ export class Limiter implements RuleHost {
           await sleep(CATCH_UP_POLL_MS);
         outcome = this.#requests.resume(outcome, epochMs(Date.now()), Math.random());
       }
+      if (outcome.deferredPart !== undefined) {
+        outcome = await this.#deferred.retry(outcome, requested, since, ctx, decideAgain);
+        if (outcome.kind === "waiting") continue;
+      }
       if (outcome.overLimitPart === undefined) break;
       // Return what other rules had reserved before the request joins the queue.
       for (const client of outcome.due) this.#owners.flush(client, ctx);
@@ -326,13 +341,12 @@ export class Limiter implements RuleHost {
       queueResults.push(queueResult);
       // A full queue grants its slots just before `wait_max`, which would leave no time for the next queue.
       if (queueResult.slotQuota !== undefined) queuedAt = epochMs(Date.now());
-      const slotQuotas = queueResults.flatMap(({ slotQuota }) => slotQuota ?? []);
-      outcome = this.#requests.decide(set, requested, epochMs(Date.now()), slotQuotas);
+      outcome = decideAgain(epochMs(Date.now()));
     }
     for (const result of queueResults) result.settle(outcome);
     const now = epochMs(Date.now());
-    if (outcome.overLimitPart !== undefined && outcome.rule.usage)
-      this.meter?.count(requested, outcome.overLimitPart, false, now);
+    const unmetered = outcome.overLimitPart ?? outcome.deferredPart;
+    if (unmetered !== undefined && outcome.rule.usage) this.meter?.count(requested, unmetered, false, now);
     return this.#afterDecision(outcome, set, requested, now, ctx);
   }
 
