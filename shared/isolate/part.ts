@@ -51,6 +51,8 @@ export interface SettledPart {
   /** The record that holds the request's reservation. */
   readonly client?: Client;
   readonly reservation?: Reservation;
+  /** The time from which the request counts, if that is not the time of its decision. */
+  readonly chargedAt?: EpochMs | undefined;
   /** True if a rule that does not reject requests would have rejected this one. */
   readonly isDenied?: true;
   readonly cause?: FailureCause;

@@ -156,7 +156,7 @@ export class RequestDecider {
     if (waiter.state === "denied" && waiting.changeId !== latestChange?.id && change?.mode === undefined)
       return this.#evaluate(waiting, now);
     if (waiter.reservation !== undefined)
-      part.settled = { how: "owner", client, reservation: waiter.reservation };
+      part.settled = { how: "owner", client, reservation: waiter.reservation, chargedAt: waiter.chargedAt };
     else if (waiter.state !== "denied") {
       const denial = this.#applyOnFailure(waiting, part, sender.cause ?? "deadline", now);
       if (denial !== undefined) return denial;

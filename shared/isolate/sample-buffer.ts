@@ -15,7 +15,7 @@ export interface AuditSample {
   /** The key's tag. */
   readonly hi: number;
   readonly lo: number;
-  /** When it was decided. */
+  /** When it was decided, by the owner or else by the isolate. */
   readonly at: EpochMs;
   readonly cost: number;
   /**
@@ -71,7 +71,7 @@ export class SampleBuffer {
       ruleIndex: index,
       hi,
       lo,
-      at: now,
+      at: settled?.chargedAt ?? now,
       cost,
       outcome: isDenied ? "denied" : admitted,
       isOverridden: isBanned || change !== undefined || hasOwnLimit,

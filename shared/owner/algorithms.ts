@@ -261,26 +261,30 @@ export function refundUsageAt(
   if (!counts(chargedAt) || (refillsEvenly && now - chargedAt > getRefillMs())) return;
   const getDistance = ({ at, spanMs = durationMs(0) }: Spending): number =>
     Math.max(0, chargedAt - at, at - spanMs - chargedAt);
-  let remaining = refillsEvenly ? cost * quota.grid.lengthMs : cost;
-  for (const entry of slots.filter(({ at }) => counts(at)).sort((a, b) => getDistance(a) - getDistance(b))) {
-    if (remaining <= 0) return;
-    const rest = entry.cost > remaining ? [{ ...entry, cost: entry.cost - remaining }] : [];
-    slots.splice(slots.indexOf(entry), 1, ...rest);
-    remaining -= entry.cost;
-  }
+  const closest = slots.filter(({ at }) => counts(at)).sort((a, b) => getDistance(a) - getDistance(b));
+  removeCost(slots, closest, refillsEvenly ? cost * quota.grid.lengthMs : cost);
 }
 
 /**
- * Removes a charge from the log, as if it had never been made. If a refund has already taken its entry, older usage is
- * removed instead. Newer usage never is.
+ * Removes a charge from the log, as if it had never been made. In a window algorithm, that never takes newer usage. A
+ * bucket's charge can have several entries from `at` on, and the oldest go first, so that the rest count no earlier.
  */
 export function cancelUsage(slots: Spending[], { at, cost }: Spending, policy: RulePolicy): void {
-  let remaining = ALGORITHMS[policy.algorithm].refillsEvenly ? cost * policy.grid.lengthMs : cost;
-  for (let index = slots.length - 1; index >= 0 && remaining > 0; index -= 1) {
-    const entry = slots[index] as Spending;
-    if (entry.at - (entry.spanMs ?? 0) > at) continue;
-    if (entry.cost > remaining) slots[index] = { ...entry, cost: entry.cost - remaining };
-    else slots.splice(index, 1);
+  const { refillsEvenly } = ALGORITHMS[policy.algorithm];
+  if (at === NEVER || (refillsEvenly && at < getMergedUntil(slots))) return;
+  const candidates = refillsEvenly
+    ? slots.filter((entry) => entry.at >= at)
+    : slots.filter((entry) => entry.at - (entry.spanMs ?? 0) <= at).reverse();
+  removeCost(slots, candidates, refillsEvenly ? cost * policy.grid.lengthMs : cost);
+}
+
+/** Removes an amount from these entries of the log, in their order. */
+function removeCost(slots: Spending[], entries: readonly Spending[], amount: number): void {
+  let remaining = amount;
+  for (const entry of entries) {
+    if (remaining <= 0) return;
+    const rest = entry.cost > remaining ? [{ ...entry, cost: entry.cost - remaining }] : [];
+    slots.splice(slots.lastIndexOf(entry), 1, ...rest);
     remaining -= entry.cost;
   }
 }

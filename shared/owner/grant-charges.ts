@@ -39,15 +39,24 @@ export const getReservedCost = ({ kept, seq }: LeaseRequest, charges: readonly G
 export function chargeGrant(
   account: Account,
   record: LeaseRecord,
-  { granted: cost, open }: Pick<Grant, "granted" | "open">,
+  grant: Pick<Grant, "granted" | "open" | "entries">,
   now: EpochMs,
 ): void {
+  const { granted: cost, open, entries = [{ at: now, cost }] } = grant;
   if (cost === 0 || getLatestCharge(record) !== undefined) return;
-  // `chargeAccount` would forgive a grant that follows a reset within the same millisecond.
-  getAlgorithm(account.policy).add(account.slots, { at: now, cost }, getQuota(account), now);
-  noteLateUsage(account, { at: now, cost });
+  for (const entry of entries) {
+    // `chargeAccount` would forgive a grant that follows a reset within the same millisecond.
+    getAlgorithm(account.policy).add(account.slots, entry, getQuota(account), now);
+    noteLateUsage(account, entry);
+  }
   record.spent += cost;
-  const charge = { seq: record.seq, at: now, cost, refunded: 0, open: toReleasable(open, now) };
+  const charge = {
+    seq: record.seq,
+    at: entries[0]?.at ?? now,
+    cost,
+    refunded: 0,
+    open: toReleasable(open, now),
+  };
   record.charges = [...record.charges, charge];
 }
 

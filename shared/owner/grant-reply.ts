@@ -9,7 +9,7 @@ import { between, durationMs, earlier, later, NEVER } from "../time.ts";
 import type { Account } from "./account.ts";
 import { buildLimitStatus } from "./announcements.ts";
 import { type Grant, getLeaseBudget } from "./grant.ts";
-import { isChargedAtGrant } from "./grant-charges.ts";
+import { getLatestCharge } from "./grant-charges.ts";
 import {
   findEarliestFit,
   getLimitValue,
@@ -29,13 +29,14 @@ const LEASE_RETRY_DELAY: DurationMs = durationMs(3_000);
 export function buildGrantReply(
   account: Account,
   request: LeaseRequest,
-  { granted, retryMs }: Pick<Grant, "granted" | "retryMs">,
+  { granted, retryMs, entries }: Pick<Grant, "granted" | "retryMs" | "entries">,
   now: EpochMs,
   overLimitUntil: EpochMs = getOverLimitUntil(account, now),
 ): GrantReply {
   const { policy, leases, bannedUntil, override, change } = account;
   const quota = getQuota(account);
   const record = leases.all.get(request.source);
+  const charge = record && getLatestCharge(record);
   const unused = record?.unused ?? 0;
   const used = getUsedQuota(account, now, request.source);
   const isLeaseExhausted = request.refill && unused === 0 && quota.lease !== undefined;
@@ -61,7 +62,7 @@ export function buildGrantReply(
     seq: request.seq,
     ...buildLimitStatus(account, now, overLimitUntil),
     credit: request.spent + request.kept + granted + unused,
-    ...(granted > 0 && isChargedAtGrant(request) && { charged: true }),
+    ...(charge !== undefined && { chargedAt: (entries ?? [charge]).map(({ at }) => at) }),
     // The lease must not outlast the owner's record of it: a repeated grant may belong to a window that has
     // ended.
     creditMs: durationMs(Math.max(0, between(now, usableUntil))),

@@ -55,7 +55,7 @@ export interface GrantedCost extends Spending {
 export interface GrantCharge {
   /** The `seq` of its lease request. */
   readonly seq: number;
-  /** When it was charged, or NEVER if a reset has removed it from the log. */
+  /** The time from which its first request counts, or NEVER if a reset has removed it from the log. */
   readonly at: EpochMs;
   /** The part that is not known to be spent or released. */
   readonly cost: number;

@@ -39,7 +39,13 @@ export const OWNER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "a grant counts from before its request has arrived",
-    edits: [edit("owner/grant-charges.ts", "(account.slots, { at: now,", "(account.slots, { at: now - 300,")],
+    edits: [
+      edit(
+        "owner/grant-charges.ts",
+        "(account.slots, entry,",
+        "(account.slots, { ...entry, at: entry.at - 300 },",
+      ),
+    ],
     caughtBy: ["max-overshoot"],
     faults: [],
   },

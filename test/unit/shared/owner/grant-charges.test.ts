@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { RELEASE_TIMEOUT } from "../../../../shared/protocol/messages.ts";
-import { ago, B, MINUTE, TestOwner } from "../../support/test-owner.ts";
+import { ago, B, MINUTE, T0, TestOwner } from "../../support/test-owner.ts";
 
 describe.each([false, true])("a charged grant (the owner restarts: %s)", (restarts) => {
   describe.each(["sliding-window", "fixed-window", "token-bucket"] as const)("under a %s", (algorithm) => {
@@ -12,7 +12,7 @@ describe.each([false, true])("a charged grant (the owner restarts: %s)", (restar
         if (restarts) owner.restart();
         return reply;
       };
-      expect(send({ want: [2, 3, 5] })).toMatchObject({ credit: 10, charged: true });
+      expect(send({ want: [2, 3, 5] })).toMatchObject({ credit: 10, chargedAt: [T0] });
       return { owner, send };
     }
 
