@@ -10,19 +10,19 @@ export const CI_FILES = [
   "test/{unit,virtual}/**/*-releases.{test,*.test}.ts",
   // Tests of the tools that measure and check the limiter.
   "test/unit/loadtest/**",
-  // The simulator's stored worlds.
-  "test/unit/shared/scenarios/regression-seeds.test.ts",
-  // These take several CPU seconds each, for whole projects, large logs or days of traffic.
-  "test/unit/cli/check/applied-rules.test.ts",
-  "test/unit/cli/check/cost.benchmark.test.ts",
+  // Long simulations, including the stored worlds.
+  "test/unit/shared/scenarios/{regression-seeds,client-regressions,client-flood,owner-load,clients.*,*.latency}.test.ts",
+  // The CLI on whole projects and logs.
+  "test/unit/cli/check/{applied-rules,check.agreement,command.*,cost.benchmark}.test.ts",
   "test/unit/cli/{convert,ids,probe}/command.test.ts",
   "test/unit/cli/init/command.*.test.ts",
   "test/unit/cli/source/rules-in-code.test.ts",
-  "test/unit/cli/traffic/logs/read.test.ts",
-  "test/unit/cli/traffic/propose/{proposer,suspicion}.test.ts",
-  "test/unit/plugins/metrics/hub-history.test.ts",
+  "test/unit/cli/traffic/{logs/read*,propose/proposer*,propose/suspicion,replay/command}.test.ts",
+  // Tables and storage at their maximum size.
+  "test/unit/coordinator/list-store.test.ts",
+  "test/unit/plugins/metrics/{hub-history,logic/limited-client-set}.test.ts",
   "test/unit/plugins/usage/collector.test.ts",
-  "test/unit/shared/scenarios/{client-flood,owner-load}.test.ts",
+  "test/unit/shared/isolate/{fair-claims,waiter-limit}.test.ts",
 ];
 
 /** Only the release check, `.ci/before-release`, runs these files. */
