@@ -43,6 +43,17 @@ describe("over = wait", () => {
     expect(owner.accounts.nextWakeAt).not.toBe(NEVER);
   });
 
+  it("leaves no debt if a slot is settled after its quota was granted again", () => {
+    const owner = new TestOwner({ limit: 1, carries: true });
+    const [first, second] = ["1".repeat(16), "2".repeat(16)];
+    const times = { waitedMs: durationMs(0), waitMs: durationMs(0), holdMs: durationMs(2 * MINUTE) };
+    const acquire = { kind: "acquire", cost: 1, countsFromGrant: true, ...times } as const;
+    owner.result({ ...acquire, ticket: first });
+    expect(owner.result({ ...acquire, ticket: second }, MINUTE).turn?.state).toBe("held");
+    owner.result({ kind: "settle", ticket: second }, MINUTE);
+    expect(owner.result({ kind: "settle", ticket: first }, MINUTE).count).toBe(1);
+  });
+
   it("is required for wait_max, and the rule check warns otherwise", () => {
     const found = read({}).rules.flatMap((rule) => findOverLimitWarnings(rule, { wait_max: "5s" }));
     expect(found).toMatchObject([{ kind: "without-effect", at: ["wait_max"] }]);
