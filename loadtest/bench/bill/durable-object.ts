@@ -40,6 +40,7 @@ interface Incarnation extends Actor {
 export interface Delivery {
   /** Extra time on the way to the object. */
   readonly delayMs?: number | undefined;
+  readonly replyDelayMs?: number | undefined;
   readonly signal?: AbortSignal | undefined;
 }
 
@@ -161,7 +162,7 @@ export class VirtualObject implements Actor {
   send(
     onArrival: () => void,
     handle: (instance: Instance) => unknown,
-    { delayMs = 0, signal }: Delivery = {},
+    { delayMs = 0, replyDelayMs = 0, signal }: Delivery = {},
   ): Promise<unknown> {
     const { clock } = this.#host;
     const caller = clock.current;
@@ -181,7 +182,7 @@ export class VirtualObject implements Actor {
         void clock.at(clock.now + oneWayMs + delayMs, this, () => {
           onArrival();
           this.#enqueue(caller, handle, (result) =>
-            clock.at(clock.now + oneWayMs, caller, () => settle(result)),
+            clock.at(clock.now + oneWayMs + replyDelayMs, caller, () => settle(result)),
           );
         });
       if (caller.parent instanceof VirtualObject) caller.parent.passOutputGate(depart);

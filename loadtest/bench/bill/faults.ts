@@ -5,6 +5,8 @@ import type { ObjectHost, VirtualObject } from "./durable-object.ts";
 export interface Fault {
   /** Extra time on the way. A message with an infinite delay is lost without an error. */
   readonly delayMs?: number;
+  /** Extra time on the way back. */
+  readonly replyDelayMs?: number;
   /** The call fails without reaching the object. For a frame, its WebSocket closes. */
   readonly error?: Error;
   /** The call fails after the object has handled it. */

@@ -183,7 +183,7 @@ export class Platform implements ObjectHost {
     ): Promise<unknown> => {
       requireActor(creator, this);
       const object = this.#getObject(name, locationHint);
-      const { error, delayMs, losesReply } =
+      const { error, delayMs, replyDelayMs, losesReply } =
         faults?.onMessage(creator, object, method ?? "connect", args) ?? {};
       const count = (): void => {
         const { counts } = object;
@@ -195,7 +195,7 @@ export class Platform implements ObjectHost {
       };
       if (error !== undefined)
         return new Promise((_, reject) => clock.setTimeout(() => reject(error), 1 + (delayMs ?? 0)));
-      const reply = object.send(count, handle, { delayMs, signal });
+      const reply = object.send(count, handle, { delayMs, replyDelayMs, signal });
       return losesReply ? reply.then(() => Promise.reject(createConnectionError())) : reply;
     };
     const fetch = (url: string, { method = "GET", headers = {}, body, signal }: FetchOptions = {}) => {

@@ -24,6 +24,10 @@ export class Invocation implements Actor {
     this.#clock = clock;
   }
 
+  get hasResponded(): boolean {
+    return this.#cancellation !== undefined;
+  }
+
   get hasPendingWork(): boolean {
     return this.#pendingWork > 0;
   }
@@ -53,7 +57,7 @@ export class Invocation implements Actor {
 
   /** Waits for the promise callbacks that are due, because they may add work. */
   #endIfIdle(): void {
-    if (this.#cancellation === undefined || this.hasPendingWork) return;
+    if (!this.hasResponded || this.hasPendingWork) return;
     this.#clock.at(this.#clock.now, this, () => this.hasPendingWork || this.end());
   }
 }

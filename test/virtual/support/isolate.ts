@@ -2,6 +2,7 @@
 import type { Actor } from "../../../loadtest/bench/bill/clock.ts";
 import type { Pop } from "../../../loadtest/bench/bill/places.ts";
 import type { Platform } from "../../../loadtest/bench/bill/platform.ts";
+import type { KeyOwnerMethods, RegionHubMethods } from "../../../platform/object-methods.ts";
 import type { Driver } from "./driver.ts";
 import { Invocation } from "./invocation.ts";
 import type { Package } from "./package.ts";
@@ -23,11 +24,18 @@ export interface LoadedWorker<W> {
 type Handler = { fetch(request: Request, env: object, ctx: ExecutionContext): Response | Promise<Response> };
 type Methods = Record<string, (...args: unknown[]) => unknown>;
 
+type Stub<T> = {
+  readonly [Name in keyof T]: T[Name] extends (...args: infer Args) => infer Result
+    ? (...args: Args) => Promise<Awaited<Result>>
+    : never;
+};
+
 export class Isolate<W = unknown> implements Actor {
   readonly place: Pop;
   /** What the Worker's function returned. Use it inside `run`. */
   readonly worker: W;
   readonly env: Readonly<Record<string, unknown>>;
+  readonly onecount: Package;
   hasEnded = false;
   /** The invocations that ended before their `waitUntil` work did. */
   cancelledInvocations = 0;
@@ -43,6 +51,7 @@ export class Isolate<W = unknown> implements Actor {
     this.place = place;
     this.worker = worker;
     this.env = env;
+    this.onecount = onecount;
     this.#platform = platform;
     this.#driver = driver;
     this.limiter = this.#forwardMethods((name, args) =>
@@ -70,6 +79,24 @@ export class Isolate<W = unknown> implements Actor {
         invocation.finishResponse();
       }
     });
+  }
+
+  /** Calls the methods of a Durable Object directly. */
+  object<T = KeyOwnerMethods & RegionHubMethods>(name: string): Stub<T> {
+    return this.#forwardMethods((method, args) =>
+      this.#platform.env.KEY_OWNER.getByName(name)[method]?.(...args),
+    );
+  }
+
+  /** Waits until the open invocations have ended, and returns how many milliseconds that took. */
+  async drain(): Promise<number> {
+    const { clock } = this.#platform;
+    const since = clock.now;
+    const ends = [...this.#invocations].map(
+      (invocation) => new Promise<void>((resolve) => invocation.onEnd(resolve)),
+    );
+    await this.#driver.wait(Promise.all(ends), "drain()");
+    return clock.now - since;
   }
 
   /** Creates a request as it arrives in this POP. The URL may be a path. */
@@ -112,6 +139,11 @@ export class Isolate<W = unknown> implements Actor {
   /** Ends the isolate without warning. Its open requests fail. */
   evict(): void {
     this.hasEnded = true;
+    this.cancelInvocations();
+  }
+
+  /** Ends all invocations as the CPU limit does: no `finally` runs, and the isolate keeps its state. */
+  cancelInvocations(): void {
     for (const invocation of this.#invocations) invocation.end();
   }
 
@@ -131,7 +163,8 @@ export class Isolate<W = unknown> implements Actor {
       invocation.onEnd(() => {
         this.#invocations.delete(invocation);
         if (invocation.hasPendingWork) this.cancelledInvocations += 1;
-        if (this.hasEnded) reject(new Error("The isolate was evicted"));
+        if (!invocation.hasResponded)
+          reject(new Error(this.hasEnded ? "The isolate was evicted" : "The invocation was cancelled"));
       });
       clock.at(clock.now, invocation, () => handle(invocation, ctx, reject).then(resolve, reject));
     });

@@ -22,6 +22,8 @@ interface Entries {
   dashboard: typeof import("../../../plugins/dashboard/index.ts");
   client: typeof import("../../../client/index.ts");
   worker: typeof import("../../../worker/index.ts");
+  /** Only in this repository's source. */
+  internals: typeof import("./internals.ts");
   /** The exports of `Code.program`. */
   program: Readonly<Record<string, unknown>>;
 }
@@ -79,7 +81,7 @@ const replaceConstants = (constants: Readonly<Record<string, number>>): Plugin =
 });
 
 function buildEntryModule(source: string): string {
-  const loaders = Object.entries(ENTRIES)
+  const loaders = Object.entries({ ...ENTRIES, internals: "test/virtual/support/internals.ts" })
     .filter(([name, file]) => name !== "testing" && existsSync(join(source, file)))
     .map(([name, file]) => `"${name}": () => require("./${file}")`);
   return `const entries = { ${loaders.join(", ")}, program: () => require("onecount:program") };

@@ -1,0 +1,174 @@
+/**
+ * Scenarios that run in workerd and on the virtual platform with the same expectations, so that the two cannot drift
+ * apart. Each waits only for events.
+ */
+import { expect } from "vitest";
+import type { Env } from "../../platform/env.ts";
+import { encodeReport, getAuditorName } from "../../plugins/accuracy/logic/report.ts";
+import { toEpochHour } from "../../plugins/usage/logic/parts.ts";
+import type { createLimiter, RuleDefinition } from "../../presets/library.ts";
+import { encodeAnnouncements } from "../../shared/protocol/announcements.ts";
+import { durationMs, epochMs } from "../../shared/time.ts";
+import { connect, decodeFeedFrame } from "./black-box.ts";
+
+export interface Runtime {
+  readonly createLimiter: typeof createLimiter;
+  readonly env: Pick<Env, "KEY_OWNER" | "REGION_HUB" | "KEY_SECRET">;
+  now(): number;
+  /** Resets an object, as `ctx.abort()` does. */
+  reset(binding: "KEY_OWNER" | "REGION_HUB", name: string): Promise<void>;
+}
+
+interface OwnerCall {
+  readonly owner: string;
+  readonly reply: Promise<unknown>;
+}
+
+/** Creates a limiter with its own state, and the rule `api`. `nextCommand` resolves once an owner has a command. */
+function startLimiter({ createLimiter, env }: Runtime, fields: object) {
+  let onCommand = (_call: OwnerCall): void => {};
+  const getByName = (owner: string) => {
+    const stub = env.KEY_OWNER.getByName(owner);
+    return {
+      ask: (frame: Uint8Array) => stub.ask(frame),
+      command(frame: Uint8Array) {
+        const reply = Promise.resolve(stub.command(frame));
+        const notify = onCommand;
+        // The calls of one stub arrive in order.
+        stub.inspect().then(
+          () => notify({ owner, reply }),
+          () => {},
+        );
+        return reply;
+      },
+    };
+  };
+  // In workerd, a busy machine would exceed the default deadline.
+  const api = {
+    limit: 1,
+    window: "1h",
+    threshold: 1,
+    lease: 0,
+    deadline: "10s",
+    ...fields,
+  } as RuleDefinition;
+  const bindings = { ...env, KEY_OWNER: { getByName } };
+  const nextCommand = () => new Promise<OwnerCall>((resolve) => (onCommand = resolve));
+  return { limiter: createLimiter({ rules: { api }, env: bindings }), bindings, nextCommand };
+}
+
+const getError = (call: PromiseLike<unknown>): PromiseLike<unknown> =>
+  call.then(
+    () => undefined,
+    (error) => error,
+  );
+
+export const SCENARIOS: Readonly<Record<string, (runtime: Runtime) => Promise<void>>> = {
+  async "concurrent calls of two limiters share one counter, which survives a reset and serves a higher plan"(
+    runtime,
+  ) {
+    const rule = { limit: 3, limits: { by: "code", pro: 5 } };
+    const [first, second] = [startLimiter(runtime, rule), startLimiter(runtime, rule)];
+    const results = await Promise.all(
+      [first, second, first, second, first].map(({ limiter }) => limiter.limit("api", "ann")),
+    );
+    expect(results.filter(({ success }) => success)).toHaveLength(3);
+    const [{ owner }] = await Promise.all([first.nextCommand(), first.limiter.peek("api", "ann")]);
+    await runtime.reset("KEY_OWNER", owner);
+    const { limiter } = startLimiter(runtime, rule);
+    expect(await limiter.limit("api", "ann", { plan: "pro" })).toMatchObject({ success: true, remaining: 1 });
+  },
+
+  async "a queued request is served once a reservation is canceled"(runtime) {
+    const { limiter, bindings, nextCommand } = startLimiter(runtime, {
+      limit: 1,
+      algorithm: "token-bucket",
+      over: "wait",
+      wait_max: "25s",
+    });
+    const app = limiter.protect(() => new Response("ok"), "api", { key: () => "ann" });
+    const reservation = await limiter.reserve("api", "ann");
+    const queued = nextCommand();
+    const response = app.fetch(new Request("https://site.example/"), bindings, { waitUntil() {} } as never);
+    await queued;
+    await reservation.cancel();
+    expect(await (await response).text()).toBe("ok");
+  },
+
+  async "a reset fails a pending call with durableObjectReset"(runtime) {
+    const { limiter, nextCommand } = startLimiter(runtime, { limit: 1 });
+    const reservation = await limiter.reserve("api", "ann");
+    const queued = nextCommand();
+    const waiting = getError(limiter.reserve("api", "ann", { wait: "25s" }));
+    const { owner, reply } = await queued;
+    await runtime.reset("KEY_OWNER", owner);
+    const error = await getError(reply);
+    expect(error).toHaveProperty("durableObjectReset", true);
+    expect(error).not.toHaveProperty("retryable");
+    await reservation.cancel();
+    await waiting;
+  },
+
+  async "an error that an object throws arrives as remote"({ env }) {
+    const error = await getError(env.REGION_HUB.getByName("agreement").listEntries(undefined as never));
+    expect(error).toMatchObject({ name: "TypeError", remote: true });
+  },
+
+  async "a hub's socket delivers frames in order, and closes with the hub's code or at a reset"({
+    env,
+    reset,
+  }) {
+    const hub = env.REGION_HUB.getByName("agreement-sockets");
+    const open = async () => {
+      const { socket, next } = await connect(hub, "/watch?schema=3", decodeFeedFrame);
+      return {
+        socket,
+        next,
+        closed: new Promise((resolve) => socket.addEventListener("close", ({ code }) => resolve(code))),
+      };
+    };
+    const [first, second] = [await open(), await open()];
+    const claim = { key: "a".repeat(32), ruleVersion: "0".repeat(16), epoch: 1, version: 1, recall: [] };
+    await hub.announce(encodeAnnouncements([{ ...claim, claimedMs: durationMs(600_000) }]));
+    expect([await first.next(), await first.next()]).toMatchObject([
+      { news: [] },
+      { news: [{ key: claim.key }] },
+    ]);
+    first.socket.send("invalid");
+    expect(await first.closed).toBe(1008);
+    await reset("REGION_HUB", "agreement-sockets");
+    expect(await second.closed).toBe(1006);
+  },
+
+  async "a collector's tables survive a reset, and count repeated usage once"({ env, now, reset }) {
+    const name = "usage:a:agreement";
+    const hour = toEpochHour(epochMs(now()));
+    for (const seq of [1, 1, 2]) {
+      await env.KEY_OWNER.getByName(name).used(
+        JSON.stringify([{ source: "a", seq, hour, rows: [["0a", 7, 1]] }]),
+      );
+      await reset("KEY_OWNER", name);
+    }
+    const rows = await env.KEY_OWNER.getByName(name).usage({ from: hour, to: hour + 1, by: "hour" });
+    expect(rows).toEqual([["0a", hour, 14, 2, null]]);
+  },
+
+  async "an auditor's rows survive a reset"({ env, reset }) {
+    const grid = { lengthMs: durationMs(60_000), offsetMs: durationMs(0) };
+    const rule = {
+      version: "a".repeat(16),
+      name: "api",
+      algorithm: "fixed-window",
+      limit: 9,
+      threshold: 4,
+      grid,
+    } as const;
+    const name = getAuditorName(rule.version);
+    expect(await env.KEY_OWNER.getByName(name).accuracy()).toBeNull();
+    await env.KEY_OWNER.getByName(name).observe(
+      encodeReport({ source: "a", seq: 1, rule, stepMs: durationMs(1_000), windows: [] }),
+    );
+    await reset("KEY_OWNER", name);
+    expect(await env.KEY_OWNER.getByName(name).accuracy()).toMatchObject({ rule: "api", admitted: 0 });
+  },
+};
