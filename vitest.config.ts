@@ -23,31 +23,20 @@ const skippedFilesReporter = {
 /**
  * Each of these files runs in a fresh isolate. The other workerd files share isolates. A file belongs here if:
  * - it tests something that an isolate does only once, such as logging a warning;
- * - it needs a hub that has received no announcements;
- * - it uses fake timers, which would also capture the timers of Durable Objects that earlier files left running.
+ * - it needs a hub that has received no announcements.
  */
 const FIRST_IN_ISOLATE = [
-  "test/workerd/accuracy.test.ts",
-  "test/workerd/admin-token.brute-force.test.ts",
   "test/workerd/bad-config.test.ts",
   "test/workerd/calendar-windows.test.ts",
-  "test/workerd/cancelled-requests.test.ts",
   "test/workerd/client-identity.test.ts",
   "test/workerd/free-plan.test.ts",
-  "test/workerd/hub-connection.test.ts",
   "test/workerd/jurisdiction.test.ts",
-  "test/workerd/key-owner.late-announcements.test.ts",
   "test/workerd/location.test.ts",
   "test/workerd/logs.test.ts",
-  "test/workerd/object-calls.test.ts",
   "test/workerd/plugins.test.ts",
   "test/workerd/proxy-worker.test.ts",
-  "test/workerd/region-hub.reports.test.ts",
   "test/workerd/region-hub.test.ts",
   "test/workerd/schema-versions.test.ts",
-  "test/workerd/usage-invoices.test.ts",
-  "test/workerd/usage-relay.test.ts",
-  "test/workerd/usage.test.ts",
 ];
 const inWorkerd = {
   globalSetup: ["test/workerd/setup.ts"],

@@ -248,16 +248,6 @@ describe("customerOf", () => {
   });
 });
 
-it("without timeoutMs, a slow keyOf or skip is awaited, as programs written for 3700643 expect", async () => {
-  const slowly = <T>(value: T) => scheduler.wait(1_100).then(() => value);
-  const statusWith = async (options: Options) => {
-    const app = withRateLimit(() => new Response(null), { rules: [createRule({ limit: 0 })], ...options });
-    return (await freshApp((request, env, ctx) => app.fetch(request as never, env, ctx)).fetch()).status;
-  };
-  const statuses = [statusWith({ skip: () => slowly(true) }), statusWith({ keyOf: () => slowly(REFUSE) })];
-  expect(await Promise.all(statuses)).toEqual([200, 403]);
-});
-
 it("an invalid timeoutMs is logged with the valid range", async () => {
   const getProblems = captureProblems();
   await createApp({ timeoutMs: "1s" as never }).fetch();

@@ -10,18 +10,13 @@ import {
   parseReceipt,
   type Report,
 } from "../../plugins/metrics/logic/report.ts";
-import { REPORT_INTERVAL_MAX } from "../../plugins/metrics/logic/reporter.ts";
 import { encodeSpreadSamples } from "../../shared/hub/spread/samples.ts";
-import { QUIET_REQUESTS } from "../../shared/hub/watch-schedule.ts";
 import { parseTag } from "../../shared/keys/key.ts";
-import { HIGH_LOAD_PER_SECOND } from "../../shared/owner/load.ts";
 import { encodeAnnouncements } from "../../shared/protocol/announcements.ts";
 import type { LiveMessage } from "../../shared/protocol/dashboard-stream.ts";
 import { SCHEMA } from "../../shared/protocol/schema.ts";
 import { durationMs, epochMs, NEVER } from "../../shared/time.ts";
-import { awaitWithFakeClock } from "./advance-clock.ts";
 import { connect, decodeFeedFrame } from "./black-box.ts";
-import { createRule, freshWorker } from "./fresh-worker.ts";
 import { buildReport, RULE } from "./reports.ts";
 
 const HASH = "00112233445566778899aabbccddeeff";
@@ -110,85 +105,6 @@ describe("a hub", () => {
   it("rejects a malformed report with an error in schema 1, which every release can read", async () => {
     const reply = decodeReceipt(await createHub().report(new Uint8Array([1, 2, 3])));
     expect(reply).toEqual({ ok: true, schema: 1, value: { error: "malformed", speaks: SCHEMA } });
-  });
-});
-
-describe("an isolate", () => {
-  it("reports all its counters to its hub, including that an owner was under high load", async () => {
-    // An owner counts lease requests per second. The fake clock keeps them all in the same second.
-    vi.useFakeTimers({ toFake: ["Date", "setTimeout", "clearTimeout"], now: 1_900_000_000_000 });
-    const rule = createRule({ match: { path: "/api" }, limit: 1_000, threshold: 1 });
-    const worker = await freshWorker({ RULES: [rule] });
-    await worker.fetch("/");
-    for (let sent = 0; sent <= HIGH_LOAD_PER_SECOND; sent += 1) await worker.fetch("/api");
-    // A request without a location is reported to this hub.
-    const hub = env.REGION_HUB.getByName("enam");
-    await vi.advanceTimersByTimeAsync(REPORT_INTERVAL_MAX);
-    await vi.waitUntil(async () => (await hub.metrics()).unlimited > 0);
-    const { unlimited, busy, asks, rules, pops } = await hub.metrics();
-    const sum = (numbers: readonly number[] = []) => numbers.reduce((total, value) => total + value, 0);
-    const decided = HIGH_LOAD_PER_SECOND + 1;
-    // One additional lease request reports that the last grant is spent.
-    expect([unlimited, busy, sum(asks), sum(rules[0]?.counts)]).toEqual([1, 1, decided + 1, decided]);
-    // The client table has one entry, and capacity for more.
-    expect(pops).toEqual([
-      { pop: "local", isolates: 1, watchAgeMs: 0, entries: 1, capacity: expect.any(Number) },
-    ]);
-    expect(pops[0]?.capacity).toBeGreaterThan(1);
-    await vi.advanceTimersByTimeAsync(REPORT_INTERVAL_MAX);
-    await awaitWithFakeClock(worker.settle());
-  });
-
-  it("keeps one hub for requests from different continents, so that no request is counted twice", async () => {
-    vi.useFakeTimers({ toFake: ["Date", "setTimeout", "clearTimeout"], now: 1_900_000_000_000 });
-    const hubs = new Map<string, Hub>();
-    const REGION_HUB = {
-      getByName: (name: string) => {
-        const hub = env.REGION_HUB.getByName(`stays-${name}`);
-        hubs.set(name, hub);
-        return {
-          fetch: (url: string, init: RequestInit) => hub.fetch(url, init),
-          report: (frame: Uint8Array) => hub.report(frame),
-        };
-      },
-    };
-    const worker = await freshWorker({ RULES: [createRule({ match: { path: "/api" } })], REGION_HUB });
-    const continents = ["EU", "OC", "EU"] as const;
-    for (const continent of continents) {
-      // After fewer requests, an isolate with little traffic would not reconnect.
-      for (let sent = 0; sent < QUIET_REQUESTS; sent += 1) await worker.fetch("/", { cf: { continent } });
-      // Let the connection open before the clock advances.
-      await new Promise((resolve) => setImmediate(resolve));
-      await vi.advanceTimersByTimeAsync(REPORT_INTERVAL_MAX);
-      await awaitWithFakeClock(worker.settle());
-    }
-    const counted = await Promise.all(
-      Array.from(hubs.values(), async (hub) => (await hub.metrics()).unlimited),
-    );
-    expect(counted).toEqual([continents.length * QUIET_REQUESTS]);
-  });
-});
-
-describe("an isolate without a hub connection", () => {
-  it("reports to one hub for requests from different continents, so that no request is counted twice", async () => {
-    vi.useFakeTimers({ toFake: ["Date", "setTimeout", "clearTimeout"], now: 1_900_000_000_000 });
-    const reportedTo: string[] = [];
-    const REGION_HUB = {
-      getByName: (name: string) => ({
-        fetch: () => Promise.reject(new Error("no connection")),
-        report: (frame: Uint8Array) => {
-          reportedTo.push(name);
-          return env.REGION_HUB.getByName(`one-${name}`).report(frame);
-        },
-      }),
-    };
-    const worker = await freshWorker({ RULES: [createRule()], REGION_HUB });
-    for (const continent of ["OC", "AF", "SA"] as const) {
-      await worker.fetch("/", { cf: { continent } });
-      await vi.advanceTimersByTimeAsync(REPORT_INTERVAL_MAX);
-    }
-    await awaitWithFakeClock(worker.settle());
-    expect([reportedTo.length > 1, new Set(reportedTo)]).toEqual([true, new Set(["oc"])]);
   });
 });
 

@@ -105,10 +105,10 @@ describe.each([
       createBan(1, 1, HOUR),
       createBan(2, 1, HOUR),
       createBan(3, 1, HOUR, false),
-      createBan(4, 1, 50),
+      createBan(4, 1, HOUR / 2),
     );
     await announce(createBan(2, 2, 0));
-    await new Promise((resolve) => setTimeout(resolve, 50));
+    vi.setSystemTime(Date.now() + HOUR / 2);
     await evictDurableObject(hub);
     const newcomer = await subscribe(hub);
     const frame = await newcomer.next();

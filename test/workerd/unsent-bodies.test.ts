@@ -100,21 +100,3 @@ it("releases the slot of a client that disconnected before the handler started",
   await hasStarted;
   expect((await app.fetch()).status).toBe(200);
 });
-
-it("does not run the handler for a client that disconnected while it was queued for a slot", async () => {
-  const paths: string[] = [];
-  const handler = (request: Request): Response => {
-    paths.push(new URL(request.url).pathname);
-    return respond(request);
-  };
-  const app = freshApp(getFetch(withRateLimit(handler, ONE_SLOT)));
-  const reader = (await app.fetch("/endless")).body?.getReader();
-  const client = new AbortController();
-  const abandoned = app.fetch("/abandoned", { signal: client.signal });
-  // Only a wait of more than a second counts as queued.
-  await scheduler.wait(1_100);
-  client.abort();
-  await reader?.cancel();
-  await abandoned;
-  expect([(await app.fetch("/next")).status, paths]).toEqual([200, ["/endless", "/next"]]);
-});

@@ -1,4 +1,4 @@
-/** Patches Vitest, so that calls to Durable Objects are faster and polling tolerates a slow machine. */
+/** Patches Vitest, so that calls to Durable Objects are faster, polling tolerates a slow machine, and timers stay real. */
 import { vi } from "vitest";
 
 interface Runner {
@@ -28,9 +28,26 @@ function extendPollTimeouts(): void {
   vi.waitUntil = (callback, options) => waitUntil(callback, withTimeout(options));
 }
 
+/**
+ * Tests and Durable Objects share an isolate, and therefore `setTimeout`. A fake timer of an object would fire in the
+ * test's context, where it fails with "Cannot perform I/O on behalf of a different Durable Object". Objects also
+ * hibernate in real time, however far a fake clock has advanced.
+ */
+function refuseFakeTimers(): void {
+  const { useFakeTimers } = vi;
+  vi.useFakeTimers = (options) => {
+    if (options?.toFake?.join() !== "Date")
+      throw new Error(
+        'In workerd, only { toFake: ["Date"] } is safe. A test of timers belongs in test/virtual.',
+      );
+    return useFakeTimers(options);
+  };
+}
+
 // Vitest runs this before each file, and files share an isolate.
 if (!Reflect.has(globalThis, "isPatched")) {
   Reflect.set(globalThis, "isPatched", true);
   importWorkerOnce(Reflect.get(globalThis, "__vitest_mocker__").moduleRunner);
   extendPollTimeouts();
+  refuseFakeTimers();
 }
