@@ -2,8 +2,8 @@
  * One Durable Object in virtual time. It is billed as awake while an event, a timer or an outgoing call is pending. Its
  * instance is dropped after ten idle seconds, as on Cloudflare, but its storage and its WebSockets remain.
  */
-import type { Actor, Clock } from "./clock.ts";
-import type { Faults } from "./faults.ts";
+import type { Actor } from "./clock.ts";
+import type { Host } from "./faults.ts";
 import { getRole, type Meter, type Role } from "./meter.ts";
 import { getOneWayMs, type Place } from "./places.ts";
 import { Connection, type ServerSocket } from "./socket.ts";
@@ -23,12 +23,9 @@ const ALARM_RETRIES = 6;
 export type Instance = Readonly<Record<string, ((...args: unknown[]) => unknown) | undefined>>;
 export type ObjectClass = new (ctx: never, env: object) => object;
 
-export interface ObjectHost {
-  readonly clock: Clock;
+export interface ObjectHost extends Host {
   readonly meter: Meter;
-  readonly faults: Faults | undefined;
   createInstance(ctx: object): Instance;
-  onError(error: unknown): void;
 }
 
 /** The actor of an object's code until the next reset, which therefore stops its timers and calls. */

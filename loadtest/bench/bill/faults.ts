@@ -1,6 +1,5 @@
 /** What can go wrong between an actor and a Durable Object. */
-import type { Actor } from "./clock.ts";
-import type { ObjectHost, VirtualObject } from "./durable-object.ts";
+import type { Actor, Clock } from "./clock.ts";
 
 export interface Fault {
   /** Extra time on the way. A message with an infinite delay is lost without an error. */
@@ -18,16 +17,23 @@ export interface Faults {
    * Returns what happens to one message.
    * @param method the called method. A WebSocket has `connect`, `frame-in` (to the object) and `frame-out`.
    */
-  onMessage(peer: Actor, object: VirtualObject, method: string, args: readonly unknown[]): Fault | undefined;
+  onMessage(peer: Actor, object: Actor, method: string, args: readonly unknown[]): Fault | undefined;
   /** Returns the events per second that the object can handle, if they are limited. */
-  getCapacity(object: VirtualObject): number | undefined;
+  getCapacity(object: Actor): number | undefined;
+}
+
+/** The part of the platform that carries messages. */
+export interface Host {
+  readonly clock: Clock;
+  readonly faults: Faults | undefined;
+  onError(error: unknown): void;
 }
 
 export const createConnectionError = (): Error =>
   Object.assign(new Error("Network connection lost."), { retryable: true });
 
 /** Throws if a stub or a socket of `owner` is used by another actor. The error is reported even if it is caught. */
-export function requireActor(owner: Actor, { clock, onError }: ObjectHost): void {
+export function requireActor(owner: Actor, { clock, onError }: Host): void {
   if (clock.current === owner) return;
   const error = new Error("Cannot perform I/O on behalf of a different request.");
   onError(error);

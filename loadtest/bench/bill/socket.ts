@@ -1,7 +1,6 @@
 /** A hibernatable WebSocket between an actor and a Durable Object. Frames arrive in order, and none follows a lost one. */
 import type { Actor } from "./clock.ts";
-import type { Instance, ObjectHost, VirtualObject } from "./durable-object.ts";
-import { requireActor } from "./faults.ts";
+import { type Host, requireActor } from "./faults.ts";
 import { getOneWayMs } from "./places.ts";
 import { copy } from "./storage.ts";
 
@@ -9,6 +8,24 @@ const ABNORMAL_CLOSURE = 1006;
 
 type Frame = string | Uint8Array;
 type Listener = (event: object) => void;
+
+interface SocketHandlers {
+  webSocketMessage?(socket: ServerSocket, data: unknown): unknown;
+  webSocketClose?(socket: ServerSocket, code: number): unknown;
+}
+
+/** What a connection needs of its Durable Object. */
+interface SocketServer extends Actor {
+  readonly tagsByConnection: Map<Connection, readonly string[]>;
+  readonly counts: { messages: number };
+  readonly replyTime: number;
+  passOutputGate(send: () => void): void;
+  send(
+    onArrival: () => void,
+    handle: (instance: SocketHandlers) => unknown,
+    delivery: { delayMs: number },
+  ): Promise<unknown>;
+}
 
 export interface ServerSocket {
   readonly connection: Connection;
@@ -23,8 +40,8 @@ const toEventData = (frame: Frame): unknown =>
 
 export class Connection {
   readonly #peer: Actor;
-  readonly #object: VirtualObject;
-  readonly #host: ObjectHost;
+  readonly #object: SocketServer;
+  readonly #host: Host;
   readonly #oneWayMs: number;
   readonly #listeners: (readonly [type: string, listener: Listener])[] = [];
   /** The events that wait for the client's `accept()`. */
@@ -35,7 +52,7 @@ export class Connection {
   #lastArrival = 0;
   #lastDeparture = 0;
 
-  constructor(peer: Actor, object: VirtualObject, host: ObjectHost) {
+  constructor(peer: Actor, object: SocketServer, host: Host) {
     this.#peer = peer;
     this.#object = object;
     this.#host = host;
@@ -125,11 +142,11 @@ export class Connection {
     );
   }
 
-  #sendToObject(delayMs: number, onArrival: () => void, handle: (instance: Instance) => unknown): void {
+  #sendToObject(delayMs: number, onArrival: () => void, handle: (instance: SocketHandlers) => unknown): void {
     if (this.#isServerClosed) return;
     const { clock, onError } = this.#host;
     this.#lastDeparture = Math.max(this.#lastDeparture, clock.now + delayMs);
-    const handleOrReport = async (instance: Instance): Promise<void> => {
+    const handleOrReport = async (instance: SocketHandlers): Promise<void> => {
       try {
         if (!this.#isServerClosed) await handle(instance);
       } catch (error) {
