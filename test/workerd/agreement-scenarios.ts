@@ -89,7 +89,11 @@ export const SCENARIOS: Readonly<Record<string, (runtime: Runtime) => Promise<vo
     const app = limiter.protect(() => new Response("ok"), "api", { key: () => "ann" });
     const reservation = await limiter.reserve("api", "ann");
     const queued = nextCommand();
-    const response = app.fetch(new Request("https://site.example/"), bindings, { waitUntil() {} } as never);
+    const response = app.fetch(
+      new Request("https://site.example/"),
+      bindings as never,
+      { waitUntil() {} } as never,
+    );
     await queued;
     await reservation.cancel();
     expect(await (await response).text()).toBe("ok");
