@@ -11,7 +11,7 @@ export async function* decodeText(bytes: AsyncIterable<Buffer>): AsyncGenerator<
   let start: Buffer | undefined;
   for await (const chunk of bytes) {
     if (decoder === undefined) {
-      start = start === undefined ? chunk : Buffer.concat([start, chunk]);
+      start = start === undefined ? chunk : (Buffer.concat([start, chunk]) as Buffer);
       if (start.length < 4) continue;
       decoder = new TextDecoder(detectEncoding(start));
       yield decoder.decode(start, { stream: true });
