@@ -5,11 +5,11 @@ import { createServer, get, type IncomingMessage, type ServerResponse } from "no
 import type { AddressInfo } from "node:net";
 import { join } from "node:path";
 import { buffer } from "node:stream/consumers";
-import { setTimeout as sleep } from "node:timers/promises";
 import { constants, createBrotliCompress, createGzip, gunzipSync, gzipSync } from "node:zlib";
 import { afterAll, expect, it } from "vitest";
 import { ROOT } from "../../scripts/entries.ts";
 import { newAddress, until } from "./client.ts";
+import { useTestClock } from "./test-clock.ts";
 import { sendOnWire } from "./wire.ts";
 import { startWorkers } from "./workers.ts";
 
@@ -20,9 +20,9 @@ afterAll(() => void origin.close().closeAllConnections());
 
 const library = JSON.stringify(join(ROOT, "presets", "library.ts"));
 const code = `
-import { withRateLimit } from ${library};
+import { createLimiter } from ${library};
 export { KeyOwner, RegionHub } from ${library};
-const limited = withRateLimit({
+const limited = createLimiter({ headers: "draft-10" }).protect({
   async fetch(request) {
     const { search } = new URL(request.url);
     if (search === "?probe") return new Response(null, { status: 204 });
@@ -33,6 +33,7 @@ const limited = withRateLimit({
 });
 export default {
   async fetch(request, env, ctx) {
+    if (request.url.endsWith("/skip-25s")) return new Response(setTestClock(25_000));
     const response = await limited.fetch(request, env, ctx);
     if (!request.url.endsWith("?transform")) return response;
     return new Response(response.body.pipeThrough(new TransformStream()), { headers: { "Content-Type": "text/event-stream" } });
@@ -57,6 +58,7 @@ const urls = await startWorkers(
   },
   {
     externalAddress: `127.0.0.1:${(origin.address() as AddressInfo).port}`,
+    plugins: [useTestClock({ firesTimers: true })],
     onOutput: (line) => log.push(line),
   },
 );
@@ -77,8 +79,7 @@ async function open(worker: string, path: string, encoding = "gzip", status = 20
 }
 type Exchange = Awaited<ReturnType<typeof open>>;
 
-const waitForSlot = ({ probe }: Exchange, seconds?: number) =>
-  until("a free slot", async () => (await probe()).status === 204, seconds);
+const waitForSlot = ({ probe }: Exchange) => until("a free slot", async () => (await probe()).status === 204);
 
 /** Sends an event, and resolves once the client has received a part of it. */
 async function startEvents({ upstream, client }: Exchange, compressor = createGzip()) {
@@ -143,19 +144,30 @@ it("a disconnect releases the slot and closes the origin's connection", async ()
   await waitForSlot(exchange);
 });
 
+const MEGABYTE = 1 << 20;
+const MEGABYTES_MAX = 100;
+
 it.each(["/tokens", "/slots", "/tokens?transform"])(
   "%s does not read ahead of a client that has stopped reading",
   async (path) => {
-    const { upstream, client } = await open("signal", path);
+    const [stopped, reading] = [await open("signal", path), await open("signal", path)];
     // A gzip stream may consist of many members.
-    const member = gzipSync(randomBytes(1 << 20), { level: 0 });
-    const MEGABYTES_MAX = 100;
+    const member = gzipSync(randomBytes(MEGABYTE), { level: 0 });
+    const chunks = reading.client[Symbol.asyncIterator]();
+    let owedBytes = 0;
     let megabytes = 0;
-    for (; megabytes < MEGABYTES_MAX; megabytes += 1) {
-      const written = new Promise((resolve) => upstream.write(member, () => resolve(true)));
-      if (!(await Promise.race([written, sleep(1_000, false)]))) break;
+    const writeNext = (): boolean =>
+      stopped.upstream.write(member, (error) => {
+        if (!error && ++megabytes < MEGABYTES_MAX) writeNext();
+      });
+    writeNext();
+    // The Worker serves both streams in turn. If it read ahead, the reading client could not overtake the other stream.
+    for (let delivered = 0; delivered < megabytes + 10; delivered += 1) {
+      reading.upstream.write(member);
+      // The runtime may hold back the end of a member until the next one arrives.
+      for (owedBytes += MEGABYTE; owedBytes > MEGABYTE / 2; ) owedBytes -= (await chunks.next()).value.length;
     }
-    client.socket.resetAndDestroy();
+    for (const { client } of [stopped, reading]) client.socket.resetAndDestroy();
     // The sockets' buffers take a few megabytes.
     expect(megabytes).toBeLessThan(MEGABYTES_MAX);
   },
@@ -190,7 +202,8 @@ it("after 25 s only a Worker with enable_request_signal still holds the slot, an
   const charged = await Promise.all(WORKERS.map((worker) => start(worker, "/tokens")));
   const held = await start("signal", "/slots");
   const released = await start("plain", "/slots");
-  await waitForSlot(released, 90);
+  for (const worker of WORKERS) await sendOnWire(`${urls[worker]}/skip-25s`, {});
+  await waitForSlot(released);
   expect((await held.probe()).status).toBe(429);
   await until("the warning", async () => log.some((line) => line.includes("set the compatibility flag")));
   for (const { events, client } of [...charged, held, released]) {
@@ -198,4 +211,4 @@ it("after 25 s only a Worker with enable_request_signal still holds the slot, an
     await once(client, "end");
   }
   for (const exchange of charged) expect(await getCharged(exchange)).toBe(345);
-}, 180_000);
+});
