@@ -29,6 +29,7 @@ export const CI_FILES = [
 export const RELEASE_FILES = [
   "test/unit/mutants/mutants.test.ts",
   "test/unit/loadtest/model-checker/explore.test.ts",
+  "test/virtual/ban-lists-capacity.test.ts",
   "test/package/install-from-git.test.ts",
   "test/package/package-managers.test.ts",
 ];

@@ -16,43 +16,20 @@ import { runWorkers, type WorkerSpec, type Workers } from "./workers.ts";
 
 const source = (path: string): string => fileURLToPath(new URL(`../../${path}`, import.meta.url));
 
-export const TOKEN = "admin-token-of-the-list-tests";
+const TOKEN = "admin-token-of-the-list-tests";
 
-/** The routes under `/test` call the limiter, move the clock, make hubs fail, and read what the objects did. */
-export const PROGRAM = `
-import { createLimiter, KeyOwner as Owner, RegionHub as Hub } from ${JSON.stringify(source("presets/library.ts"))};
+/** The route `/test/call` calls the limiter. */
+const PROGRAM = `
+import { createLimiter } from ${JSON.stringify(source("presets/library.ts"))};
 import { api } from ${JSON.stringify(source("plugins/api/index.ts"))};
+export { KeyOwner, RegionHub } from ${JSON.stringify(source("presets/library.ts"))};
 const limiter = createLimiter({ plugins: [api] });
-const state = { aheadMs: 0, failingHub: null, commands: 0, announcements: 0, pages: 0 };
-const now = Date.now;
-Date.now = () => now() + state.aheadMs;
-const withControls = (Base) => class extends Base {
-  runAlarm() { return this.alarm(); }
-  restart() { this.ctx.abort("restarted by the test"); }
-  async read() { return { rows: [...this.ctx.storage.kv.list()].map(([name]) => name), alarm: await this.ctx.storage.getAlarm() }; }
-};
-export class KeyOwner extends withControls(Owner) {
-  command(frame) { state.commands += 1; return super.command(frame); }
-}
-export class RegionHub extends withControls(Hub) {
-  announce(frame) {
-    state.announcements += 1;
-    if (state.failingHub === this.ctx.id.name) throw new Error("failed by the test");
-    return super.announce(frame);
-  }
-  listEntries(query) { state.pages += 1; return super.listEntries(query); }
-}
-const routes = {
-  call: ([method, ...args]) => limiter[method](...args).catch(({ code, message }) => ({ code, message })),
-  state: (changes) => Object.assign(state, changes),
-  object: ([binding, name, method], env) => env[binding].getByName(name)[method]().catch(() => null),
-};
 const front = limiter.protect({ fetch: () => new Response("ok") });
 export default {
   async fetch(request, env, ctx) {
-    const [, folder, route] = new URL(request.url).pathname.split("/");
-    if (folder !== "test") return front.fetch(request, env, ctx);
-    return Response.json((await routes[route](await request.json(), env)) ?? null);
+    if (!request.url.endsWith("/test/call")) return front.fetch(request, env, ctx);
+    const [method, ...args] = await request.json();
+    return Response.json(await limiter[method](...args));
   },
 };`;
 
@@ -114,10 +91,7 @@ function connect(url: string) {
   };
   return {
     url: `${url}/_onecount`,
-    post,
     visit,
-    /** Calls a method of the limiter. */
-    call,
     api: (path: string, body?: unknown) =>
       post(`/_onecount/v1/${path}`, body, { Authorization: `Bearer ${TOKEN}` }),
     /** Returns how many of `count` requests in a row are allowed. */
@@ -174,8 +148,6 @@ export async function deploy({
     client,
     /** What the Workers have logged. */
     lines,
-    /** Returns an isolate that has not served a request. */
-    takeIsolate,
     /** Returns a new isolate once its hub's first frame has arrived. It has served only one other client, which is banned. */
     async takeConnectedIsolate(): Promise<Isolate> {
       expect((await main.api("block", { rule: "probe", key: PROBE_IP, seconds: 3_600 })).status).toBe(200);
@@ -186,12 +158,6 @@ export async function deploy({
       );
       return isolate;
     },
-    setState: async (changes: object = {}) => (await main.post("/test/state", changes)).body,
-    callObject: async (
-      binding: "KEY_OWNER" | "REGION_HUB",
-      name: string,
-      method: "runAlarm" | "restart" | "read",
-    ) => (await main.post("/test/object", [binding, name, method])).body,
     /** Returns all entries of a list under a rule. */
     async list<Name extends ListName>(name: Name, query: string) {
       const entries: (Name extends "blocks" ? BlockEntry : OverrideEntry)[] = [];

@@ -1,150 +1,40 @@
-/** Code, the service binding, the HTTP API, the Node client and the CLI share one implementation of each operation. */
-import { describe, expect, it } from "vitest";
-import { RateLimiterClient } from "../../client/index.ts";
-import { createIp, createKey, startOperationsWorker } from "./operations-worker.ts";
+/** One scenario for each operation on a client, over real RPC and with real storage. test/virtual has the details. */
+import { expect, it } from "vitest";
+import { until } from "./client.ts";
+import { createDeployment } from "./restartable-worker.ts";
 
-const { visit, code, binding, http, cli, readLog, apiUrl, token } = await startOperationsWorker();
-const client = new RateLimiterClient({ url: apiUrl, token, timeoutMs: 30_000 });
-const POLL = { timeout: 60_000, interval: 200 };
-const rule = "ip";
+const { deploy, code, binding, http, cli, now } = await createDeployment();
+await deploy();
+const rule = "api";
 
-describe("results", () => {
-  it("have the same fields everywhere", async () => {
-    const key = createKey();
-    const { quotas, ...expected } = await code("limit", rule, key, { cost: 2 });
-    for (const result of [
-      await code("peek", rule, key),
-      await binding("peek", { rule, key }),
-      (await http("peek", { rule, key })).decision,
-      await client.peek({ rule, key }),
-      (await binding("inspect", rule, key))[0],
-      (await http("inspect", { rule, key })).decision,
-    ])
-      expect(result).toMatchObject({ ...expected, quotas });
+it("bans, overrides, top-ups, credits, anchors and idempotency keys survive a restart", async () => {
+  const anchor = now() + 86_400_000;
+  const ann = { rule, key: "ann", anchor };
+  const adjust = async () => [
+    await binding("topUp", { ...ann, amount: 100, idempotencyKey: "payment" }),
+    await binding("topUp", { ...ann, amount: 10 ** 12, carryOver: true, idempotencyKey: "credits" }),
+    await binding("setCount", { ...ann, count: 30, idempotencyKey: "migration" }),
+    await binding("refund", { ...ann, cost: 10, idempotencyKey: "job" }),
+  ];
+  const { reset } = (await adjust())[0];
+  expect(new Date(reset).getUTCDate()).toBe(11);
+  await binding("block", rule, "eve", "forever");
+  await binding("importEntries", { overrides: [{ rule, key: "bob", limit: 2, until: "forever" }] });
+  await until("the ban in the list", async () => (await binding("listBlocks", { rule })).blocks.length === 1);
+
+  await deploy();
+  expect(await adjust()).toMatchObject(Array(4).fill({ duplicate: true, remaining: 10 ** 12 + 90, reset }));
+  expect(JSON.parse((await cli("export")).output)).toMatchObject({
+    blocks: [{ key: "key=eve", until: "forever" }],
+    overrides: [{ key: "key=bob", limit: 2 }],
   });
-
-  it("report the same wait in block, limit, peek, reserve and Retry-After", async () => {
-    const key = createIp();
-    const startedAt = Date.now();
-    const waits = [
-      (await code("block", rule, key, 600)).retryAfter,
-      (await binding("block", rule, key, 600))[0].retryAfter,
-      (await http("block", { rule, key, seconds: 600 })).decision?.retryAfter,
-      Number((await visit(rule, { "CF-Connecting-IP": key })).headers.get("Retry-After")),
-    ];
-    for (const method of ["limit", "peek", "reserve"]) waits.push((await code(method, rule, key)).retryAfter);
-    for (const method of ["limit", "peek", "acquire"])
-      waits.push((await binding(method, { rule, key })).retryAfter);
-    // Each wait is the rest of the ban. Messages carry durations, which can add a rounded second.
-    const elapsed = Math.ceil((Date.now() - startedAt) / 1_000);
-    expect(waits.filter((wait) => !(wait >= 600 - elapsed && wait <= 601))).toEqual([]);
-  });
+  expect(await code("limit", rule, "eve")).toMatchObject({ reason: "blocked" });
+  expect(await code("limit", rule, "bob")).toMatchObject({ limit: 2, remaining: 1 });
+  expect(await binding("unban", rule, "eve")).toMatchObject({ found: true });
+  expect(await http("forget", { key: "bob" })).toMatchObject({ found: { rules: [rule] } });
+  expect(await binding("inspect", rule, "bob")).toMatchObject([{ count: 0, override: null }]);
 });
 
-describe.each([
-  ["code", (key: string) => code("unban", rule, key)],
-  ["the binding", (key: string) => binding("unban", rule, key)],
-  ["HTTP", (key: string) => http("unban", { rule, key })],
-  ["the Node client", (key: string) => client.unban(rule, key)],
-  ["the CLI", async (key: string) => JSON.parse((await cli("unban", rule, key, "--json")).output)],
-])("unban from %s", (_, unban) => {
-  it("lifts the ban and keeps the counter", async () => {
-    const key = createKey();
-    await code("limit", rule, key, { cost: 3 });
-    expect(await unban(key)).toMatchObject({ found: false });
-    await code("block", rule, key, "forever");
-    expect(await unban(key)).toMatchObject({ found: true });
-    expect(await code("limit", rule, key)).toMatchObject({ success: true, remaining: 1 });
-  });
-});
-
-it("a bulk unban keeps the counters", async () => {
-  const key = createKey();
-  await code("limit", "forwarded", key, { cost: 3 });
-  await code("block", "forwarded", key, 600);
-  const listBlocks = async () => (await code("listBlocks", { rule: "forwarded" })).blocks;
-  await expect.poll(listBlocks, POLL).toHaveLength(1);
-  const keys = [(await listBlocks())[0].hash];
-  expect(await http("together", { what: "unban", rule: "forwarded", keys, common: {} })).toEqual({
-    reached: 1,
-    failed: 0,
-  });
-  expect(await code("peek", "forwarded", key)).toMatchObject({ success: true, remaining: 2 });
-});
-
-describe("a concurrency limit", () => {
-  it("refuses limit everywhere", async () => {
-    const request = { rule: "slots", key: createKey() };
-    const { error } = await code("limit", request.rule, request.key);
-    expect(error).toContain("is a concurrency limit");
-    expect((await binding("limit", request)).error).toContain(error);
-    expect(await http("limit", request)).toMatchObject({ status: 400, detail: error });
-    expect(await http("limit", { all: [{ rule, key: request.key }, request] })).toMatchObject({
-      status: 400,
-    });
-  });
-
-  it.each([
-    ["the binding", (request: object) => binding("acquire", request)],
-    ["HTTP", async (request: object) => (await http("acquire", request)).decision],
-  ])("frees a slot from %s after hold_max", async (_, acquire) => {
-    const request = { rule: "slots", key: createKey() };
-    expect(await acquire(request)).toMatchObject({ admitted: true });
-    // Other reservations last two minutes by default.
-    expect(await acquire({ ...request, waitMs: 15_000 })).toMatchObject({ admitted: true });
-  });
-});
-
-describe("the audit log", () => {
-  /** Returns the lines that the calls write, without their times. */
-  async function readAudit(calls: readonly (() => Promise<unknown>)[]): Promise<object[]> {
-    const before = readLog("audit").length;
-    for (const call of calls) await call();
-    await expect.poll(() => readLog("audit").length - before, { timeout: 15_000 }).toBe(calls.length);
-    return readLog("audit")
-      .slice(before)
-      .map(({ at: _, ...line }) => line);
-  }
-
-  it("has the same lines for changes from code as from the binding", async () => {
-    const key = createKey();
-    const fromBinding = await readAudit([
-      () => binding("block", rule, key, 60),
-      () => binding("unban", rule, key),
-      () => binding("override", rule, key, { limit: 9, seconds: "forever" }),
-      () => binding("override", rule, key, null),
-      () => binding("topUp", { rule, key, amount: 3, who: "Anna" }),
-      () => binding("setCount", { rule, key, count: 2 }),
-      () => binding("refund", { rule, key }),
-      () => binding("reset", rule, key),
-    ]);
-    const fromCode = await readAudit([
-      () => code("block", rule, key, "1m"),
-      () => code("unban", rule, key),
-      () => code("override", rule, key, 9, "forever"),
-      () => code("removeOverride", rule, key),
-      () => code("topUp", rule, key, 3, { who: "Anna" }),
-      () => code("setCount", rule, key, 2),
-      () => code("refund", rule, key),
-      () => code("reset", rule, key),
-    ]);
-    expect(fromCode).toEqual(fromBinding.map((line) => ({ ...line, by: "code" })));
-  });
-
-  it("has one line for a ban from code, which names every counter of an ambiguous key", async () => {
-    const hash = expect.stringMatching(/^[0-9a-f]{32}$/);
-    expect(await readAudit([() => code("block", "api", createKey(), 60, { who: "Anna" })])).toEqual([
-      {
-        event: "audit",
-        by: "code",
-        who: "Anna",
-        what: "block",
-        seconds: 60,
-        rule: "api",
-        key: hash,
-        otherKeys: [hash],
-        outcome: "done",
-      },
-    ]);
-  });
+it("an error reaches the caller of the service binding with its message", async () => {
+  expect((await binding("listBlocks", { cursor: "x" })).error).toContain("cursor: expected");
 });

@@ -1,14 +1,41 @@
-/** Credits and dated refunds through every entry point, across periods, restarts and edits, with real Durable Objects. */
+/** Credits and dated refunds through every entry point, across periods, restarts and edits. */
 import { describe, expect, it } from "vitest";
-import { RateLimiterClient } from "../../client/index.ts";
-import { ADMIN_TOKEN, createDeployment, RULES } from "./credits-worker.ts";
+import { isFull } from "../length.ts";
+import { writeInput } from "./support/command.ts";
+import { DAY, MINUTE, SECOND } from "./support/deployment.ts";
+import { deployForAllTests } from "./support/front-ends.ts";
 
-const deployment = await createDeployment();
-const { deploy, code, binding, http, cli, visit, setMonth, now } = deployment;
-await deploy();
-const POLL = { timeout: 60_000, interval: 200 };
-const createClient = () =>
-  new RateLimiterClient({ url: deployment.getApiUrl(), token: ADMIN_TOKEN, timeoutMs: 30_000 });
+const RULES = {
+  api: { window: "month", limit: 10, limits: { prepaid: 0 } },
+  prepaid: { window: "month", limit: 0 },
+  moved: { window: "month", limit: 10 },
+  large: { window: "month", limit: 1_000, threshold: 1, lease: 0 },
+  short: { limit: 0, window: "1m", algorithm: "fixed-window" },
+  sliding: { limit: 10, window: "1h" },
+  methods: { window: "month", limit: 10, limits: { by: "method", POST: 5 } },
+} as const;
+
+const { at, advance, now, getSite, deployEmpty } = deployForAllTests({
+  rules: RULES,
+  env: { KEY_DISPLAY: "plain" },
+  worker({ createLimiter, getLimitResult, load, rules }) {
+    const limiter = createLimiter({ rules, plugins: [load("api").api] });
+    const { fetch } = limiter.protect(
+      (request: Request) => Response.json(getLimitResult(request)),
+      "prepaid",
+      {
+        key: (request) => request.headers.get("x-user"),
+        onDenied: (_, result) => Response.json(result),
+      },
+    );
+    return { limiter, fetch };
+  },
+});
+const { code, binding, http, client, cli } = at("LHR");
+
+/** Sends a request under the rule `prepaid` to an isolate that makes no calls. */
+const visit = async (user: string) =>
+  (await at("ORD").fetch("/", { headers: { "x-user": user } })).json<Record<string, unknown>>();
 const buy = (rule: string, key: string, amount: number, options = {}) =>
   code("topUp", rule, key, amount, { carryOver: true, ...options });
 
@@ -39,36 +66,32 @@ const FRONT_ENDS = Object.entries<(method: Method, key: string, fields: Fields) 
     method === "topUp" ? buy("api", key, amount as number, options) : code(method, "api", key, options),
   binding: (method, key, fields) => binding(method, toRequest(method, key, fields)),
   http: async (method, key, fields) => (await http(toRoute(method), toRequest(method, key, fields))).decision,
-  client: (method, key, fields) => createClient()[method](toRequest(method, key, fields) as never),
+  client: (method, key, fields) => client[method](toRequest(method, key, fields) as never),
   cli: async (method, key, fields) =>
-    JSON.parse((await cli(toRoute(method), "api", key, ...toFlags(fields), "--json")).output).decision,
+    JSON.parse((await cli(toRoute(method), "api", key, ...toFlags(fields), "--json")).stdout).decision,
 });
 
-describe("credits", { shuffle: false }, () => {
-  it("are bought and taken back through every entry point", async () => {
-    const expiresAt = new Date(now() + 400 * 86_400_000).toISOString();
-    await Promise.all(
-      FRONT_ENDS.map(async ([key, send]) => {
-        expect(await send("topUp", key, { amount: 500 })).toMatchObject({
-          limit: 510,
-          remaining: 510,
-          credits: 500,
-        });
-        await send("topUp", key, { amount: 70, expiresAt });
-        expect(await send("topUp", key, { amount: -50, expiresAt })).toMatchObject({ credits: 520 });
-        expect(await code("limit", "api", key, { cost: 15 })).toMatchObject({
-          success: true,
-          remaining: 515,
-          credits: 515,
-        });
-        expect((await binding("inspect", "api", key))[0]).toMatchObject({
-          credits: 515,
-          creditsSpent: 5,
-          creditLots: [{ amount: 15, until: Date.parse(expiresAt) }, { amount: 500 }],
-        });
-      }),
-    );
-    expect((await cli("inspect", "api", "cli")).output).toMatch(/CREDITS.* 515 /s);
+describe("credits", () => {
+  it.each(FRONT_ENDS)("are bought and taken back (%s)", async (key, send) => {
+    const expiresAt = new Date(now() + 400 * DAY).toISOString();
+    expect(await send("topUp", key, { amount: 500 })).toMatchObject({
+      limit: 510,
+      remaining: 510,
+      credits: 500,
+    });
+    await send("topUp", key, { amount: 70, expiresAt });
+    expect(await send("topUp", key, { amount: -50, expiresAt })).toMatchObject({ credits: 520 });
+    expect(await code("limit", "api", key, { cost: 15 })).toMatchObject({
+      success: true,
+      remaining: 515,
+      credits: 515,
+    });
+    expect((await binding("inspect", "api", key))[0]).toMatchObject({
+      credits: 515,
+      creditsSpent: 5,
+      creditLots: [{ amount: 15, until: Date.parse(expiresAt) }, { amount: 500 }],
+    });
+    expect((await cli("inspect", "api", key)).stdout).toMatch(/CREDITS.* 515 /s);
   });
 
   it("pay under a limit of 0 from the rule, a plan or the code", async () => {
@@ -105,54 +128,70 @@ describe("credits", { shuffle: false }, () => {
   });
 
   it("survive a restart, an edit of the limit, and months without requests", async () => {
-    await deploy({ rules: { ...RULES, api: { ...RULES.api, limit: 12 } } });
-    await setMonth(4);
+    await deployEmpty();
+    await buy("api", "code", 500);
+    await buy("api", "code", 20, { expiresAt: now() + 400 * DAY });
+    await code("limit", "api", "code", { cost: 15 });
+    await advance(MINUTE);
+    await getSite().redeploy({ rules: { ...RULES, api: { ...RULES.api, limit: 12 } } });
+    await advance((isFull ? 120 : 31) * DAY);
     expect(await code("peek", "api", "code")).toMatchObject({ limit: 527, remaining: 527, credits: 515 });
   });
 
   it("are spent at an isolate that only knows its hub's list, until access is denied again", async () => {
+    await deployEmpty();
+    await buy("prepaid", "ann", 5);
+    await advance(SECOND);
+    await getSite().redeploy();
+    await advance((isFull ? 120 : 31) * DAY);
+    await visit("first");
     // Once the list has arrived, this isolate rejects clients without credits by itself.
-    await expect.poll(async () => (await visit("nobody")).source, POLL).toBe("local");
+    await advance(SECOND);
+    expect((await visit("nobody")).source).toBe("local");
     const results = [];
-    for (let sent = 0; sent < 6; sent += 1) results.push(await visit("zero-0"));
+    for (let sent = 0; sent < 6; sent += 1) results.push(await visit("ann"));
     expect(results.map(({ success, credits }) => success && credits)).toEqual([4, 3, 2, 1, 0, false]);
     expect(results.at(-1)).toMatchObject({ reason: "denied", retryAfter: 0 });
   });
 
   it("return in a refund for an earlier period, which frees no quota", async () => {
-    await setMonth(5);
-    for (const [key] of FRONT_ENDS) await code("limit", "api", key, { cost: 20 });
+    await deployEmpty();
+    for (const [key] of FRONT_ENDS) {
+      await buy("api", key, 515);
+      await code("limit", "api", key, { cost: 20 });
+    }
     const chargedAt = now();
-    await setMonth(6);
-    await Promise.all(
-      FRONT_ENDS.map(async ([key, send]) => {
-        await code("limit", "api", key, { cost: 12 });
-        expect(await send("refund", key, { cost: 20, chargedAt })).toMatchObject({
-          remaining: 515,
-          credits: 515,
-        });
-      }),
-    );
+    await advance(31 * DAY);
+    for (const [key, send] of FRONT_ENDS) {
+      await code("limit", "api", key, { cost: 10 });
+      expect(await send("refund", key, { cost: 20, chargedAt }), key).toMatchObject({
+        remaining: 515,
+        credits: 515,
+      });
+    }
   });
 });
 
 it("an export moves credits to a rule that an edit has reset, and an import adds them once", async () => {
-  const expiresAt = now() + 900 * 86_400_000;
+  await deployEmpty();
+  const expiresAt = now() + 900 * DAY;
   await buy("moved", "ann", 100);
   await buy("moved", "ann", 30, { expiresAt });
   await code("limit", "moved", "ann", { cost: 20 });
   await buy("moved", "debtor", -7);
   await buy("moved", "erased", 5);
-  const readExport = async (...args: string[]) => (await cli("export", "--rule", "moved", ...args)).output;
+  const readExport = async (...args: string[]) => (await cli("export", "--rule", "moved", ...args)).stdout;
   const countEntries = async (...args: string[]) => JSON.parse(await readExport(...args)).credits?.length;
-  await expect.poll(() => countEntries(), POLL).toBe(3);
+  await advance(SECOND);
+  expect(await countEntries()).toBe(3);
 
-  await deploy({ rules: { ...RULES, moved: { ...RULES.moved, window: "year" } } });
+  await getSite().redeploy({ rules: { ...RULES, moved: { ...RULES.moved, window: "year" } } });
   await http("forget", { key: "erased" });
   await buy("moved", "ann", 1);
-  await expect.poll(() => countEntries("--inactive"), POLL).toBe(2);
-  const file = await deployment.writeFile(await readExport("--inactive"));
-  for (const _ of ["first", "repeated"]) expect((await cli("import", file)).output).toContain("2 imported");
+  await advance(SECOND);
+  expect(await countEntries("--inactive")).toBe(2);
+  const file = writeInput(await readExport("--inactive"));
+  for (const _ of ["first", "repeated"]) expect((await cli("import", file)).stdout).toContain("2 imported");
   expect((await binding("inspect", "moved", "ann"))[0]).toMatchObject({
     credits: 121,
     creditLots: [{ amount: 20, until: expiresAt }, { amount: 101 }],
@@ -170,11 +209,12 @@ it("an export moves credits to a rule that an edit has reset, and an import adds
   ]);
 });
 
-describe("a refund", { shuffle: false }, () => {
+describe("a refund", () => {
   it("for the previous period does not let more jobs pass the limit", async () => {
+    await deployEmpty();
     await code("limit", "api", "jobs", { cost: 3, limit: 5 });
     const chargedAt = now();
-    await setMonth(deployment.getMonth() + 1);
+    await advance(31 * DAY);
     await code("limit", "api", "jobs", { cost: 5, limit: 5 });
     await code("refund", "api", "jobs", { cost: 3, chargedAt, idempotencyKey: "job" });
     await code("refund", "api", "jobs", { cost: 3, chargedAt });
@@ -182,9 +222,10 @@ describe("a refund", { shuffle: false }, () => {
   });
 
   it("returns a cost whose isolate was evicted before it could report", async () => {
+    await deployEmpty();
     await code("limit", "large", "restart");
     await code("limit", "large", "restart", { cost: 500 });
-    await deploy();
+    await getSite().redeploy();
     const before = await code("peek", "large", "restart");
     const after = await code("refund", "large", "restart", { cost: 500, idempotencyKey: "job" });
     expect(after.remaining - before.remaining).toBe(500);
@@ -207,11 +248,11 @@ it("refuses invalid calls in code and over HTTP, and says what is allowed", asyn
     ["methods", { amount: 5, carryOver: true }, "has a separate counter for each plan"],
   ] as const;
   for (const [rule, { amount, ...options }, message] of cases) {
-    expect((await code("topUp", rule, "invalid", amount, options)).error).toContain(message);
+    expect((await code("topUp", rule, "invalid", amount, options)).message).toContain(message);
     const response = await http("top-up", { rule, key: "invalid", amount, ...options });
     expect(response).toMatchObject({ status: 400, detail: expect.stringContaining(message) });
   }
-  expect((await code("refund", "api", "invalid", { chargedAt: "2190-01-01" })).error).toContain(
+  expect((await code("refund", "api", "invalid", { chargedAt: "2190-01-01" })).message).toContain(
     "chargedAt: expected a time in the past",
   );
   expect(await code("peek", "api", "invalid")).not.toHaveProperty("credits");

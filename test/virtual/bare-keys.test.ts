@@ -1,9 +1,9 @@
 /** Operations that name a client by a bare value, such as an API key, act on the counter that the client uses. */
 import { describe, expect, it } from "vitest";
-import { createIp, createKey, startOperationsWorker } from "./operations-worker.ts";
+import { MINUTE, SECOND } from "./support/deployment.ts";
+import { createIp, createKey, deployKeyedWorker } from "./support/keyed-worker.ts";
 
-const { visit, code, binding, http, cli, readLog } = await startOperationsWorker();
-const POLL = { timeout: 60_000, interval: 200 };
+const { visit, code, binding, http, cli, advance, getSite, deployEmpty } = deployKeyedWorker();
 
 const getStatus = async (key: string, rule = "api") => (await visit(rule, { "x-api-key": key })).status;
 
@@ -37,7 +37,7 @@ const FRONT_ENDS = {
     block: (key: string) => cli("block", "api", key, "--for", "10m"),
     topUp: (key: string) => cli("top-up", "api", key, "1"),
     readRemaining: async (key: string) =>
-      JSON.parse((await cli("inspect", "api", key, "--json")).output).decision?.remaining,
+      JSON.parse((await cli("inspect", "api", key, "--json")).stdout).decision?.remaining,
   },
 };
 
@@ -55,7 +55,8 @@ describe.each(Object.entries(FRONT_ENDS))("from %s", (_, { block, topUp, readRem
     expect(await readRemaining(key)).toBe(0);
     await topUp(key);
     expect(await readRemaining(key)).toBe(1);
-    await expect.poll(() => getStatus(key), POLL).toBe(200);
+    await advance(SECOND);
+    expect(await getStatus(key)).toBe(200);
     expect(await getStatus(key)).toBe(429);
   });
 
@@ -68,7 +69,8 @@ describe.each(Object.entries(FRONT_ENDS))("from %s", (_, { block, topUp, readRem
       [3, 0],
     );
     await block(key);
-    await expect.poll(() => code("limit", "api", key), POLL).toMatchObject({ reason: "blocked" });
+    await advance(SECOND);
+    expect(await code("limit", "api", key)).toMatchObject({ reason: "blocked" });
   });
 });
 
@@ -85,17 +87,20 @@ describe("a bare API key", () => {
     expect(await code("peek", "api", key)).toMatchObject({ remaining: 8 });
     await code("block", "api", key, "1h");
     expect(await code("unban", "api", key)).toMatchObject({ found: true, success: true });
-    await expect.poll(() => getStatus(key), POLL).toBe(200);
+    await advance(SECOND);
+    expect(await getStatus(key)).toBe(200);
     await code("reset", "api", key);
     expect(await readCount("api", explicit)).toBe(0);
   });
 
   it("finds a client that is below the threshold, also after setCount", async () => {
     const key = await useKey(2, "large");
-    await expect.poll(() => readCount("large", key), POLL).toBe(2);
+    await advance(SECOND);
+    expect(await readCount("large", key)).toBe(2);
     await code("setCount", "large", key, 10);
     await getStatus(key, "large");
-    await expect.poll(() => code("peek", "large", key), POLL).toMatchObject({ remaining: 989 });
+    await advance(SECOND);
+    expect(await code("peek", "large", key)).toMatchObject({ remaining: 989 });
     await code("refund", "large", key, { cost: 4 });
     expect(await readCount("large", key)).toBe(7);
   });
@@ -122,15 +127,16 @@ describe("a bare API key", () => {
   it("works in an import, in usage reports and in forget", async () => {
     const key = await useKey(2);
     await http("import", { blocks: [{ rule: "api", key, until: "forever" }] });
-    await expect
-      .poll(() => code("peek", "api", `header:x-api-key=${key}`), POLL)
-      .toMatchObject({ reason: "blocked" });
-    await expect
-      .poll(async () => (await http("usage", { rule: "api", key })).usage, POLL)
-      .toMatchObject([{ key: `header:x-api-key=${key}`, allowed: 2, rejected: 0, admitted: 2, denied: 0 }]);
+    await advance(SECOND);
+    expect(await code("peek", "api", `header:x-api-key=${key}`)).toMatchObject({ reason: "blocked" });
+    await advance(MINUTE);
+    expect((await http("usage", { rule: "api", key })).usage).toMatchObject([
+      { key: `header:x-api-key=${key}`, allowed: 2, rejected: 0, admitted: 2, denied: 0 },
+    ]);
     expect(await code("usage", "api", key)).toMatchObject({ allowed: 2 });
     await http("forget", { key });
-    await expect.poll(() => getStatus(key), POLL).toBe(200);
+    await advance(SECOND);
+    expect(await getStatus(key)).toBe(200);
   });
 
   it("is refunded once, even if another counter is in use when the refund is repeated", async () => {
@@ -148,7 +154,7 @@ describe("a bare API key", () => {
     const key = await useKey(1);
     await http("block", { rule: "api", key: `key=${key}`, seconds: 600 });
     for (const method of ["peek", "limit"])
-      await expect.poll(() => code(method, "api", key), POLL).toMatchObject({ reason: "blocked" });
+      expect(await code(method, "api", key)).toMatchObject({ reason: "blocked" });
   });
 
   it("has its own counter in limit, separate from that of requests, and code cannot address another client as key=…", async () => {
@@ -201,6 +207,7 @@ describe("an IP address", () => {
 });
 
 it("an unambiguous key makes one list entry", async () => {
+  await deployEmpty();
   const [ip, key] = [createIp(), createKey()];
   await code("block", "ip", ip, 600);
   await code("block", "ip", key, 600);
@@ -208,8 +215,9 @@ it("an unambiguous key makes one list entry", async () => {
   await code("block", "large", `header:x-api-key=${key}`, 600);
   const listKeys = async (rule: string) =>
     (await code("listBlocks", { rule })).blocks.map((entry: { key: string }) => entry.key).sort();
-  await expect.poll(() => listKeys("ip"), POLL).toEqual([`ip=${ip}`, `key=${key}`]);
-  await expect.poll(() => listKeys("large"), POLL).toEqual([`header:x-api-key=${key}`, `key=${key}`]);
+  await advance(SECOND);
+  expect(await listKeys("ip")).toEqual([`ip=${ip}`, `key=${key}`]);
+  expect(await listKeys("large")).toEqual([`header:x-api-key=${key}`, `key=${key}`]);
 });
 
 describe("a key that no client can have", () => {
@@ -221,10 +229,10 @@ describe("a key that no client can have", () => {
     const expected = `the rule "${rule}" expects`;
     expect((await http("block", { rule, key, seconds: 60 })).detail).toContain(expected);
     expect((await http("top-up", { rule, key, amount: 1 })).detail).toContain(expected);
-    expect((await binding("setCount", { rule, key, count: 1 })).error).toContain(expected);
+    expect((await binding("setCount", { rule, key, count: 1 })).message).toContain(expected);
     expect(await cli("refund", rule, key, "1")).toMatchObject({
       code: 1,
-      output: expect.stringContaining(expected),
+      stderr: expect.stringContaining(expected),
     });
   });
 
@@ -234,8 +242,8 @@ describe("a key that no client can have", () => {
   });
 
   it("gets a warning if only calls could count it", async () => {
-    const { code: exitCode, output } = await cli("block", "pair", createKey(), "--for", "1m");
-    expect([exitCode, output]).toEqual([0, expect.stringMatching(/Warning: .*header:x-api-key=…&path=…/)]);
+    const { code: exitCode, stdout } = await cli("block", "pair", createKey(), "--for", "1m");
+    expect([exitCode, stdout]).toEqual([0, expect.stringMatching(/Warning: .*header:x-api-key=…&path=…/)]);
     expect(await http("block", { rule: "pair", key: `key=${createKey()}`, seconds: 60 })).not.toHaveProperty(
       "warning",
     );
@@ -243,9 +251,7 @@ describe("a key that no client can have", () => {
 
   it("is logged, without the key, if code passes it", async () => {
     expect(await code("block", "bearer", "header:other=secret", 60)).toMatchObject({ reason: "blocked" });
-    await expect
-      .poll(() => readLog("ineffective-call"), POLL)
-      .toContainEqual(expect.objectContaining({ rule: "bearer" }));
-    expect(JSON.stringify(readLog("ineffective-call"))).not.toContain("secret");
+    expect(getSite().logs("ineffective-call")).toContainEqual(expect.objectContaining({ rule: "bearer" }));
+    expect(JSON.stringify(getSite().logs("ineffective-call"))).not.toContain("secret");
   });
 });

@@ -5,7 +5,7 @@ import { ROOT } from "../../scripts/entries.ts";
 import type * as Owner from "../../shared/owner/accounts.ts";
 import { RELEASE_0_2, SOURCE_0_2 } from "../release-0.2.ts";
 import { at, TestOwner } from "../unit/support/test-owner.ts";
-import { createDeployment } from "./credits-worker.ts";
+import { createDeployment } from "./restartable-worker.ts";
 
 describe.skipIf(SOURCE_0_2 === undefined)(
   `credits and release ${RELEASE_0_2}`,
@@ -22,6 +22,11 @@ describe.skipIf(SOURCE_0_2 === undefined)(
       await Promise.all(
         KEYS.map((key) => code("topUp", "api", key, 500, { carryOver: true, idempotencyKey: "payment" })),
       );
+      // The owners announce the credits after the calls have returned.
+      const readExport = async () => (await cli("export")).output;
+      await expect
+        .poll(async () => JSON.parse(await readExport()).credits?.length, { timeout: 60_000 })
+        .toBe(3);
       await deploy({ source, objects: ROOT });
       for (const key of KEYS)
         expect(await code("limit", "api", key, { cost: 110 })).toMatchObject({
@@ -31,10 +36,6 @@ describe.skipIf(SOURCE_0_2 === undefined)(
         });
       await deploy();
       expect(await readBalances()).toEqual([400, 400, 400]);
-      const readExport = async () => (await cli("export")).output;
-      await expect
-        .poll(async () => JSON.parse(await readExport()).credits?.length, { timeout: 60_000 })
-        .toBe(3);
       backup = await writeFile(await readExport());
     });
 

@@ -1,4 +1,4 @@
-/** Deploys a Worker with prepaid rules repeatedly onto one storage folder. Its clock starts on the 10th of a month, and can skip months. */
+/** Deploys a Worker repeatedly onto one storage folder. Its clock starts on the 10th of a month, and can skip months. */
 import { execFile } from "node:child_process";
 import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -9,38 +9,26 @@ import { importFromSource } from "../release-0.2.ts";
 import { useTestClock } from "./test-clock.ts";
 import { runWorkers, type WorkerSpec, type Workers } from "./workers.ts";
 
-export const ADMIN_TOKEN = "the admin token of this test, which is long";
+const ADMIN_TOKEN = "the admin token of this test, which is long";
 
-const MONTH = { window: "month", deadline: "10s" };
-export const RULES = {
-  api: { ...MONTH, limit: 10, limits: { prepaid: 0 } },
-  prepaid: { ...MONTH, limit: 0 },
-  moved: { ...MONTH, limit: 10 },
-  large: { ...MONTH, limit: 1_000, threshold: 1, lease: 0 },
-  short: { limit: 0, window: "1m", algorithm: "fixed-window", deadline: "10s" },
-  sliding: { limit: 10, window: "1h" },
-  methods: { ...MONTH, limit: 10, limits: { by: "method", POST: 5 } },
-};
+const RULES = { api: { window: "month", deadline: "10s", limit: 10 } };
 
-const buildProgram = (source: string, rules: object): string =>
+const buildProgram = (source: string): string =>
   importFromSource(
     source,
-    `import { createLimiter, getLimitResult } from "onecount";
+    `import { createLimiter } from "onecount";
     import { api } from "onecount/api";
     export { KeyOwner, RateLimiter, RegionHub } from "onecount";
 
-    const limiter = createLimiter({ rules: ${JSON.stringify(rules)}, plugins: [api] });
-    const app = limiter.protect((request) => Response.json(getLimitResult(request)), "prepaid", {
-      key: (request) => request.headers.get("x-user"),
-      onDenied: (_, result) => Response.json(result),
-    });
+    const limiter = createLimiter({ rules: ${JSON.stringify(RULES)}, plugins: [api] });
+    const app = limiter.protect(() => new Response("ok"), "api");
     export default {
       async fetch(request, env, ctx) {
         const { pathname } = new URL(request.url);
         if (pathname === "/clock") return Response.json(setTestClock(await request.json()) ?? null);
         const target = { "/code": limiter, "/binding": ctx.exports.RateLimiter }[pathname];
         if (target === undefined) return app.fetch(request, env, ctx);
-        const [method, ...args] = await request.json();
+        const [method, ...args] = JSON.parse(await request.text(), (name, value) => (name === "anchor" ? new Date(value) : value));
         return Response.json(await target[method](...args).catch(({ message }) => ({ error: message })));
       },
     };`,
@@ -50,7 +38,6 @@ const buildProgram = (source: string, rules: object): string =>
 type Json = any;
 
 interface DeployOptions {
-  readonly rules?: object;
   /** The source folder of the Workers. */
   readonly source?: string;
   /** The source folder of the Durable Objects. The default is that of the Workers. */
@@ -70,8 +57,8 @@ export async function createDeployment() {
     await rm(storage, { recursive: true, force: true });
   });
 
-  async function send(worker: string, path: string, body?: unknown, headers = {}): Promise<Json> {
-    const init = { headers: { Authorization: `Bearer ${ADMIN_TOKEN}`, ...headers } };
+  async function send(worker: string, path: string, body?: unknown): Promise<Json> {
+    const init = { headers: { Authorization: `Bearer ${ADMIN_TOKEN}` } };
     const post = body !== undefined && { method: "POST", body: JSON.stringify(body) };
     return (await fetch(`${workers?.urls[worker]}${path}`, { ...init, ...post })).json();
   }
@@ -83,14 +70,10 @@ export async function createDeployment() {
   }
 
   /** Restarts all isolates and Durable Objects. Only their storage is kept. */
-  async function deploy({
-    rules = RULES,
-    source = ROOT,
-    objects = source,
-  }: DeployOptions = {}): Promise<void> {
+  async function deploy({ source = ROOT, objects = source }: DeployOptions = {}): Promise<void> {
     await workers?.stop();
     const createWorker = (folder: string): WorkerSpec => ({
-      code: buildProgram(folder, rules),
+      code: buildProgram(folder),
       variables: { ADMIN_TOKEN, KEY_SECRET: "the secret of a test", KEY_DISPLAY: "plain" },
       objects: { KeyOwner: "site", RegionHub: "site" },
     });
@@ -109,7 +92,6 @@ export async function createDeployment() {
   return {
     deploy,
     setMonth,
-    getApiUrl,
     log,
     /** Returns the path of a temporary file with this text. */
     async writeFile(text: string): Promise<string> {
@@ -117,13 +99,10 @@ export async function createDeployment() {
       await writeFile(path, text);
       return path;
     },
-    getMonth: (): number => month,
     now: (): number => Date.now() + getOffset(),
     code: (...call: unknown[]) => send("admin", "/code", call),
     binding: (...call: unknown[]) => send("admin", "/binding", call),
     http: (route: string, body?: object) => send("admin", `/_onecount/v1/${route}`, body),
-    /** Sends a request under the rule `prepaid`. It goes to the isolate of the Durable Objects, which makes no calls. */
-    visit: (user: string) => send("site", "/", undefined, { "x-user": user }),
     cli: (...args: string[]) =>
       new Promise<{ code: unknown; output: string }>((resolve) => {
         const env = { ONECOUNT_URL: getApiUrl(), ONECOUNT_TOKEN: ADMIN_TOKEN };
