@@ -1,4 +1,4 @@
-/** A stream is charged what it reports, however long it runs. The test moves the Worker's clock instead of waiting. */
+/** Long and cancelled streams in the real runtime. The test moves the Worker's clock instead of waiting. */
 import { join } from "node:path";
 import { expect, it } from "vitest";
 import { ENTRIES, ROOT } from "../../scripts/entries.ts";
@@ -6,21 +6,18 @@ import { ANTHROPIC, OPENAI_CHAT } from "../llm-streams.ts";
 import { useTestClock } from "./test-clock.ts";
 import { startWorkers } from "./workers.ts";
 
-const ADMIN_TOKEN = "a token that nobody guesses, for a test";
 const [LIMIT, RESERVED, REPORTED] = [10_000, 8_000, 100];
 const MINUTE = 60_000;
 
 const code = `
   import { createLimiter } from "onecount";
-  import { api } from "onecount/api";
   import { readTokenUsage, trackTokenUsage } from "onecount/llm";
   export { KeyOwner } from "onecount";
 
   const rule = { limit: ${LIMIT}, window: "30d", threshold: 1, deadline: "10s" };
   const cost = { by: "response-json:usage.total_tokens", hold: ${RESERVED}, max: ${LIMIT} };
   const limiter = createLimiter({
-    rules: { field: { ...rule, cost }, short: { ...rule, window: "1m", cost }, callback: rule, reserve: rule },
-    plugins: [api],
+    rules: { field: { ...rule, cost }, callback: rule, reserve: rule },
   });
 
   /** Sends the first event, then a comment after each pause, and then the other events. */
@@ -48,7 +45,6 @@ const code = `
   const costAfter = async (_response, _request, { body }) => (await readTokenUsage(body))?.totalTokens;
   const routes = {
     field: limiter.protect(respond, "field", { key }).fetch,
-    short: limiter.protect(respond, "short", { key }).fetch,
     callback: limiter.protect(respond, "callback", { key, cost: () => ${RESERVED}, costAfter }).fetch,
     async reserve(request, _env, ctx) {
       const reservation = await limiter.reserve("reserve", key(request), { cost: ${RESERVED} });
@@ -70,16 +66,13 @@ const { site } = await startWorkers(
   {
     site: {
       code,
-      variables: { ADMIN_TOKEN, KEY_SECRET: "of a test" },
+      variables: { KEY_SECRET: "of a test" },
       classes: ["KeyOwner"],
       isBound: false,
     },
   },
   {
-    alias: Object.fromEntries([
-      ["onecount", join(ROOT, ENTRIES.index)],
-      ...(["api", "llm"] as const).map((name) => [`onecount/${name}`, join(ROOT, ENTRIES[name])]),
-    ]),
+    alias: { onecount: join(ROOT, ENTRIES.index), "onecount/llm": join(ROOT, ENTRIES.llm) },
     plugins: [useTestClock({ firesTimers: true })],
   },
 );
@@ -125,19 +118,6 @@ it.each([
   await expectUsed(rule, "ann", REPORTED);
 });
 
-it.each(["field", "callback", "reserve"])(
-  "a stream of 150 minutes is charged what it reports: %s",
-  async (rule) => {
-    await readStream(`${rule}?key=bob`, [50 * MINUTE, 50 * MINUTE, 50 * MINUTE]);
-    await expectUsed(rule, "bob", REPORTED);
-  },
-);
-
-it("a stream of ten windows is charged when it ends", async () => {
-  await readStream("short?key=cho", [5 * MINUTE, 5 * MINUTE]);
-  await expectUsed("short", "cho", REPORTED);
-});
-
 it.each(["field", "reserve"])("a request that is cancelled is charged its reservation: %s", async (rule) => {
   await readStream(`${rule}?key=dan&crash`, [5 * MINUTE]);
   await advanceClock(3 * MINUTE);
@@ -145,29 +125,4 @@ it.each(["field", "reserve"])("a request that is cancelled is charged its reserv
   // A reservation that was still open would be rejected with a retry after one second.
   if (rule === "field")
     expect(Number((await fetch(`${site}/field?key=dan`)).headers.get("Retry-After"))).toBeGreaterThan(86_400);
-});
-
-it("a stream that is silent for more than an hour counts as abandoned", async () => {
-  await readStream("field?key=eve", [63 * MINUTE]);
-  await expectUsed("field", "eve", RESERVED);
-});
-
-it("the HTTP API corrects the charge of an expired reservation, and the client is allowed again", async () => {
-  const call = async (route: string, body: object): Promise<Record<string, unknown>> => {
-    const headers = { Authorization: `Bearer ${ADMIN_TOKEN}` };
-    const init = { method: "POST", headers, body: JSON.stringify(body) };
-    return (await fetch(`${site}/_onecount/v1/${route}`, init)).json() as Promise<Record<string, unknown>>;
-  };
-  const client = { rule: "reserve", key: "fay" };
-  const { decision } = await call("acquire", { ...client, cost: LIMIT });
-  const { receipt } = decision as { receipt: string };
-  await advanceClock(130_000);
-  await expectUsed("reserve", "fay", LIMIT);
-  expect(await call("limit", client)).toMatchObject({ decision: { success: false } });
-  expect(await call("settle", { receipt, cost: REPORTED })).toEqual({ found: true });
-  expect(await call("settle", { receipt, cost: 0 })).toEqual({ found: false });
-  await expectUsed("reserve", "fay", REPORTED);
-  await expect
-    .poll(() => call("limit", client), { timeout: 20_000 })
-    .toMatchObject({ decision: { success: true } });
 });

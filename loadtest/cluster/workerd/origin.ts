@@ -5,14 +5,10 @@
  * - `/chat?x-tokens=300` sets a header.
  * - `/export?ms=2000` streams a body for that long.
  * - `/chat?tokens=300&ms=2000` streams events as a language model does. The last event reports the tokens.
- *
- * The header `X-Under-Way` is the number of slow responses that are in flight for the path.
  */
 import { WorkerEntrypoint } from "cloudflare:workers";
 
 const MS_MAX = 60_000;
-/** By path. All POPs share this one origin. */
-const inFlight = new Map<string, number>();
 
 /** The POP's name is bound to it as a prop. */
 export class Origin extends WorkerEntrypoint<unknown, { readonly pop: string }> {
@@ -26,7 +22,6 @@ export class Origin extends WorkerEntrypoint<unknown, { readonly pop: string }> 
     const tokens = searchParams.get("tokens");
     const text = JSON.stringify({ pop: this.ctx.props.pop, path: pathname });
     const ms = Math.min(MS_MAX, Number(searchParams.get("ms") ?? 0));
-    if (ms > 0) headers.set("X-Under-Way", String((inFlight.get(pathname) ?? 0) + 1));
     // Responses with these statuses have no body.
     const isEmpty = [204, 205, 304].includes(status);
     if (tokens !== null) headers.set("Content-Type", "text/event-stream");
@@ -34,7 +29,7 @@ export class Origin extends WorkerEntrypoint<unknown, { readonly pop: string }> 
       tokens === null
         ? [text, ""]
         : [formatEvent({ text, usage: null }), formatEvent({ usage: { total_tokens: Number(tokens) } })];
-    const body = isEmpty ? null : ms > 0 ? streamSlowly(first, last, ms, pathname) : first + last;
+    const body = isEmpty ? null : ms > 0 ? streamSlowly(first, last, ms) : first + last;
     return new Response(body, { status: isValid ? status : 200, headers });
   }
 }
@@ -45,16 +40,10 @@ const formatEvent = (data: object): string => `data: ${JSON.stringify(data)}\n\n
 const KEEPALIVE_MS = 100;
 
 /** Sends `first` immediately and `last` after `ms`, unless the stream is cancelled. */
-function streamSlowly(first: string, last: string, ms: number, path: string): ReadableStream<Uint8Array> {
-  const change = (delta: number): void => void inFlight.set(path, (inFlight.get(path) ?? 0) + delta);
+function streamSlowly(first: string, last: string, ms: number): ReadableStream<Uint8Array> {
   let timer: ReturnType<typeof setInterval> | undefined;
-  const stop = (): void => {
-    if (timer !== undefined) change(-1);
-    clearInterval(timer ?? null);
-    timer = undefined;
-  };
+  const stop = (): void => clearInterval(timer ?? null);
   const endsAt = Date.now() + ms;
-  change(1);
   return new ReadableStream({
     start(controller) {
       const write = (text: string): void => controller.enqueue(new TextEncoder().encode(text));
