@@ -9,7 +9,6 @@ import { mkdir, mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { buildPage } from "../../scripts/page.ts";
-import type { AccuracyStats } from "../../shared/protocol/dashboard-stream.ts";
 import { formatProblem, parseRules } from "../../shared/rules/rule.ts";
 import { isRuleTable } from "../../shared/rules/rule-table.ts";
 import { buildOnce } from "./build-cache.ts";
@@ -77,8 +76,6 @@ export interface Cluster {
   traffic(): Promise<Traffic>;
   /** `GET /api/waiting`. */
   waiting(): Promise<ClusterWaiting>;
-  /** `GET /api/accuracy`: the accuracy statistics of each rule that has any. */
-  accuracy(): Promise<readonly AccuracyStats[]>;
   /** `POST /api/fault`. Rejects if the fault is invalid. */
   fault(fault: object): Promise<void>;
   /** Stops the cluster within 2 s. It is safe to call this again. */
@@ -253,7 +250,6 @@ async function waitUntilReady(
     state: async () => (await call(`${url}/api/state`)) as ClusterState,
     traffic: async () => (await call(`${url}/api/traffic`)) as Traffic,
     waiting: async () => (await call(`${url}/api/waiting`)) as ClusterWaiting,
-    accuracy: async () => (await call(`${url}/api/accuracy`)) as readonly AccuracyStats[],
     fault: async (fault) => {
       await call(`${url}/api/fault`, fault);
     },

@@ -31,12 +31,7 @@ const RULES = [
   createRule("/quiet", { ...exact, limit: 50, threshold: 10 }),
   createRule("/shared", { ...exact, owners: 2 }),
   createRule("/header", { ...exact, key: ["header:x-api-key"] }),
-  createRule("/cookie", { ...exact, key: ["cookie:sid"] }),
-  createRule("/query", { ...exact, key: ["query:user"] }),
-  { ...createRule("/path", exact), match: { path: "/path/*" }, key: ["path"] },
   createRule("/both", { ...exact, key: ["ip", "header:x-api-key"] }),
-  createRule("/plans", { ...exact, limit: 2, limits: { by: "header:x-plan", pro: 4 } }),
-  createRule("/priced", { ...exact, limit: 8, cost: { by: "header:x-cost", max: 8 } }),
   // These rules charge by the origin's response.
   createRule("/login", { ...byResponse, limit: 5, threshold: 1, count: { status: [401, 403] } }),
   ...[
@@ -51,11 +46,6 @@ const RULES = [
   createRule("/busy-lent", { ...exact, limit: 10_000, threshold: 4, deadline: "1s", lease: "auto" }),
   createRule("/crowd", { ...exact, limit: 800_000, deadline: "1s", on_failure: "open" }),
   createRule("/closed", { ...exact, deadline: "500ms", on_failure: "closed" }),
-  // Typical rules, with the default threshold and leases.
-  createRule("/fixed", { ...base, limit: 8 }),
-  createRule("/sliding", { limit: 8, window: "1h", deadline: "10s" }),
-  createRule("/bucket", { limit: 8, window: "1h", deadline: "10s", algorithm: "token-bucket" }),
-  createRule("/penalty", { limit: 8, window: "1h", deadline: "10s", block_for: "1h" }),
   // Two rules match each of these paths, so one can reject a request that the other has granted.
   createRule("/wide", { ...exact, match: { path: "/two" }, limit: 500 }),
   createRule("/narrow", { ...exact, match: { path: "/two" }, limit: 3, cost: 2 }),

@@ -36,7 +36,6 @@ router
   .get("/api/state", async (...[, env]: Handler) => noStore(toEscapedJson(await getState(env))))
   .get("/api/traffic", () => noStore(Response.json(getTraffic())))
   .get("/api/waiting", async (...[, env]: Handler) => noStore(Response.json(await getWaiting(env))))
-  .get("/api/accuracy", async (...[, env]: Handler) => noStore(Response.json(await getAccuracy(env))))
   .post("/api/fault", injectFault)
   .post("/api/send", send)
   // Only the launcher calls this, because a Worker cannot run a timer between requests.
@@ -91,9 +90,6 @@ async function getWaiting(env: CoreEnv): Promise<ClusterWaiting> {
   const backlogs = popNames.map(async (name) => ({ name, ...(await getInspection(env, name).waiting()) }));
   return { pops: await Promise.all(backlogs) };
 }
-
-/** Returns the accuracy statistics, as the first POP fetches them. */
-const getAccuracy = (env: CoreEnv) => getInspection(env, popNames[0] ?? "").accuracy();
 
 async function getOwnerStates(env: CoreEnv): Promise<CommandResult[]> {
   const rows = await Promise.all([...owners.keys()].map((name) => inspectOwner(env, name)));

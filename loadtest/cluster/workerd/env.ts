@@ -2,7 +2,6 @@
 
 import type { ClusterInfo } from "../../../plugins/dashboard/page/cluster-info.ts";
 import type { Backlog } from "../../../shared/isolate/view.ts";
-import type { AccuracyStats } from "../../../shared/protocol/dashboard-stream.ts";
 import type { ClusterSetup, Pop, PopState } from "../types.ts";
 import type { HubLink } from "./hub-link.ts";
 import type { ClusterKeyOwner, HubsEnv } from "./objects.ts";
@@ -12,8 +11,6 @@ export interface PopInspection {
   state(): Promise<Omit<PopState, "name" | "url">>;
   waiting(): Promise<Backlog>;
   heartbeat(): Promise<void>;
-  /** Returns the accuracy statistics, as the POP fetches them. */
-  accuracy(): Promise<readonly AccuracyStats[]>;
   /** The HTTP API. */
   fetch(request: Request): Promise<Response>;
   /** Sets how far the POP's clock is ahead. */

@@ -3,13 +3,11 @@
  */
 import { WorkerEntrypoint } from "cloudflare:workers";
 import type { Env } from "../../../platform/env.ts";
-import { fetchAccuracy } from "../../../plugins/api/accuracy.ts";
 import { verifyToken } from "../../../plugins/api/admin-token.ts";
 import { getApiPrefix, isApiPath } from "../../../plugins/api/api.ts";
 import { deployedConfig } from "../../../presets/deployed-config.ts";
 import type { KeyOwner, RegionHub } from "../../../presets/objects.ts";
 import { type Backlog, getBacklog, getTagAt, listClientStates } from "../../../shared/isolate/view.ts";
-import type { AccuracyStats } from "../../../shared/protocol/dashboard-stream.ts";
 import { NOT_FOUND_MESSAGE } from "../../../shared/status.ts";
 import { epochMs } from "../../../shared/time.ts";
 import type { Limiter } from "../../../worker/engine/limiter.ts";
@@ -62,11 +60,6 @@ export class Inspect extends WorkerEntrypoint<PopEnv> {
   async waiting(): Promise<Backlog> {
     const limiter = await getLimiter(this.env);
     return limiter === undefined ? { waiting: 0, out: 0 } : getBacklog(limiter.clients, epochMs(Date.now()));
-  }
-
-  /** Returns the accuracy statistics. */
-  async accuracy(): Promise<readonly AccuracyStats[]> {
-    return fetchAccuracy(getBindings(this.env), (await getLimiter(this.env))?.rules ?? []);
   }
 
   /** Serves the HTTP API, as this POP does under its prefix. */

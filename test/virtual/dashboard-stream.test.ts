@@ -1,0 +1,178 @@
+/** The dashboard's event stream over HTTP: a watched client, an attack, and an unreachable hub. */
+import { describe, expect, it } from "vitest";
+import { GlobalView } from "../../plugins/dashboard/logic/global-view.ts";
+import { BULK_CHANGE_MAX } from "../../shared/protocol/bulk-change.ts";
+import type { BulkChangeResult, LiveMessage } from "../../shared/protocol/dashboard-stream.ts";
+import { isFull } from "../length.ts";
+import { SECOND } from "./support/deployment.ts";
+import { deployForEachTest, POPS } from "./support/front-ends.ts";
+
+const ip = "203.0.113.7";
+const { at, advance, now, getSite } = deployForEachTest({
+  rules: {
+    demo: { match: { path: "/demo" }, limit: 10, lease: 0, grace: 0, window: "30d", threshold: 4 },
+    search: { match: { path: "/search" }, limit: 1, window: "1h" },
+    api: { match: { path: "/api" }, key: ["header:x-api-key"], limit: 10, window: "1h" },
+  },
+  env: { KEY_DISPLAY: "plain", DENIED_DETAILS: "true" },
+  worker: ({ createLimiter, load, rules }) =>
+    createLimiter({ rules, plugins: [load("api").api, load("dashboard").dashboard] }).protect(
+      () => new Response("ok"),
+    ),
+});
+const { api, fetchApi } = at("LHR");
+
+/** While a dashboard is open, a change reaches it within this time. */
+const UPDATE_MS = 5 * SECOND;
+
+/** @param client the client to follow: a query string as in the first release, or a request body */
+async function followStream(client: string | object = "") {
+  const response = await (typeof client === "string"
+    ? fetchApi(`/v1/live${client}`)
+    : fetchApi("/v1/live", { method: "POST", body: JSON.stringify(client) }));
+  const reader = (response.body as ReadableStream).pipeThrough(new TextDecoderStream()).getReader();
+  const messages: LiveMessage[] = [];
+  async function read(): Promise<void> {
+    let text = "";
+    for (let chunk = await reader.read(); !chunk.done; chunk = await reader.read()) {
+      const events = (text + chunk.value).split("\n\n");
+      text = events.pop() ?? "";
+      for (const event of events) messages.push(JSON.parse(event.replace(/^data: /, "")));
+    }
+  }
+  void read();
+  await advance(UPDATE_MS);
+  return {
+    response,
+    messages,
+    getClient: () => messages.findLast((message) => message.kind === "client"),
+    stop: () => reader.cancel(),
+  };
+}
+
+it("streams a watched client's usage per POP, its account and its timeline, including a restart of its owner", async () => {
+  await at("LHR").fetch("/demo", { ip });
+  const page = await followStream(`?rule=demo&key=${encodeURIComponent(`ip=${ip}`)}`);
+  expect(page.response.headers.get("content-type")).toBe("text/event-stream; charset=utf-8");
+  expect(page.messages[0]).toMatchObject({ kind: "hello", rules: [{ name: "demo", limit: 10 }, {}, {}] });
+
+  for (const pop of ["CDG", "LHR", "CDG", "LHR"]) await at(pop).fetch("/demo", { ip });
+  // The requests are counted locally, and shown before any isolate has claimed the client.
+  const getUsageAt = (pop: string) =>
+    page.messages
+      .flatMap((message) => (message.kind === "keys" ? message.keys : []))
+      .findLast((key) => key.key === `ip=${ip}` && key.pop === pop);
+  await advance(UPDATE_MS);
+  expect(["LHR", "CDG"].map(getUsageAt)).toMatchObject([{ used: 3 }, { used: 2 }]);
+
+  // LHR claims the client. Until CDG has reported its two requests, the owner would allow them on top of the limit.
+  await at("LHR").fetch("/demo", { ip });
+  await advance(SECOND);
+  for (const pop of POPS) await at(pop).fetch("/demo", { ip: "192.0.2.1" });
+  for (let sent = 0; sent < 6; sent++) await at("LHR").fetch("/demo", { ip });
+  const isBlocked = (pop: string) => (getUsageAt(pop)?.blockedUntil ?? 0) > now();
+  await advance(UPDATE_MS);
+  expect(POPS.filter(isBlocked)).toEqual(POPS);
+  const { accounts, story = [] } = page.getClient() ?? {};
+  expect(accounts).toMatchObject([{ count: 10, limit: 10, epoch: 1 }]);
+  expect(story.filter(({ what }) => what !== "seen").map(({ what }) => what)).toEqual(["claimed", "blocked"]);
+  const announcements = page.messages.flatMap((message) => (message.kind === "news" ? message.news : []));
+  const hash = announcements.findLast(({ key }) => key === `ip=${ip}`)?.hash ?? "";
+
+  getSite().resetObjects("owner");
+  // A restarted owner announces its new epoch with its first change of the account. An inspection changes nothing.
+  await api("block", { rule: "demo", key: `ip=${ip}`, seconds: 60 });
+  await advance(UPDATE_MS);
+  expect(page.getClient()?.story.at(-1)).toMatchObject({ what: "moved" });
+  expect(page.getClient()?.accounts).toMatchObject([{ epoch: 2 }]);
+  await page.stop();
+  // Look up the same client by the hash that the stream shows.
+  const byHash = await followStream({ rule: "demo", key: hash, by: "hash" });
+  expect(byHash.getClient()?.accounts).toMatchObject([{ count: 10 }]);
+  await byHash.stop();
+  expect((await api(`keys/demo/${hash}?by=hash`, undefined, { method: "DELETE" })).status).toBe(200);
+  expect((await api("inspect", { rule: "demo", key: ip })).body.accounts).toMatchObject([{ count: 0 }]);
+});
+
+it("reports an unreachable hub, and resumes its counters when the hub is back", async () => {
+  const page = await followStream();
+  const takeKinds = () =>
+    page.messages
+      .splice(0)
+      .flatMap((message) => ("region" in message && message.region === "apac" ? [message.kind] : []));
+  expect(takeKinds()).toContain("counts");
+  getSite().resetObjects("apac");
+  await advance(2 * UPDATE_MS);
+  expect(takeKinds().join()).toMatch(/silent.*counts/);
+  await page.stop();
+});
+
+/** More than the 100 clients that a region lists individually. */
+const BOTS = 120;
+
+/** Follows the stream and merges its messages into a global view, as the dashboard does. */
+async function openDashboard() {
+  const stream = await followStream();
+  const view = new GlobalView();
+  let read = 0;
+  const getView = (): GlobalView => {
+    for (const message of stream.messages.slice(read)) view.onMessage(message);
+    read = stream.messages.length;
+    return view;
+  };
+  return { stop: stream.stop, getView, totals: () => getView().getTotals(now()) };
+}
+
+/** Each bot is allowed once, and then rejected at two POPs in different regions. */
+async function attack(): Promise<void> {
+  const headers = { "User-Agent": "botnet/1" };
+  const runBot = async (bot: number): Promise<void> => {
+    const ip = `198.18.0.${bot}`;
+    for (const offset of [0, 0, 1])
+      await at(POPS[(bot + offset) % 4] ?? "").fetch("/search", { ip, headers });
+  };
+  for (let from = 0; from < BOTS; from += 40)
+    await Promise.all(Array.from({ length: 40 }, (_, index) => runBot(from + index)));
+  await advance(UPDATE_MS);
+}
+
+describe.runIf(isFull)("an attack", () => {
+  it("is shown as one group, apart from a rejected customer, and a bulk ban stays active until a bulk unblock", async () => {
+    const page = await openDashboard();
+    const headers = { "x-api-key": "acme-prod" };
+    for (let sent = 0; sent < 20; sent += 1) await at("LHR").fetch("/api", { ip: "192.0.2.1", headers });
+    await attack();
+    expect(page.totals().rules.find(({ rule }) => rule === "search")).toMatchObject({ clients: BOTS });
+    const { groups, listed, isEstimate } = page.totals();
+    expect(groups).toMatchObject([
+      { rule: "search", clients: BOTS, common: { path: "GET /search", agent: "botnet/1" } },
+    ]);
+    expect(listed.filter(({ rule }) => rule === "api")).toMatchObject([{ reason: "most" }]);
+    expect(isEstimate).toBe(false);
+
+    const { rule = "", common = {} } = groups[0] ?? {};
+    const listedHashes = new Set(listed.map(({ hash }) => hash));
+    const applyBulkChange = async (change: object): Promise<number> => {
+      const keys = page.getView().listGroupHashes(rule, common, listedHashes, now());
+      let all = 0;
+      for (let from = 0; from < keys.length; from += BULK_CHANGE_MAX) {
+        const part = { ...change, keys: keys.slice(from, from + BULK_CHANGE_MAX) };
+        const { status, body } = await api("together", part);
+        const { failed, reached } = body as BulkChangeResult;
+        expect([status, failed]).toEqual([200, 0]);
+        all += reached;
+      }
+      return all;
+    };
+    expect(await applyBulkChange({ what: "block", seconds: 7_200, who: "Anna", rule, common })).toBe(BOTS);
+    await advance(UPDATE_MS);
+    const [blocked] = page.getView().listActiveChanges(now());
+    expect(blocked).toMatchObject({ clients: BOTS, what: "block", who: "Anna", rule, common });
+    expect(await applyBulkChange({ what: "unblock", rule, common: blocked?.common })).toBe(BOTS);
+    await advance(UPDATE_MS);
+    expect(page.totals().groups).toEqual([]);
+    expect(page.getView().listActiveChanges(now())).toEqual([]);
+    expect((await at("LHR").fetch("/search", { ip: "198.18.0.1" })).status).toBe(200);
+    await page.stop();
+  });
+});
