@@ -45,17 +45,10 @@ const inWorkerd = {
     "test/workerd/vitest-patches.ts",
     "test/workerd/log-budget.ts",
   ],
-  provide: { isFull },
   testTimeout: 60_000,
   // Otherwise Vitest forwards a Durable Object's logs from that object's own context, and waits for them forever.
   disableConsoleIntercept: true,
 };
-
-declare module "vitest" {
-  interface ProvidedContext {
-    isFull: boolean;
-  }
-}
 
 // The tests start hundreds of Node processes, which share their compiled code through this cache.
 process.env.NODE_COMPILE_CACHE ??= fileURLToPath(new URL("node_modules/.cache/node", import.meta.url));
@@ -132,13 +125,13 @@ export default defineConfig({
           ...inWorkerd,
           name: "workerd",
           include: ["test/workerd/**/*.test.ts"],
-          exclude: [...exclude, ...FIRST_IN_ISOLATE],
+          exclude: FIRST_IN_ISOLATE,
           isolate: false,
         },
       },
       {
         plugins: [bundled(hasFileFilter), cloudflareTest(WORKER)],
-        test: { ...inWorkerd, name: "workerd-first", include: FIRST_IN_ISOLATE, exclude },
+        test: { ...inWorkerd, name: "workerd-first", include: FIRST_IN_ISOLATE },
       },
       // End-to-end tests over HTTP, in a local cluster. Most files in a process share a cluster, so each client gets a
       // unique IP address.

@@ -4,7 +4,7 @@ export const isFull = process.env.TEST_LENGTH === "full";
 /** Returns how many of `all` cases to run: all of them in a full run, and otherwise a tenth. */
 export const cases = (all: number): number => (isFull ? all : Math.ceil(all / 10));
 
-/** `npm test` leaves out these files, and CI runs them. */
+/** `npm test` leaves out these unit and virtual files, and CI runs them. */
 export const CI_FILES = [
   // These load earlier releases from the Git history.
   "test/{unit,virtual}/**/*-releases.{test,*.test}.ts",

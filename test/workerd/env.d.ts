@@ -11,10 +11,3 @@ declare global {
   }
   type OnecountEnv = Env;
 }
-
-declare module "vitest" {
-  interface ProvidedContext {
-    /** The value from `test/length.ts`, which cannot read environment variables in workerd. */
-    isFull: boolean;
-  }
-}
