@@ -4,7 +4,7 @@ export const isFull = process.env.TEST_LENGTH === "full";
 /** Returns how many of `all` cases to run: all of them in a full run, and otherwise a tenth. */
 export const cases = (all: number): number => (isFull ? all : Math.ceil(all / 10));
 
-/** `npm test` leaves out these files, and CI runs them. */
+/** `npm test` leaves out these unit and virtual files, and CI runs them. */
 export const CI_FILES = [
   // These load earlier releases from the Git history.
   "test/{unit,virtual}/**/*-releases.{test,*.test}.ts",
@@ -29,6 +29,7 @@ export const CI_FILES = [
 export const RELEASE_FILES = [
   "test/unit/mutants/mutants.test.ts",
   "test/unit/loadtest/model-checker/explore.test.ts",
+  "test/virtual/ban-lists-capacity.test.ts",
   "test/package/install-from-git.test.ts",
   "test/package/package-managers.test.ts",
 ];
