@@ -101,6 +101,9 @@ export interface QuotaProbe {
   couldFitAt(cost: number): EpochMs;
 }
 
+/** How often the queue checks for quota that others still hold. Their reports wake it sooner. */
+const HELD_QUOTA_POLL: DurationMs = durationMs(25);
+
 export class SlotQueue {
   /** All slots, in the order of their requests. */
   all: QueueSlot[] = [];
@@ -242,7 +245,8 @@ export class SlotQueue {
       }
       // Check again within POLL_GRACE: waiting callers, or callers that were granted a slot, may disconnect
       // before the cost fits.
-      const fitsAt = later(probe.fitsAt(slot.cost), after(now, durationMs(1)));
+      const freeAt = probe.fitsAt(slot.cost);
+      const fitsAt = freeAt > now ? freeAt : after(now, HELD_QUOTA_POLL);
       this.wakeAt = soonest(this.wakeAt, earlier(fitsAt, after(now, POLL_GRACE)));
       const couldFitAt = probe.couldFitAt(slot.cost);
       if (couldFitAt > givesUpAt) {

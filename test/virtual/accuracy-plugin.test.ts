@@ -205,6 +205,24 @@ describe("an isolate", () => {
     expect(reports.map(({ lostUntil }) => lostUntil)).toEqual([undefined, undefined, undefined]);
   });
 
+  it("dates a request as its distant owner does, so that an exact rule shows no overshoot", async () => {
+    const rules = { api: { match: api.match, limit: 1, window: "1s", algorithm: "fixed-window" } } as const;
+    const { worker, rule, sampled } = await startReporter(rules);
+    const tokyo = site.startIsolate("NRT", { rules });
+    // Some requests are granted at the end of a window, and their replies arrive in the next.
+    for (let sent = 0; sent < 80; sent += 1)
+      await Promise.all([
+        (sent === 0 ? worker : tokyo).fetch("/", { ip: sampled[0] as string }),
+        site.advance(970),
+      ]);
+    await site.advance(2 * MINUTE);
+    const [totals] = await caller.run(() =>
+      caller.onecount.load("internals").fetchAccuracy(caller.env as never, [rule]),
+    );
+    expect(totals?.admitted).toBeGreaterThan(0);
+    expect(totals?.over).toBe(0);
+  });
+
   it("does not report a request that another rule rejected", async () => {
     const all = {
       ...api,
