@@ -119,17 +119,21 @@ const checkNoFallback: Check = (_, exchanges) => {
   return first && `fallback: ${describe(first)}, after ${first.decidedAt - first.arrivedAt} ms`;
 };
 
+const getLeasedShare = ({ window }: Rule): number => (WINDOWS_MS[window] > 120_000 ? 1 / 16 : 1 / 4);
+
+const hasLeases = (rule: Rule): boolean =>
+  rule.algorithm.endsWith("window") && rule.limit * getLeasedShare(rule) >= 1;
+
 /** Returns the time from which a request may need quota that a lease or another undecided request holds. */
 function findFirstContention(setup: Setup, rule: Rule, exchanges: readonly Exchange[]): number {
-  const leasedShare = WINDOWS_MS[rule.window] > 120_000 ? 1 / 16 : 1 / 4;
-  const hasLeases = rule.algorithm.endsWith("window") && rule.limit * leasedShare >= 1 && setup.isolates > 1;
-  if (hasLeases) return findFirstExcess(setup, rule, exchanges, leasedShare);
+  if (hasLeases(rule) && setup.isolates > 1)
+    return findFirstExcess(setup, rule, exchanges, getLeasedShare(rule));
   const holdsQuota = rule.algorithm === "concurrent" || setup.rules.length > 1;
   return holdsQuota ? findFirstExcess(setup, rule, exchanges, 0) : Number.POSITIVE_INFINITY;
 }
 
-/** If quota returns within this time, the owner waits for it instead of rejecting the request. */
-const QUOTA_WAIT_MS = 150;
+/** A request whose quota is about to return waits for it instead of being rejected, for at most this long in all. */
+const QUOTA_WAIT_MS = 1_000;
 
 /** True if the request does not fit beside those that were allowed, or were undecided while it waited. */
 function isOverLimit(setup: Setup, exchanges: readonly Exchange[], exchange: Exchange): boolean {
@@ -165,6 +169,7 @@ const checkOneRoundTrip: Check = (setup, exchanges) => {
   for (const [index, exchange] of exchanges.entries()) {
     const { isolate, arrivedAt, decidedAt } = exchange;
     const roundTripMs = Math.max(...ownerPops.map((pop) => getRoundTripMs(getPop(setup, isolate), pop)));
+    if (decidedAt - arrivedAt <= roundTripMs) continue;
     // An isolate has one call in flight for a client. A request that arrives meanwhile goes in the next, and polls.
     const overlaps = exchanges.some(
       (other, at) =>
@@ -173,9 +178,11 @@ const checkOneRoundTrip: Check = (setup, exchanges) => {
         other.decidedAt >= arrivedAt &&
         other.arrivedAt <= decidedAt,
     );
-    const callMs = roundTripMs + (isOverLimit(setup, exchanges, exchange) ? QUOTA_WAIT_MS : 0);
+    const quotaMs = isOverLimit(setup, exchanges, exchange) ? QUOTA_WAIT_MS : 0;
+    // Such requests can also use up the second rule's local quota. Its owner is then asked after the first.
+    const owners = setup.rules.slice(1).some((rule) => getAllowance(rule) > 0 || hasLeases(rule)) ? 2 : 1;
     const hubMs = exchange.isAllowed ? 0 : getHubWaitMs(setup, isolate);
-    const maxMs = (overlaps ? 2.25 * callMs : callMs) + hubMs;
+    const maxMs = (overlaps ? 2.25 * owners : 1) * roundTripMs + quotaMs + hubMs;
     if (decidedAt - arrivedAt > maxMs && arrivedAt + maxMs < contendedAt)
       return `slow ${exchange.isAllowed ? "grant" : "rejection"}: ${describe(exchange)} waited ${decidedAt - arrivedAt} ms, and a round trip takes ${roundTripMs} ms`;
   }

@@ -19,6 +19,9 @@ function drawRule(random: Random, api: Setup["api"]): Rule {
   if (api === "middleware" && random() < 0.15)
     return { algorithm: "concurrent", limit: pick(random, [1, 2, 5, 20]), window: "1s" };
   const algorithm = pick(random, ["sliding-window", "sliding-window", "fixed-window", "token-bucket"]);
+  // Such a bucket can refill within one round trip.
+  if (algorithm === "token-bucket" && random() < 0.35)
+    return { algorithm, limit: pick(random, [10, 30, 100]), window: "1s", burst: pick(random, [1, 2, 5]) };
   const limit = pick(random, [1, 1, 2, 3, 5, 10, 11, 20, 30, 60, 100, 300]);
   const window =
     algorithm === "fixed-window" && random() < 0.3
@@ -29,7 +32,7 @@ function drawRule(random: Random, api: Setup["api"]): Rule {
     limit,
     window,
     ...(algorithm === "token-bucket" &&
-      random() < 0.5 && { burst: pick(random, [1, Math.ceil(limit / 4), 2 * limit]) }),
+      random() < 0.5 && { burst: pick(random, [1, 5, Math.ceil(limit / 4), 2 * limit]) }),
     ...pick(random, [{}, {}, { exact: true }, { exact: true }, { exact: false }]),
     ...(random() < 0.2 && { on_failure: "closed" }),
     ...(random() < 0.3 && { hasCosts: true }),
@@ -42,21 +45,29 @@ interface Pace {
   readonly periodMs: number;
 }
 
-function getPace(rule: Rule, costMax: number, marginMs: number): Pace {
+function getPace(rule: Rule, costMax: number): Pace {
   const capacity = getCapacity(rule);
   return {
     size: Math.floor(capacity / getCost(rule, costMax)),
-    periodMs: Math.ceil((WINDOWS_MS[rule.window] * capacity) / rule.limit) + marginMs + 1,
+    periodMs: Math.ceil((WINDOWS_MS[rule.window] * capacity) / rule.limit) + 1,
   };
 }
 
+/** A client sends for many round trips, even if its bucket refills within one. */
+const RUN_MIN_MS = 3_000;
+
 /** Returns the times of one client's requests. A `load` above 1 exceeds the limit. */
-function drawTimes(random: Random, { size, periodMs }: Pace, countMax: number): number[] {
+function drawTimes(random: Random, { size, periodMs }: Pace, marginMs: number, countMax: number): number[] {
   const load = pick(random, [0.3, 0.85, 0.95, 1, 1, 1.5, 2.9, 10]);
   const shape = pick(random, ["steady", "steady", "bursts", "random"]);
-  const gapMs = periodMs / size / load;
+  // A small bucket refills within the margin. A client that left the margin would stay far below that bucket's rate.
+  const leavesMargin = load <= 1 && (periodMs > marginMs || load === 1);
+  const gapMs = (periodMs + (leavesMargin ? marginMs : 0)) / size / load;
   const burstSize = Math.ceil(size * Math.max(1, load) * pick(random, [0.5, 1]));
-  const length = Math.min(countMax, Math.ceil(Math.max(15, 3 * size) * Math.max(1, load)));
+  const length = Math.min(
+    countMax,
+    Math.ceil(Math.max(Math.max(15, 3 * size) * Math.max(1, load), RUN_MIN_MS / gapMs)),
+  );
   let atMs = random() * periodMs;
   return Array.from({ length }, (_, index) => {
     if (shape === "steady") atMs += gapMs;
@@ -72,7 +83,7 @@ function drawClient(random: Random, setup: Setup, client: number, countMax: numb
     capacities.length === 0 ? 1 : Math.ceil(Math.min(...capacities) * pick(random, [0.05, 0.3, 1]));
   const costMin = pick(random, [1, costMax]);
   const pace = setup.rules
-    .map((rule) => getPace(rule, costMax, getMarginMs(setup)))
+    .map((rule) => getPace(rule, costMax))
     .reduce((a, b) => (a.periodMs / a.size > b.periodMs / b.size ? a : b));
   const first = drawBelow(random, setup.isolates);
   const routing = pick(random, ["random", "random", "in turn", "mostly one"]);
@@ -80,7 +91,7 @@ function drawClient(random: Random, setup: Setup, client: number, countMax: numb
     if (routing === "in turn") return (first + index) % setup.isolates;
     return routing === "mostly one" && random() < 0.9 ? first : drawBelow(random, setup.isolates);
   };
-  return drawTimes(random, pace, countMax).map((atMs, index) => ({
+  return drawTimes(random, pace, getMarginMs(setup), countMax).map((atMs, index) => ({
     atMs,
     client,
     isolate: drawIsolate(index),
