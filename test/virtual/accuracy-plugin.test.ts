@@ -213,7 +213,7 @@ describe("an isolate", () => {
     for (let sent = 0; sent < 80; sent += 1)
       await Promise.all([
         (sent === 0 ? worker : tokyo).fetch("/", { ip: sampled[0] as string }),
-        site.advance(970),
+        site.advance(sent % 2 === 0 ? 500 : 2_470),
       ]);
     await site.advance(2 * MINUTE);
     const [totals] = await caller.run(() =>
