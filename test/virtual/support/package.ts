@@ -85,7 +85,7 @@ function buildEntryModule(source: string): string {
     .filter(([name, file]) => name !== "testing" && existsSync(join(source, file)))
     .map(([name, file]) => `"${name}": () => require("./${file}")`);
   return `const entries = { ${loaders.join(", ")}, program: () => require("onecount:program") };
-    module.exports = { ...entries.index(), load: (name) => entries[name]() };`;
+    module.exports = { ...(entries.index ?? entries.worker)(), load: (name) => entries[name]() };`;
 }
 
 const bundles = new Map<string, Promise<Bundle>>();
