@@ -14,19 +14,9 @@ const createRule = (path: string, fields: object): object => ({
   ...fields,
 });
 
-/** The limits and thresholds under which the published maximum overshoot is tested. */
-export const BOUNDED = [
-  { limit: 5, threshold: 1 },
-  { limit: 9, threshold: 3 },
-  { limit: 20, threshold: 4 },
-  { limit: 33, threshold: 8, algorithm: "sliding-window" },
-  { limit: 60, threshold: 6, algorithm: "sliding-window" },
-];
-
 const byResponse = { window: "15m", deadline: "10s" };
 /** Each path has its own rule, so that tests do not interfere with each other. */
 const RULES = [
-  ...BOUNDED.map((size, index) => createRule(`/bounded-${index}`, { ...exact, ...size })),
   createRule("/exact", exact),
   createRule("/quiet", { ...exact, limit: 50, threshold: 10 }),
   createRule("/shared", { ...exact, owners: 2 }),
@@ -41,16 +31,6 @@ const RULES = [
     createRule(`/${name}`, { ...byResponse, limit: 10_000, cost: { by, hold: 500, max: 8_000 } }),
   ),
   createRule("/export", { limit: 3, algorithm: "concurrent", hold_max: "20s", deadline: "10s" }),
-  // These rules have short deadlines, so an owner counts as unreachable sooner.
-  createRule("/busy", { ...exact, limit: 10_000, threshold: 4, deadline: "1s" }),
-  createRule("/busy-lent", { ...exact, limit: 10_000, threshold: 4, deadline: "1s", lease: "auto" }),
-  createRule("/crowd", { ...exact, limit: 800_000, deadline: "1s", on_failure: "open" }),
-  createRule("/closed", { ...exact, deadline: "500ms", on_failure: "closed" }),
-  // Two rules match each of these paths, so one can reject a request that the other has granted.
-  createRule("/wide", { ...exact, match: { path: "/two" }, limit: 500 }),
-  createRule("/narrow", { ...exact, match: { path: "/two" }, limit: 3, cost: 2 }),
-  createRule("/one", { ...exact, match: { path: "/either" }, limit: 1 }),
-  createRule("/other", { ...exact, match: { path: "/either" }, limit: 1, on_failure: "closed" }),
 ];
 
 /** A POP caches a block for so long that only an announcement can lift it during a test. */

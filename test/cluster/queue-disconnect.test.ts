@@ -1,19 +1,37 @@
-/** Real disconnects from the queue of `over = "wait"`, and a body that a HEAD request really sends. */
+/** A real disconnect from the queue of `over: "wait"`, and a body that a HEAD request really sends. */
+import { EventEmitter, once } from "node:events";
+import { request } from "node:http";
 import { join } from "node:path";
-import { setTimeout as sleep } from "node:timers/promises";
 import { expect, it } from "vitest";
 import { ROOT } from "../../scripts/entries.ts";
-import { sendOnWire, type WireResponse } from "./wire.ts";
+import { sendOnWire } from "./wire.ts";
 import { startWorkers } from "./workers.ts";
 
 const index = JSON.stringify(join(ROOT, "presets", "library.ts"));
 const code = `
-import { withRateLimit } from ${index};
+import { createLimiter } from ${index};
 export { KeyOwner, RegionHub } from ${index};
-export default withRateLimit(() => Response.json({ decision: { admitted: true } }));
-`;
+const limited = createLimiter().protect(() => new Response());
+export default {
+  fetch(request, env, ctx) {
+    const response = limited.fetch(request, env, ctx);
+    if (request.headers.has("x-trace")) {
+      console.log("trace: arrived");
+      ctx.waitUntil(response.then(({ ok }) => console.log("trace:", ok ? "served" : "left")));
+    }
+    return response;
+  },
+};`;
 const RULES = [
-  { name: "hooks", match: { path: "/hook" }, limit: 5, window: "1s", over: "wait", deadline: "10s" },
+  {
+    name: "hooks",
+    match: { path: "/hook" },
+    limit: 1,
+    window: "20s",
+    over: "wait",
+    wait_max: "1m",
+    deadline: "10s",
+  },
   {
     name: "uploads",
     match: { path: "/upload" },
@@ -24,40 +42,24 @@ const RULES = [
     cost: { by: "header:content-length", max: 900 },
   },
 ];
-const ADMIN_TOKEN = "a token that is long enough for the API";
-const common = { variables: { RULES, ADMIN_TOKEN }, compatibilityFlags: ["enable_request_signal"] };
-const deployable = JSON.stringify(join(ROOT, "worker", "index.ts"));
-const { site, gateway } = await startWorkers({
-  site: { ...common, code },
-  gateway: { ...common, code: `export * from ${deployable}; export { default } from ${deployable};` },
-});
+const log = new EventEmitter();
+const { site } = await startWorkers(
+  {
+    site: { code, variables: { RULES, HEADERS: "draft-10" }, compatibilityFlags: ["enable_request_signal"] },
+  },
+  { onOutput: (line) => line.includes("trace:") && log.emit("trace", line.split(" ").at(-1)) },
+);
 const headers = { "CF-Connecting-IP": "203.0.113.9" };
 
-const callApi = { ...headers, Authorization: `Bearer ${ADMIN_TOKEN}`, "Content-Type": "application/json" };
-
-it.concurrent.for([
-  ["a sender", `${site}/hook`, { headers }],
-  [
-    "a caller of the API",
-    `${gateway}/_onecount/v1/limit`,
-    { headers: callApi, body: '{"rule":"hooks","key":"ann"}' },
-  ],
-] as const)(
-  "%s with a 3 s timeout still gets its quota when it sends at twice the limit",
-  async ([, url, request], { expect }) => {
-    const sent: Promise<WireResponse>[] = [];
-    for (let count = 0; count < 120; count += 1) {
-      sent.push(sendOnWire(url, { ...request, method: "POST", timeoutMs: 3_000 }));
-      await sleep(100);
-    }
-    const last = (await Promise.all(sent)).slice(-50);
-    // About half of these fit. If abandoned requests stay in the queue, every wait exceeds the timeout by then, and none succeeds.
-    const successes = last.filter(
-      ({ status, body }) => status === 200 && JSON.parse(`${body}`).decision.admitted,
-    );
-    expect(successes.length).toBeGreaterThanOrEqual(15);
-  },
-);
+it("a request whose client disconnects leaves the queue, and never reaches the handler", async () => {
+  expect((await sendOnWire(`${site}/hook`, { headers })).status).toBe(200);
+  const queued = request(`${site}/hook`, { headers: { ...headers, "x-trace": "1" }, agent: false });
+  queued.on("error", () => {}).end();
+  expect(await once(log, "trace")).toEqual(["arrived"]);
+  // Local workerd does not report an orderly close as a disconnect.
+  queued.socket?.resetAndDestroy();
+  expect(await once(log, "trace")).toEqual(["left"]);
+});
 
 it("a HEAD request that does send a body is charged for it", async () => {
   const upload = { method: "HEAD", headers: { ...headers, "Content-Length": 300 }, body: "x".repeat(300) };

@@ -45,7 +45,6 @@ export default {
 `;
 const rule = { match: false, window: "1h", threshold: 1, deadline: "10s" };
 const RULES = [
-  { ...rule, name: "busy", limit: 10_000 },
   { ...rule, name: "small", limit: 40, lease: 0 },
   { ...rule, name: "quiet", limit: 40, threshold: 40 },
 ];
@@ -86,27 +85,21 @@ async function sendMessages(
 it.each([
   ["a Worker", "/"],
   ["a Durable Object", "/room"],
-])(
-  "in %s, over 90 percent of the messages are decided locally, and replies keep their order",
-  async (_, path) => {
-    const url = `${urls.TYO}${path}`;
-    const replies = await sendMessages(url, Array(300).fill({ rule: "busy", key: path }), false);
-    expect(replies.filter(({ admitted }) => admitted)).toHaveLength(300);
-    expect(replies.filter(({ how }) => how === "credit").length).toBeGreaterThan(270);
-    // The first waits for its owner, and the others do not.
-    const mixed = await sendMessages(
-      url,
-      ["small", "quiet", "none", "quiet"].map((rule) => ({ rule, key: path })),
-      true,
-    );
-    expect(mixed).toMatchObject([
-      { number: 0, how: "owner" },
-      { number: 1, how: "credit" },
-      { number: 2, error: 'unknown rule "none"; the rules are busy, small, quiet' },
-      { number: 3, how: "credit" },
-    ]);
-  },
-);
+])("in %s, replies keep their order", async (_, path) => {
+  const url = `${urls.TYO}${path}`;
+  // The first waits for its owner, and the others do not.
+  const mixed = await sendMessages(
+    url,
+    ["small", "quiet", "none", "quiet"].map((rule) => ({ rule, key: path })),
+    true,
+  );
+  expect(mixed).toMatchObject([
+    { number: 0, how: "owner" },
+    { number: 1, how: "credit" },
+    { number: 2, error: 'unknown rule "none"; the rules are small, quiet' },
+    { number: 3, how: "credit" },
+  ]);
+});
 
 it("connections at four POPs share one limit exactly", async () => {
   const messages = Array(30).fill({ rule: "small", key: "ann" });

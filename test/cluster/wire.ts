@@ -11,8 +11,6 @@ export interface WireRequest {
   readonly method?: string;
   readonly headers?: OutgoingHttpHeaders;
   readonly body?: string | undefined;
-  /** The connection is reset after this time. Local workerd does not report an orderly close as a disconnect. */
-  readonly timeoutMs?: number;
 }
 
 export interface WireResponse {
@@ -28,17 +26,10 @@ export interface WireResponse {
 
 const NO_RESPONSE = { status: 0, statusText: "", headers: {}, body: Buffer.of(), isComplete: false };
 
-export function sendOnWire(
-  url: string,
-  { body, timeoutMs, ...options }: WireRequest = {},
-): Promise<WireResponse> {
+export function sendOnWire(url: string, { body, ...options }: WireRequest = {}): Promise<WireResponse> {
   return new Promise((resolve) => {
     const outgoing = request(url, { ...options, agent: false });
     let hasResponse = false;
-    if (timeoutMs !== undefined) {
-      const timer = setTimeout(() => outgoing.socket?.resetAndDestroy(), timeoutMs);
-      outgoing.on("close", () => clearTimeout(timer));
-    }
     outgoing.on("error", () => hasResponse || resolve(NO_RESPONSE));
     outgoing.on("upgrade", async ({ statusMessage = "", headersDistinct }, socket, head) => {
       const [first] = head.length > 0 ? [head] : await once(socket, "data");

@@ -1,11 +1,7 @@
 /** Runs scenarios in the local cluster: the deployable Worker and its Durable Objects in workerd, over HTTP. */
 import type { Cluster } from "../../loadtest/cluster/cluster.ts";
-import { IDLE_MAX } from "../../shared/isolate/lease-state.ts";
 import { getOwnerState, newAddress, send, until } from "../cluster/client.ts";
 import type { OwnerState, PopName, ScenarioDriver, ScenarioFault } from "./runner.ts";
-
-/** Isolates return their leases within IDLE_MAX, and workerd evicts an object after another 10 s without calls. */
-const EVICTED_AFTER_MS = IDLE_MAX + 12_000;
 
 export class ClusterDriver implements ScenarioDriver {
   readonly #cluster: Cluster;
@@ -34,16 +30,8 @@ export class ClusterDriver implements ScenarioDriver {
 
   async fault(fault: ScenarioFault): Promise<void> {
     if (!("owner" in fault)) return this.#cluster.fault(fault);
-    switch (fault.owner) {
-      case "killed":
-        return this.#cluster.fault({ kill: "owner", rule: this.#rule, key: `ip=${this.#ip}` });
-      case "evicted":
-        return new Promise((resolve) => setTimeout(resolve, EVICTED_AFTER_MS));
-      default:
-        // workerd never runs an object twice. A reset has the same effect on a caller: the duplicate receives the
-        // lease request but cannot write, and the next instance replies.
-        return this.#cluster.fault({ next: "reset", link: ["LHR", "owner"] });
-    }
+    if (fault.owner !== "killed") throw new Error(`an owner in the cluster cannot be ${fault.owner}`);
+    return this.#cluster.fault({ kill: "owner", rule: this.#rule, key: `ip=${this.#ip}` });
   }
 
   heal(): Promise<void> {

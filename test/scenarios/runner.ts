@@ -1,6 +1,6 @@
 /**
- * Runs a scenario with four POPs, one client and one rule. There is one driver for the local cluster (workerd, over
- * HTTP) and one for the simulator. Both must produce the same transcript.
+ * Runs a scenario with four POPs, one client and one rule. The local cluster (workerd, over HTTP), the virtual
+ * platform and the simulator each have a driver. All must produce the same transcript.
  */
 import type { LinkName, NextCall } from "../../loadtest/cluster/fault.ts";
 

@@ -1,6 +1,6 @@
 /**
  * The demo, and a scenario for every row of the failure table. Each has steps and a transcript, which must be the
- * same in the local cluster and in the simulator. No scenario depends on timing.
+ * same with every driver. No scenario depends on timing.
  */
 import type { Row } from "../../loadtest/simulator/faults.ts";
 import type { ScenarioRunner } from "./runner.ts";

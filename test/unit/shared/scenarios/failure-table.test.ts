@@ -1,4 +1,4 @@
-/** Runs the scenarios in the simulator. test/cluster/scenarios.test.ts runs them in workerd. */
+/** Runs the scenarios in the simulator. test/virtual/scenarios.test.ts runs them with the real Worker. */
 import { expect, it } from "vitest";
 import { ROWS } from "../../../../loadtest/simulator/faults.ts";
 import { ScenarioRunner } from "../../../scenarios/runner.ts";
