@@ -52,8 +52,6 @@ export interface ClusterOptions {
   readonly limits?: Limits;
   /** For upgrade tests: an existing folder for Durable Object storage, which is kept. Default: a temporary folder. */
   readonly storage?: string;
-  /** For webhook tests: a port on 127.0.0.1 that receives all outgoing requests. Default: they are blocked. */
-  readonly webhookPort?: number;
   /** Serves the DevTools protocol for every isolate, at the cluster's `inspectorUrl`. Default: false. */
   readonly inspector?: boolean;
   /** Receives each line that the Workers print. Default: the output is discarded. */
@@ -180,7 +178,6 @@ async function prepare(options: ClusterOptions): Promise<Launch> {
         setup: { pops, distance },
         address: new URL(url).host,
         vars,
-        webhookPort: options.webhookPort,
         getModule: (pop) => getPopModule(pop, options.sources),
         pageInfo: buildPageInfo(pops, parsed.ok ? parsed.rules : [], randomBytes(32).toString("hex")),
         compatibilityDate: file.compatibilityDate ?? "2026-10-01",

@@ -20,8 +20,6 @@ export interface ConfigInput extends Compatibility {
   readonly pageInfo: ClusterInfo;
   /** Returns the module of a POP, given its name. */
   readonly getModule: (pop: string) => string;
-  /** A local port that receives all outgoing requests of Workers and Durable Objects. */
-  readonly webhookPort?: number | undefined;
 }
 
 /** The name of the socket for the dashboard and the API. */
@@ -63,9 +61,7 @@ function* services(input: ConfigInput): Generator<string> {
     yield worker(getPopService(pop), input.getModule(pop.name), input, popBindings(input, pop));
   yield storage(input.storageFolder);
   yield `(name = "page", disk = (path = ${toLiteral(input.pageFolder)}))`;
-  yield input.webhookPort === undefined
-    ? NO_INTERNET
-    : `(name = "internet", external = (address = "127.0.0.1:${input.webhookPort}", http = ()))`;
+  yield NO_INTERNET;
 }
 
 /** The disk service that holds the storage of `objects`. */

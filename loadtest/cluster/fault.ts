@@ -18,8 +18,7 @@ export type Fault =
   | { readonly kind: "kill-hub"; readonly region: Region }
   | { readonly kind: "cut"; readonly link: LinkName }
   | { readonly kind: "delay"; readonly link: LinkName; readonly delayMs: number }
-  /** With `only`, the fault waits for the next call that bans a client, and other calls pass. */
-  | { readonly kind: "next"; readonly link: LinkName; readonly next: NextCall; readonly only?: "block" }
+  | { readonly kind: "next"; readonly link: LinkName; readonly next: NextCall }
   /** Without `pop`, the skew applies to all clocks, including those of the Durable Objects. */
   | { readonly kind: "skew"; readonly pop?: string; readonly skewMs: number }
   | { readonly kind: "heal" };
@@ -42,7 +41,7 @@ const FIELDS: Readonly<Record<string, readonly string[]>> = {
   kill: ["kill", "rule", "key", "region"],
   cut: ["cut"],
   delayMs: ["delayMs", "link"],
-  next: ["next", "link", "only"],
+  next: ["next", "link"],
   skewMs: ["skewMs", "pop"],
   heal: ["heal"],
 };
@@ -141,10 +140,7 @@ function parseNext(fields: ReadonlyMap<string, unknown>, pops: readonly string[]
   const link = parseLink("link", fields.get("link"), pops);
   if (typeof link === "string") return invalid(link);
   if (link[1] !== "owner") return invalid('"link" ends at "hub"; calls go to owners: [POP, "owner"]');
-  const only = fields.get("only");
-  if (only !== undefined && only !== "block")
-    return invalid(`"only" is ${formatValue(only)}; allowed: "block"`);
-  return { ok: true, fault: { kind: "next", link, next, ...(only && { only }) } };
+  return { ok: true, fault: { kind: "next", link, next } };
 }
 
 function parseSkew(fields: ReadonlyMap<string, unknown>, pops: readonly string[]): ParsedFault {

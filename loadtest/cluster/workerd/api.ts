@@ -144,7 +144,7 @@ async function injectFault(...[request, env]: Handler): Promise<Response> {
       getLink(fault.link).delayMs = fault.delayMs;
       return Response.json({ delayMs: fault.delayMs, link: fault.link });
     case "next":
-      getLink(fault.link).arm(fault.next, fault.only);
+      getLink(fault.link).arm(fault.next);
       return Response.json({ next: fault.next, link: fault.link });
     case "skew":
       if (fault.pop === undefined) await setClocks(env, fault.skewMs);

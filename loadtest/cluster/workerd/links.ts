@@ -21,8 +21,6 @@ export class Link {
   delayMs = 0;
   /** The fault that the next call gets. */
   #next: NextCall | undefined;
-  /** If set, only a command of this kind triggers `#next`. */
-  #only: string | undefined;
   readonly name: string;
 
   constructor(name: string) {
@@ -41,14 +39,12 @@ export class Link {
     this.#next = undefined;
   }
 
-  arm(next: NextCall, only?: string): void {
+  arm(next: NextCall): void {
     this.#next = next;
-    this.#only = only;
   }
 
   /** Runs at the start of a call. Returns the fault for that call, if there is one, and clears it. */
-  disarm(commandKind?: string): NextCall | undefined {
-    if (this.#only !== undefined && this.#only !== commandKind) return undefined;
+  disarm(): NextCall | undefined {
     const next = this.#next;
     this.#next = undefined;
     return next;

@@ -4,7 +4,6 @@
  */
 import { KeyOwner, RegionHub } from "../../../presets/objects.ts";
 import { REGIONS } from "../../../shared/places/region.ts";
-import { decodeCommand } from "../../../shared/protocol/commands.ts";
 import type { AccuracyStats } from "../../../shared/protocol/dashboard-stream.ts";
 import { Exchange, getLink, type Link, LinkError } from "./links.ts";
 import { owners, ownerToHubMs, placeOwner, toOwnerMs } from "./placement.ts";
@@ -60,8 +59,7 @@ export class ClusterKeyOwner extends KeyOwner {
 
   /** Calls `command` over a POP's link. */
   commandFrom(pop: string, frame: Uint8Array): Promise<Uint8Array> {
-    const command = decodeCommand(frame);
-    return this.#call(pop, () => this.command(frame), command.ok ? command.value.action.kind : undefined);
+    return this.#call(pop, () => this.command(frame));
   }
 
   /** Calls `observe` over a POP's link. These reports of sampled keys never trigger a fault for the next call. */
@@ -84,11 +82,11 @@ export class ClusterKeyOwner extends KeyOwner {
     return reply;
   }
 
-  async #call<T>(pop: string, call: () => Promise<T>, commandKind?: string): Promise<T> {
+  async #call<T>(pop: string, call: () => Promise<T>): Promise<T> {
     const owner = getName(this.ctx);
     const link = getLink([pop, "owner"]);
     const exchange = new Exchange(link);
-    const fault = link.disarm(commandKind);
+    const fault = link.disarm();
     await exchange.travelOrHang(toOwnerMs(pop, owner));
     if (fault === "overloaded") throw new Error(OVERLOADED);
     const placement = placeOwner(owner, pop);
