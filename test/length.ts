@@ -18,6 +18,8 @@ export const CI_FILES = [
   "test/unit/cli/init/command.*.test.ts",
   "test/unit/cli/source/rules-in-code.test.ts",
   "test/unit/cli/traffic/{logs/read*,propose/proposer*,propose/suspicion,replay/command}.test.ts",
+  // Further cases of the operators' commands, and measurements.
+  "test/virtual/{accuracy,ban-lists-export,bare-keys,inspect,manual-commands}.test.ts",
   // Tables and storage at their maximum size.
   "test/unit/coordinator/list-store.test.ts",
   "test/unit/plugins/metrics/{hub-history,logic/limited-client-set}.test.ts",
