@@ -2,14 +2,13 @@
  * Compares real responses with the OpenAPI document. Unlike Schemathesis, this test prepares bans, changes and usage, and fails on
  * a field that the document does not list.
  */
-import { expect, it, vi } from "vitest";
-import { LOCAL_TOKEN } from "../../loadtest/cluster/cluster.ts";
+import { beforeEach, expect, it } from "vitest";
 import { listOperations } from "../../scripts/openapi/document.ts";
 import { DOCUMENT, findDifferences, resolveResponse } from "../openapi-validator.ts";
-import { send } from "./client.ts";
-import { ownCluster } from "./clusters.ts";
+import { type Deployment, deploy, type Isolate, MINUTE, type Scope, SECOND } from "./support/deployment.ts";
+import { ADMIN_TOKEN, API_URL, getStatuses, VERBOSE_ENV } from "./support/requests.ts";
 
-const exact = { limit: 2, window: "30d", threshold: 1, lease: 0, grace: 0, deadline: "10s" };
+const exact = { limit: 2, window: "30d", threshold: 1, lease: 0, grace: 0 };
 const RULES = [
   { ...exact, name: "mail", match: false, usage: true, deny: ["203.0.113.66"] },
   { ...exact, name: "team", match: false, limit: 50, limits: { by: "header:x-plan", pro: 90 } },
@@ -19,40 +18,51 @@ const RULES = [
   { ...exact, name: "shadow", match: false, mode: "shadow" },
 ];
 const COUNT_TOKEN = "count-token-of-the-test";
-const vars = { COUNT_TOKEN, DENIED_DETAILS: "true", RULE_IDS: "{}" };
-const cluster = await ownCluster({ rules: RULES, pops: ["LHR"], distance: 0, vars });
+const ORIGIN = { fetch: async () => new Response("ok") };
+const env = { ...VERBOSE_ENV, RULES, ORIGIN, COUNT_TOKEN, DENIED_DETAILS: "true", RULE_IDS: "{}" };
 const operations = listOperations(DOCUMENT);
 
+let site: Deployment<unknown>;
+let isolate: Isolate;
+
+beforeEach(async () => {
+  // The deployable Worker has the routes of all plug-ins.
+  site = await deploy<unknown>({ env, worker: ({ load }: Scope) => load("worker").default });
+  isolate = site.startIsolate();
+});
+
 /** Calls a route, and checks the status, the media type and the body. Returns the body. */
-async function call(id: string, body?: unknown, { query = "", status = 200, token = LOCAL_TOKEN } = {}) {
+async function call(id: string, body?: unknown, { query = "", status = 200, token = ADMIN_TOKEN } = {}) {
   const {
     method = "",
     path = "",
     responses = {},
   } = operations.find(({ operationId }) => operationId === id) ?? {};
-  const url = `${cluster.pops[0]?.url}/_onecount${path.replace("{rule}", "team").replace("{key}", "ann")}?${query}`;
+  const url = `${API_URL}${path.replace("{rule}", "team").replace("{key}", "ann")}?${query}`;
   const init = { method, headers: { Authorization: `Bearer ${token}` } };
-  const response = await fetch(url, body === undefined ? init : { ...init, body: JSON.stringify(body) });
+  const response = await isolate.fetch(
+    url,
+    body === undefined ? init : { ...init, body: JSON.stringify(body) },
+  );
   const [type = ""] = response.headers.get("Content-Type")?.split(";") ?? [];
   const value = type.endsWith("json")
     ? JSON.parse(await response.text())
     : ((await response.body?.cancel()) ?? "");
-  expect(response.status, JSON.stringify(value)).toBe(status);
+  expect(response.status, `${id}: ${JSON.stringify(value)}`).toBe(status);
   const { schema = { not: {} } } = resolveResponse(responses[status])?.content?.[type] ?? {};
-  expect(findDifferences(schema, value), type).toBe("");
+  expect(findDifferences(schema, value), `${id}: ${type}`).toBe("");
   return value;
 }
 
-it.each(operations)(
-  "$method $path responds to its examples as documented",
-  async ({ operationId, requestBody }) => {
+it("every route responds to its examples as documented", async () => {
+  for (const { operationId, requestBody } of operations) {
     const examples = Object.values(
       requestBody?.content["application/json"]?.examples ?? { none: { value: undefined } },
     );
     for (const { value } of examples)
       await call(operationId, value, { query: operationId === "getUsage" ? "rule=mail" : "" });
-  },
-);
+  }
+});
 
 it("a decision has the fields of createLimiter's result, and also the released ones", async () => {
   const decide = async (fields: object, id = "limit") =>
@@ -127,32 +137,23 @@ it("errors are as documented", async () => {
   expect((await call("listRules", undefined, { query: "details" })).changes).toMatchObject([{ plan: "pro" }]);
 });
 
-it("reports with data are as documented", { timeout: 120_000 }, async () => {
+it("reports with data are as documented", async () => {
   const ip = "203.0.113.77";
-  const poll = { timeout: 90_000, interval: 500 };
   await call("record", { rule: "mail", key: "dan", amount: 7 });
-  await vi.waitUntil(async () => (await send(cluster, "LHR", "/login", ip)).status === 429, {
-    ...poll,
-    interval: 0,
-  });
-  await vi.waitUntil(
-    async () => (await call("listClaims")).claims.some(({ key }: { key: string }) => key === `ip=${ip}`),
-    poll,
-  );
-  await vi.waitUntil(
-    async () => (await call("queryUsage", { rule: "mail", key: "dan", from: "0" })).usage.length > 0,
-    poll,
-  );
+  expect(await getStatuses([isolate], "/login", { ip, count: 3 })).toEqual([200, 200, 429]);
+  await site.advance(SECOND);
+  expect((await call("listClaims")).claims).toContainEqual(expect.objectContaining({ key: `ip=${ip}` }));
+  await site.advance(MINUTE);
+  expect((await call("queryUsage", { rule: "mail", key: "dan", from: "0" })).usage).toHaveLength(1);
   await call("getUsage", undefined, { query: "rule=mail&format=csv" });
 
-  const minute = await vi.waitUntil(async () => (await call("getHistory")).regions.weur.minutes[0], poll);
+  const [minute] = (await call("getHistory")).regions.weur.minutes;
   expect((await call("getHistory", undefined, { query: `at=${minute[0]}` })).regions.weur).not.toEqual([]);
   // An unblock ends the client's period of rejections, which moves it into the history.
   await call("unblock", { rule: "login", key: ip });
-  await vi.waitUntil(
-    async () =>
-      (await call("getHistory", undefined, { query: "rule=login" })).regions.weur.episodes.length > 0,
-    poll,
+  await site.advance(SECOND);
+  expect((await call("getHistory", undefined, { query: "rule=login" })).regions.weur.episodes).toHaveLength(
+    1,
   );
   expect((await call("forget", { key: ip })).unreached).toMatchObject([{ rule: "monthly" }]);
 });

@@ -6,7 +6,7 @@
  * The rules are exact and have no leases, so a reply is unique except for these:
  *
  * - `source` and `how` of a rejection or a refund, which an isolate may decide by itself.
- * - Times, which can be off by the real time that a round takes. The end of a period is exact, except in a rejection
+ * - Times, which can be off by the time that a round takes. The end of a period is exact, except in a rejection
  *   by `limit`.
  * - A rejection that an isolate has cached. The test repeats the call until the owner's announcement has arrived. Its
  *   `remaining` is an estimate, and so is its retry time if the cost does not fit at the end of a ban.
@@ -14,23 +14,19 @@
  * - The plan in the reply to a command, which is that of the last request that the owner remembers.
  * - The fields of an account that are meant for debugging.
  */
-import { mkdtemp, rm } from "node:fs/promises";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
-import { setTimeout as sleep } from "node:timers/promises";
-import { expect, it, onTestFinished } from "vitest";
+import { expect, it } from "vitest";
 import { seededRandom, seedFor } from "../../loadtest/tools/random.ts";
 import { API, LIBRARY } from "../../worker/api/front-ends.ts";
 import { isFull } from "../length.ts";
 import { listDifferences } from "./model/compare.ts";
-import { Deployment, type Reply } from "./model/deployment.ts";
+import { deployModel, ISOLATE_COUNT, type ModelDeployment, type ModelIsolate } from "./model/deployment.ts";
 import { CallGenerator, pick } from "./model/generate.ts";
-import { buildExpectation, type Call, DIFFERENCES, interpret, send } from "./model/interfaces.ts";
+import { buildExpectation, type Call, DIFFERENCES, interpret, type Reply, send } from "./model/interfaces.ts";
 import { advance, type Client, createClient, Model, type Operation } from "./model/model.ts";
 import { getMonthEnd, HOUR, MINUTE, MODEL_RULES, type Plan, type RuleName } from "./model/rules.ts";
 
 const SEED = Number(process.env.SEED ?? 1);
-const [ROUNDS, CLIENTS_PER_RULE, CALLS_PER_ROUND] = isFull ? [12, 6, 6] : [3, 7, 5];
+const [ROUNDS, CLIENTS_PER_RULE, CALLS_PER_ROUND] = isFull ? [12, 6, 6] : [3, 2, 5];
 
 /** An isolate asks the owner again after 10 s, even if an announcement is lost. */
 const CACHED_REJECTION_MS = 15_000;
@@ -38,11 +34,16 @@ const CACHED_REJECTION_MS = 15_000;
 /** The model's clock, and how far the Workers' clock has ever been ahead of it. */
 const clock = { now: 0, lagMs: 0 };
 
+/** A middleware releases its concurrency slot in the background, within this time. */
+const RELEASE_MS = 1_000;
+
+let isolates: readonly ModelIsolate[] = [];
+
 /** The calls of one client, one after another. */
 class ClientRun {
   readonly log: string[] = [];
   hasFailed = false;
-  readonly #deployment: Deployment;
+  readonly #deployment: ModelDeployment;
   readonly #rule: RuleName;
   readonly #generator: CallGenerator;
   readonly #receipts = new Map<number, string>();
@@ -50,7 +51,7 @@ class ClientRun {
   /** The plans that the owner may have stored. */
   #plans = new Set<Plan>([undefined]);
 
-  constructor(deployment: Deployment, rule: RuleName, key: string) {
+  constructor(deployment: ModelDeployment, rule: RuleName, key: string) {
     this.#deployment = deployment;
     this.#rule = rule;
     this.#generator = new CallGenerator(seededRandom(seedFor(SEED, `${rule} ${key}`)), rule, key);
@@ -75,12 +76,17 @@ class ClientRun {
 
   async #play(call: Call): Promise<void> {
     const { via, isolate, operation } = call;
-    const giveUpAt = Date.now() + CACHED_REJECTION_MS;
+    const giveUpAt = this.#deployment.now + CACHED_REJECTION_MS;
     let attempt = await this.#attempt(call);
-    while (attempt.differences.length > 0 && isLocalRejection(attempt.reply) && Date.now() < giveUpAt) {
-      await sleep(50);
+    while (
+      attempt.differences.length > 0 &&
+      isLocalRejection(attempt.reply) &&
+      this.#deployment.now < giveUpAt
+    ) {
+      await this.#deployment.advance(50);
       attempt = await this.#attempt(call);
     }
+    if (via === "middleware" && this.#rule === "slots") await this.#deployment.advance(RELEASE_MS);
     const { reply, client, differences } = attempt;
     const { success, remaining, limit, reason, source, receipt } = readResult(reply);
     const summary =
@@ -107,7 +113,7 @@ class ClientRun {
   /** Sends a call, and applies it to a copy of the client. */
   async #attempt(call: Call) {
     const sentAt = this.#deployment.now;
-    const reply = await send(this.#deployment, call);
+    const reply = await send(isolates[call.isolate] as ModelIsolate, call);
     const receivedAt = this.#deployment.now;
     clock.lagMs = Math.max(clock.lagMs, receivedAt - clock.now);
     const { source, retryAfter } = readResult(reply);
@@ -166,15 +172,9 @@ it("the model knows every difference that the product lists", () => {
   expect(DIFFERENCES).toMatchObject({ code: LIBRARY, api: API });
 });
 
-it(`every interface agrees with the model (SEED=${SEED})`, { timeout: 600_000 }, async () => {
-  const storage = await mkdtemp(join(tmpdir(), "onecount-storage-"));
-  // The start lies in the future, so that no alarm of an object fires by the machine's clock.
-  clock.now = Date.UTC(2099, 0, 31, 23, 45);
-  const deployment = new Deployment(storage, clock.now);
-  onTestFinished(async () => {
-    await deployment.stop();
-    await rm(storage, { recursive: true, force: true });
-  });
+it(`every interface agrees with the model (SEED=${SEED})`, async () => {
+  clock.now = Date.UTC(2027, 0, 31, 23, 45);
+  const deployment = await deployModel(clock.now, SEED);
   const runs = (Object.keys(MODEL_RULES) as RuleName[]).flatMap((rule) =>
     Array.from(
       { length: CLIENTS_PER_RULE },
@@ -187,14 +187,18 @@ it(`every interface agrees with the model (SEED=${SEED})`, { timeout: 600_000 },
       pick(random, Object.keys(MOVES)),
       pick(random, [undefined, undefined, "restartObjects", "restartAll"] as const),
     ];
-    if (restart !== undefined) await deployment[restart]();
+    if (restart === "restartObjects") deployment.resetObjects();
+    if (restart === "restartAll") {
+      await deployment.redeploy();
+      isolates = deployment.startIsolates(ISOLATE_COUNT);
+    }
     const now = MOVES[move]?.(clock.now) ?? clock.now;
-    if (now !== clock.now) await deployment.moveClock(now);
+    if (now !== clock.now) await deployment.advanceTo(now);
     clock.now = now;
     await Promise.all(runs.map((run) => run.playRound(move, restart)));
   }
   const failures = runs.filter(({ hasFailed }) => hasFailed).map(({ log }) => log.join("\n"));
   if (failures.length > 0)
     expect.fail(`SEED=${SEED} TEST_LENGTH=${isFull ? "full" : "quick"}\n\n${failures.join("\n\n")}`);
-  expect(deployment.log.filter((line) => /unreadable|-fault|bad-config/.test(line))).toEqual([]);
+  expect(deployment.lines.filter(({ text }) => /unreadable|-fault|bad-config/.test(text))).toEqual([]);
 });

@@ -1,7 +1,7 @@
 /** One customer of the deployed example. Each action is written into the customer's ledger, and checked against it. */
 import { createHmac } from "node:crypto";
-import { expect, vi } from "vitest";
-import { type Deployment, type Isolate, POPS, SECRETS } from "./deployment.ts";
+import { expect } from "vitest";
+import { type Deployment, POPS, SECRETS } from "./deployment.ts";
 import { Ledger, type Period, type Plan } from "./ledger.ts";
 
 interface Invoice {
@@ -37,7 +37,8 @@ interface Charge {
   readonly cost: number;
 }
 
-const POLL = { timeout: 30_000, interval: 10 };
+/** Within this time, idle isolates return their leases, and their usage reaches the collectors. */
+const REPORTED_AFTER_MS = 30_000;
 
 const sum = (values: readonly number[]): number => values.reduce((total, value) => total + value, 0);
 
@@ -81,7 +82,7 @@ export class Customer {
   static async signUp(world: World, id: string, plan: Plan, anchor?: string): Promise<Customer> {
     const account = await callAdmin<{ anchor: number }>(world, "PUT", id, { plan, anchor });
     const customer = new Customer(world, id, anchor === undefined ? account.anchor : Date.parse(anchor));
-    customer.ledger.setPlan(plan, world.deployment.now());
+    customer.ledger.setPlan(plan, world.deployment.site.now);
     await customer.rotateKey();
     return customer;
   }
@@ -90,11 +91,11 @@ export class Customer {
     this.id = id;
     this.#world = world;
     this.#anchor = anchor;
-    this.ledger = new Ledger(anchor, world.deployment.now(), world.endAt);
+    this.ledger = new Ledger(anchor, world.deployment.site.now, world.endAt);
   }
 
   get period(): Period {
-    return this.ledger.getPeriod(this.#world.deployment.now());
+    return this.ledger.getPeriod(this.#world.deployment.site.now);
   }
 
   get #quota(): number {
@@ -117,7 +118,7 @@ export class Customer {
   }
 
   get #label(): string {
-    const now = new Date(this.#world.deployment.now()).toISOString();
+    const now = new Date(this.#world.deployment.site.now).toISOString();
     const state = { ...this.period, balance: this.ledger.balance, reserved: this.#reservation?.cost };
     return `${this.id} on the ${this.ledger.plan} plan at ${now}, with ${JSON.stringify(state)}`;
   }
@@ -126,7 +127,7 @@ export class Customer {
     expect(cost, `the limit was exceeded: ${this.#label}`).toBeLessThanOrEqual(this.remaining);
     this.ledger.charge(this.period, cost, this.#quota);
     this.#unconfirmed += cost;
-    if (cost > 0) this.#charges.push({ period: this.period, at: this.#world.deployment.now(), cost });
+    if (cost > 0) this.#charges.push({ period: this.period, at: this.#world.deployment.site.now, cost });
   }
 
   async importUsage(used: number): Promise<void> {
@@ -136,7 +137,7 @@ export class Customer {
 
   async changePlan(plan: Plan): Promise<void> {
     await callAdmin(this.#world, "PUT", this.id, { plan });
-    this.ledger.setPlan(plan, this.#world.deployment.now());
+    this.ledger.setPlan(plan, this.#world.deployment.site.now);
   }
 
   /** Creates a key. The customer then uses it and the previous one, and the key before those is revoked. */
@@ -196,24 +197,16 @@ export class Customer {
     const index = this.#charges.findLastIndex((charge) => charge.period === period);
     if (index === -1) return undefined;
     const [charge] = this.#charges.splice(index, 1) as [Charge];
-    const path = `${this.id}/refunds/${crypto.randomUUID()}`;
+    const path = `${this.id}/refunds/${this.#world.deployment.site.now}`;
     for (const _ of [1, 2])
       await callAdmin(this.#world, "PUT", path, { credits: charge.cost, chargedAt: charge.at });
-    return this.ledger.refund(charge.period, charge.cost, this.#world.deployment.now());
-  }
-
-  async #callLimiter<Result>(pop: Isolate, method: string, ...args: readonly unknown[]): Promise<Result> {
-    const response = await this.#world.deployment.send(pop, `/test/${method}`, {
-      method: "POST",
-      body: JSON.stringify(args),
-    });
-    return (await response.json()) as Result;
+    return this.ledger.refund(charge.period, charge.cost, this.#world.deployment.site.now);
   }
 
   /** Returns true if the reservation fits. */
   async reserve(cost: number): Promise<boolean> {
-    const options = { cost, plan: this.ledger.plan, anchor: this.#anchor, hold: "1h" };
-    const { receipt } = await this.#callLimiter<{ receipt?: string }>("ORD", "reserve", this.id, options);
+    const options = { cost, plan: this.ledger.plan, anchor: this.#anchor, hold: "1h" } as const;
+    const { receipt } = await this.#world.deployment.getLimiter("ORD").reserve("credits", this.id, options);
     expect(receipt !== undefined, `a reservation of ${cost}: ${this.#label}`).toBe(cost <= this.remaining);
     if (receipt !== undefined) this.#reservation = { receipt, cost };
     return receipt !== undefined;
@@ -225,7 +218,7 @@ export class Customer {
     const { receipt } = this.#reservation;
     const cost = Math.round(this.#reservation.cost * share);
     for (const isNew of [true, false])
-      expect(await this.#callLimiter("NRT", "settle", receipt, cost), this.#label).toBe(isNew);
+      expect(await this.#world.deployment.getLimiter("NRT").settle(receipt, cost), this.#label).toBe(isNew);
     this.#reservation = undefined;
     this.#charge(cost);
   }
@@ -233,7 +226,7 @@ export class Customer {
   async #sendWebhook(pop: number, type: string, object: object): Promise<boolean> {
     const { deployment } = this.#world;
     const body = JSON.stringify({ type, data: { object } });
-    const time = Math.floor(deployment.now() / 1_000);
+    const time = Math.floor(deployment.site.now / 1_000);
     const signature = createHmac("sha256", SECRETS.WEBHOOK_SECRET).update(`${time}.${body}`).digest("hex");
     const headers = { "Stripe-Signature": `t=${time},v1=${signature}` };
     const response = await deployment.send(POPS[pop] ?? "home", "/webhooks/payments", {
@@ -296,32 +289,22 @@ export class Customer {
     return { remaining: Number(remaining), limit: Number(limit), reset, balance, billed };
   }
 
-  /** Waits until the account page shows what the ledger has. */
+  /** Waits for the isolates' reports. The account page must then show what the ledger has. */
   async checkPage(): Promise<void> {
     const { period } = this;
     const { allowed, lostUsage, end } = period;
-    const page = await vi.waitFor(async () => {
-      const { remaining, limit, reset, balance, billed } = await this.#readPage();
-      expect([remaining, limit, balance, reset], this.#label).toEqual([
-        this.remaining,
-        this.#limit,
-        this.ledger.balance,
-        end - (end % 1_000),
-      ]);
-      // Usage that only one collector had stored before a deploy reaches the other one later.
-      expectBetween(billed, allowed - lostUsage, allowed, `billed: ${this.#label}`);
-      return { billed };
-    }, POLL);
-    period.lostUsage = allowed - page.billed;
+    await this.#world.deployment.site.advance(REPORTED_AFTER_MS);
+    const { remaining, limit, reset, balance, billed } = await this.#readPage();
+    expect([remaining, limit, balance, reset], this.#label).toEqual([
+      this.remaining,
+      this.#limit,
+      this.ledger.balance,
+      end - (end % 1_000),
+    ]);
+    // Usage that only one collector had stored before a deploy reaches the other one later.
+    expectBetween(billed, allowed - lostUsage, allowed, `billed: ${this.#label}`);
+    period.lostUsage = allowed - billed;
     this.#unconfirmed = 0;
-  }
-
-  /** Waits until the isolates have reported everything, and hold no leases. */
-  async returnLeases(): Promise<void> {
-    await this.checkPage();
-    const getLeased = async () =>
-      (await this.#world.deployment.send("home", `/test/leased?${this.id}`)).json();
-    await expect.poll(getLeased, { ...POLL, message: this.#label }).toBe(0);
   }
 
   /**
@@ -358,7 +341,8 @@ export class Customer {
 
   async checkInvoice(period: Period): Promise<void> {
     const label = `the invoice of ${this.id} for ${JSON.stringify(period)}`;
-    const { start, end, lines, totalCents } = await vi.waitUntil(() => this.readFinalInvoice(period), POLL);
+    const { start, end, lines, totalCents } =
+      (await this.readFinalInvoice(period)) ?? expect.fail(`${label} is not final`);
     const { fees, credits } = this.ledger.getInvoice(period);
     const missing = credits - (lines.at(-1)?.credits as number);
     period.deferred += missing;

@@ -1,6 +1,8 @@
 /** How each interface takes an operation, and how it presents the model's outcome. */
+
+import { callApi } from "../support/requests.ts";
 import { Accepted, anyOfType, between, either, oneOf } from "./compare.ts";
-import { ADMIN_TOKEN, type Deployment, type Reply } from "./deployment.ts";
+import type { ModelIsolate } from "./deployment.ts";
 import { type Account, type Decision, FOREVER, type Operation, type Outcome } from "./model.ts";
 import { HOLD_MS, HOUR, MODEL_RULES, type Plan, type RuleName } from "./rules.ts";
 
@@ -123,21 +125,46 @@ function toApiCall({ rule, key, operation, receipt }: Call): readonly [string, o
   }
 }
 
-export function send(deployment: Deployment, call: Call): Promise<Reply> {
-  const { via, isolate, rule, key, operation } = call;
+export interface Reply {
+  readonly status: number;
+  readonly retryAfter: string | null;
+  readonly body: unknown;
+}
+
+/** Presents the result of a method as an HTTP response would. */
+const callMethod = (target: object, method: string, args: unknown[]): Promise<Reply> =>
+  Reflect.get(
+    target,
+    method,
+  )(...args).then(
+    (result: unknown) => ({ status: 200, retryAfter: null, body: JSON.parse(JSON.stringify(result)) }),
+    ({ code, message }: Error & { code: string }) => ({
+      status: 400,
+      retryAfter: null,
+      body: { code, message },
+    }),
+  );
+
+export async function send(isolate: ModelIsolate, call: Call): Promise<Reply> {
+  const { via, rule, key, operation } = call;
   if (via === "middleware") {
     const { cost, plan } = operation as { cost: number; plan: Plan };
     const headers = { "x-api-key": key, "x-cost": `${cost}`, ...(plan && { "x-plan": plan }) };
-    return deployment.send(isolate, `/middleware/${rule}`, null, headers);
+    const response = await isolate.fetch(`/${rule}`, { headers });
+    return {
+      status: response.status,
+      retryAfter: response.headers.get("Retry-After"),
+      body: await response.json(),
+    };
   }
   if (via === "library") {
     const [method, ...args] = toLibraryCall(call);
-    return deployment.send(isolate, `/library/${method}`, args);
+    return callMethod(isolate.limiter, method, args);
   }
-  const [method, body, args = [body]] = toApiCall(call);
-  if (via === "binding") return deployment.send(isolate, `/binding/${method}`, args);
-  const headers = { Authorization: `Bearer ${ADMIN_TOKEN}` };
-  return deployment.send(isolate, `/_onecount/v1/${ROUTES[method] ?? method}`, body, headers);
+  const [method, fields, args = [fields]] = toApiCall(call);
+  if (via === "binding") return callMethod(isolate.service, method, args);
+  const { status, headers, body } = await callApi(isolate, `/v1/${ROUTES[method] ?? method}`, fields);
+  return { status, retryAfter: headers.get("Retry-After"), body };
 }
 
 /** What the model cannot know about a call. The model's clock stands still between two moves, and the Workers' does not. */

@@ -1,27 +1,25 @@
-/** `onecount replay` predicts each decision that a cluster makes for the same requests over HTTP. */
+/** `onecount replay` predicts each decision that four POPs make for the same requests. */
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, expect, it } from "vitest";
 import { findRules } from "../../cli/traffic/replay/rules.ts";
 import { runReplay } from "../../cli/traffic/replay/run.ts";
-import { startCluster } from "../../loadtest/cluster/cluster.ts";
 import { ExactCounter } from "../../loadtest/replay/exact-counter.ts";
 import { schedule } from "../../loadtest/replay/schedule.ts";
 import { drawBelow, seededRandom } from "../../loadtest/tools/random.ts";
 import { durationMs, epochMs } from "../../shared/time.ts";
 import { isFull } from "../length.ts";
-import { sendAll } from "./send-schedule.ts";
+import { deploy } from "./support/deployment.ts";
+import { getInTurn } from "./support/requests.ts";
 
 const START = Date.parse("2026-01-12T07:27:00Z");
 const LENGTH_MS = 15_000;
-/** Within this time of reaching a limit, the round trip to the owner or a busy machine can change a decision. */
+/** Within this time of reaching a limit, the round trip to the owner can change a decision. */
 const NEAR_MS = 500;
 
-/** A long deadline, so that a busy machine does not fall back to local decisions. */
-const base = { window: "5s", deadline: "10s" };
-const LOGIN = { ...base, name: "login", match: { path: "/login" }, limit: 4 };
-const SITE = { ...base, name: "site", limit: 12 };
+const LOGIN = { name: "login", window: "5s", match: { path: "/login" }, limit: 4 };
+const SITE = { name: "site", window: "5s", limit: 12 };
 
 const folder = mkdtempSync(join(tmpdir(), "onecount-agrees-"));
 afterAll(() => rmSync(folder, { recursive: true }));
@@ -90,7 +88,7 @@ const formatLine = (at: number, client: string, path: string): string =>
   `${JSON.stringify({ time: new Date(at).toISOString(), remote_addr: client, method: "GET", path })}\n`;
 
 it.runIf(isFull)(
-  "the replay rejects the same requests as a cluster, except within a round trip of a limit",
+  "the replay rejects the same requests as the limiter, except within a round trip of a limit",
   async () => {
     const rules = writeTemporary("rules.json", JSON.stringify({ vars: { RULES: [LOGIN, SITE] } }));
     const entries = generateRequests().map(({ at, client, isLogin }) => ({
@@ -99,12 +97,16 @@ it.runIf(isFull)(
       client,
       request: { method: "GET", target: isLogin ? "/login" : "/" },
     }));
-    const cluster = await startCluster({ rules: [LOGIN, SITE] });
-    const plan = schedule(entries, { seed: 1, spread: 1, pops: cluster.pops.length });
-    const sent = await sendAll(
-      plan,
-      cluster.pops.map(({ url }) => url),
-    ).finally(() => cluster.stop());
+    const site = await deploy({ start: START, env: { RULES: [LOGIN, SITE] } });
+    const isolates = site.startIsolates(4);
+    const sent = await Promise.all(
+      schedule(entries, { seed: 1, spread: 1, pops: isolates.length }).map(async (planned) => {
+        await site.advance(planned.atMs);
+        const [sentAt, { client, request }] = [site.now, planned.entry];
+        const { status } = await getInTurn(isolates, planned.pop).fetch(request.target, { ip: client });
+        return { planned, sentAt, live: status };
+      }),
+    );
     // The requests as a server would have logged them.
     const logged = sent.map(({ sentAt, planned }) =>
       formatLine(sentAt, planned.entry.client, planned.entry.request.target),
@@ -118,21 +120,16 @@ it.runIf(isFull)(
       rule: undefined,
     };
     const { tallies } = await runReplay(findRules(rules, undefined), options);
-    // Once the machine has stalled for this long, all later decisions may differ.
-    const firstStall = sent.findIndex(({ tookMs, lateMs }) => Math.max(tookMs, lateMs) > NEAR_MS);
-    const compared = firstStall < 0 ? sent.length : firstStall;
     const allowed = new Map<string, Timed[]>();
     const mismatches: object[] = [];
     let denied = 0;
-    for (const [number, { answer, sentAt, planned }] of sent.entries()) {
+    for (const [number, { live, sentAt, planned }] of sent.entries()) {
       const { client, request } = planned.entry;
       const timed = { at: sentAt, isLogin: request.target === "/login" };
       const before = allowed.get(client) ?? [];
       allowed.set(client, before);
       const predicted = tallies[0]?.denied.has(number) ? 429 : 200;
-      const live = "status" in answer ? answer.status : answer.failure;
-      if (number < compared && live !== predicted && !isNearLimit(before, timed))
-        mismatches.push({ number, live, predicted });
+      if (live !== predicted && !isNearLimit(before, timed)) mismatches.push({ number, live, predicted });
       if (predicted === 200) before.push(timed);
       else denied += 1;
     }

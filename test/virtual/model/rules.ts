@@ -8,12 +8,12 @@ const DAY = 24 * HOUR;
 export const HOLD_MS = 30 * MINUTE;
 
 /** These fields make every request wait for the owner, so that each decision has one right answer. */
-const EXACT = { threshold: 1, lease: 0, deadline: "10s" };
+const EXACT = { threshold: 1, lease: 0 };
 
 export const RULES_IN_CODE = {
   monthly: { ...EXACT, limit: 6, limits: { pro: 12 }, window: "month" },
-  slots: { limit: 2, algorithm: "concurrent", hold_max: "30m", deadline: "10s" },
-};
+  slots: { limit: 2, algorithm: "concurrent", hold_max: "30m" },
+} as const;
 
 export const RULES_IN_TABLE = {
   fixed: { ...EXACT, limit: 5, limits: { pro: 9 }, window: "6h", algorithm: "fixed-window", align: "clock" },
