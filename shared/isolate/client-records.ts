@@ -102,7 +102,7 @@ export class ClientRecords implements RecordHooks {
       const client = this.#records[this.#clockHand];
       if (client === undefined || isPinned(client, now)) continue;
       // An evicted lease counts as spent, so a flood of new keys would take quota from other clients. A record with a
-      // lease is therefore evicted only if all candidates have one.
+      // lease is therefore evicted only if all examined records have one. A pinned record soon becomes free instead.
       if (client.lease.balance.getLeased(now) > 0 && ++leased < EVICTION_TRIES) continue;
       victim = client;
       // Prefer records known only from announcements. Otherwise a flood of claims elsewhere would evict the

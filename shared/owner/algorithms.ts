@@ -269,13 +269,14 @@ export function refundUsageAt(
  * Removes a charge from the log, as if it had never been made. In a window algorithm, that never takes newer usage. A
  * bucket's charge can have several entries from `at` on, and the oldest go first, so that the rest count no earlier.
  */
-export function cancelUsage(slots: Spending[], { at, cost }: Spending, policy: RulePolicy): void {
-  const { refillsEvenly } = ALGORITHMS[policy.algorithm];
-  if (at === NEVER || (refillsEvenly && at < getMergedUntil(slots))) return;
-  const candidates = refillsEvenly
-    ? slots.filter((entry) => entry.at >= at)
-    : slots.filter((entry) => entry.at - (entry.spanMs ?? 0) <= at).reverse();
-  removeCost(slots, candidates, refillsEvenly ? cost * policy.grid.lengthMs : cost);
+export function cancelUsage(slots: Spending[], { at, cost }: Spending, quota: ClientQuota): void {
+  if (at === NEVER) return;
+  if (ALGORITHMS[quota.algorithm].refillsEvenly) {
+    // The entry that summarizes a full log may no longer contain the part that had refilled by its time.
+    const refilled = quota.limit * Math.max(0, getMergedUntil(slots) - at);
+    const newer = slots.filter((entry) => entry.at >= at);
+    removeCost(slots, newer, cost * quota.grid.lengthMs - refilled);
+  } else removeCost(slots, slots.filter((entry) => entry.at - (entry.spanMs ?? 0) <= at).reverse(), cost);
 }
 
 /** Removes an amount from these entries of the log, in their order. */

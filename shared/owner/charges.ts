@@ -47,7 +47,7 @@ export function advanceAccount(account: Account, now: EpochMs): void {
   const isConcurrency = policy.atOnce === true;
   // Concurrency slots are never charged. They count only while they may be held.
   const windowMs = isConcurrency ? durationMs(0) : policy.grid.lengthMs;
-  // A token bucket would still count the charge for a reservation long after its response has released it.
+  // A token bucket would still count a reservation or a grant long after it was released.
   const toCharge = leases.advance(windowMs, now, ALGORITHMS[policy.algorithm].refillsEvenly);
   if (!isConcurrency) for (const spending of toCharge) chargeAccount(account, spending, now);
 }

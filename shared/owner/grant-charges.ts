@@ -84,7 +84,7 @@ export function settleCharges(
     newlySpent -= spent;
     refunded += cost;
     if (cost > 0) {
-      cancelUsage(account.slots, { at: charge.at, cost }, account.policy);
+      cancelUsage(account.slots, { at: charge.at, cost }, getQuota(account));
       noteLateUsage(account, { at: charge.at, cost: -cost });
     }
     if (held === 0) continue;

@@ -254,9 +254,9 @@ export class LeaseTable {
   /**
    * Advances all records to `now`, and returns the usage to charge. That is the expired leases that isolates may
    * have spent without reporting. In a window algorithm, those leases no longer count by then.
-   * @param awaitsResponses keeps a reservation while its response may still release it, however short the window
+   * @param awaitsReleases keeps reservations and charges while they may still be released, however short the window
    */
-  advance(windowMs: DurationMs, now: EpochMs, awaitsResponses = false): readonly Spending[] {
+  advance(windowMs: DurationMs, now: EpochMs, awaitsReleases = false): readonly Spending[] {
     const toCharge: Spending[] = [];
     const stalledMs = durationMs(Math.max(0, between(after(this.#checkedAt, REVOKE_POLL_INTERVAL), now)));
     this.#checkedAt = now;
@@ -267,7 +267,8 @@ export class LeaseTable {
       }
       if (after(record.until, windowMs) > now) continue;
       const { granted, isLost } = record;
-      if (awaitsResponses && !isLost && granted?.open && getLastChargeAt(record, granted) > now) continue;
+      if (awaitsReleases && !isLost && granted?.open && getLastChargeAt(record, granted) > now) continue;
+      if (awaitsReleases && record.charges.length > 0 && !isAbandoned(record, now)) continue;
       this.all.delete(source);
       if (getHeldCost(record) > 0) toCharge.push({ at: getLastUsableAt(record), cost: getHeldCost(record) });
     }

@@ -158,10 +158,10 @@ export function getUsedQuota(
 }
 
 /** Returns the usage log as it would be without these charges. */
-export function omitCharges({ slots, policy }: Account, charges: readonly Spending[]): readonly Spending[] {
-  if (charges.length === 0) return slots;
-  const rest = [...slots];
-  for (const charge of charges) cancelUsage(rest, charge, policy);
+export function omitCharges(account: Account, charges: readonly Spending[]): readonly Spending[] {
+  if (charges.length === 0) return account.slots;
+  const rest = [...account.slots];
+  for (const charge of charges) cancelUsage(rest, charge, getQuota(account));
   return rest;
 }
 

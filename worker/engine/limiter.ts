@@ -328,7 +328,7 @@ export class Limiter implements RuleHost {
         outcome = this.#requests.resume(outcome, epochMs(Date.now()), Math.random());
       }
       if (outcome.deferredPart !== undefined) {
-        outcome = await this.#deferred.retry(outcome, requested, since, ctx, decideAgain);
+        outcome = await this.#deferred.retry(outcome, requested, queuedAt, ctx, decideAgain);
         if (outcome.kind === "waiting") continue;
       }
       if (outcome.overLimitPart === undefined) break;

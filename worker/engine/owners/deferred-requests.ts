@@ -29,7 +29,7 @@ export class DeferredRequests {
   /**
    * Calls `decide` until the request is no longer deferred. Returns a deferred decision, which rejects the request as
    * unavailable, if the backlog is full or the request has waited too long.
-   * @param since the request's arrival time
+   * @param since when the request arrived, or left its last queue
    */
   async retry(
     first: Decision,

@@ -1,5 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { RELEASE_TIMEOUT } from "../../../../shared/protocol/messages.ts";
+import { durationMs } from "../../../../shared/time.ts";
 import { ago, B, MINUTE, T0, TestOwner } from "../../support/test-owner.ts";
 
 describe.each([false, true])("a charged grant (the owner restarts: %s)", (restarts) => {
@@ -68,4 +69,24 @@ it("a request waits for quota that another rule may release, but only for RELEAS
   expect(owner.getReply({ source: B, seq: 2, want: [1] }, RELEASE_TIMEOUT).retryMs).toEqual([
     MINUTE - RELEASE_TIMEOUT,
   ]);
+});
+
+describe("a token bucket", () => {
+  it("does not charge a grant again that is held for several windows", () => {
+    const grid = { lengthMs: durationMs(1_000), offsetMs: durationMs(0) };
+    const owner = new TestOwner({ algorithm: "token-bucket", limit: 1, burst: 20, grid });
+    owner.getReply({ want: [10], grants: [] });
+    owner.getReply({ source: B, want: [1], grants: [] }, 3_000);
+    owner.getReply({ seq: 2, spent: 10, credit: 10, recent: [ago(0, 10)], grants: [] }, 3_000);
+    expect(owner.inspect(3_000).count).toBe(8);
+  });
+
+  it("refunds a grant whose entry has been merged, as far as it has not refilled", () => {
+    const owner = new TestOwner({ algorithm: "token-bucket", limit: 1, burst: 2_000 });
+    owner.getReply({ want: [1_000], grants: [] });
+    for (let spent = 0; spent < 520; spent += 1)
+      owner.getReply({ source: B, seq: spent + 1, spent, credit: spent, want: [1], grants: [] }, spent + 1);
+    owner.getReply({ seq: 2, grants: [[1, 1_000, 0]] }, 1_000);
+    expect(owner.inspect(1_000).count).toBe(520);
+  });
 });
