@@ -5,6 +5,7 @@ import { env } from "cloudflare:workers";
 import { afterEach, describe, expect, it, vi } from "vitest";
 import { messageLimiter } from "../../presets/messages.ts";
 import { withRateLimit } from "../../presets/plain.ts";
+import { decodeCommand } from "../../shared/protocol/commands.ts";
 import { createApiClient, freshBinding } from "./fresh-api.ts";
 import { freshApp, getFetch } from "./fresh-app.ts";
 import { createRule, type FreshWorker, freshWorker } from "./fresh-worker.ts";
@@ -185,6 +186,10 @@ describe("when the owner applies a command but its reply is lost", () => {
     const getByName = (name: string) => {
       const owner = env.KEY_OWNER.getByName(name);
       const command = async (frame: Uint8Array) => {
+        // The Worker tries to release a reservation whose reply it has lost, and that call can fail too.
+        const decoded = decodeCommand(frame);
+        if (decoded.ok && decoded.value.action.kind === "settle" && decoded.value.action.cost === 0)
+          throw new Error("the connection was reset");
         const reply = await owner.command(frame);
         if (!link.isLossy) return reply;
         link.lost += 1;

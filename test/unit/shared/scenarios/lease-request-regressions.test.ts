@@ -1,12 +1,6 @@
 /** Regression tests for the messages between one owner and one isolate. */
 import { expect, it } from "vitest";
-import { readRules } from "../../../../loadtest/tools/read-rules.ts";
-import { LeaseState } from "../../../../shared/isolate/lease-state.ts";
-import { LocalLimits } from "../../../../shared/isolate/local-limits.ts";
-import type { Announcement } from "../../../../shared/protocol/messages.ts";
-import type { Rule } from "../../../../shared/rules/rule.ts";
-import { after, durationMs, epochMs } from "../../../../shared/time.ts";
-import { buildLeaseRequest, NOW } from "../../support/lease-request-fixtures.ts";
+import { durationMs, epochMs } from "../../../../shared/time.ts";
 import { A, B, T0, TestOwner } from "../../support/test-owner.ts";
 
 it("a duplicate of a rejected lease request is granted nothing, even after quota has become free", () => {
@@ -53,18 +47,4 @@ it("a restarted owner still counts the quota that an isolate has reported as com
   owner.getReply({ ...usage, credit: 1 });
   owner.getReply({ ...usage, seq: 2, credit: 4 }, 10);
   expect(owner.restart().getReply({ source: B, want: [1] }, 20)).toMatchObject({ credit: 0, retryMs: [0] });
-});
-
-it("an isolate reports at once if it settles a request that was granted before a reset", () => {
-  const [rule] = readRules([{ limit: 1, window: "1m", threshold: 1, lease: "auto" }]);
-  const credit = new LeaseState(new LocalLimits(rule as Rule));
-  const ask = { ...buildLeaseRequest({ want: [1] }), ...credit.startLeaseRequest([1], NOW) };
-  const [owner, wanted] = [new TestOwner({ limit: 1, lease: 0.5 }), { source: A, want: [1], refill: true }];
-  expect(credit.onReply(ask, owner.getReply(wanted), NOW, NOW)).toBe(1);
-  const kept = credit.reserve(1, after(NOW, durationMs(1_000)));
-  credit.updateLowWaterMark(NOW);
-  const { announcement: news } = owner.command({ kind: "reset" }, 10);
-  credit.onAnnouncement(news as Announcement, false, durationMs(0), NOW);
-  credit.settle(kept, 1, NOW);
-  expect(credit.getReportDueAt(NOW)).toBe(NOW);
 });

@@ -57,7 +57,7 @@ describe("the audit samples of a request", () => {
     expect([admitted, auditSamples]).toEqual([false, []]);
   });
 
-  it("exist only for sampled clients, and have the cost and the time of the decision", () => {
+  it("exist only for sampled clients, and have the cost and the time of the owner's decision", () => {
     const world = createWorld([exactRule]);
     const [hasher] = world.hashers;
     const key = hasher?.hash(CLIENT) ?? "";
@@ -65,7 +65,8 @@ describe("the audit samples of a request", () => {
     const observed = new SampledIsolate(world, 0, { isSampled });
     expect(observed.request("ip=203.0.113.10", 2).auditSamples).toEqual([]);
     const { auditSamples } = observed.request(CLIENT, 2);
-    expect(auditSamples).toMatchObject([{ cost: 2, at: observed.isolate.now(), isOverridden: false }]);
+    const [account] = [...world.owners.values()].at(-1)?.current?.accounts.values() ?? [];
+    expect(auditSamples).toMatchObject([{ cost: 2, at: account?.slots[0]?.at, isOverridden: false }]);
     expect(
       new SampledIsolate(createWorld([exactRule]), 0, { isSampled: () => false }).request(CLIENT)
         .auditSamples,
