@@ -82,10 +82,6 @@ it("under two rules with a limit of 1, exactly one of each client's parallel req
   const random = seededRandom(1);
   // With jitter, the two owners can grant their only unit to different isolates.
   site.network.inject({ from: "isolate", to: "owner" }, () => ({ delayMs: 20 * random() }));
-  // More new clients at once would exceed an isolate's claim budget.
-  for (let batch = 0; batch < cases(5); batch += 1) {
-    const allowed = Array.from({ length: 20 }, (_, host) => flood(isolates, `10.0.${batch}.${host}`, 6, 4));
-    expect(await Promise.all(allowed)).toEqual(Array(20).fill(1));
-    await site.advance(5 * SECOND);
-  }
+  const allowed = Array.from({ length: cases(200) }, (_, host) => flood(isolates, `10.0.0.${host}`, 6, 4));
+  expect(await Promise.all(allowed)).toEqual(allowed.map(() => 1));
 });
