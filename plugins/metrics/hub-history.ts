@@ -102,7 +102,7 @@ export class HubHistory {
    */
   store(now: EpochMs): Uint8Array {
     for (const span of this.#completedMinutes.splice(0)) this.#appendSpan("minutes", 24, HOUR_MS, span);
-    this.#storeEndedPeriods(this.#endedPeriods.splice(0));
+    this.#storeEndedPeriods([...this.#endedPeriods.splice(0), ...this.denialPeriods.drainEnded(now)]);
     const [, , , cells] = this.#cells.toSpan(0);
     const roster = this.limitedClients.getDelta(NEVER, now);
     const open = this.denialPeriods.serializeOpen();
@@ -137,14 +137,15 @@ export class HubHistory {
 
   /**
    * Records an announcement. A client that was released manually is no longer limited, and a banned client is
-   * limited until the ban ends. An unbanned client stays limited while it is over its limit.
+   * limited until the ban ends. An unbanned client stays limited while it is over its limit. Returns true if a
+   * denial period has ended. The caller then has to store the reports.
    */
-  recordAnnouncement(announcement: RetainedAnnouncement, now: EpochMs): void {
+  recordAnnouncement(announcement: RetainedAnnouncement, now: EpochMs): boolean {
     const { ruleVersion, key, released, unbanned, bannedUntil, overLimitUntil } = announcement;
-    if (released === true || (unbanned === true && overLimitUntil <= now))
-      this.denialPeriods.endOnUnblock(ruleVersion, key, now);
     if (released === true || unbanned === true || bannedUntil > NEVER)
       this.limitedClients.setLimitedUntil(key, later(unbanned ? overLimitUntil : bannedUntil, now), now);
+    const isUnblocked = released === true || (unbanned === true && overLimitUntil <= now);
+    return isUnblocked && this.denialPeriods.endOnUnblock(ruleVersion, key, now);
   }
 
   /** Adds a span to the row of its hour or day. */

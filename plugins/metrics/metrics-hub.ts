@@ -43,6 +43,7 @@ export class MetricsHub implements HubExtension {
   }
 
   onAnnouncements(announcements: readonly RetainedAnnouncement[], now: EpochMs): void {
+    let hasPeriodEnded = false;
     for (const announcement of announcements) {
       const newest = this.#hub.feed.getNewest(announcement);
       // Only one announcement reports a release, so an overtaken one still counts, unless the client is blocked again.
@@ -50,8 +51,11 @@ export class MetricsHub implements HubExtension {
         announcement.released === true &&
         newest !== undefined &&
         later(newest.overLimitUntil, newest.bannedUntil) <= now;
-      if (newest === announcement || isStillReleased) this.hubHistory.recordAnnouncement(announcement, now);
+      if (newest === announcement || isStillReleased)
+        hasPeriodEnded = this.hubHistory.recordAnnouncement(announcement, now) || hasPeriodEnded;
     }
+    // The hub may hibernate before the next report, and no one repeats the announcement.
+    if (hasPeriodEnded) this.#store.storeNow(now);
   }
 
   /** Sends the isolate the receipt for its last stored report. */

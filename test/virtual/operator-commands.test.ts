@@ -177,3 +177,16 @@ describe("a failure", () => {
     expect(await getError(line, target)).toContain(message);
   });
 });
+
+it("keeps the rejections of an unblocked client in the history while the hub hibernates", async () => {
+  const ip = "203.0.113.1";
+  expect([await visit(ip), await visit(ip), await visit(ip)]).toEqual([200, 200, 429]);
+  await site.advance(MINUTE);
+  await print(`unblock login ${ip}`);
+  for (const pause of [SECOND, 15 * SECOND, MINUTE, 10 * MINUTE]) {
+    await site.advance(pause);
+    expect((await callApi(isolate, "/v1/history")).body, `after another ${pause} ms`).toMatchObject({
+      regions: { weur: { episodes: [{ denied: 1, letInAt: expect.any(Number) }] } },
+    });
+  }
+});

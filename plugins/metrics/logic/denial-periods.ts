@@ -96,15 +96,16 @@ export class DenialPeriods {
     this.#endStale(now);
   }
 
-  /** Called when an operator unblocks the client. The period ends, and a later denial begins a new one. */
-  endOnUnblock(rule: string, hash: string, now: EpochMs): void {
+  /** Ends the period of an unblocked client, so that a later denial begins a new one. Returns false if none is open. */
+  endOnUnblock(rule: string, hash: string, now: EpochMs): boolean {
     const name = `${rule}.${hash}`;
     const period = this.#open.get(name);
-    if (period === undefined) return;
+    if (period === undefined) return false;
     // Entries only need to outlast the reports that are in flight.
     if (this.#unblockedAt.size >= OPEN_PERIODS_MAX) this.#unblockedAt.clear();
     this.#unblockedAt.set(name, now);
     this.#endPeriod(name, { ...period, letInAt: now });
+    return true;
   }
 
   #endStale(now: EpochMs): void {
