@@ -3,6 +3,8 @@
 /** The mutants that each world exposes. That world is checked first. */
 export const FOUND_IN: Readonly<Record<string, readonly string[]>> = {
   retry: [
+    "a spent grant is refunded",
+    "a grant counts from before its request has arrived",
     "an owner counts reported usage again",
     "a grant is sent without being stored",
     "the simulated owner replies before its write is durable",
@@ -37,7 +39,6 @@ export const FOUND_IN: Readonly<Record<string, readonly string[]>> = {
   long: [
     "a deadline leaves no time to revoke the leases of other isolates",
     "a deadline starts when the request arrives",
-    "an owner stops counting a lease as soon as it expires",
   ],
   copy: [
     "a late duplicate of an old lease request is treated as new",
@@ -69,5 +70,7 @@ export const MISSING_FEATURES: Readonly<Record<string, readonly string[]>> = {
     "an announcement for one client is applied to all clients of its rule",
     "the claim budget is never refilled",
   ],
+  "a third request under two rules": ["a released grant is not refunded"],
+  "a spent lease that expires without a report": ["an owner stops counting a lease as soon as it expires"],
   "five allowed requests at different times": ["merged usage entries keep the earlier time"],
 };

@@ -41,13 +41,11 @@ export const CREDIT_MUTANTS: readonly Mutant[] = [
   ),
   createMutant(
     "a grant costs no credits until it is reported",
-    11,
-    editCredits("logged + leased + granted", "logged + leased"),
-  ),
-  createMutant(
-    "usage that is reported after its period costs no credits",
-    3,
-    editCredits("period.logged + cost", "period.logged"),
+    1,
+    editCredits(
+      "const lastUsableAt =",
+      "for (const { at, cost } of record.charges) if (contains(period, at)) granted -= cost; const lastUsableAt =",
+    ),
   ),
   createMutant(
     "a lease is not revoked while credits are spent",

@@ -17,7 +17,7 @@ export const LIMIT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "a lease outlasts a lower override",
-    seed: 20,
+    seed: 122,
     edits: [
       edit(
         "isolate/lease-balance.ts",
@@ -36,15 +36,8 @@ export const LIMIT_MUTANTS: readonly Mutant[] = [
     ...NO_FAULTS,
   },
   {
-    name: "a block outlasts the lost grant that caused it",
-    seed: 8_000_092,
-    edits: [edit("owner/leases.ts", "from === NEVER ? undefined", "from >= NEVER ? undefined")],
-    caughtBy: ["limit-no-false-rejections"],
-    limits: "only",
-  },
-  {
     name: "one lease request carries requests with different limits",
-    seed: 133,
+    seed: 70,
     edits: [
       edit(
         "isolate/local-limits.ts",
@@ -226,7 +219,7 @@ export const LIMIT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "an isolate keeps an automatic ban for a request with a higher limit",
-    seed: 8,
+    seed: 10,
     edits: [edit("isolate/blocks.ts", "return codeLimit <= autoBan.limit ||", "return codeLimit >= 0 ||")],
     caughtBy: ["limit-no-false-rejections"],
     ...NO_FAULTS,
@@ -246,7 +239,7 @@ export const LIMIT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "an automatic ban records the mode of the latest request instead of the rejected one",
-    seed: 107,
+    seed: 1165,
     edits: [edit("owner/request-limit.ts", "request.rule === account.policy && findChanges", "findChanges")],
     caughtBy: ["escalation", "limit-no-false-rejections"],
     ...NO_FAULTS,

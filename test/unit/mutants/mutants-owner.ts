@@ -63,14 +63,22 @@ export const OWNER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "a repeated lease request gets a second grant",
-    seed: 14,
+    seed: 21,
     trace: "a repeated lease request gets the same reply",
     edits: [
       edit("owner/lease-requests.ts", "{ repeatSource: request.source }", "{}"),
+      // The second grant replaces the first, which the isolate may have spent.
+      edit("owner/lease-requests.ts", "import { getAlgorithm }", "import { cancelUsage, getAlgorithm }"),
       edit(
         "owner/lease-requests.ts",
-        "if (priorGrant === undefined) record.granted = toGrantedCost(now, reserved, keptOpen);",
-        "",
+        "if (decision.needsRevocation)",
+        `const first = getLatestCharge(record);
+        if (first !== undefined) {
+          cancelUsage(account.slots, first, policy);
+          record.spent -= first.cost;
+          record.charges = record.charges.filter((charge) => charge !== first);
+        }
+        if (decision.needsRevocation)`,
       ),
     ],
     caughtBy: ["grants-within-limit", "max-overshoot", "usage-reported"],
@@ -114,6 +122,7 @@ export const OWNER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "an owner grants one more than the limit",
+    seed: 3,
     edits: [
       edit(
         "owner/grant.ts",

@@ -6,6 +6,7 @@ const NO_FAULTS = { limits: "periods", faults: [] } as const;
 export const PERIOD_MUTANTS: readonly Mutant[] = [
   {
     name: "an anchor on the 31st runs into the month after a shorter one",
+    seed: 50,
     edits: [edit("calendar.ts", "date.getUTCDate()), lastDay)", "date.getUTCDate()), lastDay + 3 * DAY)")],
     caughtBy: ["period-end", "period-no-false-rejections"],
     ...NO_FAULTS,
@@ -18,7 +19,7 @@ export const PERIOD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "grants of the previous period hold back a changed anchor",
-    edits: [edit("owner/anchor.ts", "record.seenAt >= start && ", "")],
+    edits: [edit("owner/anchor.ts", "record.seenAt >= start && ", "record.charges.length > 0 || ")],
     caughtBy: ["period-end"],
     ...NO_FAULTS,
   },
@@ -30,6 +31,7 @@ export const PERIOD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "a request with an anchor uses the local allowance",
+    seed: 4,
     edits: [
       edit("isolate/local-limits.ts", "this.anchored !== undefined || ", ""),
       edit("isolate/lease-balance.ts", "this.#blocks.calendar?.anchor !== undefined", "false"),
@@ -39,6 +41,7 @@ export const PERIOD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "large usage is summed in 32 bits",
+    seed: 2,
     edits: [
       edit(
         "spending.ts",

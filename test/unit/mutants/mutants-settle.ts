@@ -73,13 +73,7 @@ export const SETTLE_MUTANTS: readonly Mutant[] = [
   {
     name: "a slot is charged at the time of its grant instead of its settlement",
     seed: 10,
-    edits: [
-      edit(
-        "owner/queue-commands.ts",
-        "getChargeTime(slot, now)",
-        "slot.heldAt",
-      ),
-    ],
+    edits: [edit("owner/queue-commands.ts", "getChargeTime(slot, now)", "slot.heldAt")],
     caughtBy: ["queue-slots"],
   },
   {
@@ -138,7 +132,7 @@ export const SETTLE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "a collector counts a repeated snapshot twice",
-    seed: 35,
+    seed: 10,
     edits: [
       edit(
         "../plugins/usage/usage-holders.ts",
@@ -150,7 +144,7 @@ export const SETTLE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "an owner drops usage that came during a delivery",
-    seed: 35,
+    seed: 15,
     edits: [
       edit(
         "../plugins/usage/logic/book.ts",

@@ -32,7 +32,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: "isolates ignore revocations",
-    seed: 4,
+    seed: 10,
     trace: "a revocation names its isolates, and they return their leases",
     edits: [edit("isolate/lease-state.ts", "    if (isRevoked) {", "    if (isRevoked && now < 0) {")],
     // A client that returns after an idle period still lacks the quota of the unreturned leases.
@@ -41,7 +41,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: "an owner keeps revoking the lease of an evicted isolate",
-    seed: 115,
+    seed: 1103,
     trace: "a lease is lost after one unanswered revocation",
     edits: [
       edit(
@@ -106,16 +106,17 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: "an owner stops counting a lease as soon as it expires",
-    seed: 383,
+    seed: 583,
     trace: "an expired lease counts for one more window",
     edits: [
       edit(
         "owner/leases.ts",
         "if (after(record.until, windowMs) > now) continue;",
-        "if (record.until > now) continue;",
+        "if (record.until <= now) record.unused = 0; if (after(record.until, windowMs) > now) continue;",
       ),
     ],
     caughtBy: ["max-overshoot", "grants-within-limit", "usage-reported"],
+    faults: ["isolate"],
   },
   {
     name: "an owner treats an expired lease without a report as unspent",
@@ -164,7 +165,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: "an owner leases more than the remaining quota",
-    seed: 4,
+    seed: 10,
     edits: [
       edit("owner/grant.ts", "computeLeaseSize(account, leasable)", "computeLeaseSize(account, free + 1)"),
     ],

@@ -7,11 +7,13 @@ import { World } from "../../../../loadtest/simulator/world.ts";
 import { seededRandom } from "../../../../loadtest/tools/random.ts";
 import { readRules } from "../../../../loadtest/tools/read-rules.ts";
 import { parseAnchor } from "../../../../shared/anchor.ts";
+import { getCalendarAlignment, getCalendarWindow } from "../../../../shared/calendar.ts";
 import type { CommandAction } from "../../../../shared/protocol/commands.ts";
 import { buildLimitFields } from "../../../../shared/rules/policy.ts";
 import type { Rule } from "../../../../shared/rules/rule.ts";
 import { getWindowAlignment } from "../../../../shared/rules/window-alignment.ts";
 import { cases, isFull } from "../../../length.ts";
+import { A, B, T0, TestOwner } from "../../support/test-owner.ts";
 
 const DAY = 86_400_000;
 const LIMIT = 100;
@@ -87,6 +89,16 @@ describe("an anchor that keeps changing", () => {
 });
 
 describe("a changed anchor", () => {
+  it("applies in the next period, although an isolate still holds quota from the previous one", () => {
+    const calendar = { unit: "month", timeZone: "UTC", anchor: Date.UTC(2020, 0, 10) } as const;
+    const owner = new TestOwner({ calendar, grid: getCalendarAlignment(calendar, T0) });
+    const anchor = Date.UTC(2020, 0, 20);
+    const rule = { ...owner.rule, calendar: { ...calendar, anchor } };
+    owner.getReply({ source: A, want: [1] }, 0);
+    owner.getReply({ source: B, want: [1], rule }, getCalendarWindow(calendar, T0).end - T0);
+    expect(owner.account.policy.calendar?.anchor).toBe(anchor);
+  });
+
   it("applies at once if the counter is 0, and earlier periods do not count again", () => {
     const { request } = createWorld();
     expect(request("2027-01-25", "2026-01-01")).toEqual({ admitted: true, reset: "2027-02-01" });

@@ -63,6 +63,18 @@ it("the counter includes the lease of an evicted isolate before any request need
   expect(world.count()).toBe(0);
 });
 
+it("a block ends when the reservation of an evicted isolate stops counting", () => {
+  const world = new ManualWorld({
+    nodes: 2,
+    rules: readRules([{ limit: LIMIT, window: "10s", threshold: 1, count: { status: [200] } }]),
+  });
+  expect(isAdmitted(world.requestAndDeliver(0, { cost: LIMIT }))).toBe(true);
+  world.nodes[0]?.known.clear();
+  // The reservation expires after one window, and counts for another.
+  world.tick(18_000);
+  expect([requestElsewhere(world, 1), requestElsewhere(world, 1)]).toEqual([false, true]);
+});
+
 it("a reservation that a lease request reports expires before the owner stops counting it", () => {
   expect(WAIT_MAX).toBeLessThanOrEqual(GRANT_TTL);
 });
