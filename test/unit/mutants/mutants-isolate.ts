@@ -153,6 +153,7 @@ export const ISOLATE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "the claim budget is never refilled",
+    seed: 2,
     faults: [],
     edits: [
       {

@@ -86,13 +86,13 @@ export const OWNER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "a cost is granted in part",
-    seed: 5,
+    seed: 9,
     trace: "each request's cost is granted in full or not at all",
     edits: [
       edit(
         "owner/grant.ts",
-        "if (granted + cost > available) unpaid.push({ cost, isOpen });",
-        "if (granted + cost > available) {\n      unpaid.push({ cost, isOpen });\n      granted = Math.max(granted, available);\n    }",
+        "if (!fits) unpaid.push(",
+        "if (!fits) granted = Math.max(granted, available);\n    if (!fits) unpaid.push(",
       ),
     ],
     caughtBy: ["no-false-rejections", "retry-after", "decided-in-time"],
