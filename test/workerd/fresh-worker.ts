@@ -1,6 +1,6 @@
 /** Creates the proxy Worker with a new isolate's state and the given variables and bindings. */
 
-import { createExecutionContext, waitOnExecutionContext } from "cloudflare:test";
+import { createExecutionContext } from "cloudflare:test";
 import { env } from "cloudflare:workers";
 import type { Env } from "../../platform/env.ts";
 import { PRESET_PLUGINS } from "../../presets/plugins.ts";
@@ -13,8 +13,6 @@ export interface FreshWorker {
     path: string,
     init?: RequestInit & { ip?: string | null; cf?: Partial<IncomingRequestCfProperties> },
   ): Promise<Response>;
-  /** Waits for the background work of every request sent so far. */
-  settle(): Promise<void>;
   readonly ownerCalls: () => number;
   readonly hubCalls: () => number;
 }
@@ -44,21 +42,13 @@ export async function freshWorker(overrides: Partial<Record<keyof Env, unknown>>
     ...overrides,
   } as unknown as Env;
   const config = await buildConfig(bindings, { plugins: PRESET_PLUGINS });
-  // Background work runs in each request's own context, so that `settle` can wait for it.
-  const inOwnContext = { ...config, getBackgroundContext: (ctx: ExecutionContext) => ctx };
-  const proxy = createProxy({ for: () => inOwnContext } as unknown as ConfigLoader);
-  const contexts: ExecutionContext[] = [];
+  const proxy = createProxy({ for: () => config } as unknown as ConfigLoader);
   return {
     async fetch(path, { ip = "203.0.113.9", ...init } = {}) {
-      const ctx = createExecutionContext();
-      contexts.push(ctx);
       const headers = new Headers(init.headers);
       if (ip !== null) headers.set("CF-Connecting-IP", ip);
       const request = new Request(`http://localhost${path}`, { ...init, headers } as RequestInit);
-      return proxy.fetch(request, bindings, ctx);
-    },
-    async settle() {
-      await Promise.all(contexts.splice(0).map((ctx) => waitOnExecutionContext(ctx)));
+      return proxy.fetch(request, bindings, createExecutionContext());
     },
     ownerCalls: () => calls.owner,
     hubCalls: () => calls.hub,

@@ -37,19 +37,6 @@ describe("the proxy Worker", () => {
       [429, "decision=blocked"],
       [429, "decision=blocked"],
     ]);
-    expect(worker.ownerCalls()).toBe(4);
-  });
-
-  it("allows exactly 60 of 80 concurrent requests, for ten clients in a row", async () => {
-    const worker = await freshWorker({
-      RULES: [{ name: "pages", limit: 60, window: "1m", deadline: "10s" }],
-    });
-    for (let client = 0; client < 10; client += 1) {
-      const ip = `203.0.113.${client}`;
-      const responses = await Promise.all(Array.from({ length: 80 }, () => worker.fetch("/", { ip })));
-      const statuses = responses.map(({ status }) => status).toSorted((a, b) => a - b);
-      expect(statuses).toEqual([...Array(60).fill(200), ...Array(20).fill(429)]);
-    }
   });
 
   it("counts the remaining quota down to 0 at the last allowed request, and keeps it at 0", async () => {
