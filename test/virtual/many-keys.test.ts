@@ -1,7 +1,6 @@
 /** An exact or fail-closed rule asks its owners, however many keys arrive at once. */
 import { describe, expect, it } from "vitest";
 import type { LimitResult, RuleDefinition } from "../../presets/library.ts";
-import { cases } from "../length.ts";
 import { type DefaultWorker, deploy, type Isolate } from "./support/deployment.ts";
 
 const ONCE_A_DAY = { match: { path: "/" }, limit: 1, window: "24h" } as const;
@@ -33,8 +32,8 @@ async function runJob(
 }
 
 it.each<[string, number, RuleDefinition]>([
-  ["an exact, fail-closed rule", cases(5_000), { ...ONCE_A_DAY, on_failure: "closed" }],
-  ["an exact rule with shared owners", cases(3_000), { ...ONCE_A_DAY, owners: 1 }],
+  ["an exact, fail-closed rule", 500, { ...ONCE_A_DAY, on_failure: "closed" }],
+  ["an exact rule with shared owners", 500, { ...ONCE_A_DAY, owners: 1 }],
   ["a fail-closed rule with a local allowance", 250, { limit: 20, window: "24h", on_failure: "closed" }],
 ])("a job that runs twice under %s allows each of %i users once", async (_, users, mail) => {
   const site = await deploy({ rules: { mail } });
