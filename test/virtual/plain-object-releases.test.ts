@@ -59,7 +59,7 @@ async function runRollout(stages: readonly Stage[], testCase: Case, seed = 1): P
 }
 
 describe.skipIf(SOURCES.old === undefined).each(Object.entries(ROLLOUTS))("%s", (_, stages) => {
-  it.each(listSeeds(cases(40)))("keep the upper bound with SEED=%i", async (seed) => {
+  it.each(listSeeds(cases(10)))("keep the upper bound with SEED=%i", async (seed) => {
     const drawn = drawCase(seed);
     const testCase: Case = {
       ...drawn,

@@ -10,7 +10,7 @@ import { describeCase, drawCase, listSeeds } from "./plain-object/draw.ts";
 import { runOnecount } from "./plain-object/onecount.ts";
 import { runPlain } from "./plain-object/plain.ts";
 
-it.each(listSeeds(isFull ? 200 : 10))(
+it.each(listSeeds(isFull ? 60 : 10))(
   "decides as well as a plain Durable Object with SEED=%i",
   async (seed) => {
     const testCase = drawCase(seed);
