@@ -32,7 +32,9 @@ function drawRule(random: Random, api: Setup["api"]): Rule {
     limit,
     window,
     ...(algorithm === "token-bucket" &&
-      random() < 0.5 && { burst: pick(random, [1, 5, Math.ceil(limit / 4), 2 * limit]) }),
+      random() < 0.5 && {
+        burst: pick(random, [1, Math.min(5, 3 * limit), Math.ceil(limit / 4), 2 * limit]),
+      }),
     ...pick(random, [{}, {}, { exact: true }, { exact: true }, { exact: false }]),
     ...(random() < 0.2 && { on_failure: "closed" }),
     ...(random() < 0.3 && { hasCosts: true }),
