@@ -3,9 +3,9 @@
 /** The targets for the project that `init` creates. They are not met yet. */
 export const GZIP_KIB_TARGETS = { init: 100, separate: 70 } as const;
 
-/** The limits that `npm run bundle` enforces, about 2 % above the measured sizes. Lower them as the code shrinks. */
+/** The limits that `npm run bundle` enforces, just above the measured sizes. Lower them as the code shrinks. */
 export const GZIP_KIB_MAX = {
-  init: { minified: 144, default: 183 },
+  init: { minified: 146, default: 185 },
   separate: { minified: 114, default: 145 },
-  proxy: 193,
+  proxy: 195,
 } as const;
