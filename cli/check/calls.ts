@@ -3,8 +3,7 @@
  * random arrivals at a constant average rate, and no help from other clients in keeping isolates connected. `cost.benchmark.test.ts` compares the estimates
  * with the bill benchmark.
  *
- * - Under a rule without leases, every request waits for a call. Unless the rule is exact, the isolate then reports when it allowed the
- *   request. That report is a second call, unless the next request comes soon.
+ * - Under a rule without leases, every request waits for a call.
  * - A slow client takes no lease. Each of its requests is one call. It waits for that call, unless the local allowance covers it.
  * - A faster client takes leases that are sized by its pace, and capped by its remaining quota. An isolate requests more once it has
  *   used a fixed fraction of its lease, or when half of the lease's lifetime is over.
@@ -15,15 +14,11 @@ import { ALGORITHMS } from "../../shared/algorithms/table.ts";
 import { WATCH_LEAD_MAX } from "../../shared/hub/watch-schedule.ts";
 import { REFILL_AT, REFILL_AT_LONG } from "../../shared/isolate/lease-state.ts";
 import { LEASE_AFTER, SLOW_LEASE } from "../../shared/isolate/pace.ts";
-import { ACTIVE_TIMEOUT } from "../../shared/isolate/timeouts.ts";
 import { LEASE_FRACTION, LEASE_FRACTION_LONG } from "../../shared/owner/grant.ts";
 import { getLeaseTtl, getMaxLeased, isLongWindow } from "../../shared/rules/lease-limits.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 
-export type CallModelRule = Pick<
-  Rule,
-  "limit" | "cost" | "window" | "lease" | "grace" | "algorithm" | "threshold"
->;
+export type CallModelRule = Pick<Rule, "limit" | "cost" | "window" | "lease" | "grace" | "algorithm">;
 
 /** Totals for one client in one window. */
 export interface CallEstimate {
@@ -39,13 +34,10 @@ const WAITING_WITH_ALLOWANCE = 0.1;
 
 /** @param requests the client's requests in one window, summed over all `isolates` */
 export function estimateCalls(rule: CallModelRule, requests: number, isolates: number): CallEstimate {
-  const { limit, cost, window, lease, grace, threshold } = rule;
+  const { limit, cost, window, lease, grace } = rule;
   const activeIsolates = Math.min(isolates, requests);
   const gapMs = (window * activeIsolates) / requests;
-  if (lease === 0 || getMaxLeased(limit, window) === 0) {
-    const reportShare = threshold === 1 ? 0 : Math.exp(-Math.min(ACTIVE_TIMEOUT, window / 8) / gapMs);
-    return { calls: requests * (1 + reportShare), waiting: requests };
-  }
+  if (lease === 0 || getMaxLeased(limit, window) === 0) return { calls: requests, waiting: requests };
 
   const remaining = Math.max(1, limit - requests * cost);
   const refills = (requests * cost) / estimateUnitsPerRefill(rule, remaining, activeIsolates, gapMs);

@@ -25,14 +25,13 @@ const LOGIN = {
 test("estimates the calls, rows and price of a login rule with the default traffic mix", () => {
   expect(estimateRuleCost(LOGIN, DEFAULT_TRAFFIC_MIX)).toEqual({
     asks: 190_000, // 200,000 claimed − 10,000 blocked
-    // An isolate sees a request every 18 s, so e^(−3 ÷ 18) = 85 % of the reports find no request within 3 s to carry them.
-    // Add 200,000 ÷ 10 = 20,000 claims × 2 further isolates.
-    ownerRequests: 390_832,
+    // Those, and 200,000 ÷ 10 = 20,000 claims × 2 further isolates.
+    ownerRequests: 230_000,
     hubMessages: 450_000, // (2 × 20,000 claims + 10,000 blocks) × 9 regions
-    rowsWritten: 430_832, // those and 2 × 20,000
-    // Requests (390,832 + 450,000 + 20,000 alarms) × $0.15 + rows × $1 + 390,832 rows read × $0.001, and
-    // 390,832 × 10 ms + 50,000 × 300 ms + 450,000 × 25 ms = 30,158 s × 0.128 GB × $12.50: all per million.
-    usd: 0.6086,
+    rowsWritten: 270_000, // those and 2 × 20,000
+    // Requests (230,000 + 450,000 + 20,000 alarms) × $0.15 + rows × $1 + 230,000 rows read × $0.001, and
+    // 230,000 × 10 ms + 50,000 × 300 ms + 450,000 × 25 ms = 28,550 s × 0.128 GB × $12.50: all per million.
+    usd: 0.4209,
   });
 });
 
