@@ -22,19 +22,19 @@ export function getExcessOverBound(
   return highest - rule.limit - (isolates - 1) * getLocalAllowance(rule);
 }
 
-/** Returns the highest cost that was allowed in any interval of this length. */
+/** Returns the highest cost of the requests that both arrived and were allowed within one interval of this length. */
 export function getPeakInAnyInterval(lengthMs: number, admitted: readonly AllowedRequest[]): number {
-  let highest = 0;
-  let sum = 0;
-  let first = 0;
-  for (const { allowedAt, cost } of admitted) {
+  // A request is within each interval that ends between these two times.
+  const changes = admitted
+    .filter(({ arrivedAt, allowedAt }) => allowedAt < arrivedAt + lengthMs)
+    .flatMap(({ arrivedAt, allowedAt, cost }) => [
+      { at: allowedAt, cost },
+      { at: arrivedAt + lengthMs, cost: -cost },
+    ])
+    .sort((a, b) => a.at - b.at || a.cost - b.cost);
+  let [highest, sum] = [0, 0];
+  for (const { cost } of changes) {
     sum += cost;
-    for (;;) {
-      const oldest = admitted[first] as AllowedRequest;
-      if (oldest.allowedAt + lengthMs > allowedAt) break;
-      sum -= oldest.cost;
-      first += 1;
-    }
     highest = Math.max(highest, sum);
   }
   return highest;
