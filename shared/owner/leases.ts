@@ -220,6 +220,10 @@ export class LeaseTable {
     const toRevoke = this.getHolders(except).filter(
       (record) => record.revokedAt === NEVER && !isRecentlyReserved(record, now),
     );
+    // An isolate does not report a spent grant by itself, so others would wait until its charge is no longer open.
+    for (const [source, record] of this.all)
+      if (source !== except && record.revokedAt === NEVER && !record.willReport && hasOpenCharge(record, now))
+        toRevoke.push(record);
     for (const record of toRevoke) record.revokedAt = now;
     if (toRevoke.length > 0) this.lastRevokedAt = now;
     return toRevoke.length > 0;
@@ -303,6 +307,9 @@ export class LeaseTable {
     return new Set(Array.from(this.all.keys(), getIsolateId)).size;
   }
 }
+
+const hasOpenCharge = ({ charges }: LeaseRecord, now: EpochMs): boolean =>
+  charges.some(({ open }) => open !== undefined && open.until > now);
 
 /** Whether a record's lease expired so long ago that its isolate will not report on it. */
 export const isAbandoned = ({ until }: LeaseRecord, now: EpochMs): boolean =>
