@@ -69,7 +69,7 @@ export interface RuleCost {
   readonly usd: number;
 }
 
-type CostModelRule = CallModelRule & Pick<Rule, "spread">;
+type CostModelRule = CallModelRule & Pick<Rule, "spread" | "threshold">;
 
 /** Estimates a rule's calls, written rows and price in US dollars, per million requests. */
 export function estimateRuleCost(
