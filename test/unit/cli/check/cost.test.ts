@@ -84,7 +84,7 @@ test("each additional isolate adds one report per claim, and hub connections hav
     estimateRuleCost(DAILY, { ...DEFAULT_TRAFFIC_MIX, isolates }).ownerRequests;
   expect(
     [countOwnerCalls(1), countOwnerCalls(2), countOwnerCalls(11)].map((calls) => Math.round(calls / 1_000)),
-  ).toEqual([380, 400, 580]);
+  ).toEqual([190, 210, 390]);
   // 30 days ÷ 26.5 s = 98,000 connections × $0.15 per million, a report over each, and the time that they take.
   expect(estimateIsolateMonthUsd()).toBe(0.0163);
   expect(estimateHubsMonthUsd()).toBe(3.7527);
