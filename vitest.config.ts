@@ -59,6 +59,9 @@ keepFilesInMemory();
 /** Node loads the sources directly. Vite would transform each file, and turn every use of an import into a getter call. */
 const inNode = { experimental: { viteModuleRunner: false, nodeLoader: false } };
 
+/** These only stop tests that hang. In CI, the full run gets only the CPU time that other tests leave. */
+const cpuBoundTimeouts = isFull ? { testTimeout: 900_000, hookTimeout: 900_000 } : { testTimeout: 120_000 };
+
 /** Options for tests over HTTP. Their files share a process and its connections. */
 const overHttp = {
   ...inNode,
@@ -86,7 +89,6 @@ export default defineConfig({
     maxWorkers: isFull ? 4 : 6,
     projects: [
       // The core and the tools, in Node.
-      // Property tests run thousands of cases, so the timeout is long. It only stops tests that hang.
       // Files share a process, so that the core is loaded and compiled once. A file must undo its global changes.
       {
         test: {
@@ -96,7 +98,7 @@ export default defineConfig({
           exclude,
           setupFiles: ["test/unit/support/seed.ts"],
           isolate: false,
-          testTimeout: 120_000,
+          ...cpuBoundTimeouts,
           // These files are CPU-bound, and each additional process compiles the core again.
           // Vitest requires a separate group for a project with a different `maxWorkers`.
           maxWorkers: availableParallelism(),
@@ -114,7 +116,7 @@ export default defineConfig({
           execArgv: [...(isFull ? [] : ["--no-opt", "--no-maglev"]), "--min-semi-space-size=32"],
           exclude,
           isolate: false,
-          testTimeout: 120_000,
+          ...cpuBoundTimeouts,
           maxWorkers: availableParallelism(),
           sequence: { groupOrder: 1 },
         },

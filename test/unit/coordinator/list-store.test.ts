@@ -141,7 +141,7 @@ it("sends at most as many tags as fit into one message", () => {
   const { store } = fill(LIST_TAGS_MAX + 10);
   expect(store.getTags("", at(0))?.tags).toHaveLength(LIST_TAGS_MAX);
   expect(encodeTags(store).length).toBeLessThan(2 ** 20);
-}, 60_000);
+});
 
 it("stores nothing once the last entry has ended", () => {
   const kv = new MemoryRows();
@@ -158,4 +158,4 @@ it("permanent entries stay in force in the simulator, across restarts and long p
   expect(
     seeds.map((seed) => ({ seed, ...findListViolation(seed) })).filter(({ text }) => text !== undefined),
   ).toEqual([]);
-}, 120_000);
+});

@@ -98,7 +98,7 @@ describe("period boundaries", () => {
       }),
       { numRuns: cases(3_000) },
     );
-  }, 60_000);
+  });
 
   it.each<[string, CalendarUnit, string, string | undefined, string, string[]]>([
     [

@@ -182,4 +182,4 @@ test("overlaps between allow and deny lists of the maximum size are found withou
   expect(warnings.filter((warning) => "kind" in warning && warning.kind === "deny-allowed")).toHaveLength(
     cases(64),
   );
-}, 60_000);
+});

@@ -187,4 +187,4 @@ it("leaves a project byte for byte as it was after a refusal, and otherwise pass
   );
   await fc.assert(property, { numRuns: cases(400) });
   expect(statuses).toEqual(new Set([0, 1]));
-}, 300_000);
+});

@@ -53,13 +53,13 @@ describe("both collectors end up with exact totals despite lost, duplicated and 
   it("in a thousand small worlds", () => {
     for (let seed = 1; seed <= cases(1_000); seed += 1)
       expect(runUsageCollection(seededRandom(seed)), `seed ${seed}`).toBe(undefined);
-  }, 60_000);
+  });
 
   it("with a million requests from ten thousand clients", () => {
     // Each round sends half of `requests` on average.
     const crowd = { clients: cases(10_000), requests: cases(70_000) };
     expect(runUsageCollection(seededRandom(1), crowd)).toBe(undefined);
-  }, 120_000);
+  });
 });
 
 describe("after a weekend without requests", () => {

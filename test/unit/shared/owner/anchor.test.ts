@@ -194,30 +194,26 @@ it("the unreported grant of an evicted isolate does not count in the next period
   expect(runPeriodTrial({ seed: 158, faults: FAULT_NAMES }).violation).toBeUndefined();
 });
 
-it.runIf(isFull)(
-  "the simulator draws every window, anchors and large limits, without a violation",
-  () => {
-    const drawn = new Set<string>();
-    for (let seed = 1; seed <= Math.max(40, cases(150)); seed += 1) {
-      const { plan, tally, violation } = runPeriodTrial({ seed, faults: FAULT_NAMES });
-      expect(violation, `seed ${seed}`).toBeUndefined();
-      const { calendar, algorithm, limit } = plan.rules[0] as Rule;
-      drawn.add(calendar?.unit ?? algorithm);
-      if (plan.changesAnchor) drawn.add("change");
-      if (limit === 10 ** 13 && tally.admitted > 0 && tally.admitted < tally.requests) drawn.add("large");
-    }
-    const expected = [
-      "hour",
-      "day",
-      "week",
-      "month",
-      "year",
-      "fixed-window",
-      "sliding-window",
-      "change",
-      "large",
-    ];
-    expect([...drawn].sort()).toEqual(expected.sort());
-  },
-  60_000,
-);
+it.runIf(isFull)("the simulator draws every window, anchors and large limits, without a violation", () => {
+  const drawn = new Set<string>();
+  for (let seed = 1; seed <= Math.max(40, cases(150)); seed += 1) {
+    const { plan, tally, violation } = runPeriodTrial({ seed, faults: FAULT_NAMES });
+    expect(violation, `seed ${seed}`).toBeUndefined();
+    const { calendar, algorithm, limit } = plan.rules[0] as Rule;
+    drawn.add(calendar?.unit ?? algorithm);
+    if (plan.changesAnchor) drawn.add("change");
+    if (limit === 10 ** 13 && tally.admitted > 0 && tally.admitted < tally.requests) drawn.add("large");
+  }
+  const expected = [
+    "hour",
+    "day",
+    "week",
+    "month",
+    "year",
+    "fixed-window",
+    "sliding-window",
+    "change",
+    "large",
+  ];
+  expect([...drawn].sort()).toEqual(expected.sort());
+});

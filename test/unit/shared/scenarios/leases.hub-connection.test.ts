@@ -14,4 +14,4 @@ test("a request every few seconds keeps a lease that was granted during a hub co
     traffic: steady({ clients: 4, everyMs: 6 * SECOND, lengthMs: 16 * MINUTE }),
   });
   expect(byRole.owner.calls / requests).toBeLessThan(0.4);
-}, 60_000);
+});

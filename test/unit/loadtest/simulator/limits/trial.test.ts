@@ -22,7 +22,7 @@ it("draws every feature within a few seeds, without a violation", () => {
     }
   }
   expect(Object.entries(total.features).filter(([, count]) => count === 0)).toEqual([]);
-}, 60_000);
+});
 
 it("runs a seed's worlds independently, so that each can be replayed alone", () => {
   expect(transcribe(6, "drawn")).toEqual(
