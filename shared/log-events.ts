@@ -3,7 +3,7 @@
  * addresses and readable keys are never logged.
  */
 import { Budget } from "./budget.ts";
-import type { FailureCause } from "./isolate/sender.ts";
+import type { FailureCause } from "./isolate/outage.ts";
 import type { AccountEventName } from "./owner/announcements.ts";
 import type { KeyHash } from "./protocol/policy.ts";
 import type { EpochMs } from "./time.ts";

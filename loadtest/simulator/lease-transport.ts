@@ -87,7 +87,8 @@ export class LeaseTransport {
   ): void {
     this.#isolate.world.call(this.#isolate, name, leaseRequests, (result) => {
       if (!this.#isolate.alive) return;
-      if (typeof result === "string") end(leaseRequests.map(() => ({ kind: result })));
+      if (typeof result === "string")
+        end(leaseRequests.map(() => ({ kind: result === "failed" ? "transient" : result })));
       else end(result.map((reply) => ({ kind: "replied", reply })));
     });
   }

@@ -4,10 +4,10 @@ import type { Rule } from "../rules/rule.ts";
 import { type EpochMs, NEVER } from "../time.ts";
 import type { Client } from "./client.ts";
 import type { DecisionSource } from "./decision-source.ts";
+import type { FailureCause } from "./outage.ts";
 import type { RulePart } from "./part.ts";
 import type { Quota } from "./quota.ts";
 import type { Reservation } from "./reservation.ts";
-import type { FailureCause } from "./sender.ts";
 
 export type { Quota };
 

@@ -8,7 +8,7 @@
 import type { DurationMs } from "../time.ts";
 import { after, durationMs, type EpochMs } from "../time.ts";
 import type { DecisionSource } from "./decision-source.ts";
-import type { FailureCause } from "./sender.ts";
+import type { FailureCause } from "./outage.ts";
 
 /** A rule counts as recovered after this time without a degraded decision. */
 export const DEGRADED_RECOVERY: DurationMs = durationMs(10_000);

@@ -14,6 +14,9 @@ import { type DurationMs, durationMs } from "../time.ts";
 export const DEADLINE_AUTO_MIN: DurationMs = durationMs(200);
 export const DEADLINE_AUTO_MAX: DurationMs = durationMs(1_000);
 
+/** The automatic deadline of a client's first call. Cloudflare may have to look up the owner's name worldwide, and create it. */
+export const DEADLINE_FIRST_CONTACT: DurationMs = durationMs(2_000);
+
 /**
  * An owner leaves memory after 10 idle seconds, and needs up to 400 ms to start again. A round trip that was
  * measured longer ago than this therefore says nothing about the next one.
@@ -45,7 +48,7 @@ export function smoothRoundTrip(previous: number | undefined, elapsedMs: number,
   return previous === undefined ? sample : previous + (sample - previous) * ROUND_TRIP_WEIGHT;
 }
 
-/** Returns how long requests wait for a reply before the owner counts as unreachable. */
+/** Returns the time within which a running owner is expected to reply. */
 export function getDeadline({ deadline }: Rule, roundTrip: number | undefined): DurationMs {
   if (deadline !== "auto") return deadline;
   if (roundTrip === undefined) return DEADLINE_AUTO_MAX;

@@ -6,9 +6,10 @@ import type { Client } from "./client.ts";
 import type { DecisionSource } from "./decision-source.ts";
 import type { Verdict } from "./lease-state.ts";
 import type { LocalLimits } from "./local-limits.ts";
+import type { FailureCause } from "./outage.ts";
 import type { Quota } from "./quota.ts";
 import type { Reservation } from "./reservation.ts";
-import type { FailureCause, Waiter } from "./sender.ts";
+import type { Waiter } from "./sender.ts";
 
 export interface RulePart {
   /** The index of the rule. */

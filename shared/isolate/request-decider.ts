@@ -29,12 +29,12 @@ import {
   type UndecidedRequest,
 } from "./decision-recorder.ts";
 import { chooseEarlyParts, expireEarlyGrants } from "./early-requests.ts";
+import type { FailureCause } from "./outage.ts";
 import { createPart, getClientWindow, isRefused, type OwnerWait, type RulePart } from "./part.ts";
 import type { Quota } from "./quota.ts";
 import { estimateQuota, getLocalRetryAt, isQuotaKnown, isTooLarge } from "./quota-estimate.ts";
 import { type AuditSample, SampleBuffer } from "./sample-buffer.ts";
 import type { SampledRequest } from "./sampler.ts";
-import type { FailureCause } from "./sender.ts";
 import { WAIT_MAX } from "./timeouts.ts";
 import { WaiterLimit } from "./waiter-limit.ts";
 

@@ -16,3 +16,6 @@ export const WAIT_MAX: DurationMs = durationMs(20_000);
  * wait `REVOKE_TIMEOUT` longer if the owner becomes unreachable during this period.
  */
 export const CONTENTION_PERIOD: DurationMs = durationMs(2_000);
+
+/** A context that oversleeps by this long is assumed to have ended, and another context takes over. */
+export const WATCHER_TIMEOUT: DurationMs = durationMs(200);

@@ -7,10 +7,10 @@ import { LEASE_SCHEMA } from "../../shared/protocol/schema.ts";
 import { SECOND } from "./support/deployment.ts";
 import { deployRule, getStatuses } from "./support/single-rule.ts";
 
-it("a failing owner is retried once, and then on_failure applies without further delay", async () => {
+it("after an error that is not transient, an owner is retried once, and on_failure applies without further delay", async () => {
   const { site, isolate } = await deployRule({ limit: 5, threshold: 1, on_failure: "closed" });
   const getByName = vi.spyOn(isolate.env.KEY_OWNER as Env["KEY_OWNER"], "getByName");
-  site.network.fail({ to: "owner" });
+  site.network.fail({ to: "owner" }, new Error("Internal error"));
   const since = site.now;
   expect((await isolate.fetch()).status).toBe(503);
   expect(site.network.calls({ to: "owner" })).toHaveLength(2);

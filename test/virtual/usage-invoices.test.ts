@@ -191,14 +191,15 @@ describe("the owner of a slow client", () => {
 
   it.each([
     ["the first reply is lost", 1, "local", 4],
-    ["both replies are lost and the isolate allows the request", 2, "local", 4],
-    ["both replies are lost and the isolate rejects the request", 2, "closed", 3],
+    ["all replies are lost and the isolate allows the request", 100, "local", 4],
+    ["all replies are lost and the isolate rejects the request", 100, "closed", 3],
   ])("bills exactly if %s", async (_, lostReplies, on_failure, allowed) => {
     await start({ on_failure });
     const { limiter, restoreDelivery } = await startSlowClient();
     restoreDelivery();
-    site.network.loseReplies({ from: "isolate", to: "owner", times: lostReplies });
+    const heal = site.network.loseReplies({ from: "isolate", to: "owner", times: lostReplies });
     expect(await limiter.limit("api", "ann")).toMatchObject({ success: allowed === 4 });
+    heal();
     // The isolate's probe corrects the grant.
     await site.advance(5_000);
     expect(await limiter.limit("api", "ann", { cost: 10_000 })).toMatchObject({ source: "owner" });

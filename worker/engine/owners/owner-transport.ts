@@ -13,6 +13,7 @@ import {
   getLeaseRequestAt,
   type SentLeaseRequest,
 } from "../../../shared/isolate/sender.ts";
+import { classifyFailure } from "../../../shared/retry-policy.ts";
 import { between, type DurationMs, durationMs, epochMs } from "../../../shared/time.ts";
 import { canCall, countCall } from "./call-budget.ts";
 import { isBrief, type WaitUntilContext } from "./wait-until.ts";
@@ -105,9 +106,8 @@ export class OwnerTransport {
       );
       return replies?.map((reply) => ({ kind: "replied", reply })) ?? [];
     } catch (error) {
-      const overloaded =
-        typeof error === "object" && error !== null && "overloaded" in error && error.overloaded === true;
-      return calls.map(() => ({ kind: overloaded ? "overloaded" : "failed", error: String(error) }));
+      const kind = classifyFailure(error);
+      return calls.map(() => ({ kind: kind === "permanent" ? "failed" : kind, error: String(error) }));
     }
   }
 }

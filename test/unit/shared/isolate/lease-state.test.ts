@@ -2,8 +2,8 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { BLOCK_TTL } from "../../../../shared/isolate/blocks.ts";
-import { PROBE_UNREACHABLE_MAX } from "../../../../shared/isolate/sender.ts";
 import { listClientStates } from "../../../../shared/isolate/view.ts";
+import { PROBE_UNREACHABLE_MAX } from "../../../../shared/retry-policy.ts";
 import { after, durationMs, epochMs } from "../../../../shared/time.ts";
 import { cases } from "../../../length.ts";
 import {

@@ -7,19 +7,17 @@ import {
   CONTEXT_MAX,
   getLeaseRequestAt,
   type LeaseSender,
-  PROBE_MIN,
-  PROBE_UNREACHABLE_MAX,
   type SenderContext,
   type SenderStep,
   type SentLeaseRequest,
   WAITERS_MAX,
   WANT_MAX,
-  WATCHER_TIMEOUT,
   type Waiter,
 } from "../../../../shared/isolate/sender.ts";
-import { WAIT_MAX } from "../../../../shared/isolate/timeouts.ts";
+import { WAIT_MAX, WATCHER_TIMEOUT } from "../../../../shared/isolate/timeouts.ts";
 import { parseTag } from "../../../../shared/keys/key.ts";
 import type { GrantReply, LeaseReply } from "../../../../shared/protocol/messages.ts";
+import { PROBE_MIN, PROBE_UNREACHABLE_MAX } from "../../../../shared/retry-policy.ts";
 import type { Rule } from "../../../../shared/rules/rule.ts";
 import { durationMs, type EpochMs, epochMs, NEVER } from "../../../../shared/time.ts";
 import { createRules, getOutcome, isAdmitted, ManualWorld, ruleWith } from "../../support/manual-world.ts";
@@ -27,7 +25,7 @@ import { at, MINUTE, T0 } from "../../support/test-owner.ts";
 
 const KEY = "0123456789abcdef".repeat(2);
 const NONE = durationMs(0);
-const AUTO = { deadline: "auto" } as const;
+const AUTO = { deadline: "auto", onFailure: "local" } as const;
 
 /** Returns a client with one locally allowed request at T0. */
 function createClient(fields: Partial<Rule> = {}, isConnected = true): Client {
@@ -232,10 +230,8 @@ describe("a sender", () => {
     const sender = createSender();
     for (let n = 0; n < WAITERS_MAX; n += 1) enqueue(sender, 1, T0);
     send(sender, 0);
-    // The next request is decided by `on_failure`, and its context has to run the sender.
-    expect([sender.enqueue(1, at(60_000)), sender.isNeeded(at(60_000))]).toEqual(["no-room", true]);
-    nextStep(sender, 60_000, { since: at(60_000) });
-    expect(sender.waiting).toBe(0);
+    enqueue(sender, 1, at(60_000));
+    expect([sender.waiting, sender.isNeeded(at(60_000))]).toEqual([1, true]);
   });
 
   it("measures a request's deadline from its arrival, and from its lease request once that is sent", () => {
@@ -284,8 +280,8 @@ describe("a sender", () => {
 });
 
 describe("the deadline for an owner's reply", () => {
-  it("auto: is 2 × the smoothed round trip + 100 ms, between 200 ms and 1 s, and 1 s before the first reply", () => {
-    expect(createSender(AUTO).deadline).toBe(DEADLINE_AUTO_MAX);
+  it("auto: is 2 × the smoothed round trip + 100 ms, between 200 ms and 1 s, and 2 s before the first reply", () => {
+    expect(createSender(AUTO).deadline).toBe(2_000);
     expect(createMeasuredSender(AUTO, 5).deadline).toBe(DEADLINE_AUTO_MIN);
     expect(createMeasuredSender(AUTO, 150).deadline).toBe(400);
     expect(createMeasuredSender(AUTO, 150, 310).deadline).toBe(440);
