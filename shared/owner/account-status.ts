@@ -7,6 +7,7 @@ import { after, type EpochMs, later, NEVER, windowAt } from "../time.ts";
 import type { Account } from "./account.ts";
 import type { ClientQuota } from "./algorithms.ts";
 import { computeAutoBan } from "./auto-ban.ts";
+import { addHeldCredits } from "./credit-holds.ts";
 import { getBalance, getSpentCredits } from "./credits.ts";
 import { computeGrant, type GrantContext, RETRY_NOW } from "./grant.ts";
 import {
@@ -52,11 +53,12 @@ export function peek(account: Account, cost: number | undefined, now: EpochMs): 
   };
 }
 
-/** Credits are spent last, so reservations hold those that exceed the remaining quota. */
+/** Credits are spent last, so the open grants of isolates hold those that exceed the remaining quota. */
 function describeCredits(
   account: Account,
   quota: ClientQuota,
   used: number,
+  now: EpochMs,
 ): Pick<CommandResult, "credits" | "creditQuota" | "creditsSpent" | "creditLots"> {
   const { credits } = account;
   if (credits === undefined) return {};
@@ -65,7 +67,7 @@ function describeCredits(
     credits: isSuspended(account) ? balance : Math.min(balance, Math.max(0, getCapacity(quota) - used)),
     creditQuota: quota.credits ?? 0,
     creditsSpent: getSpentCredits(credits),
-    creditLots: credits.lots,
+    creditLots: addHeldCredits(account, credits, now).lots,
   };
 }
 
@@ -92,7 +94,7 @@ export function inspectAccount(stored: Account, now: EpochMs): CommandResult {
     limit: quota.limit,
     ...(quota.none === true && { none: true }),
     ...(account.topUp !== undefined && { topUp: account.topUp.amount }),
-    ...describeCredits(account, quota, used.cost),
+    ...describeCredits(account, quota, used.cost, now),
     resetAt: later(later(used.resetAt, bannedUntil), period?.end ?? NEVER),
     ...(period !== undefined && { periodStart: period.start }),
     claimed: announced.claimedUntil > now || override !== undefined || leases.all.size > 0,

@@ -18,6 +18,7 @@ import { getAlgorithm, refundUsage, refundUsageAt } from "./algorithms.ts";
 import { clearAutoBan } from "./auto-ban.ts";
 import { chargeAccount } from "./charges.ts";
 import { type Balance, deposit, withdraw } from "./credit-balance.ts";
+import { releaseLot } from "./credit-reservations.ts";
 import type { Credits } from "./credit-state.ts";
 import { acceptCounter, getBalance, getDebt, openCredits, refundCredits } from "./credits.ts";
 import { recordIdempotencyKey } from "./idempotency.ts";
@@ -58,6 +59,8 @@ export function applyAdjustment(account: Account, adjustment: Adjustment, now: E
     applyRefund(account, amount, now, adjustment.chargedAt);
     return;
   }
+  const { expiresAt = FOREVER } = adjustment;
+  if (type === "remove-credits" && expiresAt > now) releaseLot(account, amount, expiresAt);
   if (type === "top-up") applyTopUp(account, amount, now);
   else if (type === "set-count") setCount(account, amount, now);
   else account.credits = adjustCredits(account, adjustment, now);

@@ -6,9 +6,12 @@ import type { EpochMs } from "../time.ts";
 import { durationMs } from "../time.ts";
 import type { Account } from "./account.ts";
 import { getAlgorithm, splitIntoInstallments } from "./algorithms.ts";
+import { getEarlierShares } from "./credit-holds.ts";
+import { settleHolds } from "./credit-reservations.ts";
 import { noteLateUsage } from "./credits.ts";
 import { rememberExpiredSlots } from "./expired-slots.ts";
 import { expireTemporaryLimits, getOwnLimit, getQuota } from "./quota.ts";
+import type { EndedSlot, ExpiredSlot } from "./slot-queue.ts";
 
 /**
  * Adds usage to the account's usage log.
@@ -22,19 +25,32 @@ export function chargeAccount(account: Account, spending: Spending, now: EpochMs
   const carriesDebt = (carries && !ALGORITHMS[quota.algorithm].refillsEvenly) || quota.carries === true;
   // Under a limit of 0, no later window could pay a debt. The client owes credits instead.
   const isPrepaid = account.credits !== undefined && getOwnLimit(account) === 0;
-  for (const part of carriesDebt && !isPrepaid ? splitIntoInstallments(slots, spending, quota) : [spending]) {
+  // The quota of an earlier period pays only for its own reservations.
+  const shares = quota.credits === undefined ? 0 : getEarlierShares(account);
+  const usable =
+    shares === 0 ? quota : { ...quota, limit: quota.limit - shares, topUp: (quota.topUp ?? 0) - shares };
+  for (const part of carriesDebt && !isPrepaid
+    ? splitIntoInstallments(slots, spending, usable)
+    : [spending]) {
     add(slots, part, quota, now);
     noteLateUsage(account, part);
   }
 }
 
-/** Charges the cost that a queue slot has reserved. */
-export function chargeSlot(account: Account, spending: Spending, now: EpochMs): void {
-  const quota = getQuota(account);
-  // The quota of an expired charge may have been granted again. That must not turn the charge into a debt.
-  const mayBecomeDebt = quota.carries === true && account.credits === undefined;
-  if (mayBecomeDebt && getAlgorithm(quota).count([], [spending], quota, now) === 0) return;
-  chargeAccount(account, spending, now);
+/** Charges the cost that queue slots have reserved, and returns the charges. */
+export function chargeSlots(
+  account: Account,
+  ended: readonly EndedSlot[],
+  now: EpochMs,
+): readonly ExpiredSlot[] {
+  if (account.credits !== undefined) return settleHolds(account, ended, now);
+  return ended.map(({ slot: { ticket }, ...spending }) => {
+    const quota = getQuota(account);
+    // The quota of an expired charge may have been granted again. That must not turn the charge into a debt.
+    const isOver = quota.carries === true && getAlgorithm(quota).count([], [spending], quota, now) === 0;
+    if (spending.cost > 0 && !isOver) chargeAccount(account, spending, now);
+    return { ticket, ...spending };
+  });
 }
 
 /**
@@ -60,6 +76,5 @@ export function expireOverdue(account: Account, now: EpochMs): void {
   expireTemporaryLimits(account, now);
   const overdue = account.leases.queue.expire(now);
   if (account.policy.atOnce === true) return;
-  for (const { at, cost } of overdue) chargeSlot(account, { at, cost }, now);
-  rememberExpiredSlots(account, overdue, now);
+  rememberExpiredSlots(account, chargeSlots(account, overdue, now), now);
 }

@@ -1,4 +1,5 @@
 /** A balance of credits: lots that expire at different times, or a debt. Every function returns a new value. */
+import { FOREVER } from "../forever.ts";
 import type { Lots } from "../protocol/credits.ts";
 import type { EpochMs } from "../time.ts";
 
@@ -59,3 +60,7 @@ export function withdraw({ lots, owed }: Balance, amount: number, until?: EpochM
   const [taken, rest] = splitLots(ordered, amount);
   return { lots: mergeLots(rest, []), owed: owed + amount - sumLots(taken) };
 }
+
+/** Returns the credits that `withdraw` removes. Those that the client will owe never expire. */
+export const listWithdrawn = ({ lots }: Balance, amount: number): Lots =>
+  splitLots([...lots, { amount, until: FOREVER }], amount)[0];

@@ -5,13 +5,54 @@
  */
 
 import * as v from "valibot";
-import { later } from "../time.ts";
+import { lotsSchema } from "../protocol/credits.ts";
+import { count } from "../protocol/fields.ts";
+import { later, NEVER } from "../time.ts";
 import { type Account, getIdempotencyExpiry, type IdempotencyRecord } from "./account.ts";
-import { creditsSchema } from "./credit-state.ts";
+import { deposit } from "./credit-balance.ts";
+import { addHeldCredits } from "./credit-holds.ts";
+import { holdCredits } from "./credit-reservations.ts";
+import { type Credits, creditsSchema } from "./credit-state.ts";
 import { acceptCounter, getCreditsExpiry } from "./credits.ts";
 
 /** The id of any other record is a hash. */
 const RECORD_ID = "credits";
+
+/**
+ * Version 0.3.0 expects reserved credits in the balance, so the record's `lots` and `owed` include them. `holds` has
+ * the balance without them, and the credits of each ticket. That version drops the field when it writes the row.
+ */
+const recordSchema = v.object({
+  ...creditsSchema.entries,
+  holds: v.optional(
+    v.object({ lots: lotsSchema, owed: count, slots: v.array(v.strictTuple([v.string(), lotsSchema])) }),
+  ),
+});
+
+function encodeCredits(account: Account, credits: Credits): string {
+  const { all } = account.leases.queue;
+  const slots = all.flatMap((slot) => (slot.credits ? [[slot.ticket, slot.credits]] : []));
+  const holds = all.length > 0 ? { lots: credits.lots, owed: credits.owed, slots } : undefined;
+  return JSON.stringify({ ...credits, ...addHeldCredits(account, credits, NEVER), holds });
+}
+
+function restoreCredits(account: Account, { holds, ...credits }: v.InferOutput<typeof recordSchema>): void {
+  const reserved = account.leases.queue.all.filter(({ isNotified }) => isNotified);
+  account.credits = credits;
+  if (holds === undefined) {
+    // Each reservation gets what the earlier ones have left.
+    for (const slot of reserved) slot.isNotified = false;
+    for (const slot of reserved) holdCredits(account, slot);
+    return;
+  }
+  const held = new Map(holds.slots);
+  for (const slot of reserved) {
+    slot.credits = held.get(slot.ticket);
+    held.delete(slot.ticket);
+  }
+  // The other reservations have ended under a release without credits.
+  account.credits = { ...credits, ...deposit(holds, [...held.values()].flat(), NEVER) };
+}
 
 /** The record goes last, because the last record decides how long the row is kept. */
 export function appendCreditRecord(
@@ -20,7 +61,7 @@ export function appendCreditRecord(
 ): readonly IdempotencyRecord[] | undefined {
   if (account.credits === undefined) return records;
   const until = later(getCreditsExpiry(account), getIdempotencyExpiry(account));
-  return [...(records ?? []), [RECORD_ID, JSON.stringify(account.credits), 0, until]];
+  return [...(records ?? []), [RECORD_ID, encodeCredits(account, account.credits), 0, until]];
 }
 
 /**
@@ -32,9 +73,9 @@ export function extractCreditRecord(account: Account, isCharged: boolean): boole
   const { idempotency = [] } = account;
   const record = idempotency.find(([id]) => id === RECORD_ID);
   if (record === undefined) return true;
-  const parsed = v.safeParse(creditsSchema, parseJson(record[1]));
+  const parsed = v.safeParse(recordSchema, parseJson(record[1]));
   if (!parsed.success) return false;
-  account.credits = parsed.output;
+  restoreCredits(account, parsed.output);
   account.idempotency = idempotency.length > 1 ? idempotency.filter((other) => other !== record) : undefined;
   if (!isCharged) acceptCounter(account, false);
   return true;

@@ -8,9 +8,9 @@
  *     counter ── chargeCredits ──▶ the period's own quota, then the balance ── getCreditQuota ──▶ added to the limit
  *
  * Grants and leases count as spent until an isolate reports otherwise. A period that has ended keeps its
- * entry, so that late reports and refunds reach it. Reservations count once they are settled.
+ * entry, so that late reports and refunds reach it. `credit-reservations.ts` handles reservations.
  *
- * Invariant: credits bought − taken back − expired = the balance + the credits that periods have paid with.
+ * Invariant: credits bought − taken back − expired = the balance + reserved credits + those that periods have paid with.
  */
 
 import { getAlignmentAt } from "../calendar.ts";
@@ -20,7 +20,16 @@ import type { Stamp } from "../protocol/list-entries.ts";
 import type { Spending } from "../spending.ts";
 import { after, type EpochMs, later, NEVER, windowAt, windowStart } from "../time.ts";
 import type { Account } from "./account.ts";
-import { appendLots, type Balance, deposit, splitLots, sumLots, withdraw } from "./credit-balance.ts";
+import {
+  appendLots,
+  type Balance,
+  deposit,
+  listWithdrawn,
+  splitLots,
+  sumLots,
+  withdraw,
+} from "./credit-balance.ts";
+import { contains, getEarlierShares, getOwnUsage, listHeldCredits } from "./credit-holds.ts";
 import type { CreditPeriod, Credits } from "./credit-state.ts";
 import { getLastUsableAt, isAbandoned } from "./leases.ts";
 import { getOwnLimit, getPeriodEnd } from "./period-quota.ts";
@@ -33,8 +42,11 @@ const PERIODS_MAX = 96;
 const PERIODS_MIN = 3;
 
 const getCurrentPeriod = ({ periods }: Credits): CreditPeriod => periods.at(-1) as CreditPeriod;
-const contains = ({ start, end }: Pick<CreditPeriod, "start" | "end">, at: EpochMs): boolean =>
-  start <= at && at < end;
+
+export const replacePeriod = (credits: Credits, stored: CreditPeriod, period: CreditPeriod): Credits => ({
+  ...credits,
+  periods: credits.periods.map((other) => (other === stored ? period : other)),
+});
 
 /** Returns the balance, which is negative if the client owes credits. */
 export const getBalance = ({ lots, owed }: Balance): number => sumLots(lots) - owed;
@@ -46,12 +58,13 @@ export function getSpentCredits(credits: Credits): number {
 }
 
 /** Returns the amount that credits add to the period's own limit. */
-export function getCreditQuota(credits: Credits, ownLimit: number): number {
-  const available = sumLots(credits.lots);
+export function getCreditQuota(account: Account, credits: Credits, ownLimit: number): number {
+  const available = sumLots(credits.lots) + sumLots(listHeldCredits(account));
+  const covered = getSpentCredits(credits) + getEarlierShares(account);
   // Without credits, a limit of 0 denies access again. The end of the period would not help.
-  if (available === 0) return ownLimit === 0 ? 0 : getSpentCredits(credits);
+  if (available === 0) return ownLimit === 0 ? 0 : covered;
   // After a downgrade, the usage above the new limit was paid for by the old one.
-  return available + getSpentCredits(credits) + Math.max(0, getCurrentPeriod(credits).own - ownLimit);
+  return available + covered + Math.max(0, getOwnUsage(account, getCurrentPeriod(credits)) - ownLimit);
 }
 
 /**
@@ -60,31 +73,34 @@ export function getCreditQuota(credits: Credits, ownLimit: number): number {
  */
 export function getLeasedExcess(account: Account, now: EpochMs): number {
   const { credits, leases } = account;
-  if (credits === undefined || credits.lots.length === 0) return 0;
+  if (credits === undefined || credits.lots.length + listHeldCredits(account).length === 0) return 0;
   const period = getCurrentPeriod(credits);
   let leased = 0;
   for (const record of leases.all.values())
     if (!record.isLost && !isAbandoned(record, now) && contains(period, getLastUsableAt(record)))
       leased += record.unused;
-  return Math.max(0, Math.min(leased, period.own - getOwnLimit(account)));
+  return Math.max(0, Math.min(leased, getOwnUsage(account, period) - getOwnLimit(account)));
 }
 
 /** Returns when the current period ends. */
 export const getCreditPeriodEnd = (credits: Credits): EpochMs => getCurrentPeriod(credits).end;
 
 /** Returns until when the credits can be spent or refunded, or NEVER if there are none. */
-export function getCreditsExpiry({ credits }: Pick<Account, "credits">): EpochMs {
+export function getCreditsExpiry(account: Account): EpochMs {
+  const { credits, leases } = account;
   if (credits === undefined) return NEVER;
   if (credits.owed > 0) return FOREVER;
   const spending = credits.periods.filter(({ paid }) => paid.length > 0).at(-1);
-  return later(
-    credits.lots.at(-1)?.until ?? NEVER,
-    spending ? after(spending.end, CREDIT_REFUND_TTL) : NEVER,
+  const held = listHeldCredits(account);
+  const spentUntil = later(spending?.end ?? NEVER, held.length > 0 ? leases.queue.endsAt : NEVER);
+  return [...credits.lots.slice(-1), ...held].reduce(
+    (last, { until }) => later(last, until),
+    spentUntil === NEVER ? NEVER : after(spentUntil, CREDIT_REFUND_TTL),
   );
 }
 
 /** Returns a period's usage now. Only the current period can be read from the log, which drops older entries. */
-function measure(
+export function measure(
   { slots, leases }: Account,
   period: Pick<CreditPeriod, "start" | "end" | "logged">,
   isCurrent: boolean,
@@ -144,9 +160,10 @@ export function chargeCredits(account: Account, now: EpochMs): void {
     const { stored, period, cost } = change;
     // A lease came from the period's own quota. Its return frees credits only as far as that quota can replace them.
     const returned = Math.min(-cost, Math.max(0, stored.leased - period.leased));
-    const aboveLimit = Math.min(returned, Math.max(0, period.own - period.limit));
+    const aboveLimit = Math.min(returned, Math.max(0, getOwnUsage(account, period) - period.limit));
     const creditsMax = Math.min(period.returnable, -cost - aboveLimit);
-    const result = cost > 0 ? pay(balance, period, cost) : repay(balance, period, -cost, creditsMax, now);
+    const result =
+      cost > 0 ? pay(account, balance, period, cost) : repay(balance, period, -cost, creditsMax, now);
     balance = result.balance;
     change.period = result.period;
   }
@@ -159,13 +176,20 @@ interface Payment {
   readonly period: CreditPeriod;
 }
 
-function pay(balance: Balance, period: CreditPeriod, cost: number): Payment {
-  const excess = cost - Math.max(0, period.limit - period.own);
+/** Returns the part of a cost that credits pay for. */
+export function getPrice(account: Account, balance: Balance, period: CreditPeriod, cost: number): number {
+  const excess = cost - Math.max(0, period.limit - getOwnUsage(account, period));
+  // Usage that needs reserved credits is owed until their reservation releases them.
+  const funds = getBalance(balance) + sumLots(listHeldCredits(account));
   // Under a limit of 0, no later period can pay for an excess, so the client owes it.
-  const price = Math.max(0, period.limit === 0 ? excess : Math.min(excess, sumLots(balance.lots)));
+  return Math.max(0, period.limit === 0 ? excess : Math.min(excess, funds));
+}
+
+function pay(account: Account, balance: Balance, period: CreditPeriod, cost: number): Payment {
+  const price = getPrice(account, balance, period, cost);
   const own = period.own + cost - price;
   if (price === 0) return { balance, period: { ...period, own } };
-  const [spent] = splitLots([...balance.lots, { amount: price, until: FOREVER }], price);
+  const spent = listWithdrawn(balance, price);
   return {
     balance: withdraw(balance, price),
     period: { ...period, own, paid: appendLots(period.paid, spent), returnable: period.returnable + price },
@@ -203,10 +227,12 @@ export function advanceCredits(account: Account, now: EpochMs): void {
   const { end } = getCurrentPeriod(credits);
   if (end <= now) {
     const current = createCurrentPeriod(account, end, now);
-    // A reservation may have expired in a period without requests.
+    // A lease may have expired in a period without requests.
     const idle = current.start > end ? [createPeriod(account, end, current.start)] : [];
     const isNeeded = (period: CreditPeriod, index: number, all: readonly CreditPeriod[]): boolean =>
-      index >= all.length - PERIODS_MIN || period.paid.length > 0;
+      index >= all.length - PERIODS_MIN ||
+      period.paid.length > 0 ||
+      account.leases.queue.all.some(({ heldAt }) => contains(period, heldAt));
     periods = [...periods, ...idle, current].filter(isNeeded).slice(-PERIODS_MAX);
   }
   periods = periods.filter((period) => after(period.end, CREDIT_REFUND_TTL) > now);
@@ -273,8 +299,7 @@ export function refundCredits(
   // Nothing has paid for a debt yet, so the part of the refund that cancels one returns nothing.
   const refunded = cost - (debt - getDebt(account, now));
   const { balance, period } = repay(credits, { ...stored, ...usage }, refunded, refunded, now);
-  const periods = credits.periods.map((other) => (other === stored ? period : other));
-  account.credits = { ...credits, ...balance, periods };
+  account.credits = replacePeriod({ ...credits, ...balance }, stored, period);
 }
 
 /** Returns the usage above the limit that was carried over to later periods. */
@@ -294,7 +319,9 @@ export const getLeasableQuota = ({ credits }: Account, free: number): number =>
 export function hasOnlyCredits(account: Account): boolean {
   const { credits } = account;
   return (
-    credits !== undefined && credits.lots.length > 0 && getCurrentPeriod(credits).own >= getOwnLimit(account)
+    credits !== undefined &&
+    credits.lots.length > 0 &&
+    getOwnUsage(account, getCurrentPeriod(credits)) >= getOwnLimit(account)
   );
 }
 

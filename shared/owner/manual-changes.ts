@@ -17,10 +17,10 @@ export function forgetClient(account: Account, now: EpochMs): void {
   account.idempotency = undefined;
 }
 
-/** Clears the usage and the reservations, and lifts any ban. */
+/** Clears the usage and the reservations that hold no credits, and lifts any ban. */
 export function resetAccount(account: Account, now: EpochMs): void {
   clearUsage(account, now);
-  account.leases.queue.clearReservations();
+  account.leases.queue.clearReservations(account.credits !== undefined);
   for (const pending of account.waiting) pending.reserved = 0;
   liftBan(account);
 }

@@ -9,13 +9,14 @@ import { getCapacity } from "../rules/capacity.ts";
 import { LIMIT_MAX } from "../rules/rule-schema.ts";
 import { after, type DurationMs, durationMs, type EpochMs, later, NEVER } from "../time.ts";
 import type { Account } from "./account.ts";
-import { advanceAccount, chargeAccount, chargeSlot } from "./charges.ts";
-import { refundCredits } from "./credits.ts";
+import { advanceAccount, chargeAccount, chargeSlots } from "./charges.ts";
+import { holdCredits } from "./credit-reservations.ts";
+import { chargeCredits, refundCredits } from "./credits.ts";
 import { reduceCharge, takeExpiredSlot } from "./expired-slots.ts";
 import { createQuotaProbe } from "./grant.ts";
 import { type AccountStep, servePending } from "./lease-requests.ts";
 import { findEarliestFit, getQuota, SLOT_RETRY_DELAY } from "./quota.ts";
-import { getChargeTime } from "./slot-queue.ts";
+import { getChargeTime, type QueueSlot } from "./slot-queue.ts";
 
 export type QueueAction = ActionByKind<"acquire" | "settle">;
 
@@ -81,7 +82,7 @@ export function acquireSlot(
   const slot = queue.find(ticket);
   if (slot !== undefined && slot.heldAt !== NEVER) {
     const wasNotified = slot.isNotified;
-    slot.isNotified = true;
+    confirmSlot(account, slot, now);
     return { step: { ...step, store: step.store || !wasNotified }, slotResult: { state: "held" } };
   }
   const probe = createQuotaProbe(account, now);
@@ -102,6 +103,12 @@ export function acquireSlot(
   };
 }
 
+/** Decides what pays for a granted slot, unless that has been decided. */
+function confirmSlot(account: Account, slot: QueueSlot, now: EpochMs): void {
+  chargeCredits(account, now);
+  if (!slot.isNotified) holdCredits(account, slot);
+}
+
 export function settleSlot(
   account: Account,
   { ticket, cost }: ActionByKind<"settle">,
@@ -109,13 +116,15 @@ export function settleSlot(
 ): QueueOutcome {
   const { policy, leases } = account;
   advanceAccount(account, now);
-  const slot = leases.queue.remove(ticket);
+  const slot = leases.queue.find(ticket);
   const isHeld = slot !== undefined && slot.heldAt !== NEVER;
+  if (isHeld) confirmSlot(account, slot, now);
+  leases.queue.remove(ticket);
   const spent = isHeld && policy.atOnce !== true ? (cost ?? slot.cost) : 0;
   // Only the cost beyond the slot's reservation becomes a debt. The rest fitted under the slot's own limit,
   // which may be higher than the latest one.
   const held = Math.min(spent, slot?.cost ?? 0);
-  if (isHeld && held > 0) chargeSlot(account, { at: getChargeTime(slot, now), cost: held }, now);
+  if (isHeld) chargeSlots(account, [{ slot, at: getChargeTime(slot, now), cost: held }], now);
   if (spent > held) chargeAccount(account, { at: now, cost: spent - held }, now, true);
   const isCorrected = slot === undefined && cost !== undefined && settleLate(account, ticket, cost, now);
   const step = servePending(account, now);

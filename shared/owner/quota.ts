@@ -36,7 +36,7 @@ export const SLOT_RETRY_DELAY: DurationMs = durationMs(1_000);
 export function getQuota(account: Account): ClientQuota {
   const quota = getPeriodQuota(account);
   if (account.credits === undefined || isSuspended(account)) return quota;
-  const credits = getCreditQuota(account.credits, readLimit(quota));
+  const credits = getCreditQuota(account, account.credits, readLimit(quota));
   if (credits === 0) return quota;
   return {
     ...quota,

@@ -18,6 +18,7 @@
  */
 
 import { SLOT_WAIT_MAX } from "../protocol/commands.ts";
+import type { Lots } from "../protocol/credits.ts";
 import type { StatedLimit } from "../protocol/messages.ts";
 import { insertSpending, type Spending } from "../spending.ts";
 import { after, type DurationMs, durationMs, type EpochMs, earlier, later, NEVER, soonest } from "../time.ts";
@@ -53,6 +54,8 @@ export interface QueueSlot {
    * without a charge.
    */
   isNotified: boolean;
+  /** The credits that pay for the reservation (`credit-holds.ts`). Only a notified slot has any. */
+  credits?: Lots | undefined;
   /**
    * The limit of the caller's request. It is not stored, so it is missing after a restart until the caller asks again.
    */
@@ -79,6 +82,11 @@ export interface ExpiredSlot {
   readonly cost: number;
   /** The time of its charge. */
   readonly at: EpochMs;
+}
+
+/** A reservation that has left the queue, with the part of its cost to charge, and the time of that charge. */
+export interface EndedSlot extends Spending {
+  readonly slot: QueueSlot;
 }
 
 /** The result of one pass over the queue. */
@@ -201,14 +209,17 @@ export class SlotQueue {
     return slot;
   }
 
-  /** Drops all reservations without a charge. Waiting callers keep their positions. */
-  clearReservations(): void {
+  /**
+   * Drops the reservations without a charge. Waiting callers keep their positions.
+   * @param keepsPaid true to keep the reservations that hold credits
+   */
+  clearReservations(keepsPaid: boolean): void {
     this.expired = [];
-    this.all = this.all.filter(isWaiting);
+    this.all = this.all.filter((slot) => isWaiting(slot) || (keepsPaid && slot.credits !== undefined));
   }
 
   /** Removes expired slots. Returns the reservations that were never settled, which must be charged. */
-  expire(now: EpochMs): readonly ExpiredSlot[] {
+  expire(now: EpochMs): readonly EndedSlot[] {
     for (const slot of this.all) {
       if (slot.presentUntil !== NEVER) continue;
       slot.presentUntil = now;
@@ -219,7 +230,7 @@ export class SlotQueue {
     return expired
       .filter(({ isNotified }) => isNotified)
       .map((slot) => ({
-        ticket: slot.ticket,
+        slot,
         at: getChargeTime(slot, getReservationExpiry(slot)),
         cost: slot.cost,
       }));

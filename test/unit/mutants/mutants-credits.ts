@@ -21,12 +21,12 @@ export const CREDIT_MUTANTS: readonly Mutant[] = [
   createMutant(
     "credits are spent before the period's own quota",
     3,
-    editCredits("cost - Math.max(0, period.limit - period.own);", "cost;"),
+    editCredits("cost - Math.max(0, period.limit - getOwnUsage(account, period));", "cost;"),
   ),
   createMutant(
     "credits pay for usage before a downgrade",
     2,
-    editCredits(" + Math.max(0, getCurrentPeriod(credits).own - ownLimit)", ""),
+    editCredits(" + Math.max(0, getOwnUsage(account, getCurrentPeriod(credits)) - ownLimit)", ""),
   ),
   createMutant("credits cannot be spent under a limit of 0", 1, edit("owner/quota.ts", "none: false,", "")),
   createMutant(

@@ -29,6 +29,7 @@ const refund = (amount: number, chargedMs: number): Adjustment =>
 
 const ZERO = { limit: 1, none: true };
 const TICKET = "1".repeat(16);
+const OTHER_TICKET = "2".repeat(16);
 
 /** An owner with a limit of 10 per minute, whose requests each come from a new isolate that never reports again. */
 class Customer extends TestOwner {
@@ -50,13 +51,13 @@ class Customer extends TestOwner {
     this.#send({ spent: cost, credit: cost, recent: [ago(agoMs, cost)] }, ms, {});
   }
 
-  reserve(cost: number, ms = 0, holdMs = 1_000): string | undefined {
+  reserve(cost: number, ms = 0, holdMs = 1_000, ticket = TICKET): string | undefined {
     const times = { waitedMs: durationMs(0), waitMs: durationMs(0), holdMs: durationMs(holdMs) };
-    return this.result({ kind: "acquire", ticket: TICKET, cost, ...times }, ms).turn?.state;
+    return this.result({ kind: "acquire", ticket, cost, ...times }, ms).turn?.state;
   }
 
-  settle(cost: number, ms = 0): void {
-    this.command({ kind: "settle", ticket: TICKET, cost }, ms);
+  settle(cost: number, ms = 0, ticket = TICKET): void {
+    this.command({ kind: "settle", ticket, cost }, ms);
   }
 
   /** The remaining quota and the balance, after a restart. */
@@ -306,6 +307,66 @@ describe("a reservation", () => {
     expect(customer.read()).toEqual([50, 50]);
     customer.settle(25);
     expect(customer.read()).toEqual([85, 85]);
+  });
+
+  it("does not make credits pay for own quota that it releases", () => {
+    const customer = createCustomer(100);
+    customer.reserve(10);
+    customer.request(3);
+    customer.reserve(9, 0, 1_000, OTHER_TICKET);
+    expect(customer.read()).toEqual([88, 88]);
+    customer.settle(1);
+    customer.restart().settle(9, 0, OTHER_TICKET);
+    expect(customer.read()).toEqual([97, 97]);
+  });
+
+  it("that is never settled spends what it holds, also in a later period", () => {
+    const customer = createCustomer(50);
+    customer.command(buy(20, 5_000));
+    customer.reserve(35, 0, 5 * MINUTE);
+    for (const minutes of [1, 2, 3, 4, 5, 6]) {
+      expect([56, 10].map((cost) => customer.request(cost, minutes * MINUTE))).toEqual([false, true]);
+      expect(customer.read(minutes * MINUTE)).toEqual([45, 45]);
+    }
+    customer.settle(0, 6 * MINUTE);
+    expect(customer.read(6 * MINUTE)).toEqual([50, 50]);
+  });
+
+  it("from before the first purchase costs no credits", () => {
+    const customer = new Customer();
+    customer.command(adjust("top-up", 50));
+    customer.reserve(60, 0, 2 * MINUTE);
+    customer.command(buy(50), MINUTE);
+    customer.restart().settle(60, MINUTE);
+    expect(customer.read(MINUTE)).toEqual([60, 50]);
+  });
+
+  it("pays for the excess of another one with the credits that it releases", () => {
+    const customer = createCustomer(50);
+    customer.reserve(10);
+    customer.reserve(50, 0, 1_000, OTHER_TICKET);
+    customer.settle(40);
+    customer.restart().settle(0, 0, OTHER_TICKET);
+    expect(customer.read()).toEqual([20, 20]);
+  });
+
+  it.each([
+    [0, 50],
+    [20, 30],
+  ])("whose credits were taken back uses other credits for a cost of %i", (cost, balance) => {
+    const customer = createCustomer(50, ZERO);
+    customer.command(buy(20, 5_000));
+    customer.reserve(20);
+    customer.command(takeBack(20, 5_000));
+    customer.restart().settle(cost);
+    expect(customer.read(5_000)).toEqual([balance, balance]);
+  });
+
+  it("is erased with its client", () => {
+    const customer = createCustomer(50);
+    customer.reserve(60);
+    customer.command({ kind: "reset", forget: true });
+    expect(customer.read()).toEqual([10, undefined]);
   });
 
   it.each([0, 3])("that has expired returns credits if it is settled %i periods later", (periods) => {

@@ -1,0 +1,109 @@
+/**
+ * Reservations of a client with credits. The grant decides what pays for a reservation, so the end of a period, a
+ * top-up, a plan or a lot of credits never shifts its cost to the client's other credits.
+ *
+ *     balance ── holdCredits ──▶ the slot ── settleHolds ─┬─ used ───▶ `paid`, in the period of the grant
+ *                                                         └─ unused ─▶ balance, unless they have expired
+ */
+import { type EpochMs, earlier, epochMs, NEVER } from "../time.ts";
+import type { Account } from "./account.ts";
+import { getAlgorithm } from "./algorithms.ts";
+import { appendLots, deposit, listWithdrawn, splitLots, sumLots, withdraw } from "./credit-balance.ts";
+import { contains, getOwnShare, getOwnUsage } from "./credit-holds.ts";
+import type { CreditPeriod, Credits } from "./credit-state.ts";
+import { getPrice, measure, replacePeriod } from "./credits.ts";
+import type { EndedSlot, ExpiredSlot, QueueSlot } from "./slot-queue.ts";
+
+/** Marks a granted slot as notified, and moves the credits that it needs into it. Call `chargeCredits` first. */
+export function holdCredits(account: Account, slot: QueueSlot): void {
+  const { credits } = account;
+  const period = credits?.periods.find((candidate) => contains(candidate, slot.heldAt));
+  const price = credits && period ? getPrice(account, credits, period, slot.cost) : 0;
+  slot.isNotified = true;
+  if (credits === undefined || price === 0) return;
+  slot.credits = listWithdrawn(credits, price);
+  account.credits = { ...credits, ...withdraw(credits, price) };
+}
+
+/**
+ * Charges reservations to what they hold, and releases the rest. Returns the charges, dated to the periods that
+ * paid. The account must have credits. Call `chargeCredits` before the slots leave the queue.
+ */
+export function settleHolds(account: Account, ended: readonly EndedSlot[], now: EpochMs): ExpiredSlot[] {
+  const charges = ended.map((one) => ({
+    ticket: one.slot.ticket,
+    cost: one.cost,
+    at: settleHold(account, one, now),
+  }));
+  for (const period of (account.credits as Credits).periods)
+    if (ended.some(({ slot }) => contains(period, slot.heldAt))) spendOwnQuotaFirst(account, period, now);
+  return charges;
+}
+
+function settleHold(account: Account, { slot, cost, at }: EndedSlot, now: EpochMs): EpochMs {
+  const credits = account.credits as Credits;
+  const price = Math.max(0, cost - getOwnShare(slot));
+  const [spent, unused] = splitLots(slot.credits ?? [], price);
+  account.credits = { ...credits, ...deposit(credits, unused, now) };
+  const period = credits.periods.find((candidate) => contains(candidate, slot.heldAt));
+  if (period === undefined) return slot.heldAt;
+  const isCurrent = period === credits.periods.at(-1);
+  if (isCurrent && cost > 0)
+    getAlgorithm(account.policy).add(account.slots, { at, cost }, account.policy, now);
+  const usage = measure(account, { ...period, logged: period.logged + cost }, isCurrent);
+  account.credits = replacePeriod(account.credits, period, {
+    ...period,
+    ...usage,
+    own: Math.min(usage.counted, period.own + cost - price),
+    paid: appendLots(period.paid, spent),
+    returnable: period.returnable + price,
+  });
+  return earlier(at, epochMs(period.end - 1));
+}
+
+/** Returns credits that were spent while the period's own quota was only reserved, and charges that quota instead. */
+function spendOwnQuotaFirst(account: Account, period: CreditPeriod, now: EpochMs): void {
+  const credits = account.credits as Credits;
+  const { limit, own, counted, returnable } = period;
+  const [earlierLots, recent] = splitLots(period.paid, sumLots(period.paid) - returnable);
+  // The client would lose quota for expired credits, and get nothing back.
+  const valid = recent.filter(({ until }) => until > now);
+  const amount = Math.min(limit - getOwnUsage(account, period), counted - own, sumLots(valid));
+  if (amount <= 0) return;
+  const [returned, kept] = splitLots(
+    [...recent].sort((a, b) => b.until - a.until),
+    amount,
+  );
+  account.credits = replacePeriod({ ...credits, ...deposit(credits, returned, now) }, period, {
+    ...period,
+    own: own + amount,
+    paid: appendLots(earlierLots, [...kept].reverse()),
+    returnable: returnable - amount,
+  });
+}
+
+/**
+ * Prepares the removal of `amount` credits that expire at `until`. Reservations that hold them get other credits
+ * instead. Otherwise a cancellation would bring back the removed credits, and the client would lose the others.
+ */
+export function releaseLot(account: Account, amount: number, until: EpochMs): void {
+  const isRemoved = (lot: { readonly until: EpochMs }): boolean => lot.until === until;
+  for (const slot of account.leases.queue.all) {
+    const { credits } = account;
+    if (credits === undefined || slot.credits === undefined) continue;
+    const missing = Math.max(0, amount - sumLots(credits.lots.filter(isRemoved)));
+    const [substitutes] = splitLots(
+      credits.lots.filter((lot) => !isRemoved(lot)),
+      Math.min(missing, sumLots(slot.credits.filter(isRemoved))),
+    );
+    const swapped = sumLots(substitutes);
+    slot.credits = deposit(
+      withdraw({ lots: slot.credits, owed: 0 }, swapped, until),
+      substitutes,
+      NEVER,
+    ).lots;
+    let balance = deposit(credits, [{ amount: swapped, until }], NEVER);
+    for (const lot of substitutes) balance = withdraw(balance, lot.amount, lot.until);
+    account.credits = { ...credits, ...balance };
+  }
+}
