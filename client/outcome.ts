@@ -121,6 +121,8 @@ export interface Adjusted extends Quota {
   readonly kind: "adjusted";
   /** True if the idempotency key was used before, so that this call changed nothing. */
   readonly duplicate: boolean;
+  /** Only with `carryOver`: the key whose credits the call applies to, such as `header:x-api-key=k1` or `key=ann`. */
+  readonly account?: string;
   /** @deprecated Use `duplicate`. */
   readonly isDuplicate: boolean;
 }

@@ -98,11 +98,17 @@ export function parseUnbanned(body: unknown): Unbanned {
 }
 
 export function parseAdjusted(body: unknown): Adjusted | Failed {
-  const { decision, duplicate } = isObject(body) ? body : {};
+  const { decision, duplicate, account } = isObject(body) ? body : {};
   const [quota] = readQuotas(decision);
   if (quota === undefined || typeof duplicate !== "boolean")
     return createFailure("server", "the response has no result of the adjustment");
-  return { kind: "adjusted", ...quota, duplicate, isDuplicate: duplicate };
+  return {
+    kind: "adjusted",
+    ...quota,
+    duplicate,
+    isDuplicate: duplicate,
+    ...(typeof account === "string" && { account }),
+  };
 }
 
 function readQuotas(quota: unknown): readonly Quota[] {

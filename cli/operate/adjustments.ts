@@ -33,6 +33,7 @@ type ExtraOptions = typeof TOP_UP_OPTIONS & typeof REFUND_OPTIONS;
 
 const resultSchema = v.object({
   duplicate: v.boolean(),
+  account: v.optional(v.string()),
   decision: v.object({
     rule: v.string(),
     limit: v.number(),
@@ -95,7 +96,7 @@ ${formatCommonHelp("ADMIN_TOKEN")}`;
         who: getOperatorName(values.who),
       },
       schema: resultSchema,
-      format: ({ duplicate, decision }) => [
+      format: ({ duplicate, account, decision }) => [
         duplicate
           ? "Nothing changed, because this idempotency key was used before."
           : isTakeBack
@@ -108,6 +109,7 @@ ${formatCommonHelp("ADMIN_TOKEN")}`;
           REMAINING: ({ remaining }) => remaining,
           CREDITS: ({ credits }) => credits,
           RESETS: ({ reset }) => formatTime(reset),
+          ACCOUNT: () => account,
         }),
       ],
     });

@@ -16,6 +16,7 @@ import {
   listTargets,
 } from "../../worker/api/client-commands.ts";
 import { parseBlockSeconds, parseKey, parseOverride } from "../../worker/api/limit-request.ts";
+import { describeAdjustment } from "../../worker/api/outcome.ts";
 import type { AdjustmentType } from "../../worker/api/request-schemas.ts";
 import { toDecision } from "../../worker/api/requests-api.ts";
 import type { AccountState, AdjustmentDecision } from "../../worker/api/results.ts";
@@ -54,7 +55,7 @@ export class AccountsApi {
       { rule, key, plan, anchor, who },
       { ...adjustment, type, amount },
     );
-    return { ...toDecision(outcome), duplicate: outcome.account?.duplicate === true };
+    return { ...toDecision(outcome), ...describeAdjustment(outcome) };
   }
 
   /** Returns the ids under which hubs know a client, as `<rule version>.<tag>`: one for each of its counters. */

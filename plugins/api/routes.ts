@@ -135,8 +135,8 @@ for (const type of ["top-up", "set-count", "refund"] as const)
     const header = request.headers.get("Idempotency-Key");
     const input =
       header !== null && isTable(body) ? { idempotencyKey: parseIdempotencyHeader(header), ...body } : body;
-    const { duplicate, ...decision } = await api.accounts.adjust(type, input);
-    return { decision, duplicate };
+    const { duplicate, account, ...decision } = await api.accounts.adjust(type, input);
+    return { decision, duplicate, account };
   });
 
 const handleUsage = async (input: Readonly<Record<string, unknown>>, { api }: ApiCall): Promise<unknown> => {

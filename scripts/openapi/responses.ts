@@ -489,6 +489,10 @@ export const RESPONSE_SCHEMAS = {
       flag,
       "True if an earlier call had the same `idempotencyKey`. In that case, this call changed nothing.",
     ),
+    account: optional(
+      text,
+      "Only with `carryOver`: the key whose credits the call applies to, such as `header:x-api-key=k1`.",
+    ),
   }),
   RecordResult: v.object({ recorded: describe(flag, "Always true.") }),
   UsageResult: v.object({

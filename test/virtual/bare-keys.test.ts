@@ -166,6 +166,62 @@ describe("a bare API key", () => {
   });
 });
 
+describe("credits for a bare key", () => {
+  const buy = (rule: string, key: string, amount: number, idempotencyKey?: string) =>
+    code("topUp", rule, key, amount, { carryOver: true, idempotencyKey });
+  const readBalances = (key: string) =>
+    Promise.all(
+      ["key=", "header:authorization=", "header:authorization=Bearer "].map(
+        async (prefix) =>
+          (await http("inspect", { rule: "bearer", key: prefix + key })).accounts[0].credits ?? 0,
+      ),
+    );
+
+  it("go to the counter that a new client's requests will use", async () => {
+    const key = createKey();
+    const account = `header:authorization=Bearer ${key}`;
+    expect(await buy("bearer", key, 5, "payment")).toMatchObject({ account, credits: 5 });
+    expect(await readBalances(key)).toEqual([0, 0, 5]);
+    expect(await code("peek", "bearer", key)).toMatchObject({ credits: 5 });
+    let allowed = 0;
+    for (let sent = 0; sent < 12; sent += 1)
+      allowed += Number((await visit("bearer", { Authorization: `Bearer ${key}` })).ok);
+    expect(allowed).toBe(10);
+    const input = { rule: "bearer", key, amount: 1, carryOver: true };
+    expect([await http("top-up", input), await binding("topUp", input)]).toMatchObject([
+      { account },
+      { account },
+    ]);
+    expect((await cli("top-up", "bearer", key, "1", "--carry-over")).stdout).toContain(account);
+  });
+
+  it("go to the counter that is in use", async () => {
+    const [called, sent] = [createKey(), createKey()];
+    await code("limit", "bearer", called);
+    await visit("bearer", { Authorization: sent });
+    for (const key of [called, sent]) await buy("bearer", key, 5, "payment");
+    expect([await readBalances(called), await readBalances(sent)]).toEqual([
+      [5, 0, 0],
+      [0, 5, 0],
+    ]);
+  });
+
+  it("go to the counter of a key function", async () => {
+    const ip = createIp();
+    expect(await buy("forwarded", ip, 5)).toMatchObject({ account: `key=${ip}` });
+  });
+
+  it("are added once, and taken back there, even if another counter is in use by then", async () => {
+    const key = createKey();
+    await Promise.all([1, 2].map(() => buy("bearer", key, 5, "payment")));
+    await code("limit", "bearer", key);
+    expect(await buy("bearer", key, 5, "payment")).toMatchObject({ duplicate: true, credits: 5 });
+    expect((await buy("bearer", key, 6, "payment")).message).toContain("already used");
+    await buy("bearer", key, -2, "refund");
+    expect(await readBalances(key)).toEqual([0, 0, 3]);
+  });
+});
+
 describe("an IP address", () => {
   it("is banned if a middleware's key function returns it", async () => {
     for (const block of [

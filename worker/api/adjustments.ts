@@ -15,6 +15,7 @@ import {
   warnIfUnmatched,
 } from "./candidates.ts";
 import { forbidRepeat, RefusedCommand } from "./command.ts";
+import { adjustOnce, pickAccount } from "./deposit.ts";
 import { BadRequest } from "./errors.ts";
 import { hashIdempotencyKey } from "./idempotency-key.ts";
 import type { ResolvedRequest } from "./named-keys.ts";
@@ -59,15 +60,15 @@ export async function adjust(scope: Scope, call: Call, input: AdjustmentInput): 
   const candidates = await resolveCandidates(scope, { ...call, cost: action.amount }, isOperator);
   if (type === "refund" && amount === 0) return (await peekInUse(scope, candidates)).outcome;
   const getHash = (request: ResolvedRequest): string => findKey(scope, request).hash;
-  // A refund changes only one of the candidates.
-  const hashes = (type === "refund" ? [candidates[0]] : candidates).map(getHash);
+  const apply = type === "refund" ? refund : changesCredits(action) ? changeCredits : adjustAll;
+  const hashes = (apply === adjustAll ? candidates : [candidates[0]]).map(getHash);
   const { by } = scope.caller;
   const { who, rule } = call;
   const { expiresAt, chargedAt } = action;
   const details = { amount, carryOver: changesCredits(action) || undefined, expiresAt, chargedAt };
   const { request, outcome } = await runAudited(
     { by, ...(who && { who }), what: type, rule, ...describeKeys(hashes), ...details },
-    (type === "refund" ? refund : adjustAll)(scope, candidates, action),
+    apply(scope, candidates, action),
     (done) => (done.outcome.account?.duplicate ? undefined : describeKeys(hashes, getHash(done.request))),
   );
   if (outcome.account && type !== "refund") warnIfUnmatched(scope, request, outcome.account);
@@ -124,7 +125,7 @@ async function resolveCandidates(scope: Scope, call: Call, isOperator: boolean):
 
 /**
  * Adjusts every candidate. If plans have separate counters, it adjusts each, because the client may change
- * its plan. Credits are the exception, because they would multiply.
+ * its plan.
  */
 async function adjustAll(scope: Scope, candidates: Candidates, action: Adjustment): Promise<Adjusted> {
   const counters = scope.rules.listCounters(candidates[0].rule.name);
@@ -132,17 +133,30 @@ async function adjustAll(scope: Scope, candidates: Candidates, action: Adjustmen
   const sent = Promise.all(
     candidates.map(async (request) => {
       const others = counters
-        .filter(({ rule }) => rule.version !== request.rule.version && !changesCredits(action))
+        .filter(({ rule }) => rule.version !== request.rule.version)
         .map((counter) => ({ ...request, ...counter, limit: undefined }))
         // Rules of several limiters can share a name without sharing their kind of key.
         .flatMap((other) => (findKey(scope, other) ? sendToOwner(scope, other, action) : []));
       const [account] = await Promise.all([sendToOwner(scope, request, action), ...others]);
-      if (changesCredits(action)) scope.keys.markListed(request.index, findKey(scope, request).hash);
       return toAdjusted(scope, request, account);
     }),
   );
   const adjusted = await (action.id === undefined ? forbidRepeat(sent, "it has no idempotency key") : sent);
   return pickInUse(adjusted, ({ outcome }) => rankUse(outcome.account as CommandResult));
+}
+
+/** Adds or removes credits at one of the candidates. */
+async function changeCredits(scope: Scope, candidates: Candidates, action: Adjustment): Promise<Adjusted> {
+  const { rules, keys } = scope;
+  for (const { rule } of rules.listCounters(candidates[0].rule.name)) assertAdjustable(rule, action.type);
+  const picked = await pickAccount(scope, candidates, action.type === "remove-credits");
+  const sent = adjustOnce(scope, candidates, picked, action);
+  const [request, account] = await (action.id === undefined
+    ? forbidRepeat(sent, "it has no idempotency key")
+    : sent);
+  keys.markListed(request.index, findKey(scope, request).hash);
+  const { outcome } = toAdjusted(scope, request, account);
+  return { request, outcome: { ...outcome, accountKey: keys.resolve(request).text } };
 }
 
 /** Refunds the cost to the candidate that is in use, but never more than was counted. */

@@ -1,7 +1,7 @@
 /**
  * Finds the counters that a key may stand for. Under `key: ["header:x-api-key"]`, requests count the API key k1 as
  * `header:x-api-key=k1`, but `limit("api", "k1")` counts it as `key=k1`. Counting never changes. Instead, a command
- * goes to all candidates, and a read or a refund uses the one that is in use.
+ * goes to all candidates, and a read, a refund or a deposit of credits uses the one that is in use.
  */
 import type { CommandResult } from "../../shared/protocol/command-result.ts";
 import { quote } from "../../shared/quote.ts";
@@ -30,11 +30,14 @@ const RANK_REPORTED = 2 ** 50;
 
 /**
  * Rates the evidence that a counter is in use. 0 means none. A count alone is weak evidence, because `setCount`
- * sets that of every candidate. Only requests make an isolate contact the owner.
+ * sets that of every candidate. Only requests make an isolate contact the owner. Credits rank below requests that
+ * still count, and above all other evidence.
  */
 export function rankUse(account: CommandResult): number {
-  const { claimedBy, sources, count, found } = account;
-  if (claimedBy !== "" || sources > 0) return RANK_REPORTED + (count > 0 ? 2 : 1);
+  const { claimedBy, sources, count, found, credits } = account;
+  const requests = claimedBy !== "" || sources > 0 ? (count > 0 ? 8 : 1) : 0;
+  const funds = credits === undefined ? 0 : count > 0 ? 4 : 2;
+  if (requests + funds > 0) return RANK_REPORTED + requests + funds;
   return count + Number(found === true);
 }
 
@@ -55,7 +58,7 @@ export const createKeyError = (keys: NamedKeys, { index, rule }: IndexedRule, ke
 export function warnIfUnmatched(
   { keys }: Scope,
   request: ResolvedRequest,
-  account: CommandResult,
+  { credits: _, ...account }: CommandResult,
 ): string | undefined {
   if (rankUse(account) > 0) return undefined;
   if (keys.isAddressForKeyFunction(request))

@@ -241,6 +241,17 @@ export class NamedKeys {
     return isMisleadingKey(getExtractor(located), key, isLookup, hasKeyFunction(located));
   }
 
+  /** True if a middleware's function names the rule's clients. */
+  hasKeyFunction(index: number): boolean {
+    return hasKeyFunction(this.#host.locate(index));
+  }
+
+  /** Returns a request's key, and its text in the explicit form, such as `key=bob`. */
+  resolve({ index, key, isLookup }: ResolvedRequest): ResolvedKey {
+    const extractor = getExtractor(this.#host.locate(index));
+    return (isLookup ? resolveLookupKey : resolveSuppliedKey)(extractor, key) as ResolvedKey;
+  }
+
   /** True for an operator's bare IP address under a rule whose clients a middleware's function names. */
   isAddressForKeyFunction({ index, key, isLookup = false }: ResolvedRequest): boolean {
     const located = this.#host.locate(index);
@@ -248,13 +259,9 @@ export class NamedKeys {
   }
 
   /** Returns a key's quota as far as this isolate knows it. */
-  estimateQuota({ index, key, isLookup, calendar }: ResolvedRequest, limit: RequestLimit | undefined): Quota {
-    const located = this.#host.locate(index);
-    const found = (isLookup ? resolveLookupKey : resolveSuppliedKey)(
-      getExtractor(located),
-      key,
-    ) as ResolvedKey;
-    return estimateLocalQuota(located.limiter, located.localIndex, found.key, limit, calendar);
+  estimateQuota(request: ResolvedRequest, limit: RequestLimit | undefined): Quota {
+    const { limiter, localIndex } = this.#host.locate(request.index);
+    return estimateLocalQuota(limiter, localIndex, this.resolve(request).key, limit, request.calendar);
   }
 
   /** Returns `undefined` if this isolate does not know the client, and null if it only has a slot for it. */

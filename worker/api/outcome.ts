@@ -25,7 +25,18 @@ export interface Outcome {
   readonly ticket?: string | undefined;
   /** The owner's reply, if the outcome is built from one. */
   readonly account?: CommandResult | undefined;
+  /** For a change of credits: the key of the account that it has reached, in the explicit form. */
+  readonly accountKey?: string;
 }
+
+/** Returns the fields that the result of an adjustment adds to a decision. */
+export const describeAdjustment = ({
+  account,
+  accountKey,
+}: Outcome): { duplicate: boolean; account?: string } => ({
+  duplicate: account?.duplicate === true,
+  ...(accountKey !== undefined && { account: accountKey }),
+});
 
 /** The facts about a request under one rule. It has no quota if the rule does not count the key. */
 export interface RuleVerdict extends Omit<Outcome, "result" | "known"> {

@@ -87,6 +87,8 @@ export interface UnbanDecision extends LimitDecision {
 export interface AdjustmentDecision extends LimitDecision {
   /** True if the idempotency key was used before, so that this call changed nothing. */
   readonly duplicate: boolean;
+  /** Only with `carryOver`: the key whose credits the call applies to, such as `header:x-api-key=k1` or `key=ann`. */
+  readonly account?: string;
 }
 
 /** The result of `settle`. */

@@ -17,6 +17,7 @@ import { type ClientCommand, command } from "../client-commands.ts";
 import type { Seconds } from "../limit-request.ts";
 import { fetchPage } from "../lists.ts";
 import { NamedKeys } from "../named-keys.ts";
+import { describeAdjustment } from "../outcome.ts";
 import {
   type AdjustmentType,
   describeTopUpAmounts,
@@ -85,8 +86,8 @@ export function createManagementMethods(engine: Engine): ManagementMethods {
     return runOperation(engine, toTarget(rule, key, options), async (session, name) => {
       const call = parseCall(session, name, key, options);
       const input = { type, amount, idempotencyKey, carryOver, expiresAt, chargedAt };
-      const { result, account } = await adjust(toScope(session), call, input);
-      return { ...result, duplicate: account?.duplicate === true };
+      const outcome = await adjust(toScope(session), call, input);
+      return { ...outcome.result, ...describeAdjustment(outcome) };
     });
   };
 

@@ -66,6 +66,8 @@ export interface LimitResult<Name extends string = string> extends LimitQuota<Na
 export interface AdjustmentResult<Name extends string = string> extends LimitResult<Name> {
   /** True if the idempotency key was used before, so that this call changed nothing. */
   readonly duplicate: boolean;
+  /** Only with `carryOver`: the key whose credits the call applies to, such as `header:x-api-key=k1` or `key=ann`. */
+  readonly account?: string;
 }
 
 /** The key's quota after `unban`. `success` is false if the key is still over its limit. */

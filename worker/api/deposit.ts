@@ -1,0 +1,59 @@
+/** Adds credits to one account, or takes them back from one, even if the key can stand for several counters. */
+import type { Adjustment, CommandResult } from "../../shared/protocol/commands.ts";
+import { type Scope, sendToOwner } from "./call.ts";
+import { type Candidates, pickInUse, rankUse } from "./candidates.ts";
+import { RefusedCommand } from "./command.ts";
+import type { ResolvedRequest } from "./named-keys.ts";
+
+/**
+ * Returns the candidate that is in use, or else the one that requests are expected to use.
+ * @param isRemoval true to prefer any candidate that has credits
+ */
+export async function pickAccount(
+  scope: Scope,
+  candidates: Candidates,
+  isRemoval = false,
+): Promise<ResolvedRequest> {
+  const [first, ...others] = candidates;
+  if (others.length === 0) return first;
+  // A key function names its clients `key=…`. Of the values of the rule's own key, the bearer token comes last.
+  const hasFunction = scope.keys.hasKeyFunction(first.index);
+  const expected = others.filter(({ key }) =>
+    hasFunction ? key.startsWith("key=") : !key.startsWith("ip="),
+  );
+  const peeked = await Promise.all(
+    [...new Set([...expected.reverse(), ...candidates])].map(async (request) => ({
+      request,
+      account: await sendToOwner(scope, request, { kind: "peek" }),
+    })),
+  );
+  const funded = peeked.filter(({ account }) => isRemoval && account.credits !== undefined);
+  return pickInUse(funded.length > 0 ? funded : peeked, ({ account }) => rankUse(account)).request;
+}
+
+/**
+ * Sends an adjustment to `picked`, unless another candidate has had it. A repeat may pick another candidate. So each
+ * call visits the candidates in the same order, and leaves its idempotency key with an amount of 0 at those that it
+ * passes. The first candidate without such a mark has the adjustment, even if calls overlap or are interrupted.
+ */
+export async function adjustOnce(
+  scope: Scope,
+  candidates: Candidates,
+  picked: ResolvedRequest,
+  action: Adjustment,
+): Promise<readonly [ResolvedRequest, CommandResult]> {
+  if (action.id === undefined) return [picked, await sendToOwner(scope, picked, action)];
+  for (const [index, request] of candidates.slice(0, -1).entries()) {
+    let isTarget = index >= candidates.indexOf(picked);
+    const send = (): Promise<CommandResult> =>
+      sendToOwner(scope, request, isTarget ? action : { ...action, amount: 0 });
+    const account = await send().catch((error: unknown) => {
+      if (!(error instanceof RefusedCommand && error.refusal === "key-reused")) throw error;
+      isTarget = !isTarget;
+      return send();
+    });
+    if (isTarget) return [request, account];
+  }
+  const last = candidates.at(-1) as ResolvedRequest;
+  return [last, await sendToOwner(scope, last, action)];
+}
