@@ -5,14 +5,11 @@
  */
 import { getAccountName } from "../shared/owner/accounts.ts";
 import type { Command } from "../shared/protocol/commands.ts";
+import { getRedeliveryDelay } from "../shared/retry-policy.ts";
 import { type EpochMs, epochMs } from "../shared/time.ts";
 import type { Kv } from "./kv.ts";
 
 const PREFIX = "unannounced:";
-
-/** The delay equals the age of the newest missed change, within this range. It therefore doubles with each attempt. */
-const RETRY_MIN_MS = 5_000;
-const RETRY_MAX_MS = 3_600_000;
 
 /** The maximum number of announcements in one attempt, so that they fit into one call. */
 const BATCH_MAX = 1_000;
@@ -22,7 +19,7 @@ type MissedClient = Pick<Command, "rule" | "key">;
 /** Stores a client whose announcement was missed. Returns the time of the first retry. */
 export function addRetry(kv: Kv, { rule, key }: MissedClient, now: EpochMs): EpochMs {
   kv.put(PREFIX + getAccountName({ rule, key }), { rule, key, at: now });
-  return epochMs(now + RETRY_MIN_MS);
+  return epochMs(now + getRedeliveryDelay(0));
 }
 
 /**
@@ -43,7 +40,5 @@ export async function runRetries(
     for (const [name, { at }] of rows) if ((kv.get(name) as { at: number }).at === at) kv.delete(name);
   const now = Date.now();
   const ages = listRows().map(([, { at }]) => now - at);
-  return ages.length === 0
-    ? undefined
-    : epochMs(now + Math.max(RETRY_MIN_MS, Math.min(RETRY_MAX_MS, ...ages)));
+  return ages.length === 0 ? undefined : epochMs(now + getRedeliveryDelay(Math.min(...ages)));
 }

@@ -5,6 +5,7 @@
 
 import type { Env } from "../platform/env.ts";
 import { isUnsupportedLocally } from "../platform/errors.ts";
+import { callWithRetries } from "../platform/retry.ts";
 import { JURISDICTIONS, type Jurisdiction } from "../shared/rules/variables.ts";
 
 /** The Worker's exported classes by name. Each class in its configuration has a namespace of objects. */
@@ -34,10 +35,10 @@ export function resolveNamespaces(
   const REGION_HUB = hubs ?? (KEY_OWNER as unknown as ObjectNamespaces["REGION_HUB"] | undefined);
   return {
     ...(KEY_OWNER && {
-      KEY_OWNER: withoutRetries(restrictToJurisdiction(KEY_OWNER, jurisdiction), jurisdiction, wrapStub),
+      KEY_OWNER: withRetryPolicy(restrictToJurisdiction(KEY_OWNER, jurisdiction), jurisdiction, wrapStub),
     }),
     ...(REGION_HUB && {
-      REGION_HUB: withoutRetries(restrictToJurisdiction(REGION_HUB, jurisdiction), jurisdiction, wrapStub),
+      REGION_HUB: withRetryPolicy(restrictToJurisdiction(REGION_HUB, jurisdiction), jurisdiction, wrapStub),
     }),
   };
 }
@@ -63,11 +64,11 @@ const isInJurisdiction = (region: string, jurisdiction: Jurisdiction): boolean =
   region.endsWith(jurisdiction === "eu" ? "eur" : "nam");
 
 /**
- * Turns off the runtime's own retries. They go on for seconds and resend outdated messages, whereas the
- * callers here retry with current ones. Older runtimes ignore the option. The proxy also drops location hints
- * outside the jurisdiction.
+ * Replaces the runtime's own retries with those of `shared/retry-policy.ts`. The runtime resends outdated messages for
+ * seconds, and does not repeat a call whose reply was lost. Older runtimes ignore the option. The proxy also drops
+ * location hints outside the jurisdiction.
  */
-const withoutRetries = <T extends object>(
+const withRetryPolicy = <T extends object>(
   objects: T,
   jurisdiction: Jurisdiction | undefined,
   wrapStub: StubWrapper = (stub) => stub,
@@ -83,10 +84,42 @@ const withoutRetries = <T extends object>(
               locationHint !== undefined &&
               (jurisdiction === undefined || isInJurisdiction(locationHint, jurisdiction));
             const hint = isHinted && { locationHint };
-            return wrapStub(
-              Reflect.apply(value, target, [id, { ...options, ...hint, retry: { maxRetries: 0 } }]),
+            return createRetryingStub(() =>
+              wrapStub(Reflect.apply(value, target, [id, { ...options, ...hint, retry: { maxRetries: 0 } }])),
             );
           };
+    },
+  });
+
+/**
+ * The callers of these methods repeat them on their own, because the next message differs from the failed one. All
+ * other methods must be idempotent.
+ */
+const REPEATED_BY_CALLER: readonly unknown[] = [
+  "ask",
+  "command",
+  "changed",
+  "fetch",
+  "observe",
+  "report",
+  "sighted",
+  "used",
+];
+
+/** An isolate sends its usage, which is a text, past a hub that fails. */
+const isRepeatedByCaller = (method: unknown, [first]: readonly unknown[]): boolean =>
+  REPEATED_BY_CALLER.includes(method) || (method === "usage" && typeof first === "string" && first !== "");
+
+type AnyStub = Readonly<Record<string | symbol, (...args: readonly unknown[]) => Promise<unknown>>>;
+
+const createRetryingStub = (createStub: () => AnyStub): AnyStub =>
+  new Proxy(createStub(), {
+    get(stub, method) {
+      if (typeof stub[method] !== "function") return stub[method];
+      return (...args: readonly unknown[]) =>
+        isRepeatedByCaller(method, args)
+          ? stub[method]?.(...args)
+          : callWithRetries(async (isRepeat) => (isRepeat ? createStub() : stub)[method]?.(...args));
     },
   });
 

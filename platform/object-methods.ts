@@ -75,8 +75,8 @@ export interface HubPluginMethods {
   moment(at: number): readonly Cell[];
   /** Returns the fingerprints of the secrets that the region's isolates have had. */
   keySecrets(): readonly SecretRecord[];
-  /** Records a manual change. */
-  changed(change: ManualChangeView): Promise<void>;
+  /** Records a manual change. With `isRepeat`, it does so only if the change is not recorded yet. */
+  changed(change: ManualChangeView, isRepeat?: boolean): Promise<void>;
   /**
    * Records a manual change that was made in another region. It only supersedes this region's earlier
    * changes.

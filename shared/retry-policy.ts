@@ -39,6 +39,16 @@ const RETRY_MAX: DurationMs = durationMs(1_000);
 export const getRetryDelay = (failures: number, jitter: number): DurationMs =>
   failures <= 1 ? durationMs(0) : backoff(RETRY_MIN, RETRY_MAX, failures - 2, jitter);
 
+/** The retries of a call without a deadline. They outlast a reset, but hardly delay a caller that can do without the object. */
+export const BRIEF_RETRIES = 3;
+
+/**
+ * An isolate's budget for all retries but the first of each call. Without it, a batch of commands could use up the
+ * 1,000 calls of its request during an outage.
+ */
+export const RETRY_BURST = 400;
+export const RETRY_PER_SECOND = 40;
+
 /** A restored connection is used within 2 s. An object that reports overload gets more time. */
 export const PROBE_MIN: DurationMs = durationMs(250);
 export const PROBE_UNREACHABLE_MAX: DurationMs = durationMs(2_000);
@@ -50,6 +60,17 @@ export const PROBE_OVERLOADED_MAX: DurationMs = durationMs(8_000);
  */
 export const getProbeDelay = (failures: number, isOverloaded: boolean, jitter: number): DurationMs =>
   backoff(PROBE_MIN, isOverloaded ? PROBE_OVERLOADED_MAX : PROBE_UNREACHABLE_MAX, failures - 1, jitter);
+
+/** All isolates of a region lose their connections together, so even the first pause has to spread them. */
+const RECONNECT_MIN: DurationMs = durationMs(500);
+const RECONNECT_MAX: DurationMs = durationMs(5_000);
+
+/**
+ * Returns the pause before a WebSocket to a hub is opened again.
+ * @param failures the number of consecutive connections that failed or were lost, at least 1
+ */
+export const getReconnectDelay = (failures: number, jitter: number): DurationMs =>
+  backoff(RECONNECT_MIN, RECONNECT_MAX, failures - 1, jitter);
 
 /** Each redelivery costs an alarm, so a long outage is probed once an hour. */
 const REDELIVERY_MIN: DurationMs = durationMs(5_000);

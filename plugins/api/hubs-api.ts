@@ -1,5 +1,6 @@
 /** The API's calls to hubs. They read announcements about clients, and report manual changes. */
 import type { Env } from "../../platform/env.ts";
+import { callWithRetries } from "../../platform/retry.ts";
 import { withTimeout } from "../../platform/timer.ts";
 import type { ClaimView } from "../../shared/hub/claim-view.ts";
 import { CLAIMS_LISTED_MAX } from "../../shared/hub/feed.ts";
@@ -59,10 +60,13 @@ export class HubsApi {
   publishChange({ key, ...change }: ManualChange, displayKey = key): void {
     const message = { ...change, at: Date.now(), hash: key, key: displayKey };
     for (const region of REGIONS) {
-      const hub = this.#env.REGION_HUB.getByName(region, { locationHint: region });
+      const getHub = () => this.#env.REGION_HUB.getByName(region, { locationHint: region });
       // This region's hub stores the change. The others only mark the changes that it replaces. A hub of an
       // older release lacks these methods.
-      const call = async () => (region === this.#region ? hub.changed(message) : hub.replaced(message));
+      const call = async () =>
+        region === this.#region
+          ? callWithRetries(async (isRepeat) => getHub().changed(message, isRepeat))
+          : getHub().replaced(message);
       this.#background.waitUntil(withTimeout(call(), COMMAND_TIMEOUT).catch(() => undefined));
     }
   }

@@ -8,6 +8,7 @@ import { sleep } from "../../platform/timer.ts";
 import { REGIONS, type Region } from "../../shared/places/region.ts";
 import type { LiveClient, LiveMessage } from "../../shared/protocol/dashboard-stream.ts";
 import { LIVE_UPDATE_INTERVAL } from "../../shared/protocol/dashboard-stream.ts";
+import { getReconnectDelay } from "../../shared/retry-policy.ts";
 import type { DurationMs } from "../../shared/time.ts";
 import { durationMs } from "../../shared/time.ts";
 import type { ClientSelector } from "../../worker/api/limit-request.ts";
@@ -31,9 +32,6 @@ export const LIVE_CLIENT_INTERVAL: DurationMs = durationMs(5_000);
 
 /** How often accuracy statistics are sent. They change only when a window ends. */
 export const LIVE_ACCURACY_INTERVAL: DurationMs = durationMs(15_000);
-
-/** The delay before reconnecting to a hub. */
-export const LIVE_RETRY_DELAY: DurationMs = durationMs(2_000);
 
 /**
  * A stream ends after this time or this number of subrequests, because a request may make only 1,000. The
@@ -124,17 +122,17 @@ class LiveStream {
 
   /** Follows one hub, and reconnects whenever the connection is lost. */
   async #followHub(region: Region): Promise<void> {
-    let isFailureReported = false;
+    let failures = 0;
     while (this.#isOpen) {
       const socket = await this.#connect(region);
       if (socket !== undefined) {
-        isFailureReported = false;
+        failures = 0;
         await this.#forwardMessages(socket);
       }
       if (!this.#isOpen) return;
-      if (!isFailureReported) await this.#reportHubFailure(region);
-      isFailureReported = true;
-      await sleep(LIVE_RETRY_DELAY);
+      if (failures === 0) await this.#reportHubFailure(region);
+      failures += 1;
+      await sleep(getReconnectDelay(failures, Math.random()));
     }
   }
 

@@ -46,7 +46,10 @@ function createApiHub(hub: HubHost): HubExtension {
       }
       return metrics.reports.listKeys(epochMs(Date.now()));
     },
-    async changed(change) {
+    async changed(change, isRepeat) {
+      const isSame = ({ at, what, rule, hash }: typeof change): boolean =>
+        at === change.at && what === change.what && rule === change.rule && hash === change.hash;
+      if (isRepeat && metrics.hubHistory.getChanges().some(isSame)) return;
       metrics.hubHistory.recordChange(change);
       hub.notifyChange();
       await hub.alarm.scheduleCleanup(epochMs(Date.now()));

@@ -4,7 +4,8 @@ import type { Account } from "../../shared/owner/account.ts";
 import type { CommandAction, CommandResult } from "../../shared/protocol/commands.ts";
 import type { GrantReply, LeaseRequest } from "../../shared/protocol/messages.ts";
 import type { HeldUsage } from "../../shared/protocol/usage-query.ts";
-import { after, durationMs, type EpochMs, epochMs, NEVER, soonest } from "../../shared/time.ts";
+import { getRedeliveryDelay } from "../../shared/retry-policy.ts";
+import { after, type EpochMs, epochMs, NEVER, soonest } from "../../shared/time.ts";
 import { getCollector } from "./collector-calls.ts";
 import {
   type AccountUsage,
@@ -20,11 +21,6 @@ import {
 } from "./logic/account-usage.ts";
 import { type Book, confirmDelivery, prepareDelivery } from "./logic/book.ts";
 import { COLLECTORS } from "./logic/collectors.ts";
-import { HOUR_MS } from "./logic/parts.ts";
-
-/** A failed delivery is repeated after as long as the book has been unchanged, within these bounds. */
-const RETRY_MIN_MS = 30_000;
-const RETRY_MAX_MS = HOUR_MS;
 
 /** The maximum number of snapshots in one call. Only a shared owner has more than one. */
 const BATCH_MAX = 500;
@@ -137,11 +133,10 @@ export class UsageOwner implements OwnerExtension {
         const usage = getUsage(account);
         const book = usage && getBook(usage, log);
         if (usage === undefined || book === undefined) return;
-        const retryMs = Math.min(RETRY_MAX_MS, Math.max(RETRY_MIN_MS, now - book.version));
         // Usage that came during the call may belong to a day or a period that has ended since.
         const next = isStored
           ? confirmDelivery(book, sent, getNextDeliveryAt(usage, account.policy, epochMs(snapshot.at)))
-          : { ...book, dueAt: after(now, durationMs(retryMs)) };
+          : { ...book, dueAt: after(now, getRedeliveryDelay(now - book.version)) };
         account.pluginData = setBook(usage, log, next);
       });
   }
