@@ -129,7 +129,14 @@ export interface CallLimitEvent {
   readonly error: string;
 }
 
+/** A command or a query has failed, after any retries. */
+export interface CallFailedEvent {
+  readonly event: "call-failed";
+  readonly error: string;
+}
+
 export type LogEvent =
+  | CallFailedEvent
   | CallLimitEvent
   | OwnerEvent
   | DegradedEvent

@@ -14,7 +14,7 @@ import type { Announcement } from "../../shared/protocol/messages.ts";
 import { quote } from "../../shared/quote.ts";
 import { checkKeyAccess } from "../../shared/rules/allow-deny.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
-import { CLOCK_SKEW_MAX, type EpochMs, epochMs } from "../../shared/time.ts";
+import { CLOCK_SKEW_MAX, type EpochMs, epochMs, NEVER } from "../../shared/time.ts";
 import { assertAdjustable } from "../../worker/api/adjustments.ts";
 import { createKeyError } from "../../worker/api/candidates.ts";
 import { assertOverrideFits, ON_ALLOW_LIST, toOverrideLimit } from "../../worker/api/client-commands.ts";
@@ -233,7 +233,9 @@ async function runJobs(
     for (const clientJobs of queue)
       for (const { position, rule, key, action } of clientJobs)
         try {
-          const { news } = await callOwner(env, rule, key, action, undefined, true);
+          // An import has few calls to spare, so it makes only the retry that needs no pause.
+          const options = { returnsNews: true, waitsUntil: NEVER } as const;
+          const { news } = await callOwner(env, rule, key, action, undefined, options);
           if (news === undefined)
             throw new Unavailable("the key's owner runs another release; retry in a few minutes");
           announcements.push(...news);

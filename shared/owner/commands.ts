@@ -14,6 +14,7 @@ import type {
   CommandReply,
   Override,
 } from "../protocol/commands.ts";
+import { needsDeduplication } from "../protocol/commands.ts";
 import type { StatedLimit } from "../protocol/messages.ts";
 import { getMaxLimit } from "../rules/capacity.ts";
 import type { DurationMs } from "../time.ts";
@@ -26,10 +27,11 @@ import { type AnnouncementTriggers, announceIfNeeded } from "./announcements.ts"
 import { adoptRuleChange } from "./change.ts";
 import { expireOverdue } from "./charges.ts";
 import { chargeCredits } from "./credits.ts";
+import { mayBeForgotten, recordExecuted } from "./executed-commands.ts";
 import { checkIdempotencyKey } from "./idempotency.ts";
 import { type AccountStep, EMPTY_STEP, getNextWakeAt, servePending } from "./lease-requests.ts";
 import { applyBan, applyOverride, forgetClient, liftBan, resetAccount } from "./manual-changes.ts";
-import { acquireSlot, type QueueOutcome, settleSlot } from "./queue-commands.ts";
+import { acquireSlot, type QueueOutcome, refundLostSlot, settleSlot } from "./queue-commands.ts";
 import { getOverLimitUntil } from "./quota.ts";
 import { applyRequestLimit, viewAccount } from "./request-limit.ts";
 import { addRecall } from "./survey.ts";
@@ -80,11 +82,25 @@ export function inspectMissingAccount(fresh: Account, command: Command, now: Epo
   };
 }
 
-/**
- * Executes a command. Every command except `refund` and `adjust` without an `id` is idempotent: a repeat leaves the
- * account as the first execution did.
- */
+/** Executes a command, unless an earlier attempt of the same call has changed the account. */
 export function applyCommand(account: Account, command: Command, now: EpochMs): CommandOutcome {
+  const { action, call } = command;
+  // A ticket has one slot, so `acquire` needs no record.
+  if (call === undefined || action.kind === "acquire") return dispatchCommand(account, command, now);
+  const record = account.executed?.find(([id]) => id === call.id);
+  if (record !== undefined) return handleRetry(account, command, record[2], now);
+  if (call.isRepeat && needsDeduplication(action) && mayBeForgotten(account, call, now))
+    return refuse("outcome-unknown");
+  const { reply, step } = dispatchCommand(account, command, now);
+  if (step.store && "result" in reply) {
+    const { turn, found, duplicate } = reply.result;
+    const outcome = turn === undefined ? (found ?? duplicate ?? null) : turn.state === "settled";
+    recordExecuted(account, [call.id, call.sentAt, outcome], now);
+  }
+  return { reply, step };
+}
+
+function dispatchCommand(account: Account, command: Command, now: EpochMs): CommandOutcome {
   const { action } = command;
   switch (action.kind) {
     case "peek":
@@ -131,7 +147,14 @@ function handleAcquire(
   now: EpochMs,
 ): CommandOutcome {
   const isLimitChanged = applyRequestLimit(account, command, now);
-  return replyWithSlot(account, acquireSlot(account, action, command, now), isLimitChanged, now);
+  const isRefunded =
+    command.call?.isRepeat === true && refundLostSlot(account, action, command.call.sentAt, now);
+  return replyWithSlot(
+    account,
+    acquireSlot(account, action, command, now),
+    isLimitChanged || isRefunded,
+    now,
+  );
 }
 
 function handleSettle(
@@ -243,11 +266,40 @@ function handleDuplicate(
   action: Adjustment,
   now: EpochMs,
 ): CommandOutcome {
-  // A duplicate may arrive days late, so the plan and the anchor that it states may be outdated.
-  const request = { ...command, rule: { ...command.rule, calendar: undefined }, keepsLimit: true };
-  const before = beginChange(account, request, now);
+  const before = beginChange(account, keepLimitAndAnchor(command), now);
   const triggers = isRefund(action) ? getRefundTriggers(account, before, now) : { command: "other" as const };
   return commitChange(account, command, triggers, () => ({ ...peek(account, 1, now), duplicate: true }), now);
+}
+
+/**
+ * Replies to a command that was executed, but whose reply was lost. Its announcement may have been lost too, so it is
+ * sent again.
+ * @param outcome see `ExecutedCommand`
+ */
+function handleRetry(
+  account: Account,
+  command: Command,
+  outcome: boolean | null,
+  now: EpochMs,
+): CommandOutcome {
+  const { action } = command;
+  if (action.kind === "settle")
+    return replyUnchanged({ ...inspectAccount(account, now), turn: { state: outcome ? "settled" : "none" } });
+  const { wasOverLimit, wasBanned } = beginChange(account, keepLimitAndAnchor(command), now);
+  let effect: AnnouncementTriggers["command"] = "other";
+  // A later command or later requests may have undone the change.
+  if (action.kind === "block" && wasBanned) effect = "blocks";
+  else if (action.kind === "unban" && outcome && !wasBanned) effect = "unbans";
+  else if (isReleaseAction(action) && !wasBanned && !wasOverLimit) effect = "releases";
+  const refunds = action.kind === "refund" || (action.kind === "adjust" && isRefund(action));
+  const buildResult = (): CommandResult =>
+    refunds || action.kind === "adjust"
+      ? {
+          ...peek(refunds ? viewAccount(account, command, now) : account, 1, now),
+          ...(outcome && { duplicate: true }),
+        }
+      : { ...inspectAccount(account, now), ...(outcome !== null && { found: outcome }) };
+  return commitChange(account, command, { command: effect }, buildResult, now);
 }
 
 // ── Steps that the handlers share ───────────────────────────────────────────────────────────────
@@ -255,6 +307,13 @@ function handleDuplicate(
 /** A command that does not stand for a request does not know the client's plan, so it must not replace the plan. */
 const keepPlan = ({ policy }: Account, command: Command): StatedLimit =>
   command.rule.plan === policy.plan ? command : { ...command, keepsLimit: true };
+
+/** A repeated command may arrive late, so the plan and the anchor that it states may be outdated. */
+const keepLimitAndAnchor = (command: Command): StatedLimit => ({
+  ...command,
+  rule: { ...command.rule, calendar: undefined },
+  keepsLimit: true,
+});
 
 const refuse = (error: CommandRefusal): CommandOutcome => ({ reply: { error }, step: EMPTY_STEP });
 
@@ -272,11 +331,11 @@ const confirmUnchanged = (result: CommandResult): CommandOutcome => ({
 const replyWithSlot = (
   account: Account,
   { step, slotResult }: QueueOutcome,
-  isLimitChanged: boolean,
+  isChanged: boolean,
   now: EpochMs,
 ): CommandOutcome => ({
   reply: { result: { ...inspectAccount(account, now), turn: slotResult } },
-  step: { ...step, store: step.store || isLimitChanged },
+  step: { ...step, store: step.store || isChanged },
 });
 
 /** The state of an account just before a command changes it. */

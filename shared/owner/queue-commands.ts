@@ -135,6 +135,24 @@ export function settleSlot(
 }
 
 /**
+ * Refunds a slot whose reply was lost, and that expired before the retry arrived. Otherwise the caller would pay for two
+ * slots. Returns false if there is no such slot.
+ * @param sentAt when the first attempt was sent. An older slot belongs to an earlier use of the ticket.
+ */
+export function refundLostSlot(
+  account: Account,
+  { ticket, cameAt }: ActionByKind<"acquire">,
+  sentAt: EpochMs,
+  now: EpochMs,
+): boolean {
+  advanceAccount(account, now);
+  const isLost = account.leases.queue.expired.some(
+    (slot) => slot.ticket === ticket && slot.at >= (cameAt ?? sentAt),
+  );
+  return isLost && settleLate(account, ticket, 0, now);
+}
+
+/**
  * Corrects the charge of an expired reservation to `cost`. Returns false if the ticket is unknown or was
  * settled before.
  */

@@ -1,6 +1,6 @@
 /**
- * The commands that an owner accepts, and their replies. Every command except `refund` and `adjust` without an `id` is
- * idempotent: a repeat leaves the account as the first execution did, unless requests were counted in between.
+ * The commands that an owner accepts, and their replies. A command carries the ID of its call, by which the owner
+ * recognizes a retry (`owner/executed-commands.ts`).
  */
 
 import * as v from "valibot";
@@ -188,6 +188,17 @@ export type Adjustment = ActionByKind<"adjust">;
 export const changesCredits = (action: CommandAction): boolean =>
   action.kind === "adjust" && action.type.endsWith("-credits");
 
+/**
+ * Whether a second execution could change the counter again. A second reset would forgive the requests since the
+ * first.
+ */
+export const needsDeduplication = (action: CommandAction): boolean =>
+  action.kind === "adjust" ? action.id === undefined : ["refund", "reset", "unblock"].includes(action.kind);
+
+/** `id` and `sentAt` are the same in all attempts of a call. */
+const callSchema = v.object({ id: hex(16), sentAt: time, isRepeat: flag });
+export type CommandCall = Readonly<v.InferOutput<typeof callSchema>>;
+
 const commandSchema = v.object({
   /** The policy from which the account is created if there is none. */
   rule: policySchema,
@@ -198,6 +209,8 @@ const commandSchema = v.object({
   /** The readable key, only where `KEY_DISPLAY` allows it. */
   label: v.optional(v.string()),
   action: actionSchema,
+  /** Versions up to 0.3.0 neither send nor read it. */
+  call: v.optional(callSchema),
   /**
    * The owner returns its announcements in `news` instead of sending them. An import sends those of many
    * owners in one call per hub.
@@ -264,6 +277,8 @@ const reasonSchema = v.picklist([
   "count-too-large",
   "key-reused",
   "too-many-keys",
+  /** The owner cannot tell whether it has executed an earlier attempt. */
+  "outcome-unknown",
 ]);
 export type CommandRefusal = v.InferOutput<typeof reasonSchema>;
 
@@ -277,7 +292,19 @@ export type CommandReply = Readonly<v.InferOutput<typeof replySchema>>;
 
 export const encodeCommand = (command: Command, schema?: number): Uint8Array =>
   encode({ ...command, rule: encodePolicy(command.rule, null) }, schema);
-export const decodeCommand = (bytes: Uint8Array): Decoded<Command> => decode(commandSchema, bytes);
+
+/** Encodes a command so that owners up to version 0.3.0, which would not recognize its retry, refuse it as malformed. */
+export const encodeGuardedCommand = (command: Command): Uint8Array =>
+  encode({ guarded: { ...command, rule: encodePolicy(command.rule, null) } });
+
+const frameSchema = v.union([
+  commandSchema,
+  v.pipe(
+    v.object({ guarded: commandSchema }),
+    v.transform(({ guarded }) => guarded),
+  ),
+]);
+export const decodeCommand = (bytes: Uint8Array): Decoded<Command> => decode(frameSchema, bytes);
 
 export const encodeCommandReply = (reply: CommandReply, schema?: number): Uint8Array => encode(reply, schema);
 export const decodeCommandReply = (bytes: Uint8Array): Decoded<CommandReply> => decode(replySchema, bytes);

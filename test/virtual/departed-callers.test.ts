@@ -106,9 +106,9 @@ it("an acquire whose caller disconnects reserves nothing", async () => {
   expect((await limiter.peek("api", "ann")).remaining).toBe(100);
 });
 
-it("a reservation whose reply is lost is released", async () => {
+it("a reservation whose reply comes too late is released", async () => {
   const { site, limiter } = await start({ window: "month" });
-  site.network.loseReplies({ to: "owner", times: 1 });
+  site.network.inject({ to: "owner", times: 1 }, () => ({ replyDelayMs: 6_000 }));
   await expect(limiter.reserve("api", "ann", { cost: 40 })).rejects.toMatchObject({ code: "unavailable" });
   expect((await limiter.peek("api", "ann")).remaining).toBe(40);
 });

@@ -134,15 +134,15 @@ describe("the HTTP API of a POP that cannot reach owners or its hub", () => {
     expect(await block(london)).toMatchObject({ status: 200, body: { accounts: [{ count: 1 }] } });
   });
 
-  it.each<[string, (network: Network, link: FaultyLink) => unknown]>([
-    ["overloaded", (network, link) => network.fail(link, createOverloadError())],
-    ["reset", (network, link) => network.fail(link, createResetError())],
-    ["lost", (network, link) => network.loseReplies(link)],
-  ])("returns 503 if the call to the owner fails as %s, and a retry succeeds", async (_, inject) => {
+  it.each<[number, string, (network: Network, link: FaultyLink) => unknown]>([
+    [503, "overloaded", (network, link) => network.fail(link, createOverloadError())],
+    [200, "reset", (network, link) => network.fail(link, createResetError())],
+    [200, "lost", (network, link) => network.loseReplies(link)],
+  ])("returns %i if one call to the owner fails as %s, and a repeat succeeds", async (status, _, inject) => {
     const site = await start({ limit: 5, on_failure: "closed" });
     const [london, paris] = site.startIsolates(2);
     inject(site.network, { from: "LHR", to: "owner", times: 1 });
-    expect((await block(london)).status).toBe(503);
+    expect((await block(london)).status).toBe(status);
     expect(await block(london)).toMatchObject({ status: 200, body: { accounts: [{ count: 0 }] } });
     expect((await paris.fetch()).status).toBe(429);
   });

@@ -1,6 +1,7 @@
 /**
  * Input of API calls: optional fields and dates. Also tests whether a failed call reports that it is safe to repeat.
  */
+import { runInDurableObject } from "cloudflare:test";
 import { env } from "cloudflare:workers";
 import { afterEach, describe, expect, it, vi } from "vitest";
 import { messageLimiter } from "../../presets/messages.ts";
@@ -248,6 +249,26 @@ describe("when the owner applies a command but its reply is lost", () => {
     expect(detail.includes("Do not repeat")).toBe(!isIdempotent);
     expect(repeatable ?? true).toBe(isIdempotent);
     expect(response.headers.has("Retry-After")).toBe(isIdempotent);
+  });
+
+  it("a refund is retried after the owner's reset, and acts once", async () => {
+    let isResetDue = false;
+    const getByName = (name: string) => {
+      const owner = env.KEY_OWNER.getByName(name);
+      const command = async (frame: Uint8Array) => {
+        const reply = await owner.command(frame);
+        if (!isResetDue) return reply;
+        isResetDue = false;
+        return runInDurableObject(owner, (_, state) => state.abort("reset by the test"));
+      };
+      return { ask: (frame: Uint8Array) => owner.ask(frame), observe: async () => true, command };
+    };
+    const worker = await freshWorker({ RULES, ADMIN_TOKEN, KEY_OWNER: { getByName } });
+    await post(worker, "limit", { ...request, cost: 10 });
+    isResetDue = true;
+    expect((await post(worker, "refund", { ...request, cost: 2 })).status).toBe(200);
+    expect(isResetDue).toBe(false);
+    expect(await (await post(worker, "inspect", request)).json()).toMatchObject({ accounts: [{ count: 8 }] });
   });
 
   it("a batch and the service binding warn against repeating a refund", async () => {

@@ -4,8 +4,6 @@
  * (`shared/owner/slot-queue.ts`). This file long-polls the owner until the caller gets a slot or its wait ends.
  */
 import type { Env } from "../../platform/env.ts";
-import { sleep } from "../../platform/timer.ts";
-import { hex64 } from "../../shared/keys/hash.ts";
 import type { QueueSlotResult } from "../../shared/protocol/command-result.ts";
 import {
   type ActionByKind,
@@ -14,9 +12,9 @@ import {
   getLongPollWait,
 } from "../../shared/protocol/commands.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
-import { between, durationMs, type EpochMs, epochMs } from "../../shared/time.ts";
+import { after, between, durationMs, type EpochMs, epochMs } from "../../shared/time.ts";
 import type { WaitUntilContext } from "../engine/owners/wait-until.ts";
-import { sendCommand } from "./command.ts";
+import { createId, sendCommand } from "./command.ts";
 import { Unavailable } from "./errors.ts";
 import type { AcquireRequest } from "./limit-request.ts";
 import type { NamedKey } from "./named-key.ts";
@@ -24,12 +22,6 @@ import { getLargestCost, getOwnerReason, type RuleVerdict } from "./outcome.ts";
 
 /** The default duration of a reservation. */
 const DEFAULT_HOLD_MS = 120_000;
-
-/**
- * The backoff after failed calls. A crashed owner restarts at once, but an unreachable one should not be
- * called continuously.
- */
-const RETRY_DELAYS_MS = [0, 50, 200, 500, 1_000];
 
 export interface AcquireOptions extends Pick<AcquireRequest, "waitMs" | "holdMs" | "ticket"> {
   readonly cost: number;
@@ -59,51 +51,41 @@ export async function acquireSlot(
   const {
     waitMs = 0,
     holdMs = DEFAULT_HOLD_MS,
-    ticket = newTicket(),
+    ticket = createId(),
     cost,
     arrivedAt,
     maxQueueLength,
     signal,
   } = options;
   const since = arrivedAt ?? options.since ?? epochMs(Date.now());
-  let failures = 0;
+  const until = after(since, durationMs(waitMs));
+  const buildAction = (): CommandAction => {
+    // The owner queues a caller that has waited, so the time for retries must not count as a wait.
+    const waitedMs = waitMs > 0 ? between(since, epochMs(Date.now())) : durationMs(0);
+    const remainingMs = durationMs(Math.max(0, waitMs - waitedMs));
+    return {
+      kind: "acquire",
+      ticket,
+      cost,
+      waitedMs,
+      places: maxQueueLength,
+      cameAt: arrivedAt,
+      holdMs: durationMs(holdMs),
+      usage: options.usage,
+      waitMs: getLongPollWait(remainingMs),
+      remainingMs,
+      ...(arrivedAt !== undefined && { countsFromGrant: true }),
+    };
+  };
+  const waitsUntil = waitMs > 0 ? until : undefined;
   for (;;) {
     if (signal?.aborted) throw new Unavailable("the caller has disconnected");
-    const waitedMs = between(since, epochMs(Date.now()));
-    const remainingMs = durationMs(Math.max(0, waitMs - waitedMs));
-    try {
-      const action: CommandAction = {
-        kind: "acquire",
-        ticket,
-        cost,
-        waitedMs,
-        places: maxQueueLength,
-        cameAt: arrivedAt,
-        holdMs: durationMs(holdMs),
-        usage: options.usage,
-        waitMs: getLongPollWait(remainingMs),
-        remainingMs,
-        ...(arrivedAt !== undefined && { countsFromGrant: true }),
-      };
-      const result = await sendCommand(env, rule, key, action, options.ctx);
-      failures = 0;
-      const { turn } = result;
-      const isDone = turn?.state !== "waits" || epochMs(Date.now()) - since >= waitMs;
-      if (isDone || options.isOutdated?.()) return toVerdict(result, turn, rule, key, ticket, cost);
-    } catch (error) {
-      const delayMs = RETRY_DELAYS_MS[failures] ?? RETRY_DELAYS_MS.at(-1) ?? 0;
-      failures += 1;
-      if (!(error instanceof Unavailable) || remainingMs <= delayMs) throw error;
-      await sleep(delayMs * (0.5 + Math.random()));
-    }
+    const result = await sendCommand(env, rule, key, buildAction, options.ctx, { waitsUntil, signal });
+    const { turn } = result;
+    const isDone = turn?.state !== "waits" || Date.now() >= until;
+    if (isDone || options.isOutdated?.()) return toVerdict(result, turn, rule, key, ticket, cost);
   }
 }
-
-/** Returns a random id. It keeps a caller's position in the queue across retries, and identifies its slot. */
-export const newTicket = (): string => {
-  const [hi = 0, lo = 0] = crypto.getRandomValues(new Uint32Array(2));
-  return hex64(hi, lo);
-};
 
 function toVerdict(
   result: CommandResult,

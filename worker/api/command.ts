@@ -1,8 +1,10 @@
 /** Sends commands to the owner of a key, and decodes its replies. */
 
 import type { Env } from "../../platform/env.ts";
+import { callWithRetries } from "../../platform/retry.ts";
 import { withTimeout } from "../../platform/timer.ts";
 import { FOREVER } from "../../shared/forever.ts";
+import { hex64 } from "../../shared/keys/hash.ts";
 import type { Decoded } from "../../shared/protocol/codec.ts";
 import {
   COMMAND_TIMEOUT,
@@ -13,27 +15,42 @@ import {
   type CommandResult,
   decodeCommandReply,
   encodeCommand,
+  encodeGuardedCommand,
   IDEMPOTENCY_KEYS_MAX,
+  needsDeduplication,
 } from "../../shared/protocol/commands.ts";
 import { CREDIT_LOTS_MAX } from "../../shared/protocol/credits.ts";
 import type { Announcement } from "../../shared/protocol/messages.ts";
 import { SCHEMA, SCHEMA_MIN } from "../../shared/protocol/schema.ts";
+import { classifyFailure } from "../../shared/retry-policy.ts";
 import { getOwnerName } from "../../shared/rules/owner-name.ts";
 import { buildLimitFields } from "../../shared/rules/policy.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import { LIMIT_MAX } from "../../shared/rules/rule-schema.ts";
 import { getWindowAlignment } from "../../shared/rules/window-alignment.ts";
-import { epochMs, formatDuration } from "../../shared/time.ts";
+import { after, type EpochMs, epochMs, formatDuration } from "../../shared/time.ts";
+import { writeLog } from "../engine/log.ts";
 import { countCall } from "../engine/owners/call-budget.ts";
 import type { WaitUntilContext } from "../engine/owners/wait-until.ts";
 import { BadRequest, throwIfPluginMissing, Unavailable } from "./errors.ts";
 import type { NamedKey } from "./named-key.ts";
 
+const OWNER = "the key's owner";
+
+/** An outage fails many calls with the same error, which is logged once in this time. */
+const LOG_INTERVAL_MS = 10_000;
+let lastLogged = { error: "", at: 0 };
+
+/** The failure of an attempt that got no reply in time. */
+class CallTimeout extends Error {}
+
+type Refusal = Exclude<CommandRefusal, "outcome-unknown">;
+
 /**
  * Error messages for an owner's refusals. Commands that are invalid in themselves are rejected earlier, with
  * a message that lists the allowed values.
  */
-const REFUSAL_MESSAGES: Readonly<Record<CommandRefusal, string>> = {
+const REFUSAL_MESSAGES: Readonly<Record<Refusal, string>> = {
   "until-passed": "the duration ended before the call reached the key's owner",
   "until-too-far": "the duration is longer than the key's owner accepts",
   "limit-too-large": "the limit is too large for the rule's window",
@@ -48,9 +65,9 @@ const REFUSAL_MESSAGES: Readonly<Record<CommandRefusal, string>> = {
 
 /** The owner has refused a command, and changed nothing. */
 export class RefusedCommand extends BadRequest {
-  readonly refusal: CommandRefusal;
+  readonly refusal: Refusal;
 
-  constructor(refusal: CommandRefusal) {
+  constructor(refusal: Refusal) {
     super(REFUSAL_MESSAGES[refusal]);
     this.refusal = refusal;
   }
@@ -67,50 +84,59 @@ class NoReply extends Unavailable {
   }
 }
 
-/**
- * Sends a command to a key's owner. Throws `BadRequest` if the owner refuses it, and `Unavailable` if the
- * outcome is unknown.
- * @param ctx the request whose call budget counts the call
- */
-export const sendCommand = async (
-  env: Env,
-  rule: Rule,
-  key: NamedKey,
-  action: CommandAction,
-  ctx?: WaitUntilContext,
-): Promise<CommandResult> => (await callOwner(env, rule, key, action, ctx)).result;
+/** An action, or a function that builds it for each attempt because it contains durations. */
+type ActionSource = CommandAction | (() => CommandAction);
+
+interface CommandOptions {
+  /** See the command's field of that name. */
+  readonly returnsNews?: true;
+  /** The caller waits for the owner until this time, even if the owner is overloaded or does not reply. */
+  readonly waitsUntil?: EpochMs | undefined;
+  /** After an abort the command is not sent again. */
+  readonly signal?: AbortSignal | undefined;
+}
+
+/** Returns 16 random hex digits, which identify a call or a queue slot across retries. */
+export const createId = (): string => {
+  const [hi = 0, lo = 0] = crypto.getRandomValues(new Uint32Array(2));
+  return hex64(hi, lo);
+};
 
 /**
- * Like `sendCommand`, but returns the whole reply.
- * @param returnsNews see the command's field of that name
+ * Sends a command to a key's owner, which executes it once however often it is retried. Throws `BadRequest` if the
+ * owner refuses it, and `Unavailable` if the outcome is unknown.
+ * @param ctx the request whose call budget counts the call
  */
+export const sendCommand = async (...args: Parameters<typeof callOwner>): Promise<CommandResult> =>
+  (await callOwner(...args)).result;
+
+/** Like `sendCommand`, but returns the whole reply. */
 export async function callOwner(
   env: Env,
   rule: Rule,
   { hash, tagLo, label, change, limit = "unknown", calendar }: NamedKey,
-  action: CommandAction,
+  source: ActionSource,
   ctx?: WaitUntilContext,
-  returnsNews?: true,
+  options: CommandOptions = {},
 ): Promise<{ readonly result: CommandResult; readonly news?: readonly Announcement[] | undefined }> {
-  const described = buildLimitFields(
-    rule,
-    getWindowAlignment(rule, tagLo, epochMs(Date.now())),
-    limit,
-    calendar,
-  );
-  const message = {
-    ...described,
+  const getAction = typeof source === "function" ? source : () => source;
+  const call = { id: createId(), sentAt: epochMs(Date.now()) };
+  const buildCommand = (isRepeat: boolean): Command => ({
+    ...buildLimitFields(rule, getWindowAlignment(rule, tagLo, epochMs(Date.now())), limit, calendar),
     change,
     key: hash,
     ...(label !== undefined && { label }),
-    action,
-    returnsNews,
-  };
-  const reply = await sendWithSchemaFallback(env, getOwnerName(rule, hash), message, ctx);
+    action: getAction(),
+    call: { ...call, ...(isRepeat && { isRepeat }) },
+    returnsNews: options.returnsNews,
+  });
+  const action = getAction();
+  const reply = await deliver(env, getOwnerName(rule, hash), buildCommand, ctx, options);
   if (reply.ok && !("speaks" in reply.value)) {
     if ("result" in reply.value) {
       if (isComplete(reply.value.result, action)) return reply.value;
-    }
+    } else if (reply.value.error === "outcome-unknown")
+      throw new NoReply(`${OWNER} did not confirm the call`);
     // Only an owner of an older release finds a permanent entry too long.
     else if (reply.value.error !== "until-too-far" || !("until" in action) || action.until !== FOREVER)
       throw new RefusedCommand(reply.value.error);
@@ -128,38 +154,69 @@ function isComplete({ retryAt, found }: CommandResult, action: CommandAction): b
   return action.kind !== "peek" || action.cost === undefined || retryAt !== undefined;
 }
 
-/** Sends a command. If the owner supports only an older schema, sends it again in that schema. */
-async function sendWithSchemaFallback(
+/** Sends a command with retries. If an owner of an older release cannot read it, sends it in that release's format. */
+async function deliver(
   env: Env,
   owner: string,
-  message: Command,
+  buildCommand: (isRepeat: boolean) => Command,
   ctx: WaitUntilContext | undefined,
+  { waitsUntil, signal }: CommandOptions,
 ): Promise<Decoded<CommandReply>> {
-  const send = async (schema: number) => {
-    // A stub can stay broken after an error, so every call gets a new one.
-    const call = () => env.KEY_OWNER.getByName(owner).command(encodeCommand(message, schema));
-    return decodeCommandReply(
-      await callWithTimeout("the key's owner", ctx ? () => countCall(ctx, call) : call),
-    );
+  const until = waitsUntil ?? after(epochMs(Date.now()), COMMAND_TIMEOUT);
+  const send = async (frame: Uint8Array): Promise<Decoded<CommandReply>> => {
+    const call = () => env.KEY_OWNER.getByName(owner).command(frame);
+    const timeoutMs = waitsUntil === undefined ? until - Date.now() : COMMAND_TIMEOUT;
+    return decodeCommandReply(await requireReply(ctx ? countCall(ctx, call) : call(), timeoutMs));
   };
-  const reply = await send(SCHEMA);
-  const ownerSchema = reply.ok && "speaks" in reply.value ? reply.value.speaks : SCHEMA;
-  return ownerSchema < SCHEMA && ownerSchema >= SCHEMA_MIN ? send(ownerSchema) : reply;
+  const fail = (error: unknown): never => throwNoReply(OWNER, error);
+  let command = buildCommand(false);
+  // Even the first attempt is guarded. Otherwise an older owner could execute it without a record, and be replaced
+  // by a deployment before the retry arrives.
+  const isGuarded = needsDeduplication(command.action);
+  const attempt = (isRepeat: boolean): Promise<Decoded<CommandReply>> => {
+    if (isRepeat) command = buildCommand(true);
+    return send(isGuarded ? encodeGuardedCommand(command) : encodeCommand(command));
+  };
+  const waitsFor = waitsUntil === undefined ? undefined : owner;
+  const reply = await callWithRetries(attempt, { until, waitsFor, signal }).catch(fail);
+  if (!reply.ok || !("speaks" in reply.value)) return reply;
+  // A newer owner may have executed an earlier attempt, just before a rollback.
+  if (isGuarded && command.call?.isRepeat) throw new NoReply(`${OWNER} did not confirm the call`);
+  const { speaks } = reply.value;
+  const isOlder = speaks >= SCHEMA_MIN && (speaks < SCHEMA || (isGuarded && speaks === SCHEMA));
+  return isOlder ? send(encodeCommand(command, speaks)).catch(fail) : reply;
 }
 
 /**
  * Calls a Durable Object with the timeout COMMAND_TIMEOUT. Throws `Unavailable` if the call fails or times out.
  */
 export async function callWithTimeout<T>(target: string, call: () => Promise<T>): Promise<T> {
-  let reply: T | undefined;
   try {
-    reply = await withTimeout(call(), COMMAND_TIMEOUT);
+    return await requireReply(call(), COMMAND_TIMEOUT);
   } catch (error) {
-    throwIfPluginMissing(error);
-    console.warn(JSON.stringify({ event: "call-failed", error: String(error) }));
+    return throwNoReply(target, error);
   }
-  if (reply !== undefined) return reply;
-  throw new NoReply(`${target} could not be reached within ${formatDuration(COMMAND_TIMEOUT)}`);
+}
+
+async function requireReply<T>(call: Promise<T>, timeoutMs: number): Promise<T> {
+  // The reply is boxed, because a method may return `undefined`.
+  const reply = await withTimeout(Promise.all([call]), timeoutMs);
+  if (reply === undefined) throw new CallTimeout();
+  return reply[0];
+}
+
+function throwNoReply(target: string, cause: unknown): never {
+  throwIfPluginMissing(cause);
+  if (cause instanceof CallTimeout)
+    throw new NoReply(`${target} could not be reached within ${formatDuration(COMMAND_TIMEOUT)}`);
+  const [error, at] = [String(cause), Date.now()];
+  if (error !== lastLogged.error || at - lastLogged.at >= LOG_INTERVAL_MS) {
+    lastLogged = { error, at };
+    writeLog("warn", () => ({ event: "call-failed", error }));
+  }
+  throw new NoReply(
+    `${target} ${classifyFailure(cause) === "overloaded" ? "is overloaded" : "could not be reached"}`,
+  );
 }
 
 /**

@@ -12,10 +12,10 @@ import type { Rule } from "../../shared/rules/rule.ts";
 import { type EpochMs, epochMs } from "../../shared/time.ts";
 import { writeLog } from "../engine/log.ts";
 import type { WaitUntilContext } from "../engine/owners/wait-until.ts";
-import { type AcquireOptions, acquireSlot, newTicket } from "./acquire.ts";
+import { type AcquireOptions, acquireSlot } from "./acquire.ts";
 import { type Call, findKey, resolveCall, type Scope, sendToOwner } from "./call.ts";
 import { listCandidates, pickInUse, rankUse } from "./candidates.ts";
-import { forbidRepeat, sendCommand } from "./command.ts";
+import { createId, forbidRepeat, sendCommand } from "./command.ts";
 import { BadRequest, Unavailable } from "./errors.ts";
 import type { AcquireRequest } from "./limit-request.ts";
 import { parseKeyHash } from "./named-key.ts";
@@ -146,7 +146,7 @@ export async function reserve(scope: Scope, call: Call, options: QueueOptions): 
   const { rule } = request;
   // A concurrency limit stores `hold_max` as its window.
   const defaultHoldMs = rule.atOnce === true ? Math.min(rule.window, HOLD_MS_MAX) : undefined;
-  const { waitMs, holdMs = defaultHoldMs, ticket = newTicket() } = options;
+  const { waitMs, holdMs = defaultHoldMs, ticket = createId() } = options;
   const { keepsQueuePosition } = scope.caller.frontEnd;
   const { background, connection } = scope.keys;
   // Code that calls the limiter's method is still there after its own client has disconnected.

@@ -19,8 +19,8 @@ import type { Decision, Quota } from "../../shared/isolate/decision.ts";
 import type { Reservation } from "../../shared/isolate/reservation.ts";
 import { COMMAND_TIMEOUT } from "../../shared/protocol/commands.ts";
 import { after, type DurationMs, durationMs, type EpochMs, epochMs } from "../../shared/time.ts";
-import { type AcquireOptions, acquireSlot, newTicket } from "../api/acquire.ts";
-import { sendCommand } from "../api/command.ts";
+import { type AcquireOptions, acquireSlot } from "../api/acquire.ts";
+import { createId, sendCommand } from "../api/command.ts";
 import { parseKeyHash } from "../api/named-key.ts";
 import type { WaitUntilContext } from "../engine/owners/wait-until.ts";
 
@@ -116,7 +116,7 @@ export class WaitQueue {
       calendar: overLimitPart.anchored,
       change: base.latestChange,
     };
-    const ticket = newTicket();
+    const ticket = createId();
     const acquireOptions: AcquireOptions = {
       ticket,
       cost,
@@ -130,12 +130,9 @@ export class WaitQueue {
     };
     const settleTicket = (charged: number): Promise<unknown> => {
       const action = { kind: "settle", ticket, cost: charged, sentAt: epochMs(Date.now()) } as const;
-      const send = () => sendCommand(this.#env, rule, key, action, ctx);
-      // Retry once, because a crashed owner restarts immediately. A slot that is never settled is charged
-      // when it expires.
-      return send()
-        .catch(send)
-        .catch(() => {});
+      // A slot that is never settled is charged when it expires. There is time for a retry after a timeout.
+      const waitsUntil = after(action.sentAt, durationMs(2 * COMMAND_TIMEOUT));
+      return sendCommand(this.#env, rule, key, action, ctx, { waitsUntil }).catch(() => {});
     };
     const acquiring = acquireSlot(this.#env, rule, key, acquireOptions).catch(() => undefined);
     const reply = await waitUnlessOutdated(waitUnlessAborted(acquiring, signal), isOutdated, listen);

@@ -65,6 +65,7 @@ describe("the row of an account", () => {
     account.banStamp = { by: "code", who: "Anna", at: NOW, hashId: "0123456789abcdef", owners: 2 };
     account.topUp = { amount: 11, at: NOW };
     account.setCount = { amount: 12, at: NOW };
+    account.executed = [["0123456789abcdef", NOW, true]];
     account.idempotency = [["0123456789abcdef", "top-up", 11, later(13)]];
     account.credits = {
       ...openCredits(account, account.banStamp, NOW),
