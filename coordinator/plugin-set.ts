@@ -1,5 +1,8 @@
 /** The plug-ins of one Durable Object class. It also logs missing and failing plug-ins, each once per isolate. */
+
+import { describeFault } from "../shared/fault.ts";
 import { formatMissingPluginError } from "../shared/protocol/missing-plugin.ts";
+import { escapeUnsafe } from "../shared/quote.ts";
 import type { ObjectPlugin } from "./object-plugin.ts";
 import type { ObjectPluginDefinition, ObjectPluginName } from "./plugin.ts";
 
@@ -46,14 +49,14 @@ export class ObjectPluginSet {
       try {
         hook(plugin);
       } catch (error) {
-        this.#logOnce("plugin-failed", plugin.name, String(error));
+        this.#logOnce("plugin-failed", plugin.name, describeFault(error));
       }
   }
 
   /** Logs that a call or stored data needs a plug-in that this class lacks. Returns the logged message. */
   reportMissing(name: ObjectPluginName): string {
     const message = formatMissingPluginError(name);
-    this.#logOnce("missing-plugin", name, message);
+    this.#logOnce("missing-plugin", name, { error: message });
     return message;
   }
 
@@ -62,10 +65,10 @@ export class ObjectPluginSet {
     throw new Error(this.reportMissing(name));
   }
 
-  #logOnce(event: string, plugin: ObjectPluginName, error: string): void {
+  #logOnce(event: string, plugin: ObjectPluginName, details: { readonly error: string }): void {
     const id = `${event} ${plugin}`;
     if (this.#logged.has(id)) return;
     this.#logged.add(id);
-    console.error(JSON.stringify({ event, plugin, error }));
+    console.error(escapeUnsafe(JSON.stringify({ event, plugin, ...details })));
   }
 }

@@ -3,6 +3,7 @@
  * addresses and readable keys are never logged.
  */
 import { Budget } from "./budget.ts";
+import type { FaultDetails } from "./fault.ts";
 import type { FailureCause } from "./isolate/outage.ts";
 import type { AccountEventName } from "./owner/announcements.ts";
 import type { KeyHash } from "./protocol/policy.ts";
@@ -110,15 +111,14 @@ export interface UsageEvent {
 }
 
 /** A plug-in threw or rejected. The request was decided as usual. */
-export interface PluginFaultEvent {
+export interface PluginFaultEvent extends FaultDetails {
   readonly event: "plugin-failed";
   /** The plug-in's name. */
   readonly plugin: string;
-  readonly error: string;
 }
 
 /** A fault in the limiter itself: a request failed open, or a hub could not decode an isolate's report. */
-export interface FaultEvent {
+export interface FaultEvent extends Partial<FaultDetails> {
   readonly event: "limiter-fault" | "report-refused";
   readonly error: string;
 }

@@ -5,6 +5,7 @@
  */
 
 import { sleep } from "../../platform/timer.ts";
+import { describeFault } from "../../shared/fault.ts";
 import type { HostAndPath } from "../../shared/request/url.ts";
 import { parseRules, type Rule } from "../../shared/rules/rule.ts";
 import type { DurationMs } from "../../shared/time.ts";
@@ -79,7 +80,7 @@ export class TokenGuessThrottle {
       );
       if (decision?.admitted === false) await this.#delay();
     } catch (error) {
-      writeLog("error", () => ({ event: "limiter-fault", error: String(error) }));
+      writeLog("error", () => ({ event: "limiter-fault", ...describeFault(error) }));
     }
   }
 

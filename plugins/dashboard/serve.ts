@@ -5,6 +5,7 @@
  */
 
 import type { Env } from "../../platform/env.ts";
+import { describeFault } from "../../shared/fault.ts";
 import type { HostAndPath } from "../../shared/request/url.ts";
 import { isSecretBinding } from "../../shared/rules/variable-kinds.ts";
 import type { ResolvedConfig } from "../../worker/engine/config.ts";
@@ -82,7 +83,7 @@ async function fetchAsset(
     if (asset.status === 200 || asset.status === 304) return asset;
     await asset.body?.cancel();
   } catch (error) {
-    console.error(JSON.stringify({ event: "page-fault", error: String(error) }));
+    console.error(JSON.stringify({ event: "page-fault", ...describeFault(error) }));
   }
   return undefined;
 }

@@ -168,7 +168,14 @@ it("a built-in plug-in whose hooks throw does not let requests pass", async () =
     attach: () => ({ onDecision: fail, onOwnerReply: fail, usage: recorder }),
   };
   expect(await createCoreClient([broken], { usage: true }).sendMany(5)).toEqual(LIMITED);
-  expect(listErrors("plugin-failed")).toMatchObject([{ plugin: "usage", error: "Error: a bug" }]);
+  expect(listErrors("plugin-failed")).toMatchObject([
+    {
+      plugin: "usage",
+      error: "Error: a bug",
+      stack: expect.stringContaining("plugins.test.ts"),
+      version: expect.any(String),
+    },
+  ]);
 });
 
 describe("a missing plug-in", () => {

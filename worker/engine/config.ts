@@ -9,6 +9,7 @@ import {
   omitVariables,
 } from "../../platform/env.ts";
 import { getTestHooks } from "../../platform/test-hooks.ts";
+import { describeFault } from "../../shared/fault.ts";
 import { HEADER_STYLES, type HeaderStyle } from "../../shared/headers.ts";
 import type { TableSize } from "../../shared/isolate/client-table.ts";
 import { describeShortSecret, describeWeakTokens, NO_KEY_SECRET } from "../../shared/keys/weak-secrets.ts";
@@ -287,7 +288,7 @@ export class ConfigLoader {
   ): ResolvedConfig | Promise<ResolvedConfig> {
     this.#scheduleReload();
     const reloaded = this.#build(env, true).catch((error: unknown) => {
-      writeLog("error", () => ({ event: "limiter-fault", error: String(error) }));
+      writeLog("error", () => ({ event: "limiter-fault", ...describeFault(error) }));
       return current;
     });
     if (ctx === undefined && !current.ok) return reloaded;

@@ -2,6 +2,8 @@
  * Delivers a limiter's events to its plug-ins. A plug-in's error never reaches the limiter, where it would
  * let the request pass without a limit.
  */
+
+import { describeFault } from "../../shared/fault.ts";
 import type { ClientStore } from "../../shared/isolate/clients.ts";
 import type { Decision } from "../../shared/isolate/decision.ts";
 import type { Meter } from "../../shared/isolate/request-decider.ts";
@@ -156,7 +158,7 @@ export class PluginRunner {
   #logFault(plugin: string, error: unknown): void {
     if (this.#failed.has(plugin)) return;
     this.#failed.add(plugin);
-    writeLog("error", () => ({ event: "plugin-failed", plugin, error: String(error) }));
+    writeLog("error", () => ({ event: "plugin-failed", plugin, ...describeFault(error) }));
   }
 }
 

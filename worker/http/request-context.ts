@@ -20,6 +20,7 @@
  */
 
 import { type Env, isEnabled } from "../../platform/env.ts";
+import { describeFault } from "../../shared/fault.ts";
 import type { Decision } from "../../shared/isolate/decision.ts";
 import type { HostAndPath } from "../../shared/request/url.ts";
 import { getCapacity } from "../../shared/rules/capacity.ts";
@@ -172,7 +173,7 @@ export class RequestContext implements SettlingRequest {
    */
   reportFault(error: unknown): undefined {
     if (this.config.ok) this.config.limiter.recordFault();
-    writeLog("error", () => ({ event: "limiter-fault", error: String(error) }));
+    writeLog("error", () => ({ event: "limiter-fault", ...describeFault(error) }));
   }
 
   /**

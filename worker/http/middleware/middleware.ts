@@ -8,6 +8,7 @@
  */
 
 import { type Env, omitVariables } from "../../../platform/env.ts";
+import { describeFault } from "../../../shared/fault.ts";
 import type { Decision } from "../../../shared/isolate/decision.ts";
 import { quote } from "../../../shared/quote.ts";
 import { isSharedCacheable } from "../../../shared/shared-cache.ts";
@@ -133,12 +134,12 @@ export class Middleware<AppEnv, Context> {
     try {
       config = this.#parts.getLoader(bindings).for(bindings, ctx);
     } catch (error) {
-      return this.#failOpen(String(error));
+      return this.#failOpen(error);
     }
     if (config instanceof Promise)
       return config.then(
         () => this.enter(request, appEnv, ctx, context),
-        (error) => this.#failOpen(String(error)),
+        (error) => this.#failOpen(error),
       );
     const env = omitVariables(bindings, config.unusable);
     const background = new Background(config.getBackgroundContext(ctx), getContextKind(ctx), request);
@@ -238,8 +239,8 @@ export class Middleware<AppEnv, Context> {
       : addDenialHeaders(custom, response);
   }
 
-  #failOpen(error: string): undefined {
-    if (!this.#hasLoggedFault) writeLog("error", () => ({ event: "limiter-fault", error }));
+  #failOpen(error: unknown): undefined {
+    if (!this.#hasLoggedFault) writeLog("error", () => ({ event: "limiter-fault", ...describeFault(error) }));
     this.#hasLoggedFault = true;
   }
 }
