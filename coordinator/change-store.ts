@@ -31,7 +31,8 @@ export class ChangeStore {
         (stored) => stored.id === id && stored.ruleVersion === ruleVersion && stored.keptUntil === keptUntil,
       );
     if (merged.length === this.#changes.length && merged.every(isKnown)) return this.#changes;
-    this.#kv.put(ROW, merged);
+    if (merged.length === 0) this.#kv.delete(ROW);
+    else this.#kv.put(ROW, merged);
     this.#changes = merged;
     return merged;
   }

@@ -27,6 +27,7 @@ import { LEASE_SCHEMA } from "../shared/protocol/schema.ts";
 import { type EpochMs, epochMs } from "../shared/time.ts";
 import { BLOCKS_STORED_MAX, BlockStore } from "./block-store.ts";
 import { ChangeStore } from "./change-store.ts";
+import { hasDataRows } from "./kv.ts";
 import { HubLeaseClient } from "./lease-client.ts";
 import { ListStore } from "./list-store.ts";
 import { buildEmptyReceipt, hasPluginData } from "./missing-plugins.ts";
@@ -192,6 +193,7 @@ export class HubRole implements HubCoreMethods {
     const hasOrphanedData = this.#hasOrphanedData();
     if (hasOrphanedData) this.#plugins.reportMissing("metrics");
     if (hasData || hasOrphanedData) await this.#host.alarm.scheduleCleanup(now);
+    else if (!hasDataRows(this.#host.ctx.storage)) await this.#host.alarm.deleteWithStorage();
   }
 
   /** True if the hub holds data of the metrics plug-in, but lacks the plug-in. */

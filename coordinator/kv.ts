@@ -9,3 +9,10 @@ export interface Kv {
     readonly limit?: number;
   }): Iterable<readonly [name: string, value: T]>;
 }
+
+/** The row in which a hub or a collector stores its own name. */
+export const NAME_ROW = "name";
+
+/** True if the object has any row besides its name. */
+export const hasDataRows = ({ kv }: { readonly kv: Kv }): boolean =>
+  [...kv.list({ prefix: "", limit: 2 })].some(([name]) => name !== NAME_ROW);

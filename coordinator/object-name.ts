@@ -3,9 +3,8 @@
  * or is called by its id, may not be given its name.
  */
 import { REGIONS } from "../shared/places/region.ts";
+import { NAME_ROW } from "./kv.ts";
 import type { ObjectHost } from "./plugin.ts";
-
-const NAME_ROW = "name";
 
 type NamedHost = Pick<ObjectHost, "ctx" | "env">;
 

@@ -380,7 +380,7 @@ export class OwnerRole implements OwnerMethods {
     // The rows stay until then. A hub would take the announcement of a deleted account for an outdated one.
     const times = [announceAt ?? (await this.#deleteExpired()), this.#warnings.retryDue(epochMs(Date.now()))];
     const due = times.filter((time) => time !== undefined);
-    if (due.length === 0) await this.#ctx.storage.deleteAll();
+    if (due.length === 0) await this.#alarm.deleteWithStorage();
     else await this.#alarm.advanceTo(due.reduce(earlier));
   }
 

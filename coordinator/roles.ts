@@ -9,6 +9,7 @@
  * Each role is created on first use, so an owner does not pay for the others.
  */
 import type { Env } from "../platform/env.ts";
+import { SWEEP_INTERVAL } from "../shared/owner/accounts.ts";
 import { REGIONS } from "../shared/places/region.ts";
 import { epochMs } from "../shared/time.ts";
 import { Alarm } from "./alarm.ts";
@@ -39,12 +40,15 @@ export class ObjectRoles {
   }
 
   get owner(): OwnerRole {
+    this.#host.alarm.restore(SWEEP_INTERVAL);
     this.#owner ??= new OwnerRole(this.#host, this.plugins);
     return this.#owner;
   }
 
   /** Aborts an object that does not know its name. */
   get hub(): HubRole {
+    // Some rows of a hub never expire, so a short delay would add a scan each time that the hub wakes up.
+    this.#host.alarm.restore();
     if (!this.#isNamed) {
       // Without plug-ins, a hub writes nothing until it has a ban or a rule change to store.
       if (this.plugins.isEmpty) requireName(this.#host);
@@ -61,6 +65,7 @@ export class ObjectRoles {
 
   /** Returns a plug-in's role, or `undefined` if the object lacks the plug-in. */
   findRole(name: RolePluginName): PluginRole | undefined {
+    this.#host.alarm.restore(SWEEP_INTERVAL);
     this.#pluginRoles[name] ??= this.plugins.get(name)?.createRole?.(this.#host);
     return this.#pluginRoles[name];
   }
@@ -77,17 +82,25 @@ export class ObjectRoles {
 
   /** Handles a hub's alarm. Skips the name check, because an object woken by an alarm may not know its name. */
   handleHubAlarm(): Promise<void> {
-    this.#host.alarm.onFired();
+    return this.#host.alarm.run(() => this.#cleanUpHub());
+  }
+
+  #cleanUpHub(): Promise<void> {
+    // A hub without data deletes its name too.
+    this.#isNamed = false;
     return this.#loadHub().handleAlarm();
   }
 
   /** Handles the alarm of an object that may have any role. */
-  async handleAlarm(): Promise<void> {
+  handleAlarm(): Promise<void> {
+    return this.#host.alarm.run(() => this.#routeAlarm());
+  }
+
+  async #routeAlarm(): Promise<void> {
     const { ctx, alarm } = this.#host;
     // An object woken by an alarm may not know its name, and hubs before version 0.1.0 did not store it.
     const name = getObjectName(this.#host);
-    if (REGIONS.some((region) => region === name) || hasReports(ctx.storage)) return this.handleHubAlarm();
-    alarm.onFired();
+    if (REGIONS.some((region) => region === name) || hasReports(ctx.storage)) return this.#cleanUpHub();
     // The owner comes last, because it deletes the whole storage if it finds no account.
     for (const plugin of ROLE_PLUGINS) {
       const role = this.findRole(plugin);

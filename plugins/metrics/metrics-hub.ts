@@ -130,7 +130,7 @@ export class MetricsHub implements HubExtension {
 
   deleteExpired(now: EpochMs): boolean {
     const hasHistory = this.hubHistory.deleteExpired(now);
-    this.#store.storeNow(now);
+    if (this.#store.hasRows) this.#store.storeNow(now);
     const hasTombstones = this.#erasedClients.add([], now);
     return hasHistory || hasTombstones;
   }

@@ -107,6 +107,10 @@ export class ReportStore {
     if (!this.#isDirty || this.#budget.take(now)) this.#save(now);
   }
 
+  get hasRows(): boolean {
+    return this.#rowCount > 0 || this.#hasLegacyRows;
+  }
+
   /** Stores everything, regardless of the budget. */
   storeNow(now: EpochMs): void {
     this.#isDirty = true;

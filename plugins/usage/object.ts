@@ -2,6 +2,8 @@
  * The Durable Object half of the usage plug-in. Hubs relay usage from isolates to the two collectors of each
  * rule. Owners hold the usage of slow clients and of reservations, and deliver it themselves.
  */
+
+import { hasPluginData } from "../../coordinator/missing-plugins.ts";
 import { getObjectName, storeName } from "../../coordinator/object-name.ts";
 import type { ObjectPlugin } from "../../coordinator/object-plugin.ts";
 import { ROW_PREFIX } from "../../coordinator/owner-role.ts";
@@ -64,6 +66,11 @@ function createCollectorRole({ ctx, env, alarm }: ObjectHost): PluginRole {
     if (!alarm.isSet && ctx.storage.kv.get(GUARD_ROW) === undefined) writeRollbackGuard();
     return alarm.ensure(after(epochMs(Date.now()), USAGE_FLUSH_INTERVAL));
   };
+  /** Call this before any read. The first read creates the tables, and only the alarm removes them. */
+  const prepareRead = (): void => {
+    if (!hasPluginData(ctx.storage, "usage"))
+      ctx.waitUntil(alarm.advanceTo(after(epochMs(Date.now()), USAGE_FLUSH_INTERVAL)));
+  };
   return {
     async used(parts) {
       await prepareWrite();
@@ -71,8 +78,12 @@ function createCollectorRole({ ctx, env, alarm }: ObjectHost): PluginRole {
       if (backgroundWork !== undefined) ctx.waitUntil(backgroundWork);
       return reply;
     },
-    usageSince: (through) => collector.getMissingParts(through),
+    usageSince(through) {
+      prepareRead();
+      return collector.getMissingParts(through);
+    },
     async usage(query) {
+      prepareRead();
       const reply = await collector.read(query);
       return query.countsPending ? reply : reply.rows;
     },
@@ -87,7 +98,8 @@ function createCollectorRole({ ctx, env, alarm }: ObjectHost): PluginRole {
       return account === undefined ? null : takeSnapshot(name, account, log, epochMs(Date.now()));
     },
     async finalUsage(key, ends, proposed) {
-      if (proposed !== undefined) await prepareWrite();
+      if (proposed === undefined) prepareRead();
+      else await prepareWrite();
       return collector.getFinalUsage(key, ends, proposed);
     },
     deleteClient(keys) {
@@ -100,7 +112,7 @@ function createCollectorRole({ ctx, env, alarm }: ObjectHost): PluginRole {
       if (collector.compact()) {
         writeRollbackGuard();
         await alarm.scheduleCleanup(epochMs(Date.now()));
-      } else await ctx.storage.deleteAll();
+      } else await alarm.deleteWithStorage();
       return true;
     },
   };

@@ -60,6 +60,10 @@ export class MemoryStorage {
     this.#alarm = time;
   }
 
+  async deleteAlarm(): Promise<void> {
+    this.#alarm = null;
+  }
+
   async deleteAll(): Promise<void> {
     this.kv.rows.clear();
     this.#database = undefined;
