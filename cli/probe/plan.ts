@@ -1,5 +1,6 @@
 /** Chooses what the probe sends for a deployed rule, and refuses the rules that it cannot judge. */
 import { randomBytes } from "node:crypto";
+import { DEADLINE_FIRST_CONTACT } from "../../shared/isolate/latency.ts";
 import type { LiveRule } from "../../shared/protocol/dashboard-stream.ts";
 import { escapeUnsafe, quote } from "../../shared/quote.ts";
 import type { DeployedRules } from "../ids/deployed.ts";
@@ -24,8 +25,12 @@ export interface Plan {
   /** True if the rule has `block_for`. */
   readonly hasBans: boolean;
   readonly hasPlans: boolean;
+  /** How long a request waits for the first reply of an owner. It is null if the Worker does not report it. */
+  readonly deadlineMs: number | null;
   /** The start of all keys. */
   readonly prefix: string;
+  /** Sends one request. Its cost exceeds the local allowance, so that it waits for a new owner. */
+  readonly first: PlannedClient & { readonly cost: number };
   /** Stays within the rule's own limit, and sends one request at a time. */
   readonly steady: PlannedClient;
   /** Exceeds its limit with parallel requests. If that limit is not the rule's own, it is an override. */
@@ -58,18 +63,28 @@ export function createPlan(name: string, { rules, changes, details }: DeployedRu
     refuse("the rule has a temporary change. Wait until it ends, or choose another rule");
   const prefix = `onecount-probe-${randomBytes(8).toString("hex")}`;
   const burstLimit = Math.min(limit, BURST_LIMIT_MAX);
+  const { deadline = null } =
+    details.limiters.flatMap(({ rules }) => rules).find((rule) => rule.name === name) ?? {};
   return {
     rule: { ...rule, onFailure },
     hasBans: details.limiters.some(({ rules }) => rules.some((rule) => rule.name === name && rule.hasBans)),
     hasPlans: variants.length > 1,
+    deadlineMs: deadline === "auto" ? DEADLINE_FIRST_CONTACT : deadline,
     prefix,
+    first: {
+      key: `${prefix}-first`,
+      requests: 1,
+      limit,
+      cost: Math.min(limit, rule.threshold + (rule.grace ?? 0)),
+    },
     steady: { key: `${prefix}-steady`, requests: Math.min(limit, STEADY_REQUESTS_MAX), limit },
     burst: { key: `${prefix}-burst`, requests: burstLimit + REQUESTS_OVER_LIMIT, limit: burstLimit },
     banned: { key: `${prefix}-banned`, requests: BANNED_REQUESTS, limit },
   };
 }
 
-export const listClients = ({ steady, burst, banned }: Plan): readonly PlannedClient[] => [
+export const listClients = ({ first, steady, burst, banned }: Plan): readonly PlannedClient[] => [
+  first,
   steady,
   burst,
   banned,

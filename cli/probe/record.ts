@@ -18,8 +18,13 @@ export async function recordCall(
   return { isolate, sentAt, receivedAt: clock(), ...observation };
 }
 
-export async function callLimit(api: RateLimiterClient, rule: string, key: string): Promise<Observation> {
-  const result = await api.limit({ rule, key });
+export async function callLimit(
+  api: RateLimiterClient,
+  rule: string,
+  key: string,
+  cost?: number,
+): Promise<Observation> {
+  const result = await api.limit({ rule, key, ...(cost !== undefined && { cost }) });
   if (result.kind === "failed") return { outcome: "unknown", error: result.message };
   const { source, retryAfter } = result;
   if (result.success) return { outcome: "allowed", source };

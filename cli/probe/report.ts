@@ -29,6 +29,12 @@ export interface Report {
     readonly baselineMs: Spread | null;
     readonly addedMs: Spread | null;
   };
+  /** The request that created an owner. If `isFallback` is true, the owner had not replied after `addedMs`. */
+  readonly firstContact: {
+    readonly addedMs: number | null;
+    readonly isFallback: boolean;
+    readonly deadlineMs: number | null;
+  };
   readonly overshoot: number | null;
   /** The number of requests for each kind of failure. */
   readonly failures: Readonly<Record<string, number>>;
@@ -49,9 +55,21 @@ function summarize(values: readonly number[]): Spread | null {
   return median === undefined || max === undefined ? null : { median, max };
 }
 
+const summarizeBaseline = (samples: readonly Sample[]): Spread | null =>
+  summarize(samples.flatMap(({ baselineMs }) => baselineMs ?? []));
+
+function measureFirstContact({ deadlineMs }: Plan, { first, steady }: Recording): Report["firstContact"] {
+  const baseline = summarizeBaseline(steady.filter(({ url }) => url === 0));
+  if (first?.source === undefined || first.source === "local" || baseline === null)
+    return { addedMs: null, isFallback: false, deadlineMs };
+  return {
+    addedMs: first.receivedAt - first.sentAt - baseline.median,
+    isFallback: isFallback(first),
+    deadlineMs,
+  };
+}
+
 function measureLatency(samples: readonly Sample[]): Report["latency"] {
-  const summarizeBaseline = (samples: readonly Sample[]): Spread | null =>
-    summarize(samples.flatMap(({ baselineMs }) => baselineMs ?? []));
   const decided = samples.filter(({ call }) => call.source !== undefined);
   const added = decided.flatMap(({ url, call }) => {
     const baseline = summarizeBaseline(samples.filter((other) => other.url === url));
@@ -72,7 +90,8 @@ function countFailures(calls: readonly Call[]): Report["failures"] {
 
 export function createReport(plan: Plan, urls: number, recording: Recording): Report {
   const { findings, overshoot = null, violated } = judge(plan, recording);
-  const calls = [...recording.steady.map(({ call }) => call), ...recording.burst, ...recording.banned];
+  const judged = [...recording.steady.map(({ call }) => call), ...recording.burst, ...recording.banned];
+  const calls = judged.concat(recording.first ?? []);
   const planned = countRequests(plan);
   const notes = [
     needsOverride(plan) &&
@@ -85,12 +104,13 @@ export function createReport(plan: Plan, urls: number, recording: Recording): Re
     "The requests were calls of the HTTP API, so your middleware and the rule's match and key were not tested.",
   ];
   return {
-    ok: violated.length === 0 && calls.some(({ source }) => source !== undefined),
+    ok: violated.length === 0 && judged.some(({ source }) => source !== undefined),
     versions: { cli: readVersion(), node: process.versions.node },
     rule: plan.rule,
     urls,
     requests: { planned, sent: calls.length },
     latency: measureLatency(recording.steady),
+    firstContact: measureFirstContact(plan, recording),
     overshoot,
     failures: countFailures(calls),
     checks: findings,
@@ -103,6 +123,12 @@ const formatSpread = (spread: Spread | null): string =>
   spread === null
     ? "not measured"
     : `median ${formatMs(spread.median)} ms, maximum ${formatMs(spread.max)} ms`;
+
+function formatFirstContact({ addedMs, isFallback, deadlineMs }: Report["firstContact"]): string {
+  const time =
+    addedMs === null ? "not measured" : `${isFallback ? "no reply after " : ""}${formatMs(addedMs)} ms`;
+  return `${time} (deadline ${deadlineMs === null ? "unknown" : `${formatNumber(deadlineMs)} ms`})`;
+}
 
 function formatRule(rule: Report["rule"]): string {
   const { name, limit, windowMs, calendar, algorithm, threshold, grace = 0, lease, onFailure } = rule;
@@ -127,6 +153,7 @@ export function formatReport(report: Report): readonly string[] {
     ["Rule", formatRule(rule)],
     ["Requests", `${requests.sent} to ${formatCount(urls, "URL")}`],
     ["Baseline", `${formatSpread(latency.baselineMs)} (GET /healthz)`],
+    ["First contact", formatFirstContact(report.firstContact)],
     ["Added latency", formatSpread(latency.addedMs)],
     [
       "Waited for owner",

@@ -32,6 +32,8 @@ export interface Sample {
 
 /** What the probe saw. It contains no URL, and no text from a server. */
 export interface Recording {
+  /** The first contact with an owner, through the first URL. Undefined if the probe stopped before it. */
+  readonly first: Call | undefined;
   readonly steady: readonly Sample[];
   /** Empty if the override failed. */
   readonly burst: readonly Call[];
@@ -98,6 +100,8 @@ export class Probe {
       (await this.#getApi(0).override(rule.name, nameCounter(client), client.limit, ENTRY_SECONDS)).kind ===
         "done";
     await this.#pause(ANNOUNCEMENT_MS);
+    const { key, cost } = this.#plan.first;
+    const first = this.#mayContinue() ? await this.#limit(key, 0, cost) : undefined;
     const steady = await this.#sendSteady();
     const banned = ban.isConfirmed ? await this.#sendAll(bannedClient, 1) : [];
     const isFixed = rule.algorithm === "fixed-window";
@@ -106,7 +110,7 @@ export class Probe {
     const isOneWindow =
       !isFixed || (firstWindow !== undefined && firstWindow === (await this.#fetchWindow()));
     const recordedUsage = rule.usage ? await this.#awaitUsage(burst.filter(isAllowed).length) : undefined;
-    return { steady, burst, isOneWindow, ban, banned, recordedUsage };
+    return { first, steady, burst, isOneWindow, ban, banned, recordedUsage };
   }
 
   /** Erases the counters, the ban, the override and the usage records. Returns the keys for which that failed. */
@@ -159,10 +163,10 @@ export class Probe {
   }
 
   /** A response does not identify its isolate, so each request is assumed to reach a new one. */
-  #limit(key: string, index: number): Promise<Call> {
+  #limit(key: string, index: number, cost?: number): Promise<Call> {
     const isolate = `url${(index % this.#urls.length) + 1}#${index + 1}`;
     return recordCall(this.#now, isolate, async () => {
-      const seen = await callLimit(this.#getApi(index), this.#plan.rule.name, key);
+      const seen = await callLimit(this.#getApi(index), this.#plan.rule.name, key, cost);
       return seen.error === undefined ? seen : { ...seen, error: classifyFailure(seen.error) };
     });
   }

@@ -16,6 +16,8 @@ export interface CounterIdentity {
   /** The field `limits.by`. */
   readonly plansBy?: string | undefined;
   readonly hasBans: boolean;
+  /** Version 0.3.0 does not report it. */
+  readonly deadline?: Rule["deadline"];
   readonly hasUsage: boolean;
   readonly isCandidate: boolean;
   /** True for a token bucket that is counted as a sliding window, because it has a limit of 0 and no stable id. */
@@ -75,6 +77,7 @@ export function identifyCounters(raw: unknown, rules: readonly Rule[]): readonly
       plans: Object.fromEntries(collectPlanVersions(variants)),
       plansBy: rule.plan?.by,
       hasBans: rule.blockFor !== undefined,
+      deadline: rule.deadline,
       hasUsage: rule.usage === true,
       isCandidate: rule.isCandidate === true,
       isEmptyBucket: isMiscounted(rule, index),

@@ -38,13 +38,17 @@ const probe = (name: string): ReturnType<typeof runProbe> =>
 
 it("finds no violation, and leaves no ban, override or usage behind", { timeout: 600_000 }, async () => {
   const { code, stdout, stderr } = await probe("quota");
-  expect(stderr).toMatch(/^The probe sends 190 requests under the rule "quota"/);
+  expect(stderr).toMatch(/^The probe sends 191 requests under the rule "quota"/);
   const report: Report = JSON.parse(stdout);
   expect(report).toMatchObject({ ok: true, urls: 2, rule: { limit: 100_000 }, histories: [] });
   expect(stdout).not.toMatch(/127\.0\.0\.1|localhost/);
   // An overloaded machine causes timeouts. The command must then report them, and may check less.
   if (Object.keys(report.failures).length === 0 && report.requests.sent === report.requests.planned) {
     expect(report).toMatchObject({ overshoot: 0, latency: { requests: 40 } });
+    expect(report.firstContact).toMatchObject({
+      addedMs: expect.any(Number),
+      deadlineMs: expect.any(Number),
+    });
     expect(report.latency.waited).toBeGreaterThan(0);
     expect(report.checks.filter(({ result }) => result === "passed").map(({ check }) => check)).toEqual(
       expect.arrayContaining(["overshoot", "false-rejection", "retry-too-late", "ban"]),

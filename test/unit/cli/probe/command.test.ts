@@ -35,6 +35,7 @@ interface Stub {
   readonly endsWindow?: boolean;
   /** The status and the message of the routes that fail. */
   readonly errors?: Readonly<Record<string, readonly [number, string]>>;
+  readonly how?: string;
   readonly onLimit?: () => void;
 }
 
@@ -50,7 +51,7 @@ function serveApi(stub: Stub): Promise<string> {
       admitted,
       reason,
       rule: "api",
-      how: "owner",
+      how: stub.how ?? "owner",
       limit: 8,
       retryAfterSeconds: stub.retryAfter ?? 60,
     },
@@ -116,8 +117,22 @@ it("makes no more calls than it announces, and erases each key at the end", asyn
   expect(calls.length).toBeLessThanOrEqual(Number(requests) + Number(others));
   expect(stderr).toContain("It writes counters, an override, usage records and a ban");
   expect(stdout).toContain("The burst ran under an override of 100. The limit of 100,000 was not reached.");
-  expect(calls.slice(-3).map(({ path }) => path)).toEqual(Array(3).fill("/v1/forget"));
+  expect(calls.slice(-4).map(({ path }) => path)).toEqual(Array(4).fill("/v1/forget"));
   expect(new Set(listKeys("/v1/forget"))).toEqual(new Set(listKeys("/v1/limit")));
+});
+
+it.each([
+  ["auto", "owner", /First contact +650(\.0)? ms \(deadline 2,000 ms\)/],
+  [600, "degraded", /First contact +no reply after 650(\.0)? ms \(deadline 600 ms\)/],
+  [undefined, "local", /First contact +not measured \(deadline unknown\)/],
+])("reports the first contact separately, beside the deadline %s", async (deadline, how, line) => {
+  const { stdout } = await probe({
+    how,
+    list: { details: { limiters: [{ rules: [{ name: "api", deadline }] }] } },
+    onLimit: () => void (listKeys("/v1/limit").length === 1 && timers.setTimeout(650)),
+  });
+  expect(stdout).toMatch(line);
+  expect(stdout).not.toMatch(/Added latency.*650/);
 });
 
 const BANS = { details: { limiters: [{ rules: [{ name: "api", hasBans: true }] }] } };
@@ -172,7 +187,7 @@ it("prints the history of a violation", async () => {
 it.each([[[]], [["--json"]]])("fails without decisions, and prints no host name with %j", async (args) => {
   const { code, stdout } = await probe({ errors: { "/v1/limit": [502, "secret.example is down"] } }, ...args);
   expect(code).toBe(1);
-  expect(stdout).toMatch(/status 502"?: 66/);
+  expect(stdout).toMatch(/status 502"?: 67/);
   expect(stdout).not.toMatch(new RegExp(`secret|127\\.0|${TOKEN}`));
 });
 
@@ -181,14 +196,14 @@ it("stops and erases its keys after Ctrl-C", async () => {
   const onLimit = (): void =>
     process.listeners("SIGINT").find((listener) => !others.includes(listener))?.("SIGINT");
   expect(await probe({ onLimit })).toMatchObject({ code: 1, stdout: "" });
-  expect([listKeys("/v1/limit").length, listKeys("/v1/forget").length]).toEqual([1, 3]);
+  expect([listKeys("/v1/limit").length, listKeys("/v1/forget").length]).toEqual([1, 4]);
 });
 
 it("names the keys that it could not erase", async () => {
   const { code, stderr } = await probe({ errors: { "/v1/forget": [503, ""] } });
   expect(code).toBe(1);
   expect(stderr).toMatch(
-    /could not erase (onecount-probe-\w{16}-\w+[,.] ){3}Pass each key to POST \/v1\/forget/,
+    /could not erase (onecount-probe-\w{16}-\w+[,.] ){4}Pass each key to POST \/v1\/forget/,
   );
 });
 
