@@ -14,7 +14,6 @@ import { editConfig } from "./edit-config.ts";
 import { type FileChange, readTextIfExists } from "./files.ts";
 import { MINIFY_SETTINGS } from "./minify.ts";
 import { LEAN_ENTRY, renderEntry } from "./new-entry.ts";
-import { chooseCompatibilityDate } from "./new-project.ts";
 import { refuse } from "./refusal.ts";
 
 export const PROXY_FOLDER = "limiter";
@@ -113,7 +112,7 @@ function planCompanion(
   const config = {
     name: getCompanionName(site, name),
     main: "index.js",
-    compatibility_date: chooseCompatibilityDate(features),
+    compatibility_date: features.compatibilityDate,
     ...MINIFY_SETTINGS,
     ...(account_id !== undefined && { account_id }),
     ...(top && configure(top)),

@@ -3,7 +3,7 @@ import { isTable } from "../../shared/rules/rule-schema.ts";
 import { isHiddenByFallback } from "../check/assets.ts";
 import { findBindingProblems } from "../check/bindings.ts";
 import { type Config, readScopes, type Scope } from "../check/worker-config.ts";
-import type { WranglerFeatures } from "../terminal/wrangler-version.ts";
+import { LATEST_FEATURES, type WranglerFeatures } from "../terminal/wrangler-version.ts";
 import type { RuleTable } from "../traffic/replay/rule-table.ts";
 import type { ConfigChange } from "./config-change.ts";
 import { findMissingRules, isEditable, toRulesByName } from "./rule-forms.ts";
@@ -23,12 +23,7 @@ export interface ProjectContext {
 }
 
 export function planConfigChanges(config: Config, context: ProjectContext = {}): readonly ConfigChange[] {
-  const {
-    hasRules = false,
-    features = { exportsField: true, ctxExports: true },
-    rules = [],
-    getObjectsWorker,
-  } = context;
+  const { hasRules = false, features = LATEST_FEATURES, rules = [], getObjectsWorker } = context;
   const scopes = readScopes(config);
   return removeDuplicates([
     ...(getObjectsWorker === undefined ? planClassDeclarations(config, features) : []),

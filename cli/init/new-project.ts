@@ -26,15 +26,6 @@ export function hasAstroEntry(folder: string): boolean {
   return range !== undefined && !(Number(/\d+/.exec(String(range))?.[0]) < ASTRO.since);
 }
 
-/** Recent enough for a Worker to find its own Durable Objects without a binding. */
-const RECENT_DATE = "2026-01-01";
-/** A date that the runtime of the oldest supported Wrangler knows. */
-const OLD_DATE = "2025-08-01";
-
-/** An older runtime cannot honor a newer date. */
-export const chooseCompatibilityDate = ({ ctxExports }: WranglerFeatures): string =>
-  ctxExports ? RECENT_DATE : OLD_DATE;
-
 export interface NewProject {
   /** The path of the configuration file. `config` is its content before the limiter is added. */
   readonly file: string;
@@ -71,7 +62,7 @@ export function scaffoldProject(use: PackageUse, features: WranglerFeatures): Ne
       $schema: "node_modules/wrangler/config-schema.json",
       name: toWorkerName(name),
       main: entry.main,
-      compatibility_date: chooseCompatibilityDate(features),
+      compatibility_date: features.compatibilityDate,
       // Astro builds with Vite, which ignores these settings.
       ...(!isAstro && MINIFY_SETTINGS),
     },

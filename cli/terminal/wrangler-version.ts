@@ -10,18 +10,39 @@ export const EXPORTS_WRANGLER = "4.107";
 /** From this version on, local tools are known to provide a Worker's own Durable Objects without a binding. */
 const CTX_EXPORTS_WRANGLER = "4.86";
 
+/** Versions of Wrangler, newest first, each with a recent compatibility date that its runtime supports. */
+const COMPATIBILITY_DATES = [
+  ["4.173", "2026-12-01"],
+  [EXPORTS_WRANGLER, "2026-07-01"],
+  [CTX_EXPORTS_WRANGLER, "2026-04-01"],
+] as const;
+/** A date that the runtime of the oldest supported Wrangler knows. */
+const OLDEST_DATE = "2025-08-01";
+
 /** What every tool of a project supports. */
 export interface WranglerFeatures {
   /** Declaring classes with `exports` instead of `migrations`. */
   readonly exportsField: boolean;
   /** Reaching the Worker's own classes without a binding. */
   readonly ctxExports: boolean;
+  /** The date for a new configuration. An older runtime cannot honor a newer date. */
+  readonly compatibilityDate: string;
 }
+
+export const LATEST_FEATURES: WranglerFeatures = {
+  exportsField: true,
+  ctxExports: true,
+  compatibilityDate: COMPATIBILITY_DATES[0][1],
+};
 
 export function detectWranglerFeatures(folder: string): WranglerFeatures {
   const copies = listWranglerCopies(folder);
   const allHave = (minimum: string): boolean => copies.every(({ version }) => isAtLeast(version, minimum));
-  return { exportsField: allHave(EXPORTS_WRANGLER), ctxExports: allHave(CTX_EXPORTS_WRANGLER) };
+  return {
+    exportsField: allHave(EXPORTS_WRANGLER),
+    ctxExports: allHave(CTX_EXPORTS_WRANGLER),
+    compatibilityDate: COMPATIBILITY_DATES.find(([version]) => allHave(version))?.[1] ?? OLDEST_DATE,
+  };
 }
 
 /** Compares the major and minor versions. */
