@@ -17,6 +17,7 @@ import { getEnvironmentNotes } from "./environments.ts";
 import { getDeployNotes, getFreePlanNotes, getWebhookNotes } from "./notes.ts";
 import { PluginImports } from "./plugins.ts";
 import type { Position } from "./positions.ts";
+import { findPreviewWarnings } from "./previews.ts";
 import { findProxyWarnings } from "./proxies.ts";
 import { checkRelatedWorkers } from "./related-workers.ts";
 import { findSignalWarnings } from "./request-signal.ts";
@@ -38,6 +39,7 @@ import {
 } from "./unlimited.ts";
 import { findRuleWarnings, type Warning } from "./warnings.ts";
 import type { Scope } from "./worker-config.ts";
+import { readScopes } from "./worker-config.ts";
 
 /**
  * The location of a finding. `file` is set only if it differs from the checked file, and `env` only inside an
@@ -250,6 +252,7 @@ export function checkSource(source: Source, options: CheckOptions = {}): CheckRe
         ...findUnrunnableWarnings(source, scopes?.checked ?? [], code),
         ...(scopes === undefined ? [] : findOldWranglerWarnings(options.wrangler)),
         ...related.warnings,
+        ...findPreviewWarnings(scopes?.checked ?? [], readScopes(source.config)),
         ...findProxyWarnings(scopes?.checked ?? []),
         ...findCustomDomainWarnings(code, scopes?.checked ?? []),
         ...findCacheWarnings(scopes?.checked ?? [], code),

@@ -36,7 +36,7 @@ const refersTo = (from: Source, to: Source, getName: (scope: Scope) => unknown):
   );
 
 const getOrigin = ({ origin }: Scope): unknown => origin;
-const getObjectsWorker = ({ objects }: Scope): unknown =>
+export const getObjectsWorker = ({ objects }: Scope): unknown =>
   objects.find(({ name }) => name === "KEY_OWNER")?.scriptName;
 
 const hasRules = ({ config }: Source): boolean =>
@@ -97,10 +97,10 @@ export function checkRelatedWorkers(source: Source, scopes: readonly Scope[]): R
             notes.push(
               `clients can bypass the limiter at the workers.dev URL of ${quote(workerName)}. Set workers_dev to false in ${file}`,
             );
-          // A Worker with a Durable Object class has no preview URLs.
+          // A Worker with a Durable Object class has no Version URLs.
           if (enablesPreviewUrls && declared.classes.size === 0)
             notes.push(
-              `clients can bypass the limiter at the preview URLs of ${quote(workerName)}. Set preview_urls to false in ${file}`,
+              `clients can bypass the limiter at the Version URLs of ${quote(workerName)}. Set preview_urls to false in ${file}`,
             );
         }
         if (workerName !== getObjectsWorker(scope)) continue;

@@ -79,7 +79,7 @@ export interface Scope {
   readonly routes: readonly string[];
   /** Whether it has a workers.dev URL. By default, only a Worker without routes has one. */
   readonly hasWorkersDev: boolean;
-  /** Whether `preview_urls` is true. Without that setting, preview URLs are turned off with the workers.dev URL. */
+  /** Whether `preview_urls` is true. Without that setting, Version URLs are turned off with the workers.dev URL. */
   readonly enablesPreviewUrls: boolean;
   /** The name under which it is deployed, and by which other Workers refer to it. */
   readonly workerName: string | undefined;

@@ -32,7 +32,7 @@ Arguments:
 Options:
   --path PATH         Limit a path, such as /login or "/api/*", to 100 requests a minute for each IP address
   -c, --config FILE   The Wrangler configuration to change (default: the one that Wrangler reads in this folder)
-  --separate-objects  Put the Durable Objects in their own Worker, so that yours keeps preview URLs and rollbacks
+  --separate-objects  Put the Durable Objects in their own Worker, so that yours keeps Version URLs and rollbacks
   --proxy             Leave your Worker unchanged, and create a rate-limiting Worker in front of it
   --client FIELD      The log field that identifies a client, as for \`onecount replay\`
   --fields LIST       The names of the logs' fields, as for \`onecount replay\`

@@ -6,6 +6,7 @@ import { findImplicitRule, isRuleTable } from "../../shared/rules/rule-table.ts"
 import { buildSnippets } from "../check/additions.ts";
 import { type CheckReport, checkSource } from "../check/check.ts";
 import { formatProblems, formatWarning, isGap } from "../check/format.ts";
+import { SHARED_OBJECTS } from "../check/previews.ts";
 import { findObjectsConfig, findProxyConfig } from "../check/related-workers.ts";
 import { readSource, type Source } from "../check/source.ts";
 import { type Config, readScopes, type Scope } from "../check/worker-config.ts";
@@ -97,6 +98,11 @@ export function planForConfig(file: string, options: InitOptions): InitPlan {
       `${file} already declares the class KeyOwner`,
       "Moving it to another Worker would reset all counters. If that is acceptable, first remove Onecount as\ndocs/operations/going-live.md#remove-onecount describes.",
     );
+  if ((options.separateObjects || scopes.some(usesOtherObjects)) && scopes.some(isPreviewWithoutObjects))
+    refuse(
+      `the previews of ${file} need Durable Objects of their own`,
+      "Cloudflare does not isolate the objects of a separate Worker, so a preview could turn off production's rules.\nWithout --separate-objects, each preview gets its own objects. To use a separate Worker, first bind the\npreviews as docs/operations/going-live.md#previews-with-a-separate-worker describes.",
+    );
   const entries = planEntries(source, options.separateObjects || scopes.every(usesOtherObjects));
   const plan = planForWorker(source, entries, code, options);
   return { ...plan, notes: [...plan.notes, ...getSiblingNotes(file)] };
@@ -119,6 +125,9 @@ export function planForNewProject(options: InitOptions): InitPlan {
 
 const usesOtherObjects = ({ objects }: Scope): boolean =>
   objects.some(({ name, scriptName }) => name === "KEY_OWNER" && scriptName !== undefined);
+
+const isPreviewWithoutObjects = (scope: Scope): boolean =>
+  scope.isPreview && !usesOtherObjects(scope) && !scope.declared.classes.has("KeyOwner");
 
 /** Wrangler's flag for a configuration, for commands that are run in `folder`. */
 const formatConfigFlag = (folder: string, file: string): string =>
@@ -179,7 +188,7 @@ function describeNewClass(scopes: readonly Scope[]): string | undefined {
     return undefined;
   return scopes.some(({ declared }) => declared.classes.size > 0)
     ? "This adds a Durable Object class. The deploy that adds it cannot be rolled back."
-    : "This adds the Worker's first Durable Object. Such a Worker has no preview URLs, and the deploy that adds it\ncannot be rolled back. To keep both, use --separate-objects instead.";
+    : "This adds the Worker's first Durable Object. Such a Worker has no Version URLs, and the deploy that adds it\ncannot be rolled back. To keep both, use --separate-objects instead. Previews (wrangler preview) keep working.";
 }
 
 /**
@@ -196,7 +205,7 @@ function planForProxy(
   if (options.separateObjects)
     refuse(
       `--separate-objects does not apply, because ${reason ?? "the limiter is to run in a proxy"}`,
-      "A proxy is a separate Worker that has the Durable Objects, so your Worker keeps its preview URLs and\nrollbacks. Run init again without the option.",
+      "A proxy is a separate Worker that has the Durable Objects, so your Worker keeps its Version URLs and\nrollbacks. Run init again without the option.",
     );
   const folder = dirname(site.file);
   const { source, changes } =
@@ -284,7 +293,10 @@ function planLimiter(
     rulesIn: code.files[0]?.source.file ?? code.ownRules ?? file,
     changes: after === before ? [] : [{ file, before, after }],
     notes: [
-      ...[...report.warnings.filter(isGap), ...unapplied].map((warning) => formatWarning(file, warning)),
+      ...[
+        ...report.warnings.filter((warning) => isGap(warning) || warning.kind === SHARED_OBJECTS),
+        ...unapplied,
+      ].map((warning) => formatWarning(file, warning)),
       ...(extendsList ? [LIST_FORM_NOTE] : []),
     ],
     demoPath: hasRules ? undefined : findDemoPath(scope?.vars.RULES),

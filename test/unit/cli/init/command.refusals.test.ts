@@ -70,6 +70,11 @@ const REFUSALS: [RegExp, Files, ...string[]][] = [
   ],
   [/needs the folder limiter/, { "limiter/notes.txt": "" }, "--proxy"],
   [/has no "name"/, withConfig({ name: undefined }), "--proxy"],
+  [
+    /previews .* need Durable Objects of their own.*production/s,
+    withConfig({ previews: {} }),
+    "--separate-objects",
+  ],
   [/--separate-objects does not apply/, withConfig({ no_bundle: true }), "--separate-objects"],
   [/cannot write \.dev\.vars|cannot read \.dev\.vars/, { ".dev.vars/file": "" }],
 ];

@@ -192,9 +192,9 @@ describe("a proxy", () => {
     [{ preview_urls: false }, false],
     [{}, false],
     [{ preview_urls: true, migrations: [{ tag: "v1", new_sqlite_classes: ["Room"] }] }, false],
-  ])("can be bypassed at the preview URLs of a site with %j: %s", async (settings, isReported) => {
+  ])("can be bypassed at the Version URLs of a site with %j: %s", async (settings, isReported) => {
     await adopt({ workers_dev: false, ...settings }, {}, "--proxy");
-    const note = 'at the preview URLs of "shop". Set preview_urls to false in wrangler.json';
+    const note = 'at the Version URLs of "shop". Set preview_urls to false in wrangler.json';
     expect(check().stdout.replace(/\s+/g, " ").includes(note)).toBe(isReported);
   });
 });
@@ -215,7 +215,7 @@ describe("--separate-objects", () => {
     });
     expect(readConfig()).not.toHaveProperty("exports");
     expect(readFileSync("index.js", "utf8")).not.toContain("KeyOwner");
-    expect(stdout).not.toContain("preview URLs");
+    expect(stdout).not.toContain("Version URLs");
     expect(stdout).toContain("npx wrangler deploy -c limiter-objects/wrangler.json");
     expect(check({}, "--strict")).toMatchObject({ status: 0 });
     expect(check({}, "limiter-objects/wrangler.json", "--strict")).toMatchObject({ status: 0 });
@@ -227,6 +227,36 @@ describe("--separate-objects", () => {
     await adopt({}, {}, "--separate-objects");
     write({ "index.js": HELLO });
     expectGap("no module of this Worker imports Onecount");
+  });
+
+  it.each([
+    ["shop-limiter-objects", 'previews share the Durable Objects of "shop-limiter-objects"'],
+    [undefined, "previews have no Durable Objects"],
+  ])(
+    "accepts previews with their own objects, and check reports a binding to %s",
+    async (worker, warning) => {
+      const bindTo = (script_name: string | undefined): object => ({
+        durable_objects: {
+          bindings: script_name ? [{ name: "KEY_OWNER", class_name: "KeyOwner", script_name }] : [],
+        },
+      });
+      await adopt({ previews: bindTo("shop-preview-objects") }, {}, "--separate-objects");
+      expect(check({}, "--strict")).toMatchObject({ status: 0 });
+      const config = readConfig();
+      write({ "wrangler.json": { ...config, previews: { ...Object(config.previews), ...bindTo(worker) } } });
+      const { status, stdout, stderr } = check({}, "--strict");
+      expect([status, stdout + stderr]).toEqual([1, expect.stringContaining(warning)]);
+    },
+  );
+
+  it.each([
+    ["4.173.1", "2026-12-01"],
+    ["4.107.0", "2026-07-01"],
+    ["4.86.0", "2026-04-01"],
+    ["4.40.0", "2025-08-01"],
+  ])("under Wrangler %s, gives the new Worker the compatibility date %s", async (version, date) => {
+    await adopt({}, { "node_modules/wrangler/package.json": { version } }, "--separate-objects");
+    expect(readConfig("limiter-objects/wrangler.json").compatibility_date).toBe(date);
   });
 
   it("is checked together with the site", async () => {
