@@ -237,7 +237,7 @@ export function checkSource(source: Source, options: CheckOptions = {}): CheckRe
           const baseRules = groupRuleVariants(ruleSet.rules);
           return [
             ...findRuleWarnings(baseRules, ruleSet.tables, ruleSet.served, code),
-            ...findSignalWarnings(baseRules, ruleSet.scope?.compatibilityFlags),
+            ...findSignalWarnings(baseRules, ruleSet.scope),
             ...findRouteWarnings(baseRules, ruleSet.scope),
             ...findIdWarnings(ruleSet),
             ...plugins.findRuleWarnings(baseRules),

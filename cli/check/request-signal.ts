@@ -3,19 +3,25 @@
 import { isEnforced } from "../../shared/rules/rule.ts";
 import type { RuleWithPlans } from "./rule-warnings/rule-groups.ts";
 import type { Warning } from "./warnings.ts";
+import type { Scope } from "./worker-config.ts";
 
-/** No compatibility date turns this flag on. */
 const FLAG = "enable_request_signal";
+/** From this compatibility date on, the flag is the default. */
+const DEFAULT_SINCE = "2026-11-17";
+
+const hasSignal = ({ compatibilityDate: date, compatibilityFlags: flags }: Scope): boolean =>
+  flags.includes(FLAG) ||
+  (typeof date === "string" && date >= DEFAULT_SINCE && !flags.includes("disable_request_signal"));
 
 /**
  * The paths of the warnings are relative to the list of rules.
- * @param flags the Worker's compatibility flags; `undefined` for a standalone rules file
+ * @param scope `undefined` for a standalone rules file
  */
 export function findSignalWarnings(
   rules: readonly RuleWithPlans[],
-  flags: readonly string[] | undefined,
+  scope: Scope | undefined,
 ): readonly Warning[] {
-  if (flags === undefined || flags.includes(FLAG)) return [];
+  if (scope === undefined || hasSignal(scope)) return [];
   const text = `without the compatibility flag ${FLAG}, a queued request is still served after its client has disconnected, and delays the clients behind it. Add "${FLAG}" to compatibility_flags`;
   return rules
     .filter(({ rules: [rule] }) => rule.waitMax !== undefined && isEnforced(rule))

@@ -54,6 +54,7 @@ export interface Scope {
   readonly objects: readonly ObjectBinding[];
   /** Its bindings of every kind. */
   readonly bindings: readonly Binding[];
+  readonly compatibilityDate: unknown;
   readonly compatibilityFlags: readonly string[];
   readonly cache: CacheSettings;
   /** The names of all service bindings. */
@@ -145,6 +146,7 @@ function readTableScopes(
       getInherited("compatibility_date").value,
       getInherited("compatibility_flags").value,
     ),
+    compatibilityDate: getInherited("compatibility_date").value,
     compatibilityFlags: filterStrings(getInherited("compatibility_flags").value),
     cache: { all: readCacheSetting(getInherited("cache")), entrypoints: readEntrypoints(exported) },
     assets: readAssets(getInherited("assets")),

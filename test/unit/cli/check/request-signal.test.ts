@@ -16,6 +16,15 @@ describe('over = "wait"', () => {
     expect(findWarnings({ vars: { RULES }, ...flags })).toEqual([]);
   });
 
+  it("has the flag by default from 2026-11-17", () => {
+    const config = { vars: { RULES }, compatibility_date: "2026-11-17" };
+    expect(findWarnings(config)).toEqual([]);
+    expect(findWarnings({ ...config, compatibility_date: "2026-11-16" })).toMatchObject([warning]);
+    expect(findWarnings({ ...config, compatibility_flags: ["disable_request_signal"] })).toMatchObject([
+      warning,
+    ]);
+  });
+
   it("needs it in each environment, whose own flags replace the inherited ones", () => {
     const env = {
       inherits: { vars: { RULES } },
