@@ -5,14 +5,17 @@ import { ROOT } from "./entries.ts";
 import { fillGeneratedSections } from "./markdown.ts";
 import { buildOpenApiFiles } from "./openapi/files.ts";
 import { buildCliSections } from "./reference/cli-help.ts";
+import { formatCostTable } from "./reference/cost-rows.ts";
 import { formatFieldTable } from "./reference/rule-fields.ts";
 import { buildTypeSections } from "./reference/typescript-api.ts";
 import { buildDefinitionTypes } from "./schema/definition-type.ts";
 import { buildOptionTypes } from "./schema/option-type.ts";
 import { buildRulesFileSchema } from "./schema/rules-schema.ts";
 
+const readPage = (page: string): string => readFileSync(join(ROOT, page), "utf8");
+
 const fillPage = (page: string, sections: Readonly<Record<string, string>>): Record<string, string> => ({
-  [page]: fillGeneratedSections(readFileSync(join(ROOT, page), "utf8"), sections),
+  [page]: fillGeneratedSections(readPage(page), sections),
 });
 
 /** Returns the text of each file, by its path in the repository. */
@@ -25,5 +28,6 @@ export async function buildGeneratedFiles(): Promise<Readonly<Record<string, str
     ...fillPage("docs/reference/rules.md", { fields: formatFieldTable() }),
     ...fillPage("docs/reference/typescript-api.md", buildTypeSections()),
     ...fillPage("docs/reference/cli.md", await buildCliSections()),
+    ...fillPage("README.md", { cost: formatCostTable(readPage("docs/concepts/cost.md")) }),
   };
 }

@@ -4,7 +4,7 @@ import { findSectionBlocks, README } from "./docs.ts";
 import { createProject, getStatuses } from "./tools.ts";
 import { startInWorkerd } from "./workerd.ts";
 
-const [code, config] = findSectionBlocks(`\n## top\n${README}`, "top");
+const [, code, config] = findSectionBlocks(`\n## top\n${README}`, "top");
 
 /** Deploys the sample with this limit and the stored data of earlier deployments. Returns how many requests it allows. */
 async function countAllowed(limit: number, requests: number): Promise<number> {

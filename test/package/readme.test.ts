@@ -31,8 +31,7 @@ it("the README's demo starts a cluster that responds as shown", async () => {
   const [start, loop, expected] = blocks;
   expect(code(start)).toBe("npm ci && npm start\n");
   const [opening] = README.split("\n## ");
-  expect(opening).toContain("`npm ci && npm start`");
-  expect(opening).toContain("`npm ci && npm test`");
+  expect(opening).toContain("```sh\nnpm ci && npm start\nnpm ci && npm test\n```");
 
   const port = await findFreePorts(5);
   const cluster = await startServer(repository, "npm", "start", "--", "--port", `${port}`);
