@@ -41,6 +41,7 @@ export type {
   ImportedBlock,
   ImportedOverride,
   ImportFailure,
+  ImportNotice,
   ImportRequest,
   OverrideEntry,
 } from "../shared/protocol/list-entries.ts";

@@ -2,7 +2,6 @@
 import type {
   BlockPage,
   ExportedList,
-  ImportFailure,
   ImportRequest,
   ImportResult,
   ListName,
@@ -27,6 +26,8 @@ type Reply = { readonly kind: "response"; readonly json: unknown } | Failed;
 /** The API accepts 100 entries and 256 KB in one call. */
 const BATCH_ENTRIES_MAX = 100;
 const BATCH_BYTES_MAX = 250_000;
+/** A balance takes seven or more calls to Durable Objects, of the 1,000 that the Free plan allows a request. */
+const BATCH_BALANCES_MAX = 50;
 
 export function buildListPath(list: ExportedList, { rule, cursor, limit, inactive }: ListRequest): string {
   const fields = Object.entries({ rule, cursor, limit, inactive }).filter(([, value]) => value != null);
@@ -44,12 +45,13 @@ export function parsePage<Page>(list: ListName, reply: Reply): Page | Failed {
 /** Splits a list into batches. Each batch comes with the position of its first entry. */
 function* splitIntoBatches(
   entries: readonly unknown[],
+  entriesMax: number,
 ): Generator<readonly [start: number, batch: readonly unknown[]]> {
   const encoder = new TextEncoder();
   let [start, bytes] = [0, 0];
   for (const [index, entry] of entries.entries()) {
     const size = encoder.encode(JSON.stringify(entry)).length + 1;
-    if (index > start && (index - start === BATCH_ENTRIES_MAX || bytes + size > BATCH_BYTES_MAX)) {
+    if (index > start && (index - start === entriesMax || bytes + size > BATCH_BYTES_MAX)) {
       yield [start, entries.slice(start, index)];
       [start, bytes] = [index, 0];
     }
@@ -66,25 +68,57 @@ export async function importInBatches(
   { blocks = [], overrides = [], credits = [], who }: ImportRequest,
   send: (body: object) => Promise<Reply>,
 ): Promise<Imported> {
-  const total = { imported: 0, expired: 0, failed: [] as ImportFailure[] };
+  let total: ImportResult = { imported: 0, expired: 0, failed: [] };
   for (const [list, entries] of Object.entries({ blocks, overrides, credits }))
-    for (const [start, batch] of splitIntoBatches(entries)) {
+    for (const [start, batch] of splitIntoBatches(
+      entries,
+      list === "credits" ? BATCH_BALANCES_MAX : BATCH_ENTRIES_MAX,
+    )) {
       const result = parseImportResult(await send({ [list]: batch, who }));
       if (result.kind === "failed") {
         const progress = `The import stopped at ${list}[${start}], after ${total.imported} entries. It is safe to repeat`;
-        return { ...result, message: `${result.message}. ${progress}` };
+        // A repeat would skip these balances without a warning.
+        const restored = (total.warnings ?? []).flatMap(({ code, index }) =>
+          code === "restored" ? index : [],
+        );
+        const warning =
+          restored.length > 0
+            ? `. These entries of credits were restored from the file, and may include spent credits: ${restored.join(", ")}`
+            : "";
+        return { ...result, message: `${result.message}. ${progress}${warning}` };
       }
-      total.imported += result.imported;
-      total.expired += result.expired;
-      for (const failure of result.failed) total.failed.push({ ...failure, index: start + failure.index });
+      total = addBatch(total, result, start);
     }
   return { kind: "imported", ...total };
 }
 
+/** @param start the position of the batch's first entry in its list */
+function addBatch(total: ImportResult, batch: ImportResult, start: number): ImportResult {
+  const join = <Item extends { readonly index: number }>(
+    earlier: readonly Item[] = [],
+    added: readonly Item[] = [],
+  ): Item[] => [...earlier, ...added.map((item) => ({ ...item, index: start + item.index }))];
+  return {
+    ...total,
+    imported: total.imported + batch.imported,
+    expired: total.expired + batch.expired,
+    failed: join(total.failed, batch.failed),
+    ...(batch.skipped && { skipped: join(total.skipped, batch.skipped) }),
+    ...(batch.warnings && { warnings: join(total.warnings, batch.warnings) }),
+  };
+}
+
 function parseImportResult(reply: Reply): Imported {
   if (reply.kind === "failed") return reply;
-  const { imported, expired, failed }: Record<string, unknown> = Object(reply.json);
+  const { imported, expired, failed, skipped, warnings }: Record<string, unknown> = Object(reply.json);
   return typeof imported === "number" && typeof expired === "number" && Array.isArray(failed)
-    ? { kind: "imported", imported, expired, failed }
+    ? {
+        kind: "imported",
+        imported,
+        expired,
+        failed,
+        ...(Array.isArray(skipped) && { skipped }),
+        ...(Array.isArray(warnings) && { warnings }),
+      }
     : createFailure("server", "the response has no result of the import");
 }

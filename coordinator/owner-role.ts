@@ -23,6 +23,7 @@ import {
   isQueueAction,
   type QueueAction,
 } from "../shared/owner/queue-commands.ts";
+import { getTransferStatus } from "../shared/owner/transfer.ts";
 import type { CommandResult } from "../shared/protocol/command-result.ts";
 import type { Command, CommandReply } from "../shared/protocol/commands.ts";
 import {
@@ -212,8 +213,10 @@ export class OwnerRole implements OwnerMethods {
     const now = epochMs(Date.now());
     const effects = (this.#extended ?? this.#accounts).executeCommand(command.value, now);
     const row = reports.size > 0 && this.#ctx.storage.kv.get(ROW_PREFIX + name);
-    const reply = addPassiveReports(effects.reply, command.value, row, [...reports.values()], now);
+    let reply = addPassiveReports(effects.reply, command.value, row, [...reports.values()], now);
     const { action, returnsNews } = command.value;
+    if ("result" in reply && (action.kind === "transfer" || (action.kind === "peek" && action.forTransfer)))
+      reply = { ...reply, transfer: getTransferStatus(this.#accounts.get(name)) };
     const setsEntry =
       "result" in reply &&
       (action.kind === "block" || (action.kind === "override" && !action.byCode) || changesCredits(action));

@@ -1,18 +1,13 @@
 /**
- * Lists and imports the clients' credits. A hub knows only which clients have credits, because a balance
+ * Lists the clients' credits. A hub knows only which clients have credits, because a balance
  * changes with every request. Each balance is therefore read from its owner.
  */
-import { FOREVER, isForever } from "../../shared/forever.ts";
-import type { Adjustment, CommandResult } from "../../shared/protocol/commands.ts";
-import type {
-  CreditEntry,
-  CreditPage,
-  ListOptions,
-  Stamp,
-  StoredEntry,
-} from "../../shared/protocol/list-entries.ts";
+import { isForever } from "../../shared/forever.ts";
+import { deposit, withdraw } from "../../shared/owner/credit-balance.ts";
+import type { CreditEntry, CreditPage, ListOptions } from "../../shared/protocol/list-entries.ts";
 import { epochMs } from "../../shared/time.ts";
 import { fetchStoredPage, type ListSource, toListEntry } from "../../worker/api/lists.ts";
+import { type CallAccount, fetchAccount } from "./credit-accounts.ts";
 
 /** The maximum number of owners that one page calls. They are called at once. */
 const CREDIT_PAGE_MAX = 50;
@@ -22,32 +17,31 @@ export async function fetchCreditPage(
   source: ListSource,
   options: ListOptions,
   inactive: boolean,
-  inspect: (entry: StoredEntry) => Promise<CommandResult>,
+  call: CallAccount,
 ): Promise<CreditPage> {
   const { entries, cursor } = await fetchStoredPage(source, "credits", options, inactive, CREDIT_PAGE_MAX);
   const credits = await Promise.all(
-    entries.map(async (entry): Promise<CreditEntry> => {
-      const { credits = 0, creditLots = [] } = await inspect(entry);
+    entries.map(async (entry): Promise<CreditEntry[]> => {
+      const account = await fetchAccount(call, entry);
+      const { outgoing, isOpen } = account.status?.log ?? {};
+      // An entry has the balance as it would be if all reservations were cancelled.
+      let balance = { lots: account.lots, owed: Math.max(0, -account.balance - (account.status?.held ?? 0)) };
+      if (outgoing !== undefined) {
+        // Credits belong to their source until they arrive.
+        const { status } = await fetchAccount(call, { ...entry, ...outgoing.to });
+        if (!status?.log?.received.includes(outgoing.id))
+          balance = withdraw(deposit(balance, outgoing.lots, epochMs(Date.now())), outgoing.owed);
+      }
+      // Importing the entry finishes its transfer, even if it has no credits.
+      const isUnfinished = inactive && (isOpen || outgoing !== undefined);
+      if (balance.lots.length + balance.owed === 0 && !isUnfinished) return [];
       const { until: _, ...client } = toListEntry(source, entry);
-      const lots = creditLots.map(({ amount, until }) => ({
+      const lots = balance.lots.map(({ amount, until }) => ({
         amount,
         until: isForever(until) ? ("forever" as const) : until,
       }));
-      return { ...client, lots, owed: Math.max(0, -credits) };
+      return [{ ...client, lots, owed: balance.owed }];
     }),
   );
-  return { credits: credits.filter(({ lots, owed }) => lots.length + owed > 0), cursor };
-}
-
-/** Returns the command that imports an exported balance, or `undefined` if all of it has expired. */
-export function toImportAction(
-  { lots, owed }: Pick<CreditEntry, "lots" | "owed">,
-  stamp: Stamp,
-): Adjustment | undefined {
-  const valid = lots
-    .map(({ amount, until }) => ({ amount, until: until === "forever" ? FOREVER : epochMs(until) }))
-    .filter(({ until }) => until > Date.now());
-  return valid.length + owed === 0
-    ? undefined
-    : { kind: "adjust", type: "import-credits", amount: owed, lots: valid, stamp };
+  return { credits: credits.flat(), cursor };
 }

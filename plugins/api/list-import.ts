@@ -1,7 +1,7 @@
 /**
- * Imports manual bans, overrides and credits. Each entry goes to its owner, which returns its announcement.
- * The announcements then go to each hub in one call, so 100 entries take 109 calls instead of 1,000. An entry
- * states its end as a time, so repeating an import changes nothing.
+ * Imports manual bans, overrides and credits (`credit-import.ts`). Each ban or override goes to its owner, which
+ * returns its announcement. The announcements then go to each hub in one call, so 100 entries take 109 calls instead
+ * of 1,000. An entry states its end as a time, so repeating an import changes nothing.
  */
 
 import type * as v from "valibot";
@@ -9,7 +9,12 @@ import { FOREVER, isForever } from "../../shared/forever.ts";
 import { REGIONS } from "../../shared/places/region.ts";
 import { encodeAnnouncements } from "../../shared/protocol/announcements.ts";
 import type { CommandAction } from "../../shared/protocol/commands.ts";
-import type { ImportFailure, ImportResult, ListName } from "../../shared/protocol/list-entries.ts";
+import type {
+  ImportFailure,
+  ImportNotice,
+  ImportResult,
+  ListName,
+} from "../../shared/protocol/list-entries.ts";
 import type { Announcement } from "../../shared/protocol/messages.ts";
 import { quote } from "../../shared/quote.ts";
 import { checkKeyAccess } from "../../shared/rules/allow-deny.ts";
@@ -25,7 +30,14 @@ import type { ListSource } from "../../worker/api/lists.ts";
 import { type NamedKey, parseKeyHash } from "../../worker/api/named-key.ts";
 import { BLOCK_SECONDS_MAX, OVERRIDE_SECONDS_MAX } from "../../worker/api/request-schemas.ts";
 import type { IndexedRule, RuleLookup } from "../../worker/api/rule-names.ts";
-import { toImportAction } from "./credit-list.ts";
+import type { Address, CallAccount } from "./credit-accounts.ts";
+import {
+  BalanceImport,
+  type ExportedBalance,
+  findListedAccounts,
+  listRelatedAccounts,
+  TRANSFER_CALLS,
+} from "./credit-import.ts";
 import { parseDate } from "./dates.ts";
 import { toUnavailable } from "./faults.ts";
 import {
@@ -44,6 +56,9 @@ const OWNER_CALLS_MAX = 900;
  * timeout there.
  */
 const CONCURRENCY = 20;
+
+/** An import has few calls to spare, so it makes only the retry that needs no pause. */
+export const FEW_RETRIES: { readonly waitsUntil: EpochMs } = { waitsUntil: NEVER };
 
 /** The year 2001. A smaller number is a time in seconds, or a duration. */
 const UNIX_MS_MIN = 1e12;
@@ -79,7 +94,10 @@ interface Job {
   readonly action: CommandAction;
 }
 
-export interface Importer extends Pick<ListSource, "env" | "keys"> {
+type BalanceJob = ExportedBalance & { readonly position: Position };
+
+export interface Importer extends Omit<ListSource, "counters"> {
+  readonly call: CallAccount;
   readonly rules: RuleLookup;
   /** The author of entries that name none. */
   readonly by: string;
@@ -97,6 +115,7 @@ export async function importEntries(importer: Importer, input: unknown): Promise
     failures.set(position, { ...position, code, message });
   };
   const jobs: Job[] = [];
+  const balances: BalanceJob[] = [];
   let expired = 0;
   for (const [list, items] of [
     ["blocks", blocks],
@@ -106,31 +125,64 @@ export async function importEntries(importer: Importer, input: unknown): Promise
     for (const [index, item] of items.entries()) {
       const position = { list, index };
       try {
-        const planned = planEntry(importer, position, item, who);
+        if (list === "credits") {
+          balances.push({ position, ...planBalance(importer, item) });
+          continue;
+        }
+        const planned = planEntry(importer, { list, index }, item, who);
         if (planned.length === 0) expired += 1;
         jobs.push(...planned);
       } catch (error) {
         addFailure(position, error);
       }
     }
-  if (jobs.length > OWNER_CALLS_MAX)
+  const listed = await findListedAccounts(importer, balances);
+  const calls = balances.reduce(
+    (sum, job) => sum + listRelatedAccounts(job, listed).length + TRANSFER_CALLS,
+    jobs.length,
+  );
+  if (calls > OWNER_CALLS_MAX)
     throw new BadRequest(
-      `the entries need ${jobs.length} calls, one for each counter of a client; send fewer entries, for at most ${OWNER_CALLS_MAX} calls`,
+      `the entries need ${calls} calls, at least one for each counter of a client; send fewer entries, for at most ${OWNER_CALLS_MAX} calls`,
     );
   await announceToHubs(importer, await runJobs(importer, jobs, addFailure));
-  const failed = [...failures.values()].sort((a, b) => a.list.localeCompare(b.list) || a.index - b.index);
-  return { imported: total - expired - failed.length, expired, failed };
+  const [skipped, warnings]: [ImportNotice[], ImportNotice[]] = [[], []];
+  const hashIds = importer.rules.selectCounters().map(({ index }) => importer.keys.getHashId(index));
+  const isActive = ({ stamp }: Address): boolean => hashIds.includes(stamp?.hashId ?? "");
+  await runByClient(
+    balances,
+    ({ target }) => target.key,
+    addFailure,
+    async (job) => {
+      const { state, notice } = await new BalanceImport(importer.call, job).run(
+        listRelatedAccounts(job, listed),
+        isActive,
+      );
+      if (state === "expired") expired += 1;
+      if (notice) (state === "skipped" ? skipped : warnings).push({ ...job.position, ...notice });
+    },
+  );
+  const failed = [...failures.values()].sort(comparePositions);
+  return {
+    imported: total - expired - failed.length - skipped.length,
+    expired,
+    failed,
+    ...(skipped.length > 0 && { skipped: skipped.sort(comparePositions) }),
+    ...(warnings.length > 0 && { warnings: warnings.sort(comparePositions) }),
+  };
 }
+
+const comparePositions = (a: Position, b: Position): number =>
+  a.list.localeCompare(b.list) || a.index - b.index;
 
 /** Returns no job for an entry that has ended. */
 function planEntry(
   importer: Importer,
-  position: Position,
+  position: Position & { readonly list: ListName },
   item: unknown,
   who: string | undefined,
 ): readonly Job[] {
   const { list } = position;
-  if (list === "credits") return planCredits(importer, position, item);
   const entry: Entry = parseInput(list === "blocks" ? blockEntrySchema : overrideEntrySchema, item, EXPECTED);
   const until = parseEnd(list, entry.until);
   // An owner refuses an entry that has ended by its own clock.
@@ -151,14 +203,27 @@ function planEntry(
   });
 }
 
-function planCredits(importer: Importer, position: Position, item: unknown): readonly Job[] {
+function planBalance(importer: Importer, item: unknown): ExportedBalance {
   const entry = parseInput(creditEntrySchema, item, EXPECTED);
-  return findTargets(importer, entry, true).flatMap(([{ index, rule }, key]) => {
-    assertAdjustable(rule, "add-credits");
-    const stamp = importer.keys.createStamp(index, entry.by ?? importer.by, entry.who ?? undefined);
-    const action = toImportAction(entry, { ...stamp, at: entry.at });
-    return action === undefined ? [] : { position, rule, key, action };
-  });
+  const targets = findTargets(importer, entry, true);
+  for (const [{ rule }] of targets) assertAdjustable(rule, "add-credits");
+  const [{ index, rule }, { hash, label }] = targets[0] as (typeof targets)[number];
+  const alternatives = entry.key ? importer.keys.listAlternatives(index, entry.key, true) : [];
+  if (alternatives.length > 0)
+    throw new BadRequest(
+      `key: ${quote(entry.key)} can mean several counters; expected the form of an export, such as ${quote(alternatives.at(-1))}`,
+    );
+  const stamp = {
+    ...importer.keys.createStamp(index, entry.by ?? importer.by, entry.who ?? undefined),
+    at: entry.at,
+  };
+  if (entry.hash && entry.hashId === stamp.hashId && entry.hash !== hash)
+    throw new BadRequest('"key" and "hash" name different clients; remove the one that is wrong');
+  return {
+    ...entry,
+    hash: entry.hash ?? undefined,
+    target: { ruleVersion: rule.version, rule: rule.name, key: hash, label, stamp },
+  };
 }
 
 function parseEnd(list: ListName, value: number | string): EpochMs {
@@ -217,33 +282,46 @@ function findTargets(
   return [[named, { ...parseKeyHash(hash), label: shown, change: keys.getRuleChange(named.index) }]];
 }
 
-/**
- * Returns the owners' announcements. The jobs of one client run in order, so that the last of two equal entries wins.
- */
+type AddFailure = (position: Position, error: unknown) => void;
+
+/** The jobs of one client run in order, so that the last of two equal entries wins. */
+async function runByClient<Item extends { readonly position: Position }>(
+  jobs: readonly Item[],
+  getHash: (job: Item) => string,
+  addFailure: AddFailure,
+  run: (job: Item) => Promise<void>,
+): Promise<void> {
+  const byClient = new Map<string, Item[]>();
+  for (const job of jobs) byClient.set(getHash(job), [...(byClient.get(getHash(job)) ?? []), job]);
+  const queue = byClient.values();
+  const work = async (): Promise<void> => {
+    for (const clientJobs of queue)
+      for (const job of clientJobs) await run(job).catch((error: unknown) => addFailure(job.position, error));
+  };
+  await Promise.all(Array.from({ length: CONCURRENCY }, work));
+}
+
+/** Returns the owners' announcements. */
 async function runJobs(
   { env }: Importer,
   jobs: readonly Job[],
-  addFailure: (position: Position, error: unknown) => void,
+  addFailure: AddFailure,
 ): Promise<readonly Announcement[]> {
-  const byClient = new Map<string, Job[]>();
-  for (const job of jobs) byClient.set(job.key.hash, [...(byClient.get(job.key.hash) ?? []), job]);
-  const queue = byClient.values();
   const announcements: Announcement[] = [];
-  const work = async (): Promise<void> => {
-    for (const clientJobs of queue)
-      for (const { position, rule, key, action } of clientJobs)
-        try {
-          // An import has few calls to spare, so it makes only the retry that needs no pause.
-          const options = { returnsNews: true, waitsUntil: NEVER } as const;
-          const { news } = await callOwner(env, rule, key, action, undefined, options);
-          if (news === undefined)
-            throw new Unavailable("the key's owner runs another release; retry in a few minutes");
-          announcements.push(...news);
-        } catch (error) {
-          addFailure(position, error);
-        }
-  };
-  await Promise.all(Array.from({ length: CONCURRENCY }, work));
+  await runByClient(
+    jobs,
+    ({ key }) => key.hash,
+    addFailure,
+    async ({ rule, key, action }) => {
+      const { news } = await callOwner(env, rule, key, action, undefined, {
+        ...FEW_RETRIES,
+        returnsNews: true,
+      });
+      if (news === undefined)
+        throw new Unavailable("the key's owner runs another release; retry in a few minutes");
+      announcements.push(...news);
+    },
+  );
   return announcements;
 }
 

@@ -6,7 +6,7 @@
 
 import { isMissingMethod } from "../../platform/errors.ts";
 import { withTimeout } from "../../platform/timer.ts";
-import { COMMAND_TIMEOUT, type CommandAction, type CommandResult } from "../../shared/protocol/commands.ts";
+import { COMMAND_TIMEOUT, type CommandAction } from "../../shared/protocol/commands.ts";
 import type {
   CreditPage,
   ImportResult,
@@ -17,13 +17,14 @@ import type {
 } from "../../shared/protocol/list-entries.ts";
 import { PAGE_SIZE_MAX } from "../../shared/protocol/list-entries.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
-import { sendCommand } from "../../worker/api/command.ts";
+import { callOwner } from "../../worker/api/command.ts";
 import { fetchPage, fetchStoredPage, type ListSource } from "../../worker/api/lists.ts";
 import { parseKeyHash } from "../../worker/api/named-key.ts";
 import type { IndexedRule, RuleLookup } from "../../worker/api/rule-names.ts";
 import type { WorkerRules } from "../../worker/engine/worker-rules.ts";
+import type { Address, CallAccount } from "./credit-accounts.ts";
 import { fetchCreditPage } from "./credit-list.ts";
-import { importEntries } from "./list-import.ts";
+import { FEW_RETRIES, importEntries } from "./list-import.ts";
 
 const LISTS = ["blocks", "overrides"] as const;
 
@@ -60,12 +61,13 @@ export class ListsApi {
   async fetchCredits(options: ListOptions, inactive: boolean): Promise<CreditPage> {
     await this.#host.addListedWindows();
     const source = this.#getSource(inactive ? undefined : options.rule);
-    return fetchCreditPage(source, options, inactive, (entry) => this.sendToOwner(entry, { kind: "peek" }));
+    return fetchCreditPage(source, options, inactive, this.sendToOwner.bind(this));
   }
 
   /** @param by the author of entries that name none */
   import(input: unknown, by: string): Promise<ImportResult> {
-    return importEntries({ ...this.#source, rules: this.#rules, by }, input);
+    const call: CallAccount = (address, action) => this.sendToOwner(address, action, FEW_RETRIES);
+    return importEntries({ ...this.#source, rules: this.#rules, by, call }, input);
   }
 
   /**
@@ -121,17 +123,29 @@ export class ListsApi {
    * longer used.
    */
   async sendToOwner(
-    { ruleVersion, key, rule: name, stamp }: StoredEntry,
+    { ruleVersion, key, rule: name, label, stamp }: Address,
     action: CommandAction,
-  ): Promise<CommandResult> {
+    options?: typeof FEW_RETRIES,
+  ): ReturnType<CallAccount> {
     const counters = this.#rules.selectCounters();
-    const { rule } = (counters.find(({ rule }) => rule.name === name) ?? counters[0]) as IndexedRule;
+    const current = counters.find(({ rule }) => rule.version === ruleVersion);
+    const { rule } = (current ??
+      counters.find(({ rule }) => rule.name === name) ??
+      counters[0]) as IndexedRule;
     const former: Rule = {
       ...rule,
       name: name ?? rule.name,
       version: ruleVersion,
       owners: stamp?.owners ?? rule.owners,
     };
-    return sendCommand(this.#source.env, former, parseKeyHash(key), action);
+    const change = current && this.#source.keys.getRuleChange(current.index);
+    return callOwner(
+      this.#source.env,
+      former,
+      { ...parseKeyHash(key), label, change },
+      action,
+      undefined,
+      options,
+    );
   }
 }

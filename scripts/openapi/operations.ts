@@ -344,7 +344,7 @@ const LISTS: readonly Operation[] = [
     permission: "admin",
     summary: "Import bans and overrides",
     description:
-      "Sets up to 100 bans, overrides and balances of credits in one call. You can send a response of `GET /v1/blocks`, `GET /v1/overrides` or `GET /v1/credits` unchanged. If one entry fails, the others are still imported, so check `failed` in the response. An import removes nothing, never shortens a ban, and adds each balance only once. It is safe to repeat.",
+      "Sets up to 100 bans, overrides and balances of credits in one call. You can send a response of `GET /v1/blocks`, `GET /v1/overrides` or `GET /v1/credits` unchanged. If one entry fails, the others are still imported, so check `failed` in the response. An import never shortens a ban. It moves the current balance of an inactive counter to the active one, and lists the balances that it skips or restores in `skipped` and `warnings`. It is safe to repeat.",
     body: json("ImportRequest", {
       blocks: [{ ...CLIENT, until: "forever" }],
       overrides: [{ ...REQUEST, limit: 100, until: "forever" }],

@@ -19,6 +19,7 @@ import type {
   CreditEntry,
   CreditPage,
   ImportFailure,
+  ImportNotice,
   ImportResult,
   OverrideEntry,
   OverridePage,
@@ -381,6 +382,15 @@ const FailedEntry = defineObject<ImportFailure>({
   code: ErrorCode,
   message: describe(text, "An explanation for people."),
 });
+const EntryNotice = defineObject<ImportNotice>({
+  list: describe(text, "Always `credits`."),
+  index: describe(integer, "The position of the entry in that list, from 0."),
+  code: describe(
+    text,
+    "`empty`: the old counter has no credits left. `known`: the client has or had this balance. `duplicate`: another copy of the balance counts. `reserved`: reservations hold credits under the old counter. `restored`: the amounts were taken from the entry, and may include spent credits. `expired`: the credits have expired.",
+  ),
+  message: describe(text, "An explanation for people."),
+});
 
 const Match = defineObject<FoundClient>({
   rule,
@@ -546,6 +556,8 @@ export const RESPONSE_SCHEMAS = {
       FailedEntry,
       "The entries that could not be imported. If an entry has the code `unavailable`, import it again.",
     ),
+    skipped: optional(v.array(EntryNotice), "The balances that added no credits."),
+    warnings: optional(v.array(EntryNotice), "Notices about balances that count as imported or expired."),
   }),
   PruneResult: defineObject<PruneResult>({
     removed: describe(integer, "The number of entries that were deleted."),
@@ -560,6 +572,7 @@ export const RESPONSE_SCHEMAS = {
   ListedCreditLot,
   CreditLot,
   FailedEntry,
+  EntryNotice,
   Rotation,
   FindResult: v.object({
     found: list(Match, "One entry for each rule under which the `key` that you passed is a valid key."),

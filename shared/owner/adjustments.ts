@@ -6,6 +6,7 @@
  * A top-up is not part of the limit that messages state (`protocol/limit.ts`). It adds the same amount to
  * every limit, so leases and blocks under different limits compare as they do without it.
  */
+
 import { ALGORITHMS } from "../algorithms/table.ts";
 import { FOREVER } from "../forever.ts";
 import { type Adjustment, type CommandRefusal, changesCredits } from "../protocol/commands.ts";
@@ -24,6 +25,7 @@ import { acceptCounter, getBalance, getDebt, openCredits, refundCredits } from "
 import { recordIdempotencyKey } from "./idempotency.ts";
 import { getLastUsableAt, type LeaseRecord } from "./leases.ts";
 import { countUsage, getPeriodEnd, getQuota } from "./quota.ts";
+import { updateTransferLog } from "./transfer-log.ts";
 
 export const isRefund = ({ type }: Adjustment): boolean => type.startsWith("refund");
 
@@ -64,6 +66,9 @@ export function applyAdjustment(account: Account, adjustment: Adjustment, now: E
   if (type === "top-up") applyTopUp(account, amount, now);
   else if (type === "set-count") setCount(account, amount, now);
   else account.credits = adjustCredits(account, adjustment, now);
+  // A balance of 0 is deleted, and a backup must not restore it.
+  if (changesCredits(adjustment) && amount > 0 && account.credits?.lots.length === 0)
+    updateTransferLog(account, {}, now);
   if (type === "remove-credits") return;
   if (type !== "set-count") applyRaisedLimit(account, now);
   // The client is below the warning level again, so reaching that level is worth another warning.
@@ -93,7 +98,7 @@ function adjustCredits(account: Account, adjustment: Adjustment, now: EpochMs): 
   return { ...withBalance(withdraw(deposit(credits, lots, now), amount)), imported: [...imported, origin] };
 }
 
-function applyRaisedLimit(account: Account, now: EpochMs): void {
+export function applyRaisedLimit(account: Account, now: EpochMs): void {
   const { slots, policy } = account;
   // Usage above the limit was carried over to later periods. Charge it again under the raised limit, so that
   // the top-up covers it and only the rest is carried over.

@@ -35,6 +35,7 @@ import { acquireSlot, type QueueOutcome, refundLostSlot, settleSlot } from "./qu
 import { getOverLimitUntil } from "./quota.ts";
 import { applyRequestLimit, viewAccount } from "./request-limit.ts";
 import { addRecall } from "./survey.ts";
+import { applyTransferStep } from "./transfer.ts";
 
 export { inspectAccount };
 
@@ -122,6 +123,8 @@ function dispatchCommand(account: Account, command: Command, now: EpochMs): Comm
       return handleRefund(account, command, action, now);
     case "adjust":
       return handleAdjustment(account, command, action, now);
+    case "transfer":
+      return handleTransfer(account, command, action, now);
   }
 }
 
@@ -130,9 +133,14 @@ function dispatchCommand(account: Account, command: Command, now: EpochMs): Comm
 function handlePeek(
   account: Account,
   command: Command,
-  { cost }: ActionByKind<"peek">,
+  { cost, forTransfer }: ActionByKind<"peek">,
   now: EpochMs,
 ): CommandOutcome {
+  if (forTransfer) {
+    // The account may be inactive, so the command's rule may have other periods.
+    expireOverdue(account, now);
+    return replyUnchanged(inspectAccount(account, now));
+  }
   const request = cost === undefined ? keepPlan(account, command) : command;
   if (command.rule.plan === account.policy.plan) adoptRuleChange(account, command.change, now);
   // Otherwise an expired reservation would be shown as held until the next lease request.
@@ -231,6 +239,18 @@ function handleRefund(
   const before = beginChange(account, keepPlan(account, command), now);
   applyRefund(account, cost, now);
   return commitRefund(account, command, before, now);
+}
+
+function handleTransfer(
+  account: Account,
+  command: Command,
+  { step }: ActionByKind<"transfer">,
+  now: EpochMs,
+): CommandOutcome {
+  beginChange(account, keepLimitAndAnchor(command), now);
+  const error = applyTransferStep(account, step, now);
+  if (error !== undefined) return refuse(error);
+  return commitChange(account, command, { command: "other" }, () => inspectAccount(account, now), now);
 }
 
 function handleAdjustment(

@@ -81,7 +81,7 @@ export function extractCreditRecord(account: Account, isCharged: boolean): boole
   return true;
 }
 
-function parseJson(text: string): unknown {
+export function parseJson(text: string): unknown {
   try {
     return JSON.parse(text);
   } catch {

@@ -14,6 +14,7 @@ export function forgetClient(account: Account, now: EpochMs): void {
   applyOverride(account, { kind: "override", limit: null }, now);
   account.topUp = undefined;
   account.credits = undefined;
+  account.transfers = undefined;
   account.idempotency = undefined;
 }
 

@@ -3,14 +3,14 @@ import type { ManualState } from "../protocol/manual-state.ts";
 import type { EpochMs } from "../time.ts";
 import type { Account } from "./account.ts";
 import { isAutoBanned } from "./auto-ban.ts";
-import { getCreditsExpiry } from "./credits.ts";
+import { getBalanceExpiry } from "./transfer-log.ts";
 
 /** Returns `undefined` if the client has no manual ban, no manual override and no credits. */
 export function getManualState(account: Account, now: EpochMs): ManualState | undefined {
   const { bannedUntil, banStamp, override, policy } = account;
   const isBanned = bannedUntil > now && !isAutoBanned(account);
   const isOverridden = override !== undefined && override.until > now && override.byCode !== true;
-  const creditsUntil = getCreditsExpiry(account);
+  const creditsUntil = getBalanceExpiry(account);
   if (!isBanned && !isOverridden && creditsUntil <= now) return undefined;
   return {
     rule: policy.name,
@@ -18,6 +18,8 @@ export function getManualState(account: Account, now: EpochMs): ManualState | un
     ...(isOverridden && {
       overrides: { until: override.until, limit: override.none ? 0 : override.limit, stamp: override.stamp },
     }),
-    ...(creditsUntil > now && { credits: { until: creditsUntil, stamp: account.credits?.stamp } }),
+    ...(creditsUntil > now && {
+      credits: { until: creditsUntil, stamp: (account.credits ?? account.transfers)?.stamp },
+    }),
   };
 }

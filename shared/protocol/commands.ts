@@ -14,6 +14,7 @@ import { refusalSchema } from "./lease-codec.ts";
 import { stampSchema } from "./manual-state.ts";
 import { announcementsSchema } from "./messages.ts";
 import { encodePolicy, policySchema } from "./policy.ts";
+import { transferStatusSchema, transferStepSchema } from "./transfer.ts";
 
 export type { CommandResult } from "./command-result.ts";
 
@@ -71,9 +72,11 @@ export const IDEMPOTENCY_KEY_LENGTH_MAX = 255;
 const actionSchema = v.union([
   /**
    * Returns the status and changes nothing. With a cost, it also returns the decision that a request of that
-   * cost would get.
+   * cost would get. With `forTransfer`, the reply has the field `transfer`.
    */
-  v.object({ kind: v.literal("peek"), cost: v.optional(positive) }),
+  v.object({ kind: v.literal("peek"), cost: v.optional(positive), forTransfer: flag }),
+  /** One step of a move of credits. Owners up to version 0.3.0 refuse it. */
+  v.object({ kind: v.literal("transfer"), step: transferStepSchema }),
   v.object({
     /** Resets the counter: earlier grants and reported usage no longer count, and any block is lifted. */
     kind: v.literal("reset"),
@@ -186,7 +189,7 @@ export type Adjustment = ActionByKind<"adjust">;
 
 /** Whether an action adds or removes credits. */
 export const changesCredits = (action: CommandAction): boolean =>
-  action.kind === "adjust" && action.type.endsWith("-credits");
+  action.kind === "transfer" || (action.kind === "adjust" && action.type.endsWith("-credits"));
 
 /**
  * Whether a second execution could change the counter again. A second reset would forgive the requests since the
@@ -283,7 +286,11 @@ const reasonSchema = v.picklist([
 export type CommandRefusal = v.InferOutput<typeof reasonSchema>;
 
 const replySchema = v.union([
-  v.object({ result: resultSchema, news: v.optional(announcementsSchema) }),
+  v.object({
+    result: resultSchema,
+    news: v.optional(announcementsSchema),
+    transfer: v.optional(transferStatusSchema),
+  }),
   v.object({ error: reasonSchema }),
   /** The command could not be decoded. */
   refusalSchema,

@@ -149,12 +149,21 @@ export interface ImportFailure {
   readonly message: string;
 }
 
-/** Each entry of an import is in exactly one of these fields. */
+/** Says why an import has skipped a balance of credits, or what to check about one. */
+export interface ImportNotice extends Pick<ImportFailure, "list" | "index" | "message"> {
+  readonly code: "empty" | "known" | "duplicate" | "reserved" | "restored" | "expired";
+}
+
+/** Each entry of an import is in exactly one of `imported`, `expired`, `failed` and `skipped`. */
 export interface ImportResult {
   readonly imported: number;
   /** The number of entries that were skipped, because they have ended. */
   readonly expired: number;
   readonly failed: readonly ImportFailure[];
+  /** The balances that added no credits. Omitted if there are none. */
+  readonly skipped?: readonly ImportNotice[];
+  /** Notices about balances that count as imported or expired. Omitted if there are none. */
+  readonly warnings?: readonly ImportNotice[];
 }
 
 export interface PruneResult {

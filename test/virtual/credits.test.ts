@@ -191,7 +191,8 @@ it("an export moves credits to a rule that an edit has reset, and an import adds
   await advance(SECOND);
   expect(await countEntries("--inactive")).toBe(2);
   const file = writeInput(await readExport("--inactive"));
-  for (const _ of ["first", "repeated"]) expect((await cli("import", file)).stdout).toContain("2 imported");
+  expect((await cli("import", file)).stdout).toContain("2 imported");
+  expect((await cli("import", file)).stdout).toMatch(/"key=ann": skipped: .*0 imported.* 2 skipped/s);
   expect((await binding("inspect", "moved", "ann"))[0]).toMatchObject({
     credits: 121,
     creditLots: [{ amount: 20, until: expiresAt }, { amount: 101 }],

@@ -20,7 +20,6 @@ import {
   needsDeduplication,
 } from "../../shared/protocol/commands.ts";
 import { CREDIT_LOTS_MAX } from "../../shared/protocol/credits.ts";
-import type { Announcement } from "../../shared/protocol/messages.ts";
 import { SCHEMA, SCHEMA_MIN } from "../../shared/protocol/schema.ts";
 import { classifyFailure } from "../../shared/retry-policy.ts";
 import { getOwnerName } from "../../shared/rules/owner-name.ts";
@@ -118,7 +117,7 @@ export async function callOwner(
   source: ActionSource,
   ctx?: WaitUntilContext,
   options: CommandOptions = {},
-): Promise<{ readonly result: CommandResult; readonly news?: readonly Announcement[] | undefined }> {
+): Promise<Extract<CommandReply, { readonly result: unknown }>> {
   const getAction = typeof source === "function" ? source : () => source;
   const call = { id: createId(), sentAt: epochMs(Date.now()) };
   const buildCommand = (isRepeat: boolean): Command => ({

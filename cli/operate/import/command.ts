@@ -1,7 +1,12 @@
 /** The command `import`. */
 import { readFileSync } from "node:fs";
 import { importInBatches } from "../../../client/lists.ts";
-import type { ImportFailure, ImportRequest, ListName } from "../../../shared/protocol/list-entries.ts";
+import type {
+  ImportFailure,
+  ImportNotice,
+  ImportRequest,
+  ListName,
+} from "../../../shared/protocol/list-entries.ts";
 import { quote } from "../../../shared/quote.ts";
 import { BLOCK_SECONDS_MAX, OVERRIDE_SECONDS_MAX } from "../../../worker/api/request-schemas.ts";
 import { formatNumber } from "../../terminal/columns.ts";
@@ -40,10 +45,10 @@ Sets the bans and overrides in a file. Pass - to read standard input. FILE is on
   a list with one IP address or key on each line
   a CSV file with the column ip or key, and perhaps rule, until, limit (for overrides) and who
   the items of a Cloudflare IP list, as CSV or JSON
-  the output of \`export\`, which also restores credits
+  the output of \`export\`, which also moves or restores credits
 
-A bad line is reported, and does not stop the others. An import removes nothing and never shortens a ban, so it is safe
-to repeat. The exit code is 1 if a line was bad.
+A bad line is reported, and does not stop the others. An import never shortens a ban, and moves each credit once, so it
+is safe to repeat. It lists each balance that it skips or restores. The exit code is 1 if a line was bad.
 
 Options:
   --rule NAME       the rule for entries that name none
@@ -64,14 +69,20 @@ export async function importEntries(args: string[], usage: string): Promise<numb
     sendToApi(values, "/v1/import", body, IMPORT_TIMEOUT_MS),
   );
   if (outcome.kind === "failed") failCall(values, outcome);
-  const { imported, expired } = outcome;
+  const { imported, expired, skipped, warnings } = outcome;
   const { failed, messages } = describeFailures(plan, outcome.failed);
   const { notes } = plan;
-  print(values, { imported, expired, failed, ...(notes.length > 0 && { notes }) }, () => [
+  const notices = [
+    ...describeNotices(plan, "skipped", skipped),
+    ...describeNotices(plan, "warning", warnings),
+  ];
+  const unchanged = skipped ? `${formatNumber(skipped.length)} skipped as listed above, ` : "";
+  print(values, { imported, expired, failed, skipped, warnings, ...(notes.length > 0 && { notes }) }, () => [
     ...notes,
+    ...notices,
     ...messages,
-    ...(notes.length + messages.length > 0 ? [""] : []),
-    `${formatNumber(imported)} imported, ${formatNumber(expired)} skipped because they have ended, ${formatNumber(failed.length)} failed.`,
+    ...(notes.length + notices.length + messages.length > 0 ? [""] : []),
+    `${formatNumber(imported)} imported, ${formatNumber(expired)} skipped because they have ended, ${unchanged}${formatNumber(failed.length)} failed.`,
   ]);
   return failed.length > 0 ? 1 : 0;
 }
@@ -90,6 +101,16 @@ function readPlan(file: string, defaults: Defaults): ImportPlan {
     fail(`${file === "-" ? "the input" : quote(file)} ${error.message}`);
   }
 }
+
+const describeNotices = (
+  { entries }: ImportPlan,
+  title: string,
+  notices: readonly ImportNotice[] = [],
+): readonly string[] =>
+  notices.map(({ list, index, message }) => {
+    const { key, hash } = Object(entries[list]?.[index]);
+    return `${list}[${index}] ${quote(key ?? hash)}: ${title}: ${message}`;
+  });
 
 /** Returns the failures for `--json`, and as lines. Rows with the same message share a line. */
 function describeFailures(

@@ -71,6 +71,7 @@ describe("the row of an account", () => {
       ...openCredits(account, account.banStamp, NOW),
       lots: [{ amount: 14, until: later(15) }],
     };
+    account.transfers = { changedAt: NOW, known: [16], received: ["source.17"], isOpen: true };
     account.change = { id: 1, until: later(7), limit: 0, blockForMs: durationMs(6) };
     account.autoBan = { until: later(9), forgottenAt: later(99), limit: 3, shadow: true };
     account.slots.push({ at: NOW, cost: 2, spanMs: durationMs(7) });

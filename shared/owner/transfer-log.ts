@@ -1,0 +1,58 @@
+/**
+ * What an account remembers about the credits that have arrived or left. Like the credits, the log is stored among
+ * the idempotency records of the row (`credit-record.ts`), which versions 0.2.0 and 0.3.0 keep after a rollback.
+ */
+
+import * as v from "valibot";
+import { FOREVER } from "../forever.ts";
+import { CREDIT_REFUND_TTL } from "../protocol/credits.ts";
+import { type TransferLog, transferLogSchema } from "../protocol/transfer.ts";
+import { after, type EpochMs, later, NEVER } from "../time.ts";
+import { type Account, getIdempotencyExpiry, type IdempotencyRecord } from "./account.ts";
+import { parseJson } from "./credit-record.ts";
+import { getCreditsExpiry } from "./credits.ts";
+
+const RECORD_ID = "transfers";
+
+/** Returns the times that identify the account's balance, and the balances that were added to it. */
+export const listOrigins = ({ credits }: Account): number[] => [
+  ...new Set([...(credits?.stamp ? [credits.stamp.at] : []), ...(credits?.imported ?? [])]),
+];
+
+/** Also remembers the current balance, so that no backup restores it. */
+export function updateTransferLog(account: Account, changes: Partial<TransferLog>, now: EpochMs): void {
+  const { transfers, credits } = account;
+  account.transfers = {
+    received: [],
+    ...transfers,
+    changedAt: now,
+    stamp: credits?.stamp ?? transfers?.stamp,
+    known: [...new Set([...(transfers?.known ?? []), ...listOrigins(account)])],
+    ...changes,
+  };
+}
+
+/** Returns until when the account's credits or its log are needed, or NEVER if it has neither. */
+export function getBalanceExpiry(account: Account): EpochMs {
+  const { transfers } = account;
+  if (transfers?.isOpen || transfers?.outgoing) return FOREVER;
+  return later(getCreditsExpiry(account), transfers ? after(transfers.changedAt, CREDIT_REFUND_TTL) : NEVER);
+}
+
+/** Returns the account's idempotency records, followed by its log. */
+export function encodeRecords(account: Account, now: EpochMs): readonly IdempotencyRecord[] | undefined {
+  const [keysUntil, until] = [getIdempotencyExpiry(account), getBalanceExpiry(account)];
+  const records = keysUntil > now ? account.idempotency : undefined;
+  if (account.transfers === undefined || until <= now) return records;
+  return [...(records ?? []), [RECORD_ID, JSON.stringify(account.transfers), 0, later(until, keysUntil)]];
+}
+
+/** Moves the log from a decoded account's records to its field `transfers`. Returns false if it is unreadable. */
+export function extractTransferLog(account: Account): boolean {
+  const record = account.idempotency?.find(([id]) => id === RECORD_ID);
+  if (record === undefined) return true;
+  const parsed = v.safeParse(transferLogSchema, parseJson(record[1]));
+  if (parsed.success) account.transfers = parsed.output;
+  account.idempotency = account.idempotency?.filter((other) => other !== record);
+  return parsed.success;
+}

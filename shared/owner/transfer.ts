@@ -1,0 +1,111 @@
+/**
+ * Moves credits between two accounts, which have different owners. An import drives the steps
+ * (`plugins/api/credit-import.ts`). Each step can be repeated, and any later import can finish the transfer.
+ *
+ *     destination:  open ─┐              ┌─▶ deposit ─┐             ┌─▶ close
+ *     source:             └─▶ withdraw ──┘            └─▶ confirm ──┘
+ *
+ * `withdraw` fixes the transfer's ID and its destination, which accepts each ID once. Both accounts stay stored and
+ * listed until their last step, so an export finds the transfer whichever of them is inactive by then.
+ *
+ * Invariant: a credit is in one balance, or in one outgoing transfer that its destination has not received.
+ */
+
+import type { CommandRefusal } from "../protocol/commands.ts";
+import { CREDIT_LOTS_MAX } from "../protocol/credits.ts";
+import type { Transfer, TransferStatus, TransferStep } from "../protocol/transfer.ts";
+import { LIMIT_MAX } from "../rules/rule-schema.ts";
+import { type EpochMs, later, NEVER } from "../time.ts";
+import type { Account } from "./account.ts";
+import { inspectAccount } from "./account-status.ts";
+import { applyRaisedLimit } from "./adjustments.ts";
+import { deposit, splitLots, sumLots, withdraw } from "./credit-balance.ts";
+import { listHeldCredits } from "./credit-holds.ts";
+import { getBalance, openCredits } from "./credits.ts";
+import { listOrigins, updateTransferLog } from "./transfer-log.ts";
+
+export function getTransferStatus(account: Account | undefined): TransferStatus {
+  if (account === undefined) return { origins: [], usedAt: NEVER, held: 0 };
+  const requestTimes = Array.from(account.leases.all.values(), ({ seenAt }) => seenAt);
+  return {
+    log: account.transfers,
+    origins: listOrigins(account),
+    held: sumLots(listHeldCredits(account)),
+    usedAt: requestTimes.reduce(later, account.commandedAt),
+  };
+}
+
+/** Returns a refusal if the step cannot be applied. */
+export function applyTransferStep(
+  account: Account,
+  step: TransferStep,
+  now: EpochMs,
+): CommandRefusal | undefined {
+  switch (step.type) {
+    case "open":
+      updateTransferLog(account, { isOpen: true, stamp: step.to.stamp }, now);
+      break;
+    case "withdraw":
+      withdrawBalance(account, step.to, now);
+      break;
+    case "deposit":
+      return depositTransfer(account, step.transfer, now);
+    case "confirm":
+      if (account.transfers?.outgoing?.id === step.id)
+        updateTransferLog(account, { outgoing: undefined }, now);
+      break;
+    case "close":
+      updateTransferLog(account, { isOpen: undefined }, now);
+      break;
+    case "mark-copy":
+      updateTransferLog(account, { copiedAt: now }, now);
+  }
+  return undefined;
+}
+
+/** Credits that reservations or open grants hold stay, because the settlements come to this account. */
+function withdrawBalance(account: Account, to: Transfer["to"], now: EpochMs): void {
+  const { credits, transfers, key, idempotency = [] } = account;
+  if (credits === undefined || transfers?.outgoing !== undefined) return;
+  const { owed, stamp } = credits;
+  const [held, lots] = splitLots(
+    credits.lots,
+    sumLots(credits.lots) - (inspectAccount(account, now).credits ?? 0),
+  );
+  const origins = listOrigins(account);
+  // Whatever stays or arrives later is another balance. Its origin is unique here, so it can name the transfer too.
+  const at = Math.max(now, ...origins, transfers?.changedAt ?? 0) + 1;
+  const purchases = idempotency.filter(([, type]) => type.endsWith("-credits"));
+  updateTransferLog(account, { outgoing: { id: `${key}.${at}`, to, lots, owed, origins, purchases } }, now);
+  account.credits = {
+    ...credits,
+    lots: held,
+    owed: 0,
+    stamp: stamp && { ...stamp, at },
+    imported: undefined,
+  };
+}
+
+function depositTransfer(
+  account: Account,
+  { id, to, lots, owed, origins, purchases }: Transfer,
+  now: EpochMs,
+): CommandRefusal | undefined {
+  const { received = [] } = account.transfers ?? {};
+  if (received.includes(id)) return undefined;
+  // During a rollback, version 0.3.0 may have copied the balance from the export file.
+  if (!listOrigins(account).some((origin) => origins.includes(origin))) {
+    const credits = openCredits(account, to.stamp && { ...to.stamp, at: origins[0] ?? now }, now);
+    const balance = withdraw(deposit(credits, lots, now), owed);
+    if (Math.abs(getBalance(balance)) > LIMIT_MAX) return "credits-too-large";
+    if (balance.lots.length > CREDIT_LOTS_MAX) return "too-many-lots";
+    account.credits = { ...credits, ...balance, imported: [...(credits.imported ?? []), ...origins] };
+    applyRaisedLimit(account, now);
+  }
+  const records = [...purchases, ...(account.idempotency ?? [])].filter(([, , , until]) => until > now);
+  account.idempotency = [...new Map(records.map((record) => [record[0], record])).values()].sort(
+    (a, b) => a[3] - b[3],
+  );
+  updateTransferLog(account, { received: [...received, id], isOpen: true }, now);
+  return undefined;
+}

@@ -1,0 +1,58 @@
+/** The messages that move credits between two accounts. `owner/transfer.ts` explains the steps. */
+
+import * as v from "valibot";
+import { lotsSchema } from "./credits.ts";
+import { count, flag, list, time } from "./fields.ts";
+import { stampSchema } from "./manual-state.ts";
+
+/** Locates an account, even if it is inactive. The fields are those of a hub's list entry. */
+const addressSchema = v.object({ ruleVersion: v.string(), key: v.string(), stamp: stampSchema });
+
+const transferSchema = v.object({
+  id: v.string(),
+  to: addressSchema,
+  lots: lotsSchema,
+  owed: count,
+  /** Identify the balances that the credits come from. Each is the `at` of an exported entry. */
+  origins: list(count),
+  /** The idempotency records of the purchases, so that a payment that is sent again stays a duplicate. */
+  purchases: list(v.pipe(v.strictTuple([v.string(), v.string(), count, time]), v.readonly())),
+});
+export type Transfer = Readonly<v.InferOutput<typeof transferSchema>>;
+
+export const transferStepSchema = v.union([
+  v.object({ type: v.picklist(["open", "withdraw"]), to: addressSchema }),
+  v.object({ type: v.literal("deposit"), transfer: transferSchema }),
+  v.object({ type: v.literal("confirm"), id: v.string() }),
+  v.object({ type: v.picklist(["close", "mark-copy"]) }),
+]);
+export type TransferStep = Readonly<v.InferOutput<typeof transferStepSchema>>;
+
+export const transferLogSchema = v.object({
+  changedAt: time,
+  /** Keeps the account on the hubs' lists while it has no credits. */
+  stamp: stampSchema,
+  /** The origins of all balances that the account has had. */
+  known: list(count),
+  /** The IDs of the transfers that were deposited. */
+  received: list(v.string()),
+  /** Credits that were withdrawn, and whose deposit is not confirmed. */
+  outgoing: v.optional(transferSchema),
+  /** True while a transfer to this account may be unfinished. */
+  isOpen: flag,
+  /** When an import found that version 0.3.0 had copied the balance to another account. */
+  copiedAt: v.optional(time),
+});
+export type TransferLog = Readonly<v.InferOutput<typeof transferLogSchema>>;
+
+/** What an export or an import needs to know about an account. */
+export const transferStatusSchema = v.object({
+  log: v.optional(transferLogSchema),
+  /** The origins of the current balance. Two accounts share one only if the balance was copied. */
+  origins: list(count),
+  /** The time of the last request or change. */
+  usedAt: time,
+  /** The credits that reservations hold. */
+  held: count,
+});
+export type TransferStatus = Readonly<v.InferOutput<typeof transferStatusSchema>>;

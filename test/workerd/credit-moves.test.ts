@@ -1,0 +1,31 @@
+/** A transfer of credits between real Durable Objects. */
+import { expect, it } from "vitest";
+import { freshWorker } from "./fresh-worker.ts";
+
+const ADMIN_TOKEN = "the admin token of this test, which is long";
+
+async function deploy(window: string) {
+  const worker = await freshWorker({
+    RULES: { moved: { limit: 0, window, match: false } },
+    ADMIN_TOKEN,
+    KEY_DISPLAY: "plain",
+    KEY_SECRET: "5e".repeat(32),
+  });
+  return async (route: string, body?: object): Promise<object> => {
+    const init = {
+      headers: { Authorization: `Bearer ${ADMIN_TOKEN}` },
+      ...(body && { method: "POST", body: JSON.stringify(body) }),
+    };
+    return (await worker.fetch(`/_onecount/v1/${route}`, init)).json();
+  };
+}
+
+it("an import moves credits to an edited rule, and empties the old counter", async () => {
+  const before = await deploy("month");
+  await before("top-up", { rule: "moved", key: "ann", amount: 100, carryOver: true });
+  const call = await deploy("year");
+  const inactive = "credits?inactive=true&rule=moved";
+  expect(await call("import", await call(inactive))).toEqual({ imported: 1, expired: 0, failed: [] });
+  expect(await call("credits")).toMatchObject({ credits: [{ key: "key=ann", lots: [{ amount: 100 }] }] });
+  expect(await call(inactive)).toMatchObject({ credits: [] });
+});
