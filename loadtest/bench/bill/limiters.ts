@@ -5,9 +5,16 @@ import type { ObjectClass } from "./durable-object.ts";
 import type { Pop } from "./places.ts";
 import type { Platform } from "./platform.ts";
 import type { MeteredStorage } from "./storage.ts";
-import { DAY, HOUR, MINUTE, type Visit } from "./traffic.ts";
+import { DAY, HOUR, MINUTE, SECOND, type Visit } from "./traffic.ts";
 
-const WINDOWS = { "1m": MINUTE, "15m": 15 * MINUTE, "1h": HOUR, day: DAY, month: 30 * DAY } as const;
+const WINDOWS = {
+  "1s": SECOND,
+  "1m": MINUTE,
+  "15m": 15 * MINUTE,
+  "1h": HOUR,
+  day: DAY,
+  month: 30 * DAY,
+} as const;
 
 export interface RuleOptions {
   readonly limit: number;
@@ -125,6 +132,12 @@ interface Counter {
   readonly until: number;
 }
 
+/** A Worker has no other counter to fall back on, so it rejects a request that an overloaded object refuses. */
+function rejectIfOverloaded(error: { readonly overloaded?: boolean }): false {
+  if (error.overloaded) return false;
+  throw error;
+}
+
 /** One object for each key, one call for each request, and one written row for each allowed request. */
 const createPlain = (deletesCounters: boolean): Limiter => ({
   loadObjectClass: (_, clock) =>
@@ -155,11 +168,9 @@ const createPlain = (deletesCounters: boolean): Limiter => ({
   loadWorker: (_, { clock, env }, __, { api, rule }) => ({
     async handle({ client, cost, handlerMs = 0, status }, onDecided) {
       const take = async (amount: number) =>
-        (await env.KEY_OWNER.getByName(`key.${client}`).take?.(
-          rule.limit,
-          WINDOWS[rule.window ?? "15m"],
-          amount,
-        )) === true;
+        (await env.KEY_OWNER.getByName(`key.${client}`)
+          .take?.(rule.limit, WINDOWS[rule.window ?? "15m"], amount)
+          .catch(rejectIfOverloaded)) === true;
       if (api === "limit" || api === "job") return take(cost ?? 1);
       const countsTokens = api === "reserve" || rule.cost !== undefined;
       const reserved = countsTokens ? (cost ?? RESERVED_TOKENS) : 1;

@@ -19,6 +19,8 @@ export interface Workload extends Application {
    * measurement ends with the last request.
    */
   readonly cleanupMs?: number;
+  /** The events per second that each Durable Object can handle. Without it, no object is ever overloaded. */
+  readonly capacity?: number;
 }
 
 export interface Measurement {
@@ -46,7 +48,9 @@ class Run {
   constructor(limiter: Limiter, workload: Workload, seed: number) {
     this.#limiter = limiter;
     this.#workload = workload;
-    this.platform = new Platform(seed, limiter.loadObjectClass);
+    const { capacity } = workload;
+    const faults = { onMessage: () => undefined, getCapacity: () => capacity };
+    this.platform = new Platform(seed, limiter.loadObjectClass, capacity === undefined ? {} : { faults });
     this.visits = workload.traffic(seededRandom(seed + 7), workload.isolates).toSorted((a, b) => a.at - b.at);
   }
 
