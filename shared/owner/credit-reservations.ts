@@ -19,10 +19,20 @@ export function holdCredits(account: Account, slot: QueueSlot): void {
   const { credits } = account;
   const period = credits?.periods.find((candidate) => contains(candidate, slot.heldAt));
   const price = credits && period ? getPrice(account, credits, period, slot.cost) : 0;
+  if (credits !== undefined && period !== undefined && price > 0) {
+    // The reservation gets the own quota that is only leased. Credits stand in for those leases until they return.
+    const own = Math.max(0, period.own - Math.max(0, period.leased - period.returnable));
+    const heldPrice = getPrice(account, credits, { ...period, own }, slot.cost);
+    const [held, forLeases] = splitLots(listWithdrawn(credits, price), heldPrice);
+    if (heldPrice > 0) slot.credits = held;
+    account.credits = replacePeriod({ ...credits, ...withdraw(credits, price) }, period, {
+      ...period,
+      own: period.own - sumLots(forLeases),
+      paid: appendLots(period.paid, forLeases),
+      returnable: period.returnable + sumLots(forLeases),
+    });
+  }
   slot.isNotified = true;
-  if (credits === undefined || price === 0) return;
-  slot.credits = listWithdrawn(credits, price);
-  account.credits = { ...credits, ...withdraw(credits, price) };
 }
 
 /**

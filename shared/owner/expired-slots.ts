@@ -17,8 +17,14 @@ const LATE_SETTLEMENT_MIN: DurationMs = durationMs(86_400_000);
  */
 export const EXPIRED_SLOTS_MAX = 1_024;
 
-const getDeadline = ({ policy }: Account, expiredAt: EpochMs): EpochMs =>
-  after(expiredAt, durationMs(Math.max(LATE_SETTLEMENT_MIN, policy.grid.lengthMs)));
+/** With credits, a charge is dated to the period of its grant, which can end this long before the expiry. */
+const BACKDATING_MAX: DurationMs = durationMs(3_600_000);
+
+const getDeadline = ({ policy, credits }: Account, expiredAt: EpochMs): EpochMs =>
+  after(
+    expiredAt,
+    durationMs(Math.max(LATE_SETTLEMENT_MIN, policy.grid.lengthMs) + (credits ? BACKDATING_MAX : 0)),
+  );
 
 /** Adds newly expired reservations, and forgets those that can no longer be settled. */
 export function rememberExpiredSlots(account: Account, slots: readonly ExpiredSlot[], now: EpochMs): void {

@@ -11,7 +11,7 @@ import { after, type DurationMs, durationMs, type EpochMs, later, NEVER } from "
 import type { Account } from "./account.ts";
 import { advanceAccount, chargeAccount, chargeSlots } from "./charges.ts";
 import { holdCredits } from "./credit-reservations.ts";
-import { chargeCredits, refundCredits } from "./credits.ts";
+import { chargeCredits, isSpendingCreditsEarly, refundCredits } from "./credits.ts";
 import { reduceCharge, takeExpiredSlot } from "./expired-slots.ts";
 import { createQuotaProbe } from "./grant.ts";
 import { type AccountStep, servePending } from "./lease-requests.ts";
@@ -107,6 +107,8 @@ export function acquireSlot(
 function confirmSlot(account: Account, slot: QueueSlot, now: EpochMs): void {
   chargeCredits(account, now);
   if (!slot.isNotified) holdCredits(account, slot);
+  // The next pass over the queue revokes the leases.
+  if (isSpendingCreditsEarly(account, now)) account.leases.queue.wakeAt = now;
 }
 
 export function settleSlot(

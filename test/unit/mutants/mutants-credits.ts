@@ -67,6 +67,25 @@ export const CREDIT_MUTANTS: readonly Mutant[] = [
     1,
     edit("owner/adjustments.ts", "now, adjustment.chargedAt)", "now)"),
   ),
+  createMutant(
+    "a reservation holds no credits",
+    1,
+    edit(
+      "owner/credit-reservations.ts",
+      "period !== undefined && price > 0",
+      "period !== undefined && price < 0",
+    ),
+  ),
+  createMutant(
+    "a reservation takes the quota of the next period",
+    8,
+    editCredits(" + getEarlierShares(account)", ""),
+  ),
+  createMutant(
+    "credits pay for own quota that a reservation releases",
+    1,
+    edit("owner/credit-reservations.ts", "if (amount <= 0) return;", "if (account.key) return;"),
+  ),
   createMutant("a refund returns no credits", 1, editCredits("refunded, refunded, now", "refunded, 0, now")),
   createMutant(
     "a refund returns credits that have expired",

@@ -4,7 +4,7 @@
  */
 import { FOREVER } from "../../../../shared/forever.ts";
 import type { Decision } from "../../../../shared/isolate/decision.ts";
-import type { Adjustment, CommandResult } from "../../../../shared/protocol/commands.ts";
+import type { ActionByKind, Adjustment, CommandResult } from "../../../../shared/protocol/commands.ts";
 import type { Rule } from "../../../../shared/rules/rule.ts";
 import type { Report } from "../../checks/checker.ts";
 import { Observer } from "../../observer.ts";
@@ -22,6 +22,8 @@ export interface Charge {
   readonly limit: number;
   readonly from: number;
   readonly until: number;
+  /** The wallets book a settlement when its command is executed. */
+  readonly isSettlement?: true;
 }
 
 export class CreditChecker extends Observer {
@@ -67,6 +69,11 @@ export class CreditChecker extends Observer {
     if ("error" in reply) return;
     if (this.#plan.isExact) this.#bookCharges(at);
     if (action.kind === "peek") this.#audit(reply.result, codeLimit as number, at);
+    if (action.kind === "acquire" && this.#plan.isExact)
+      this.#reserve(action, reply.result, codeLimit as number, at);
+    if (action.kind === "settle")
+      for (const wallet of this.#wallets)
+        wallet.settle(action.ticket, action.cost as number, this.#getPeriod(at), at);
     if (action.kind !== "adjust" || this.#applied.has(action.id)) return;
     this.#applied.add(action.id);
     const { type, amount, expiresAt = FOREVER, chargedAt = at } = action;
@@ -77,9 +84,27 @@ export class CreditChecker extends Observer {
       else if (expiresAt > at) wallet.takeBack(amount, expiresAt);
   }
 
+  #reserve(
+    { ticket, cost }: ActionByKind<"acquire">,
+    { turn }: CommandResult,
+    limit: number,
+    now: number,
+  ): void {
+    if (turn?.state === "waits") return;
+    const isHeld = turn?.state === "held";
+    this.#wallets = this.#wallets.filter(
+      (wallet) => wallet.reserve(ticket, cost, this.#getPeriod(now), limit) === isHeld,
+    );
+    if (this.#wallets.length === 0)
+      this.#report("credits", `a reservation of ${cost} was wrongly ${isHeld ? "granted" : "rejected"}`);
+  }
+
   /** Books the charges since the last call of the API. They have one limit, and lie in at most two periods. */
   #bookCharges(now: number): void {
-    const [charges, rejections] = [this.charges.slice(this.#booked), this.#rejections];
+    const [charges, rejections] = [
+      this.charges.slice(this.#booked).filter(({ isSettlement }) => !isSettlement),
+      this.#rejections,
+    ];
     [this.#booked, this.#rejections] = [this.charges.length, []];
     const all = [...charges, ...rejections];
     const [first] = all;
@@ -89,6 +114,9 @@ export class CreditChecker extends Observer {
         listSplits(charges, (time) => this.#getPeriod(time) < last).flatMap(([before, after]) => {
           const copy = wallet.copy();
           copy.expire(first.from);
+          if (before > 0 || all.some(({ until }) => this.#getPeriod(until) < last))
+            copy.setLimit(last - 1, first.limit);
+          copy.setLimit(last, first.limit);
           const fits = copy.charge(before, last - 1, first.limit) && copy.charge(after, last, first.limit);
           const hadQuota = ({ cost, from }: Charge): boolean =>
             this.#getPeriod(from - REPORT_MS) === last && cost <= copy.getRemaining(last, first.limit);

@@ -32,9 +32,9 @@ export class Payments {
     const random = this.#random;
     const { charges } = this.#checker;
     const purchases = this.#sent.filter(({ type }) => type === "add-credits");
-    const kinds = ["buy", "buy", "take-back", "refund", "refund", "repeat", "reserve"] as const;
+    const kinds = ["buy", "buy", "take-back", "refund", "refund", "repeat", "reserve", "reserve"] as const;
     const kind = purchases.length === 0 ? "buy" : pick(random, kinds);
-    if (kind === "reserve") this.#reserve(limit);
+    if (kind === "reserve") this.#reserve(from, limit);
     else if (kind === "repeat") this.#send(pick(random, this.#sent), "unknown");
     else if (kind === "take-back") this.#adjust({ ...pick(random, purchases), type: "remove-credits" });
     else if (kind === "refund" && charges.length > 0) {
@@ -62,21 +62,21 @@ export class Payments {
     this.#send(action, "unknown");
   }
 
-  #reserve(limit: number): void {
+  /** Settles in this round or in one of the next two, so that plans, periods and credits can end in between. */
+  #reserve(from: number, limit: number): void {
     const { scheduler } = this.#world;
-    const reserved = 1 + drawBelow(this.#random, 12);
+    const reserved = 1 + drawBelow(this.#random, 24);
     const [ticket, cost] = [toId(this.#tickets++), drawBelow(this.#random, reserved + 1)];
+    const settleAt = from + drawBelow(this.#random, 3) * ROUND.lengthMs + ROUND.settleAt;
     const times = { waitedMs: durationMs(0), waitMs: durationMs(0), holdMs: durationMs(60_000) };
+    const settle = (): void =>
+      this.#send({ kind: "settle", ticket, cost }, "unknown", ({ turn }) => {
+        if (turn?.state === "settled")
+          this.#checker.charges.push({ cost, limit, from, until: scheduler.now, isSettlement: true });
+      });
     this.#send({ kind: "acquire", ticket, cost: reserved, ...times }, limit, ({ turn }) => {
-      const from = scheduler.now;
-      this.#send(
-        { kind: "settle", ticket, cost: turn?.state === "held" ? cost : 0 },
-        "unknown",
-        (settled) => {
-          if (turn?.state === "held" && settled.turn?.state === "settled")
-            this.#checker.charges.push({ cost, limit, from, until: scheduler.now });
-        },
-      );
+      if (turn?.state === "held") scheduler.at(Math.max(scheduler.now, settleAt), settle);
+      else this.#send({ kind: "settle", ticket, cost: 0 }, "unknown");
     });
   }
 

@@ -9,6 +9,7 @@ import { CITY_PLACES, createPops, type Plan, type PlanOptions, pick } from "../.
 export const ROUND = {
   burstMs: 1_200,
   callAt: 3_000,
+  settleAt: 4_200,
   auditAt: 4_800,
   expiryAt: 5_700,
   lengthMs: 6_000,

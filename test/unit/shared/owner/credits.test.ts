@@ -362,6 +362,17 @@ describe("a reservation", () => {
     expect(customer.read(5_000)).toEqual([balance, balance]);
   });
 
+  it("gets the own quota that is only leased", () => {
+    const customer = createCustomer(50, { limit: 100, lease: 0.5 });
+    expect(customer.getReply({ refill: true }).credit).toBeGreaterThan(0);
+    customer.reserve(100);
+    expect(customer.accounts.servePending(at(0)).announcements).toMatchObject([{ recall: [A] }]);
+    customer.getReply({ seq: 2, refill: false });
+    customer.request(99, 0, { limit: 10, plan: "small" });
+    customer.settle(100);
+    expect(customer.read()).toEqual([50, 50]);
+  });
+
   it("is erased with its client", () => {
     const customer = createCustomer(50);
     customer.reserve(60);
