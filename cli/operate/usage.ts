@@ -90,4 +90,4 @@ export function reportUsage(args: string[], usage: string): Promise<void> {
   });
 }
 
-const formatCsv = ({ usage }: Report): readonly string[] => toCsv(usage).trimEnd().split("\r\n");
+const formatCsv = (report: Report): readonly string[] => toCsv(report).trimEnd().split("\r\n");

@@ -9,14 +9,13 @@ import { PAGE_SIZE_MAX } from "../../shared/protocol/list-entries.ts";
 import { quote } from "../../shared/quote.ts";
 import { BadRequest } from "../../worker/api/errors.ts";
 import { dropUndefined } from "../../worker/api/limit-request.ts";
-import { DATE_FORMAT, parseDate } from "./dates.ts";
+import { DATE_FORMAT } from "./dates.ts";
 import { listQuerySchema } from "./list-schemas.ts";
 
 export const USAGE_PERIODS = ["hour", "day", "month", "period"] as const;
 
 // A parameter that is repeated arrives as a list, which `v.string()` refuses.
 const optionalText = v.exactOptional(v.string());
-const date = v.exactOptional(v.pipe(v.string(), v.transform(parseDate), v.number()));
 const optionalTime = v.exactOptional(v.union([v.string(), v.number()]));
 const unixMs = v.exactOptional(v.pipe(v.string(), v.regex(/^[0-9]+$/), v.transform(Number), v.safeInteger()));
 
@@ -32,8 +31,8 @@ export const usageQuerySchema = v.object({
   at: optionalTime,
 });
 export const periodQuerySchema = v.object({
-  from: date,
-  to: date,
+  from: optionalTime,
+  to: optionalTime,
   by: v.exactOptional(v.picklist(USAGE_PERIODS), "day"),
 });
 
@@ -75,7 +74,7 @@ export const parseUsageQuery = /* @__PURE__ */ createParser(usageQuerySchema, {
   key,
   format: '"json" or "csv"',
   anchor: EXPECTED_ANCHOR,
-  at: EXPECTED_ANCHOR,
+  at: DATE_FORMAT,
 });
 export const parsePeriodQuery = /* @__PURE__ */ createParser(periodQuerySchema, {
   from: DATE_FORMAT,

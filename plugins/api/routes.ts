@@ -143,7 +143,7 @@ const handleUsage = async (input: Readonly<Record<string, unknown>>, { api }: Ap
   const { rule, key, format } = parseUsageQuery(input);
   const report = await api.getUsage(rule, key, input);
   if (format !== "csv") return report;
-  return new Response(toCsv(report.usage), {
+  return new Response(toCsv(report), {
     headers: {
       "Content-Type": "text/csv; charset=utf-8",
       "Content-Disposition": 'attachment; filename="usage.csv"',

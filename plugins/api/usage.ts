@@ -8,6 +8,7 @@ import { HOUR_MS, toEpochHour, USAGE_RESULT_ROWS_MAX } from "../usage/logic/part
 import { fetchRangeUsage, resolveRange, type UsageSource } from "../usage/periods.ts";
 import { fetchUsageReport, formatTime, type Period } from "../usage/report.ts";
 import type { ClientUsage, UsageReport } from "../usage/report-types.ts";
+import { DATE_FORMAT, parseDateValue } from "./dates.ts";
 import { checkQueryParameters, parsePeriodQuery } from "./query-schemas.ts";
 
 type UsageParameters = Readonly<Record<string, unknown>>;
@@ -31,6 +32,13 @@ export function fetchUsage(source: UsageSource, rule: Rule, query: UsageParamete
   return fetchUsageReport(source.env, rule.name, parsePeriod(query), source.key, source.read);
 }
 
+function parseQueryTime(name: string, value: unknown, timeZone?: string): EpochMs | undefined {
+  if (value === undefined) return undefined;
+  const time = parseDateValue(value, timeZone);
+  if (time !== undefined) return epochMs(time);
+  throw new BadRequest(`${name}: expected ${DATE_FORMAT}, got ${quote(value)}`);
+}
+
 /** In a URL, Unix time arrives as text. */
 const toTime = (value: unknown): unknown =>
   typeof value === "string" && /^\d+$/.test(value) ? Number(value) : value;
@@ -42,8 +50,8 @@ async function fetchUsageByPeriod(
 ): Promise<UsageReport> {
   if (query.anchor !== undefined && source.key === undefined)
     throw new BadRequest('key: expected the client that has this "anchor", got nothing');
-  const [anchor, at, from, to] = [query.anchor, query.at, query.from, query.to].map(toTime);
-  const { calendar, start, end } = resolveRange(rule, { anchor, at, from, to }, epochMs(Date.now()));
+  const options = { ...query, anchor: toTime(query.anchor) };
+  const { calendar, start, end } = resolveRange(rule, options, epochMs(Date.now()), parseQueryTime);
   const periods: [start: EpochMs, end: EpochMs][] = [];
   for (let next = start; next < end; ) {
     if (periods.length === PERIODS_MAX)
@@ -84,11 +92,9 @@ async function fetchUsageByPeriod(
  */
 export function parsePeriod(query: UsageParameters): Period {
   const now = new Date(Date.now());
-  const {
-    from = Date.UTC(now.getUTCFullYear(), now.getUTCMonth()),
-    to = now.getTime() + HOUR_MS,
-    by,
-  } = parsePeriodQuery(query);
+  const from = parseQueryTime("from", query.from) ?? Date.UTC(now.getUTCFullYear(), now.getUTCMonth());
+  const to = parseQueryTime("to", query.to) ?? now.getTime() + HOUR_MS;
+  const { by } = parsePeriodQuery({ by: query.by });
   if (query.to !== undefined && to < from)
     throw new BadRequest(
       `to: expected a time after "from" (${new Date(from).toISOString()}), got ${quote(query.to)}`,

@@ -35,11 +35,19 @@ export interface UsageRange {
   readonly end: EpochMs;
 }
 
-/** Validates the options of a query. An end of the range that they leave open is the boundary of a period. */
-export function resolveRange(rule: Rule, options: RangeOptions, now: EpochMs): UsageRange {
+/**
+ * Validates the options of a query. An end of the range that they leave open is the boundary of a period.
+ * @param parse reads a time in the formats of the caller's interface
+ */
+export function resolveRange(
+  rule: Rule,
+  options: RangeOptions,
+  now: EpochMs,
+  parse: typeof parseTime = parseTime,
+): UsageRange {
   const calendar = resolveAnchor(rule, options.anchor) ?? rule.calendar ?? UTC_MONTHS;
   const [at, from, to] = (["at", "from", "to"] as const).map((name) =>
-    parseTime(name, options[name], calendar.timeZone),
+    parse(name, options[name], calendar.timeZone),
   );
   if (at !== undefined && (from ?? to) !== undefined)
     throw new BadRequest('at: cannot be combined with "from" or "to"');

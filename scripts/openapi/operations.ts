@@ -397,7 +397,7 @@ const usageResult = [
     differs: [],
     usage: [{ key: "key=user-42", from, allowed: 48_210, rejected: 12, admitted: 48_210, denied: 12 }],
   }),
-  text("text/csv", `key,from,admitted,denied\r\nkey=user-42,${from},48210,12\r\n`),
+  text("text/csv", `key,from,admitted,denied,pending,differs\r\nkey=user-42,${from},48210,12,0,false\r\n`),
 ];
 const liveResult = [text("text/event-stream", `data: {"kind":"beat","at":${NOW}}\n\n`)];
 

@@ -122,7 +122,7 @@ it("usage includes the decisions of all POPs, costs from responses, and amounts 
     expect(await getUsage(rule)).toEqual(all);
   const csv = await fetchApi("/v1/usage?rule=tokens&format=csv");
   expect(csv.headers.get("Content-Type")).toBe("text/csv; charset=utf-8");
-  expect((await csv.text()).split("\r\n")[0]).toBe("key,from,admitted,denied");
+  expect((await csv.text()).split("\r\n")[0]).toBe("key,from,admitted,denied,pending,differs");
 });
 
 it.runIf(isFull)(

@@ -109,17 +109,17 @@ it("an anchor on the 31st with a time of day splits the hour of each boundary, i
     `rule=api&key=ann&anchor=${anchor}&from=2095-12-31T09:30:07Z&to=${march}&format=csv`,
   );
   expect(csv.body.trim().split("\r\n")).toEqual([
-    "key,from,admitted,denied",
-    "key=ann,2095-12-31T09:30:07Z,1,0",
-    `key=ann,${january},320,0`,
-    `key=ann,${february},4,997`,
+    "key,from,admitted,denied,pending,differs",
+    "key=ann,2095-12-31T09:30:07Z,1,0,0,false",
+    `key=ann,${january},320,0,0,false`,
+    `key=ann,${february},4,997,0,false`,
   ]);
   expect(await runUsageCommand("api", "ann", "--anchor", anchor)).toContain(
     `From ${february} to ${march}: 4 allowed, 997 rejected.`,
   );
   expect(await runUsageCommand("api", "ann", "--anchor", anchor, "--at", "2096-02-10", "--csv")).toEqual([
-    "key,from,admitted,denied",
-    `key=ann,${january},320,0`,
+    "key,from,admitted,denied,pending,differs",
+    `key=ann,${january},320,0,0,false`,
   ]);
   expect(await runUsageCommand("api", "--at", "2096-01-10")).toContain(
     "From 2096-01-01T00:00:00Z to 2096-02-01T00:00:00Z: 21 allowed, 0 rejected.",
@@ -148,6 +148,24 @@ it("a month in a time zone with a half-hour offset is exact for all clients", as
     "key=bob 2096-03-31T18:30:00Z 60 0 60 0",
     "key=cho 2096-03-31T18:30:00Z 7 0 7 0",
   ]);
+});
+
+it("a report accepts the same dates by month and by period", async () => {
+  await spend("2096-04-01T10:00:00Z", "api", "fay", 1, 1);
+  const time = Date.UTC(2096, 2);
+  const valid = ["2096", "2096-03", "2096-03-01 00:00:00+00", new Date(time).toUTCString(), `${time}`, time];
+  for (const from of [...valid, "9999", "2096-02-31", "01.03.2096", time / 1_000, null]) {
+    const read = async (by: string) => {
+      const { status, body } = await callApi(isolate, "/v1/usage", { rule: "api", from, by });
+      return [status, from === "9999" || (body.from ?? body.detail)];
+    };
+    const byMonth = await read("month");
+    expect(byMonth[0], `${from}`).toBe([...valid, "9999"].includes(from ?? "") ? 200 : 400);
+    expect(await read("period")).toEqual(byMonth);
+  }
+  expect((await query("rule=india&by=period&from=2096-03")).body).toMatchObject({
+    from: "2096-02-29T18:30:00Z",
+  });
 });
 
 it("costs from a response and recorded usage follow the anchor, and forget erases both records", async () => {
