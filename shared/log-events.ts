@@ -96,7 +96,7 @@ export interface UnreadCostEvent {
 
 /** A call succeeded, as released programs expect, but it cannot have the intended effect. */
 export interface IneffectiveCallEvent {
-  readonly event: "ineffective-call";
+  readonly event: "ineffective-call" | "plan-mismatch";
   readonly rule: string;
   /** Explains the cause and the fix. */
   readonly problem: string;

@@ -161,7 +161,9 @@ const Override = v.object({
 });
 
 // The omitted fields belong to commands that these routes do not send.
-const Account = defineObject<Omit<AccountState, "none" | "duplicate" | "remaining" | "retryAt" | "turn">>({
+const Account = defineObject<
+  Omit<AccountState, "none" | "omitsPlan" | "duplicate" | "remaining" | "retryAt" | "turn">
+>({
   rule,
   key,
   plan,

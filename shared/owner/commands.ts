@@ -145,7 +145,9 @@ function handlePeek(
   if (command.rule.plan === account.policy.plan) adoptRuleChange(account, command.change, now);
   // Otherwise an expired reservation would be shown as held until the next lease request.
   expireOverdue(account, now);
-  return replyUnchanged(peek(viewAccount(account, request, now), cost, now));
+  const result = peek(viewAccount(account, request, now), cost, now);
+  const omitsPlan = result.plan === undefined && account.policy.plan !== undefined;
+  return replyUnchanged(omitsPlan ? { ...result, omitsPlan } : result);
 }
 
 function handleAcquire(
@@ -418,8 +420,9 @@ function commitRefund(
   before: StateBeforeChange,
   now: EpochMs,
 ): CommandOutcome {
-  // A refund does not replace the client's plan, but its reply describes the plan that it names.
-  const buildResult = () => peek(viewAccount(account, command, now), 1, now);
+  // A refund does not replace the client's plan, but its reply describes the plan that it names, if any.
+  const request = command.codeLimit === undefined ? keepPlan(account, command) : command;
+  const buildResult = () => peek(viewAccount(account, request, now), 1, now);
   return commitChange(account, command, getRefundTriggers(account, before, now), buildResult, now);
 }
 

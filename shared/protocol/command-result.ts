@@ -22,6 +22,8 @@ export interface CommandResult {
   readonly key: string;
   /** The plan of the client's latest request, if the rule's plans share one counter. */
   readonly plan?: string;
+  /** For a peek under the rule's own limit: true if the client's latest request had a plan. */
+  readonly omitsPlan?: boolean;
   /** Increases each time the owner loads the account. 0 if the key has no account. */
   readonly epoch: number;
   readonly window: number;

@@ -226,6 +226,7 @@ const resultFields = v.object({
   rule: v.string(),
   key: v.string(),
   plan: v.exactOptional(v.string()),
+  omitsPlan: v.exactOptional(v.boolean()),
   epoch: count,
   window: count,
   count,

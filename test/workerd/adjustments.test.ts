@@ -49,3 +49,19 @@ describe("before the hub's announcement arrives", () => {
     expect(await limit()).toMatchObject({ success: true, source: "owner", remaining: 0 });
   });
 });
+
+it("credits for a bare key reach one account, where a reservation holds them through a reset", async () => {
+  const onDecision = vi.fn();
+  const limiter = createLimiter({
+    rules: { api: { limit: 0, window: "year", key: ["header:authorization"] } },
+    plugins: [{ name: "test", onDecision }],
+    env: { ...env, RULES: undefined, KEY_SECRET: crypto.randomUUID() },
+  });
+  const { account = "" } = await limiter.topUp("api", "k1", 5, { carryOver: true });
+  expect(account).toBe("header:authorization=Bearer k1");
+  const reservation = await limiter.reserve("api", account, { cost: 5 });
+  await limiter.reset("api", account);
+  await reservation.settle(3);
+  expect(await limiter.peek("api", "k1")).toMatchObject({ credits: 2 });
+  expect(onDecision).toHaveBeenCalledOnce();
+});

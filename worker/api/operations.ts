@@ -32,7 +32,9 @@ import {
   type RuleVerdict,
   readAccount,
 } from "./outcome.ts";
+import { warnMissingPlan } from "./plan-warnings.ts";
 import { HOLD_MS_MAX } from "./request-schemas.ts";
+import { reportReservation } from "./reservation-events.ts";
 import { getReservationUsage, recordReservation } from "./reservation-usage.ts";
 
 /** The ticket in a receipt for which nothing was reserved, because the rule does not count the key. */
@@ -91,6 +93,9 @@ const peekFree = (scope: Scope, request: ResolvedRequest): Promise<Outcome> =>
 export async function peek(scope: Scope, calls: readonly Call[]): Promise<Outcome> {
   const candidates = calls.map((call) => listCandidates(scope, call));
   const peeked = await Promise.all(candidates.map((requests) => peekInUse(scope, requests)));
+  for (const [index, { request, outcome }] of peeked.entries())
+    if (outcome.account?.omitsPlan && (calls[index]?.plan ?? calls[index]?.limit) === undefined)
+      warnMissingPlan(request.rule);
   return combineOutcomes(peeked.map(({ outcome }) => outcome));
 }
 
@@ -161,6 +166,7 @@ export async function reserve(scope: Scope, call: Call, options: QueueOptions): 
         releaseIfAbandoned(waiting, release, signal, background),
         "the cost could be charged twice",
       ));
+  reportReservation(scope.keys, request, verdict);
   if (verdict.ticket !== undefined && keepsQueuePosition) return buildOutcome(rule, verdict);
   recordReservation(scope.keys, request, verdict.admitted);
   if (verdict.ticket === undefined) return buildOutcome(rule, verdict);

@@ -10,6 +10,7 @@ import type { Rule } from "../../shared/rules/rule.ts";
 import { getVariantId } from "../../shared/rules/variant-id.ts";
 import { BadRequest } from "./errors.ts";
 import type { LimitRequest } from "./limit-request.ts";
+import { warnPlanCase } from "./plan-warnings.ts";
 
 /** A rule and its index in the limiter's list. */
 export interface IndexedRule {
@@ -21,10 +22,16 @@ export const filterByName = (rules: readonly Rule[], name: string): readonly Ind
   rules.flatMap((rule, index) => (rule.name === name ? [{ index, rule }] : []));
 
 /** @param rules all rules of one name; the first is for clients without a plan */
-export const findPlanRule = (rules: readonly [IndexedRule, ...IndexedRule[]], plan: string): IndexedRule =>
-  rules.find(({ rule }) => rule.plan?.name === plan) ??
-  rules.find(({ rule }) => rule.plan !== undefined && compilePlanMatcher(rule.plan)(plan)) ??
-  rules[0];
+export function findPlanRule(rules: readonly [IndexedRule, ...IndexedRule[]], plan: string): IndexedRule {
+  const found =
+    rules.find(({ rule }) => rule.plan?.name === plan) ??
+    rules.find(({ rule }) => rule.plan !== undefined && compilePlanMatcher(rule.plan)(plan)) ??
+    rules[0];
+  if (found.rule.plan?.name !== undefined) return found;
+  const similar = rules.find(({ rule }) => rule.plan?.name?.toLowerCase() === plan.toLowerCase());
+  if (similar !== undefined) warnPlanCase(similar.rule);
+  return found;
+}
 
 export class RuleLookup {
   readonly all: readonly Rule[];

@@ -477,6 +477,19 @@ export class Limiter implements RuleHost {
     this.noRules = RuleSet.empty(this.rules, this.#enforce, modes);
   }
 
+  /** Notifies the plug-ins of a decision that was made elsewhere. It is `undefined` if no rule counts the request. */
+  reportDecision(
+    decision: Decision | undefined,
+    set: RuleSet,
+    requested: CountedRequest,
+    ctx: WaitUntilContext,
+  ): void {
+    const now = epochMs(Date.now());
+    if (decision === undefined) this.#plugins.emit(notifyUnmatched);
+    else this.#plugins.onDecision(decision, set, requested, now, ctx);
+    this.flushOutbox(now, ctx);
+  }
+
   /** Sends a client's lease request, if one is due. */
   flushClient(client: Client, ctx: WaitUntilContext): void {
     this.#owners.flush(client, ctx);

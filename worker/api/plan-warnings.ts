@@ -1,0 +1,28 @@
+/** Logs calls that probably got the limit of another plan than their author meant. Their results stay as released. */
+import { getTestHooks } from "../../platform/test-hooks.ts";
+import { quote } from "../../shared/quote.ts";
+import type { Rule } from "../../shared/rules/rule.ts";
+import { writeLog } from "../engine/log.ts";
+
+/** The texts have only names from the rules, so clients cannot make this set grow. */
+const logged = new Set<string>();
+
+function warnOnce({ name }: Rule, problem: string): void {
+  if (logged.has(name + problem)) return;
+  if (logged.size === 0) getTestHooks()?.onReset(() => logged.clear());
+  logged.add(name + problem);
+  writeLog("warn", () => ({ event: "plan-mismatch", rule: name, problem }));
+}
+
+export const warnMissingPlan = (rule: Rule): void =>
+  warnOnce(
+    rule,
+    "peek got no plan for a client that has one, so it reports the rule's own limit. Pass the client's plan",
+  );
+
+/** @param rule the variant for the listed plan */
+export const warnPlanCase = (rule: Rule): void =>
+  warnOnce(
+    rule,
+    `a plan differs from ${quote(rule.plan?.name)} only in case, so it gets the rule's own limit`,
+  );
