@@ -78,7 +78,7 @@ export const CREDIT_MUTANTS: readonly Mutant[] = [
   ),
   createMutant(
     "a reservation takes the quota of the next period",
-    8,
+    29,
     editCredits(" + getEarlierShares(account)", ""),
   ),
   createMutant(
