@@ -203,11 +203,10 @@ export class CollectorRuntime {
   }
 
   /**
-   * Writes pending usage to its final table and drops expired erasure records. Returns false if no usage is
-   * left.
+   * Writes pending usage to its final table and drops expired erasure records. Returns false if neither is left.
    */
   compact(): boolean {
-    this.#erasedClients.add([], epochMs(Date.now()));
-    return this.#collector.flush(getCurrentHour());
+    const hasTombstones = this.#erasedClients.add([], epochMs(Date.now()));
+    return this.#collector.flush(getCurrentHour()) || hasTombstones;
   }
 }

@@ -1,6 +1,6 @@
 /** `POST /v1/forget` with two isolates that share their Durable Objects. */
 import { expect, it } from "vitest";
-import { MINUTE } from "./support/deployment.ts";
+import { DAY, deploy, HOUR, MINUTE } from "./support/deployment.ts";
 import { deployForAllTests } from "./support/front-ends.ts";
 
 const rule = { limit: 100, window: "30d" } as const;
@@ -67,4 +67,22 @@ it("erases a key that a caller has named, even if it looks like a request's key"
   const key = "header:x-tenant=a&header:x-user=c";
   await http("acquire", { rule: "billed", key });
   expect(await http("forget", { key })).toMatchObject({ found: { rules: ["billed"] } });
+});
+
+it("a collector without usage keeps an erasure's tombstone for a week", async () => {
+  const token = "0123456789abcdef0123456789abcdef";
+  const site = await deploy({
+    rules: { billed: { ...rule, match: { path: "/billed" }, usage: true } },
+    env: { ADMIN_TOKEN: token },
+  });
+  await site.startIsolate().fetch("/_onecount/v1/forget", {
+    method: "POST",
+    headers: { authorization: `Bearer ${token}`, "content-type": "application/json" },
+    body: JSON.stringify({ key: "203.0.113.1" }),
+  });
+  const findTombstones = () => site.objects("collector").map(({ storage }) => storage.rows.has("forgotten"));
+  await site.advance(3 * HOUR);
+  expect(findTombstones()).toEqual([true, true]);
+  await site.advance(8 * DAY);
+  expect(findTombstones()).toEqual([false, false]);
 });
