@@ -73,7 +73,7 @@ export class Customer {
   readonly #payments: Payment[] = [];
   /** The charges that have not been refunded. */
   readonly #charges: Charge[] = [];
-  #reservation: { readonly receipt: string; readonly cost: number } | undefined;
+  #reservation: { readonly receipt: string; readonly cost: number; readonly at: number } | undefined;
   /** Each invoice as it was when it first was final. */
   readonly #finalInvoices = new Map<Period, Invoice>();
   /** The allowed cost that the invoice has not shown yet. */
@@ -123,11 +123,12 @@ export class Customer {
     return `${this.id} on the ${this.ledger.plan} plan at ${now}, with ${JSON.stringify(state)}`;
   }
 
-  #charge(cost: number): void {
+  #charge(cost: number, at = this.#world.deployment.site.now): void {
+    const period = this.ledger.getPeriod(at);
     expect(cost, `the limit was exceeded: ${this.#label}`).toBeLessThanOrEqual(this.remaining);
-    this.ledger.charge(this.period, cost, this.#quota);
+    this.ledger.charge(period, cost, this.#quota, this.period);
     this.#unconfirmed += cost;
-    if (cost > 0) this.#charges.push({ period: this.period, at: this.#world.deployment.site.now, cost });
+    if (cost > 0) this.#charges.push({ period, at, cost });
   }
 
   async importUsage(used: number): Promise<void> {
@@ -208,19 +209,21 @@ export class Customer {
     const options = { cost, plan: this.ledger.plan, anchor: this.#anchor, hold: "1h" } as const;
     const { receipt } = await this.#world.deployment.getLimiter("ORD").reserve("credits", this.id, options);
     expect(receipt !== undefined, `a reservation of ${cost}: ${this.#label}`).toBe(cost <= this.remaining);
-    if (receipt !== undefined) this.#reservation = { receipt, cost };
+    if (receipt !== undefined) this.#reservation = { receipt, cost, at: this.#world.deployment.site.now };
     return receipt !== undefined;
   }
 
   /** Settles the open reservation, if there is one, for a share of its cost. The settlement comes from another POP, and is repeated. */
   async settle(share: number): Promise<void> {
     if (this.#reservation === undefined) return;
-    const { receipt } = this.#reservation;
+    const { receipt, at } = this.#reservation;
     const cost = Math.round(this.#reservation.cost * share);
     for (const isNew of [true, false])
       expect(await this.#world.deployment.getLimiter("NRT").settle(receipt, cost), this.#label).toBe(isNew);
     this.#reservation = undefined;
-    this.#charge(cost);
+    // With bought credits, the period of the grant pays.
+    const { now } = this.#world.deployment.site;
+    this.#charge(cost, this.ledger.hasCredits(now) ? at : now);
   }
 
   async #sendWebhook(pop: number, type: string, object: object): Promise<boolean> {

@@ -67,10 +67,18 @@ export class Ledger {
     this.#planChanges.push({ plan, at });
   }
 
-  /** The period's quota pays first, and bought credits pay for the rest. */
-  charge(period: Period, cost: number, quota: number): void {
+  /** True if the customer has or owes bought credits, or a refund could still return some. */
+  hasCredits(now: number): boolean {
+    return this.balance !== 0 || this.periods.some(({ paid, end }) => paid > 0 && now < end + REFUNDABLE_MS);
+  }
+
+  /**
+   * The period's quota pays first, and bought credits pay for the rest.
+   * @param invoiced the period whose invoice lists the cost
+   */
+  charge(period: Period, cost: number, quota: number, invoiced = period): void {
     const own = Math.min(cost, Math.max(0, quota - period.own));
-    period.allowed += cost;
+    invoiced.allowed += cost;
     period.own += own;
     period.paid += cost - own;
     this.balance -= cost - own;
