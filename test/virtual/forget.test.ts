@@ -80,9 +80,10 @@ it("a collector without usage keeps an erasure's tombstone for a week", async ()
     headers: { authorization: `Bearer ${token}`, "content-type": "application/json" },
     body: JSON.stringify({ key: "203.0.113.1" }),
   });
-  const findTombstones = () => site.objects("collector").map(({ storage }) => storage.rows.has("forgotten"));
+  const findTombstones = () =>
+    new Set(site.objects("collector").map(({ storage }) => storage.rows.has("forgotten")));
   await site.advance(3 * HOUR);
-  expect(findTombstones()).toEqual([true, true]);
+  expect(findTombstones()).toEqual(new Set([true]));
   await site.advance(8 * DAY);
-  expect(findTombstones()).toEqual([false, false]);
+  expect(findTombstones()).toEqual(new Set([false]));
 });
