@@ -22,7 +22,13 @@ export interface ExportedBalance extends Pick<CreditEntry, "lots" | "owed"> {
   readonly at: number;
   /** The hash of the account that the balance was exported from. */
   readonly hash: string | undefined;
-  readonly target: Address;
+  /** The accounts that the entry's key can stand for. One of them gets the credits. */
+  readonly targets: readonly [Target, ...Target[]];
+}
+
+export interface Target extends Address {
+  /** The label, unless it is masked or shortened. Many clients can share such a label. */
+  readonly wholeLabel: string | undefined;
 }
 
 export interface BalanceOutcome {
@@ -43,7 +49,9 @@ export async function findListedAccounts(
   balances: readonly ExportedBalance[],
 ): Promise<readonly StoredEntry[]> {
   if (balances.length === 0) return [];
-  const names = new Set(balances.flatMap(({ hash, target }) => [hash, target.label]));
+  const names = new Set(
+    balances.flatMap(({ hash, targets }) => [hash, ...targets.map(({ wholeLabel }) => wholeLabel)]),
+  );
   names.delete(undefined);
   const found: StoredEntry[] = [];
   let cursor: string | null = null;
@@ -61,18 +69,25 @@ export async function findListedAccounts(
   return found;
 }
 
-/** Returns the balance's source, its target, and the client's accounts under other secrets and rule ids. */
+/**
+ * Returns the balance's source, its targets, and the client's accounts under other secrets and rule ids.
+ * @param batch all balances of the import. Without whole labels, only they show which accounts are the client's.
+ */
 export function listRelatedAccounts(
-  { hash, target }: ExportedBalance,
+  { hash, targets }: ExportedBalance,
   listed: readonly StoredEntry[],
+  batch: readonly ExportedBalance[],
 ): readonly Address[] {
+  const [first] = targets;
   // A rotation keeps the rule's id, so its source is found even if the hub has missed it.
-  const source = listed.find(({ key }) => key === hash) ?? { ...target, key: hash ?? target.key };
+  const source = listed.find(({ key }) => key === hash) ?? { ...first, key: hash ?? first.key };
+  const hashes = batch.filter((other) => other.targets[0].key === first.key).map((other) => other.hash);
+  const labels = targets.flatMap(({ wholeLabel }) => wholeLabel ?? []);
   const others = listed.filter(
-    ({ label, rule }) =>
-      label !== undefined && label === target.label && (rule === target.rule || rule === source.rule),
+    ({ key, label = "", rule }) =>
+      hashes.includes(key) || (labels.includes(label) && (rule === first.rule || rule === source.rule)),
   );
-  return [...new Map([...others, source, target].map((address) => [address.key, address])).values()];
+  return [...new Map([...others, source, ...targets].map((address) => [address.key, address])).values()];
 }
 
 const skip = (code: ImportNotice["code"], message: string): BalanceOutcome => ({
@@ -80,20 +95,25 @@ const skip = (code: ImportNotice["code"], message: string): BalanceOutcome => ({
   notice: { code, message },
 });
 
-/** A copy that was used after it was marked may have received purchases, so the mark no longer applies. */
-const isMarkedCopy = ({ status }: Account): boolean => status.usedAt <= (status.log?.copiedAt ?? -1);
+/** A copy whose balance has changed since it was marked has been in use again. */
+function isMarkedCopy({ status, balance }: Account): boolean {
+  const copy = status.log?.copy;
+  return (
+    copy !== undefined && balance === sumLots(copy.lots.filter(({ until }) => until > Date.now())) - copy.owed
+  );
+}
 
 export class BalanceImport {
   readonly #call: CallAccount;
-  readonly #entry: ExportedBalance;
+  readonly #entry: ExportedBalance & { readonly target: Address };
   /** The latest known state of the related accounts, by hash. */
   readonly #accounts = new Map<string, Account>();
   /** The destinations of the transfers that this import has finished. */
   readonly #destinations = new Set<string>();
 
-  constructor(call: CallAccount, entry: ExportedBalance) {
+  constructor(call: CallAccount, entry: ExportedBalance, target: Address) {
     this.#call = call;
-    this.#entry = entry;
+    this.#entry = { ...entry, target };
   }
 
   async run(related: readonly Address[], isActive: (address: Address) => boolean): Promise<BalanceOutcome> {
@@ -154,13 +174,15 @@ export class BalanceImport {
     return undefined;
   }
 
-  /** Version 0.3.0 copied balances. The copy that counts is the active one, or else the one that was used last. */
+  /** Version 0.3.0 copied balances. Of the unmarked copies, the active one counts, or else the one used last. */
   #hasNewerCopy(source: Account): boolean {
     const { origins, usedAt } = source.status;
     return [...this.#accounts].some(
       ([key, other]) =>
         other.status.origins.some((origin) => origins.includes(origin)) &&
-        (key === this.#entry.target.key || (other.status.usedAt > usedAt && !isMarkedCopy(other))),
+        (key === this.#entry.target.key
+          ? !other.status.log?.copy
+          : other.status.usedAt > usedAt && !isMarkedCopy(other)),
     );
   }
 

@@ -67,7 +67,7 @@ export class LimiterApi {
     const caller: Caller = { frontEnd: API, by, publish: (...args) => this.hubs.publishChange(...args) };
     this.requests = new RequestsApi(env, this.rules, this.#keys, caller);
     this.accounts = new AccountsApi({ env, rules: this.rules, keys: this.#keys, caller });
-    this.lists = new ListsApi({ env, region, keys: this.#keys }, this.rules, limiter);
+    this.lists = new ListsApi({ env, region, keys: this.#keys, caller }, this.rules, limiter);
     this.clientSearch = new ClientSearch(env, limiter, this.#keys, this.accounts, this.lists);
   }
 

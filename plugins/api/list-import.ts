@@ -21,21 +21,25 @@ import { checkKeyAccess } from "../../shared/rules/allow-deny.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import { CLOCK_SKEW_MAX, type EpochMs, epochMs, NEVER } from "../../shared/time.ts";
 import { assertAdjustable } from "../../worker/api/adjustments.ts";
-import { createKeyError } from "../../worker/api/candidates.ts";
+import type { Call, Scope } from "../../worker/api/call.ts";
+import { createKeyError, listCandidates } from "../../worker/api/candidates.ts";
 import { assertOverrideFits, ON_ALLOW_LIST, toOverrideLimit } from "../../worker/api/client-commands.ts";
 import { callOwner, callWithTimeout } from "../../worker/api/command.ts";
+import { pickAccount } from "../../worker/api/deposit.ts";
 import { BadRequest, Unavailable } from "../../worker/api/errors.ts";
 import { parseInput } from "../../worker/api/limit-request.ts";
 import type { ListSource } from "../../worker/api/lists.ts";
 import { type NamedKey, parseKeyHash } from "../../worker/api/named-key.ts";
 import { BLOCK_SECONDS_MAX, OVERRIDE_SECONDS_MAX } from "../../worker/api/request-schemas.ts";
-import type { IndexedRule, RuleLookup } from "../../worker/api/rule-names.ts";
+import type { IndexedRule } from "../../worker/api/rule-names.ts";
 import type { Address, CallAccount } from "./credit-accounts.ts";
 import {
   BalanceImport,
+  type BalanceOutcome,
   type ExportedBalance,
   findListedAccounts,
   listRelatedAccounts,
+  type Target,
   TRANSFER_CALLS,
 } from "./credit-import.ts";
 import { parseDate } from "./dates.ts";
@@ -94,11 +98,10 @@ interface Job {
   readonly action: CommandAction;
 }
 
-type BalanceJob = ExportedBalance & { readonly position: Position };
+type BalanceJob = ExportedBalance & { readonly position: Position; readonly client: Call };
 
-export interface Importer extends Omit<ListSource, "counters"> {
+export interface Importer extends Omit<ListSource, "counters">, Scope {
   readonly call: CallAccount;
-  readonly rules: RuleLookup;
   /** The author of entries that name none. */
   readonly by: string;
 }
@@ -138,7 +141,11 @@ export async function importEntries(importer: Importer, input: unknown): Promise
     }
   const listed = await findListedAccounts(importer, balances);
   const calls = balances.reduce(
-    (sum, job) => sum + listRelatedAccounts(job, listed).length + TRANSFER_CALLS,
+    (sum, job) =>
+      sum +
+      listRelatedAccounts(job, listed, balances).length +
+      (job.targets.length > 1 ? job.targets.length : 0) +
+      TRANSFER_CALLS,
     jobs.length,
   );
   if (calls > OWNER_CALLS_MAX)
@@ -151,12 +158,14 @@ export async function importEntries(importer: Importer, input: unknown): Promise
   const isActive = ({ stamp }: Address): boolean => hashIds.includes(stamp?.hashId ?? "");
   await runByClient(
     balances,
-    ({ target }) => target.key,
+    ({ targets }) => targets[0].key,
     addFailure,
     async (job) => {
-      const { state, notice } = await new BalanceImport(importer.call, job).run(
-        listRelatedAccounts(job, listed),
-        isActive,
+      const { state, notice } = await runOnTarget(importer, job, (target) =>
+        new BalanceImport(importer.call, job, target).run(
+          listRelatedAccounts(job, listed, balances),
+          isActive,
+        ),
       );
       if (state === "expired") expired += 1;
       if (notice) (state === "skipped" ? skipped : warnings).push({ ...job.position, ...notice });
@@ -203,27 +212,40 @@ function planEntry(
   });
 }
 
-function planBalance(importer: Importer, item: unknown): ExportedBalance {
+function planBalance(importer: Importer, item: unknown): Omit<BalanceJob, "position"> {
+  const { keys } = importer;
   const entry = parseInput(creditEntrySchema, item, EXPECTED);
-  const targets = findTargets(importer, entry, true);
-  for (const [{ rule }] of targets) assertAdjustable(rule, "add-credits");
-  const [{ index, rule }, { hash, label }] = targets[0] as (typeof targets)[number];
-  const alternatives = entry.key ? importer.keys.listAlternatives(index, entry.key, true) : [];
-  if (alternatives.length > 0)
-    throw new BadRequest(
-      `key: ${quote(entry.key)} can mean several counters; expected the form of an export, such as ${quote(alternatives.at(-1))}`,
-    );
-  const stamp = {
-    ...importer.keys.createStamp(index, entry.by ?? importer.by, entry.who ?? undefined),
-    at: entry.at,
-  };
-  if (entry.hash && entry.hashId === stamp.hashId && entry.hash !== hash)
+  const found = findTargets(importer, entry, true);
+  for (const [{ rule }] of found) assertAdjustable(rule, "add-credits");
+  const [{ index, rule }] = found[0] as (typeof found)[number];
+  const stamp = { ...keys.createStamp(index, entry.by ?? importer.by, entry.who ?? undefined), at: entry.at };
+  const isActive = entry.hash && entry.hashId === stamp.hashId;
+  const [first, ...others] = found
+    .filter(([counter, { hash }]) => counter.index === index && (!isActive || hash === entry.hash))
+    .map(([, { hash, label }]): Target => {
+      const wholeLabel = label && keys.find(index, label, false)?.hash === hash ? label : undefined;
+      return { ruleVersion: rule.version, rule: rule.name, key: hash, label, wholeLabel, stamp };
+    });
+  if (first === undefined)
     throw new BadRequest('"key" and "hash" name different clients; remove the one that is wrong');
-  return {
-    ...entry,
-    hash: entry.hash ?? undefined,
-    target: { ruleVersion: rule.version, rule: rule.name, key: hash, label, stamp },
-  };
+  const client = { rule: entry.rule, key: entry.key ?? "" };
+  return { ...entry, hash: entry.hash ?? undefined, targets: [first, ...others], client };
+}
+
+/** If the key can stand for several accounts, imports to the one that a purchase would reach, and reports which. */
+async function runOnTarget(
+  importer: Importer,
+  { targets, client }: BalanceJob,
+  run: (target: Target) => Promise<BalanceOutcome>,
+): Promise<BalanceOutcome> {
+  if (targets.length === 1) return run(targets[0]);
+  const candidates = listCandidates(importer, client, true);
+  const picked = await pickAccount(importer, candidates);
+  const outcome = await run(targets[candidates.indexOf(picked)] ?? targets[0]);
+  const { state, notice = { code: "account", message: "the key can mean several counters" } } = outcome;
+  if (state !== "imported") return outcome;
+  const message = `${notice.message}. The credits went to ${quote(importer.keys.resolve(picked).text)}`;
+  return { state, notice: { ...notice, message } };
 }
 
 function parseEnd(list: ListName, value: number | string): EpochMs {

@@ -17,6 +17,7 @@ import type {
 } from "../../shared/protocol/list-entries.ts";
 import { PAGE_SIZE_MAX } from "../../shared/protocol/list-entries.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
+import type { Scope } from "../../worker/api/call.ts";
 import { callOwner } from "../../worker/api/command.ts";
 import { fetchPage, fetchStoredPage, type ListSource } from "../../worker/api/lists.ts";
 import { parseKeyHash } from "../../worker/api/named-key.ts";
@@ -36,12 +37,14 @@ const REMOVALS: Readonly<Record<ListName, CommandAction>> = {
   overrides: { kind: "override", limit: null },
 };
 
+type Source = Omit<ListSource, "counters"> & Pick<Scope, "caller">;
+
 export class ListsApi {
-  readonly #source: Omit<ListSource, "counters">;
+  readonly #source: Source;
   readonly #rules: RuleLookup;
   readonly #host: WorkerRules;
 
-  constructor(source: Omit<ListSource, "counters">, rules: RuleLookup, host: WorkerRules) {
+  constructor(source: Source, rules: RuleLookup, host: WorkerRules) {
     this.#host = host;
     this.#source = source;
     this.#rules = rules;

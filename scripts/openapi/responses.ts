@@ -389,7 +389,7 @@ const EntryNotice = defineObject<ImportNotice>({
   index: describe(integer, "The position of the entry in that list, from 0."),
   code: describe(
     text,
-    "`empty`: the old counter has no credits left. `known`: the client has or had this balance. `duplicate`: another copy of the balance counts. `reserved`: reservations hold credits under the old counter. `restored`: the amounts were taken from the entry, and may include spent credits. `expired`: the credits have expired.",
+    "`empty`: the old counter has no credits left. `known`: the client has or had this balance. `duplicate`: another copy of the balance counts. `reserved`: reservations hold credits under the old counter. `restored`: the amounts were taken from the entry, and may include spent credits. `expired`: the credits have expired. `account`: the key can mean several counters, and the message names the one that got the credits.",
   ),
   message: describe(text, "An explanation for people."),
 });

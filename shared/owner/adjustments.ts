@@ -66,9 +66,13 @@ export function applyAdjustment(account: Account, adjustment: Adjustment, now: E
   if (type === "top-up") applyTopUp(account, amount, now);
   else if (type === "set-count") setCount(account, amount, now);
   else account.credits = adjustCredits(account, adjustment, now);
-  // A balance of 0 is deleted, and a backup must not restore it.
-  if (changesCredits(adjustment) && amount > 0 && account.credits?.lots.length === 0)
-    updateTransferLog(account, {}, now);
+  // A balance of 0 is deleted, and a backup must not restore it. An adjusted balance is no longer a mere copy.
+  if (
+    changesCredits(adjustment) &&
+    amount > 0 &&
+    (account.credits?.lots.length === 0 || account.transfers?.copy)
+  )
+    updateTransferLog(account, { copy: undefined }, now);
   if (type === "remove-credits") return;
   if (type !== "set-count") applyRaisedLimit(account, now);
   // The client is below the warning level again, so reaching that level is worth another warning.

@@ -2,13 +2,14 @@
  * Remembers the idempotency keys of a client's adjustments, so that a repeated call is applied once. The keys
  * are stored in the account's row, so an adjustment and its key become durable together.
  */
+import { FOREVER } from "../forever.ts";
 import type { Adjustment, CommandRefusal } from "../protocol/commands.ts";
-import { IDEMPOTENCY_KEYS_MAX, IDEMPOTENCY_TTL } from "../protocol/commands.ts";
+import { changesCredits, IDEMPOTENCY_KEYS_MAX, IDEMPOTENCY_TTL } from "../protocol/commands.ts";
 import { after, type EpochMs, later } from "../time.ts";
 import type { Account, IdempotencyRecord } from "./account.ts";
 import { getPeriodEnd } from "./quota.ts";
 
-const listRecords = ({ idempotency = [] }: Account, now: EpochMs): IdempotencyRecord[] =>
+export const listRecords = ({ idempotency = [] }: Account, now: EpochMs): IdempotencyRecord[] =>
   idempotency.filter(([, , , until]) => until > now);
 
 /** A refund is the same operation with and without the time of its charge. */
@@ -34,10 +35,19 @@ export function checkIdempotencyKey(
   return isFull ? "too-many-keys" : undefined;
 }
 
+/**
+ * A change of credits has a second record, whose amount is their expiry time. A transfer needs that time to undo the
+ * change, and released versions accept no further field in a record.
+ */
+export const getExpiryRecordId = (id: string): string => `${id}.`;
+
 /** Records an adjustment's key, if it has one, and drops the expired keys. */
 export function recordIdempotencyKey(account: Account, adjustment: Adjustment, now: EpochMs): void {
-  const { id, amount } = adjustment;
+  const { id, amount, expiresAt = FOREVER } = adjustment;
   if (id === undefined) return;
   const until = later(after(now, IDEMPOTENCY_TTL), getPeriodEnd(account.policy, now));
-  account.idempotency = [...listRecords(account, now), [id, getOperation(adjustment), amount, until]];
+  const records = listRecords(account, now);
+  if (changesCredits(adjustment) && amount > 0)
+    records.push([getExpiryRecordId(id), "expire-credits", expiresAt, until]);
+  account.idempotency = [...records, [id, getOperation(adjustment), amount, until]];
 }

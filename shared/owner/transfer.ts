@@ -11,17 +11,19 @@
  * Invariant: a credit is in one balance, or in one outgoing transfer that its destination has not received.
  */
 
+import { FOREVER } from "../forever.ts";
 import type { CommandRefusal } from "../protocol/commands.ts";
 import { CREDIT_LOTS_MAX } from "../protocol/credits.ts";
 import type { Transfer, TransferStatus, TransferStep } from "../protocol/transfer.ts";
 import { LIMIT_MAX } from "../rules/rule-schema.ts";
-import { type EpochMs, later, NEVER } from "../time.ts";
-import type { Account } from "./account.ts";
+import { type EpochMs, epochMs, later, NEVER } from "../time.ts";
+import type { Account, IdempotencyRecord } from "./account.ts";
 import { inspectAccount } from "./account-status.ts";
 import { applyRaisedLimit } from "./adjustments.ts";
-import { deposit, splitLots, sumLots, withdraw } from "./credit-balance.ts";
+import { type Balance, deposit, splitLots, sumLots, withdraw } from "./credit-balance.ts";
 import { listHeldCredits } from "./credit-holds.ts";
 import { getBalance, openCredits } from "./credits.ts";
+import { getExpiryRecordId, listRecords } from "./idempotency.ts";
 import { listOrigins, updateTransferLog } from "./transfer-log.ts";
 
 export function getTransferStatus(account: Account | undefined): TransferStatus {
@@ -57,11 +59,15 @@ export function applyTransferStep(
     case "close":
       updateTransferLog(account, { isOpen: undefined }, now);
       break;
-    case "mark-copy":
-      updateTransferLog(account, { copiedAt: now }, now);
+    case "mark-copy": {
+      const { lots = [], owed = 0 } = account.credits ?? {};
+      updateTransferLog(account, { copy: { lots, owed } }, now);
+    }
   }
   return undefined;
 }
+
+const isCreditRecord = ([, type]: IdempotencyRecord): boolean => type.endsWith("-credits");
 
 /** Credits that reservations or open grants hold stay, because the settlements come to this account. */
 function withdrawBalance(account: Account, to: Transfer["to"], now: EpochMs): void {
@@ -75,8 +81,14 @@ function withdrawBalance(account: Account, to: Transfer["to"], now: EpochMs): vo
   const origins = listOrigins(account);
   // Whatever stays or arrives later is another balance. Its origin is unique here, so it can name the transfer too.
   const at = Math.max(now, ...origins, transfers?.changedAt ?? 0) + 1;
-  const purchases = idempotency.filter(([, type]) => type.endsWith("-credits"));
-  updateTransferLog(account, { outgoing: { id: `${key}.${at}`, to, lots, owed, origins, purchases } }, now);
+  // The records leave with the credits. Two accounts therefore have the same key only if both have applied its change.
+  const purchases = idempotency.filter(isCreditRecord);
+  account.idempotency = idempotency.filter((record) => !isCreditRecord(record));
+  updateTransferLog(
+    account,
+    { outgoing: { id: `${key}.${at}`, to, lots, owed, origins, purchases }, copy: undefined },
+    now,
+  );
   account.credits = {
     ...credits,
     lots: held,
@@ -86,26 +98,46 @@ function withdrawBalance(account: Account, to: Transfer["to"], now: EpochMs): vo
   };
 }
 
+/** Undoes a deposit, or a removal if `amount` is negative. Other credits never stand in for expired ones. */
+function undoChange(balance: Balance, amount: number, until: EpochMs, now: EpochMs): Balance {
+  if (until <= now) return balance;
+  return amount > 0 ? withdraw(balance, amount, until) : deposit(balance, [{ amount: -amount, until }], now);
+}
+
 function depositTransfer(
   account: Account,
   { id, to, lots, owed, origins, purchases }: Transfer,
   now: EpochMs,
 ): CommandRefusal | undefined {
-  const { received = [] } = account.transfers ?? {};
+  const { received = [], copy } = account.transfers ?? {};
   if (received.includes(id)) return undefined;
+  const own = listRecords(account, now);
+  const arriving = new Map(
+    purchases.filter(([, , , until]) => until > now).map((record) => [record[0], record]),
+  );
+  const records = new Map(arriving);
+  for (const record of own) records.set(record[0], record);
   // During a rollback, version 0.3.0 may have copied the balance from the export file.
-  if (!listOrigins(account).some((origin) => origins.includes(origin))) {
+  const hasCopy = listOrigins(account).some((origin) => origins.includes(origin));
+  if (!hasCopy || copy) {
     const credits = openCredits(account, to.stamp && { ...to.stamp, at: origins[0] ?? now }, now);
-    const balance = withdraw(deposit(credits, lots, now), owed);
+    let balance = withdraw(deposit(credits, lots, now), owed);
+    // A marked copy is outdated, so the arriving balance replaces it.
+    if (hasCopy && copy)
+      for (const { amount, until } of [...copy.lots, { amount: -copy.owed, until: FOREVER }])
+        balance = undoChange(balance, amount, until, now);
+    // A webhook that was sent again before the move has changed both balances.
+    for (const [key, type, amount] of own) {
+      const [other, expiry] = [arriving.get(key), records.get(getExpiryRecordId(key))];
+      if (expiry && other?.[1] === type && other[2] === amount)
+        balance = undoChange(balance, type === "add-credits" ? amount : -amount, epochMs(expiry[2]), now);
+    }
     if (Math.abs(getBalance(balance)) > LIMIT_MAX) return "credits-too-large";
     if (balance.lots.length > CREDIT_LOTS_MAX) return "too-many-lots";
     account.credits = { ...credits, ...balance, imported: [...(credits.imported ?? []), ...origins] };
     applyRaisedLimit(account, now);
   }
-  const records = [...purchases, ...(account.idempotency ?? [])].filter(([, , , until]) => until > now);
-  account.idempotency = [...new Map(records.map((record) => [record[0], record])).values()].sort(
-    (a, b) => a[3] - b[3],
-  );
-  updateTransferLog(account, { received: [...received, id], isOpen: true }, now);
+  account.idempotency = [...records.values()].sort((a, b) => a[3] - b[3]);
+  updateTransferLog(account, { received: [...received, id], isOpen: true, copy: undefined }, now);
   return undefined;
 }

@@ -151,7 +151,7 @@ export interface ImportFailure {
 
 /** Says why an import has skipped a balance of credits, or what to check about one. */
 export interface ImportNotice extends Pick<ImportFailure, "list" | "index" | "message"> {
-  readonly code: "empty" | "known" | "duplicate" | "reserved" | "restored" | "expired";
+  readonly code: "empty" | "known" | "duplicate" | "reserved" | "restored" | "expired" | "account";
 }
 
 /** Each entry of an import is in exactly one of `imported`, `expired`, `failed` and `skipped`. */

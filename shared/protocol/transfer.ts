@@ -40,8 +40,8 @@ export const transferLogSchema = v.object({
   outgoing: v.optional(transferSchema),
   /** True while a transfer to this account may be unfinished. */
   isOpen: flag,
-  /** When an import found that version 0.3.0 had copied the balance to another account. */
-  copiedAt: v.optional(time),
+  /** The balance when an import found that version 0.3.0 had copied it to another account, where it counts. */
+  copy: v.optional(v.object({ lots: lotsSchema, owed: count })),
 });
 export type TransferLog = Readonly<v.InferOutput<typeof transferLogSchema>>;
 

@@ -70,6 +70,51 @@ describe.skipIf(OLD.source === undefined)("with version 0.3.0", () => {
     }
   });
 
+  it.each(["a prune", "a lost reply", "an undone rotation"])(
+    "a marked copy does not count after %s",
+    async (event) => {
+      const { site, buy, spend, http, rotate, redeploy, move, exportCredits, importCredits, getBalance } =
+        await deployShop(OLD);
+      await buy("ann", 100);
+      if (event === "a prune") await http("override", { rule: "api", key: "ann", limit: 1, seconds: 3_600 });
+      await rotate(1);
+      await move();
+      await buy("ann", 900);
+      await redeploy(NEW);
+      const file = await exportCredits();
+      let sent = 0;
+      // Two reads precede the mark.
+      site.network.inject({ to: "owner", method: "command" }, () =>
+        sent++ === 2 && event === "a lost reply" ? { losesReply: true } : undefined,
+      );
+      expect((await importCredits(file)).skipped).toMatchObject([{ code: "duplicate" }]);
+      await http("prune", { rule: "api" });
+      await rotate(event === "an undone rotation" ? 0 : 2);
+      const { success } = await spend("ann", 1);
+      await move();
+      expect(await getBalance("ann")).toBe(success ? 999 : 1_000);
+    },
+  );
+
+  it("a purchase for a bare key counts once, side by side and after a rollback", async () => {
+    const { site, buy, rotate, redeploy, move, exportCredits } = await deployShop(OLD, {
+      window: "month",
+      limit: 0,
+      key: ["header:authorization"],
+    });
+    const deliver = () => buy("k1", 100, { idempotencyKey: "payment" });
+    await site.redeployWorkers(NEW);
+    site.evictIsolates();
+    expect(await deliver()).toMatchObject({ credits: 100 });
+    await redeploy();
+    await rotate(1);
+    await deliver();
+    await move();
+    await redeploy(OLD);
+    await deliver();
+    expect(await exportCredits(false)).toMatchObject([{ lots: [{ amount: 100 }] }]);
+  });
+
   it("the upgrade guide's script finds its duplicates", async () => {
     const { buy, rotate, redeploy, move, cli } = await deployShop(OLD, {
       window: "month",

@@ -1,5 +1,7 @@
 /** An export and an import move credits after a rotation or an edit, or restore them from a backup. */
 import { describe, expect, it } from "vitest";
+import { decodeRow } from "../../shared/owner/row.ts";
+import { decodeCommand } from "../../shared/protocol/commands.ts";
 import { writeInput } from "./support/command.ts";
 import { deployShop, sumEntries } from "./support/credit-shop.ts";
 import { DAY } from "./support/deployment.ts";
@@ -57,6 +59,25 @@ describe("a move", () => {
     expect(await exportCredits()).toEqual([]);
   });
 
+  it("and the commands before it act once if each loses its first reply", async () => {
+    const { site, buy, code, rotate, move, getBalance } = await deployShop();
+    const seen = new Set<string | undefined>();
+    site.network.inject({ to: "owner", method: "command" }, ({ args }) => {
+      const command = decodeCommand(args[0] as Uint8Array);
+      if (!command.ok || command.value.call?.isRepeat) return undefined;
+      seen.add(command.value.action.kind);
+      return { losesReply: true };
+    });
+    await buy("ann", 100);
+    await buy("ann", -10);
+    await code("settle", (await code("reserve", "api", "ann", { cost: 60 })).receipt, 25);
+    await code("refund", "api", "ann", { cost: 5 });
+    await rotate(1);
+    expect(await move()).toEqual({ imported: 1, expired: 0, failed: [] });
+    expect(await getBalance("ann")).toBe(70);
+    expect(seen).toContain("transfer");
+  });
+
   it("leaves reserved credits for their settlement, and a repeat moves the rest", async () => {
     const { buy, code, rotate, move, getBalance } = await deployShop();
     await buy("ann", 100);
@@ -69,6 +90,116 @@ describe("a move", () => {
     expect(await getBalance("ann")).toBe(75);
   });
 });
+
+describe("a webhook that is sent again before the move", () => {
+  it("counts once, also after further moves", async () => {
+    const { buy, spend, rotate, move, getBalance } = await deployShop();
+    const deliver = async () => {
+      await buy("ann", 100, { idempotencyKey: "payment" });
+      await buy("ann", -30, { idempotencyKey: "refund" });
+    };
+    await deliver();
+    for (const [index, secret] of [1, 0, 1, 2].entries()) {
+      await rotate(secret);
+      if (index !== 2) await deliver();
+      await move();
+      await deliver();
+      expect(await getBalance("ann")).toBe(70 - index);
+      await spend("ann", 1);
+    }
+  });
+
+  it.each([
+    [0, 150],
+    [2, 50],
+  ])("costs no lasting credits if its own expire (move after %i days)", async (days, balance) => {
+    const { site, buy, rotate, move, getBalance } = await deployShop();
+    const promotion = { idempotencyKey: "promotion", expiresAt: site.now + DAY };
+    await buy("ann", 50);
+    await buy("ann", 100, promotion);
+    await rotate(1);
+    await buy("ann", 100, promotion);
+    await site.advance(days * DAY);
+    await move();
+    expect(await getBalance("ann")).toBe(balance);
+    await site.advance(DAY);
+    expect(await getBalance("ann")).toBe(50);
+  });
+});
+
+describe("customers with the same masked key", () => {
+  const MASKED = { env: { KEY_DISPLAY: "masked" } };
+
+  it("do not get each other's credits after an interrupted move", async () => {
+    const { buy, redeploy, rotate, exportCredits, importCredits, importInterrupted, getBalance } =
+      await deployShop();
+    await redeploy(MASKED);
+    await buy("customer-1", 100);
+    await rotate(1);
+    await importInterrupted([{ ...(await exportCredits())[0], key: "customer-1" }], 6);
+    await buy("customer-2", 7);
+    await rotate(2);
+    const file = await exportCredits();
+    for (const [key, amount] of Object.entries({ "customer-2": 7, "customer-1": 100 })) {
+      await importCredits([{ ...file.find((entry) => sumEntries([entry]) === amount), key }]);
+      expect(await getBalance(key)).toBe(amount);
+    }
+  });
+
+  it("fit in one import", async () => {
+    const { buy, redeploy, exportCredits, importCredits } = await deployShop();
+    await redeploy(MASKED);
+    for (let number = 0; number < 30; number += 1) await buy(`customer-${number}`, 1);
+    expect(await importCredits(await exportCredits(false))).toMatchObject({ failed: [] });
+  });
+});
+
+describe("an entry with a bare key", () => {
+  const BY_TOKEN = { window: "month", limit: 5, key: ["header:authorization"] } as const;
+
+  it("goes where a purchase would, once", async () => {
+    const { spend, exportCredits, importCredits } = await deployShop({}, BY_TOKEN);
+    const lots = [{ amount: 5, until: "forever" }];
+    const file = ["new", "used"].map((key) => ({ rule: "api", key, at: 1, owed: 0, lots }));
+    await spend("used", 1);
+    expect((await importCredits(file)).warnings).toMatchObject([
+      { message: expect.stringContaining("header:authorization=Bearer new") },
+      { message: expect.stringContaining("key=used") },
+    ]);
+    await spend("new", 1);
+    expect((await importCredits(file)).skipped).toMatchObject([{ code: "known" }, { code: "known" }]);
+    expect(sumEntries(await exportCredits(false))).toBe(10);
+  });
+
+  it("moves the balance that its hash names", async () => {
+    const { buy, rotate, exportCredits, importCredits, getBalance } = await deployShop({}, BY_TOKEN);
+    await buy("k1", 100);
+    const file = [{ ...(await exportCredits(false))[0], key: "k1" }];
+    expect((await importCredits(file)).skipped).toMatchObject([{ code: "known" }]);
+    await rotate(1);
+    expect(await importCredits(file)).toMatchObject({ imported: 1, warnings: [{ code: "account" }] });
+    expect(await getBalance("header:authorization=Bearer k1")).toBe(100);
+  });
+});
+
+it.each([3, 4, 5, 7])(
+  "an erasure after %i commands of a move leaves no key and no credits",
+  async (count) => {
+    const { site, buy, code, http, rotate, exportCredits, importInterrupted } = await deployShop();
+    await buy("annabel", 100, { idempotencyKey: "payment" });
+    await code("reserve", "api", "annabel", { cost: 10 });
+    await rotate(1);
+    await importInterrupted(await exportCredits(), count);
+    const readRows = () =>
+      JSON.stringify(
+        site.objects("owner").flatMap(({ storage }) => [...storage.rows.values()].map(decodeRow)),
+      );
+    expect(readRows()).toContain("annabel");
+    await http("forget", { key: "annabel" });
+    expect(readRows()).not.toMatch(/annabel|credits|transfers/);
+    expect([await exportCredits(), await exportCredits(false)]).toEqual([[], []]);
+  },
+);
 
 describe("a backup", () => {
   it("does not bring back credits that were spent or taken back", async () => {
@@ -112,7 +243,7 @@ describe("a backup", () => {
       expired: 1,
       warnings: [{ index: 2, code: "expired" }],
       failed: [
-        { message: expect.stringContaining("several counters") },
+        { message: expect.stringContaining("different clients") },
         { message: expect.stringContaining("different clients") },
       ],
     });
