@@ -178,7 +178,7 @@ const tokenBucket: CountingAlgorithm = {
  * In a bucket's full log, the first entry summarizes all earlier usage and has consumed the refill up to its
  * time. No other usage may be dated before that time.
  */
-const getMergedUntil = (slots: readonly Spending[]): EpochMs =>
+export const getMergedUntil = (slots: readonly Spending[]): EpochMs =>
   slots.length < USAGE_ENTRIES_MAX ? NEVER : (slots[0] as Spending).at;
 
 /**
@@ -207,7 +207,7 @@ type BucketLimit = Pick<RulePolicy, "limit" | "burst">;
  * Returns how far the bucket is from full at `time`. The bucket refills at the rate of the limit that applied
  * in each period. A lower limit forgives more debt, but only while it applies.
  */
-function computeDeficit(slots: readonly Spending[], quota: ClientQuota, time: EpochMs): number {
+export function computeDeficit(slots: readonly Spending[], quota: ClientQuota, time: EpochMs): number {
   const { grid, former = [] } = quota;
   let [sum, last, index] = [0, NEVER, 0];
   const getMaxDeficit = ({ limit, burst = limit }: BucketLimit): number => (burst + limit) * grid.lengthMs;
@@ -275,7 +275,9 @@ export function cancelUsage(slots: Spending[], { at, cost }: Spending, quota: Cl
     // The entry that summarizes a full log may no longer contain the part that had refilled by its time.
     const refilled = quota.limit * Math.max(0, getMergedUntil(slots) - at);
     const newer = slots.filter((entry) => entry.at >= at);
-    removeCost(slots, newer, cost * quota.grid.lengthMs - refilled);
+    // A refund of older usage may have taken this charge's entries instead.
+    const older = slots.filter((entry) => entry.at < at).reverse();
+    removeCost(slots, [...newer, ...older], cost * quota.grid.lengthMs - refilled);
   } else removeCost(slots, slots.filter((entry) => entry.at - (entry.spanMs ?? 0) <= at).reverse(), cost);
 }
 

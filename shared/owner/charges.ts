@@ -20,6 +20,7 @@ import type { EndedSlot, ExpiredSlot } from "./slot-queue.ts";
 export function chargeAccount(account: Account, spending: Spending, now: EpochMs, carries = false): void {
   const quota = getQuota(account);
   if (spending.at < account.forgivenUntil) return;
+  account.grantRun = undefined;
   const { slots } = account;
   const { add } = getAlgorithm(quota);
   const carriesDebt = (carries && !ALGORITHMS[quota.algorithm].refillsEvenly) || quota.carries === true;

@@ -84,6 +84,7 @@ export function settleCharges(
     newlySpent -= spent;
     refunded += cost;
     if (cost > 0) {
+      account.grantRun = undefined;
       cancelUsage(account.slots, { at: charge.at, cost }, getQuota(account));
       noteLateUsage(account, { at: charge.at, cost: -cost });
     }

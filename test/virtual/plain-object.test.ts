@@ -62,3 +62,23 @@ it.each([
     expect(judge(testCase, await runOnecount(testCase), await runPlain(testCase))).toEqual([]);
   },
 );
+
+it.each([
+  { limit: 100, burst: 5, gapMs: 12 },
+  { limit: 30, burst: 2, gapMs: 40 },
+])(
+  "a bucket of $limit per second with a burst of $burst serves a paced client through a near and a far isolate",
+  async ({ gapMs, ...fields }) => {
+    const arrivals = Array.from({ length: 200 }, (_, index) => ({
+      atMs: index * gapMs,
+      client: 0,
+      isolate: 3 * (index % 2),
+      cost: 1,
+    }));
+    const rules: Rule[] = [{ algorithm: "token-bucket", window: "1s", ...fields }];
+    const testCase: Case = { rules, api: "call", isolates: 4, pops: 4, arrivals };
+    const [exchanges, plain] = [await runOnecount(testCase), await runPlain(testCase)];
+    expect([exchanges, plain].map((all) => all.filter(({ isAllowed }) => !isAllowed).length)).toEqual([0, 0]);
+    expect(judge(testCase, exchanges, plain)).toEqual([]);
+  },
+);

@@ -72,6 +72,15 @@ it("a request waits for quota that another rule may release, but only for RELEAS
 });
 
 describe("a token bucket", () => {
+  it("counts nothing after a refund of one request and the release of the next", () => {
+    const owner = new TestOwner({ algorithm: "token-bucket" });
+    owner.getReply({ source: B, want: [1], grants: [] });
+    owner.getReply({ want: [1], grants: [] }, 10);
+    owner.command({ kind: "refund", cost: 1 }, 20);
+    owner.getReply({ seq: 2, grants: [[1, 1, 0]] }, 30);
+    expect(owner.inspect(30).count).toBe(0);
+  });
+
   it("does not charge a grant again that is held for several windows", () => {
     const grid = { lengthMs: durationMs(1_000), offsetMs: durationMs(0) };
     const owner = new TestOwner({ algorithm: "token-bucket", limit: 1, burst: 20, grid });

@@ -84,6 +84,7 @@ describe("the row of an account", () => {
       "key",
       "waiting",
       "costDeniedUntil",
+      "grantRun",
       "announced",
       "epochUnwritten",
       "loadedEpoch",
