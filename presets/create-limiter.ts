@@ -9,7 +9,7 @@ import { PRESET_PLUGINS } from "./plugins.ts";
  *
  * @example
  * const limiter = createLimiter({ rules: { login: { limit: 5, window: "15m" } } });
- * const { success } = await limiter.limit("login", email);
+ * const { success } = await limiter.limit("login", email, { request });
  */
 export const createLimiter: typeof createCoreLimiter = ((options?: LimiterOptions) =>
   buildLimiter(options, PRESET_PLUGINS)) as typeof createCoreLimiter;

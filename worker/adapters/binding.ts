@@ -11,6 +11,11 @@ export interface RateLimitBindingOptions {
    * any quota remains, even if `delta` is larger.
    */
   readonly delta?: number | undefined;
+  /**
+   * The HTTP request that the Worker is handling. Without it, most requests of a busy client call its Durable
+   * Object. Cloudflare's binding has no such field.
+   */
+  readonly request?: Request | undefined;
 }
 
 /** An object that can replace Cloudflare's `RateLimit` binding. */
@@ -19,7 +24,7 @@ export interface RateLimitBinding {
    * Counts a request and decides whether to allow it.
    *
    * @example
-   * const { success } = await binding.limit({ key: user.id });
+   * const { success } = await binding.limit({ key: user.id, request });
    */
   limit(options: RateLimitBindingOptions): Promise<{ success: boolean }>;
 }
@@ -31,19 +36,19 @@ export interface RateLimitBinding {
  * @example
  * const limiter = createLimiter({ rules: { api: { limit: 100, window: "1m" } } });
  * const binding = createRateLimitBinding(limiter, "api");
- * const { success } = await binding.limit({ key: user.id });
+ * const { success } = await binding.limit({ key: user.id, request });
  */
 export function createRateLimitBinding<Plans extends RulePlanNames>(
   limiter: OnecountLimiter<Plans>,
   rule: NoInfer<keyof Plans & string>,
 ): RateLimitBinding {
   return {
-    async limit({ key = "", delta = 1 }) {
+    async limit({ key = "", delta = 1, request }) {
       if (!(Number.isFinite(delta) && delta >= 1))
         throw createArgumentError("delta", "a number of at least 1", delta);
       let cost = Math.trunc(delta);
       for (;;) {
-        const { success, remaining } = await limiter.limit(rule, key, { cost });
+        const { success, remaining } = await limiter.limit(rule, key, { cost, request });
         if (success || remaining === 0 || remaining >= cost) return { success };
         // A limiter rejects a cost that does not fit, but the binding allows it. So the call takes all
         // remaining quota instead.

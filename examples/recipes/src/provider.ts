@@ -15,7 +15,7 @@ function parseRetryAfter({ headers }: Response): number {
 }
 
 async function callProvider(request: Request): Promise<Response> {
-  const { success, retryAfter } = await limiter.limit("provider", "all");
+  const { success, retryAfter } = await limiter.limit("provider", "all", { request });
   if (!success)
     return new Response("Try again later", { status: 503, headers: { "Retry-After": `${retryAfter}` } });
 

@@ -27,11 +27,8 @@ const authenticate = ({ headers }: Request): User => ({
 export default {
   async fetch(request: Request): Promise<Response> {
     const user = authenticate(request);
-    const { success, rule, retryAfter } = await limiter.limitAll({
-      user: user.id,
-      team: user.teamId,
-      organization: user.organizationId,
-    });
+    const keys = { user: user.id, team: user.teamId, organization: user.organizationId };
+    const { success, rule, retryAfter } = await limiter.limitAll(keys, { request });
     if (success) return fetch(request);
     const headers = { "Retry-After": `${retryAfter}` };
     return new Response(`The ${rule} limit is exceeded.`, { status: 429, headers });

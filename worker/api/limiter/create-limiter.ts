@@ -23,7 +23,7 @@ import type { InferPlanNames, LimiterOptions, OnecountLimiter } from "./types.ts
  *     api: { limit: 100, limits: { pro: 1_000 }, window: "month" },
  *   },
  * });
- * const { success, remaining, reset } = await limiter.limit("api", user.id, { plan: user.plan });
+ * const { success, remaining, reset } = await limiter.limit("api", user.id, { plan: user.plan, request });
  */
 export function createLimiter<Rules = Record<never, never>>(
   options?: LimiterOptions<Rules>,

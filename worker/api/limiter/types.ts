@@ -279,7 +279,7 @@ export interface OnecountLimiter<Plans extends RulePlanNames = RulePlanNames> {
    * it cannot know when your work ends. Use `reserve` or a middleware there.
    *
    * @example
-   * const { success, retryAfter } = await limiter.limit("api", user.id, { plan: user.plan });
+   * const { success, retryAfter } = await limiter.limit("api", user.id, { plan: user.plan, request });
    * if (!success)
    *   return new Response("Too many requests", { status: 429, headers: { "Retry-After": `${retryAfter}` } });
    */
@@ -294,7 +294,8 @@ export interface OnecountLimiter<Plans extends RulePlanNames = RulePlanNames> {
    * to a key, or to `{ key, cost, plan, limit, anchor }`. A rule whose value is `undefined` is left out.
    *
    * @example
-   * const { success, rule } = await limiter.limitAll({ requests: user.id, tokens: { key: user.id, cost: 900 } });
+   * const keys = { requests: user.id, tokens: { key: user.id, cost: 900 } };
+   * const { success, rule } = await limiter.limitAll(keys, { request });
    */
   limitAll<const Given extends object>(
     keys: Given & KeysByRule<Plans, Given>,
