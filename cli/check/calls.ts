@@ -18,7 +18,8 @@ import { LEASE_FRACTION, LEASE_FRACTION_LONG } from "../../shared/owner/grant.ts
 import { getLeaseTtl, getMaxLeased, isLongWindow } from "../../shared/rules/lease-limits.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 
-export type CallModelRule = Pick<Rule, "limit" | "cost" | "window" | "lease" | "grace" | "algorithm">;
+export type CallModelRule = Pick<Rule, "limit" | "cost" | "window" | "lease" | "grace" | "algorithm"> &
+  Partial<Pick<Rule, "burst">>;
 
 /** Totals for one client in one window. */
 export interface CallEstimate {
@@ -34,12 +35,17 @@ const WAITING_WITH_ALLOWANCE = 0.1;
 
 /** @param requests the client's requests in one window, summed over all `isolates` */
 export function estimateCalls(rule: CallModelRule, requests: number, isolates: number): CallEstimate {
-  const { limit, cost, window, lease, grace } = rule;
+  const { limit, burst = limit, cost, window, lease, grace, algorithm } = rule;
   const activeIsolates = Math.min(isolates, requests);
   const gapMs = (window * activeIsolates) / requests;
-  if (lease === 0 || getMaxLeased(limit, window) === 0) return { calls: requests, waiting: requests };
+  const maxLeased = getMaxLeased(limit, window, burst);
+  const { refillsEvenly } = ALGORITHMS[algorithm];
+  // The last part of a token bucket is never leased.
+  const leasable = (refillsEvenly ? burst - maxLeased : limit) - estimatePeakUsage(rule, requests);
+  if (lease === 0 || maxLeased === 0 || (refillsEvenly && leasable <= 0))
+    return { calls: requests, waiting: requests };
 
-  const remaining = Math.max(1, limit - requests * cost);
+  const remaining = Math.max(1, leasable);
   const refills = (requests * cost) / estimateUnitsPerRefill(rule, remaining, activeIsolates, gapMs);
   const nearLimitRequests = requests * Math.min(1, ((activeIsolates * cost) / remaining) ** 2 / 3);
   const leaseCalls = Math.min(requests, refills + activeIsolates * estimateRenewals(rule, gapMs));
@@ -53,6 +59,14 @@ export function estimateCalls(rule: CallModelRule, requests: number, isolates: n
       waitingShare * requests + nearLimitRequests + (hasAllowance ? 0 : activeIsolates),
     ),
   };
+}
+
+/** Estimates the most quota that a client has in use during a window with this many requests. */
+export function estimatePeakUsage({ limit, cost, algorithm }: CallModelRule, requests: number): number {
+  if (!ALGORITHMS[algorithm].refillsEvenly) return requests * cost;
+  // A bucket's missing tokens behave like the length of a queue with random arrivals.
+  const spareRate = 1 - (requests * cost) / limit;
+  return spareRate > 0 ? cost * (1 + Math.log(requests) / (2 * spareRate)) : Number.POSITIVE_INFINITY;
 }
 
 /** Estimates the share of requests that find no lease at their isolate. */
@@ -82,14 +96,14 @@ function estimateUnitsPerRefill(
   isolates: number,
   gapMs: number,
 ): number {
-  const { limit, cost, window, lease } = rule;
+  const { limit, burst, cost, window, lease } = rule;
   const fraction = isolates <= 1 ? 1 : 1 / (2 * isolates);
   const shareOfQuota = remaining * (lease === "auto" ? fraction : Math.min(fraction, lease));
   const [share, refillAt] = isLongWindow(window)
     ? [LEASE_FRACTION_LONG, REFILL_AT_LONG]
     : [LEASE_FRACTION, REFILL_AT];
   // This solves size = share × (the maximum − size × the other isolates).
-  const shareOfBudget = (getMaxLeased(limit, window) * share) / (1 + share * (isolates - 1));
+  const shareOfBudget = (getMaxLeased(limit, window, burst) * share) / (1 + share * (isolates - 1));
   const pacedSize = Math.max(SLOW_LEASE, (cost * FAST_LEASE_MS) / gapMs);
   return Math.max(cost, Math.ceil(Math.min(shareOfQuota, shareOfBudget, pacedSize)) * (1 - refillAt));
 }

@@ -25,7 +25,7 @@ import { CLAIM_FRACTION } from "../../shared/owner/announcements.ts";
 import { REGIONS } from "../../shared/places/region.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import { getSpreadPlan } from "../../shared/rules/spread-plan.ts";
-import { type CallModelRule, estimateCalls } from "./calls.ts";
+import { type CallModelRule, estimateCalls, estimatePeakUsage } from "./calls.ts";
 import { estimateBill, PRICES, type Usage } from "./prices.ts";
 import { estimateUsage, HUB_SECONDS, NO_MESSAGES } from "./usage.ts";
 
@@ -90,7 +90,9 @@ export function estimateRuleCost(
   const calls = (hotRequests * perHotClient.calls) / requestsPerWindow + coldOwnerRequests + reports;
   // An exact rule claims nobody. With leases, a client that uses a small part of its limit is not claimed either.
   const isAnnounced =
-    !alwaysCallsOwner && (lease === 0 || requestsPerWindow * cost >= CLAIM_FRACTION * limit);
+    !alwaysCallsOwner &&
+    (lease === 0 ||
+      estimatePeakUsage(rule, requestsPerWindow) >= CLAIM_FRACTION * Math.min(limit, rule.burst ?? limit));
   const announcements =
     ((isAnnounced ? ANNOUNCEMENTS_PER_CLAIM * claims : 0) + REQUESTS * blocked) * REGIONS.length;
   const spreadSamples =

@@ -109,6 +109,15 @@ function checkBill(row: BillRow, workload: BillWorkload, besideName: string | un
     ...check(row.plain, "the plain object", workload.maxRatio),
     ...check(row.plainWithCleanup, "the plain object with cleanup", workload.maxRatioWithCleanup),
     ...check(row.beside, besideName, NOISE),
+    ...(workload.maxWaiting === undefined
+      ? []
+      : [
+          atMost(
+            `${row.name}: at most ${percent(workload.maxWaiting)} wait`,
+            row.onecount.waited / row.onecount.requests,
+            workload.maxWaiting,
+          ),
+        ]),
     ...(maxUsdPerMonth === undefined
       ? []
       : [

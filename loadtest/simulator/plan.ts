@@ -132,7 +132,8 @@ function withLargerLeases(plan: Plan, random: Random): Plan {
   const rules = plan.rules.map((rule): Rule => {
     if (!hasLeases(rule)) return rule;
     const limit = rule.limit + 16 + drawBelow(random, 48);
-    return { ...rule, limit, burst: limit, ...(isLong && { window: pick(random, LONG_WINDOWS) }) };
+    const burst = rule.algorithm === "token-bucket" ? rule.burst + 24 : limit;
+    return { ...rule, limit, burst, ...(isLong && { window: pick(random, LONG_WINDOWS) }) };
   });
   return { ...plan, rules, ...(isLong && { lengthMs: TRIAL_MS_MAX }) };
 }
@@ -209,7 +210,7 @@ function drawRules(random: Random, { ahead, strict, auto }: MaybeDrawn): readonl
       limit,
       window,
       threshold,
-      ...drawLeaseAndGrace(ahead, algorithm, limit - threshold + 1),
+      ...drawLeaseAndGrace(ahead, limit - threshold + 1),
       algorithm,
       ...(algorithm === "token-bucket" && random() < 0.5 && { burst: limit + drawBelow(random, limit) }),
       ...(random() < 0.15 && { block_for: pick(random, ["1s", "3s"]) }),
@@ -234,13 +235,13 @@ function drawRules(random: Random, { ahead, strict, auto }: MaybeDrawn): readonl
 }
 
 /** Half of the rules get leases or grace. */
-function drawLeaseAndGrace(random: Random | undefined, algorithm: string, graceMax: number): object {
+function drawLeaseAndGrace(random: Random | undefined, graceMax: number): object {
   const isPlain = random === undefined || random() < 0.5;
   if (isPlain) return { lease: 0, grace: 0 };
   const lease = pick(random, ["auto", "auto", 0.1, 0.5, 0]);
   const grace = pick(random, ["auto", "auto", 0, 1, 8]);
   return {
-    lease: algorithm === "token-bucket" ? 0 : lease,
+    lease,
     grace: typeof grace === "number" ? Math.min(grace, graceMax) : grace,
   };
 }

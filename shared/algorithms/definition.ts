@@ -46,8 +46,6 @@ export interface AlgorithmDefinition {
   readonly hasFixedWindows: boolean;
   /** True if rules may set `burst`. */
   readonly hasBurst: boolean;
-  /** True if owners may lease quota ahead of requests. */
-  readonly allowsLeases: boolean;
 
   /** Returns the largest cost that can be granted at once. */
   getCapacity(quota: LimitAndBurst): number;

@@ -16,7 +16,6 @@ export const fixedWindow: AlgorithmDefinition = {
   refillsEvenly: false,
   hasFixedWindows: true,
   hasBurst: false,
-  allowsLeases: true,
   getCapacity: ({ limit }) => limit,
   getRecoveryMs: (_quota, window) => window,
   // An interval that is not aligned touches one more window.

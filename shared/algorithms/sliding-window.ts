@@ -14,7 +14,6 @@ export const slidingWindow: AlgorithmDefinition = {
   refillsEvenly: false,
   hasFixedWindows: false,
   hasBurst: false,
-  allowsLeases: true,
   getCapacity: ({ limit }) => limit,
   getRecoveryMs: (_quota, window) => window,
   getMaxAllowed: ({ limit }, windows) => limit * Math.ceil(windows),

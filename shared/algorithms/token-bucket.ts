@@ -16,8 +16,6 @@ export const tokenBucket: AlgorithmDefinition = {
   refillsEvenly: true,
   hasFixedWindows: false,
   hasBurst: true,
-  // A lease that is returned would come on top of the burst.
-  allowsLeases: false,
   getCapacity: getBucketSize,
   getRecoveryMs: (quota, window) =>
     quota.limit > 0 ? durationMs(Math.ceil((getBucketSize(quota) * window) / quota.limit)) : window,

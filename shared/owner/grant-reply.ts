@@ -8,7 +8,7 @@ import type { DurationMs, EpochMs } from "../time.ts";
 import { between, durationMs, earlier, later, NEVER } from "../time.ts";
 import type { Account } from "./account.ts";
 import { buildLimitStatus } from "./announcements.ts";
-import { type Grant, getLeaseBudget } from "./grant.ts";
+import { type Grant, getLeaseBudget, getUnleasedReserve } from "./grant.ts";
 import { getLatestCharge } from "./grant-charges.ts";
 import {
   findEarliestFit,
@@ -42,7 +42,8 @@ export function buildGrantReply(
   const isLeaseExhausted = request.refill && unused === 0 && quota.lease !== undefined;
   // Wait for one unit per isolate. Otherwise all isolates would request every unit that becomes free. The
   // grant that was just made is assumed to be spent.
-  const getRefillCost = (): number => Math.min(getCapacity(quota), leases.isolateCount);
+  const getRefillCost = (): number =>
+    Math.min(getCapacity(quota), getUnleasedReserve(account) + leases.isolateCount);
   const getOpenCost = (): number => (record?.granted?.open ?? 0) + sumCosts(leases.getOpenCharges(now));
   const fitsAt = isLeaseExhausted ? findEarliestFit(account, getRefillCost(), getOpenCost(), now) : NEVER;
   const moreMs = Math.max(between(now, fitsAt), getLeaseBudget(account) > 0 ? 0 : LEASE_RETRY_DELAY);

@@ -65,8 +65,8 @@ function describeBans({ blockFor, blockAgain = [] }: GuaranteeFields): readonly 
   return [`a client that exceeds the limit is banned for ${lengths}`];
 }
 
-function describeLeases({ lease, limit, window, calendar }: GuaranteeFields): readonly string[] {
-  const maxLeased = getMaxLeased(limit, window);
+function describeLeases({ lease, limit, burst, window, calendar }: GuaranteeFields): readonly string[] {
+  const maxLeased = getMaxLeased(limit, window, burst);
   if (lease === 0 || maxLeased === 0) return [];
   const length = isLongWindow(window)
     ? `about ${formatDuration(window)}`

@@ -132,16 +132,6 @@ function checkThreshold(subject: Subject): void {
     report(["threshold"], threshold, `an integer from 1 to the limit (${limit})`);
 }
 
-function checkLease({ get, report, limit, definition }: Subject): void {
-  const lease = get("lease");
-  if (limit !== undefined && typeof lease === "number" && lease !== 0 && definition?.allowsLeases === false)
-    report(
-      ["lease"],
-      lease,
-      '0 or "auto". A token bucket has no leases, because they would add to its burst',
-    );
-}
-
 function checkGrace(subject: Subject): void {
   const { get, report, limit, burst, isWindowed } = subject;
   const grace = get("grace");
@@ -211,7 +201,6 @@ const CHECKS: readonly (readonly [field: keyof RuleConfig, check: (subject: Subj
   ["excess_max", checkExcessMax],
   ["burst", checkRefillTime],
   ["threshold", checkThreshold],
-  ["lease", checkLease],
   ["grace", checkGrace],
   ["strict", checkStrict],
   ["exact", checkExact],

@@ -352,8 +352,9 @@ export const excess_max = field(v.optional(fractionSchema), EXPECTED_FRACTION);
  * The size of a lease: the fraction of the remaining quota that an isolate may get in advance. Leases save
  * round trips for busy clients. A value of 0 turns them off.
  * @remarks `"auto"` leases up to a quarter of the limit, or a sixteenth if the window is longer than two
- * minutes. Leases do not add to the overshoot.
- * @default `"auto"`; 0 for a token bucket
+ * minutes. A token bucket uses its `burst` instead if that is lower, and leases nothing if it refills in under half a
+ * second. Leases do not add to the overshoot.
+ * @default `"auto"`
  * @example lease = 0
  */
 export const lease = field(

@@ -1,5 +1,6 @@
 /** Decides which fields of a rule make up its version. A change here resets the counters of existing rules. */
 
+import { ALGORITHMS } from "../algorithms/table.ts";
 import { canonicalizePattern, EVERY_PATH } from "./path-pattern.ts";
 import { IPV6_PREFIX_DEFAULT } from "./rule-schema.ts";
 import type { Rule } from "./rule-types.ts";
@@ -29,7 +30,8 @@ function getOptionalHashFields(rule: Omit<Rule, "name" | "version">): unknown[] 
   const used = {
     ...(rule.excessMax !== undefined && { excessMax: rule.excessMax }),
     ...(burst !== limit && { burst }),
-    ...(lease !== 0 && { lease }),
+    // Token buckets had no leases up to version 0.3.0, and must keep their counters.
+    ...(lease !== 0 && !ALGORITHMS[rule.algorithm].refillsEvenly && { lease }),
     ...(grace !== 0 && { grace }),
     ...(cost !== 1 && { cost }),
     ...(blockFor !== undefined && { blockFor }),

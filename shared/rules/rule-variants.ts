@@ -8,7 +8,7 @@ import {
   toOwnerAlgorithm,
 } from "../algorithms/table.ts";
 import { withLimit } from "../protocol/limit.ts";
-import type { DurationMs } from "../time.ts";
+import { type DurationMs, durationMs } from "../time.ts";
 import { resolveCalendarWindow } from "./calendar-window.ts";
 import { getMaxLimit } from "./capacity.ts";
 import { EVERY_PATH } from "./path-pattern.ts";
@@ -22,6 +22,12 @@ import { formatValuePattern, isPattern } from "./value-pattern.ts";
 
 /** The suffix of a candidate's name. */
 export const CANDIDATE_SUFFIX = ".candidate";
+
+/**
+ * A token bucket that refills faster than this gets no automatic leases. It would overflow during a revocation, and the
+ * client would lose those tokens. Windows are never this short.
+ */
+const LEASED_REFILL_MIN: DurationMs = durationMs(500);
 
 /** Splits a configured rule into its variants: one without a plan, one for each plan, and the candidate. */
 export function buildVariants(config: RuleConfig, build = buildRule): readonly Rule[] {
@@ -96,7 +102,7 @@ function buildRule(input: RuleConfig, variantFields: Pick<Rule, "plan" | "isCand
     ...(calendar !== undefined && { calendar }),
     ...(config.strict === false ? resolveThresholdAndGrace(config) : { threshold: 1, grace: 0 }),
     ...(config.threshold === "auto" && { excessMax: config.excess_max ?? EXCESS_DEFAULT }),
-    lease: ALGORITHMS[toOwnerAlgorithm(algorithm)].allowsLeases ? config.lease : 0,
+    lease: config.lease === "auto" && burst * window < limit * LEASED_REFILL_MIN ? 0 : config.lease,
     algorithm: toOwnerAlgorithm(algorithm),
     ...(isConcurrencyLimit(algorithm) && { atOnce: true as const }),
     burst,

@@ -73,6 +73,26 @@ describe.skipIf(SOURCES.old === undefined).each(Object.entries(ROLLOUTS))("%s", 
     expect(judge(testCase, exchanges, [], [checkUpperBound]), describeCase(seed, testCase)).toEqual([]);
   });
 
+  it("keep the bound of a leased bucket, and reject only once it is empty", async () => {
+    // The client sends at half of the rate, and then at ten times the rate.
+    const arrivals = Array.from({ length: 250 }, (_, index) => ({
+      atMs: 400 * Math.min(index, 150) + 20 * Math.max(0, index - 150),
+      client: 0,
+      isolate: index % 3,
+      cost: 1,
+    }));
+    const rules: Rule[] = [
+      { algorithm: "token-bucket", limit: 300, window: "1m", burst: 40, exact: true, on_failure: "closed" },
+    ];
+    const testCase: Case = { rules, api: "call", isolates: 3, pops: 3, arrivals };
+    const exchanges = await runRollout(stages, testCase);
+    expect(
+      exchanges.some(({ isAllowed, arrivedAt, decidedAt }) => isAllowed && decidedAt === arrivedAt),
+    ).toBe(true);
+    expect(exchanges.slice(0, 165).filter(({ isAllowed }) => !isAllowed)).toEqual([]);
+    expect(judge(testCase, exchanges, [], [checkUpperBound])).toEqual([]);
+  });
+
   describe.each([300, 20_000])("with a request every %i ms", (gapMs) => {
     it.each<Pick<Rule, "algorithm" | "window">>([
       { algorithm: "sliding-window", window: "24h" },

@@ -27,6 +27,14 @@ describe("KeyOwner", () => {
     expect(after).toMatchObject({ epoch: 2, credit: 2 });
   });
 
+  it("leases a part of a token bucket, and still counts it after an eviction", async () => {
+    const owner = newOwner();
+    const rule = { ...policy, algorithm: "token-bucket", limit: 640, burst: 64, lease: 0.5 } as const;
+    expect(await requestLease(owner, { rule, refill: true })).toMatchObject({ credit: 2 });
+    await evictDurableObject(owner);
+    expect(await requestLease(owner, { rule, source: "b.1", want: [62, 1] })).toMatchObject({ credit: 62 });
+  });
+
   it("writes the row before it grants a lease, and writes nothing for a rejection", async () => {
     const owner = newOwner();
     const puts = await runInDurableObject(owner, async (instance: KeyOwner, state) => {

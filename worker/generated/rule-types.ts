@@ -286,12 +286,13 @@ export interface RateRuleFields extends CommonRuleFields {
    * The size of a lease: the fraction of the remaining quota that an isolate may get in advance. Leases save
    * round trips for busy clients. A value of 0 turns them off.
    *
-   * `"auto"` leases up to a quarter of the limit, or a sixteenth if the window is longer than two minutes.
-   * Leases do not add to the overshoot.
+   * `"auto"` leases up to a quarter of the limit, or a sixteenth if the window is longer than two minutes. A
+   * token bucket uses its `burst` instead if that is lower, and leases nothing if it refills in under half a
+   * second. Leases do not add to the overshoot.
    *
    * Expects `"auto"` or a number from 0 to 0.5.
    *
-   * Default: `"auto"`; 0 for a token bucket.
+   * Default: `"auto"`.
    * @example
    * ```ts
    * { lease: 0 }

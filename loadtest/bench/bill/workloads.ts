@@ -10,6 +10,8 @@ export interface BillWorkload extends Workload {
   readonly maxRatio?: number;
   /** The goal, as a multiple of the bill of the plain object that deletes its counters. */
   readonly maxRatioWithCleanup?: number;
+  /** The goal for the share of requests that wait. */
+  readonly maxWaiting?: number;
   /** The goal for a month of this traffic, in US dollars. */
   readonly maxUsdPerMonth?: number;
 }
@@ -71,6 +73,15 @@ const login: Workload = {
   traffic: logins(1_000, 30 * MINUTE),
   cleanupMs: 3 * HOUR,
 };
+
+/** Clients of a token bucket that refills one token every 100 ms. */
+const bucket = (fields: { readonly burst?: number }, everyMs: number): Workload => ({
+  api: "limit",
+  rule: { algorithm: "token-bucket", limit: 600, window: "1m", ...fields },
+  isolates: 4,
+  warmUpMs: 30 * SECOND,
+  traffic: steady({ clients: 2, everyMs, lengthMs: 30 * SECOND + 1_200 * everyMs }),
+});
 
 const TOKENS: RuleOptions = { limit: 1e6, window: "day" };
 const TOKEN_COST = { by: "response-header:x-tokens", hold: RESERVED_TOKENS, max: 5e5 };
@@ -172,6 +183,10 @@ export const getBillWorkloads = (log: readonly LogEntry[]): Readonly<Record<stri
     warmUpMs: 20 * MINUTE,
     traffic: steady({ clients: 20, everyMs: 20 * SECOND, lengthMs: 55 * MINUTE }),
   },
+  "bucket-half-used-x4": { ...bucket({}, 200), maxRatio: 0.15, maxWaiting: 0.02 },
+  "bucket-half-used-x4-burst-100": bucket({ burst: 100 }, 200),
+  "bucket-half-used-x4-burst-20": bucket({ burst: 20 }, 200),
+  "bucket-over-limit-x4": bucket({ burst: 100 }, 50),
   "llm-reserve": { ...llm, api: "reserve", rule: TOKENS, maxRatio: 1.1 },
   "llm-middleware": { ...llm, maxRatio: 1.1 },
   "llm-middleware-usage": { ...llm, rule: { ...llm.rule, usage: true } },

@@ -179,9 +179,7 @@ function parseDraft({ burstRatio, threshold, lease, over, limits, unit, ...draft
     ...draft,
     limit,
     ...(isBucket && { burst: Math.round(limit * burstRatio) }),
-    ...(isQueued
-      ? { over, wait_max: "3s" }
-      : { threshold: Math.min(threshold, limit), ...(!isBucket && { lease }) }),
+    ...(isQueued ? { over, wait_max: "3s" } : { threshold: Math.min(threshold, limit), lease }),
     ...(plans.length > 0 && { limits: { by: "code", ...Object.fromEntries(plans) } }),
   };
   const parsed = parseRules(JSON.stringify([written]), undefined, new RuleIds());

@@ -121,8 +121,11 @@ const checkNoFallback: Check = (_, exchanges) => {
 
 const getLeasedShare = ({ window }: Rule): number => (WINDOWS_MS[window] > 120_000 ? 1 / 16 : 1 / 4);
 
+/** A bucket that refills in under half a second has no leases. */
 const hasLeases = (rule: Rule): boolean =>
-  rule.algorithm.endsWith("window") && rule.limit * getLeasedShare(rule) >= 1;
+  rule.algorithm !== "concurrent" &&
+  (getCapacity(rule) * WINDOWS_MS[rule.window]) / rule.limit >= 500 &&
+  Math.min(rule.limit, getCapacity(rule)) * getLeasedShare(rule) >= 1;
 
 /** Returns the time from which a request may need quota that a lease or another undecided request holds. */
 function findFirstContention(setup: Setup, rule: Rule, exchanges: readonly Exchange[]): number {

@@ -45,6 +45,12 @@ test.each<Case>([
   { rule: { limit: 60, window: "1m" }, everyMs: 2 * SECOND, clients: 3, minutes: 3 },
   { rule: { limit: 1_000, window: "1m" }, everyMs: 6 * SECOND, clients: 6, minutes: 3 },
   { rule: { limit: 60, window: "1m", exact: true }, everyMs: 2 * SECOND, clients: 3, minutes: 3 },
+  {
+    rule: { limit: 600, window: "1m", algorithm: "token-bucket", burst: 100 },
+    everyMs: 200,
+    clients: 1,
+    minutes: 1,
+  },
   { rule: { limit: 40, window: "1m", lease: 0 }, everyMs: 3 * SECOND, clients: 3, minutes: 3 },
 ])(
   "the estimate covers $rule with a request every $everyMs ms",

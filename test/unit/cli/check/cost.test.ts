@@ -107,6 +107,13 @@ describe("the estimate for a claimed client of a rule with leases", () => {
     expect(countCalls(0)).toBe(1_000);
   });
 
+  test("depends on the size of a token bucket, which has no leases while it is empty", () => {
+    const bucket = { ...LEASED, algorithm: "token-bucket", limit: 600 } as const;
+    expect(estimateCalls({ ...bucket, burst: 600 }, 300, 4).calls).toBeLessThan(40);
+    expect(estimateCalls({ ...bucket, burst: 20 }, 300, 4).calls).toBeGreaterThan(250);
+    expect(estimateCalls({ ...bucket, burst: 6_000 }, 600, 4)).toEqual({ calls: 600, waiting: 600 });
+  });
+
   test("is under a fifth of the price without leases, but leases save nothing for single requests", () => {
     const mix = { ...DEFAULT_TRAFFIC_MIX, isolates: 4, pace: 0.8 };
     const [leased, unleased] = [LEASED, LOGIN].map((rule) =>

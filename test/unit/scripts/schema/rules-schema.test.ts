@@ -197,8 +197,7 @@ describe("the schema validates rules like the parser", () => {
       limit,
       window: duration,
       threshold: { good: [1, 50, 100, "auto"], bad: integer.bad },
-      // A fractional lease is invalid for a token bucket. The schema cannot check such dependencies between fields.
-      lease: { good: [0, "auto"], bad: [-0.1, 0.51, 1, "0.1", "none", null] },
+      lease: { good: [0, 0.1, 0.5, "auto"], bad: [-0.1, 0.51, 1, "0.1", "none", null] },
       grace: { good: [0, 1, "auto"], bad: [-1, 0.5, "1", null] },
       key: {
         good: [
@@ -229,14 +228,14 @@ describe("the schema validates rules like the parser", () => {
     { algorithm: "token-bucket", burst: 0 },
   );
 
-  test.each([
-    ["lease", {}, [0.1, 0.5], [0.51]],
-    ["excess_max", { threshold: "auto" }, [0.001, 1], [0, 1.1]],
-  ])("for a fractional %s", (field, more, good, bad) => {
-    expect([...good, ...bad].filter((share) => validateRule({ ...LOGIN, ...more, [field]: share }))).toEqual(
-      good,
-    );
-  });
+  test.each([["excess_max", { threshold: "auto" }, [0.001, 1], [0, 1.1]]])(
+    "for a fractional %s",
+    (field, more, good, bad) => {
+      expect(
+        [...good, ...bad].filter((share) => validateRule({ ...LOGIN, ...more, [field]: share })),
+      ).toEqual(good);
+    },
+  );
 
   test("for random combinations of valid and invalid fields", () => {
     let good = 0;

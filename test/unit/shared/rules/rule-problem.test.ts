@@ -34,7 +34,6 @@ describe("a problem names the rule, the field, what was found and what is allowe
     [{ window: "999ms" }, 'login|window|"999ms"'],
     [{ window: "367d" }, 'login|window|"367d"'],
     [{ window: 60 }, "login|window|60"],
-    [{ lease: 0.1, algorithm: "token-bucket" }, "login|lease|0.1"],
     [{ grace: 18 }, "login|grace|18"],
     [{ grace: 12, threshold: 10 }, "login|grace|12"],
     [{ algorithm: "token-bucket", limit: 1, window: "1h", burst: 2_161, threshold: 1 }, "login|burst|2161"],

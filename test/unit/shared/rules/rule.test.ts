@@ -114,10 +114,13 @@ test.each<[fields: object, settings: readonly string[]]>([
   // The local allowance never exceeds what the owner could grant.
   [{ threshold: 20 }, ["20 + 1, lease auto"]],
   [{ grace: 5, limits: { by: "header:x", small: 4 } }, ["4 + 5, lease auto", "4 + 1, lease auto"]],
-  // Token buckets have no leases, because they would refill while quota is leased.
-  [{ algorithm: "token-bucket", lease: "auto" }, ["4 + 2, lease 0"]],
-  [{ algorithm: "token-bucket", burst: 3 }, ["3 + 1, lease 0"]],
-  [{ algorithm: "token-bucket", burst: 1, threshold: 20 }, ["20 + 0, lease 0"]],
+  // A token bucket has automatic leases unless it refills in under half a second.
+  [{ algorithm: "token-bucket", lease: "auto" }, ["4 + 2, lease auto"]],
+  [{ algorithm: "token-bucket", window: "1s", burst: 10 }, ["4 + 2, lease auto"]],
+  [{ algorithm: "token-bucket", window: "1s", burst: 9 }, ["4 + 2, lease 0"]],
+  [{ algorithm: "token-bucket", window: "1s", burst: 9, lease: 0.1 }, ["4 + 2, lease 0.1"]],
+  [{ algorithm: "token-bucket", burst: 3 }, ["3 + 1, lease auto"]],
+  [{ algorithm: "token-bucket", burst: 1, threshold: 20 }, ["20 + 0, lease auto"]],
   // Strict rules have no local allowance, whatever number `strict` is set to.
   [{ strict: true }, ["1 + 0, lease auto"]],
   [{ strict: 512, limit: 1 }, ["1 + 0, lease auto"]],
