@@ -5,13 +5,13 @@ import { parseIntegerOption } from "../../cli/terminal/values.ts";
 import { quote } from "../../shared/quote.ts";
 import { RELEASE, releasedSource } from "../tools/released.ts";
 import type { Context } from "./benchmark.ts";
-import { FRAMEWORKS } from "./sites.ts";
+import { SITE_CASES } from "./sites.ts";
 import { STARTUP_CASES } from "./startup-workers.ts";
 import { SCENARIOS } from "./throughput-scenarios.ts";
 
 /** The median of fewer rounds is too noisy. */
 export const ROUNDS_MIN = 7;
-const CASES = [...SCENARIOS.map(({ name }) => name), ...Object.keys(FRAMEWORKS)];
+const CASES = [...SCENARIOS.map(({ name }) => name), ...Object.keys(SITE_CASES)];
 const STARTUP_WORKERS = Object.keys(STARTUP_CASES);
 const ROUNDS_DEFAULT = 15;
 const ROUNDS_MAX = 1_000;

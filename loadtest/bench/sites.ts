@@ -3,10 +3,23 @@
 export const FRAMEWORKS = { plain: "a plain Worker", hono: "Hono", itty: "itty-router" } as const;
 export type Framework = keyof typeof FRAMEWORKS;
 
+export interface SiteCase {
+  readonly framework: Framework;
+  readonly clients: "quiet" | "busy";
+}
+
+/** By the name that `--cases` takes. */
+export const SITE_CASES: Readonly<Record<string, SiteCase>> = {
+  plain: { framework: "plain", clients: "quiet" },
+  "plain-busy": { framework: "plain", clients: "busy" },
+  hono: { framework: "hono", clients: "quiet" },
+  "hono-busy": { framework: "hono", clients: "busy" },
+  itty: { framework: "itty", clients: "quiet" },
+};
+
 export const LIMITERS = {
-  near: 'Onecount, standalone middleware with "near"',
-  default: "Onecount, standalone middleware with all headers",
-  created: "Onecount, createLimiter",
+  onecount: "Onecount",
+  headers: "Onecount with quota headers on every response",
   none: "no limiter",
   memory: "hono-rate-limiter, memory store",
   binding: "Cloudflare's binding, as Wrangler emulates it",
@@ -18,7 +31,7 @@ export type Limiter = keyof typeof LIMITERS;
 
 /** In Hono the binding is called by hono-rate-limiter. */
 export const LIMITERS_BY_FRAMEWORK: Readonly<Record<Framework, readonly Limiter[]>> = {
-  plain: ["near", "default", "created", "none", "binding", "free", "upstash", "object"],
-  hono: ["near", "default", "created", "none", "memory", "binding", "free", "upstash", "object"],
-  itty: ["near", "default", "none"],
+  plain: ["onecount", "headers", "none", "binding", "free", "upstash", "object"],
+  hono: ["onecount", "headers", "none", "memory", "binding", "free", "upstash", "object"],
+  itty: ["onecount", "headers", "none"],
 };

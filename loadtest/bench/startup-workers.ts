@@ -20,6 +20,7 @@ export const STARTUP_CASES = {
   "upstash-called": "Upstash, with a call to a stand-in for Redis",
   "hono-rate-limiter": "hono-rate-limiter, with Hono",
   init: "init, 2 rules",
+  "init-exact": "init, 2 rules, first request under an exact rule",
   "init-unminified": "init without minify, 2 rules",
   "init-35": "init, 35 rules",
   "init-hub": "init, 2 rules, and the hub starts too",
@@ -46,7 +47,7 @@ export interface StartupSetup extends Compatibility {
   readonly objectsFile: string;
 }
 
-/** The path of the first request. It matches the rule "api", and is decided locally. */
+/** The path of the first request. It matches the rule "api", which decides it locally unless it is exact. */
 export const FIRST_PATH = "/api/orders";
 
 const API_RULE = { match: { path: "/api/*" }, limit: 100, window: "1m" };
@@ -123,6 +124,12 @@ export async function buildWorkers(scope: Scope, names: readonly StartupCase[]):
     "upstash-called": async () => ({ ...(await bundleCode("called", UPSTASH_CALLED)), vars: UPSTASH_VARS }),
     "hono-rate-limiter": async () => ({ ...(await bundleCode("hono", HONO_RATE_LIMITER)), vars: {} }),
     init: async () => ({ ...init, ...limited }),
+    // The copies share the client's owner, so it is running when the measured requests arrive.
+    "init-exact": async () => ({
+      ...init,
+      ...limited,
+      vars: { ...limited.vars, RULES: { ...limited.vars.RULES, api: { ...API_RULE, exact: true } } },
+    }),
     async "init-unminified"() {
       const unminified = await removeMinifySettings(await initProject(folder, "unminified"));
       return { ...(await bundleProject(unminified)), ...limited };

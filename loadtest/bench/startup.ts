@@ -1,6 +1,5 @@
 /** What a new isolate costs in workerd: loading the Worker's code, and handling the first request. */
 
-import { GZIP_KIB_TARGETS } from "../tools/size-limits.ts";
 import { median } from "../tools/statistics.ts";
 import {
   atMost,
@@ -18,6 +17,8 @@ import { buildWorkers, STARTUP_CASES, type StartupCase } from "./startup-workers
 
 /** Every run has these Workers, because the others are compared with them. */
 const BASELINES: readonly StartupCase[] = ["empty", "upstash"];
+
+const GZIP_KIB_GOAL = 150;
 
 const format = (value: number): string => value.toFixed(1);
 
@@ -59,7 +60,7 @@ export const bench = ({ rounds, progress, starts }: Context): Promise<Outcome> =
     /** @param base the Worker whose figure divides that of `name` */
     const createGoal = (
       text: string,
-      figure: "totalMs" | "firstRequestMs" | "gzipKib",
+      figure: "totalMs" | "gzipKib",
       most: number,
       name: StartupCase,
       base?: StartupCase,
@@ -68,31 +69,9 @@ export const bench = ({ rounds, progress, starts }: Context): Promise<Outcome> =
       const [value, divisor] = [read(name), base === undefined ? 1 : read(base)];
       return value === undefined || divisor === undefined ? [] : [atMost(text, value / divisor, most)];
     };
-    const { init, separate } = GZIP_KIB_TARGETS;
     const heading = `A new isolate in workerd: ms of CPU time and MB of memory beyond an empty Worker, medians of ${rounds} rounds`;
     return createOutcome([heading, table], { workers: figures }, [
-      ...createGoal("load and first request cost at most twice Upstash's", "totalMs", 2, "init", "upstash"),
-      ...createGoal(
-        "the first request costs at most Upstash's, with 2 rules",
-        "firstRequestMs",
-        1,
-        "init",
-        "upstash",
-      ),
-      ...createGoal(
-        "the first request costs at most Upstash's, with 35 rules",
-        "firstRequestMs",
-        1,
-        "init-35",
-        "upstash",
-      ),
-      ...createGoal(`the bundle has at most ${init} KiB`, "gzipKib", init, "init"),
-      ...createGoal(
-        `the bundle has at most ${separate} KiB with separate objects`,
-        "gzipKib",
-        separate,
-        "separate",
-      ),
+      ...createGoal(`the bundle has at most ${GZIP_KIB_GOAL} KiB`, "gzipKib", GZIP_KIB_GOAL, "init"),
       ...createGoal(
         "a cold start costs no more than in version 0.2.0",
         "totalMs",

@@ -1,5 +1,7 @@
 /** Sends the same requests to several servers, checks their responses, and compares their CPU time. */
 
+import { readdir } from "node:fs/promises";
+import { join } from "node:path";
 import { formatNumber } from "../../cli/terminal/columns.ts";
 import { fail } from "../../cli/terminal/run.ts";
 import { type Columns, type Context, fixed, NOISE_COLUMNS, range } from "./benchmark.ts";
@@ -56,6 +58,17 @@ function keepAwake(work: Promise<void>): Promise<void> {
     immediate = setImmediate(again);
   });
   return work.finally(() => clearImmediate(immediate));
+}
+
+/**
+ * Responses do not show whether an owner was called, so this counts the owners' databases. One more object may be
+ * auditing a sample of clients.
+ */
+export async function checkOwners({ text, owners }: Scenario, { folder }: Server): Promise<void> {
+  const files = await readdir(join(folder, "storage", "KeyOwner")).catch(() => []);
+  const found = files.filter((file) => /^[0-9a-f]{64}\.sqlite$/.test(file)).length;
+  if (found !== owners && found !== owners + 1)
+    fail(`${text}: ${found} clients have an owner instead of ${owners}`);
 }
 
 class LoadGenerator {

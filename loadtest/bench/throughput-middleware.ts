@@ -2,7 +2,7 @@
  * Compares Onecount's middleware with other limiters: the Worker's CPU time, and how many requests each allows one
  * client at four POPs. Redis and its HTTP interface run in other processes, whose CPU time is not counted.
  */
-import { getClientAddress } from "./addresses.ts";
+import { getClientAddress, LIMIT } from "./addresses.ts";
 import {
   atLeast,
   type Context,
@@ -24,13 +24,31 @@ import {
   SOURCE,
   serve,
 } from "./servers.ts";
-import { FRAMEWORKS, type Framework, LIMITERS, LIMITERS_BY_FRAMEWORK, type Limiter } from "./sites.ts";
-import { Comparison, REQUESTS, type RelativeResult, SERVER_COLUMNS } from "./throughput-comparison.ts";
+import {
+  FRAMEWORKS,
+  type Framework,
+  LIMITERS,
+  LIMITERS_BY_FRAMEWORK,
+  type Limiter,
+  SITE_CASES,
+  type SiteCase,
+} from "./sites.ts";
+import {
+  Comparison,
+  checkOwners,
+  REQUESTS,
+  type RelativeResult,
+  SERVER_COLUMNS,
+} from "./throughput-comparison.ts";
 import { QUIET, type Scenario, SITE } from "./throughput-scenarios.ts";
 import { startUpstash } from "./upstash.ts";
 
-/** hono-rate-limiter's memory store keeps every client, and has to fit into a small heap. */
-const CLIENTS = 30_000;
+const CLIENTS = {
+  // hono-rate-limiter's memory store keeps every client, and has to fit into a small heap.
+  quiet: { text: "clients below the threshold", count: 30_000, owners: 0, limit: SITE.limit, windowS: 10 },
+  // Their owners run in the same process, so the CPU time includes the leases.
+  busy: { text: "busy clients under their limit", count: 200, owners: 200, limit: LIMIT, windowS: 60 },
+} as const;
 /**
  * Limiters that wait for I/O are several times slower, and get fewer requests. They get fewer clients too, because a
  * Durable Object for each client needs a database file.
@@ -39,32 +57,33 @@ const WITH_IO = { limiters: ["binding", "upstash", "object"], requests: 32, clie
 /** The accuracy test: one client rotates through the POPs, under a rule like that for logins. */
 export const ACCURACY_TEST = { pops: 4, requests: 120, limit: 20, windowS: 30 * 86_400 } as const;
 
-const createSiteScenario = (framework: Framework, clients = CLIENTS): Scenario => ({
+const createSiteScenario = (
+  { framework, clients }: SiteCase,
+  count: number = CLIENTS[clients].count,
+): Scenario => ({
   ...QUIET,
-  text: `clients below the threshold, ${FRAMEWORKS[framework]}`,
-  address: (index) => getClientAddress(index % clients),
+  text: `${CLIENTS[clients].text}, ${FRAMEWORKS[framework]}`,
+  address: (index) => getClientAddress(index % count),
+  owners: CLIENTS[clients].owners,
 });
 
 /** Starts one site at several POPs, which share their Durable Objects and Redis. */
 async function serveSite(
   scope: Scope,
   [framework, limiter]: readonly [Framework, Limiter],
-  { pops, limit, windowS, ...more }: { pops: number; limit: number; windowS: number; threshold?: number },
+  { pops, limit, windowS, deadline }: { pops: number; limit: number; windowS: number; deadline?: string },
   options: ServeOptions = {},
 ): Promise<Server> {
   const redis = limiter === "upstash" ? findRedis() : undefined;
   const outside = redis && (await startUpstash(scope, redis));
-  // Even an overloaded machine meets this timeout.
-  const rule = { limit, window: `${windowS}s`, threshold: more.threshold, deadline: "10s" };
   const { vars, objects } = createProxyService(SOURCE, {
     FRAMEWORK: framework,
     LIMITER: limiter,
     LIMIT: limit,
     WINDOW_S: windowS,
     UPSTASH: `http://${outside}`,
-    RULES:
-      limiter === "created" ? { site: { ...rule, match: { path: "/**" } } } : [{ name: "site", ...rule }],
-    ...(limiter === "near" && { HEADERS: "near" }),
+    RULES: { site: { match: { path: "/**" }, limit, window: `${windowS}s`, deadline } },
+    ...(limiter === "headers" && { HEADERS: "draft-10" }),
   });
   const service =
     limiter === "binding"
@@ -73,12 +92,12 @@ async function serveSite(
   return serve(scope, Array(pops).fill(service), { ...options, ...(outside && { outside }) });
 }
 
-const AT_ONE_POP = { pops: 1, limit: SITE.limit, windowS: 60, threshold: SITE.threshold } as const;
-
 /** Runs the accuracy test, and returns how many requests were allowed. */
 export const countAllowed = (framework: Framework, limiter: Limiter): Promise<number> =>
   withScope(async (scope) => {
-    const { clients } = await serveSite(scope, [framework, limiter], ACCURACY_TEST, { hasDefaultHeap: true });
+    // Even an overloaded machine meets this timeout.
+    const rule = { ...ACCURACY_TEST, deadline: "10s" };
+    const { clients } = await serveSite(scope, [framework, limiter], rule, { hasDefaultHeap: true });
     const minute = (): number => Math.floor(Date.now() / 60_000);
     const began = minute();
     let admitted = 0;
@@ -91,24 +110,31 @@ export const countAllowed = (framework: Framework, limiter: Limiter): Promise<nu
     return limiter === "binding" && minute() !== began ? countAllowed(framework, limiter) : admitted;
   });
 
-export async function compareSites(framework: Framework, context: Context): Promise<Outcome> {
+export async function compareSites(name: string, context: Context): Promise<Outcome> {
+  const site = SITE_CASES[name] as SiteCase;
+  const { framework } = site;
+  const scenario = createSiteScenario(site);
   const limiters = LIMITERS_BY_FRAMEWORK[framework].filter(
     (limiter) => limiter !== "upstash" || findRedis() !== undefined,
   );
   const { onecount, others } = await withScope(async (scope) => {
     const comparison = new Comparison(scope);
+    const servers: Server[] = [];
     for (const limiter of limiters) {
-      const { requests = REQUESTS, clients = CLIENTS } = WITH_IO.limiters.includes(limiter) ? WITH_IO : {};
-      const server = await serveSite(scope, [framework, limiter], AT_ONE_POP);
-      await comparison.add(LIMITERS[limiter], createSiteScenario(framework, clients), server, requests);
+      const { requests = REQUESTS, clients } = WITH_IO.limiters.includes(limiter) ? WITH_IO : {};
+      const server = await serveSite(scope, [framework, limiter], { ...CLIENTS[site.clients], pops: 1 });
+      await comparison.add(LIMITERS[limiter], createSiteScenario(site, clients), server, requests);
+      servers.push(server);
     }
-    return comparison.measure(context);
+    const results = await comparison.measure(context);
+    await checkOwners(scenario, servers[0] as Server);
+    return results;
   });
   const compareWith = (limiter: Limiter): RelativeResult =>
     others[limiters.indexOf(limiter) - 1] as RelativeResult;
   const sites = [];
   for (const limiter of limiters) {
-    const { result = onecount, ratio = 1 } = limiter === "near" ? {} : compareWith(limiter);
+    const { result = onecount, ratio = 1 } = limiter === "onecount" ? {} : compareWith(limiter);
     sites.push({
       ...result,
       throughput: compareWith("none").ratio / ratio,
@@ -122,11 +148,7 @@ export async function compareSites(framework: Framework, context: Context): Prom
       `${admitted}`,
   });
   const checkNoSlower = (text: string, { ratio, noise }: RelativeResult): Goal =>
-    atLeast(
-      `${FRAMEWORKS[framework]}, "near": no slower than ${text}; noise ${percent(noise)}, as a ratio`,
-      ratio,
-      1,
-    );
+    atLeast(`${scenario.text}: no slower than ${text}; noise ${percent(noise)}, as a ratio`, ratio, 1);
   const [fastest] = limiters
     .filter((limiter) => limiter === "memory" || WITH_IO.limiters.includes(limiter))
     .map(compareWith)
@@ -139,9 +161,6 @@ export async function compareSites(framework: Framework, context: Context): Prom
     : [];
   const skipped =
     limiters.length < LIMITERS_BY_FRAMEWORK[framework].length ? [`${LIMITERS.upstash}: ${NO_REDIS}`] : [];
-  const text = [
-    `${createSiteScenario(framework).text}\n${table}`,
-    ...skipped.map((reason) => `SKIPPED ${reason}`),
-  ];
-  return createOutcome(text, { name: framework, sites, skipped }, goals);
+  const text = [`${scenario.text}\n${table}`, ...skipped.map((reason) => `SKIPPED ${reason}`)];
+  return createOutcome(text, { name, sites, skipped }, goals);
 }

@@ -14,7 +14,7 @@ export interface Scenario {
   /** Returns the IP address of the client that sends the scenario's request number `index`. */
   readonly address: (index: number) => string;
   readonly status: 200 | 429;
-  /** The owners that should exist afterwards. Only a rejected client has one. */
+  /** The owners that should exist afterwards. A client below the threshold has none. */
   readonly owners: number;
 }
 
@@ -23,11 +23,8 @@ const CLIENTS = 50_000;
 /** The rules that do not match, in the scenarios with many rules. */
 const OTHER_RULES = 39;
 
-/**
- * Like the site-wide rule in `wrangler.toml`, but with the highest possible threshold. The benchmark's clients send
- * more requests than people do, and must all be decided locally.
- */
-export const SITE = { name: "site", limit: 300, window: "1m", threshold: 300 } as const;
+/** The window is so short that no client reaches the default threshold, even on a fast machine. */
+export const SITE = { name: "site", limit: 300, window: "10s" } as const;
 
 const getReturningClient = (index: number): string => getClientAddress(index % CLIENTS);
 
@@ -51,7 +48,7 @@ export const QUIET: Scenario = {
 
 const MANY_RULES = { goal: 0.85, vars: { RULES: [...createOtherRules(), SITE] }, path: "/api/orders/17" };
 /** The ban outlasts the benchmark, so that the client stays rejected when its window ends. */
-const LOGIN = { ...SITE, name: "login", limit: 20, threshold: 1, block_for: "1h" };
+const LOGIN = { ...SITE, name: "login", limit: 20, window: "1m", threshold: 1, block_for: "1h" };
 const BLOCKED = {
   vars: { RULES: [LOGIN] },
   address: () => getClientAddress(0),

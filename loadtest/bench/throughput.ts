@@ -2,8 +2,6 @@
  * Measures the CPU time per request in workerd. The proxy Worker is compared with a Worker without a limiter, with a
  * trivial limiter, and with an earlier commit. The middleware is compared with other limiters.
  */
-import { readdir } from "node:fs/promises";
-import { join } from "node:path";
 import { formatNumber } from "../../cli/terminal/columns.ts";
 import { fail } from "../../cli/terminal/run.ts";
 import {
@@ -21,11 +19,12 @@ import {
 import type { Spread } from "./interleave.ts";
 import { type Scope, withScope } from "./scope.ts";
 import { createProxyService, getEntryPath, type Service, SOURCE, serve } from "./servers.ts";
-import { FRAMEWORKS, type Framework } from "./sites.ts";
+import { SITE_CASES } from "./sites.ts";
 import type { RelativeResult, ServerResult } from "./throughput-comparison.ts";
 import {
   CONNECTIONS,
   Comparison,
+  checkOwners,
   PER_REQUESTS,
   REQUESTS,
   SERVER_COLUMNS,
@@ -51,12 +50,12 @@ interface ScenarioFigures {
 }
 
 export async function bench(context: Context): Promise<Outcome> {
-  const { rounds, cases = [...SCENARIOS.map(({ name }) => name), ...Object.keys(FRAMEWORKS)] } = context;
+  const { rounds, cases = [...SCENARIOS.map(({ name }) => name), ...Object.keys(SITE_CASES)] } = context;
   const [workers, sites]: [Outcome[], Outcome[]] = [[], []];
   for (const [done, name] of cases.entries()) {
     const own = { ...context, progress: scaleProgress(context.progress, done, cases.length) };
     const scenario = SCENARIOS.find((one) => one.name === name);
-    if (scenario === undefined) sites.push(await compareSites(name as Framework, own));
+    if (scenario === undefined) sites.push(await compareSites(name, own));
     else workers.push(await withScope((scope) => compare(scope, scenario, own)));
   }
   const requestsPerMeasurement = SLICES * REQUESTS;
@@ -78,7 +77,7 @@ for ${formatNumber(PER_REQUESTS)} requests, means of ${rounds} rounds of 2 × ${
 }
 
 async function compare(scope: Scope, scenario: Scenario, context: Context): Promise<Outcome> {
-  const { name, text, owners, vars } = scenario;
+  const { name, text, vars } = scenario;
   const comparison = new Comparison(scope);
   const add = async (label: string, service: Service) =>
     comparison.add(label, scenario, await serve(scope, [service]));
@@ -92,12 +91,7 @@ async function compare(scope: Scope, scenario: Scenario, context: Context): Prom
   await add("a trivial limiter", { entry: getEntryPath("trivial"), vars: { RESPONSE: response } });
   if (context.beside) await add(context.beside.name, createProxyService(context.beside.source, vars));
   const { onecount, others } = await comparison.measure(context);
-  // Responses do not show whether an owner was called, so count the owners' databases. One more object may be auditing
-  // a sample of clients.
-  const files = await readdir(join(server.folder, "storage", "KeyOwner")).catch(() => []);
-  const found = files.filter((file) => /^[0-9a-f]{64}\.sqlite$/.test(file)).length;
-  if (found !== owners && found !== owners + 1)
-    fail(`${text}: ${found} clients have an owner instead of ${owners}`);
+  await checkOwners(scenario, server);
   const [{ result: without, ratio, spread, noise }, trivial, before] = others as [
     RelativeResult,
     RelativeResult,

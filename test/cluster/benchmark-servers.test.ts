@@ -12,7 +12,7 @@ it("the latency benchmark has a limited path and a free one", () =>
   }));
 
 it("the POPs of the middleware benchmark share one limit", async () => {
-  const allowed = await countAllowed("hono", "created");
+  const allowed = await countAllowed("hono", "onecount");
   expect(allowed).toBeGreaterThanOrEqual(ACCURACY_TEST.limit);
   expect(allowed).toBeLessThanOrEqual(35);
 });

@@ -6,10 +6,9 @@ import { Hono, type MiddlewareHandler } from "hono";
 import { rateLimiter as honoRateLimiter } from "hono-rate-limiter";
 import { AutoRouter } from "itty-router";
 import createWranglerBinding from "miniflare/dist/src/workers/ratelimit/ratelimit.worker.js";
-import { rateLimit as honoRateLimit, rateLimiter } from "../../../presets/hono.ts";
+import { rateLimit as honoRateLimit } from "../../../presets/hono.ts";
 import { rateLimit } from "../../../presets/itty.ts";
 import { createLimiter } from "../../../presets/library.ts";
-import { withRateLimit } from "../../../presets/plain.ts";
 import type { Framework, Limiter } from "../sites.ts";
 import type { Counter, Quota } from "./counter.ts";
 
@@ -23,7 +22,7 @@ const { FRAMEWORK, LIMITER, LIMIT, WINDOW_S, COUNTER, BINDING, UPSTASH } = env a
   readonly BINDING: DurableObjectNamespace;
   readonly UPSTASH: string;
 };
-const isStandalone = LIMITER === "near" || LIMITER === "default";
+const onecount = LIMITER === "onecount" || LIMITER === "headers" ? createLimiter() : undefined;
 
 const page = ({ url }: Request): Response => Response.json({ path: new URL(url).pathname });
 const reject = (): Response => new Response("too many requests\n", { status: 429 });
@@ -73,8 +72,7 @@ function createLimitCall(): ((key: string) => Promise<{ readonly success: boolea
 const call = createLimitCall();
 
 function plain(): ExportedHandler {
-  if (isStandalone) return withRateLimit({ fetch: page });
-  if (LIMITER === "created") return createLimiter().protect({ fetch: page });
+  if (onecount !== undefined) return onecount.protect({ fetch: page });
   if (call === undefined) return { fetch: page };
   return {
     fetch: async (request) => ((await call(getClientIp(request))).success ? page(request) : reject()),
@@ -83,8 +81,7 @@ function plain(): ExportedHandler {
 
 function createHonoLimiter(): MiddlewareHandler | undefined {
   const keyGenerator = ({ req }: { readonly req: { readonly raw: Request } }): string => getClientIp(req.raw);
-  if (isStandalone) return rateLimiter();
-  if (LIMITER === "created") return honoRateLimit(createLimiter());
+  if (onecount !== undefined) return honoRateLimit(onecount);
   if (binding !== undefined) return honoRateLimiter({ binding, keyGenerator });
   if (LIMITER !== "memory")
     return call && (async (c, next) => ((await call(keyGenerator(c))).success ? next() : reject()));
@@ -102,6 +99,6 @@ function hono(): object {
   return app.get("/orders/:id", (c) => c.json({ path: c.req.path }));
 }
 
-const itty = (): object => ({ ...AutoRouter(isStandalone ? rateLimit() : {}).get("/orders/:id", page) });
+const itty = (): object => ({ ...AutoRouter(onecount ? rateLimit(onecount) : {}).get("/orders/:id", page) });
 
 export default { plain, hono, itty }[FRAMEWORK]();

@@ -5,7 +5,7 @@
 import { body, headers, status } from "./sample-response.ts";
 
 const LIMIT = 300;
-const WINDOW_MS = 60_000;
+const WINDOW_MS = 10_000;
 
 const counts = new Map<string, number>();
 let windowEnd = 0;
