@@ -69,7 +69,7 @@ export async function bench({ progress, workloads = /^/, log, beside }: Context)
       beside: other && (await measureBill(other, workload)),
     };
     progress(bills.push(row) / steps);
-    goals.push(...checkBill(row, workload, beside?.name));
+    goals.push(...checkBill(row, workload, beside?.name), ...checkAllowed(row, workload));
   }
   for (const [name, workload] of lossy) {
     const { maxLoss } = workload;
@@ -128,6 +128,14 @@ function checkBill(row: BillRow, workload: BillWorkload, besideName: string | un
           ),
         ]),
   ];
+}
+
+function checkAllowed({ name, onecount }: BillRow, { allowedShare }: BillWorkload): readonly Goal[] {
+  if (allowedShare === undefined) return [];
+  const [min, max] = allowedShare;
+  const actual = onecount.allowed / onecount.requests;
+  const text = `${name}: a share of ${min} to ${max} of the requests is allowed`;
+  return [{ text, actual, met: actual >= min && actual <= max }];
 }
 
 const formatFigure = (value: number): string =>

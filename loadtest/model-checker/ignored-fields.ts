@@ -3,7 +3,9 @@
  * explored once. A wrong entry would change the number of orders, so a test compares that number with a search that
  * ignores no field.
  */
+import { FallbackShare } from "../../shared/isolate/fallback-share.ts";
 import { Pace } from "../../shared/isolate/pace.ts";
+import { Account } from "../../shared/owner/account.ts";
 import { OwnerLoad } from "../../shared/owner/load.ts";
 import { GrantsWithinLimit } from "../simulator/checks/owners.ts";
 import { Progress } from "../simulator/checks/progress.ts";
@@ -18,6 +20,9 @@ export const IGNORED_FIELDS: ReadonlyMap<unknown, readonly string[]> = new Map<u
   [OwnerLoad, ["#second", "#count", "#before"]],
   // The client asks for a lease always or never, and four requests never ask for more than the smallest one.
   [Pace, ["#requests", "#cost", "#fastCost", "#at", "#backoff", "#covered"]],
+  // A limit is shared only among eight isolates or more, and no world has that many.
+  [FallbackShare, ["#pace", "#paceAt", "#sharedPace"]],
+  [Account, ["overload"]],
   // This is written when lease requests arrive, and read only within that event.
   [GrantsWithinLimit, ["#statedCeilings"]],
 ]);

@@ -12,6 +12,7 @@ import { Checks, ObserverGroup } from "./checks/all.ts";
 import { command } from "./commands.ts";
 import { FaultInjector } from "./fault-injector.ts";
 import { HARMLESS } from "./faults.ts";
+import { findHotKeyViolation } from "./hot-key.ts";
 import { runCreditTrial } from "./limits/credits/trial.ts";
 import { runLimitTrial } from "./limits/trial.ts";
 import { findListViolation } from "./lists.ts";
@@ -48,6 +49,8 @@ const CREDITS_EVERY = 7;
 const PERIODS_EVERY = 10;
 /** Every fourth seed also runs its list world. */
 const LISTS_EVERY = 4;
+/** Every twentieth seed also runs its hot-key world. None of them has a list world. */
+const HOT_KEY_EVERY = 20;
 
 /** The share of trials in which rules are changed. */
 const CHANGING = { none: 0, drawn: 1 / 4, all: 1 } as const;
@@ -97,6 +100,8 @@ export function runTrial(options: TrialOptions): TrialResult {
     main.tally.add(other.tally);
     if (other.violation !== undefined) return { ...other, tally: main.tally };
   }
+  if (options.seed % HOT_KEY_EVERY === 1 && options.faults.includes("overload"))
+    return { ...main, violation: findHotKeyViolation(options.seed) };
   return options.seed % LISTS_EVERY === 0 ? { ...main, violation: findListViolation(options.seed) } : main;
 }
 

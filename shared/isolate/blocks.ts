@@ -124,7 +124,7 @@ export class BlockState {
   }
 
   /** True if the owner last decided under this request's limit or a higher one. */
-  #covers(now: EpochMs): boolean {
+  covers(now: EpochMs): boolean {
     return this.#quota === undefined || isWithinLimit(this.getLimit(now), this.#quota);
   }
 
@@ -136,7 +136,7 @@ export class BlockState {
     // Under `block_for` a rejection bans the client, and only the owner can do that. It bans no client while a
     // temporary change sets a mode.
     if (bars && !isBanned && change?.mode === undefined) return NEVER;
-    if (!this.#covers(now)) return isBanned ? this.bannedUntil : NEVER;
+    if (!this.covers(now)) return isBanned ? this.bannedUntil : NEVER;
     // The first request over the limit goes to the owner, which rejects it and announces the block.
     const exhaustedUntil = isBanned || this.#announcedUntil > now ? this.#exhaustedUntil : NEVER;
     // A larger cost fits later than a single unit, and the client must not be told to retry too early.
@@ -164,7 +164,7 @@ export class BlockState {
   /** Returns true if the owner recently reported that no quota remains. */
   wasJustExhausted(now: EpochMs): boolean {
     return (
-      this.#exhaustedUntil !== NEVER && after(this.#receivedAt, CONTENTION_PERIOD) > now && this.#covers(now)
+      this.#exhaustedUntil !== NEVER && after(this.#receivedAt, CONTENTION_PERIOD) > now && this.covers(now)
     );
   }
 
@@ -199,6 +199,11 @@ export class BlockState {
   /** Expires the cached block, for example after missed announcements. The owner then has to confirm it. */
   invalidate(now: EpochMs): void {
     this.#validUntil = earlier(this.#validUntil, now);
+  }
+
+  /** Keeps the local allowance suspended while the owner is too overloaded to say so. */
+  suspendAllowance(now: EpochMs): void {
+    this.allowanceSuspendedUntil = later(this.allowanceSuspendedUntil, after(now, BLOCK_TTL));
   }
 
   /** Until this time the local allowance is suspended, for either reason. */

@@ -10,13 +10,23 @@ import { WATCHER_TIMEOUT } from "./timeouts.ts";
 /** Why an owner did not decide. `no-room` means that a queue or table was full. */
 export type FailureCause = "deadline" | "unreachable" | "overloaded" | "no-room" | "claim-budget";
 
+/**
+ * While isolates share a client's limit, their backoff starts at this step, which is 2 to 4 s. Otherwise the isolates that
+ * have just got through would crowd out the reports of the others.
+ */
+const SHARED_BACKOFF_STEP = 4;
+
 export class Outage {
   /** `undefined` once the failure has expired. */
   cause: FailureCause | undefined;
   nextProbeAt: EpochMs = NEVER;
-  #failures = 0;
+  #failures: number;
   /** When the next probe has to start, or the one in flight has to end. */
   #renewBy: EpochMs = NEVER;
+
+  constructor(isShared = false) {
+    this.#failures = isShared ? SHARED_BACKOFF_STEP : 0;
+  }
 
   onFailure(cause: FailureCause, now: EpochMs, jitter: number): void {
     this.cause = cause;

@@ -119,7 +119,7 @@ export class RequestDecider {
   }
 
   /**
-   * A fast path for the common case of `#evaluate`: one plain rule and a client below the threshold. It adds
+   * A fast path for the common case of `#evaluate`: one plain rule and a request that fits locally. It adds
    * 1 to 2 % to a Worker's throughput. For any other request, it returns `undefined` and charges nothing.
    */
   #tryFastPath(set: RuleSet, keyAndCost: KeyAndCost, now: EpochMs): Decision | undefined {
@@ -128,7 +128,9 @@ export class RequestDecider {
     if (rule !== set.enforced[0] || dependsOnResponse(rule) || rule.usage === true) return undefined;
     this.#clients.identify(part, keyAndCost);
     this.#clients.check(part, now);
-    if (part.verdict !== "fits" || !this.#clients.countInTable(part, now)) return undefined;
+    if (part.verdict !== "fits") return undefined;
+    if (!this.#clients.countInTable(part, now))
+      return this.#recorder.admit({ set, keyAndCost, parts: [part] }, now);
     this.#recorder.recordAudit(part, rule, false, now);
     this.#samples.sampleUnreported(part);
     return createAdmission(rule, isQuotaKnown(part) ? [estimateQuota(part, this.#clients.table, now)] : []);
@@ -279,10 +281,7 @@ export class RequestDecider {
     const onFailure = cause === "claim-budget" || isRefused(part, now) ? "local" : rule.onFailure;
     const { client } = part;
     part.settled = { how: "degraded", cause };
-    if (
-      onFailure === "open" ||
-      (onFailure === "local" && this.#clients.fitsLocalFallback(part, cause, now))
-    ) {
+    if (onFailure === "open" || (onFailure === "local" && this.#clients.tryLocalFallback(part, cause, now))) {
       // Another rule's client may have evicted the record, and a reservation in it would never be read.
       if (client === undefined || client.slot < 0 || request.parts.length === 1) return undefined;
       const reservation = client.lease.balance.reserveForFallback(part.cost, after(now, WAIT_MAX));

@@ -1,5 +1,5 @@
 import { evictDurableObject, runDurableObjectAlarm, runInDurableObject } from "cloudflare:test";
-import { describe, expect, it, vi } from "vitest";
+import { describe, expect, it, onTestFinished, vi } from "vitest";
 import type { KeyOwner } from "../../presets/objects.ts";
 import { HIGH_LOAD_PER_SECOND } from "../../shared/owner/load.ts";
 import { decodeEnvelope, encodeEnvelope } from "../../shared/protocol/codec.ts";
@@ -51,6 +51,20 @@ describe("KeyOwner", () => {
       return order;
     });
     expect(puts).toEqual(["put", "granted", "put", "reported", "denied"]);
+  });
+
+  it("tells isolates in their fallback which share of a client's requests fits", async () => {
+    vi.useFakeTimers({ toFake: ["Date"], now: Math.ceil(Date.now() / 1_000) * 1_000 });
+    onTestFinished(() => void vi.useRealTimers());
+    const owner = newOwner();
+    const rule = { ...policy, limit: 20, grid: { ...policy.grid, lengthMs: durationMs(1_000) } };
+    // Eight isolates reject ten requests per second each.
+    for (const seq of [1, 2]) {
+      for (const name of "abcdefgh")
+        await requestLease(owner, { source: `${name}.1`, rule, seq, fallback: [0, 20 * seq] });
+      vi.setSystemTime(Date.now() + 2_000);
+    }
+    expect((await requestLease(owner, { source: "new.1", rule })).share).toBeCloseTo(20 / 80);
   });
 
   describe("under high load", () => {

@@ -14,6 +14,8 @@ export interface BillWorkload extends Workload {
   readonly maxWaiting?: number;
   /** The goal for a month of this traffic, in US dollars. */
   readonly maxUsdPerMonth?: number;
+  /** The goal for the share of requests that are allowed. */
+  readonly allowedShare?: readonly [min: number, max: number];
 }
 
 export interface LossWorkload extends Workload {
@@ -109,6 +111,19 @@ const flood = (rule: RuleOptions, isolates: number, traffic: Workload["traffic"]
   isolates,
   traffic,
   cleanupMs: 3 * HOUR,
+});
+
+/**
+ * One client sends 10,000 requests per second to 1,000 isolates, and its owner serves 1,000 calls per second. All three
+ * are divided by ten. The measurement includes the start of the overload.
+ */
+const hotKey = (load: number, allowedShare: readonly [number, number]): BillWorkload => ({
+  api: "limit",
+  rule: { limit: 1_000 / load, window: "1s" },
+  isolates: 100,
+  capacity: 100,
+  traffic: steady({ clients: 1, everyMs: 1, lengthMs: 30 * SECOND }),
+  allowedShare,
 });
 
 function getLogWorkloads(log: readonly LogEntry[]): Record<string, BillWorkload> {
@@ -215,6 +230,8 @@ export const getBillWorkloads = (log: readonly LogEntry[]): Readonly<Record<stri
     maxUsdPerMonth: 10,
   },
   ...getLogWorkloads(log),
+  "hot-key-200%": hotKey(2, [0.7 / 2, 1.5 / 2]),
+  "hot-key-80%": hotKey(0.8, [1, 1]),
   "flood-one-client-minute": flood(PER_MINUTE, 4, steady({ clients: 1, everyMs: 1, lengthMs: 130 * SECOND })),
   "flood-one-client-login": flood(LOGIN, 4, steady({ clients: 1, everyMs: 1, lengthMs: MINUTE })),
   "flood-many-clients-minute": flood(PER_MINUTE, 30, crowd(100_000, 100 * SECOND)),

@@ -89,6 +89,7 @@ describe("the row of an account", () => {
       "epochUnwritten",
       "loadedEpoch",
       "isBusy",
+      "overload",
     ];
     for (const [field, value] of Object.entries(account))
       if (!others.includes(field)) expect(value, field).not.toEqual(fresh[field as keyof Account]);
