@@ -32,6 +32,7 @@ import type { ListSource } from "../../worker/api/lists.ts";
 import { type NamedKey, parseKeyHash } from "../../worker/api/named-key.ts";
 import { BLOCK_SECONDS_MAX, OVERRIDE_SECONDS_MAX } from "../../worker/api/request-schemas.ts";
 import type { IndexedRule } from "../../worker/api/rule-names.ts";
+import { parseDate } from "../common/dates.ts";
 import type { Address, CallAccount } from "./credit-accounts.ts";
 import {
   BalanceImport,
@@ -42,7 +43,6 @@ import {
   type Target,
   TRANSFER_CALLS,
 } from "./credit-import.ts";
-import { parseDate } from "./dates.ts";
 import { toUnavailable } from "./faults.ts";
 import {
   blockEntrySchema,

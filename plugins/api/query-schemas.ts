@@ -9,7 +9,7 @@ import { PAGE_SIZE_MAX } from "../../shared/protocol/list-entries.ts";
 import { quote } from "../../shared/quote.ts";
 import { BadRequest } from "../../worker/api/errors.ts";
 import { dropUndefined } from "../../worker/api/limit-request.ts";
-import { DATE_FORMAT } from "./dates.ts";
+import { DATE_FORMAT } from "../common/dates.ts";
 import { listQuerySchema } from "./list-schemas.ts";
 
 export const USAGE_PERIODS = ["hour", "day", "month", "period"] as const;

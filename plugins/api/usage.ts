@@ -5,10 +5,9 @@ import type { Rule } from "../../shared/rules/rule.ts";
 import { type EpochMs, earlier, epochMs } from "../../shared/time.ts";
 import { BadRequest } from "../../worker/api/errors.ts";
 import { HOUR_MS, toEpochHour, USAGE_RESULT_ROWS_MAX } from "../usage/logic/parts.ts";
-import { fetchRangeUsage, resolveRange, type UsageSource } from "../usage/periods.ts";
+import { fetchRangeUsage, parseQueryTime, resolveRange, type UsageSource } from "../usage/periods.ts";
 import { fetchUsageReport, formatTime, type Period } from "../usage/report.ts";
 import type { ClientUsage, UsageReport } from "../usage/report-types.ts";
-import { DATE_FORMAT, parseDateValue } from "./dates.ts";
 import { checkQueryParameters, parsePeriodQuery } from "./query-schemas.ts";
 
 type UsageParameters = Readonly<Record<string, unknown>>;
@@ -32,13 +31,6 @@ export function fetchUsage(source: UsageSource, rule: Rule, query: UsageParamete
   return fetchUsageReport(source.env, rule.name, parsePeriod(query), source.key, source.read);
 }
 
-function parseQueryTime(name: string, value: unknown, timeZone?: string): EpochMs | undefined {
-  if (value === undefined) return undefined;
-  const time = parseDateValue(value, timeZone);
-  if (time !== undefined) return epochMs(time);
-  throw new BadRequest(`${name}: expected ${DATE_FORMAT}, got ${quote(value)}`);
-}
-
 /** In a URL, Unix time arrives as text. */
 const toTime = (value: unknown): unknown =>
   typeof value === "string" && /^\d+$/.test(value) ? Number(value) : value;
@@ -51,7 +43,7 @@ async function fetchUsageByPeriod(
   if (query.anchor !== undefined && source.key === undefined)
     throw new BadRequest('key: expected the client that has this "anchor", got nothing');
   const options = { ...query, anchor: toTime(query.anchor) };
-  const { calendar, start, end } = resolveRange(rule, options, epochMs(Date.now()), parseQueryTime);
+  const { calendar, start, end } = resolveRange(rule, options, epochMs(Date.now()));
   const periods: [start: EpochMs, end: EpochMs][] = [];
   for (let next = start; next < end; ) {
     if (periods.length === PERIODS_MAX)

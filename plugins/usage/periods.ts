@@ -15,9 +15,10 @@ import { type Calendar, type ClientCalendar, getCalendarWindow } from "../../sha
 import { quote } from "../../shared/quote.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import { type EpochMs, epochMs } from "../../shared/time.ts";
-import { parseTime, resolveAnchor } from "../../worker/api/anchor.ts";
+import { resolveAnchor } from "../../worker/api/anchor.ts";
 import { BadRequest } from "../../worker/api/errors.ts";
 import type { UsageOptions } from "../../worker/api/limiter/usage-types.ts";
+import { DATE_FORMAT, parseDateValue } from "../common/dates.ts";
 import { getPeriodStartLog } from "./logic/collectors.ts";
 import { HOUR_MS, RETENTION_DAYS } from "./logic/parts.ts";
 import type { UsageReader } from "./previous-secret.ts";
@@ -35,19 +36,18 @@ export interface UsageRange {
   readonly end: EpochMs;
 }
 
-/**
- * Validates the options of a query. An end of the range that they leave open is the boundary of a period.
- * @param parse reads a time in the formats of the caller's interface
- */
-export function resolveRange(
-  rule: Rule,
-  options: RangeOptions,
-  now: EpochMs,
-  parse: typeof parseTime = parseTime,
-): UsageRange {
+export function parseQueryTime(name: string, value: unknown, timeZone?: string): EpochMs | undefined {
+  if (value === undefined) return undefined;
+  const time = parseDateValue(value, timeZone);
+  if (time !== undefined) return epochMs(time);
+  throw new BadRequest(`${name}: expected ${DATE_FORMAT}, got ${quote(value)}`);
+}
+
+/** Validates the options of a query. An end of the range that they leave open is the boundary of a period. */
+export function resolveRange(rule: Rule, options: RangeOptions, now: EpochMs): UsageRange {
   const calendar = resolveAnchor(rule, options.anchor) ?? rule.calendar ?? UTC_MONTHS;
   const [at, from, to] = (["at", "from", "to"] as const).map((name) =>
-    parse(name, options[name], calendar.timeZone),
+    parseQueryTime(name, options[name], calendar.timeZone),
   );
   if (at !== undefined && (from ?? to) !== undefined)
     throw new BadRequest('at: cannot be combined with "from" or "to"');

@@ -258,3 +258,9 @@ it("an error shows why a Date or a bigint is refused", async () => {
     expect.stringMatching(/^limit: expected an integer .* got 5n$/),
   ]);
 });
+
+it("limiter.usage reads a month as the HTTP API does", async () => {
+  expect(await limiter.usage("india", "ann", { from: "2096-02" })).toMatchObject({
+    start: Date.parse("2096-02-01T00:00+05:30"),
+  });
+});

@@ -1,5 +1,5 @@
 /** Parses ends and limits as people and spreadsheets write them. An ambiguous value is refused. */
-import { parseDate } from "../../../plugins/api/dates.ts";
+import { parseDate } from "../../../plugins/common/dates.ts";
 import { quote } from "../../../shared/quote.ts";
 import { parseDuration } from "../../../shared/time.ts";
 
