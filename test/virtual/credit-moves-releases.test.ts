@@ -115,6 +115,19 @@ describe.skipIf(OLD.source === undefined)("with version 0.3.0", () => {
     expect(await exportCredits(false)).toMatchObject([{ lots: [{ amount: 100 }] }]);
   });
 
+  it("a repeat of its purchase for a bare key describes the counter that is in use", async () => {
+    const { buy, spend, redeploy } = await deployShop(OLD, {
+      window: "month",
+      limit: 0,
+      key: ["header:x-api-key"],
+    });
+    const deliver = () => buy("k1", 100, { idempotencyKey: "payment" });
+    await deliver();
+    await redeploy(NEW);
+    await spend("header:x-api-key=k1", 30);
+    expect(await deliver()).toMatchObject({ duplicate: true, credits: 70, account: "header:x-api-key=k1" });
+  });
+
   it("the upgrade guide's script finds its duplicates", async () => {
     const { buy, rotate, redeploy, move, cli } = await deployShop(OLD, {
       window: "month",

@@ -43,16 +43,22 @@ export async function adjustOnce(
   action: Adjustment,
 ): Promise<readonly [ResolvedRequest, CommandResult]> {
   if (action.id === undefined) return [picked, await sendToOwner(scope, picked, action)];
-  for (const [index, request] of candidates.slice(0, -1).entries()) {
-    let isTarget = index >= candidates.indexOf(picked);
-    const send = (): Promise<CommandResult> =>
-      sendToOwner(scope, request, isTarget ? action : { ...action, amount: 0 });
-    const account = await send().catch((error: unknown) => {
+  /** Returns `undefined` if the candidate has only the mark. */
+  const visit = async (request: ResolvedRequest, prefersMark: boolean) => {
+    const send = async (isMark: boolean) => {
+      const account = await sendToOwner(scope, request, isMark ? { ...action, amount: 0 } : action);
+      return isMark ? undefined : ([request, account] as const);
+    };
+    return send(prefersMark).catch((error: unknown) => {
       if (!(error instanceof RefusedCommand && error.refusal === "key-reused")) throw error;
-      isTarget = !isTarget;
-      return send();
+      return send(!prefersMark);
     });
-    if (isTarget) return [request, account];
+  };
+  for (const [index, request] of candidates.slice(0, -1).entries()) {
+    const isPassed = index < candidates.indexOf(picked);
+    const found = await visit(request, isPassed);
+    // Version 0.3.0 adjusted every candidate, and described the one in use.
+    if (found) return (isPassed && (await visit(picked, true))) || found;
   }
   const last = candidates.at(-1) as ResolvedRequest;
   return [last, await sendToOwner(scope, last, action)];
