@@ -10,6 +10,8 @@ import { LIMIT_MAX } from "../rules/rule-schema.ts";
 import { after, type DurationMs, durationMs, type EpochMs, later, NEVER } from "../time.ts";
 import type { Account } from "./account.ts";
 import { advanceAccount, chargeAccount, chargeSlots } from "./charges.ts";
+import { sumLots } from "./credit-balance.ts";
+import { contains } from "./credit-holds.ts";
 import { holdCredits } from "./credit-reservations.ts";
 import { chargeCredits, isSpendingCreditsEarly, refundCredits } from "./credits.ts";
 import { reduceCharge, takeExpiredSlot } from "./expired-slots.ts";
@@ -164,6 +166,10 @@ function settleLate(account: Account, ticket: string, cost: number, now: EpochMs
   if (cost > slot.cost) chargeAccount(account, { at: now, cost: cost - slot.cost }, now, true);
   else {
     const refund = { at: slot.at, cost: slot.cost - cost };
+    // A reset has returned the period's own quota already, but no credits.
+    const period =
+      slot.at < account.forgivenUntil && account.credits?.periods.find((one) => contains(one, slot.at));
+    if (period) refund.cost = Math.min(refund.cost, sumLots(period.paid));
     refundCredits(account, refund, () => reduceCharge(account, refund.at, refund.cost), now);
   }
   return true;

@@ -211,10 +211,10 @@ export class SlotQueue {
 
   /**
    * Drops the reservations without a charge. Waiting callers keep their positions.
-   * @param keepsPaid true to keep the reservations that hold credits
+   * @param keepsPaid true to keep the reservations that hold credits, and the expired ones, which may have spent some
    */
   clearReservations(keepsPaid: boolean): void {
-    this.expired = [];
+    if (!keepsPaid) this.expired = [];
     this.all = this.all.filter((slot) => isWaiting(slot) || (keepsPaid && slot.credits !== undefined));
   }
 

@@ -1,6 +1,6 @@
 /** A reservation is paid by what covered it when it was granted. */
 import { describe, expect, it } from "vitest";
-import { MINUTE } from "./support/deployment.ts";
+import { MINUTE, SECOND } from "./support/deployment.ts";
 import { deployForAllTests } from "./support/front-ends.ts";
 
 const { at, advance, now } = deployForAllTests({
@@ -59,4 +59,14 @@ it.each([50, 20])("a reset does not release reserved credits before a settlement
     credits: 50 - cost,
     remaining: 50 - cost,
   });
+});
+
+it("a late settlement after a reset returns the unused credits, and no quota", async () => {
+  await buy("late", 50);
+  const { receipt } = await code("reserve", "api", "late", { cost: 60, hold: "1s" });
+  await advance(5 * SECOND);
+  await code("reset", "api", "late");
+  await code("limit", "api", "late", { cost: 10 });
+  expect(await code("settle", receipt, 4)).toBe(true);
+  expect(await code("peek", "api", "late")).toMatchObject({ credits: 50, remaining: 50 });
 });
