@@ -5,6 +5,7 @@
 
 import { getErrorMessage } from "../../cli/terminal/run.ts";
 import { SWEEP_INTERVAL } from "../../shared/owner/accounts.ts";
+import { CLAIM_MAX } from "../../shared/owner/announcements.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import { CLOCK_SKEW_MAX } from "../../shared/time.ts";
 import { drawBelow, type Random, seededRandom, seedFor, shuffled } from "../tools/random.ts";
@@ -232,9 +233,11 @@ function getIdleMs(rules: readonly Rule[]): number {
   return longest + 2 * SWEEP_INTERVAL;
 }
 
-/** Returns how long after a report its row may remain. The client is claimed for two windows, then retained for two. */
+/** Returns how long after a report its row may remain. The client is claimed, then retained for two windows. */
 const getRetentionMs = (rules: readonly Rule[]): number =>
-  4 * Math.max(...rules.map(({ window }) => window)) + 2 * CLOCK_SKEW_MAX + SWEEP_INTERVAL;
+  Math.max(...rules.map(({ window }) => Math.max(CLAIM_MAX, 2 * window) + 2 * window)) +
+  2 * CLOCK_SKEW_MAX +
+  SWEEP_INTERVAL;
 
 /** Each client returns with one request per isolate, at as many isolates as its limits allow. */
 function sendReturningClients(world: World, plan: Plan, random: Random): readonly Request[] {
