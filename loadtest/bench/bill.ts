@@ -17,6 +17,7 @@ import {
   tabulate,
 } from "./benchmark.ts";
 import { buildBundle } from "./bill/bundle.ts";
+import { PEAK_SECONDS } from "./bill/hub-load.ts";
 import { createOnecount, type Limiter, PLAIN, PLAIN_WITH_CLEANUP } from "./bill/limiters.ts";
 import { type Measurement, measureBill, measureLoss } from "./bill/measure.ts";
 import { type Counts, getUsdPerMillion, ROLES } from "./bill/meter.ts";
@@ -70,6 +71,7 @@ export async function bench({ progress, workloads = /^/, log, beside }: Context)
     };
     progress(bills.push(row) / steps);
     goals.push(...checkBill(row, workload, beside?.name), ...checkAllowed(row, workload));
+    goals.push(...checkHubs(row, workload));
   }
   for (const [name, workload] of lossy) {
     const { maxLoss } = workload;
@@ -83,7 +85,7 @@ export async function bench({ progress, workloads = /^/, log, beside }: Context)
   const paragraphs = [
     ...(bills.length === 0
       ? []
-      : [formatCounts(bills), formatBills(bills, besideName), formatWarnings(bills)]),
+      : [formatCounts(bills), formatBills(bills, besideName), formatHubs(bills), formatWarnings(bills)]),
     ...(losses.length === 0 ? [] : [formatLosses(losses, besideName)]),
   ];
   return createOutcome(paragraphs, { bills, losses }, goals);
@@ -137,6 +139,23 @@ function checkAllowed({ name, onecount }: BillRow, { allowedShare }: BillWorkloa
   const text = `${name}: a share of ${min} to ${max} of the requests is allowed`;
   return [{ text, actual, met: actual >= min && actual <= max }];
 }
+
+function checkHubs({ name, onecount: { hubs } }: BillRow, { maxHubEvents }: BillWorkload): readonly Goal[] {
+  if (hubs === undefined || maxHubEvents === undefined) return [];
+  return [
+    atMost(`${name}: at most ${maxHubEvents} events per second at a hub`, hubs.peakPerSecond, maxHubEvents),
+    atMost(`${name}: no request is allowed a second after a ban`, hubs.allowedAfterBan, 0),
+  ];
+}
+
+const formatHubs = (rows: readonly BillRow[]): string =>
+  rows
+    .flatMap(({ name, onecount: { hubs } }) =>
+      hubs === undefined
+        ? []
+        : `${name}: scaled up, a hub gets ${Math.round(hubs.peakPerSecond)} events per second in its busiest ${PEAK_SECONDS} s`,
+    )
+    .join("\n");
 
 const formatFigure = (value: number): string =>
   Number.isNaN(value) ? "-" : value === 0 ? "0" : value.toFixed(value >= 10 ? 1 : value >= 0.1 ? 2 : 4);

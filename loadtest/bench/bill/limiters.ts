@@ -40,6 +40,7 @@ export interface WorkerInstance {
   handle(visit: Visit, onDecided: () => void): Promise<boolean>;
   /** Returns a client's remaining quota. */
   peek?(client: number): Promise<number>;
+  ban?(client: number): Promise<unknown>;
 }
 
 export interface Limiter {
@@ -54,6 +55,7 @@ interface Package {
     limit(rule: string, key: string, options: object): Promise<{ success: boolean }>;
     limitAll(keys: object, options: object): Promise<{ success: boolean }>;
     peek(rule: string, key: string): Promise<{ remaining: number }>;
+    block(rule: string, key: string, seconds: number): Promise<unknown>;
     reserve(
       rule: string,
       key: string,
@@ -115,6 +117,7 @@ export const createOnecount = (bundle: Bundle): Limiter => ({
 
     return {
       peek,
+      ban: (client) => limiter.block("main", `u${client}`, 60),
       async handle({ client, cost = 1 }) {
         const key = `u${client}`;
         const options = api === "job" ? {} : { request: createRequest(pop, client) };

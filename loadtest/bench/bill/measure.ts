@@ -1,6 +1,8 @@
 /** Runs one workload against one limiter. */
 import { seededRandom } from "../../tools/random.ts";
 import type { Actor } from "./clock.ts";
+import type { Faults } from "./faults.ts";
+import { HubLoad, type HubMeasurement, OBJECT_CAPACITY } from "./hub-load.ts";
 import type { Application, Limiter, WorkerInstance } from "./limiters.ts";
 import { type Counts, getUsdPerMillion, type Meter, sumCounts } from "./meter.ts";
 import { POPS, type Pop } from "./places.ts";
@@ -21,6 +23,8 @@ export interface Workload extends Application {
   readonly cleanupMs?: number;
   /** The events per second that each Durable Object can handle. Without it, no object is ever overloaded. */
   readonly capacity?: number;
+  /** The workload stands for this many times its clients and isolates. The hubs' capacity is divided by it. */
+  readonly hubScale?: number;
 }
 
 export interface Measurement {
@@ -34,6 +38,8 @@ export interface Measurement {
   /** The price of 30 days with this traffic. */
   readonly usdPerMonth: number;
   readonly warnings: Readonly<Record<string, number>>;
+  /** Only for a workload with `hubScale`. */
+  readonly hubs?: HubMeasurement;
 }
 
 type Isolate = Actor & WorkerInstance;
@@ -42,15 +48,24 @@ class Run {
   readonly platform: Platform;
   readonly visits: readonly Visit[];
   readonly outcomes = { requests: 0, allowed: 0, waited: 0 };
+  readonly hubLoad = new HubLoad();
+  allowedAfterBan = 0;
   readonly #limiter: Limiter;
   readonly #workload: Workload;
 
   constructor(limiter: Limiter, workload: Workload, seed: number) {
     this.#limiter = limiter;
     this.#workload = workload;
-    const { capacity } = workload;
-    const faults = { onMessage: () => undefined, getCapacity: () => capacity };
-    this.platform = new Platform(seed, limiter.loadObjectClass, capacity === undefined ? {} : { faults });
+    const { capacity, hubScale } = workload;
+    const faults: Faults = {
+      onMessage: (_, to, method) => void this.hubLoad.record(to, method, this.platform.clock.now),
+      getCapacity: ({ role }) => (role === "hub" && hubScale ? OBJECT_CAPACITY / hubScale : capacity),
+    };
+    this.platform = new Platform(
+      seed,
+      limiter.loadObjectClass,
+      (capacity ?? hubScale) === undefined ? {} : { faults },
+    );
     this.visits = workload.traffic(seededRandom(seed + 7), workload.isolates).toSorted((a, b) => a.at - b.at);
   }
 
@@ -72,7 +87,12 @@ class Run {
     if (used !== undefined) await this.#useQuota(used);
     const isolates = this.startIsolates(this.#workload.isolates);
     const start = platform.clock.now;
-    platform.clock.at(start + warmUpMs, { place: POPS[0] as Pop }, () => platform.takeMeter());
+    platform.clock.at(start + warmUpMs, { place: POPS[0] as Pop }, () => {
+      platform.takeMeter();
+      this.hubLoad.clear();
+    });
+    if (this.#workload.hubScale !== undefined)
+      this.#scheduleBans(isolates, start + warmUpMs, start + (this.visits.at(-1)?.at ?? 0));
     for (const [index, visit] of this.visits.entries()) {
       this.#send(start + visit.at, isolates[visit.isolate] as Isolate, visit, visit.at >= warmUpMs);
       if (index % 200 === 0 || index === this.visits.length - 1)
@@ -91,6 +111,21 @@ class Run {
       platform.freeMemory();
     }
     if (platform.errors.length > 0) throw platform.errors[0];
+  }
+
+  /** Bans a new client every 30 s. Its local allowance lets it pass any isolate that has not received the ban. */
+  #scheduleBans(isolates: readonly Isolate[], from: number, until: number): void {
+    const { clock, onError } = this.platform;
+    const [operator] = isolates;
+    if (operator?.ban === undefined) return;
+    for (let at = from + 10 * SECOND, client = -1; at < until; at += 30 * SECOND, client--) {
+      clock.at(at, operator, () => operator.ban?.(client).catch(onError));
+      for (const [index, isolate] of isolates.entries())
+        clock.at(at + SECOND, isolate, async () => {
+          const visit = { at, client, isolate: index };
+          if (await isolate.handle(visit, () => {}).catch(onError)) this.allowedAfterBan += 1;
+        });
+    }
   }
 
   async #useQuota(cost: number): Promise<void> {
@@ -123,7 +158,7 @@ class Run {
 }
 
 export async function measureBill(limiter: Limiter, workload: Workload, seed = 1): Promise<Measurement> {
-  const { cleanupMs = 0, warmUpMs = 0 } = workload;
+  const { cleanupMs = 0, warmUpMs = 0, hubScale } = workload;
   const run = new Run(limiter, workload, seed);
   await run.play();
   await run.wait(cleanupMs);
@@ -140,6 +175,12 @@ export async function measureBill(limiter: Limiter, workload: Workload, seed = 1
     usdPerMillion,
     usdPerMonth: (usdPerMillion * run.outcomes.requests * 30 * DAY) / (1e6 * lengthMs),
     warnings: run.platform.warnings,
+    ...(hubScale !== undefined && {
+      hubs: {
+        peakPerSecond: hubScale * run.hubLoad.getPeakPerSecond(),
+        allowedAfterBan: run.allowedAfterBan,
+      },
+    }),
   };
 }
 

@@ -16,6 +16,8 @@ export interface BillWorkload extends Workload {
   readonly maxUsdPerMonth?: number;
   /** The goal for the share of requests that are allowed. */
   readonly allowedShare?: readonly [min: number, max: number];
+  /** The goal for the events per second at each hub, at full scale. */
+  readonly maxHubEvents?: number;
 }
 
 export interface LossWorkload extends Workload {
@@ -126,6 +128,33 @@ const hotKey = (load: number, allowedShare: readonly [number, number]): BillWork
   allowedShare,
 });
 
+/** Clients that send three requests per minute, under a limit of one. */
+const slowOverLimit = (clients: number): Workload => ({
+  api: "limit",
+  rule: { limit: 1, window: "1m" },
+  isolates: 4,
+  warmUpMs: 5 * MINUTE,
+  traffic: steady({ clients, everyMs: 20 * SECOND, lengthMs: (10 * HOUR) / clients }),
+});
+
+/**
+ * 10,000 clients on 1,000 isolates, scaled down to 40 on 4. They use 40 % of their limit, except that one in twenty
+ * sends twice its limit. The run is long enough to renew every claim.
+ */
+const busyClients = (algorithm: string): BillWorkload => ({
+  api: "limit",
+  rule: { algorithm, limit: 30, window: "1s" },
+  isolates: 4,
+  hubScale: 250,
+  warmUpMs: 20 * SECOND,
+  traffic: (random, isolates) =>
+    [
+      { clients: 40, everyMs: SECOND / 12 },
+      { clients: 2, everyMs: SECOND / 48 },
+    ].flatMap((group) => steady({ ...group, lengthMs: 140 * SECOND })(random, isolates)),
+  maxHubEvents: 500,
+});
+
 function getLogWorkloads(log: readonly LogEntry[]): Record<string, BillWorkload> {
   const site = { api: "limit", rule: PER_MINUTE, isolates: 4, cleanupMs: HOUR } as const;
   const folded = fromLog(log, { foldMs: 2 * HOUR });
@@ -229,6 +258,10 @@ export const getBillWorkloads = (log: readonly LogEntry[]): Readonly<Record<stri
     traffic: crowd(150_000, 5 * MINUTE),
     maxUsdPerMonth: 10,
   },
+  "busy-clients-second": busyClients("sliding-window"),
+  "busy-clients-second-bucket": busyClients("token-bucket"),
+  "slow-over-limit-x4": { ...slowOverLimit(10), maxRatio: 2.5 },
+  "slow-over-limit-x4-only-client": { ...slowOverLimit(1), maxRatio: 2.5 },
   ...getLogWorkloads(log),
   "hot-key-200%": hotKey(2, [0.7 / 2, 1.5 / 2]),
   "hot-key-80%": hotKey(0.8, [1, 1]),
