@@ -12,6 +12,7 @@ const { at, advance, now, getSite } = deployForEachTest({
   rules: {
     demo: { match: { path: "/demo" }, limit: 10, lease: 0, grace: 0, window: "30d", threshold: 4 },
     search: { match: { path: "/search" }, limit: 1, window: "1h" },
+    poll: { match: { path: "/poll" }, limit: 1, window: "1m" },
     api: { match: { path: "/api" }, key: ["header:x-api-key"], limit: 10, window: "1h" },
   },
   env: { KEY_DISPLAY: "plain", DENIED_DETAILS: "true" },
@@ -54,7 +55,7 @@ it("streams a watched client's usage per POP, its account and its timeline, incl
   await at("LHR").fetch("/demo", { ip });
   const page = await followStream(`?rule=demo&key=${encodeURIComponent(`ip=${ip}`)}`);
   expect(page.response.headers.get("content-type")).toBe("text/event-stream; charset=utf-8");
-  expect(page.messages[0]).toMatchObject({ kind: "hello", rules: [{ name: "demo", limit: 10 }, {}, {}] });
+  expect(page.messages[0]).toMatchObject({ kind: "hello", rules: [{ name: "demo", limit: 10 }, {}, {}, {}] });
 
   for (const pop of ["CDG", "LHR", "CDG", "LHR"]) await at(pop).fetch("/demo", { ip });
   // The requests are counted locally, and shown before any isolate has claimed the client.
@@ -122,6 +123,17 @@ async function openDashboard() {
   };
   return { stop: stream.stop, getView, totals: () => getView().getTotals(now()) };
 }
+
+it("shows a limited client whose repeated blocks are not announced", async () => {
+  for (let round = 0; round < 3; round++) {
+    await advance(130 * SECOND);
+    for (const pop of ["LHR", "CDG"]) await at(pop).fetch("/poll", { ip });
+  }
+  const page = await openDashboard();
+  expect(getSite().network.calls({ to: "weur", method: "announce" })).toHaveLength(1);
+  expect(page.totals().rules.find(({ rule }) => rule === "poll")).toMatchObject({ clients: 1 });
+  await page.stop();
+});
 
 /** Each bot is allowed once, and then rejected at two POPs in different regions. */
 async function attack(): Promise<void> {

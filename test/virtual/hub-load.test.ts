@@ -27,14 +27,6 @@ it("announces a slow client over a short limit once in ten windows", async () =>
   expect(countAnnouncements()).toBe(2);
 });
 
-it("lists a client as limited while its repeated block is not announced", async () => {
-  const { site, send, countAnnouncements } = await deploySite({ limit: 1, window: "1m" });
-  await send(21 * SECOND, 6 * 63 * SECOND);
-  await site.advance(MINUTE);
-  expect(countAnnouncements()).toBe(1);
-  console.log(JSON.stringify(await callApi(site.startIsolate(), "limited")));
-});
-
 it("announces each block of a client that many isolates would ask about", async () => {
   const { send, countAnnouncements } = await deploySite({ limit: 1, window: "10s" }, 16);
   const allowed = await send(250, 35 * SECOND);

@@ -36,6 +36,20 @@ describe("the log", () => {
     expect(JSON.stringify(lines)).not.toContain(IP);
   });
 
+  it("has one line for a client that reaches a short limit in every window", async () => {
+    const clock = Date.now;
+    let ahead = 0;
+    vi.spyOn(Date, "now").mockImplementation(() => clock() + ahead);
+    const rule = createRule({ limit: 1, threshold: 1, window: "1m", algorithm: "sliding-window" });
+    const worker = await freshWorker({ RULES: [rule] });
+    for (const offset of [0, 61_000, 122_000]) {
+      ahead = offset;
+      expect((await worker.fetch("/", { ip: IP })).ok).toBe(true);
+      expect((await worker.fetch("/", { ip: IP })).status).toBe(429);
+    }
+    expect(lines.filter(({ event }) => event === "block")).toHaveLength(1);
+  });
+
   it("has one line for the start and one for the end of an owner outage, per isolate and rule", async () => {
     let isReachable = false;
     const KEY_OWNER = {
