@@ -196,7 +196,7 @@ const CLIENTS: readonly Operation[] = [
     permission: "view",
     summary: "List busy and rejected clients",
     description:
-      "Lists the clients that are over their limit, banned or claimed. A client is claimed when all data centers have been told to report its requests, which usually happens once it has used a quarter of its limit.",
+      "Lists the clients that are over their limit, banned or claimed. A client is claimed when all data centers have been told to report its requests, which usually happens once it has used a quarter of its limit. A client that keeps reaching a short limit is listed as blocked only part of the time.",
     query: QUERIES.claims,
     result: [
       json("ClaimsResult", {
