@@ -125,12 +125,12 @@ async function openDashboard() {
 }
 
 it("shows a limited client whose repeated blocks are not announced", async () => {
-  for (let round = 0; round < 3; round++) {
+  for (let round = 0; round < 4; round++) {
     await advance(130 * SECOND);
     for (const pop of ["LHR", "CDG"]) await at(pop).fetch("/poll", { ip });
   }
   const page = await openDashboard();
-  expect(getSite().network.calls({ to: "weur", method: "announce" })).toHaveLength(1);
+  expect(getSite().network.calls({ to: "weur", method: "announce" })).toHaveLength(2);
   expect(page.totals().rules.find(({ rule }) => rule === "poll")).toMatchObject({ clients: 1 });
   await page.stop();
 });
