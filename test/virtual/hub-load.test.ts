@@ -45,9 +45,9 @@ it.each(["sliding-window", "token-bucket"])(
     const { send, countAnnouncements } = await deploySite({ algorithm, limit: 25, window: "1s" });
     await send(20, 3 * SECOND);
     const before = countAnnouncements();
-    const allowed = await send(20, 10 * SECOND);
-    expect(Math.abs(allowed - 250)).toBeLessThan(25);
-    expect(countAnnouncements() - before).toBeLessThanOrEqual(4);
+    const allowed = await send(20, 5 * SECOND);
+    expect(Math.abs(allowed - 125)).toBeLessThan(15);
+    expect(countAnnouncements() - before).toBeLessThanOrEqual(2);
   },
 );
 

@@ -1,5 +1,6 @@
 /** Records the events that reach the hubs of a deployment whose traffic is scaled down. */
-import type { VirtualObject } from "./durable-object.ts";
+import type { Actor } from "./clock.ts";
+import { VirtualObject } from "./durable-object.ts";
 
 /** The events per second that a Durable Object handles at full scale. */
 export const OBJECT_CAPACITY = 1_000;
@@ -14,11 +15,13 @@ export interface HubMeasurement {
   readonly allowedAfterBan: number;
 }
 
-export class HubLoad {
-  readonly #times = new Map<VirtualObject, number[]>();
+export const isHub = (actor: Actor): boolean => actor instanceof VirtualObject && actor.role === "hub";
 
-  record(to: VirtualObject, method: string, now: number): void {
-    if (to.role !== "hub" || method === "frame-out") return;
+export class HubLoad {
+  readonly #times = new Map<Actor, number[]>();
+
+  record(to: Actor, method: string, now: number): void {
+    if (!isHub(to) || method === "frame-out") return;
     if (!this.#times.has(to)) this.#times.set(to, []);
     this.#times.get(to)?.push(now);
   }

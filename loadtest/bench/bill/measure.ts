@@ -2,7 +2,7 @@
 import { seededRandom } from "../../tools/random.ts";
 import type { Actor } from "./clock.ts";
 import type { Faults } from "./faults.ts";
-import { HubLoad, type HubMeasurement, OBJECT_CAPACITY } from "./hub-load.ts";
+import { HubLoad, type HubMeasurement, isHub, OBJECT_CAPACITY } from "./hub-load.ts";
 import type { Application, Limiter, WorkerInstance } from "./limiters.ts";
 import { type Counts, getUsdPerMillion, type Meter, sumCounts } from "./meter.ts";
 import { POPS, type Pop } from "./places.ts";
@@ -59,7 +59,7 @@ class Run {
     const { capacity, hubScale } = workload;
     const faults: Faults = {
       onMessage: (_, to, method) => void this.hubLoad.record(to, method, this.platform.clock.now),
-      getCapacity: ({ role }) => (role === "hub" && hubScale ? OBJECT_CAPACITY / hubScale : capacity),
+      getCapacity: (object) => (isHub(object) && hubScale ? OBJECT_CAPACITY / hubScale : capacity),
     };
     this.platform = new Platform(
       seed,
