@@ -18,6 +18,9 @@ export const REPORT_ROWS_BURST = 20;
 /** The maximum bytes of reports in one row. The platform's limit is 2 MB. */
 export const REPORT_ROW_BYTES = 1_000_000;
 
+/** Archiving writes a further row, so a hub with at most this many isolates leaves it to `storeNow`. */
+const UNARCHIVED_MAX = 16;
+
 /** These rows hold the last report of each isolate, several per row. */
 const ROWS_PREFIX = "reporters:";
 /** This row holds the totals of all isolates that have not reported for a long time. */
@@ -114,6 +117,7 @@ export class ReportStore {
   /** Stores everything, regardless of the budget. */
   storeNow(now: EpochMs): void {
     this.#isDirty = true;
+    this.#archive(now);
     this.#save(now);
   }
 
@@ -136,8 +140,12 @@ export class ReportStore {
     this.#pendingReceipts.clear();
   }
 
-  #write(now: EpochMs): void {
+  #archive(now: EpochMs): void {
     if (this.#reports.compact(now).base) this.#storage.put(BASE_ROW, this.#reports.encodeBase());
+  }
+
+  #write(now: EpochMs): void {
+    if (this.#reports.size > UNARCHIVED_MAX) this.#archive(now);
     const previousRowCount = this.#rowCount;
     this.#rowCount = 0;
     const derived = this.#derived?.store(now);

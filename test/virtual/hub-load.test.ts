@@ -21,9 +21,9 @@ async function deploySite(rule: object, isolateCount = 4) {
   };
 }
 
-it("announces a slow client over a short limit once in ten windows", async () => {
+it("announces a slow client over a short limit once in 30 windows", async () => {
   const { send, countAnnouncements } = await deploySite({ limit: 1, window: "1m" });
-  expect(await send(21 * SECOND, 15 * 63 * SECOND)).toBe(15);
+  expect(await send(21 * SECOND, 35 * 63 * SECOND)).toBe(35);
   expect(countAnnouncements()).toBe(2);
 });
 

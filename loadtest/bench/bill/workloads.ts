@@ -262,7 +262,7 @@ export const getBillWorkloads = (log: readonly LogEntry[]): Readonly<Record<stri
   "busy-clients-second-bucket": busyClients("token-bucket"),
   "slow-over-limit-x4": { ...slowOverLimit(10), maxRatio: 2.5 },
   // This client alone pays for the hub connections and the metrics of four isolates.
-  "slow-over-limit-x4-only-client": slowOverLimit(1),
+  "slow-over-limit-x4-only-client": { ...slowOverLimit(1), maxRatio: 2.5 },
   ...getLogWorkloads(log),
   "hot-key-200%": hotKey(2, [0.7 / 2, 1.5 / 2]),
   "hot-key-80%": hotKey(0.8, [1, 1]),

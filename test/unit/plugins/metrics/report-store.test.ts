@@ -142,8 +142,9 @@ describe("reports that isolates send to a hub", () => {
     };
     hub.store.store({ ...createNthReport(1), ...counted, rules: [rule] }, epochMs(T0));
     const later = epochMs(T0 + REPORTER_RETENTION);
-    hub.store.store(createNthReport(2), later);
-    expect(hub.reports.size).toBe(1);
+    // With fewer isolates, archiving would not be worth its write.
+    for (let n = 2; n <= 17; n += 1) hub.store.store(createNthReport(n), later);
+    expect(hub.reports.size).toBe(16);
     hub.restart(later);
     expect(hub.reports.getMetrics(later)).toMatchObject({ ...counted, rules: [rule] });
     // The isolate may still resend its last report.
