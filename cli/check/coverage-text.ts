@@ -1,22 +1,35 @@
 /** Describes in one complete line which requests a rule matches and how it identifies clients. */
+import { listExceptions } from "../../shared/rules/exceptions.ts";
 import type { Conditions, Rule } from "../../shared/rules/rule.ts";
 import { IPV6_PREFIX_DEFAULT } from "../../shared/rules/rule-schema.ts";
 import { formatValuePattern, isPattern } from "../../shared/rules/value-pattern.ts";
 import { formatCount } from "../terminal/columns.ts";
 
 /** For example: `POST on /login at example.com from DE or FR, by header:x-api-key`. */
-export function formatCoverage({ match, key, missing, ipv6Prefix, allow, deny, mode }: Rule): string {
-  const { methods, paths, not, ...others } = match;
-  const exclusions = not === undefined ? [] : formatConditions(not);
+export function formatCoverage({
+  match,
+  key,
+  missing,
+  ipv4Prefix,
+  ipv6Prefix,
+  allow,
+  deny,
+  mode,
+}: Rule): string {
+  const { methods, paths, not: _, ...others } = match;
+  const exclusions = listExceptions(match)
+    .map(formatConditions)
+    .filter(({ length }) => length > 0);
   const parts = [
     paths.length === 0
       ? "only where code names it"
       : [`${methods?.join(", ") ?? "all methods"} on ${paths.join(", ")}`, ...formatConditions(others)].join(
           " ",
         ),
-    ...(exclusions.length > 0 ? [`except ${exclusions.join(" ")}`] : []),
+    ...exclusions.map((conditions) => `except ${conditions.join(" ")}`),
     ...(key.length === 1 && key[0] === "ip" ? [] : [`by ${key.join(" and ")}`]),
     ...(missing === "ip" ? [] : [`missing ${missing}`]),
+    ...(ipv4Prefix === undefined ? [] : [`IPv4 by /${ipv4Prefix}`]),
     ...(ipv6Prefix === IPV6_PREFIX_DEFAULT ? [] : [`IPv6 by /${ipv6Prefix}`]),
     ...(allow.length > 0 ? [`${formatCount(allow.length, "client")} allowed`] : []),
     ...(deny.length > 0 ? [`${formatCount(deny.length, "client")} denied`] : []),

@@ -1,13 +1,15 @@
 /** Warns about rules that a client avoids by sending HEAD instead of GET. */
 
+import { listExceptions } from "../../shared/rules/exceptions.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import type { Finding } from "./rule-warnings/finding.ts";
 import { coversRule } from "./rule-warnings/overlaps.ts";
 import type { RuleWithPlans } from "./rule-warnings/rule-groups.ts";
 
 export function findHeadWarnings(rule: Rule, all: readonly RuleWithPlans[]): readonly Finding[] {
-  const { methods = [], not } = rule.match;
-  if (!methods.includes("GET") || methods.includes("HEAD") || not?.methods?.includes("HEAD")) return [];
+  const { methods = [] } = rule.match;
+  const excludesHead = listExceptions(rule.match).some((not) => not.methods?.includes("HEAD"));
+  if (!methods.includes("GET") || methods.includes("HEAD") || excludesHead) return [];
   const asHead: Rule = { ...rule, match: { ...rule.match, methods: ["HEAD"] } };
   // Only a rule that names HEAD is a deliberate choice. A rule for all methods usually has a far higher limit.
   const hasOwnRule = all.some(({ rules: [{ plan: _, ...other }] }) => {

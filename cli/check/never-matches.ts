@@ -2,7 +2,9 @@
  * Warns about conditions that are valid but that no request can match, so that the rule silently does
  * nothing.
  */
+
 import { createRequire } from "node:module";
+import { listExceptions } from "../../shared/rules/exceptions.ts";
 import type { Conditions, Rule } from "../../shared/rules/rule.ts";
 import type { ProblemPath } from "../../shared/rules/rule-problem.ts";
 import { parseHeaderEntry } from "../../shared/rules/rule-schema.ts";
@@ -21,20 +23,18 @@ export function findNeverMatchesWarnings(
   { match, key, costBy, allow, deny }: Rule,
   plans: readonly Rule[],
 ): readonly Finding[] {
-  const { not } = match;
   const by = plans[0]?.plan?.by;
   const planNames = plans.flatMap(({ plan }) => (plan?.like === undefined ? (plan?.name ?? []) : []));
   return [
     ...checkConditions(match, ["match"]),
-    ...(not === undefined ? [] : checkConditions(not, ["match", "not"])),
-    ...(not !== undefined && coversConditions(not, match)
-      ? [
-          createFinding(
-            ["match", "not"],
-            "excludes every request that the rule matches. Remove it, or make it narrower",
-          ),
-        ]
-      : []),
+    ...listExceptions(match).flatMap((not, index) => {
+      const at = Array.isArray(match.not) ? ["match", "not", index] : ["match", "not"];
+      const text = "excludes every request that the rule matches. Remove it, or make it narrower";
+      return [
+        ...checkConditions(not, at),
+        ...(coversConditions(not, match) ? [createFinding(at, text)] : []),
+      ];
+    }),
     ...key.flatMap((part, index) => checkLiteralAsterisk(part, ["key", index], SINGLE_NAME_ADVICE)),
     ...checkLiteralAsterisk(by ?? "", ["limits", "by"], SINGLE_NAME_ADVICE),
     ...checkLiteralAsterisk(costBy?.header ?? "", ["cost", "by"], SINGLE_NAME_ADVICE),

@@ -84,7 +84,7 @@ export function checkEntries(
     } else if (hashShape(rule.shape) !== entry.shape) {
       warn(
         "outdated-id",
-        `the rule ${quote(name)} counts differently than when its entry was written (key, ipv6_prefix, window, hold_max, time_zone, algorithm, align or owners). Deploying that change resets its counters, bans and overrides. If that is intended, delete the entry`,
+        `the rule ${quote(name)} counts differently than when its entry was written (key, ipv4_prefix, ipv6_prefix, window, hold_max, time_zone, algorithm, align or owners). Deploying that change resets its counters, bans and overrides. If that is intended, delete the entry`,
       );
     } else if (entry.plans.size > 0)
       notes.push(`RULE_IDS, rule ${quote(name)}: ${explainPlans(rule, entry, now)}`);

@@ -24,7 +24,7 @@ import {
   hasTrustedKey,
 } from "./rule-warnings/overlaps.ts";
 import { findOverspendingWarnings } from "./rule-warnings/overspending.ts";
-import { isMadeRedundantBy } from "./rule-warnings/redundant-rules.ts";
+import { isCappedBy, isMadeRedundantBy } from "./rule-warnings/redundant-rules.ts";
 import { formatVariantName, type RuleWithPlans } from "./rule-warnings/rule-groups.ts";
 
 export interface Warning {
@@ -130,8 +130,15 @@ function findNeverActsWarnings(entry: RuleWithPlans, all: readonly RuleWithPlans
       ),
     ),
   }));
-  if (preempted.every(({ by }) => by === undefined)) return [];
-  if (preempted.every(({ by }) => by !== undefined)) {
+  const isRedundant = preempted.every(({ by }) => by !== undefined);
+  const cap = others.find(({ rules }) =>
+    entry.rules.every((rule) => rules.some((other) => isCappedBy(rule, other))),
+  );
+  if (cap !== undefined) {
+    const text = describeCap(entry.rules[0], cap.rules[0]);
+    return [{ kind: isRedundant ? "never-acts" : "limit-unreachable", at: [], text }];
+  }
+  if (isRedundant) {
     const text = `the rule ${JSON.stringify(preempted[0]?.by?.name)} always rejects a request before this rule would. Lower this limit, or remove the rule`;
     return [{ kind: "never-acts", at: [], text }];
   }
@@ -142,6 +149,18 @@ function findNeverActsWarnings(entry: RuleWithPlans, all: readonly RuleWithPlans
     const text = `the rule ${JSON.stringify(by.name)} always rejects a request of ${formatVariantName(rule)} before this rule would. Lower this limit, or raise the other`;
     return [{ kind: "never-acts", at, text }];
   });
+}
+
+/** The suggested exception has all conditions of the route. Otherwise some requests would have no limit at all. */
+function describeCap({ limit, match }: Rule, cap: Rule): string {
+  const { paths, not: _, ...conditions } = match;
+  const name = JSON.stringify(cap.name);
+  const exception =
+    Object.keys(conditions).length === 0
+      ? `{ path = ${JSON.stringify(paths.length === 1 ? paths[0] : paths)} }`
+      : "the conditions of this rule's match";
+  const place = cap.match.not === undefined ? "" : ", as a separate item of a list";
+  return `the limit ${limit} cannot be reached, because the rule ${name} also counts these requests and rejects them first. To exempt the route, add ${exception} to match.not of ${name}${place}`;
 }
 
 /** If two rules each keep the other from acting, only the later one gets the warning. */

@@ -1,6 +1,8 @@
 /** Turns the rules of a list into a table with the same behavior. It writes out what a table's defaults would change. */
+
 import { isDeepStrictEqual } from "node:util";
 import { quote } from "../../shared/quote.ts";
+import { listExceptions } from "../../shared/rules/exceptions.ts";
 import { EVERY_PATH } from "../../shared/rules/path-pattern.ts";
 import { parseRules, parseRuleTable, type Rule } from "../../shared/rules/rule.ts";
 import { RuleIds } from "../../shared/rules/rule-ids.ts";
@@ -81,7 +83,9 @@ export function convertList(
 
 /** In a table, GET includes HEAD. Returns the `match.not.methods` that undoes this, if that is needed and possible. */
 function findMethodsToExclude(rule: Rule | undefined): readonly string[] | undefined {
-  const { methods = [], not: { methods: excluded = [], ...others } = {} } = rule?.match ?? {};
+  if (rule === undefined || Array.isArray(rule.match.not)) return undefined;
+  const { methods = [] } = rule.match;
+  const [{ methods: excluded = [], ...others } = {}] = listExceptions(rule.match);
   const isNeeded = methods.includes("GET") && !methods.includes("HEAD") && !excluded.includes("HEAD");
   return isNeeded && Object.keys(others).length === 0 ? [...excluded, "HEAD"] : undefined;
 }
@@ -99,12 +103,13 @@ function describeBehavior(rule: Rule, allMethods: readonly string[], isPathKnown
     match,
     ...fields
   } = rule;
-  const { methods, paths, not, ...conditions } = match;
-  const { methods: excluded, ...exception } = not ?? {};
+  const { methods, paths, not: _not, ...conditions } = match;
   const describeMethod = (method: string): unknown => {
     if (methods?.includes(method) === false) return false;
-    if (not === undefined || excluded?.includes(method) === false) return true;
-    return Object.keys(exception).length > 0 && exception;
+    const exceptions = listExceptions(match).flatMap(({ methods: excluded, ...exception }) =>
+      excluded?.includes(method) === false ? [] : [exception],
+    );
+    return exceptions.every((exception) => Object.keys(exception).length > 0) && exceptions;
   };
   return { ...fields, conditions, paths: isPathKnown && paths, methods: allMethods.map(describeMethod) };
 }
@@ -123,7 +128,7 @@ export function findDifference(
   if (after.length !== before.length) return "the rules cannot be written as a table";
   const listed = [...before, ...after].flatMap(({ match }) => [
     ...(match.methods ?? []),
-    ...(match.not?.methods ?? []),
+    ...listExceptions(match).flatMap((not) => not.methods ?? []),
   ]);
   const methods = [OTHER_METHOD, ...new Set(listed)];
   for (const [index, old] of before.entries()) {

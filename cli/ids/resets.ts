@@ -1,4 +1,5 @@
 /** Compares a project with its deployed Worker, and explains for each rule why a deploy would reset its state. */
+
 import { toConfiguredAlgorithm } from "../../shared/algorithms/table.ts";
 import { quote } from "../../shared/quote.ts";
 import type { CounterIdentity } from "../../shared/rules/counter-identity.ts";
@@ -8,6 +9,7 @@ import {
   type RuleIdEntry,
   variesPerRequest,
 } from "../../shared/rules/rule-ids.ts";
+import { IPV4_PREFIX_MAX } from "../../shared/rules/rule-schema.ts";
 import type { EpochMs } from "../../shared/time.ts";
 import type { Source } from "../check/source.ts";
 import { buildEntry, formatEntryLine, formatTime } from "./entry.ts";
@@ -38,6 +40,8 @@ export function findShapeChanges(
 ): readonly string[] {
   const describe = (shape: Partial<CounterShape>) => ({
     key: shape.key?.join(),
+    // A release that reports no such field counts whole addresses.
+    ipv4_prefix: shape.ipv4Prefix ?? IPV4_PREFIX_MAX,
     ipv6_prefix: shape.ipv6Prefix,
     [projectShape.atOnce ? "hold_max" : "window"]: shape.calendar?.unit ?? shape.window,
     time_zone: shape.calendar?.timeZone,

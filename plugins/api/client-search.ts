@@ -94,7 +94,11 @@ export class ClientSearch {
   #getCandidateKeys(index: number, text: string): readonly string[] {
     const part = this.#rules[index]?.key[0];
     if (text.startsWith(`${part}=`)) return [text];
-    return [`${part}=${text}`, text, `ip=${text}`, ...this.#keys.listAlternatives(index, text, true)];
+    const ungrouped = this.#keys.findUngrouped(index, text) ?? [];
+    return [`${part}=${text}`, text, `ip=${text}`].concat(
+      this.#keys.listAlternatives(index, text, true),
+      ungrouped,
+    );
   }
 
   /**

@@ -9,7 +9,7 @@ import { getCalendarWindow } from "../../shared/calendar.ts";
 import type { FinalUsage } from "../../shared/protocol/usage-query.ts";
 import type { KeyExtractor } from "../../shared/rules/request-key.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
-import { type ResolvedKey, resolveSuppliedKey } from "../../shared/rules/supplied-key.ts";
+import { findUngroupedKey, type ResolvedKey, resolveSuppliedKey } from "../../shared/rules/supplied-key.ts";
 import { type DurationMs, durationMs, type EpochMs, epochMs } from "../../shared/time.ts";
 import { callWithTimeout } from "../../worker/api/command.ts";
 import type { UsageResult } from "../../worker/api/limiter/usage-types.ts";
@@ -47,7 +47,9 @@ export async function readClientUsage(
   // The key means what it means in `limiter.limit`. Otherwise a client named `key=bob` would be billed for bob's usage.
   const extractor = located.limiter.keyExtractors[located.localIndex] as KeyExtractor;
   const { text } = resolveSuppliedKey(extractor, key) as ResolvedKey;
-  const candidates = [text, ...listAlternatives(located, key, false)];
+  const candidates = [
+    ...new Set([text, findUngroupedKey(extractor, key) ?? text, ...listAlternatives(located, key, false)]),
+  ];
   const fetchRange = (from: number, to: number): Promise<Totals> =>
     fetchTotals(env, located, candidates, epochMs(from), epochMs(to));
   const toResult = ({ allowed, rejected }: Totals | FinalUsage, final: boolean): UsageResult => ({

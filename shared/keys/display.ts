@@ -26,8 +26,8 @@ export const formatKey = (text: string): string =>
 export const maskKey = (text: string): string => text.split("&").map(maskPart).join("&");
 
 function maskPart(text: string): string {
-  const v4 = /^(ip=\d+\.\d+\.\d+)\.\d+$/.exec(text);
-  if (v4 !== null) return `${v4[1]}.*`;
+  const v4 = /^(ip=\d+\.\d+\.\d+)\.\d+(\/\d+)?$/.exec(text);
+  if (v4 !== null) return `${v4[1]}.*${v4[2] ?? ""}`;
   const v6 = /^(ip=[0-9a-f]*:[0-9a-f]*):/.exec(text);
   if (v6 !== null) return `${v6[1]}:*`;
   const named = /^((?:header|cookie|query):[^=]*|key)=(..(?=.))?./su.exec(text);

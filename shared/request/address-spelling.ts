@@ -9,14 +9,15 @@ const WRAPPED =
  * Returns the address in a text such as `203.0.113.9:443` or `203.0.113.9/32`. Returns `undefined` unless the
  * text stands for exactly one client.
  * @param ipv6Prefix the number of bits of an IPv6 address that identify a client
+ * @param ipv4Prefix the same for an IPv4 address
  */
-export function unwrapAddress(text: string, ipv6Prefix: number): string | undefined {
+export function unwrapAddress(text: string, ipv6Prefix: number, ipv4Prefix = 32): string | undefined {
   const [, bracketed, beforePort, bare = "", length] = WRAPPED.exec(text) ?? [];
   const address = bracketed ?? beforePort ?? bare;
   const { bytes } = new ClientAddress().read(address);
   const fullLength = address.includes(":") ? 128 : 32;
   const bits = Number(length || fullLength);
-  return bytes > 0 && bits <= fullLength && bits >= (bytes === 8 ? ipv6Prefix : fullLength)
+  return bytes > 0 && bits <= fullLength && bits >= (bytes === 8 ? ipv6Prefix : fullLength - 32 + ipv4Prefix)
     ? address
     : undefined;
 }

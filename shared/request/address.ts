@@ -2,7 +2,7 @@
  * Normalizes client IP addresses. Two spellings of an address must not give a client two quotas. Two clients
  * must not share one quota, or one could block the other. An IPv4-mapped IPv6 address counts as its IPv4
  * address. IPv6 addresses count by their /64 network, because a customer usually gets a whole /64 and can use
- * every address in it.
+ * every address in it. A NAT64 network is the exception, because each of its addresses is another IPv4 client.
  */
 import type { Message } from "../keys/hash.ts";
 import type { KeyMessage } from "../keys/key.ts";
@@ -13,6 +13,8 @@ const ADDRESS_TEXT_MAX = 128;
 const DOT = 0x2e;
 const ZERO = 0x30;
 const NINE = 0x39;
+/** `64:ff9b`, as the first word of an address. */
+const NAT64_WORD = 0xff9b_0064 | 0;
 
 /** Scratch buffer for the groups of the IPv6 address that is being parsed. */
 const groups = new Uint16Array(8);
@@ -66,6 +68,9 @@ export function readDottedIPv6(text: string, into: Uint16Array): boolean {
 /** Swaps the two bytes of a group. */
 const swapBytes = (group: number): number => ((group & 0xff) << 8) | (group >>> 8);
 
+/** Converts a word of two IPv6 groups to the byte order of an IPv4 address. */
+const swapGroupBytes = (word: number): number => swapBytes(word & 0xffff) | (swapBytes(word >>> 16) << 16);
+
 /** True for a number below 256 without leading zeros. `digits` is at most 3. */
 const isOctet = (value: number, digits: number): boolean =>
   digits === 1 || (digits === 2 && value >= 10) || (digits === 3 && value >= 100 && value < 256);
@@ -102,10 +107,34 @@ export class ClientAddress implements Message {
   /**
    * Returns the client's key.
    * @param prefix the number of bits of an IPv6 address that identify a client, from 32 to 128
+   * @param ipv4Prefix the same for an IPv4 address
    */
-  toKey(prefix: number): KeyMessage {
+  toKey(prefix: number, ipv4Prefix = 32): KeyMessage {
     if (this.alias !== undefined) return this.alias;
+    if (this.bytes === 4)
+      return ipv4Prefix === 32 ? this : new ClientAddress().#set4(this.#maskIPv4(ipv4Prefix));
+    if (this.#isNat64(prefix)) return (this.unwrapNat64() ?? this).toKey(128, ipv4Prefix);
     return prefix === 64 || this.bytes !== 8 ? this : this.#applyMask(prefix);
+  }
+
+  /**
+   * True for a client in `64:ff9b::/96` (RFC 6052) or `64:ff9b:1::/48` (RFC 8215) that the prefix would merge with
+   * unrelated ones. The network's own address is no client, so `64:ff9b::/64` still names what 0.3.0 has stored.
+   */
+  #isNat64(prefix: number): boolean {
+    const { words } = this;
+    return words[0] === NAT64_WORD && this.bytes === 8 && prefix <= 96 && (words[2] !== 0 || words[3] !== 0);
+  }
+
+  /** Returns the IPv4 address in `64:ff9b::a.b.c.d`. In other NAT64 networks, its position is unknown. */
+  unwrapNat64(): ClientAddress | undefined {
+    const { words } = this;
+    if (!this.#isNat64(96) || words[1] !== 0 || words[2] !== 0) return undefined;
+    return new ClientAddress().#set4(swapGroupBytes(words[3] as number));
+  }
+
+  #maskIPv4(prefix: number): number {
+    return (this.words[0] as number) & swapGroupBytes(getWordMask(prefix));
   }
 
   #applyMask(prefix: number): Message {
@@ -113,13 +142,14 @@ export class ClientAddress implements Message {
     return { words, bytes: prefix <= 64 ? 8 : 16 };
   }
 
-  /** `203.0.113.9`, or `2001:db8:1:2::/64` in the form of RFC 5952; `undefined` without an address. */
-  format(prefix: number): string | undefined {
+  /** `203.0.113.9`, `203.0.113.0/24` or `2001:db8:1:2::/64` (RFC 5952); `undefined` without an address. */
+  format(prefix: number, ipv4Prefix = 32): string | undefined {
     if (this.alias !== undefined) return this.alias;
-    const low = this.words[0] as number;
+    if (this.#isNat64(prefix)) return (this.unwrapNat64() ?? this).format(128, ipv4Prefix);
+    const low = this.bytes === 4 ? this.#maskIPv4(ipv4Prefix) : (this.words[0] as number);
     switch (this.bytes) {
       case 4:
-        return `${low & 0xff}.${(low >>> 8) & 0xff}.${(low >>> 16) & 0xff}.${low >>> 24}`;
+        return `${low & 0xff}.${(low >>> 8) & 0xff}.${(low >>> 16) & 0xff}.${low >>> 24}${ipv4Prefix === 32 ? "" : `/${ipv4Prefix}`}`;
       case 8: {
         const words = prefix === 64 ? [low, this.words[1] as number, 0, 0] : this.#applyMask(prefix).words;
         return `${formatIPv6(words)}${prefix === 128 ? "" : `/${prefix}`}`;

@@ -89,13 +89,24 @@ export function resolveClientIp(connection: Connection, proxies: TrustedProxies)
   // Workers share one.
   let appended = proxies.header === FORWARDED_FOR ? clientIp : null;
   for (const entry of (connection.header(proxies.header) ?? "").split(",").reverse()) {
-    const forwardedIp = entry.trim().replace(WITH_PORT, "$1$2");
+    const forwardedIp = removePort(entry.trim(), proxies.header);
     if (address.read(forwardedIp).bytes === 0) break;
     clientIp = forwardedIp;
     if (forwardedIp !== appended && !isProxy(proxies)) break;
     appended = null;
   }
   return clientIp;
+}
+
+/**
+ * CloudFront appends the port to an IPv6 address without brackets. `2001:db8::1:443` is also a valid address, so
+ * it loses its end only in the header that always has a port.
+ */
+function removePort(entry: string, header: string): string {
+  if (WITH_PORT.test(entry)) return entry.replace(WITH_PORT, "$1$2");
+  const hasPort = header === "cloudfront-viewer-address" || address.read(entry).bytes === 0;
+  const bare = entry.replace(/:\d{1,5}$/, "");
+  return hasPort && address.read(bare).bytes > 0 ? bare : entry;
 }
 
 /** Anyone can deploy a Worker, so the IP address that Workers share is never trusted by network. */

@@ -1,4 +1,5 @@
 /** Compiles a rule's request conditions, other than path and method, into predicates. */
+
 import type { ClientAddress } from "../request/address.ts";
 import type { RequestAttributes } from "../request/attributes.ts";
 import { parseHeaderValues } from "../request/header-value.ts";
@@ -9,6 +10,7 @@ import {
   normalizePartValue,
   parseKeyPart,
 } from "../request/key-parts.ts";
+import { listMethodOverrides } from "../request/method-override.ts";
 import { stripTrailingDot } from "../request/url.ts";
 import { type IpRange, IpRanges, parseIpRange } from "./ip-ranges.ts";
 import type { Conditions, Rule } from "./rule.ts";
@@ -105,6 +107,10 @@ export function compilePlanCondition({ plan }: Rule): Condition | undefined {
   if (plan === undefined) return undefined;
   const part = parseKeyPart(plan.by);
   const matchesPlan = compilePlanMatcher(plan);
+  // Each method's plan has its own counter, so a request can count under several.
+  if (part?.kind === "method")
+    return (attributes) =>
+      matchesPlan(getPartValue(part, attributes)) || listMethodOverrides(attributes).some(matchesPlan);
   return (attributes) =>
     matchesPlan(part === undefined || part.kind === "ip" ? undefined : getPartValue(part, attributes));
 }

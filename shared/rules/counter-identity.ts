@@ -68,7 +68,15 @@ export function identifyCounters(raw: unknown, rules: readonly Rule[]): readonly
     const variants = rules.filter(
       (other, otherIndex) => other.name === name && !isMiscounted(other, otherIndex),
     );
-    const shape = { key, ipv6Prefix, window, algorithm, align, owners };
+    const shape = {
+      key,
+      ipv6Prefix,
+      window,
+      algorithm,
+      align,
+      owners,
+      ...(rule.ipv4Prefix && { ipv4Prefix: rule.ipv4Prefix }),
+    };
     return {
       name,
       version,

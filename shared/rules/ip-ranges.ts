@@ -87,9 +87,11 @@ export class IpRanges {
 
   /**
    * True if one of the ranges contains the client's IP address. A client without an IP address is in no
-   * range.
+   * range. A NAT64 client is also in the ranges of its IPv4 address.
    */
   has(client: ClientAddress): boolean {
+    const ipv4 = client.unwrapNat64();
+    if (ipv4 !== undefined && this.has(ipv4)) return true;
     if (!client.writeInto(this.#address)) return false;
     this.#needle[0] = client.bytes === 4 ? IPV4 : IPV6;
     let low = 0;

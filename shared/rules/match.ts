@@ -2,17 +2,20 @@
  * Finds the rules that cover a request: first by path and method, then by the other conditions.
  *
  * Paths are URLPattern patterns; see path-pattern.ts. Methods match exactly, so a rule for GET does not cover
- * HEAD.
+ * HEAD. A request with a method override is covered by the rules for either method.
  *
  * Paths are normalised before they are compared, and a rule matches if any reading of an ambiguous path
  * matches. Otherwise a client could bypass a rule by spelling the path differently. See `path.ts`.
  */
+
 import type { ClientAddress } from "../request/address.ts";
 import type { RequestAttributes } from "../request/attributes.ts";
+import { listMethodOverrides } from "../request/method-override.ts";
 import { getPathVariants, isAmbiguousPath, normalizePathStrict } from "../request/path.ts";
 import { isPreflight } from "../request/preflight.ts";
 import { type AccessCheck, compileAccessCheck } from "./allow-deny.ts";
 import { type Condition, compileConditions, compilePlanCondition } from "./conditions.ts";
+import { listExceptions } from "./exceptions.ts";
 import { compilePathMatcher, type PathMatcher } from "./path-matcher.ts";
 import { expandPattern, GLOBSTAR, isLiteral, isOneSegment } from "./path-pattern.ts";
 import { KeyExtractor } from "./request-key.ts";
@@ -187,7 +190,10 @@ const matchesRequest = (
   attributes: RequestAttributes,
   path: string,
 ): boolean =>
-  (methods === undefined || methods.includes(attributes.method)) && (test === undefined || test(path));
+  (test === undefined || test(path)) &&
+  (methods === undefined ||
+    methods.includes(attributes.method) ||
+    listMethodOverrides(attributes).some((method) => methods.includes(method)));
 
 /** True if the candidate covers every request. */
 const matchesEveryRequest = ({ methods, test }: CompiledPattern): boolean =>
@@ -208,8 +214,11 @@ interface CompiledRule {
 function compileRule(rule: Rule): CompiledRule {
   const plan = compilePlanCondition(rule);
   const conditions = [...compileConditions(rule.match), ...(plan === undefined ? [] : [plan])];
-  const { not } = rule.match;
-  const except = not === undefined ? undefined : compileException(not);
+  const exceptions = listExceptions(rule.match).map(compileException);
+  const except: CompiledRule["except"] =
+    exceptions.length > 1
+      ? (attributes, readings) => exceptions.some((excludes) => excludes(attributes, readings))
+      : exceptions[0];
   const lists = compileAccessCheck(rule);
   const isBare = conditions.length === 0 && except === undefined && lists === undefined;
   return {
@@ -223,14 +232,16 @@ function compileRule(rule: Rule): CompiledRule {
 }
 
 /**
- * `match.not` excludes a request only if all readings of its path match. When in doubt, the rule covers the
- * request.
+ * `match.not` excludes a request only if all readings of its path and its method match. When in doubt, the
+ * rule covers the request.
  */
 function compileException(not: Conditions): Exclude<CompiledRule["except"], undefined> {
   const conditions = compileConditions(not, true);
   const tests = not.paths?.flatMap((path) => expandPattern(path, true).map(compilePathMatcher));
+  const isExcluded = (method: string): boolean | undefined => not.methods?.includes(method);
   return (attributes, readings) => {
-    if (not.methods !== undefined && !not.methods.includes(attributes.method)) return false;
+    if (not.methods && !(isExcluded(attributes.method) && listMethodOverrides(attributes).every(isExcluded)))
+      return false;
     if (!conditions.every((condition) => condition(attributes))) return false;
     if (tests === undefined) return true;
     return readings.every((path) => tests.some((test) => test(path)));
@@ -299,7 +310,7 @@ export function compileMatcher(rules: readonly Rule[], enforce = true, modes?: C
   trie.finalize();
   const needsPath =
     patterns.some(({ test }) => test !== undefined) ||
-    rules.some(({ match }) => match.not?.paths !== undefined);
+    rules.some(({ match }) => listExceptions(match).some(({ paths }) => paths !== undefined));
   /** Origins can interpret some paths in several ways. Each such reading is looked up separately. */
   const matchReadings = (
     readings: readonly string[],

@@ -119,7 +119,7 @@ export class KeyExtractor {
 
   getKey(attributes: RequestAttributes, client: ClientAddress): KeyMessage {
     return this.isPlain || this.isMissingPart(attributes)
-      ? client.toKey(this.rule.ipv6Prefix)
+      ? client.toKey(this.rule.ipv6Prefix, this.rule.ipv4Prefix)
       : this.#buildKeyText(attributes, client);
   }
 
@@ -145,7 +145,7 @@ export class KeyExtractor {
   }
 
   formatAddress(client: ClientAddress): string {
-    return client.format(this.rule.ipv6Prefix) ?? UNKNOWN_ADDRESS;
+    return client.format(this.rule.ipv6Prefix, this.rule.ipv4Prefix) ?? UNKNOWN_ADDRESS;
   }
 }
 

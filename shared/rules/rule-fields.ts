@@ -42,9 +42,12 @@ import {
   DEADLINE_MAX,
   DEADLINE_MIN,
   durationSchema,
+  EXCEPTIONS_MAX,
   fractionSchema,
   headerNameSchema,
   hostSchema,
+  IPV4_PREFIX_MAX,
+  IPV4_PREFIX_MIN,
   IPV6_PREFIX_DEFAULT,
   IPV6_PREFIX_MAX,
   IPV6_PREFIX_MIN,
@@ -183,13 +186,18 @@ const CONDITION_FIELDS = {
 };
 
 /**
- * Excludes the requests that meet all of these conditions.
+ * Excludes the requests that meet all of these conditions. In a list, each item is a separate exception.
  * @remarks An ambiguous path is excluded only if every interpretation of it matches.
  * @example match.not = { path = "/api/health" }
  */
 export const matchNot = field(
-  v.optional(table(CONDITION_FIELDS)),
-  "an object with the same conditions as match",
+  v.optional(
+    v.union([
+      table(CONDITION_FIELDS),
+      v.pipe(v.array(table(CONDITION_FIELDS)), v.minLength(1), v.maxLength(EXCEPTIONS_MAX)),
+    ]),
+  ),
+  `an object with the same conditions as match, or a list of 1 to ${EXCEPTIONS_MAX} such objects`,
   { fields: CONDITION_FIELDS },
 );
 
@@ -235,6 +243,15 @@ export const missing = choiceField(["ip", "skip", "deny"], "ip");
 export const ipv6_prefix = field(
   v.optional(integer(IPV6_PREFIX_MIN, IPV6_PREFIX_MAX), IPV6_PREFIX_DEFAULT),
   `an integer from ${IPV6_PREFIX_MIN} to ${IPV6_PREFIX_MAX}`,
+);
+
+/**
+ * The length of the IPv4 prefix that counts as one client.
+ * @example ipv4_prefix = 24
+ */
+export const ipv4_prefix = field(
+  v.optional(integer(IPV4_PREFIX_MIN, IPV4_PREFIX_MAX), IPV4_PREFIX_MAX),
+  `an integer from ${IPV4_PREFIX_MIN} to ${IPV4_PREFIX_MAX}`,
 );
 
 /**
@@ -705,6 +722,7 @@ export const RULE_FIELDS = {
   key,
   missing,
   ipv6_prefix,
+  ipv4_prefix,
   limit,
   limits,
   window,

@@ -1,6 +1,7 @@
 /** Decides which fields of a rule make up its version. A change here resets the counters of existing rules. */
 
 import { ALGORITHMS } from "../algorithms/table.ts";
+import { listExceptions } from "./exceptions.ts";
 import { canonicalizePattern, EVERY_PATH } from "./path-pattern.ts";
 import { IPV6_PREFIX_DEFAULT } from "./rule-schema.ts";
 import type { Rule } from "./rule-types.ts";
@@ -27,6 +28,8 @@ function getOptionalHashFields(rule: Omit<Rule, "name" | "version">): unknown[] 
   const { limit, burst, lease, grace, cost, costBy, blockFor, owners, missing, ipv6Prefix, plan } = rule;
   const { isCandidate, action } = rule;
   const { paths, methods: _, ...conditions } = rule.match;
+  const [exception, ...otherExceptions] = listExceptions(rule.match);
+  if (exception !== undefined && otherExceptions.length === 0) conditions.not = exception;
   const used = {
     ...(rule.excessMax !== undefined && { excessMax: rule.excessMax }),
     ...(burst !== limit && { burst }),
@@ -45,6 +48,7 @@ function getOptionalHashFields(rule: Omit<Rule, "name" | "version">): unknown[] 
     ...(Object.keys(conditions).length > 0 && { conditions }),
     ...(missing !== "ip" && { missing }),
     ...(ipv6Prefix !== IPV6_PREFIX_DEFAULT && { ipv6Prefix }),
+    ...(rule.ipv4Prefix !== undefined && { ipv4Prefix: rule.ipv4Prefix }),
     ...(costBy !== undefined && { costBy }),
     ...(rule.costAfter !== undefined && { costAfter: rule.costAfter }),
     ...(rule.count !== undefined && { count: rule.count }),

@@ -29,14 +29,16 @@ import type { VariableProblem } from "./variables.ts";
 /** The fields that decide where a counter is stored and what its row means. */
 export type CounterShape = Pick<
   Rule,
-  "key" | "ipv6Prefix" | "window" | "calendar" | "algorithm" | "atOnce" | "align" | "owners"
+  "key" | "ipv4Prefix" | "ipv6Prefix" | "window" | "calendar" | "algorithm" | "atOnce" | "align" | "owners"
 >;
 
 /** Returns 8 hex digits. */
 export function hashShape(rule: CounterShape): string {
   const { key, ipv6Prefix, window, calendar, algorithm, atOnce = false, align, owners } = rule;
   const period = calendar === undefined ? window : [calendar.unit, calendar.timeZone];
-  return hashVersion(JSON.stringify([key, ipv6Prefix, period, algorithm, atOnce, align, owners])).slice(0, 8);
+  // A rule without `ipv4_prefix` must keep the id that it had before that field existed.
+  const prefixes = rule.ipv4Prefix === undefined ? ipv6Prefix : [rule.ipv4Prefix, ipv6Prefix];
+  return hashVersion(JSON.stringify([key, prefixes, period, algorithm, atOnce, align, owners])).slice(0, 8);
 }
 
 /**

@@ -7,7 +7,7 @@ import { quote } from "../quote.ts";
 import type { FieldDefinition, FieldTable } from "./field.ts";
 import { formatMismatch, UNKNOWN_FIELD } from "./mismatch.ts";
 import { findPatternError } from "./path-pattern.ts";
-import { RULE_FIELDS } from "./rule-fields.ts";
+import { matchNot, RULE_FIELDS } from "./rule-fields.ts";
 import { isTable } from "./rule-schema.ts";
 
 /** The number of isolates that `strict = true` stands for. This number is part of the rule's version. */
@@ -90,11 +90,14 @@ const listRuleFields = (): readonly string[] =>
 
 function createUnknownFieldProblem(
   label: string,
-  path: readonly string[],
+  path: ProblemPath,
   name: string,
   fields: FieldTable,
 ): RuleProblem {
-  const field = [...path, /^[\w-]{1,40}$/.test(name) ? name : quote(name)].join(".");
+  const field = [
+    ...path.filter((key) => typeof key === "string"),
+    /^[\w-]{1,40}$/.test(name) ? name : quote(name),
+  ].join(".");
   const known = path.length === 0 ? listRuleFields() : Object.keys(fields);
   return createProblem(label, field, UNKNOWN_FIELD, `one of ${known.join(", ")}`, [...path, name]);
 }
@@ -107,7 +110,7 @@ function findUnknownNames(
   table: Record<string, unknown>,
   label: string,
   fields: FieldTable,
-  path: readonly string[],
+  path: ProblemPath,
 ): RuleProblem[] {
   const problems: RuleProblem[] = [];
   for (const name of Object.keys(table))
@@ -115,8 +118,13 @@ function findUnknownNames(
   for (const name in fields) {
     const value = table[name];
     const { fields: nested, allowsOtherNames } = fields[name] as FieldDefinition;
-    if (nested === undefined || allowsOtherNames || !isTable(value)) continue;
-    for (const problem of findUnknownNames(value, label, nested, [...path, name])) problems.push(problem);
+    if (nested === undefined || allowsOtherNames) continue;
+    const isList = fields[name] === matchNot && Array.isArray(value);
+    for (const [index, item] of (isList ? value : [value]).entries()) {
+      const at = isList ? [...path, name, index] : [...path, name];
+      if (isTable(item))
+        for (const problem of findUnknownNames(item, label, nested, at)) problems.push(problem);
+    }
   }
   return problems;
 }

@@ -89,6 +89,12 @@ export const IPV6_PREFIX_MIN = 32;
 export const IPV6_PREFIX_MAX = 128;
 /** The usual prefix length for a home or a server. */
 export const IPV6_PREFIX_DEFAULT = 64;
+/** No provider has a larger IPv4 network. */
+export const IPV4_PREFIX_MIN = 8;
+/** A whole IPv4 address, which is also the default. */
+export const IPV4_PREFIX_MAX = 32;
+/** The maximum number of items in `match.not`. A request is compared with each of them. */
+export const EXCEPTIONS_MAX = 32;
 /** The maximum length of `action.body`, in characters. Rules have to fit into a 5 KB variable. */
 export const BODY_MAX = 4_096;
 /** The field in `limits` that selects the plan. All other fields are plans. */

@@ -99,7 +99,7 @@ function coverHead(conditions: unknown): unknown {
   return {
     ...conditions,
     ...(lacksHead && { methods: [...methods, "HEAD"] }),
-    ...(not !== undefined && { not: coverHead(not) }),
+    ...(not !== undefined && { not: Array.isArray(not) ? not.map(coverHead) : coverHead(not) }),
   };
 }
 

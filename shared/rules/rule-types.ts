@@ -21,8 +21,8 @@ export interface Conditions {
 
 export interface Match extends Conditions {
   readonly paths: readonly string[];
-  /** Requests that match this are not covered. */
-  readonly not?: Conditions;
+  /** Requests that match this, or any item of a list, are not covered. */
+  readonly not?: Conditions | readonly Conditions[];
 }
 
 /** What happens to a request over the limit: it is rejected, or passed to the origin with an added header. */
@@ -86,6 +86,8 @@ export interface Rule {
   readonly missing: "ip" | "skip" | "deny";
   /** The prefix length that identifies an IPv6 client. */
   readonly ipv6Prefix: number;
+  /** The same for an IPv4 client. Missing if that is the whole address. */
+  readonly ipv4Prefix?: number;
   /** The cost allowed per window, worldwide. A limit of 0 rejects every request. */
   readonly limit: number;
   readonly window: DurationMs;

@@ -15,7 +15,7 @@ import { EVERY_PATH } from "./path-pattern.ts";
 import type { ConditionsConfig, RuleConfig } from "./rule-fields.ts";
 import { computeVersion } from "./rule-hash.ts";
 import { STRICT_SOURCES } from "./rule-problem.ts";
-import { EXCESS_DEFAULT, RESPONSE_JSON_PREFIX } from "./rule-schema.ts";
+import { EXCESS_DEFAULT, IPV4_PREFIX_MAX, RESPONSE_JSON_PREFIX } from "./rule-schema.ts";
 import type { Conditions, Rule, RuleAction } from "./rule-types.ts";
 import { getAutoThresholdAndGrace, getDefaultGrace, getDefaultThreshold } from "./threshold.ts";
 import { formatValuePattern, isPattern } from "./value-pattern.ts";
@@ -92,11 +92,12 @@ function buildRule(input: RuleConfig, variantFields: Pick<Rule, "plan" | "isCand
     match: {
       ...toConditions(match),
       paths: config.match.path ?? [EVERY_PATH],
-      ...(not !== undefined && { not: toConditions(not) }),
+      ...(not !== undefined && { not: Array.isArray(not) ? not.map(toConditions) : toConditions(not) }),
     },
     key: config.key,
     missing,
     ipv6Prefix: config.ipv6_prefix,
+    ...(config.ipv4_prefix < IPV4_PREFIX_MAX && { ipv4Prefix: config.ipv4_prefix }),
     limit,
     window,
     ...(calendar !== undefined && { calendar }),

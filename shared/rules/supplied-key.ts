@@ -34,7 +34,9 @@ export interface ResolvedKey {
  * `key=bob`, because a user with that name must not spend bob's quota.
  */
 export function resolveSuppliedKey(extractor: KeyExtractor, text: string): ResolvedKey | undefined {
-  return text === "" ? undefined : (parseKeyText(extractor, text) ?? resolveCustomKey(text));
+  return text === ""
+    ? undefined
+    : (parseKeyText(extractor, text) ?? resolveCustomKey(groupAddresses(extractor, text)));
 }
 
 /**
@@ -48,14 +50,14 @@ export function resolveLookupKey(extractor: KeyExtractor, text: string): Resolve
       return resolveCustomKey(unescapeKeyValue(keyText.slice(CUSTOM_PREFIX.length)));
     const parsed = parseKeyText(extractor, keyText);
     if (parsed !== undefined) return hasPossibleValues(extractor, keyText) ? parsed : undefined;
-    const address = unwrapAddress(keyText, extractor.rule.ipv6Prefix);
+    const address = unwrapAddress(keyText, extractor.rule.ipv6Prefix, extractor.rule.ipv4Prefix);
     const isForRequests = looksLikeRequestKey(keyText) || (extractor.isPlain && looksLikeIpAddress(keyText));
     // An application may use `203.0.113.9:443` as a key of its own, so the address is only an alternative.
     if (address !== undefined)
       return isForRequests ? parseKeyText(extractor, IP_PREFIX + address) : resolveCustomKey(keyText);
     const isInvalid =
       keyText === "" || keyText === CUSTOM_PREFIX || isForRequests || resemblesAddress(keyText);
-    return isInvalid ? undefined : resolveCustomKey(keyText);
+    return isInvalid ? undefined : resolveCustomKey(groupAddresses(extractor, keyText));
   });
 }
 
@@ -94,19 +96,24 @@ export function listAlternativeKeys(
   isLookup: boolean,
   hasKeyFunction: boolean,
 ): readonly string[] {
+  // A function's key, and the value of a header, are counted as they are written.
+  const isGrouped = groupAddresses(extractor, text) !== text;
+  if (isGrouped && hasKeyFunction) return [formatCustomKey(text)];
   const own = (isLookup ? resolveLookupKey : resolveSuppliedKey)(extractor, text)?.text;
   const custom = formatCustomKey(text);
   const address =
     looksLikeIpAddress(text) && parseIpKey(extractor, IP_PREFIX + text)
       ? text
-      : isLookup && !text.startsWith(IP_PREFIX) && unwrapAddress(text, extractor.rule.ipv6Prefix);
+      : isLookup &&
+        !text.startsWith(IP_PREFIX) &&
+        unwrapAddress(text, extractor.rule.ipv6Prefix, extractor.rule.ipv4Prefix);
   if (extractor.isPlain)
     return [
       ...(address && own === custom ? [IP_PREFIX + address] : []),
       // The IP address that a function returns is a custom key, unless it is the address of the connection.
       ...(address && hasKeyFunction ? [formatCustomKey(address)] : []),
     ];
-  if (own !== custom) return [];
+  if (own !== custom && !isGrouped) return [];
   const [part, ...otherParts] = extractor.parts as [KeyPart, ...KeyPart[]];
   const isValue = otherParts.length === 0 && part.kind !== "all" && isPossibleValue(part, text);
   // An API key is usually sent as a bearer token.
@@ -148,7 +155,8 @@ export function isMisleadingKey(
 /** Describes the formats that `resolveLookupKey` accepts, for error messages. */
 export function describeKeyFormat(extractor: KeyExtractor): string {
   const customForm = "key=… for a key that your code passes";
-  const address = "an IP address, an IPv6 network of size /";
+  const { ipv4Prefix } = extractor.rule;
+  const address = `an IP address, ${ipv4Prefix ? `an IPv4 network of size /${ipv4Prefix}, ` : ""}an IPv6 network of size /`;
   if (extractor.isPlain) return `${address}${extractor.rule.ipv6Prefix}, or ${customForm}`;
   const parts = extractor.parts.map((part) => `${part.text}=…`).join("&");
   const fallback = hasOptionalPart(extractor) ? ", ip=… for a client that is counted by IP address" : "";
@@ -162,7 +170,7 @@ function parseKeyText(extractor: KeyExtractor, text: string): ResolvedKey | unde
   const client = parseIpKey(extractor, isBare ? IP_PREFIX + text : text);
   if (client !== undefined)
     return {
-      key: client.toKey(extractor.rule.ipv6Prefix),
+      key: client.toKey(extractor.rule.ipv6Prefix, extractor.rule.ipv4Prefix),
       text: IP_PREFIX + extractor.formatAddress(client),
     };
   const canonical = canonicalizeParts(extractor, text);
@@ -176,15 +184,17 @@ function parseKeyText(extractor: KeyExtractor, text: string): ResolvedKey | unde
 function parseIpKey(extractor: KeyExtractor, text: string): ClientAddress | undefined {
   if (!text.startsWith(IP_PREFIX)) return undefined;
   const value = text.slice(IP_PREFIX.length);
-  const suffix = `/${extractor.rule.ipv6Prefix}`;
-  const isRange = value.endsWith(suffix);
+  const isIPv6 = value.includes(":");
+  const prefix = isIPv6 ? extractor.rule.ipv6Prefix : extractor.rule.ipv4Prefix;
+  const suffix = `/${prefix}`;
+  const isRange = prefix !== undefined && value.endsWith(suffix);
   const client = new ClientAddress().read(isRange ? value.slice(0, -suffix.length) : value);
   if (value === UNKNOWN_ADDRESS) return client;
   if (isAlias(value)) {
     client.alias = value;
     return client;
   }
-  return client.bytes === 0 || (isRange && client.bytes === 4) ? undefined : client;
+  return client.bytes === 0 || (isRange && isIPv6 && client.bytes === 4) ? undefined : client;
 }
 
 /**
@@ -200,6 +210,25 @@ function canonicalizeParts(extractor: KeyExtractor, text: string): string | unde
   });
   return partTexts?.includes(undefined) ? undefined : partTexts?.join("&");
 }
+
+/** An item of a JSON list that could be an IP address. Inside a string, its quotation marks would be escaped. */
+const LISTED_ADDRESS = /(?<=[[,]"(?:ip=)?)[\da-f.:]{3,45}(?="[,\]])/gi;
+
+/** In a key list, which arrives as JSON, replaces each IP address with the network that counts as one client. */
+function groupAddresses({ rule }: KeyExtractor, text: string): string {
+  if (!text.startsWith('["')) return text;
+  return text.replace(
+    LISTED_ADDRESS,
+    (item) => new ClientAddress().read(item).format(rule.ipv6Prefix, rule.ipv4Prefix) ?? item,
+  );
+}
+
+/**
+ * Version 0.3.0 counted a key list as it was written. Returns that key in its explicit form, if it differs from
+ * today's. That version had no `ipv4_prefix`, so it has stored nothing for a rule with that field.
+ */
+export const findUngroupedKey = (extractor: KeyExtractor, text: string): string | undefined =>
+  extractor.rule.ipv4Prefix || groupAddresses(extractor, text) === text ? undefined : formatCustomKey(text);
 
 function resolveCustomKey(key: string): ResolvedKey {
   const text = formatCustomKey(key);

@@ -156,3 +156,19 @@ describe("a rule with a condition on the country or the network", () => {
     expect(await getProblems(match, init)).toEqual([]);
   });
 });
+
+it("applies ipv4_prefix, a list of exceptions and a method override", async () => {
+  const match = { methods: ["DELETE"], not: [{ path: "/static/**" }, { headers: { "x-exempt": "*" } }] };
+  const worker = await freshWorker({
+    RULES: [createRule({ match, limit: 2, threshold: 1, ipv4_prefix: 24 })],
+  });
+  const send = (ip: string, headers = {}) =>
+    getStatuses(worker, 2, {
+      ip,
+      method: "POST",
+      headers: { "X-HTTP-Method-Override": "DELETE", ...headers },
+    });
+  expect(await send("198.51.100.1")).toEqual([200, 200]);
+  expect(await send("64:ff9b::198.51.100.2")).toEqual([429, 429]);
+  expect(await send("198.51.100.1", { "x-exempt": "1" })).toEqual([200, 200]);
+});

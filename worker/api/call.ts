@@ -72,6 +72,12 @@ export const findKey = (
   { index, key, limit, calendar, isLookup }: ResolvedRequest,
 ): NamedKey => keys.find(index, key, !isLookup, limit, calendar) as NamedKey;
 
+/**
+ * No caller has this ticket. Settling it returns the client's state at once, whereas `peek` first waits for
+ * all isolates.
+ */
+export const READ_STATE = { kind: "settle", ticket: "0".repeat(16), cost: 0 } as const;
+
 /** Sends a command to the client's owner, and counts it towards the calls of the current request. */
 export function sendToOwner(
   scope: Scope,

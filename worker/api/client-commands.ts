@@ -62,14 +62,20 @@ export interface ClientOutcome extends CounterOutcome {
 type Group<Item> = readonly [Item, ...Item[]];
 
 /** Returns, for each candidate of the key, the rule's counter and those of its plans. */
-export function listTargets(scope: Scope, call: ClientCall): Group<Group<Target>> {
+export function listTargets(scope: Scope, call: ClientCall, order?: ClientCommand): Group<Group<Target>> {
   const { rules, keys, caller } = scope;
   const { isOperator } = caller.frontEnd;
   const counters = rules.listCounters(call.rule);
   if (isOperator && !call.byHash)
     for (const counter of counters)
       if (!keys.find(counter.index, call.key, false)) throw createKeyError(keys, counter, call.key);
-  const candidates = call.byHash ? [resolveCall(scope, call)] : listCandidates(scope, call, isOperator);
+  const ungrouped = keys.findUngrouped(rules.listByName(call.rule)[0].index, call.key);
+  const candidates = call.byHash
+    ? [resolveCall(scope, call)]
+    : [...listCandidates(scope, call, isOperator || ungrouped !== undefined)];
+  // An entry from 0.3.0 can be read and lifted. A new one applies to the network.
+  if (ungrouped && order && !("seconds" in order) && !candidates.some(({ key }) => key === ungrouped))
+    candidates.push(resolveCall(scope, { ...call, key: ungrouped }, true));
   return candidates.map((candidate) =>
     counters.flatMap((counter) => {
       const request = { ...candidate, ...counter, limit: "unknown" as const };
@@ -87,7 +93,7 @@ export async function command(scope: Scope, call: ClientCall, order: ClientComma
   if (order.kind === "inspect") return commandUnlogged(scope, call, order);
   const { by, publish } = scope.caller;
   const { rule, who } = call;
-  const targets = listTargets(scope, call);
+  const targets = listTargets(scope, call, order);
   const hashes = targets.map(([{ named }]) => named.hash);
   const change = {
     by,
@@ -140,7 +146,8 @@ export const commandUnlogged = async (
   scope: Scope,
   call: ClientCall,
   order: ClientCommand,
-): Promise<ClientOutcome> => summarize(await sendToAll(scope, listTargets(scope, call), order, call.who));
+): Promise<ClientOutcome> =>
+  summarize(await sendToAll(scope, listTargets(scope, call, order), order, call.who));
 
 /** Describes the candidate that is in use. */
 function summarize(groups: readonly Group<CounterOutcome>[]): ClientOutcome {

@@ -22,6 +22,7 @@ import { type ExplicitKey, fromExplicitKeys, type KeyExtractor } from "../../sha
 import type { Rule } from "../../shared/rules/rule.ts";
 import {
   describeKeyFormat,
+  findUngroupedKey,
   isMisleadingKey,
   listAlternativeKeys,
   type ResolvedKey,
@@ -132,7 +133,7 @@ export class NamedKeys {
         throw new BadRequest(
           `all: expected rules of one limiter, got ${quote(firstRule.name)} and ${quote(this.#host.rules[index]?.name)}`,
         );
-      const found = resolveSuppliedKey(getExtractor(located), key) as ResolvedKey;
+      const found = resolveCountedKey(located, key) as ResolvedKey;
       parts.set(located.localIndex, {
         ...found,
         cost,
@@ -173,7 +174,7 @@ export class NamedKeys {
     const located = this.#host.locate(index);
     const { clients, keyLabels } = located.limiter;
     const extractor = getExtractor(located);
-    const found = isCounted ? resolveSuppliedKey(extractor, key) : resolveLookupKey(extractor, key);
+    const found = isCounted ? resolveCountedKey(located, key) : resolveLookupKey(extractor, key);
     const hasher = clients.hashers[located.localIndex];
     if (found === undefined || hasher === undefined) return undefined;
     const hash = hasher.hash(found.key);
@@ -248,8 +249,15 @@ export class NamedKeys {
 
   /** Returns a request's key, and its text in the explicit form, such as `key=bob`. */
   resolve({ index, key, isLookup }: ResolvedRequest): ResolvedKey {
-    const extractor = getExtractor(this.#host.locate(index));
-    return (isLookup ? resolveLookupKey : resolveSuppliedKey)(extractor, key) as ResolvedKey;
+    const located = this.#host.locate(index);
+    return (
+      isLookup ? resolveLookupKey(getExtractor(located), key) : resolveCountedKey(located, key)
+    ) as ResolvedKey;
+  }
+
+  /** See `findUngroupedKey`. */
+  findUngrouped(index: number, key: string): string | undefined {
+    return findUngroupedKey(getExtractor(this.#host.locate(index)), key);
   }
 
   /** True for an operator's bare IP address under a rule whose clients a middleware's function names. */
@@ -367,6 +375,17 @@ export class NamedKeys {
 
 const getExtractor = ({ limiter, localIndex }: LocatedRule): KeyExtractor =>
   limiter.keyExtractors[localIndex] as KeyExtractor;
+
+/** A key list stays ungrouped while it has a ban or an override from 0.3.0, and its network has none. */
+function resolveCountedKey(located: LocatedRule, key: string): ResolvedKey | undefined {
+  const resolved = resolveSuppliedKey(getExtractor(located), key);
+  const text = findUngroupedKey(getExtractor(located), key);
+  if (resolved === undefined || text === undefined) return resolved;
+  const { listed, hashers } = located.limiter.clients;
+  const isListed = (keyText: string): boolean =>
+    listed.has(getListTag((hashers[located.localIndex] as KeyHasher).hash(keyText)));
+  return isListed(text) && !isListed(resolved.text) ? { key: text, text } : resolved;
+}
 
 const hasKeyFunction = (located: LocatedRule): boolean =>
   located.hasKeyFunction ?? located.limiter.hasKeyFunction(getExtractor(located).rule.name);

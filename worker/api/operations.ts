@@ -36,6 +36,7 @@ import { warnMissingPlan } from "./plan-warnings.ts";
 import { HOLD_MS_MAX } from "./request-schemas.ts";
 import { reportReservation } from "./reservation-events.ts";
 import { getReservationUsage, recordReservation } from "./reservation-usage.ts";
+import { loadUngroupedEntry } from "./ungrouped-keys.ts";
 
 /** The ticket in a receipt for which nothing was reserved, because the rule does not count the key. */
 const NO_RESERVATION_TICKET = "0".repeat(16);
@@ -50,6 +51,8 @@ export async function limit(scope: Scope, calls: readonly Call[], drain = false)
   const { keys } = scope;
   const requests = calls.map((call) => resolveCall(scope, call));
   for (const { rule } of requests) if (rule.atOnce === true) reportConcurrencyLimit(scope, rule);
+  const loading = requests.flatMap((request) => loadUngroupedEntry(scope, request) ?? []);
+  if (loading.length > 0) await Promise.all(loading);
   const counted = requests.filter(({ cost }) => cost > 0);
   if (counted.length < requests.length) {
     const free = requests.filter(({ cost }) => cost === 0);
@@ -92,6 +95,7 @@ const peekFree = (scope: Scope, request: ResolvedRequest): Promise<Outcome> =>
 /** Returns the decision that a request would get under one or more rules, and counts nothing. */
 export async function peek(scope: Scope, calls: readonly Call[]): Promise<Outcome> {
   const candidates = calls.map((call) => listCandidates(scope, call));
+  await Promise.all(candidates.map(([request]) => loadUngroupedEntry(scope, request)));
   const peeked = await Promise.all(candidates.map((requests) => peekInUse(scope, requests)));
   for (const [index, { request, outcome }] of peeked.entries())
     if (outcome.account?.omitsPlan && (calls[index]?.plan ?? calls[index]?.limit) === undefined)
@@ -149,6 +153,8 @@ function allowInOutage({ keys }: Scope, { index, rule }: ResolvedRequest, error:
 export async function reserve(scope: Scope, call: Call, options: QueueOptions): Promise<Outcome> {
   const request = resolveCall(scope, call);
   const { rule } = request;
+  const loading = loadUngroupedEntry(scope, request);
+  if (loading !== undefined) await loading;
   // A concurrency limit stores `hold_max` as its window.
   const defaultHoldMs = rule.atOnce === true ? Math.min(rule.window, HOLD_MS_MAX) : undefined;
   const { waitMs, holdMs = defaultHoldMs, ticket = createId() } = options;

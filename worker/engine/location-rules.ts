@@ -1,5 +1,7 @@
 /** Reports the rules that depend on `request.cf` where requests lack it, as in Workers for Platforms. */
+
 import { quote } from "../../shared/quote.ts";
+import { listExceptions } from "../../shared/rules/exceptions.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import { writeLog } from "./log.ts";
 
@@ -11,8 +13,8 @@ export const lacksLocation = (request: Request): boolean =>
   request.cf === undefined && request.headers.has("CF-Ray");
 
 export function reportLocationRules(rules: readonly Rule[]): void {
-  const affected = rules.filter(
-    ({ match }) => match.country ?? match.asn ?? match.not?.country ?? match.not?.asn,
+  const affected = rules.filter(({ match }) =>
+    [match, ...listExceptions(match)].some(({ country, asn }) => country ?? asn),
   );
   const problems = Array.from(
     new Set(affected.map(({ name }) => name)),

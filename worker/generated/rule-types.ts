@@ -485,6 +485,18 @@ export interface CommonRuleFields {
    */
   readonly ipv6_prefix?: number | undefined;
   /**
+   * The length of the IPv4 prefix that counts as one client.
+   *
+   * Expects an integer from 8 to 32.
+   *
+   * Default: `32`.
+   * @example
+   * ```ts
+   * { ipv4_prefix: 24 }
+   * ```
+   */
+  readonly ipv4_prefix?: number | undefined;
+  /**
    * The number of requests allowed per window, worldwide. For a token bucket, the number of tokens added per
    * window. A limit of 0 rejects every request.
    *
@@ -918,17 +930,17 @@ export interface MatchDefinition {
    */
   readonly asn?: readonly number[] | undefined;
   /**
-   * Excludes the requests that meet all of these conditions.
+   * Excludes the requests that meet all of these conditions. In a list, each item is a separate exception.
    *
    * An ambiguous path is excluded only if every interpretation of it matches.
    *
-   * Expects an object with the same conditions as match.
+   * Expects an object with the same conditions as match, or a list of 1 to 32 such objects.
    * @example
    * ```ts
    * { match: { not: { path: "/api/health" } } }
    * ```
    */
-  readonly not?: MatchNotDefinition | undefined;
+  readonly not?: MatchNotDefinition | readonly MatchNotDefinition[] | undefined;
 }
 
 /** The value of a rule's `action`. */

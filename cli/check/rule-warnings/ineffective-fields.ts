@@ -33,8 +33,9 @@ export function findIneffectiveFields(rule: Rule, raw: unknown): readonly Findin
       ["missing"],
       `has no effect, because every request has all parts of the key (${rule.key.join(", ")}); remove it`,
     );
-  if (has("ipv6_prefix") && !kinds.includes("ip") && rule.missing !== "ip")
-    warn(["ipv6_prefix"], "has no effect, because the rule never counts by IP address; remove it");
+  for (const field of ["ipv4_prefix", "ipv6_prefix"])
+    if (has(field) && !kinds.includes("ip") && rule.missing !== "ip")
+      warn([field], "has no effect, because the rule never counts by IP address; remove it");
   if (has("align") && ALGORITHMS[rule.algorithm].refillsEvenly)
     warn(["align"], "has no effect with a token bucket, which has no windows; remove it");
   return findings;

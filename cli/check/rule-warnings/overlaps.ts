@@ -1,7 +1,11 @@
 /**
  * Checks whether one rule counts every request that another rule counts. When in doubt, the result is false.
  */
+
 import { parseKeyPart } from "../../../shared/request/key-parts.ts";
+import { listExceptions } from "../../../shared/rules/exceptions.ts";
+import { compilePathMatcher } from "../../../shared/rules/path-matcher.ts";
+import { expandPattern, isLiteral } from "../../../shared/rules/path-pattern.ts";
 import type { Conditions, Rule } from "../../../shared/rules/rule.ts";
 
 /** Key parts that a client can change with every request. */
@@ -20,19 +24,43 @@ export const hasTrustedKey = ({ key }: Rule): boolean =>
  * false:
  * - equal paths, and paths below the literal prefix of a `/…/*` pattern
  * - lists of which one contains the other
- * - the same `not`, or none in `wide`
+ * - exceptions of `wide` that `narrow` has too, or that none of its requests can meet
  * - the same plan, or none in `wide`
  */
 export function coversRule(wide: Rule, narrow: Rule): boolean {
-  const { paths, not } = wide.match;
+  const { paths } = wide.match;
   return (
     narrow.match.paths.length > 0 &&
     narrow.match.paths.every((path) => paths.some((wider) => pathCovers(wider, path))) &&
     coversNonPathConditions(wide.match, narrow.match) &&
-    (not === undefined || isDeepEqual(not, narrow.match.not)) &&
+    listExceptions(wide.match).every(
+      (not) =>
+        isDisjoint(not, narrow.match) || listExceptions(narrow.match).some((own) => isDeepEqual(not, own)),
+    ) &&
     isSubset(wide.allow, narrow.allow) &&
     (wide.plan === undefined || isDeepEqual(wide.plan, narrow.plan))
   );
+}
+
+/** True if an exception excludes no request that meets `match`. */
+function isDisjoint(not: Conditions, match: Rule["match"]): boolean {
+  const hasDisjointList = (["methods", "country", "asn"] as const).some((field) => {
+    const excluded: readonly unknown[] | undefined = not[field];
+    return excluded !== undefined && match[field]?.every((value) => !excluded.includes(value));
+  });
+  if (hasDisjointList || not.paths === undefined) return hasDisjointList;
+  const patterns = match.paths.flatMap((path) => expandPattern(path));
+  return not.paths
+    .flatMap((path) => expandPattern(path, true))
+    .every((excluded) => patterns.every((pattern) => isDisjointPath(excluded, pattern)));
+}
+
+/** Both arguments are the segments of a pattern. */
+function isDisjointPath(excluded: readonly string[], pattern: readonly string[]): boolean {
+  if (pattern.every(isLiteral)) return !compilePathMatcher(excluded)(`/${pattern.join("/")}`);
+  if (excluded.every(isLiteral)) return !compilePathMatcher(pattern)(`/${excluded.join("/")}`);
+  const at = pattern.findIndex((segment, index) => !isLiteral(segment) || segment !== excluded[index]);
+  return isLiteral(pattern[at] as string) && isLiteral(excluded[at] as string);
 }
 
 /** True if every request that meets `narrow` also meets `wide`. When in doubt, the result is false. */

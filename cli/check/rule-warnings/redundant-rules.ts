@@ -21,17 +21,38 @@
  *    windows         its limit, in τ = its window
  *    token bucket    all traffic that passes a bucket that is no larger and refills no faster
  */
+
 import { ALGORITHMS } from "../../../shared/algorithms/table.ts";
 import { type Calendar, MIN_WINDOW_LENGTH } from "../../../shared/calendar.ts";
 import { getLocalAllowance } from "../../../shared/rules/bound.ts";
+import { listExceptions } from "../../../shared/rules/exceptions.ts";
 import { dependsOnResponse } from "../../../shared/rules/response-cost.ts";
 import { isEnforced, type Rule } from "../../../shared/rules/rule.ts";
-import { coversRule } from "./overlaps.ts";
+import { coversConditions, coversRule } from "./overlaps.ts";
 
 /** True if `rule` never acts because `other` always rejects the client first. */
 export function isMadeRedundantBy(rule: Rule, other: Rule): boolean {
   if (!isEnforced(other) || rule.mode === "shadow" || rejectsWithoutCounting(rule)) return false;
   return countsAtLeastAsMuch(other, rule) && isAtLeastAsStrict(other, rule) && reachesLimitFirst(other, rule);
+}
+
+/**
+ * True if `other` also covers other paths, and stops an ordinary client below the limit of `rule`. Unlike a redundant
+ * rule, `rule` may still act: in an outage, on prefetches, or on a client in an `allow` or `deny` list.
+ */
+export function isCappedBy(rule: Rule, other: Rule): boolean {
+  const isWider = !coversConditions({ paths: rule.match.paths }, { paths: other.match.paths });
+  if (!isWider || !isEnforced(other) || rule.mode === "shadow" || rule.atOnce !== other.atOnce) return false;
+  const not = listExceptions(other.match).filter(
+    ({ headers = {} }) => !Object.keys(headers).some((name) => /prefetch|purpose$/.test(name)),
+  );
+  const hasHigherRate = rule.limit * other.window > other.limit * rule.window;
+  return (
+    hasHigherRate &&
+    countsAtLeastAsMuch({ ...other, allow: [], match: { ...other.match, not } }, rule) &&
+    reachesLimitFirst(other, rule) &&
+    rule.limit > other.limit
+  );
 }
 
 /** True if the rule rejects some requests regardless of their counter. */
@@ -40,7 +61,7 @@ const rejectsWithoutCounting = ({ deny, missing }: Rule): boolean => deny.length
 function countsAtLeastAsMuch(other: Rule, rule: Rule): boolean {
   const sameKey =
     other.key.length === rule.key.length && other.key.every((part, index) => part === rule.key[index]);
-  const sameClients = sameKey && other.ipv6Prefix === rule.ipv6Prefix;
+  const sameClients = sameKey && other.ipv6Prefix === rule.ipv6Prefix && other.ipv4Prefix === rule.ipv4Prefix;
   // With `missing = "ip"`, a request that lacks a key part is still counted. With "skip" it is not.
   const sameMissing = other.missing === rule.missing || other.missing === "ip";
   // A rule that depends on responses does not charge every request, so it can allow more than its limit.

@@ -3,7 +3,9 @@
  * really covers, rather than fewer. Otherwise a limit could seem to affect no client, and then reject
  * customers in production.
  */
+
 import { escapeUnsafe } from "../../../shared/quote.ts";
+import { listExceptions } from "../../../shared/rules/exceptions.ts";
 import { formatCostSource } from "../../../shared/rules/response-cost.ts";
 import type { Conditions, Rule } from "../../../shared/rules/rule.ts";
 import type { AvailableFields } from "./log-profile.ts";
@@ -38,7 +40,10 @@ export function adaptRuleToLog(rule: Rule, fields: AvailableFields): AdaptedRule
   const { not, ...match } = rule.match;
   const conditions = dropMissingConditions(match, fields);
   addGap(conditions.lacks, "that condition was ignored");
-  const excepted = not === undefined ? [] : dropMissingConditions(not, fields).lacks;
+  const findLacks = (exception: Conditions): readonly string[] =>
+    dropMissingConditions(exception, fields).lacks;
+  const excepted = [...new Set(listExceptions(rule.match).flatMap(findLacks))];
+  const usable = listExceptions(rule.match).filter((exception) => findLacks(exception).length === 0);
   addGap(excepted, "the exception in match.not was ignored");
   const parts = rule.key.flatMap((part) => findMissingPart(part, fields) ?? []);
   addGap(parts, "clients were counted by IP address");
@@ -60,7 +65,7 @@ export function adaptRuleToLog(rule: Rule, fields: AvailableFields): AdaptedRule
       match: {
         ...conditions.kept,
         paths: match.paths,
-        ...(not !== undefined && excepted.length === 0 && { not }),
+        ...(not !== undefined && usable.length > 0 && { not: excepted.length === 0 ? not : usable }),
       },
       ...(parts.length > 0 && { missing: "ip" as const }),
       allow,

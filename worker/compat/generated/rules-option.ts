@@ -123,11 +123,11 @@ export interface RuleOption {
      */
     readonly asn?: readonly number[] | undefined;
     /**
-     * Excludes the requests that meet all of these conditions.
+     * Excludes the requests that meet all of these conditions. In a list, each item is a separate exception.
      *
      * An ambiguous path is excluded only if every interpretation of it matches.
      *
-     * Expects an object with the same conditions as match.
+     * Expects an object with the same conditions as match, or a list of 1 to 32 such objects.
      * @example
      * ```ts
      * { match: { not: { path: "/api/health" } } }
@@ -223,7 +223,97 @@ export interface RuleOption {
        * ```
        */
       readonly asn?: readonly number[] | undefined;
-    } | undefined;
+    } | readonly {
+      /**
+       * One or more path patterns. Case, percent-encoding, and repeated or trailing slashes are ignored.
+       *
+       * The syntax is that of URLPattern: `*` matches any characters, `:name` matches one segment, `{…}?` is
+       * optional, and a backslash escapes a character. Regular expressions, repeated groups, `%`, `#` and dot
+       * segments are not allowed. Use `match.query` for the query string.
+       *
+       * Expects a path pattern such as `"/api/*"` or `"/users/:id"` (up to 256 characters), or a list of
+       * them.
+       *
+       * Default: all paths.
+       * @example
+       * ```ts
+       * { match: { path: ["/api/**", "/login"] } }
+       * ```
+       */
+      readonly path?: string | readonly string[] | undefined;
+      /**
+       * The HTTP methods. GET includes HEAD.
+       *
+       * Expects a list of unique upper-case methods, such as `["GET", "POST"]`.
+       *
+       * Default: all methods.
+       * @example
+       * ```ts
+       * { match: { methods: ["POST", "PUT"] } }
+       * ```
+       */
+      readonly methods?: readonly string[] | undefined;
+      /**
+       * The host names. `*.example.com` matches all subdomains.
+       *
+       * Expects a list of 1 to 256 lower-case host names without a port, such as `"example.com"` or
+       * `"*.example.com"`.
+       *
+       * Default: all hosts.
+       * @example
+       * ```ts
+       * { match: { hosts: ["example.com", "*.example.com"] } }
+       * ```
+       */
+      readonly hosts?: readonly string[] | undefined;
+      /**
+       * Request headers that must all match. `"*"` matches any value, and `like` takes case-insensitive
+       * patterns.
+       *
+       * Expects an object that maps header names to a string, a list of strings, or an object with `"like"`
+       * and a pattern such as `"acme-*"`.
+       * @example
+       * ```ts
+       * { match: { headers: { accept: ["text/html", "application/json"], "user-agent": { like: "*bot*" } } } }
+       * ```
+       */
+      readonly headers?: Readonly<Record<string, string | readonly string[] | {
+        readonly like: string | readonly string[];
+      } | undefined>> | undefined;
+      /**
+       * Query parameters that must all match. Values are written as in `match.headers`.
+       *
+       * Expects an object that maps parameter names to a string, a list of strings, or an object with
+       * `"like"` and a pattern such as `"acme-*"`.
+       * @example
+       * ```ts
+       * { match: { query: { action: "search" } } }
+       * ```
+       */
+      readonly query?: Readonly<Record<string, string | readonly string[] | {
+        readonly like: string | readonly string[];
+      } | undefined>> | undefined;
+      /**
+       * The client's country, as ISO 3166-1 codes (GB, not UK). T1 is Tor, and XX is unknown.
+       *
+       * Expects a list of 1 to 256 upper-case country codes, such as `["DE", "FR"]`.
+       * @example
+       * ```ts
+       * { match: { country: ["DE", "FR"] } }
+       * ```
+       */
+      readonly country?: readonly string[] | undefined;
+      /**
+       * The autonomous system numbers (ASNs) of the client's network.
+       *
+       * Expects a list of 1 to 256 ASNs, such as `[13335]`.
+       * @example
+       * ```ts
+       * { match: { asn: [13335] } }
+       * ```
+       */
+      readonly asn?: readonly number[] | undefined;
+    }[] | undefined;
   } | undefined;
   /**
    * The parts of a request that identify a client. Each combination of values has its own counter.
@@ -267,6 +357,18 @@ export interface RuleOption {
    * ```
    */
   readonly ipv6_prefix?: number | undefined;
+  /**
+   * The length of the IPv4 prefix that counts as one client.
+   *
+   * Expects an integer from 8 to 32.
+   *
+   * Default: `32`.
+   * @example
+   * ```ts
+   * { ipv4_prefix: 24 }
+   * ```
+   */
+  readonly ipv4_prefix?: number | undefined;
   /**
    * The number of requests allowed per window, worldwide. For a token bucket, the number of tokens added per
    * window. A limit of 0 rejects every request.

@@ -1,13 +1,9 @@
 /** Finds out whether a ban under a rule applies to a call that uses another window. */
-import { epochMs } from "../../../shared/time.ts";
-import { type Call, findKey, resolveCall, type Scope, sendToOwner } from "../../api/call.ts";
-import { Unavailable } from "../../api/errors.ts";
 
-/**
- * No caller has this ticket. Settling it returns the client's state at once, whereas `peek` first waits for
- * all isolates.
- */
-const READ_STATE = { kind: "settle", ticket: "0".repeat(16), cost: 0 } as const;
+import { epochMs } from "../../../shared/time.ts";
+import { type Call, findKey, READ_STATE, resolveCall, type Scope, sendToOwner } from "../../api/call.ts";
+import { Unavailable } from "../../api/errors.ts";
+import { loadUngroupedEntry } from "../../api/ungrouped-keys.ts";
 
 /**
  * Asks the owner only about a client that the hub lists as having a ban or an override.
@@ -18,6 +14,7 @@ export async function isBanned(scope: Scope, call: Call, isExact: boolean): Prom
   const { index, key } = request;
   const { keys } = scope;
   if (!keys.isEnforced(index) || keys.checkAccessLists(index, key) !== undefined) return false;
+  await loadUngroupedEntry(scope, request, isExact);
   const known = keys.readBan(index, findKey(scope, request).hash, epochMs(Date.now()));
   if (known === "banned") return true;
   if (known === "none" || (known === "unknown" && !isExact)) return false;

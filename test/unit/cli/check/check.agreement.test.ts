@@ -31,6 +31,7 @@ const FIELDS: Readonly<Record<string, readonly unknown[]>> = {
   ],
   key: [["ip"], ["all"], ["header:x-api-key", "path"]],
   missing: ["ip", "skip", "deny"],
+  ipv4_prefix: [24, 32],
   ipv6_prefix: [48, 64],
   threshold: [1, 2, 5],
   grace: ["auto", 0, 1],

@@ -92,6 +92,7 @@ describe("a field that has no effect because of another field gets a warning", (
     [{ action: { kind: "deny", header: "x-over" } }, ["action.header"]],
     [{ missing: "deny" }, ["missing"]],
     [{ key: ["header:x-a"], missing: "deny", ipv6_prefix: 48 }, ["ipv6_prefix"]],
+    [{ key: ["header:x-a"], missing: "deny", ipv4_prefix: 24 }, ["ipv4_prefix"]],
     [{ algorithm: "token-bucket", align: "clock" }, ["align"]],
   ])("%j", (fields, warnedFields) => {
     expect(listWarnings(fields).map((warning) => warning.split(":")[0])).toEqual(warnedFields);

@@ -147,7 +147,7 @@ describe("a redundant rule", () => {
         rule: "login",
         field: "",
         at: [0],
-        text: 'the rule "r1" always rejects a request before this rule would. Lower this limit, or remove the rule',
+        text: 'the limit 20 cannot be reached, because the rule "r1" also counts these requests and rejects them first. To exempt the route, add { path = "/login" } to match.not of "r1"',
       },
     ]);
     expect(listKinds({ limit: 9, threshold: 2 }, { match: {}, limit: 10, threshold: 2 })).toEqual([]);
@@ -160,6 +160,35 @@ describe("a redundant rule", () => {
     expect(found[0]?.text).toContain('always rejects a request of plan "FR" before');
     const all = { limit: 100, limits: { by: "country", DE: 100 } };
     expect(listKinds(all, { match: {}, limit: 16 })).toEqual(["never-acts login "]);
+  });
+
+  const FILES = { path: ["/_next/**", "/**/*.js"] };
+
+  test.each([
+    ["exempts other paths", { match: { not: FILES } }, "never-acts"],
+    [
+      "exempts prefetches",
+      { match: { not: [FILES, { headers: { purpose: "prefetch" } }] } },
+      "limit-unreachable",
+    ],
+    ["has an allow list", { allow: ["192.0.2.1"] }, "limit-unreachable"],
+    ["fails open", { on_failure: "open" }, "limit-unreachable"],
+    ["exempts the route", { match: { not: [FILES, { path: "/Log*" }] } }, undefined],
+    ["exempts signed-in clients", { match: { not: { headers: { authorization: "*" } } } }, undefined],
+    ["has a shorter window", { window: "1s" }, undefined],
+  ])("under a lower site-wide limit that %s", (_, site, kind) => {
+    const found = findWarnings({ limit: 10, threshold: 1 }, { match: {}, limit: 5, threshold: 1, ...site });
+    expect(found).toMatchObject(
+      kind ? [{ kind, text: expect.stringContaining("10 cannot be reached") }] : [],
+    );
+  });
+
+  test("is not told to exempt its route from a rule for the same route", () => {
+    expect(findWarnings({}, { limit: 10, threshold: 2 })).toMatchObject([
+      {
+        text: 'the rule "r1" always rejects a request before this rule would. Lower this limit, or remove the rule',
+      },
+    ]);
   });
 
   test("is the later one if two rules make each other redundant", () => {

@@ -209,6 +209,7 @@ describe("the schema validates rules like the parser", () => {
         bad: [[], ["ip", "ip"], ["all", "ip"], ["bogus"], ["header:"], ["header:a b"], "ip", [5]],
       },
       missing: choice("ip", "skip", "deny"),
+      ipv4_prefix: { good: [8, 24, 32], bad: [7, 33, 24.5, "24"] },
       ipv6_prefix: { good: [32, 64, 128], bad: [31, 129, 64.5, "64"] },
       algorithm: choice("fixed-window", "sliding-window", "token-bucket"),
       allow: { good: [[], ["192.0.2.1", "header:x=a"]], bad: ["192.0.2.1", [5], ["x".repeat(513)], {}] },

@@ -19,6 +19,7 @@ const sliding = { window: "30d" };
 export const EDITS: Readonly<Record<Field, Edit>> = {
   name: { set: { name: "renamed" }, resets: true },
   key: { set: { key: ["ip", "host"] }, resets: true },
+  ipv4_prefix: { set: { ipv4_prefix: 24 }, resets: true },
   ipv6_prefix: { set: { ipv6_prefix: 56 }, resets: true },
   window: { set: { window: "day" }, resets: true },
   time_zone: { set: { time_zone: "Europe/Berlin" }, resets: true },

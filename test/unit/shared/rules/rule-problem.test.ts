@@ -200,7 +200,7 @@ describe("a problem names the rule, the field, what was found and what is allowe
   test("and lists all known fields for an unknown one", () => {
     const parsed = parseRules([{ ...LOGIN, bursts: 1, match: { host: 1 } }]);
     expect(parsed.ok ? [] : parsed.problems.map((problem) => problem.allowed)).toEqual([
-      "one of name, match, key, ipv6_prefix, limit, window, time_zone, exact, threshold, excess_max, lease, grace, algorithm, hold_max, burst, cost, count, missing, limits, allow, deny, candidate, action, block_for, warn_at, over, wait_max, owners, on_failure, deadline, align, strict, spread, mode, usage",
+      "one of name, match, key, ipv6_prefix, ipv4_prefix, limit, window, time_zone, exact, threshold, excess_max, lease, grace, algorithm, hold_max, burst, cost, count, missing, limits, allow, deny, candidate, action, block_for, warn_at, over, wait_max, owners, on_failure, deadline, align, strict, spread, mode, usage",
       "one of path, methods, hosts, headers, query, country, asn, not",
     ]);
   });
@@ -218,6 +218,10 @@ describe("a problem has the path of the invalid value", () => {
     [{ key: ["ip", "bogus"] }, [1, "key", 1]],
     [{ match: { path: ["/a", "b"] } }, [1, "match", "path", 1]],
     [{ match: { headers: { "x y": "1" } } }, [1, "match", "headers", "x y"]],
+    [{ match: { not: [{ path: "/a" }, { bogus: 1 }] } }, [1, "match", "not", 1, "bogus"]],
+    [{ match: { not: [{ path: "/a" }, { asn: [0] }] } }, [1, "match", "not", 1, "asn", 0]],
+    [{ match: { not: ["/a"] } }, [1, "match", "not", 0]],
+    [{ match: { not: [] } }, [1, "match", "not"]],
     [{ match: { not: { bogus: 1 } } }, [1, "match", "not", "bogus"]],
     [{ limits: { by: "header:x", "a.b": -1 } }, [1, "limits", "a.b"]],
     [

@@ -183,6 +183,7 @@ describe("a rule's version", () => {
       owners: [1, 2],
       key: [["path"], ["ip", "path"], ["path", "ip"]],
       missing: ["skip", "deny"],
+      ipv4_prefix: [24],
       ipv6_prefix: [48],
       allow: [["192.0.2.7"]],
       deny: [["192.0.2.7"]],

@@ -59,6 +59,7 @@ describe("a rule", () => {
 
   test.each([
     ["another key", { key: ["country"] }, {}],
+    ["another IPv4 prefix", { ipv4_prefix: 24 }, {}],
     ["another IPv6 prefix", { ipv6_prefix: 56 }, {}],
     ["another path", { match: { path: "/a" } }, { match: { path: "/b" } }],
     ["a wider path", {}, { match: { path: "/a" } }],

@@ -33,6 +33,14 @@ describe("a rule that needs a field that the log lacks", () => {
     expect(adaptRuleToLog(rule as Rule, ALL)).toEqual({ rule, gaps: [] });
   });
 
+  it("keeps the exceptions that the log can check", () => {
+    const [rule] = parseRule({ match: { not: [{ headers: { "x-a": "1" } }, { path: "/a" }] } });
+    expect(adaptRuleToLog(rule as Rule, NOTHING)).toMatchObject({
+      rule: { match: { not: [{ paths: ["/a"] }] } },
+      gaps: [{ lacks: "the header x-a" }],
+    });
+  });
+
   it("keeps the conditions that the log can check", () => {
     const [rule] = parseRule({
       match: { path: "/a", methods: ["GET"], hosts: ["a.example"], headers: { "x-a": "1", "x-b": "2" } },

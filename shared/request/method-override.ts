@@ -1,0 +1,30 @@
+/** Reads the headers and the parameter with which frameworks let a POST request stand for another method. */
+import type { RequestAttributes } from "./attributes.ts";
+
+const HEADERS = ["x-http-method-override", "x-http-method", "x-method-override"];
+const PARAMETER = "_method";
+const NONE: readonly string[] = [];
+
+/**
+ * Lists the methods that the application may use in place of the request's own. It may also ignore them, so they
+ * can only add rules. GET and HEAD have none. Otherwise an image on any page could spend a visitor's quota for POST.
+ */
+export function listMethodOverrides(attributes: RequestAttributes): readonly string[] {
+  const { method } = attributes;
+  if (method === "GET" || method === "HEAD") return NONE;
+  attributes.valueCache ??= new Map();
+  let overrides = attributes.valueCache.get(PARAMETER);
+  if (overrides === undefined) {
+    const values = [...HEADERS.map((name) => attributes.header(name)), ...attributes.query(PARAMETER)];
+    overrides = [
+      ...new Set(
+        values
+          .join()
+          .toUpperCase()
+          .match(/[^\s,]+/g),
+      ),
+    ];
+    attributes.valueCache.set(PARAMETER, overrides);
+  }
+  return overrides;
+}

@@ -1,0 +1,33 @@
+/** Keeps the bans and overrides that version 0.3.0 has stored for a key list with a single IPv6 address. */
+import { withTimeout } from "../../platform/timer.ts";
+import { epochMs } from "../../shared/time.ts";
+import { findKey, READ_STATE, type Scope, sendToOwner } from "./call.ts";
+import type { ResolvedRequest } from "./named-keys.ts";
+
+/** A command is retried for 5 s, which is too long for a decision to wait in an outage. */
+const WAIT_MS = 1_000;
+
+/**
+ * An exact rule applies a ban to the first request of a new isolate. So this asks the ungrouped key's owner until the
+ * hub's list has arrived. Returns `undefined` if there is nothing to wait for, and never rejects.
+ */
+export function loadUngroupedEntry(
+  scope: Scope,
+  request: ResolvedRequest,
+  isExact = request.rule.threshold === 1,
+): Promise<unknown> | undefined {
+  const { keys } = scope;
+  const { index, rule } = request;
+  const key = isExact && keys.findUngrouped(index, request.key);
+  if (!key) return undefined;
+  const ungrouped = { ...request, key, isLookup: true, limit: "unknown" as const };
+  const { hash } = findKey(scope, ungrouped);
+  keys.listen(index);
+  if (keys.readBan(index, hash, epochMs(Date.now())) !== "unknown") return undefined;
+  const loading = sendToOwner(scope, ungrouped, READ_STATE).then(
+    ({ bannedUntil, override }) => (bannedUntil || override) && keys.markListed(index, hash),
+    () => undefined,
+  );
+  keys.background.waitUntil(loading);
+  return withTimeout(loading, rule.deadline === "auto" ? WAIT_MS : rule.deadline);
+}
