@@ -236,7 +236,7 @@ export function checkSource(source: Source, options: CheckOptions = {}): CheckRe
         parts.flatMap((ruleSet) => {
           const baseRules = groupRuleVariants(ruleSet.rules);
           return [
-            ...findRuleWarnings(baseRules, ruleSet.tables, ruleSet.served, code),
+            ...findRuleWarnings(baseRules, ruleSet.tables, ruleSet.served, code, ruleSet.limiters),
             ...findSignalWarnings(baseRules, ruleSet.scope),
             ...findRouteWarnings(baseRules, ruleSet.scope),
             ...findIdWarnings(ruleSet),

@@ -9,6 +9,7 @@ import { THRESHOLD_DEFAULT } from "../../shared/rules/rule-schema.ts";
 import { EXACT_LIMIT_MAX } from "../../shared/rules/rule-table.ts";
 import { isPattern } from "../../shared/rules/value-pattern.ts";
 import type { CodeAnalysis } from "../source/analysis.ts";
+import type { SourceLimiter } from "../source/types.ts";
 import { findAssetWarnings, type ServedAssets } from "./assets.ts";
 import { findCustomerWarnings } from "./customers.ts";
 import { findHeadWarnings } from "./head-requests.ts";
@@ -24,8 +25,9 @@ import {
   hasTrustedKey,
 } from "./rule-warnings/overlaps.ts";
 import { findOverspendingWarnings } from "./rule-warnings/overspending.ts";
-import { isCappedBy, isMadeRedundantBy } from "./rule-warnings/redundant-rules.ts";
+import { isMadeRedundantBy } from "./rule-warnings/redundant-rules.ts";
 import { formatVariantName, type RuleWithPlans } from "./rule-warnings/rule-groups.ts";
+import { findUnreachableLimit, findUnreachableLimitInCode } from "./rule-warnings/unreachable-limits.ts";
 
 export interface Warning {
   /** A machine-readable identifier for the type of warning. */
@@ -41,6 +43,7 @@ export interface Warning {
 /**
  * @param tables the raw configuration of the rules, in the same order
  * @param served the static assets that are served before the Worker runs
+ * @param limiters the limiters in the code that have these rules
  */
 export function findRuleWarnings(
   configured: readonly RuleWithPlans[],
@@ -51,6 +54,7 @@ export function findRuleWarnings(
     choosesKeys,
     choosesCosts,
   }: Pick<CodeAnalysis, "customers" | "choosesKeys" | "choosesCosts"> = {},
+  limiters: readonly SourceLimiter[] = [],
 ): readonly Warning[] {
   return configured.flatMap((entry) =>
     [
@@ -58,7 +62,9 @@ export function findRuleWarnings(
       ...findZeroLimitWarnings(entry),
       ...findThresholdWarnings(entry),
       // Rules that look alike, such as one for a user and one for a team, differ if code supplies their keys.
-      ...(choosesKeys === true ? [] : findNeverActsWarnings(entry, configured)),
+      ...(choosesKeys === true
+        ? findUnreachableLimitInCode(entry, configured, limiters)
+        : findNeverActsWarnings(entry, configured)),
       ...findCandidateWarnings(entry),
       ...findHeaderWarnings(entry.rules[0]),
       ...findKeyWarnings(entry, configured),
@@ -131,13 +137,8 @@ function findNeverActsWarnings(entry: RuleWithPlans, all: readonly RuleWithPlans
     ),
   }));
   const isRedundant = preempted.every(({ by }) => by !== undefined);
-  const cap = others.find(({ rules }) =>
-    entry.rules.every((rule) => rules.some((other) => isCappedBy(rule, other))),
-  );
-  if (cap !== undefined) {
-    const text = describeCap(entry.rules[0], cap.rules[0]);
-    return [{ kind: isRedundant ? "never-acts" : "limit-unreachable", at: [], text }];
-  }
+  const [unreachable] = findUnreachableLimit(entry, all);
+  if (unreachable !== undefined) return [isRedundant ? { ...unreachable, kind: "never-acts" } : unreachable];
   if (isRedundant) {
     const text = `the rule ${JSON.stringify(preempted[0]?.by?.name)} always rejects a request before this rule would. Lower this limit, or remove the rule`;
     return [{ kind: "never-acts", at: [], text }];
@@ -149,18 +150,6 @@ function findNeverActsWarnings(entry: RuleWithPlans, all: readonly RuleWithPlans
     const text = `the rule ${JSON.stringify(by.name)} always rejects a request of ${formatVariantName(rule)} before this rule would. Lower this limit, or raise the other`;
     return [{ kind: "never-acts", at, text }];
   });
-}
-
-/** The suggested exception has all conditions of the route. Otherwise some requests would have no limit at all. */
-function describeCap({ limit, match }: Rule, cap: Rule): string {
-  const { paths, not: _, ...conditions } = match;
-  const name = JSON.stringify(cap.name);
-  const exception =
-    Object.keys(conditions).length === 0
-      ? `{ path = ${JSON.stringify(paths.length === 1 ? paths[0] : paths)} }`
-      : "the conditions of this rule's match";
-  const place = cap.match.not === undefined ? "" : ", as a separate item of a list";
-  return `the limit ${limit} cannot be reached, because the rule ${name} also counts these requests and rejects them first. To exempt the route, add ${exception} to match.not of ${name}${place}`;
 }
 
 /** If two rules each keep the other from acting, only the later one gets the warning. */

@@ -41,6 +41,8 @@ export interface RuleUse {
   readonly callbacks?: MiddlewareCallbacks | undefined;
   /** The prefix that Hono's `mount` removes from the path before this middleware sees a request. */
   readonly mountPrefix?: string | undefined;
+  /** The only rules whose counting a middleware's functions can change. Missing if that may be any rule. */
+  readonly rulesWithFunctions?: readonly string[] | undefined;
 }
 
 /** A call of `createLimiter`, a call of a deprecated function that creates its own limiter, or the proxy Worker. */

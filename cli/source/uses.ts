@@ -92,7 +92,11 @@ export class UseReader {
     const type = first && ifConstant(() => this.#reader.resolve(first).node.type);
     if (first !== undefined && type !== "ObjectExpression") {
       const callbacks = second && ifConstant(() => this.#readCallbacks(second));
-      return { ...this.#createUse("middleware", name, call, () => this.#readNames(first)), callbacks };
+      return {
+        ...this.#createUse("middleware", name, call, () => this.#readNames(first)),
+        callbacks,
+        rulesWithFunctions: this.#listRulesWithFunctions(second),
+      };
     }
     // Functions for a rule name that rule too.
     const readListed = () => {
@@ -102,8 +106,20 @@ export class UseReader {
     return {
       ...this.#createUse("middleware", name, call, readListed),
       appliesMatching: true,
+      rulesWithFunctions: this.#listRulesWithFunctions(first),
       callbacks: first && ifConstant(() => this.#readCallbacks(first)),
     };
+  }
+
+  #listRulesWithFunctions(options: NodePath | undefined): readonly string[] | undefined {
+    if (options === undefined) return [];
+    return ifConstant(() => {
+      const properties = this.#reader.getProperties(options);
+      if ([...properties.keys()].some((name) => !["rules", "onDenied", "timeoutMs"].includes(name)))
+        return undefined;
+      const rules = properties.get("rules");
+      return rules === undefined ? [] : [...this.#reader.getProperties(rules).keys()];
+    });
   }
 
   #readCallbacks(options: NodePath): MiddlewareCallbacks {

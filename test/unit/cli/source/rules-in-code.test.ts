@@ -265,3 +265,31 @@ describe("rules for a user, a team and an organization", () => {
     expect(listWarnings(code)).toEqual([]);
   });
 });
+
+describe("a route with a limit of 10, under a site-wide limit of 5", () => {
+  const [SITE, POLL] = [{ path: "/*" }, { path: "/api/poll" }];
+  const NAMED = 'app.get("/api/poll", rateLimit(limiter, "poll"));';
+
+  it.each([
+    ["limiter.protect(app)", SITE, POLL, true],
+    ["limiter.protect(app, { onDenied })", { ...SITE, not: { path: "/_next/**" } }, POLL, true],
+    [`${NAMED} app.use(rateLimit(limiter))`, SITE, undefined, true],
+    [`${NAMED} limiter.protect(app, "site")`, undefined, undefined, true],
+    [`${NAMED} limiter.protect(app)`, { ...SITE, not: POLL }, undefined, false],
+    [`${NAMED} app.get("/a", rateLimit(limiter, "site"))`, undefined, undefined, false],
+    ["limiter.protect(app)", { ...SITE, not: POLL }, POLL, false],
+    ["limiter.protect(app, { skip })", SITE, POLL, false],
+    ["limiter.protect(app, { rules: { poll: { key } } })", SITE, POLL, false],
+    ['limiter.protect(app); limiter.limit("poll", user)', SITE, undefined, false],
+  ])("in %s, with the matches %j and %j, is reported: %s", (use, site, poll, isReported) => {
+    const rules = {
+      site: { match: site, limit: 5, window: "10m" },
+      poll: { match: poll, limit: 10, window: "10m" },
+    };
+    const code = `export * from "onecount"; import { createLimiter } from "onecount"; import { rateLimit } from "onecount/hono";
+      const limiter = createLimiter({ rules: ${JSON.stringify(rules)} }); ${use}`;
+    expect(summarize(getReport("", { "src/index.ts": code })).warnings).toEqual(
+      isReported ? ["limit-unreachable"] : [],
+    );
+  });
+});
