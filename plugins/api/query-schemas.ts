@@ -108,6 +108,20 @@ function getQueryParameters(route: string): readonly string[] {
   }
 }
 
+/** The parameters that clients commonly add to get past caches. A number, as in `?1798345`, is one too. */
+const CACHE_BUSTER = /^(_|_?ts?|v|cb|nocache|cachebust(er)?|timestamp|[\d.]+)$/i;
+
+/** Returns the query without cache busters. A name stays if it could be a truncated parameter, such as `t` for `to`. */
+export function removeCacheBusters<Value>(
+  route: string,
+  query: Record<string, Value>,
+): Record<string, Value> {
+  const isKept = (name: string): boolean =>
+    !CACHE_BUSTER.test(name) ||
+    getQueryParameters(route).some((known) => known.startsWith(name.toLowerCase()));
+  return Object.fromEntries(Object.entries(query).filter(([name]) => isKept(name)));
+}
+
 /** Refuses a parameter that a route does not read. A misspelled one would silently select other data. */
 export function checkQueryParameters(route: string, query: object, kind = "query parameter"): void {
   const allowed = getQueryParameters(route);

@@ -45,6 +45,7 @@ import {
   parseListQuery,
   parseLiveQuery,
   parseUsageQuery,
+  removeCacheBusters,
 } from "./query-schemas.ts";
 import { requirePlugin } from "./required-plugins.ts";
 import { changeRule, fetchActiveChanges } from "./rule-change.ts";
@@ -66,13 +67,15 @@ function addRoute(
   permission: Permission,
   handler: ApiHandler,
 ): void {
+  const route = `${method.toUpperCase()} ${path}`;
   router[method](path, (request, call) => {
     authorizeRoute(call, permission);
+    request.query = removeCacheBusters(route, request.query);
     // Monitors add parameters of their own to /healthz and /metrics, to get past caches.
-    if (path.startsWith("/v1/")) checkQueryParameters(`${method.toUpperCase()} ${path}`, request.query);
+    if (path.startsWith("/v1/")) checkQueryParameters(route, request.query);
     return handler(request, call);
   });
-  knownRoutes.push(`${method.toUpperCase()} ${path.replace("+", "")}`);
+  knownRoutes.push(route.replace("+", ""));
 }
 
 addRoute("get", "/v1/openapi.json", "any", async (_, { env, prefix }) => ({

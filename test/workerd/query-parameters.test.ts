@@ -18,6 +18,18 @@ it("every route under /v1 refuses an unknown query parameter", async () => {
   }
 });
 
+it.each([
+  ["rules?_=123", 200],
+  ["rules?1798345", 200],
+  ["blocks?t=1798345&cacheBust=x", 200],
+  ["usage?rule=test&_=123", 200],
+  ["usage?rule=test&t=2026-11-01", 400],
+  ["rules?_=123&detail", 400],
+])("a cache buster is ignored, but a misspelling is not: %s gets %i", async (path, status) => {
+  const worker = await freshWorker({ RULES, ADMIN_TOKEN });
+  expect((await worker.fetch(`/_onecount/v1/${path}`, { headers })).status).toBe(status);
+});
+
 it.each(["/healthz", "/metrics"])("%s accepts a monitor's own parameter", async (path) => {
   const worker = await freshWorker({ RULES, ADMIN_TOKEN });
   expect((await worker.fetch(`/_onecount${path}?nocache=1798345`, { headers })).status).toBe(200);
