@@ -32,7 +32,7 @@ const FLAGS = {
   start: "port rules pops distance idle quiet",
   "check-rules": "env strict json busy blocked isolates pace",
   rules: "help",
-  replay: "virtual from for spread seed rules pops json thresholds spreads",
+  replay: "virtual speed cluster from for spread seed rules pops json thresholds spreads",
   loadtest: "rate seconds minutes pops distance env runner json",
   simulate:
     "seeds from seed transcript faults strict ahead auto pops planet requests clients isolates minutes thin json",
@@ -40,7 +40,7 @@ const FLAGS = {
 };
 
 /** Contributors' tools that were deleted. Their code was never part of the package. */
-const REMOVED_SCRIPTS = ["trace", "mistakes", "postpack", "schema", "openapi"];
+const REMOVED_SCRIPTS = ["trace", "mistakes", "postpack"];
 
 it.each(Object.entries(FLAGS))("`npm run %s` still has every released flag", async (script, flags) => {
   const [, ...words] = (readManifest(ROOT).scripts[script] ?? "").replace(/^exec /, "").split(" ");

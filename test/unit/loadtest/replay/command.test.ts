@@ -39,11 +39,13 @@ const run = async <T = Report>(log: string, fields: object, options = "", vars =
 const findDesign = (report: Report, name: string) => report.compared.find((one) => one.name === name);
 
 describe("a replay in virtual time", () => {
-  test("reports that --virtual is no longer needed", async () => {
+  test.each(["--virtual", "--speed 10"])("reports that %s is no longer needed", async (option) => {
     const printError = vi.spyOn(console, "error").mockImplementation(() => undefined);
     onTestFinished(() => printError.mockRestore());
-    await run(requests([0]), { limit: 20 }, "--virtual");
-    expect(printError.mock.calls).toEqual([[expect.stringContaining("--virtual is no longer needed")]]);
+    await run(requests([0]), { limit: 20 }, option);
+    expect(printError.mock.calls).toEqual([
+      [expect.stringContaining(`${option.split(" ")[0]} is no longer needed`)],
+    ]);
   });
 
   const FIVE = [requests(createTimes(2_000, 5)), { limit: 3, threshold: 2 }, "--pops LHR"] as const;
