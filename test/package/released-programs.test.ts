@@ -197,3 +197,23 @@ describe("code for an earlier release that needs an edit", () => {
     expect(compileWith("typescript", folder, [folder])).toBe("");
   });
 });
+
+/** Programs for 0.3.0 read the newer fields as required, so they cannot become optional. */
+it("results with only the fields of 0.2.0 compile with the upgrade guide's assertions", () => {
+  const code = `
+    import type { MessageDecision } from "onecount";
+    import type { Adjusted, Admitted, Denied, ImportFailure, Quota, Turn, Used } from "onecount/client";
+    const quota = { rule: "api", limit: 5, remaining: 0, resetAtMs: 0 };
+    quota as Quota;
+    ({ ...quota, kind: "admitted", how: "owner" }) as Admitted;
+    ({ ...quota, kind: "admitted", how: "owner", receipt: "r" }) as Turn;
+    ({ ...quota, kind: "denied", how: "owner", retryAfterSeconds: 3 }) as Denied;
+    ({ ...quota, kind: "adjusted", isDuplicate: true }) as Adjusted;
+    ({ key: "k", from: "2027-01", admitted: 0, denied: 0 }) as Used;
+    ({ admitted: true, how: "owner", rule: "chat", limit: 5 }) as MessageDecision;
+    declare const failure: ImportFailure;
+    ({ blocks: [], overrides: [] })[failure.list as "blocks" | "overrides"];
+  `;
+  const folder = createProject("assertions", code);
+  expect(compileWith("typescript", folder, [folder])).toBe("");
+});
