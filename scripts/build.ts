@@ -3,12 +3,13 @@ import { chmodSync, existsSync, readdirSync, readFileSync, rmSync, writeFileSync
 import { join } from "node:path";
 import { build, type Metafile, type Plugin } from "esbuild";
 import { parseOptions, runCli } from "../cli/terminal/run.ts";
+import { writeBundledPackages } from "./bundled-packages.ts";
 import { findTemporaryEntries, TEMPORARY_FOLDER } from "./chunks.ts";
 import { removeComments } from "./comments.ts";
 import { writeDeclarations } from "./declarations.ts";
 import { CLI, DIST, ENTRIES, ROOT, WORKERS_MODULES } from "./entries.ts";
 import { writeIgnoredFiles } from "./openapi/files.ts";
-import { buildPage, createPageFilesPlugin, MAP_DATA_PACKAGES } from "./page.ts";
+import { buildPage, createPageFilesPlugin } from "./page.ts";
 
 const HELP = `npm run build
 
@@ -69,31 +70,6 @@ async function bundle(
   return metafile;
 }
 
-/**
- * Collects the licence texts of the bundled packages. Those licences require that the text is distributed
- * with the code.
- */
-function collectLicences(metafiles: readonly Metafile[]): string {
-  const inputs = metafiles.flatMap(({ outputs }) =>
-    Object.values(outputs).flatMap(({ inputs }) =>
-      Object.entries(inputs).flatMap(([path, { bytesInOutput }]) => (bytesInOutput > 0 ? [path] : [])),
-    ),
-  );
-  const names = new Set(
-    inputs.flatMap((path) => /^node_modules\/((?:@[^/]+\/)?[^/]+)/.exec(path)?.[1] ?? []),
-  );
-  return [...names, ...MAP_DATA_PACKAGES]
-    .sort()
-    .map((name) => `${name}\n\n${readLicence(join(ROOT, "node_modules", name))}`)
-    .join("\n----\n\n");
-}
-
-function readLicence(folder: string): string {
-  const file = readdirSync(folder).find((name) => /^licen[cs]e/i.test(name));
-  if (file === undefined) throw new Error(`${folder} has no licence to pass on`);
-  return readFileSync(join(folder, file), "utf8");
-}
-
 await runCli(async () => {
   parseOptions({}, HELP);
   if (existsSync(DIST)) rmSync(DIST, { recursive: true });
@@ -110,10 +86,7 @@ await runCli(async () => {
   rmSync(join(DIST, TEMPORARY_FOLDER), { recursive: true });
   chmodSync(join(DIST, "cli.js"), 0o755);
   writeDeclarations(DIST);
-  writeFileSync(
-    join(DIST, "LICENSES.txt"),
-    `What the bundles contain of other packages.\n\n${collectLicences(metafiles)}`,
-  );
+  writeBundledPackages(metafiles);
   console.log(
     `dist: ${readdirSync(DIST)
       .filter((file) => /\.js$/.test(file))

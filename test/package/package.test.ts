@@ -22,6 +22,7 @@ describe("the package", () => {
       "SECURITY.md",
       "dist/LICENSES.txt",
       ...["cluster.json", "icon.svg", "index.html", "page.css"].map((file) => `dist/page/${file}`),
+      "dist/sbom.cdx.json",
       "package.json",
       "schema/openapi.json",
       "schema/rules.schema.json",
@@ -67,6 +68,21 @@ describe("the package", () => {
       expect(licenses).toContain(`${bundled}\n\n`);
     expect(licenses).not.toContain("@msgpack/msgpack");
   });
+
+  it.each(["valibot", "msgpackr", "preact", "@babel/parser"])(
+    "gives the version of the bundled %s",
+    (name) => {
+      const readJson = (...path: string[]) => JSON.parse(readFileSync(join(...path), "utf8"));
+      const { version } = readJson(ROOT, "package-lock.json").packages[`node_modules/${name}`];
+      const purl = `pkg:npm/${name.replace("@", "%40")}@${version}`;
+      expect(readJson(getPackageFolder(), "dist/sbom.cdx.json").components).toContainEqual({
+        type: "library",
+        name,
+        version,
+        purl,
+      });
+    },
+  );
 
   it("imports only its own files, cloudflare:workers and Node's built-in modules", () => {
     const imported = files()
