@@ -46,7 +46,7 @@ interface PendingClient {
 }
 
 function logExpired(rule: string, parts: readonly UsagePart[]): void {
-  const allowed = parts.flatMap(({ rows }) => rows).reduce((sum, row) => sum + row[1], 0);
+  const allowed = parts.flatMap(({ rows }) => rows).reduce((sum, [, admitted]) => sum + admitted, 0);
   const since = formatHour(Math.min(...parts.map(({ hour }) => hour)));
   const problem = `no collector has confirmed an allowed cost of ${allowed} within ${SOURCE_HOURS} hours, so the records from ${since} on may lack it`;
   writeLog("error", () => ({ event: "usage-lost", rule, problem }));

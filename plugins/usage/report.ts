@@ -69,7 +69,7 @@ export async function fetchHashedUsageReport(
   // merged then, so use the collector with the higher total.
   const hasOverflow = rowsByCollector.some((rows) => rows.some(([client]) => client === OTHERS));
   const [firstTotal = 0, secondTotal = firstTotal] = rowsByCollector.map((rows) =>
-    rows.reduce((sum, row) => sum + row[2] + row[3], 0),
+    rows.reduce((sum, [, , admitted, denied]) => sum + admitted + denied, 0),
   );
   const differing =
     hasOverflow && firstTotal === secondTotal ? [] : [...mergeRows(rowsByCollector).differing];

@@ -29,7 +29,8 @@ export function mergeSums(
       index += 1;
     }
     if (before?.[0] === key) {
-      sums.push([key, before[1] + admitted, before[2] + denied, label ?? before[3]]);
+      const [, admittedBefore, deniedBefore, labelBefore] = before;
+      sums.push([key, admittedBefore + admitted, deniedBefore + denied, label ?? labelBefore]);
       index += 1;
     } else sums.push(sum);
   }
@@ -53,7 +54,8 @@ export function keepTopClients(
     [...sums].sort((a, b) => getRank(a) - getRank(b)).slice(0, sums.length - USAGE_RESULT_ROWS_MAX + 1),
   );
   let [admitted, denied] = [0, 0];
-  for (const sum of smallest) [admitted, denied] = [admitted + sum[1], denied + sum[2]];
+  for (const [, sumAdmitted, sumDenied] of smallest)
+    [admitted, denied] = [admitted + sumAdmitted, denied + sumDenied];
   return mergeSums(
     sums.filter((sum) => !smallest.has(sum)),
     [[OTHERS, admitted, denied, null]],

@@ -78,17 +78,30 @@ const addUsage = (
 ): AccountUsage =>
   cost === 0 ? usage : setBook(usage, log, addToBook(getBook(usage, log), hour, cost, now));
 
+function findGrant(
+  { grants }: AccountUsage,
+  source: string,
+  seq: number | undefined,
+): { readonly cost: number; readonly hour: number } | undefined {
+  for (const [grantSource, grantSeq, cost, hour] of grants)
+    if (grantSource === source && grantSeq === seq) return { cost, hour };
+  return undefined;
+}
+
+const listOtherGrants = ({ grants }: AccountUsage, source: string): readonly RecordedGrant[] =>
+  grants.filter(([other]) => other !== source);
+
 /** Returns the cost that was recorded for a lease request. */
-export const getRecordedCost = ({ grants }: AccountUsage, { source, seq }: LeaseRequest): number =>
-  grants.find((grant) => grant[0] === source && grant[1] === seq)?.[2] ?? 0;
+export const getRecordedCost = (usage: AccountUsage, { source, seq }: LeaseRequest): number =>
+  findGrant(usage, source, seq)?.cost ?? 0;
 
 /** Applies a lease request's `usageSpent`. */
 export function correctGrant(usage: AccountUsage, request: LeaseRequest, now: EpochMs): AccountUsage {
   const [seq, spent = 0] = request.usageSpent ?? [];
-  const grant = usage.grants.find((other) => other[0] === request.source && other[1] === seq);
-  if (grant === undefined || grant[2] <= spent) return usage;
-  const corrected = addUsage(usage, usage.rule, grant[3], spent - grant[2], now);
-  return { ...corrected, grants: usage.grants.filter((other) => other !== grant) };
+  const grant = findGrant(usage, request.source, seq);
+  if (grant === undefined || grant.cost <= spent) return usage;
+  const corrected = addUsage(usage, usage.rule, grant.hour, spent - grant.cost, now);
+  return { ...corrected, grants: listOtherGrants(usage, request.source) };
 }
 
 /**
@@ -110,13 +123,14 @@ export function recordGrant(
   if (state === undefined) return countOffer(usage, now);
   if (state !== "open" || isPeriodStartHour(calendar, now)) return usage;
   const hour = toEpochHour(now);
-  const others = usage.grants.filter(([source]) => source !== request.source);
+  const others = listOtherGrants(usage, request.source);
   const grant: RecordedGrant = [request.source, request.seq, cost, hour];
   return { ...addUsage(usage, usage.rule, hour, cost, now), grants: [...others, grant].slice(-GRANTS_MAX) };
 }
 
 function countOffer(usage: AccountUsage, now: EpochMs): AccountUsage {
-  const [count, since] = now - usage.offers[1] < DAY ? usage.offers : [0, Math.floor(now)];
+  const [, firstOfferAt] = usage.offers;
+  const [count, since] = now - firstOfferAt < DAY ? usage.offers : [0, Math.floor(now)];
   if (count + 1 < OFFERS_MIN) return { ...usage, offers: [count + 1, since] };
   return { ...setBook(usage, usage.rule, openBook(undefined, now)), offers: [0, 0] };
 }
@@ -138,9 +152,10 @@ export function recordSettlement(
 ): AccountUsage {
   const reservation = usage.reservations.find(([other]) => other === ticket);
   if (reservation === undefined) return usage;
+  const [, reservedCost] = reservation;
   const logs = isPeriodStartHour(calendar, now) ? [usage.rule, getPeriodStartLog(usage.rule)] : [usage.rule];
   return logs.reduce<AccountUsage>(
-    (next, log) => addUsage(next, log, toEpochHour(now), cost ?? reservation[1], now),
+    (next, log) => addUsage(next, log, toEpochHour(now), cost ?? reservedCost, now),
     {
       ...usage,
       reservations: usage.reservations.filter((other) => other !== reservation),

@@ -40,7 +40,9 @@ export function openBook(book: Book | undefined, now: EpochMs): Book {
 export function addToBook(previous: Book | undefined, hour: number, cost: number, now: EpochMs): Book {
   const book = openBook(previous, now);
   const version = getNextVersion(book, now);
-  const index = book.entries.findLastIndex((entry) => entry[1] === hour && entry[2] > 0 === cost > 0);
+  const index = book.entries.findLastIndex(
+    ([, entryHour, entryCost]) => entryHour === hour && entryCost > 0 === cost > 0,
+  );
   const [id, , before] = book.entries[index] ?? [version, hour, 0];
   const entries = book.entries.toSpliced(index < 0 ? book.entries.length : index, 1, [
     id,

@@ -15,8 +15,9 @@ export function foldIntoOthers(
   const result: UsagePartRow[] = [];
   let [admitted, denied] = [0, 0];
   for (const row of rows) {
-    if (row[0] !== OTHERS && keepsOwnRow(row[0])) result.push(row);
-    else [admitted, denied] = [admitted + row[1], denied + row[2]];
+    const [key, rowAdmitted, rowDenied] = row;
+    if (key !== OTHERS && keepsOwnRow(key)) result.push(row);
+    else [admitted, denied] = [admitted + rowAdmitted, denied + rowDenied];
   }
   if (admitted + denied > 0) result.push([OTHERS, capCount(admitted), capCount(denied)]);
   return result;
