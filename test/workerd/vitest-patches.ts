@@ -47,7 +47,9 @@ function refuseFakeTimers(): void {
 // Vitest runs this before each file, and files share an isolate.
 if (!Reflect.has(globalThis, "isPatched")) {
   Reflect.set(globalThis, "isPatched", true);
-  importWorkerOnce(Reflect.get(globalThis, "__vitest_mocker__").moduleRunner);
+  // The runner is private to Vitest. If an update moves it, the tests only become slower.
+  const runner: Runner | undefined = Reflect.get(globalThis, "__vitest_mocker__")?.moduleRunner;
+  if (runner !== undefined) importWorkerOnce(runner);
   extendPollTimeouts();
   refuseFakeTimers();
 }
