@@ -28,7 +28,7 @@ async function bundleWorker(contents: string) {
   return { bytes: output.bytes, sources };
 }
 
-const isOwnerCode = (source: string) => /^shared\/owner\/|^coordinator\/owner-role/.test(source);
+const isOwnerCode = (source: string) => /^shared\/owner\/|^coordinator\/owner-/.test(source);
 
 it("a bundle that imports only REFUSE is smaller than 1 KB", async () => {
   expect((await bundleWorker('export { REFUSE } from "onecount";')).bytes).toBeLessThan(1_000);

@@ -142,7 +142,9 @@ describe("a plug-in", () => {
       const [isolate, object] = [`plugins/${name}/isolate.ts`, `plugins/${name}/object.ts`];
       expect(GRAPH.get(`plugins/${name}/index.ts`)).toEqual([isolate, object]);
       expect(
-        listReachable(isolate).filter((file) => /\/(object|owner-role|hub-role)\.ts$/.test(file)),
+        listReachable(isolate).filter((file) =>
+          /\/(object|owner-role|owner-commands|hub-role)\.ts$/.test(file),
+        ),
       ).toEqual([]);
       expect(listReachable(object).filter((file) => file.startsWith("worker/"))).toEqual([]);
     },

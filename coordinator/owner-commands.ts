@@ -1,0 +1,259 @@
+import { sleep, withTimeout } from "../platform/timer.ts";
+import { BLOCK_TTL } from "../shared/isolate/blocks.ts";
+import { type Accounts, getAccountName, type OwnerEffects } from "../shared/owner/accounts.ts";
+import { isInspection, isReleaseAction } from "../shared/owner/commands.ts";
+import { addPassiveReports } from "../shared/owner/inspection.ts";
+import {
+  buildFinalPoll,
+  getCallWait,
+  isQueueAction,
+  type QueueAction,
+} from "../shared/owner/queue-commands.ts";
+import { getTransferStatus } from "../shared/owner/transfer.ts";
+import type { Command, CommandReply } from "../shared/protocol/commands.ts";
+import {
+  COMMAND_TIMEOUT,
+  changesCredits,
+  decodeCommand,
+  encodeCommandReply,
+} from "../shared/protocol/commands.ts";
+import type { Announcement, LeaseRequest } from "../shared/protocol/messages.ts";
+import { SCHEMA, SCHEMA_MIN } from "../shared/protocol/schema.ts";
+import { after, between, type DurationMs, durationMs, type EpochMs, epochMs, NEVER } from "../shared/time.ts";
+import type { Alarm } from "./alarm.ts";
+import type { Announcer } from "./announcer.ts";
+import { Batcher } from "./batcher.ts";
+import type { ExtendedAccounts } from "./extended-accounts.ts";
+import { addRetry } from "./list-retries.ts";
+import type { ObjectHost } from "./plugin.ts";
+import type { ObjectPluginSet } from "./plugin-set.ts";
+import { WARNING_PREFIX } from "./warnings.ts";
+
+/**
+ * Before an account is shown or reset, a survey asks isolates what they have spent from their local
+ * allowance. This is how long the owner waits for their reports. The survey passes through hubs, and messages
+ * may travel around the world. At most one survey starts per SURVEY_MIN_INTERVAL.
+ */
+const SURVEY_TIMEOUT: DurationMs = durationMs(400);
+const SURVEY_MIN_INTERVAL: DurationMs = durationMs(100);
+
+/**
+ * The time from a hub's acknowledgement until the region's isolates have received an announcement. The hub
+ * may first batch more announcements into the frame. A command's reply waits this long, so that the caller
+ * sees its effect immediately.
+ */
+const DELIVERY_DELAY: DurationMs = durationMs(100);
+
+/** The largest lag that is corrected. An isolate whose clock is ahead waits this long, which must not time out its command. */
+const CLOCK_WAIT_MAX: DurationMs = durationMs(COMMAND_TIMEOUT - 1_000);
+
+/**
+ * An object's clock stops at its earliest timer until that timer has run, so it lags on a busy machine. A
+ * slot that is settled then would be dated before the call that it counts, and would leave the window too
+ * early. The slot stays reserved during this wait, which takes no real time beyond the overdue timers.
+ */
+async function waitForClock(time: EpochMs = NEVER): Promise<void> {
+  const lagMs = time - Date.now();
+  if (lagMs > 0) await sleep(Math.min(lagMs, CLOCK_WAIT_MAX));
+}
+
+/**
+ * Waits until isolates have received announcements. Returns false if a hub was not reached in time, in which
+ * case delivery may take longer.
+ */
+async function waitForDelivery(sent: Promise<boolean>): Promise<boolean> {
+  const delivered = sent.then(async (reachedAllHubs) => {
+    await sleep(DELIVERY_DELAY);
+    return reachedAllHubs;
+  });
+  return (await withTimeout(delivered, SURVEY_TIMEOUT)) ?? false;
+}
+
+export type SurveyTarget = Pick<Command, "rule" | "key"> & Partial<Pick<Command, "action">>;
+
+/** What ends a call's wait for a slot before its time runs out. */
+type SlotEvent = "granted" | "settled";
+
+/** The owner's accounts, and its access to their rows. */
+interface AccountStore {
+  readonly accounts: Accounts;
+  /** `undefined` without the usage plug-in. */
+  readonly extended: ExtendedAccounts | undefined;
+  load(clients: readonly SurveyTarget[]): void;
+  readRow(name: string): unknown;
+  /** Writes the changed rows, and then sends the replies and announcements. */
+  apply(effects: OwnerEffects, now: EpochMs): Promise<void>;
+}
+
+export class OwnerCommands {
+  /** The resolvers of requests that wait for a slot, by ticket. */
+  readonly #slotWaiters = new Map<string, (event: SlotEvent) => void>();
+  /** Batches the clients for the next survey of local allowance usage. */
+  readonly #surveys = new Batcher<SurveyTarget>((clients) => this.#survey(clients), SURVEY_MIN_INTERVAL);
+  /** For each running inspection: the latest passive report of each isolate, and the account's name. */
+  readonly #inspections = new Map<Map<string, LeaseRequest>, string>();
+  readonly #ctx: DurableObjectState;
+  readonly #alarm: Alarm;
+  readonly #plugins: ObjectPluginSet;
+  readonly #announcer: Announcer;
+  readonly #store: AccountStore;
+
+  constructor(
+    { ctx, alarm }: ObjectHost,
+    plugins: ObjectPluginSet,
+    announcer: Announcer,
+    store: AccountStore,
+  ) {
+    this.#ctx = ctx;
+    this.#alarm = alarm;
+    this.#plugins = plugins;
+    this.#announcer = announcer;
+    this.#store = store;
+  }
+
+  /** Passes an isolate's report to the running inspections of its account. */
+  onPassiveReport(report: LeaseRequest): void {
+    for (const [reports, name] of this.#inspections)
+      if (name === getAccountName(report)) reports.set(report.source, report);
+  }
+
+  onSlotGranted(ticket: string): void {
+    this.#slotWaiters.get(ticket)?.("granted");
+  }
+
+  /**
+   * Executes a command and returns the account's new state, or the reason why the command was refused.
+   * Unreadable commands are refused like unreadable lease requests.
+   *
+   * When this returns, the isolates of all reachable hubs have received the change. A ban is the exception:
+   * it is not awaited, because the owner already rejects any lease request that arrives in the meantime.
+   */
+  async execute(frame: Uint8Array): Promise<Uint8Array> {
+    const command = decodeCommand(frame);
+    if (!command.ok) return encodeCommandReply({ error: command.error, speaks: SCHEMA }, SCHEMA_MIN);
+    if (isQueueAction(command.value.action))
+      return encodeCommandReply(
+        await this.#handleSlotCommand(command.value, command.value.action),
+        command.schema,
+      );
+    this.#store.load([command.value]);
+    const name = getAccountName(command.value);
+    const reports = new Map<string, LeaseRequest>();
+    if (this.#store.accounts.needsSurvey(command.value, epochMs(Date.now()))) {
+      if (isInspection(command.value.action)) this.#inspections.set(reports, name);
+      await this.#surveys.add([command.value]).finally(() => this.#inspections.delete(reports));
+      // Other clients may have evicted the account from memory. An empty account would then replace its row.
+      this.#store.load([command.value]);
+    }
+    const now = epochMs(Date.now());
+    const effects = (this.#store.extended ?? this.#store.accounts).executeCommand(command.value, now);
+    const row = reports.size > 0 && this.#store.readRow(name);
+    let reply = addPassiveReports(effects.reply, command.value, row, [...reports.values()], now);
+    const { action, returnsNews } = command.value;
+    if ("result" in reply && (action.kind === "transfer" || (action.kind === "peek" && action.forTransfer)))
+      reply = { ...reply, transfer: getTransferStatus(this.#store.accounts.get(name)) };
+    const setsEntry =
+      "result" in reply &&
+      (action.kind === "block" || (action.kind === "override" && !action.byCode) || changesCredits(action));
+    // A command that changes nothing is announced too, so that repeating it repairs the hubs' lists.
+    const announcements =
+      setsEntry && effects.announcements.length === 0
+        ? [this.#store.accounts.buildSurvey(command.value, now)]
+        : effects.announcements;
+    if (action.kind === "reset" && action.forget) this.#ctx.storage.kv.delete(WARNING_PREFIX + name);
+    await this.#store.apply({ ...effects, announcements: [] }, now);
+    if (returnsNews && setsEntry)
+      return encodeCommandReply({ ...reply, news: announcements }, command.schema);
+    const liftsBan = isReleaseAction(action) || action.kind === "unban";
+    const sent =
+      announcements.length > 0 &&
+      this.#announceCommand(announcements, setsEntry || liftsBan ? command.value : undefined);
+    const isDelivered = !sent || action.kind === "block" || (await waitForDelivery(sent));
+    if ("error" in reply || !liftsBan) return encodeCommandReply(reply, command.schema);
+    // An isolate that missed the announcement stops trusting its cached block after this time.
+    const everywhereBy = isDelivered ? epochMs(Date.now()) : after(now, BLOCK_TTL);
+    return encodeCommandReply({ result: { ...reply.result, everywhereBy } }, command.schema);
+  }
+
+  /**
+   * Handles commands for queue and concurrency slots. An `acquire` waits here until it gets a slot or the
+   * caller's wait time runs out, or until its ticket is settled.
+   */
+  async #handleSlotCommand(command: Command, action: QueueAction): Promise<CommandReply> {
+    if (action.kind === "acquire" && action.usage && !this.#store.extended)
+      this.#plugins.reportMissing("usage");
+    const execute = async (slotAction: QueueAction): Promise<CommandReply> => {
+      this.#store.load([command]);
+      const now = epochMs(Date.now());
+      const { reply, ...effects } = (this.#store.extended ?? this.#store.accounts).executeCommand(
+        { ...command, action: slotAction },
+        now,
+      );
+      await this.#store.apply(effects, now);
+      return reply;
+    };
+    if (action.kind === "settle" && action.cost !== 0 && command.rule.atOnce !== true)
+      await waitForClock(action.sentAt);
+    if (action.kind === "settle") this.#slotWaiters.get(action.ticket)?.("settled");
+    const since = epochMs(Date.now());
+    const reply = await execute(action);
+    if (action.kind !== "acquire" || !("result" in reply) || reply.result.turn?.state !== "waits")
+      return reply;
+    const { ticket } = action;
+    const nextEvent = new Promise<SlotEvent>((resolve) => this.#slotWaiters.set(ticket, resolve));
+    const waiter = this.#slotWaiters.get(ticket);
+    const event = await withTimeout(nextEvent, getCallWait(action, reply.result.turn, since));
+    // The caller has repeated its call, so the end of this one does not mean that it leaves.
+    if (this.#slotWaiters.get(ticket) !== waiter) return reply;
+    this.#slotWaiters.delete(ticket);
+    // Asking again would queue the ticket for a caller that has left, and its slot would be charged.
+    if (event === "settled") return reply;
+    return execute(buildFinalPoll(action, between(since, epochMs(Date.now()))));
+  }
+
+  /**
+   * Sends a command's announcements. Resolves to false if a hub missed them.
+   * @param listed the client, if the command may have changed the lists. An announcement that is missed or
+   *   slow is then repeated later.
+   */
+  #announceCommand(
+    announcements: readonly Announcement[],
+    listed: SurveyTarget | undefined,
+  ): Promise<boolean> {
+    const sent = this.#announcer.announce(announcements);
+    const retryUnlessConfirmed = async (client: SurveyTarget): Promise<void> => {
+      if (!(await this.#announcer.confirm(sent)))
+        await this.#alarm.advanceTo(addRetry(this.#ctx.storage.kv, client, epochMs(Date.now())));
+    };
+    this.#ctx.waitUntil(listed === undefined ? sent : retryUnlessConfirmed(listed));
+    return sent;
+  }
+
+  /** Asks isolates what they have spent from their local allowance, and waits SURVEY_TIMEOUT for their reports. */
+  async #survey(clients: readonly SurveyTarget[]): Promise<void> {
+    this.#ctx.waitUntil(this.announceSurveys(clients));
+    await sleep(SURVEY_TIMEOUT);
+  }
+
+  /** A survey states the whole account. Resolves to false if a hub missed it. */
+  announceSurveys(clients: readonly SurveyTarget[]): Promise<boolean> {
+    this.#store.load(clients);
+    const now = epochMs(Date.now());
+    // The last survey of a client is sent. An ordinary survey also serves an inspection, but a passive one
+    // serves nothing else.
+    const ordered = clients.toSorted(
+      (a, b) => Number(isInspection(b.action)) - Number(isInspection(a.action)),
+    );
+    const uniqueClients = new Map(ordered.map((client) => [getAccountName(client), client]));
+    return this.#announcer.announce(
+      Array.from(uniqueClients.values(), (client) => this.#store.accounts.buildSurvey(client, now)),
+    );
+  }
+
+  /** Surveys every account in memory. */
+  surveyAll(): Promise<void> {
+    return this.#surveys.add(
+      Array.from(this.#store.accounts.values(), ({ policy, key }) => ({ rule: policy, key })),
+    );
+  }
+}
