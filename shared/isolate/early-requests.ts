@@ -9,7 +9,7 @@
 import { after, type DurationMs, durationMs, type EpochMs, later, NEVER, soonest } from "../time.ts";
 import type { Client } from "./client.ts";
 import type { RulePart } from "./part.ts";
-import type { Waiter } from "./sender.ts";
+import type { Waiter } from "./waiter-queue.ts";
 
 /** Shorter than RELEASE_TIMEOUT, so that the owner learns of a release before it rejects another request. */
 export const EARLY_HOLD_MAX: DurationMs = durationMs(500);

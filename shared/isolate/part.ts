@@ -9,7 +9,7 @@ import type { LocalLimits } from "./local-limits.ts";
 import type { FailureCause } from "./outage.ts";
 import type { Quota } from "./quota.ts";
 import type { Reservation } from "./reservation.ts";
-import type { Waiter } from "./sender.ts";
+import type { Waiter } from "./waiter-queue.ts";
 
 export interface RulePart {
   /** The index of the rule. */

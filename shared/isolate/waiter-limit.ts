@@ -8,8 +8,8 @@
  */
 
 import { between, type EpochMs, NEVER } from "../time.ts";
-import type { Waiter } from "./sender.ts";
 import { WAIT_MAX } from "./timeouts.ts";
+import type { Waiter } from "./waiter-queue.ts";
 
 /**
  * The maximum number of waiting requests in one isolate, across all keys. Any further request is deferred

@@ -62,7 +62,7 @@ export const ISOLATE_MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         "isolate/sender.ts",
-        "const at = this.call?.giveUpAt ?? after(later(queuedAt, this.#heldUntil), this.deadline);",
+        "const at = this.call?.giveUpAt ?? after(later(queuedAt, this.#queue.heldUntil), this.deadline);",
         "const at = after(queuedAt, this.deadline);",
       ),
     ],

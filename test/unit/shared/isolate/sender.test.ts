@@ -10,11 +10,9 @@ import {
   type SenderContext,
   type SenderStep,
   type SentLeaseRequest,
-  WAITERS_MAX,
-  WANT_MAX,
-  type Waiter,
 } from "../../../../shared/isolate/sender.ts";
 import { WAIT_MAX, WATCHER_TIMEOUT } from "../../../../shared/isolate/timeouts.ts";
+import { WAITERS_MAX, WANT_MAX, type Waiter } from "../../../../shared/isolate/waiter-queue.ts";
 import { parseTag } from "../../../../shared/keys/key.ts";
 import type { GrantReply, LeaseReply } from "../../../../shared/protocol/messages.ts";
 import { PROBE_MIN, PROBE_UNREACHABLE_MAX } from "../../../../shared/retry-policy.ts";

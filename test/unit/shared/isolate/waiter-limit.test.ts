@@ -2,9 +2,9 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { LocalLimits } from "../../../../shared/isolate/local-limits.ts";
-import { WAITERS_MAX, type Waiter } from "../../../../shared/isolate/sender.ts";
 import { WAIT_MAX } from "../../../../shared/isolate/timeouts.ts";
 import { WAITERS_MAX_ALL, WaiterLimit } from "../../../../shared/isolate/waiter-limit.ts";
+import { WAITERS_MAX, type Waiter } from "../../../../shared/isolate/waiter-queue.ts";
 import { DEADLINE_MAX } from "../../../../shared/rules/rule-schema.ts";
 import { type EpochMs, NEVER } from "../../../../shared/time.ts";
 import { cases } from "../../../length.ts";
