@@ -84,7 +84,7 @@ export async function createUsageReader(
     if (results.includes(null)) return null;
     const rows = results.flatMap((result) => result ?? []);
     // A masked or shortened label has another hash than its record, so it joins nothing.
-    for (const label of new Set(rows.map((row) => row[4]))) if (label !== null) addKey(label);
+    for (const label of new Set(rows.map(([, , , , label]) => label))) if (label !== null) addKey(label);
     return joinRows(rows, currentHashes);
   };
 }
@@ -97,14 +97,8 @@ function joinRows(
   for (const [stored, at, admitted, denied, label] of rows) {
     const hash = currentHashes.get(stored) ?? stored;
     const name = `${at} ${hash}`;
-    const other = joined.get(name);
-    joined.set(name, [
-      hash,
-      at,
-      admitted + (other?.[2] ?? 0),
-      denied + (other?.[3] ?? 0),
-      label ?? other?.[4] ?? null,
-    ]);
+    const [, , otherAdmitted = 0, otherDenied = 0, otherLabel = null] = joined.get(name) ?? [];
+    joined.set(name, [hash, at, admitted + otherAdmitted, denied + otherDenied, label ?? otherLabel]);
   }
-  return [...joined.values()].sort((a, b) => a[1] - b[1]);
+  return [...joined.values()].sort(([, at], [, otherAt]) => at - otherAt);
 }
