@@ -51,6 +51,14 @@ function getName(type: ts.Type): string | undefined {
     : undefined;
 }
 
+/** Identifies the same variant of a union in both versions. */
+const getLabel = (type: ts.Type): string =>
+  getName(type) ??
+  type
+    .getProperties()
+    .map(({ name }) => name)
+    .join();
+
 /** Returns the breaks of the candidate that fits best, or `undefined` if there is no candidate. */
 function findClosest<T>(candidates: readonly T[], compare: (candidate: T) => Breaks): Breaks | undefined {
   let closest: Breaks | undefined;
@@ -105,7 +113,7 @@ class TypeComparison {
       if (expected.some((other) => isSame(supplied, other))) return [];
       const comparable = expected.filter((other) => this.#haveSameKind(supplied, other));
       const others = expected.filter((other) => !comparable.includes(other));
-      const namesakes = comparable.filter((other) => getName(other) === getName(supplied));
+      const namesakes = comparable.filter((other) => getLabel(other) === getLabel(supplied));
       if (namesakes.length === 0 && others.some((other) => this.#checker.isTypeAssignableTo(supplied, other)))
         return [];
       const breaks = findClosest(namesakes.length > 0 ? namesakes : comparable, (other) =>

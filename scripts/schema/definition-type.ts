@@ -13,7 +13,13 @@ import { ruleSchema } from "../../shared/rules/rule-fields.ts";
 import { DURATION_PATTERN } from "../../shared/rules/rule-schema.ts";
 import { UNIT_MS } from "../../shared/time.ts";
 import { formatComment, formatHoverText } from "./hover-text.ts";
-import { findFieldDoc, flattenAlternatives, type Schema, toJsonSchema } from "./json-schema.ts";
+import {
+  findFieldDoc,
+  findRepeatableTable,
+  flattenAlternatives,
+  type Schema,
+  toJsonSchema,
+} from "./json-schema.ts";
 
 const INDENT = "  ";
 
@@ -73,6 +79,8 @@ class TypeWriter {
   }
 
   formatType(schema: Schema, path: string): string {
+    const table = findRepeatableTable(flattenAlternatives(schema));
+    if (table !== undefined) return `OneOrList<${this.#formatObject(table, path)}>`;
     return [...new Set(flattenAlternatives(schema).map((each) => this.#formatValue(each, path)))].join(" | ");
   }
 
@@ -188,6 +196,9 @@ export interface CommonRuleFields {
 ${formatFields(fields.filter((name) => !UNSUPPORTED_FIELDS.includes(name)))}}
 
 ${[...writer.interfaces.values()].join("\n")}
+/** An object, or a list of such objects. Code can read a field without narrowing the type, and gets \`undefined\` for a list. */
+export type OneOrList<Item> = Item | (readonly Item[] & { readonly [Name in keyof Item]?: never });
+
 /** Matches the value of a header or query parameter by pattern. */
 export interface ValuePattern {
   /** One or more case-insensitive patterns, in which \`*\` matches any characters, such as \`"acme-*"\`. */

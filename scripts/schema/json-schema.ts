@@ -174,3 +174,10 @@ function convertValidation({ type, requirement }: Step, earlier: Schema): Schema
       throw new Error(`convertValidation cannot translate the action "${type}" yet`);
   }
 }
+
+/** Returns the table's schema if a field accepts either a table or a list of such tables. */
+export function findRepeatableTable(alternatives: readonly Schema[]): Schema | undefined {
+  const table = alternatives.find(({ properties }) => properties !== undefined);
+  const hasList = alternatives.some(({ items }) => items?.properties !== undefined);
+  return alternatives.length === 2 && hasList ? table : undefined;
+}

@@ -217,3 +217,14 @@ it("results with only the fields of 0.2.0 compile with the upgrade guide's asser
   const folder = createProject("assertions", code);
   expect(compileWith("typescript", folder, [folder])).toBe("");
 });
+
+it("match.not accepts a list, and code for 0.3.0 still reads its fields", () => {
+  const code = `
+    import { createLimiter, type RuleDefinition, type RuleOption } from "onecount";
+    createLimiter({ rules: { api: { limit: 5, window: "1m", match: { not: [{ path: "/a" }, { methods: ["GET"] }] } } } });
+    export const option: RuleOption = { match: { not: [{ path: "/a" }] } };
+    export const read = ({ match }: RuleDefinition) => [match && match.not?.path, option.match && option.match.not?.path];
+  `;
+  const folder = createProject("exceptions", code);
+  expect(compileWith("typescript", folder, [folder])).toBe("");
+});

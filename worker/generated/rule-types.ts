@@ -940,7 +940,7 @@ export interface MatchDefinition {
    * { match: { not: { path: "/api/health" } } }
    * ```
    */
-  readonly not?: MatchNotDefinition | readonly MatchNotDefinition[] | undefined;
+  readonly not?: OneOrList<MatchNotDefinition> | undefined;
 }
 
 /** The value of a rule's `action`. */
@@ -1020,6 +1020,9 @@ export interface TagActionDefinition {
    */
   readonly header?: string | undefined;
 }
+
+/** An object, or a list of such objects. Code can read a field without narrowing the type, and gets `undefined` for a list. */
+export type OneOrList<Item> = Item | (readonly Item[] & { readonly [Name in keyof Item]?: never });
 
 /** Matches the value of a header or query parameter by pattern. */
 export interface ValuePattern {
