@@ -2,6 +2,7 @@
 import { parseDate } from "../../../plugins/common/dates.ts";
 import { quote } from "../../../shared/quote.ts";
 import { parseDuration } from "../../../shared/time.ts";
+import { splitDate } from "../../terminal/dates.ts";
 
 /** One row is unusable. */
 export class RowProblem extends Error {}
@@ -9,13 +10,9 @@ export class RowProblem extends Error {}
 /** A time in ISO 8601, `"forever"`, or a number of seconds from now. */
 export type End = string | number;
 
-const MONTHS = "january february march april may june july august september october november december".split(
-  " ",
-);
-
 /** A date, and then perhaps a time of day and a zone. */
 const DATE_AND_TIME =
-  /^(?:(?:mon|tue|wed|thu|fri|sat|sun)[a-z]*,? )?(.+?)(?:(?:t|,? )(\d\d?):(\d\d)(:\d\d(?:\.\d+)?)? ?([ap]m)? ?(?:z|utc|gmt)?([+-]\d\d(?::?\d\d)?)?)?$/;
+  /^(.+?)(?:(?:t|,? )(\d\d?):(\d\d)(:\d\d(?:\.\d+)?)? ?([ap]m)? ?(?:z|utc|gmt)?([+-]\d\d(?::?\d\d)?)?)?$/;
 
 export function parseEnd(text: string): End {
   const value = text.toLowerCase().replace(/\s+/g, " ");
@@ -35,32 +32,15 @@ const pad = (value: number | string): string => `${value}`.padStart(2, "0");
 function parseTime(value: string, original: string): number | undefined {
   const [, dateText = "", hour = "0", minute = "00", second = "", half, zone = "Z"] =
     DATE_AND_TIME.exec(value) ?? [];
-  const date = splitDate(dateText, original);
+  const date = splitDate(dateText);
+  if (date === "ambiguous")
+    throw new RowProblem(
+      `until: the day and the month of ${quote(original)} could be either way round. Write the date as YYYY-MM-DD`,
+    );
   if (date === undefined || (half !== undefined && Number(hour) > 12)) return undefined;
   const hours = half === undefined ? hour : (Number(hour) % 12) + (half === "pm" ? 12 : 0);
   const offset = zone.length === 3 ? `${zone}:00` : zone;
   return parseDate(`${date.map(pad).join("-")}T${pad(hours)}:${minute}${second}${offset}`);
-}
-
-/** Returns the year, the month and the day. */
-function splitDate(text: string, original: string): readonly (number | string)[] | undefined {
-  const yearFirst = /^(\d{4})[-/.](\d\d?)[-/.](\d\d?)$/.exec(text) ?? /^(20\d\d)(\d\d)(\d\d)$/.exec(text);
-  if (yearFirst !== null) return yearFirst.slice(1);
-  const [, first = "", separator, second = "", year] =
-    /^(\d\d?|[a-z]{3,})\.?([-/. ])(\d\d?|[a-z]{3,})\.?,?[-/. ](\d{4}|\d\d)$/.exec(text) ?? [];
-  if (year === undefined) return undefined;
-  const findMonth = (name: string): number => MONTHS.findIndex((month) => month.startsWith(name)) + 1;
-  if (findMonth(first) > 0) return [year.padStart(4, "20"), findMonth(first), second];
-  if (findMonth(second) > 0) return [year.padStart(4, "20"), findMonth(second), first];
-  // With two digits, any of the three numbers could be the year.
-  if (year.length === 2) return undefined;
-  // No country that writes dots puts the month first.
-  if (separator === "." || Number(first) > 12 || Number(first) === Number(second))
-    return [year, second, first];
-  if (Number(second) > 12) return [year, first, second];
-  throw new RowProblem(
-    `until: the day and the month of ${quote(original)} could be either way round. Write the date as YYYY-MM-DD`,
-  );
 }
 
 /** @param hasDecimalComma true if `1,500` could mean one and a half */

@@ -1,5 +1,6 @@
 /** Parses the timestamp formats found in access logs. */
 import { type EpochMs, epochMs } from "../../../shared/time.ts";
+import { splitDate } from "../../terminal/dates.ts";
 
 export interface LoggedTime {
   readonly at: EpochMs;
@@ -31,6 +32,15 @@ const DATES = [
   { pattern: new RegExp(`^([A-Z][a-z]{2}) (\\d{1,2}), (\\d{4}) @ ${CLOCK}${ZONE}$`), order: [3, 1, 2] },
 ] as const;
 
+/** Any other date, such as 03.11.2026. A plain number is a Unix time. */
+const SPREADSHEET_TIME = new RegExp(`^(?!\\d+$)(.{6,32}?)(?:(?:T|,? )${CLOCK}${ZONE})?$`, "i");
+
+/**
+ * Formats whose order of day and month depends on the country. Even 17/12/2025 is refused, because a log in that format
+ * would lose the first twelve days of each month.
+ */
+const AMBIGUOUS_DATE = /(?:^| )\d\d?(?:[ /-]\d\d?[ /.-]\d{2,4}|\.\d\d?\.\d\d)\b/;
+
 /** Fast path for the format of most JSON logs. Days 1 to 28 exist in every month and need no validation. */
 const SIMPLE_ISO_TIME = /^\d{4}-\d{2}-(?:0[1-9]|1\d|2[0-8])T\d{2}:\d{2}:\d{2}(?:\.\d{1,9})?Z$/;
 
@@ -44,20 +54,26 @@ export function parseTime(text: string): LoggedTime | undefined {
   for (const { pattern, order } of DATES) {
     const match = pattern.exec(text);
     if (match === null) continue;
-    const [year, month, day] = order.map((group) => match[group] ?? "");
-    const [hour = "0", minute = "0", second = "0", fraction, meridiem, zone] = match.slice(4);
-    const monthIndex = /^\d/.test(month ?? "") ? Number(month) - 1 : MONTHS.indexOf(month ?? "");
-    const hours = to24Hours(Number(hour), meridiem);
-    if (monthIndex < 0 || hours === undefined || Number(minute) > 59 || Number(second) > 59) return undefined;
-    const date = Date.UTC(Number(year), monthIndex, Number(day));
-    // `Date` rolls February 31 over to March 3.
-    if (new Date(date).getUTCDate() !== Number(day) || monthIndex > 11) return undefined;
-    const ms = fraction === undefined ? 0 : Number(fraction.padEnd(3, "0").slice(0, 3));
-    const clock =
-      ((hours * 60 + Number(minute) - parseZoneOffsetMinutes(zone)) * 60 + Number(second)) * 1_000;
-    return { at: epochMs(date + clock + ms), wholeSecond: fraction === undefined };
+    const date = order.map((group) => match[group] ?? "");
+    return buildTime(date, match.slice(4));
   }
-  return undefined;
+  const [, dateText, ...clock] = SPREADSHEET_TIME.exec(text) ?? [];
+  const date = dateText === undefined || AMBIGUOUS_DATE.test(dateText) ? undefined : splitDate(dateText);
+  return typeof date === "object" ? buildTime(date.map(String), clock) : undefined;
+}
+
+/** @param groups the capture groups of CLOCK and ZONE */
+function buildTime([year, month, day]: readonly string[], groups: readonly string[]): LoggedTime | undefined {
+  const [hour = "0", minute = "0", second = "0", fraction, meridiem, zone] = groups;
+  const monthIndex = /^\d/.test(month ?? "") ? Number(month) - 1 : MONTHS.indexOf(month ?? "");
+  const hours = to24Hours(Number(hour), meridiem);
+  if (monthIndex < 0 || hours === undefined || Number(minute) > 59 || Number(second) > 59) return undefined;
+  const date = Date.UTC(Number(year), monthIndex, Number(day));
+  // `Date` rolls February 31 over to March 3.
+  if (new Date(date).getUTCDate() !== Number(day) || monthIndex > 11) return undefined;
+  const ms = fraction === undefined ? 0 : Number(fraction.padEnd(3, "0").slice(0, 3));
+  const clock = ((hours * 60 + Number(minute) - parseZoneOffsetMinutes(zone)) * 60 + Number(second)) * 1_000;
+  return { at: epochMs(date + clock + ms), wholeSecond: fraction === undefined };
 }
 
 const COMMON_TIME = /^\d\d\/[A-Z][a-z]{2}\/\d{4}:(?:[01]\d|2[0-3]):[0-5]\d:[0-5]\d [+-]\d{4}$/;
@@ -137,7 +153,7 @@ export function parseLoggedTime(value: string | number): LoggedTime | string {
   }
   if (/^\d+([.,]\d+)?E\+?\d+$/i.test(text))
     return "a timestamp that a spreadsheet rounded, such as 1.7682E+18";
-  if (/^\d{1,2}[/.-]\d{1,2}[/.-]\d{2,4}\b/.test(text)) {
+  if (AMBIGUOUS_DATE.test(text)) {
     return "an ambiguous date such as 01/12/2026: write it as 2026-01-12";
   }
   return "an invalid timestamp";

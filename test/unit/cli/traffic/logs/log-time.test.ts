@@ -1,5 +1,6 @@
 /** Parses the timestamps of log lines. */
 import { expect, test } from "vitest";
+import { parseEnd } from "../../../../../cli/operate/import/values.ts";
 import {
   createCommonTimeParser,
   parseEpoch,
@@ -36,4 +37,22 @@ test("the fast parser of common log timestamps agrees with the general one", () 
         const stamp = `${date}:${clock} ${zone}`;
         expect(parse(stamp), stamp).toEqual(parseLoggedTime(stamp));
       }
+});
+
+test.each(["03.11.2026", "3.11.2026,", "2026.11.03", "2026/11/3", "3-Nov-26", "Tuesday, November 3, 2026"])(
+  "a log and an import read the date %s alike",
+  (date) => {
+    const text = `${date} 09:03:01`;
+    expect(parseEnd(text)).toBe("2026-11-03T09:03:01.000Z");
+    expect(parseLoggedTime(text)).toEqual({ at: Date.parse("2026-11-03T09:03:01Z"), wholeSecond: true });
+  },
+);
+
+test.each([
+  ["31.11.2026 09:03:01", "an invalid timestamp"],
+  ["03.11.2026 09:03", "without seconds"],
+  ["03.11.26 09:03:01", "ambiguous"],
+  ["13/11/2026 09:03:01", "ambiguous"],
+])("%s is refused: %s", (text, reason) => {
+  expect(parseLoggedTime(text)).toContain(reason);
 });

@@ -309,6 +309,10 @@ describe("a table that a spreadsheet saved", () => {
     }
   });
 
+  test("may have dates with dots", async () => {
+    expect((await readText(rows("03.11.2026 09:03:01"))).file).toMatchObject({ parsed: 1, leftOut: 0 });
+  });
+
   test("may be a concatenation of two tables", async () => {
     const { file } = await readText(`${rows("2025-12-17T09:03:01Z")}\n${rows("2025-12-17T09:03:02Z")}\n`);
     expect(file).toMatchObject({ parsed: 2, leftOut: 0 });
