@@ -2,11 +2,12 @@
  * Checks that the limiter can reach its Durable Objects: the classes that a configuration declares, and the
  * bindings to them.
  */
+import { quote } from "../../shared/quote.ts";
 import type { ProblemPath } from "../../shared/rules/rule-problem.ts";
 import type { CodeAnalysis } from "../source/analysis.ts";
 import { EXPORTS_WRANGLER, isAtLeast } from "../terminal/wrangler-version.ts";
 import type { Addition } from "./additions.ts";
-import type { ObjectBinding, Scope } from "./worker-config.ts";
+import { isCompatibilityDate, type ObjectBinding, type Scope } from "./worker-config.ts";
 
 /** This class is always required. It also acts as the hub if `RegionHub` is not declared. */
 const OWNER = "KeyOwner";
@@ -19,7 +20,7 @@ const BINDINGS = { KEY_OWNER: OWNER, REGION_HUB: "RegionHub" } as const;
  * declarations.
  */
 export interface BindingProblem {
-  /** The binding's name, or the field that declares classes: `exports` or `migrations`. */
+  /** The binding's name, or the field: `exports`, `migrations` or `compatibility_date`. */
   readonly binding: string;
   readonly message: string;
   /** The path of the wrong value in the file, or the path at which a value is missing. */
@@ -60,12 +61,24 @@ export function findBindingProblems(
   if (isOldWrangler && needed.size > 0 && scope.declared.by.join() === "exports")
     return [buildOldWranglerProblem(scope, wrangler)];
   return [
+    ...findDateProblems(scope),
     ...findMigrationProblems(scope),
     ...own.flatMap(({ binding, name, wanted }) => findClassProblems(binding, name, wanted)),
     ...findDeclarationProblems(scope, [...needed], needsMigrations),
     ...(unexported === undefined || isInOtherWorker ? [] : [buildUnexportedProblem(unexported)]),
     ...(canReachOwner(scope) ? [] : [buildMissingBindingProblem(scope)]),
   ];
+}
+
+/** The compatibility date decides whether the Worker needs a binding. */
+function findDateProblems({
+  compatibilityDate: date,
+  compatibilityDateAt: at,
+}: Scope): readonly BindingProblem[] {
+  if (date === undefined || isCompatibilityDate(date)) return [];
+  const found = date instanceof Date ? "a date without quotes" : quote(date);
+  const message = `compatibility_date: expected an existing date in the form "YYYY-MM-DD", got ${found}`;
+  return [{ binding: "compatibility_date", message, at, additions: [] }];
 }
 
 /** Finds migrations that Wrangler rejects, regardless of what the limiter needs. */

@@ -55,6 +55,7 @@ export interface Scope {
   /** Its bindings of every kind. */
   readonly bindings: readonly Binding[];
   readonly compatibilityDate: unknown;
+  readonly compatibilityDateAt: ProblemPath;
   readonly compatibilityFlags: readonly string[];
   readonly cache: CacheSettings;
   /** The names of all service bindings. */
@@ -147,6 +148,7 @@ function readTableScopes(
       getInherited("compatibility_flags").value,
     ),
     compatibilityDate: getInherited("compatibility_date").value,
+    compatibilityDateAt: getInherited("compatibility_date").at,
     compatibilityFlags: filterStrings(getInherited("compatibility_flags").value),
     cache: { all: readCacheSetting(getInherited("cache")), entrypoints: readEntrypoints(exported) },
     assets: readAssets(getInherited("assets")),
@@ -215,6 +217,9 @@ const readObjectBindings = (list: unknown, at: ProblemPath): readonly ObjectBind
       : [],
   );
 
+export const isCompatibilityDate = (value: unknown): value is string =>
+  typeof value === "string" && new Date(value).toJSON()?.slice(0, 10) === value;
+
 /** `ctx.exports` is enabled from this compatibility date, unless a flag overrides it. */
 const EXPORTS_SINCE = "2025-11-17";
 
@@ -223,7 +228,8 @@ function hasExports(date: unknown, flags: unknown): boolean {
   if (flagNames.includes("enable_ctx_exports")) return true;
   if (flagNames.includes("disable_ctx_exports")) return false;
   // If the file has no date, the command line must supply one, and Wrangler suggests today's date.
-  return typeof date !== "string" || date >= EXPORTS_SINCE;
+  // A malformed date is reported as such.
+  return !isCompatibilityDate(date) || date >= EXPORTS_SINCE;
 }
 
 function readAssets({
