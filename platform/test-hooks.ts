@@ -2,7 +2,13 @@
  * The points at which `onecount/testing` and the in-memory runtime for Node take over. A deployed Worker has
  * no hooks. They are stored on the global object, because a test runner may load this package more than once.
  */
+import type { Client } from "../shared/isolate/client.ts";
 import type { EventLog } from "../shared/log-events.ts";
+
+/** Sends the lease request that is due for a client. */
+export interface ClientFlusher {
+  flush(client: Client, ctx: { waitUntil(work: Promise<unknown>): void }): void;
+}
 
 export interface TestHooks {
   /** Takes the place of the isolate's log. */
@@ -11,6 +17,8 @@ export interface TestHooks {
   stopTimer(timer: unknown): void;
   /** Registers a function that discards state when the limiters are next reset. */
   onReset(discard: () => void): void;
+  /** Called when a lease request has failed, so that it can be repeated as soon as a simulated outage ends. */
+  onLeaseFailure(client: Client, flusher: ClientFlusher): void;
   /**
    * Returns `env` with the Durable Objects of the current test.
    * @param exported the Worker's exports

@@ -36,5 +36,6 @@ export const RELEASE_FILES = [
   "test/virtual/ban-lists-capacity.test.ts",
   "test/virtual/paid-api-year.test.ts",
   "test/package/install-from-git.test.ts",
+  "test/package/isolated-storage.test.ts",
   "test/package/package-managers.test.ts",
 ];

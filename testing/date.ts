@@ -27,6 +27,12 @@ export function shiftDate(ms: number): void {
   (shifts.find(({ shifted }) => shifted === Date) ?? installShift()).offsetMs += ms;
 }
 
+/** Undoes one `shiftDate`. */
+export function unshiftDate(ms: number): void {
+  shiftDate(-ms);
+  if (shifts.every(({ offsetMs }) => offsetMs === 0)) restoreDate();
+}
+
 export function restoreDate(): void {
   for (const shift of shifts.splice(0).reverse()) {
     // Fake timers may still hold this `Date`, and put it back later.

@@ -1,6 +1,7 @@
 /** Implements the hooks of platform/test-hooks.ts. */
 import type { Env } from "../platform/env.ts";
-import type { HookedGlobal, TestHooks } from "../platform/test-hooks.ts";
+import type { ClientFlusher, HookedGlobal, TestHooks } from "../platform/test-hooks.ts";
+import type { Client } from "../shared/isolate/client.ts";
 import { EventLog } from "../shared/log-events.ts";
 import { createPrefix, removePrefix, Sandbox } from "./sandbox.ts";
 import { Timers } from "./timers.ts";
@@ -36,6 +37,10 @@ export class Hooks implements TestHooks {
     this.#discards.add(discard);
   }
 
+  onLeaseFailure(client: Client, flusher: ClientFlusher): void {
+    this.sandbox.outage?.clients.set(client, flusher);
+  }
+
   bindObjects<Given extends object>(
     given: Given,
     exported: ExportedObjects = {},
@@ -48,16 +53,20 @@ export class Hooks implements TestHooks {
     if (owners === undefined)
       owners = sandbox.memoryObjects ??= this.createObjects?.(env) as Env["KEY_OWNER"];
     const namespaces = { KEY_OWNER: owners, REGION_HUB: env.REGION_HUB ?? exported.RegionHub };
+    const caller = ctx === undefined ? "worker" : "object";
     const wrapped = Object.entries(namespaces).flatMap(([name, namespace]) =>
-      typeof namespace?.getByName === "function" ? [[name, sandbox.wrap(namespace as Env["KEY_OWNER"])]] : [],
+      typeof namespace?.getByName === "function"
+        ? [[name, sandbox.wrap(namespace as Env["KEY_OWNER"], caller)]]
+        : [],
     );
     return { ...given, ...Object.fromEntries(wrapped) };
   }
 
-  reset(): void {
+  /** Discards what the limiters have in memory. Under a new prefix, they also get new Durable Objects. */
+  reset(prefix: string = createPrefix()): void {
     this.timers.stopAll();
     this.#log = createLog();
-    this.sandbox = new Sandbox(createPrefix());
+    this.sandbox = new Sandbox(prefix);
     for (const discard of this.#discards) discard();
     this.#discards.clear();
   }

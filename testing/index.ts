@@ -3,8 +3,10 @@ import { parseDuration } from "../shared/time.ts";
 import { createArgumentError, LimiterError } from "../worker/api/limiter/error.ts";
 import { isStarting } from "../worker/engine/platform.ts";
 import type { Duration } from "../worker/generated/rule-types.ts";
-import { restoreDate, shiftDate } from "./date.ts";
+import { restoreDate, shiftDate, unshiftDate } from "./date.ts";
 import { installHooks } from "./hooks.ts";
+import { beforeStorageSwap } from "./isolated-storage.ts";
+import { SimulatedOutage } from "./outage.ts";
 
 // A test runner loads modules within a request. In a deployed Worker, a reset would give each isolate its own counters.
 if (isStarting())
@@ -18,24 +20,72 @@ const FINAL_STEP_MS = 30_000;
 const FINAL_STEPS_MAX = 8;
 
 const hooks = installHooks();
+// A test runner may evaluate this module several times.
+if (!hooks.isInTest) void beforeStorageSwap(restartLimiters);
 hooks.isInTest = true;
 
 /**
  * Gives all limiters a fresh start: no counters, bans, overrides, reservations or usage records. It also
- * undoes `advanceTime`, and makes the limiters read their variables again. Your own Durable Objects and other
- * storage are not touched.
+ * undoes `advanceTime` and `startOutage`, and makes the limiters read their variables again. Your own Durable
+ * Objects and other storage are not touched.
  *
  * @example
  * import { resetLimiters } from "onecount/testing";
  * await resetLimiters();
  */
 export async function resetLimiters(): Promise<void> {
-  await step(0);
-  // The background work gets the time to end, so that it closes its connections and releases its memory.
-  for (let steps = 0; steps < FINAL_STEPS_MAX && hooks.timers.lastDelayMs !== undefined; steps += 1)
-    await step(hooks.timers.lastDelayMs + FINAL_STEP_MS);
+  await finishBackgroundWork();
   hooks.reset();
   restoreDate();
+}
+
+/** Makes the limiters start from what their Durable Objects have stored. The time and an outage stay as they are. */
+async function restartLimiters(): Promise<void> {
+  const { prefix, outage } = hooks.sandbox;
+  unshiftDate(await finishBackgroundWork());
+  hooks.reset(prefix);
+  hooks.sandbox.outage = outage && new SimulatedOutage();
+}
+
+/** Lets the background work close its connections and release its memory. Returns how far that has moved the clock. */
+async function finishBackgroundWork(): Promise<number> {
+  let totalMs = 0;
+  await step(0);
+  for (let steps = 0; steps < FINAL_STEPS_MAX && hooks.timers.lastDelayMs !== undefined; steps += 1) {
+    const stepMs = hooks.timers.lastDelayMs + FINAL_STEP_MS;
+    await step(stepMs);
+    totalMs += stepMs;
+  }
+  return totalMs;
+}
+
+/**
+ * Makes the limiters' Durable Objects unreachable, until `endOutage` or `resetLimiters`. A request that needs
+ * one is decided at once by its rule's `on_failure`. Your own Durable Objects keep working.
+ *
+ * @example
+ * import { startOutage } from "onecount/testing";
+ * await startOutage();
+ */
+export async function startOutage(): Promise<void> {
+  await step(0);
+  hooks.sandbox.outage ??= new SimulatedOutage();
+}
+
+/**
+ * Ends the outage, if there is one. The next request reaches its Durable Object, which has kept its data. The
+ * clock does not move.
+ *
+ * @example
+ * import { endOutage } from "onecount/testing";
+ * await endOutage();
+ */
+export async function endOutage(): Promise<void> {
+  await step(0);
+  const { outage } = hooks.sandbox;
+  hooks.sandbox.outage = undefined;
+  outage?.recover();
+  await step(0);
 }
 
 /**

@@ -3,7 +3,8 @@
  * background work of an earlier test cannot reach them.
  */
 import type { Env } from "../platform/env.ts";
-import { pause } from "./native.ts";
+import { isWorkerd, pause } from "./native.ts";
+import type { SimulatedOutage } from "./outage.ts";
 
 type ObjectNamespace = Env["KEY_OWNER"];
 type StubMethods = Readonly<Record<string, (...args: unknown[]) => Promise<unknown>>>;
@@ -16,14 +17,18 @@ interface PendingCall {
 
 const PREFIX = /^test-[\da-f-]{36}\//;
 
+/** Older versions of workerd do not tell an object its name. In a test, objects share this module with their callers. */
+const namesById = new Map<string, string>();
+
 export const createPrefix = (): string => `test-${crypto.randomUUID()}/`;
 
 /** Hides the prefix from an object, whose name determines its role. Returns the prefix. */
 export function removePrefix(ctx: DurableObjectState): string {
   const { id } = ctx;
-  const [prefix = ""] = PREFIX.exec(id.name ?? "") ?? [];
-  if (prefix !== "") {
-    const name = id.name?.slice(prefix.length);
+  const fullName = id.name ?? namesById.get(id.toString());
+  const [prefix = ""] = PREFIX.exec(fullName ?? "") ?? [];
+  const name = fullName?.slice(prefix.length);
+  if (name !== id.name) {
     const value = {
       name,
       toString: () => id.toString(),
@@ -38,6 +43,7 @@ export class Sandbox {
   readonly prefix: string;
   /** The objects, if they are in memory. */
   memoryObjects: ObjectNamespace | undefined;
+  outage: SimulatedOutage | undefined;
   readonly #pending = new Set<PendingCall>();
   /** The calls that opened a WebSocket, by the object's name. */
   readonly #connected = new Map<string, PendingCall>();
@@ -48,18 +54,22 @@ export class Sandbox {
   }
 
   /** Returns a namespace that adds the prefix to each name. */
-  wrap(namespace: ObjectNamespace): ObjectNamespace {
+  wrap(namespace: ObjectNamespace, caller: "worker" | "object"): ObjectNamespace {
     const wrapped: Pick<ObjectNamespace, "getByName" | "idFromName" | "jurisdiction"> = {
       getByName: (name, options) => {
         const stub = namespace.getByName(this.prefix + name, options) as object as StubMethods;
+        if (isWorkerd) namesById.set(String(stub.id), this.prefix + name);
         const get =
           (_: object, method: string) =>
           (...args: unknown[]) =>
-            this.#track({ namespace, name: this.prefix + name }, () => stub[method]?.(...args));
+            this.#track({ namespace, name: this.prefix + name }, () => {
+              if (caller === "worker") this.outage?.failCall(method, args);
+              return stub[method]?.(...args);
+            });
         return new Proxy({}, { get }) as ReturnType<ObjectNamespace["getByName"]>;
       },
       idFromName: (name) => namespace.idFromName(this.prefix + name),
-      jurisdiction: (jurisdiction) => this.wrap(namespace.jurisdiction(jurisdiction)),
+      jurisdiction: (jurisdiction) => this.wrap(namespace.jurisdiction(jurisdiction), caller),
     };
     return wrapped as ObjectNamespace;
   }

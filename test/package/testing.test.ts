@@ -6,8 +6,8 @@ import { createTestingGuideProject } from "./testing-guide-project.ts";
 import { bin, replaceInFile, run } from "./tools.ts";
 
 it.each([
-  ["Node", "vitest.config.ts", "32 passed | 1 skipped (33)"],
-  ["workerd", "vitest.workerd.config.ts", "33 passed (33)"],
+  ["Node", "vitest.config.ts", "42 passed | 1 skipped (43)"],
+  ["workerd", "vitest.workerd.config.ts", "43 passed (43)"],
 ])(
   "the same test files pass in %s, and log no errors",
   async (runtime, config, total) => {
@@ -17,6 +17,7 @@ it.each([
     // With a long window and a long deadline, a slow machine neither ends the window nor looks like an outage.
     replaceInFile(join(folder, "wrangler.jsonc"), '"window": "1m"', '"window": "1h", "deadline": "10s"');
     replaceInFile(join(folder, "test/limits.test.ts"), '"2m"', '"2h"');
+    replaceInFile(join(folder, "test/outage.test.ts"), '"15m"', '"15m", deadline: "10s"');
     // The further tests need the plug-in for usage records.
     replaceInFile(join(folder, "src/index.ts"), "onecount/core", "onecount");
     const timeouts = ["--testTimeout", "60000", "--hookTimeout", "60000"];

@@ -14,6 +14,7 @@
  */
 
 import type { Env } from "../../../platform/env.ts";
+import { getTestHooks } from "../../../platform/test-hooks.ts";
 import { sleep, withTimeout } from "../../../platform/timer.ts";
 import type { Client } from "../../../shared/isolate/client.ts";
 import { getPollInterval } from "../../../shared/isolate/latency.ts";
@@ -161,6 +162,7 @@ export class OwnerClient {
       const now = epochMs(Date.now());
       if (outcome.kind === "replied")
         this.#onReply(between(sentAt, now), outcome.reply.kind === "granted" && outcome.reply.busy === true);
+      else getTestHooks()?.onLeaseFailure(client, this);
       sender.onAttemptEnd(call, outcome, now, Math.random());
     };
     // A lease request that the owner may hold is not batched, because it would delay the whole batch.

@@ -3,7 +3,7 @@ import { Hono } from "hono";
 import { createLimiter } from "onecount";
 import { api } from "onecount/api";
 import { rateLimit } from "onecount/hono";
-import { advanceTime, resetLimiters } from "onecount/testing";
+import { advanceTime, endOutage, resetLimiters, startOutage } from "onecount/testing";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 
 const workers = "WebSocketPair" in globalThis ? await import("cloudflare:workers") : undefined;
@@ -196,6 +196,72 @@ describe.each([
   });
 });
 
+describe("a simulated outage", () => {
+  const rule = { limit: 5, window: "1h", deadline: "10s" };
+  const own = createLimiter({
+    rules: {
+      local: rule,
+      open: { ...rule, on_failure: "open" },
+      closed: { ...rule, on_failure: "closed" },
+      shared: { ...rule, on_failure: "closed", owners: 2 },
+    },
+  });
+
+  it.each([
+    ["local", 5],
+    ["open", 7],
+    ["closed", 0],
+  ])("applies on_failure = %s without waiting for a deadline", async (name, allowed) => {
+    // No deadline passes while the clock stands still.
+    vi.useFakeTimers();
+    await startOutage();
+    const results = [];
+    while (results.length < 7) results.push(await own.limit(name, "ann"));
+    expect(results.filter(({ success }) => success)).toHaveLength(allowed);
+    expect(results[0].source).toBe("fallback");
+  });
+
+  it.each(["closed", "shared"])("ends at once and keeps the counter of the rule %s", async (name) => {
+    vi.useFakeTimers();
+    const now = Date.now();
+    for (const remaining of [4, 3, 2]) {
+      expect(await own.limit(name, "ann")).toMatchObject({ success: true, remaining });
+      await startOutage();
+      expect((await own.limit(name, "ann")).success).toBe(false);
+      await endOutage();
+    }
+    expect(Date.now()).toBe(now);
+  });
+
+  it.each([0, "5m"])("counts the requests that it allowed, if it ends after %s", async (time) => {
+    await own.limit("local", "ann");
+    await startOutage();
+    await own.limit("local", "ann");
+    await startOutage();
+    await advanceTime(time);
+    await endOutage();
+    expect((await own.peek("local", "ann")).remaining).toBe(3);
+  });
+
+  it("fails commands until resetLimiters", async () => {
+    await startOutage();
+    await expect(own.block("local", "ann", "1h")).rejects.toMatchObject({ code: "unavailable" });
+    await resetLimiters();
+    await own.block("local", "ann", "1h");
+    await endOutage();
+    expect((await own.limit("local", "ann")).success).toBe(false);
+  });
+
+  it("makes the middleware respond with 503 if the rule fails closed", async () => {
+    const worker = own.protect({ fetch: () => new Response() }, "closed");
+    const headers = { "CF-Connecting-IP": "203.0.113.1" };
+    await startOutage();
+    expect((await worker.fetch(new Request("https://example.com/", { headers }))).status).toBe(503);
+    await endOutage();
+    expect((await worker.fetch(new Request("https://example.com/", { headers }))).status).toBe(200);
+  });
+});
+
 it("applies the rules of the Wrangler configuration", async () => {
   const worker = createLimiter().protect({ fetch: () => new Response() });
   const statuses = [];
@@ -236,4 +302,9 @@ it.runIf(workers)("works for requests that run in their own context", async () =
   expect(await getStatuses()).toEqual(expected);
   await resetLimiters();
   expect(await getStatuses()).toEqual(expected);
+  await resetLimiters();
+  await startOutage();
+  expect(await getStatuses()).toEqual(expected);
+  await endOutage();
+  expect(await getStatuses()).toEqual(Array(6).fill(429));
 });
