@@ -52,6 +52,8 @@ export interface Env<Secret extends string | SecretBinding = string> {
   readonly ASSETS?: Fetcher;
   /** Receives a data point for each denial and each claim. */
   readonly ANALYTICS?: AnalyticsEngineDataset;
+  /** `false` makes Onecount ignore ANALYTICS, for an application that has its own binding of that name. */
+  readonly WRITE_ANALYTICS?: string | boolean;
   /** Receives a message when a client reaches a rule's `warn_at`. */
   readonly WARN_QUEUE?: Queue;
   /** The webhook that receives the same `warn_at` messages, and the base64 secret that signs them. */
@@ -115,6 +117,12 @@ export interface Env<Secret extends string | SecretBinding = string> {
 export const isEnabled = (value: string | boolean | undefined, fallback: boolean): boolean =>
   value === undefined ? fallback : (parseBoolean(value) ?? fallback);
 
+export type AnalyticsEnv = Pick<Env, "ANALYTICS" | "WRITE_ANALYTICS">;
+
+/** Returns the Analytics Engine dataset to which Onecount may write. */
+export const getDataset = (env: AnalyticsEnv): AnalyticsEngineDataset | undefined =>
+  isEnabled(env.WRITE_ANALYTICS, true) ? env.ANALYTICS : undefined;
+
 /**
  * The type of value that each variable accepts. A new variable needs a line in that table, which also adds it
  * to the tests.
@@ -124,7 +132,10 @@ export const VARIABLE_KINDS: Readonly<Record<keyof Env, VariableKind>> = VARIABL
 /** Lists the variables that have a value of the wrong type. */
 export const findInvalidVariables = (env: Env): readonly (keyof Env)[] =>
   (Object.keys(VARIABLE_KINDS) as (keyof Env)[]).filter(
-    (name) => env[name] !== undefined && !VARIABLE_KINDS[name].accepts(env[name]),
+    (name) =>
+      env[name] !== undefined &&
+      !VARIABLE_KINDS[name].accepts(env[name]) &&
+      (name !== "ANALYTICS" || getDataset(env) !== undefined),
   );
 
 export const describeInvalidVariable = (name: keyof Env, value: unknown): string =>

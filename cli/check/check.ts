@@ -7,6 +7,7 @@ import { epochMs } from "../../shared/time.ts";
 import { DEMO_PATH } from "../init/starter-rule.ts";
 import { findRuleOptions } from "../source/rule-options.ts";
 import { buildSnippets, type Snippet } from "./additions.ts";
+import { checkAnalytics } from "./analytics.ts";
 import { type Application, AppliedRules } from "./applied-rules.ts";
 import { getAssetNotes } from "./assets.ts";
 import { type BindingProblem, canReachOwner } from "./bindings.ts";
@@ -214,6 +215,7 @@ export function checkSource(source: Source, options: CheckOptions = {}): CheckRe
         }),
       };
     });
+  const analytics = checkAnalytics(plugins.mayHaveMetrics ? (scopes?.checked ?? []) : [], code);
   const related = checkRelatedWorkers(source, scopes?.checked ?? []);
   return {
     ok: problems.length === 0 && bindings.length === 0,
@@ -252,6 +254,7 @@ export function checkSource(source: Source, options: CheckOptions = {}): CheckRe
         ...findUnrunnableWarnings(source, scopes?.checked ?? [], code),
         ...(scopes === undefined ? [] : findOldWranglerWarnings(options.wrangler)),
         ...related.warnings,
+        ...analytics.warnings,
         ...findPreviewWarnings(scopes?.checked ?? [], readScopes(source.config)),
         ...findProxyWarnings(scopes?.checked ?? []),
         ...findCustomDomainWarnings(code, scopes?.checked ?? []),
@@ -267,6 +270,7 @@ export function checkSource(source: Source, options: CheckOptions = {}): CheckRe
       ...(scopes === undefined ? [] : getWebhookNotes(rules, scopes)),
       ...new Set(entries.flatMap(({ notes }) => notes)),
       ...related.notes,
+      ...analytics.notes,
       ...getDeprecationNotes(parts, limiters),
       ...getFreePlanNotes(rules),
       ...buildFormatSuffixNotes(rules.filter(({ match }) => !match.paths[0]?.endsWith(DEMO_PATH))),

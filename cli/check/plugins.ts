@@ -4,6 +4,7 @@
  */
 import { type CodeAnalysis, getModules } from "../source/analysis.ts";
 import { listPackageImports, type PackageImport } from "../source/package-imports.ts";
+import { isIgnoredBinding } from "./analytics.ts";
 import type { RuleWithPlans } from "./rule-warnings/rule-groups.ts";
 import type { Warning } from "./warnings.ts";
 import type { Scope } from "./worker-config.ts";
@@ -50,6 +51,15 @@ export class PluginImports {
     this.#imports = files.flatMap(listPackageImports);
   }
 
+  /** False if the project is known to lack the metrics plug-in, both in the Worker and in its own Durable Objects. */
+  get mayHaveMetrics(): boolean {
+    const hasObjects = this.#imports.some(({ name }) => OWNERS.test(name));
+    return (
+      this.#adviseWorker("metrics").length === 0 ||
+      (hasObjects && this.#adviseObjects("metrics").length === 0)
+    );
+  }
+
   /** Warns about rules that record usage. The paths are relative to the list of rules. */
   findRuleWarnings(configured: readonly RuleWithPlans[]): readonly Warning[] {
     const advice = [...this.#adviseWorker("usage"), ...this.#adviseObjects("usage")];
@@ -77,7 +87,12 @@ export class PluginImports {
       const path =
         vars[field] === undefined ? bindings.find(({ name }) => name === field)?.at : [...at, "vars", field];
       // The application may use the same name for its own purposes.
-      if (path === undefined || this.#texts.some((text) => text.includes(field))) return [];
+      if (
+        path === undefined ||
+        isIgnoredBinding(field, vars) ||
+        this.#texts.some((text) => text.includes(field))
+      )
+        return [];
       return this.#adviseWorker(plugin).map((advice) => {
         const text = `has no effect without the ${plugin} plug-in. ${advice}`;
         return { kind: MISSING_PLUGIN, rule: "vars", field, text, at: path };

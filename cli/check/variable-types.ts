@@ -12,6 +12,7 @@ import {
 } from "../../shared/rules/variable-kinds.ts";
 import { API_VARIABLES, VARIABLE_TABLE } from "../../shared/rules/variable-table.ts";
 import type { CodeAnalysis } from "../source/analysis.ts";
+import { ANALYTICS_ADVICE, isIgnoredBinding } from "./analytics.ts";
 import { SECRETS_STORE } from "./other-bindings.ts";
 import type { Scope } from "./worker-config.ts";
 
@@ -30,12 +31,13 @@ export function findTypeProblems(
   code: CodeAnalysis,
 ): readonly Omit<RuleProblem, "rule">[] {
   return Object.entries(VARIABLE_TABLE).flatMap(([field, kind]) => {
-    if (!isRead(field, code)) return [];
+    if (!isRead(field, code) || isIgnoredBinding(field, vars)) return [];
+    const advice = kind === DATASET ? `. ${ANALYTICS_ADVICE}` : "";
     const fields = BINDING_FIELDS.get(field === "TRUSTED_PROXIES" ? SECRET : kind);
     const allowed =
       fields === undefined
         ? "a value in vars"
-        : `${kind.allowed || "a value in vars or a Secrets Store binding"} (${fields[0]})`;
+        : `${kind.allowed || "a value in vars or a Secrets Store binding"} (${fields[0]})${advice}`;
     const wrong = bindings
       // An unsafe binding can be of any kind.
       .filter(({ name, kind }) => name === field && kind !== "unsafe.bindings" && !fields?.includes(kind))
@@ -43,7 +45,7 @@ export function findTypeProblems(
     const value = vars[field];
     if (value === undefined || value === null || kind.accepts(value)) return wrong;
     const found = typeof value === "object" && !Array.isArray(value) ? "an object" : describeType(value);
-    return [...wrong, { field, found, allowed: kind.allowed, at: [...at, "vars", field] }];
+    return [...wrong, { field, found, allowed: kind.allowed + advice, at: [...at, "vars", field] }];
   });
 }
 

@@ -2,16 +2,17 @@
  * Writes a data point to Analytics Engine for each claim. Only the owner does, so each claim appears once worldwide.
  */
 import type { OwnerObserver } from "../../coordinator/plugin.ts";
-import type { Env } from "../../platform/env.ts";
+import { type AnalyticsEnv, getDataset } from "../../platform/env.ts";
 import { DataPointSampler } from "./logic/points.ts";
 
-export function createClaimPointWriter({ ANALYTICS }: Pick<Env, "ANALYTICS">): OwnerObserver {
+export function createClaimPointWriter(env: AnalyticsEnv): OwnerObserver {
+  const dataset = getDataset(env);
   const sampler = new DataPointSampler();
   return {
     onAccountEvent({ event, rule, key, pop = "", counted }, now) {
-      if (event !== "claim" || ANALYTICS === undefined) return;
+      if (event !== "claim" || dataset === undefined) return;
       const point = sampler.sample({ event, rule, pop, how: "owner", cost: counted, key: () => key }, now);
-      if (point !== undefined) ANALYTICS.writeDataPoint(point);
+      if (point !== undefined) dataset.writeDataPoint(point);
     },
   };
 }

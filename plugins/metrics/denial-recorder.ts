@@ -1,6 +1,6 @@
 /** Tracks rejected clients for the hub, and writes their data points to Analytics Engine. */
 
-import { isEnabled } from "../../platform/env.ts";
+import { getDataset, isEnabled } from "../../platform/env.ts";
 import type { ClientStore } from "../../shared/isolate/clients.ts";
 import type { Decision, Quota } from "../../shared/isolate/decision.ts";
 import { maskKey } from "../../shared/keys/display.ts";
@@ -40,7 +40,7 @@ export class DenialRecorder {
   constructor({ clients, env, labels, degraded }: IsolateHost) {
     this.#clients = clients;
     this.#degraded = degraded;
-    this.#analytics = env.ANALYTICS;
+    this.#analytics = getDataset(env);
     this.#recordsDetails = isEnabled(env.DENIED_DETAILS, false);
     this.#getLabel = (request, ruleIndex) => labels.getLabel?.(request, ruleIndex) ?? null;
   }

@@ -1,6 +1,7 @@
 /** Data points for Analytics Engine. workerd does not implement it, so the binding is a mock that records its calls. */
 
 import { describe, expect, it } from "vitest";
+import { type Env, findInvalidVariables } from "../../platform/env.ts";
 import { createClaimPointWriter } from "../../plugins/metrics/claim-points.ts";
 import { epochMs, NEVER } from "../../shared/time.ts";
 import { getCurrentPop } from "../../worker/engine/location.ts";
@@ -67,5 +68,23 @@ describe("the data point of a claim", () => {
     expect(points).toEqual([
       { blobs: ["claim", "test", "LHR", "owner", claim.key], doubles: [3, 1], indexes: ["test"] },
     ]);
+  });
+});
+
+describe("with WRITE_ANALYTICS turned off", () => {
+  it("neither a rejection nor a claim is written", async () => {
+    const { points, ANALYTICS } = createDataset();
+    const env = { ANALYTICS: ANALYTICS as unknown as AnalyticsEngineDataset, WRITE_ANALYTICS: "false" };
+    const worker = await freshWorker({ ...env, RULES: [createRule({ limit: 1, threshold: 1 })] });
+    expect(await getStatuses(worker, 2)).toEqual([200, 429]);
+    const claim = { event: "claim", rule: "test", key: "0".repeat(32), counted: 3, until: NEVER } as const;
+    createClaimPointWriter(env).onAccountEvent(claim, epochMs(Date.now()));
+    expect(points).toEqual([]);
+  });
+
+  it("ANALYTICS may have any value", () => {
+    const env = { ANALYTICS: "G-1234" } as unknown as Env;
+    expect(findInvalidVariables(env)).toEqual(["ANALYTICS"]);
+    expect(findInvalidVariables({ ...env, WRITE_ANALYTICS: false })).toEqual([]);
   });
 });
