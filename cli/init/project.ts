@@ -4,6 +4,7 @@ import { dirname, join, relative, resolve } from "node:path";
 import { isTable } from "../../shared/rules/rule-schema.ts";
 import { findImplicitRule, isRuleTable } from "../../shared/rules/rule-table.ts";
 import { buildSnippets } from "../check/additions.ts";
+import { getAnalyticsNotes } from "../check/analytics.ts";
 import { type CheckReport, checkSource } from "../check/check.ts";
 import { formatProblems, formatWarning, isGap } from "../check/format.ts";
 import { SHARED_OBJECTS } from "../check/previews.ts";
@@ -41,6 +42,7 @@ import {
 import { INIT_COMMAND, refuse } from "./refusal.ts";
 import { findMissingRules, isEditable, isListForm } from "./rule-forms.ts";
 import { findDemoPath } from "./starter-rule.ts";
+import { getTestSetupNotes } from "./test-setup.ts";
 
 export interface InitOptions {
   /** Rules for real paths. */
@@ -105,7 +107,15 @@ export function planForConfig(file: string, options: InitOptions): InitPlan {
     );
   const entries = planEntries(source, options.separateObjects || scopes.every(usesOtherObjects));
   const plan = planForWorker(source, entries, code, options);
-  return { ...plan, notes: [...plan.notes, ...getSiblingNotes(file)] };
+  return {
+    ...plan,
+    notes: [
+      ...plan.notes,
+      ...getAnalyticsNotes(scopes),
+      ...getTestSetupNotes(folder),
+      ...getSiblingNotes(file),
+    ],
+  };
 }
 
 /** Plans a new Worker in the current folder. */
