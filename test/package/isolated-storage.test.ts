@@ -18,6 +18,8 @@ it("an existing suite passes with the line that init prints", { timeout: TIMEOUT
   const [line] = /setupFiles: .*/.exec(stderr) ?? [];
   expect(line, stderr).toBeDefined();
   replaceInFile(join(folder, "vitest.config.js"), "test: {", `test: { ${line}`);
+  // `init` has wrapped the handler in a new module. Direct calls should reach the limiter too.
+  replaceInFile(join(folder, "suite.js"), "./index.js", "./worker.js");
   // With a long window and a long deadline, a slow machine neither ends the window nor looks like an outage.
   replaceInFile(join(folder, "wrangler.toml"), 'window = "1m"', 'window = "1h"\ndeadline = "10s"');
   const tested = await run(folder, join(folder, "node_modules/.bin/vitest"), "run");

@@ -77,7 +77,14 @@ describe("with WRITE_ANALYTICS turned off", () => {
     const env = { ANALYTICS: ANALYTICS as unknown as AnalyticsEngineDataset, WRITE_ANALYTICS: "false" };
     const worker = await freshWorker({ ...env, RULES: [createRule({ limit: 1, threshold: 1 })] });
     expect(await getStatuses(worker, 2)).toEqual([200, 429]);
-    const claim = { event: "claim", rule: "test", key: "0".repeat(32), counted: 3, until: NEVER } as const;
+    const claim = {
+      event: "claim",
+      rule: "test",
+      key: "0".repeat(32),
+      pop: "LHR",
+      counted: 3,
+      until: NEVER,
+    } as const;
     createClaimPointWriter(env).onAccountEvent(claim, epochMs(Date.now()));
     expect(points).toEqual([]);
   });

@@ -1,8 +1,7 @@
 /** An application's tests, which rely on isolated storage and do not import Onecount. */
 import { createExecutionContext, env, SELF, waitOnExecutionContext } from "cloudflare:test";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-// `init` creates this module, which wraps index.js.
-import worker from "./worker.js";
+import worker from "./index.js";
 
 const RealDate = Date;
 
