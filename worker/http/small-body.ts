@@ -78,10 +78,14 @@ async function readRequestBytes(request: Request): Promise<Awaited<BodyBytes> | 
   if (request.bodyUsed) return undefined;
   if (Number(request.headers.get("Content-Length")) > SMALL_BODY_MAX) return TOO_LARGE;
   const buffer = new BoundedByteBuffer();
-  // Leaving the loop early cancels this copy, so that the runtime does not keep the rest in memory for it.
-  for await (const chunk of (request.body && request.clone().body) ?? []) {
-    buffer.read(chunk);
-    if (buffer.contents === undefined) return TOO_LARGE;
+  const reader = request.body && request.clone().body?.getReader();
+  for (let next = await reader?.read(); next?.done === false; next = await reader?.read()) {
+    buffer.read(next.value);
+    if (buffer.contents !== undefined) continue;
+    // Cancel this copy, so that the runtime does not keep the rest in memory for it. In Node, the promise
+    // resolves only when the original has been read too.
+    reader?.cancel().catch(() => {});
+    return TOO_LARGE;
   }
   return buffer.contents;
 }
