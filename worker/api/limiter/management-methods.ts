@@ -29,7 +29,7 @@ import { checkOptions, parseCall, parseCost, parseLength } from "./arguments.ts"
 import type { Engine } from "./engine.ts";
 import { createArgumentError } from "./error.ts";
 import type { AdjustmentResult, LimitResult, UnbanResult } from "./result-types.ts";
-import { runOperation, toScope, toTarget } from "./run.ts";
+import { keepAlive, runOperation, toScope, toTarget } from "./run.ts";
 import type {
   AdjustmentOptions,
   AnchorOption,
@@ -86,7 +86,7 @@ export function createManagementMethods(engine: Engine): ManagementMethods {
     return runOperation(engine, toTarget(rule, key, options), async (session, name) => {
       const call = parseCall(session, name, key, options);
       const input = { type, amount, idempotencyKey, carryOver, expiresAt, chargedAt };
-      const outcome = await adjust(toScope(session), call, input);
+      const outcome = await keepAlive(session, adjust(toScope(session), call, input));
       return { ...outcome.result, ...describeAdjustment(outcome) };
     });
   };
@@ -105,7 +105,8 @@ export function createManagementMethods(engine: Engine): ManagementMethods {
         ...options,
         limit: "limit" in action ? action.limit : null,
       });
-      const { result, found } = await command(toScope(session), { ...call, byHash: by === "hash" }, action);
+      const sent = command(toScope(session), { ...call, byHash: by === "hash" }, action);
+      const { result, found } = await keepAlive(session, sent);
       return action.kind === "unban" ? { ...result, found: found === true } : result;
     });
   };

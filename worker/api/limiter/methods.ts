@@ -19,7 +19,7 @@ import type { CallTarget, Engine } from "./engine.ts";
 import { createArgumentError } from "./error.ts";
 import type { LimitReservation, LimitResult } from "./result-types.ts";
 import { fromFailure } from "./results.ts";
-import { runOperation, toScope, toTarget } from "./run.ts";
+import { keepAlive, runOperation, toScope, toTarget } from "./run.ts";
 import type {
   ConnectionOptions,
   Key,
@@ -109,7 +109,7 @@ export function createMethods(engine: Engine): Methods {
     const [cost] = args;
     const finalCost = cost === undefined ? undefined : parseCost(cost, 0, LIMIT_MAX);
     return engine.run(target, async (session) => {
-      const isSettled = await settle(toScope(session), receipt, finalCost);
+      const isSettled = await keepAlive(session, settle(toScope(session), receipt, finalCost));
       const rule = session.rules.findByVersion(receipt.split(".")[0] ?? "");
       if (rule !== undefined && args.length > 0 && cost === undefined) {
         session.limiter.unreadCosts.report(rule, "no-argument");

@@ -25,6 +25,12 @@ export async function runOperation<Result extends LimitResult>(
   return { ...result, rule, quotas: result.quotas.map((quota) => ({ ...quota, rule })) };
 }
 
+/** Lets a change finish after its request has ended. The runtime does not wait for a WebSocket's close listener. */
+export function keepAlive<Result>({ background }: CallSession, change: Promise<Result>): Promise<Result> {
+  background.waitUntil(change.catch(() => {}));
+  return change;
+}
+
 export function toTarget(
   rule: string,
   key: unknown,
