@@ -24,7 +24,7 @@ it("rateLimitOf returns the quota in a plain handler", async () => {
   expect(await worker.getJson("/")).toMatchObject({ rule: "site", remaining: 99 });
 });
 
-it("the Hono middleware sets the quota in the context, and logs a warning if it runs twice for one request", async () => {
+it("the Hono middleware sets the quota in the context, and counts once if it runs twice for one request", async () => {
   const worker = await startWorker(
     "alone-hono",
     `import { Hono } from "hono";
@@ -34,6 +34,5 @@ it("the Hono middleware sets the quota in the context, and logs a warning if it 
       .get("*", (c) => c.json(c.get("rateLimit").remaining));`,
   );
   expect(await worker.getJson("/")).toBe(99);
-  expect(await worker.getJson("/twice")).toBe(97);
-  await expect.poll(worker.printed, { timeout: 30_000 }).toContain("counts a request twice");
+  expect(await worker.getJson("/twice")).toBe(98);
 });

@@ -11,7 +11,7 @@ import type { Options } from "../../worker/compat/options.ts";
 import { rateLimitOf } from "../../worker/compat/plain.ts";
 import { createLoaderResolver } from "../../worker/engine/limiter-registry.ts";
 import { captureLog, getStatuses } from "./black-box.ts";
-import { FRAMEWORKS, freshApp, getFetch } from "./fresh-app.ts";
+import { type App, FRAMEWORKS, freshApp, getFetch } from "./fresh-app.ts";
 import { createRule } from "./fresh-worker.ts";
 
 const TWO_RULES = [
@@ -177,7 +177,7 @@ it("only the first limiter that is created in a handler gets a full-size client 
   expect(capacities).toEqual([262_144, 32_768]);
 });
 
-describe("a request that two limiters count under one rule", () => {
+describe("a request that passes two limiters with one rule", () => {
   const rules = [createRule({ limit: 4, threshold: 1 })];
   const twice = (first: Options, second: Options) => {
     const app = new Hono();
@@ -187,18 +187,20 @@ describe("a request that two limiters count under one rule", () => {
     return freshApp(getFetch(app));
   };
 
-  it("is logged once, with the rule's name", async () => {
+  const countAllowed = async (app: App): Promise<number> => {
+    let allowed = 0;
+    for (const _ of [1, 2, 3, 4, 5]) allowed += Number((await app.fetch("/api/a")).ok);
+    return allowed;
+  };
+
+  it("counts once, without a warning", async () => {
     const warned = captureLog("warn");
-    const app = twice({ rules }, { rules });
-    expect((await app.fetch("/")).status).toBe(200);
+    expect(await countAllowed(twice({ rules }, { rules, headers: "legacy" }))).toBe(4);
     expect(warned).toEqual([]);
-    for (const _ of [1, 2]) await app.fetch("/api/a");
-    expect(warned).toMatchObject([
-      {
-        event: "misplaced-limiter",
-        problem: 'rule "test" counts a request twice: the request passes through two limiters with this rule',
-      },
-    ]);
+  });
+
+  it("counts again if the second has a cost", async () => {
+    expect(await countAllowed(twice({ rules }, { rules, costOf: () => 1 }))).toBe(2);
   });
 
   it("is not logged if the limiters use different keys or different rules", async () => {
@@ -208,11 +210,8 @@ describe("a request that two limiters count under one rule", () => {
     expect(warned).toEqual([]);
   });
 
-  it("is also detected in nested handlers", async () => {
-    const warned = captureLog("warn");
+  it("also counts once in nested handlers", async () => {
     const inner = withRateLimit(() => new Response(), { rules });
-    const outer = withRateLimit(inner, { rules });
-    await freshApp(getFetch(outer)).fetch("/");
-    expect(warned).toMatchObject([{ event: "misplaced-limiter" }]);
+    expect(await countAllowed(freshApp(getFetch(withRateLimit(inner, { rules }))))).toBe(4);
   });
 });

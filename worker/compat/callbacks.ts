@@ -38,9 +38,14 @@ export class Callbacks<Env, Context> implements MiddlewareCallbacks<Env, Context
     this.#authOrder = options.customerOf && new AuthOrderCheck();
   }
 
-  /** The application's key callback itself. Limiters that share it count by the same keys. */
+  /** The application's key callback, if it has one. */
   get keyOf(): unknown {
     return this.#options.customerOf ?? this.#options.keyOf;
+  }
+
+  hasOwnCost(rule: Rule): boolean {
+    const { costOf, costAfter } = this.#options;
+    return costOf !== undefined || (costAfter !== undefined && "code" in (rule.costAfter ?? {}));
   }
 
   buildArgs(

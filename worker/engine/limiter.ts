@@ -79,6 +79,11 @@ export interface ClientConnection {
   readonly signal: AbortSignal;
 }
 
+/** Removes the rules under which an earlier middleware has counted the request. */
+export interface RuleFilter {
+  selectUncounted(set: RuleSet, requested: ParsedRequest): RuleSet;
+}
+
 /** The request header that tells the handler or origin under which rules the client has reached `warn_at`. */
 export const NEAR_LIMIT_HEADER = "x-near-limit";
 
@@ -252,18 +257,33 @@ export class Limiter implements RuleHost {
     ctx: WaitUntilContext,
     { cost = 1, keyOf, limits, calendars, rulesFor }: CountingOverrides = NO_OVERRIDES,
     connection?: ClientConnection,
+    filter?: RuleFilter,
   ): Decision | undefined | Promise<Decision | undefined> {
     const requested = this.#currentRequest.read(attributes, cost, keyOf, limits, calendars);
     if (requested.hiddenIpCause !== undefined) this.#hiddenIpWarnings.warnOnce(requested.hiddenIpCause);
     const set = this.#match(attributes, requested.client);
     const effectiveRules = rulesFor?.(set, requested) ?? set;
     if (effectiveRules instanceof RuleSet)
-      return this.decideWithRules(effectiveRules, requested, now, ctx, connection);
+      return this.#decideUncounted(effectiveRules, requested, now, ctx, connection, filter);
     // `requested` is reused for other requests in the meantime.
     const copy = requested.copy();
     return effectiveRules.then((rules) =>
-      this.decideWithRules(rules, copy, epochMs(Date.now()), ctx, connection),
+      this.#decideUncounted(rules, copy, epochMs(Date.now()), ctx, connection, filter),
     );
+  }
+
+  #decideUncounted(
+    matched: RuleSet,
+    requested: ParsedRequest,
+    now: EpochMs,
+    ctx: WaitUntilContext,
+    connection: ClientConnection | undefined,
+    filter: RuleFilter | undefined,
+  ): Decision | undefined | Promise<Decision> {
+    const set = filter?.selectUncounted(matched, requested) ?? matched;
+    // The metrics must not report a request that is already counted as unmatched.
+    if (set !== matched && set.isEmpty) return undefined;
+    return this.decideWithRules(set, requested, now, ctx, connection);
   }
 
   /** Decides a request under the rules that match it. Returns `undefined` if there are none. */

@@ -24,6 +24,8 @@ import { describeFault } from "../../shared/fault.ts";
 import type { Decision } from "../../shared/isolate/decision.ts";
 import type { HostAndPath } from "../../shared/request/url.ts";
 import { getCapacity } from "../../shared/rules/capacity.ts";
+import type { ParsedRequest } from "../../shared/rules/request-key.ts";
+import type { RuleSet } from "../../shared/rules/rule-set.ts";
 import { getBadConfigStatus } from "../../shared/status.ts";
 import { type EpochMs, epochMs } from "../../shared/time.ts";
 import type { ResolvedConfig } from "../engine/config.ts";
@@ -31,6 +33,8 @@ import { type CountingOverrides, NEAR_LIMIT_HEADER } from "../engine/limiter.ts"
 import { writeLog } from "../engine/log.ts";
 import type { WaitUntilContext } from "../engine/owners/wait-until.ts";
 import { getBodyLength } from "./body-length.ts";
+import { selectUncounted } from "./counted-rules.ts";
+import type { CountedRule, LimiterResult, MiddlewarePass } from "./middleware/limiter-result.ts";
 import type { Renewal } from "./renewal.ts";
 import { WorkerRequestAttributes } from "./request-attributes.ts";
 import {
@@ -42,7 +46,6 @@ import {
 import {
   type AppCallbacks,
   dropIfAbandoned,
-  type SettlingRequest,
   settleFailure,
   settleResponse,
   trackReservations,
@@ -75,8 +78,12 @@ function hideUnsentLength(request: Request): ConstructorParameters<typeof Worker
   return { method, url: request.url, headers, cf: request.cf };
 }
 
+/** `instanceof` would fail if the limiter and the router's adapter come from two copies of the package. */
+export const isRequestContext = (result: RequestContext | Response): result is RequestContext =>
+  "finishResponse" in result;
+
 /** The state of one request while it passes through the limiter, including its decision. */
-export class RequestContext implements SettlingRequest {
+export class RequestContext implements MiddlewarePass {
   readonly request: Request;
   readonly env: Env;
   readonly config: ResolvedConfig;
@@ -93,8 +100,21 @@ export class RequestContext implements SettlingRequest {
    * a local decision takes 0 ms.
    */
   decidedInMs: number | undefined;
-  /** True if another middleware of the same limiter has already removed the tag headers that the client sent. */
-  hasTrustedTags = false;
+  /** The middleware that the request is passing. */
+  middleware: object | undefined;
+  /** See `Middleware.enter`. */
+  dispatch: object | undefined;
+  /** The result of the middlewares that the request has passed before this one. */
+  previous: LimiterResult | undefined;
+  /** The result that the handler was given. */
+  result: LimiterResult | undefined;
+  /** The rules under which this middleware counts the request. */
+  readonly counted: CountedRule[] = [];
+  declare countedEarlier: MiddlewarePass["countedEarlier"];
+  /** True once the handler has responded or failed. */
+  hasEnded = false;
+  /** Set under a rule that may report no quota. Returns this isolate's estimates for the request's rules. */
+  declare estimateQuotas: MiddlewarePass["estimateQuotas"];
   #enteredAt: EpochMs | undefined;
   /**
    * Call this when the handler has stopped working on the request. It is `undefined` if no rule waits for
@@ -156,10 +176,14 @@ export class RequestContext implements SettlingRequest {
       this.#enteredAt = now;
       config.limiter.keepHubConnected(request, now, background);
       const attributes = new WorkerRequestAttributes(hideUnsentLength(request), target, config.proxies);
-      return config.limiter.decide(attributes, now, background, overrides, request);
+      return config.limiter.decide(attributes, now, background, overrides, request, this);
     } catch (error) {
       return this.reportFault(error);
     }
+  }
+
+  selectUncounted(set: RuleSet, requested: ParsedRequest): RuleSet {
+    return selectUncounted(this, set, requested);
   }
 
   // This is a separate method because a closure in `enter` would allocate its scope for every request.
@@ -216,7 +240,7 @@ export class RequestContext implements SettlingRequest {
     const tagHeaders = this.config.limiter?.tagHeaders ?? [];
     if (tagHeaders.length === 0) return undefined;
     const headers = new Headers(this.request.headers);
-    if (!this.hasTrustedTags) for (const header of tagHeaders) headers.delete(header);
+    for (const header of tagHeaders) if (!this.previous?.controlsHeader(header)) headers.delete(header);
     for (const { name, action } of this.decision?.tags ?? [])
       if (action.kind === "tag") headers.append(action.header, name);
     for (const { rule, limit, remaining } of this.decision?.quotas ?? []) {
@@ -234,6 +258,7 @@ export class RequestContext implements SettlingRequest {
    * client.
    */
   finishResponse(response: Response): Response | Promise<Response> {
+    this.hasEnded = true;
     if (response instanceof Response) {
       const settled = settleResponse(this, response);
       return settled instanceof Promise
@@ -247,6 +272,7 @@ export class RequestContext implements SettlingRequest {
 
   /** Call this if the handler produced no response. */
   onHandlerError(): void {
+    this.hasEnded = true;
     settleFailure(this);
   }
 }

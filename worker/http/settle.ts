@@ -11,6 +11,7 @@
  */
 
 import { withTimeout } from "../../platform/timer.ts";
+import { quote } from "../../shared/quote.ts";
 import {
   getCostAtEnd,
   getCostAtHeaders,
@@ -26,6 +27,7 @@ import type { Rule } from "../../shared/rules/rule.ts";
 import { type DurationMs, durationMs } from "../../shared/time.ts";
 import { FailureDetector } from "../adapters/llm/failure-detector.ts";
 import { getBodyLength } from "./body-length.ts";
+import { warnMisplacedOnce } from "./middleware/misplaced.ts";
 import { CLIENT_KNOWN_FOR, observeBody } from "./observe-body.ts";
 import { type Renewal, startRenewal } from "./renewal.ts";
 import type { RequestState } from "./request-state.ts";
@@ -55,8 +57,8 @@ export type CostFunction = (response: Response, rules: readonly Rule[]) => Callb
 
 /** The application's callbacks that are still needed after a request is decided. */
 export interface AppCallbacks {
-  /** Two limiters with the same function count by the same keys. */
-  readonly keyOf: unknown;
+  /** True if a callback sets the cost under this rule. The middleware then charges in addition to earlier ones. */
+  hasOwnCost(rule: Rule): boolean;
   /**
    * Returns the function that computes the request's cost from its response, or `undefined` if there is none.
    */
@@ -68,6 +70,8 @@ export interface SettlingRequest extends RequestState {
   readonly callbacks: AppCallbacks | undefined;
   onHandlerEnd: (() => void) | undefined;
   renewal?: Renewal | undefined;
+  /** The rules that this middleware leaves to an earlier one, each with the state of that middleware. */
+  countedEarlier?: readonly (readonly [SettlingRequest, Rule])[] | undefined;
   reportFault(error: unknown): void;
 }
 
@@ -141,8 +145,19 @@ function markHandlerEnded(requestContext: SettlingRequest): boolean {
   return onHandlerEnd !== undefined;
 }
 
+/**
+ * Charges an earlier middleware's reservation if its rule counts the response that this one sees. Code between the two
+ * may replace that response, for example a failed login's 401 with a redirect.
+ */
+function chargeEarlier({ countedEarlier = [] }: SettlingRequest, response: ResponseAttributes): void {
+  for (const [earlier, shared] of countedEarlier)
+    if (shared.count !== undefined && shared.costAfter === undefined && isCounted(shared.count, response))
+      charge(earlier, (rule, reserved) => (rule === shared ? reserved : undefined));
+}
+
 /** Settles an allowed request whose handler produced no response. */
 export function settleFailure(requestContext: SettlingRequest): void {
+  chargeEarlier(requestContext, FAILED_RESPONSE);
   if (!markHandlerEnded(requestContext)) return;
   chargeWithoutResponse(requestContext, (rule, reserved, onMissingCost) =>
     getCostAtHeaders(rule, FAILED_RESPONSE, reserved, onMissingCost),
@@ -174,6 +189,8 @@ export function settleResponse(
   requestContext: SettlingRequest,
   response: Response,
 ): Response | Promise<Response> {
+  if (requestContext.countedEarlier !== undefined)
+    chargeEarlier(requestContext, { status: response.status, header: (name) => response.headers.get(name) });
   if (!markHandlerEnded(requestContext)) return response;
   const { request } = requestContext;
   const hasBody = response.body !== null && request.method !== "HEAD";
@@ -201,6 +218,7 @@ export function settleResponse(
     ),
   );
   // A WebSocket cannot be observed, so it keeps its reservation for the maximum time.
+  if (isWebSocket(response)) warnSocketSlots(requestContext);
   const isSettled =
     isWebSocket(response) || (requestContext.decision?.reservedCharges === undefined && !isAsync);
   if (!isSettled) return settleAtEnd(requestContext, response, attributes.isEmpty === true, callbackCost);
@@ -292,6 +310,16 @@ function warnUnobserved(
     if (rule === undefined || (reservations === "slot" && rule.atOnce !== true)) continue;
     config.limiter?.unreadCosts.warnOnce(rule.name, reservations === "slot" ? "slot" : "cut-short", problem);
   }
+}
+
+/** Only the code that accepts a socket learns that it has closed. */
+function warnSocketSlots({ config, decision }: SettlingRequest): void {
+  for (const { part } of decision?.reservedCharges ?? [])
+    if (part.limits.rule.atOnce === true)
+      warnMisplacedOnce(
+        config,
+        `rule ${quote(part.limits.rule.name)} keeps a WebSocket's slot until hold_max, because a middleware cannot see the socket close. Call limiter.reserve, and settle in the close listener: docs/reference/rules.md#limit-open-websockets`,
+      );
 }
 
 const isWebSocket = ({ webSocket }: Response): boolean => (webSocket ?? null) !== null;

@@ -24,6 +24,17 @@ export class LimiterError extends Error {
     this.name = "LimiterError";
     this.code = code;
   }
+
+  /** `instanceof` also recognizes the errors of another copy of the package. */
+  static override [Symbol.hasInstance](value: unknown): boolean {
+    // biome-ignore lint/complexity/noThisInStatic: a subclass must match only its own instances
+    const { prototype } = this;
+    return (
+      value instanceof Error &&
+      (Object.prototype.isPrototypeOf.call(prototype, value) ||
+        (prototype === LimiterError.prototype && value.name === "LimiterError"))
+    );
+  }
 }
 
 export const createArgumentError = (name: string, expected: string, value: unknown): LimiterError =>

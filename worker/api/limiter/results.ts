@@ -2,7 +2,7 @@
 import { type Env, isEnabled } from "../../../platform/env.ts";
 import type { Quota } from "../../../shared/isolate/decision.ts";
 import { isEnforced, type Rule } from "../../../shared/rules/rule.ts";
-import type { RequestContext } from "../../http/request-context.ts";
+import type { MiddlewarePass } from "../../http/middleware/limiter-result.ts";
 import { buildOutcome, createFallbackVerdict } from "../outcome.ts";
 import type { LimitResult } from "./result-types.ts";
 
@@ -18,13 +18,8 @@ export function fromFailure(rules: readonly [Rule, ...Rule[]], env: Env): LimitR
   return buildOutcome(rule, createFallbackVerdict(rule, closed === undefined)).result;
 }
 
-type QuotaEstimator = (includesUnenforced: boolean) => readonly Quota[];
-
-/** For a request under a rule that may report no quota: returns this isolate's estimates for its rules. */
-export const quotaEstimators: WeakMap<RequestContext, QuotaEstimator> = new WeakMap();
-
-export function listQuotas(requestContext: RequestContext, includesUnenforced = false): readonly Quota[] {
+export function listQuotas(requestContext: MiddlewarePass, includesUnenforced = false): readonly Quota[] {
   const known = requestContext.decision?.quotas ?? [];
-  const estimates = quotaEstimators.get(requestContext)?.(includesUnenforced) ?? [];
+  const estimates = requestContext.estimateQuotas?.(includesUnenforced) ?? [];
   return [...known, ...estimates.filter(({ rule }) => !known.some((quota) => quota.rule === rule))];
 }

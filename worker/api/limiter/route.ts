@@ -33,7 +33,7 @@ import { checkOptions } from "./arguments.ts";
 import { type Engine, loadAmbient } from "./engine.ts";
 import { LimiterError } from "./error.ts";
 import type { CallbackInfo, MiddlewareOptions, RuleCallbacks } from "./middleware-types.ts";
-import { estimateLocalQuota, fromDecision, listQuotas, quotaEstimators } from "./results.ts";
+import { estimateLocalQuota, fromDecision, listQuotas } from "./results.ts";
 import { findRouteWarnings } from "./route-warnings.ts";
 
 const CALLBACK_NAMES = ["key", "plan", "limit", "anchor", "cost", "costAfter", "skip"] as const;
@@ -157,7 +157,9 @@ class RouteCallbacks<Env, Context> implements MiddlewareCallbacks<Env, Context> 
   getAppCallbacks(maybeArgs: CallbackArgs<Env, Context> | undefined): AppCallbacks {
     const args = maybeArgs as CallbackArgs<Env, Context>;
     return {
-      keyOf: this.#options.key ?? this.#options.rules,
+      hasOwnCost: (rule) =>
+        this.#find(rule, "cost") !== undefined ||
+        (this.#find(rule, "costAfter") !== undefined && "code" in (rule.costAfter ?? {})),
       costAfter: () => (response, rules) =>
         this.#runner.invokeCostAfter(rules, true, (rule, body) =>
           this.#find(rule, "costAfter")?.(response, args.context, buildInfo(args, rule, body)),
@@ -187,8 +189,9 @@ class RouteCallbacks<Env, Context> implements MiddlewareCallbacks<Env, Context> 
         const isUnenforced = enforced.length === 0 && indexes.length > 0;
         if (!isUnenforced && !enforced.some(({ window }) => isLongWindow(window))) return;
         const requested = current.copy();
-        quotaEstimators.set(requestContext, (includesUnenforced) =>
-          indexes
+        requestContext.estimateQuotas = (includesUnenforced) =>
+          requestContext.counted
+            .map(({ index }) => index)
             .filter((index) => {
               const rule = limiter.rules[index] as Rule;
               return includesUnenforced ? !rule.isCandidate : enforced.includes(rule);
@@ -201,8 +204,7 @@ class RouteCallbacks<Env, Context> implements MiddlewareCallbacks<Env, Context> 
                 requested.getLimit(index),
                 requested.getCalendar(index),
               ),
-            ),
-        );
+            );
       },
     });
   }

@@ -2,21 +2,21 @@
 import type { Context, MiddlewareHandler } from "hono";
 import { CDN_CACHE_HEADERS, isSharedCacheable } from "../../../shared/shared-cache.ts";
 import { epochMs } from "../../../shared/time.ts";
-import { copyRequest, RequestContext } from "../request-context.ts";
+import { copyRequest, isRequestContext } from "../request-context.ts";
 import { EXPOSE_HEADERS } from "../response.ts";
-import { attachLimiterResult, copyLimiterResult } from "./limiter-result.ts";
+import { attachLimiterResult, copyLimiterResult, getRateLimitUpdate } from "./limiter-result.ts";
 import type { Middleware } from "./middleware.ts";
 
 export function createHonoMiddleware<Env>(middleware: Middleware<Env, Context>): MiddlewareHandler {
   return async (c, next) => {
     copyLimiterResult(c, c.req.raw);
-    const pending = middleware.enter(c.req.raw, c.env, getExecutionContext(c), c);
+    const pending = middleware.enter(c.req.raw, c.env, getExecutionContext(c), c, c);
     const result = pending instanceof Promise ? await pending : pending;
     if (result === undefined) {
       await next();
       return undefined;
     }
-    if (!(result instanceof RequestContext)) {
+    if (!isRequestContext(result)) {
       // Hono lets headers from an earlier middleware override those of the response, so merge this list
       // first.
       const exposed = result.headers.get(EXPOSE_HEADERS);
@@ -28,9 +28,8 @@ export function createHonoMiddleware<Env>(middleware: Middleware<Env, Context>):
     }
     const headers = result.taggedHeaders;
     if (headers !== undefined) c.req.raw = copyRequest(c.req.raw, headers);
-    const { rateLimit, previous } = attachLimiterResult(result, c.req.raw, c) ?? {};
-    // Do not overwrite a value that the application has stored there.
-    if (rateLimit !== undefined && c.get("rateLimit") === previous?.rateLimit) c.set("rateLimit", rateLimit);
+    const rateLimit = getRateLimitUpdate(attachLimiterResult(result, c.req.raw, c), c.get("rateLimit"));
+    if (rateLimit !== undefined) c.set("rateLimit", rateLimit);
     try {
       await next();
     } catch (error) {

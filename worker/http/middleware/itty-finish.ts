@@ -4,7 +4,7 @@ import type { IRequest, ResponseHandler } from "itty-router";
 import { FinishStageCheck } from "./finish-check.ts";
 
 /** A request lists the route middlewares that wait for its response under this symbol. */
-export const UNFINISHED: unique symbol = Symbol("onecount");
+export const UNFINISHED: unique symbol = Symbol.for("onecount.unfinished");
 export type WithUnfinished = { [UNFINISHED]?: ResponseHandler[] };
 
 export const finishStageCheck: FinishStageCheck = new FinishStageCheck();

@@ -2,24 +2,29 @@
 
 import type { IRequest, RequestHandler, ResponseHandler } from "itty-router";
 import { epochMs } from "../../../shared/time.ts";
-import { RequestContext } from "../request-context.ts";
+import { isRequestContext, type RequestContext } from "../request-context.ts";
 import { releaseSlots } from "../settle.ts";
 import { finishRateLimit, finishStageCheck, UNFINISHED, type WithUnfinished } from "./itty-finish.ts";
 import type { IttyMiddleware } from "./itty-types.ts";
-import { attachLimiterResult } from "./limiter-result.ts";
+import { attachLimiterResult, getRateLimitUpdate } from "./limiter-result.ts";
 import type { Middleware } from "./middleware.ts";
 import { warnMisplacedOnce } from "./misplaced.ts";
 
 export function createRouteHandler(middleware: Middleware<unknown, IRequest>): IttyMiddleware {
   const { before, finalize } = createStages(middleware, (request, { decision, config }) => {
     const target = request as WithUnfinished;
-    target[UNFINISHED] = [finalize, ...(target[UNFINISHED] ?? [])];
+    target[UNFINISHED] = [finish, ...(target[UNFINISHED] ?? [])];
     if (decision?.reservedCharges !== undefined && finishStageCheck.onRequest(epochMs(Date.now())))
       warnMisplacedOnce(
         config,
         "a rule depends on the response, which the route cannot see: add finishRateLimit to the router's finally stage",
       );
   });
+  const finish: ResponseHandler = (response, request) => {
+    // The stage may come from another copy of the package, which has its own check.
+    finishStageCheck.onStageSeen();
+    return finalize(response, request);
+  };
   return Object.defineProperties(before, {
     before: { enumerable: true, get: () => [before] },
     finally: { enumerable: true, get: getFinallyStage },
@@ -36,25 +41,27 @@ export function createStages<Env>(
   onAllowed?: (request: IRequest, requestContext: RequestContext) => void,
 ): { readonly before: RequestHandler; readonly finalize: ResponseHandler } {
   /**
-   * The request stores its `RequestContext` under this symbol until it has a response. Stages receive either
-   * the request or one of several proxies of it. A property is visible through all of them, whereas a WeakMap
-   * would treat them as different keys.
+   * The request stores a `RequestContext` for each pass under this symbol until it has a response. Stages
+   * receive either the request or one of several proxies of it. A property is visible through all of them,
+   * whereas a WeakMap would treat them as different keys.
    */
   const REQUEST_CONTEXT = Symbol("onecount");
-  type WithRequestContext = { [REQUEST_CONTEXT]?: RequestContext };
+  type WithRequestContext = { [REQUEST_CONTEXT]?: RequestContext[] };
   const before = async (
     request: IRequest,
     env: Env,
     ctx: ExecutionContext,
   ): Promise<Response | undefined> => {
-    const pending = middleware.enter(request as unknown as Request, env, ctx, request);
+    const pending = middleware.enter(request as unknown as Request, env, ctx, request, request.query);
     const result = pending instanceof Promise ? await pending : pending;
-    if (!(result instanceof RequestContext)) return result;
-    (request as WithRequestContext)[REQUEST_CONTEXT] = result;
+    if (result === undefined || !isRequestContext(result)) return result;
+    const passes = (request as WithRequestContext)[REQUEST_CONTEXT] ?? [];
+    // A router may run `before` twice and `finalize` once, which must then get the pass that has counted.
+    if (passes.length === 0 || result.decision !== undefined) passes.push(result);
+    (request as WithRequestContext)[REQUEST_CONTEXT] = passes;
     onAllowed?.(request, result);
-    const { rateLimit, previous } = attachLimiterResult(result, request, request) ?? {};
-    // Do not overwrite a value that the application has stored there.
-    if (rateLimit !== undefined && request.rateLimit === previous?.rateLimit) request.rateLimit = rateLimit;
+    const rateLimit = getRateLimitUpdate(attachLimiterResult(result, request, request), request.rateLimit);
+    if (rateLimit !== undefined) request.rateLimit = rateLimit;
     const headers = result.taggedHeaders;
     // The router continues with the same request object, whose own headers are immutable.
     if (headers !== undefined)
@@ -62,11 +69,12 @@ export function createStages<Env>(
     return undefined;
   };
   const finalize = (response: unknown, request: IRequest): Response | Promise<Response> | undefined => {
-    const requestContext = (request as WithRequestContext)[REQUEST_CONTEXT];
+    const requestContext = (request as WithRequestContext)[REQUEST_CONTEXT]?.pop();
     if (requestContext === undefined) return undefined;
     middleware.onResponse(requestContext);
     if (response instanceof Response) return requestContext.finishResponse(response);
     // Later code turns this value into a response, which the limiter never sees.
+    requestContext.hasEnded = true;
     releaseSlots(requestContext);
     return undefined;
   };

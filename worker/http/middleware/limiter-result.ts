@@ -2,26 +2,55 @@
  * The results of the limiters that a request has passed. The application reads the client's remaining quota
  * from them.
  */
+
+import type { ClientCalendar } from "../../../shared/calendar.ts";
 import { findLowestQuota } from "../../../shared/headers.ts";
-import type { Decision, Quota } from "../../../shared/isolate/decision.ts";
-import type { RequestContext } from "../request-context.ts";
+import type { Quota } from "../../../shared/isolate/decision.ts";
+import type { RequestLimit } from "../../../shared/protocol/limit.ts";
+import type { Rule } from "../../../shared/rules/rule.ts";
+import type { Limiter } from "../../engine/limiter.ts";
+import type { SettlingRequest } from "../settle.ts";
 import type { RateLimitInfo } from "./rate-limit-info.ts";
 
 /**
  * A request stores its latest result under this symbol. A property is visible through proxies of the request,
- * whereas a WeakMap would treat them as different keys.
+ * whereas a WeakMap would treat them as different keys. The symbol is registered, so that all copies of the package
+ * share it.
  */
-const LIMITER_RESULT: unique symbol = Symbol("onecount");
+const LIMITER_RESULT: unique symbol = Symbol.for("onecount.result");
 type WithLimiterResult = { [LIMITER_RESULT]?: LimiterResult };
+
+/** How a middleware counts a request under one rule. */
+export interface CountedRule {
+  readonly limiter: Limiter;
+  readonly index: number;
+  readonly rule: Rule;
+  readonly isEnforced: boolean;
+  readonly key: string;
+  readonly cost: number;
+  readonly limit: RequestLimit;
+  readonly calendar: ClientCalendar | undefined;
+}
+
+/** A request's pass through one middleware. `RequestContext` implements it, and describes the fields. */
+export interface MiddlewarePass extends SettlingRequest {
+  readonly middleware: object | undefined;
+  readonly dispatch: object | undefined;
+  readonly previous: LimiterResult | undefined;
+  result: LimiterResult | undefined;
+  readonly counted: CountedRule[];
+  readonly hasEnded: boolean;
+  readonly estimateQuotas: ((includesUnenforced: boolean) => readonly Quota[]) | undefined;
+}
 
 /** The result of a limiter that allowed a request. */
 export class LimiterResult {
-  readonly requestContext: RequestContext;
+  readonly requestContext: MiddlewarePass;
   /** The result of the previous limiter. */
   readonly previous: LimiterResult | undefined;
   #rateLimit: RateLimitInfo | undefined;
 
-  constructor(requestContext: RequestContext, previous: LimiterResult | undefined) {
+  constructor(requestContext: MiddlewarePass, previous: LimiterResult | undefined) {
     this.requestContext = requestContext;
     this.previous = previous;
   }
@@ -39,9 +68,12 @@ export class LimiterResult {
     return this.#rateLimit;
   }
 
-  /** True if the request has passed a middleware of the limiter with this configuration. */
-  hasPassed(config: object): boolean {
-    return this.requestContext.config === config || this.previous?.hasPassed(config) === true;
+  /** True if one of these middlewares has removed this tag header from what the client sent. */
+  controlsHeader(name: string): boolean {
+    return (
+      this.requestContext.config.limiter?.tagHeaders.includes(name) ||
+      this.previous?.controlsHeader(name) === true
+    );
   }
 
   /** The quota with the least remaining. */
@@ -52,17 +84,6 @@ export class LimiterResult {
       ? own
       : previous;
   }
-
-  /**
-   * Returns the name of a rule that this limiter has already counted and that the new decision counts again
-   * by the same key, or `undefined` if there is none.
-   */
-  findDuplicateRule({ quotas }: Decision, keyOf: unknown): string | undefined {
-    if (keyOf !== this.requestContext.callbacks?.keyOf) return undefined;
-    const previous = this.requestContext.decision?.quotas ?? [];
-    return quotas.find(({ rule }) => previous.some((quota) => quota.rule.version === rule.version))?.rule
-      .name;
-  }
 }
 
 /** Returns the result of the last limiter that a request has passed. */
@@ -70,22 +91,32 @@ export const getLimiterResult = (request: object): LimiterResult | undefined =>
   (request as WithLimiterResult)[LIMITER_RESULT];
 
 /**
- * Stores a limiter's result where the application can find it.
+ * Stores a limiter's result where the application can find it. A middleware that has counted nothing passes on the
+ * previous result.
  * @param request the request that the handler receives, which may be a copy
  * @param context the framework's own object for the request, which gets the result too
  */
 export function attachLimiterResult(
-  requestContext: RequestContext,
+  requestContext: MiddlewarePass,
   request: object,
   context?: object,
 ): LimiterResult | undefined {
-  if (requestContext.decision === undefined) return undefined;
-  const result = new LimiterResult(requestContext, getLimiterResult(requestContext.request));
+  const { decision, previous } = requestContext;
+  const result = decision === undefined ? previous : new LimiterResult(requestContext, previous);
+  if (result === undefined) return undefined;
+  requestContext.result = result;
   // `Reflect.set` takes ten times as long.
   (request as WithLimiterResult)[LIMITER_RESULT] = result;
   if (context !== undefined) (context as WithLimiterResult)[LIMITER_RESULT] = result;
   return result;
 }
+
+/** Returns the new value of a framework's `rateLimit` variable, unless the application stores its own value there. */
+export const getRateLimitUpdate = (
+  result: LimiterResult | undefined,
+  current: unknown,
+): RateLimitInfo | undefined =>
+  current === undefined || current === result?.previous?.rateLimit ? result?.rateLimit : undefined;
 
 /**
  * Copies the result from a framework context to the request, because the application may have replaced the

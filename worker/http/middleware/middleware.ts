@@ -10,7 +10,6 @@
 import { type Env, omitVariables } from "../../../platform/env.ts";
 import { describeFault } from "../../../shared/fault.ts";
 import type { Decision } from "../../../shared/isolate/decision.ts";
-import { quote } from "../../../shared/quote.ts";
 import { isSharedCacheable } from "../../../shared/shared-cache.ts";
 import { epochMs } from "../../../shared/time.ts";
 import type { ConfigLoader, ResolvedConfig } from "../../engine/config.ts";
@@ -24,9 +23,8 @@ import { RequestContext } from "../request-context.ts";
 import { buildDenialResponse, EXPOSE_HEADERS, SERVER_TIMING } from "../response.ts";
 import type { AppCallbacks } from "../settle.ts";
 import { andThen, type CallbackArgs } from "./callback-runner.ts";
-import { getLimiterResult } from "./limiter-result.ts";
-import { warnMisplacedOnce } from "./misplaced.ts";
 import type { LivePage } from "./options.ts";
+import { findPreviousResult } from "./previous-result.ts";
 
 /**
  * The argument of `livePage` and of a plug-in's `serve`. Its public type is `object`, because applications
@@ -118,18 +116,20 @@ export class Middleware<AppEnv, Context> {
    * Decides a request. Returns a `RequestContext` if the request is allowed, a response if it must not reach
    * the handler, or `undefined` if the limiter cannot run and the request passes unchanged. Returns a promise
    * only if it has to wait, because each promise adds latency. Never throws for an internal error.
+   * @param dispatch an object that a router creates each time that it is given a request
    */
   enter(
     request: Request,
     appEnv: AppEnv,
     ctx: ExecutionContext | undefined,
     context: Context,
+    dispatch?: object,
   ): MiddlewareResult | Promise<MiddlewareResult> {
     // The bindings are validated when the limiter is configured.
     const bindings = (this.#parts.bindings ?? appEnv ?? {}) as unknown as Env;
     // Without `waitUntil`, work that outlives its request would be cancelled, and other requests that wait
     // for it would hang.
-    if (ctx === undefined) return this.#enterWithoutContext(request, appEnv, context);
+    if (ctx === undefined) return this.#enterWithoutContext(request, appEnv, context, dispatch);
     let config: ResolvedConfig | Promise<ResolvedConfig>;
     try {
       config = this.#parts.getLoader(bindings).for(bindings, ctx);
@@ -138,11 +138,12 @@ export class Middleware<AppEnv, Context> {
     }
     if (config instanceof Promise)
       return config.then(
-        () => this.enter(request, appEnv, ctx, context),
+        () => this.enter(request, appEnv, ctx, context, dispatch),
         (error) => this.#failOpen(error),
       );
     const env = omitVariables(bindings, config.unusable);
-    const background = new Background(config.getBackgroundContext(ctx), getContextKind(ctx), request);
+    const kind = getContextKind(ctx);
+    const background = new Background(config.getBackgroundContext(ctx), kind, request);
     const dashboardResponse = this.#parts.serve?.(request, {
       env,
       config,
@@ -160,6 +161,9 @@ export class Middleware<AppEnv, Context> {
       background,
       this.#callbacks.getAppCallbacks(args),
     );
+    requestContext.middleware = this;
+    requestContext.dispatch = dispatch;
+    requestContext.previous = findPreviousResult(requestContext, kind === "request" ? ctx : undefined);
     const rejection =
       args === undefined
         ? requestContext.enter(parseTarget(request))
@@ -173,13 +177,14 @@ export class Middleware<AppEnv, Context> {
     request: Request,
     appEnv: AppEnv,
     context: Context,
+    dispatch: object | undefined,
   ): Promise<MiddlewareResult> | undefined {
     const { loadAmbient } = this.#parts;
     if (loadAmbient === undefined) return this.#failOpen(NO_CONTEXT);
     return loadAmbient().then((ambient) => {
       if (ambient === undefined) return this.#failOpen(NO_CONTEXT);
       const ctx = new AmbientContext(ambient) as ExecutionContext;
-      return this.enter(request, appEnv ?? (ambient.env as AppEnv), ctx, context);
+      return this.enter(request, appEnv ?? (ambient.env as AppEnv), ctx, context, dispatch);
     });
   }
 
@@ -206,15 +211,7 @@ export class Middleware<AppEnv, Context> {
     ctx: ExecutionContext,
     context: Context,
   ): MiddlewareResult | Promise<MiddlewareResult> {
-    const { decision, request, config } = requestContext;
-    const previous = getLimiterResult(request);
-    requestContext.hasTrustedTags = previous?.hasPassed(config) === true;
-    const duplicateRule = decision && previous?.findDuplicateRule(decision, requestContext.callbacks?.keyOf);
-    if (duplicateRule !== undefined)
-      warnMisplacedOnce(
-        config,
-        `rule ${quote(duplicateRule)} counts a request twice: the request passes through two limiters with this rule`,
-      );
+    const { decision } = requestContext;
     if (rejection === undefined) return requestContext;
     return decision === undefined
       ? rejection

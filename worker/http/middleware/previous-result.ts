@@ -1,0 +1,62 @@
+/**
+ * Finds the middlewares that a request has already passed. The evidence is stored under symbols on the request and on
+ * its execution context, so nothing that a client sends can forge it.
+ */
+import { parseTarget } from "../request-attributes.ts";
+import type { RequestContext } from "../request-context.ts";
+import { getLimiterResult, type LimiterResult } from "./limiter-result.ts";
+
+const ORIGINAL: unique symbol = Symbol.for("onecount.original");
+
+/** The first request of an execution context, with its latest middleware. It is `null` once a copy has continued it. */
+type WithOriginal = { [ORIGINAL]?: { readonly request: Request; latest: RequestContext } | null };
+
+/**
+ * Returns the result of the last middleware that has allowed this request and still waits for its response.
+ * @param ctx the execution context, if it belongs to a single request
+ */
+export function findPreviousResult(
+  current: RequestContext,
+  ctx: object | undefined,
+): LimiterResult | undefined {
+  const { request, middleware, dispatch } = current;
+  let previous = getLimiterResult(request);
+  for (let result = previous; result !== undefined; result = result.previous) {
+    const earlier = result.requestContext;
+    // Code can send one `Request` object many times, as tests do. Each time is another request.
+    const isSentAgain =
+      earlier.middleware === middleware && (dispatch === undefined || earlier.dispatch !== dispatch);
+    if (earlier.hasEnded || (isSentAgain && !isFromRuntime(earlier.request))) previous = result.previous;
+  }
+  if (!Object.isExtensible(ctx)) return previous;
+  const holder = ctx as WithOriginal;
+  const original = holder[ORIGINAL];
+  if (original === undefined) holder[ORIGINAL] = { request, latest: current };
+  else if (original !== null) {
+    const { latest } = original;
+    if (request === latest.request || (previous !== undefined && previous === latest.result))
+      original.latest = current;
+    else if (previous === undefined && !latest.hasEnded && isCopy(request, original.request)) {
+      // Further copies count. Otherwise a batch endpoint would run any number of calls for the price of one.
+      holder[ORIGINAL] = null;
+      return latest.result;
+    }
+  }
+  return previous;
+}
+
+/** Middlewares such as Hono's `methodOverride` continue an incoming request with a new `Request` for the same path. */
+const isCopy = (request: Request, original: Request): boolean =>
+  parseTarget(request)?.pathname === parseTarget(original)?.pathname &&
+  isFromRuntime(original) &&
+  !isFromRuntime(request);
+
+/** Only a request that the runtime has received has immutable headers. */
+function isFromRuntime({ headers }: Request): boolean {
+  try {
+    headers.delete("x-onecount-absent");
+    return false;
+  } catch {
+    return true;
+  }
+}
