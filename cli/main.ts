@@ -17,7 +17,7 @@ Commands:
 Commands for a running Worker:
   inspect         Show a client's counter, ban and override
   list            List bans, overrides, rules, or the clients that are counted globally
-  block           Ban a client
+  block           Ban a client or a network
   unban           Lift a client's ban, and keep its counter
   unblock         Lift a client's ban, and reset its counter
   reset           Reset a client's counter

@@ -230,14 +230,22 @@ export class RateLimiterClient {
     return this.#command("/v1/reset", { rule, key, anchor }, SYNC_EXTRA_MS);
   }
 
-  /** Bans a key for this many seconds or `"forever"`, regardless of its counter. */
+  /**
+   * Bans a key or a network for this many seconds or `"forever"`, regardless of its counter. A network wider than /16
+   * (IPv6: /32) needs `confirm`.
+   */
   async block(
     rule: string,
     key: string,
     seconds: number | "forever",
-    { who, by }: EntryOptions = {},
+    { who, by, confirm }: EntryOptions & { readonly confirm?: boolean | undefined } = {},
   ): Promise<Done> {
-    return this.#command("/v1/block", { rule, key, seconds, who, by });
+    // The ban of a network waits for the hubs of all regions.
+    return this.#command(
+      "/v1/block",
+      { rule, key, seconds, who, by, confirm },
+      /\/\d+$/.test(key) ? SYNC_EXTRA_MS : 0,
+    );
   }
 
   /** Lifts a key's ban, and keeps its counter. */

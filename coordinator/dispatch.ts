@@ -30,6 +30,7 @@ export const HUB_METHODS: MethodTable<RegionHubMethods> = {
   announce: (roles, frame) => roles.hub.announce(frame),
   listEntries: (roles, query) => roles.hub.listEntries(query),
   ruleChanges: (roles, changes) => roles.hub.ruleChanges(changes),
+  changeNetworks: (roles, changes) => roles.hub.changeNetworks(changes),
   addWindow: (roles, name, isForwarded) => roles.hub.addWindow(name, isForwarded),
   listWindows: (roles) => roles.hub.listWindows(),
   sighted: (roles, frame, isForwarded) => roles.hub.sighted(frame, isForwarded),

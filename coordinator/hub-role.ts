@@ -23,6 +23,7 @@ import { REGIONS } from "../shared/places/region.ts";
 import { decodeAnnouncements, retainAnnouncement } from "../shared/protocol/announcements.ts";
 import type { AttributedRuleChange } from "../shared/protocol/dashboard-stream.ts";
 import type { ListQuery, StoredEntry } from "../shared/protocol/list-entries.ts";
+import type { NetworkChange, NetworkChangeResult } from "../shared/protocol/network-bans.ts";
 import { LEASE_SCHEMA } from "../shared/protocol/schema.ts";
 import { type EpochMs, epochMs } from "../shared/time.ts";
 import { BLOCKS_STORED_MAX, BlockStore } from "./block-store.ts";
@@ -31,6 +32,7 @@ import { hasDataRows } from "./kv.ts";
 import { HubLeaseClient } from "./lease-client.ts";
 import { ListStore } from "./list-store.ts";
 import { buildEmptyReceipt, hasPluginData } from "./missing-plugins.ts";
+import { NetworkStore } from "./network-store.ts";
 import { getObjectName, requireName, storeName } from "./object-name.ts";
 import type { HubExtension, HubHost, HubObserver, ObjectHost, ObjectPluginName } from "./plugin.ts";
 import type { ObjectPluginSet } from "./plugin-set.ts";
@@ -56,6 +58,7 @@ export class HubRole implements HubCoreMethods {
   readonly #blocks: BlockStore;
   readonly #lists: ListStore;
   readonly #changes: ChangeStore;
+  readonly #networks: NetworkStore;
   readonly #changeSync = new ChangeSync();
   readonly #spread: SpreadDetector;
   readonly #owners: HubLeaseClient;
@@ -71,6 +74,7 @@ export class HubRole implements HubCoreMethods {
     this.#lists = new ListStore(ctx.storage, now);
     if (this.#lists.isEmpty) this.#listOldBans(now);
     this.#changes = new ChangeStore(ctx.storage);
+    this.#networks = new NetworkStore(ctx.storage);
     this.#spread = new SpreadDetector(region, ctx.storage.kv.get(FOUND_ROW));
     this.#owners = new HubLeaseClient(env);
     this.#host = {
@@ -148,7 +152,19 @@ export class HubRole implements HubCoreMethods {
   }
 
   listEntries(query: ListQuery): readonly StoredEntry[] {
-    return this.#lists.readPage(query, epochMs(Date.now()));
+    const now = epochMs(Date.now());
+    const page = this.#lists.readPage(query, now);
+    return query.withNetworks ? this.#networks.addToPage(page, query, now) : page;
+  }
+
+  changeNetworks(changes: readonly NetworkChange[]): readonly NetworkChangeResult[] {
+    const now = epochMs(Date.now());
+    const { id } = this.#networks;
+    const results = this.#networks.apply(changes, now);
+    const networks = this.#networks.getList(id, now);
+    if (networks !== undefined) this.#broadcast([{ ...this.#feed.emptyFrame, networks }]);
+    if (results.some(({ ban }) => ban)) this.#onStored(now);
+    return results;
   }
 
   addWindow(name: string, isForwarded = false): Promise<void> {
@@ -187,6 +203,7 @@ export class HubRole implements HubCoreMethods {
     const hasData = [
       this.#blocks.deleteExpired(now),
       this.#lists.deleteExpired(now),
+      this.#networks.deleteExpired(now),
       this.#changes.merge([], now).length > 0,
       ...this.#listExtensions().map((extension) => extension.deleteExpired?.(now)),
     ].includes(true);
@@ -266,7 +283,7 @@ export class HubRole implements HubCoreMethods {
    * Accepts two kinds of WebSocket:
    *
    * - `GET /live` is for a dashboard.
-   * - `GET /watch?feed=ID&number=N&schema=S&source=ID&listed=ID` is for an isolate. The isolate receives the
+   * - `GET /watch?feed=ID&number=N&schema=S&source=ID&listed=ID&networks=ID` is for an isolate. It receives the
    *   frames that it missed since frame N, and all later frames. An isolate that cannot read the current
    *   schema is refused.
    */
@@ -286,7 +303,11 @@ export class HubRole implements HubCoreMethods {
       this.#feed.catchUp(query.get("feed") ?? "", cursor, now),
       now,
     );
-    const missed = this.#lists.attachToFirstFrame(frames, query.get("listed"), now);
+    const knownId = query.get("networks");
+    const networks = knownId !== null && this.#networks.getList(knownId, now);
+    const missed = this.#lists
+      .attachToFirstFrame(frames, query.get("listed"), now)
+      .map((frame, index) => (index === 0 && networks ? { ...frame, networks } : frame));
     this.#syncChanges(now);
     const notice = this.#getWatchNotice();
     sendFrames([server], notice === undefined ? missed : [...missed, notice]);

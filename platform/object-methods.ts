@@ -17,6 +17,7 @@ import type {
   TimelineEvent,
 } from "../shared/protocol/dashboard-stream.ts";
 import type { ListQuery, StoredEntry } from "../shared/protocol/list-entries.ts";
+import type { NetworkChange, NetworkChangeResult } from "../shared/protocol/network-bans.ts";
 import type {
   FinalUsage,
   HeldUsage,
@@ -43,6 +44,8 @@ export interface HubCoreMethods {
   listEntries(query: ListQuery): readonly StoredEntry[];
   /** Stores rule changes and sends them to the region's isolates. Returns all stored changes. */
   ruleChanges(changes: readonly AttributedRuleChange[]): readonly AttributedRuleChange[];
+  /** Bans networks or lifts their bans, and sends the list to the region's isolates. */
+  changeNetworks(changes: readonly NetworkChange[]): readonly NetworkChangeResult[];
   /** Stores the name of a window that a call has specified, such as `auth.10s`, in all hubs. */
   addWindow(name: string, isForwarded?: boolean): Promise<void>;
   listWindows(): WindowNames;

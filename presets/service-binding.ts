@@ -106,9 +106,17 @@ export class RateLimiter extends WorkerEntrypoint<Env> {
     return this.#command("reset", { rule, key, anchor: options?.anchor });
   }
 
-  /** Bans a key for this many seconds, or `"forever"`. It replaces a current ban, even a longer one. */
-  block(rule: string, key: string, seconds: Seconds): Promise<readonly AccountResult[]> {
-    return this.#command("block", { rule, key }, { seconds });
+  /**
+   * Bans a key or a network for this many seconds, or `"forever"`. It replaces a current ban, even a longer one. A network
+   * wider than /16 (IPv6: /32) needs `confirm`.
+   */
+  block(
+    rule: string,
+    key: string,
+    seconds: Seconds,
+    options?: { readonly confirm?: boolean },
+  ): Promise<readonly AccountResult[]> {
+    return this.#command("block", { rule, key }, { seconds, confirm: options?.confirm });
   }
 
   /** Lifts a key's ban, and keeps its counter. The result's `found` is false if the key was not banned. */

@@ -1,6 +1,8 @@
 /** The commands for one client: `inspect`, `block`, `unban`, `unblock`, `reset` and `override`. */
 import * as v from "valibot";
+import { describeWideNetwork, parseNetwork } from "../../shared/rules/network.ts";
 import { BLOCK_SECONDS_MAX, OVERRIDE_SECONDS_MAX } from "../../worker/api/request-schemas.ts";
+import { ask, canAsk } from "../init/prompt.ts";
 import { formatNumber } from "../terminal/columns.ts";
 import { fail, parseOptions } from "../terminal/run.ts";
 import {
@@ -38,6 +40,7 @@ const accountSchema = v.object({
 const clientSchema = v.object({
   found: v.optional(v.boolean()),
   warning: v.optional(v.string()),
+  network: v.optional(v.boolean()),
   accounts: v.array(accountSchema),
 });
 const searchSchema = v.object({
@@ -95,13 +98,20 @@ function changeClient(
   fields: object,
   done: string,
   nothing = done,
+  client = readClient(command),
 ): Promise<void> {
   return callAndPrint(command.values, {
     path: `/v1/${route}`,
-    body: { ...readClient(command), ...fields, who: getOperatorName(command.values.who) },
+    body: { ...client, ...fields, who: getOperatorName(command.values.who) },
     schema: clientSchema,
-    format: ({ found, warning, accounts }) => [
-      found === false ? `${nothing} Check the rule and the key.` : done,
+    format: ({ found, warning, network, accounts }) => [
+      found === false
+        ? `${network ? "The network was not banned." : nothing} Check the rule and the key.`
+        : network
+          ? found
+            ? "The ban is lifted."
+            : "The network is banned."
+          : done,
       ...(warning === undefined ? [] : [`Warning: ${warning}.`]),
       "",
       ...formatAccounts(accounts),
@@ -129,7 +139,10 @@ ${formatCommonHelp(READ_TOKENS)}`;
       path: "/v1/inspect",
       body: readClient(command),
       schema: clientSchema,
-      format: ({ accounts }) => formatAccounts(accounts),
+      format: ({ warning, accounts }) => [
+        ...formatAccounts(accounts),
+        ...(warning === undefined ? [] : ["", `Warning: ${warning}.`]),
+      ],
     });
   if (values.hash) fail("--hash needs RULE and KEY, because a client has a different hash under each rule");
   return callAndPrint(values, {
@@ -148,19 +161,44 @@ ${formatCommonHelp(READ_TOKENS)}`;
   });
 }
 
-export function block(args: string[], usage: string): Promise<void> {
+export async function block(args: string[], usage: string): Promise<void> {
   const help = buildChangeHelp(
     `${usage} RULE KEY --for DURATION`,
-    "Bans a client under one rule, regardless of its counter. It replaces any current ban.",
+    "Bans a client under one rule, regardless of its counter. It replaces any current ban.\nKEY may also be a network, such as 198.51.100.0/24 or 2001:db8::/48. To lift a ban, use unban.",
     "  --for DURATION    how long the ban lasts, such as 15m or 7d; at most 30d, or forever",
+    "  --force           do not ask before banning a network that is wider than /16, or /32 for IPv6",
   );
-  const command = parseOptions({ ...CHANGE_OPTIONS, for: { type: "string" } }, help, 2, args);
+  const command = parseOptions(
+    { ...CHANGE_OPTIONS, for: { type: "string" }, force: { type: "boolean" } },
+    help,
+    2,
+    args,
+  );
   const seconds = parseSecondsOrForever(command.values.for, BLOCK_SECONDS_MAX);
-  return changeClient(command, "block", { seconds }, "The client is banned.");
+  const client = readClient(command);
+  const network = parseNetwork(client.key);
+  if (network?.isWide && !command.values.force) {
+    const problem = describeWideNetwork(network);
+    if (!canAsk()) fail(`${problem}. To ban it, repeat the command with --force`);
+    if (!/^y(?:es)?$/i.test((await ask(`${problem}. Ban it? [y/N] `))?.trim() ?? ""))
+      fail("nothing was banned");
+  }
+  const done = "The client is banned.";
+  return changeClient(
+    command,
+    "block",
+    { seconds, confirm: network?.isWide || undefined },
+    done,
+    done,
+    client,
+  );
 }
 
 export function unban(args: string[], usage: string): Promise<void> {
-  const help = buildChangeHelp(`${usage} RULE KEY`, "Lifts a client's ban, and keeps its counter.");
+  const help = buildChangeHelp(
+    `${usage} RULE KEY`,
+    "Lifts the ban of a client or a network. Counters are kept.",
+  );
   const command = parseOptions(CHANGE_OPTIONS, help, 2, args);
   return changeClient(command, "unban", {}, "The ban is lifted.", "The client was not banned.");
 }
@@ -171,7 +209,14 @@ export function unblock(args: string[], usage: string): Promise<void> {
     "Lifts any ban on a client, and resets its counter. To keep the counter, use unban.",
   );
   const command = parseOptions(CHANGE_OPTIONS, help, 2, args);
-  return changeClient(command, "unblock", {}, "The client is unblocked.", "The client was not blocked.");
+  const hint = "To lift a ban and keep the counter, use unban.";
+  return changeClient(
+    command,
+    "unblock",
+    {},
+    `The client is unblocked, and its counter is reset. ${hint}`,
+    `The client was not blocked, but its counter is reset. ${hint}`,
+  );
 }
 
 export function reset(args: string[], usage: string): Promise<void> {

@@ -15,7 +15,7 @@ import {
   commandUnlogged,
   listTargets,
 } from "../../worker/api/client-commands.ts";
-import { parseBlockSeconds, parseKey, parseOverride } from "../../worker/api/limit-request.ts";
+import { parseBlock, parseKey, parseOverride } from "../../worker/api/limit-request.ts";
 import { describeAdjustment } from "../../worker/api/outcome.ts";
 import type { AdjustmentType } from "../../worker/api/request-schemas.ts";
 import { toDecision } from "../../worker/api/requests-api.ts";
@@ -72,7 +72,7 @@ export class AccountsApi {
 }
 
 function parseCommand(kind: ClientCommand["kind"], params: unknown): ClientCommand {
-  if (kind === "block") return { kind, seconds: parseBlockSeconds(params) };
+  if (kind === "block") return { kind, ...parseBlock(params) };
   if (kind !== "override") return { kind };
   return params === null ? { kind, limit: null } : { kind, ...parseOverride(params) };
 }

@@ -16,6 +16,7 @@ import type {
   ListName,
 } from "../../shared/protocol/list-entries.ts";
 import type { Announcement } from "../../shared/protocol/messages.ts";
+import { isNetworkHash, type NetworkChange } from "../../shared/protocol/network-bans.ts";
 import { quote } from "../../shared/quote.ts";
 import { checkKeyAccess } from "../../shared/rules/allow-deny.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
@@ -30,6 +31,12 @@ import { BadRequest, Unavailable } from "../../worker/api/errors.ts";
 import { parseInput } from "../../worker/api/limit-request.ts";
 import type { ListSource } from "../../worker/api/lists.ts";
 import { type NamedKey, parseKeyHash } from "../../worker/api/named-key.ts";
+import {
+  changeNetworks,
+  listNetworkTargets,
+  TOO_MANY_NETWORKS,
+  toNetworkChange,
+} from "../../worker/api/network-commands.ts";
 import { BLOCK_SECONDS_MAX, OVERRIDE_SECONDS_MAX } from "../../worker/api/request-schemas.ts";
 import type { IndexedRule } from "../../worker/api/rule-names.ts";
 import { parseDate } from "../common/dates.ts";
@@ -77,6 +84,7 @@ const EXPECTED = {
   owed: "an integer of at least 0",
   cursor: "a string or null",
   label: "the label of an exported entry",
+  network: "the network of an exported entry",
   hash: "32 lowercase hex digits",
   hashId: "the hashId of an exported entry",
   until: END_FORMAT,
@@ -96,6 +104,11 @@ interface Job {
   readonly rule: Rule;
   readonly key: NamedKey;
   readonly action: CommandAction;
+}
+
+interface NetworkJob {
+  readonly position: Position;
+  readonly change: NetworkChange;
 }
 
 type BalanceJob = ExportedBalance & { readonly position: Position; readonly client: Call };
@@ -119,6 +132,7 @@ export async function importEntries(importer: Importer, input: unknown): Promise
   };
   const jobs: Job[] = [];
   const balances: BalanceJob[] = [];
+  const networks: NetworkJob[] = [];
   let expired = 0;
   for (const [list, items] of [
     ["blocks", blocks],
@@ -134,7 +148,9 @@ export async function importEntries(importer: Importer, input: unknown): Promise
         }
         const planned = planEntry(importer, { list, index }, item, who);
         if (planned.length === 0) expired += 1;
-        jobs.push(...planned);
+        for (const job of planned)
+          if ("change" in job) networks.push(job);
+          else jobs.push(job);
       } catch (error) {
         addFailure(position, error);
       }
@@ -153,6 +169,14 @@ export async function importEntries(importer: Importer, input: unknown): Promise
       `the entries need ${calls} calls, at least one for each counter of a client; send fewer entries, for at most ${OWNER_CALLS_MAX} calls`,
     );
   await announceToHubs(importer, await runJobs(importer, jobs, addFailure));
+  if (networks.length > 0) {
+    const results = await changeNetworks(
+      importer,
+      networks.map(({ change }) => change),
+    );
+    for (const [index, { position }] of networks.entries())
+      if (results[index]?.ban === undefined) addFailure(position, new BadRequest(TOO_MANY_NETWORKS));
+  }
   const [skipped, warnings]: [ImportNotice[], ImportNotice[]] = [[], []];
   const hashIds = importer.rules.selectCounters().map(({ index }) => importer.keys.getHashId(index));
   const isActive = ({ stamp }: Address): boolean => hashIds.includes(stamp?.hashId ?? "");
@@ -190,13 +214,13 @@ function planEntry(
   position: Position & { readonly list: ListName },
   item: unknown,
   who: string | undefined,
-): readonly Job[] {
+): readonly (Job | NetworkJob)[] {
   const { list } = position;
   const entry: Entry = parseInput(list === "blocks" ? blockEntrySchema : overrideEntrySchema, item, EXPECTED);
   const until = parseEnd(list, entry.until);
   // An owner refuses an entry that has ended by its own clock.
   if (until <= Date.now() + CLOCK_SKEW_MAX) return [];
-  return findTargets(importer, entry).map(([{ index, rule }, key]) => {
+  const createAction = ({ index, rule }: IndexedRule): CommandAction => {
     const created = importer.keys.createStamp(
       index,
       entry.by ?? importer.by,
@@ -208,8 +232,23 @@ function planEntry(
         ? { kind: "block", until, keepsLonger: true, stamp }
         : { kind: "override", ...toOverrideLimit(entry.limit), until, stamp };
     assertOverrideFits(rule, action);
-    return { position, rule, key, action };
-  });
+    return action;
+  };
+  // The ban of an exported network was confirmed when it was set.
+  const order = { kind: list === "blocks" ? "block" : "override", confirm: isNetworkHash(entry.hash ?? "") };
+  const networks = listNetworkTargets(
+    importer,
+    { rule: entry.rule, key: entry.key ?? entry.network ?? "" },
+    order,
+  );
+  return networks.length > 0
+    ? networks.map((target) => ({ position, change: toNetworkChange(target, createAction(target)) }))
+    : findTargets(importer, entry).map(([counter, key]) => ({
+        position,
+        rule: counter.rule,
+        key,
+        action: createAction(counter),
+      }));
 }
 
 function planBalance(importer: Importer, item: unknown): Omit<BalanceJob, "position"> {
@@ -289,6 +328,7 @@ function findTargets(
       return [key, ...alternatives].map((candidate) => {
         const found = keys.find(counter.index, candidate, false);
         if (found === undefined) throw createKeyError(keys, counter, key);
+        if (!hash) assertVisible(key);
         if (!hash && !isCredit && checkKeyAccess(counter.rule, candidate))
           throw new BadRequest(`key: ${ON_ALLOW_LIST}`);
         return [counter, found] as const;
@@ -302,6 +342,18 @@ function findTargets(
     );
   const shown = label ? keys.formatLabel(named.index, label) : undefined;
   return [[named, { ...parseKeyHash(hash), label: shown, change: keys.getRuleChange(named.index) }]];
+}
+
+/** Text that was copied from a web page or a spreadsheet often has these characters. */
+const INVISIBLE = /[\u00a0\u00ad\u2000-\u200b\u200e\u200f\u2028-\u202f\u205f-\u2069\ufeff]/;
+
+/** A key with an invisible character looks right in every list, but belongs to no client. */
+function assertVisible(key: string): void {
+  const code = INVISIBLE.exec(key)?.[0].charCodeAt(0).toString(16).toUpperCase().padStart(4, "0");
+  if (code !== undefined)
+    throw new BadRequest(
+      `key: ${quote(key)} has ${code === "00A0" ? "a no-break space" : "an invisible character"} (U+${code}). Remove it, or use block or override if the client's key really has it`,
+    );
 }
 
 type AddFailure = (position: Position, error: unknown) => void;

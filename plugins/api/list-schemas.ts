@@ -31,6 +31,7 @@ export const blockEntrySchema = v.strictObject({
   plan: v.exactOptional(v.string()),
   key: nullish(key),
   label: nullish(v.pipe(v.string(), v.maxLength(LABEL_MAX))),
+  network: v.exactOptional(v.string()),
   hash: nullish(v.pipe(v.string(), v.regex(KEY_HASH_PATTERN))),
   hashId: nullish(v.string()),
   until: v.union([unixMs, v.string()]),
@@ -43,7 +44,7 @@ export const overrideEntrySchema = v.strictObject({
   limit: overrideSchema.entries.limit,
 });
 
-const { until: _, ...clientFields } = blockEntrySchema.entries;
+const { until: _, network: _network, ...clientFields } = blockEntrySchema.entries;
 export const creditLotSchema = v.strictObject({
   amount: v.pipe(v.number(), v.safeInteger(), v.minValue(1), v.maxValue(LIMIT_MAX)),
   until: v.union([creationTime, v.literal("forever")]),

@@ -21,6 +21,7 @@ import type { Scope } from "../../worker/api/call.ts";
 import { callOwner } from "../../worker/api/command.ts";
 import { fetchPage, fetchStoredPage, type ListSource } from "../../worker/api/lists.ts";
 import { parseKeyHash } from "../../worker/api/named-key.ts";
+import { changeNetworks } from "../../worker/api/network-commands.ts";
 import type { IndexedRule, RuleLookup } from "../../worker/api/rule-names.ts";
 import type { WorkerRules } from "../../worker/engine/worker-rules.ts";
 import type { Address, CallAccount } from "./credit-accounts.ts";
@@ -36,6 +37,8 @@ const REMOVALS: Readonly<Record<ListName, CommandAction>> = {
   blocks: { kind: "unblock" },
   overrides: { kind: "override", limit: null },
 };
+
+const isClient = ({ network }: StoredEntry): boolean => network === undefined;
 
 type Source = Omit<ListSource, "counters"> & Pick<Scope, "caller">;
 
@@ -88,7 +91,11 @@ export class ListsApi {
         { rule, limit: PRUNE_MAX },
         true,
       );
-      await Promise.all(entries.map((entry) => this.sendToOwner(entry, REMOVALS[list])));
+      const networks = entries.flatMap(({ ruleVersion, key, network }) =>
+        network ? { ruleVersion, key, network, until: 0 } : [],
+      );
+      if (networks.length > 0) await changeNetworks(this.#source, networks);
+      await Promise.all(entries.filter(isClient).map((entry) => this.sendToOwner(entry, REMOVALS[list])));
       result.removed += entries.length;
       result.complete &&= cursor === null;
     }
@@ -106,7 +113,7 @@ export class ListsApi {
     );
   }
 
-  /** Yields all inactive entries of all lists, page by page. */
+  /** Yields the inactive entries of clients in all lists, page by page. */
   async *listInactive(): AsyncGenerator<readonly StoredEntry[]> {
     if (!(await this.#hasLists())) return;
     for (const list of [...LISTS, "credits"] as const) {
@@ -114,7 +121,7 @@ export class ListsApi {
       do {
         const options: ListOptions = { cursor, limit: PAGE_SIZE_MAX };
         const page = await fetchStoredPage(this.#getSource(), list, options, true);
-        yield page.entries;
+        yield page.entries.filter(isClient);
         cursor = page.cursor;
       } while (cursor !== null);
     }

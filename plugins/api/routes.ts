@@ -6,6 +6,7 @@
 import type { IRequest, IttyRouterType } from "itty-router";
 import { IttyRouter } from "itty-router/IttyRouter";
 import type { BulkChangeResult } from "../../shared/protocol/dashboard-stream.ts";
+import { isNetworkHash } from "../../shared/protocol/network-bans.ts";
 import { isTable } from "../../shared/rules/rule-schema.ts";
 import { describeDuration, runAudited, writeAuditLog } from "../../worker/api/audit.ts";
 import type { ClientCall, ClientCommand } from "../../worker/api/client-commands.ts";
@@ -177,6 +178,7 @@ const createAction =
       rule: client.rule,
       found: outcome.found,
       warning: outcome.warning,
+      network: isNetworkHash(outcome.hash) || undefined,
       decision: toDecision(outcome),
       accounts: listAccounts(outcome),
     };

@@ -47,12 +47,13 @@ export class DenialRecorder {
 
   /** Records a rejected request. */
   recordDenial(
-    { rule, how: source, retryAt, quotas }: Decision,
+    { rule, how: source, retryAt, quotas, isNetworkBanned }: Decision,
     request: CountedRequest,
     now: EpochMs,
   ): void {
     const ruleIndex = this.#clients.rules.indexOf(rule);
-    this.#trackDenial(ruleIndex, request, retryAt, quotas, now);
+    // Lifting a network's ban announces nothing about its clients, so they count as limited only while they send.
+    this.#trackDenial(ruleIndex, request, isNetworkBanned ? now : retryAt, quotas, now);
     if (this.#analytics !== undefined) this.#writeDenialPoint(rule, ruleIndex, source, request, now);
   }
 

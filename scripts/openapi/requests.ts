@@ -90,6 +90,7 @@ const PeekBatch = buildBatch(PeekBatchItem);
 const client = describeFields(clientSchema, { rule, key, by, who });
 const block = describeFields(blockSchema, {
   seconds: "How long the ban lasts. `forever` makes it permanent.",
+  confirm: "Confirms the ban of a network that is wider than /16, or /32 for IPv6.",
 });
 const override = describeFields(overrideSchema, {
   limit: "The client's own limit. 0 rejects every request.",
@@ -143,6 +144,7 @@ const entry = {
   plan: "Ignored. The field is accepted so that you can import an exported entry unchanged.",
   key: "The client, such as an IP address or a user ID. If you omit it, pass `hash` and `hashId`.",
   label: "The key for display, as `GET /v1/blocks` or `GET /v1/overrides` returned it.",
+  network: "The banned network, as `GET /v1/blocks` returned it.",
   hash: "The hash of the key, as one of those routes returned it.",
   hashId:
     "The value that was returned with `hash`. Onecount uses it to check that KEY_SECRET and the rule's id have not changed since the export. If either has changed, `hash` is not used.",

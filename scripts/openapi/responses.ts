@@ -341,6 +341,10 @@ const entry = {
   key: nullableText(
     "The client's key. Null unless the variable KEY_DISPLAY was `plain` when the entry was set.",
   ),
+  network: describe(
+    v.exactOptional(v.string()),
+    "Only set for a banned network, such as `198.51.100.0/24`. Its `key` and `label` are never masked.",
+  ),
   label: nullableText(
     "The key for display. If KEY_DISPLAY is `masked`, the end of the key is replaced by `*`. If it is `hash`, the label is null.",
   ),
@@ -531,6 +535,10 @@ export const RESPONSE_SCHEMAS = {
     found: optional(
       flag,
       "Present after a reset, an unban, an unblock or the removal of an override. False if there was nothing to change.",
+    ),
+    network: describe(
+      v.exactOptional(v.boolean()),
+      "True if the key is a network. Its account shows only the ban, because a network has no counter.",
     ),
     warning: optional(
       text,

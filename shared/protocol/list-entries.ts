@@ -17,6 +17,8 @@ export interface BlockEntry<Name extends string = string> {
   readonly key: string | null;
   /** The key for display, which may be masked or shortened. It is null under `KEY_DISPLAY = "hash"`. */
   readonly label: string | null;
+  /** Only set for a banned network, such as `198.51.100.0/24`. Its `key` and `label` are never masked. */
+  readonly network?: string;
   /** The key's hash. Pass it with `by: "hash"` to remove the entry. */
   readonly hash: string;
   /**
@@ -100,6 +102,8 @@ export interface StoredEntry {
   /** The rule's name. An announcement of version 0.1.0 has none. */
   readonly rule?: string | undefined;
   readonly label?: string | undefined;
+  /** The CIDR range, if the entry is the ban of a network. */
+  readonly network?: string | undefined;
   readonly until: number;
   readonly limit?: number | undefined;
   readonly stamp?: Stamp | undefined;
@@ -110,6 +114,8 @@ export interface ListQuery {
   readonly list: ExportedList;
   /** The `hashId` of each current rule, by its version. An entry is active if it matches one of them. */
   readonly hashIds: Readonly<Record<string, string>>;
+  /** Adds the banned networks. A Worker of version 0.3.0 does not ask for them, and could not lift them. */
+  readonly withNetworks?: boolean;
   /** Selects the entries that are not active. */
   readonly inactive: boolean;
   /** Selects the entries that were set under this rule name. */

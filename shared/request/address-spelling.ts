@@ -45,8 +45,7 @@ export function suggestAddressFix(text: string): string {
   const value = text.replace(/^ip=/, "");
   const octets = /^((?:\d+\.){2,3})[*x.]+$/i.exec(value)?.[1]?.split(".").slice(0, -1);
   const network = octets && `${[...octets, 0, 0].slice(0, 4).join(".")}/${8 * octets.length}`;
-  const range = network ?? /^[\da-f.:]+\/\d+$/i.exec(value)?.[0];
-  if (range !== undefined || /^[\da-f.:]+(?:\*| ?- ?\d|\/)/i.test(value))
-    return `. A ban applies to one client. To reject a range, add it to the rule's deny list, as in deny = ["${range ?? "192.0.2.0/24"}"]`;
+  if (network !== undefined || /^[\da-f.:]+(?:\*| ?- ?\d|\/)/i.test(value))
+    return `. Only a ban can apply to a network, and it needs the form ${network ?? "192.0.2.0/24"}`;
   return /^[\w.:]+$/.test(value) ? "" : ". Remove any comment, quotation mark or blank around the IP address";
 }

@@ -217,7 +217,7 @@ export class ClientAddress implements Message {
  * Writes an address in the form of RFC 5952, which shortens the first of the longest runs of zeros. The lower
  * half of each word holds the earlier group.
  */
-function formatIPv6(words: ArrayLike<number>): string {
+export function formatIPv6(words: ArrayLike<number>): string {
   const groups: string[] = [];
   let zeros = 0;
   let end = 0;

@@ -32,6 +32,8 @@ export interface KeyAndCost {
 export interface CountedRequest extends KeyAndCost {
   /** The request's attributes. It is `undefined` for an API call, which passes its keys explicitly. */
   readonly attributes?: RequestAttributes | undefined;
+  /** The client's IP address. It is `undefined` for an API call too. */
+  readonly client?: ClientAddress;
   /** Returns the key in readable form. */
   getKeyText(ruleIndex: number): string;
   /** A copy that stays valid after the request. */

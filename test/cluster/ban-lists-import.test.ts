@@ -19,7 +19,7 @@ it("bans a list of addresses, reports its bad lines by number, and can be repeat
     "# January",
     "203.0.113.5 # scraper",
     "203.0.113.10:443",
-    "198.51.100.0/24",
+    "198.51.100.*",
     "203.0.113.7/32",
     "",
     "bad.example.com",
@@ -29,7 +29,7 @@ it("bans a list of addresses, reports its bad lines by number, and can be repeat
   const first = await worker.runCli(["import", "-", "--rule", "login", "--for", "30d"], list);
   expect([first.code, first.stderr]).toEqual([1, ""]);
   expect(first.stdout.split("\n")).toEqual([
-    expect.stringMatching(/^line 4: .*deny = \["198.51.100.0\/24"\]$/),
+    expect.stringMatching(/^line 4: .*the form 198.51.100.0\/24$/),
     expect.stringMatching(/^line 7: expected an IP address, got "bad.example.com"/),
     expect.stringMatching(/^line 9: .*got "203.0.113.999"$/),
     "",

@@ -1,6 +1,6 @@
 /** The CLI's commands for operators. test/cluster/operator-commands.test.ts runs the CLI as a process, with standard input. */
 import { beforeEach, describe, expect, it } from "vitest";
-import { runCommand } from "./support/command.ts";
+import { runCommand, writeInput } from "./support/command.ts";
 import { DAY, type Deployment, deploy, type Isolate, MINUTE, SECOND } from "./support/deployment.ts";
 import { callApi, getApiTarget, VERBOSE_ENV } from "./support/requests.ts";
 
@@ -48,6 +48,12 @@ async function getError(...args: Parameters<typeof run>): Promise<string> {
 
 const visit = async (ip: string) => (await isolate.fetch("/login", { ip })).status;
 
+it("reports a no-break space in an imported key", async () => {
+  const file = writeInput("key,limit\nacme\u00a0corp,5\nglobex corp,5\n");
+  const { code, stdout } = await run(`import ${file} --rule team --for forever`);
+  expect([code, stdout]).toEqual([1, expect.stringMatching(/^line 2: .*no-break space.*1 imported/s)]);
+});
+
 it("inspects, blocks, lists, unblocks and resets a client", async () => {
   const ip = "203.0.113.1";
   expect(await visit(ip)).toBe(200);
@@ -66,11 +72,13 @@ it("inspects, blocks, lists, unblocks and resets a client", async () => {
 
   expect(await print(`inspect ${ip}`)).toMatch(/^login .* banned until TIME\nteam .* not blocked$/m);
   const [{ hash }] = JSON.parse((await run(`inspect ${ip} --json`)).stdout).found;
-  expect(await print(`unblock login ${hash} --hash`)).toMatch(/^The client is unblocked/);
+  expect(await print(`unblock login ${hash} --hash`)).toMatch(
+    /^The client is unblocked, and its counter is reset.*use unban/,
+  );
   expect(await visit(ip)).toBe(200);
   expect(await print(`reset login ${ip}`)).toMatch(/^The counter is reset/);
   expect(await print("unblock login 203.0.113.99")).toMatch(
-    /^The client was not blocked. Check the rule and the key/,
+    /^The client was not blocked, but its counter is reset.* Check the rule and the key/,
   );
 });
 

@@ -6,7 +6,7 @@ import { quote } from "../../shared/quote.ts";
 import { checkKeyAccess } from "../../shared/rules/allow-deny.ts";
 import { getMaxReplacementLimit } from "../../shared/rules/capacity.ts";
 import { getCapacity, type Rule } from "../../shared/rules/rule.ts";
-import { type EpochMs, epochMs, formatDuration } from "../../shared/time.ts";
+import { type EpochMs, epochMs, formatDuration, later } from "../../shared/time.ts";
 import { describeDuration, describeKeys, runAudited } from "./audit.ts";
 import { type Call, findKey, resolveCall, type Scope } from "./call.ts";
 import {
@@ -22,6 +22,7 @@ import { BadRequest, Unavailable } from "./errors.ts";
 import type { Seconds } from "./limit-request.ts";
 import { type NamedKey, parseKeyHash } from "./named-key.ts";
 import type { ResolvedRequest } from "./named-keys.ts";
+import { listNetworkTargets, type NetworkTarget, sendNetworkCommand } from "./network-commands.ts";
 import { buildOutcome, getOwnerReason, type Outcome, readAccount } from "./outcome.ts";
 
 /** How long `block` may wait for the ban's announcement. */
@@ -29,7 +30,12 @@ const ANNOUNCEMENT_WAIT_MS = 3_000;
 
 export type ClientCommand =
   | { readonly kind: "inspect" | "reset" | "unblock" | "unban" }
-  | { readonly kind: "block"; readonly seconds: Seconds; readonly replace?: boolean | undefined }
+  | {
+      readonly kind: "block";
+      readonly seconds: Seconds;
+      readonly replace?: boolean | undefined;
+      readonly confirm?: boolean | undefined;
+    }
   | { readonly kind: "override"; readonly limit: number; readonly seconds: Seconds }
   | { readonly kind: "override"; readonly limit: null };
 
@@ -47,6 +53,8 @@ export interface Target extends ResolvedRequest {
 export interface CounterOutcome extends Outcome {
   readonly account: CommandResult;
   readonly hash: KeyHash;
+  /** Set if the key looks like a mistake, or if the command has no effect on requests. */
+  readonly warning?: string | undefined;
 }
 
 /** The outcome under the rule's own counter. */
@@ -55,8 +63,6 @@ export interface ClientOutcome extends CounterOutcome {
   readonly counters: readonly CounterOutcome[];
   /** For a command that undoes something: whether any counter had something to undo. */
   readonly found: boolean | undefined;
-  /** Set if the key looks like a mistake, or if a ban or an override has no effect. */
-  readonly warning?: string | undefined;
 }
 
 type Group<Item> = readonly [Item, ...Item[]];
@@ -88,13 +94,24 @@ export function listTargets(scope: Scope, call: ClientCall, order?: ClientComman
   ) as readonly (readonly Target[])[] as Group<Group<Target>>;
 }
 
+type Targets = Group<Group<Target | NetworkTarget>>;
+
+function listCommandTargets(scope: Scope, call: ClientCall, order: ClientCommand): Targets {
+  const [network, ...others] = listNetworkTargets(scope, call, order);
+  if (network === undefined) return listTargets(scope, call, order);
+  // Code may have banned the same text as a key of its own.
+  const isAlsoKey = order.kind === "unban" && !call.byHash && !scope.caller.frontEnd.isOperator;
+  return [[network, ...others], ...(isAlsoKey ? listTargets(scope, call, order) : [])];
+}
+
 /** Sends a command to every counter of a client, and writes the audit log. */
 export async function command(scope: Scope, call: ClientCall, order: ClientCommand): Promise<ClientOutcome> {
   if (order.kind === "inspect") return commandUnlogged(scope, call, order);
   const { by, publish } = scope.caller;
   const { rule, who } = call;
-  const targets = listTargets(scope, call, order);
-  const hashes = targets.map(([{ named }]) => named.hash);
+  const targets = listCommandTargets(scope, call, order);
+  const hashes = targets.map(([target]) => ("named" in target ? target.named : target).hash);
+  const [[first]] = targets;
   const change = {
     by,
     ...(who && { who }),
@@ -112,7 +129,8 @@ export async function command(scope: Scope, call: ClientCall, order: ClientComma
   const outcome = summarize(outcomes);
   const warning =
     warnIfBypassed(scope, targets, order, call.byHash) ??
-    (call.byHash ? undefined : warnIfUnmatched(scope, targets[0][0], outcome.account));
+    outcome.warning ??
+    (call.byHash || !("named" in first) ? undefined : warnIfUnmatched(scope, first, outcome.account));
   return { ...outcome, warning };
 }
 
@@ -125,16 +143,21 @@ export const ON_ALLOW_LIST =
  */
 function warnIfBypassed(
   { keys }: Scope,
-  targets: Group<Group<Target>>,
+  targets: Targets,
   order: ClientCommand,
   byHash = false,
 ): string | undefined {
   if (!("seconds" in order)) return undefined;
-  const [[{ index, rule }]] = targets;
-  if (!byHash && targets.some(([{ key }]) => checkKeyAccess(rule, key)))
+  const [[first]] = targets;
+  const { index, rule } = first;
+  if (!byHash && targets.some(([target]) => "key" in target && checkKeyAccess(rule, target.key)))
     return warnIneffective(rule, ON_ALLOW_LIST);
+  if (order.kind !== "block" || keys.isEnforced(index)) return undefined;
   // A rule that only tags requests tags those of a banned client.
-  if (order.kind !== "block" || keys.isEnforced(index) || rule.action.kind === "tag") return undefined;
+  if (rule.action.kind === "tag")
+    return "named" in first
+      ? undefined
+      : warnIneffective(rule, "the rule only tags requests, so it ignores banned networks");
   return warnIneffective(
     rule,
     "the rule is not enforced, because of its mode or ENFORCE, so the ban rejects nothing yet",
@@ -147,7 +170,7 @@ export const commandUnlogged = async (
   call: ClientCall,
   order: ClientCommand,
 ): Promise<ClientOutcome> =>
-  summarize(await sendToAll(scope, listTargets(scope, call, order), order, call.who));
+  summarize(await sendToAll(scope, listCommandTargets(scope, call, order), order, call.who));
 
 /** Describes the candidate that is in use. */
 function summarize(groups: readonly Group<CounterOutcome>[]): ClientOutcome {
@@ -165,13 +188,19 @@ function summarize(groups: readonly Group<CounterOutcome>[]): ClientOutcome {
 /** If only some owners carry out a command, it has partly taken effect. So this throws `Unavailable` then. */
 async function sendToAll(
   scope: Scope,
-  targets: readonly Group<Target>[],
+  targets: Targets,
   order: ClientCommand,
   who: string | undefined,
 ): Promise<readonly Group<CounterOutcome>[]> {
   const action = toAction(scope, order);
   for (const { rule } of targets.flat()) assertOverrideFits(rule, action);
-  const sent = targets.map((group) => group.map((target) => sendToCounter(scope, target, action, who)));
+  const sent = targets.map((group) =>
+    group.map((target) =>
+      "named" in target
+        ? sendToCounter(scope, target, action, who)
+        : sendToNetwork(scope, target, action, who),
+    ),
+  );
   const results = await Promise.allSettled(sent.flat());
   const errors = results.flatMap((result): unknown[] =>
     result.status === "rejected" ? [result.reason] : [],
@@ -183,12 +212,38 @@ async function sendToAll(
   throw error;
 }
 
-async function sendToCounter(
-  { env, keys, caller }: Scope,
-  { index, rule, key, named }: Target,
+async function sendToNetwork(
+  scope: Scope,
+  target: NetworkTarget,
   action: CommandAction,
   who: string | undefined,
 ): Promise<CounterOutcome> {
+  const { keys, caller } = scope;
+  const { index, rule, hash } = target;
+  const stamp = "until" in action && { stamp: keys.createStamp(index, caller.by, who) };
+  const account = await sendNetworkCommand(scope, target, { ...action, ...stamp });
+  const { networks } = keys.locate(index).limiter;
+  if (caller.frontEnd.waitsForBan)
+    await keys.waitForHub(
+      index,
+      Date.now() + ANNOUNCEMENT_WAIT_MS,
+      (now) =>
+        networks.list.bans.some(
+          ([version, network, until]) =>
+            version === rule.version && `ip=${network}` === account.key && until > now,
+        ) ===
+        (account.bannedUntil ?? 0) > now,
+    );
+  return describeAccount(rule, account, hash, !keys.isEnforced(index) || undefined);
+}
+
+async function sendToCounter(
+  { env, keys, caller }: Scope,
+  target: Target,
+  action: CommandAction,
+  who: string | undefined,
+): Promise<CounterOutcome> {
+  const { index, rule, key, named } = target;
   const { hash } = named;
   const stamp = "until" in action && { stamp: keys.createStamp(index, caller.by, who) };
   // Only a connected isolate receives the survey, and shows the owner its own usage.
@@ -200,10 +255,29 @@ async function sendToCounter(
     if (caller.frontEnd.waitsForBan) await keys.waitForBan(index, hash, giveUpAt);
   } else if (action.kind !== "peek") keys.forgetRejection(index, hash);
   const plan = rule.plan?.name;
-  const account = plan === undefined ? reply : { ...reply, plan };
+  const networkEnd = await keys.findNetworkBan(target);
+  const account = {
+    ...reply,
+    ...(plan !== undefined && { plan }),
+    ...(networkEnd && {
+      blockedUntil: later(networkEnd, reply.blockedUntil ?? networkEnd),
+      bannedUntil: later(networkEnd, reply.bannedUntil ?? networkEnd),
+    }),
+  };
+  return {
+    ...describeAccount(rule, account, hash, !keys.isEnforced(index) || keys.checkAccessLists(index, key)),
+    ...(networkEnd && { warning: "the client is in a banned network, and is rejected until that ban ends" }),
+  };
+}
+
+/** @param isAllowed set if the key's requests are allowed or rejected regardless of its counter */
+function describeAccount(
+  rule: Rule,
+  account: CommandResult,
+  hash: KeyHash,
+  isAllowed: boolean | undefined,
+): CounterOutcome {
   const { limit, count, blockedUntil } = account;
-  // Set if the key's requests are allowed or rejected regardless of its counter.
-  const isAllowed = !keys.isEnforced(index) || keys.checkAccessLists(index, key);
   const remaining = (limit === rule.limit ? getCapacity(rule) : limit) - count;
   const hasQuota = blockedUntil === null && remaining > 0 && isAllowed !== false;
   const outcome = buildOutcome(rule, {

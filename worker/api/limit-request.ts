@@ -270,8 +270,9 @@ export const parseForgetRequest = (input: unknown): { readonly key: string; read
 /** Validates a bare key. */
 export const parseKey = (key: unknown): string => parseInput(keySchema, { key }).key;
 
-/** Parses `{ seconds }`, from 1 second to 30 days, or "forever". */
-export const parseBlockSeconds = (input: unknown): Seconds => parseInput(blockSchema, input).seconds;
+/** Parses `{ seconds, confirm? }`. A ban lasts from 1 second to 30 days, or "forever". */
+export const parseBlock = (input: unknown): { readonly seconds: Seconds; readonly confirm?: boolean } =>
+  parseInput(blockSchema, input, { confirm: "true or false" });
 
 /** Parses `{ limit, seconds }`. */
 export const parseOverride = (input: unknown): { readonly limit: number; readonly seconds: Seconds } =>

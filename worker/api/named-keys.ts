@@ -325,11 +325,34 @@ export class NamedKeys {
     this.#host.locate(index).limiter.listen(this.background);
   }
 
+  /** Returns the end of the ban of a key's network, or `undefined` if the key has no IP address in a banned network. */
+  async findNetworkBan(request: ResolvedRequest): Promise<EpochMs | undefined> {
+    const { limiter, localIndex } = this.#host.locate(request.index);
+    const key = { getKeyText: () => this.resolve(request).text };
+    const find = (): EpochMs | undefined =>
+      limiter.networks.decide(limiter.noRules.withRule(localIndex).enforced, key, epochMs(Date.now()))
+        ?.retryAt;
+    if (find() === undefined || checkKeyAccess(request.rule, request.key)) return undefined;
+    await limiter.catchUp(this.background);
+    return find();
+  }
+
   /** Waits until this isolate has received the announcement of a ban, but no longer than until `giveUpAt`. */
-  async waitForBan(index: number, hash: KeyHash, giveUpAt: number): Promise<void> {
+  waitForBan(index: number, hash: KeyHash, giveUpAt: number): Promise<void> {
+    return this.waitForHub(index, giveUpAt, (now) =>
+      this.#findRecord(index, hash)?.lease.blocks.isBanned(now),
+    );
+  }
+
+  /** Listens to the hub until a change has arrived, but no longer than until `giveUpAt`. */
+  async waitForHub(
+    index: number,
+    giveUpAt: number,
+    hasArrived: (now: EpochMs) => boolean | undefined,
+  ): Promise<void> {
     if (!this.#host.locate(index).limiter.hasHub) return;
     for (let now = epochMs(Date.now()); now < giveUpAt; now = epochMs(Date.now())) {
-      if (this.#findRecord(index, hash)?.lease.blocks.isBanned(now)) return;
+      if (hasArrived(now)) return;
       this.listen(index);
       await sleep(ANNOUNCEMENT_POLL_MS);
     }

@@ -120,10 +120,21 @@ export async function peekInUse(
   });
 }
 
+/** Owners do not know the banned networks, so a call that goes straight to its owner checks them first. */
+async function rejectBannedNetwork(
+  { keys }: Scope,
+  request: ResolvedRequest,
+): Promise<RuleVerdict | undefined> {
+  const retryAt = await keys.findNetworkBan(request);
+  return retryAt && { ...createUncountedVerdict(request.rule, false), reason: "blocked", retryAt };
+}
+
 async function peekCounter(scope: Scope, request: ResolvedRequest): Promise<Outcome> {
   const { index, rule, key } = request;
   const isAllowed = scope.keys.decideWithoutOwner(index, key);
   if (isAllowed !== undefined) return buildOutcome(rule, createUncountedVerdict(rule, isAllowed));
+  const rejection = await rejectBannedNetwork(scope, request);
+  if (rejection !== undefined) return buildOutcome(rule, rejection);
   const cost = Math.max(1, request.cost);
   const verdict = await sendToOwner(scope, request, { kind: "peek", cost }).then(
     (account): RuleVerdict => {
@@ -216,6 +227,8 @@ async function waitForSlot(
     const receipt = `${rule.version}.${named.hash}.${NO_RESERVATION_TICKET}`;
     if (isAllowed !== undefined)
       return { ...createUncountedVerdict(rule, isAllowed), receipt: isAllowed ? receipt : undefined };
+    const rejection = await rejectBannedNetwork(scope, request);
+    if (rejection !== undefined) return rejection;
     const isEnforced = keys.isEnforced(index);
     // An isolate that is not connected to its hub would miss a temporary change.
     const isOutdated = (): boolean => {

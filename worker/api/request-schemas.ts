@@ -100,7 +100,10 @@ export const forgetRequestSchema = v.strictObject({ key: clientFields.key, who: 
 
 const secondsUpTo = (max: number) => v.union([integerUpTo(max), v.literal("forever")]);
 
-export const blockSchema = v.strictObject({ seconds: secondsUpTo(BLOCK_SECONDS_MAX) });
+export const blockSchema = v.strictObject({
+  seconds: secondsUpTo(BLOCK_SECONDS_MAX),
+  confirm: v.exactOptional(v.boolean()),
+});
 export const overrideSchema = v.strictObject({
   limit: integerUpTo(COUNT_MAX, 0),
   seconds: secondsUpTo(OVERRIDE_SECONDS_MAX),

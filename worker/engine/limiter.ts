@@ -17,6 +17,7 @@ import { type Env, isEnabled } from "../../platform/env.ts";
 import { sleep } from "../../platform/timer.ts";
 import type { ClientCalendar } from "../../shared/calendar.ts";
 import { buildSpreadSample } from "../../shared/hub/spread/build-sample.ts";
+import type { BannedNetworks } from "../../shared/isolate/banned-networks.ts";
 import type { Client } from "../../shared/isolate/client.ts";
 import type { TableSize } from "../../shared/isolate/client-table.ts";
 import { ClientStore } from "../../shared/isolate/clients.ts";
@@ -293,13 +294,24 @@ export class Limiter implements RuleHost {
     now: EpochMs,
     ctx: WaitUntilContext,
     connection?: ClientConnection,
-  ): Decision | undefined | Promise<Decision> {
+  ): Decision | undefined | Promise<Decision | undefined> {
     if (set.isEmpty) {
       this.#plugins.emit(notifyUnmatched);
       return undefined;
     }
     if (set.refusedBy !== undefined)
       return this.#afterDecision(createRefusal(set.refusedBy), set, requested, now, ctx);
+    const rejection = this.networks.decide(set.enforced, requested, now);
+    if (rejection !== undefined) {
+      const caughtUp = this.catchUp(ctx);
+      if (caughtUp === undefined) return this.#afterDecision(rejection, set, requested, now, ctx);
+      const copy = requested.copy();
+      return caughtUp.then(() => {
+        // The rule's mode may have changed too.
+        const current = set.indexes.reduce((rules, index) => rules.withRule(index), this.noRules);
+        return this.decideWithRules(current, copy, epochMs(Date.now()), ctx, connection);
+      });
+    }
     const outcome = this.#requests.decide(set, requested, now);
     this.keyLabels.remember(set, requested);
     if (
@@ -314,6 +326,21 @@ export class Limiter implements RuleHost {
     // it.
     ctx.waitUntil(decided);
     return decided;
+  }
+
+  get networks(): BannedNetworks {
+    return this.#hubConnection.networks;
+  }
+
+  /**
+   * Waits for what the isolate has missed while it was not connected to its hub, such as the end of a network's ban.
+   * Returns `undefined` if there is nothing to wait for.
+   */
+  catchUp(ctx: WaitUntilContext): Promise<void> | undefined {
+    this.listen(ctx);
+    const wait = (): Promise<void> | undefined =>
+      Date.now() < this.#hubConnection.catchesUpBy ? sleep(CATCH_UP_POLL_MS).then(wait) : undefined;
+    return wait();
   }
 
   /** Waits for the owners' replies, and in the queue if a rule has `over = "wait"`. */

@@ -42,7 +42,7 @@ const buildHelp = (usage: string): string => `Usage: ${usage} FILE [--rule NAME]
 
 Sets the bans and overrides in a file. Pass - to read standard input. FILE is one of these:
 
-  a list with one IP address or key on each line
+  a list with one IP address, network or key on each line
   a CSV file with the column ip or key, and perhaps rule, until, limit (for overrides) and who
   the items of a Cloudflare IP list, as CSV or JSON
   the output of \`export\`, which also moves or restores credits

@@ -48,6 +48,7 @@ export interface PopEnv {
       | "metrics"
       | "moment"
       | "ruleChanges"
+      | "changeNetworks"
       | "busiest"
       | "replaced"
       | "report"

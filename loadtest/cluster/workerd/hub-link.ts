@@ -100,6 +100,10 @@ export class HubLink extends WorkerEntrypoint<HubsEnv, { readonly pop: string }>
     return this.#callHub(region, (hub) => hub.ruleChanges(...args));
   }
 
+  changeNetworks(region: string, ...args: Parameters<ClusterRegionHub["changeNetworks"]>) {
+    return this.#callHub(region, (hub) => hub.changeNetworks(...args));
+  }
+
   busiest(region: string) {
     return this.#callHub(region, (hub) => hub.busiest());
   }

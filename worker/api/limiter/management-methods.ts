@@ -168,11 +168,13 @@ export function createManagementMethods(engine: Engine): ManagementMethods {
     },
 
     async block(rule, key, duration, options = {}) {
-      checkOptions(options, ["window", "replace", "who"]);
+      checkOptions(options, ["window", "replace", "confirm", "who"]);
       const seconds = parseSeconds(duration, 0, BLOCK_FOR_MAX);
       const replace = options.replace === true || undefined;
       return runCommand(
-        seconds === 0 ? { kind: "inspect" } : { kind: "block", seconds, replace },
+        seconds === 0
+          ? { kind: "inspect" }
+          : { kind: "block", seconds, replace, confirm: options.confirm === true },
         rule,
         key,
         options,

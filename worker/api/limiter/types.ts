@@ -226,6 +226,11 @@ export interface RemoveOptions extends WindowOption, AuthorOption {
 export interface BlockOptions extends OverrideOptions {
   /** Replaces the key's current ban, even if that would last longer. */
   readonly replace?: boolean | undefined;
+  /**
+   * Confirms that the key is a network to ban. It is needed for a network wider than /16 (IPv6: /32), and under a rule
+   * that does not count by IP address, where a client could have chosen the key.
+   */
+  readonly confirm?: boolean | undefined;
 }
 
 /** The options of `limiter.reserve`. */
@@ -377,12 +382,13 @@ export interface OnecountLimiter<Plans extends RulePlanNames = RulePlanNames> {
   ): Promise<AdjustmentResult<Name>>;
 
   /**
-   * Bans a key for a duration or a number of seconds, up to 30 days, or `"forever"`. A longer ban stays in place
+   * Bans a key or a network for a duration or a number of seconds, up to 30 days, or `"forever"`. A longer ban stays
    * unless you pass `replace`. A duration of 0 does nothing, and any other duration below a second is raised to
    * one second. The call waits up to 3 seconds, until this isolate has received the ban.
    *
    * @example
    * await limiter.block("api", user.id, "1h");
+   * await limiter.block("api", "198.51.100.0/24", "1d");
    */
   block<Name extends keyof Plans & string>(
     rule: Name,

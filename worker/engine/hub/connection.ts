@@ -22,6 +22,7 @@ import {
   WatchSchedule,
   type WatchTiming,
 } from "../../../shared/hub/watch-schedule.ts";
+import { BannedNetworks } from "../../../shared/isolate/banned-networks.ts";
 import type { ClientStore } from "../../../shared/isolate/clients.ts";
 import type { Region } from "../../../shared/places/region.ts";
 import { decodeFeed } from "../../../shared/protocol/announcements.ts";
@@ -67,6 +68,7 @@ export interface FeedHandlers {
 }
 
 export class HubConnection {
+  readonly networks: BannedNetworks;
   readonly #clients: ClientStore;
   readonly #owners: OwnerClient;
   readonly #env: Env;
@@ -99,6 +101,7 @@ export class HubConnection {
     query = "",
   ) {
     this.#query = query;
+    this.networks = new BannedNetworks(clients.rules);
     this.#clients = clients;
     this.#owners = owners;
     this.#env = env;
@@ -271,7 +274,7 @@ export class HubConnection {
     return openHubSocket(
       this.#env,
       hub,
-      `/watch?feed=${feed}&number=${number}&schema=${LEASE_SCHEMA}&source=${this.#outbox.source}&listed=${this.#clients.listId}${this.#query}`,
+      `/watch?feed=${feed}&number=${number}&schema=${LEASE_SCHEMA}&source=${this.#outbox.source}&listed=${this.#clients.listId}&networks=${this.networks.list.id}${this.#query}`,
       ctx,
       undefined,
       connectMs,
@@ -289,7 +292,7 @@ export class HubConnection {
       console.error(JSON.stringify({ event: "unreadable-frame", error: frame.error }));
       return "next";
     }
-    const { watched, changes, listed } = frame.value;
+    const { watched, changes, listed, networks } = frame.value;
     this.catchesUpBy = NEVER;
     this.#schedule.onFrame();
     this.#clients.isListOutdated = false;
@@ -297,6 +300,7 @@ export class HubConnection {
       this.#clients.listId = listed.id;
       this.#clients.listed = new Set(listed.tags);
     }
+    if (networks !== undefined) this.networks.replace(networks);
     if (changes !== undefined) this.#handlers.onRuleChanges(changes, now);
     if (watched !== undefined) this.#schedule.onObserved(now);
     if (watched !== undefined) this.#handlers.onWatched(after(now, watched.forMs), watched.keys, now);

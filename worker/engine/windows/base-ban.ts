@@ -15,6 +15,7 @@ export async function isBanned(scope: Scope, call: Call, isExact: boolean): Prom
   const { keys } = scope;
   if (!keys.isEnforced(index) || keys.checkAccessLists(index, key) !== undefined) return false;
   await loadUngroupedEntry(scope, request, isExact);
+  if (await keys.findNetworkBan(request)) return true;
   const known = keys.readBan(index, findKey(scope, request).hash, epochMs(Date.now()));
   if (known === "banned") return true;
   if (known === "none" || (known === "unknown" && !isExact)) return false;

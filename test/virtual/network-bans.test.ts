@@ -1,0 +1,204 @@
+/** Bans of whole networks, from code, the HTTP API and the CLI. */
+import { beforeEach, expect, it } from "vitest";
+import { NETWORK_BANS_MAX } from "../../shared/protocol/network-bans.ts";
+import { runCommand, writeInput } from "./support/command.ts";
+import {
+  DAY,
+  type DefaultWorker,
+  type Deployment,
+  deploy,
+  HOUR,
+  type Isolate,
+  MINUTE,
+  SECOND,
+} from "./support/deployment.ts";
+import { ADMIN_TOKEN, callApi, getApiTarget, getStatuses } from "./support/requests.ts";
+
+const [NETWORK, MEMBER] = ["198.51.100.0/24", "198.51.100.7"];
+const [ALLOWED, REJECTED] = [Array(4).fill(200), Array(4).fill(429)];
+const rules = {
+  site: { match: { path: "/" }, limit: 1_000, window: "1m", allow: ["198.51.100.99"] },
+  api: {
+    match: { path: "/api" },
+    key: ["header:x-api-key"],
+    limit: 1_000,
+    window: "1m",
+    limits: { by: "header:x-plan", pro: 9_000 },
+  },
+  trial: { match: { path: "/trial" }, limit: 1_000, window: "1m", mode: "shadow" },
+} as const;
+
+let site: Deployment;
+let pops: readonly Isolate<DefaultWorker>[];
+let london: Isolate<DefaultWorker>;
+
+async function startIsolates(): Promise<void> {
+  const started = site.startIsolates(4);
+  [pops, london] = [started, started[0]];
+  await getStatuses(pops, "/", { ip: "192.0.2.1" });
+  await site.advance(SECOND);
+}
+
+beforeEach(async () => {
+  site = await deploy({ rules, env: { ADMIN_TOKEN } });
+  await startIsolates();
+});
+
+const visit = (ip: string, path = "/"): Promise<number[]> => getStatuses(pops, path, { ip });
+const run = (line: string) => runCommand(line.split(" "), getApiTarget(london));
+const listNetworks = async () => (await london.limiter.listBlocks()).blocks.map(({ network }) => network);
+
+it.each([
+  [NETWORK, ["198.51.100.0", "198.51.100.255", "::ffff:198.51.100.7"], ["198.51.99.255", "198.51.101.0"]],
+  ["2001:db8:7::/48", ["2001:db8:7::", "2001:db8:7:ffff::1"], ["2001:db8:6:ffff::1", "2001:db8:8::"]],
+])(
+  "rejects %s but not its neighbors, in all POPs and after a restart, until the ban ends",
+  async (network, members, neighbors) => {
+    expect(await london.limiter.block("site", network, "1h")).toMatchObject({
+      success: false,
+      reason: "blocked",
+    });
+    for (let starts = 0; starts < 2; starts += 1) {
+      for (const ip of members) expect(await visit(ip)).toEqual(REJECTED);
+      for (const ip of neighbors) expect(await visit(ip)).toEqual(ALLOWED);
+      expect(await listNetworks()).toEqual([network]);
+      await site.redeploy();
+      await startIsolates();
+    }
+    await site.advance(HOUR);
+    for (const ip of members) expect(await visit(ip)).toEqual(ALLOWED);
+    expect(await listNetworks()).toEqual([]);
+    await site.advance(2 * DAY);
+    expect(site.objects("hub").filter(({ storage }) => storage.rows.has("network-bans"))).toEqual([]);
+  },
+);
+
+it("lifts a ban by its hash, even at isolates that were not connected", async () => {
+  await london.limiter.block("site", "198.51.100.77/24", "forever", { who: "Anna" });
+  expect(await visit(MEMBER)).toEqual(REJECTED);
+  await site.advance(MINUTE);
+  const [entry] = (await london.limiter.listBlocks()).blocks;
+  expect(entry).toMatchObject({ key: `ip=${NETWORK}`, until: "forever", who: "Anna" });
+  expect(await london.limiter.unban("site", entry?.hash ?? "", { by: "hash" })).toMatchObject({
+    found: true,
+  });
+  expect(await pops[1]?.limiter.peek("site", MEMBER)).toMatchObject({ success: true });
+  expect(await visit(MEMBER)).toEqual(ALLOWED);
+  expect(await london.limiter.unban("site", NETWORK)).toMatchObject({ found: false });
+});
+
+it("rejects calls too, and reports the latest end of nested bans", async () => {
+  const { limiter } = london;
+  await limiter.block("site", "198.51.0.0/16", "1h");
+  await limiter.block("site", NETWORK, "2h");
+  await limiter.block("site", NETWORK, "1m");
+  await limiter.block("site", "198.51.100.0/28", "1m");
+  const banned = (seconds: number) => ({ reason: "blocked", retryAfter: expect.closeTo(seconds, -2) });
+  expect(await limiter.limit("site", MEMBER)).toMatchObject(banned(7_200));
+  expect(await limiter.limit("site", MEMBER, { window: "10s" })).toMatchObject(banned(7_200));
+  expect(await limiter.peek("site", MEMBER)).toMatchObject(banned(7_200));
+  expect(await limiter.reserve("site", "198.51.7.7")).toMatchObject(banned(3_600));
+  await limiter.unban("site", NETWORK);
+  expect(await limiter.limit("site", MEMBER)).toMatchObject(banned(3_600));
+  expect((await run(`unban site ${MEMBER}`)).stdout).toContain("is in a banned network");
+});
+
+it("spares the allow list, other rules and rules in shadow mode", async () => {
+  await run(`block site ${NETWORK} --for 1h`);
+  expect((await run(`block trial ${NETWORK} --for 1h`)).stdout).toContain("not enforced");
+  expect(await visit(MEMBER)).toEqual(REJECTED);
+  expect(await visit("198.51.100.99")).toEqual(ALLOWED);
+  for (const path of ["/api", "/trial"]) expect(await visit(MEMBER, path)).toEqual(ALLOWED);
+});
+
+it("does not take an API key for a network, unless the code confirms it", async () => {
+  const request = { ip: MEMBER, headers: { "x-api-key": "k1", "x-plan": "pro" } };
+  await london.limiter.block("api", NETWORK, "1h");
+  expect(await getStatuses(pops, "/api", request)).toEqual(ALLOWED);
+  expect(site.logs("ineffective-call")).toMatchObject([
+    { problem: expect.stringContaining("confirm: true") },
+  ]);
+  await london.limiter.block("api", NETWORK, "1h", { confirm: true });
+  await london.limiter.reset("api", NETWORK);
+  expect(await getStatuses(pops, "/api", request)).toEqual(REJECTED);
+});
+
+it("treats a range of the rule's own prefix as one client", async () => {
+  await london.limiter.block("site", "2001:db8::/64", "1h");
+  expect(await listNetworks()).toEqual([undefined]);
+});
+
+it.each(["198.50.0.0/15", "2001:db8::/31", "0.0.0.0/0"])("asks before it bans %s", async (key) => {
+  await expect(london.limiter.block("site", key, "1h")).rejects.toThrow("confirm: true");
+  expect(await callApi(london, "/v1/block", { rule: "site", key, seconds: 60 })).toMatchObject({
+    status: 400,
+  });
+  expect((await run(`block site ${key} --for 1h`)).stderr).toContain("--force");
+  expect((await run(`import ${writeInput(key)} --rule site --for forever`)).stdout).toContain(
+    "is wider than",
+  );
+  expect(await listNetworks()).toEqual([]);
+  expect((await run(`block site ${key} --for 1h --force`)).stdout).toContain("The network is banned");
+  expect((await run("list blocks")).stdout).toContain(key);
+  expect((await run(`inspect site ${key}`)).stdout).toContain("banned until");
+  expect((await run(`unblock site ${key}`)).stdout).toContain("The ban is lifted");
+  expect(await listNetworks()).toEqual([]);
+});
+
+it("imports the maximum number of networks, lists them in pages, and refuses more", async () => {
+  const networks = Array.from(
+    { length: NETWORK_BANS_MAX + 1 },
+    (_, index) => `10.${index >> 8}.${index & 255}.0/24`,
+  );
+  const { stdout } = await run(
+    `import ${writeInput([...networks, MEMBER].join("\n"))} --rule site --for forever`,
+  );
+  expect(stdout).toMatch(/^line 1001: at most 1000 networks.*1,001 imported/s);
+  expect(JSON.parse((await run("export")).stdout).blocks).toHaveLength(NETWORK_BANS_MAX + 1);
+  expect([await visit("10.3.231.1"), await visit("10.3.232.1")]).toEqual([REJECTED, ALLOWED]);
+  await expect(london.limiter.block("site", NETWORK, "1h")).rejects.toThrow("at most 1000 networks");
+  await london.limiter.block("site", "10.0.0.0/24", "2d", { replace: true });
+  await london.limiter.unban("site", "10.0.0.0/24");
+  expect(await london.limiter.block("site", NETWORK, "1h")).toMatchObject({ reason: "blocked" });
+});
+
+it("survives a new KEY_SECRET, and moves to a reset rule by export, import and prune", async () => {
+  await run("block site 198.0.0.0/8 --for forever --force");
+  await site.redeploy({ env: { KEY_SECRET: "another secret of the same deployment" } });
+  await startIsolates();
+  expect(await visit(MEMBER)).toEqual(REJECTED);
+  await site.redeploy({ rules: { site: { ...rules.site, key: ["ip", "path"] } } });
+  await startIsolates();
+  expect(await visit(MEMBER)).toEqual(ALLOWED);
+  expect(await run(`import ${writeInput((await run("export --inactive")).stdout)}`)).toMatchObject({
+    code: 0,
+  });
+  expect((await run("prune site")).stdout).toContain("deleted: 1");
+  expect(await visit(MEMBER)).toEqual(REJECTED);
+});
+
+it.each(["weur", "apac"])(
+  "reports that the hub %s missed a change, and a repeat completes it",
+  async (hub) => {
+    for (const [line, statuses] of [
+      [`block site ${NETWORK} --for 1h`, REJECTED],
+      [`unban site ${NETWORK}`, ALLOWED],
+    ] as const) {
+      const heal = site.network.cut({ to: hub });
+      expect((await run(line)).stderr).toContain(`may not apply in ${hub}`);
+      heal();
+      expect(await run(line)).toMatchObject({ code: 0 });
+      await startIsolates();
+      expect(await visit(MEMBER)).toEqual(statuses);
+    }
+  },
+);
+
+it("gives all hubs the same result of simultaneous changes", async () => {
+  await Promise.all(
+    pops.map(({ limiter }, index) => limiter.block("site", NETWORK, 3_600 * (index + 1), { replace: true })),
+  );
+  const [first, ...others] = await Promise.all(pops.map(({ limiter }) => limiter.listBlocks()));
+  expect(first?.blocks).toMatchObject([{ network: NETWORK }]);
+  expect(others).toEqual([first, first, first]);
+});
