@@ -122,6 +122,45 @@ async function waitForResult(page: Page, text: RegExp): Promise<void> {
 }
 
 describeInBrowser("an on-call engineer", CONCURRENT, () => {
+  it("bans a network and lifts the ban, and the headline counts every banned row", async (test) => {
+    const cluster = await start(test, "masked");
+    const { page, problems } = await openDashboard(test, cluster, WIDE);
+    for (let sent = 0; sent < 3; sent += 1) await send(cluster, EVERYWHERE, "/login", SCRAPER);
+    await fetch(`${cluster.pops[0]?.url}/_onecount/v1/block`, {
+      method: "POST",
+      headers: { Authorization: `Bearer ${LOCAL_TOKEN}` },
+      body: JSON.stringify({ rule: "site", key: "192.0.2.1", seconds: 3_600 }),
+    });
+    await waitForText(page.locator("#headline"), /^1 client limited, 1 more banned/);
+    expect(await getLimitedRows(page).count()).toBe(2);
+
+    await goTo(page, "Bans and overrides");
+    await page.getByRole("button", { name: "Ban a network" }).click();
+    const form = page.getByRole("form", { name: "Ban a network" });
+    await form.getByLabel("IP range").fill("198.50.0.0/15");
+    await form.locator("select").first().selectOption({ label: "site" });
+    expect(await form.locator('[type="checkbox"]:invalid').count()).toBe(1);
+    await form.getByLabel("Ban it anyway").check();
+    expect(await findAxeViolations(page)).toEqual([]);
+    await screenshot(page, "network-form");
+    await form.locator('[type="submit"]').click();
+    const row = page.locator("#bans tbody tr").filter({ hasText: "198.50.0.0/15" });
+    await row.waitFor();
+    await screenshot(page, "network-ban");
+    expect(await send(cluster, EVERYWHERE, "/", "198.52.0.1")).toEqual([200, 200, 200, 200]);
+    await test.expect
+      .poll(() => send(cluster, EVERYWHERE, "/", ATTACKER), { timeout: 10_000 })
+      .toEqual([429, 429, 429, 429]);
+    await goTo(page, "Clients");
+    await getLimitedRows(page).filter({ hasText: "198.51.100" }).getByText("Banned").waitFor();
+    await screenshot(page, "network-clients");
+    await goTo(page, "Bans and overrides");
+    for (const name of [/^Remove/, /^Confirm/]) await row.getByRole("button", { name }).click();
+    await row.waitFor({ state: "detached" });
+    expect(await send(cluster, EVERYWHERE, "/", ATTACKER)).toEqual([200, 200, 200, 200]);
+    expect(problems).toEqual([]);
+  });
+
   it.for(Object.keys(SHOWN))(
     "sees who is limited and acts on it, with keys shown as %s",
     async (display, test) => {

@@ -68,6 +68,8 @@ export interface OperatorAction {
   /** `null` removes an override. */
   readonly limit?: number | null;
   readonly who?: string;
+  /** Confirms the ban of a very wide network. */
+  readonly confirm?: boolean;
 }
 
 interface OperatorActionResponse {

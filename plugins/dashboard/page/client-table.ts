@@ -1,5 +1,8 @@
 /** Builds the rows of the table of clients: the limited clients, and then those nearest to their limit. Pure. */
 import type { ManualChangeView } from "../../../shared/protocol/dashboard-stream.ts";
+import { isNetworkHash } from "../../../shared/protocol/network-bans.ts";
+import { ClientAddress } from "../../../shared/request/address.ts";
+import { IpRanges, parseIpRange } from "../../../shared/rules/ip-ranges.ts";
 import type { ActiveManualChange } from "../logic/global-view.ts";
 import type { OutlierReason } from "../logic/limited-summary.ts";
 import { AnnouncedBans } from "./announced-bans.ts";
@@ -108,12 +111,29 @@ export function buildTableRows(
   return [...limited, ...nearest.map(({ row }) => row)];
 }
 
+/** Finds a ban of the client's network, as far as its displayed key shows its IP address. */
+function findNetworkBan(
+  bans: Iterable<ActiveManualChange>,
+  client: { readonly rule: string; readonly key: string },
+): ActiveManualChange | undefined {
+  const address = /^ip=([^&/]+)/.exec(client.key)?.[1] ?? "";
+  // A masked key stands for a range, and the ban has to cover both of its ends.
+  const ends = address.includes(":") ? [":", "ffff::"] : ["0", "255"];
+  return Array.from(bans).find(({ rule, key, hash }) => {
+    const range = rule === client.rule && isNetworkHash(hash) && parseIpRange(key.replace("ip=", ""));
+    return (
+      range &&
+      ends.every((end) => new IpRanges([range]).has(new ClientAddress().read(address.replace("*", end))))
+    );
+  });
+}
+
 function buildLimitedRow(
   { id, row, why: reason }: ClientLine,
   { latest, bans, announced }: Changes,
 ): TableRow {
   const change = latest.get(id);
-  const ban = bans.get(id);
+  const ban = bans.get(id) ?? findNetworkBan(bans.values(), row);
   const isReleased = hasUnblocked(change, row.last, row.until);
   const bannedUntil = ban?.until ?? (isReleased ? undefined : announced?.getEnd(row));
   const status = bannedUntil !== undefined ? "banned" : isReleased ? "unblocked" : "over";

@@ -3,7 +3,7 @@
  * which rule. Pure.
  */
 
-import { formatCount, formatRate, roundToTwoDigits } from "./format.ts";
+import { formatCount, formatRate, pluralize, roundToTwoDigits } from "./format.ts";
 import type { LimitedOverview } from "./limited-overview.ts";
 
 /** The fractions of clients from which the headline says "nearly all" and "most". */
@@ -21,15 +21,18 @@ export interface Headline {
  * `search`.
  * @param ruleFilter the selected rule
  * @param isPast true if the dashboard shows an earlier time
+ * @param banned the number of banned clients in the table that have had no request rejected lately
  */
 export function buildHeadline(
   { clients, isEstimate, isAtLeast, deniedPerSecond = 0, rules }: Omit<LimitedOverview, "lines" | "more">,
   ruleFilter?: string,
   isPast = false,
+  banned = 0,
 ): Headline {
   if (clients === undefined) return { text: "Loading limited clients…", rule: undefined };
   const rateText = `${formatRate(deniedPerSecond)} rejected/s`;
   if (clients === 0) {
+    if (banned > 0) return { text: `${pluralize(banned, "client")} banned · ${rateText}`, rule: undefined };
     // Denials are reported a little earlier than the clients they belong to.
     if (deniedPerSecond > 0)
       return {
@@ -48,7 +51,7 @@ export function buildHeadline(
   const number = isEstimate ? `About ${formatCount(roundToTwoDigits(clients))}` : formatCount(clients);
   const countText = `${isAtLeast ? "At least " : ""}${isAtLeast ? number.toLowerCase() : number}`;
   const verb = !isPast ? "limited" : clients === 1 ? "was limited" : "were limited";
-  const text = `${countText} ${clients === 1 ? "client" : "clients"} ${verb} · ${rateText}`;
+  const text = `${countText} ${clients === 1 ? "client" : "clients"} ${verb}${banned > 0 ? `, ${formatCount(banned)} more banned` : ""} · ${rateText}`;
   const [topRule] = rules;
   const fraction = (topRule?.clients ?? 0) / clients;
   if (ruleFilter !== undefined) return { text: `${text} · by`, rule: ruleFilter };

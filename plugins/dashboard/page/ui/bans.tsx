@@ -9,8 +9,10 @@ import { isUnlimited } from "../admin.ts";
 import { addReadableKeys, type BanRow, buildBanRows, fetchList, type LoadedList } from "../ban-list.ts";
 import { formatCount, getErrorMessage, pluralize } from "../format.ts";
 import { formatAuthor, formatCommonAttributes, formatQuota, formatTimeOfDay } from "../phrases.ts";
-import { Card, type Column, Empty, Key, sortRows, Table, useSorting } from "./common.tsx";
+import { Card, type Column, Empty, Key, Pill, sortRows, Table, useSorting } from "./common.tsx";
 import { useDashboard } from "./context.ts";
+import { isNetworkHash } from "../../../../shared/protocol/network-bans.ts";
+import { NetworkForm } from "./network-form.tsx";
 
 const ROWS_MAX = 100;
 /** The list is also loaded whenever the stream reports a change. */
@@ -22,7 +24,7 @@ const TEXTS = {
     title: "Bans",
     noun: "ban",
     what: "block",
-    hint: "Clients whose requests are all rejected. Automatic bans are listed under Clients.",
+    hint: "Clients and networks whose requests are all rejected. Automatic bans are listed under Clients.",
     howTo: "To ban a client, open it under Clients or search for its key, and select Ban.",
   },
   overrides: {
@@ -80,6 +82,7 @@ function ListCard({ name }: { readonly name: ListName }): VNode {
   const { id, title, noun, what, hint, howTo } = TEXTS[name];
   const [sorting, setSorting] = useSorting();
   const [filter, setFilter] = useState("");
+  const [isAdding, setAdding] = useState(false);
   const { list, error } = useList(name);
   const changes = model.activeChanges.filter(
     (change) => change.what === what && (ui.ruleFilter ?? change.rule) === change.rule,
@@ -133,7 +136,8 @@ function ListCard({ name }: { readonly name: ListName }): VNode {
     />
   );
   return (
-    <Card title={title} hint={hint} actions={filterField}>
+    <Card title={title} hint={hint} actions={<>{filterField}{name === "blocks" && state.mayChange && (<button type="button" onClick={() => setAdding(true)}>Ban a network</button>)}</>}>
+      {isAdding && (<div class="card-body"><NetworkForm onClose={() => setAdding(false)} /></div>)}
       {error && (
         <div class="card-body">
           <p class="callout warning">
@@ -176,6 +180,9 @@ function ListCard({ name }: { readonly name: ListName }): VNode {
 function Target({ row }: { readonly row: BanRow }): VNode {
   const { store } = useDashboard();
   const { target } = row;
+  // A network has no counter or timeline to open.
+  if ("client" in target && isNetworkHash(target.client.hash ?? ""))
+    return (<span class="name-cell"><Key text={target.client.key} /><Pill tone="neutral">Network</Pill></span>);
   if ("client" in target)
     return (
       <span class="name-cell">

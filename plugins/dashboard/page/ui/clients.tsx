@@ -56,9 +56,9 @@ export function StatusPill({ status, banned }: Pick<TableRow, "status" | "banned
 }
 
 /** How many clients are limited, how many requests are rejected, and by which rule. */
-export function Headline(): VNode {
+export function Headline({ banned = 0 }: { readonly banned?: number }): VNode {
   const { store, model } = useDashboard();
-  const { text, rule } = buildHeadline(model.shown, store.ui.ruleFilter, store.past !== undefined);
+  const { text, rule } = buildHeadline(model.shown, store.ui.ruleFilter, store.past !== undefined, banned);
   return <span id="headline">{rule === undefined ? text : `${text} ${rule}`}</span>;
 }
 
@@ -74,7 +74,7 @@ export function ClientsView(): VNode {
       `Of the other clients, the ${UNLIMITED_ROWS_MAX} nearest to their limit are listed.`,
   ].filter(Boolean);
   return (
-    <Card title={<Headline />}>
+    <Card title={<Headline banned={rows.slice(lines.length).filter(({ status }) => status === "banned").length} />}>
       {rows.length > 0 ? (
         <ClientTable rows={rows} />
       ) : clients === undefined ? (
