@@ -15,12 +15,14 @@ const RESPONSE_TIMEOUT_MS = 60_000;
 const CONNECTIONS_MAX = 256;
 
 export class HttpClient {
+  readonly url: string;
   readonly #port: number;
   readonly #sockets = new Set<Socket>();
   /** The most recently used socket comes last. */
   readonly #free: { readonly socket: Socket; readonly usedAt: number }[] = [];
 
   constructor(url: string) {
+    this.url = url;
     this.#port = Number(new URL(url).port);
   }
 

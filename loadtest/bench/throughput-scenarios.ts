@@ -69,6 +69,8 @@ const withNearHeaders = ({ text, vars, ...rest }: Scenario): Scenario => ({
   vars: { ...vars, HEADERS: "near" },
 });
 
+export const NETWORKS: Scenario = { ...QUIET, name: "networks", text: "the maximum of banned networks" };
+
 export const SCENARIOS: readonly Scenario[] = [
   QUIET,
   { ...withNearHeaders(QUIET), name: "near", minShare: 0.93, timesTrivial: 1.08 },
@@ -76,4 +78,5 @@ export const SCENARIOS: readonly Scenario[] = [
   { ...QUIET, name: "flood", text: "a new client for every request", goal: 0.85, address: getClientAddress },
   RULES,
   { ...withNearHeaders(RULES), name: "rules-near", timesTrivial: 1 },
+  NETWORKS,
 ];

@@ -32,7 +32,8 @@ import {
   WARM_UPS,
 } from "./throughput-comparison.ts";
 import { compareSites } from "./throughput-middleware.ts";
-import { SCENARIOS, type Scenario } from "./throughput-scenarios.ts";
+import { compareNetworks } from "./throughput-networks.ts";
+import { NETWORKS, SCENARIOS, type Scenario } from "./throughput-scenarios.ts";
 
 interface ScenarioFigures {
   readonly name: string;
@@ -56,7 +57,10 @@ export async function bench(context: Context): Promise<Outcome> {
     const own = { ...context, progress: scaleProgress(context.progress, done, cases.length) };
     const scenario = SCENARIOS.find((one) => one.name === name);
     if (scenario === undefined) sites.push(await compareSites(name, own));
-    else workers.push(await withScope((scope) => compare(scope, scenario, own)));
+    else
+      workers.push(
+        await withScope((scope) => (scenario === NETWORKS ? compareNetworks : compare)(scope, scenario, own)),
+      );
   }
   const requestsPerMeasurement = SLICES * REQUESTS;
   const title = `Workers in workerd with and without a limiter, over ${CONNECTIONS} connections: the server's CPU seconds
