@@ -58,7 +58,7 @@ it("whatever spelling of an IP address a command accepts, the client's next requ
     fc.tuple(maybe(PREFIXES), maybe(SPELLINGS), maybe(SUFFIXES)),
     async (command, rule, isIPv6, [prefix = "", spell = String, suffix = ""]) => {
       clients += 1;
-      const ip = isIPv6 ? `2001:db8:${clients}::a` : `198.18.${clients >> 8}.${clients & 255}`;
+      const ip = isIPv6 ? `2001:db8:${clients}::a` : `198.${18 + (clients >> 8)}.${clients & 255}.7`;
       const key = prefix + spell(ip) + suffix;
       if ((await ban(command, rule, key)) !== undefined) return;
       accepted += 1;
@@ -70,11 +70,13 @@ it("whatever spelling of an IP address a command accepts, the client's next requ
 });
 
 describe.each<Command>(["block", "import"])("%s", (command) => {
+  // A network stays banned under the next test's KEY_SECRET.
+  const subnet = command === "block" ? 1 : 2;
   it.each([
     ["203.0.113.7/32", "203.0.113.7"],
     ["ip=203.0.113.7/32", "203.0.113.7"],
-    ["198.51.100.0/24", "198.51.100.7"],
-    ["2001:db8::/48", "2001:db8:0:5::7"],
+    [`100.99.${subnet}.0/24`, `100.99.${subnet}.7`],
+    [`3fff:${subnet}::/48`, `3fff:${subnet}:0:5::7`],
     ["2001:db8::7/128", "2001:db8::7"],
     ["203.0.113.10:443", "203.0.113.10"],
     ["[2001:db8::7]:443", "2001:db8::7"],
