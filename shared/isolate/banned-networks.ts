@@ -10,8 +10,8 @@ import { createAdmission, type Decision } from "./decision.ts";
 /** Returns the latest end of the bans that cover an IP address, or 0. */
 type Lookup = (client: ClientAddress) => number;
 
-/** The IP address in a readable key. A range is represented by its first address. */
-const ADDRESS_IN_KEY = /(?:^key|^ip|&ip)=([\da-f.:]+)(?:$|[&/])/;
+/** The first IP address in a readable key, which may be a JSON list. A range is represented by its first address. */
+const ADDRESS_IN_KEY = /(?:^key=|(?:^|[&"])ip=|[[,]")((?:\d+\.){3}\d+|[\da-f]*:[\da-f.:]+)(?:$|[&/"])/;
 
 export class BannedNetworks {
   list: NetworkList = { id: "", bans: [] };

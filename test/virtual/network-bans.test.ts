@@ -25,6 +25,7 @@ const rules = {
     window: "1m",
     limits: { by: "header:x-plan", pro: 9_000 },
   },
+  subnet: { match: { path: "/subnet" }, limit: 1_000, window: "1m", ipv4_prefix: 24 },
   trial: { match: { path: "/trial" }, limit: 1_000, window: "1m", mode: "shadow" },
 } as const;
 
@@ -96,6 +97,7 @@ it("rejects calls too, and reports the latest end of nested bans", async () => {
   const banned = (seconds: number) => ({ reason: "blocked", retryAfter: expect.closeTo(seconds, -2) });
   expect(await limiter.limit("site", MEMBER)).toMatchObject(banned(7_200));
   expect(await limiter.limit("site", MEMBER, { window: "10s" })).toMatchObject(banned(7_200));
+  expect(await limiter.limit("site", ["abe", MEMBER])).toMatchObject(banned(7_200));
   expect(await limiter.peek("site", MEMBER)).toMatchObject(banned(7_200));
   expect(await limiter.reserve("site", "198.51.7.7")).toMatchObject(banned(3_600));
   await limiter.unban("site", NETWORK);
@@ -125,7 +127,11 @@ it("does not take an API key for a network, unless the code confirms it", async 
 
 it("treats a range of the rule's own prefix as one client", async () => {
   await london.limiter.block("site", "2001:db8::/64", "1h");
-  expect(await listNetworks()).toEqual([undefined]);
+  await london.limiter.block("subnet", NETWORK, "1h");
+  expect(await listNetworks()).toEqual([undefined, undefined]);
+  await london.limiter.block("site", `${MEMBER}/32`, "1h");
+  await site.advance(SECOND);
+  for (const path of ["/", "/subnet"]) expect(await visit(MEMBER, path)).toEqual(REJECTED);
 });
 
 it.each(["198.50.0.0/15", "2001:db8::/31", "0.0.0.0/0"])("asks before it bans %s", async (key) => {

@@ -5,6 +5,8 @@ import type { KeyHash } from "../../shared/protocol/policy.ts";
 import { quote } from "../../shared/quote.ts";
 import { checkKeyAccess } from "../../shared/rules/allow-deny.ts";
 import { getMaxReplacementLimit } from "../../shared/rules/capacity.ts";
+import { parseIpRange } from "../../shared/rules/ip-ranges.ts";
+import { parseNetwork } from "../../shared/rules/network.ts";
 import { getCapacity, type Rule } from "../../shared/rules/rule.ts";
 import { type EpochMs, epochMs, formatDuration, later } from "../../shared/time.ts";
 import { describeDuration, describeKeys, runAudited } from "./audit.ts";
@@ -98,7 +100,21 @@ type Targets = Group<Group<Target | NetworkTarget>>;
 
 function listCommandTargets(scope: Scope, call: ClientCall, order: ClientCommand): Targets {
   const [network, ...others] = listNetworkTargets(scope, call, order);
-  if (network === undefined) return listTargets(scope, call, order);
+  if (network === undefined) {
+    const targets = listTargets(scope, call, order);
+    const [[first]] = targets;
+    // In code, a range within one client, such as `203.0.113.9/32`, is a key of its own. A ban reaches the client too.
+    const isWithinClient =
+      (order.kind === "block" || order.kind === "unban") &&
+      !first.isLookup &&
+      `${first.rule.key}` === "ip" &&
+      parseIpRange(call.key) &&
+      !parseNetwork(call.key, first.rule) &&
+      scope.keys.isMisleading(first);
+    return isWithinClient
+      ? [...listTargets(scope, { ...call, key: call.key.split("/")[0] as string }, order), ...targets]
+      : targets;
+  }
   // Code may have banned the same text as a key of its own.
   const isAlsoKey = order.kind === "unban" && !call.byHash && !scope.caller.frontEnd.isOperator;
   return [[network, ...others], ...(isAlsoKey ? listTargets(scope, call, order) : [])];
