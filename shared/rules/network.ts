@@ -23,6 +23,14 @@ export function parseNetwork(
   const isIPv4 = family === 4;
   const bits = Number(key.split("/")[1]) - (isIPv4 && key.includes(":") ? 96 : 0);
   if (bits >= (isIPv4 ? (rule?.ipv4Prefix ?? 32) : (rule?.ipv6Prefix ?? 128))) return undefined;
+  // Some scripts append /32 to every address. For IPv6, that would ban the client's whole provider.
+  if (
+    bits === 32 &&
+    parseIpRange(key.replace(/^ip=|\/32$/g, ""))
+      ?.first.slice(2)
+      .some(Boolean)
+  )
+    return undefined;
   const address = isIPv4
     ? [24, 16, 8, 0].map((shift) => ((words[3] as number) >>> shift) & 0xff).join(".")
     : formatIPv6(words.map((word) => (word << 16) | (word >>> 16)));

@@ -89,6 +89,7 @@ describe.each<Command>(["block", "import"])("%s", (command) => {
   });
 
   it.each([
+    ["address", "2001:db8::7/32", "needs the form"],
     ["address", "198.51.100.0/33", "the form 192.0.2.0/24"],
     ["address", "203.0.113.*", "the form 203.0.113.0/24"],
     ["address", "203.0.113.5-203.0.113.9", "the form 192.0.2.0/24"],
