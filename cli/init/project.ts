@@ -12,7 +12,7 @@ import { findObjectsConfig, findProxyConfig } from "../check/related-workers.ts"
 import { readSource, type Source } from "../check/source.ts";
 import { type Config, readScopes, type Scope } from "../check/worker-config.ts";
 import { analyzeCode, type CodeAnalysis } from "../source/analysis.ts";
-import { addSourceRules, findUnreadRule } from "../source/rules-in-code.ts";
+import { addSourceRules, findUnreadRule, hasCreateLimiterRules } from "../source/rules-in-code.ts";
 import { readManifest } from "../terminal/manifest.ts";
 import { listSiblingConfigs } from "../terminal/project-files.ts";
 import { findWranglerConfig } from "../terminal/wrangler-files.ts";
@@ -346,7 +346,7 @@ function requireEditableRules(source: Source, code: CodeAnalysis, rules: readonl
     file,
     format: isVariable ? source.format : "json",
     at: isVariable ? ["vars", "RULES"] : ["rules"],
-    isList: isCode ? !/\bcreateLimiter\b/.test(readTextIfExists(file) ?? "") : isListForm(existing),
+    isList: isCode ? !hasCreateLimiterRules(code, file) : isListForm(existing),
     servesFiles: false,
   } as const;
   refuse(

@@ -8,6 +8,7 @@ import { type CodeAnalysis, getModules } from "./analysis.ts";
 import { ConstantReader } from "./constants.ts";
 import type { SourceModule } from "./module.ts";
 import { listImports, ModuleGraph } from "./module-graph.ts";
+import { listPackageImports } from "./package-imports.ts";
 import { findReferences } from "./references.ts";
 import { attempt, NotConstant } from "./resolver.ts";
 import { findRuleOptions } from "./rule-options.ts";
@@ -66,6 +67,19 @@ export function addSourceRules(
       callsCreateLimiter: limiters?.some(({ creator }) => creator === "createLimiter") ?? false,
     },
   };
+}
+
+/** Returns true if the rules in a module are for `createLimiter`, and false if they are for the deprecated API. */
+export function hasCreateLimiterRules(code: CodeAnalysis, file: string): boolean {
+  const limiter = code.sourceRules?.limiters?.find(({ list }) => list?.source.file === file);
+  if (limiter !== undefined) return limiter.creator === "createLimiter";
+  // The rules are not constants, or their limiter was not found.
+  return (
+    code.sourceRules?.callsCreateLimiter === true ||
+    getModules(code)
+      .flatMap(listPackageImports)
+      .some(({ name }) => name === "createLimiter")
+  );
 }
 
 /** Finds the modules that create a limiter, but that were not read. A framework may load them. */

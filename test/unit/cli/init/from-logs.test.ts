@@ -97,3 +97,26 @@ export default withRateLimit({ fetch: () => new Response() }, { rules: [{ name: 
   });
   expect((await init()).stderr).toContain('Add these rules yourself:\n\n"rules": [\n  { "name": "login"');
 });
+
+it.each([
+  [
+    "a list if only a comment mentions createLimiter",
+    `import { withRateLimit } from "onecount"; // Move to createLimiter.
+export default withRateLimit({ fetch: () => new Response() }, { rules: [{ name: "a", limit: 5, window: "1m" }] });`,
+    '"rules": [',
+  ],
+  [
+    "a table if createLimiter gets them from another module",
+    `import { createLimiter } from "onecount";
+import { rules } from "./rules.js";
+export default createLimiter({ rules }).protect({ fetch: () => new Response() });`,
+    '"rules": {',
+  ],
+])("prints the rules as %s", async (_, code, start) => {
+  const { init } = createProject({
+    "wrangler.toml": TOML,
+    "index.js": code,
+    "rules.js": 'export const rules = { a: { limit: 5, window: "1m" } };',
+  });
+  expect((await init()).stderr).toContain(`Add these rules yourself:\n\n${start}`);
+});
