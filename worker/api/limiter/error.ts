@@ -25,15 +25,16 @@ export class LimiterError extends Error {
     this.code = code;
   }
 
-  /** `instanceof` also recognizes the errors of another copy of the package. */
-  static override [Symbol.hasInstance](value: unknown): boolean {
-    // biome-ignore lint/complexity/noThisInStatic: a subclass must match only its own instances
-    const { prototype } = this;
-    return (
-      value instanceof Error &&
-      (Object.prototype.isPrototypeOf.call(prototype, value) ||
-        (prototype === LimiterError.prototype && value.name === "LimiterError"))
-    );
+  // Makes `instanceof` recognize the errors of another copy of the package. A subclass matches only its own.
+  static {
+    Object.defineProperty(LimiterError, Symbol.hasInstance, {
+      value(this: unknown, value: unknown): boolean {
+        return (
+          Function.prototype[Symbol.hasInstance].call(this, value) ||
+          (this === LimiterError && value instanceof Error && value.name === "LimiterError")
+        );
+      },
+    });
   }
 }
 
