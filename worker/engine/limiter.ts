@@ -280,7 +280,7 @@ export class Limiter implements RuleHost {
     ctx: WaitUntilContext,
     connection: ClientConnection | undefined,
     filter: RuleFilter | undefined,
-  ): Decision | undefined | Promise<Decision> {
+  ): Decision | undefined | Promise<Decision | undefined> {
     const set = filter?.selectUncounted(matched, requested) ?? matched;
     // The metrics must not report a request that is already counted as unmatched.
     if (set !== matched && set.isEmpty) return undefined;
