@@ -44,7 +44,10 @@ export interface HubCoreMethods {
   listEntries(query: ListQuery): readonly StoredEntry[];
   /** Stores rule changes and sends them to the region's isolates. Returns all stored changes. */
   ruleChanges(changes: readonly AttributedRuleChange[]): readonly AttributedRuleChange[];
-  /** Bans networks or lifts their bans, and sends the list to the region's isolates. */
+  /**
+   * Bans networks or lifts their bans, and sends the list to the region's isolates.
+   * @internal because only the limiter calls it, and existing stubs of the objects lack it
+   */
   changeNetworks(changes: readonly NetworkChange[]): readonly NetworkChangeResult[];
   /** Stores the name of a window that a call has specified, such as `auth.10s`, in all hubs. */
   addWindow(name: string, isForwarded?: boolean): Promise<void>;
