@@ -21,6 +21,9 @@ const SHARING_ISOLATES_MIN = 8;
 /** How long demand is kept. That covers several probes of each isolate, because an overloaded owner refuses most. */
 const DEMAND_SECONDS = 30;
 
+/** The reports have to show an excess within this time. An older one says nothing about a client that has slowed down. */
+const EXCESS_SECONDS = 20;
+
 /** The client's present pace is measured over this time. */
 const PACE_SECONDS = 6;
 
@@ -113,7 +116,9 @@ export class Overload {
     for (let index = 0; index < DEMAND_SECONDS; index++) {
       const { served = 0, unserved = 0, isolates = 0 } = this.#seconds.get(first + index) ?? {};
       ahead = Math.max(0, ahead + served + unserved - perSecond);
-      isOver ||= ahead > aheadMax;
+      const isRecentExcess =
+        index >= DEMAND_SECONDS - EXCESS_SECONDS && served + unserved > PACE_MARGIN * perSecond;
+      isOver ||= isRecentExcess && ahead > aheadMax;
       isolatesMax = Math.max(isolatesMax, isolates);
       if (index < DEMAND_SECONDS - PACE_SECONDS) continue;
       recent.demand += served + unserved;

@@ -4,3 +4,7 @@ import { findHotKeyViolation } from "../../../../loadtest/simulator/hot-key.ts";
 it("a client that overloads its owner gets about its limit, and is not rejected once it has slowed down", () => {
   expect(findHotKeyViolation(12)).toBeUndefined();
 });
+
+it("an old excess and a noisy estimate do not limit a client that has slowed down", () => {
+  expect(findHotKeyViolation(986_000_281)).toBeUndefined();
+});
