@@ -4,6 +4,7 @@ import { useEffect, useRef, useState } from "preact/hooks";
 import { isForever } from "../../../../shared/forever.ts";
 import { formatKey } from "../../../../shared/keys/display.ts";
 import type { ListName } from "../../../../shared/protocol/list-entries.ts";
+import { isNetworkHash } from "../../../../shared/protocol/network-bans.ts";
 import { changeClient, changeGroup } from "../actions.ts";
 import { isUnlimited } from "../admin.ts";
 import { addReadableKeys, type BanRow, buildBanRows, fetchList, type LoadedList } from "../ban-list.ts";
@@ -11,7 +12,6 @@ import { formatCount, getErrorMessage, pluralize } from "../format.ts";
 import { formatAuthor, formatCommonAttributes, formatQuota, formatTimeOfDay } from "../phrases.ts";
 import { Card, type Column, Empty, Key, Pill, sortRows, Table, useSorting } from "./common.tsx";
 import { useDashboard } from "./context.ts";
-import { isNetworkHash } from "../../../../shared/protocol/network-bans.ts";
 import { NetworkForm } from "./network-form.tsx";
 
 const ROWS_MAX = 100;
@@ -136,8 +136,25 @@ function ListCard({ name }: { readonly name: ListName }): VNode {
     />
   );
   return (
-    <Card title={title} hint={hint} actions={<>{filterField}{name === "blocks" && state.mayChange && (<button type="button" onClick={() => setAdding(true)}>Ban a network</button>)}</>}>
-      {isAdding && (<div class="card-body"><NetworkForm onClose={() => setAdding(false)} /></div>)}
+    <Card
+      title={title}
+      hint={hint}
+      actions={
+        <>
+          {filterField}
+          {name === "blocks" && state.mayChange && (
+            <button type="button" onClick={() => setAdding(true)}>
+              Ban a network
+            </button>
+          )}
+        </>
+      }
+    >
+      {isAdding && (
+        <div class="card-body">
+          <NetworkForm onClose={() => setAdding(false)} />
+        </div>
+      )}
       {error && (
         <div class="card-body">
           <p class="callout warning">
@@ -182,7 +199,12 @@ function Target({ row }: { readonly row: BanRow }): VNode {
   const { target } = row;
   // A network has no counter or timeline to open.
   if ("client" in target && isNetworkHash(target.client.hash ?? ""))
-    return (<span class="name-cell"><Key text={target.client.key} /><Pill tone="neutral">Network</Pill></span>);
+    return (
+      <span class="name-cell">
+        <Key text={target.client.key} />
+        <Pill tone="neutral">Network</Pill>
+      </span>
+    );
   if ("client" in target)
     return (
       <span class="name-cell">

@@ -74,7 +74,11 @@ export function ClientsView(): VNode {
       `Of the other clients, the ${UNLIMITED_ROWS_MAX} nearest to their limit are listed.`,
   ].filter(Boolean);
   return (
-    <Card title={<Headline banned={rows.slice(lines.length).filter(({ status }) => status === "banned").length} />}>
+    <Card
+      title={
+        <Headline banned={rows.slice(lines.length).filter(({ status }) => status === "banned").length} />
+      }
+    >
       {rows.length > 0 ? (
         <ClientTable rows={rows} />
       ) : clients === undefined ? (

@@ -42,7 +42,12 @@ export function NetworkForm({ onClose }: { onClose(): void }): VNode {
             onInput={({ currentTarget }) => setText(currentTarget.value)}
           />
         </label>
-        <Select label="Rule" value={rule} options={names.map((name) => [name, name] as const)} onChange={setRule} />
+        <Select
+          label="Rule"
+          value={rule}
+          options={names.map((name) => [name, name] as const)}
+          onChange={setRule}
+        />
         <Select label="Duration" value={seconds} options={ENTRY_DURATIONS} onChange={setSeconds} />
       </div>
       {network?.isWide && (
