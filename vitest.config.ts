@@ -23,12 +23,14 @@ const skippedFilesReporter = {
 /**
  * Each of these files runs in a fresh isolate. The other workerd files share isolates. A file belongs here if:
  * - it tests something that an isolate does only once, such as logging a warning;
+ * - it leaves a broken configuration in the isolate;
  * - it needs a hub that has received no announcements.
  */
 const FIRST_IN_ISOLATE = [
   "test/workerd/bad-config.test.ts",
   "test/workerd/calendar-windows.test.ts",
   "test/workerd/client-identity.test.ts",
+  "test/workerd/fault-logs.test.ts",
   "test/workerd/free-plan.test.ts",
   "test/workerd/jurisdiction.test.ts",
   "test/workerd/location.test.ts",
