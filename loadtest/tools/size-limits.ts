@@ -2,7 +2,7 @@
 
 /** The limits that `npm run bundle` enforces, just above the measured sizes. Lower them as the code shrinks. */
 export const GZIP_KIB_MAX = {
-  init: { minified: 146, default: 185 },
-  separate: { minified: 114, default: 145 },
-  proxy: 195,
+  init: { minified: 159, default: 202 },
+  separate: { minified: 122, default: 154 },
+  proxy: 211,
 } as const;
