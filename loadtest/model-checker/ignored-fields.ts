@@ -21,7 +21,7 @@ export const IGNORED_FIELDS: ReadonlyMap<unknown, readonly string[]> = new Map<u
   // The client asks for a lease always or never, and four requests never ask for more than the smallest one.
   [Pace, ["#requests", "#cost", "#fastCost", "#at", "#backoff", "#covered"]],
   // A limit is shared only among eight isolates or more, and no world has that many.
-  [FallbackShare, ["#pace", "#paceAt", "#sharedPace"]],
+  [FallbackShare, ["#pace", "#blockedPace", "#paceAt", "#sharedPace"]],
   [Account, ["overload"]],
   // This is written when lease requests arrive, and read only within that event.
   [GrantsWithinLimit, ["#statedCeilings"]],

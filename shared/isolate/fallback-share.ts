@@ -14,21 +14,26 @@ export class FallbackShare {
   #rejected = 0;
   /** Until this time, lease requests carry the totals. */
   #reportUntil: EpochMs = NEVER;
-  /** The cost that the fallback has decided, decaying over PACE_HORIZON. */
+  /** The cost that the fallback has decided, and the cost that was rejected from memory. Both decay over PACE_HORIZON. */
   #pace = 0;
+  #blockedPace = 0;
   #paceAt: EpochMs = NEVER;
   /** The owner's last fraction, and the pace when it arrived. */
   #share = 1;
   #sharedPace = 0;
   #sharedUntil: EpochMs = NEVER;
 
-  #getPace(now: EpochMs): number {
-    return this.#pace * Math.exp(-Math.max(0, between(this.#paceAt, now)) / PACE_HORIZON);
+  #decay(now: EpochMs): void {
+    const factor = Math.exp(-Math.max(0, between(this.#paceAt, now)) / PACE_HORIZON);
+    this.#pace *= factor;
+    this.#blockedPace *= factor;
+    this.#paceAt = now;
   }
 
   onNotice(share: number | undefined, now: EpochMs): void {
     this.#share = share ?? 1;
-    this.#sharedPace = this.#getPace(now);
+    this.#decay(now);
+    this.#sharedPace = this.#pace;
     this.#sharedUntil = share === undefined ? NEVER : after(now, BLOCK_TTL);
   }
 
@@ -36,9 +41,15 @@ export class FallbackShare {
     return this.#sharedUntil > now;
   }
 
-  /** Returns the fraction of requests to allow. It grows if the client has slowed down since the owner's notice. */
+  /**
+   * Returns the fraction of requests to allow. It grows if the client has slowed down since the owner's notice, or if a
+   * block has already rejected a part of the demand that the share refers to.
+   */
   getFraction(cost: number, now: EpochMs): number {
-    return this.isShared(now) ? this.#share * Math.max(1, this.#sharedPace / (this.#getPace(now) + cost)) : 1;
+    if (!this.isShared(now)) return 1;
+    this.#decay(now);
+    const pace = this.#pace + cost;
+    return (this.#share * Math.max(pace + this.#blockedPace, this.#sharedPace)) / pace;
   }
 
   /** Records a decision of the local fallback. */
@@ -46,15 +57,17 @@ export class FallbackShare {
     if (this.#reportUntil <= now) this.#allowed = this.#rejected = 0;
     if (isAllowed) this.#allowed += cost;
     else this.#rejected += cost;
-    this.#pace = this.#getPace(now) + cost;
-    this.#paceAt = now;
+    this.#decay(now);
+    this.#pace += cost;
     this.#reportUntil = after(now, BLOCK_TTL);
     // The last notice holds for as long as the overload does.
     if (cause === "overloaded" && this.isShared(now)) this.#sharedUntil = this.#reportUntil;
   }
 
   /** Records a rejection from memory. Otherwise a blocked client would seem to have left. */
-  recordBlocked(cost: number): void {
+  recordBlocked(cost: number, now: EpochMs): void {
+    this.#decay(now);
+    this.#blockedPace += cost;
     this.#rejected += cost;
   }
 

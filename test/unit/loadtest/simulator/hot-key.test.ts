@@ -8,3 +8,7 @@ it("a client that overloads its owner gets about its limit, and is not rejected 
 it("an old excess and a noisy estimate do not limit a client that has slowed down", () => {
   expect(findHotKeyViolation(986_000_281)).toBeUndefined();
 });
+
+it("a cached block and the share do not both reduce what a client gets", () => {
+  expect(findHotKeyViolation(986_000_721)).toBeUndefined();
+});
