@@ -7,11 +7,10 @@ const NONE: readonly string[] = [];
 
 /**
  * Lists the methods that the application may use in place of the request's own. It may also ignore them, so they
- * can only add rules. GET and HEAD have none. Otherwise an image on any page could spend a visitor's quota for POST.
+ * can only add rules. GET has none. Otherwise an image on any page could spend a visitor's quota for POST.
  */
 export function listMethodOverrides(attributes: RequestAttributes): readonly string[] {
-  const { method } = attributes;
-  if (method === "GET" || method === "HEAD") return NONE;
+  if (attributes.method === "GET") return NONE;
   attributes.valueCache ??= new Map();
   let overrides = attributes.valueCache.get(PARAMETER);
   if (overrides === undefined) {

@@ -34,6 +34,10 @@ describe("a method override", () => {
     expect(await countAllowed(fields, "/?_method=DELETE", "POST")).toBe(2);
   });
 
+  it("counts in a HEAD request, which Hono also overrides", async () => {
+    expect(await countAllowed(DELETE, "/?_method=DELETE", "HEAD")).toBe(2);
+  });
+
   it("is ignored in a GET request, and by rules for other methods", async () => {
     expect(await countAllowed(DELETE, "/?_method=DELETE", "GET")).toBe(5);
     expect(await countAllowed(DELETE, "/?_method=PUT", "POST")).toBe(5);
