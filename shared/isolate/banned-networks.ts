@@ -10,8 +10,17 @@ import { createAdmission, type Decision } from "./decision.ts";
 /** Returns the latest end of the bans that cover an IP address, or 0. */
 type Lookup = (client: ClientAddress) => number;
 
-/** The first IP address in a readable key, which may be a JSON list. A range is represented by its first address. */
-const ADDRESS_IN_KEY = /(?:^key=|(?:^|[&"])ip=|[[,]")((?:\d+\.){3}\d+|[\da-f]*:[\da-f.:]+)(?:$|[&/"])/;
+/** An IP address in a readable key, which may be a JSON list. A range is represented by its first address. */
+const ADDRESS_IN_KEY = /(?:^key=|(?:^|[&"])ip=|[[,]")((?:\d+\.){3}\d+|[\da-f]*:[\da-f.:]+)(?=$|[&/"])/g;
+
+/** Checks every address, because a client may choose another part of the key, such as a user name. */
+function lookUpKey(lookup: Lookup, key: string): number {
+  const client = new ClientAddress();
+  let until = 0;
+  for (const [, address = null] of key.matchAll(ADDRESS_IN_KEY))
+    until = Math.max(until, lookup(client.read(address)));
+  return until;
+}
 
 export class BannedNetworks {
   list: NetworkList = { id: "", bans: [] };
@@ -38,13 +47,12 @@ export class BannedNetworks {
     if (this.list.id === "") return undefined;
     let rejection: Decision | undefined;
     for (const rule of rules) {
-      const until = this.#getLookup(rule)?.(
-        request.client ??
-          new ClientAddress().read(
-            ADDRESS_IN_KEY.exec(request.getKeyText(this.#rules.indexOf(rule)))?.[1] ?? null,
-          ),
-      );
-      if (until && until > (rejection?.retryAt ?? now))
+      const lookup = this.#getLookup(rule);
+      if (lookup === null) continue;
+      const until = request.client
+        ? lookup(request.client)
+        : lookUpKey(lookup, request.getKeyText(this.#rules.indexOf(rule)));
+      if (until > (rejection?.retryAt ?? now))
         rejection = {
           ...createAdmission(rule),
           admitted: false,

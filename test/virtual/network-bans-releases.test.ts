@@ -24,11 +24,13 @@ it.skipIf(source === undefined)(
     await site.redeployWorkers({ source });
     // These isolates of 0.3.0 receive the new list over their open connections.
     await observe();
-    await current.limiter.block("site", NETWORK, "forever");
+    await current.limiter.block("site", NETWORK, "forever", { confirm: true });
     expect(await observe()).toEqual(suspended);
 
     await site.redeployObjects();
-    await expect(current.limiter.block("site", "10.0.0.0/24", "1h")).rejects.toThrow("older release");
+    await expect(current.limiter.block("site", "10.0.0.0/24", "1h", { confirm: true })).rejects.toThrow(
+      "older release",
+    );
     await site.advance(10 * DAY);
     expect(await observe()).toEqual(suspended);
 

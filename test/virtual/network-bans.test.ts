@@ -55,7 +55,7 @@ it.each([
 ])(
   "rejects %s but not its neighbors, in all POPs and after a restart, until the ban ends",
   async (network, members, neighbors) => {
-    expect(await london.limiter.block("site", network, "1h")).toMatchObject({
+    expect(await london.limiter.block("site", network, "1h", { confirm: true })).toMatchObject({
       success: false,
       reason: "blocked",
     });
@@ -75,7 +75,7 @@ it.each([
 );
 
 it("lifts a ban by its hash, even at isolates that were not connected", async () => {
-  await london.limiter.block("site", "198.51.100.77/24", "forever", { who: "Anna" });
+  await london.limiter.block("site", "198.51.100.77/24", "forever", { confirm: true, who: "Anna" });
   expect(await visit(MEMBER)).toEqual(REJECTED);
   await site.advance(MINUTE);
   const [entry] = (await london.limiter.listBlocks()).blocks;
@@ -85,22 +85,22 @@ it("lifts a ban by its hash, even at isolates that were not connected", async ()
   });
   expect(await pops[1]?.limiter.peek("site", MEMBER)).toMatchObject({ success: true });
   expect(await visit(MEMBER)).toEqual(ALLOWED);
-  expect(await london.limiter.unban("site", NETWORK)).toMatchObject({ found: false });
+  expect(await london.limiter.unban("site", NETWORK, { confirm: true })).toMatchObject({ found: false });
 });
 
 it("rejects calls too, and reports the latest end of nested bans", async () => {
   const { limiter } = london;
-  await limiter.block("site", "198.51.0.0/16", "1h");
-  await limiter.block("site", NETWORK, "2h");
-  await limiter.block("site", NETWORK, "1m");
-  await limiter.block("site", "198.51.100.0/28", "1m");
+  await limiter.block("site", "198.51.0.0/16", "1h", { confirm: true });
+  await limiter.block("site", NETWORK, "2h", { confirm: true });
+  await limiter.block("site", NETWORK, "1m", { confirm: true });
+  await limiter.block("site", "198.51.100.0/28", "1m", { confirm: true });
   const banned = (seconds: number) => ({ reason: "blocked", retryAfter: expect.closeTo(seconds, -2) });
   expect(await limiter.limit("site", MEMBER)).toMatchObject(banned(7_200));
   expect(await limiter.limit("site", MEMBER, { window: "10s" })).toMatchObject(banned(7_200));
   expect(await limiter.limit("site", ["abe", MEMBER])).toMatchObject(banned(7_200));
   expect(await limiter.peek("site", MEMBER)).toMatchObject(banned(7_200));
   expect(await limiter.reserve("site", "198.51.7.7")).toMatchObject(banned(3_600));
-  await limiter.unban("site", NETWORK);
+  await limiter.unban("site", NETWORK, { confirm: true });
   expect(await limiter.limit("site", MEMBER)).toMatchObject(banned(3_600));
   expect((await run(`unban site ${MEMBER}`)).stdout).toContain("is in a banned network");
 });
@@ -125,6 +125,24 @@ it("does not take an API key for a network, unless the code confirms it", async 
   expect(await getStatuses(pops, "/api", request)).toEqual(REJECTED);
 });
 
+it("does not let a user name ban a network", async () => {
+  await london.limiter.block("site", NETWORK, "1h");
+  expect(await visit(MEMBER)).toEqual(ALLOWED);
+  expect(await london.limiter.limit("site", NETWORK)).toMatchObject({ reason: "blocked" });
+});
+
+it("does not let a user name lift a network's ban", async () => {
+  await run(`block site ${NETWORK} --for 1h`);
+  await london.limiter.unban("site", NETWORK);
+  expect(await visit(MEMBER)).toEqual(REJECTED);
+});
+
+it("does not let a user name hide a banned address in a key list", async () => {
+  await london.limiter.block("site", NETWORK, "1h", { confirm: true });
+  for (const name of ["192.0.2.1", "a:b"])
+    expect(await london.limiter.limit("site", [name, MEMBER])).toMatchObject({ reason: "blocked" });
+});
+
 it("treats a range of the rule's own prefix as one client", async () => {
   await london.limiter.block("site", "2001:db8::/64", "1h");
   await london.limiter.block("subnet", NETWORK, "1h");
@@ -135,7 +153,9 @@ it("treats a range of the rule's own prefix as one client", async () => {
 });
 
 it.each(["198.50.0.0/15", "2001:db8::/31", "0.0.0.0/0"])("asks before it bans %s", async (key) => {
-  await expect(london.limiter.block("site", key, "1h")).rejects.toThrow("confirm: true");
+  await london.limiter.block("site", key, "1h");
+  expect(await listNetworks()).toEqual([undefined]);
+  await london.limiter.unban("site", key);
   expect(await callApi(london, "/v1/block", { rule: "site", key, seconds: 60 })).toMatchObject({
     status: 400,
   });
@@ -162,10 +182,14 @@ it("imports the maximum number of networks, lists them in pages, and refuses mor
   expect(stdout).toMatch(/^line 1001: at most 1000 networks.*1,001 imported/s);
   expect(JSON.parse((await run("export")).stdout).blocks).toHaveLength(NETWORK_BANS_MAX + 1);
   expect([await visit("10.3.231.1"), await visit("10.3.232.1")]).toEqual([REJECTED, ALLOWED]);
-  await expect(london.limiter.block("site", NETWORK, "1h")).rejects.toThrow("at most 1000 networks");
-  await london.limiter.block("site", "10.0.0.0/24", "2d", { replace: true });
-  await london.limiter.unban("site", "10.0.0.0/24");
-  expect(await london.limiter.block("site", NETWORK, "1h")).toMatchObject({ reason: "blocked" });
+  await expect(london.limiter.block("site", NETWORK, "1h", { confirm: true })).rejects.toThrow(
+    "at most 1000 networks",
+  );
+  await london.limiter.block("site", "10.0.0.0/24", "2d", { confirm: true, replace: true });
+  await london.limiter.unban("site", "10.0.0.0/24", { confirm: true });
+  expect(await london.limiter.block("site", NETWORK, "1h", { confirm: true })).toMatchObject({
+    reason: "blocked",
+  });
 });
 
 it("survives a new KEY_SECRET, and moves to a reset rule by export, import and prune", async () => {
@@ -202,7 +226,9 @@ it.each(["weur", "apac"])(
 
 it("gives all hubs the same result of simultaneous changes", async () => {
   await Promise.all(
-    pops.map(({ limiter }, index) => limiter.block("site", NETWORK, 3_600 * (index + 1), { replace: true })),
+    pops.map(({ limiter }, index) =>
+      limiter.block("site", NETWORK, 3_600 * (index + 1), { confirm: true, replace: true }),
+    ),
   );
   const [first, ...others] = await Promise.all(pops.map(({ limiter }) => limiter.listBlocks()));
   expect(first?.blocks).toMatchObject([{ network: NETWORK }]);

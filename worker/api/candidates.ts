@@ -70,7 +70,7 @@ export function warnIfUnmatched(
   if (!request.isLookup && parseNetwork(request.key, request.rule))
     return warnIneffective(
       request.rule,
-      "the change applies only to calls that count this exact key. To ban a network, call block with confirm: true",
+      "the change applies only to calls that count this exact key. For a network, call block or unban with confirm: true",
     );
   if (!keys.isMisleading(request)) return undefined;
   return warnIneffective(

@@ -31,7 +31,7 @@ import { buildOutcome, getOwnerReason, type Outcome, readAccount } from "./outco
 const ANNOUNCEMENT_WAIT_MS = 3_000;
 
 export type ClientCommand =
-  | { readonly kind: "inspect" | "reset" | "unblock" | "unban" }
+  | { readonly kind: "inspect" | "reset" | "unblock" | "unban"; readonly confirm?: boolean }
   | {
       readonly kind: "block";
       readonly seconds: Seconds;
@@ -115,9 +115,7 @@ function listCommandTargets(scope: Scope, call: ClientCall, order: ClientCommand
       ? [...listTargets(scope, { ...call, key: call.key.split("/")[0] as string }, order), ...targets]
       : targets;
   }
-  // Code may have banned the same text as a key of its own.
-  const isAlsoKey = order.kind === "unban" && !call.byHash && !scope.caller.frontEnd.isOperator;
-  return [[network, ...others], ...(isAlsoKey ? listTargets(scope, call, order) : [])];
+  return [[network, ...others]];
 }
 
 /** Sends a command to every counter of a client, and writes the audit log. */

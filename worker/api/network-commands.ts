@@ -37,17 +37,11 @@ export function listNetworkTargets(
   }: { readonly rule: string; readonly key: string; readonly byHash?: boolean | undefined },
   { kind, confirm }: { readonly kind: string; readonly confirm?: boolean | undefined },
 ): readonly NetworkTarget[] {
-  const [{ index, rule }] = rules.listByName(name);
+  const [{ rule }] = rules.listByName(name);
   const network = byHash ? undefined : parseNetwork(key, rule);
   if (kind === "override" || kind === "reset" || !(byHash ? isNetworkHash(key) : network)) return [];
   // Code may pass on a value that a client has chosen, such as a user name. That must not affect other clients.
-  const isIntended =
-    caller.frontEnd.isOperator ||
-    byHash ||
-    confirm ||
-    kind === "unban" ||
-    (kind === "block" && rule.key.includes("ip") && !keys.hasKeyFunction(index));
-  if (!isIntended) return [];
+  if (!(caller.frontEnd.isOperator || byHash || confirm)) return [];
   if (kind === "block" && network?.isWide && !confirm)
     throw new BadRequest(
       `key: ${describeWideNetwork(network)}. To ban it, call block with confirm: true, or --force in the CLI`,

@@ -35,6 +35,7 @@ import type {
   AnchorOption,
   BlockOptions,
   Key,
+  NetworkOption,
   OverrideOptions,
   RefundOptions,
   RemoveOptions,
@@ -54,7 +55,7 @@ export interface ManagementMethods {
   setCount(rule: string, key: Key, count: number, options?: AdjustmentOptions): Promise<AdjustmentResult>;
   reset(rule: string, key: Key, options?: RemoveOptions): Promise<LimitResult>;
   block(rule: string, key: Key, duration: string | number, options?: BlockOptions): Promise<LimitResult>;
-  unban(rule: string, key: Key, options?: RemoveOptions): Promise<UnbanResult>;
+  unban(rule: string, key: Key, options?: RemoveOptions & NetworkOption): Promise<UnbanResult>;
   override(
     rule: string,
     key: Key,
@@ -154,7 +155,12 @@ export function createManagementMethods(engine: Engine): ManagementMethods {
     },
 
     reset: remove({ kind: "reset" }, [...REMOVE_FIELDS, "anchor"]),
-    unban: remove({ kind: "unban" }) as ManagementMethods["unban"],
+
+    async unban(rule, key, options = {}) {
+      checkOptions(options, [...REMOVE_FIELDS, "confirm"]);
+      const action = { kind: "unban", confirm: options.confirm === true } as const;
+      return runCommand(action, rule, key, options) as Promise<UnbanResult>;
+    },
 
     async refund(rule, key, options = {}) {
       checkOptions(options, REFUND_FIELDS);

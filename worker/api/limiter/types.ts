@@ -223,12 +223,15 @@ export interface RemoveOptions extends WindowOption, AuthorOption {
 }
 
 /** The options of `limiter.block`. */
-export interface BlockOptions extends OverrideOptions {
+export interface BlockOptions extends OverrideOptions, NetworkOption {
   /** Replaces the key's current ban, even if that would last longer. */
   readonly replace?: boolean | undefined;
+}
+
+export interface NetworkOption {
   /**
-   * Confirms that the key is a network to ban. It is needed for a network wider than /16 (IPv6: /32), and under a rule
-   * that does not count by IP address, where a client could have chosen the key.
+   * Confirms that a key such as `198.51.100.0/24` is a network, however wide. Otherwise it is an ordinary key, because a
+   * client could have chosen it as its user name.
    */
   readonly confirm?: boolean | undefined;
 }
@@ -388,7 +391,7 @@ export interface OnecountLimiter<Plans extends RulePlanNames = RulePlanNames> {
    *
    * @example
    * await limiter.block("api", user.id, "1h");
-   * await limiter.block("api", "198.51.100.0/24", "1d");
+   * await limiter.block("api", "198.51.100.0/24", "1d", { confirm: true });
    */
   block<Name extends keyof Plans & string>(
     rule: Name,
@@ -406,7 +409,7 @@ export interface OnecountLimiter<Plans extends RulePlanNames = RulePlanNames> {
   unban<Name extends keyof Plans & string>(
     rule: Name,
     key: Key,
-    options?: RemoveOptions,
+    options?: RemoveOptions & NetworkOption,
   ): Promise<UnbanResult<Name>>;
 
   /**
