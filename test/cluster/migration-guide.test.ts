@@ -122,9 +122,9 @@ const WORKER_CALLS = `
   import { createLimiter } from "onecount";
   export { KeyOwner } from "onecount";
   const limiter = createLimiter({ rules: { user: { limit: 3, window: "1h", deadline: "10s" } } });
-  const calls = [${CALLS.map(([, call]) => `(rule, id) => ${call}`)}];
+  const calls = [${CALLS.map(([, call]) => `(rule, id, request) => ${call}`)}];
   export default {
-    fetch: async ({ url }) => Response.json(await calls[new URL(url).searchParams.get("call")]("user", "ann")),
+    fetch: async (request) => Response.json(await calls[new URL(request.url).searchParams.get("call")]("user", "ann", request)),
   };`;
 
 async function listen(app: Listening): Promise<string> {

@@ -248,6 +248,8 @@ describe("the schema validates rules like the parser", () => {
         bucket,
         (fields, tables, more) => {
           const rule = isTable(fields) ? { ...fields, ...tables, ...more } : fields;
+          // A token bucket's highest limit depends on its window, which JSON Schema cannot express.
+          fc.pre(!(isTable(rule) && rule.algorithm === "token-bucket" && Number(rule.limit) > 1e9));
           const parsed = parseRules([rule]);
           const problems = parsed.ok ? [] : parsed.problems.map(formatProblem);
           all += 1;
