@@ -1,4 +1,4 @@
-# Publishes the package to npm when a tag such as v0.3.0 is pushed. CONTRIBUTING.md describes the steps of a release.
+# Publishes the package to npm when a tag such as v0.4.0 is pushed. CONTRIBUTING.md describes the steps of a release.
 name: Release
 
 on:
