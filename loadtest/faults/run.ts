@@ -1,13 +1,7 @@
 /** One run: starts a cluster, sends load while the plan's faults happen, lets the cluster recover, and checks the history. */
 import { randomUUID } from "node:crypto";
-import { checkHistory, type Violation } from "../../cli/probe/checker.ts";
-import {
-  type Call,
-  type ClientHistory,
-  type Disruption,
-  formatTime,
-  type History,
-} from "../../cli/probe/history.ts";
+import type { Violation } from "../../cli/probe/checker.ts";
+import { type Disruption, formatTime, type History } from "../../cli/probe/history.ts";
 import { withScope } from "../bench/scope.ts";
 import { seededRandom, seedFor } from "../tools/random.ts";
 import { until } from "../tools/until.ts";
@@ -15,6 +9,7 @@ import { BEHAVIORS, Client } from "./clients.ts";
 import { INJECTORS } from "./inject.ts";
 import { Member, type Program } from "./member.ts";
 import type { Plan } from "./plan.ts";
+import { checkUpgradeHistory } from "./upgrade.ts";
 
 /** workerd's time until it moves the objects of a lost member. */
 const TAKEOVER_MS = 20_000;
@@ -38,16 +33,6 @@ export interface RunResult {
   readonly output: readonly string[];
 }
 
-/**
- * In version 0.2.0, a notice that arrives late extends a block, and isolates cache a block for up to 10 s. Until then,
- * only the owner's rejections are judged. All allowed requests are.
- */
-function omitCachedRejections(client: ClientHistory, upgradedAt: number): ClientHistory {
-  const isExempt = ({ outcome, source, sentAt }: Call): boolean =>
-    outcome === "rejected" && source === "local" && sentAt < upgradedAt + 10_000;
-  return { ...client, calls: client.calls.filter((call) => !isExempt(call)) };
-}
-
 export const runPlan = (plan: Plan, { bucketPort, current, previous }: Setup): Promise<RunResult> =>
   withScope(async (scope) => {
     const startedAt = performance.now();
@@ -57,13 +42,14 @@ export const runPlan = (plan: Plan, { bucketPort, current, previous }: Setup): P
     const disruptions: Disruption[] = [];
     const output: string[] = [];
 
+    const isUpgrade = plan.faults[0]?.kind === "upgrade";
     const prefix = randomUUID();
     const members: Member[] = [];
     for (const name of "abcd".slice(0, plan.size))
       members.push(
         await Member.create(scope, {
           name,
-          program: plan.faults[0]?.kind === "upgrade" ? previous : current,
+          program: isUpgrade ? previous : current,
           bucketPort,
           prefix,
           timeDivisor: plan.timeDivisor,
@@ -88,7 +74,7 @@ export const runPlan = (plan: Plan, { bucketPort, current, previous }: Setup): P
         }),
     );
 
-    let upgradedAt = -Infinity;
+    const oldIsolates = isUpgrade ? members.map(({ isolate }) => isolate) : [];
     const loadEnd = new AbortController();
     const load = Promise.all([
       ...clients.map((client) => client.sendLoad(waitUnless(loadEnd.signal), loadEnd.signal)),
@@ -108,7 +94,6 @@ export const runPlan = (plan: Plan, { bucketPort, current, previous }: Setup): P
         });
         await INJECTORS[fault.kind]({ fault, members: affected, current, wait });
         disruptions.push({ at: clock(), description: `end of ${fault.kind}` });
-        if (fault.kind === "upgrade") upgradedAt = clock();
         await restartLost();
       }
       await wait(TAKEOVER_MS / plan.timeDivisor);
@@ -129,7 +114,7 @@ export const runPlan = (plan: Plan, { bucketPort, current, previous }: Setup): P
       await restartLost();
       const failures = await Promise.all(clients.map((client) => client.readUsage()));
       const history = {
-        clients: clients.map((client) => omitCachedRejections(client.history, upgradedAt)),
+        clients: clients.map((client) => client.history),
         disruptions,
       };
       const unreported = history.clients.flatMap((client, index): Violation[] =>
@@ -137,7 +122,7 @@ export const runPlan = (plan: Plan, { bucketPort, current, previous }: Setup): P
           ? []
           : [{ check: "usage", client, description: `no complete report: ${failures[index]}` }],
       );
-      const violations = [...checkHistory(history), ...unreported];
+      const violations = [...checkUpgradeHistory(history, oldIsolates), ...unreported];
       if (clock() > deadline || !violations.some(({ check }) => check === "usage"))
         return { history, violations, output };
     }
