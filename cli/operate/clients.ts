@@ -1,7 +1,7 @@
 /** The commands for one client: `inspect`, `block`, `unban`, `unblock`, `reset` and `override`. */
 import * as v from "valibot";
 import { describeWideNetwork, parseNetwork } from "../../shared/rules/network.ts";
-import { BLOCK_SECONDS_MAX, OVERRIDE_SECONDS_MAX } from "../../worker/api/request-schemas.ts";
+import { BLOCK_SECONDS_MAX, OVERRIDE_SECONDS_MAX } from "../../worker/api/request-bounds.ts";
 import { ask, canAsk } from "../init/prompt.ts";
 import { formatNumber } from "../terminal/columns.ts";
 import { fail, parseOptions } from "../terminal/run.ts";

@@ -17,7 +17,7 @@ import {
 } from "../../worker/api/client-commands.ts";
 import { parseBlock, parseKey, parseOverride } from "../../worker/api/limit-request.ts";
 import { describeAdjustment } from "../../worker/api/outcome.ts";
-import type { AdjustmentType } from "../../worker/api/request-schemas.ts";
+import type { AdjustmentType } from "../../worker/api/request-bounds.ts";
 import { toDecision } from "../../worker/api/requests-api.ts";
 import type { AccountState, AdjustmentDecision } from "../../worker/api/results.ts";
 import { parseAdjustment } from "./adjustment-schemas.ts";

@@ -7,13 +7,8 @@ import { quote } from "../../shared/quote.ts";
 import { isTable, LIMIT_MAX } from "../../shared/rules/rule-schema.ts";
 import { BadRequest } from "../../worker/api/errors.ts";
 import { parseInput } from "../../worker/api/limit-request.ts";
-import {
-  type AdjustmentType,
-  clientSchema,
-  describeTopUpAmounts,
-  isTopUpAmount,
-  limitRequestSchema,
-} from "../../worker/api/request-schemas.ts";
+import { type AdjustmentType, describeTopUpAmounts, isTopUpAmount } from "../../worker/api/request-bounds.ts";
+import { clientSchema, limitRequestSchema } from "../../worker/api/request-schemas.ts";
 
 const amountFrom = (min: number) =>
   v.pipe(v.number(), v.safeInteger(), v.minValue(min), v.maxValue(LIMIT_MAX));

@@ -37,7 +37,7 @@ import {
   TOO_MANY_NETWORKS,
   toNetworkChange,
 } from "../../worker/api/network-commands.ts";
-import { BLOCK_SECONDS_MAX, OVERRIDE_SECONDS_MAX } from "../../worker/api/request-schemas.ts";
+import { BLOCK_SECONDS_MAX, OVERRIDE_SECONDS_MAX } from "../../worker/api/request-bounds.ts";
 import type { IndexedRule } from "../../worker/api/rule-names.ts";
 import { parseDate } from "../common/dates.ts";
 import type { Address, CallAccount } from "./credit-accounts.ts";

@@ -21,7 +21,7 @@ import { hashIdempotencyKey } from "./idempotency-key.ts";
 import type { ResolvedRequest } from "./named-keys.ts";
 import { peekInUse } from "./operations.ts";
 import { buildOutcome, type Outcome, readAccount } from "./outcome.ts";
-import type { AdjustmentType } from "./request-schemas.ts";
+import type { AdjustmentType } from "./request-bounds.ts";
 
 /** A caller's clock may be this far ahead of the Worker's. */
 const CALLER_CLOCK_SKEW_MS = 60_000;

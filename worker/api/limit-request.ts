@@ -11,28 +11,30 @@ import { isTable } from "../../shared/rules/rule-schema.ts";
 import type { DurationMs } from "../../shared/time.ts";
 import { BadRequest } from "./errors.ts";
 import {
-  acquireRequestSchema,
   BATCH_REQUESTS_MAX,
   BLOCK_SECONDS_MAX,
+  COUNT_MAX,
+  HOLD_MS_MAX,
+  KEY_TEXT_MAX,
+  OVERRIDE_SECONDS_MAX,
+  WAIT_MS_MAX,
+  WHO_MAX,
+} from "./request-bounds.ts";
+import {
+  acquireRequestSchema,
   batchSchema,
   blockSchema,
   bulkChangeSchema,
-  COUNT_MAX,
   clientSchema,
   countedRequestSchema,
   forgetRequestSchema,
-  HOLD_MS_MAX,
-  KEY_TEXT_MAX,
   keySchema,
   limitRequestSchema,
   multiRuleSchema,
-  OVERRIDE_SECONDS_MAX,
   overrideSchema,
   ruleChangeSchema,
   settlementSchema,
   usageRecordSchema,
-  WAIT_MS_MAX,
-  WHO_MAX,
 } from "./request-schemas.ts";
 
 /** The duration of a ban or an override. */

@@ -33,7 +33,7 @@ import {
   readAccount,
 } from "./outcome.ts";
 import { warnMissingPlan } from "./plan-warnings.ts";
-import { HOLD_MS_MAX } from "./request-schemas.ts";
+import { HOLD_MS_MAX } from "./request-bounds.ts";
 import { reportReservation } from "./reservation-events.ts";
 import { getReservationUsage, recordReservation } from "./reservation-usage.ts";
 import { loadUngroupedEntry } from "./ungrouped-keys.ts";

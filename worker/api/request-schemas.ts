@@ -5,32 +5,18 @@
 
 import * as v from "valibot";
 import { BULK_CHANGE_MAX } from "../../shared/protocol/bulk-change.ts";
-import { SLOT_WAIT_MAX } from "../../shared/protocol/commands.ts";
-import { BLOCK_FOR_MAX, BLOCK_FOR_MIN, durationSchema, LIMIT_MAX } from "../../shared/rules/rule-schema.ts";
+import { BLOCK_FOR_MAX, BLOCK_FOR_MIN, durationSchema } from "../../shared/rules/rule-schema.ts";
 import { KEY_HASH_PATTERN } from "./named-key.ts";
-
-/** The maximum key length. A key must fit in a URL path of the HTTP API. */
-export const KEY_TEXT_MAX = 1_024;
-/** The maximum number of requests in a batch. Each may have to wait for its owner. */
-export const BATCH_REQUESTS_MAX = 100;
-/** The maximum duration of a block that is not permanent: 30 days, the same as for a rule's `block_for`. */
-export const BLOCK_SECONDS_MAX: number = 30 * 86_400;
-/** The maximum duration of an override that is not permanent: 90 days. */
-export const OVERRIDE_SECONDS_MAX: number = 90 * 86_400;
-/** The maximum duration of a reservation (one hour), and the maximum wait for one (15 minutes). */
-export const HOLD_MS_MAX = 3_600_000;
-export const WAIT_MS_MAX: number = SLOT_WAIT_MAX;
-export const COUNT_MAX: number = LIMIT_MAX;
-/** The maximum length of an operator's name. */
-export const WHO_MAX = 64;
-
-export type AdjustmentType = "top-up" | "set-count" | "refund";
-
-export const isTopUpAmount = (amount: number, carryOver: boolean): boolean =>
-  Number.isInteger(amount) && Math.abs(amount) <= LIMIT_MAX && (carryOver ? amount !== 0 : amount > 0);
-
-export const describeTopUpAmounts = (carryOver: boolean): string =>
-  `an integer from 1 to ${LIMIT_MAX}${carryOver ? ", or a negative one to take credits back" : ""}`;
+import {
+  BATCH_REQUESTS_MAX,
+  BLOCK_SECONDS_MAX,
+  COUNT_MAX,
+  HOLD_MS_MAX,
+  KEY_TEXT_MAX,
+  OVERRIDE_SECONDS_MAX,
+  WAIT_MS_MAX,
+  WHO_MAX,
+} from "./request-bounds.ts";
 
 const integerUpTo = (max: number, min = 1) =>
   v.pipe(v.number(), v.safeInteger(), v.minValue(min), v.maxValue(max));

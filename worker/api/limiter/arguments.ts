@@ -11,7 +11,7 @@ import type { WorkingConfig } from "../../engine/config.ts";
 import { describeCountableLimits, isCountableLimit } from "../../http/middleware/callback-runner.ts";
 import { parseTarget, WorkerRequestAttributes } from "../../http/request-attributes.ts";
 import type { Call } from "../call.ts";
-import { WHO_MAX } from "../request-schemas.ts";
+import { WHO_MAX } from "../request-bounds.ts";
 import type { IndexedRule } from "../rule-names.ts";
 import type { Session } from "../session.ts";
 import { createArgumentError, LimiterError } from "./error.ts";

@@ -23,7 +23,7 @@ import {
   describeTopUpAmounts,
   isTopUpAmount,
   OVERRIDE_SECONDS_MAX,
-} from "../request-schemas.ts";
+} from "../request-bounds.ts";
 import { RuleLookup } from "../rule-names.ts";
 import { checkOptions, parseCall, parseCost, parseLength } from "./arguments.ts";
 import type { Engine } from "./engine.ts";

@@ -11,7 +11,7 @@ import { isBanned } from "../../engine/windows/base-ban.ts";
 import type { Call, Scope } from "../call.ts";
 import { NamedKeys } from "../named-keys.ts";
 import { limit, peek, reserve, settle } from "../operations.ts";
-import { HOLD_MS_MAX, WAIT_MS_MAX } from "../request-schemas.ts";
+import { HOLD_MS_MAX, WAIT_MS_MAX } from "../request-bounds.ts";
 import { RuleLookup } from "../rule-names.ts";
 import { type ConnectionMessage, decideMessage } from "../session.ts";
 import { type CallSession, checkOptions, parseCall, parseCost, parseLength } from "./arguments.ts";
