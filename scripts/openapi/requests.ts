@@ -230,7 +230,6 @@ export const REQUEST_SCHEMAS = {
   RefundRequest: v.strictObject(
     describeFields(refundSchema, {
       ...adjustment,
-      plan,
       cost: "The cost to give back. The default is 1.",
       chargedAt:
         "When the cost was charged, as Unix time in milliseconds or an ISO date. The refund then applies to the period of that charge. By default, it applies to the current period.",
