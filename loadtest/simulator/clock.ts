@@ -35,9 +35,9 @@ export class Clock {
 
   /** The largest offset that the clock has had, in either direction. */
   get maxErrorMs(): number {
-    return Math.max(
-      ...[this.aheadMs, ...this.steps.flatMap(({ before, since }) => [before, since])].map(Math.abs),
-    );
+    let max = Math.abs(this.aheadMs);
+    for (const { before, since } of this.steps) max = Math.max(max, Math.abs(before), Math.abs(since));
+    return max;
   }
 
   /** Returns the maximum total error of the durations that were measured since `time`. */
