@@ -113,9 +113,8 @@ export default defineConfig({
           ...inNode,
           name: "virtual",
           include: ["test/virtual/**/*.test.ts"],
-          // Each isolate is a short-lived copy of the bundle, so V8's optimizing compilers cost more time than they save,
-          // except in the long simulations of a full run.
-          execArgv: [...(isFull ? [] : ["--no-opt", "--no-maglev"]), "--min-semi-space-size=32"],
+          // Each isolate is a short-lived copy of the bundle, so V8's top-tier compiler costs more time than it saves.
+          execArgv: ["--no-opt", "--min-semi-space-size=32"],
           exclude,
           isolate: false,
           ...cpuBoundTimeouts,

@@ -1,6 +1,6 @@
 /** Runs asynchronous code in virtual time, and tracks which isolate or Durable Object is running. */
 import { AsyncLocalStorage } from "node:async_hooks";
-import { setImmediate as runMicrotasks } from "node:timers/promises";
+import { setImmediate } from "node:timers";
 import { VirtualScheduler } from "../../../cli/traffic/replay/scheduler.ts";
 import type { Place } from "./places.ts";
 
@@ -27,6 +27,32 @@ export interface Task {
 
 /** As in workerd, the code after an `await` belongs to the actor that waited, whichever actor resolved the promise. */
 const running = new AsyncLocalStorage<Actor>();
+
+/** Node runs all promise callbacks between two immediates, so this many steps can share one turn of the event loop. */
+const STEPS_PER_TURN = 16;
+
+/** Calls `step` until it returns false. All promise callbacks that are due run before each call. */
+export function repeatStep(step: () => boolean): Promise<void> {
+  return new Promise((resolve, reject) => {
+    let queued = 0;
+    let isRunning = true;
+    const enqueue = (): void => {
+      for (; queued < STEPS_PER_TURN; queued += 1) setImmediate(run);
+    };
+    const run = (): void => {
+      try {
+        isRunning &&= step();
+      } catch (error) {
+        isRunning = false;
+        reject(error);
+      }
+      queued -= 1;
+      if (!isRunning) resolve();
+      else if (queued === 0) enqueue();
+    };
+    enqueue();
+  });
+}
 
 export class Clock {
   readonly #outside: Actor;
@@ -94,8 +120,7 @@ export class Clock {
   }
 
   async runUntil(time: number): Promise<void> {
-    do await runMicrotasks();
-    while (this.step(time));
+    await repeatStep(() => this.step(time));
     this.#scheduler.runUntil(time);
   }
 }

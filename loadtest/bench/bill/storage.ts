@@ -27,7 +27,12 @@ export function copy<T>(value: T): T {
   if (value instanceof Uint8Array) return new Uint8Array(value) as T;
   if (Array.isArray(value)) return value.map(copy) as T;
   if (value.constructor !== Object) return structuredClone(value);
-  return Object.fromEntries(Object.entries(value).map(([name, field]) => [name, copy(field)])) as T;
+  const fields = { ...value } as Record<string, unknown>;
+  for (const name in fields) {
+    const field = fields[name];
+    if (typeof field === "object") fields[name] = copy(field);
+  }
+  return fields as T;
 }
 
 const toCursor = (rows: unknown[]): object =>

@@ -1,5 +1,5 @@
 /** Advances virtual time while the test waits for something, and stops it at the moment when the wait ends. */
-import { setImmediate as runMicrotasks } from "node:timers/promises";
+import { repeatStep } from "../../../loadtest/bench/bill/clock.ts";
 import type { Platform } from "../../../loadtest/bench/bill/platform.ts";
 import { DAY } from "../../../loadtest/bench/bill/traffic.ts";
 
@@ -54,13 +54,15 @@ export class Driver {
 
   async #run(): Promise<void> {
     this.#isRunning = true;
-    await runMicrotasks();
     while (this.#waits.size > 0) {
       const realWork = this.#realWork;
       this.#realWork = undefined;
-      if (realWork === undefined) this.#step();
-      else await realWork;
-      await runMicrotasks();
+      await realWork;
+      await repeatStep(() => {
+        const canStep = this.#waits.size > 0 && this.#realWork === undefined;
+        if (canStep) this.#step();
+        return canStep;
+      });
     }
     this.#isRunning = false;
   }
