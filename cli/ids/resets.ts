@@ -208,7 +208,9 @@ export class ResetFinder {
   #adviseEntry(stored: StoredRule, projectRule: CounterIdentity): string {
     const entry: RuleIdEntry = buildEntry({ ...stored, shape: projectRule.shape }, this.#now);
     const condition =
-      stored.shape === undefined ? ", provided that key, ipv6_prefix, align and owners are unchanged" : "";
+      stored.shape === undefined
+        ? ", provided that key, ipv4_prefix, ipv6_prefix, align and owners are unchanged"
+        : "";
     return `This entry in RULE_IDS keeps its state${condition}: ${formatEntryLine(projectRule.name, entry, this.#format)}`;
   }
 }

@@ -3,6 +3,7 @@
  * does not cover them.
  */
 
+import { getMaxLeased } from "../../../shared/rules/lease-limits.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
 import { getMissProbability, getSpreadPlan } from "../../../shared/rules/spread-plan.ts";
 import { MIN_ISOLATE_ESTIMATE } from "../../../shared/rules/threshold.ts";
@@ -11,6 +12,8 @@ import { formatDuration } from "../../../shared/time.ts";
 type RuleTuning = Pick<
   Rule,
   | "limit"
+  | "window"
+  | "burst"
   | "threshold"
   | "excessMax"
   | "lease"
@@ -51,8 +54,10 @@ function explainGrace({ grace, threshold }: RuleTuning): readonly string[] {
   ];
 }
 
-function explainLease({ lease: fraction }: RuleTuning): readonly string[] {
+function explainLease({ lease: fraction, limit, window, burst }: RuleTuning): readonly string[] {
   if (fraction === 0) return [];
+  if (getMaxLeased(limit, window, burst) === 0)
+    return [`lease = ${fraction}: has no effect, because the limit or the burst is too small for leases`];
   const amount =
     fraction === "auto" ? "the quota that it is likely to use" : `${fraction} of the remaining quota`;
   return [

@@ -59,6 +59,11 @@ describe("npm run check-rules", () => {
     expect(lines[3]).toMatch(/^ {2}in any time τ at most 50 \+ 20·τ\/1m worldwide, .* is banned for 10m;/);
   });
 
+  test("says that a small limit has no leases", () => {
+    const { stdout } = checkRules(RULES.replace("limit = 20", "limit = 3"), "--verbose");
+    expect(stdout).toContain("lease = auto: has no effect");
+  });
+
   test("prints the default lease and grace, and how grace changes the guarantee", () => {
     const { stdout } = checkRules(RULES, "--verbose");
     const lines = stdout.split("\n");
