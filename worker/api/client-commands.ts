@@ -280,7 +280,10 @@ async function sendToCounter(
   };
   return {
     ...describeAccount(rule, account, hash, !keys.isEnforced(index) || keys.checkAccessLists(index, key)),
-    ...(networkEnd && { warning: "the client is in a banned network, and is rejected until that ban ends" }),
+    ...(networkEnd && {
+      warning:
+        "the client is in a banned network; to lift that ban, unban the network that `onecount list blocks` shows",
+    }),
   };
 }
 
