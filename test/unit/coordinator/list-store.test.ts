@@ -2,6 +2,7 @@
 import { describe, expect, it } from "vitest";
 import type { Kv } from "../../../coordinator/kv.ts";
 import { ListStore } from "../../../coordinator/list-store.ts";
+import { copy } from "../../../loadtest/bench/bill/storage.ts";
 import { findListViolation } from "../../../loadtest/simulator/lists.ts";
 import { MemoryRows } from "../../../loadtest/simulator/rows.ts";
 import { FOREVER } from "../../../shared/forever.ts";
@@ -42,12 +43,12 @@ class CountingRows implements Kv {
 
   get(name: string): unknown {
     this.reads += 1;
-    return structuredClone(this.#rows.get(name));
+    return copy(this.#rows.get(name));
   }
 
   put(name: string, value: unknown): void {
     this.writes += 1;
-    this.#rows.put(name, structuredClone(value));
+    this.#rows.put(name, copy(value));
   }
 
   delete(name: string): boolean {

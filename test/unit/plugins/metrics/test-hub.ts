@@ -1,5 +1,6 @@
 /** A restartable hub with its storage, and helpers that build reports for it. */
 
+import { copy } from "../../../../loadtest/bench/bill/storage.ts";
 import { MemoryRows } from "../../../../loadtest/simulator/rows.ts";
 import { HubHistory } from "../../../../plugins/metrics/hub-history.ts";
 import { decodeReport, type Report } from "../../../../plugins/metrics/logic/report.ts";
@@ -7,22 +8,13 @@ import { Reports } from "../../../../plugins/metrics/logic/reports.ts";
 import { ReportStore } from "../../../../plugins/metrics/report-store.ts";
 import type { EpochMs } from "../../../../shared/time.ts";
 
-/** Copies a value for storage. `structuredClone` would copy the whole buffer behind a Uint8Array. */
-const copyValue = (value: unknown): unknown => {
-  if (value instanceof Uint8Array) return value.slice();
-  if (Array.isArray(value)) return value.map(copyValue);
-  if (value instanceof Map || value instanceof Set) return structuredClone(value);
-  if (typeof value !== "object" || value === null) return value;
-  return Object.fromEntries(Object.entries(value).map(([name, part]) => [name, copyValue(part)]));
-};
-
 /** Storage that copies its values and counts its writes. */
 export class CountingStorage extends MemoryRows {
   writes = 0;
 
   override put(name: string, value: unknown): void {
     this.writes += 1;
-    super.put(name, copyValue(value));
+    super.put(name, copy(value));
   }
 
   get rows(): ReadonlyMap<string, unknown> {

@@ -6,6 +6,7 @@ import { describe, expect, test } from "vitest";
 import { ClientAddress, normalizeIpAddress } from "../../../../shared/request/address.ts";
 import { isIPv4Mapped, readIPv6 } from "../../../../shared/request/ipv6.ts";
 import { cases } from "../../../length.ts";
+import { codePoint } from "../../support/code-point.ts";
 
 test.each([
   ["203.0.113.9", "203.0.113.9"],
@@ -34,7 +35,7 @@ test.each([
 test("normalizeIpAddress never throws, and accepts only what Node.js considers an IP address", () => {
   const text = fc.oneof(
     fc.ipV4(),
-    fc.string({ unit: "binary" }),
+    fc.string({ unit: codePoint }),
     fc.string({ unit: fc.constantFrom(..."0123456789abcfx:.%[]/ ") }),
     fc.ipV6().map((address) => address.slice(1)),
   );

@@ -11,6 +11,7 @@ import { compilePathMatcher } from "../../../../shared/rules/path-matcher.ts";
 import { expandPattern } from "../../../../shared/rules/path-pattern.ts";
 import type { Rule } from "../../../../shared/rules/rule.ts";
 import { cases } from "../../../length.ts";
+import { codePoint } from "../../support/code-point.ts";
 import { createAttributes, createTestMatcher } from "./request-fixtures.ts";
 import { parseTestRule, parseTestRules } from "./rule-fixtures.ts";
 
@@ -169,7 +170,7 @@ describe("whitespace and dots that some origins trim from a segment cannot bypas
 
 describe("an arbitrary string as a path", () => {
   const anyPath = fc.oneof(
-    fc.string({ unit: "binary" }),
+    fc.string({ unit: codePoint }),
     fc.string({ unit: fc.constantFrom(..."/.;%2fFcC5\\aA é\ud800\udc00*") }),
   );
 

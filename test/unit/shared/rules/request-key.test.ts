@@ -5,6 +5,7 @@ import { describe, expect, test } from "vitest";
 import { formatCustomKey, KeyExtractor, ParsedRequest } from "../../../../shared/rules/request-key.ts";
 import { resolveLookupKey } from "../../../../shared/rules/supplied-key.ts";
 import { cases } from "../../../length.ts";
+import { codePoint } from "../../support/code-point.ts";
 import {
   createAttributes,
   getRequestKey,
@@ -146,7 +147,7 @@ describe("key uniqueness", () => {
     const keys = [["ip"], ["header:a"], ["ip", "header:a"], ["header:a", "ip", "method"], ["all"]];
     const headerValue = fc.oneof(
       value,
-      fc.string({ unit: "binary" }),
+      fc.string({ unit: codePoint }),
       fc.constantFrom("a&ip=203.0.113.9", "%00", "ip=::1"),
     );
     fc.assert(

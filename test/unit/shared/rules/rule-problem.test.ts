@@ -9,6 +9,7 @@ import {
   RULES_MAX,
 } from "../../../../shared/rules/rule-schema.ts";
 import { cases } from "../../../length.ts";
+import { codePoint } from "../../support/code-point.ts";
 import { EXPECTED_VALUES } from "./expected-values.ts";
 import { LOGIN, listProblems } from "./rule-fixtures.ts";
 
@@ -329,7 +330,7 @@ describe("parseRules with arbitrary JSON", () => {
   const hostile = fc.oneof(
     fc.constantFrom("__proto__", "constructor", "toString", "hasOwnProperty", "a\u0000b", "\ud800", "", "by"),
     fc.constant("x".repeat(100_000)),
-    fc.string({ unit: "binary", maxLength: 20 }),
+    fc.string({ unit: codePoint, maxLength: 20 }),
   );
   const field = fc.constantFrom(
     ...new Set(Object.keys(EXPECTED_VALUES).flatMap((path) => path.split("."))),

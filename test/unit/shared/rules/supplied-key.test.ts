@@ -4,6 +4,7 @@ import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { KeyExtractor } from "../../../../shared/rules/request-key.ts";
 import { resolveLookupKey } from "../../../../shared/rules/supplied-key.ts";
+import { codePoint } from "../../support/code-point.ts";
 import { getRequestKey, getSuppliedKey, hashKey } from "./request-fixtures.ts";
 import { parseTestRule } from "./rule-fixtures.ts";
 
@@ -66,7 +67,7 @@ describe("a key that a caller supplies", () => {
 
   test("is rejected if it is empty, and never collides with a different one", () => {
     expect(getSuppliedKey({}, "")).toBeUndefined();
-    const text = fc.string({ unit: "binary", minLength: 1 });
+    const text = fc.string({ unit: codePoint, minLength: 1 });
     fc.assert(
       fc.property(text, text, (a, b) => {
         fc.pre(a !== b && !/[.:]/.test(a + b));

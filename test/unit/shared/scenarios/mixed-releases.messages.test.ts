@@ -16,6 +16,7 @@ import {
 } from "../../../../shared/protocol/commands.ts";
 import { epochMs } from "../../../../shared/time.ts";
 import { cases } from "../../../length.ts";
+import { codePoint } from "../../support/code-point.ts";
 import { NOW } from "../../support/lease-request-fixtures.ts";
 import { current } from "../../support/mixed-fleet.ts";
 import { COMPATIBLE, modules01, released, releasedFrames } from "../../support/released-code.ts";
@@ -102,7 +103,7 @@ describe.skipIf(modules01 === undefined)("the envelope of version 0.1.0", () => 
       fc.constantFrom(undefined, null, true, false),
       fc.maxSafeInteger(),
       fc.double().filter((number) => !Object.is(number, -0)),
-      fc.string({ unit: "binary", maxLength: 300, size: "max" }),
+      fc.string({ unit: codePoint, maxLength: 300, size: "max" }),
       fc.uint8Array({ maxLength: 300, size: "max" }),
       fc.array(tie("value"), { maxLength: 20 }),
       fc.dictionary(fc.stringMatching(/^[a-zA-Z]{1,40}$/), tie("value"), { maxKeys: 20 }),

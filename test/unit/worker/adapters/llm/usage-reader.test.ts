@@ -4,6 +4,7 @@ import { readTokenUsage } from "../../../../../worker/adapters/llm/read-usage.ts
 import { type TokenUsage, TokenUsageReader } from "../../../../../worker/adapters/llm/usage-reader.ts";
 import { peekRequestBody, ResponseBodyCapture } from "../../../../../worker/http/small-body.ts";
 import { ANTHROPIC, OPENAI_CHAT, STREAMS, TRICKY_TEXT } from "../../../../llm-streams.ts";
+import { codePoint } from "../../../support/code-point.ts";
 
 const encode = (text: string): Uint8Array => new TextEncoder().encode(text);
 
@@ -36,7 +37,7 @@ describe.each(STREAMS)("a stream in the format $name", ({ events, usage }) => {
   });
 
   it("reports its usage whatever text the model generates", () => {
-    const property = fc.property(fc.oneof(fc.string({ unit: "binary" }), fc.json()), (text) => {
+    const property = fc.property(fc.oneof(fc.string({ unit: codePoint }), fc.json()), (text) => {
       const replace = (event: string): string =>
         event.replaceAll(JSON.stringify(TRICKY_TEXT), () => JSON.stringify(text));
       expect(readUsage(events.map(replace))).toEqual(usage);
