@@ -17,7 +17,7 @@ import { chargeCredits, isSpendingCreditsEarly, refundCredits } from "./credits.
 import { reduceCharge, takeExpiredSlot } from "./expired-slots.ts";
 import { createQuotaProbe } from "./grant.ts";
 import { type AccountStep, servePending } from "./lease-requests.ts";
-import { findEarliestFit, getQuota, SLOT_RETRY_DELAY } from "./quota.ts";
+import { findEarliestFit, getQuota, getRetryTime, SLOT_RETRY_DELAY } from "./quota.ts";
 import { getChargeTime, type QueueSlot } from "./slot-queue.ts";
 
 export type QueueAction = ActionByKind<"acquire" | "settle">;
@@ -101,7 +101,7 @@ export function acquireSlot(
       : later(findEarliestFit(account, cost, 0, now), after(now, SLOT_RETRY_DELAY));
   return {
     step: { ...step, store: step.store || (isNew && isWaiting) },
-    slotResult: { state: isWaiting ? "waits" : "none", retryAt },
+    slotResult: { state: isWaiting ? "waits" : "none", retryAt: getRetryTime(account, cost, retryAt, now) },
   };
 }
 

@@ -17,6 +17,7 @@ import {
   getLeasedExcess,
   getSpentCredits,
 } from "./credits.ts";
+import { getLastUsableAt } from "./leases.ts";
 import { getBaseQuota, getPeriodEnd, getPeriodQuota, isSuspended, readLimit } from "./period-quota.ts";
 
 export { getOwnLimit, getPeriodEnd, isSuspended } from "./period-quota.ts";
@@ -209,6 +210,27 @@ export function findEarliestFit(
   // Concurrency slots are usually released long before they expire.
   else if (!exceedsCapacity && policy.atOnce === true) fitsAt = earlier(fitsAt, after(now, SLOT_RETRY_DELAY));
   return later(bannedUntil, fitsAt);
+}
+
+/**
+ * Returns the retry time of a rejected cost. A token bucket does not refill the tokens of a lost lease before that lease
+ * expires, because its isolate may still spend them. A cost that needs those tokens therefore fits later than `fitsAt`.
+ * @param fitsAt the result of `findEarliestFit`, for which a bucket's lost leases are spent now
+ */
+export function getRetryTime(account: Account, cost: number, fitsAt: EpochMs, now: EpochMs): EpochMs {
+  if (!ALGORITHMS[account.policy.algorithm].refillsEvenly) return fitsAt;
+  const quota = getQuota(account);
+  let missing = cost - getCapacity(quota);
+  if (missing > 0) return fitsAt;
+  const lost = [...account.leases.all.values()].filter(({ isLost, until }) => isLost && until > now);
+  let retryAt = fitsAt;
+  for (const record of lost.sort((a, b) => b.until - a.until)) {
+    missing += record.unused;
+    const refillMs = durationMs(Math.ceil((missing * quota.grid.lengthMs) / quota.limit));
+    if (missing > 0) retryAt = later(retryAt, after(getLastUsableAt(record), refillMs));
+  }
+  // The next limit may have a larger bucket.
+  return later(fitsAt, soonest(retryAt, getNextLimitChange(account)));
 }
 
 /**

@@ -5,7 +5,8 @@ import { judge } from "./plain-object/checks.ts";
 import { runOnecount } from "./plain-object/onecount.ts";
 import { runPlain } from "./plain-object/plain.ts";
 import { runCase, type Worker } from "./plain-object/send.ts";
-import { deploy } from "./support/deployment.ts";
+import { deploy, SECOND } from "./support/deployment.ts";
+import { CLIENT_IP } from "./support/single-rule.ts";
 
 const BUCKET = { algorithm: "token-bucket", limit: 600, window: "1m", burst: 100 } as const;
 
@@ -73,4 +74,50 @@ it("a paced client is not rejected after more isolates are evicted than its buck
     for (const isolate of isolates) isolate.evict();
   }
   expect([...statuses]).toEqual([200]);
+});
+
+/** One isolate holds a lease and becomes unreachable. The bucket then refills, except for that lease. */
+async function loseLease() {
+  const cost = { by: "header:x-cost", max: BUCKET.burst } as const;
+  const site = await deploy({
+    rules: { api: { ...BUCKET, limit: 200, match: { path: "/" }, exact: true, cost } },
+  });
+  const [holder, other] = site.startIsolates(2);
+  for (let sent = 0; sent < 30; sent++) {
+    await holder.fetch("/", { headers: { "x-cost": "1" } });
+    await site.advance(400);
+  }
+  const heal = site.network.fail({ from: holder });
+  const sendLarge = () => other.fetch("/", { headers: { "x-cost": "98" } });
+  return { site, holder, other, heal, sendLarge };
+}
+
+it("Retry-After is the time at which a cost fits that needs the tokens of a lost lease", async () => {
+  const { site, holder, sendLarge } = await loseLease();
+  holder.evict();
+  const retryMs = Number((await sendLarge()).headers.get("retry-after")) * SECOND;
+  const retryAt = site.now + retryMs;
+  await site.advance(retryMs - 2 * SECOND);
+  expect((await sendLarge()).status).toBe(429);
+  await site.advanceTo(retryAt);
+  expect((await sendLarge()).status).toBe(200);
+});
+
+it("a rejected reservation gets that time too", async () => {
+  const { site, holder, other } = await loseLease();
+  holder.evict();
+  const reserve = () => other.limiter.reserve("api", CLIENT_IP, { cost: 98 });
+  const { success, retryAfter } = await reserve();
+  expect(success).toBe(false);
+  await site.advance(Number(retryAfter) * SECOND);
+  expect((await reserve()).success).toBe(true);
+});
+
+it("that cost is allowed as soon as the lost lease is reported", async () => {
+  const { site, holder, heal, sendLarge } = await loseLease();
+  expect((await sendLarge()).status).toBe(429);
+  heal();
+  await holder.fetch("/", { headers: { "x-cost": "1" } });
+  await site.advance(4.5 * SECOND);
+  expect((await sendLarge()).status).toBe(200);
 });

@@ -244,8 +244,8 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         "owner/grant.ts",
-        "Math.max(1, between(now, fitsAt))",
-        "Math.max(1, Math.ceil(between(now, fitsAt) / 2))",
+        "Math.max(1, between(now, getRetryTime(account, cost, fitsAt, now)))",
+        "Math.max(1, Math.ceil(between(now, getRetryTime(account, cost, fitsAt, now)) / 2))",
       ),
     ],
     caughtBy: ["retry-after"],
