@@ -14,9 +14,14 @@ export interface App {
 
 type Fetch = (request: Request, env: unknown, ctx: ExecutionContext) => Response | Promise<Response>;
 
-/** Echoes the request's path and tag header. The query parameter `status` sets the status. */
+/**
+ * Echoes the request's path and tag header. The query parameter `status` sets the status. The path `/stream` responds
+ * with a body of unknown length.
+ */
 function echo(request: Request): Response {
   const { pathname, searchParams } = new URL(request.url);
+  if (pathname === "/stream")
+    return new Response(new Blob(["a"]).stream().pipeThrough(new TransformStream()));
   const status = Number(searchParams.get("status") ?? 200);
   return Response.json({ path: pathname, over: request.headers.get("x-over") }, { status });
 }

@@ -73,7 +73,9 @@ describe.each(Object.entries(FRAMEWORKS))("%s", (_name, createFetch) => {
   it("holds a concurrency slot until the response body has been read", async () => {
     const rules = [{ name: "one", limit: 1, algorithm: "concurrent", hold_max: "1h", deadline: "10s" }];
     const app = freshApp(createFetch({ rules }));
-    const first = await app.fetch("/a");
+    // A short body of known length would end at once, because the runtime reads one chunk ahead.
+    const first = await app.fetch("/stream");
+    const reader = first.body?.getReader();
     expect(first.headers.get("RateLimit-Policy")).toBe('"one";q=1;qu="concurrent-requests"');
     let isDecided = false;
     const second = app.fetch("/b").finally(() => {
@@ -82,7 +84,8 @@ describe.each(Object.entries(FRAMEWORKS))("%s", (_name, createFetch) => {
     // Another client's request completes in the meantime.
     expect(await (await app.fetch("/c", { ip: "203.0.113.10" })).json()).toEqual({ path: "/c", over: null });
     expect(isDecided).toBe(false);
-    expect(await first.json()).toEqual({ path: "/a", over: null });
+    expect(new TextDecoder().decode((await reader?.read())?.value)).toBe("a");
+    expect(await reader?.read()).toMatchObject({ done: true });
     expect((await second).status).toBe(200);
   });
 
