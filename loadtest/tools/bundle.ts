@@ -21,17 +21,23 @@ await runCli(async () => {
     await installPackage(folder);
     const tooLarge: string[] = [];
     const measure = async (name: string, project: string, max: number): Promise<void> => {
-      const { gzipKib } = await bundleProject(project, join(folder, "out"));
+      const { gzipKib } = await bundleProject(project, await mkdtemp(join(folder, "out-")));
       console.log(`${name}: ${gzipKib} KiB gzipped, limit ${max} KiB`);
       if (gzipKib > max) tooLarge.push(name);
     };
-    for (const [id, ...flags] of [["init"], ["separate", "--separate-objects"]] as const) {
+    const measureInit = async (id: "init" | "separate", ...flags: string[]): Promise<void> => {
       const name = ["init", ...flags].join(" ");
       const project = await initProject(folder, id, ...flags);
       await measure(name, project, GZIP_KIB_MAX[id].minified);
       await measure(`${name} without minify`, await removeMinifySettings(project), GZIP_KIB_MAX[id].default);
-    }
-    await measure("the proxy Worker", ROOT, GZIP_KIB_MAX.proxy);
+    };
+    // All processes must end before their folder is removed.
+    const results = await Promise.allSettled([
+      measureInit("init"),
+      measureInit("separate", "--separate-objects"),
+      measure("the proxy Worker", ROOT, GZIP_KIB_MAX.proxy),
+    ]);
+    for (const result of results) if (result.status === "rejected") throw result.reason;
     if (tooLarge.length > 0) fail(`over the size limit: ${tooLarge.join(", ")}`);
   } finally {
     await rm(folder, { recursive: true, force: true });
