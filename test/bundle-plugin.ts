@@ -17,13 +17,15 @@ const ENTRIES = [
   "test/workerd/{capture-console,vitest-patches,log-budget}.ts",
   "test/workerd/**/*.test.ts",
 ];
+/** As entry points, these move into chunks. Otherwise they are part of a test file, and of its source map. */
+const LARGE_IMPORTS = ["fast-check", "./schema/openapi.json"];
 const CHUNK = /\bchunk-[A-Z\d]{8}\.ts$/;
 
 /** Returns code and source maps by path. An entry point has the path of its source. Nothing is written to disk. */
 async function bundle(): Promise<ReadonlyMap<string, string>> {
   const { outputFiles } = await build({
     absWorkingDir: ROOT,
-    entryPoints: globSync(ENTRIES, { cwd: ROOT }),
+    entryPoints: [...globSync(ENTRIES, { cwd: ROOT }), ...LARGE_IMPORTS],
     outbase: ROOT,
     outdir: ROOT,
     outExtension: { ".js": ".ts" },
@@ -57,8 +59,12 @@ export function bundled(mapsChunks: boolean): Plugin {
   return {
     name: "bundled",
     enforce: "pre",
-    // Vitest's cache key covers only the test file, so it would miss a change in an imported module.
-    config: () => ({ test: { fsModuleCache: false } }),
+    config: () => ({
+      // Vitest's cache key covers only the test file, so it would miss a change in an imported module.
+      test: { fsModuleCache: false },
+      // Chunks are JavaScript already.
+      oxc: { exclude: [/\.js$/, CHUNK] },
+    }),
     configureVitest({ vitest }) {
       isWatching = vitest.config.watch;
     },

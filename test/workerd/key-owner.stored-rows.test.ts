@@ -138,8 +138,8 @@ describe.each<[string, () => unknown]>([
 it("a row takes only its own size in storage, and not that of its underlying buffer", async () => {
   const owner = newOwner();
   const clients = 100;
-  for (let client = 0; client < clients; client += 1)
-    await send(owner, { key: client.toString(16).padStart(32, "0"), want: [1] });
+  const keys = Array.from({ length: clients }, (_, client) => client.toString(16).padStart(32, "0"));
+  await Promise.all(keys.map((key) => send(owner, { key, want: [1] })));
   expect(await listRows(owner)).toHaveLength(clients);
   const stored = await runInDurableObject(owner, (_instance, { storage }) => storage.sql.databaseSize);
   expect(stored).toBeLessThan(clients * 2_000);

@@ -1,15 +1,22 @@
 /** Patches Vitest, so that calls to Durable Objects are faster, polling tolerates a slow machine, and timers stay real. */
+// @ts-expect-error: this module of Cloudflare's plug-in has no types.
+import { maybeHandleRunRequest } from "cloudflare:test-internal";
+import { env } from "cloudflare:workers";
 import { vi } from "vitest";
 
 interface Runner {
   import(id: string, options?: object): Promise<unknown>;
+  readonly transport: {
+    invoke(method: string, args: [id?: string, importer?: string, options?: { cached?: boolean }]): unknown;
+  };
 }
 
 /**
- * Cloudflare's plug-in imports the Worker again for each call to a Durable Object. For each import, Vitest asks its main
- * process to resolve the path. That round trip takes longer than the call, and its result never changes.
+ * Cloudflare's plug-in sends each import as a request to the Durable Object that runs the tests, even if the module is
+ * loaded. It also imports the Worker again for each call to a Durable Object, which takes longer than the call.
+ * With this patch, loaded modules need no request.
  */
-function importWorkerOnce(runner: Runner): void {
+function reuseLoadedModules(runner: Runner): void {
   const load = runner.import.bind(runner);
   let worker: unknown;
   runner.import = async (id, options) => {
@@ -17,6 +24,22 @@ function importWorkerOnce(runner: Runner): void {
     worker ??= await load(id, options);
     return worker;
   };
+
+  const { invoke } = runner.transport;
+  let isFetchingModule = false;
+  runner.transport.invoke = (method, args) => {
+    if (method === "fetchModule" && args[0]?.includes("/chunk-") && args[2]?.cached) return { cache: true };
+    isFetchingModule = true;
+    const result = invoke(method, args);
+    isFetchingModule = false;
+    return result;
+  };
+
+  // Every other request to that object imports the Worker, so it can run in the caller's context.
+  const namespace: { get(name: string): object } = Reflect.get(env, "__VITEST_POOL_WORKERS_RUNNER_OBJECT");
+  const getStub = namespace.get.bind(namespace);
+  const localStub = { fetch: (_url: string, init: RequestInit): unknown => maybeHandleRunRequest(init) };
+  namespace.get = (name) => (worker === undefined || isFetchingModule ? getStub(name) : localStub);
 }
 
 /** `vi.waitFor` and `vi.waitUntil` time out after a second by default, and a busy machine can stall for that long. */
@@ -49,7 +72,7 @@ if (!Reflect.has(globalThis, "isPatched")) {
   Reflect.set(globalThis, "isPatched", true);
   // The runner is private to Vitest. If an update moves it, the tests only become slower.
   const runner: Runner | undefined = Reflect.get(globalThis, "__vitest_mocker__")?.moduleRunner;
-  if (runner !== undefined) importWorkerOnce(runner);
+  if (runner !== undefined) reuseLoadedModules(runner);
   extendPollTimeouts();
   refuseFakeTimers();
 }
