@@ -7,6 +7,7 @@ import type { LogEntry } from "../../../../../cli/traffic/logs/entry.ts";
 import { LineReader } from "../../../../../cli/traffic/logs/line-reader.ts";
 import { splitRow } from "../../../../../cli/traffic/logs/table.ts";
 import { cases } from "../../../../length.ts";
+import { codePoint } from "../../../support/code-point.ts";
 
 const FOLDER = new URL("samples", import.meta.url).pathname;
 const LINES = readdirSync(FOLDER).flatMap((name) =>
@@ -65,7 +66,7 @@ test("arbitrary text never makes the reader throw", () => {
   fc.assert(
     fc.property(
       fc.oneof(
-        fc.string({ unit: "binary" }),
+        fc.string({ unit: codePoint }),
         fc.json(),
         fc.json().map((json) => `{"a":${json}}`),
       ),

@@ -7,6 +7,7 @@ import { EntryPacker } from "../../../../../cli/traffic/replay/packed.ts";
 import { SortedLog } from "../../../../../cli/traffic/replay/sorted.ts";
 import { epochMs } from "../../../../../shared/time.ts";
 import { cases } from "../../../../length.ts";
+import { codePoint } from "../../../support/code-point.ts";
 
 const optional = <T>(generated: fc.Arbitrary<T>) => fc.option(generated, { nil: undefined });
 const entries: fc.Arbitrary<LogEntry[]> = fc.array(
@@ -16,11 +17,11 @@ const entries: fc.Arbitrary<LogEntry[]> = fc.array(
       wholeSecond: fc.boolean(),
       client: fc.string(),
       request: fc.oneof(
-        fc.record({ method: fc.string(), target: fc.string({ unit: "binary" }) }),
+        fc.record({ method: fc.string(), target: fc.string({ unit: codePoint }) }),
         fc.constant({ method: "GET", target: "/", changed: "malformed" as const }),
       ),
       host: optional(fc.string()),
-      userAgent: optional(fc.string({ unit: "binary" })),
+      userAgent: optional(fc.string({ unit: codePoint })),
       status: optional(fc.nat(599)),
       country: optional(fc.constant("DE")),
       pop: optional(fc.constant("FRA")),
