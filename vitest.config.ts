@@ -87,8 +87,8 @@ export default defineConfig({
     ...(isPlainRun && { reporters: [...configDefaults.reporters, skippedFilesReporter] }),
     slowTestThreshold: Number.POSITIVE_INFINITY,
     // Cluster tests spend most of their time waiting, so it takes six files at a time to saturate two cores. The full
-    // run has long tests in real time, which need spare CPU.
-    maxWorkers: isFull ? 4 : 6,
+    // run has long tests in real time, which need spare CPU. In a plain run, each worker starts another workerd.
+    maxWorkers: isFull || isPlainRun ? 4 : 6,
     projects: [
       // The core and the tools, in Node.
       // Files share a process, so that the core is loaded and compiled once. A file must undo its global changes.
