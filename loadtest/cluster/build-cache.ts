@@ -1,5 +1,6 @@
 /** Caches builds in `node_modules/.cache`, so that a cluster starts without building if the source has not changed. */
 import { createHash } from "node:crypto";
+import { readdirSync, statSync } from "node:fs";
 import { cp, mkdir, readdir, rename, rm, stat } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { ROOT } from "../../scripts/entries.ts";
@@ -36,7 +37,7 @@ export async function buildOnce(
   build: () => Promise<unknown>,
   root = ROOT,
 ): Promise<void> {
-  const fingerprint = `${await fingerprintSource(root)}\n${variant}`;
+  const fingerprint = `${fingerprintSource(root)}\n${variant}`;
   const cached = join(root, CACHE_FOLDER, createHash("sha256").update(fingerprint).digest("hex"));
   const isCached = await cp(cached, folder, { recursive: true }).then(
     () => true,
@@ -49,19 +50,18 @@ export async function buildOnce(
 }
 
 /** Changes whenever a file is written, added or removed. It uses `ctime`, which no program can set back. */
-async function fingerprintSource(root: string): Promise<string> {
-  const listed = await Promise.all(
-    INPUT_FOLDERS.map(async (folder) => {
-      const entries = await readdir(join(root, folder), { recursive: true, withFileTypes: true });
-      return entries.filter((entry) => entry.isFile()).map(({ parentPath, name }) => join(parentPath, name));
-    }),
+function fingerprintSource(root: string): string {
+  const listed = INPUT_FOLDERS.flatMap((folder) =>
+    readdirSync(join(root, folder), { recursive: true, withFileTypes: true })
+      .filter((entry) => entry.isFile())
+      .map(({ parentPath, name }) => join(parentPath, name)),
   );
-  const files = [...listed.flat(), ...INPUT_FILES.map((file) => join(root, file))].sort();
-  const fingerprints = files.map(async (file) => {
-    const found = await stat(file).catch(() => undefined);
+  const files = [...listed, ...INPUT_FILES.map((file) => join(root, file))].sort();
+  const fingerprints = files.map((file) => {
+    const found = statSync(file, { throwIfNoEntry: false });
     return `${file} ${found?.size} ${found?.ctimeMs}`;
   });
-  return (await Promise.all(fingerprints)).join("\n");
+  return fingerprints.join("\n");
 }
 
 async function saveToCache(folder: string, cached: string): Promise<void> {

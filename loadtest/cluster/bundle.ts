@@ -1,10 +1,12 @@
 /** Bundles the Worker code for workerd, as wrangler would. */
-import { readFile } from "node:fs/promises";
+import { readFileSync } from "node:fs";
+import { rename } from "node:fs/promises";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { type BuildOptions, build, type Plugin } from "esbuild";
 import { getErrorMessage } from "../../cli/terminal/run.ts";
 import { LEASE_SCHEMA, SCHEMA_MIN } from "../../shared/protocol/schema.ts";
+import { buildOnce } from "./build-cache.ts";
 import { ClusterError } from "./error.ts";
 import { emulateProduction, hasProductionRules } from "./production-rules.ts";
 import type { EmulationOptions } from "./violations.ts";
@@ -13,7 +15,10 @@ const SOURCE = fileURLToPath(new URL("../..", import.meta.url));
 const getEntryPoint = (name: "pop" | "core", source = SOURCE): string =>
   join(source, "loadtest", "cluster", "workerd", `${name}.ts`);
 
-/** Source folders of other releases, for the Durable Objects or POPs that should not run this release. */
+/**
+ * Source folders of other releases, for the Durable Objects or POPs that should not run this release. Their builds are
+ * cached by path, so the folders must never change. `schemas` and `limits` do not apply to them.
+ */
 export interface Sources {
   readonly objects?: string | undefined;
   /** By POP name. */
@@ -51,25 +56,37 @@ export async function bundleInto(
   folder: string,
   { schemas = {}, limits = {}, sources = {} }: Code = {},
 ): Promise<void> {
+  const variant = JSON.stringify({ schemas, limits, productionRules: hasProductionRules() });
+  await buildOnce(folder, variant, () => bundleCurrent(folder, schemas, limits));
+  for (const [index, source] of listOtherSources(sources).entries())
+    await bundleReleased(getEntryPoint("pop", source), join(folder, `pop-${index}.js`));
+  if (sources.objects !== undefined)
+    await bundleReleased(getEntryPoint("core", sources.objects), join(folder, "core.js"));
+}
+
+/** Released code never runs under production's rules, so one build serves all clusters. */
+async function bundleReleased(entry: string, file: string): Promise<void> {
+  const folder = `${file}.build`;
+  await buildOnce(folder, entry, () => bundle({ module: entry }, folder));
+  await rename(join(folder, "module.js"), file);
+}
+
+async function bundleCurrent(folder: string, schemas: Schemas, limits: Limits): Promise<void> {
   const names = Object.keys(limits);
   const found = new Set<string>();
   const getPlugins = (schema: number | undefined) => [
     ...getSchemaPlugins(schema),
     ...(names.length === 0 ? [] : [overrideConstants(limits, found)]),
   ];
-  const others = listOtherSources(sources).map((source, index) =>
-    bundle({ [`pop-${index}`]: getEntryPoint("pop", source) }, folder, { emulation: POP_EMULATION }),
-  );
   await Promise.all([
     bundle({ pop: getEntryPoint("pop") }, folder, {
       plugins: getPlugins(schemas.workers),
       emulation: POP_EMULATION,
     }),
-    bundle({ core: getEntryPoint("core", sources.objects) }, folder, {
+    bundle({ core: getEntryPoint("core") }, folder, {
       plugins: getPlugins(schemas.objects),
       emulation: { playsNetwork: true },
     }),
-    ...others,
   ]);
   const missing = names.filter((name) => !found.has(name));
   if (missing.length > 0) throw new ClusterError(`no constant ${missing.join(", ")} in shared/ or plugins/`);
@@ -94,8 +111,6 @@ export async function bundle(
     target: "es2024",
     conditions: ["workerd", "worker", "browser"],
     external: ["cloudflare:workers", "node:assert", "node:async_hooks", "node:buffer"],
-    // Names of functions and classes appear in error messages.
-    keepNames: true,
     logLevel: "silent",
     plugins: hasProductionRules() ? [emulateProduction(emulation), ...plugins] : plugins,
     ...more,
@@ -126,8 +141,8 @@ const overrideSchema = (schema: number): Plugin => ({
 export const overrideConstants = (limits: Limits, found: Set<string>): Plugin => ({
   name: "limits",
   setup: ({ onLoad }) =>
-    onLoad({ filter: /[/\\](?:shared|plugins)[/\\].*\.ts$/ }, async ({ path }) => {
-      let contents = await readFile(path, "utf8");
+    onLoad({ filter: /[/\\](?:shared|plugins)[/\\].*\.ts$/ }, ({ path }) => {
+      let contents = readFileSync(path, "utf8");
       for (const [name, value] of Object.entries(limits)) {
         const pattern = new RegExp(
           `(?<=export const ${name}(?:: DurationMs = durationMs\\(|(?:: number)? = ))[^;)]+`,

@@ -19,7 +19,6 @@ import { ClusterError } from "./error.ts";
 import { buildPageInfo } from "./page-info.ts";
 import { DEFAULT_POPS, resolvePops } from "./pops.ts";
 import { chooseFree, HOST, requireFree } from "./ports.ts";
-import { hasProductionRules } from "./production-rules.ts";
 import type { ClusterState, ClusterWaiting, Pop, Traffic } from "./types.ts";
 import { startWorkerd, type WorkerdProcess } from "./workerd-process.ts";
 import { DEFAULT_WRANGLER_FILE, readWranglerFile } from "./wrangler-file.ts";
@@ -108,11 +107,7 @@ async function startOnce(options: ClusterOptions): Promise<Cluster> {
       storageFolder: options.storage ?? join(folder, "storage"),
       pageFolder: join(folder, "page"),
     };
-    const { schemas, limits, sources } = options;
-    const variant = JSON.stringify({ schemas, limits, productionRules: hasProductionRules() });
-    const build = (): Promise<void> => bundleInto(folder, options);
-    // The cache cannot detect changes in the source of another release.
-    await (sources === undefined ? buildOnce(folder, variant, build) : build());
+    await bundleInto(folder, options);
     await buildOnce(folders.pageFolder, "page", () => buildPage(folders.pageFolder));
     await mkdir(join(folder, "storage"));
     await writeFile(join(folder, "config.capnp"), launch.config(folders));

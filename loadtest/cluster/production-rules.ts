@@ -31,7 +31,8 @@ const hasReleasedCode = (entry: string): boolean =>
 export const emulateProduction = (options: EmulationOptions): Plugin => ({
   name: "production-rules",
   setup({ onResolve, onLoad }) {
-    onResolve({ filter: /\.[jt]s$/ }, ({ kind, path }) =>
+    // Entry points are absolute paths. A wider filter would call back from esbuild for each of thousands of imports.
+    onResolve({ filter: /^(?:\/|\w:).*\.[jt]s$/ }, ({ kind, path }) =>
       kind === "entry-point" && !hasReleasedCode(path)
         ? { path: `${path}?emulated`, namespace: "production", pluginData: path }
         : undefined,
