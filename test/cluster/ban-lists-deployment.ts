@@ -2,7 +2,6 @@
  * Deployments for the tests of bans and overrides. A deployment has one Worker with the Durable Objects and the HTTP API, and further
  * Workers that share those objects. Each further Worker is an isolate that has seen nothing until a test uses it.
  */
-import { execFile } from "node:child_process";
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -11,6 +10,7 @@ import { afterAll, expect } from "vitest";
 import { RateLimiterClient } from "../../client/index.ts";
 import type { BlockEntry, ListName, OverrideEntry } from "../../shared/protocol/list-entries.ts";
 import type { LimitResult } from "../../worker/api/limiter/result-types.ts";
+import { runCli } from "./cli.ts";
 import { until } from "./client.ts";
 import { runWorkers, type WorkerSpec, type Workers } from "./workers.ts";
 
@@ -60,6 +60,7 @@ export interface DeploymentOptions {
 }
 
 const running = new Set<Workers>();
+const bundles = new Map<string, Buffer>();
 const folders: string[] = [];
 
 /** Call it once in each test file. */
@@ -133,7 +134,11 @@ export async function deploy({
       main: { ...common, code: objects ?? PROGRAM },
       ...Object.fromEntries(names.map((name) => [name, shared])),
     },
-    { ...(storage !== undefined && { storageFolder: storage }), onOutput: (line) => void lines.push(line) },
+    {
+      ...(storage !== undefined && { storageFolder: storage }),
+      bundles,
+      onOutput: (line) => void lines.push(line),
+    },
   );
   running.add(started);
   const main = connect(started.urls.main as string);
@@ -171,20 +176,7 @@ export async function deploy({
     },
     /** Runs the CLI against this deployment. */
     runCli: (args: readonly string[], input = "") =>
-      new Promise<{ code: unknown; stdout: string; stderr: string }>((resolve) => {
-        const options = {
-          env: { ONECOUNT_URL: main.url, ONECOUNT_TOKEN: TOKEN },
-          maxBuffer: 2 ** 26,
-          cwd: tmpdir(),
-        };
-        const child = execFile(
-          process.execPath,
-          [source("cli/main.ts"), ...args],
-          options,
-          (error, stdout, stderr) => resolve({ code: error?.code ?? 0, stdout, stderr }),
-        );
-        if (input !== "") child.stdin?.end(input);
-      }),
+      runCli(args, { ONECOUNT_URL: main.url, ONECOUNT_TOKEN: TOKEN }, input),
     async stop(): Promise<void> {
       running.delete(started);
       await started.stop();

@@ -38,6 +38,7 @@ export default worker;`;
 
 const storage = await mkdtemp(join(tmpdir(), "onecount-storage-"));
 const log: string[] = [];
+const bundles = new Map<string, Buffer>();
 let workers: Workers | undefined;
 afterAll(async () => {
   await workers?.stop();
@@ -57,6 +58,7 @@ async function deployObjects(release: Release): Promise<void> {
     { objects: createWorker(release), old: createWorker("old"), new: createWorker("new") },
     {
       storageFolder: storage,
+      bundles,
       plugins: [useTestClock({ firesTimers: false })],
       onOutput: (line) => log.push(line),
     },

@@ -48,12 +48,13 @@ export async function until<T>(
   check: () => Promise<T | undefined | false>,
   seconds = 30,
 ): Promise<T> {
-  const giveUpAt = Date.now() + 1_000 * seconds;
+  const startedAt = Date.now();
   // The interval grows, because each poll of a cluster is work for all of its POPs.
   for (let pauseMs = 10; ; pauseMs = Math.min(250, 1.5 * pauseMs)) {
     const found = await check();
     if (found !== undefined && found !== false) return found;
-    if (Date.now() > giveUpAt) throw new Error(`waited ${seconds} s for ${what}`);
-    await new Promise((resolve) => setTimeout(resolve, pauseMs));
+    const waitedMs = Date.now() - startedAt;
+    if (waitedMs > 1_000 * seconds) throw new Error(`waited ${seconds} s for ${what}`);
+    await new Promise((resolve) => setTimeout(resolve, Math.max(pauseMs, Math.min(1_000, waitedMs / 5))));
   }
 }

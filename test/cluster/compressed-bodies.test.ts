@@ -116,7 +116,7 @@ it.each(
     exchange,
     encoding === "br"
       ? createBrotliCompress({ params: { [constants.BROTLI_PARAM_QUALITY]: 1 } })
-      : createGzip(),
+      : createGzip({ level: 1 }),
   );
   events.write(`data: {"text":"${randomBytes(1_500_000).toString("hex")}"}\n\n`);
   events.end('data: {"usage":345}\n\n');

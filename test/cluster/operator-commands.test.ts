@@ -1,17 +1,15 @@
 /** The CLI as a process, against a running Worker. test/virtual/operator-commands.test.ts covers each command. */
-import { execFile } from "node:child_process";
 import { json } from "node:stream/consumers";
-import { fileURLToPath } from "node:url";
 import { expect, it } from "vitest";
 import { LOCAL_TOKEN } from "../../loadtest/cluster/cluster.ts";
 import { getMaxLimit as getExemptionLimit } from "../../plugins/dashboard/page/admin.ts";
 import type { LiveRule } from "../../shared/protocol/dashboard-stream.ts";
 import { serve } from "../unit/http-server.ts";
 import { callApi } from "./api-client.ts";
+import { runCli } from "./cli.ts";
 import { send } from "./client.ts";
 import { ownCluster } from "./clusters.ts";
 
-const CLI = fileURLToPath(new URL("../../cli/main.ts", import.meta.url));
 const exact = { limit: 2, window: "30d", threshold: 1, lease: 0, grace: 0, deadline: "10s" };
 const RULES = [
   { ...exact, name: "login", match: { path: "/login" } },
@@ -23,13 +21,7 @@ const ONECOUNT_URL = `${cluster.pops[0]?.url}/_onecount/`;
 
 /** @param line the arguments, separated by blanks */
 const run = (line: string, input: string | Buffer = "") =>
-  new Promise<{ code: unknown; stdout: string; stderr: string }>((resolve) => {
-    const env = { ONECOUNT_URL, ONECOUNT_TOKEN: LOCAL_TOKEN };
-    const child = execFile(process.execPath, [CLI, ...line.split(" ")], { env }, (error, stdout, stderr) =>
-      resolve({ code: error?.code ?? 0, stdout, stderr }),
-    );
-    if (input !== "") child.stdin?.end(input);
-  });
+  runCli(line.split(" "), { ONECOUNT_URL, ONECOUNT_TOKEN: LOCAL_TOKEN }, input);
 
 /** Returns the output of a command that succeeds, with single blanks and without times. */
 async function print(...args: Parameters<typeof run>): Promise<string> {

@@ -1,13 +1,11 @@
 /** `onecount check --url URL --probe RULE` against a running Worker. */
-import { execFile } from "node:child_process";
-import { fileURLToPath } from "node:url";
 import { expect, it, vi } from "vitest";
 import type { Report } from "../../cli/probe/report.ts";
 import { LOCAL_TOKEN } from "../../loadtest/cluster/cluster.ts";
 import { callApi } from "./api-client.ts";
+import { type CliResult, runCli } from "./cli.ts";
 import { ownCluster } from "./clusters.ts";
 
-const CLI = fileURLToPath(new URL("../../cli/main.ts", import.meta.url));
 const rule = { match: false, limit: 100_000, window: "30d", exact: true, usage: true, deadline: "10s" };
 const cluster = await ownCluster({
   rules: [
@@ -21,13 +19,8 @@ const cluster = await ownCluster({
 const URLS = cluster.pops.map(({ url }) => `${url}/_onecount`).join();
 const POLL = { timeout: 200_000, interval: 200 };
 
-const runProbe = (name: string): Promise<{ code: unknown; stdout: string; stderr: string }> =>
-  new Promise((resolve) => {
-    const args = [CLI, "check", "--url", URLS, "--probe", name, "--json"];
-    execFile(process.execPath, args, { env: { ONECOUNT_TOKEN: LOCAL_TOKEN } }, (error, stdout, stderr) =>
-      resolve({ code: error?.code ?? 0, stdout, stderr }),
-    );
-  });
+const runProbe = (name: string): Promise<CliResult> =>
+  runCli(["check", "--url", URLS, "--probe", name, "--json"], { ONECOUNT_TOKEN: LOCAL_TOKEN });
 
 /** The command starts only if an owner replies to its first call, which can time out on an overloaded machine. */
 const probe = (name: string): ReturnType<typeof runProbe> =>

@@ -2,8 +2,9 @@
 import { expect, it } from "vitest";
 import { Heaps } from "../../loadtest/cluster/heap.ts";
 import { cases } from "../length.ts";
-import { newAddress, send } from "./client.ts";
-import { ownCluster, POPS } from "./clusters.ts";
+import { newAddress } from "./client.ts";
+import { ownCluster } from "./clusters.ts";
+import { getStatus } from "./wire.ts";
 
 const rule = {
   name: "flood",
@@ -15,20 +16,21 @@ const rule = {
   deadline: "10s",
 };
 const cluster = await ownCluster({ rules: [rule], distance: 0.1, inspector: true });
-const sendAt = (index: number, path: string, ip: string) => send(cluster, POPS[index % 4] ?? "", path, ip);
+const sendAt = (index: number, ip: string) =>
+  getStatus(`${cluster.pops[index % 4]?.url}/flood`, { "CF-Connecting-IP": ip });
 
 const FLOOD = cases(10_000);
 
 it(`memory stays flat while one client floods a queue with ${FLOOD} requests, and other clients are still allowed`, async () => {
   const heaps = await Heaps.open(cluster.inspectorUrl ?? "");
-  const [ip, otherStatuses] = [newAddress(), new Set<number>()];
+  const [ip, statuses, otherStatuses] = [newAddress(), new Set<number>(), new Set<number>()];
   const flood = async (requests: number) => {
     let remaining = requests;
     const connection = async (_: unknown, index: number): Promise<void> => {
       while (remaining > 0) {
         remaining -= 1;
-        if (remaining % 100 === 0) otherStatuses.add((await sendAt(index, "/flood", newAddress())).status);
-        expect([200, 429]).toContain((await sendAt(index, "/flood", ip)).status);
+        if (remaining % 100 === 0) otherStatuses.add(await sendAt(index, newAddress()));
+        statuses.add(await sendAt(index, ip));
       }
     };
     await Promise.all(Array.from({ length: 200 }, connection));
@@ -40,5 +42,6 @@ it(`memory stays flat while one client floods a queue with ${FLOOD} requests, an
   const growth = after.map(({ bytes }, index) => bytes - (before[index]?.bytes ?? 0));
   // Leaked requests would take 5 KB each. Code that is compiled later adds up to 1 MB.
   expect(Math.max(...growth)).toBeLessThan(3_000_000);
+  expect(statuses).toEqual(new Set([200, 429]));
   expect([...otherStatuses]).toEqual([200]);
 }, 180_000);

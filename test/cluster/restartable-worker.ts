@@ -1,11 +1,11 @@
 /** Deploys a Worker repeatedly onto one storage folder. Its clock starts on the 10th of a month, and can skip months. */
-import { execFile } from "node:child_process";
 import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll } from "vitest";
 import { ROOT } from "../../scripts/entries.ts";
 import { importFromSource } from "../release-0.2.ts";
+import { runCli } from "./cli.ts";
 import { useTestClock } from "./test-clock.ts";
 import { runWorkers, type WorkerSpec, type Workers } from "./workers.ts";
 
@@ -44,6 +44,8 @@ interface DeployOptions {
   readonly objects?: string;
 }
 
+const bundles = new Map<string, Buffer>();
+
 export async function createDeployment() {
   const storage = await mkdtemp(join(tmpdir(), "onecount-storage-"));
   const log: string[] = [];
@@ -81,6 +83,7 @@ export async function createDeployment() {
       { site: createWorker(objects), admin: createWorker(source) },
       {
         storageFolder: storage,
+        bundles,
         plugins: [useTestClock({ firesTimers: false })],
         onOutput: (line) => log.push(line),
       },
@@ -103,12 +106,12 @@ export async function createDeployment() {
     code: (...call: unknown[]) => send("admin", "/code", call),
     binding: (...call: unknown[]) => send("admin", "/binding", call),
     http: (route: string, body?: object) => send("admin", `/_onecount/v1/${route}`, body),
-    cli: (...args: string[]) =>
-      new Promise<{ code: unknown; output: string }>((resolve) => {
-        const env = { ONECOUNT_URL: getApiUrl(), ONECOUNT_TOKEN: ADMIN_TOKEN };
-        execFile(process.execPath, [join(ROOT, "cli/main.ts"), ...args], { env }, (error, stdout, stderr) =>
-          resolve({ code: error?.code ?? 0, output: stdout + stderr }),
-        );
-      }),
+    async cli(...args: string[]) {
+      const { code, stdout, stderr } = await runCli(args, {
+        ONECOUNT_URL: getApiUrl(),
+        ONECOUNT_TOKEN: ADMIN_TOKEN,
+      });
+      return { code, output: stdout + stderr };
+    },
   };
 }

@@ -16,7 +16,7 @@ import { getWindowBound } from "../../shared/rules/bound.ts";
 import { isFull } from "../length.ts";
 import { callApi, fetchMetrics, keyPath, waitForAllPops } from "./api-client.ts";
 import { getOwnerState, newAddress, send, until } from "./client.ts";
-import { ownCluster, POPS } from "./clusters.ts";
+import { POPS } from "./clusters.ts";
 
 const RELEASES = isFull ? [RELEASE_0_1, RELEASE] : [RELEASE_0_1];
 const hasHistory = releasedSource(RELEASE_0_1) !== undefined;
@@ -247,28 +247,24 @@ function testRelease(commit: string): void {
       const ip = newAddress();
       // Hubs keep their metrics through every deploy.
       reportedTotal += 4;
-      const expected = [reportedTotal, 4];
       expect(await countAllowed("/reported", ip, 4)).toBe(4);
       // No single POP has reached the threshold, so only the reports can create an owner.
       await until("its owner", async () => (await getOwnerState(cluster, ip))?.count === 4);
-      const getReported = async () => {
+      const sum = (all: readonly number[]) => all.reduce((item, other) => item + other, 0);
+      const getDecisions = async () => {
         const metrics = await fetchMetrics(cluster);
         const samples = metrics.matchAll(/^onecount_decisions_total{[^}]*rule="reported"[^}]*} (\d+)$/gm);
+        return sum(Array.from(samples, ([, count]) => Number(count)));
+      };
+      const getUsage = async () => {
         const { body } = await callApi(cluster, "GET", `/v1/usage?rule=reported&key=${ip}`);
         const { usage = [] } = body as { usage?: readonly { readonly admitted: number }[] };
-        const sum = (all: readonly number[]) => all.reduce((item, other) => item + other, 0);
-        return [
-          sum(Array.from(samples, ([, count]) => Number(count))),
-          sum(usage.map((item) => item.admitted)),
-        ];
+        return sum(usage.map((item) => item.admitted));
       };
-      await until(
-        "all reports",
-        async () => (await getReported()).every((count, index) => count >= (expected[index] ?? 0)),
-        60,
-      );
+      await until("all reports of metrics", async () => (await getDecisions()) >= reportedTotal, 60);
+      await until("all reports of usage", async () => (await getUsage()) >= 4, 60);
       // By now, the isolates have sent some reports again.
-      expect(await getReported()).toEqual(expected);
+      expect([await getDecisions(), await getUsage()]).toEqual([reportedTotal, 4]);
     });
 
     it("manual commands through a Worker of either release take effect at every POP", async () => {
@@ -289,10 +285,10 @@ function testRelease(commit: string): void {
 // test/workerd/schema-versions.test.ts and test/workerd/key-owner.stored-rows.test.ts check the same for each message and each row.
 describe.runIf(isFull).each([{ objects: SCHEMA + 1 }, { workers: SCHEMA + 1 }])(
   "alongside a future schema: %j",
-  async (schemas) => {
-    const own = await ownCluster({ rules: RULES, schemas, distance: 0.5 });
-    beforeAll(() => {
-      cluster = own;
+  (schemas) => {
+    beforeAll(async () => {
+      cluster = await startCluster({ rules: RULES, schemas, distance: 0.5 });
+      return cluster.stop;
     });
     testCounting();
   },

@@ -63,10 +63,9 @@ const RULES = [
 ];
 
 const folder = await mkdtemp(join(tmpdir(), "onecount-secrets-"));
-for (const [name, code] of Object.entries(PROGRAMS)) {
-  await writeFile(join(folder, `${name}.ts`), code);
-  await bundle({ [name]: join(folder, `${name}.ts`) }, folder, { plugins: [withoutPage] });
-}
+for (const [name, code] of Object.entries(PROGRAMS)) await writeFile(join(folder, `${name}.ts`), code);
+const entries = Object.keys(PROGRAMS).map((name) => [name, join(folder, `${name}.ts`)]);
+await bundle(Object.fromEntries(entries), folder, { plugins: [withoutPage] });
 
 const logs: string[] = [];
 const webhooks: { readonly url: string; readonly headers: Record<string, string>; readonly body: string }[] =

@@ -8,7 +8,7 @@ import { brotliDecompressSync, gunzipSync } from "node:zlib";
 import fc from "fast-check";
 import { expect, it } from "vitest";
 import { cases } from "../length.ts";
-import { ORIGIN_RESPONSES, sendOnWire, startOrigin, type WireResponse } from "./wire.ts";
+import { KEEP_ALIVE, ORIGIN_RESPONSES, sendOnWire, startOrigin, type WireResponse } from "./wire.ts";
 import { startWorkers, type WorkerSpec } from "./workers.ts";
 
 const SEED = Number(process.env.SEED ?? 1);
@@ -147,7 +147,7 @@ async function observe(limiter: string, testCase: Case) {
     ...(isSocket && UPGRADE),
   };
   const response = await sendOnWire(`${url}/${rule}`, { method, headers, body });
-  const report = JSON.parse(`${(await sendOnWire(`${url}/report/${id}`)).body}`);
+  const report = JSON.parse(`${(await sendOnWire(`${url}/report/${id}`, { agent: KEEP_ALIVE })).body}`);
   const { status, statusText, isComplete } = response;
   return {
     hasQuota: response.headers.ratelimit !== undefined,

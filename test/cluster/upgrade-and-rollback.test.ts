@@ -69,6 +69,8 @@ interface Result {
 
 type Build = "old" | "new";
 
+const bundles = new Map<string, Buffer>();
+
 describe.skipIf(SOURCE_0_2 === undefined).each(OLD_CONFIGURATIONS)(
   `from ${RELEASE_0_2} with %s to the table RULES`,
   async (_configuration, oldRules, oldVariables) => {
@@ -99,6 +101,7 @@ describe.skipIf(SOURCE_0_2 === undefined).each(OLD_CONFIGURATIONS)(
         { objects: createWorker(objects), old: createWorker("old"), new: createWorker("new") },
         {
           storageFolder: storage,
+          bundles,
           plugins: [useTestClock({ firesTimers: false })],
           onOutput: (line) => log.push(line),
         },

@@ -11,6 +11,8 @@ const source = (path: string): string =>
 
 const RULE = { name: "api", match: { path: "/**" }, limit: 2, window: "30d", threshold: 1, deadline: "10s" };
 
+const bundles = new Map<string, Buffer>();
+
 /** Starts a Worker whose module ends in `body`. */
 async function start(body: string, variables: object = {}, compatibility: Partial<Compatibility> = {}) {
   const code = `import { createLimiter, withRateLimit } from ${source("presets/core.ts")};
@@ -26,7 +28,7 @@ async function start(body: string, variables: object = {}, compatibility: Partia
         ...compatibility,
       },
     },
-    { onOutput: (line) => /"event":"(?:claim|block)"/.test(line) || problems.push(line) },
+    { bundles, onOutput: (line) => /"event":"(?:claim|block)"/.test(line) || problems.push(line) },
   );
   onTestFinished(stop);
   const send = () => fetch(urls.site ?? "", { headers: { "CF-Connecting-IP": "192.0.2.1" } });

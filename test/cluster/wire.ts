@@ -1,7 +1,7 @@
 /** An HTTP client that neither decompresses nor adds headers, and an origin for the Workers to fetch from. */
 import { createHash } from "node:crypto";
 import { once } from "node:events";
-import { createServer, type OutgoingHttpHeaders, request } from "node:http";
+import { Agent, createServer, type OutgoingHttpHeaders, request } from "node:http";
 import type { AddressInfo } from "node:net";
 import { setImmediate } from "node:timers/promises";
 import { brotliCompressSync, constants, gzipSync } from "node:zlib";
@@ -11,7 +11,12 @@ export interface WireRequest {
   readonly method?: string;
   readonly headers?: OutgoingHttpHeaders;
   readonly body?: string | undefined;
+  /** By default, the request gets a connection of its own. */
+  readonly agent?: Agent;
 }
+
+/** Reuses connections. It closes an idle one after a second, for the reason given in test/keep-alive.ts. */
+export const KEEP_ALIVE = new Agent({ keepAlive: true, timeout: 1_000 });
 
 export interface WireResponse {
   readonly status: number;
@@ -28,7 +33,7 @@ const NO_RESPONSE = { status: 0, statusText: "", headers: {}, body: Buffer.of(),
 
 export function sendOnWire(url: string, { body, ...options }: WireRequest = {}): Promise<WireResponse> {
   return new Promise((resolve) => {
-    const outgoing = request(url, { ...options, agent: false });
+    const outgoing = request(url, { agent: false, ...options });
     let hasResponse = false;
     outgoing.on("error", () => hasResponse || resolve(NO_RESPONSE));
     outgoing.on("upgrade", async ({ statusMessage = "", headersDistinct }, socket, head) => {
@@ -56,6 +61,13 @@ export function sendOnWire(url: string, { body, ...options }: WireRequest = {}):
     if (body !== undefined) outgoing.write(body);
     outgoing.end();
   });
+}
+
+/** Returns the status of a GET request. For thousands of requests, this takes much less CPU time than `fetch`. */
+export async function getStatus(url: string, headers: OutgoingHttpHeaders): Promise<number> {
+  const { status, isComplete } = await sendOnWire(url, { headers, agent: KEEP_ALIVE });
+  if (!isComplete) throw new Error(`the connection to ${url} broke`);
+  return status;
 }
 
 type OriginResponse = readonly [
@@ -99,12 +111,19 @@ export const ORIGIN_RESPONSES: Readonly<Record<string, (text: Buffer) => OriginR
   "status-999": (text) => [999, {}, text],
 };
 
+function buildResponse(url: string): OriginResponse {
+  const { pathname, searchParams } = new URL(url, "http://origin.test");
+  const text = Buffer.alloc(Number(searchParams.get("size")), "0123456789");
+  return ORIGIN_RESPONSES[pathname.slice(1)]?.(text) ?? [404, {}];
+}
+
 /** Serves `/NAME?size=N` until the tests of the file are done. Resolves to `host:port`. */
 export async function startOrigin(): Promise<string> {
-  const server = createServer(async (incoming, outgoing) => {
-    const { pathname, searchParams } = new URL(incoming.url ?? "", "http://origin.test");
-    const text = Buffer.alloc(Number(searchParams.get("size")), "0123456789");
-    const [status, headers, body] = ORIGIN_RESPONSES[pathname.slice(1)]?.(text) ?? [404, {}];
+  const responses = new Map<string, OriginResponse>();
+  const server = createServer(async ({ url = "" }, outgoing) => {
+    const response = responses.get(url) ?? buildResponse(url);
+    responses.set(url, response);
+    const [status, headers, body] = response;
     const length =
       body === undefined || "Transfer-Encoding" in headers ? {} : { "Content-Length": body.length };
     outgoing.sendDate = false;

@@ -1,5 +1,5 @@
 /** Runs Workers in one workerd process, as a user would deploy them, without the cluster's simulated network. */
-import { mkdir, mkdtemp, rm, writeFile } from "node:fs/promises";
+import { mkdir, mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll } from "vitest";
@@ -40,6 +40,8 @@ export interface WorkersOptions extends Pick<NonNullable<Parameters<typeof bundl
   readonly externalAddress?: string;
   /** A folder for Durable Object storage, which is kept when the Workers stop. */
   readonly storageFolder?: string;
+  /** Keeps the bundle of each program for later runs, which must have the same `alias` and `plugins`. */
+  readonly bundles?: Map<string, Buffer>;
   /** Further arguments of `workerd serve`. */
   readonly args?: readonly string[];
   readonly onOutput?: (line: string) => void;
@@ -66,6 +68,7 @@ export async function runWorkers(
   {
     externalAddress: outside,
     storageFolder: kept,
+    bundles = new Map(),
     args = [],
     onOutput = () => undefined,
     ...build
@@ -78,9 +81,17 @@ export async function runWorkers(
   // Workers often share a program and differ only in their variables, so each program is bundled once.
   const programs = [...new Set(Object.values(workers).map(({ code }) => code))];
   const getFileName = (code: string): string => `program-${programs.indexOf(code)}`;
-  for (const code of programs) await writeFile(join(folder, `${getFileName(code)}.source.ts`), code);
-  const entries = programs.map((code) => [getFileName(code), join(folder, `${getFileName(code)}.source.ts`)]);
-  await bundle(Object.fromEntries(entries), folder, build);
+  const getPath = (code: string, suffix: string): string => join(folder, getFileName(code) + suffix);
+  const entries: Record<string, string> = {};
+  for (const code of programs) {
+    const bundled = bundles.get(code);
+    if (bundled === undefined) {
+      entries[getFileName(code)] = getPath(code, ".source.ts");
+      await writeFile(getPath(code, ".source.ts"), code);
+    } else await writeFile(getPath(code, ".js"), bundled);
+  }
+  await bundle(entries, folder, build);
+  for (const code of programs) bundles.set(code, await readFile(getPath(code, ".js")));
   const services = Object.entries(workers).map(([name, spec]) =>
     buildService(name, `${getFileName(spec.code)}.js`, spec),
   );
