@@ -6,6 +6,7 @@
 import type { Page } from "playwright-core";
 import { afterAll, beforeAll, expect, it, type SuiteOptions } from "vitest";
 import { type Cluster, startCluster } from "../../loadtest/cluster/cluster.ts";
+import { getStatus } from "../cluster/wire.ts";
 import { isFull } from "../length.ts";
 import {
   closePages,
@@ -43,16 +44,13 @@ const IN_ORDER: SuiteOptions = { shuffle: false };
 useBrowser();
 
 /** Sends one request to the POP with this index, and returns the status. */
-async function send(
+const send = (
   { pops }: Cluster,
   pop: number,
   path: string,
   headers: Record<string, string>,
-): Promise<number> {
-  const response = await fetch(`${pops[pop % pops.length]?.url}${path}`, { headers });
-  await response.arrayBuffer();
-  return response.status;
-}
+): Promise<number> =>
+  getStatus(`${pops[pop % pops.length]?.url}${path}`, { "User-Agent": "node", ...headers });
 
 /** Each bot is allowed once and rejected once. Legitimate visitors arrive in between. */
 async function attack(cluster: Cluster, bots: number): Promise<void> {
@@ -166,8 +164,10 @@ function defineAttackTests(display: keyof typeof BOTS): void {
     const headers = { "CF-Connecting-IP": "192.0.2.251", "x-api-key": "other" };
     // A pointer that has not moved for a while no longer holds the rows.
     const point = () => getLimitedRows(page).nth(1).hover();
-    for (let sent = 0; sent < 50; sent += 1)
-      await Promise.all([point(), send(cluster, sent, "/api", headers)]);
+    for (let sent = 0; sent < 50; sent += 1) {
+      if (sent % 10 === 0) await point();
+      await send(cluster, sent, "/api", headers);
+    }
     await expect
       .poll(() => point().then(() => getRejected().allTextContents()), { timeout: 60_000 })
       .toContain("40");

@@ -394,6 +394,14 @@ describeInBrowser("the dashboard of a deployed Worker, after login", () => {
     await row.and(page.locator(":focus")).waitFor();
     expect(await page.locator("#panel").count()).toBe(0);
   });
+});
+
+describeInBrowser("each view of a deployed Worker's dashboard", () => {
+  let opened: MonitoredPage;
+  beforeAll(async () => {
+    opened = await logIn(server.url);
+  });
+  afterAll(closePages);
 
   itIsUsable([WIDE, WIDE_DARK, PHONE, PHONE_DARK], async (appearance) => {
     const { page } = opened;
@@ -405,5 +413,6 @@ describeInBrowser("the dashboard of a deployed Worker, after login", () => {
     await page.locator("#panel summary").click();
     await page.locator("#events li").nth(4).waitFor();
     await expectUsable(opened, appearance, "deployed-panel");
+    await page.locator("#panel").getByRole("button", { name: "Close" }).click();
   });
 });

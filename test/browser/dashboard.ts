@@ -2,17 +2,27 @@
 import type { Locator, Page } from "playwright-core";
 import { expect } from "vitest";
 
+/**
+ * Runs in the page, and returns whether an element has the text now. If not, it first waits briefly for one to get it,
+ * because polling from the test takes far more CPU time.
+ */
+async function checkText(elements: readonly Element[], text: string | RegExp): Promise<boolean> {
+  const hasText = ({ textContent }: Element): boolean =>
+    typeof text === "string" ? textContent === text : text.test(textContent ?? "");
+  if (elements.some(hasText)) return true;
+  for (let polls = elements.length === 0 ? 4 : 10; polls > 0 && !elements.some(hasText); polls -= 1)
+    await new Promise((resolve) => setTimeout(resolve, 50));
+  return false;
+}
+
 /** Waits until an element's whole text is this text, or matches this pattern. */
 export async function waitForText(locator: Locator, text: string | RegExp): Promise<void> {
   const matcher = typeof text === "string" ? text : expect.stringMatching(text);
   // `expect.poll` cannot be used in hooks, or by concurrent tests without their own `expect`.
   const deadline = Date.now() + 60_000;
   for (;;) {
-    const texts = await locator.allTextContents();
-    const isFound = texts.some((found) => (typeof text === "string" ? found === text : text.test(found)));
-    if (isFound) return;
-    if (Date.now() > deadline) return expect(texts).toContainEqual(matcher);
-    await new Promise((resolve) => setTimeout(resolve, 100));
+    if (await locator.evaluateAll(checkText, text)) return;
+    if (Date.now() > deadline) return expect(await locator.allTextContents()).toContainEqual(matcher);
   }
 }
 
