@@ -9,7 +9,12 @@ import { findDeadLinks, listPages } from "../scripts/markdown.ts";
 
 const DIST = join(import.meta.dirname, "dist");
 const BASE = process.env.DOCS_BASE ?? "/";
-const read = (file: string): string => readFileSync(join(DIST, file), "utf8");
+const texts = new Map<string, string>();
+function read(file: string): string {
+  const text = texts.get(file) ?? readFileSync(join(DIST, file), "utf8");
+  texts.set(file, text);
+  return text;
+}
 const HTML_FILES = readdirSync(DIST, { recursive: true, encoding: "utf8" }).filter(
   (file) => file.endsWith(".html") && file !== "404.html",
 );
@@ -76,9 +81,19 @@ describe("in Chromium", { skip: chromium === undefined && `SKIPPED: ${NO_CHROMIU
   it("no page is wider than a phone's screen", async () => {
     const page = await openTab(390, false);
     const tooWide: string[] = [];
+    // All pages have the same style sheets. Replacing only the body loads them once.
+    await page.goto(`http://localhost${BASE}`);
     for (const file of HTML_FILES) {
-      await page.goto(`http://localhost${BASE}${file}`);
-      if (await page.evaluate("document.documentElement.scrollWidth > 390")) tooWide.push(file);
+      const width = await page.evaluate(
+        async ({ path, html }) => {
+          history.replaceState(null, "", path);
+          document.body = new DOMParser().parseFromString(html, "text/html").body;
+          await Promise.allSettled(Array.from(document.images, (image) => image.decode()));
+          return document.documentElement.scrollWidth;
+        },
+        { path: BASE + file, html: read(file) },
+      );
+      if (width > 390) tooWide.push(file);
     }
     assert.deepEqual(tooWide, []);
   });

@@ -1,7 +1,7 @@
 import { cpSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { defineConfig } from "vitepress";
+import { defineConfig, type MarkdownRenderer } from "vitepress";
 import { slugify } from "../../scripts/markdown.ts";
 import { writeLlmsFiles } from "../llms.ts";
 import { readSections, writePages } from "../pages.ts";
@@ -18,6 +18,19 @@ const pages = writePages(ROOT, SOURCE);
 const sections = readSections(pages);
 cpSync(join(ROOT, "plugins/dashboard/page/icon.svg"), join(SOURCE, "public/icon.svg"));
 
+const highlighted = new Map<string, string>();
+
+/** VitePress renders each page again for its search index, and highlighting is the slowest part of that. */
+function cacheHighlighting({ options }: MarkdownRenderer): void {
+  const { highlight } = options;
+  options.highlight = (...block) => {
+    const key = JSON.stringify(block);
+    const html = highlighted.get(key) ?? highlight?.(...block) ?? "";
+    highlighted.set(key, html);
+    return html;
+  };
+}
+
 export default defineConfig({
   title,
   description,
@@ -31,7 +44,10 @@ export default defineConfig({
     // The pages are written for GitHub: its anchors apply, and braces are ordinary text.
     anchor: { slugify },
     attrs: { disable: true },
-    config: labelTableCells,
+    config(markdown) {
+      labelTableCells(markdown);
+      cacheHighlighting(markdown);
+    },
   },
   themeConfig: {
     logo: "/icon.svg",
