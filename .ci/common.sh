@@ -52,6 +52,16 @@ finish() {
   [ "$status" = 0 ] || echo "FAILED: $current_step" >&2
 }
 
+# Builds and packs the package, and exports the tarball's path for .ci/check-package and the package tests.
+pack_package() {
+  local folder="$PWD/node_modules/.cache/onecount-packed"
+  rm -rf "$folder"
+  mkdir -p "$folder"
+  npm pack --pack-destination "$folder" >/dev/null
+  TEST_TARBALL=$(ls "$folder"/*.tgz)
+  export TEST_TARBALL
+}
+
 # Puts a program on the PATH, and returns 1 if it cannot be installed.
 # Usage: install_tool PROGRAM CONDA_PACKAGE [GO_PACKAGE]
 install_tool() {

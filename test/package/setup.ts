@@ -33,14 +33,19 @@ declare module "vitest" {
   }
 }
 
-export async function setup({ provide }: TestProject): Promise<() => void> {
-  const folder = mkdtempSync(join(tmpdir(), "onecount-package-"));
+/** Builds and packs the package. Returns the tarball's path. */
+async function pack(folder: string): Promise<string> {
   const packed = await run("npm", ["pack", "--json", "--pack-destination", folder], { cwd: ROOT });
   // The output of `prepack` precedes the JSON.
   const [{ filename }] = JSON.parse(packed.stdout.slice(packed.stdout.search(/^\[/m))) as [
     { filename: string },
   ];
-  const tarball = join(folder, filename);
+  return join(folder, filename);
+}
+
+export async function setup({ provide }: TestProject): Promise<() => void> {
+  const folder = mkdtempSync(join(tmpdir(), "onecount-package-"));
+  const tarball = process.env.TEST_TARBALL ?? (await pack(folder));
   writeFileSync(join(folder, "package.json"), '{ "private": true }\n');
   await run("npm", ["install", "--offline", "--no-audit", "--no-fund", tarball], { cwd: folder });
   linkPackages(folder);
