@@ -164,8 +164,15 @@ export default defineConfig({
           name: "package",
           include: isPlainRun ? [] : ["test/package/**/*.test.ts"],
           globalSetup: ["test/package/setup.ts"],
-          // These two features of `wrangler dev` take a third of its time. The test of the README's commands leaves them on.
-          env: { X_LOCAL_EXPLORER: "false", X_LOCAL_OBSERVABILITY: "false" },
+          // The test of the quick start runs `wrangler dev` without these settings.
+          env: {
+            // These two features of `wrangler dev` take a third of its time.
+            X_LOCAL_EXPLORER: "false",
+            X_LOCAL_OBSERVABILITY: "false",
+            // Printing the banner involves a check for updates.
+            WRANGLER_HIDE_BANNER: "true",
+            NODE_OPTIONS: `${process.env.NODE_OPTIONS ?? ""} --require ${JSON.stringify(`${import.meta.dirname}/test/package/wrangler-preload.cjs`)}`,
+          },
           testTimeout: 180_000,
           // These files keep compilers busy, which would starve the cluster's long tests in real time.
           ...(isFull && { sequence: { groupOrder: 2 }, maxWorkers: 3 }),

@@ -3,7 +3,7 @@ import { once } from "node:events";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { text } from "node:stream/consumers";
-import { afterAll, beforeAll, expect, it } from "vitest";
+import { afterAll, beforeAll, expect, it, vi } from "vitest";
 import { readRepositoryFile } from "./docs.ts";
 import { findSamples } from "./samples.ts";
 import { bin, buildConfig, createProject, type DevServer, startDevServer } from "./tools.ts";
@@ -118,29 +118,30 @@ const findNumbers = (lines: string, pattern: RegExp): number[] =>
   Array.from(lines.matchAll(pattern), ([, number]) => Number(number)).sort((a, b) => a - b);
 
 const expectSoon = <T>(read: () => T, expected: Awaited<T>): Promise<void> =>
-  expect.poll(read, { timeout: 90_000, interval: 250 }).toEqual(expected);
+  vi.waitFor(async () => expect(await read()).toEqual(expected), { timeout: 90_000, interval: 250 });
 
-it("the queue consumer with a per-user limit runs every job exactly once", async () => {
+// Each sample has its own rule, so the backlogs can drain at the same time.
+it.concurrent("the queue consumer with a per-user limit runs every job exactly once", async () => {
   await get("/jobs");
   await expectSoon(() => findNumbers(worker.printed(), /done {"userId":"ann","id":(\d+)}/g), IDS);
 });
 
-it("the queue consumer postpones jobs over a monthly quota by 12 hours, a delay that Queues accepts", async () => {
+it.concurrent("the queue consumer postpones jobs over a monthly quota by 12 hours, a delay that Queues accepts", async () => {
   await get("/monthly");
   await expectSoon(() => findNumbers(worker.printed(), /postponed (\d+)/g), Array(BACKLOG - 2).fill(43_200));
 });
 
-it("the queue consumer that waits for a provider's quota sends every order exactly once", async () => {
+it.concurrent("the queue consumer that waits for a provider's quota sends every order exactly once", async () => {
   await get("/orders");
   await expectSoon(() => findNumbers(calls.join("\n"), /POST \/orders (\d+)/g), IDS);
 });
 
-it("the nightly job sends every order exactly once, although most time out while waiting for quota", async () => {
+it.concurrent("the nightly job sends every order exactly once, although most time out while waiting for quota", async () => {
   await get("/cdn-cgi/handler/scheduled");
   await expectSoon(() => findNumbers(calls.join("\n"), /PUT \/orders\/(\d+)/g), IDS);
 });
 
-it("every Workflow whose step returns a reservation does its work and settles", async () => {
+it.concurrent("every Workflow whose step returns a reservation does its work and settles", async () => {
   await get("/workflows");
   await expectSoon(async () => JSON.parse(await get("/statuses")), Array(BACKLOG).fill("complete"));
   await expectSoon(() => findNumbers(worker.printed(), /done audio-(\d+)/g), IDS);

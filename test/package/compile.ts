@@ -1,43 +1,37 @@
 /** Type-checks test projects with the TypeScript versions that users have. */
 
 import { spawnSync } from "node:child_process";
-import { readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { copyFileSync, existsSync, readdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
-import { expect } from "vitest";
+import { expect, inject } from "vitest";
 import { bin, createProject, ROOT, run } from "./tools.ts";
+import { checkInProcess } from "./typescript-api.ts";
 
 /** The package name of the current TypeScript release, or of the previous one, which is much slower. */
 export type Compiler = "typescript" | "typescript-api";
 
-const runCompiler = (compiler: Compiler, cwd: string, args: readonly string[]): string => {
-  const program = join(ROOT, "node_modules", compiler, "bin/tsc");
-  const { stdout, stderr, error } = spawnSync(process.execPath, [program, ...args], {
-    cwd,
-    encoding: "utf8",
-  });
-  return `${error ?? ""}${stdout}${stderr}`;
-};
-
 /** Runs `tsc` and returns its output, which is empty if there are no errors. */
-export const tsc = (cwd: string, ...args: string[]): string => runCompiler("typescript", cwd, args);
+export function tsc(cwd: string, ...args: string[]): string {
+  // Each further thread has its own checker, which resolves the same types again.
+  const command = [join(ROOT, "node_modules/typescript/bin/tsc"), "--singleThreaded", ...args];
+  const { stdout, stderr, error } = spawnSync(process.execPath, command, { cwd, encoding: "utf8" });
+  return `${error ?? ""}${stdout}${stderr}`;
+}
 
-/** The first output of `wrangler types` for each compatibility date. */
-const generatedTypes = new Map<string, Promise<string>>();
-
-/** Runs `wrangler types`. Generating the runtime types takes seconds, so an earlier file for the same date is reused. */
+/**
+ * Runs `wrangler types`. Generating the runtime types takes seconds, so Wrangler gets an earlier project's file for the
+ * same compatibility date, and updates it.
+ */
 export async function generateTypes(folder: string): Promise<void> {
   const file = join(folder, "worker-configuration.d.ts");
   const config = readdirSync(folder).find((name) => name.startsWith("wrangler.")) ?? "";
   const [date = ""] = /\d{4}-\d\d-\d\d/.exec(readFileSync(join(folder, config), "utf8")) ?? [];
-  const generate = async (): Promise<string> => {
-    expect(await run(folder, bin("wrangler"), "types")).toMatchObject({ code: 0 });
-    return readFileSync(file, "utf8");
-  };
-  const first = generatedTypes.get(date);
-  if (first !== undefined) writeFileSync(file, await first);
-  const pending = generate();
-  generatedTypes.set(date, first ?? pending);
-  await pending;
+  const earlier = join(inject("projects"), `runtime-types-${date}`);
+  if (existsSync(earlier)) writeFileSync(file, readFileSync(earlier));
+  expect(await run(folder, bin("wrangler"), "types")).toMatchObject({ code: 0 });
+  // Renaming is atomic, so other test processes never read a partial file.
+  copyFileSync(file, `${file}.copy`);
+  renameSync(`${file}.copy`, earlier);
 }
 
 const outputCache = new Map<string, string>();
@@ -69,7 +63,10 @@ export function compileWith(
   if (cached !== undefined) return cached;
   const include = group.map((one) => join(one, "src"));
   writeFileSync(project, JSON.stringify({ extends: join(folder, "tsconfig.json"), include }));
-  const output = runCompiler(compiler, dirname(folder), ["-p", project, ...options]);
+  const output =
+    compiler === "typescript"
+      ? tsc(dirname(folder), "-p", project, ...options)
+      : checkInProcess(project, options);
   outputCache.set(name, output);
   return output;
 }

@@ -17,6 +17,8 @@ import {
   run,
   startDevServer,
 } from "./tools.ts";
+import { checkInProcess } from "./typescript-api.ts";
+import { startInWorkerd } from "./workerd.ts";
 
 const SHOP = { name: "shop", main: "index.js", compatibility_date: "2026-01-01" };
 const HELLO = 'export default { fetch: () => new Response("hello") };\n';
@@ -101,14 +103,19 @@ it.runIf(isFull)("a rule that is put into shadow mode changes no response until 
   await runInit(folder, "--path", "/v1/*");
   const config = join(folder, "wrangler.jsonc");
   replaceInFile(config, '"limit": 100', '"limit": 5, "mode": "shadow"');
-  await withDev(folder, [], async (url) => {
-    expect(await getStatuses(7, `${url}/v1/a`)).toEqual(Array(7).fill(200));
-    const response = await fetch(`${url}/v1/a`);
+  const client = { headers: { "CF-Connecting-IP": "203.0.113.7" } };
+  const shadowed = await startInWorkerd(folder);
+  try {
+    expect(await getStatuses(7, `${shadowed.url}/v1/a`, client)).toEqual(Array(7).fill(200));
+    const response = await fetch(`${shadowed.url}/v1/a`, client);
     expect([...response.headers.keys()].filter((name) => /rate|retry|onecount/.test(name))).toEqual([]);
     expect(await response.text()).toBe("hello");
-  });
+  } finally {
+    await shadowed.stop();
+  }
   replaceInFile(config, '"shadow"', '"enforce"');
-  expect((await withDev(folder, [], (url) => getStatuses(7, `${url}/v1/a`))).at(-1)).toBe(429);
+  const { url, stop } = await startInWorkerd(folder);
+  expect((await getStatuses(7, `${url}/v1/a`, client).finally(stop)).at(-1)).toBe(429);
 });
 
 it.runIf(isFull)(
@@ -156,8 +163,7 @@ it.runIf(isFull)(
       },
     );
     await runInit(folder);
-    const compiler = join(ROOT, "node_modules/typescript-api/bin/tsc");
-    expect(await run(folder, process.execPath, compiler)).toMatchObject({ code: 0, stdout: "" });
+    expect(checkInProcess(join(folder, "tsconfig.json"), [])).toBe("");
   },
 );
 

@@ -39,7 +39,7 @@ it("the rule of --path /login, edited to 5 per 15 minutes, allows 5 of 9 attempt
 
 it("a login limit and the quick start's API limit work when they are appended to the configuration that init wrote", async () => {
   const folder = createShop("guide");
-  expect(await onecount(folder, "init")).toMatchObject({ code: 0, stderr: "" });
+  expect(await onecount(folder, "init", "--no-verify")).toMatchObject({ code: 0, stderr: "" });
   const api = findSectionBlocks(QUICK_START, "4. Add your own rules").find(
     ({ language }) => language === "toml",
   );

@@ -226,7 +226,7 @@ it.runIf(isFull)("the tests of Cloudflare's Hello World template still pass afte
   const plugin = join(folder, "node_modules/@cloudflare/vitest-plugin");
   mkdirSync(dirname(plugin), { recursive: true });
   symlinkSync(join(ROOT, "node_modules/@cloudflare/vitest-pool-workers"), plugin);
-  expect(await onecount(folder, "init")).toMatchObject({ code: 0 });
+  expect(await onecount(folder, "init", "--no-verify")).toMatchObject({ code: 0 });
   const tested = await run(folder, bin("vitest"), "run");
   expect(tested).toMatchObject({ code: 0, stdout: expect.stringMatching(/Tests +2 passed \(2\)/) });
 });

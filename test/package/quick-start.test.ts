@@ -52,8 +52,13 @@ async function tryWorker(project: string, [start, loop, expected]: readonly Bloc
   const commands = lines(start);
   const [command = "", ...args] = (commands.pop() ?? "").split(" ");
   for (const line of commands) await runScript(project, line);
-  // Readers have these features of Wrangler turned on.
-  const features = ["X_LOCAL_EXPLORER=true", "X_LOCAL_OBSERVABILITY=true"];
+  // Readers have these features of Wrangler turned on, and no preloaded script.
+  const features = [
+    "X_LOCAL_EXPLORER=true",
+    "X_LOCAL_OBSERVABILITY=true",
+    "WRANGLER_HIDE_BANNER=false",
+    "NODE_OPTIONS=",
+  ];
   const { url, stop } = await startDevServer(project, "env", ...features, command, ...args);
   onTestFinished(stop);
   expect(await runScript(project, code(loop).replace("http://localhost:8787", url))).toBe(

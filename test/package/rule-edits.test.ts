@@ -1,12 +1,13 @@
 /**
- * Under `wrangler dev` with persistent storage, state survives an edit of every field that does not change how a rule counts, and
+ * In workerd with persistent storage, state survives an edit of every field that does not change how a rule counts, and
  * the rollback of that edit. Each field has its own rules, so that three starts of the Worker test all fields.
  */
 import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
 import { EXPECTED_VALUES, type Field } from "../unit/shared/rules/expected-values.ts";
 import { EDITS, type Table } from "../unit/shared/rules/rule-edits.ts";
 import { ADMIN_TOKEN, callAdminApi, DAY_MS, KEY_SECRET, send, TIME_ZONE, WEEK_SECONDS } from "./admin-api.ts";
-import { bin, buildConfig, createProject, type DevServer, startDevServer } from "./tools.ts";
+import { buildConfig, createProject, type DevServer } from "./tools.ts";
+import { startInWorkerd } from "./workerd.ts";
 
 const FIELDS = (Object.keys(EXPECTED_VALUES) as Field[]).filter((field) => EDITS[field].resets !== true);
 const [COUNTED, BANNED, OVERRIDDEN, REPEATING] = ["192.0.3.1", "192.0.3.2", "192.0.3.3", "192.0.3.4"];
@@ -55,7 +56,7 @@ afterAll(() => worker?.stop());
 
 async function deploy(isEdited: boolean): Promise<void> {
   await worker?.stop();
-  worker = await startDevServer(writeProject(isEdited), bin("wrangler"), "dev", "--persist-to", "state");
+  worker = await startInWorkerd(writeProject(isEdited));
 }
 
 const request = (list: List, field: Field, ip: string, weight = 1): Promise<Response> =>

@@ -114,17 +114,20 @@ async function writeState(): Promise<void> {
 /** Sends one more request for each client. @param used how many each has sent before */
 async function expectState(used: number): Promise<void> {
   const url = `${worker?.url}`;
-  for (const [ip, plan] of Object.entries(PLANS)) {
+  for (const [ip, plan] of Object.entries(PLANS))
     expect((await send(`${url}/api`, ip, { "x-plan": plan })).status).toBe(200);
-    const accounts = await callAdminApi(url, "inspect", { rule: "api", key: ip });
-    expect([plan, Math.max(...accounts.map(({ count }) => count))]).toEqual([plan, used + 1]);
-  }
   for (const plan of ["", "pro"])
     expect((await send(`${url}/api`, BANNED, { "x-plan": plan })).status).toBe(429);
-  expect(await callAdminApi(url, "inspect", { rule: "api", key: OVERRIDDEN })).toEqual(
-    expect.arrayContaining([expect.objectContaining({ limit: 700 })]),
-  );
-  const [attacker] = await callAdminApi(url, "inspect", { rule: "login", key: ATTACKER });
+  // An owner takes 400 ms to collect a client's count, so the clients are inspected concurrently.
+  const [overridden, [attacker]] = await Promise.all([
+    callAdminApi(url, "inspect", { rule: "api", key: OVERRIDDEN }),
+    callAdminApi(url, "inspect", { rule: "login", key: ATTACKER }),
+    ...Object.entries(PLANS).map(async ([ip, plan]) => {
+      const accounts = await callAdminApi(url, "inspect", { rule: "api", key: ip });
+      expect([plan, Math.max(...accounts.map(({ count }) => count))]).toEqual([plan, used + 1]);
+    }),
+  ]);
+  expect(overridden).toEqual(expect.arrayContaining([expect.objectContaining({ limit: 700 })]));
   expect(attacker?.blockedUntil).toBeGreaterThan(Date.now() + 6 * DAY_MS);
 }
 
