@@ -1,5 +1,6 @@
 /** The commands for one client: `inspect`, `block`, `unban`, `unblock`, `reset` and `override`. */
 import * as v from "valibot";
+import { isNetworkHash } from "../../shared/protocol/network-bans.ts";
 import { describeWideNetwork, parseNetwork } from "../../shared/rules/network.ts";
 import { BLOCK_SECONDS_MAX, OVERRIDE_SECONDS_MAX } from "../../worker/api/request-bounds.ts";
 import { ask, canAsk } from "../init/prompt.ts";
@@ -41,13 +42,30 @@ const clientSchema = v.object({
   found: v.optional(v.boolean()),
   warning: v.optional(v.string()),
   network: v.optional(v.boolean()),
+  bannedNetworks: v.optional(v.array(v.string())),
   accounts: v.array(accountSchema),
 });
 const searchSchema = v.object({
-  found: v.array(v.object({ rule: v.string(), accounts: v.array(accountSchema) })),
+  found: v.array(
+    v.object({
+      rule: v.string(),
+      hash: v.optional(v.string(), ""),
+      warning: v.optional(v.string()),
+      accounts: v.array(accountSchema),
+    }),
+  ),
 });
 
-const formatAccounts = (accounts: readonly v.InferOutput<typeof accountSchema>[]): readonly string[] =>
+type Account = v.InferOutput<typeof accountSchema>;
+type Row = Omit<Account, "count" | "limit"> & Partial<Account>;
+
+/** A network has neither a counter nor a limit. */
+const toRows = (accounts: readonly Account[], isNetwork = false, hasCount = true): readonly Row[] =>
+  accounts.map(({ count, limit, ...row }) =>
+    isNetwork ? row : { ...row, limit, ...(hasCount && { count }) },
+  );
+
+const formatAccounts = (accounts: readonly Row[]): readonly string[] =>
   formatRows(accounts, {
     RULE: ({ rule }) => rule,
     PLAN: ({ plan }) => plan,
@@ -56,7 +74,7 @@ const formatAccounts = (accounts: readonly v.InferOutput<typeof accountSchema>[]
     LIMIT: ({ limit }) => limit,
     "TOP-UP": ({ topUp }) => topUp,
     CREDITS: ({ credits }) => credits,
-    RESETS: ({ count, resetAt }) => (count > 0 ? formatTime(resetAt) : undefined),
+    RESETS: ({ count = 0, resetAt }) => (count > 0 ? formatTime(resetAt) : undefined),
     STATUS: formatStatus,
     OVERRIDE: ({ override }) => (override === null ? undefined : formatEnd(override.until)),
   });
@@ -88,6 +106,20 @@ const readClient = ({ values, positionals: [rule, key] }: ParsedCommand) => ({
   ...(values.hash && { by: "hash" }),
 });
 
+const RESETTING_ROUTES = ["reset", "unblock"];
+
+/** Returns the message for a command that lifts a ban, if the ban of a network still applies. */
+function describeRemainingBan(
+  route: string,
+  { found, network, bannedNetworks }: v.InferOutput<typeof clientSchema>,
+): string | undefined {
+  const resets = RESETTING_ROUTES.includes(route);
+  if (bannedNetworks === undefined || !(resets || route === "unban")) return undefined;
+  if (resets && !network) return "The counter is reset, but the client is still banned.";
+  const subject = network ? "The network" : "The client";
+  return `${subject}${found ? "'s own ban is lifted" : " has no ban of its own"}, but it is still banned.`;
+}
+
 /**
  * @param done the message after a change
  * @param nothing the message if there was nothing to undo
@@ -104,25 +136,32 @@ function changeClient(
     path: `/v1/${route}`,
     body: { ...client, ...fields, who: getOperatorName(command.values.who) },
     schema: clientSchema,
-    format: ({ found, warning, network, accounts }) => [
-      found === false
-        ? `${network ? "The network was not banned." : nothing} Check the rule and the key.`
-        : network
-          ? found
-            ? "The ban is lifted."
-            : "The network is banned."
-          : done,
-      ...(warning === undefined ? [] : [`Warning: ${warning}.`]),
-      "",
-      ...formatAccounts(accounts),
-    ],
+    format(response) {
+      const { found, warning, network, accounts } = response;
+      const headline =
+        found === false
+          ? `${network ? "The network was not banned." : nothing} Check the rule and the key.`
+          : network
+            ? found
+              ? "The ban is lifted."
+              : "The network is banned."
+            : done;
+      // Other changes do not wait for the isolates' reports, so their count can be too low.
+      const hasCount = RESETTING_ROUTES.includes(route);
+      return [
+        describeRemainingBan(route, response) ?? headline,
+        ...(warning === undefined ? [] : [`Warning: ${warning}.`]),
+        "",
+        ...formatAccounts(toRows(accounts, network, hasCount)),
+      ];
+    },
   });
 }
 
 export function inspect(args: string[], usage: string): Promise<void> {
   const help = `Usage: ${usage} [RULE] KEY
 
-Shows a client's global counter, ban and override. Without RULE, it searches all rules.
+Shows a client's global counter, ban and override. Without RULE, it searches all rules. KEY may also be a network.
 
 RESETS is the time at which the whole quota is available again. Under a sliding window, part of it returns earlier, and
 STATUS shows when the client may send its next request.
@@ -139,8 +178,8 @@ ${formatCommonHelp(READ_TOKENS)}`;
       path: "/v1/inspect",
       body: readClient(command),
       schema: clientSchema,
-      format: ({ warning, accounts }) => [
-        ...formatAccounts(accounts),
+      format: ({ warning, network, accounts }) => [
+        ...formatAccounts(toRows(accounts, network)),
         ...(warning === undefined ? [] : ["", `Warning: ${warning}.`]),
       ],
     });
@@ -151,11 +190,12 @@ ${formatCommonHelp(READ_TOKENS)}`;
     schema: searchSchema,
     format({ found }) {
       if (found.length === 0) return ["No rule can have this key."];
-      const accounts = found.flatMap((client) => client.accounts);
+      const accounts = found.flatMap((client) => toRows(client.accounts, isNetworkHash(client.hash)));
       const missing = found.filter((client) => client.accounts.length === 0);
       return [
         ...(accounts.length > 0 ? formatAccounts(accounts) : []),
         ...missing.map(({ rule }) => `${rule}: unknown, because the key's owner did not reply.`),
+        ...found.flatMap(({ rule, warning }) => (warning ? ["", `Warning for ${rule}: ${warning}.`] : [])),
       ];
     },
   });
@@ -206,7 +246,7 @@ export function unban(args: string[], usage: string): Promise<void> {
 export function unblock(args: string[], usage: string): Promise<void> {
   const help = buildChangeHelp(
     `${usage} RULE KEY`,
-    "Lifts any ban on a client, and resets its counter. To keep the counter, use unban.",
+    "Lifts a client's own ban, and resets its counter. To keep the counter, use unban.",
   );
   const command = parseOptions(CHANGE_OPTIONS, help, 2, args);
   const hint = "To lift a ban and keep the counter, use unban.";
@@ -222,7 +262,7 @@ export function unblock(args: string[], usage: string): Promise<void> {
 export function reset(args: string[], usage: string): Promise<void> {
   const help = buildChangeHelp(
     `${usage} RULE KEY`,
-    "Resets a client's counter, and lifts any ban.",
+    "Resets a client's counter, and lifts its own ban.",
     "  --anchor DATE     moves the client's periods, so that one starts on this date, such as 2026-01-31",
   );
   const command = parseOptions({ ...CHANGE_OPTIONS, anchor: { type: "string" } }, help, 2, args);

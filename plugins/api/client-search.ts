@@ -6,6 +6,7 @@
 import type { Env } from "../../platform/env.ts";
 import type { FoundClient } from "../../shared/protocol/dashboard-stream.ts";
 import { quote } from "../../shared/quote.ts";
+import { parseNetwork } from "../../shared/rules/network.ts";
 import type { KeyExtractor } from "../../shared/rules/request-key.ts";
 import { PREFLIGHT_PREFIXES } from "../../shared/rules/request-key.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
@@ -77,14 +78,30 @@ export class ClientSearch {
         if (hash === undefined) return undefined;
         // The explicit form stands for this counter alone.
         const explicit = (this.#resolveKeys(index, [key])[0] as ResolvedKey).text;
-        const inspected = this.#accounts.command("inspect", { rule, key: explicit });
-        return { rule, hash, key, accounts: await inspected.then(listAccounts, () => []) };
+        return {
+          rule,
+          hash,
+          key,
+          accounts: [],
+          ...(await this.#inspect(rule, explicit).catch(() => undefined)),
+        };
       }),
     );
     const candidates = found.filter((client) => typeof client === "object");
+    const network = parseNetwork(text, this.#rules[index]);
+    if (network) {
+      const key = `ip=${network.text}`;
+      candidates.unshift({ rule, key, ...(await this.#inspect(rule, key)) });
+    }
     const isKnown = ({ accounts }: FoundClient): boolean =>
       accounts.some(({ count, blockedUntil, override }) => count > 0 || blockedUntil || override);
     return candidates.find(isKnown) ?? candidates[0];
+  }
+
+  async #inspect(rule: string, key: string): Promise<Omit<FoundClient, "rule" | "key">> {
+    const outcome = await this.#accounts.commandWithNetworks("inspect", { rule, key });
+    const { hash, warning } = outcome;
+    return { hash, accounts: listAccounts(outcome), ...(warning && { warning }) };
   }
 
   /**

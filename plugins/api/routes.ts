@@ -173,12 +173,13 @@ type ClientAction = (client: ClientCall, params: unknown, call: ApiCall) => Prom
 const createAction =
   (kind: ClientCommand["kind"]): ClientAction =>
   async (client, params, { api }) => {
-    const outcome = await api.accounts.command(kind, client, params);
+    const outcome = await api.accounts.commandWithNetworks(kind, client, params);
     return {
       rule: client.rule,
       found: outcome.found,
       warning: outcome.warning,
       network: isNetworkHash(outcome.hash) || undefined,
+      bannedNetworks: outcome.bannedNetworks,
       decision: toDecision(outcome),
       accounts: listAccounts(outcome),
     };

@@ -402,6 +402,7 @@ const Match = defineObject<FoundClient>({
   rule,
   hash,
   key: optional(text, "The key in the form that this rule uses, such as `ip=203.0.113.9`."),
+  warning: optional(text, "Present if the key is in a banned network."),
   accounts: list(
     Account,
     "The client's counter, ban and override under this rule. Empty if the Durable Object that holds them is unreachable.",
@@ -540,9 +541,13 @@ export const RESPONSE_SCHEMAS = {
       v.exactOptional(v.boolean()),
       "True if the key is a network. Its account shows only the ban, because a network has no counter.",
     ),
+    bannedNetworks: optional(
+      v.array(text),
+      "Present if the key is in a banned network. Lists those networks.",
+    ),
     warning: optional(
       text,
-      "Present if the change may have no effect: no request can have the key, the client is on the rule's allow list, or a ban is set under a rule that is not enforced.",
+      "Present if the change may have no effect: no request can have the key, the client is on the rule's allow list, or a ban is set under a rule that is not enforced. Also present if the key is in a banned network, or if a network is banned under a rule without `match`.",
     ),
     decision: Decision,
     accounts,

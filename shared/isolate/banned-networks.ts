@@ -14,7 +14,7 @@ type Lookup = (client: ClientAddress) => number;
 const ADDRESS_IN_KEY = /(?:^key=|(?:^|[&"])ip=|[[,]")((?:\d+\.){3}\d+|[\da-f]*:[\da-f.:]+)(?=$|[&/"])/g;
 
 /** Checks every address, because a client may choose another part of the key, such as a user name. */
-function lookUpKey(lookup: Lookup, key: string): number {
+export function lookUpKey(lookup: Lookup, key: string): number {
   const client = new ClientAddress();
   let until = 0;
   for (const [, address = null] of key.matchAll(ADDRESS_IN_KEY))

@@ -315,6 +315,8 @@ export interface FoundClient {
    * omit it.
    */
   readonly key?: string;
+  /** Set if the key is in a banned network. */
+  readonly warning?: string;
 }
 
 /**

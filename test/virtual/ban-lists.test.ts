@@ -345,7 +345,7 @@ describe("the CLI", () => {
   it("sets, lists, exports and imports permanent entries", async () => {
     await deployEmpty();
     expect((await run("block api eve --for forever --who Anna")).stdout).toContain(
-      "api key=eve 0 20 banned forever\n",
+      "api key=eve 20 banned forever\n",
     );
     expect((await run("override api ann --limit 5000 --for forever --who Bob")).stdout).toContain(
       " not blocked forever\n",

@@ -27,6 +27,7 @@ const rules = {
   },
   subnet: { match: { path: "/subnet" }, limit: 1_000, window: "1m", ipv4_prefix: 24 },
   trial: { match: { path: "/trial" }, limit: 1_000, window: "1m", mode: "shadow" },
+  user: { match: false, limit: 1_000, window: "1m" },
 } as const;
 
 let site: Deployment;
@@ -102,7 +103,44 @@ it("rejects calls too, and reports the latest end of nested bans", async () => {
   expect(await limiter.reserve("site", "198.51.7.7")).toMatchObject(banned(3_600));
   await limiter.unban("site", NETWORK, { confirm: true });
   expect(await limiter.limit("site", MEMBER)).toMatchObject(banned(3_600));
-  expect((await run(`unban site ${MEMBER}`)).stdout).toContain("is in a banned network");
+  expect((await run(`unban site ${MEMBER}`)).stdout).toContain("networks 198.51.0.0/16, 198.51.100.0/28");
+});
+
+it("warns that a rule for calls goes by the key", async () => {
+  expect((await run(`block user ${NETWORK} --for 1h`)).stdout).toContain(
+    "only if their key has an IP address in this network",
+  );
+  expect((await run(`block site ${NETWORK} --for 1h`)).stdout).not.toContain("Warning");
+  expect(site.logs("ineffective-call")).toMatchObject([{ rule: "user" }]);
+});
+
+it.each([
+  [`unban site ${MEMBER}`, "The client has no ban of its own, but it is still banned."],
+  ["unban site 198.51.100.8", "The client's own ban is lifted, but it is still banned."],
+  [`unblock site ${MEMBER}`, "The counter is reset, but the client is still banned."],
+  [`reset site ${MEMBER}`, "The counter is reset, but the client is still banned."],
+  ["unban site 198.51.100.0/25", "The network has no ban of its own, but it is still banned."],
+  ["inspect site 198.51.100.128/25", expect.stringMatching(/^RULE +KEY +STATUS$/)],
+  [`inspect ${MEMBER}`, expect.stringContaining("USED")],
+])("names the banned network after %s, even in a new isolate", async (line, headline) => {
+  for (const key of [NETWORK, "198.51.100.8", "198.51.101.0/24"]) await run(`block site ${key} --for 1h`);
+  const { stdout } = await runCommand(line.split(" "), getApiTarget(site.startIsolate()));
+  expect(stdout.split("\n")[0]).toEqual(headline);
+  expect(stdout).toContain(`is in the banned network ${NETWORK}.`);
+  expect(stdout).toMatch(/^site .* banned until/m);
+});
+
+it("finds a network under all rules, and reports only the bans that cover all of it", async () => {
+  await run("block site 2001:db8::/48 --for 1h");
+  const inspect = async (key: string) => (await run(`inspect ${key}`)).stdout;
+  expect(await inspect("2001:db8::/48")).toMatch(
+    /^site +ip=2001:db8::\/48 +banned until.*\napi .* not blocked/m,
+  );
+  expect(await inspect("2001:db8::/48")).not.toContain("Warning");
+  expect(await inspect("2001:db8::/56")).toContain("is in the banned network 2001:db8::/48");
+  expect(await inspect("2001:db8::/47")).not.toContain("banned");
+  await site.advance(HOUR);
+  expect(await inspect("2001:db8::/56")).not.toContain("banned");
 });
 
 it("spares the allow list, other rules and rules in shadow mode", async () => {

@@ -85,7 +85,7 @@ it("inspects, blocks, lists, unblocks and resets a client", async () => {
 it("sets and removes an override", async () => {
   const ip = "203.0.113.2";
   expect(await print(`override login ${ip} --limit 3 --for 7d`)).toContain(
-    `login ip=${ip} 0 3 not blocked until TIME`,
+    `RULE KEY LIMIT STATUS OVERRIDE\nlogin ip=${ip} 3 not blocked until TIME`,
   );
   expect([await visit(ip), await visit(ip), await visit(ip), await visit(ip)]).toEqual([200, 200, 200, 429]);
   const { found, accounts } = JSON.parse((await run(`override login ${ip} --end --json`)).stdout);

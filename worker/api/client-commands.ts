@@ -55,8 +55,6 @@ export interface Target extends ResolvedRequest {
 export interface CounterOutcome extends Outcome {
   readonly account: CommandResult;
   readonly hash: KeyHash;
-  /** Set if the key looks like a mistake, or if the command has no effect on requests. */
-  readonly warning?: string | undefined;
 }
 
 /** The outcome under the rule's own counter. */
@@ -65,6 +63,8 @@ export interface ClientOutcome extends CounterOutcome {
   readonly counters: readonly CounterOutcome[];
   /** For a command that undoes something: whether any counter had something to undo. */
   readonly found: boolean | undefined;
+  /** Set if the key looks like a mistake, or if the command has no effect on requests. */
+  readonly warning?: string | undefined;
 }
 
 type Group<Item> = readonly [Item, ...Item[]];
@@ -143,7 +143,6 @@ export async function command(scope: Scope, call: ClientCall, order: ClientComma
   const outcome = summarize(outcomes);
   const warning =
     warnIfBypassed(scope, targets, order, call.byHash) ??
-    outcome.warning ??
     (call.byHash || !("named" in first) ? undefined : warnIfUnmatched(scope, first, outcome.account));
   return { ...outcome, warning };
 }
@@ -278,17 +277,11 @@ async function sendToCounter(
       bannedUntil: later(networkEnd, reply.bannedUntil ?? networkEnd),
     }),
   };
-  return {
-    ...describeAccount(rule, account, hash, !keys.isEnforced(index) || keys.checkAccessLists(index, key)),
-    ...(networkEnd && {
-      warning:
-        "the client is in a banned network; to lift that ban, unban the network that `onecount list blocks` shows",
-    }),
-  };
+  return describeAccount(rule, account, hash, !keys.isEnforced(index) || keys.checkAccessLists(index, key));
 }
 
 /** @param isAllowed set if the key's requests are allowed or rejected regardless of its counter */
-function describeAccount(
+export function describeAccount(
   rule: Rule,
   account: CommandResult,
   hash: KeyHash,

@@ -3,6 +3,7 @@ import type { VNode } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 import { formatKey } from "../../../../shared/keys/display.ts";
 import type { FoundClient, LiveClient } from "../../../../shared/protocol/dashboard-stream.ts";
+import { isNetworkHash } from "../../../../shared/protocol/network-bans.ts";
 import { findClient } from "../admin.ts";
 import { describeClientStatus } from "../client-status.ts";
 import { listDenialPeriods, listManualChanges } from "../denial-history.ts";
@@ -73,14 +74,17 @@ async function search({ store }: Dashboard, text: string): Promise<SearchResult>
     accounts.some(({ count, blockedUntil, override }) => count > 0 || blockedUntil || override) ||
     history.has(hash) ||
     state.everywhere.isLimited(hash, now);
-  const exact = found.filter(hasData).map(({ rule, hash, key, accounts }) => {
-    // Rules that count by the same key are linked to each other.
-    const others = found.filter((other) => other.rule !== rule && other.key === key);
-    return toMatch(
-      { rule, hash, key: key ?? text, others: others.map((other) => [other.rule, other.hash]) },
-      accounts,
-    );
-  });
+  // A network has no counter or timeline to open.
+  const exact = found
+    .filter((client) => hasData(client) && !isNetworkHash(client.hash))
+    .map(({ rule, hash, key, accounts }) => {
+      // Rules that count by the same key are linked to each other.
+      const others = found.filter((other) => other.rule !== rule && other.key === key);
+      return toMatch(
+        { rule, hash, key: key ?? text, others: others.map((other) => [other.rule, other.hash]) },
+        accounts,
+      );
+    });
   // Prefer the rule that rejects the client.
   const best = exact.find(({ status }) => !/^(?:allowed|not)\b/.test(status)) ?? exact[0];
   if (best !== undefined)
@@ -89,6 +93,9 @@ async function search({ store }: Dashboard, text: string): Promise<SearchResult>
       best,
       ...(exact.length > 1 && { matches: exact }),
     };
+
+  if (found.some(({ accounts }) => accounts[0]?.bannedUntil))
+    return { message: `${formatKey(text)}: banned. See Bans and overrides.` };
 
   const needle = text.toLowerCase();
   const similar = new Map<string, SelectedClient>();
