@@ -48,6 +48,9 @@ interface Report extends Demand {
   readonly seq: number;
   readonly at: EpochMs;
   readonly hasFailed: boolean;
+  /** The isolate's average demand per second, and the number of seconds that this average covers. */
+  pace: number;
+  seconds: number;
 }
 
 export class Overload {
@@ -56,6 +59,8 @@ export class Overload {
   /** True once no isolate reports a fallback any more. */
   hasEnded = false;
   #updatedAt: EpochMs = NEVER;
+  /** The second in which the client was last found to have slowed down. Only a later excess limits it again. */
+  #slowedAt = 0;
   /** The latest totals, by source. */
   readonly #reports = new Map<string, Report>();
   /** The demand, by Unix time in seconds. */
@@ -67,10 +72,14 @@ export class Overload {
     if (last !== undefined && (last.seq >= seq || last.at >= now)) return;
     const [allowed, rejected] = fallback ?? [0, 0];
     const [served, unserved, hasFailed] = [spent - allowed, allowed + rejected, fallback !== undefined];
-    this.#reports.set(source, { served, unserved, hasFailed, seq, at: now });
+    const report = { pace: 0, seconds: 0, ...last, served, unserved, hasFailed, seq, at: now };
+    this.#reports.set(source, report);
     // The fallback's totals restart after a pause.
     if (last === undefined || unserved < last.unserved) return;
     const [from, to] = [last.at / SECOND_MS, now / SECOND_MS];
+    const earlier = Math.min(last.seconds, DEMAND_SECONDS);
+    report.seconds = earlier + to - from;
+    report.pace = (earlier * last.pace + served + unserved - last.served - last.unserved) / report.seconds;
     for (let second = Math.floor(Math.max(from, to - DEMAND_SECONDS)); second < to; second++) {
       const overlap = Math.min(to, second + 1) - Math.max(from, second);
       const weight = overlap / (to - from);
@@ -95,8 +104,26 @@ export class Overload {
     const previous = this.share;
     this.share =
       failed < SHARING_ISOLATES_MIN ? undefined : this.#computeShare(policy, quota, isOverLimit, first);
+    if ((previous ?? 1) < 1 && (this.share ?? 1) === 1) this.#slowedAt = first + DEMAND_SECONDS;
     this.hasEnded = failed === 0;
     return (this.share ?? previous) !== undefined;
+  }
+
+  /**
+   * Returns how busy the average isolate is, relative to those that have reported since the given second. Without this
+   * factor, the estimate would jump whenever the report of one busy isolate gets through or is overdue.
+   */
+  #getSampleFactor(since: number): number {
+    let [count, total, sampleCount, sampleTotal] = [0, 0, 0, 0];
+    for (const { at, pace, seconds } of this.#reports.values()) {
+      if (seconds === 0) continue;
+      const covered = Math.max(0, Math.min(at / SECOND_MS - since, seconds, PACE_SECONDS));
+      count += 1;
+      total += pace;
+      sampleCount += covered;
+      sampleTotal += covered * pace;
+    }
+    return sampleTotal > 0 ? total / count / (sampleTotal / sampleCount) : 1;
   }
 
   #computeShare(
@@ -115,7 +142,7 @@ export class Overload {
     const recent = { demand: 0, served: 0, isolates: 0 };
     for (let index = 0; index < DEMAND_SECONDS; index++) {
       const { served = 0, unserved = 0, isolates = 0 } = this.#seconds.get(first + index) ?? {};
-      ahead = Math.max(0, ahead + served + unserved - perSecond);
+      if (first + index >= this.#slowedAt) ahead = Math.max(0, ahead + served + unserved - perSecond);
       const isRecentExcess =
         index >= DEMAND_SECONDS - EXCESS_SECONDS && served + unserved > PACE_MARGIN * perSecond;
       isOver ||= isRecentExcess && ahead > aheadMax;
@@ -126,7 +153,7 @@ export class Overload {
       recent.isolates += isolates;
     }
     const perIsolate = recent.isolates > 0 ? recent.demand / recent.isolates : 0;
-    const demand = isolatesMax * perIsolate;
+    const demand = isolatesMax * perIsolate * this.#getSampleFactor(first + DEMAND_SECONDS - PACE_SECONDS);
     const served = Math.min(perSecond, recent.served / PACE_SECONDS);
     if (isOver && demand > PACE_MARGIN * perSecond) return (perSecond - served) / (demand - served);
     // A share of 1 rejects nothing. It makes isolates call less often, so that the missing reports get through.

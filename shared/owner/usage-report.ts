@@ -1,16 +1,22 @@
 /** Applies the usage that a lease request reports to the account, and replaces the isolate's lease record. */
 
+import { ALGORITHMS } from "../algorithms/table.ts";
 import type { LeaseRequest } from "../protocol/messages.ts";
 import { getIsolateId, type RulePolicy } from "../protocol/policy.ts";
+import { getCapacity } from "../rules/capacity.ts";
 import { getLeaseTtl } from "../rules/lease-limits.ts";
 import { sumCosts } from "../spending.ts";
-import type { EpochMs } from "../time.ts";
+import type { DurationMs, EpochMs } from "../time.ts";
 import { after, durationMs, NEVER } from "../time.ts";
 import type { Account } from "./account.ts";
 import { getAlgorithm } from "./algorithms.ts";
 import { chargeAccount } from "./charges.ts";
 import { getReservedCost, settleCharges } from "./grant-charges.ts";
 import { type GrantedCost, getHeldCost, type LeaseRecord } from "./leases.ts";
+import { countUsage, getQuota } from "./quota.ts";
+
+/** About how late a report reaches an overloaded owner. */
+const FAST_BUCKET_WINDOW_MAX: DurationMs = durationMs(10_000);
 
 /** Records the usage that an isolate reports, and refunds the grants that it has released. Returns true if there were any. */
 export function applyUsageReport(
@@ -21,7 +27,7 @@ export function applyUsageReport(
 ): boolean {
   const { leases, policy } = account;
   const refunded = previous === undefined ? 0 : settleCharges(account, previous, request, now);
-  const newCost = leases.getNewUsage(request, now);
+  const newCost = Math.min(leases.getNewUsage(request, now), getMaxCharge(account, previous, now));
   let remaining = newCost;
   for (const { agoMs, cost } of request.recent) {
     if (remaining <= 0) break;
@@ -53,6 +59,19 @@ export function applyUsageReport(
   });
   // Usage without a timestamp is old. An owner that has forgotten the client need not store it.
   return refunded > 0 || newCost > remaining;
+}
+
+/**
+ * Returns the most that a report is charged. While isolates share the limit (`overload.ts`), their reports arrive seconds
+ * late, and put no fast token bucket into debt. The share has limited those requests already, and the debt would stop the
+ * client for most of a window. A sliding window of that length does not count such late usage either.
+ */
+function getMaxCharge(account: Account, previous: LeaseRecord | undefined, now: EpochMs): number {
+  const { algorithm, grid } = account.policy;
+  const isFastBucket = ALGORITHMS[algorithm].refillsEvenly && grid.lengthMs <= FAST_BUCKET_WINDOW_MAX;
+  if (!isFastBucket || (account.overload?.share ?? 1) === 1) return Number.POSITIVE_INFINITY;
+  const tokens = Math.max(0, getCapacity(getQuota(account)) - countUsage(account, [], now));
+  return tokens + (previous === undefined ? 0 : getHeldCost(previous));
 }
 
 export const toGrantedCost = (at: EpochMs, cost: number, open = 0): GrantedCost | undefined =>

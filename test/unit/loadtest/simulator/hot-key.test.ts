@@ -12,3 +12,11 @@ it("an old excess and a noisy estimate do not limit a client that has slowed dow
 it("a cached block and the share do not both reduce what a client gets", () => {
   expect(findHotKeyViolation(986_000_721)).toBeUndefined();
 });
+
+it("the reports of a few busy isolates do not limit a client that has slowed down", () => {
+  expect(findHotKeyViolation(1_801)).toBeUndefined();
+});
+
+it.each([181, 38_349_321])("late reports do not stop and start a token bucket (seed %i)", (seed) => {
+  expect(findHotKeyViolation(seed)).toBeUndefined();
+});
