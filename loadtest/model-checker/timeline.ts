@@ -3,9 +3,10 @@
  * relevant. While a request is outstanding or a message is late, so are all times in a party's state, and the times one
  * and two windows after a decision.
  */
-import { SWEEP_INTERVAL } from "../../shared/owner/accounts.ts";
+
 import { decodeRow } from "../../shared/owner/row.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
+import { getIdleMs, getRetentionMs } from "../simulator/retention.ts";
 import { START, type World } from "../simulator/world.ts";
 import type { InFlightMessages } from "./messages.ts";
 import type { Script } from "./scripts.ts";
@@ -60,8 +61,7 @@ export class Timeline {
 
   /** By this time owners must have deleted all state, as in a trial of the simulator. */
   get idleAt(): number {
-    const longest = Math.max(...this.#rules.map(({ window, blockFor = 0 }) => 5 * window + blockFor));
-    return this.#lastActivityAt + longest + 2 * SWEEP_INTERVAL;
+    return this.#lastActivityAt + Math.max(getIdleMs(this.#rules), getRetentionMs(this.#rules));
   }
 
   get #hasOutstandingRequests(): boolean {

@@ -4,10 +4,6 @@
  */
 
 import { getErrorMessage } from "../../cli/terminal/run.ts";
-import { SWEEP_INTERVAL } from "../../shared/owner/accounts.ts";
-import { CLAIM_MAX } from "../../shared/owner/announcements.ts";
-import type { Rule } from "../../shared/rules/rule.ts";
-import { CLOCK_SKEW_MAX } from "../../shared/time.ts";
 import { drawBelow, type Random, seededRandom, seedFor, shuffled } from "../tools/random.ts";
 import { Checks, ObserverGroup } from "./checks/all.ts";
 import { command } from "./commands.ts";
@@ -20,6 +16,7 @@ import { findListViolation } from "./lists.ts";
 import { runPeriodTrial } from "./periods/trial.ts";
 import { drawPlan, getContextStream, getLiftKind, type Plan, type PlanSettings } from "./plan.ts";
 import type { Request } from "./request.ts";
+import { getIdleMs, getRetentionMs } from "./retention.ts";
 import { changeRules } from "./rule-changes.ts";
 import { findSettlementViolation } from "./settlement.ts";
 import { Transcript } from "./transcript.ts";
@@ -223,21 +220,6 @@ function probe(world: World, plan: Plan, random: Random): void {
     }
   }
 }
-
-/**
- * Returns the time after which owners must have deleted all state. A bucket in debt refills for two windows, stays
- * claimed for another, and is then idle for one. Owners sweep their rows every SWEEP_INTERVAL.
- */
-function getIdleMs(rules: readonly Rule[]): number {
-  const longest = Math.max(...rules.map(({ window, blockFor = 0 }) => 5 * window + blockFor));
-  return longest + 2 * SWEEP_INTERVAL;
-}
-
-/** Returns how long after a report its row may remain. The client is claimed, then retained for two windows. */
-const getRetentionMs = (rules: readonly Rule[]): number =>
-  Math.max(...rules.map(({ window }) => Math.max(CLAIM_MAX, 2 * window) + 2 * window)) +
-  2 * CLOCK_SKEW_MAX +
-  SWEEP_INTERVAL;
 
 /** Each client returns with one request per isolate, at as many isolates as its limits allow. */
 function sendReturningClients(world: World, plan: Plan, random: Random): readonly Request[] {
