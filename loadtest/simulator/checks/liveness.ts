@@ -9,6 +9,7 @@ import type { Account } from "../../../shared/owner/account.ts";
 import { getAccountName } from "../../../shared/owner/accounts.ts";
 import { type LeaseRequest, REVOKE_TIMEOUT } from "../../../shared/protocol/messages.ts";
 import type { Isolate } from "../isolate.ts";
+import type { Owner } from "../owner.ts";
 import type { Request } from "../request.ts";
 import { Checker, type Report } from "./checker.ts";
 import type { ClientHistory, GroundTruth } from "./ground-truth.ts";
@@ -87,6 +88,12 @@ export class UsageReported extends Checker {
   readonly name = "usage-reported";
   /** The last lease request of each source, with the number of the client's allowed requests at that time. */
   readonly #last = new Map<string, { readonly leaseRequest: LeaseRequest; readonly admissions: number }>();
+  /** What each source's owner had charged when it last had a record of it. That includes grants that are not reported yet. */
+  readonly #charged = new Map<string, number>();
+
+  override onServed(_owner: Owner, { leases }: Account): void {
+    for (const [source, { spent }] of leases.all) this.#charged.set(source, spent);
+  }
 
   override onLeaseRequestSent(_isolate: Isolate, leaseRequest: LeaseRequest): void {
     const admissions = this.truth.byAccount(getAccountName(leaseRequest))?.admissions.length ?? 0;
@@ -125,8 +132,9 @@ export class UsageReported extends Checker {
       history.orders.resetBefore(now)?.at ?? 0,
     );
     const share = account.leases.all.get(record.source);
-    // A source whose record was folded into the summary has reported everything.
-    const known = account.leases.foldedUntil > now ? leaseRequest.spent : leaseRequest.confirmed;
+    // The charges of a source whose record was folded into the summary still count.
+    const known =
+      account.leases.foldedUntil > now ? (this.#charged.get(record.source) ?? 0) : leaseRequest.confirmed;
     const counted = share === undefined ? known : getCeiling(share);
     const unreported = Math.min(own(0, since), leaseRequest.spent + own(last.admissions, since) - counted);
     const allowance = record.lease.claimedUntil > isolate.now() || rule.strict > 0 ? 0 : rule.threshold - 1;

@@ -66,6 +66,8 @@ export const SETTLE_MUTANTS: readonly Mutant[] = [
         "const isHeld = slot !== undefined && slot.heldAt !== NEVER;",
         "const isHeld = slot === undefined || slot.heldAt !== NEVER;",
       ),
+      edit("owner/queue-commands.ts", "if (isHeld) confirmSlot(", "if (isHeld && slot) confirmSlot("),
+      edit("owner/queue-commands.ts", "if (isHeld) chargeSlots(", "if (isHeld && slot) chargeSlots("),
       edit("owner/queue-commands.ts", "(cost ?? slot.cost)", "(cost ?? 0)"),
     ],
     caughtBy,
