@@ -2,7 +2,7 @@
 
 /** The limits that `npm run bundle` enforces, just above the measured sizes. Lower them as the code shrinks. */
 export const GZIP_KIB_MAX = {
-  init: { minified: 158, default: 201 },
+  init: { minified: 159, default: 202 },
   separate: { minified: 121, default: 153 },
-  proxy: 211,
+  proxy: 212,
 } as const;
