@@ -11,7 +11,7 @@ const { filter, options } = parseCLI(["vitest", ...process.argv.slice(2)], { all
 /** A file that is named on the command line always runs, whatever its level. */
 const hasFileFilter = filter.length > 0;
 const exclude = hasFileFilter ? [] : [...RELEASE_FILES, ...(isFull ? [] : CI_FILES)];
-/** A plain `npm test` runs only one file of the projects `cluster`, `browser` and `package`. */
+/** A plain `npm test` runs only one file of the projects `workerd-first`, `cluster`, `browser` and `package`. */
 const isPlainRun = !isFull && !hasFileFilter && options.project === undefined;
 const skippedFilesReporter = {
   onTestRunEnd: () =>
@@ -21,7 +21,8 @@ const skippedFilesReporter = {
 };
 
 /**
- * Each of these files runs in a fresh isolate. The other workerd files share isolates. A file belongs here if:
+ * Each of these files runs in a fresh isolate, which takes two seconds to start. The other workerd files share isolates.
+ * A file belongs here if:
  * - it tests something that an isolate does only once, such as logging a warning;
  * - it leaves a broken configuration in the isolate;
  * - it needs a hub that has received no announcements.
@@ -135,7 +136,7 @@ export default defineConfig({
       },
       {
         plugins: [bundled(hasFileFilter), cloudflareTest(WORKER)],
-        test: { ...inWorkerd, name: "workerd-first", include: FIRST_IN_ISOLATE },
+        test: { ...inWorkerd, name: "workerd-first", include: isPlainRun ? [] : FIRST_IN_ISOLATE },
       },
       // End-to-end tests over HTTP, in a local cluster. Most files in a process share a cluster, so each client gets a
       // unique IP address.
