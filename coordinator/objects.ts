@@ -5,6 +5,7 @@
 
 import type { Env } from "../platform/env.ts";
 import { isUnsupportedLocally } from "../platform/errors.ts";
+import { IS_RETRIED } from "../platform/method-retries.ts";
 import { callWithRetries } from "../platform/retry.ts";
 import { JURISDICTIONS, type Jurisdiction } from "../shared/rules/variables.ts";
 
@@ -91,25 +92,6 @@ const withRetryPolicy = <T extends object>(
     },
   });
 
-/**
- * The callers of these methods repeat them on their own, because the next message differs from the failed one. All
- * other methods must be idempotent.
- */
-const REPEATED_BY_CALLER: readonly unknown[] = [
-  "ask",
-  "command",
-  "changed",
-  "fetch",
-  "observe",
-  "report",
-  "sighted",
-  "used",
-];
-
-/** An isolate sends its usage, which is a text, past a hub that fails. */
-const isRepeatedByCaller = (method: unknown, [first]: readonly unknown[]): boolean =>
-  REPEATED_BY_CALLER.includes(method) || (method === "usage" && typeof first === "string" && first !== "");
-
 type AnyStub = Readonly<Record<string | symbol, (...args: readonly unknown[]) => Promise<unknown>>>;
 
 const createRetryingStub = (createStub: () => AnyStub): AnyStub =>
@@ -117,9 +99,9 @@ const createRetryingStub = (createStub: () => AnyStub): AnyStub =>
     get(stub, method) {
       if (typeof stub[method] !== "function") return stub[method];
       return (...args: readonly unknown[]) =>
-        isRepeatedByCaller(method, args)
-          ? stub[method]?.(...args)
-          : callWithRetries(async (isRepeat) => (isRepeat ? createStub() : stub)[method]?.(...args));
+        IS_RETRIED[method as keyof typeof IS_RETRIED]
+          ? callWithRetries(async (isRepeat) => (isRepeat ? createStub() : stub)[method]?.(...args))
+          : stub[method]?.(...args);
     },
   });
 

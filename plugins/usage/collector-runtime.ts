@@ -4,6 +4,7 @@
  */
 
 import type { Env } from "../../platform/env.ts";
+import { callWithRetries } from "../../platform/retry.ts";
 import { withTimeout } from "../../platform/timer.ts";
 import type { UsageEvent } from "../../shared/log-events.ts";
 import { REGIONS } from "../../shared/places/region.ts";
@@ -151,7 +152,9 @@ export class CollectorRuntime {
     const replies = await Promise.allSettled(
       REGIONS.map(async (region) =>
         withTimeout(
-          this.#env.REGION_HUB.getByName(region, { locationHint: region }).usage(""),
+          callWithRetries(async () =>
+            this.#env.REGION_HUB.getByName(region, { locationHint: region }).usage(""),
+          ),
           FETCH_TIMEOUT,
         ),
       ),

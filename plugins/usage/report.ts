@@ -3,6 +3,7 @@
  * periods on which the collectors disagree.
  */
 import type { Env } from "../../platform/env.ts";
+import { callWithRetries } from "../../platform/retry.ts";
 import { withTimeout } from "../../platform/timer.ts";
 import type { UsageQuery, UsageReply, UsageResultRow } from "../../shared/protocol/usage-query.ts";
 import { type DurationMs, durationMs } from "../../shared/time.ts";
@@ -47,9 +48,9 @@ export async function fetchHashedUsageReport(
   let pending = 0;
   const replies = await Promise.all(
     COLLECTORS.map((which) => {
-      const collector = getCollector(env, rule, which);
       const ask = async (query: UsageQuery): Promise<UsageReply["rows"]> => {
-        const reply = (await collector.usage(query)) as UsageReply | UsageReply["rows"];
+        const call = async () => getCollector(env, rule, which).usage(query);
+        const reply = (await callWithRetries(call)) as UsageReply | UsageReply["rows"];
         if (reply === null || !("rows" in reply)) return reply;
         pending = Math.max(pending, reply.pending);
         return reply.rows;

@@ -1,0 +1,40 @@
+/** Which methods of the Durable Objects are retried. A new method does not compile until it is listed here. */
+import type { KeyOwnerMethods } from "./object-methods.ts";
+
+/**
+ * True if the stub repeats a failed call with the same arguments, so the method must be idempotent. The callers of the
+ * other methods decide themselves, because their next message or its receiver can differ.
+ */
+export const IS_RETRIED: Readonly<Record<keyof KeyOwnerMethods | "fetch", boolean>> = {
+  ask: false,
+  changed: false,
+  command: false,
+  fetch: false,
+  observe: false,
+  report: false,
+  sighted: false,
+  usage: false,
+  used: false,
+
+  accuracy: true,
+  addWindow: true,
+  announce: true,
+  busiest: true,
+  changeNetworks: true,
+  claims: true,
+  finalUsage: true,
+  forget: true,
+  getHeldUsage: true,
+  history: true,
+  inspect: true,
+  keySecrets: true,
+  listEntries: true,
+  listWindows: true,
+  metrics: true,
+  moment: true,
+  replaced: true,
+  ruleChanges: true,
+  storeHeldUsage: true,
+  story: true,
+  usageSince: true,
+};
