@@ -75,6 +75,8 @@ export type {
   UsageRequest,
 } from "./requests.ts";
 
+import { readWarning } from "./responses.ts";
+
 export interface ClientOptions {
   /** The base URL of the API, such as `https://limiter.example.com/_onecount`. */
   readonly url: string;
@@ -321,7 +323,7 @@ export class RateLimiterClient {
 
   async #command(path: string, body: object, extraMs = 0): Promise<Done> {
     const response = await this.#send(path, body, extraMs);
-    return response.kind === "failed" ? response : { kind: "done" };
+    return response.kind === "failed" ? response : { kind: "done", ...readWarning(response.json) };
   }
 
   /** The key always goes in the body. URLs end up in logs, and a key may be a session ID or a token. */

@@ -65,16 +65,20 @@ function* splitIntoBatches(
  * and the failure then says how far it got.
  */
 export async function importInBatches(
-  { blocks = [], overrides = [], credits = [], who }: ImportRequest,
+  { blocks = [], overrides = [], credits = [], who, confirm, undo }: ImportRequest,
   send: (body: object) => Promise<Reply>,
+  onProgress?: (done: number) => void,
 ): Promise<Imported> {
+  const refusal = undo ? undefined : await checkNetworks(blocks, (body) => send({ ...body, confirm }));
+  if (refusal !== undefined) return refusal;
+  let done = 0;
   let total: ImportResult = { imported: 0, expired: 0, failed: [] };
   for (const [list, entries] of Object.entries({ blocks, overrides, credits }))
     for (const [start, batch] of splitIntoBatches(
       entries,
       list === "credits" ? BATCH_BALANCES_MAX : BATCH_ENTRIES_MAX,
     )) {
-      const result = parseImportResult(await send({ [list]: batch, who }));
+      const result = parseImportResult(await send({ [list]: batch, who, confirm, undo }));
       if (result.kind === "failed") {
         const progress = `The import stopped at ${list}[${start}], after ${total.imported} entries. It is safe to repeat`;
         // A repeat would skip these balances without a warning.
@@ -88,8 +92,35 @@ export async function importInBatches(
         return { ...result, message: `${result.message}. ${progress}${warning}` };
       }
       total = addBatch(total, result, start);
+      done += batch.length;
+      onProgress?.(done);
     }
   return { kind: "imported", ...total };
+}
+
+/** Returns a failure if the networks of all batches together do not fit. The Worker checks a single batch itself. */
+async function checkNetworks(
+  blocks: readonly unknown[],
+  send: (body: object) => Promise<Reply>,
+): Promise<Failed | undefined> {
+  if (blocks.length <= BATCH_ENTRIES_MAX) return undefined;
+  const ranges = blocks.filter((entry) => /\/\d+$/.test(Object(entry).key ?? Object(entry).network));
+  const added = new Set<string>();
+  let free = 0;
+  for (const [, batch] of splitIntoBatches(ranges, BATCH_ENTRIES_MAX)) {
+    const reply = await send({ blocks: batch, checkOnly: true });
+    // A Worker up to version 0.4.0 refuses the field. Any other bad request fails again in the import.
+    if (reply.kind === "failed") return reply.reason === "bad-request" ? undefined : reply;
+    const { networks }: Partial<ImportResult> = Object(reply.json);
+    if (!Array.isArray(networks?.added)) return undefined;
+    for (const hash of networks.added) added.add(hash);
+    free = networks.free;
+  }
+  if (added.size <= free) return undefined;
+  return createFailure(
+    "bad-request",
+    `nothing was imported: the list has ${added.size} new networks, but only ${free} more can be banned. Lift some bans, or move the list to the rule's deny list`,
+  );
 }
 
 /** @param start the position of the batch's first entry in its list */
@@ -103,6 +134,8 @@ function addBatch(total: ImportResult, batch: ImportResult, start: number): Impo
     imported: total.imported + batch.imported,
     expired: total.expired + batch.expired,
     failed: join(total.failed, batch.failed),
+    ...(batch.notFound !== undefined && { notFound: (total.notFound ?? 0) + batch.notFound }),
+    ...(batch.notes && { notes: [...new Set([...(total.notes ?? []), ...batch.notes])] }),
     ...(batch.skipped && { skipped: join(total.skipped, batch.skipped) }),
     ...(batch.warnings && { warnings: join(total.warnings, batch.warnings) }),
   };
@@ -110,7 +143,9 @@ function addBatch(total: ImportResult, batch: ImportResult, start: number): Impo
 
 function parseImportResult(reply: Reply): Imported {
   if (reply.kind === "failed") return reply;
-  const { imported, expired, failed, skipped, warnings }: Record<string, unknown> = Object(reply.json);
+  const { imported, expired, failed, skipped, warnings, notFound, notes }: Record<string, unknown> = Object(
+    reply.json,
+  );
   return typeof imported === "number" && typeof expired === "number" && Array.isArray(failed)
     ? {
         kind: "imported",
@@ -119,6 +154,8 @@ function parseImportResult(reply: Reply): Imported {
         failed,
         ...(Array.isArray(skipped) && { skipped }),
         ...(Array.isArray(warnings) && { warnings }),
+        ...(typeof notFound === "number" && { notFound }),
+        ...(Array.isArray(notes) && { notes }),
       }
     : createFailure("server", "the response has no result of the import");
 }

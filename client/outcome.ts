@@ -105,10 +105,16 @@ export interface Failed {
 export type Outcome = Admitted | Denied | Failed;
 
 /** The result of a command that returns no data. */
-export type Done = { readonly kind: "done" } | Failed;
+export type Done =
+  | {
+      readonly kind: "done";
+      /** Why the call may not have the effect that you expect. */
+      readonly warning?: string;
+    }
+  | Failed;
 
 /** The result of `unban`. `found` is false if the key was not banned. */
-export type Unbanned = { readonly kind: "done"; readonly found: boolean } | Failed;
+export type Unbanned = { readonly kind: "done"; readonly found: boolean; readonly warning?: string } | Failed;
 
 /**
  * The result of `settle`. `isFound` is false if the call changed nothing, for example because the reservation

@@ -90,10 +90,13 @@ export function parseSettled(body: unknown): Settled {
   return { kind: "settled", isFound: found };
 }
 
+export const readWarning = (body: unknown): { readonly warning?: string } =>
+  isObject(body) && typeof body.warning === "string" ? { warning: body.warning } : {};
+
 export function parseUnbanned(body: unknown): Unbanned {
   const found = isObject(body) ? body.found : undefined;
   return typeof found === "boolean"
-    ? { kind: "done", found }
+    ? { kind: "done", found, ...readWarning(body) }
     : createFailure("server", "the response has no result of the unban");
 }
 

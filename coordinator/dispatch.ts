@@ -30,7 +30,8 @@ export const HUB_METHODS: MethodTable<RegionHubMethods> = {
   announce: (roles, frame) => roles.hub.announce(frame),
   listEntries: (roles, query) => roles.hub.listEntries(query),
   ruleChanges: (roles, changes) => roles.hub.ruleChanges(changes),
-  changeNetworks: (roles, changes) => roles.hub.changeNetworks(changes),
+  commandNetworks: async (roles, ...args) => roles.hub.commandNetworks(...args),
+  changeNetworks: async (roles, changes) => roles.hub.changeNetworks(changes),
   addWindow: (roles, name, isForwarded) => roles.hub.addWindow(name, isForwarded),
   listWindows: (roles) => roles.hub.listWindows(),
   sighted: (roles, frame, isForwarded) => roles.hub.sighted(frame, isForwarded),
@@ -60,6 +61,7 @@ export const OWNER_METHODS: MethodTable<
   ask: (roles, frame) => roles.owner.ask(frame),
   command: (roles, frame) => roles.owner.command(frame),
   inspect: (roles) => roles.owner.inspect(),
+  linkCounter: (roles, ...args) => roles.owner.linkCounter(...args),
   forget: (roles, names) => roles.forget(names),
   observe: async (roles, report) =>
     isMissing(roles, "accuracy") || getRole(roles, "accuracy").observe(report),

@@ -23,7 +23,12 @@ import { REGIONS } from "../shared/places/region.ts";
 import { decodeAnnouncements, retainAnnouncement } from "../shared/protocol/announcements.ts";
 import type { AttributedRuleChange } from "../shared/protocol/dashboard-stream.ts";
 import type { ListQuery, StoredEntry } from "../shared/protocol/list-entries.ts";
-import type { NetworkChange, NetworkChangeResult } from "../shared/protocol/network-bans.ts";
+import type {
+  NetworkChange,
+  NetworkCommand,
+  NetworkReply,
+  NetworkResult,
+} from "../shared/protocol/network-bans.ts";
 import { LEASE_SCHEMA } from "../shared/protocol/schema.ts";
 import { type EpochMs, epochMs } from "../shared/time.ts";
 import { BLOCKS_STORED_MAX, BlockStore } from "./block-store.ts";
@@ -32,6 +37,7 @@ import { hasDataRows } from "./kv.ts";
 import { HubLeaseClient } from "./lease-client.ts";
 import { ListStore } from "./list-store.ts";
 import { buildEmptyReceipt, hasPluginData } from "./missing-plugins.ts";
+import { getNetworkTags, NetworkDelivery } from "./network-delivery.ts";
 import { NetworkStore } from "./network-store.ts";
 import { getObjectName, requireName, storeName } from "./object-name.ts";
 import type { HubExtension, HubHost, HubObserver, ObjectHost, ObjectPluginName } from "./plugin.ts";
@@ -59,6 +65,7 @@ export class HubRole implements HubCoreMethods {
   readonly #lists: ListStore;
   readonly #changes: ChangeStore;
   readonly #networks: NetworkStore;
+  readonly #networkDelivery: NetworkDelivery;
   readonly #changeSync = new ChangeSync();
   readonly #spread: SpreadDetector;
   readonly #owners: HubLeaseClient;
@@ -91,6 +98,7 @@ export class HubRole implements HubCoreMethods {
       notifyChange: () => this.#notify((observer) => observer.onChange?.()),
       use: (extendHub) => this.#use(extendHub),
     };
+    this.#networkDelivery = new NetworkDelivery(this.#host, this.#networks, (now) => this.#onStored(now));
   }
 
   /**
@@ -157,14 +165,12 @@ export class HubRole implements HubCoreMethods {
     return query.withNetworks ? this.#networks.addToPage(page, query, now) : page;
   }
 
-  changeNetworks(changes: readonly NetworkChange[]): readonly NetworkChangeResult[] {
-    const now = epochMs(Date.now());
-    const { id } = this.#networks;
-    const results = this.#networks.apply(changes, now);
-    const networks = this.#networks.getList(id, now);
-    if (networks !== undefined) this.#broadcast([{ ...this.#feed.emptyFrame, networks }]);
-    if (results.some(({ ban }) => ban)) this.#onStored(now);
-    return results;
+  commandNetworks(commands: readonly NetworkCommand[], callId: string): Promise<NetworkReply> {
+    return this.#networkDelivery.execute(commands, callId);
+  }
+
+  changeNetworks(changes: readonly NetworkChange[]): Promise<readonly NetworkResult[]> {
+    return this.#networkDelivery.receive(changes);
   }
 
   addWindow(name: string, isForwarded = false): Promise<void> {
@@ -198,12 +204,13 @@ export class HubRole implements HubCoreMethods {
 
   /** Deletes expired personal data. The alarm does so even if the hub is never called again. */
   async handleAlarm(): Promise<void> {
+    await this.#networkDelivery.redeliver();
     const now = epochMs(Date.now());
     this.#listOldBans(now);
     const hasData = [
       this.#blocks.deleteExpired(now),
       this.#lists.deleteExpired(now),
-      this.#networks.deleteExpired(now),
+      this.#networks.save(now),
       this.#changes.merge([], now).length > 0,
       ...this.#listExtensions().map((extension) => extension.deleteExpired?.(now)),
     ].includes(true);
@@ -295,7 +302,7 @@ export class HubRole implements HubCoreMethods {
       return new Response(`the isolate must support schema ${LEASE_SCHEMA}\n`, { status: 400 });
     const number = Number(query.get("number") ?? "0");
     const { 0: client, 1: server } = new WebSocketPair();
-    this.#host.ctx.acceptWebSocket(server, [WATCH_TAG]);
+    this.#host.ctx.acceptWebSocket(server, [WATCH_TAG, ...getNetworkTags(query)]);
     const cursor = Number.isSafeInteger(number) && number >= 0 ? number : 0;
     const now = epochMs(Date.now());
     if (!query.has("listed")) this.#blocks.load(now);
@@ -303,8 +310,7 @@ export class HubRole implements HubCoreMethods {
       this.#feed.catchUp(query.get("feed") ?? "", cursor, now),
       now,
     );
-    const knownId = query.get("networks");
-    const networks = knownId !== null && this.#networks.getList(knownId, now);
+    const networks = this.#networkDelivery.getMissedList(query, now);
     const missed = this.#lists
       .attachToFirstFrame(frames, query.get("listed"), now)
       .map((frame, index) => (index === 0 && networks ? { ...frame, networks } : frame));

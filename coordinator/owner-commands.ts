@@ -23,6 +23,7 @@ import { after, between, type DurationMs, durationMs, type EpochMs, epochMs, NEV
 import type { Alarm } from "./alarm.ts";
 import type { Announcer } from "./announcer.ts";
 import { Batcher } from "./batcher.ts";
+import { LINKS_PREFIX, readLinks } from "./counter-links.ts";
 import type { ExtendedAccounts } from "./extended-accounts.ts";
 import { addRetry } from "./list-retries.ts";
 import type { ObjectHost } from "./plugin.ts";
@@ -160,7 +161,9 @@ export class OwnerCommands {
       setsEntry && effects.announcements.length === 0
         ? [this.#store.accounts.buildSurvey(command.value, now)]
         : effects.announcements;
-    if (action.kind === "reset" && action.forget) this.#ctx.storage.kv.delete(WARNING_PREFIX + name);
+    if (action.kind === "reset" && action.forget)
+      for (const rowName of [WARNING_PREFIX + name, LINKS_PREFIX + command.value.key])
+        this.#ctx.storage.kv.delete(rowName);
     await this.#store.apply({ ...effects, announcements: [] }, now);
     if (returnsNews && setsEntry)
       return encodeCommandReply({ ...reply, news: announcements }, command.schema);
@@ -172,7 +175,8 @@ export class OwnerCommands {
     if ("error" in reply || !liftsBan) return encodeCommandReply(reply, command.schema);
     // An isolate that missed the announcement stops trusting its cached block after this time.
     const everywhereBy = isDelivered ? epochMs(Date.now()) : after(now, BLOCK_TTL);
-    return encodeCommandReply({ result: { ...reply.result, everywhereBy } }, command.schema);
+    const links = readLinks(this.#ctx.storage.kv, command.value.key, now);
+    return encodeCommandReply({ result: { ...reply.result, everywhereBy }, links }, command.schema);
   }
 
   /**

@@ -12,15 +12,17 @@
 import type { Env } from "../platform/env.ts";
 import type { OwnerMethods } from "../platform/object-methods.ts";
 import { startTimer } from "../platform/timer.ts";
-import { Accounts, type LeaseCall, type OwnerEffects } from "../shared/owner/accounts.ts";
+import { Accounts, type LeaseCall, type OwnerEffects, SWEEP_INTERVAL } from "../shared/owner/accounts.ts";
 import type { AccountEvent } from "../shared/owner/announcements.ts";
 import type { CommandResult } from "../shared/protocol/command-result.ts";
+import type { CounterLink } from "../shared/protocol/counter-link.ts";
 import { decodeLeaseRequests, encodeRefusal, encodeReply } from "../shared/protocol/lease-codec.ts";
 import type { LeaseReply } from "../shared/protocol/messages.ts";
 import { after, between, durationMs, type EpochMs, earlier, epochMs, NEVER } from "../shared/time.ts";
 import type { Alarm } from "./alarm.ts";
 import { Announcer } from "./announcer.ts";
 import { Batcher } from "./batcher.ts";
+import { addLink, deleteExpiredLinks } from "./counter-links.ts";
 import { ExtendedAccounts } from "./extended-accounts.ts";
 import { Journal } from "./journal.ts";
 import { runRetries } from "./list-retries.ts";
@@ -186,9 +188,16 @@ export class OwnerRole implements OwnerMethods {
     );
     // The rows stay until then. A hub would take the announcement of a deleted account for an outdated one.
     const times = [announceAt ?? (await this.#deleteExpired()), this.#warnings.retryDue(epochMs(Date.now()))];
+    const linksExpireAt = deleteExpiredLinks(this.#ctx.storage.kv, Date.now());
+    if (linksExpireAt !== undefined) times.push(after(linksExpireAt, SWEEP_INTERVAL));
     const due = times.filter((time) => time !== undefined);
     if (due.length === 0) await this.#alarm.deleteWithStorage();
     else await this.#alarm.advanceTo(due.reduce(earlier));
+  }
+
+  linkCounter(hash: string, link: CounterLink): Promise<void> {
+    addLink(this.#ctx.storage.kv, hash, link, Date.now());
+    return this.#alarm.advanceTo(after(epochMs(link.until), SWEEP_INTERVAL));
   }
 
   /** Returns when to scan the rows again, or `undefined` if none remains. */

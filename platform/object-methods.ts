@@ -8,6 +8,7 @@ import type { ClaimView } from "../shared/hub/claim-view.ts";
 import type { RegionMetrics } from "../shared/hub/region-metrics.ts";
 import type { SecretRecord } from "../shared/hub/secret-record.ts";
 import type { CommandResult } from "../shared/protocol/command-result.ts";
+import type { CounterLink } from "../shared/protocol/counter-link.ts";
 import type {
   AccuracyStats,
   AttributedRuleChange,
@@ -17,7 +18,12 @@ import type {
   TimelineEvent,
 } from "../shared/protocol/dashboard-stream.ts";
 import type { ListQuery, StoredEntry } from "../shared/protocol/list-entries.ts";
-import type { NetworkChange, NetworkChangeResult } from "../shared/protocol/network-bans.ts";
+import type {
+  NetworkChange,
+  NetworkCommand,
+  NetworkReply,
+  NetworkResult,
+} from "../shared/protocol/network-bans.ts";
 import type {
   FinalUsage,
   HeldUsage,
@@ -34,6 +40,11 @@ export interface OwnerMethods {
   command(frame: Uint8Array): Promise<Uint8Array>;
   /** Returns all accounts in memory and storage, for display. */
   inspect(): Promise<readonly CommandResult[]>;
+  /**
+   * Stores that another counter belongs to the client with this key hash.
+   * @internal because only the limiter calls it, and existing stubs of the objects lack it
+   */
+  linkCounter(hash: string, link: CounterLink): Promise<void>;
 }
 
 /** The methods of a hub that need no plug-in. */
@@ -45,10 +56,16 @@ export interface HubCoreMethods {
   /** Stores rule changes and sends them to the region's isolates. Returns all stored changes. */
   ruleChanges(changes: readonly AttributedRuleChange[]): readonly AttributedRuleChange[];
   /**
-   * Bans networks or lifts their bans, and sends the list to the region's isolates.
+   * Bans networks, lifts their bans or reads them, and delivers the changes to all hubs and isolates.
+   * @param callId identifies a retry, which gets the results of the first attempt
    * @internal because only the limiter calls it, and existing stubs of the objects lack it
    */
-  changeNetworks(changes: readonly NetworkChange[]): readonly NetworkChangeResult[];
+  commandNetworks(commands: readonly NetworkCommand[], callId: string): Promise<NetworkReply>;
+  /**
+   * Receives the bans that another hub has decided, or the commands of a Worker of version 0.4.0.
+   * @internal because only the limiter calls it, and existing stubs of the objects lack it
+   */
+  changeNetworks(changes: readonly NetworkChange[]): Promise<readonly NetworkResult[]>;
   /** Stores the name of a window that a call has specified, such as `auth.10s`, in all hubs. */
   addWindow(name: string, isForwarded?: boolean): Promise<void>;
   listWindows(): WindowNames;

@@ -122,7 +122,11 @@ export class RateLimiter extends WorkerEntrypoint<Env> {
   /** Lifts a key's ban, and keeps its counter. The result's `found` is false if the key was not banned. */
   async unban(rule: string, key: string): Promise<UnbanDecision> {
     const outcome = await (await this.#createApi()).accounts.command("unban", { rule, key });
-    return { ...toDecision(outcome), found: outcome.found === true };
+    return {
+      ...toDecision(outcome),
+      found: outcome.found === true,
+      ...(outcome.warning && { warning: outcome.warning }),
+    };
   }
 
   /** Lifts any ban on a key, and resets its counter. To keep the counter, use `unban`. */
@@ -205,7 +209,7 @@ export class RateLimiter extends WorkerEntrypoint<Env> {
     client: ClientCall,
     params?: unknown,
   ): Promise<readonly AccountResult[]> {
-    const { counters } = await (await this.#createApi()).accounts.command(kind, client, params);
+    const { counters, warning } = await (await this.#createApi()).accounts.command(kind, client, params);
     return counters.map((outcome) => {
       const { success, remaining = 0, reset, retryAfter, reason, source, quotas } = toDecision(outcome);
       return {
@@ -217,6 +221,7 @@ export class RateLimiter extends WorkerEntrypoint<Env> {
         ...(reason && { reason }),
         source,
         quotas,
+        ...(warning && { warning }),
       };
     });
   }

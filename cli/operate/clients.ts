@@ -144,12 +144,14 @@ function changeClient(
           : network
             ? found
               ? "The ban is lifted."
-              : "The network is banned."
+              : "The network is banned. Calls from code must pass the request or its IP address for the ban to apply."
             : done;
       // Other changes do not wait for the isolates' reports, so their count can be too low.
       const hasCount = RESETTING_ROUTES.includes(route);
       return [
-        describeRemainingBan(route, response) ?? headline,
+        route === "block" && warning
+          ? "The ban is stored."
+          : (describeRemainingBan(route, response) ?? headline),
         ...(warning === undefined ? [] : [`Warning: ${warning}.`]),
         "",
         ...formatAccounts(toRows(accounts, network, hasCount)),

@@ -5,6 +5,7 @@ import type { ListName } from "../../shared/protocol/list-entries.ts";
 import { PAGE_SIZE_MAX } from "../../shared/protocol/list-entries.ts";
 import { formatNumber } from "../terminal/columns.ts";
 import { formatJson } from "../terminal/json.ts";
+import { withProgress } from "../terminal/progress.ts";
 import { parseOptions } from "../terminal/run.ts";
 import { requireArgument } from "./arguments.ts";
 import {
@@ -49,19 +50,23 @@ type Entry = v.InferOutput<typeof entrySchema>;
 
 type ListValues = CommonValues & Pick<ListRequest, "rule" | "inactive">;
 
-async function fetchAll(list: ListName, values: ListValues): Promise<readonly Entry[]> {
+/** Receives the number of entries so far. */
+type OnPage = (count: number) => void;
+
+async function fetchAll(list: ListName, values: ListValues, onPage?: OnPage): Promise<readonly Entry[]> {
   const all: Entry[] = [];
   let cursor: string | null = null;
   do {
     const json = await callApi(values, buildListPath(list, { ...values, cursor, limit: PAGE_SIZE_MAX }));
     all.push(...parseResponse(v.array(entrySchema), Object(json)[list]));
+    onPage?.(all.length);
     cursor = parseResponse(text, Object(json).cursor);
   } while (cursor !== null);
   return all;
 }
 
 /** Returns no entries for a Worker of version 0.2.0, which has no credits. */
-async function fetchCredits(values: ListValues): Promise<readonly unknown[]> {
+async function fetchCredits(values: ListValues, onPage: OnPage): Promise<readonly unknown[]> {
   const all: unknown[] = [];
   let cursor: string | null = null;
   do {
@@ -71,6 +76,7 @@ async function fetchCredits(values: ListValues): Promise<readonly unknown[]> {
         ? all
         : failCall(values, response);
     all.push(...parseResponse(v.array(v.unknown()), Object(response.json).credits));
+    onPage(all.length);
     cursor = parseResponse(text, Object(response.json).cursor);
   } while (cursor !== null);
   return all;
@@ -107,9 +113,18 @@ Options:
 ${INACTIVE_HELP}
 ${formatCommonHelp(READ_TOKENS)}`;
   const { values } = parseOptions(LIST_OPTIONS, help, 0, args);
-  const [blocks, overrides] = [await fetchAll("blocks", values), await fetchAll("overrides", values)];
-  const credits = await fetchCredits(values);
-  process.stdout.write(formatJson({ blocks, overrides, ...(credits.length > 0 && { credits }) }));
+  const exported = await withProgress(
+    (done) => `Exporting: ${formatNumber(done)} entries`,
+    async (onProgress) => {
+      const blocks = await fetchAll("blocks", values, onProgress);
+      const overrides = await fetchAll("overrides", values, (count) => onProgress(blocks.length + count));
+      const credits = await fetchCredits(values, (count) =>
+        onProgress(blocks.length + overrides.length + count),
+      );
+      return { blocks, overrides, ...(credits.length > 0 && { credits }) };
+    },
+  );
+  process.stdout.write(formatJson(exported));
 }
 
 export async function prune(args: string[], usage: string): Promise<void> {
@@ -125,10 +140,16 @@ ${formatCommonHelp("ADMIN_TOKEN")}`;
   const body = { rule: requireArgument(positionals[0], "RULE"), who: getOperatorName(values.who) };
   const schema = v.object({ removed: v.number(), complete: v.boolean() });
   let removed = 0;
-  for (let isComplete = false; !isComplete; ) {
-    const result = parseResponse(schema, await callApi(values, "/v1/prune", body));
-    removed += result.removed;
-    isComplete = result.complete;
-  }
+  await withProgress(
+    (done) => `Deleting: ${formatNumber(done)} entries`,
+    async (onProgress) => {
+      for (let isComplete = false; !isComplete; ) {
+        const result = parseResponse(schema, await callApi(values, "/v1/prune", body));
+        removed += result.removed;
+        isComplete = result.complete;
+        onProgress(removed);
+      }
+    },
+  );
   print(values, { removed, complete: true }, () => [`Inactive entries deleted: ${formatNumber(removed)}.`]);
 }

@@ -21,7 +21,6 @@ import type { AdjustmentType } from "../../worker/api/request-bounds.ts";
 import { toDecision } from "../../worker/api/requests-api.ts";
 import type { AccountState, AdjustmentDecision } from "../../worker/api/results.ts";
 import { parseAdjustment } from "./adjustment-schemas.ts";
-import { commandWithNetworks, type ExplainedOutcome } from "./network-status.ts";
 
 export class AccountsApi {
   readonly #scope: Scope;
@@ -34,16 +33,6 @@ export class AccountsApi {
   async command(kind: ClientCommand["kind"], client: ClientCall, params?: unknown): Promise<ClientOutcome> {
     const order = parseCommand(kind, params);
     return command(this.#scope, this.#validate(client), order);
-  }
-
-  /** Like `command`, for a response that can carry a warning about banned networks. */
-  async commandWithNetworks(
-    kind: ClientCommand["kind"],
-    client: ClientCall,
-    params?: unknown,
-  ): Promise<ExplainedOutcome> {
-    const order = parseCommand(kind, params);
-    return commandWithNetworks(this.#scope, this.#validate(client), order);
   }
 
   /** The rule and the key may come from a path, a query or RPC, which no schema has checked. */

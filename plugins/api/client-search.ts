@@ -6,7 +6,7 @@
 import type { Env } from "../../platform/env.ts";
 import type { FoundClient } from "../../shared/protocol/dashboard-stream.ts";
 import { quote } from "../../shared/quote.ts";
-import { parseNetwork } from "../../shared/rules/network.ts";
+import { isWithinClient, parseNetwork } from "../../shared/rules/network.ts";
 import type { KeyExtractor } from "../../shared/rules/request-key.ts";
 import { PREFLIGHT_PREFIXES } from "../../shared/rules/request-key.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
@@ -88,8 +88,8 @@ export class ClientSearch {
       }),
     );
     const candidates = found.filter((client) => typeof client === "object");
-    const network = parseNetwork(text, this.#rules[index]);
-    if (network) {
+    const network = parseNetwork(text);
+    if (network && !isWithinClient(network, this.#rules[index] as Rule)) {
       const key = `ip=${network.text}`;
       candidates.unshift({ rule, key, ...(await this.#inspect(rule, key)) });
     }
@@ -99,7 +99,7 @@ export class ClientSearch {
   }
 
   async #inspect(rule: string, key: string): Promise<Omit<FoundClient, "rule" | "key">> {
-    const outcome = await this.#accounts.commandWithNetworks("inspect", { rule, key });
+    const outcome = await this.#accounts.command("inspect", { rule, key });
     const { hash, warning } = outcome;
     return { hash, accounts: listAccounts(outcome), ...(warning && { warning }) };
   }

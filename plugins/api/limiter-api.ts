@@ -73,9 +73,11 @@ export class LimiterApi {
 
   /** Imports bans and overrides, and logs that in one line. */
   importEntries(input: unknown): Promise<ImportResult> {
-    const { who }: { who?: string } = Object(input);
+    const { who, undo, checkOnly }: Partial<{ who: string; undo: boolean; checkOnly: boolean }> =
+      Object(input);
+    if (checkOnly) return this.lists.import(input, this.#by);
     return runAudited(
-      { by: this.#by, what: "import", ...(who && { who }) },
+      { by: this.#by, what: undo ? "undo-import" : "import", ...(who && { who }) },
       this.lists.import(input, this.#by),
       ({ imported }) => ({ clients: imported }),
     );

@@ -12,30 +12,36 @@ import type { CommandAction } from "../../shared/protocol/commands.ts";
 import type {
   ImportFailure,
   ImportNotice,
+  ImportRequest,
   ImportResult,
   ListName,
 } from "../../shared/protocol/list-entries.ts";
 import type { Announcement } from "../../shared/protocol/messages.ts";
-import { isNetworkHash, type NetworkChange } from "../../shared/protocol/network-bans.ts";
+import { isNetworkHash, type NetworkCommand } from "../../shared/protocol/network-bans.ts";
 import { quote } from "../../shared/quote.ts";
-import { checkKeyAccess } from "../../shared/rules/allow-deny.ts";
+import { checkCallAccess } from "../../shared/rules/allow-deny.ts";
+import { isWithinClient, parseNetwork } from "../../shared/rules/network.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import { CLOCK_SKEW_MAX, type EpochMs, epochMs, NEVER } from "../../shared/time.ts";
 import { assertAdjustable } from "../../worker/api/adjustments.ts";
 import type { Call, Scope } from "../../worker/api/call.ts";
 import { createKeyError, listCandidates } from "../../worker/api/candidates.ts";
-import { assertOverrideFits, ON_ALLOW_LIST, toOverrideLimit } from "../../worker/api/client-commands.ts";
+import { assertOverrideFits, toOverrideLimit } from "../../worker/api/client-commands.ts";
 import { callOwner, callWithTimeout } from "../../worker/api/command.ts";
 import { pickAccount } from "../../worker/api/deposit.ts";
 import { BadRequest, Unavailable } from "../../worker/api/errors.ts";
+import { findBypass, findPartialBan, ON_ALLOW_LIST } from "../../worker/api/ineffective-commands.ts";
 import { parseInput } from "../../worker/api/limit-request.ts";
 import type { ListSource } from "../../worker/api/lists.ts";
 import { type NamedKey, parseKeyHash } from "../../worker/api/named-key.ts";
+import type { ResolvedRequest } from "../../worker/api/named-keys.ts";
 import {
-  changeNetworks,
+  commandNetworks,
+  describeMissed,
   listNetworkTargets,
+  type NetworkTarget,
   TOO_MANY_NETWORKS,
-  toNetworkChange,
+  toNetworkCommand,
 } from "../../worker/api/network-commands.ts";
 import { BLOCK_SECONDS_MAX, OVERRIDE_SECONDS_MAX } from "../../worker/api/request-bounds.ts";
 import type { IndexedRule } from "../../worker/api/rule-names.ts";
@@ -83,6 +89,9 @@ const EXPECTED = {
   lots: 'a list of objects with a positive "amount" and "until", as in an export',
   owed: "an integer of at least 0",
   cursor: "a string or null",
+  confirm: "true or false",
+  undo: "true or false",
+  checkOnly: "true or false",
   label: "the label of an exported entry",
   network: "the network of an exported entry",
   hash: "32 lowercase hex digits",
@@ -104,11 +113,13 @@ interface Job {
   readonly rule: Rule;
   readonly key: NamedKey;
   readonly action: CommandAction;
+  readonly note: string | undefined;
 }
 
 interface NetworkJob {
   readonly position: Position;
-  readonly change: NetworkChange;
+  readonly command: NetworkCommand;
+  readonly note: string | undefined;
 }
 
 type BalanceJob = ExportedBalance & { readonly position: Position; readonly client: Call };
@@ -121,7 +132,7 @@ export interface Importer extends Omit<ListSource, "counters">, Scope {
 
 /** Throws `BadRequest` only if nothing was imported. Throws `Unavailable` if a hub missed the entries. */
 export async function importEntries(importer: Importer, input: unknown): Promise<ImportResult> {
-  const { blocks = [], overrides = [], credits = [], who } = parseInput(importSchema, input, EXPECTED);
+  const { blocks = [], overrides = [], credits = [], ...options } = parseInput(importSchema, input, EXPECTED);
   const total = blocks.length + overrides.length + credits.length;
   if (total > IMPORT_ENTRIES_MAX)
     throw new BadRequest(`expected at most ${IMPORT_ENTRIES_MAX} entries in one call, got ${total}`);
@@ -143,18 +154,27 @@ export async function importEntries(importer: Importer, input: unknown): Promise
       const position = { list, index };
       try {
         if (list === "credits") {
+          if (options.undo)
+            throw new BadRequest("an import of credits cannot be undone; use a negative top-up");
           balances.push({ position, ...planBalance(importer, item) });
           continue;
         }
-        const planned = planEntry(importer, { list, index }, item, who);
+        const planned = planEntry(importer, { list, index }, item, options);
         if (planned.length === 0) expired += 1;
         for (const job of planned)
-          if ("change" in job) networks.push(job);
+          if ("command" in job) networks.push(job);
           else jobs.push(job);
       } catch (error) {
         addFailure(position, error);
       }
     }
+  if (options.checkOnly)
+    return {
+      imported: 0,
+      expired,
+      failed: [...failures.values()],
+      ...(await checkNetworks(importer, networks)),
+    };
   const listed = await findListedAccounts(importer, balances);
   const calls = balances.reduce(
     (sum, job) =>
@@ -168,15 +188,26 @@ export async function importEntries(importer: Importer, input: unknown): Promise
     throw new BadRequest(
       `the entries need ${calls} calls, at least one for each counter of a client; send fewer entries, for at most ${OWNER_CALLS_MAX} calls`,
     );
-  await announceToHubs(importer, await runJobs(importer, jobs, addFailure));
+  const notes = [...jobs, ...networks].map(({ note }) => note);
+  const found = new Set<Position>();
+  // The networks come first, so that nothing is written if they do not fit.
   if (networks.length > 0) {
-    const results = await changeNetworks(
+    const reply = await commandNetworks(
       importer,
-      networks.map(({ change }) => change),
+      networks.map(({ command }) => command),
     );
-    for (const [index, { position }] of networks.entries())
-      if (results[index]?.ban === undefined) addFailure(position, new BadRequest(TOO_MANY_NETWORKS));
+    if (!reply.results.some(({ ban }) => ban)) throw new BadRequest(TOO_MANY_NETWORKS);
+    notes.push(describeMissed(reply));
+    for (const [index, { position }] of networks.entries()) {
+      if (reply.results[index]?.found) found.add(position);
+      if (reply.results[index]?.ban === undefined)
+        addFailure(
+          position,
+          new Unavailable("the hub runs an older release that stores fewer networks; retry in a few minutes"),
+        );
+    }
   }
+  await announceToHubs(importer, await runJobs(importer, jobs, addFailure, found));
   const [skipped, warnings]: [ImportNotice[], ImportNotice[]] = [[], []];
   const hashIds = importer.rules.selectCounters().map(({ index }) => importer.keys.getHashId(index));
   const isActive = ({ stamp }: Address): boolean => hashIds.includes(stamp?.hashId ?? "");
@@ -196,13 +227,32 @@ export async function importEntries(importer: Importer, input: unknown): Promise
     },
   );
   const failed = [...failures.values()].sort(comparePositions);
+  const imported = total - expired - failed.length - skipped.length;
   return {
-    imported: total - expired - failed.length - skipped.length,
+    imported,
+    ...(options.undo && {
+      notFound: imported - [...found].filter((position) => !failures.has(position)).length,
+    }),
+    ...(notes.some(Boolean) && { notes: [...new Set(notes)].filter((note) => note !== undefined) }),
     expired,
     failed,
     ...(skipped.length > 0 && { skipped: skipped.sort(comparePositions) }),
     ...(warnings.length > 0 && { warnings: warnings.sort(comparePositions) }),
   };
+}
+
+/** Finds the networks that an import would add. */
+async function checkNetworks(
+  importer: Importer,
+  jobs: readonly NetworkJob[],
+): Promise<Pick<ImportResult, "networks">> {
+  const bans = jobs.map(({ command }) => command).filter(({ kind }) => kind === "ban");
+  const { results, free } = await commandNetworks(
+    importer,
+    bans.map((ban) => ({ ...ban, kind: "read" })),
+  );
+  const added = bans.flatMap(({ key }, index) => (results[index]?.found ? [] : key));
+  return free === undefined ? {} : { networks: { added, free } };
 }
 
 const comparePositions = (a: Position, b: Position): number =>
@@ -213,7 +263,7 @@ function planEntry(
   importer: Importer,
   position: Position & { readonly list: ListName },
   item: unknown,
-  who: string | undefined,
+  { who, confirm, undo }: Pick<ImportRequest, "who" | "confirm" | "undo">,
 ): readonly (Job | NetworkJob)[] {
   const { list } = position;
   const entry: Entry = parseInput(list === "blocks" ? blockEntrySchema : overrideEntrySchema, item, EXPECTED);
@@ -221,6 +271,7 @@ function planEntry(
   // An owner refuses an entry that has ended by its own clock.
   if (until <= Date.now() + CLOCK_SKEW_MAX) return [];
   const createAction = ({ index, rule }: IndexedRule): CommandAction => {
+    if (undo) return list === "blocks" ? { kind: "unban" } : { kind: "override", limit: null };
     const created = importer.keys.createStamp(
       index,
       entry.by ?? importer.by,
@@ -234,21 +285,41 @@ function planEntry(
     assertOverrideFits(rule, action);
     return action;
   };
+  const kind = list === "overrides" ? "override" : undo ? "unban" : "block";
+  const key = entry.key ?? entry.network ?? "";
   // The ban of an exported network was confirmed when it was set.
-  const order = { kind: list === "blocks" ? "block" : "override", confirm: isNetworkHash(entry.hash ?? "") };
-  const networks = listNetworkTargets(
-    importer,
-    { rule: entry.rule, key: entry.key ?? entry.network ?? "" },
-    order,
-  );
-  return networks.length > 0
-    ? networks.map((target) => ({ position, change: toNetworkChange(target, createAction(target)) }))
-    : findTargets(importer, entry).map(([counter, key]) => ({
-        position,
-        rule: counter.rule,
-        key,
-        action: createAction(counter),
-      }));
+  const isExported = isNetworkHash(entry.hash ?? "");
+  const range = parseNetwork(key);
+  // A range within one client may have been banned as that client or as a network, so both bans are lifted.
+  const liftsRange = kind === "unban" && range !== undefined;
+  const order = { kind, confirm: confirm || isExported, network: isExported || liftsRange || undefined };
+  const networks = listNetworkTargets(importer, { rule: entry.rule, key }, order);
+  const isClient = networks.every(({ rule }) => liftsRange && isWithinClient(range, rule));
+  const findNote = (target: ResolvedRequest | NetworkTarget): string | undefined =>
+    kind === "block"
+      ? (findBypass(importer, target, kind, true) ?? ("key" in target ? findPartialBan(target) : undefined))
+      : undefined;
+  return [
+    ...networks.map((target) => ({
+      position,
+      command: toNetworkCommand(target, createAction(target)),
+      note: findNote(target),
+    })),
+    ...(isClient
+      ? findTargets(
+          importer,
+          networks[0] ? { ...entry, key: `ip=${range?.text}`, hash: networks[0].hash } : entry,
+          undo,
+        )
+      : []
+    ).map(([counter, named]) => ({
+      position,
+      rule: counter.rule,
+      key: named,
+      action: createAction(counter),
+      note: findNote({ ...counter, key, cost: 1, isLookup: true }),
+    })),
+  ];
 }
 
 function planBalance(importer: Importer, item: unknown): Omit<BalanceJob, "position"> {
@@ -309,7 +380,7 @@ function parseEnd(list: ListName, value: number | string): EpochMs {
 function findTargets(
   { rules, keys }: Importer,
   entry: Omit<Entry, "until">,
-  isCredit = false,
+  ignoresAllowList = false,
 ): readonly (readonly [IndexedRule, NamedKey])[] {
   const { key, hash, hashId, label } = entry;
   const counters = rules.listCounters(entry.rule);
@@ -329,7 +400,7 @@ function findTargets(
         const found = keys.find(counter.index, candidate, false);
         if (found === undefined) throw createKeyError(keys, counter, key);
         if (!hash) assertVisible(key);
-        if (!hash && !isCredit && checkKeyAccess(counter.rule, candidate))
+        if (!hash && !ignoresAllowList && checkCallAccess({ rule: counter.rule, key: candidate }))
           throw new BadRequest(`key: ${ON_ALLOW_LIST}`);
         return [counter, found] as const;
       });
@@ -375,18 +446,28 @@ async function runByClient<Item extends { readonly position: Position }>(
   await Promise.all(Array.from({ length: CONCURRENCY }, work));
 }
 
-/** Returns the owners' announcements. */
+/**
+ * Returns the owners' announcements.
+ * @param found receives the entries that were removed
+ */
 async function runJobs(
   { env }: Importer,
   jobs: readonly Job[],
   addFailure: AddFailure,
+  found: Set<Position>,
 ): Promise<readonly Announcement[]> {
   const announcements: Announcement[] = [];
   await runByClient(
     jobs,
     ({ key }) => key.hash,
     addFailure,
-    async ({ rule, key, action }) => {
+    async ({ position, rule, key, action }) => {
+      // An owner announces a removal itself.
+      if (!("until" in action)) {
+        if ((await callOwner(env, rule, key, action, undefined, FEW_RETRIES)).result.found)
+          found.add(position);
+        return;
+      }
       const { news } = await callOwner(env, rule, key, action, undefined, {
         ...FEW_RETRIES,
         returnsNews: true,

@@ -63,6 +63,9 @@ export const importSchema = v.strictObject({
   overrides: entries,
   credits: entries,
   cursor: nullish(v.string()),
+  confirm: v.exactOptional(v.boolean()),
+  undo: v.exactOptional(v.boolean()),
+  checkOnly: v.exactOptional(v.boolean()),
   who,
 });
 

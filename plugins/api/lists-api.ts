@@ -21,7 +21,7 @@ import type { Scope } from "../../worker/api/call.ts";
 import { callOwner } from "../../worker/api/command.ts";
 import { fetchPage, fetchStoredPage, type ListSource } from "../../worker/api/lists.ts";
 import { parseKeyHash } from "../../worker/api/named-key.ts";
-import { changeNetworks } from "../../worker/api/network-commands.ts";
+import { commandNetworks } from "../../worker/api/network-commands.ts";
 import type { IndexedRule, RuleLookup } from "../../worker/api/rule-names.ts";
 import type { WorkerRules } from "../../worker/engine/worker-rules.ts";
 import type { Address, CallAccount } from "./credit-accounts.ts";
@@ -92,9 +92,9 @@ export class ListsApi {
         true,
       );
       const networks = entries.flatMap(({ ruleVersion, key, network }) =>
-        network ? { ruleVersion, key, network, until: 0 } : [],
+        network ? { ruleVersion, key, network, kind: "lift" as const } : [],
       );
-      if (networks.length > 0) await changeNetworks(this.#source, networks);
+      if (networks.length > 0) await commandNetworks(this.#source, networks);
       await Promise.all(entries.filter(isClient).map((entry) => this.sendToOwner(entry, REMOVALS[list])));
       result.removed += entries.length;
       result.complete &&= cursor === null;

@@ -173,7 +173,7 @@ type ClientAction = (client: ClientCall, params: unknown, call: ApiCall) => Prom
 const createAction =
   (kind: ClientCommand["kind"]): ClientAction =>
   async (client, params, { api }) => {
-    const outcome = await api.accounts.commandWithNetworks(kind, client, params);
+    const outcome = await api.accounts.command(kind, client, params);
     return {
       rule: client.rule,
       found: outcome.found,

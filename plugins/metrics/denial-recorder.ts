@@ -5,6 +5,7 @@ import type { ClientStore } from "../../shared/isolate/clients.ts";
 import type { Decision, Quota } from "../../shared/isolate/decision.ts";
 import { maskKey } from "../../shared/keys/display.ts";
 import type { KeyHash } from "../../shared/protocol/policy.ts";
+import type { FoundBan } from "../../shared/rules/network-table.ts";
 import type { CountedRequest } from "../../shared/rules/request-key.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import { between, type EpochMs } from "../../shared/time.ts";
@@ -47,13 +48,14 @@ export class DenialRecorder {
 
   /** Records a rejected request. */
   recordDenial(
-    { rule, how: source, retryAt, quotas, isNetworkBanned }: Decision,
+    { rule, how: source, retryAt, quotas, bannedNetwork }: Decision,
     request: CountedRequest,
     now: EpochMs,
   ): void {
     const ruleIndex = this.#clients.rules.indexOf(rule);
+    const ban = bannedNetwork ? { network: bannedNetwork, until: retryAt } : undefined;
     // Lifting a network's ban announces nothing about its clients, so they count as limited only while they send.
-    this.#trackDenial(ruleIndex, request, isNetworkBanned ? now : retryAt, quotas, now);
+    this.#trackDenial(ruleIndex, request, ban ? now : retryAt, quotas, now, ban);
     if (this.#analytics !== undefined) this.#writeDenialPoint(rule, ruleIndex, source, request, now);
   }
 
@@ -87,6 +89,7 @@ export class DenialRecorder {
     retryAt: EpochMs,
     quotas: readonly Quota[],
     now: EpochMs,
+    networkBan: FoundBan | undefined,
   ): void {
     const { rules, hashers } = this.#clients;
     const [rule, hasher] = [rules[ruleIndex], hashers[ruleIndex]];
@@ -109,7 +112,7 @@ export class DenialRecorder {
     const getDetails = () => (this.#recordsDetails ? getRequestDetails(request) : undefined);
     const limit = quotas.find((quota) => quota.rule === rule)?.limit;
     const isOwnLimit = rule.sharesId === true || limit !== this.#clients.localLimits[ruleIndex]?.limit;
-    this.#denials.record(hasher, now, getIdentity, getDetails, isOwnLimit ? limit : undefined);
+    this.#denials.record(hasher, now, getIdentity, getDetails, isOwnLimit ? limit : undefined, networkBan);
     this.#limitedSet.recordDenial(hasher, retryAt, now, () => {
       const { hash, label, others } = getIdentity();
       const { path = "", agent = "", country = "" } = getDetails() ?? {};

@@ -275,7 +275,11 @@ export const REQUEST_SCHEMAS = {
     ),
     overrides: listEntries(ImportedOverride, "The overrides."),
     credits: listEntries(ImportedCredits, "The balances of credits."),
-    ...describeFields(v.pick(importSchema, ["cursor", "who"]), {
+    ...describeFields(v.pick(importSchema, ["cursor", "who", "confirm", "undo", "checkOnly"]), {
+      confirm: "Accepts networks that are wider than /16, or /32 for IPv6.",
+      undo: "Lifts the bans and removes the overrides instead, including those that existed before the import.",
+      checkOnly:
+        "Changes nothing, and returns `networks`. Use it to check that all batches of a long list fit.",
       cursor:
         "Ignored. The field is accepted so that you can send a response of `GET /v1/blocks` or `GET /v1/overrides` unchanged.",
       who: "Your name, for the audit log. It is also stored with each entry that has no `who` of its own.",

@@ -382,6 +382,10 @@ const ListedCredits = defineObject<CreditEntry>({
 const cursor = nullableText(
   "To get the next page, pass this value as the parameter `cursor`. Null on the last page.",
 );
+const NetworkCheck = v.object({
+  added: list(v.string(), "The hashes of the networks that are not banned yet."),
+  free: describe(integer, "How many more networks can be banned."),
+});
 const FailedEntry = defineObject<ImportFailure>({
   list: describe(text, "`blocks`, `overrides` or `credits`."),
   index: describe(integer, "The position of the entry in that list, from 0."),
@@ -573,6 +577,9 @@ export const RESPONSE_SCHEMAS = {
     ),
     skipped: optional(v.array(EntryNotice), "The balances that added no credits."),
     warnings: optional(v.array(EntryNotice), "Notices about balances that count as imported or expired."),
+    notFound: optional(integer, "Only with `undo`: how many of the entries in `imported` were not set."),
+    notes: optional(v.array(v.string()), "Why some entries may not have the effect that you expect."),
+    networks: optional(NetworkCheck, "Only with `checkOnly`."),
   }),
   PruneResult: defineObject<PruneResult>({
     removed: describe(integer, "The number of entries that were deleted."),
@@ -588,6 +595,7 @@ export const RESPONSE_SCHEMAS = {
   CreditLot,
   FailedEntry,
   EntryNotice,
+  NetworkCheck,
   Rotation,
   FindResult: v.object({
     found: list(Match, "One entry for each rule under which the `key` that you passed is a valid key."),

@@ -51,8 +51,8 @@ export interface Decision {
    * manually.
    */
   readonly ban?: "automatic" | "manual" | undefined;
-  /** True if the ban is that of the client's network. */
-  readonly isNetworkBanned?: true;
+  /** The network, if the client is rejected because that is banned. */
+  readonly bannedNetwork?: string | undefined;
   /**
    * The part that a rule with `over = "wait"` rejected. The runtime layer either queues the request or meters
    * the rejection.

@@ -291,6 +291,8 @@ const replySchema = v.union([
     result: resultSchema,
     news: v.optional(announcementsSchema),
     transfer: v.optional(transferStatusSchema),
+    /** After a reset or an unban: the client's `CounterLink`s, to which the caller sends the same command. */
+    links: v.optional(v.array(v.object({ rule: v.string(), hash: v.string() }))),
   }),
   v.object({ error: reasonSchema }),
   /** The command could not be decoded. */

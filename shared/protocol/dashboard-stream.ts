@@ -224,6 +224,8 @@ export interface DenialPeriodView {
   readonly others: readonly (readonly [rule: string, hash: string])[];
   /** The limit of the latest rejected request, if that was not the rule's own. */
   readonly limit?: number;
+  /** Set if the latest request was rejected because its network is banned. */
+  readonly networkBan?: { readonly network: string; readonly until: number } | undefined;
   readonly since: number;
   readonly last: number;
   readonly denied: number;

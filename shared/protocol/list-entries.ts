@@ -143,6 +143,10 @@ export interface ImportRequest {
   readonly credits?: readonly CreditEntry[] | undefined;
   /** The author of entries that name none. */
   readonly who?: string | undefined;
+  /** Accepts networks that are wider than /16, or /32 for IPv6. */
+  readonly confirm?: boolean | undefined;
+  /** Lifts the bans and removes the overrides instead, including those that existed before the import. */
+  readonly undo?: boolean | undefined;
 }
 
 /** An entry that an import has not applied, or may not have applied. */
@@ -170,6 +174,12 @@ export interface ImportResult {
   readonly skipped?: readonly ImportNotice[];
   /** Notices about balances that count as imported or expired. Omitted if there are none. */
   readonly warnings?: readonly ImportNotice[];
+  /** Only with `undo`: how many of the entries in `imported` were not set, so that nothing was removed. */
+  readonly notFound?: number;
+  /** Why some entries may not have the effect that you expect. Omitted if there is no such reason. */
+  readonly notes?: readonly string[];
+  /** Only with `checkOnly` in the HTTP API: the hashes of the networks that would be added, and how many more fit. */
+  readonly networks?: { readonly added: readonly string[]; readonly free: number };
 }
 
 export interface PruneResult {

@@ -1,14 +1,13 @@
 /**
- * Manual bans of whole networks. No owner can enforce one, because owners know only the hashes of single clients. The
- * bans therefore take the path of rule changes:
+ * Manual bans of whole networks. No owner can enforce one, because owners know only the hashes of single clients.
  *
- *     a call ──▶ the nearest hub, which decides ──▶ the caller copies the result to all other hubs
+ *     a command ──▶ the nearest hub, which decides ──▶ all other hubs, repeated until they have the result
  *     each hub ──FeedFrame──▶ its isolates, which match each request's IP address
  */
-import type { StoredEntry } from "./list-entries.ts";
+import type { Stamp, StoredEntry } from "./list-entries.ts";
 
-/** The maximum number of banned networks under all rules together. Every new isolate receives and sorts them. */
-export const NETWORK_BANS_MAX = 1_000;
+/** The maximum number of banned networks under all rules together. Every new isolate receives them. */
+export const NETWORK_BANS_MAX = 10_000;
 
 /** The hash of a network ends with these digits, so that a command by hash can tell it from that of a client. */
 export const NETWORK_HASH_SUFFIX = "6e6574776f726b73";
@@ -22,15 +21,39 @@ export interface NetworkBan extends StoredEntry {
   readonly revision: number;
 }
 
-/** Without `network`, `key` selects the ban. With `revision`, another hub has already decided the change. */
+/** A network under one rule. Without `network`, the hash in `key` selects its ban. */
+export type NetworkSelector = Pick<StoredEntry, "ruleVersion" | "rule" | "key" | "network">;
+
+export type NetworkAction =
+  | { readonly kind: "read" | "lift" }
+  | {
+      readonly kind: "ban";
+      readonly until: number;
+      /** Keeps a ban that lasts longer. */
+      readonly keepsLonger?: boolean | undefined;
+      readonly stamp?: Stamp | undefined;
+    };
+
+export type NetworkCommand = NetworkSelector & NetworkAction;
+
+export interface NetworkReply {
+  /** One for each command. */
+  readonly results: readonly NetworkResult[];
+  /** The regions that have not confirmed the changes yet. */
+  readonly missed: readonly string[];
+  /** How many more networks can be banned. A hub of version 0.4.0 does not report it. */
+  readonly free?: number;
+}
+
+/** With `revision`, a copy of a ban that another hub has decided. Without it, a command in the format of version 0.4.0. */
 export interface NetworkChange extends StoredEntry {
   readonly revision?: number;
   /** Keeps a ban that lasts longer. With an `until` of 0, the change then only reads the ban. */
-  readonly keepsLonger?: boolean;
+  readonly keepsLonger?: boolean | undefined;
 }
 
-export interface NetworkChangeResult {
-  /** The ban after the change. It is missing if the list is full, or if no ban has the hash. */
+export interface NetworkResult {
+  /** The ban after the change. It is missing if the call's new bans do not all fit, or if no ban has the hash. */
   readonly ban?: NetworkBan;
   /** True if the network was banned before. */
   readonly found: boolean;
@@ -39,5 +62,12 @@ export interface NetworkChangeResult {
 /** All bans in force, as isolates receive them. An empty list has the id "". */
 export interface NetworkList {
   readonly id: string;
+  /** The format of version 0.4.0. It is empty if `tables` is set. */
   readonly bans: readonly (readonly [ruleVersion: string, network: string, until: number])[];
+  readonly tables?: NetworkTables | undefined;
 }
+
+/** The bans by rule version and address family. `shared/rules/network-table.ts` has the format. */
+export type NetworkTables = Readonly<
+  Record<string, { readonly records: Uint8Array; readonly ends: readonly number[] }>
+>;

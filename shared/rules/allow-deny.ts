@@ -30,12 +30,66 @@ export function compileAccessCheck(rule: Rule): AccessCheck | undefined {
   return checkAccess;
 }
 
-/** Checks a key from an API call against the rule's lists. The result is that of an `AccessCheck`. */
-export function checkKeyAccess(rule: Rule, key: string): boolean | undefined {
+/** The client behind a call, if the caller has passed its request or an adapter knows its IP address. */
+export interface Requester {
+  readonly client: ClientAddress;
+  readonly attributes?: RequestAttributes;
+}
+
+/** A call under one rule. */
+export interface ScreenedCall {
+  readonly rule: Rule;
+  readonly key: string;
+  readonly requester?: Requester | undefined;
+}
+
+export interface Screening {
+  /** The result of an `AccessCheck`. */
+  readonly isAllowed: boolean | undefined;
+  /** The IP addresses to which network bans apply. Those on the `allow` list are left out. */
+  readonly addresses: readonly ClientAddress[];
+}
+
+/**
+ * Applies a rule's lists to a call. If the requester's IP address is known, only that address counts, as in a middleware.
+ *
+ * Otherwise the key has to supply it, and a client may have chosen any other item of a key list, such as a user name.
+ * So each address in the key can reject the call. An exemption needs all of them to be allowed, and the key or its
+ * first item to be an address by which the rule counts.
+ */
+export function screenCall({ rule, key, requester }: ScreenedCall): Screening {
+  const isKnown = requester !== undefined && requester.client.bytes > 0;
+  const items = isKnown ? [] : splitKeyList(key);
+  const stated = items.map((item) => buildAttributesFromKey(rule, item).client);
+  const clients = isKnown
+    ? [requester.client]
+    : items.map((item, at) => new ClientAddress().read(stated[at] ?? (item.split("/")[0] as string)));
+  const addresses = clients.filter(({ bytes }) => bytes > 0);
   const checkAccess = compileAccessCheck(rule);
-  if (checkAccess === undefined) return undefined;
-  const attributes = buildAttributesFromKey(rule, key);
-  return checkAccess(attributes, new ClientAddress().read(attributes.client));
+  if (checkAccess === undefined) return { isAllowed: undefined, addresses };
+  const fromKey = buildAttributesFromKey(rule, key);
+  const byHeader = [fromKey, requester?.attributes ?? fromKey].map((one) =>
+    checkAccess(one, new ClientAddress()),
+  );
+  const byAddress = addresses.map((client) => checkAccess(fromKey, client));
+  const others = addresses.filter((_, at) => byAddress[at] !== true);
+  const mayExempt = isKnown || (stated[0] && clients[0]?.bytes);
+  if (byHeader.includes(true) || (mayExempt && others.length === 0))
+    return { isAllowed: true, addresses: [] };
+  return { isAllowed: [...byHeader, ...byAddress].includes(false) ? false : undefined, addresses: others };
+}
+
+/** Returns `isAllowed` of `screenCall`. It costs nothing under a rule without lists. */
+export const checkCallAccess = (call: ScreenedCall): boolean | undefined =>
+  compileAccessCheck(call.rule) && screenCall(call).isAllowed;
+
+/** A key list arrives as JSON. Any other key is its own only item. */
+function splitKeyList(key: string): readonly string[] {
+  try {
+    return key.startsWith("[") ? JSON.parse(key).map(String) : [key];
+  } catch {
+    return [key];
+  }
 }
 
 /**

@@ -57,7 +57,7 @@ const toWords = (groups: ArrayLike<number>): number[] =>
   );
 
 /** Returns a 32-bit mask whose upper `bits` bits are set. */
-const buildMask = (bits: number): number => (bits <= 0 ? 0 : bits >= 32 ? -1 : -1 << (32 - bits));
+export const buildMask = (bits: number): number => (bits <= 0 ? 0 : bits >= 32 ? -1 : -1 << (32 - bits));
 
 function compare(a: ArrayLike<number>, aOffset: number, b: ArrayLike<number>, bOffset: number): number {
   for (let word = 0; word < WORDS; word++) {

@@ -255,6 +255,7 @@ function addIfMatching(
   rule: CompiledRule,
   attributes: RequestAttributes,
   client: ClientAddress,
+  isBanned: NetworkCheck | undefined,
 ): RuleSet {
   if (rule.isUnconditional) return set.withRule(index);
   for (const condition of rule.conditions) if (!condition(attributes)) return set;
@@ -265,15 +266,22 @@ function addIfMatching(
   // missing key part.
   if (rule.missing === "deny")
     return isPreflight(attributes) ? set.withRule(index) : set.withRejection(index);
-  // A client must not bypass the rule by sending two different values for a key part.
-  return rule.keyExtractor.hasConflictingValues(attributes) ? set.withRule(index) : set;
+  // The ban of a network needs no key.
+  return rule.keyExtractor.isSkipped(attributes) && !isBanned?.(index, client) ? set : set.withRule(index);
 }
+
+/** True if a rule rejects the network of this IP address. */
+export type NetworkCheck = (ruleIndex: number, client: ClientAddress) => boolean;
 
 /**
  * Returns the rules that cover a request.
  * @param client the client's IP address
  */
-export type Matcher = (attributes: RequestAttributes, client: ClientAddress) => RuleSet;
+export type Matcher = (
+  attributes: RequestAttributes,
+  client: ClientAddress,
+  isBanned?: NetworkCheck,
+) => RuleSet;
 
 /**
  * Compiles the rules into a matcher. The matcher never throws. It allocates nothing for an already normalised
@@ -321,7 +329,7 @@ export function compileMatcher(rules: readonly Rule[], enforce = true, modes?: C
         trie.findCandidates(path).filter((candidate) => matchesRequest(candidate, attributes, path)),
       )
       .sort(compareRuleOrder);
-  return (attributes, client) => {
+  return (attributes, client, isBanned) => {
     // If all rules cover every path, the path is not read at all.
     const strict = needsPath ? normalizePathStrict(attributes.pathname) : "/";
     const readings = needsPath && isAmbiguousPath(strict) ? getPathVariants(strict) : undefined;
@@ -337,7 +345,7 @@ export function compileMatcher(rules: readonly Rule[], enforce = true, modes?: C
       previousIndex = index;
       const rule = compiledRules[index] as CompiledRule;
       if (rule.except?.(attributes, readings ?? [strict]) === true) continue;
-      found = addIfMatching(found, index, rule, attributes, client);
+      found = addIfMatching(found, index, rule, attributes, client, isBanned);
     }
     return found;
   };

@@ -32,8 +32,8 @@ export interface KeyAndCost {
 export interface CountedRequest extends KeyAndCost {
   /** The request's attributes. It is `undefined` for an API call, which passes its keys explicitly. */
   readonly attributes?: RequestAttributes | undefined;
-  /** The client's IP address. It is `undefined` for an API call too. */
-  readonly client?: ClientAddress;
+  /** Returns the IP addresses to which a rule's network bans apply. */
+  listAddresses?(rule: Rule): readonly ClientAddress[];
   /** Returns the key in readable form. */
   getKeyText(ruleIndex: number): string;
   /** A copy that stays valid after the request. */
@@ -53,7 +53,10 @@ export interface ExplicitKey {
  * Wraps the keys of an API call as a `CountedRequest`.
  * @param parts the keys, by rule index
  */
-export const fromExplicitKeys = (parts: ReadonlyMap<number, ExplicitKey>): CountedRequest => {
+export const fromExplicitKeys = (
+  parts: ReadonlyMap<number, ExplicitKey>,
+  listAddresses: (rule: Rule) => readonly ClientAddress[] = () => [],
+): CountedRequest => {
   const getPart = (ruleIndex: number): ExplicitKey => parts.get(ruleIndex) as ExplicitKey;
   const request: CountedRequest = {
     getKey: (ruleIndex) => getPart(ruleIndex).key,
@@ -61,6 +64,7 @@ export const fromExplicitKeys = (parts: ReadonlyMap<number, ExplicitKey>): Count
     getLimit: (ruleIndex) => getPart(ruleIndex).limit,
     getCalendar: (ruleIndex) => getPart(ruleIndex).calendar,
     getKeyText: (ruleIndex) => getPart(ruleIndex).text,
+    listAddresses,
     copy: () => request,
   };
   return request;
@@ -117,6 +121,13 @@ export class KeyExtractor {
    */
   hasConflictingValues(attributes: RequestAttributes): boolean {
     return this.parts.some((part) => hasConflictingValues(part, attributes));
+  }
+
+  /** True if `missing = "skip"` applies. A client must not bypass the rule by sending two values for a key part. */
+  isSkipped(attributes: RequestAttributes): boolean {
+    return (
+      this.rule.missing === "skip" && this.isMissingPart(attributes) && !this.hasConflictingValues(attributes)
+    );
   }
 
   getKey(attributes: RequestAttributes, client: ClientAddress): KeyMessage {
@@ -253,6 +264,10 @@ export class ParsedRequest implements CountedRequest {
 
   getCalendar(ruleIndex: number): ClientCalendar | undefined {
     return this.#calendars?.get(ruleIndex);
+  }
+
+  listAddresses(): readonly ClientAddress[] {
+    return [this.client];
   }
 
   getNetwork(): KeyMessage {

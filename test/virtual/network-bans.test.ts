@@ -1,6 +1,5 @@
 /** Bans of whole networks, from code, the HTTP API and the CLI. */
 import { beforeEach, expect, it } from "vitest";
-import { NETWORK_BANS_MAX } from "../../shared/protocol/network-bans.ts";
 import { runCommand, writeInput } from "./support/command.ts";
 import {
   DAY,
@@ -12,7 +11,7 @@ import {
   MINUTE,
   SECOND,
 } from "./support/deployment.ts";
-import { ADMIN_TOKEN, callApi, getApiTarget, getStatuses } from "./support/requests.ts";
+import { ADMIN_TOKEN, callApi, createApiClient, getApiTarget, getStatuses } from "./support/requests.ts";
 
 const [NETWORK, MEMBER] = ["198.51.100.0/24", "198.51.100.7"];
 const [ALLOWED, REJECTED] = [Array(4).fill(200), Array(4).fill(429)];
@@ -106,12 +105,10 @@ it("rejects calls too, and reports the latest end of nested bans", async () => {
   expect((await run(`unban site ${MEMBER}`)).stdout).toContain("networks 198.51.0.0/16, 198.51.100.0/28");
 });
 
-it("warns that a rule for calls goes by the key", async () => {
-  expect((await run(`block user ${NETWORK} --for 1h`)).stdout).toContain(
-    "only if their key has an IP address in this network",
-  );
-  expect((await run(`block site ${NETWORK} --for 1h`)).stdout).not.toContain("Warning");
-  expect(site.logs("ineffective-call")).toMatchObject([{ rule: "user" }]);
+it("does not warn about a ban that works", async () => {
+  for (const rule of ["user", "site"])
+    expect((await run(`block ${rule} ${NETWORK} --for 1h`)).stdout).not.toContain("Warning");
+  expect(site.logs("ineffective-call")).toEqual([]);
 });
 
 it.each([
@@ -156,7 +153,7 @@ it("does not take an API key for a network, unless the code confirms it", async 
   await london.limiter.block("api", NETWORK, "1h");
   expect(await getStatuses(pops, "/api", request)).toEqual(ALLOWED);
   expect(site.logs("ineffective-call")).toMatchObject([
-    { problem: expect.stringContaining("confirm: true") },
+    { problem: expect.stringContaining("network: true") },
   ]);
   await london.limiter.block("api", NETWORK, "1h", { confirm: true });
   await london.limiter.reset("api", NETWORK);
@@ -209,27 +206,6 @@ it.each(["198.50.0.0/15", "2001:db8::/31", "0.0.0.0/0"])("asks before it bans %s
   expect(await listNetworks()).toEqual([]);
 });
 
-it("imports the maximum number of networks, lists them in pages, and refuses more", async () => {
-  const networks = Array.from(
-    { length: NETWORK_BANS_MAX + 1 },
-    (_, index) => `10.${index >> 8}.${index & 255}.0/24`,
-  );
-  const { stdout } = await run(
-    `import ${writeInput([...networks, MEMBER].join("\n"))} --rule site --for forever`,
-  );
-  expect(stdout).toMatch(/^line 1001: at most 1000 networks.*1,001 imported/s);
-  expect(JSON.parse((await run("export")).stdout).blocks).toHaveLength(NETWORK_BANS_MAX + 1);
-  expect([await visit("10.3.231.1"), await visit("10.3.232.1")]).toEqual([REJECTED, ALLOWED]);
-  await expect(london.limiter.block("site", NETWORK, "1h", { confirm: true })).rejects.toThrow(
-    "at most 1000 networks",
-  );
-  await london.limiter.block("site", "10.0.0.0/24", "2d", { confirm: true, replace: true });
-  await london.limiter.unban("site", "10.0.0.0/24", { confirm: true });
-  expect(await london.limiter.block("site", NETWORK, "1h", { confirm: true })).toMatchObject({
-    reason: "blocked",
-  });
-});
-
 it("survives a new KEY_SECRET, and moves to a reset rule by export, import and prune", async () => {
   await run("block site 198.0.0.0/8 --for forever --force");
   await site.redeploy({ env: { KEY_SECRET: "another secret of the same deployment" } });
@@ -246,21 +222,127 @@ it("survives a new KEY_SECRET, and moves to a reset rule by export, import and p
 });
 
 it.each(["weur", "apac"])(
-  "reports that the hub %s missed a change, and a repeat completes it",
+  "delivers a ban and an unban again after the hub %s has missed them",
   async (hub) => {
     for (const [line, statuses] of [
-      [`block site ${NETWORK} --for 1h`, REJECTED],
+      [`block site ${NETWORK} --for forever`, REJECTED],
       [`unban site ${NETWORK}`, ALLOWED],
     ] as const) {
       const heal = site.network.cut({ to: hub });
-      expect((await run(line)).stderr).toContain(`may not apply in ${hub}`);
+      expect((await run(line)).stdout).toContain(`does not apply yet in ${hub}`);
+      await site.advance(2 * DAY);
+      site.resetObjects();
       heal();
-      expect(await run(line)).toMatchObject({ code: 0 });
+      await site.advance(HOUR + MINUTE);
       await startIsolates();
       expect(await visit(MEMBER)).toEqual(statuses);
     }
+    await site.advance(2 * DAY);
+    expect(site.objects("hub").filter(({ storage }) => storage.rows.has("network-bans"))).toEqual([]);
   },
 );
+
+it("does not restore a ban whose copy arrives after its unban", async () => {
+  const heal = site.network.slow({ to: "apac", method: "changeNetworks" }, 8 * SECOND);
+  await run(`block site ${NETWORK} --for 1h`);
+  heal();
+  await run(`unban site ${NETWORK}`);
+  await site.advance(MINUTE);
+  await startIsolates();
+  expect(await visit(MEMBER)).toEqual(ALLOWED);
+});
+
+it("reports that an unban found the ban, although its reply was lost", async () => {
+  await run(`block site ${NETWORK} --for 1h`);
+  site.network.loseReplies({ from: "LHR", to: "weur" });
+  expect(await london.limiter.unban("site", NETWORK, { confirm: true })).toMatchObject({ found: true });
+});
+
+it("repeats a command with a new stub after the hub is reset", async () => {
+  const banning = london.limiter.block("site", NETWORK, "1h", { network: true });
+  await site.advance(50);
+  site.resetObjects();
+  await banning;
+  expect(site.logs("call-failed")).toEqual([]);
+  expect(await listNetworks()).toEqual([NETWORK]);
+});
+
+it.each([
+  ["api", "2001:db8:1:2::/64", "2001:db8:1:2::7"],
+  ["api", `${MEMBER}/32`, MEMBER],
+  ["user", "2001:db8:1:2::/64", "2001:db8:1:2::7"],
+])("bans a small range under the rule %s, which counts other keys: %s", async (rule, range, ip) => {
+  const request = london.createRequest("/api", { ip, headers: { "x-api-key": "k1" } });
+  const isAllowed = async () =>
+    rule === "api"
+      ? (await london.fetch(request)).ok
+      : (await london.limiter.limit(rule, "ann", { request })).success;
+  await run(`block ${rule} ${range} --for 1h`);
+  expect(await isAllowed()).toBe(false);
+  await run(`block ${rule} ${ip} --for 1h`);
+  const { stdout } = await run(`unban ${rule} ${range}`);
+  expect(stdout).toContain("The ban is lifted.");
+  expect(await isAllowed()).toBe(true);
+  expect(await london.limiter.peek(rule, `ip=${ip}`)).toMatchObject({ success: true });
+});
+
+it("lets an operator lift a small range that code has banned as a network", async () => {
+  await london.limiter.block("site", `${MEMBER}/32`, "1h", { network: true });
+  await runCommand(["unban", "site", `${MEMBER}/32`], getApiTarget(site.startIsolate()));
+  expect(await listNetworks()).toEqual([]);
+});
+
+it("rejects a request without its key under missing = skip, and never counts it", async () => {
+  await site.redeploy({
+    rules: { site: { ...rules.site, key: ["header:x-api-key"], missing: "skip", limit: 0 } },
+  });
+  await startIsolates();
+  await run(`block site ${NETWORK} --for 1h`);
+  expect([await visit(MEMBER), await visit("198.51.100.99"), await visit("192.0.2.1")]).toEqual([
+    REJECTED,
+    ALLOWED,
+    ALLOWED,
+  ]);
+  await site.advance(10 * MINUTE);
+  await run(`unban site ${NETWORK}`);
+  expect(await visit(MEMBER)).toEqual(ALLOWED);
+});
+
+it("keeps the width check with the option network", async () => {
+  const block = (key: string, options = {}) =>
+    london.limiter.block("site", key, "1h", { network: true, ...options });
+  await expect(block("198.51.100.0/2")).rejects.toThrow("192.0.0.0/2 is wider than /16");
+  await expect(block("ann")).rejects.toThrow("expected a network");
+  await expect(block(NETWORK, { network: "yes" })).rejects.toThrow("network: expected true or false");
+  await expect(block(NETWORK, { window: "10s" })).rejects.toThrow("applies to all windows");
+  expect(await block(NETWORK)).not.toHaveProperty("warning");
+  await block("10.0.0.0/8", { confirm: true });
+  expect((await listNetworks()).sort()).toEqual(["10.0.0.0/8", NETWORK]);
+});
+
+it("says in each kind of result that a command lacks its effect", async () => {
+  const warns = (text: string) => ({ warning: expect.stringContaining(text) });
+  expect(await london.limiter.block("site", NETWORK, "1h")).toMatchObject(warns("no network was banned"));
+  expect(await london.service.block("site", "198.51.100.99", 60)).toMatchObject([warns("allow list")]);
+  expect(await createApiClient(london).block("api", MEMBER, 60)).toMatchObject(
+    warns("still pass with another key"),
+  );
+  expect((await run(`block trial ${MEMBER} --for 1h`)).stdout).toMatch(/^The ban is stored.\nWarning/);
+  expect((await run(`import ${writeInput(NETWORK)} --rule trial --for 1h`)).stdout).toContain("not enforced");
+  await run(`block site ${NETWORK} --for 1h`);
+  for (const caller of [london.limiter, london.service, createApiClient(london)])
+    expect(await caller.unban("site", MEMBER)).toMatchObject(warns(`banned network ${NETWORK}`));
+});
+
+it("records the rejections in the usage", async () => {
+  await site.redeploy({ rules: { site: { ...rules.site, window: "month", usage: true } } });
+  await startIsolates();
+  await run(`block site ${NETWORK} --for 1h`);
+  await visit(MEMBER);
+  await london.limiter.reserve("site", MEMBER);
+  await site.advance(5 * MINUTE);
+  expect(await london.limiter.usage("site", MEMBER)).toMatchObject({ allowed: 0, denied: 5 });
+});
 
 it("gives all hubs the same result of simultaneous changes", async () => {
   await Promise.all(

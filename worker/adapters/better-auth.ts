@@ -1,5 +1,10 @@
 /** Gives a rule the shape of Better Auth's rate limit storage. */
+
+import { ClientAddress } from "../../shared/request/address.ts";
+import { ADAPTER_HOOKS } from "../api/limiter/adapter-hooks.ts";
+import { checkOptions } from "../api/limiter/arguments.ts";
 import type { OnecountLimiter, RulePlanNames } from "../api/limiter/types.ts";
+import { createAddressHooks } from "./counter-links.ts";
 
 /** The value for `rateLimit.customStorage` in Better Auth 1.7. */
 export interface BetterAuthStorage {
@@ -15,6 +20,9 @@ export interface BetterAuthStorage {
  * path's limit and window. The rule supplies all other fields, such as `on_failure`. It must be defined in
  * code.
  *
+ * The rule's `allow` and `deny` lists, bans and `reset` apply by IP address. Better Auth reports only the /64 network
+ * of an IPv6 client, so pass `request` if a list has single IPv6 addresses or headers.
+ *
  * @example
  * const limiter = createLimiter({ rules: { auth: { limit: 100, window: "10s" } } });
  * const auth = betterAuth({ rateLimit: { enabled: true, customStorage: createBetterAuthStorage(limiter, "auth") } });
@@ -22,12 +30,24 @@ export interface BetterAuthStorage {
 export function createBetterAuthStorage<Plans extends RulePlanNames>(
   limiter: OnecountLimiter<Plans>,
   rule: NoInfer<keyof Plans & string>,
+  options: { readonly request?: Request | undefined } = {},
 ): BetterAuthStorage {
+  checkOptions(options, ["request"]);
   return {
     async consume(key, { window, max }) {
       // Better Auth's own storages accept any number, but a limit is an integer.
       if (max === Number.POSITIVE_INFINITY) return { allowed: true, retryAfter: null };
-      const { success, retryAfter } = await limiter.limit(rule, key, { limit: Math.ceil(max), window });
+      // Better Auth's key is `<IP address>|<path>`.
+      const [address = ""] = key.split("|", 1);
+      const hooks = new ClientAddress().read(address).bytes > 0 && {
+        [ADAPTER_HOOKS]: createAddressHooks(rule, address),
+      };
+      const { success, retryAfter } = await limiter.limit(rule, key, {
+        ...options,
+        ...hooks,
+        limit: Math.ceil(max),
+        window,
+      });
       return { allowed: success, retryAfter: retryAfter > 0 ? retryAfter : null };
     },
   };

@@ -13,7 +13,7 @@ export interface RateLimitBindingOptions {
   readonly delta?: number | undefined;
   /**
    * The HTTP request that the Worker is handling. Without it, most requests of a busy client call its Durable
-   * Object. Cloudflare's binding has no such field.
+   * Object. The rule's lists and banned networks apply to it. Cloudflare's binding has no such field.
    */
   readonly request?: Request | undefined;
 }

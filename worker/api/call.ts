@@ -1,6 +1,7 @@
 /** The input of the operations, and its resolution to a rule and a counter. */
 import type { Env } from "../../platform/env.ts";
 import type { CommandAction, CommandResult } from "../../shared/protocol/commands.ts";
+import type { Requester } from "../../shared/rules/allow-deny.ts";
 import { roundCost } from "../../shared/rules/cost.ts";
 import { resolveAnchor } from "./anchor.ts";
 import type { ManualChange } from "./audit.ts";
@@ -38,6 +39,7 @@ export interface Call {
   readonly key: string;
   /** True if the key was built from several parts, so that it cannot be a value of the rule's own key. */
   readonly isComposite?: boolean | undefined;
+  readonly requester?: Requester | undefined;
   /** A whole number of requests, 1 by default. It may be 0. */
   readonly cost?: number | undefined;
   readonly plan?: string | undefined;
@@ -61,6 +63,7 @@ export function resolveCall({ rules, caller }: Scope, call: Call, isLookup = fal
     rule,
     key,
     isLookup,
+    requester: call.requester,
     cost: roundCost(rule.cost * cost),
     limit: limit ?? (caller.frontEnd.keepsLastLimit && rule.sharesId !== true ? undefined : "rule"),
     calendar: resolveAnchor(rule, call.anchor),

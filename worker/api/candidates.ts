@@ -6,7 +6,6 @@
 import type { CommandResult } from "../../shared/protocol/command-result.ts";
 import { quote } from "../../shared/quote.ts";
 import { suggestAddressFix } from "../../shared/request/address-spelling.ts";
-import { parseNetwork } from "../../shared/rules/network.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import { writeLog } from "../engine/log.ts";
 import { type Call, resolveCall, type Scope } from "./call.ts";
@@ -66,11 +65,6 @@ export function warnIfUnmatched(
     return warnIneffective(
       request.rule,
       "no usage is known for this IP address, and the rule's clients are named by a key function. If that returns another value, such as a user id, use that value",
-    );
-  if (!request.isLookup && parseNetwork(request.key, request.rule))
-    return warnIneffective(
-      request.rule,
-      "the change applies only to calls that count this exact key. For a network, call block or unban with confirm: true",
     );
   if (!keys.isMisleading(request)) return undefined;
   return warnIneffective(

@@ -1,14 +1,16 @@
 /** The commands on one client: `inspect`, `block`, `unban`, `unblock`, `reset` and `override`. */
 import { FOREVER } from "../../shared/forever.ts";
 import type { CommandAction, CommandResult } from "../../shared/protocol/commands.ts";
+import type { CounterLink } from "../../shared/protocol/counter-link.ts";
+import { isNetworkHash, type NetworkResult } from "../../shared/protocol/network-bans.ts";
 import type { KeyHash } from "../../shared/protocol/policy.ts";
 import { quote } from "../../shared/quote.ts";
-import { checkKeyAccess } from "../../shared/rules/allow-deny.ts";
+import { screenCall } from "../../shared/rules/allow-deny.ts";
 import { getMaxReplacementLimit } from "../../shared/rules/capacity.ts";
-import { parseIpRange } from "../../shared/rules/ip-ranges.ts";
-import { parseNetwork } from "../../shared/rules/network.ts";
+import { isWithinClient, parseNetwork } from "../../shared/rules/network.ts";
+import type { FoundBan } from "../../shared/rules/network-table.ts";
 import { getCapacity, type Rule } from "../../shared/rules/rule.ts";
-import { type EpochMs, epochMs, formatDuration, later } from "../../shared/time.ts";
+import { type EpochMs, epochMs, formatDuration } from "../../shared/time.ts";
 import { describeDuration, describeKeys, runAudited } from "./audit.ts";
 import { type Call, findKey, resolveCall, type Scope } from "./call.ts";
 import {
@@ -19,25 +21,34 @@ import {
   warnIfUnmatched,
   warnIneffective,
 } from "./candidates.ts";
-import { sendCommand } from "./command.ts";
+import { callOwner } from "./command.ts";
 import { BadRequest, Unavailable } from "./errors.ts";
+import { findBypass, findPartialBan } from "./ineffective-commands.ts";
 import type { Seconds } from "./limit-request.ts";
+import type { NetworkOption } from "./limiter/types.ts";
 import { type NamedKey, parseKeyHash } from "./named-key.ts";
 import type { ResolvedRequest } from "./named-keys.ts";
-import { listNetworkTargets, type NetworkTarget, sendNetworkCommand } from "./network-commands.ts";
+import {
+  commandNetworks,
+  describeMissed,
+  listNetworkTargets,
+  type NetworkTarget,
+  TOO_MANY_NETWORKS,
+  toNetworkAccount,
+  toNetworkCommand,
+} from "./network-commands.ts";
 import { buildOutcome, getOwnerReason, type Outcome, readAccount } from "./outcome.ts";
 
 /** How long `block` may wait for the ban's announcement. */
 const ANNOUNCEMENT_WAIT_MS = 3_000;
 
 export type ClientCommand =
-  | { readonly kind: "inspect" | "reset" | "unblock" | "unban"; readonly confirm?: boolean }
-  | {
+  | (NetworkOption & { readonly kind: "inspect" | "reset" | "unblock" | "unban" })
+  | (NetworkOption & {
       readonly kind: "block";
       readonly seconds: Seconds;
       readonly replace?: boolean | undefined;
-      readonly confirm?: boolean | undefined;
-    }
+    })
   | { readonly kind: "override"; readonly limit: number; readonly seconds: Seconds }
   | { readonly kind: "override"; readonly limit: null };
 
@@ -55,6 +66,11 @@ export interface Target extends ResolvedRequest {
 export interface CounterOutcome extends Outcome {
   readonly account: CommandResult;
   readonly hash: KeyHash;
+  /** The banned networks that contain the key, other than the key itself. */
+  readonly bannedNetworks?: readonly string[] | undefined;
+  readonly links?: readonly Omit<CounterLink, "until">[] | undefined;
+  /** Set if the key looks like a mistake, or if the command does not have its whole effect on requests. */
+  readonly warning?: string | undefined;
 }
 
 /** The outcome under the rule's own counter. */
@@ -63,8 +79,6 @@ export interface ClientOutcome extends CounterOutcome {
   readonly counters: readonly CounterOutcome[];
   /** For a command that undoes something: whether any counter had something to undo. */
   readonly found: boolean | undefined;
-  /** Set if the key looks like a mistake, or if the command has no effect on requests. */
-  readonly warning?: string | undefined;
 }
 
 type Group<Item> = readonly [Item, ...Item[]];
@@ -98,32 +112,49 @@ export function listTargets(scope: Scope, call: ClientCall, order?: ClientComman
 
 type Targets = Group<Group<Target | NetworkTarget>>;
 
-function listCommandTargets(scope: Scope, call: ClientCall, order: ClientCommand): Targets {
+async function listCommandTargets(scope: Scope, call: ClientCall, order: ClientCommand): Promise<Targets> {
+  const { keys, rules, caller } = scope;
+  const [{ index, rule }] = rules.listByName(call.rule);
+  const range = parseNetwork(call.key);
+  // A new or idle isolate may not have the current networks. A ban is too urgent to wait for them.
+  if (
+    !("seconds" in order) &&
+    (range || (caller.frontEnd.isOperator && screenCall({ ...call, rule }).addresses.length > 0))
+  )
+    await keys.locate(index).limiter.catchUp(keys.background);
   const [network, ...others] = listNetworkTargets(scope, call, order);
-  if (network === undefined) {
-    const targets = listTargets(scope, call, order);
-    const [[first]] = targets;
-    // In code, a range within one client, such as `203.0.113.9/32`, is a key of its own. A ban reaches the client too.
-    const isWithinClient =
-      (order.kind === "block" || order.kind === "unban") &&
-      !first.isLookup &&
-      `${first.rule.key}` === "ip" &&
-      parseIpRange(call.key) &&
-      !parseNetwork(call.key, first.rule) &&
-      scope.keys.isMisleading(first);
-    return isWithinClient
-      ? [...listTargets(scope, { ...call, key: call.key.split("/")[0] as string }, order), ...targets]
-      : targets;
-  }
-  return [[network, ...others]];
+  const isSmall = range && isWithinClient(range, rule);
+  const listClient = (): Targets =>
+    listTargets(scope, { ...call, key: call.key.replace(/^(?:ip=)?(.*)\/.*/, "ip=$1") }, order);
+  // A range within one client may have been banned as that client too.
+  if (network !== undefined)
+    return [[network, ...others], ...(isSmall && order.kind !== "block" ? listClient() : [])];
+  const targets = listTargets(scope, call, order);
+  const [[first]] = targets;
+  // In code, a range within one client, such as `203.0.113.9/32`, is a key of its own. A ban reaches the client too.
+  const reachesClient =
+    (order.kind === "block" || order.kind === "unban") &&
+    isSmall &&
+    !first.isLookup &&
+    `${rule.key}` === "ip" &&
+    keys.isMisleading(first);
+  return reachesClient ? [...listClient(), ...targets] : targets;
 }
 
-/** Sends a command to every counter of a client, and writes the audit log. */
-export async function command(scope: Scope, call: ClientCall, order: ClientCommand): Promise<ClientOutcome> {
+/**
+ * Sends a command to every counter of a client, and writes the audit log.
+ * @param getWindowScope returns a scope that also has the rule's windows, if `scope` lacks them
+ */
+export async function command(
+  scope: Scope,
+  call: ClientCall,
+  order: ClientCommand,
+  getWindowScope = (): Scope => scope,
+): Promise<ClientOutcome> {
   if (order.kind === "inspect") return commandUnlogged(scope, call, order);
   const { by, publish } = scope.caller;
   const { rule, who } = call;
-  const targets = listCommandTargets(scope, call, order);
+  const targets = await listCommandTargets(scope, call, order);
   const hashes = targets.map(([target]) => ("named" in target ? target.named : target).hash);
   const [[first]] = targets;
   const change = {
@@ -136,45 +167,41 @@ export async function command(scope: Scope, call: ClientCall, order: ClientComma
   };
   const outcomes = await runAudited(
     { ...change, ...describeKeys(hashes) },
-    sendToAll(scope, targets, order, who),
+    sendToAll(scope, targets, order, who).then((groups) => followLinks(getWindowScope, groups, order)),
     (groups) => describeKeys(hashes, summarize(groups).hash),
   );
   for (const [{ hash, account }] of outcomes) publish?.({ ...change, key: hash }, account.key);
   const outcome = summarize(outcomes);
+  const isByKey = !call.byHash && "named" in first;
+  const candidates = isByKey ? targets.map(([target]) => target) : [first];
+  const warn = (problem: string | undefined) => problem && warnIneffective(first.rule, problem);
   const warning =
-    warnIfBypassed(scope, targets, order, call.byHash) ??
-    (call.byHash || !("named" in first) ? undefined : warnIfUnmatched(scope, first, outcome.account));
+    warn(
+      candidates.map((target) => findBypass(scope, target, order.kind, "seconds" in order)).find(Boolean),
+    ) ??
+    outcome.warning ??
+    (isByKey ? warnIfUnmatched(scope, first, outcome.account) : undefined) ??
+    (isByKey && order.kind === "block" ? warn(findPartialBan(first)) : undefined);
   return { ...outcome, warning };
 }
 
-export const ON_ALLOW_LIST =
-  "the client is on the rule's allow list, so bans and overrides do not apply to it";
-
-/**
- * Logs a ban or an override that is stored but rejects no request, and returns the warning.
- * @param byHash true if the key is unknown, so that it cannot be looked up in the `allow` list
- */
-function warnIfBypassed(
-  { keys }: Scope,
-  targets: Targets,
+/** Repeats a reset or an unban for the counters that are linked to the client, and adds their `found` to its own. */
+async function followLinks(
+  getScope: () => Scope,
+  groups: readonly Group<CounterOutcome>[],
   order: ClientCommand,
-  byHash = false,
-): string | undefined {
-  if (!("seconds" in order)) return undefined;
-  const [[first]] = targets;
-  const { index, rule } = first;
-  if (!byHash && targets.some(([target]) => "key" in target && checkKeyAccess(rule, target.key)))
-    return warnIneffective(rule, ON_ALLOW_LIST);
-  if (order.kind !== "block" || keys.isEnforced(index)) return undefined;
-  // A rule that only tags requests tags those of a banned client.
-  if (rule.action.kind === "tag")
-    return "named" in first
-      ? undefined
-      : warnIneffective(rule, "the rule only tags requests, so it ignores banned networks");
-  return warnIneffective(
-    rule,
-    "the rule is not enforced, because of its mode or ENFORCE, so the ban rejects nothing yet",
-  );
+): Promise<readonly Group<CounterOutcome>[]> {
+  const follow = async ([first, ...others]: Group<CounterOutcome>): Promise<Group<CounterOutcome>> => {
+    const kind = order.kind === "unban" ? "unban" : "reset";
+    const linked = await Promise.all(
+      (first.links ?? []).map(({ rule, hash }) =>
+        commandUnlogged(getScope(), { rule, key: hash, byHash: true }, { kind }),
+      ),
+    );
+    const found = linked.some((outcome) => outcome.found);
+    return [found ? { ...first, account: { ...first.account, found } } : first, ...others];
+  };
+  return Promise.all(groups.map(follow));
 }
 
 /** Like `command`, for a caller that logs many changes in one line. */
@@ -183,7 +210,7 @@ export const commandUnlogged = async (
   call: ClientCall,
   order: ClientCommand,
 ): Promise<ClientOutcome> =>
-  summarize(await sendToAll(scope, listCommandTargets(scope, call, order), order, call.who));
+  summarize(await sendToAll(scope, await listCommandTargets(scope, call, order), order, call.who));
 
 /** Describes the candidate that is in use. */
 function summarize(groups: readonly Group<CounterOutcome>[]): ClientOutcome {
@@ -195,7 +222,16 @@ function summarize(groups: readonly Group<CounterOutcome>[]): ClientOutcome {
     ),
   );
   const found = groups.flat().flatMap(({ account }) => account.found ?? []);
-  return { ...counters[0], counters, found: found.length > 0 ? found.includes(true) : undefined };
+  // A network that is a candidate itself comes first, so it is not named as the reason for its own ban.
+  const { warning, bannedNetworks } =
+    groups.find(([one]) => isNetworkHash(one.hash) || one.warning)?.[0] ?? counters[0];
+  return {
+    ...counters[0],
+    warning,
+    bannedNetworks,
+    counters,
+    found: found.length > 0 ? found.includes(true) : undefined,
+  };
 }
 
 /** If only some owners carry out a command, it has partly taken effect. So this throws `Unavailable` then. */
@@ -234,20 +270,36 @@ async function sendToNetwork(
   const { keys, caller } = scope;
   const { index, rule, hash } = target;
   const stamp = "until" in action && { stamp: keys.createStamp(index, caller.by, who) };
-  const account = await sendNetworkCommand(scope, target, { ...action, ...stamp });
-  const { networks } = keys.locate(index).limiter;
+  const order = toNetworkCommand(target, { ...action, ...stamp });
+  const reply = await commandNetworks(scope, [order]);
+  const { ban, found } = reply.results[0] as NetworkResult;
+  if (order.kind === "ban" && ban === undefined)
+    throw new BadRequest(target.network ? TOO_MANY_NETWORKS : "key: no banned network has this hash");
+  const account = { ...toNetworkAccount(target, ban), ...(order.kind === "lift" && { found }) };
+  const range = parseNetwork(account.key);
+  const findBans = (): readonly FoundBan[] =>
+    range ? keys.locate(index).limiter.networks.findByRange(rule, range, Date.now()) : [];
+  const isOwn = ({ network }: FoundBan): boolean => network === range?.text;
   if (caller.frontEnd.waitsForBan)
     await keys.waitForHub(
       index,
       Date.now() + ANNOUNCEMENT_WAIT_MS,
-      (now) =>
-        networks.list.bans.some(
-          ([version, network, until]) =>
-            version === rule.version && `ip=${network}` === account.key && until > now,
-        ) ===
-        (account.bannedUntil ?? 0) > now,
+      (now) => findBans().some(isOwn) === (account.bannedUntil ?? 0) > now,
     );
-  return describeAccount(rule, account, hash, !keys.isEnforced(index) || undefined);
+  const wider = findBans().filter((other) => !isOwn(other));
+  const outcome = describeAccount(rule, account, hash, !keys.isEnforced(index) || undefined, wider);
+  return { ...outcome, warning: describeMissed(reply) ?? describeBans("range", wider, action) };
+}
+
+/** Warns that a key is still in banned networks. A new ban needs no such warning, because it works. */
+function describeBans(
+  subject: string,
+  bans: readonly FoundBan[],
+  { kind }: CommandAction,
+): string | undefined {
+  if (bans.length === 0 || kind === "block") return undefined;
+  const noun = bans.length > 1 ? "networks" : "network";
+  return `the ${subject} is in the banned ${noun} ${bans.map(({ network }) => network).join(", ")}. To let it in, unban the ${noun}, or add it to the rule's allow list`;
 }
 
 async function sendToCounter(
@@ -256,37 +308,47 @@ async function sendToCounter(
   action: CommandAction,
   who: string | undefined,
 ): Promise<CounterOutcome> {
-  const { index, rule, key, named } = target;
+  const { index, rule, named } = target;
   const { hash } = named;
   const stamp = "until" in action && { stamp: keys.createStamp(index, caller.by, who) };
   // Only a connected isolate receives the survey, and shows the owner its own usage.
   if (action.kind === "peek" && keys.hasCounted(index, hash)) keys.listen(index);
-  const reply = await sendCommand(env, rule, named, { ...action, ...stamp }, keys.background);
+  const { result, links } = await callOwner(env, rule, named, { ...action, ...stamp }, keys.background);
   if (stamp) keys.markListed(index, hash);
   if (action.kind === "block") {
     const giveUpAt = Math.min(action.until, Date.now() + ANNOUNCEMENT_WAIT_MS);
     if (caller.frontEnd.waitsForBan) await keys.waitForBan(index, hash, giveUpAt);
   } else if (action.kind !== "peek") keys.forgetRejection(index, hash);
   const plan = rule.plan?.name;
-  const networkEnd = await keys.findNetworkBan(target);
-  const account = {
-    ...reply,
-    ...(plan !== undefined && { plan }),
-    ...(networkEnd && {
-      blockedUntil: later(networkEnd, reply.blockedUntil ?? networkEnd),
-      bannedUntil: later(networkEnd, reply.bannedUntil ?? networkEnd),
-    }),
-  };
-  return describeAccount(rule, account, hash, !keys.isEnforced(index) || keys.checkAccessLists(index, key));
+  const bans = await keys.findNetworkBans(target);
+  const account = { ...result, ...(plan !== undefined && { plan }) };
+  const outcome = describeAccount(
+    rule,
+    account,
+    hash,
+    !keys.isEnforced(index) || keys.checkAccessLists(target),
+    bans,
+  );
+  return { ...outcome, links, warning: describeBans("client", bans, action) };
 }
 
-/** @param isAllowed set if the key's requests are allowed or rejected regardless of its counter */
-export function describeAccount(
+/**
+ * @param isAllowed set if the key's requests are allowed or rejected regardless of its counter
+ * @param bans the banned networks that contain the key
+ */
+function describeAccount(
   rule: Rule,
-  account: CommandResult,
+  own: CommandResult,
   hash: KeyHash,
   isAllowed: boolean | undefined,
+  bans: readonly FoundBan[],
 ): CounterOutcome {
+  const extend = (end: number | null | undefined): EpochMs =>
+    epochMs(Math.max(end ?? 0, ...bans.map(({ until }) => until)));
+  const account =
+    bans.length === 0
+      ? own
+      : { ...own, blockedUntil: extend(own.blockedUntil), bannedUntil: extend(own.bannedUntil) };
   const { limit, count, blockedUntil } = account;
   const remaining = (limit === rule.limit ? getCapacity(rule) : limit) - count;
   const hasQuota = blockedUntil === null && remaining > 0 && isAllowed !== false;
@@ -298,7 +360,7 @@ export function describeAccount(
     // Without a block, reservations hold the quota. They may be released at any moment.
     retryAt: isAllowed === false ? undefined : (blockedUntil ?? epochMs(Date.now())),
   });
-  return { ...outcome, account, hash };
+  return { ...outcome, account, hash, bannedNetworks: bans[0] && bans.map(({ network }) => network) };
 }
 
 function toAction({ caller }: Scope, order: ClientCommand): CommandAction {

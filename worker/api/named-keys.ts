@@ -17,7 +17,8 @@ import { getListTag } from "../../shared/protocol/manual-state.ts";
 import type { KeyHash } from "../../shared/protocol/policy.ts";
 import { quote } from "../../shared/quote.ts";
 import { looksLikeIpAddress } from "../../shared/request/key-text.ts";
-import { checkKeyAccess } from "../../shared/rules/allow-deny.ts";
+import { checkCallAccess, type Requester, screenCall } from "../../shared/rules/allow-deny.ts";
+import type { FoundBan } from "../../shared/rules/network-table.ts";
 import { type ExplicitKey, fromExplicitKeys, type KeyExtractor } from "../../shared/rules/request-key.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import {
@@ -58,6 +59,7 @@ export interface NamedRequest {
 /** A request whose rule name and plan have been resolved to a rule. */
 export interface ResolvedRequest extends NamedRequest {
   readonly rule: Rule;
+  readonly requester?: Requester | undefined;
   /**
    * True if the key may be in the form in which it is displayed, such as `key=bob`. `find` must have accepted
    * it as such.
@@ -81,12 +83,12 @@ export class NamedKeys {
   }
 
   /**
-   * Applies a rule's `allow` and `deny` lists to a key, as for an HTTP request. Returns true to allow and
+   * Applies a rule's `allow` and `deny` lists to a call, as for an HTTP request. Returns true to allow and
    * false to reject regardless of the counter, or `undefined` if the counter decides.
    */
-  checkAccessLists(index: number, key: string): boolean | undefined {
-    const { limiter, localIndex } = this.#host.locate(index);
-    const isAllowed = checkKeyAccess(limiter.rules[localIndex] as Rule, key);
+  checkAccessLists(request: ResolvedRequest): boolean | undefined {
+    const { limiter, localIndex } = this.#host.locate(request.index);
+    const isAllowed = checkCallAccess(request);
     return isAllowed === false
       ? limiter.noRules.withRejection(localIndex).refusedBy === undefined
       : isAllowed;
@@ -96,8 +98,8 @@ export class NamedKeys {
    * Like `checkAccessLists`, for calls that would otherwise go straight to the owner. Owners do not know a
    * rule's mode, so this also allows the request if the rule was temporarily set to `off`.
    */
-  decideWithoutOwner(index: number, key: string): boolean | undefined {
-    return this.getChangedMode(index) === "off" || this.checkAccessLists(index, key);
+  decideWithoutOwner(request: ResolvedRequest): boolean | undefined {
+    return this.getChangedMode(request.index) === "off" || this.checkAccessLists(request);
   }
 
   /** Returns the mode that a temporary change currently sets. */
@@ -120,14 +122,15 @@ export class NamedKeys {
   }
 
   /** Decides one request under one or more rules. Either all rules allow it, or none counts it. */
-  async decide(requests: readonly NamedRequest[]): Promise<Decision> {
-    const [first] = requests as [NamedRequest];
+  async decide(requests: readonly ResolvedRequest[]): Promise<Decision> {
+    const [first] = requests as [ResolvedRequest];
     const { limiter } = this.#host.locate(first.index);
     const firstRule = this.#host.rules[first.index] as Rule;
     const parts = new Map<number, ExplicitKey>();
     let set = limiter.noRules;
     // `RuleSet.withRule` requires rules in ascending order.
-    for (const { index, key, cost, limit, calendar } of requests.toSorted((a, b) => a.index - b.index)) {
+    for (const request of requests.toSorted((a, b) => a.index - b.index)) {
+      const { index, key, cost, limit, calendar } = request;
       const located = this.#host.locate(index);
       if (located.limiter !== limiter)
         throw new BadRequest(
@@ -140,14 +143,16 @@ export class NamedKeys {
         calendar,
         limit: limit ?? this.#getDefaultLimit(index),
       });
-      const isAllowed = this.checkAccessLists(index, key);
+      const isAllowed = this.checkAccessLists(request);
       if (isAllowed === undefined) set = set.withRule(located.localIndex);
       else if (!isAllowed) set = set.withRejection(located.localIndex);
     }
     const now = epochMs(Date.now());
     const decision = await limiter.decideWithRules(
       set,
-      fromExplicitKeys(parts),
+      fromExplicitKeys(parts, (rule) =>
+        requests.flatMap((request) => (request.rule === rule ? screenCall(request).addresses : [])),
+      ),
       now,
       this.background,
       this.connection,
@@ -325,14 +330,17 @@ export class NamedKeys {
     this.#host.locate(index).limiter.listen(this.background);
   }
 
-  /** Returns the end of the ban of a key's network, or `undefined` if the key has no IP address in a banned network. */
-  async findNetworkBan(request: ResolvedRequest): Promise<EpochMs | undefined> {
-    const { limiter, localIndex } = this.#host.locate(request.index);
-    const key = { getKeyText: () => this.resolve(request).text };
-    const find = (): EpochMs | undefined =>
-      limiter.networks.decide(limiter.noRules.withRule(localIndex).enforced, key, epochMs(Date.now()))
-        ?.retryAt;
-    if (find() === undefined || checkKeyAccess(request.rule, request.key)) return undefined;
+  /** Returns the banned networks that reject a call. */
+  async findNetworkBans(request: ResolvedRequest): Promise<readonly FoundBan[]> {
+    const { limiter } = this.#host.locate(request.index);
+    const { networks } = limiter;
+    const find = (): readonly FoundBan[] =>
+      networks.isEmpty || !this.isEnforced(request.index)
+        ? []
+        : screenCall(request).addresses.flatMap((client) =>
+            networks.findByAddress(request.rule, client, Date.now()),
+          );
+    if (find().length === 0) return [];
     await limiter.catchUp(this.background);
     return find();
   }

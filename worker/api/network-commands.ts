@@ -1,18 +1,30 @@
 /** Bans a network, lifts its ban or inspects it. See `shared/protocol/network-bans.ts`. */
+
+import { isMissingMethod } from "../../platform/errors.ts";
 import { REGIONS, type Region } from "../../shared/places/region.ts";
 import type { CommandAction, CommandResult } from "../../shared/protocol/commands.ts";
 import {
   isNetworkHash,
   NETWORK_BANS_MAX,
   NETWORK_HASH_SUFFIX,
-  type NetworkChange,
-  type NetworkChangeResult,
+  type NetworkCommand,
+  type NetworkReply,
+  type NetworkResult,
 } from "../../shared/protocol/network-bans.ts";
-import { describeWideNetwork, parseNetwork } from "../../shared/rules/network.ts";
+import { quote } from "../../shared/quote.ts";
+import {
+  describeWideNetwork,
+  isWithinClient,
+  type Network,
+  parseNetwork,
+} from "../../shared/rules/network.ts";
+import { IP_PREFIX } from "../../shared/rules/request-key.ts";
 import { epochMs } from "../../shared/time.ts";
+import { getHub } from "../engine/hub/outbox.ts";
 import type { Scope } from "./call.ts";
-import { callWithTimeout } from "./command.ts";
+import { callWithTimeout, createId } from "./command.ts";
 import { BadRequest, Unavailable } from "./errors.ts";
+import type { NetworkOption } from "./limiter/types.ts";
 import { parseKeyHash } from "./named-key.ts";
 import type { IndexedRule } from "./rule-names.ts";
 
@@ -35,17 +47,24 @@ export function listNetworkTargets(
     key,
     byHash,
   }: { readonly rule: string; readonly key: string; readonly byHash?: boolean | undefined },
-  { kind, confirm }: { readonly kind: string; readonly confirm?: boolean | undefined },
+  { kind, confirm, network: isStated }: NetworkOption & { readonly kind: string },
 ): readonly NetworkTarget[] {
-  const [{ rule }] = rules.listByName(name);
-  const network = byHash ? undefined : parseNetwork(key, rule);
-  if (kind === "override" || kind === "reset" || !(byHash ? isNetworkHash(key) : network)) return [];
+  const [first] = rules.listByName(name);
+  const { rule } = first;
+  const network = byHash ? undefined : parseNetwork(key);
+  if (kind === "override" || kind === "reset" || !(byHash ? isNetworkHash(key) : network)) {
+    if (isStated) throw new BadRequest(`key: expected a network such as 198.51.100.0/24, got ${quote(key)}`);
+    return [];
+  }
   // Code may pass on a value that a client has chosen, such as a user name. That must not affect other clients.
-  if (!(caller.frontEnd.isOperator || byHash || confirm)) return [];
+  if (!(isStated ?? (caller.frontEnd.isOperator || byHash || confirm))) return [];
+  if (network && !isStated && isOneClient(keys, first, key, network)) return [];
   if (kind === "block" && network?.isWide && !confirm)
     throw new BadRequest(
-      `key: ${describeWideNetwork(network)}. To ban it, call block with confirm: true, or --force in the CLI`,
+      `key: ${describeWideNetwork(network)}. To ban it, pass confirm: true, or --force in the CLI`,
     );
+  if (!rules.all.some((other) => other.name === (rule.baseRuleName ?? name)))
+    throw new BadRequest("window: the ban of a network applies to all windows, so leave this option out");
   return rules
     .listByName(rule.baseRuleName ?? name)
     .filter((counter) => counter.rule.plan?.name === undefined)
@@ -58,66 +77,84 @@ export function listNetworkTargets(
     }));
 }
 
-export const toNetworkChange = (
+/** True if a range names a client's counter, so that the client's own ban serves instead of a network's. */
+function isOneClient(
+  keys: Scope["keys"],
+  { index, rule }: IndexedRule,
+  key: string,
+  network: Network,
+): boolean {
+  if (!isWithinClient(network, rule)) return false;
+  const bans = keys.locate(index).limiter.networks.findByRange(rule, network, Date.now());
+  if (bans.at(-1)?.network === network.text) return false;
+  if (key.startsWith(IP_PREFIX)) return true;
+  // Calls can count by any key. Lists often write a single address as a range, and those must not fill the maximum.
+  const isCountedByKey = rule.match.paths.length > 0 || network.bits === 32 * network.words.length;
+  return `${rule.key}` === "ip" && !keys.hasKeyFunction(index) && isCountedByKey;
+}
+
+export const toNetworkCommand = (
   { rule, hash, network }: NetworkTarget,
   action: CommandAction,
-): NetworkChange => ({
+): NetworkCommand => ({
   ruleVersion: rule.version,
   rule: rule.name,
   key: hash,
   network,
   ...(action.kind === "block"
-    ? { until: action.until, keepsLonger: action.keepsLonger === true, stamp: action.stamp }
-    : { until: 0, keepsLonger: action.kind === "peek" }),
+    ? { ...action, kind: "ban" }
+    : { kind: action.kind === "peek" ? "read" : "lift" }),
 });
 
-/** Applies changes at all hubs. Throws `Unavailable` if a hub has missed them. A repeat then completes them. */
-export async function changeNetworks(
+/** Sends commands to the nearest hub, or else to another one. Throws `Unavailable` if neither replies. */
+export async function commandNetworks(
   { env, keys }: Pick<Scope, "env" | "keys">,
-  changes: readonly NetworkChange[],
-  isReadOnly = false,
-): Promise<readonly NetworkChangeResult[]> {
-  const missed = new Set<Region>();
-  const send = (region: Region, sent: readonly NetworkChange[]) =>
-    callWithTimeout<readonly NetworkChangeResult[]>(region, async () =>
-      env.REGION_HUB.getByName(region, { locationHint: region }).changeNetworks(sent),
-    ).catch(() => void missed.add(region));
+  commands: readonly NetworkCommand[],
+): Promise<NetworkReply> {
+  const callId = createId();
   const nearest = keys.locate(0).limiter.region;
-  const others = REGIONS.filter((region) => region !== nearest);
-  const results = (await send(nearest, changes)) ?? (await send(others[0] as Region, changes));
-  if (results === undefined)
-    throw new Unavailable("the hubs did not reply, or run an older release; repeat the call");
-  if (isReadOnly) return results;
-  // Another hub may still have a ban that this one no longer knows by its hash.
-  const copies = changes.flatMap(
-    (change, index) => results[index]?.ban ?? (change.until === 0 ? change : []),
-  );
-  await Promise.all(others.map((region) => send(region, copies)));
-  if (missed.size > 0)
-    throw new Unavailable(
-      `the change may not apply in ${[...missed].join(", ")}, where the hub did not reply; repeat the call`,
-    );
-  return results;
+  for (const region of [nearest, REGIONS.find((other) => other !== nearest) as Region]) {
+    const send = async (): Promise<NetworkReply> => getHub(env, region).commandNetworks(commands, callId);
+    const reply = await callWithTimeout(region, () =>
+      send().catch((error: unknown) =>
+        isMissingMethod(error) ? commandOlderHubs(env, region, commands) : Promise.reject(error),
+      ),
+    ).catch(() => undefined);
+    if (reply !== undefined) return reply;
+  }
+  throw new Unavailable("the hubs did not reply, or run an older release; repeat the call");
 }
 
-/** Carries out a command. A network has no counter, so it is described as an unused account. */
-export async function sendNetworkCommand(
-  scope: Scope,
-  target: NetworkTarget,
-  action: CommandAction,
-): Promise<CommandResult> {
-  const { rule, hash } = target;
-  const { kind } = action;
-  const [result] = await changeNetworks(scope, [toNetworkChange(target, action)], kind === "peek");
-  const { ban, found } = result as NetworkChangeResult;
-  if (kind === "block" && ban === undefined)
-    throw new BadRequest(target.network ? TOO_MANY_NETWORKS : "key: no banned network has this hash");
+/** A hub of version 0.4.0 leaves it to the caller to copy the results. So this fails unless all hubs reply. */
+async function commandOlderHubs(
+  env: Scope["env"],
+  region: Region,
+  commands: readonly NetworkCommand[],
+): Promise<NetworkReply> {
+  const results: readonly NetworkResult[] = await getHub(env, region).changeNetworks(
+    commands.map(({ kind, ...fields }) => ({ until: 0, keepsLonger: kind === "read", ...fields })),
+  );
+  const copies = results.flatMap(({ ban }, index) => (ban && commands[index]?.kind !== "read" ? ban : []));
+  if (copies.length > 0) await Promise.all(REGIONS.map((other) => getHub(env, other).changeNetworks(copies)));
+  return { results, missed: [] };
+}
+
+export const describeMissed = ({ missed }: NetworkReply): string | undefined =>
+  missed.length > 0
+    ? `the change does not apply yet in ${missed.join(", ")}, where the hub did not reply. It is delivered again until it does`
+    : undefined;
+
+/** The responses of the API describe a network as an unused account. */
+export function toNetworkAccount(
+  { rule, hash, network }: NetworkTarget,
+  ban: NetworkResult["ban"],
+): CommandResult {
   const now = epochMs(Date.now());
   const until = ban && ban.until > now ? epochMs(ban.until) : null;
-  const network = ban?.network ?? target.network;
+  network ??= ban?.network;
   return {
     rule: rule.name,
-    key: network ? `ip=${network}` : hash,
+    key: network ? IP_PREFIX + network : hash,
     epoch: 0,
     window: 0,
     count: 0,
@@ -129,6 +166,5 @@ export async function sendNetworkCommand(
     blockedUntil: until,
     bannedUntil: until,
     override: null,
-    ...(kind !== "block" && kind !== "peek" && { found }),
   };
 }

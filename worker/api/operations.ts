@@ -125,13 +125,20 @@ async function rejectBannedNetwork(
   { keys }: Scope,
   request: ResolvedRequest,
 ): Promise<RuleVerdict | undefined> {
-  const retryAt = await keys.findNetworkBan(request);
-  return retryAt && { ...createUncountedVerdict(request.rule, false), reason: "blocked", retryAt };
+  const [ban] = (await keys.findNetworkBans(request)).toSorted((a, b) => b.until - a.until);
+  return (
+    ban && {
+      ...createUncountedVerdict(request.rule, false),
+      reason: "blocked",
+      retryAt: epochMs(ban.until),
+      bannedNetwork: ban.network,
+    }
+  );
 }
 
 async function peekCounter(scope: Scope, request: ResolvedRequest): Promise<Outcome> {
-  const { index, rule, key } = request;
-  const isAllowed = scope.keys.decideWithoutOwner(index, key);
+  const { index, rule } = request;
+  const isAllowed = scope.keys.decideWithoutOwner(request);
   if (isAllowed !== undefined) return buildOutcome(rule, createUncountedVerdict(rule, isAllowed));
   const rejection = await rejectBannedNetwork(scope, request);
   if (rejection !== undefined) return buildOutcome(rule, rejection);
@@ -220,10 +227,10 @@ async function waitForSlot(
   since: EpochMs,
 ): Promise<RuleVerdict> {
   const { env, keys } = scope;
-  const { index, rule, key, cost } = request;
+  const { index, rule, cost } = request;
   for (;;) {
     const named = findKey(scope, request);
-    const isAllowed = keys.decideWithoutOwner(index, key);
+    const isAllowed = keys.decideWithoutOwner(request);
     const receipt = `${rule.version}.${named.hash}.${NO_RESERVATION_TICKET}`;
     if (isAllowed !== undefined)
       return { ...createUncountedVerdict(rule, isAllowed), receipt: isAllowed ? receipt : undefined };

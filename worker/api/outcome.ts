@@ -49,6 +49,7 @@ export interface RuleVerdict extends Omit<Outcome, "result" | "known"> {
   readonly reason?: RejectionReason | undefined;
   /** When a rejected request may be retried. `undefined` if waiting does not help. */
   readonly retryAt?: EpochMs | undefined;
+  readonly bannedNetwork?: string;
 }
 
 const SOURCES: Readonly<Record<DecisionSource, LimitResult["source"]>> = {

@@ -41,9 +41,9 @@ export class RequestsApi {
    * Counts a request and decides whether to allow it. With several rules, either all of them count it or none
    * does.
    */
-  async limit(input: unknown): Promise<LimitDecision> {
-    const requests = parseCountedRequest(input);
-    const [first] = requests as [LimitRequest];
+  async limit(input: unknown, requester?: Call["requester"]): Promise<LimitDecision> {
+    const requests = parseCountedRequest(input).map((request) => ({ ...request, requester }));
+    const first = requests[0] as LimitRequest;
     const { cost = 1, holdMs, drain } = first;
     if (holdMs !== undefined) return toDecision(await reserve(this.#scope, this.#toCall(first), { holdMs }));
     if (cost > 0) return toDecision(await limit(this.#scope, this.#toCalls(requests), drain));

@@ -6,13 +6,13 @@ import type { NamedKeys, ResolvedRequest } from "./named-keys.ts";
 import { buildOutcome, type RuleVerdict } from "./outcome.ts";
 
 export function reportReservation(keys: NamedKeys, request: ResolvedRequest, verdict: RuleVerdict): void {
-  const { index, rule, key, cost, limit = "unknown", calendar } = request;
-  const { admitted, how, retryAt = NEVER } = verdict;
+  const { index, rule, cost, limit = "unknown", calendar } = request;
+  const { admitted, how, retryAt = NEVER, bannedNetwork } = verdict;
   const { limiter, localIndex } = keys.locate(index);
   const quotas = keys.isEnforced(index) ? buildOutcome(rule, verdict).known : [];
-  const isCounted = keys.decideWithoutOwner(index, key) !== true;
+  const isCounted = keys.decideWithoutOwner(request) !== true;
   limiter.reportDecision(
-    isCounted ? { ...createAdmission(rule, quotas), admitted, how, retryAt } : undefined,
+    isCounted ? { ...createAdmission(rule, quotas), admitted, how, retryAt, bannedNetwork } : undefined,
     limiter.noRules.withRule(localIndex),
     fromExplicitKeys(new Map([[localIndex, { ...keys.resolve(request), cost, limit, calendar }]])),
     keys.background,

@@ -25,13 +25,10 @@ export function getReservationUsage(
 }
 
 /** Records what no settlement will: a rejected reservation, and a concurrency slot. */
-export function recordReservation(
-  keys: NamedKeys,
-  { index, rule, key, cost, calendar }: ResolvedRequest,
-  isAdmitted: boolean,
-): void {
+export function recordReservation(keys: NamedKeys, request: ResolvedRequest, isAdmitted: boolean): void {
+  const { index, rule, key, cost, calendar } = request;
   if (rule.usage !== true || (isAdmitted && rule.atOnce !== true)) return;
-  if (keys.decideWithoutOwner(index, key) !== undefined) return;
+  if (keys.decideWithoutOwner(request) !== undefined) return;
   const located = keys.locate(index);
   const { limiter, localIndex } = located;
   const found = resolveKey(located, key);

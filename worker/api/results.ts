@@ -82,6 +82,8 @@ export interface LimitDecision {
 export interface UnbanDecision extends LimitDecision {
   /** False if the key was not banned. */
   readonly found: boolean;
+  /** Why the call may not have the effect that you expect. */
+  readonly warning?: string;
 }
 
 /** The key's quota after a top-up, a set count or a refund. `success` is always true. */
@@ -110,6 +112,8 @@ export interface AccountResult
   extends AccountState,
     Pick<LimitDecision, "success" | "reset" | "retryAfter" | "reason" | "source" | "quotas"> {
   readonly remaining: number;
+  /** Why the call may not have the effect that you expect. */
+  readonly warning?: string;
 }
 
 /** A rule as the API and the dashboard display it. */

@@ -9,6 +9,7 @@ import { RequestsApi } from "../api/requests-api.ts";
 import type { LimitDecision } from "../api/results.ts";
 import { decideMessage, findReconnectProblem, openSession, RECONNECT_AFTER_CALLS } from "../api/session.ts";
 import type { Plugin } from "../engine/plugin.ts";
+import { readRequester } from "../http/request-attributes.ts";
 import { createResolver } from "./from-options.ts";
 import type { Options } from "./options.ts";
 
@@ -16,7 +17,7 @@ import type { Options } from "./options.ts";
 export interface LimitedMessage extends Pick<LimitRequest, "rule" | "key" | "cost" | "plan"> {
   /**
    * The request that opened the connection. The isolate reads its location from it, in order to connect to
-   * the nearest hub.
+   * the nearest hub. The rule's `allow` and `deny` lists and its banned networks apply to it.
    */
   readonly request?: Request | undefined;
 }
@@ -79,6 +80,9 @@ export function createMessageLimiter(
       const config = pending instanceof Promise ? await pending : pending;
       if (!config.ok) throw new Error(`the limiter is not configured: ${config.problems.join("; ")}`);
       const { env, rules, keys } = openSession(config, bindings as Env, request, message, [call.rule]);
-      return new RequestsApi(env, rules, keys).limit(call);
+      return new RequestsApi(env, rules, keys).limit(
+        call,
+        request?.headers && readRequester(request, config.proxies),
+      );
     });
 }

@@ -33,7 +33,7 @@ import type { RuleChange } from "../../shared/protocol/change.ts";
 import type { RequestLimit } from "../../shared/protocol/limit.ts";
 import type { KeyHash } from "../../shared/protocol/policy.ts";
 import type { RequestAttributes } from "../../shared/request/attributes.ts";
-import { compileMatcher, type Matcher } from "../../shared/rules/match.ts";
+import { compileMatcher, type Matcher, type NetworkCheck } from "../../shared/rules/match.ts";
 import { type CountedRequest, KeyExtractor, ParsedRequest } from "../../shared/rules/request-key.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import { RuleSet } from "../../shared/rules/rule-set.ts";
@@ -241,8 +241,8 @@ export class Limiter implements RuleHost {
         onWatched: (...args) => runner.emit((hooks) => hooks.onWatched?.(...args)),
         onRuleChanges: (...args) => this.applyRuleChanges(...args),
       },
-      // Hubs notice a rotation of KEY_SECRET by these.
-      `&secret=${getSecretId(secrets.keys)}&rule=${encodeURIComponent(rules[0]?.name ?? "")}`,
+      // Hubs notice a rotation of KEY_SECRET by these. `tables` selects the format of the banned networks.
+      `&tables&secret=${getSecretId(secrets.keys)}&rule=${encodeURIComponent(rules[0]?.name ?? "")}`,
     );
   }
 
@@ -262,7 +262,7 @@ export class Limiter implements RuleHost {
   ): Decision | undefined | Promise<Decision | undefined> {
     const requested = this.#currentRequest.read(attributes, cost, keyOf, limits, calendars);
     if (requested.hiddenIpCause !== undefined) this.#hiddenIpWarnings.warnOnce(requested.hiddenIpCause);
-    const set = this.#match(attributes, requested.client);
+    const set = this.#match(attributes, requested.client, this.isNetworkBanned);
     const effectiveRules = rulesFor?.(set, requested) ?? set;
     if (effectiveRules instanceof RuleSet)
       return this.#decideUncounted(effectiveRules, requested, now, ctx, connection, filter);
@@ -304,11 +304,13 @@ export class Limiter implements RuleHost {
     const rejection = this.networks.decide(set.enforced, requested, now);
     if (rejection !== undefined) {
       const caughtUp = this.catchUp(ctx);
-      if (caughtUp === undefined) return this.#afterDecision(rejection, set, requested, now, ctx);
+      if (caughtUp === undefined) return this.#rejectNetwork(rejection, set, requested, now, ctx);
       const copy = requested.copy();
       return caughtUp.then(() => {
         // The rule's mode may have changed too.
-        const current = set.indexes.reduce((rules, index) => rules.withRule(index), this.noRules);
+        const current = set.indexes
+          .filter((index) => this.#stillCovers(index, copy))
+          .reduce((rules, index) => rules.withRule(index), this.noRules);
         return this.decideWithRules(current, copy, epochMs(Date.now()), ctx, connection);
       });
     }
@@ -327,6 +329,44 @@ export class Limiter implements RuleHost {
     ctx.waitUntil(decided);
     return decided;
   }
+
+  #rejectNetwork(
+    rejection: Decision,
+    set: RuleSet,
+    requested: CountedRequest,
+    now: EpochMs,
+    ctx: WaitUntilContext,
+  ): Decision {
+    const index = this.rules.indexOf(rejection.rule);
+    if (rejection.rule.usage) {
+      const label = this.keyLabels.getLabel?.(requested, index);
+      const calendar = requested.getCalendar?.(index);
+      this.usage?.record(
+        index,
+        requested.getKey(index),
+        label,
+        requested.getCost(index),
+        now,
+        calendar,
+        false,
+      );
+    }
+    return this.#afterDecision(rejection, set, requested, now, ctx);
+  }
+
+  /** Under `missing = "skip"`, a rule covers a request without its key only while the request's network is banned. */
+  #stillCovers(index: number, requested: CountedRequest): boolean {
+    return (
+      !(requested instanceof ParsedRequest) ||
+      !this.keyExtractors[index]?.isSkipped(requested.attributes as RequestAttributes) ||
+      this.isNetworkBanned(index, requested.client)
+    );
+  }
+
+  readonly isNetworkBanned: NetworkCheck = (index, client) =>
+    this.noRules
+      .withRule(index)
+      .enforced.some((rule) => this.networks.findByAddress(rule, client, Date.now()).length > 0);
 
   get networks(): BannedNetworks {
     return this.#hubConnection.networks;

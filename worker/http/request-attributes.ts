@@ -3,9 +3,12 @@
  * needed.
  */
 
+import { ClientAddress } from "../../shared/request/address.ts";
 import type { RequestAttributes } from "../../shared/request/attributes.ts";
+import { readCaller } from "../../shared/request/caller.ts";
 import { resolveClientIp, type TrustedProxies } from "../../shared/request/proxies.ts";
 import { type HostAndPath, parseHostAndPath } from "../../shared/request/url.ts";
+import type { Requester } from "../../shared/rules/allow-deny.ts";
 import { getBodyLength } from "./body-length.ts";
 
 /** The part of a `Request` that rules read. */
@@ -118,6 +121,15 @@ export function parseForwardableTarget({ url }: Request): HostAndPath | undefine
  */
 export const parseTarget = ({ url }: Request): HostAndPath | undefined =>
   parseHostAndPath(url) ?? tryParseUrl(url);
+
+/** Reads a request that code has passed to a call, as a middleware would read it. */
+export function readRequester(request: Request, proxies: TrustedProxies | undefined): Required<Requester> {
+  const target = parseTarget(request) ?? { hostname: "", pathname: "/" };
+  const attributes = new WorkerRequestAttributes(request, target, proxies);
+  const client = new ClientAddress();
+  readCaller(client, attributes);
+  return { attributes, client };
+}
 
 const tryParseUrl = (url: string): URL | undefined => (URL.canParse(url) ? new URL(url) : undefined);
 

@@ -10,6 +10,7 @@ import type {
 import { quote } from "../../../shared/quote.ts";
 import { BLOCK_SECONDS_MAX, OVERRIDE_SECONDS_MAX } from "../../../worker/api/request-bounds.ts";
 import { formatNumber } from "../../terminal/columns.ts";
+import { withProgress } from "../../terminal/progress.ts";
 import { fail, formatFileError, parseOptions } from "../../terminal/run.ts";
 import { parseSecondsOrForever, requireArgument } from "../arguments.ts";
 import {
@@ -36,23 +37,31 @@ const OPTIONS = {
   ...WHO_OPTION,
   rule: { type: "string" },
   for: { type: "string" },
+  force: { type: "boolean" },
+  undo: { type: "boolean" },
 } as const;
 
-const buildHelp = (usage: string): string => `Usage: ${usage} FILE [--rule NAME] [--for DURATION]
+const buildHelp = (
+  usage: string,
+): string => `Usage: ${usage} FILE [--rule NAME] [--for DURATION] [--force] [--undo]
 
 Sets the bans and overrides in a file. Pass - to read standard input. FILE is one of these:
 
-  a list with one IP address, network or key on each line
+  a list with one IP address, network or key on each line, or with nginx's deny lines
+  JSON Lines with the field cidr, ip or key, such as Spamhaus's lists
   a CSV file with the column ip or key, and perhaps rule, until, limit (for overrides) and who
   the items of a Cloudflare IP list, as CSV or JSON
   the output of \`export\`, which also moves or restores credits
 
 A bad line is reported, and does not stop the others. An import never shortens a ban, and moves each credit once, so it
 is safe to repeat. It lists each balance that it skips or restores. The exit code is 1 if a line was bad.
+If the networks would exceed the maximum, nothing is imported.
 
 Options:
   --rule NAME       the rule for entries that name none
   --for DURATION    how long entries without an end last, such as 7d, or forever
+  --force           accept networks that are wider than /16, or /32 for IPv6
+  --undo            lift the file's bans and remove its overrides, even those that existed before its import
 ${WHO_HELP}
 ${formatCommonHelp("ADMIN_TOKEN")}`;
 
@@ -61,29 +70,45 @@ export async function importEntries(args: string[], usage: string): Promise<numb
   const { values, positionals } = parseOptions(OPTIONS, buildHelp(usage), 1, args);
   const file = requireArgument(positionals[0], "FILE");
   const end = values.for === undefined ? undefined : parseSecondsOrForever(values.for, OVERRIDE_SECONDS_MAX);
-  const plan = readPlan(file, { rule: values.rule, end });
+  const plan = readPlan(file, { rule: values.rule, end, needsEnd: !values.undo });
   if (end !== undefined && plan.entries.blocks.length > 0)
     parseSecondsOrForever(values.for, BLOCK_SECONDS_MAX);
-  const request = { ...(plan.entries as ImportRequest), who: getOperatorName(values.who) };
-  const outcome = await importInBatches(request, (body) =>
-    sendToApi(values, "/v1/import", body, IMPORT_TIMEOUT_MS),
+  const { force: confirm, undo } = values;
+  const request = { ...(plan.entries as ImportRequest), who: getOperatorName(values.who), confirm, undo };
+  const total = formatNumber(Object.values(plan.entries).flat().length);
+  const outcome = await withProgress(
+    (done) => `${undo ? "Removing" : "Importing"}: ${formatNumber(done)} of ${total} entries`,
+    (onProgress) =>
+      importInBatches(
+        request,
+        (body) => sendToApi(values, "/v1/import", body, IMPORT_TIMEOUT_MS),
+        onProgress,
+      ),
   );
   if (outcome.kind === "failed") failCall(values, outcome);
-  const { imported, expired, skipped, warnings } = outcome;
+  const { imported, expired, skipped, warnings, notFound } = outcome;
   const { failed, messages } = describeFailures(plan, outcome.failed);
-  const { notes } = plan;
+  const notes = [...plan.notes, ...(outcome.notes ?? []).map((note) => `Warning: ${note}.`)];
+  const applied =
+    notFound === undefined
+      ? `${formatNumber(imported)} imported`
+      : `${formatNumber(imported - notFound)} removed, ${formatNumber(notFound)} not found`;
   const notices = [
     ...describeNotices(plan, "skipped", skipped),
     ...describeNotices(plan, "warning", warnings),
   ];
   const unchanged = skipped ? `${formatNumber(skipped.length)} skipped as listed above, ` : "";
-  print(values, { imported, expired, failed, skipped, warnings, ...(notes.length > 0 && { notes }) }, () => [
-    ...notes,
-    ...notices,
-    ...messages,
-    ...(notes.length + notices.length + messages.length > 0 ? [""] : []),
-    `${formatNumber(imported)} imported, ${formatNumber(expired)} skipped because they have ended, ${unchanged}${formatNumber(failed.length)} failed.`,
-  ]);
+  print(
+    values,
+    { imported, notFound, expired, failed, skipped, warnings, ...(notes.length > 0 && { notes }) },
+    () => [
+      ...notes,
+      ...notices,
+      ...messages,
+      ...(notes.length + notices.length + messages.length > 0 ? [""] : []),
+      `${applied}, ${formatNumber(expired)} skipped because they have ended, ${unchanged}${formatNumber(failed.length)} failed.`,
+    ],
+  );
   return failed.length > 0 ? 1 : 0;
 }
 

@@ -1,6 +1,6 @@
-/** Reads a JSON list of keys or of objects, such as the items of a Cloudflare list. */
+/** Reads a JSON list of keys or of objects, such as the items of a Cloudflare list, or JSON Lines. */
 import { isTable } from "../../../shared/rules/rule-schema.ts";
-import { FileProblem, findColumns, readRows, type Table } from "./rows.ts";
+import { FileProblem, findColumns, type Row, readRows, type Table } from "./rows.ts";
 
 const toCell = (value: unknown): string =>
   typeof value === "string"
@@ -32,5 +32,39 @@ export function readJsonTable(json: unknown): Table | undefined {
     notes: isLastPage
       ? notes
       : [...notes, "The file is one page of a longer list. Import the other pages too."],
+  };
+}
+
+function parseObject(line: string): Record<string, unknown> | undefined {
+  try {
+    const json: unknown = JSON.parse(line);
+    return isTable(json) ? json : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+/** Reads one object from each line. Returns `undefined` if the text is a single JSON document with a list. */
+export function readJsonLines(text: string): Table | undefined {
+  const lines = text
+    .split(/\r\n?|\n/)
+    .flatMap((line, index) => (line.trim() ? { line, number: index + 1 } : []));
+  const first = parseObject(lines[0]?.line ?? "");
+  if (first === undefined || (lines.length === 1 && !findColumns(Object.keys(first)).has("key")))
+    return undefined;
+  const parsed = lines.map(({ line, number }) => ({ number, item: parseObject(line) }));
+  // Spamhaus ends its lists with such a line.
+  const metadata = parsed.filter(({ item }) => item?.type === "metadata");
+  const entries = parsed.filter(({ item }) => item?.type !== "metadata");
+  const table = readJsonTable(entries.map(({ item }) => item ?? {})) as Table;
+  return {
+    ...table,
+    unit: "line",
+    rows: entries.map(({ number, item }, index) => ({
+      ...(table.rows[index] as Row),
+      number,
+      ...(item === undefined && { problem: "is not a JSON object" }),
+    })),
+    notes: [...metadata.map(({ number }) => `Skipped line ${number} as metadata.`), ...table.notes],
   };
 }

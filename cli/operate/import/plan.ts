@@ -6,7 +6,8 @@ import { quote } from "../../../shared/quote.ts";
 import { isTable } from "../../../shared/rules/rule-schema.ts";
 import { BLOCK_SECONDS_MAX, OVERRIDE_SECONDS_MAX } from "../../../worker/api/request-bounds.ts";
 import { detectEncoding } from "../../traffic/logs/text.ts";
-import { readJsonTable } from "./json-table.ts";
+import { readJsonLines, readJsonTable } from "./json-table.ts";
+import { readNginxTable } from "./nginx-table.ts";
 import { FileProblem, type Row, type Table } from "./rows.ts";
 import { readTextTable } from "./text-table.ts";
 import { type End, parseEnd, parseLimitCell, RowProblem } from "./values.ts";
@@ -15,6 +16,8 @@ import { type End, parseEnd, parseLimitCell, RowProblem } from "./values.ts";
 export interface Defaults {
   readonly rule?: string | undefined;
   readonly end?: End | undefined;
+  /** False if the entries are removed, so that any end will do. */
+  readonly needsEnd?: boolean;
 }
 
 export interface ImportPlan {
@@ -53,16 +56,20 @@ export function planImport(bytes: Buffer, defaults: Defaults, now: number): Impo
     throw new FileProblem("is not a text file. Unpack an archive, and save a spreadsheet as CSV");
   // A list may also start with `[2001:db8::1]:443`.
   if (!/^\s*(?:\{|\[\s*(?:["{\]]|\d+\s*[,\]]))/.test(text))
-    return planTable(readTextTable(text), defaults, now);
+    return planTable(readNginxTable(text) ?? readTextTable(text), defaults, now);
   try {
     new TextDecoder(encoding, { fatal: true }).decode(bytes);
   } catch {
     throw new FileProblem(SAVE_AS_UTF8);
   }
+  const lines = readJsonLines(text);
+  if (lines !== undefined) return planTable(lines, defaults, now);
   const json = parseJson(text);
   const table = readJsonTable(json);
   return table === undefined ? planExport(json, defaults, now) : planTable(table, defaults, now);
 }
+
+const getDefaultEnd = ({ end, needsEnd = true }: Defaults): End | undefined => (needsEnd ? end : "forever");
 
 function parseJson(text: string): unknown {
   try {
@@ -72,7 +79,9 @@ function parseJson(text: string): unknown {
   }
 }
 
-function planExport(json: unknown, { rule, end }: Defaults, now: number): ImportPlan {
+function planExport(json: unknown, defaults: Defaults, now: number): ImportPlan {
+  const { rule } = defaults;
+  const end = getDefaultEnd(defaults);
   const parsed = v.safeParse(exportSchema, json);
   if (
     !parsed.success ||
@@ -98,7 +107,7 @@ function planExport(json: unknown, { rule, end }: Defaults, now: number): Import
       ...(credits && { credits }),
     },
     problems: [],
-    notes: describeUnusedDefaults({ rule, end }, all),
+    notes: describeUnusedDefaults(defaults, all),
   };
 }
 
@@ -107,7 +116,8 @@ function planTable(table: Table, defaults: Defaults, now: number): ImportPlan {
   if (rows.length === 0) throw new FileProblem("has no entries");
   const missing = [
     defaults.rule === undefined && !rows.some(({ fields }) => fields.rule) && ["rule", "--rule NAME"],
-    defaults.end === undefined && !rows.some(({ fields }) => fields.until) && ["until", "--for DURATION"],
+    getDefaultEnd(defaults) === undefined &&
+      !rows.some(({ fields }) => fields.until) && ["until", "--for DURATION"],
   ].filter((names) => names !== false);
   if (missing.length > 0)
     throw new FileProblem(
@@ -145,7 +155,7 @@ function toEntry(
   if (problem !== undefined) throw new RowProblem(problem);
   const { key, limit, who } = fields;
   const rule = fields.rule || defaults.rule;
-  const end = fields.until ? parseEnd(fields.until) : defaults.end;
+  const end = fields.until ? parseEnd(fields.until) : getDefaultEnd(defaults);
   if (rule === undefined) throw new RowProblem("has no rule. Fill it in, or pass --rule NAME");
   if (end === undefined) throw new RowProblem("has no end. Fill it in, or pass --for DURATION");
   return {

@@ -174,6 +174,8 @@ export class Platform implements ObjectHost {
   #createStub(name: string, locationHint: string | undefined): Stub {
     const { clock, faults } = this;
     const creator = clock.current;
+    /** As on Cloudflare, a stub stays broken once its object has been reset during a call. */
+    let resetError: Error | undefined;
     /** @param method `undefined` for a WebSocket upgrade */
     const call = (
       method: string | undefined,
@@ -182,6 +184,7 @@ export class Platform implements ObjectHost {
       signal?: AbortSignal,
     ): Promise<unknown> => {
       requireActor(creator, this);
+      if (resetError !== undefined) return Promise.reject(resetError);
       const object = this.#getObject(name, locationHint);
       const { error, delayMs, replyDelayMs, losesReply } =
         faults?.onMessage(creator, object, method ?? "connect", args) ?? {};
@@ -196,6 +199,9 @@ export class Platform implements ObjectHost {
       if (error !== undefined)
         return new Promise((_, reject) => clock.setTimeout(() => reject(error), 1 + (delayMs ?? 0)));
       const reply = object.send(count, handle, { delayMs, replyDelayMs, signal });
+      reply.catch((cause) => {
+        if (cause?.durableObjectReset) resetError = cause;
+      });
       return losesReply ? reply.then(() => Promise.reject(createConnectionError())) : reply;
     };
     const fetch = (url: string, { method = "GET", headers = {}, body, signal }: FetchOptions = {}) => {

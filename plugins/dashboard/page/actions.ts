@@ -8,6 +8,7 @@ import {
   executeAction,
   type OperatorAction,
 } from "./admin.ts";
+import { listNetworkBanned } from "./denial-history.ts";
 import { formatCount, formatTimeLeft, getErrorMessage, pluralize } from "./format.ts";
 import { formatList } from "./phrases.ts";
 import type { SelectedClient } from "./selected-client.ts";
@@ -61,11 +62,17 @@ export async function changeClient(
   getActions: (rule: string) => readonly [...OperatorAction[], OperatorAction],
 ): Promise<void> {
   const clients = [client, ...others];
+  const lastAction = getActions(client.rule).at(-1) as OperatorAction;
+  const inNetworks = lastAction.kind === "block" ? [] : listNetworkBanned(store.state, store.now);
   const results = await Promise.allSettled(
     clients.map(async (entry) => {
       let result: ActionResult = { effectiveAt: 0, warning: undefined };
       for (const action of getActions(entry.rule)) result = await executeOne(store, entry, action);
-      return { ...result, rule: entry.rule };
+      // The Worker cannot find the network of a client that is selected by its hash.
+      const network = inNetworks.find(({ rule, hash }) => rule === entry.rule && hash === entry.hash)
+        ?.networkBan?.network;
+      const stillBanned = network && `the client is still rejected, because its network ${network} is banned`;
+      return { ...result, rule: entry.rule, warning: result.warning ?? stillBanned };
     }),
   );
   const failures = results.flatMap((result, index) =>
@@ -85,7 +92,10 @@ export async function changeClient(
     effectiveAt <= store.now + CLOCK_SLACK_MS
       ? ""
       : ` All locations apply the change within ${formatTimeLeft(effectiveAt, store.now)}.`;
-  const summary = describeAction(getActions(client.rule).at(-1) as OperatorAction, formatKey(client.key));
+  const shown = changes[0]?.key;
+  const name = formatKey(shown === `ip=${client.key}` ? shown : client.key);
+  const isInVain = lastAction.kind === "unban" && changes.every(({ found }) => found === false);
+  const summary = isInVain ? `Found no ban of ${name}` : describeAction(lastAction, name);
   store.update({
     notice: {
       text: `${summary} under ${formatList(clients.map(({ rule }) => rule))}.${delay}${warnings}`,

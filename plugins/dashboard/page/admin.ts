@@ -73,8 +73,9 @@ export interface OperatorAction {
 }
 
 interface OperatorActionResponse {
-  readonly accounts: readonly { readonly everywhereBy?: number }[];
+  readonly accounts: readonly { readonly key?: string; readonly everywhereBy?: number }[];
   readonly warning?: string;
+  readonly found?: boolean;
 }
 
 export interface ActionResult {
@@ -82,6 +83,10 @@ export interface ActionResult {
   readonly effectiveAt: number;
   /** Why the change may have no effect on requests. */
   readonly warning: string | undefined;
+  /** False if there was nothing to undo. */
+  readonly found?: boolean | undefined;
+  /** The key as the Worker displays it. */
+  readonly key?: string | undefined;
 }
 
 /** Executes an action. Rejects with a message for the operator. */
@@ -91,8 +96,13 @@ export async function executeAction(
   { kind, ...action }: OperatorAction,
 ): Promise<ActionResult> {
   const response = await postJson(access, kind, { ...toApiClient(client), ...action });
-  const { accounts, warning } = response as OperatorActionResponse;
-  return { effectiveAt: Math.max(0, ...accounts.map(({ everywhereBy = 0 }) => everywhereBy)), warning };
+  const { accounts, warning, found } = response as OperatorActionResponse;
+  return {
+    effectiveAt: Math.max(0, ...accounts.map(({ everywhereBy = 0 }) => everywhereBy)),
+    warning,
+    found,
+    key: accounts[0]?.key,
+  };
 }
 
 /** Finds a client by its original key. */

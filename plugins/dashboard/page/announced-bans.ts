@@ -2,6 +2,8 @@
  * Finds the bans that owners have announced. These include automatic bans, which the list of manual changes
  * lacks. Pure.
  */
+
+import type { ClientDenialPeriod } from "./denial-history.ts";
 import type { GroupLine, LimitedLine } from "./limited-overview.ts";
 import type { State } from "./state.ts";
 
@@ -10,11 +12,18 @@ export class AnnouncedBans {
   readonly #ends = new Map<string, Map<string | null, number>>();
   readonly #now: number;
 
-  constructor({ claims, rules }: Pick<State, "claims" | "rules">, now: number) {
+  /** @param inNetworks further clients that count as banned, because their networks are */
+  constructor(
+    { claims, rules }: Pick<State, "claims" | "rules">,
+    now: number,
+    inNetworks: readonly ClientDenialPeriod[] = [],
+  ) {
     this.#now = now;
+    for (const { rule, hash, networkBan } of inNetworks)
+      this.#ends.set(rule, (this.#ends.get(rule) ?? new Map()).set(hash, networkBan?.until));
     for (const { rule: version, hash, bannedUntil = 0 } of claims.values()) {
       const rule = rules.get(version)?.name;
-      if (rule !== undefined && bannedUntil > now)
+      if (rule !== undefined && bannedUntil > (this.getEnd({ rule, hash }) ?? now))
         this.#ends.set(rule, (this.#ends.get(rule) ?? new Map()).set(hash, bannedUntil));
     }
   }

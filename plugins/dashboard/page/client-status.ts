@@ -39,7 +39,12 @@ export function describeClientStatus(
 ): string {
   const row = limited.find(matchesClient(client));
   const account = accounts.toSorted((a, b) => b.count - a.count || b.epoch - a.epoch)[0];
-  const until = Math.max(row?.until ?? 0, account?.blockedUntil ?? 0, account?.retryAt ?? 0);
+  const until = Math.max(
+    row?.until ?? 0,
+    row?.networkBan?.until ?? 0,
+    account?.blockedUntil ?? 0,
+    account?.retryAt ?? 0,
+  );
   const isBanned =
     (account?.bannedUntil ?? new AnnouncedBans({ rules, claims }, now).getEnd(client) ?? 0) > now;
   const by =

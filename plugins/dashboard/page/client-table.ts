@@ -1,12 +1,9 @@
 /** Builds the rows of the table of clients: the limited clients, and then those nearest to their limit. Pure. */
 import type { ManualChangeView } from "../../../shared/protocol/dashboard-stream.ts";
-import { isNetworkHash } from "../../../shared/protocol/network-bans.ts";
-import { ClientAddress } from "../../../shared/request/address.ts";
-import { IpRanges, parseIpRange } from "../../../shared/rules/ip-ranges.ts";
 import type { ActiveManualChange } from "../logic/global-view.ts";
 import type { OutlierReason } from "../logic/limited-summary.ts";
 import { AnnouncedBans } from "./announced-bans.ts";
-import { hasUnblocked, listManualChanges } from "./denial-history.ts";
+import { hasUnblocked, listManualChanges, listNetworkBanned } from "./denial-history.ts";
 import type { ClientLine, GroupLine, LimitedLine } from "./limited-overview.ts";
 import type { ClientRow, Overview } from "./overview.ts";
 import type { SelectedClient } from "./selected-client.ts";
@@ -55,6 +52,7 @@ interface Changes {
   readonly latest: ReadonlyMap<string, ManualChangeView>;
   readonly bans: ReadonlyMap<string, ActiveManualChange>;
   readonly overrides: ReadonlyMap<string, ActiveManualChange>;
+  readonly networkBans: ReadonlyMap<string, { readonly until: number } | undefined>;
   /** `undefined` for a time in the past. */
   readonly announced: AnnouncedBans | undefined;
 }
@@ -82,11 +80,13 @@ export function buildTableRows(
   const indexChanges = (kind: string) =>
     new Map(active.filter(({ what }) => what === kind).map((change) => [getId(change), change]));
   const newestLast = snapshot === undefined ? [] : listManualChanges(state).toReversed();
+  const inNetworks = snapshot === undefined ? [] : listNetworkBanned(state, snapshot.now);
   const changes: Changes = {
     latest: new Map(newestLast.map((change) => [getId(change), change])),
     bans: indexChanges("block"),
     overrides: indexChanges("override"),
-    announced: snapshot && new AnnouncedBans(state, snapshot.now),
+    announced: snapshot && new AnnouncedBans(state, snapshot.now, inNetworks),
+    networkBans: new Map(inNetworks.map((client) => [getId(client), client.networkBan])),
   };
   const limited = lines.map((line) =>
     line.kind === "client" ? buildLimitedRow(line, changes) : buildGroupRow(line, changes, state, lines),
@@ -111,30 +111,13 @@ export function buildTableRows(
   return [...limited, ...nearest.map(({ row }) => row)];
 }
 
-/** Finds a ban of the client's network, as far as its displayed key shows its IP address. */
-function findNetworkBan(
-  bans: Iterable<ActiveManualChange>,
-  client: { readonly rule: string; readonly key: string },
-): ActiveManualChange | undefined {
-  const address = /^ip=([^&/]+)/.exec(client.key)?.[1] ?? "";
-  // A masked key stands for a range, and the ban has to cover both of its ends.
-  const ends = address.includes(":") ? [":", "ffff::"] : ["0", "255"];
-  return Array.from(bans).find(({ rule, key, hash }) => {
-    const range = rule === client.rule && isNetworkHash(hash) && parseIpRange(key.replace("ip=", ""));
-    return (
-      range &&
-      ends.every((end) => new IpRanges([range]).has(new ClientAddress().read(address.replace("*", end))))
-    );
-  });
-}
-
 function buildLimitedRow(
   { id, row, why: reason }: ClientLine,
-  { latest, bans, announced }: Changes,
+  { latest, bans, networkBans, announced }: Changes,
 ): TableRow {
   const change = latest.get(id);
-  const ban = bans.get(id) ?? findNetworkBan(bans.values(), row);
-  const isReleased = hasUnblocked(change, row.last, row.until);
+  const ban = bans.get(id) ?? (announced ? networkBans.get(id) : row.networkBan);
+  const isReleased = row.networkBan ? row.until === 0 : hasUnblocked(change, row.last, row.until);
   const bannedUntil = ban?.until ?? (isReleased ? undefined : announced?.getEnd(row));
   const status = bannedUntil !== undefined ? "banned" : isReleased ? "unblocked" : "over";
   const limit = row.quota?.limit;
@@ -192,7 +175,8 @@ function buildBusyRow(
   const hasPlans = state.deployed.some(({ version, variantId }) => version === client.version && variantId);
   const ruleLimit = hasPlans || client.used > (rule?.limit ?? 0) ? undefined : rule?.limit;
   const limit = changes.overrides.get(id)?.limit ?? ruleLimit;
-  const bannedUntil = ban?.until ?? (isReset ? undefined : changes.announced?.getEnd(client));
+  const bannedUntil =
+    (ban ?? changes.networkBans.get(id))?.until ?? (isReset ? undefined : changes.announced?.getEnd(client));
   const usageStatus = getUsageStatus({ used, limit }, client.blockedUntil > 0 && !isReset);
   return {
     id: client.hash === null ? client.id : id,

@@ -6,6 +6,7 @@ import type {
   LiveRule,
   ManualChangeView,
 } from "../../../shared/protocol/dashboard-stream.ts";
+import { isNetworkHash } from "../../../shared/protocol/network-bans.ts";
 import { getChangeEnd } from "../logic/global-view.ts";
 import type { SelectedClient } from "./selected-client.ts";
 import { type CachedHistory, getClaimId, type State } from "./state.ts";
@@ -31,6 +32,7 @@ export interface ClientDenialPeriod extends SelectedClient {
   /** Denials by POP, highest first. */
   readonly pops: readonly (readonly [pop: string, denied: number])[];
   readonly about: DenialPeriodView["about"];
+  readonly networkBan?: DenialPeriodView["networkBan"];
 }
 
 /** A client that is limited now. */
@@ -111,6 +113,7 @@ function mergeReports(a: DenialPeriodView, b: DenialPeriodView): DenialPeriodVie
   return {
     ...older,
     ...newer,
+    networkBan: newer.networkBan,
     pops,
     since: Math.min(a.since, b.since),
     denied: Object.values(pops).reduce((sum, denied) => sum + denied, 0),
@@ -211,6 +214,7 @@ function combineRegions(
     hash: reported.hash,
     others: known?.others ?? others,
     limit: known !== undefined && known.last > reported.last ? known.limit : reported.limit,
+    networkBan: (known !== undefined && known.last > reported.last ? known : reported).networkBan,
     since: known?.since ?? reported.since,
     last: Math.max(known?.last ?? 0, reported.last),
     denied: (known?.denied ?? 0) + reported.denied,
@@ -240,6 +244,36 @@ export const hasUnblocked = (
   change !== undefined &&
   change.at >= last &&
   (change.what === "unban" ? blockedUntil === 0 : UNBLOCKING_CHANGES.includes(change.what));
+
+/**
+ * True if the ban of a network that rejected a client still applies. Hubs do not report an unban from code or from a
+ * file, so only a recent rejection counts as evidence.
+ */
+export const hasNetworkBan = (
+  { rule, last, networkBan }: Pick<ClientDenialPeriod, "rule" | "last" | "networkBan">,
+  changes: readonly ManualChangeView[],
+  now: number,
+): boolean =>
+  networkBan !== undefined &&
+  Math.min(networkBan.until, last + GAP_MS) > now &&
+  !changes.some(
+    (change) =>
+      change.rule === rule &&
+      change.key === `ip=${networkBan.network}` &&
+      isNetworkHash(change.hash) &&
+      hasUnblocked(change, last, 0),
+  );
+
+/** Returns the clients whose latest rejection was for a network that is still banned. */
+export function listNetworkBanned(state: State, now: number): readonly ClientDenialPeriod[] {
+  const hashes = listReportedPeriods(state).flatMap(({ networkBan, hash, last }) =>
+    networkBan && last + GAP_MS > now ? hash : [],
+  );
+  const periods = listDenialPeriods(state, new Set(hashes)).toReversed();
+  const latest = new Map(periods.map((period) => [`${period.rule} ${period.hash}`, period]));
+  const changes = listManualChanges(state);
+  return [...latest.values()].filter((period) => hasNetworkBan(period, changes, now));
+}
 
 /** Returns a lookup for each client's quota: its plan's quota, or a manual override. */
 export function createQuotaLookup(
@@ -281,7 +315,11 @@ export function listLimitedNow(state: State, now: number): readonly LimitedRow[]
     const { rule, hash, last } = period;
     const change = findLastChange(rule, hash);
     const until = getBlockedUntil(rule, hash ?? "");
-    if (hasUnblocked(change, last, until)) return [];
+    // No change of the client itself ends the ban of its network.
+    const hasEnded = period.networkBan
+      ? !hasNetworkBan(period, changes, now) && until === 0 && asActiveBan(change) === undefined
+      : hasUnblocked(change, last, until);
+    if (hasEnded) return [];
     if (last + RECENT_MS <= now && until === 0 && asActiveBan(change) === undefined) return [];
     // The id must not change when the start of the period moves back.
     return [

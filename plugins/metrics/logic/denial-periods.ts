@@ -85,6 +85,7 @@ export class DenialPeriods {
         name: ruleName,
         parts: known?.parts ?? [],
         limit: clamped.limit,
+        networkBan: (known && known.last > clamped.last ? known : clamped).networkBan,
         since: earlier(known?.since ?? clamped.since, clamped.since),
         last: later(known?.last ?? clamped.last, clamped.last),
       };
@@ -187,7 +188,16 @@ export const toDenialPeriodView = (period: DenialPeriod): DenialPeriodView => {
   const pops: Record<string, number> = {};
   for (const [, pop, , , denied] of parts) pops[pop] = (pops[pop] ?? 0) + denied;
   const client = { rule, name, hash, key: label ?? hash, others, ...(limit !== undefined && { limit }) };
-  const view = { ...client, since, last, denied: countDenials(period), pops, about, perSecond: 0 };
+  const view = {
+    ...client,
+    since,
+    last,
+    denied: countDenials(period),
+    pops,
+    about,
+    perSecond: 0,
+    ...(period.networkBan && { networkBan: period.networkBan }),
+  };
   return letInAt === undefined ? view : { ...view, letInAt };
 };
 

@@ -6,6 +6,7 @@
  *    (the next denial begins a new period)
  */
 import type { KeyHash } from "../../../shared/protocol/policy.ts";
+import type { FoundBan } from "../../../shared/rules/network-table.ts";
 import { after, type DurationMs, durationMs, type EpochMs } from "../../../shared/time.ts";
 import { hashToId, type Tag, tagToId } from "./limited-client-set.ts";
 
@@ -62,6 +63,8 @@ export interface DeniedClient extends DeniedIdentity {
   readonly denied: number;
   /** The limit of the latest rejected request, if that was not the rule's own. */
   readonly limit?: number | undefined;
+  /** Set if the latest request was rejected because its network is banned. */
+  readonly networkBan?: FoundBan | undefined;
   readonly about?: DeniedRequestDetails;
 }
 
@@ -70,6 +73,7 @@ interface OpenDenialPeriod extends DeniedIdentity {
   last: EpochMs;
   denied: number;
   limit?: number | undefined;
+  networkBan?: FoundBan | undefined;
   about?: DeniedRequestDetails;
 }
 
@@ -91,6 +95,7 @@ export class DenialTracker {
     getIdentity: () => DeniedIdentity,
     getDetails: () => DeniedRequestDetails | undefined,
     limit?: number,
+    networkBan?: FoundBan,
   ): void {
     const id = tagToId(tag);
     const known = this.#periods.get(id);
@@ -101,6 +106,7 @@ export class DenialTracker {
     period.last = now;
     period.denied += 1;
     if (limit !== period.limit) period.limit = limit;
+    if (networkBan !== period.networkBan) period.networkBan = networkBan;
     // Scrapers change their path with each request. Reading the details at powers of two keeps them recent at
     // little cost.
     const details = (period.denied & (period.denied - 1)) === 0 ? getDetails() : undefined;

@@ -65,6 +65,7 @@ export const deniedSchema = v.object({
   last: time,
   denied: positive,
   limit: v.optional(count),
+  networkBan: v.optional(v.object({ network: v.string(), until: v.number() })),
   about: v.exactOptional(v.object({ path: v.string(), country: v.string(), agent: v.string() })),
 });
 

@@ -1,15 +1,13 @@
 /** Validates the arguments of a limiter's methods. Each function throws a `LimiterError` that names the argument. */
 import { CALENDAR_UNITS } from "../../../shared/calendar.ts";
 import { quote } from "../../../shared/quote.ts";
-import { ClientAddress } from "../../../shared/request/address.ts";
-import { readCaller } from "../../../shared/request/caller.ts";
 import { ceilCost } from "../../../shared/rules/cost.ts";
 import type { KeyExtractor } from "../../../shared/rules/request-key.ts";
 import { isTable, WINDOW_MAX, WINDOW_MIN } from "../../../shared/rules/rule-schema.ts";
 import { type DurationMs, durationMs, formatDuration, parseDuration } from "../../../shared/time.ts";
 import type { WorkingConfig } from "../../engine/config.ts";
 import { describeCountableLimits, isCountableLimit } from "../../http/middleware/callback-runner.ts";
-import { parseTarget, WorkerRequestAttributes } from "../../http/request-attributes.ts";
+import { readRequester } from "../../http/request-attributes.ts";
 import type { Call } from "../call.ts";
 import { WHO_MAX } from "../request-bounds.ts";
 import type { IndexedRule } from "../rule-names.ts";
@@ -22,6 +20,8 @@ const EMPTY_KEY = "(empty)";
 
 export interface CallSession extends Session {
   readonly config: WorkingConfig;
+  /** The option `request`, or else the first request among the keys. */
+  readonly request: Request | undefined;
 }
 
 /** Without this check, a misspelled option such as `costs` would be ignored silently. */
@@ -78,22 +78,24 @@ export const normalizeWindow = (window: unknown): string =>
   CALENDAR_UNITS.find((unit) => unit === window) ??
   formatDuration(parseLength("window", window, WINDOW_MIN, WINDOW_MAX));
 
-/** Returns the key as text. A list becomes JSON, so that no part can imitate two. */
-const resolveKey = (session: CallSession, rule: IndexedRule, key: unknown): string =>
-  Array.isArray(key)
-    ? JSON.stringify(key.map((part) => resolveKeyPart(session, rule, part)))
-    : resolveKeyPart(session, rule, key);
-
-/** A request gets the key by which a middleware would count it. */
-function resolveKeyPart({ limiter, config }: CallSession, { index }: IndexedRule, key: unknown): string {
-  if (typeof key === "string") return key === "" ? EMPTY_KEY : key;
-  if (Number.isFinite(key)) return String(key);
-  if (!(key instanceof Request)) throw createArgumentError("key", "a string, a number or a Request", key);
-  const target = parseTarget(key) ?? { hostname: "", pathname: "/" };
-  const attributes = new WorkerRequestAttributes(key, target, config.proxies);
-  const client = new ClientAddress();
-  readCaller(client, attributes);
-  return (limiter.keyExtractors[index] as KeyExtractor).getKeyText(attributes, client);
+/** Returns the key as text, and the client behind it. A list becomes JSON, so that no part can imitate two. */
+function resolveKey(
+  { limiter, config, request }: CallSession,
+  { index }: IndexedRule,
+  key: unknown,
+): Pick<Call, "key" | "requester"> {
+  let requester: Call["requester"];
+  const resolvePart = (part: unknown): string => {
+    if (typeof part === "string") return part === "" ? EMPTY_KEY : part;
+    if (Number.isFinite(part)) return String(part);
+    if (!(part instanceof Request)) throw createArgumentError("key", "a string, a number or a Request", part);
+    // A request gets the key by which a middleware would count it.
+    const read = readRequester(part, config.proxies);
+    requester ??= read;
+    return (limiter.keyExtractors[index] as KeyExtractor).getKeyText(read.attributes, read.client);
+  };
+  const text = Array.isArray(key) ? JSON.stringify(key.map(resolvePart)) : resolvePart(key);
+  return { key: text, requester: requester ?? (request && readRequester(request, config.proxies)) };
 }
 
 /** Validates the key and the options of a call. */
@@ -104,7 +106,7 @@ export function parseCall(
   { cost = 1, plan, limit, anchor, who }: CountOptions & Pick<OverrideOptions, "who">,
 ): Call {
   const [base] = session.rules.listByName(name);
-  const keyText = resolveKey(session, base, key);
+  const { key: keyText, requester } = resolveKey(session, base, key);
   if (typeof (plan ?? "") !== "string") throw createArgumentError("plan", "a string", plan);
   if (limit != null && !isCountableLimit(limit, base.rule))
     throw createArgumentError("limit", describeCountableLimits(base.rule), limit);
@@ -113,6 +115,7 @@ export function parseCall(
   return {
     rule: name,
     key: keyText,
+    requester,
     isComposite: Array.isArray(key),
     cost: parseCost(cost, 0),
     plan: plan ?? undefined,

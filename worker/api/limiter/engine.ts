@@ -141,7 +141,7 @@ export class Engine {
     try {
       const [selected, name] = selectWindow(config, rules[0], window);
       const session = openSession(selected, env, request, message, [name, ...rules.slice(1)]);
-      return await operate({ ...session, config }, name);
+      return await operate({ ...session, config, request }, name);
     } catch (error) {
       if (error instanceof BadRequest) throw new LimiterError("invalid-argument", error.message);
       throw error instanceof Unavailable ? new LimiterError("unavailable", error.message) : error;

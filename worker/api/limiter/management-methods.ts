@@ -106,9 +106,17 @@ export function createManagementMethods(engine: Engine): ManagementMethods {
         ...options,
         limit: "limit" in action ? action.limit : null,
       });
-      const sent = command(toScope(session), { ...call, byHash: by === "hash" }, action);
-      const { result, found } = await keepAlive(session, sent);
-      return action.kind === "unban" ? { ...result, found: found === true } : result;
+      const sent = command(toScope(session), { ...call, byHash: by === "hash" }, action, () => {
+        const host = combineLimiters([session.config], session.background);
+        const keys = new NamedKeys(host, session.background);
+        return toScope({ env: session.env, rules: new RuleLookup(host.rules, host.addWindow), keys });
+      });
+      const { result, found, warning } = await keepAlive(session, sent);
+      return {
+        ...result,
+        ...(action.kind === "unban" && { found: found === true }),
+        ...(warning && { warning }),
+      };
     });
   };
 
@@ -157,8 +165,8 @@ export function createManagementMethods(engine: Engine): ManagementMethods {
     reset: remove({ kind: "reset" }, [...REMOVE_FIELDS, "anchor"]),
 
     async unban(rule, key, options = {}) {
-      checkOptions(options, [...REMOVE_FIELDS, "confirm"]);
-      const action = { kind: "unban", confirm: options.confirm === true } as const;
+      checkOptions(options, [...REMOVE_FIELDS, "network", "confirm"]);
+      const action = { kind: "unban", ...parseNetworkOption(options) } as const;
       return runCommand(action, rule, key, options) as Promise<UnbanResult>;
     },
 
@@ -174,13 +182,13 @@ export function createManagementMethods(engine: Engine): ManagementMethods {
     },
 
     async block(rule, key, duration, options = {}) {
-      checkOptions(options, ["window", "replace", "confirm", "who"]);
+      checkOptions(options, ["window", "replace", "network", "confirm", "who"]);
       const seconds = parseSeconds(duration, 0, BLOCK_FOR_MAX);
       const replace = options.replace === true || undefined;
       return runCommand(
         seconds === 0
           ? { kind: "inspect" }
-          : { kind: "block", seconds, replace, confirm: options.confirm === true },
+          : { kind: "block", seconds, replace, ...parseNetworkOption(options) },
         rule,
         key,
         options,
@@ -208,6 +216,11 @@ export function createManagementMethods(engine: Engine): ManagementMethods {
       });
     },
   };
+}
+
+function parseNetworkOption({ network, confirm }: NetworkOption): NetworkOption {
+  if (typeof (network ?? false) !== "boolean") throw createArgumentError("network", "true or false", network);
+  return { network, confirm: confirm === true };
 }
 
 /** Parses the duration of a ban or an override. */

@@ -4,6 +4,8 @@
  */
 
 import type { Env } from "../../../platform/env.ts";
+import { ClientAddress } from "../../../shared/request/address.ts";
+import { IP_PREFIX } from "../../../shared/rules/request-key.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
 import { isTable, LIMIT_MAX } from "../../../shared/rules/rule-schema.ts";
 import { epochMs } from "../../../shared/time.ts";
@@ -14,6 +16,7 @@ import { limit, peek, reserve, settle } from "../operations.ts";
 import { HOLD_MS_MAX, WAIT_MS_MAX } from "../request-bounds.ts";
 import { RuleLookup } from "../rule-names.ts";
 import { type ConnectionMessage, decideMessage } from "../session.ts";
+import { ADAPTER_HOOKS, type AdapterHooks } from "./adapter-hooks.ts";
 import { type CallSession, checkOptions, parseCall, parseCost, parseLength } from "./arguments.ts";
 import type { CallTarget, Engine } from "./engine.ts";
 import { createArgumentError } from "./error.ts";
@@ -30,9 +33,9 @@ import type {
 } from "./types.ts";
 
 const COUNT_FIELDS = ["cost", "plan", "limit", "anchor"];
-const PEEK_FIELDS = [...COUNT_FIELDS, "window"];
+const PEEK_FIELDS = [...COUNT_FIELDS, "window", "request"];
 const CONNECTION_FIELDS = ["request", "connection"];
-const LIMIT_FIELDS = [...PEEK_FIELDS, ...CONNECTION_FIELDS];
+const LIMIT_FIELDS = [...PEEK_FIELDS, "connection"];
 
 /** A rule's version, a key's hash, and a ticket. */
 const RECEIPT = /^[0-9a-f]{16}\.[0-9a-f]{32}\.[0-9a-f]{16}$/;
@@ -51,30 +54,48 @@ export interface Methods {
 export function createMethods(engine: Engine): Methods {
   /**
    * Runs an operation that decides a request. If the request specifies a window and its client is banned
-   * under the rule itself, the rule itself decides, and so rejects it.
+   * under the rule itself, the rule itself decides, and so rejects it. So does the ban of an adapter's IP address.
    */
   const runDecision = <Result extends LimitResult>(
     target: CallTarget,
     resolve: (session: CallSession, name: string) => readonly Call[],
     decide: (scope: Scope, calls: readonly Call[]) => Promise<Result>,
     fallBack?: (rules: readonly [Rule, ...Rule[]], env: Env) => Result,
+    adapter?: AdapterHooks,
   ): Promise<Result> =>
     runOperation(
       engine,
       target,
       async (session, name) => {
         const calls = resolve(session, name);
-        const { baseRuleName, threshold, exactUpTo = -1 } = session.limiter.rules[0] as Rule;
-        if (baseRuleName === undefined) return decide(toScope(session), calls);
+        const [first] = calls as [Call];
+        const scope = toScope(session);
+        const { baseRuleName } = session.limiter.rules[0] as Rule;
+        if (baseRuleName === undefined && adapter === undefined) return decide(scope, calls);
         const { config, env, background } = session;
         const base = toScope({
           env,
           rules: new RuleLookup(config.limiter.rules),
           keys: new NamedKeys(config.limiter, background),
         });
-        const call = { ...(calls[0] as Call), rule: baseRuleName, anchor: undefined };
-        const isExact = threshold === 1 || (call.limit ?? Number.POSITIVE_INFINITY) <= exactUpTo;
-        return (await isBanned(base, call, isExact)) ? decide(base, [call]) : decide(toScope(session), calls);
+        const { threshold, exactUpTo = -1 } = session.rules.listByName(name)[0].rule;
+        const isExact = threshold === 1 || (first.limit ?? Number.POSITIVE_INFINITY) <= exactUpTo;
+        const keys = [
+          ...(baseRuleName ? [first.key] : []),
+          ...(adapter ? [IP_PREFIX + adapter.address] : []),
+        ];
+        const baseCalls = keys.map((key) => ({
+          ...first,
+          key,
+          rule: baseRuleName ?? name,
+          anchor: undefined,
+        }));
+        const bans = await Promise.all(baseCalls.map((call) => isBanned(base, call, isExact)));
+        const banned = baseCalls[bans.indexOf(true)];
+        if (banned !== undefined) return decide(base, [banned]);
+        const result = await decide(scope, calls);
+        adapter?.onDecision(result, scope, first, base);
+        return result;
       },
       fallBack,
     );
@@ -83,6 +104,7 @@ export function createMethods(engine: Engine): Methods {
     target: CallTarget,
     connection: unknown,
     resolve: (session: CallSession, name: string) => readonly Call[],
+    adapter?: AdapterHooks,
   ): Promise<LimitResult> => {
     const decide = (message?: ConnectionMessage): Promise<LimitResult> =>
       runDecision(
@@ -90,6 +112,7 @@ export function createMethods(engine: Engine): Methods {
         resolve,
         async (scope, calls) => (await limit(scope, calls)).result,
         fromFailure,
+        adapter,
       );
     if (connection === undefined) return decide();
     if (Object(connection) !== connection)
@@ -122,9 +145,15 @@ export function createMethods(engine: Engine): Methods {
   return {
     async limit(rule, key, options = {}) {
       checkOptions(options, LIMIT_FIELDS);
-      return count(toTarget(rule, key, options), options.connection, (session, name) => [
-        parseCall(session, name, key, options),
-      ]);
+      const adapter: AdapterHooks | undefined = Reflect.get(options, ADAPTER_HOOKS);
+      const resolve = (session: CallSession, name: string): Call[] => {
+        const call = parseCall(session, name, key, options);
+        if (adapter === undefined || call.requester?.client.bytes) return [call];
+        return [
+          { ...call, requester: { ...call.requester, client: new ClientAddress().read(adapter.address) } },
+        ];
+      };
+      return count(toTarget(rule, key, options), options.connection, resolve, adapter);
     },
 
     async limitAll(keys, options = {}) {

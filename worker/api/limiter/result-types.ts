@@ -60,6 +60,11 @@ export interface LimitResult<Name extends string = string> extends LimitQuota<Na
    * Object can ignore the field.
    */
   readonly reconnect?: true;
+  /**
+   * Only after `block`, `unban`, `reset`, `override` and `removeOverride`: why the call may not have the effect that you
+   * expect, for example because no network was banned.
+   */
+  readonly warning?: string;
 }
 
 /** The key's quota after `topUp`, `setCount` or `refund`. */

@@ -149,14 +149,18 @@ export interface WindowOption {
   readonly window?: Duration | "hour" | "day" | "week" | "month" | "year" | number | undefined;
 }
 
-export interface ConnectionOptions {
+export interface RequestOption {
   /**
-   * The HTTP request that a Worker is handling. It lets a busy isolate keep leases between calls, which saves
+   * The HTTP request that a Worker is handling. The rule's `allow` and `deny` lists and its banned networks apply to
+   * it, whatever the key is. It also lets a busy isolate keep leases between calls, which saves
    * calls to owners, and selects the nearest hub. You do not need it if the key is a `Request`. Leave it out in a
    * Durable Object, because it could keep the object awake. A queued call leaves the queue when this request's
    * client disconnects.
    */
   readonly request?: Request | undefined;
+}
+
+export interface ConnectionOptions extends RequestOption {
   /**
    * The WebSocket that a message arrived on. Results then resolve in the order of its messages, and have
    * `reconnect: true` before the connection reaches Cloudflare's limit on calls.
@@ -168,7 +172,7 @@ export interface ConnectionOptions {
 export interface LimitOptions<Plan = AnyPlan> extends CountOptions<Plan>, WindowOption, ConnectionOptions {}
 
 /** The options of `limiter.peek`. */
-export interface PeekOptions<Plan = AnyPlan> extends CountOptions<Plan>, WindowOption {}
+export interface PeekOptions<Plan = AnyPlan> extends CountOptions<Plan>, WindowOption, RequestOption {}
 
 export interface AuthorOption {
   /**
@@ -179,7 +183,7 @@ export interface AuthorOption {
 }
 
 /** The options of `limiter.refund`. */
-export interface RefundOptions<Plan = AnyPlan> extends PeekOptions<Plan>, AuthorOption {
+export interface RefundOptions<Plan = AnyPlan> extends CountOptions<Plan>, WindowOption, AuthorOption {
   /**
    * Identifies the call, for example by a payment's id, in 1 to 255 characters. A repeated call with the same
    * idempotency key changes nothing, and throws if its amount differs. The idempotency key is remembered for
@@ -230,14 +234,16 @@ export interface BlockOptions extends OverrideOptions, NetworkOption {
 
 export interface NetworkOption {
   /**
-   * Confirms that a key such as `198.51.100.0/24` is a network, however wide. Otherwise it is an ordinary key, because a
-   * client could have chosen it as its user name.
+   * States that the key is a network, such as `198.51.100.0/24`. Otherwise it is an ordinary key, because a client
+   * could have chosen it as its user name. A ban wider than /16, or /32 for IPv6, throws unless you add `confirm`.
    */
+  readonly network?: boolean | undefined;
+  /** Accepts a network of any width, even without `network`. Warning: a typo such as `/2` then bans a quarter of IPv4. */
   readonly confirm?: boolean | undefined;
 }
 
 /** The options of `limiter.reserve`. */
-export interface ReserveOptions<Plan = AnyPlan> extends CountOptions<Plan>, WindowOption {
+export interface ReserveOptions<Plan = AnyPlan> extends CountOptions<Plan>, WindowOption, RequestOption {
   /**
    * How long to wait for quota in a first-come, first-served queue, as a duration or in seconds. The default
    * is 0, the maximum 15 minutes.

@@ -1,4 +1,4 @@
-/** Finds out whether a ban under a rule applies to a call that uses another window. */
+/** Finds out whether a ban under a rule applies to a call that uses another window or another key. */
 
 import { epochMs } from "../../../shared/time.ts";
 import { type Call, findKey, READ_STATE, resolveCall, type Scope, sendToOwner } from "../../api/call.ts";
@@ -11,11 +11,11 @@ import { loadUngroupedEntry } from "../../api/ungrouped-keys.ts";
  */
 export async function isBanned(scope: Scope, call: Call, isExact: boolean): Promise<boolean> {
   const request = { ...resolveCall(scope, call), limit: "unknown" as const };
-  const { index, key } = request;
+  const { index } = request;
   const { keys } = scope;
-  if (!keys.isEnforced(index) || keys.checkAccessLists(index, key) !== undefined) return false;
+  if (!keys.isEnforced(index) || keys.checkAccessLists(request) !== undefined) return false;
   await loadUngroupedEntry(scope, request, isExact);
-  if (await keys.findNetworkBan(request)) return true;
+  if ((await keys.findNetworkBans(request)).length > 0) return true;
   const known = keys.readBan(index, findKey(scope, request).hash, epochMs(Date.now()));
   if (known === "banned") return true;
   if (known === "none" || (known === "unknown" && !isExact)) return false;

@@ -38,7 +38,7 @@ export function matchSelection(limiter: Limiter, selection: RuleSelection, reque
 }
 
 function compileSelection(
-  { rules, noRules, clients }: Limiter,
+  { rules, noRules, clients, isNetworkBanned }: Limiter,
   { named, keepsOthers, skipped }: RuleSelection,
 ): Matcher {
   const selectPaths = (name: string, paths: readonly string[]): readonly string[] => {
@@ -53,7 +53,7 @@ function compileSelection(
   const match = compileMatcher(copies, true, clients.modes);
   // The limiter compares rules by identity, so the set is rebuilt from the originals.
   return (attributes, client) => {
-    const { indexes, refusedBy } = match(attributes, client);
+    const { indexes, refusedBy } = match(attributes, client, isNetworkBanned);
     const set = indexes.reduce((combined, index) => combined.withRule(index), noRules);
     return refusedBy === undefined ? set : set.withRejection(copies.indexOf(refusedBy));
   };

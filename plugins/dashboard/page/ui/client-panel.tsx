@@ -10,7 +10,7 @@ import { describeClientStatus } from "../client-status.ts";
 import { type ClientStatus, getUsageStatus, getUsedFraction } from "../client-table.ts";
 import { describeCredits } from "../credits.ts";
 import { describeDemand } from "../demand.ts";
-import { createQuotaLookup, listDenialPeriods } from "../denial-history.ts";
+import { createQuotaLookup, listDenialPeriods, listNetworkBanned } from "../denial-history.ts";
 import { formatApproxDuration, formatClock, formatCount, formatTimeLeft } from "../format.ts";
 import { getBusiestAccount } from "../overview.ts";
 import { formatAuthor, formatList, formatQuota, formatTimeOfDay, formatUntil } from "../phrases.ts";
@@ -63,8 +63,11 @@ export function ClientPanel({ selected }: { readonly selected: SelectedClient })
   const baseLimit = override?.limit ?? (account ? Math.max(0, account.limit - topUp) : quota?.limit);
   const limit = baseLimit === undefined ? undefined : baseLimit + topUp;
   const used = account?.count ?? model.snapshot.chosen?.used;
+  const networkBan = listNetworkBanned(state, now).find(isClient)?.networkBan;
+  // The account of a client that was selected by its key includes the ban of its network.
+  const hasOwnBan = ban || ((account?.bannedUntil ?? 0) > now && account?.bannedUntil !== networkBan?.until);
   const status: ClientStatus =
-    ban || (account?.bannedUntil ?? 0) > now
+    hasOwnBan || networkBan
       ? "banned"
       : row
         ? "over"
@@ -94,6 +97,12 @@ export function ClientPanel({ selected }: { readonly selected: SelectedClient })
           tone={status === "allowed" ? "accent" : STATUS_LABELS[status][1]}
         />
       </div>
+      {networkBan && (
+        <p id="network-ban" class="callout">
+          The client's network {networkBan.network} is banned {formatUntil(networkBan.until, now)}. To let the
+          client in, remove that ban under Bans and overrides.
+        </p>
+      )}
       {reason && <p class="callout accent">{reason.join(". ")}</p>}
       {state.client?.problem && (
         <p class="callout warning">The counter could not be read: {state.client.problem}</p>
@@ -107,7 +116,7 @@ export function ClientPanel({ selected }: { readonly selected: SelectedClient })
       ) : (
         state.mayChange && (
           <div class="actions">
-            {ACTIONS.filter(([kind]) => kind !== "unban" || status === "banned").map(([kind, label]) => (
+            {ACTIONS.filter(([kind]) => kind !== "unban" || hasOwnBan).map(([kind, label]) => (
               <button
                 key={kind}
                 type="button"

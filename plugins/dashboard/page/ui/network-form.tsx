@@ -18,14 +18,14 @@ export function NetworkForm({ onClose }: { onClose(): void }): VNode {
   const network = parseNetwork(text.trim());
   const submit = async (): Promise<void> => {
     if (network === undefined) throw new Error("Enter a network such as 198.51.100.0/24 or 2001:db8::/48.");
-    await changeClient(store, [{ rule, key: `ip=${network.text}`, hash: null }], () => [
+    await changeClient(store, [{ rule, key: network.text, hash: null }], () => [
       { kind: "block", seconds, ...(network.isWide && { confirm: true }) },
     ]);
   };
   return (
     <ActionForm
       title="Ban a network"
-      hint="Rejects every request from the network that the rule covers."
+      hint="Rejects every request from the network that the rule covers. Calls from code must pass the request or its IP address."
       submitLabel="Ban network"
       isDangerous
       {...{ task, submit, onClose }}

@@ -1,0 +1,64 @@
+/**
+ * The rows in which a hub stores the banned networks: `network-bans`, `network-bans:1` and so on. Version 0.4.0 reads
+ * and writes only the first one, so the bans in force come first.
+ */
+import type { NetworkBan, NetworkList } from "../shared/protocol/network-bans.ts";
+import type { Kv } from "./kv.ts";
+
+const PREFIX = "network-bans";
+
+/** The maximum of version 0.4.0. Such a row has about 250 KB. */
+const BANS_PER_ROW = 1_000;
+
+export interface StoredBan extends NetworkBan {
+  /** The command that made the last change, and its result, for a retry of that command. */
+  readonly command?: readonly [id: string, found: boolean];
+  /** When this hub last received the ban from another one. */
+  readonly receivedAt?: number;
+  /** True until all other hubs have confirmed this hub's change. */
+  readonly isUnsent?: boolean;
+}
+
+interface Row {
+  /** Identifies `bans` for version 0.4.0. */
+  readonly id: string;
+  readonly bans: readonly StoredBan[];
+  /** Only in the first row: the bans of all rows. Version 0.4.0 drops this field with any change. */
+  readonly list?: NetworkList;
+}
+
+export class NetworkRows {
+  readonly #kv: Kv;
+  #rows = new Map<string, Row>();
+
+  constructor(kv: Kv) {
+    this.#kv = kv;
+  }
+
+  /** Reads one row. Returns `undefined` if the list has to be rebuilt from the bans. */
+  readList(): NetworkList | undefined {
+    const [first] = this.#kv.list<Row>({ prefix: PREFIX, limit: 1 });
+    return first ? first[1].list : { id: "", bans: [] };
+  }
+
+  readBans(): readonly StoredBan[] {
+    this.#rows = new Map(this.#kv.list<Row>({ prefix: PREFIX }));
+    return [...this.#rows.values()].flatMap(({ bans }) => bans);
+  }
+
+  /** Writes the rows that have changed since `readBans`. */
+  write(all: readonly StoredBan[], list: NetworkList): void {
+    const rows = new Map<string, Row>();
+    for (let start = 0; start < all.length; start += BANS_PER_ROW) {
+      const name = start === 0 ? PREFIX : `${PREFIX}:${rows.size.toString(36)}`;
+      const bans = all.slice(start, start + BANS_PER_ROW);
+      const row: Row = { id: list.id && `${list.id}-row`, bans, ...(start === 0 && { list }) };
+      const stored = this.#rows.get(name);
+      const isSame = stored?.bans.length === bans.length && bans.every((ban, at) => ban === stored.bans[at]);
+      if (!isSame || stored.list?.id !== row.list?.id) this.#kv.put(name, row);
+      rows.set(name, row);
+    }
+    for (const name of this.#rows.keys()) if (!rows.has(name)) this.#kv.delete(name);
+    this.#rows = rows;
+  }
+}

@@ -1,0 +1,48 @@
+/** Links an adapter's exhausted counters to their IP address. See `shared/protocol/counter-link.ts`. */
+import { getOwnerName } from "../../shared/rules/owner-name.ts";
+import { IP_PREFIX } from "../../shared/rules/request-key.ts";
+import { findKey, resolveCall } from "../api/call.ts";
+import type { AdapterHooks } from "../api/limiter/adapter-hooks.ts";
+
+/** Bounds the links that an isolate remembers for one rule. They are forgotten when there are this many. */
+const SENT_MAX = 4_096;
+
+/** A link outlasts its rejection by this time, so that a client that keeps sending causes few writes. */
+const SPARE_MS = 600_000;
+
+/** A link that the owner has not confirmed is sent again after this time. */
+const RESEND_MS = 10_000;
+
+/** For each rule: by key hash, the end of the link that this isolate has sent, and when to send it again. */
+const sentByRule = new WeakMap<object, Map<string, { readonly until: number; resendAt: number }>>();
+
+/** @param ruleName the rule itself, without a window */
+export const createAddressHooks = (ruleName: string, address: string): AdapterHooks => ({
+  address,
+  onDecision({ remaining, reason, reset, retryAfter }, scope, call, base) {
+    if (remaining > 0 || reason === "denied" || reason === "unavailable") return;
+    const client = resolveCall(base, { rule: ruleName, key: IP_PREFIX + address, limit: call.limit });
+    const sent =
+      sentByRule.get(client.rule) ?? new Map<string, { readonly until: number; resendAt: number }>();
+    sentByRule.set(client.rule, sent);
+    const { hash } = findKey(scope, resolveCall(scope, call));
+    // A permanent ban has no `retryAfter`, and must not leave a permanent row.
+    const end = reason === undefined ? reset : Date.now() + 1_000 * retryAfter;
+    const known = sent.get(hash);
+    if (known && known.until >= end && known.resendAt > Date.now()) return;
+    if (sent.size >= SENT_MAX) sent.clear();
+    const until = end + SPARE_MS;
+    const state = { until, resendAt: Date.now() + RESEND_MS };
+    sent.set(hash, state);
+    const clientHash = findKey(base, client).hash;
+    const send = async (): Promise<void> => {
+      await base.env.KEY_OWNER.getByName(getOwnerName(client.rule, clientHash)).linkCounter(clientHash, {
+        rule: call.rule,
+        hash,
+        until,
+      });
+      state.resendAt = until;
+    };
+    base.keys.background.waitUntil(send().catch(() => {}));
+  },
+});
