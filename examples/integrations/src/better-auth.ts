@@ -13,7 +13,7 @@ export default {
       baseURL: new URL(request.url).origin,
       secret: env.BETTER_AUTH_SECRET,
       emailAndPassword: { enabled: true },
-      rateLimit: { enabled: true, customStorage: createBetterAuthStorage(limiter, "auth") },
+      rateLimit: { enabled: true, customStorage: createBetterAuthStorage(limiter, "auth", { request }) },
       advanced: { ipAddress: { ipAddressHeaders: ["cf-connecting-ip"] } },
     });
     return auth.handler(request);
