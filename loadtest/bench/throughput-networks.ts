@@ -14,8 +14,8 @@ const ADMIN_TOKEN = "the-admin-token-of-a-benchmark";
 /** The networks lie between the scenario's clients, and contain none of them. */
 const getNetwork = (index: number): string =>
   index % 5 === 4
-    ? `2001:db8:${(64 * index).toString(16)}::/63`
-    : `${1 + (index % 223)}.${index >> 2}.0.0/30`;
+    ? `2001:db8:${(4 * index).toString(16)}::/63`
+    : `${1 + (index % 223)}.${Math.floor(index / 223)}.0.0/30`;
 
 export async function compareNetworks(scope: Scope, scenario: Scenario, context: Context): Promise<Outcome> {
   const { name, text, vars, path } = scenario;

@@ -436,6 +436,10 @@ const ClientUsage = v.object({
   denied: deprecated(describe(long, "Deprecated. Use `rejected`.")),
 });
 
+const NetworkBan = v.object({
+  network: describe(text, "The network, such as `198.51.100.0/24`."),
+  until: describe(long, "The end of its ban."),
+});
 const DenialPeriod = defineObject<DenialPeriodView>({
   name: rule,
   rule: describe(text, "The id of the rule, which `GET /v1/rules` returns as `version`."),
@@ -455,6 +459,7 @@ const DenialPeriod = defineObject<DenialPeriodView>({
     v.nullable(v.record(text, text)),
     "The `path`, `country` and `agent` of one rejected request, if the variable DENIED_DETAILS is on.",
   ),
+  networkBan: optional(NetworkBan, "Set if the last request was rejected because its network was banned."),
   letInAt: optional(long, "When an operator unblocked the client."),
 });
 const spans = (unit: string) =>
@@ -596,6 +601,7 @@ export const RESPONSE_SCHEMAS = {
   FailedEntry,
   EntryNotice,
   NetworkCheck,
+  NetworkBan,
   Rotation,
   FindResult: v.object({
     found: list(Match, "One entry for each rule under which the `key` that you passed is a valid key."),

@@ -123,7 +123,7 @@ async function waitForResult(page: Page, text: RegExp): Promise<void> {
 
 describeInBrowser("an on-call engineer", CONCURRENT, () => {
   it("bans a network and lifts the ban, and the headline counts every banned row", async (test) => {
-    const cluster = await start(test, "masked");
+    const cluster = await start(test, "hash");
     const { page, problems } = await openDashboard(test, cluster, WIDE);
     for (let sent = 0; sent < 3; sent += 1) await send(cluster, EVERYWHERE, "/login", SCRAPER);
     await fetch(`${cluster.pops[0]?.url}/_onecount/v1/block`, {
@@ -152,7 +152,15 @@ describeInBrowser("an on-call engineer", CONCURRENT, () => {
       .poll(() => send(cluster, EVERYWHERE, "/", ATTACKER), { timeout: 10_000 })
       .toEqual([429, 429, 429, 429]);
     await goTo(page, "Clients");
-    await getLimitedRows(page).filter({ hasText: "198.51.100" }).getByText("Banned").waitFor();
+    const member = getLimitedRows(page)
+      .filter({ hasText: "site" })
+      .filter({ hasText: /LHR|CDG|CHI|TYO/ });
+    await member.getByText("Banned").click();
+    await waitForText(page.locator("#network-ban"), /198\.50\.0\.0\/15 is banned/);
+    expect(await page.getByRole("button", { name: "Lift ban", exact: true }).count()).toBe(0);
+    await act(page, "Reset counter");
+    await waitForText(page.locator("#notice"), /198\.50\.0\.0\/15/);
+    expect(await page.locator("#clients").getByText("Unblocked").count()).toBe(0);
     await screenshot(page, "network-clients");
     await goTo(page, "Bans and overrides");
     for (const name of [/^Remove/, /^Confirm/]) await row.getByRole("button", { name }).click();

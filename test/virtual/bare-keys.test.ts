@@ -245,7 +245,10 @@ describe("an IP address", () => {
     expect(await ban("forwarded", counted)).not.toHaveProperty("warning");
     expect(await ban("forwarded", `ip=${createIp()}`)).not.toHaveProperty("warning");
     expect(await ban("forwarded", createKey())).not.toHaveProperty("warning");
-    expect(await ban("api", createIp())).not.toHaveProperty("warning");
+    expect(await ban("api", createIp())).toHaveProperty(
+      "warning",
+      expect.stringContaining("with another key"),
+    );
   });
 
   it("is banned if its requests lack the rule's header", async () => {

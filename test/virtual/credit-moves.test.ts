@@ -24,6 +24,24 @@ describe("a move", () => {
     expect(await exportCredits()).toEqual([]);
   });
 
+  it("finds its source on any page of the list", async () => {
+    const { buy, spend, edit, http, importCredits, getBalance } = await deployShop({
+      constants: { PAGE_SIZE_MAX: 1 },
+    });
+    const keys = ["ann", "bob"];
+    for (const key of keys) await buy(key, 100);
+    const first = await http("credits?limit=1");
+    const second = await http(`credits?limit=1&cursor=${first.cursor}`);
+    for (const key of keys) await spend(key, 30);
+    await edit(TOKYO);
+    expect(await importCredits([...first.credits, ...second.credits])).toEqual({
+      imported: 2,
+      expired: 0,
+      failed: [],
+    });
+    expect(await Promise.all(keys.map(getBalance))).toEqual([70, 70]);
+  });
+
   it("takes the current balance once, even from an old file that two operators import at once", async () => {
     const { buy, spend, rotate, getBalance, exportCredits, importCredits } = await deployShop();
     await buy("ann", 100, { idempotencyKey: "payment" });

@@ -32,7 +32,6 @@ const RULE = { match: { path: "/" }, limit: 1, window: "1h", exact: true, ...LIS
 function worker({ createLimiter, messageLimiter, load, rules, env }: Scope) {
   const limiter = createLimiter({ rules, plugins: [load("api").api] });
   const ok = () => new Response("ok");
-  const { before, finally: after } = load("itty").rateLimit(limiter);
   return {
     ...load("adapters"),
     env,
@@ -40,7 +39,7 @@ function worker({ createLimiter, messageLimiter, load, rules, env }: Scope) {
     limitMessage: messageLimiter(),
     fetch: limiter.protect(ok).fetch,
     hono: new Hono().use(load("hono").rateLimit(limiter)).get("/", ok).fetch,
-    itty: AutoRouter({ before: [before], finally: [after] }).get("/", ok).fetch,
+    itty: AutoRouter({ ...load("itty").rateLimit(limiter) }).get("/", ok).fetch,
   };
 }
 

@@ -328,7 +328,9 @@ it("says in each kind of result that a command lacks its effect", async () => {
     warns("still pass with another key"),
   );
   expect((await run(`block trial ${MEMBER} --for 1h`)).stdout).toMatch(/^The ban is stored.\nWarning/);
-  expect((await run(`import ${writeInput(NETWORK)} --rule trial --for 1h`)).stdout).toContain("not enforced");
+  expect((await run(`import ${writeInput(NETWORK)} --rule trial --for forever`)).stdout).toContain(
+    "not enforced",
+  );
   await run(`block site ${NETWORK} --for 1h`);
   for (const caller of [london.limiter, london.service, createApiClient(london)])
     expect(await caller.unban("site", MEMBER)).toMatchObject(warns(`banned network ${NETWORK}`));
@@ -341,7 +343,7 @@ it("records the rejections in the usage", async () => {
   await visit(MEMBER);
   await london.limiter.reserve("site", MEMBER);
   await site.advance(5 * MINUTE);
-  expect(await london.limiter.usage("site", MEMBER)).toMatchObject({ allowed: 0, denied: 5 });
+  expect(await london.limiter.usage("site", MEMBER)).toMatchObject({ allowed: 0, rejected: 5 });
 });
 
 it("gives all hubs the same result of simultaneous changes", async () => {

@@ -15,7 +15,8 @@ async function start(options = {}) {
   const site = await deploy({ rules, env: { ADMIN_TOKEN }, ...options });
   const pop = site.startIsolate();
   const run = (line: string) => runCommand(line.split(" "), getApiTarget(pop));
-  const load = (text: string, flags = "--for 7d") => run(`import ${writeInput(text)} --rule site ${flags}`);
+  const load = (text: string, flags = "--for forever") =>
+    run(`import ${writeInput(text)} --rule site ${flags}`);
   const count = async (): Promise<number> => JSON.parse((await run("export")).stdout).blocks.length;
   return { site, pop, run, load, count };
 }
@@ -67,7 +68,7 @@ it("accepts wide networks with --force, and undoes an import from the same file"
   const list = "3fff::/29\n192.0.2.1\n192.0.2.2/32\n2001:db8::/64\n198.51.100.0/24";
   await run("block site 10.0.0.0/24 --for 1h");
   expect((await load(list)).stdout).toMatch(/^line 1: .*--force/);
-  expect((await load(list, "--for 7d --force")).stdout).toMatch(/^5 imported/);
+  expect((await load(list, "--for forever --force")).stdout).toMatch(/^5 imported/);
   expect((await load(`${list}\n192.0.2.9`, "--undo")).stdout).toMatch(/^5 removed, 1 not found/);
   expect(await count()).toBe(1);
   for (const ip of ["3fff::1", "192.0.2.1"]) expect((await pop.fetch("/", { ip })).status).toBe(200);
@@ -115,7 +116,7 @@ it("shows the progress of import, export and prune on a terminal", async () => {
         return isolate.fetch(...args);
       },
     });
-  await runSlowly(`import ${writeInput(createList(120))} --rule site --for 7d`);
+  await runSlowly(`import ${writeInput(createList(120))} --rule site --for forever`);
   await runSlowly("export");
   await site.redeploy({ rules: { other: rules.site } });
   await runSlowly("prune site", site.startIsolate());

@@ -74,6 +74,16 @@ it("gives the handler the result and the tags of the middleware that has counted
   expect(await response.json()).toEqual([5, 5, "api"]);
 });
 
+it("removes a forged tag that only the second limiter sets", async () => {
+  const app = new Hono().get("/", rateLimit(create({ ...RULE, warn_at: 0.9 }), "api"), (c) =>
+    c.text(c.req.header("x-near-limit") ?? "none"),
+  );
+  const response = await freshApp(getFetch(create().protect(app))).fetch("/", {
+    headers: { "x-near-limit": "forged" },
+  });
+  expect(await response.text()).toBe("none");
+});
+
 it.each([401, 200])("counts a failed login once if the first middleware sees status %i", async (status) => {
   const limiter = create({ ...RULE, count: { status: [401] } });
   const app = new Hono()

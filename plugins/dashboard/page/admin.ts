@@ -7,6 +7,7 @@ import type {
   FoundClient,
   LiveRule,
 } from "../../../shared/protocol/dashboard-stream.ts";
+import { parseNetwork } from "../../../shared/rules/network.ts";
 import { LIMIT_MAX, LIMIT_TIMES_WINDOW_MAX } from "../../../shared/rules/rule-schema.ts";
 import type { SelectedClient } from "./selected-client.ts";
 
@@ -37,7 +38,7 @@ const getKeyOrHash = (selected: SelectedClient): string =>
 const toApiClient = (selected: SelectedClient) => ({
   rule: selected.rule,
   key: getKeyOrHash(selected),
-  ...(isByHash(selected) && { by: "hash" }),
+  ...(isByHash(selected) && !parseNetwork(selected.key) && { by: "hash" }),
 });
 
 /**

@@ -1,0 +1,65 @@
+/** Lists, banned networks and linked counters, with real RPC, WebSockets and storage. */
+import { env } from "cloudflare:workers";
+import { expect, it } from "vitest";
+import { RateLimiterClient } from "../../client/index.ts";
+import { createBetterAuthStorage } from "../../presets/adapters.ts";
+import { createLimiter } from "../../presets/core.ts";
+import { createRule, freshWorker } from "./fresh-worker.ts";
+
+const ADMIN_TOKEN = "the token of this test";
+const PATIENT = { timeout: 20_000 };
+const from = (ip: string): Request =>
+  new Request("https://site.example/", { headers: { "CF-Connecting-IP": ip } });
+const create = () =>
+  createLimiter({
+    rules: { networks: { limit: 9, window: "1h", deadline: "10s", exact: true, deny: ["2001:db8::7"] } },
+    env: { ...env, RULES: undefined, KEY_SECRET: crypto.randomUUID() },
+  });
+
+it("applies lists and a network's ban to the request of a call", async () => {
+  const limiter = create();
+  const request = from("2001:db8:1::7");
+  expect((await limiter.limit("networks", [from("2001:db8::7"), "ann"])).reason).toBe("denied");
+  await limiter.block("networks", "2001:db8:1::/64", "1h", { network: true });
+  await expect
+    .poll(async () => (await limiter.peek("networks", "ann", { request })).reason, PATIENT)
+    .toBe("blocked");
+  expect((await limiter.unban("networks", "2001:db8:1::/64", { network: true })).found).toBe(true);
+});
+
+it("resets and bans a client of Better Auth by its IP address", async () => {
+  const limiter = create();
+  const storage = createBetterAuthStorage(limiter, "networks");
+  const visit = async (path: string) =>
+    (await storage.consume(`192.0.2.1|${path}`, { window: 900, max: 1 })).allowed;
+  expect([await visit("/a"), await visit("/a")]).toEqual([true, false]);
+  // The link is stored in the background.
+  await expect.poll(() => limiter.reset("networks", "192.0.2.1").then(() => visit("/a")), PATIENT).toBe(true);
+  await limiter.block("networks", "192.0.2.1", "1h");
+  expect(await visit("/b")).toBe(false);
+});
+
+it("imports more networks than one row holds, and undoes the import", { timeout: 120_000 }, async () => {
+  const rule = "imported-networks";
+  const worker = await freshWorker({
+    RULES: [createRule({ name: rule, key: ["header:x-api-key"], missing: "skip", match: { path: "/" } })],
+    ADMIN_TOKEN,
+    ORIGIN: { fetch: async () => new Response("ok") },
+  });
+  const client = new RateLimiterClient({
+    url: "https://site.example/_onecount",
+    token: ADMIN_TOKEN,
+    timeoutMs: 60_000,
+    fetch: (url, init) => worker.fetch(new URL(String(url)).pathname, init as never),
+  });
+  const blocks = Array.from({ length: 1_001 }, (_, index) => ({
+    rule,
+    key: `10.${index >> 8}.${index & 255}.0/24`,
+    until: "forever",
+  }));
+  const visit = async () => (await worker.fetch("/", { ip: "10.3.232.1" })).status;
+  expect(await client.importEntries({ blocks })).toMatchObject({ imported: 1_001 });
+  await expect.poll(visit, PATIENT).toBe(429);
+  expect(await client.importEntries({ blocks, undo: true })).toMatchObject({ imported: 1_001, notFound: 0 });
+  await expect.poll(visit, PATIENT).toBe(200);
+});
