@@ -48,7 +48,7 @@ export interface PopEnv {
       | "metrics"
       | "moment"
       | "ruleChanges"
-      | "changeNetworks"
+      | "commandNetworks"
       | "busiest"
       | "replaced"
       | "report"

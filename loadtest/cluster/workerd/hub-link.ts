@@ -100,8 +100,8 @@ export class HubLink extends WorkerEntrypoint<HubsEnv, { readonly pop: string }>
     return this.#callHub(region, (hub) => hub.ruleChanges(...args));
   }
 
-  changeNetworks(region: string, ...args: Parameters<ClusterRegionHub["changeNetworks"]>) {
-    return this.#callHub(region, (hub) => hub.changeNetworks(...args));
+  commandNetworks(region: string, ...args: Parameters<ClusterRegionHub["changeNetworks"]>) {
+    return this.#callHub(region, (hub) => hub.commandNetworks(...args));
   }
 
   busiest(region: string) {

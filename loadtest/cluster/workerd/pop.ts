@@ -132,8 +132,8 @@ function getBindings(env: PopEnv): Env {
       replaced: (...args: Parameters<RegionHub["replaced"]>) => env.HUB_LINK.replaced(region, ...args),
       history: (from: number, rule?: string) => env.HUB_LINK.history(region, from, rule),
       moment: (at: number) => env.HUB_LINK.moment(region, at),
-      changeNetworks: (...args: Parameters<RegionHub["changeNetworks"]>) =>
-        env.HUB_LINK.changeNetworks(region, ...args),
+      commandNetworks: (...args: Parameters<RegionHub["changeNetworks"]>) =>
+        env.HUB_LINK.commandNetworks(region, ...args),
       ruleChanges: (...args: Parameters<RegionHub["ruleChanges"]>) =>
         env.HUB_LINK.ruleChanges(region, ...args),
       busiest: () => env.HUB_LINK.busiest(region),

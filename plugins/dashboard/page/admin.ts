@@ -7,7 +7,6 @@ import type {
   FoundClient,
   LiveRule,
 } from "../../../shared/protocol/dashboard-stream.ts";
-import { parseNetwork } from "../../../shared/rules/network.ts";
 import { LIMIT_MAX, LIMIT_TIMES_WINDOW_MAX } from "../../../shared/rules/rule-schema.ts";
 import type { SelectedClient } from "./selected-client.ts";
 
@@ -38,7 +37,7 @@ const getKeyOrHash = (selected: SelectedClient): string =>
 const toApiClient = (selected: SelectedClient) => ({
   rule: selected.rule,
   key: getKeyOrHash(selected),
-  ...(isByHash(selected) && !parseNetwork(selected.key) && { by: "hash" }),
+  ...(isByHash(selected) && { by: "hash" }),
 });
 
 /**
