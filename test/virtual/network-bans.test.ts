@@ -270,6 +270,7 @@ it("repeats a command with a new stub after the hub is reset", async () => {
 it.each([
   ["api", "2001:db8:1:2::/64", "2001:db8:1:2::7"],
   ["api", `${MEMBER}/32`, MEMBER],
+  ["user", `${MEMBER}/32`, MEMBER],
   ["user", "2001:db8:1:2::/64", "2001:db8:1:2::7"],
 ])("bans a small range under the rule %s, which counts other keys: %s", async (rule, range, ip) => {
   const request = london.createRequest("/api", { ip, headers: { "x-api-key": "k1" } });

@@ -88,9 +88,8 @@ function isOneClient(
   const bans = keys.locate(index).limiter.networks.findByRange(rule, network, Date.now());
   if (bans.at(-1)?.network === network.text) return false;
   if (key.startsWith(IP_PREFIX)) return true;
-  // Calls can count by any key. Lists often write a single address as a range, and those must not fill the maximum.
-  const isCountedByKey = rule.match.paths.length > 0 || network.bits === 32 * network.words.length;
-  return `${rule.key}` === "ip" && !keys.hasKeyFunction(index) && isCountedByKey;
+  // A rule that matches no requests is for calls, which can count by any key.
+  return `${rule.key}` === "ip" && !keys.hasKeyFunction(index) && rule.match.paths.length > 0;
 }
 
 export const toNetworkCommand = (
