@@ -100,7 +100,7 @@ export class HubLink extends WorkerEntrypoint<HubsEnv, { readonly pop: string }>
     return this.#callHub(region, (hub) => hub.ruleChanges(...args));
   }
 
-  commandNetworks(region: string, ...args: Parameters<ClusterRegionHub["changeNetworks"]>) {
+  commandNetworks(region: string, ...args: Parameters<ClusterRegionHub["commandNetworks"]>) {
     return this.#callHub(region, (hub) => hub.commandNetworks(...args));
   }
 

@@ -132,7 +132,7 @@ function getBindings(env: PopEnv): Env {
       replaced: (...args: Parameters<RegionHub["replaced"]>) => env.HUB_LINK.replaced(region, ...args),
       history: (from: number, rule?: string) => env.HUB_LINK.history(region, from, rule),
       moment: (at: number) => env.HUB_LINK.moment(region, at),
-      commandNetworks: (...args: Parameters<RegionHub["changeNetworks"]>) =>
+      commandNetworks: (...args: Parameters<RegionHub["commandNetworks"]>) =>
         env.HUB_LINK.commandNetworks(region, ...args),
       ruleChanges: (...args: Parameters<RegionHub["ruleChanges"]>) =>
         env.HUB_LINK.ruleChanges(region, ...args),
