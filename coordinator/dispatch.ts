@@ -33,7 +33,7 @@ export const HUB_METHODS: MethodTable<RegionHubMethods> = {
   changeNetworks: (roles, changes) => roles.hub.changeNetworks(changes),
   addWindow: (roles, name, isForwarded) => roles.hub.addWindow(name, isForwarded),
   listWindows: (roles) => roles.hub.listWindows(),
-  sighted: (roles, frame, isForwarded) => roles.hub.sighted(frame, isForwarded),
+  sighted: (roles, frame) => roles.hub.sighted(frame),
   forget: async (roles, hashes) => roles.hub.forget(hashes),
   report: (roles, frame) =>
     isMissing(roles, "metrics")

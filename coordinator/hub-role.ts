@@ -1,33 +1,32 @@
 /**
- * The hub of a region. It relays announcements and rule changes to the region's isolates, and detects clients
- * whose traffic is spread over many isolates.
+ * The hub of a region. It relays announcements and rule changes to the region's isolates.
  *
  *     owners ──announce──▶ feed ──────────────▶ isolates, each over a hibernatable WebSocket
- *     isolates ──sighted─▶ owners of clients whose traffic is spread over many isolates
- *              ──report──▶ the metrics plug-in
+ *     isolates ──report──▶ the metrics plug-in
  *              ──usage───▶ the usage plug-in
  *
  * Isolates also send reports and usage over their WebSockets.
  *
- * Rule changes, manual bans, overrides and the tags of automatic bans are stored. The rest of the feed is lost in a
- * restart. Those announcements would expire anyway, and until then the owners reject the affected clients.
+ * Rule changes, manual bans, overrides, claims and the tags of automatic bans are stored. The rest of the feed is lost in
+ * a restart. Those announcements would expire anyway, and until then the owners reject the affected clients.
  */
 
 import type { HubCoreMethods, WindowNames } from "../platform/object-methods.ts";
 import { startTimer } from "../platform/timer.ts";
 import { ChangeSync } from "../shared/hub/change-sync.ts";
 import { Feed, type HubFrame } from "../shared/hub/feed.ts";
-import { type SpreadClaim, SpreadDetector } from "../shared/hub/spread/hub.ts";
-import { decodeSpreadSamples, encodeSpreadSamples } from "../shared/hub/spread/samples.ts";
+import { createClaimBudget } from "../shared/isolate/fair-claims.ts";
 import { REGIONS } from "../shared/places/region.ts";
 import { decodeAnnouncements, retainAnnouncement } from "../shared/protocol/announcements.ts";
 import type { AttributedRuleChange } from "../shared/protocol/dashboard-stream.ts";
+import { decodeHubSamples } from "../shared/protocol/legacy/hub-samples.ts";
 import type { ListQuery, StoredEntry } from "../shared/protocol/list-entries.ts";
 import type { NetworkChange, NetworkChangeResult } from "../shared/protocol/network-bans.ts";
 import { LEASE_SCHEMA } from "../shared/protocol/schema.ts";
 import { type EpochMs, epochMs } from "../shared/time.ts";
 import { BLOCKS_STORED_MAX, BlockStore } from "./block-store.ts";
 import { ChangeStore } from "./change-store.ts";
+import { ClaimStore } from "./claim-store.ts";
 import { hasDataRows } from "./kv.ts";
 import { HubLeaseClient } from "./lease-client.ts";
 import { ListStore } from "./list-store.ts";
@@ -37,16 +36,11 @@ import { getObjectName, requireName, storeName } from "./object-name.ts";
 import type { HubExtension, HubHost, HubObserver, ObjectHost, ObjectPluginName } from "./plugin.ts";
 import type { ObjectPluginSet } from "./plugin-set.ts";
 import { send, sendFrames } from "./sockets.ts";
+import { countSpreadClient, readSpreadCounts } from "./spread-counts.ts";
 import { readWindowNames, storeWindowName } from "./window-names.ts";
 
 /** The WebSocket tag that distinguishes isolates' connections from those of dashboards. */
 const WATCH_TAG = "watch";
-
-/**
- * The row that counts the clients found by spread detection. A counter in memory would reset each time the
- * hub hibernates.
- */
-const FOUND_ROW = "found";
 
 type HubExtensionFactory = (hub: HubHost) => HubExtension;
 
@@ -60,7 +54,8 @@ export class HubRole implements HubCoreMethods {
   readonly #changes: ChangeStore;
   readonly #networks: NetworkStore;
   readonly #changeSync = new ChangeSync();
-  readonly #spread: SpreadDetector;
+  readonly #claims: ClaimStore;
+  readonly #sampleBudget = createClaimBudget();
   readonly #owners: HubLeaseClient;
   #unreadableReported = false;
 
@@ -75,14 +70,14 @@ export class HubRole implements HubCoreMethods {
     if (this.#lists.isEmpty) this.#listOldBans(now);
     this.#changes = new ChangeStore(ctx.storage);
     this.#networks = new NetworkStore(ctx.storage);
-    this.#spread = new SpreadDetector(region, ctx.storage.kv.get(FOUND_ROW));
+    this.#claims = new ClaimStore(ctx.storage.kv);
     this.#owners = new HubLeaseClient(env);
     this.#host = {
       ...host,
       region,
       feed: this.#feed,
       listRuleChanges: (now) => this.#changes.merge([], now),
-      getSpreadCounts: () => this.#spread.found,
+      getSpreadCounts: () => readSpreadCounts(ctx.storage.kv),
       getWatchNotice: () => this.#getWatchNotice(),
       broadcast: (frame) => this.#broadcast([frame]),
       broadcastText: (text) => {
@@ -189,7 +184,11 @@ export class HubRole implements HubCoreMethods {
     this.#broadcast(frames);
     const announcements = frames.flatMap((frame) => frame.announcements);
     this.#notify((observer) => observer.onDelivered?.(announcements));
-    this.#lists.saveTags(epochMs(Date.now()));
+    // These writes come last, because the platform holds back any later message until they are durable.
+    const now = epochMs(Date.now());
+    this.#lists.saveTags(now);
+    for (const item of announcements) countSpreadClient(this.#host.ctx.storage.kv, this.#host.region, item);
+    if (this.#claims.record(announcements, now)) this.#runInBackground(this.#host.alarm.scheduleCleanup(now));
   }
 
   #broadcast(frames: readonly HubFrame[]): void {
@@ -202,6 +201,7 @@ export class HubRole implements HubCoreMethods {
     this.#listOldBans(now);
     const hasData = [
       this.#blocks.deleteExpired(now),
+      this.#claims.deleteExpired(now),
       this.#lists.deleteExpired(now),
       this.#networks.deleteExpired(now),
       this.#changes.merge([], now).length > 0,
@@ -252,31 +252,15 @@ export class HubRole implements HubCoreMethods {
     this.#runInBackground(exchange());
   }
 
-  /** Claims the clients that have enough samples, and forwards the samples that other hubs count. */
-  sighted(frame: Uint8Array, isForwarded = false): void {
-    const decoded = decodeSpreadSamples(frame);
-    if (!decoded.ok) return;
-    const { claims, forward } = this.#spread.addSamples(decoded.value, epochMs(Date.now()), isForwarded);
-    for (const claim of claims) {
-      const claiming = this.#owners
-        .requestLeases(claim.owner, [claim.request])
-        .then(() => this.#onSpreadClaimed(claim));
-      this.#runInBackground(claiming, () => this.#spread.onClaimFailed(claim));
-    }
-    for (const [region, samples] of forward) {
-      const hub = this.#host.env.REGION_HUB.getByName(region, { locationHint: region });
-      this.#runInBackground(hub.sighted(encodeSpreadSamples(samples), true));
-    }
-  }
-
-  #onSpreadClaimed(claim: SpreadClaim): void {
-    this.#spread.onClaimDelivered(claim);
-    this.#host.ctx.storage.kv.put(FOUND_ROW, this.#spread.found);
+  sighted(frame: Uint8Array): void {
+    for (const { owner, request } of decodeHubSamples(frame, crypto.randomUUID()))
+      if (this.#sampleBudget.take(epochMs(Date.now())))
+        this.#runInBackground(this.#owners.requestLeases(owner, [request]));
   }
 
   /** A failed call reduces accuracy, but never increases the maximum overshoot. */
-  #runInBackground(call: Promise<unknown>, onError = (): void => undefined): void {
-    this.#host.ctx.waitUntil(call.catch(onError));
+  #runInBackground(call: Promise<unknown>): void {
+    this.#host.ctx.waitUntil(call.catch(() => undefined));
   }
 
   /**
@@ -299,8 +283,9 @@ export class HubRole implements HubCoreMethods {
     const cursor = Number.isSafeInteger(number) && number >= 0 ? number : 0;
     const now = epochMs(Date.now());
     if (!query.has("listed")) this.#blocks.load(now);
+    const knownFeed = query.get("feed") ?? "";
     const frames = this.#changes.attachToFirstFrame(
-      this.#feed.catchUp(query.get("feed") ?? "", cursor, now),
+      this.#claims.attachToFirstFrame(this.#feed.catchUp(knownFeed, cursor, now), knownFeed, now),
       now,
     );
     const knownId = query.get("networks");

@@ -17,7 +17,16 @@ import type { AccountEvent } from "../shared/owner/announcements.ts";
 import type { CommandResult } from "../shared/protocol/command-result.ts";
 import { decodeLeaseRequests, encodeRefusal, encodeReply } from "../shared/protocol/lease-codec.ts";
 import type { LeaseReply } from "../shared/protocol/messages.ts";
-import { after, between, durationMs, type EpochMs, earlier, epochMs, NEVER } from "../shared/time.ts";
+import {
+  after,
+  between,
+  CLOCK_SKEW_MAX,
+  durationMs,
+  type EpochMs,
+  earlier,
+  epochMs,
+  NEVER,
+} from "../shared/time.ts";
 import type { Alarm } from "./alarm.ts";
 import { Announcer } from "./announcer.ts";
 import { Batcher } from "./batcher.ts";
@@ -91,7 +100,7 @@ export class OwnerRole implements OwnerMethods {
     if (!decoded.ok) return encodeRefusal(decoded.error);
     const [first] = decoded.value;
     // A passive request is never batched with others.
-    if (first?.passive) {
+    if (first?.passive && first.sample === undefined) {
       this.#commands.onPassiveReport(first);
       return encodeReply([{ kind: "replaced", seq: first.seq }]);
     }
@@ -113,7 +122,11 @@ export class OwnerRole implements OwnerMethods {
     const effects = (this.#extended ?? this.#accounts).handleLeaseRequests(calls, now);
     if (effects === "stale") return this.#abort();
     const windowMs = calls[0]?.request.rule.grid.lengthMs ?? 0;
-    await this.#applyEffects(effects, now, after(now, durationMs(RETAINED_WINDOWS * windowMs)));
+    await this.#applyEffects(
+      effects,
+      now,
+      after(now, durationMs(RETAINED_WINDOWS * windowMs + 2 * CLOCK_SKEW_MAX)),
+    );
   }
 
   command(frame: Uint8Array): Promise<Uint8Array> {

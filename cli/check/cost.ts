@@ -12,19 +12,19 @@
  * - Reports: each additional isolate reports once what it had allowed locally, which makes claims × (isolates
  *   − 1).
  * - Hub messages: each announced claim, each revocation and each block is sent to the hub of every region. The model assumes
- *   that a block stops only one request. With spread = auto, each sampled request of an unclaimed client goes
- *   to the isolate's hub, which forwards it to another hub.
- * - Rows: one per lease request or report, and two for the alarm of each claim. The model assumes that no
- *   client stays claimed.
+ *   that a block stops only one request.
+ * - Samples: each sampled request of an unclaimed client is one call, to an owner that has no row yet.
+ * - Rows: one per lease request, report or stored sample, two for the alarm of each claim or stored sample, and one in
+ *   each hub for each announced claim. The model assumes that no client stays claimed.
  */
 import { REPORT_ROWS_PER_SECOND } from "../../plugins/metrics/logic/reports.ts";
 import { COLLECTORS } from "../../plugins/usage/logic/collectors.ts";
 import { USAGE_INTERVAL } from "../../plugins/usage/logic/parts.ts";
 import { WATCH_JITTER, WATCH_MIN } from "../../shared/hub/watch-schedule.ts";
-import { CLAIM_FRACTION } from "../../shared/owner/announcements.ts";
+import { CLAIM_FRACTION } from "../../shared/owner/claim.ts";
 import { REGIONS } from "../../shared/places/region.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
-import { getSpreadPlan } from "../../shared/rules/spread-plan.ts";
+import { getSpreadPlan, STORED_FRACTION } from "../../shared/rules/spread-plan.ts";
 import { type CallModelRule, estimateCalls, estimatePeakUsage } from "./calls.ts";
 import { estimateBill, PRICES, type Usage } from "./prices.ts";
 import { estimateUsage, HUB_SECONDS, NO_MESSAGES } from "./usage.ts";
@@ -60,9 +60,9 @@ const MONTH_MS = 30 * 86_400_000;
 export interface RuleCost {
   /** Requests that wait for an owner. */
   readonly asks: number;
-  /** Calls to owners: lease requests and reports. */
+  /** Calls to owners: lease requests, reports and samples. */
   readonly ownerRequests: number;
-  /** Calls to hubs: announcements from owners, and spread samples. */
+  /** Calls to hubs: announcements from owners. */
   readonly hubMessages: number;
   readonly rowsWritten: number;
   /** The total in US dollars, excluding the Worker's own requests. */
@@ -87,7 +87,9 @@ export function estimateRuleCost(
   const perHotClient = estimateCalls(rule, requestsPerWindow, isolates);
   const asks = (hotRequests * perHotClient.waiting) / requestsPerWindow + coldOwnerRequests;
   const reports = alwaysCallsOwner ? 0 : claims * (isolates - 1);
-  const calls = (hotRequests * perHotClient.calls) / requestsPerWindow + coldOwnerRequests + reports;
+  const samples = REQUESTS * (1 - busy) * Math.min(1, cost * (getSpreadPlan(rule)?.probability ?? 0));
+  const calls =
+    (hotRequests * perHotClient.calls) / requestsPerWindow + coldOwnerRequests + reports + samples;
   // An exact rule claims nobody. With leases, a client that uses a small part of its limit is not claimed either.
   const isAnnounced =
     !alwaysCallsOwner &&
@@ -95,22 +97,19 @@ export function estimateRuleCost(
       estimatePeakUsage(rule, requestsPerWindow) >= CLAIM_FRACTION * Math.min(limit, rule.burst ?? limit));
   const announcements =
     ((isAnnounced ? ANNOUNCEMENTS_PER_CLAIM * claims : 0) + REQUESTS * blocked) * REGIONS.length;
-  const spreadSamples =
-    2 * REQUESTS * (1 - busy) * Math.min(1, cost * (getSpreadPlan(rule)?.probability ?? 0));
   const counts = {
     calls,
     asks: calls,
-    rowsWritten: calls,
+    rowsWritten: calls - samples * (1 - STORED_FRACTION) + (isAnnounced ? claims * REGIONS.length : 0),
     announcements,
-    sightings: spreadSamples,
-    opened: claims,
+    opened: claims + samples * STORED_FRACTION,
   };
   const messages = { ...NO_MESSAGES, ...counts };
   const usage = estimateUsage(messages, REQUESTS, FARTHEST_HUB_MS);
   return {
     asks: Math.round(asks),
     ownerRequests: Math.round(calls),
-    hubMessages: Math.round(announcements + spreadSamples),
+    hubMessages: Math.round(announcements),
     rowsWritten: Math.round(usage.rowsWritten),
     usd: roundUsd(estimateBill(usage).total),
   };

@@ -180,7 +180,7 @@ function formatLimits(rule: Rule): string {
   if (grace !== 0) parts.push(`grace ${grace}`);
   if (lease !== 0) parts.push(`lease ${lease}`);
   if (strict !== 0) parts.push(`strict ${strict}`);
-  if (spread !== "off") parts.push(`spread ${spread}`);
+  if (spread !== undefined) parts.push(`spread ${spread}`);
   parts.push(algorithm);
   if (ALGORITHMS[algorithm].hasBurst) parts.push(`burst ${burst}`);
   if (costBy !== undefined) parts.push(`cost 1 to ${costBy.max} by header:${costBy.header}`);

@@ -16,8 +16,6 @@ export interface MessageCounts {
   readonly rowsWritten: number;
   /** Calls from owners to hubs: one per hub for each announcement. */
   readonly announcements: number;
-  /** Calls to hubs that carry spread samples. Defaults to 0. */
-  readonly sightings?: number;
   /** Frames that hubs sent to isolates. They are free. */
   readonly frames: number;
   /** Connections that isolates opened to their hubs. */
@@ -51,16 +49,15 @@ const ALARM_ROWS = 2;
  *   replied
  */
 export function estimateUsage(messages: MessageCounts, requests: number, farthestHubMs: number): Usage {
-  const { calls, asks, rowsWritten, announcements, sightings = 0, connections, opened } = messages;
+  const { calls, asks, rowsWritten, announcements, connections, opened } = messages;
   const announced = announcements / REGIONS.length;
   return {
     requests,
-    objectRequests: calls + announcements + sightings + connections + opened,
+    objectRequests: calls + announcements + connections + opened,
     rowsWritten: rowsWritten + ALARM_ROWS * opened,
     // An owner that was hibernated reads one row per lease request. An active owner reads none.
     rowsRead: asks,
-    objectSeconds:
-      calls * CALL_SECONDS + (announced * farthestHubMs + (announcements + sightings) * HUB_COALESCE) / 1_000,
+    objectSeconds: calls * CALL_SECONDS + (announced * farthestHubMs + announcements * HUB_COALESCE) / 1_000,
   };
 }
 

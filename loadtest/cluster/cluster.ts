@@ -188,9 +188,6 @@ export const DEMO_RULE = {
   limit: 10,
   window: "1h",
   threshold: 4,
-  // Without leases, every request after the claim is forwarded to the owner.
-  lease: 0,
-  grace: 0,
   // A machine that also runs a browser may be slow, and the demo should not show the local fallback.
   deadline: "10s",
 };

@@ -1,6 +1,7 @@
 /** Builds the description of the cluster that the dashboard loads. */
 
 import type { ClusterInfo, DemoRule, ExampleRequest } from "../../plugins/dashboard/page/cluster-info.ts";
+import { CLAIM_FRACTION } from "../../shared/owner/claim.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import type { Pop } from "./types.ts";
 
@@ -43,7 +44,7 @@ function findDemoRule(pops: readonly Pop[], rules: readonly Rule[]): DemoRule | 
   }
   return (
     'The demo needs a rule for a plain path with key ["ip"], a fixed or sliding window of at least a minute, ' +
-    `a threshold from 2 to ${DEMO_THRESHOLD_MAX}, a limit of at most ${DEMO_LIMIT_MAX} and well above it, lease = 0 and grace = 0. Add such a rule, or restart the cluster without --rules.`
+    `a threshold from 2 to ${DEMO_THRESHOLD_MAX}, and a limit of two to four times the threshold. Add such a rule, or restart the cluster without --rules.`
   );
 }
 
@@ -61,10 +62,8 @@ const suitsDemo = (rule: Rule): boolean =>
   rule.costAfter === undefined &&
   rule.allow.length + rule.deny.length === 0 &&
   rule.excessMax === undefined &&
-  // Leases and a grace allowance would hide the claim and the forwarding.
-  rule.lease === 0 &&
-  rule.grace === 0 &&
   rule.threshold >= 2 &&
   rule.threshold <= DEMO_THRESHOLD_MAX &&
   rule.limit >= 2 * rule.threshold &&
-  rule.limit <= DEMO_LIMIT_MAX;
+  // The request that reaches the threshold has to cause the claim.
+  (rule.lease === 0 ? rule.limit <= DEMO_LIMIT_MAX : rule.limit * CLAIM_FRACTION <= rule.threshold);

@@ -47,12 +47,14 @@ export default async function (run: Run): Promise<void> {
   });
 
   check(await sendTo(home), {
-    [`2. request ${threshold} at ${home.name} claims the client`]: ({ decision }) => decision === "owner",
+    [`2. request ${threshold} at ${home.name} claims the client without waiting`]: ({ decision }) =>
+      decision === "credit",
   });
 
   await new Promise<void>((resolve) => setTimeout(resolve, ANNOUNCED_MS));
   let sent = local.length + 1;
-  for (const pop of [...POPS.slice(1), home]) {
+  // The first POP still holds the rest of its local allowance, which the owner has approved as a lease.
+  for (const pop of POPS.slice(1)) {
     if (sent >= limit) break;
     check(await sendTo(pop), {
       [`3. ${pop.name} asks the owner`]: ({ status, decision }) => status === 200 && decision === "owner",

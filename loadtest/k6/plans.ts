@@ -8,8 +8,8 @@ export interface RuleSettings {
   readonly threshold: number;
   readonly windowSeconds: number;
   readonly algorithm: "fixed-window" | "sliding-window";
-  /** Whether leases are off, so that every request of a claimed client waits for the owner. */
-  readonly withoutLeases?: boolean;
+  /** The default is 0, so that a script can compute the maximum from the limit and the threshold. */
+  readonly grace?: "auto";
   /** The number of owners that the rule's clients share. By default, each claimed client has its own. */
   readonly owners?: number;
 }
@@ -41,7 +41,7 @@ export const PLANS = {
   demo: {
     ...base,
     description: "the three steps of the demo, each with a check",
-    withoutLeases: true,
+    grace: "auto",
     limit: 10,
     rate: 1,
     seconds: 10,

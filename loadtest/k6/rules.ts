@@ -1,5 +1,7 @@
 /** The cluster's rules for a script, and their guaranteed maximum. */
+
 import { getWindowBound } from "../../shared/rules/bound.ts";
+import { getDefaultGrace } from "../../shared/rules/threshold.ts";
 import { type Plan, type RuleSettings, type ScriptName, SOAK_LOGIN } from "./plans.ts";
 
 /** How long a run may continue after its planned end, because of k6's startup time and long iterations. */
@@ -13,9 +15,7 @@ const createRule = (name: string, plan: RuleSettings) => ({
   threshold: plan.threshold,
   window: `${plan.windowSeconds}s`,
   algorithm: plan.algorithm,
-  // Without grace, a script can compute the maximum from the limit and the threshold.
-  grace: 0,
-  ...(plan.withoutLeases === true && { lease: 0 }),
+  grace: plan.grace ?? 0,
   ...(plan.owners !== undefined && { owners: plan.owners }),
   // All clients have the same windows, so that a script knows how many a run touches.
   align: "clock",
@@ -38,4 +38,8 @@ export const countSources = (plan: Plan, pops: number): number => Math.min(pops,
 
 /** Returns the guaranteed maximum for one client in one window. */
 export const getBound = (plan: Plan, pops: number): number =>
-  getWindowBound({ ...plan, sources: countSources(plan, pops) });
+  getWindowBound({
+    ...plan,
+    grace: plan.grace ? getDefaultGrace(plan.threshold) : 0,
+    sources: countSources(plan, pops),
+  });

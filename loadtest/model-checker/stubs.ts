@@ -84,7 +84,7 @@ export class ForwardingHub extends Hub {
   override readonly announce: Hub["announce"];
 
   constructor(world: World, announce: (announcements: readonly Announcement[]) => void) {
-    super(world, REGION, new Clock(world.scheduler));
+    super(world, new Clock(world.scheduler));
     this.announce = announce as Hub["announce"];
   }
 }

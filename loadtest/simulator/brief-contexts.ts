@@ -228,7 +228,6 @@ export class BriefHubConnection extends HubConnection {
 
   protected override onFrame(until: EpochMs): void {
     super.onFrame(until);
-    this.#isolate.clients.isListOutdated = false;
     this.#isolate.context = this.#kinds.get(until) ?? "other";
   }
 

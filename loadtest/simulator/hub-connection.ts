@@ -3,12 +3,14 @@
 import { once } from "../../cli/traffic/replay/scheduler.ts";
 import { FOREVER } from "../../shared/forever.ts";
 import { advanceCursor, type FeedCursor } from "../../shared/hub/feed.ts";
+import { FirstFrameWait } from "../../shared/hub/first-frame.ts";
 import {
   LONG_WATCH,
   type WatchEnd,
   WatchSchedule,
   type WatchTiming,
 } from "../../shared/hub/watch-schedule.ts";
+import type { Client } from "../../shared/isolate/client.ts";
 import type { ClientStore } from "../../shared/isolate/clients.ts";
 import type { Region } from "../../shared/places/region.ts";
 import { decodeFeed } from "../../shared/protocol/announcements.ts";
@@ -35,9 +37,13 @@ export interface Subscriber {
   readonly links: Links;
   readonly place: number;
   readonly alive: boolean;
-  readonly clients: Pick<ClientStore, "invalidateBlocks" | "listed" | "listId" | "leasableSince" | "records">;
+  readonly clients: Pick<
+    ClientStore,
+    "invalidateBlocks" | "onFrame" | "knownClaims" | "listId" | "leasableSince" | "records"
+  >;
   now(): EpochMs;
   hear(announcement: Announcement): void;
+  flush(client: Client): void;
   change(changes: readonly RuleChange[]): void;
   /** Returns true if the isolate holds a long lease. */
   returnIdleLeases?(): boolean;
@@ -118,6 +124,8 @@ export class HubConnection {
   protected readonly listenMinMs: number = 0;
   /** The current connection, and its successor while they overlap. */
   readonly #connections = new Set<Connection>();
+  readonly firstFrame = new FirstFrameWait();
+  readonly #waiters: (() => void)[] = [];
 
   constructor(isolate: Subscriber, region: Region) {
     this.#isolate = isolate;
@@ -153,6 +161,18 @@ export class HubConnection {
     this.schedule.recheckLeases(this.#isolate.clients.records(), this.#isolate.now());
   }
 
+  /** @param until the result of `firstFrame.join` */
+  waitForFirstFrame(until: EpochMs, callback: () => void): void {
+    const resume = once(callback);
+    this.#waiters.push(resume);
+    this.#isolate.world.scheduler.after(between(this.#isolate.now(), until), resume);
+  }
+
+  #stopWaiting(): void {
+    this.firstFrame.end();
+    for (const resume of this.#waiters.splice(0)) this.#isolate.world.scheduler.after(0, resume);
+  }
+
   /** True while a connection is established. */
   get listens(): boolean {
     for (const { open, connected } of this.#connections) if (open && connected) return true;
@@ -168,6 +188,7 @@ export class HubConnection {
     if (!isolate.alive) return;
     const { world, links } = isolate;
     world.tally.connections += 1;
+    this.firstFrame.onConnecting();
     const ended = (how: WatchEnd): void => this.#ended(how, until, timing, connection);
     const end = once(() => ended("lost"));
     const oneWayMs = world.hubDistance(isolate.place, this.#region);
@@ -212,6 +233,8 @@ export class HubConnection {
     if (connection.connected) this.onClosed();
     const now = isolate.now();
     if (connection.connected && how === "lost") isolate.clients.invalidateBlocks(now);
+    if (how === "lost") this.#stopWaiting();
+    if (!this.listens) isolate.clients.knownClaims.onDisconnect(now);
     const again = this.schedule.onEnded(how, until, now, isolate.world.random());
     if (again !== undefined)
       isolate.world.scheduler.after(between(now, again), () => this.connect(until, timing));
@@ -243,10 +266,8 @@ export class HubConnection {
     if (!("value" in read)) throw new Error("an isolate cannot decode its hub's frame");
     const { value } = read;
     this.onFrame(until);
-    if (value.listed !== undefined) {
-      isolate.clients.listId = value.listed.id;
-      isolate.clients.listed = new Set(value.listed.tags);
-    }
+    this.#stopWaiting();
+    for (const client of isolate.clients.onFrame(value, isolate.now())) isolate.flush(client);
     if (value.changes !== undefined) isolate.change(value.changes);
     for (const announcement of value.news) isolate.hear(announcement);
     if (advanceCursor(this.schedule.cursor, value) === "gap") ended("gap");

@@ -5,11 +5,9 @@
 
 import { BlockStore } from "../../coordinator/block-store.ts";
 import { ChangeStore } from "../../coordinator/change-store.ts";
+import { ClaimStore } from "../../coordinator/claim-store.ts";
 import { ListStore } from "../../coordinator/list-store.ts";
 import { Feed, type FeedCursor, type HubFrame } from "../../shared/hub/feed.ts";
-import { SpreadDetector } from "../../shared/hub/spread/hub.ts";
-import type { SpreadSample } from "../../shared/hub/spread/samples.ts";
-import type { Region } from "../../shared/places/region.ts";
 import {
   decodeAnnouncements,
   encodeFeed,
@@ -17,22 +15,14 @@ import {
   retainAnnouncement,
 } from "../../shared/protocol/announcements.ts";
 import type { RuleChange } from "../../shared/protocol/change.ts";
-import type { Announcement, LeaseRequest } from "../../shared/protocol/messages.ts";
+import type { Announcement } from "../../shared/protocol/messages.ts";
 import type { Clock } from "./clock.ts";
 import type { Environment } from "./environment.ts";
 import type { Connection } from "./hub-connection.ts";
 import { MemoryRows } from "./rows.ts";
 
-/** What a hub needs from its world. */
-export interface HubWorld extends Environment {
-  hub(region: Region): Hub;
-  claim(region: Region, name: string, leaseRequest: LeaseRequest, end: (isDelivered: boolean) => void): void;
-  betweenHubs(a: Region, b: Region): number;
-}
-
 export class Hub {
-  readonly #world: HubWorld;
-  readonly #region: Region;
+  readonly #world: Environment;
   readonly clock: Clock;
   /** True if it runs a release that cannot decode announcements. */
   isOlder = false;
@@ -42,14 +32,12 @@ export class Hub {
   #blocks: BlockStore;
   lists: ListStore;
   #changes = new ChangeStore(this.#storage);
-  #spread: SpreadDetector;
+  #claims = new ClaimStore(this.#storage.kv);
   readonly #connections = new Set<Connection>();
 
-  constructor(world: HubWorld, region: Region, clock: Clock) {
+  constructor(world: Environment, clock: Clock) {
     this.#world = world;
-    this.#region = region;
     this.clock = clock;
-    this.#spread = new SpreadDetector(region);
     this.#feed = this.#newFeed();
     this.#blocks = this.#newBlocks();
     this.lists = new ListStore(this.#storage, clock.now());
@@ -66,7 +54,9 @@ export class Hub {
     this.#blocks.loadKeys(announcements, now);
     const pause = feed.enqueue(announcements, now);
     this.#blocks.record(announcements, now);
-    for (const item of announcements) if (feed.isNewest(item)) this.lists.record(item, now);
+    const accepted = announcements.filter((item) => feed.isNewest(item));
+    for (const item of accepted) this.lists.record(item, now);
+    this.#claims.record(accepted, now);
     if (pause !== undefined)
       this.#world.scheduler.after(pause, () => {
         if (feed === this.#feed) this.#deliver(this.#connections, feed.flush());
@@ -76,7 +66,8 @@ export class Hub {
   connect(connection: Connection, { feed, number }: FeedCursor, listId = ""): void {
     this.#connections.add(connection);
     const now = this.clock.now();
-    const frames = this.#changes.attachToFirstFrame(this.#feed.catchUp(feed, number, now), now);
+    const missed = this.#claims.attachToFirstFrame(this.#feed.catchUp(feed, number, now), feed, now);
+    const frames = this.#changes.attachToFirstFrame(missed, now);
     this.#deliver([connection], this.lists.attachToFirstFrame(frames, listId, now));
   }
 
@@ -98,28 +89,13 @@ export class Hub {
     }
   }
 
-  /** Receives spread samples from an isolate or from another hub, and sends the resulting claims. */
-  addSamples(samples: readonly SpreadSample[], isPassedOn = false): void {
-    const spread = this.#spread;
-    const { claims, forward } = spread.addSamples(samples, this.clock.now(), isPassedOn);
-    for (const claim of claims)
-      this.#world.claim(this.#region, claim.owner, claim.request, (isDelivered) => {
-        if (isDelivered) spread.onClaimDelivered(claim);
-        else spread.onClaimFailed(claim);
-      });
-    for (const [region, others] of forward)
-      this.#world.scheduler.after(this.#world.betweenHubs(this.#region, region), () =>
-        this.#world.hub(region).addSamples(others, true),
-      );
-  }
-
   /** Hibernates. The hub loses its memory, but keeps its storage and its connections. */
   sleep(): void {
     this.#feed = this.#newFeed();
     this.#blocks = this.#newBlocks();
     this.lists = new ListStore(this.#storage, this.clock.now());
     this.#changes = new ChangeStore(this.#storage);
-    this.#spread = new SpreadDetector(this.#region);
+    this.#claims = new ClaimStore(this.#storage.kv);
   }
 
   /** Crashes. The hub loses its memory and its connections. */

@@ -277,11 +277,11 @@ function drawStrict(
   }: { algorithm: string; limit: number; threshold: number; grace?: unknown },
 ): object {
   if (random === undefined) return {};
-  const spread = random() < 1 / 3 ? "auto" : "off";
+  const spread = [{ spread: "auto" }, {}, { spread: "off" }][drawBelow(random, 3)];
   const allowance = threshold - 1 + (grace === "auto" ? Math.floor(threshold / 2) : Number(grace));
   const max = allowance === 0 ? 0 : Math.floor((limit - 1) / allowance);
-  if (random() < 2 / 3 || algorithm === "token-bucket" || max === 0) return { spread };
-  return { spread, strict: random() < 0.7 ? max : 1 + drawBelow(random, max) };
+  if (random() < 2 / 3 || algorithm === "token-bucket" || max === 0) return { ...spread };
+  return { ...spread, strict: random() < 0.7 ? max : 1 + drawBelow(random, max) };
 }
 
 /** Returns the command that lifts bans in a seed's worlds. */

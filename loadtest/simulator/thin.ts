@@ -3,15 +3,17 @@
  * measures how soon the client is detected, and how many of its requests are allowed. Many such clients run one after
  * another, each in its own window, while other traffic keeps the isolates connected.
  */
+
 import type { KeyHasher } from "../../shared/keys/key.ts";
-import type { Accounts } from "../../shared/owner/accounts.ts";
-import type { Announcement, LeaseRequest } from "../../shared/protocol/messages.ts";
+import type { Account } from "../../shared/owner/account.ts";
+import type { Announcement } from "../../shared/protocol/messages.ts";
 import { formatProblem, parseRules, type Rule } from "../../shared/rules/rule.ts";
 import { getKeyWindowEnd } from "../../shared/rules/window-alignment.ts";
 import { epochMs } from "../../shared/time.ts";
 import { type Random, seededRandom, seedFor, shuffled } from "../tools/random.ts";
 import type { Isolate } from "./isolate.ts";
 import { Observer } from "./observer.ts";
+import type { Owner } from "./owner.ts";
 import { createPlanetWorld, type PlanetOptions } from "./planet.ts";
 import type { World } from "./world.ts";
 
@@ -38,7 +40,7 @@ export interface ThinRun {
 export interface ThinReport extends Pick<ThinOptions, "rate" | "spread"> {
   readonly isolates: number;
   readonly runs: readonly ThinRun[];
-  /** The most calls to its hub that one isolate made within a second. */
+  /** The most samples that one isolate sent within a second. */
   readonly callsMax: number;
 }
 
@@ -70,8 +72,9 @@ class DetectionObserver extends Observer {
     this.#key = key;
   }
 
-  override onLeaseRequestsReceived(_accounts: Accounts, leaseRequests: readonly LeaseRequest[]): void {
-    if (leaseRequests[0]?.key === this.#key) this.foundAt = Math.min(this.foundAt, this.#world.scheduler.now);
+  override onServed(_owner: Owner, { key, announced }: Account): void {
+    if (key === this.#key && announced.claimedUntil > 0)
+      this.foundAt = Math.min(this.foundAt, this.#world.scheduler.now);
   }
 
   override onAnnouncementReceived(isolate: Isolate, { key }: Announcement): void {
@@ -101,7 +104,7 @@ export function runThin(options: ThinOptions, progress: (share: number) => void 
   return { rate, spread, isolates: world.isolates.length, runs, callsMax };
 }
 
-/** @param called receives each isolate's number of hub calls, once per second */
+/** @param called receives each isolate's number of samples, once per second */
 function runClient(
   world: World,
   client: string,
@@ -127,15 +130,14 @@ function runClient(
   const end = begin + rule.window;
   let [admitted, sent, othersAt] = [0, 0, begin + HEARTBEAT_MS];
   let sentBeforeFound: number | undefined;
-  let calls = isolates.map(({ sampleFlushes }) => sampleFlushes);
+  let calls = isolates.map(({ sampleCalls }) => sampleCalls);
   for (let at: number = begin; at < end; at = begin + (sent * 1_000) / rate) {
     world.runUntil(at);
     if (at >= othersAt) {
       listen();
       othersAt += HEARTBEAT_MS;
-      for (const [index, { sampleFlushes }] of isolates.entries())
-        called(sampleFlushes - (calls[index] ?? 0));
-      calls = isolates.map(({ sampleFlushes }) => sampleFlushes);
+      for (const [index, { sampleCalls }] of isolates.entries()) called(sampleCalls - (calls[index] ?? 0));
+      calls = isolates.map(({ sampleCalls }) => sampleCalls);
     }
     if (detection.foundAt <= at) sentBeforeFound ??= sent;
     if (at > detection.foundAt + QUIET_MS) break;

@@ -29,7 +29,7 @@ import { drawBelow, type Random } from "../tools/random.ts";
 import { type ContextKind, drawContexts } from "./brief-contexts.ts";
 import { Clock } from "./clock.ts";
 import { Tally } from "./faults.ts";
-import { Hub, type HubWorld } from "./hub.ts";
+import { Hub } from "./hub.ts";
 import { Isolate, type IsolateOptions, type IsolateWorld } from "./isolate.ts";
 import { receiveEncoded, sendEncoded } from "./lease-calls.ts";
 import { createLinks, type Links, Network } from "./network.ts";
@@ -76,7 +76,7 @@ const SECRET = new Uint32Array([1, 2, 3, 4, 5, 6, 7, 8]);
 /** Half of the lost calls fail within this time. The others never return. */
 const LOST_CALL_MS = 1_500;
 
-export class World implements HubWorld, IsolateWorld, OwnerWorld {
+export class World implements IsolateWorld, OwnerWorld {
   readonly rules: readonly Rule[];
   readonly places: readonly WorldPlace[];
   readonly random: Random;
@@ -138,7 +138,7 @@ export class World implements HubWorld, IsolateWorld, OwnerWorld {
     const { length } = options.places;
     this.#ways = new Float64Array(length * length).fill(Number.NaN);
     this.#waysToHubs = new Float64Array(length * REGIONS.length).fill(Number.NaN);
-    this.#hubs = new Map(REGIONS.map((region) => [region, new Hub(this, region, new Clock(this.scheduler))]));
+    this.#hubs = new Map(REGIONS.map((region) => [region, new Hub(this, new Clock(this.scheduler))]));
   }
 
   /** Starts a new isolate at a place. */
@@ -275,22 +275,6 @@ export class World implements HubWorld, IsolateWorld, OwnerWorld {
     if (links === undefined) throw new RangeError(`there is no place ${place}`);
     for (const region of REGIONS)
       this.network.carry(links.toHub, this.hubDistance(place, region), () => this.hub(region).change(change));
-  }
-
-  /** Sends a hub's claim of a thinly spread client to its owner. `end` receives whether the claim was delivered. */
-  claim(region: Region, name: string, leaseRequest: LeaseRequest, end: (isDelivered: boolean) => void): void {
-    this.tally.calls += 1;
-    const place = this.places.findIndex(({ code }) => code === leaseRequest.pop);
-    const owner = this.#owner(name, Math.max(0, place));
-    this.scheduler.after(this.hubDistance(owner.place, region), () =>
-      owner.receiveRequests([leaseRequest], (result) => end(typeof result !== "string")),
-    );
-  }
-
-  /** Half the round trip between two regions' hubs, ms. */
-  betweenHubs(a: Region, b: Region): number {
-    const [from, to] = [findCity(HUB_CITIES[a]), findCity(HUB_CITIES[b])];
-    return from === undefined || to === undefined ? 0 : estimateRoundTripMs(from, to, this.#distance) / 2;
   }
 
   #owner(name: string, place: number): Owner {

@@ -43,6 +43,8 @@ const RULE = {
   window: "1m",
   block_for: "10m",
   lease: 0,
+  // This limiter has no hub, so no claim could reach it.
+  spread: "off",
   grace: 0,
 };
 /** This cannot be the version of a user's rule, because those versions are hashes. */

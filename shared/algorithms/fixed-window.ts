@@ -68,6 +68,10 @@ class WindowUsage implements UsageEstimate {
     return this.#end > now ? this.#cost : 0;
   }
 
+  getMinUsed(now: EpochMs): number {
+    return this.getUsed(now);
+  }
+
   getResetAt(now: EpochMs): EpochMs {
     return later(now, this.#end);
   }

@@ -36,6 +36,7 @@ class SlidingUsage implements UsageEstimate {
   /** The usage in other isolates according to the owner, and when the last of it expires. */
   #remote = 0;
   #remoteUntil: EpochMs = NEVER;
+  #expiring: OwnerQuotaReport["expiring"];
   #lastSpentAt: EpochMs = NEVER;
 
   constructor(limits: EstimateLimits, local: RecentSpending) {
@@ -51,12 +52,23 @@ class SlidingUsage implements UsageEstimate {
     const cost = getReportedUsage(report) + report.since;
     if (cost < this.#local.used(now, this.#from)) this.#from = after(now, durationMs(1));
     this.#remote = cost - this.#local.used(now, this.#from);
+    this.#expiring = report.expiring;
     this.#remoteUntil = report.resetAt;
     if (report.since === 0) this.#lastSpentAt = epochMs(report.resetAt - this.#limits.rule.window);
   }
 
   getUsed(now: EpochMs): number {
     return this.#local.used(now, this.#from) + (this.#remoteUntil > now ? this.#remote : 0);
+  }
+
+  getMinUsed(now: EpochMs): number {
+    let [expired, counted] = [0, 0];
+    for (const { at, cost } of this.#expiring ?? [])
+      if (at > now) counted += cost;
+      else expired += cost;
+    // The report does not say which isolate's usage expires first.
+    const remote = Math.max(0, Math.min(counted, this.#remote - expired));
+    return this.#local.used(now, this.#from) + remote;
   }
 
   getResetAt(now: EpochMs): EpochMs {

@@ -85,6 +85,10 @@ class BucketUsage implements UsageEstimate {
     return Math.ceil(this.#getDeficit(now) / this.#limits.rule.window);
   }
 
+  getMinUsed(now: EpochMs): number {
+    return this.getUsed(now);
+  }
+
   getResetAt(now: EpochMs): EpochMs {
     return after(now, durationMs(Math.ceil(this.#getDeficit(now) / this.#getRate(now))));
   }

@@ -7,6 +7,8 @@ export interface UsageEstimate {
   applyReport(report: OwnerQuotaReport, now: EpochMs): void;
   /** Returns the cost that currently counts against the quota. */
   getUsed(now: EpochMs): number;
+  /** Like `getUsed`, but leaves out all usage that may have expired. */
+  getMinUsed(now: EpochMs): number;
   /** Returns when the full quota is available again, if nothing more is spent. */
   getResetAt(now: EpochMs): EpochMs;
 }
@@ -17,6 +19,8 @@ export interface OwnerQuotaReport {
   /** The limit that `remaining` refers to. */
   readonly quota: { readonly limit: number; readonly capacity: number };
   readonly resetAt: EpochMs;
+  /** Under a sliding window: the parts of the usage, and the earliest time at which each expires. */
+  readonly expiring?: readonly { readonly at: EpochMs; readonly cost: number }[] | undefined;
   /** The cost allowed here since the lease request was sent. */
   readonly since: number;
 }

@@ -1,14 +1,12 @@
 /**
- * Decides what an isolate has to send, and when. The core has one topic, spread samples (for clients that are
- * spread thinly over many isolates), and plug-ins add others. Each topic batches its data for its own
+ * Decides what an isolate has to send, and when. Plug-ins define the topics, and each topic batches its data for its own
  * interval. Unacknowledged data is sent again:
  *
  *    idle ──new data──▶ batching ──interval──▶ sent ──acknowledged──▶ idle
  *                          ▲                    │
  *                          └───lost, refused────┘
  *
- * Messages have sequence numbers, so a duplicate counts only once. Spread samples are the exception: a
- * duplicate causes a client to be claimed slightly sooner.
+ * Messages have sequence numbers, so a duplicate counts only once.
  */
 import { between, type DurationMs, durationMs, type EpochMs, NEVER } from "../time.ts";
 

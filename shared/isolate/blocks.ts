@@ -22,12 +22,8 @@ import { CONTENTION_PERIOD } from "./timeouts.ts";
  */
 export const BLOCK_TTL: DurationMs = durationMs(10_000);
 
-/**
- * After a client has exhausted its limit, its local allowance is suspended for this fraction of a window. A
- * client that keeps sending is rejected by the owner again. A client that reached the limit only once returns
- * to local decisions afterwards.
- */
-export const COOLDOWN_FRACTION: number = 1 / 4;
+/** For this fraction of a window after an announced block, the isolate also trusts a block that a reply reports. */
+const ANNOUNCED_FRACTION: number = 1 / 4;
 
 /**
  * The number of distinct costs for which an isolate caches the retry time. A client that sends a different
@@ -72,12 +68,10 @@ export class BlockState {
    */
   #uncertainMs: DurationMs = SHORT_WAIT_MAX;
   /**
-   * Until this time the local allowance is suspended at the owner's request, because the client's limit may
-   * differ from the rule's.
+   * Until this time the local allowance is suspended at the owner's request, because the client is claimed, or
+   * because its limit may differ from the rule's.
    */
   allowanceSuspendedUntil: EpochMs = NEVER;
-  /** Until this time the local allowance is suspended because the client exhausted its limit. */
-  #cooldownUntil: EpochMs = NEVER;
   /** Until this time all isolates know that the limit is exhausted, so this isolate may reject locally. */
   #announcedUntil: EpochMs = NEVER;
   /** When this isolate learned of the current or most recent block. For display only. */
@@ -161,6 +155,11 @@ export class BlockState {
     return later(this.#exhaustedUntil, this.bannedUntil) > now;
   }
 
+  /** True if the owner's last notice, however old, says that no quota remains now under this request's limit. */
+  isExhausted(now: EpochMs): boolean {
+    return this.#exhaustedUntil > now && this.covers(now);
+  }
+
   /** Returns true if the owner recently reported that no quota remains. */
   wasJustExhausted(now: EpochMs): boolean {
     return (
@@ -206,14 +205,9 @@ export class BlockState {
     this.allowanceSuspendedUntil = later(this.allowanceSuspendedUntil, after(now, BLOCK_TTL));
   }
 
-  /** Until this time the local allowance is suspended, for either reason. */
-  get ownerRequiredUntil(): EpochMs {
-    return later(this.allowanceSuspendedUntil, this.#cooldownUntil);
-  }
-
   /** When the last part of this state expires. */
   get knownUntil(): EpochMs {
-    return later(later(this.#exhaustedUntil, this.bannedUntil), this.ownerRequiredUntil);
+    return later(later(this.#exhaustedUntil, this.bannedUntil), this.allowanceSuspendedUntil);
   }
 
   /** Returns true if this is the last notice received. Hubs repeat some announcements. */
@@ -272,11 +266,9 @@ export class BlockState {
     // An owner that has not received the latest rule change may block a client that now has quota.
     if ((notice.changeId ?? 0) < (this.limits.latestChange?.id ?? 0)) this.invalidate(now);
     if (!wasBlocked) this.since = now;
-    // Suspend the local allowance of a client that has just exhausted its limit. Otherwise every isolate
-    // would add to the overshoot in every window.
-    const cooldownMs = durationMs(fullMs + this.limits.rule.window * COOLDOWN_FRACTION);
-    if (fullMs > 0) this.#cooldownUntil = later(this.#cooldownUntil, after(now, cooldownMs));
-    if (fullMs > 0 && isAnnounced) this.#announcedUntil = later(this.#announcedUntil, after(now, cooldownMs));
+    const announcedMs = durationMs(fullMs + this.limits.rule.window * ANNOUNCED_FRACTION);
+    if (fullMs > 0 && isAnnounced)
+      this.#announcedUntil = later(this.#announcedUntil, after(now, announcedMs));
     this.allowanceSuspendedUntil = askFirstMs > 0 ? after(now, durationMs(askFirstMs)) : NEVER;
     return true;
   }

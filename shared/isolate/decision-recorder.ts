@@ -175,11 +175,12 @@ export class DecisionRecorder {
     const { cost, settled } = part;
     if (settled?.slotQuota !== undefined) return undefined;
     if (settled?.client !== undefined && settled.reservation !== undefined) {
-      if (settled.client.lease.settle(settled.reservation, cost, now)) this.#samples.sampleUnreported(part);
+      if (settled.client.lease.settle(settled.reservation, cost, now))
+        this.#samples.sampleUnreported(part, request.keyAndCost, now);
       return settled.client;
     }
     if (this.#clients.countInTable(part, now)) {
-      this.#samples.sampleUnreported(part);
+      this.#samples.sampleUnreported(part, request.keyAndCost, now);
       return undefined;
     }
     const client = this.#getOrCreateRecord(part, request, now);
@@ -187,7 +188,7 @@ export class DecisionRecorder {
     else {
       const quotaSource = client.lease.spend(cost, now);
       if (quotaSource === "leased") (this.#clients.paidByLease[part.index] as number) += 1;
-      else if (quotaSource === "unreported") this.#samples.sampleUnreported(part);
+      else if (quotaSource === "unreported") this.#samples.sampleUnreported(part, request.keyAndCost, now);
     }
     return client;
   }
@@ -264,7 +265,8 @@ export class DecisionRecorder {
         reservedCharges.push(charge);
         continue;
       }
-      if (client.lease.settle(reservation, cost, now)) this.#samples.sampleUnreported({ ...part, cost });
+      if (client.lease.settle(reservation, cost, now))
+        this.#samples.sampleUnreported({ ...part, cost }, undefined, now);
       if (user !== undefined && cost > 0) this.#options.meter?.add(part.index, user, cost, now);
       if (client.sender.isNeeded(now)) due.push(client);
       const { table } = this.#clients;

@@ -25,7 +25,7 @@ const NETWORK_COUNTERS = 512;
 const DECAY_MS: DurationMs = durationMs((1_000 * CLAIMS_BURST) / CLAIMS_PER_SECOND);
 
 export class FairClaims {
-  readonly #budget: Budget = createClaimBudget();
+  readonly #budget: Budget;
   /** Undefined if there is only one rule, which has no others to share with. */
   readonly #byRule: DecayingCounters | undefined;
   readonly #byNetwork = new DecayingCounters(2 * NETWORK_COUNTERS);
@@ -34,7 +34,8 @@ export class FairClaims {
   /**
    * @param seed this isolate's 32 random bits, so that an attacker cannot target another network's counters
    */
-  constructor(ruleCount: number, seed: number) {
+  constructor(ruleCount: number, seed: number, budget: Budget = createClaimBudget()) {
+    this.#budget = budget;
     this.#byRule = ruleCount > 1 ? new DecayingCounters(ruleCount) : undefined;
     this.#seed = seed | 0;
   }

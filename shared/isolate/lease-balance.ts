@@ -45,6 +45,8 @@ export class LeaseBalance {
   readonly #fallback = new Reservations();
   /** Until this time, a long request may still settle in this record, even if its reservation has expired. */
   #renewedUntil: EpochMs = NEVER;
+  /** True while the lease is a local allowance that a lease request has declared, and that no reply has approved. */
+  isDeclared = false;
   readonly #usage: LocalUsage;
   readonly #blocks: BlockState;
 
@@ -74,15 +76,17 @@ export class LeaseBalance {
 
   /** Returns the cost that can be allowed without contacting the owner. */
   getAvailable(floor: number, now: EpochMs): number {
-    return this.#blocks.isBanned(now)
-      ? 0
-      : Math.max(this.getSpendable(now), this.getLocalAllowance(floor, now));
+    const blocks = this.#blocks;
+    if (blocks.isBanned(now) || blocks.isExhausted(now)) return 0;
+    if (this.isDeclared && blocks.allowanceSuspendedUntil > now) return 0;
+    return Math.max(this.getSpendable(now), this.getLocalAllowance(floor, now));
   }
 
   getLocalAllowance(floor: number, now: EpochMs): number {
     if (
       this.isInFlight ||
-      this.#blocks.ownerRequiredUntil > now ||
+      this.#blocks.allowanceSuspendedUntil > now ||
+      this.#blocks.isExhausted(now) ||
       this.#blocks.calendar?.anchor !== undefined
     )
       return 0;

@@ -16,6 +16,7 @@ import { keepNewestChanges, type RuleChange } from "../protocol/change.ts";
 import { type RequestLimit, resolveLimit } from "../protocol/limit.ts";
 import { getLocalAllowance } from "../rules/bound.ts";
 import { getCapacity, type Rule } from "../rules/rule.ts";
+import { getSpreadPlan } from "../rules/spread-plan.ts";
 import {
   type AutoThresholdInputs,
   getAutoLocalAllowance,
@@ -75,6 +76,8 @@ export class LocalLimits {
    * is `reportThreshold` plus the grace.
    */
   localAllowance = 0;
+  /** −ln(1 − p), where p is the probability that a unit of unreported cost is sampled. */
+  sampleRate = 0;
   /**
    * The rule's upper bounds for `reportThreshold` and `localAllowance`. The maximum overshoot is computed
    * from them, so they are never exceeded.
@@ -208,6 +211,9 @@ export class LocalLimits {
     );
     this.reportThreshold = this.#reportThresholdMax;
     this.localAllowance = this.#allowanceMax;
+    this.sampleRate = -Math.log1p(
+      -(getSpreadPlan({ spread: rule.spread, limit, threshold })?.probability ?? 0),
+    );
     this.#basis = excessMax === undefined ? undefined : { algorithm, limit, excessMax };
   }
 

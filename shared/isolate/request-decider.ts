@@ -13,7 +13,7 @@
  * The owners of later rules are still asked at once (`early-requests.ts`). `decision-recorder.ts` charges the rules.
  */
 
-import { getUsageExpiry } from "../calendar.ts";
+import type { SpreadSample } from "../protocol/spread-sample.ts";
 import type { KeyAndCost } from "../rules/request-key.ts";
 import { dependsOnResponse } from "../rules/response-cost.ts";
 import { isEnforced } from "../rules/rule.ts";
@@ -28,13 +28,13 @@ import {
   type RequestDeciderOptions,
   type UndecidedRequest,
 } from "./decision-recorder.ts";
-import { chooseEarlyParts, expireEarlyGrants } from "./early-requests.ts";
+import { cancelEarlyRequest, chooseEarlyParts, expireEarlyGrants } from "./early-requests.ts";
+import { getFallbackRetryAt } from "./local-fallback.ts";
 import type { FailureCause } from "./outage.ts";
-import { createPart, getClientWindow, isRefused, type OwnerWait, type RulePart } from "./part.ts";
+import { createPart, isRefused, type OwnerWait, type RulePart } from "./part.ts";
 import type { Quota } from "./quota.ts";
 import { estimateQuota, getLocalRetryAt, isQuotaKnown, isTooLarge } from "./quota-estimate.ts";
 import { type AuditSample, SampleBuffer } from "./sample-buffer.ts";
-import type { SampledRequest } from "./sampler.ts";
 import { WAIT_MAX } from "./timeouts.ts";
 import { WaiterLimit } from "./waiter-limit.ts";
 
@@ -61,6 +61,14 @@ export interface WaitingRequest extends UndecidedRequest, OwnerWait {
   readonly part: RulePart;
 }
 
+/** A request that is waiting for the hub of a new isolate. */
+export interface PreparedRequest extends UndecidedRequest {
+  /** The limit under each rule when the request arrived. */
+  readonly limits: readonly number[];
+  /** The clients whose owners it asks in the meantime. */
+  readonly due: readonly Client[];
+}
+
 export class RequestDecider {
   readonly #clients: ClientStore;
   readonly #options: RequestDeciderOptions;
@@ -77,7 +85,7 @@ export class RequestDecider {
    * Spread samples: requests that were allowed without a report to the owner. The runtime layer drains this
    * after each decision.
    */
-  readonly spreadSamples: SampledRequest[];
+  readonly spreadSamples: SpreadSample[];
   /**
    * Audit samples for sampled clients: one for each rule that allowed a request, or one for the rule that
    * rejected it. The runtime layer drains this too.
@@ -89,7 +97,7 @@ export class RequestDecider {
     this.#options = options;
     this.#denies = clients.rules.map((rule) => options.enforce && isEnforced(rule));
     this.#parts = clients.localLimits.map(createPart);
-    this.#samples = new SampleBuffer(clients.sampler);
+    this.#samples = new SampleBuffer(clients, options.getLabel);
     this.#recorder = new DecisionRecorder(clients, this.#samples, options);
     this.spreadSamples = this.#samples.spreadSamples;
     this.auditSamples = this.#samples.auditSamples;
@@ -132,8 +140,48 @@ export class RequestDecider {
     if (!this.#clients.countInTable(part, now))
       return this.#recorder.admit({ set, keyAndCost, parts: [part] }, now);
     this.#recorder.recordAudit(part, rule, false, now);
-    this.#samples.sampleUnreported(part);
+    this.#samples.sampleUnreported(part, keyAndCost, now);
     return createAdmission(rule, isQuotaKnown(part) ? [estimateQuota(part, this.#clients.table, now)] : []);
+  }
+
+  /**
+   * Begins a request that has to wait for the hub of a new isolate. It asks the owners that it needs in any case, so that
+   * both waits overlap, and takes nothing from a local allowance. Pass the result to `proceed` or to `abandon`.
+   */
+  prepare(set: RuleSet, keyAndCost: KeyAndCost, now: EpochMs): PreparedRequest {
+    const parts = set.indexes.map((index) => ({ ...(this.#parts[index] as RulePart) }));
+    const request = { set, keyAndCost, parts };
+    for (const part of parts) {
+      this.#clients.identify(part, keyAndCost);
+      this.#clients.check(part, now);
+    }
+    const first = parts.find(({ verdict }) => verdict === "needs-owner");
+    if (first !== undefined && !parts.some((part) => part.verdict === "denied" && this.#isEnforced(part)))
+      for (const part of [first, ...chooseEarlyParts(parts, parts.indexOf(first), now)]) {
+        const isOpen = parts.some((other) => other !== part && this.#isEnforced(other));
+        this.#askEarly(part, request, isOpen, now);
+      }
+    const limits = parts.map((part) => part.limits.base.limit);
+    return { ...request, limits, due: parts.flatMap(({ early }) => early?.client ?? []) };
+  }
+
+  /** True if the hub has reported a lower limit or another mode, so that a prepared request has to start again. */
+  isOutdated({ set, parts, limits }: PreparedRequest): boolean {
+    return parts.some(
+      ({ limits: { base } }, position) =>
+        base.limit < (limits[position] as number) ||
+        (base.change?.mode !== undefined && set.enforced.includes(base.rule)),
+    );
+  }
+
+  /** Decides a prepared request, or returns which owner it has to wait for. */
+  proceed(request: PreparedRequest, now: EpochMs): Decision | WaitingRequest {
+    return this.#evaluate(request, now, true);
+  }
+
+  /** Releases what owners have granted to a prepared request. Its `due` clients have to report that. */
+  abandon({ parts }: PreparedRequest, now: EpochMs): void {
+    for (const part of parts) cancelEarlyRequest(part, now);
   }
 
   /**
@@ -160,7 +208,7 @@ export class RequestDecider {
     if (waiter.reservation !== undefined)
       part.settled = { how: "owner", client, reservation: waiter.reservation, chargedAt: waiter.chargedAt };
     else if (waiter.state !== "denied") {
-      const denial = this.#applyOnFailure(waiting, part, sender.cause ?? "deadline", now);
+      const denial = this.#applyOnFailure(waiting, part, sender.cause ?? "deadline", now, waiter.queuedAt);
       if (denial !== undefined) return denial;
     } else if (this.#isEnforced(part))
       return this.#recorder.deny(waiting, part, "owner", waiter.retryAt, now);
@@ -217,12 +265,15 @@ export class RequestDecider {
       return this.#applyOnFailure(request, part, wait, now) ?? this.#evaluate(request, now);
     for (const earlierPart of parts.slice(0, position))
       if (earlierPart.verdict === "fits") this.#reserve(earlierPart, request, isOpen || mayDeny(part), now);
-    for (const other of isArrival ? chooseEarlyParts(parts, position, now) : []) {
-      const early = this.#enqueue(other, request, true, now);
-      if (typeof early !== "string") other.early = early;
-    }
+    for (const other of isArrival ? chooseEarlyParts(parts, position, now) : [])
+      this.#askEarly(other, request, true, now);
     const due = parts.flatMap((other) => (other === part ? wait : other.early)?.client ?? other.client ?? []);
     return keepWaiting({ kind: "waiting", ...request, ...wait, part, due, until: now }, now);
+  }
+
+  #askEarly(part: RulePart, request: UndecidedRequest, isOpen: boolean, now: EpochMs): void {
+    const early = part.early ?? this.#enqueue(part, request, isOpen, now);
+    if (typeof early !== "string") part.early = early;
   }
 
   /** @param isOpen true if another rule may still reject the request */
@@ -265,6 +316,7 @@ export class RequestDecider {
     part: RulePart,
     cause: FailureCause,
     now: EpochMs,
+    queuedAt: EpochMs = now,
   ): Decision | undefined {
     const { rule } = part.limits;
     // The owner was asked only in case it knows a higher limit. `on_failure` must not allow a cost that
@@ -281,15 +333,17 @@ export class RequestDecider {
     const onFailure = cause === "claim-budget" || isRefused(part, now) ? "local" : rule.onFailure;
     const { client } = part;
     part.settled = { how: "degraded", cause };
-    if (onFailure === "open" || (onFailure === "local" && this.#clients.tryLocalFallback(part, cause, now))) {
+    if (
+      onFailure === "open" ||
+      (onFailure === "local" && this.#clients.tryLocalFallback(part, cause, now, queuedAt))
+    ) {
       // Another rule's client may have evicted the record, and a reservation in it would never be read.
       if (client === undefined || client.slot < 0 || request.parts.length === 1) return undefined;
       const reservation = client.lease.balance.reserveForFallback(part.cost, after(now, WAIT_MAX));
       part.settled = { how: "degraded", cause, client, reservation };
       return undefined;
     }
-    const retryAt =
-      onFailure === "closed" ? after(now, UNAVAILABLE_RETRY) : getUsageExpiry(getClientWindow(part), now);
+    const retryAt = onFailure === "closed" ? after(now, UNAVAILABLE_RETRY) : getFallbackRetryAt(part, now);
     if (this.#isEnforced(part)) return this.#recorder.deny(request, part, "degraded", retryAt, now);
     part.settled = { how: "degraded", cause, isDenied: true };
     return undefined;

@@ -2,9 +2,14 @@
  * Collects samples of requests for spread detection and accuracy audits. Sampling does not affect the
  * decision. The runtime layer drains the buffers after each decision.
  */
+import { buildSampleRequest, type SpreadSample } from "../protocol/spread-sample.ts";
+import { getOwnerName } from "../rules/owner-name.ts";
+import { buildPolicy } from "../rules/policy.ts";
+import type { KeyAndCost } from "../rules/request-key.ts";
+import { getWindowAlignment } from "../rules/window-alignment.ts";
 import type { EpochMs } from "../time.ts";
+import type { ClientStore, GetLabel } from "./clients.ts";
 import type { RulePart } from "./part.ts";
-import type { SampledRequest, Sampler } from "./sampler.ts";
 
 /**
  * One rule's outcome for a request of an audited client, which is a sampled client that is also counted
@@ -31,20 +36,40 @@ export interface AuditSample {
 }
 
 export class SampleBuffer {
-  readonly spreadSamples: SampledRequest[] = [];
+  readonly spreadSamples: SpreadSample[] = [];
   readonly auditSamples: AuditSample[] = [];
-  readonly #sampler: Sampler;
+  readonly #clients: ClientStore;
+  readonly #getLabel: GetLabel | undefined;
 
-  constructor(sampler: Sampler) {
-    this.#sampler = sampler;
+  constructor(clients: ClientStore, getLabel: GetLabel | undefined) {
+    this.#clients = clients;
+    this.#getLabel = getLabel;
   }
 
-  /** Samples a request that a rule allowed without reporting it to the owner. */
-  sampleUnreported({ index, hi, lo, cost, settled }: RulePart): void {
-    // Reporting clients to hubs is useless while their owners are unreachable.
-    if (settled?.how === "degraded") return;
-    const sampledCost = this.#sampler.sample(index, cost);
-    if (sampledCost > 0) this.spreadSamples.push({ ruleIndex: index, hi, lo, sampledCost });
+  /**
+   * Samples a request that a rule allowed without reporting it to the owner.
+   * @param keys `undefined` once the request has its response. The part then has a record.
+   */
+  sampleUnreported(part: RulePart, keys: KeyAndCost | undefined, now: EpochMs): void {
+    const { index, limits, lo, cost, settled, client } = part;
+    const clients = this.#clients;
+    // An unreachable owner would not receive the sample.
+    const sample = settled?.how === "degraded" ? undefined : clients.sampler.sample(cost, limits.sampleRate);
+    if (sample === undefined) return;
+    const key = keys ? clients.hashers[index]?.hash(keys.getKey(index)) : client?.key;
+    if (key === undefined) return;
+    const owner = getOwnerName(limits.rule, key);
+    if (!clients.sampler.trySend(owner, index, keys && clients.hashNetwork(keys), now)) return;
+    const label = keys ? this.#getLabel?.(keys, index) : client?.label;
+    const rule = buildPolicy(limits.rule, getWindowAlignment(limits.rule, lo, now));
+    const request = buildSampleRequest(clients.isolate, {
+      rule,
+      key,
+      label,
+      pop: clients.pop,
+      sample,
+    });
+    this.spreadSamples.push({ owner, request });
   }
 
   /**

@@ -4,47 +4,65 @@
  * number per unit, so most requests cost one subtraction. The seed is secret and differs by isolate, so
  * clients cannot predict which requests are skipped.
  */
-import type { Rule } from "../rules/rule.ts";
-import { getSpreadPlan } from "../rules/spread-plan.ts";
 
-/** A locally allowed request that was sampled under a rule for spread detection. */
-export interface SampledRequest {
-  readonly ruleIndex: number;
-  /** The key's tag. */
-  readonly hi: number;
-  readonly lo: number;
-  /** The number of units of its cost that were sampled. */
-  readonly sampledCost: number;
-}
+import { Budget } from "../budget.ts";
+import type { LeaseRequest } from "../protocol/messages.ts";
+import { STORED_FRACTION } from "../rules/spread-plan.ts";
+import { after, type DurationMs, durationMs, type EpochMs, NEVER } from "../time.ts";
+import { FairClaims } from "./fair-claims.ts";
+
+/**
+ * A sample can create a Durable Object, so a flood of new clients must not cause a flood of samples. This budget is
+ * separate from that of claims, so that samples never delay a client that has reached the threshold.
+ */
+export const SAMPLES_BURST = 20;
+export const SAMPLES_PER_SECOND = 5;
+
+/** How long an isolate sends no sample to an owner that was under high load or unreachable. */
+export const SAMPLE_PAUSE: DurationMs = durationMs(10_000);
 
 export class Sampler {
-  /** By rule index: the cost that remains until the next sample. Infinite for rules that are not sampled. */
-  readonly #gaps: Float64Array;
-  /** ln(1 − p) by rule. */
-  readonly #logs: Float64Array;
+  readonly #budget: FairClaims;
+  /** When each pause ends, by the owner's name. The budget bounds their number. */
+  readonly #pauses = new Map<string, EpochMs>();
+  /** The distance to the next sample. It is distributed exponentially, so all rules and limits can share it. */
+  #gap: number;
   #state: number;
 
   /** @param seed 32 random bits of this isolate */
-  constructor(rules: readonly Rule[], seed: number) {
+  constructor(ruleCount: number, seed: number) {
+    this.#budget = new FairClaims(ruleCount, seed, new Budget(SAMPLES_BURST, SAMPLES_PER_SECOND));
     this.#state = seed | 0 || 1;
-    this.#logs = Float64Array.from(rules, (rule) => Math.log1p(-(getSpreadPlan(rule)?.probability ?? 0)));
-    this.#gaps = Float64Array.from(rules, (_, index) => this.#drawGap(index));
+    this.#gap = this.#drawGap();
   }
 
-  /** Returns how many units of this locally allowed cost are sampled. */
-  sample(ruleIndex: number, cost: number): number {
-    let gap = (this.#gaps[ruleIndex] as number) - cost;
-    let sampled = 0;
-    for (; gap <= 0; gap += this.#drawGap(ruleIndex)) sampled += 1;
-    this.#gaps[ruleIndex] = gap;
-    return sampled;
+  /**
+   * Draws whether a locally allowed request is sampled, and whether its owner should store the sample.
+   * @param rate `LocalLimits.sampleRate`
+   */
+  sample(cost: number, rate: number): LeaseRequest["sample"] {
+    if (cost > 0) this.#gap -= cost * rate;
+    if (this.#gap >= 0) return undefined;
+    this.#gap = this.#drawGap();
+    return this.#random() <= STORED_FRACTION ? "stored" : "brief";
   }
 
-  /** Draws the cost up to and including the next sampled unit: 1, 2, … */
-  #drawGap(ruleIndex: number): number {
-    const log = this.#logs[ruleIndex] as number;
-    if (log === 0) return Number.POSITIVE_INFINITY;
-    return Math.floor(Math.log(this.#random()) / log) + 1;
+  /**
+   * Takes a token to send a sample. Returns false if the sample has to be dropped.
+   * @param network a hash of the request's source network, or `undefined` if that is unknown
+   */
+  trySend(owner: string, ruleIndex: number, network: number | undefined, now: EpochMs): boolean {
+    return (this.#pauses.get(owner) ?? NEVER) <= now && this.#budget.take(ruleIndex, network, now);
+  }
+
+  /** Keeps samples from crowding out lease requests at an owner, above all at one that many clients share. */
+  pause(owner: string, now: EpochMs): void {
+    for (const [name, end] of this.#pauses) if (end <= now) this.#pauses.delete(name);
+    this.#pauses.set(owner, after(now, SAMPLE_PAUSE));
+  }
+
+  #drawGap(): number {
+    return -Math.log(this.#random());
   }
 
   /** In (0, 1]. Mulberry32 (Tommy Ettinger, 2017). */

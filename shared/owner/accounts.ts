@@ -39,6 +39,9 @@ import { takeDueWarning } from "./warning.ts";
  */
 export const ACCOUNTS_MAX = 16_384;
 
+/** The same for accounts that have only samples, which count for a few seconds. */
+const SAMPLED_MAX = 4_096;
+
 /** The minimum time between two scans for expired rows, however many keys a shared owner has. */
 export const SWEEP_INTERVAL: DurationMs = durationMs(10_000);
 
@@ -88,6 +91,8 @@ export class Accounts {
   readonly #accounts = new Map<string, Account>();
   /** The accounts that have pending lease requests or queued callers. */
   readonly #withPending = new Map<string, Account>();
+  /** The accounts that have only samples and no row. They are separate, so that a flood cannot evict the others. */
+  readonly #sampled = new Map<string, Account>();
   readonly #load = new OwnerLoad();
 
   /**
@@ -114,15 +119,29 @@ export class Accounts {
     const steps: CompletedStep[] = [];
     for (const { request, call } of calls) {
       const name = getAccountName(request);
-      const account = this.#accounts.get(name) ?? new Account(request);
-      this.#accounts.set(name, account);
+      const known = this.#accounts.get(name);
+      const isSampleOnly = known === undefined && request.sample !== undefined;
+      const account = known ?? (isSampleOnly ? this.#getSampled(name, request) : new Account(request));
+      if (known === undefined) account.samples = this.#sampled.get(name)?.samples;
       const finishStep = this.#beginStep(name, account, request.pop, now);
       const step = handleLeaseRequest(account, request, call, now);
       if (step === "stale") return "stale";
+      if (!isSampleOnly || step.store) {
+        this.#accounts.set(name, account);
+        this.#sampled.delete(name);
+      }
       steps.push(finishStep(step));
     }
     this.#evictOldest();
     return collectEffects(steps, now);
+  }
+
+  /** A sample says nothing about which POP will claim the client, and is no reason to keep its readable key. */
+  #getSampled(name: string, { rule, key }: LeaseRequest): Account {
+    if (this.#sampled.size >= SAMPLED_MAX) this.#sampled.clear();
+    const account = this.#sampled.get(name) ?? new Account({ rule, key });
+    this.#sampled.set(name, account);
+    return account;
   }
 
   /**

@@ -1,7 +1,7 @@
 /** Builds the reply to a lease request from its grant and the account's state. */
 
 import { isWithinLimit } from "../protocol/limit.ts";
-import type { GrantReply, LeaseRequest } from "../protocol/messages.ts";
+import type { ExpiringUsage, GrantReply, LeaseRequest } from "../protocol/messages.ts";
 import { getCapacity } from "../rules/capacity.ts";
 import { sumCosts } from "../spending.ts";
 import type { DurationMs, EpochMs } from "../time.ts";
@@ -26,10 +26,17 @@ import {
  */
 const LEASE_RETRY_DELAY: DurationMs = durationMs(3_000);
 
+const EXPIRY_STEPS = 8;
+
 export function buildGrantReply(
   account: Account,
   request: LeaseRequest,
-  { granted, retryMs, entries }: Pick<Grant, "granted" | "retryMs" | "entries">,
+  {
+    granted,
+    retryMs,
+    entries,
+    isOvercommitted,
+  }: Pick<Grant, "granted" | "retryMs" | "entries" | "isOvercommitted">,
   now: EpochMs,
   overLimitUntil: EpochMs = getOverLimitUntil(account, now),
 ): GrantReply {
@@ -68,14 +75,29 @@ export function buildGrantReply(
     // ended.
     creditMs: durationMs(Math.max(0, between(now, usableUntil))),
     retryMs: retryMs.map((ms) => (ms > 0 ? durationMs(Math.max(ms, banMs)) : ms)),
-    ...(isLeaseRevoked && { revoked: true }),
+    ...((isLeaseRevoked || (isOvercommitted && unused > 0)) && { revoked: true }),
     ...(isLeaseExhausted && { moreMs: durationMs(moreMs) }),
     remaining: Math.max(0, getCapacity(getShownQuota(account, now)) - used.cost),
     resetMs: between(now, used.resetAt),
+    ...(policy.algorithm === "sliding-window" && { expiring: listExpiringUsage(account, now) }),
     ...(request.codeLimit === undefined &&
       override?.byCode === true && { codeLimit: getRequestLimit(account) }),
     ...(policy.calendar?.anchor !== undefined && { calendar: policy.calendar }),
     ...(policy.tellSources === true && { sources: leases.isolateCount }),
     ...(account.isBusy && { busy: true }),
   };
+}
+
+/** Groups the usage of a sliding window into about EXPIRY_STEPS steps. Each expires with its oldest request. */
+function listExpiringUsage({ slots, policy }: Account, now: EpochMs): ExpiringUsage[] {
+  const steps: ExpiringUsage[] = [];
+  const stepCost = sumCosts(slots) / EXPIRY_STEPS;
+  for (const { at, cost, spanMs = 0 } of slots) {
+    const ms = between(now, at) + policy.grid.lengthMs;
+    if (ms <= 0) continue;
+    const last = steps.at(-1);
+    if (last !== undefined && last[1] < stepCost) last[1] += cost;
+    else steps.push([durationMs(Math.max(0, ms - spanMs)), cost]);
+  }
+  return steps;
 }

@@ -130,7 +130,7 @@ function withKnownZone({ period, calendar: released, ...policy }: EncodedPolicy)
 }
 
 /**
- * Replaces the isolate ID in a lease request from a hub. A hub claims clients that isolates have seen, and
+ * Replaces the isolate ID in a lease request from a hub of version 0.4.0 or older. Such a hub counts samples, and
  * allows no requests itself.
  */
 export const HUB_SOURCE = "hub";

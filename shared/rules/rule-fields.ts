@@ -595,10 +595,11 @@ export const strict = field(
 /**
  * Whether to detect a client that sends a few requests to each of many isolates, and so stays below the
  * threshold in all of them.
- * @remarks Isolates then report a random sample of the requests that they allow locally.
- * @example spread = "auto"
+ * @remarks Isolates report a random sample of the requests that they allow locally. `"off"` saves those calls.
+ * @default `"auto"`
+ * @example spread = "off"
  */
-export const spread = choiceField(["auto", "off"], "off");
+export const spread = field(v.optional(v.picklist(["auto", "off"])), '"auto" or "off"');
 
 /**
  * Whether the rule rejects requests. In shadow mode it only counts and reports them.

@@ -42,7 +42,7 @@ function getOptionalHashFields(rule: Omit<Rule, "name" | "version">): unknown[] 
     ...(rule.waitMax !== undefined && { waitMax: rule.waitMax }),
     ...(owners !== 0 && { owners }),
     ...(rule.strict !== 0 && { strict: rule.strict }),
-    ...(rule.spread !== "off" && { spread: rule.spread }),
+    ...(rule.spread === "auto" && { spread: rule.spread }),
     ...(paths.length === 0 && { byName: true }),
     ...(paths.length > 1 && { paths: paths.slice(1).map(canonicalizePattern) }),
     ...(Object.keys(conditions).length > 0 && { conditions }),

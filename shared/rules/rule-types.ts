@@ -180,8 +180,8 @@ export interface Rule {
    * and is exact for any number of isolates. The number only affects the version.
    */
   readonly strict: number;
-  /** `auto` finds clients that stay below the threshold at every isolate; see spread-plan.ts. */
-  readonly spread: "auto" | "off";
+  /** `off` disables samples (spread-plan.ts). `undefined` acts as `auto`, but is not part of the rule's hash. */
+  readonly spread: "auto" | "off" | undefined;
   /** `shadow` counts and reports, but never rejects a request. */
   readonly mode: "enforce" | "shadow";
   /** Set by the Worker if the variable ENFORCE is off. It is not part of the version. */

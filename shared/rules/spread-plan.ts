@@ -1,7 +1,7 @@
 /**
  * Detects clients that stay below the threshold because their requests are spread over many isolates. Each
- * unit of cost that an isolate allows locally is sampled with a fixed probability. Enough samples within one
- * window cause the client to be claimed. The number of isolates does not matter.
+ * unit of cost that an isolate allows locally is sampled with a fixed probability. The client's owner claims it
+ * once it has enough samples. The number of isolates does not matter.
  */
 import type { Rule } from "./rule.ts";
 
@@ -12,13 +12,15 @@ export interface SpreadPlan {
   readonly probability: number;
 }
 
-/**
- * With a single sample, 1 in 12 clients of a rule with a limit of 100 would be claimed on their first
- * request. With more than three, hubs would have to collect more samples for each client.
- */
-const SAMPLES_TO_CLAIM = 3;
+/** The samples must come from this many isolates. A browser reaches fewer, and each reports it at the threshold. */
+export const SAMPLES_TO_CLAIM = 3;
 /** A client that uses its whole limit produces, on average, this many times the required samples. */
 const SAMPLING_MARGIN = 4;
+/**
+ * The fraction of samples that owners store, to detect a slow client. A stored sample costs twenty times as much as one
+ * that stays in memory, which is enough to detect a burst.
+ */
+export const STORED_FRACTION: number = 1 / 6;
 
 /**
  * Returns the sampling parameters for a rule, or `undefined` if spread detection is off or the threshold is
@@ -30,7 +32,7 @@ export function getSpreadPlan({
   threshold,
 }: Pick<Rule, "spread" | "limit" | "threshold">): SpreadPlan | undefined {
   // An automatic threshold never rises above its initial value, so a threshold of 1 leaves nothing to detect.
-  if (spread !== "auto" || threshold <= 1) return undefined;
+  if (spread === "off" || threshold <= 1) return undefined;
   return {
     reports: SAMPLES_TO_CLAIM,
     probability: Math.min(1, (SAMPLING_MARGIN * SAMPLES_TO_CLAIM) / limit),

@@ -4,9 +4,8 @@ import { getOwnerState, newAddress, send, until } from "./client.ts";
 import { ownCluster, POPS } from "./clusters.ts";
 
 const cluster = await ownCluster({
-  // Without leases and grace, every request of a claimed client goes to its owner. The long deadline keeps a slow
-  // machine from looking like an outage.
-  rules: [{ name: "site", limit: 10, window: "30d", threshold: 4, lease: 0, grace: 0, deadline: "10s" }],
+  // The long deadline keeps a slow machine from looking like an outage.
+  rules: [{ name: "site", limit: 12, window: "30d", deadline: "10s" }],
   pops: POPS,
   distance: 0.1,
 });
@@ -24,16 +23,18 @@ async function sendTo(...pops: readonly string[]): Promise<string[]> {
 
 it("POPs count a client locally until one claims it, and then forward its requests to the owner", async () => {
   expect(await sendTo("LHR", "LHR", "LHR", "CDG", "CDG")).toEqual(Array(5).fill("200 credit"));
-  expect(await getOwnerState(cluster, ip)).toBeUndefined();
+  expect((await getOwnerState(cluster, ip))?.count ?? 0).toBe(0);
 
-  expect(await sendTo("LHR")).toEqual(["200 owner"]);
+  // This request reaches the threshold. The grace covers it while London calls the owner.
+  expect(await sendTo("LHR")).toEqual(["200 credit"]);
   await until("all POPs to receive the claim", async () =>
     (await cluster.state()).pops.every(({ keys }) => keys.some(({ claimed }) => claimed)),
   );
   await until("CDG to report its two requests", async () => (await getOwnerState(cluster, ip))?.count === 6);
 
-  expect(await sendTo(...POPS)).toEqual(Array(4).fill("200 owner"));
+  const others = POPS.filter((pop) => pop !== "LHR");
+  expect(await sendTo(...others, ...others)).toEqual(Array(6).fill("200 owner"));
   // A POP rejects the client from memory if the owner's announcement has arrived, and otherwise asks the owner.
   expect(await sendTo(...POPS)).toEqual(Array(4).fill(expect.stringMatching(/^429 /)));
-  expect(await getOwnerState(cluster, ip)).toMatchObject({ count: 10, claimedBy: "LHR" });
+  expect(await getOwnerState(cluster, ip)).toMatchObject({ count: 12, claimedBy: "LHR" });
 });

@@ -13,6 +13,8 @@ async function connectToHub() {
     records: vi.fn(() => []),
     listLongLeases: () => [],
     onAnnouncement() {},
+    onFrame: () => [],
+    knownClaims: { onDisconnect() {} },
   };
   const handlers = { onUnblock: vi.fn(), onAnnouncements() {}, onWatched() {}, onRuleChanges() {} };
   const site = await deploy({
@@ -24,7 +26,7 @@ async function connectToHub() {
         clients as never,
         new OwnerClient(env, vi.fn(), vi.fn()),
         env,
-        new Outbox(env, []),
+        new Outbox([]),
         handlers,
       );
     },

@@ -1,6 +1,6 @@
-/** Version 0.3.0 and the current code keep the bound side by side, and through an upgrade and a rollback. */
+/** Earlier versions and the current code keep the bound side by side, and through an upgrade and a rollback. */
 import { describe, expect, it } from "vitest";
-import { RELEASE_0_3, releasedSource } from "../../loadtest/tools/released.ts";
+import { RELEASE_0_3, RELEASE_0_4, releasedSource } from "../../loadtest/tools/released.ts";
 import { cases } from "../length.ts";
 import { type Case, type Exchange, getPop, type Rule } from "./plain-object/case.ts";
 import { checkUpperBound, judge } from "./plain-object/checks.ts";
@@ -9,12 +9,12 @@ import { createWorker } from "./plain-object/onecount.ts";
 import { sendArrivals, type Worker } from "./plain-object/send.ts";
 import { deploy, type Isolate } from "./support/deployment.ts";
 
-const SOURCES = { old: releasedSource(RELEASE_0_3), new: undefined };
+type Version = "old" | "new";
 
 interface Stage {
-  readonly objects: keyof typeof SOURCES;
+  readonly objects: Version;
   /** The versions that receive requests in turn. */
-  readonly workers: readonly (keyof typeof SOURCES)[];
+  readonly workers: readonly Version[];
 }
 
 /** Each stage gets an equal share of the requests. */
@@ -30,7 +30,16 @@ const ROLLOUTS: Readonly<Record<string, readonly Stage[]>> = {
   ],
 };
 
-async function runRollout(stages: readonly Stage[], testCase: Case, seed = 1): Promise<Exchange[]> {
+const RUNS = [RELEASE_0_3, RELEASE_0_4].flatMap((release) =>
+  Object.entries(ROLLOUTS).map(([name, stages]) => ({ name, release, stages })),
+);
+
+async function runRollout(
+  { release, stages }: (typeof RUNS)[number],
+  testCase: Case,
+  seed = 1,
+): Promise<Exchange[]> {
+  const sources = { old: releasedSource(release), new: undefined };
   const getStage = (index: number) =>
     stages[Math.floor((index * stages.length) / testCase.arrivals.length)] as Stage;
   // Isolates with even numbers run the old version.
@@ -41,24 +50,24 @@ async function runRollout(stages: readonly Stage[], testCase: Case, seed = 1): P
   let { objects } = getStage(0);
   const site = await deploy({
     seed,
-    source: SOURCES[objects],
+    source: sources[objects],
     worker: (scope) => createWorker(scope, testCase),
   });
   const isolates: Isolate<Worker>[] = [];
   return sendArrivals(site, arrivals, async (arrival) => {
     const stage = getStage(arrivals.indexOf(arrival));
-    if (stage.objects !== objects) await site.redeployObjects({ source: SOURCES[stage.objects] });
+    if (stage.objects !== objects) await site.redeployObjects({ source: sources[stage.objects] });
     objects = stage.objects;
     const { isolate } = arrival;
     if (isolates[isolate] === undefined) {
-      await site.redeployWorkers({ source: isolate % 2 === 0 ? SOURCES.old : SOURCES.new });
+      await site.redeployWorkers({ source: isolate % 2 === 0 ? sources.old : sources.new });
       isolates[isolate] = site.startIsolate(getPop(testCase, Math.floor(isolate / 2)));
     }
     return isolates[isolate];
   });
 }
 
-describe.skipIf(SOURCES.old === undefined).each(Object.entries(ROLLOUTS))("%s", (_, stages) => {
+describe.skipIf(releasedSource(RELEASE_0_3) === undefined).each(RUNS)("$name, with $release", (run) => {
   it.each(listSeeds(cases(10)))("keep the upper bound with SEED=%i", async (seed) => {
     const drawn = drawCase(seed);
     const testCase: Case = {
@@ -68,7 +77,7 @@ describe.skipIf(SOURCES.old === undefined).each(Object.entries(ROLLOUTS))("%s", 
       // Version 0.3.0 decides a flood of new clients locally.
       arrivals: drawn.arrivals.filter(({ client }) => client < CLIENTS_MAX),
     };
-    const exchanges = await runRollout(stages, testCase, seed);
+    const exchanges = await runRollout(run, testCase, seed);
     expect(exchanges.some(({ isAllowed }) => isAllowed)).toBe(true);
     expect(judge(testCase, exchanges, [], [checkUpperBound]), describeCase(seed, testCase)).toEqual([]);
   });
@@ -85,7 +94,7 @@ describe.skipIf(SOURCES.old === undefined).each(Object.entries(ROLLOUTS))("%s", 
       { algorithm: "token-bucket", limit: 300, window: "1m", burst: 40, exact: true, on_failure: "closed" },
     ];
     const testCase: Case = { rules, api: "call", isolates: 3, pops: 3, arrivals };
-    const exchanges = await runRollout(stages, testCase);
+    const exchanges = await runRollout(run, testCase);
     expect(
       exchanges.some(({ isAllowed, arrivedAt, decidedAt }) => isAllowed && decidedAt === arrivedAt),
     ).toBe(true);
@@ -106,7 +115,7 @@ describe.skipIf(SOURCES.old === undefined).each(Object.entries(ROLLOUTS))("%s", 
         cost: 1,
       }));
       const rules = [{ ...rule, limit: 45, exact: true }];
-      const exchanges = await runRollout(stages, { rules, api: "call", isolates: 3, pops: 3, arrivals });
+      const exchanges = await runRollout(run, { rules, api: "call", isolates: 3, pops: 3, arrivals });
       expect(exchanges.filter(({ isAllowed }) => isAllowed).length).toBe(45);
     });
   });

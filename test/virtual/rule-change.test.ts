@@ -93,13 +93,14 @@ describe("a change", () => {
   it("to the mode off neither counts nor rejects, also in calls to the HTTP API", async () => {
     const { site, isolates, london } = await startConnected();
     const denied = "198.51.100.9";
+    const owners = site.objects("owner").length;
     expect((await isolates[3].fetch("/listed", { ip: denied })).status).toBe(403);
     await applyChange(london, "listed", { mode: "off" });
     await site.advance(SECOND);
     await expectLimit(isolates, "/listed", undefined);
     for (const ip of [denied, IP])
       expect(await getStatuses(isolates, "/listed", { ip })).toEqual([200, 200, 200, 200]);
-    expect(site.objects("owner")).toHaveLength(0);
+    expect(site.objects("owner")).toHaveLength(owners);
     for (const call of ["limit", "peek", "acquire"]) {
       const { body } = await callApi(london, `/v1/${call}`, { rule: "listed", key: IP, cost: 9 });
       expect([call, body]).toMatchObject([call, { decision: { admitted: true } }]);

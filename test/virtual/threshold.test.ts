@@ -9,6 +9,7 @@ it("calls the owner once for each request from the threshold to the first reject
     threshold: 3,
     lease: 0,
     grace: 0,
+    spread: "off",
     algorithm: "fixed-window",
   });
   expect(await getStatuses(isolate, 8)).toEqual([200, 200, 200, 200, 200, 429, 429, 429]);

@@ -48,7 +48,7 @@ async function run(isolateCount: number, gapMs: number) {
   const env = { REGION_HUB: { getByName: () => ({ usage }) } } as never;
   for (let index = 0; index < isolateCount; index += 1) {
     const meter = new UsageMeter(rules, `isolate-${index}`, new Uint32Array(8));
-    const outbox = new Outbox(env, [createUsageChannel(env, meter)]);
+    const outbox = new Outbox([createUsageChannel(env, meter)]);
     for (let at = index * 1_337; at < DURATION_MS; at += gapMs)
       setTimeout(() => {
         const now = epochMs(Date.now());

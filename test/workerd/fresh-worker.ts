@@ -60,6 +60,8 @@ export const createRule = (overrides: Record<string, unknown> = {}): Record<stri
   name: "test",
   limit: 5,
   lease: 0,
+  // Samples are random, and tests count the calls to owners.
+  spread: "off",
   grace: 0,
   window: "30d",
   deadline: "10s",

@@ -10,8 +10,8 @@ import {
   parseReceipt,
   type Report,
 } from "../../plugins/metrics/logic/report.ts";
-import { encodeSpreadSamples } from "../../shared/hub/spread/samples.ts";
 import { parseTag } from "../../shared/keys/key.ts";
+import { REGIONS } from "../../shared/places/region.ts";
 import { encodeAnnouncements } from "../../shared/protocol/announcements.ts";
 import type { LiveMessage } from "../../shared/protocol/dashboard-stream.ts";
 import { SCHEMA } from "../../shared/protocol/schema.ts";
@@ -75,13 +75,20 @@ describe("a hub", () => {
     expect(pops).toEqual([{ pop: "LHR", isolates: 1, watchAgeMs: 0, entries: 1, capacity: 8 }]);
   });
 
-  it("includes the clients that it found by sampling in its metrics, also after a restart", async () => {
+  it("includes the clients that samples have detected in its metrics, also after a restart", async () => {
     const hub = createHub();
-    const now = Date.now();
-    const grid = { lengthMs: durationMs(30 * 86_400_000), offsetMs: durationMs(0) };
-    const rule = { version: RULE, name: "api", algorithm: "fixed-window", limit: 12, grid } as const;
-    const seen = { pop: "LHR", owner: "found", window: Math.floor(now / grid.lengthMs), seen: 3, needed: 3 };
-    await hub.sighted(encodeSpreadSamples([{ rule, key: HASH, ...seen }]), true);
+    // One hub counts each client, so these keys cover all regions.
+    const found = {
+      ruleVersion: RULE,
+      epoch: 1,
+      version: 1,
+      claimedMs: durationMs(1),
+      recall: [],
+      foundUnder: "api",
+    };
+    await hub.announce(
+      encodeAnnouncements(REGIONS.map((_, index) => ({ ...found, key: `${index}`.padStart(32, "0") }))),
+    );
     await vi.waitFor(async () => expect((await hub.metrics()).found).toEqual(new Map([["api", 1]])));
     await evictDurableObject(hub);
     expect((await hub.metrics()).found).toEqual(new Map([["api", 1]]));

@@ -31,7 +31,7 @@ export function summarizeRules(rules: readonly Rule[]): readonly RuleSummary[] {
     lease: rule.lease,
     grace: rule.grace,
     strict: rule.strict,
-    spread: rule.spread,
+    spread: rule.spread ?? "auto",
     algorithm: toConfiguredAlgorithm(rule.algorithm, rule.atOnce),
     mode: rule.mode,
     guarantee: explainBound(rule),

@@ -8,7 +8,7 @@
  *
  * A decision needs no I/O if the isolate has a lease or local allowance left, or knows that the client is
  * blocked. Otherwise the request waits for the client's owner (owners/owner-client.ts). Another request may
- * already have sent the lease request.
+ * already have sent the lease request. The first requests of a new isolate also wait for its hub.
  *
  * The limiter observes nothing itself. It reports its events to plug-ins (plugin-runner.ts).
  */
@@ -16,7 +16,6 @@
 import { type Env, isEnabled } from "../../platform/env.ts";
 import { sleep } from "../../platform/timer.ts";
 import type { ClientCalendar } from "../../shared/calendar.ts";
-import { buildSpreadSample } from "../../shared/hub/spread/build-sample.ts";
 import type { BannedNetworks } from "../../shared/isolate/banned-networks.ts";
 import type { Client } from "../../shared/isolate/client.ts";
 import type { TableSize } from "../../shared/isolate/client-table.ts";
@@ -24,25 +23,23 @@ import { ClientStore } from "../../shared/isolate/clients.ts";
 import { createRefusal, type Decision } from "../../shared/isolate/decision.ts";
 import { type Meter, RequestDecider, type WaitingRequest } from "../../shared/isolate/request-decider.ts";
 import type { Reservation } from "../../shared/isolate/reservation.ts";
-import type { SampledRequest } from "../../shared/isolate/sampler.ts";
 import { isQuotaExhausted } from "../../shared/isolate/view.ts";
 import { hex64 } from "../../shared/keys/hash.ts";
 import { getSecretId, KeyHasher, type KeyMessage } from "../../shared/keys/key.ts";
 import { getRegion, type Region } from "../../shared/places/region.ts";
 import type { RuleChange } from "../../shared/protocol/change.ts";
 import type { RequestLimit } from "../../shared/protocol/limit.ts";
-import type { KeyHash } from "../../shared/protocol/policy.ts";
 import type { RequestAttributes } from "../../shared/request/attributes.ts";
 import { compileMatcher, type Matcher } from "../../shared/rules/match.ts";
 import { type CountedRequest, KeyExtractor, ParsedRequest } from "../../shared/rules/request-key.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import { RuleSet } from "../../shared/rules/rule-set.ts";
-import { type EpochMs, epochMs } from "../../shared/time.ts";
+import { type EpochMs, epochMs, NEVER } from "../../shared/time.ts";
 import { HiddenIpWarnings } from "../http/hidden-ip-warnings.ts";
 import { UnreadCostWarnings } from "../http/unread-costs.ts";
 import { WaitQueue, type WaitQueueResult } from "../http/wait-queue.ts";
 import { DegradedLog } from "./degraded-log.ts";
-import { HubConnection } from "./hub/connection.ts";
+import { CATCH_UP_POLL_MS, HubConnection } from "./hub/connection.ts";
 import { Outbox } from "./hub/outbox.ts";
 import { KeyLabels } from "./key-labels.ts";
 import { getCurrentPop, readLocation, UNKNOWN_POP } from "./location.ts";
@@ -90,9 +87,6 @@ export const NEAR_LIMIT_HEADER = "x-near-limit";
 
 /** The size of the client table of an additional limiter. It takes at most 1.3 MB. */
 export const SMALL_TABLE: TableSize = { sets: 4_096 };
-
-/** How often a waiting request checks whether the hub's first frame has arrived. */
-const CATCH_UP_POLL_MS = 10;
 
 const NO_OVERRIDES: CountingOverrides = {};
 
@@ -229,7 +223,7 @@ export class Limiter implements RuleHost {
     );
     this.#deferred = new DeferredRequests(this.clients, this.#owners);
     this.#waitQueue = new WaitQueue(env);
-    this.#outbox = new Outbox(env, runner.channels);
+    this.#outbox = new Outbox(runner.channels);
     this.#hubConnection = new HubConnection(
       this.clients,
       this.#owners,
@@ -306,11 +300,13 @@ export class Limiter implements RuleHost {
       const caughtUp = this.catchUp(ctx);
       if (caughtUp === undefined) return this.#afterDecision(rejection, set, requested, now, ctx);
       const copy = requested.copy();
-      return caughtUp.then(() => {
-        // The rule's mode may have changed too.
-        const current = set.indexes.reduce((rules, index) => rules.withRule(index), this.noRules);
-        return this.decideWithRules(current, copy, epochMs(Date.now()), ctx, connection);
-      });
+      return caughtUp.then(() => this.#decideAgain(set, copy, ctx, connection));
+    }
+    const waitsUntil = this.#hubConnection.firstFrame.join(set.enforced, now);
+    if (waitsUntil !== NEVER) {
+      const decided = this.#decideAfterFirstFrame(set, requested.copy(), now, waitsUntil, ctx, connection);
+      ctx.waitUntil(decided);
+      return decided;
     }
     const outcome = this.#requests.decide(set, requested, now);
     this.keyLabels.remember(set, requested);
@@ -326,6 +322,41 @@ export class Limiter implements RuleHost {
     // it.
     ctx.waitUntil(decided);
     return decided;
+  }
+
+  /** Decides a request that has waited for the hub, whose frame may have changed a rule's mode. */
+  #decideAgain(
+    { indexes }: RuleSet,
+    requested: CountedRequest,
+    ctx: WaitUntilContext,
+    connection: ClientConnection | undefined,
+  ): Decision | undefined | Promise<Decision | undefined> {
+    const set = indexes.reduce((rules, index) => rules.withRule(index), this.noRules);
+    return this.decideWithRules(set, requested, epochMs(Date.now()), ctx, connection);
+  }
+
+  /** Decides one of a new isolate's first requests, which waits for the hub and for its owners at the same time. */
+  async #decideAfterFirstFrame(
+    set: RuleSet,
+    requested: CountedRequest,
+    since: EpochMs,
+    until: EpochMs,
+    ctx: WaitUntilContext,
+    connection: ClientConnection | undefined,
+  ): Promise<Decision | undefined> {
+    const prepared = this.#requests.prepare(set, requested, since);
+    for (const client of prepared.due) this.#owners.flush(client, ctx);
+    await this.#hubConnection.waitForFirstFrame(until, ctx);
+    const now = epochMs(Date.now());
+    if (this.#requests.isOutdated(prepared) || this.networks.decide(set.enforced, requested, now)) {
+      this.#requests.abandon(prepared, now);
+      const decided = this.#decideAgain(set, requested, ctx, connection);
+      for (const client of prepared.due) this.#owners.flush(client, ctx);
+      return decided;
+    }
+    const outcome = this.#requests.proceed(prepared, now);
+    this.keyLabels.remember(set, requested);
+    return this.#waitForDecision(outcome, set, requested, since, ctx, connection);
   }
 
   get networks(): BannedNetworks {
@@ -410,25 +441,17 @@ export class Limiter implements RuleHost {
       this.listen(ctx, now);
     this.#degradedLog.recordDecision(decision, requested, now);
     this.#plugins.onDecision(decision, set, requested, now, ctx);
-    const { auditSamples, spreadSamples } = this.#requests;
-    if (auditSamples.length > 0) this.#plugins.recordAuditSamples(auditSamples.splice(0));
-    if (spreadSamples.length > 0) this.#recordSpreadSamples(spreadSamples.splice(0), requested, now);
+    this.#drainSamples(ctx);
     this.flushOutbox(now, ctx);
     return decision;
   }
 
-  /** Queues spread samples for the hub. They are drawn from requests that the local allowance covered. */
-  #recordSpreadSamples(samples: readonly SampledRequest[], requested: CountedRequest, now: EpochMs): void {
-    for (const sample of samples) {
-      const { ruleIndex } = sample;
-      const hash = this.clients.hashers[ruleIndex]?.hash(requested.getKey(ruleIndex)) ?? "";
-      const label = this.keyLabels.getLabel?.(requested, ruleIndex);
-      this.#recordSpreadSample(sample, hash, label, now);
-    }
-  }
-
-  #recordSpreadSample(sample: SampledRequest, key: KeyHash, label: string | undefined, now: EpochMs): void {
-    this.#outbox.addSpreadSample(buildSpreadSample(this.clients, sample, key, label, now));
+  #drainSamples(ctx: WaitUntilContext): void {
+    const { auditSamples, spreadSamples } = this.#requests;
+    if (auditSamples.length > 0) this.#plugins.recordAuditSamples(auditSamples.splice(0));
+    if (spreadSamples.length > 0)
+      for (const sample of spreadSamples.splice(0))
+        this.#owners.sendSample(sample, this.clients.sampler, ctx);
   }
 
   /**
@@ -449,12 +472,7 @@ export class Limiter implements RuleHost {
     };
     const updated = this.#requests.onResponse(decision, getCost, now);
     for (const client of updated.due) this.#owners.flush(client, ctx);
-    const { auditSamples, spreadSamples } = this.#requests;
-    if (auditSamples.length > 0) this.#plugins.recordAuditSamples(auditSamples.splice(0));
-    for (const sample of spreadSamples.splice(0)) {
-      const client = decision.reservedCharges?.find(({ part }) => part.index === sample.ruleIndex)?.client;
-      if (client !== undefined) this.#recordSpreadSample(sample, client.key, client.label, now);
-    }
+    this.#drainSamples(ctx);
     this.flushOutbox(now, ctx);
     return updated;
   }

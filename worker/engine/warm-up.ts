@@ -16,7 +16,13 @@ import { Limiter } from "./limiter.ts";
 import { isStarting, loadPlatform } from "./platform.ts";
 
 /** Its first request is decided locally, and is too far below the threshold to be reported. */
-const SAMPLE_RULE = { name: "sample", match: { path: "/sample/*" }, limit: 1_000_000, window: "1m" };
+const SAMPLE_RULE = {
+  name: "sample",
+  match: { path: "/sample/*" },
+  limit: 1_000_000,
+  window: "1m",
+  spread: "off",
+};
 
 /** MessagePack for `[3, { a: [] }]`. */
 const SAMPLE_FRAME = new Uint8Array([0x92, 3, 0x81, 0xa1, 0x61, 0x90]);

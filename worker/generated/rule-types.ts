@@ -403,14 +403,14 @@ export interface RateRuleFields extends CommonRuleFields {
    * Whether to detect a client that sends a few requests to each of many isolates, and so stays below the
    * threshold in all of them.
    *
-   * Isolates then report a random sample of the requests that they allow locally.
+   * Isolates report a random sample of the requests that they allow locally. `"off"` saves those calls.
    *
    * Expects `"auto"` or `"off"`.
    *
-   * Default: `"off"`.
+   * Default: `"auto"`.
    * @example
    * ```ts
-   * { spread: "auto" }
+   * { spread: "off" }
    * ```
    */
   readonly spread?: "auto" | "off" | undefined;

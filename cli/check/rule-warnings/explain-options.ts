@@ -71,7 +71,7 @@ function explainStrict({ strict: isolates }: RuleTuning): readonly string[] {
 }
 
 function explainSpread(rule: RuleTuning): readonly string[] {
-  if (rule.spread === "off") return [];
+  if (rule.spread !== "auto") return [];
   const plan = getSpreadPlan(rule);
   if (plan === undefined)
     return ["spread = auto: has no effect with a threshold of 1, which claims every client"];
@@ -80,7 +80,7 @@ function explainSpread(rule: RuleTuning): readonly string[] {
   const odds =
     missed === 0 ? "is always detected" : `is missed with a probability of ${formatPercent(missed)}`;
   return [
-    `spread = auto: a client that reaches the threshold in no isolate is claimed once ${reports} of its requests in a window are sampled, each with a probability of ${formatPercent(probability)}; at its limit it ${odds}. Its requests are allowed until the claim reaches all isolates`,
+    `spread = auto: a client that reaches the threshold in no isolate is claimed once ${reports} isolates have sampled its requests, each request with a probability of ${formatPercent(probability)}; if it uses its limit in one burst, it ${odds}. Its requests are allowed until the claim reaches all isolates`,
   ];
 }
 

@@ -1,7 +1,5 @@
 /** An isolate in virtual time. It reads requests as a Worker does, and reaches the owners without latency. */
 
-import { buildSpreadSample } from "../../../shared/hub/spread/build-sample.ts";
-import type { SpreadSample } from "../../../shared/hub/spread/samples.ts";
 import type { Client } from "../../../shared/isolate/client.ts";
 import type { ClientStoreOptions } from "../../../shared/isolate/clients.ts";
 import { createRefusal, type Decision } from "../../../shared/isolate/decision.ts";
@@ -13,6 +11,7 @@ import {
 } from "../../../shared/isolate/sender.ts";
 import { isQuotaExhausted } from "../../../shared/isolate/view.ts";
 import type { KeyHasher } from "../../../shared/keys/key.ts";
+import type { SpreadSample } from "../../../shared/protocol/spread-sample.ts";
 import type { RequestAttributes } from "../../../shared/request/attributes.ts";
 import type { Matcher } from "../../../shared/rules/match.ts";
 import { type CountedRequest, type KeyExtractor, ParsedRequest } from "../../../shared/rules/request-key.ts";
@@ -29,10 +28,7 @@ export interface IsolateEnvironment {
   readonly match: Matcher;
   readonly countings: readonly KeyExtractor[];
   readonly hashers: readonly KeyHasher[];
-  /**
-   * Called for an allowed request that is not reported to an owner, and is sampled for the hub's spread
-   * detection.
-   */
+  /** Receives the samples of the allowed requests that are not reported to an owner. */
   readonly onSpreadSample: (sample: SpreadSample) => void;
 }
 
@@ -106,12 +102,7 @@ export class ReplayIsolate extends VirtualRuntime {
           );
     const { spreadSamples } = this.requests;
     if (spreadSamples.length > 0)
-      for (const sample of spreadSamples.splice(0)) {
-        const hash = this.#environment.hashers[sample.ruleIndex]?.hash(keys.getKey(sample.ruleIndex)) ?? "";
-        this.#environment.onSpreadSample(
-          buildSpreadSample(this.clients, sample, hash, undefined, this.now()),
-        );
-      }
+      for (const sample of spreadSamples.splice(0)) this.#environment.onSpreadSample(sample);
     for (const client of outcome.due) this.flush(client);
     if (decided !== outcome) for (const client of decided.due) this.flush(client);
     done(decided, ruleIndexes, keys);

@@ -4,13 +4,10 @@
  * arrives.
  */
 
-import { SpreadDetector } from "../../../shared/hub/spread/hub.ts";
-import type { SpreadSample } from "../../../shared/hub/spread/samples.ts";
 import type { TableSize } from "../../../shared/isolate/client-table.ts";
 import { HOT_KEYS_MAX } from "../../../shared/isolate/clients.ts";
 import { SET_SIZE } from "../../../shared/isolate/entry.ts";
 import { KeyHasher } from "../../../shared/keys/key.ts";
-import { REGIONS } from "../../../shared/places/region.ts";
 import type { RequestAttributes } from "../../../shared/request/attributes.ts";
 import { compileMatcher } from "../../../shared/rules/match.ts";
 import { KeyExtractor } from "../../../shared/rules/request-key.ts";
@@ -45,7 +42,6 @@ export class ReplaySimulation {
   readonly #scheduler: VirtualScheduler;
   readonly #owners: ReplayOwners;
   readonly #isolates: readonly ReplayIsolate[];
-  readonly #hub = new SpreadDetector(REGIONS[0]);
 
   constructor({ rules, secret, isolates, clients, start, worlds = 1 }: SimulationOptions) {
     this.#scheduler = new VirtualScheduler(start);
@@ -60,7 +56,7 @@ export class ReplaySimulation {
       countings: rules.map((rule) => new KeyExtractor(rule)),
       hashers,
       // A single isolate sees all requests, so it needs no spread detection.
-      onSpreadSample: isolates === 1 ? () => {} : (sample) => this.#onSpreadSample(sample),
+      onSpreadSample: isolates === 1 ? () => {} : ({ request }) => this.#owners.request(request, () => {}),
     };
     const table = getTableSize(clients * rules.length, isolates * worlds);
     const recordsMax = Math.ceil((4 * HOT_KEYS_MAX) / (3 + isolates));
@@ -105,12 +101,6 @@ export class ReplaySimulation {
   end(): void {
     const { now } = this.#scheduler;
     this.#scheduler.runUntil(now + DRAIN_MS);
-  }
-
-  /** Passes a sample to the hub, which claims clients that are seen at many isolates but rarely at each. */
-  #onSpreadSample(sample: SpreadSample): void {
-    const { claims } = this.#hub.addSamples([sample], this.now, true);
-    for (const claim of claims) this.#owners.request(claim.request, () => this.#hub.onClaimDelivered(claim));
   }
 }
 

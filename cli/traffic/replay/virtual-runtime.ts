@@ -61,7 +61,10 @@ export abstract class VirtualRuntime {
       if (this.alive) onOutcome(this.requests.resume(waiting, this.now(), this.jitter()));
     });
     waiting.waiter.wake = () => this.#scheduler.after(0, resume);
-    this.#scheduler.after(between(this.now(), waiting.until), resume);
+    this.#scheduler.after(
+      waiting.waiter.state === "waiting" ? between(this.now(), waiting.until) : 0,
+      resume,
+    );
     for (const client of waiting.due) this.flush(client);
   }
 

@@ -11,6 +11,8 @@ import { DAY, MINUTE, SECOND, type Traffic, type Visit } from "./traffic.ts";
 
 export interface Workload extends Application {
   readonly isolates: number;
+  /** Each isolate is replaced this long after its first request. By default, none is. */
+  readonly lifetimeMs?: number;
   readonly traffic: Traffic;
   /** The quota that each client has used earlier, in other isolates. */
   readonly used?: number;
@@ -69,21 +71,32 @@ class Run {
     this.visits = workload.traffic(seededRandom(seed + 7), workload.isolates).toSorted((a, b) => a.at - b.at);
   }
 
-  startIsolates(count: number): readonly Isolate[] {
-    return Array.from({ length: count }, (_, index) => {
-      const place = POPS[index % POPS.length] as Pop;
-      const { platform } = this;
-      return {
-        place,
-        ...platform.load((globals) => this.#limiter.loadWorker(globals, platform, place, this.#workload)),
-      };
+  startIsolates(count: number): Isolate[] {
+    return Array.from({ length: count }, (_, index) => this.#startIsolate(index));
+  }
+
+  #startIsolate(index: number): Isolate {
+    const place = POPS[index % POPS.length] as Pop;
+    const { platform } = this;
+    return {
+      place,
+      ...platform.load((globals) => this.#limiter.loadWorker(globals, platform, place, this.#workload)),
+    };
+  }
+
+  /** Starts an isolate that receives requests until `endsAt`. It can finish those, but not its background work. */
+  #startShortLived(index: number, endsAt: number): Isolate {
+    const isolate = this.#startIsolate(index);
+    this.platform.clock.at(endsAt + 2 * SECOND, { place: isolate.place }, () => {
+      isolate.hasEnded = true;
     });
+    return isolate;
   }
 
   /** Sends the traffic up to the arrival of its last request. Returns the isolates, which are still running. */
   async play(): Promise<readonly Isolate[]> {
     const { platform } = this;
-    const { used, warmUpMs = 0 } = this.#workload;
+    const { used, lifetimeMs, warmUpMs = 0 } = this.#workload;
     if (used !== undefined) await this.#useQuota(used);
     const isolates = this.startIsolates(this.#workload.isolates);
     const start = platform.clock.now;
@@ -93,7 +106,12 @@ class Run {
     });
     if (this.#workload.hubScale !== undefined)
       this.#scheduleBans(isolates, start + warmUpMs, start + (this.visits.at(-1)?.at ?? 0));
+    const endsMs: number[] = [];
     for (const [index, visit] of this.visits.entries()) {
+      if (lifetimeMs !== undefined && visit.at >= (endsMs[visit.isolate] ?? 0)) {
+        endsMs[visit.isolate] = visit.at + lifetimeMs;
+        isolates[visit.isolate] = this.#startShortLived(visit.isolate, start + visit.at + lifetimeMs);
+      }
       this.#send(start + visit.at, isolates[visit.isolate] as Isolate, visit, visit.at >= warmUpMs);
       if (index % 200 === 0 || index === this.visits.length - 1)
         await platform.clock.runUntil(start + visit.at);

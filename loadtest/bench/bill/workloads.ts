@@ -174,6 +174,7 @@ function getLogWorkloads(log: readonly LogEntry[]): Record<string, BillWorkload>
     },
     "log-minute": { ...site, traffic: fromLog(log) },
     "log-folded-minute": { ...site, traffic: folded },
+    "log-folded-minute-short-lived": { ...site, traffic: folded, isolates: 30, lifetimeMs: 5 * MINUTE },
     "log-folded-day": {
       ...site,
       rule: { limit: 10_000, window: "day" },

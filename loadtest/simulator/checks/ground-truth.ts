@@ -33,6 +33,7 @@ export interface AllowedRequest {
   /** False if `on_failure` allowed the request. */
   readonly isCovered: boolean;
   readonly waited: boolean;
+  readonly arrivedAt: number;
   /** When the request arrived. */
   readonly cameAt: number;
 }
@@ -311,6 +312,7 @@ export class GroundTruth extends Observer {
         generation: this.getGeneration(isolate, history),
         isCovered: decision.degraded?.includes(history.rule) !== true,
         waited: request.waited,
+        arrivedAt: request.at,
         cameAt: request.at,
       });
     }

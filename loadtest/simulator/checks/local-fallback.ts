@@ -30,7 +30,8 @@ export class LocalFallbackLimit extends Checker {
         if (
           one.isolate === isolate &&
           one.generation === last.generation &&
-          one.at > since &&
+          // A request that has waited in vain counts from its arrival.
+          (one.isCovered ? one.at : one.arrivedAt) > since &&
           !mayBeInEvictedRecord(one)
         )
           sum += one.cost;

@@ -162,7 +162,7 @@ export class History extends Observer {
   }
 
   /** The requests that the entry's isolate allowed in the last window and still remembers, with the entry itself. */
-  getLocalWindow(ledger: Ledger, { isolate, generation }: Entry): readonly Entry[] {
+  getLocalWindow(ledger: Ledger, { isolate, generation, paidBy }: Entry): readonly Entry[] {
     const { window } = this.shape;
     const { maxErrorMs } = isolate.clock;
     // An isolate forgets the usage of a calendar window when that window ends.
@@ -175,7 +175,8 @@ export class History extends Observer {
         other.isolate === isolate &&
         other.generation === generation &&
         other.paidBy !== "slot" &&
-        other.until > since,
+        // A request that has waited in vain counts from its arrival, but only in the local fallback.
+        (paidBy === "fallback" && other.paidBy === "fallback" ? other.from : other.until) > since,
     );
   }
 

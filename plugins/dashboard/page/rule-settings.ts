@@ -5,7 +5,7 @@ import { formatCount } from "./format.ts";
 import type { ClientRow } from "./overview.ts";
 
 /**
- * Formats the enabled settings with their names in the configuration: `lease auto · strict 4`. Empty if there
+ * Formats the notable settings with their names in the configuration: `lease auto · strict 4`. Empty if there
  * are none.
  */
 export function formatSettings({ excessMax, lease, grace, strict, spread }: RuleSettings): string {
@@ -14,12 +14,12 @@ export function formatSettings({ excessMax, lease, grace, strict, spread }: Rule
     ["lease", lease],
     ["grace", grace],
     ["strict", strict],
-    ["spread", spread],
+    ["spread", spread === "off" ? spread : undefined],
   ];
   return settings.flatMap(([name, value]) => (isOn(value) ? [`${name} ${value}`] : [])).join(" · ");
 }
 
-const isOn = (value: string | number | undefined): boolean => Boolean(value) && value !== "off";
+const isOn = (value: string | number | undefined): boolean => Boolean(value);
 
 /** Texts for the client's card: the leased amount (`lent`) and the threshold. `null` hides the line. */
 export interface SettingFacts {

@@ -1,6 +1,7 @@
 /** The automatic bans that a hub keeps across hibernation, and the rows that they cost. */
+
 import { describe, expect, it, vi } from "vitest";
-import { AUTO_BAN_WRITE_BURST, AUTO_BANS_MAX } from "../../../coordinator/auto-ban-store.ts";
+import { EXPIRING_KEYS_MAX, WRITE_BURST } from "../../../coordinator/expiring-keys.ts";
 import { ListStore } from "../../../coordinator/list-store.ts";
 import { MemoryRows } from "../../../loadtest/simulator/rows.ts";
 import { retainAnnouncement } from "../../../shared/protocol/announcements.ts";
@@ -75,7 +76,7 @@ it("writes one row a second in a flood of bans, and keeps the newest", () => {
   for (let client = 1; client <= count; client += 1) hub.announce(client, client);
   // An isolate that connects saves the rest.
   hub.store.getTags("", at(count + 1_000));
-  expect(hub.put.mock.calls.length).toBeLessThanOrEqual(AUTO_BAN_WRITE_BURST + 11);
+  expect(hub.put.mock.calls.length).toBeLessThanOrEqual(WRITE_BURST + 11);
   const tags = hub.wakeUp(30_000);
-  expect([tags.length, tags.at(-1)]).toEqual([AUTO_BANS_MAX, count]);
+  expect([tags.length, tags.at(-1)]).toEqual([EXPIRING_KEYS_MAX, count]);
 });

@@ -94,7 +94,13 @@ export const ISOLATE_MUTANTS: readonly Mutant[] = [
   {
     name: "the local fallback allows unlimited requests",
     seed: 3,
-    edits: [edit("isolate/clients.ts", "counted + cost <= capacity", "counted + cost <= capacity + now")],
+    edits: [
+      edit(
+        "isolate/clients.ts",
+        "fitsAlone(part, cause, now, expired) && !exceedsKnownQuota(part, now, expired)",
+        "true",
+      ),
+    ],
     caughtBy: ["local-fallback"],
   },
   {

@@ -66,7 +66,7 @@ export const LIMIT_MUTANTS: readonly Mutant[] = [
     seed: 10,
     edits: [
       edit(
-        "isolate/clients.ts",
+        "isolate/local-fallback.ts",
         "getOverride(now) ?? limits).capacity",
         "getOverride(now) ?? limits.base).capacity",
       ),

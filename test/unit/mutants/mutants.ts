@@ -187,11 +187,7 @@ export const MUTANTS: readonly Mutant[] = [
     name: "an isolate does not report its usage after a claim",
     seed: 84,
     edits: [
-      edit(
-        "isolate/lease-state.ts",
-        "usage.spent > (balance.leaseUntil > now && !announcement.tell ? balance.ceiling : usage.confirmed)",
-        "now < 0",
-      ),
+      edit("isolate/lease-state.ts", "usage.spent > known", "now < 0"),
       edit("isolate/lease-state.ts", "return this.claimedUntil > now || this.usage", "return this.usage"),
     ],
     caughtBy: ["usage-reported", "no-false-rejections"],
@@ -199,9 +195,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "a banned client may spend a lease",
     seed: 21,
-    edits: [
-      edit("isolate/lease-balance.ts", "this.#blocks.isBanned(now)\n      ? 0\n      :", "now < 0 ? 0 :"),
-    ],
+    edits: [edit("isolate/lease-balance.ts", "blocks.isBanned(now) || ", "")],
     caughtBy: ["bans-enforced"],
   },
   {

@@ -10,14 +10,14 @@ import {
   type WaitingRequest,
 } from "../../../shared/isolate/request-decider.ts";
 import type { AuditSample } from "../../../shared/isolate/sample-buffer.ts";
-import type { SampledRequest } from "../../../shared/isolate/sampler.ts";
+import type { SpreadSample } from "../../../shared/protocol/spread-sample.ts";
 import { RuleSet } from "../../../shared/rules/rule-set.ts";
 import { between } from "../../../shared/time.ts";
 
 /** The decision on a request, and its samples. */
 export interface Outcome extends Decision {
   readonly auditSamples: readonly AuditSample[];
-  readonly spreadSamples: readonly SampledRequest[];
+  readonly spreadSamples: readonly SpreadSample[];
 }
 
 export class SampledIsolate {

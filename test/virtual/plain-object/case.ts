@@ -35,9 +35,12 @@ export interface Setup {
   readonly pops: number;
 }
 
+export const OTHER_TRAFFIC = -1;
+
 export interface Arrival {
   /** Milliseconds since the start of the run. */
   readonly atMs: number;
+  /** OTHER_TRAFFIC stands for a request that no rule matches. */
   readonly client: number;
   readonly isolate: number;
   readonly cost: number;
@@ -45,6 +48,8 @@ export interface Arrival {
 
 export interface Case extends Setup {
   readonly arrivals: readonly Arrival[];
+  /** When each isolate is evicted, in milliseconds since the start of the run. By default, none is. */
+  readonly evictionsMs?: ReadonlyMap<number, number>;
 }
 
 export interface Answer {
@@ -57,6 +62,8 @@ export interface Exchange extends Arrival, Answer {
   readonly arrivedAt: number;
   /** When the request was rejected, or its handler started. */
   readonly decidedAt: number;
+  /** The time from the isolate's first request to the arrival of this one. */
+  readonly isolateAgeMs: number;
 }
 
 export const getCapacity = ({ limit, burst = limit }: Rule): number => burst;

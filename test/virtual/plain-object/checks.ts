@@ -152,7 +152,10 @@ function isOverLimit(setup: Setup, exchanges: readonly Exchange[], exchange: Exc
   return setup.rules.some((rule) => getHeadroom(rule, [...counted, exchange], getMarginMs(setup)) < 0);
 }
 
-/** Before it rejects a request, a quiet isolate asks its hub whether the limit was raised. A job's hub can be far away. */
+/**
+ * A new isolate asks its hub before it allows a request, and a quiet isolate before it rejects one. A job's hub can be far
+ * away.
+ */
 function getHubWaitMs(setup: Setup, isolate: number): number {
   const region = setup.api === "job" ? "enam" : REGIONS[getPop(setup, isolate).continent];
   return getRoundTripMs(getPop(setup, isolate), getHintedPlace(region ?? "")) + HUB_POLL_MS;
@@ -160,6 +163,7 @@ function getHubWaitMs(setup: Setup, isolate: number): number {
 
 const REGIONS: Readonly<Record<string, string>> = { EU: "weur", NA: "enam", AS: "apac" };
 const HUB_POLL_MS = 10;
+const NEW_ISOLATE_WAIT_MS = 200;
 
 /** A request within its limit, for which no lease has to be revoked, waits for one round trip. */
 const checkOneRoundTrip: Check = (setup, exchanges) => {
@@ -185,7 +189,13 @@ const checkOneRoundTrip: Check = (setup, exchanges) => {
     // Such requests can also use up the second rule's local quota. Its owner is then asked after the first.
     const owners = setup.rules.slice(1).some((rule) => getAllowance(rule) > 0 || hasLeases(rule)) ? 2 : 1;
     const hubMs = exchange.isAllowed ? 0 : getHubWaitMs(setup, isolate);
-    const maxMs = (overlaps ? 2.25 * owners : 1) * roundTripMs + quotaMs + hubMs;
+    const ownerMs = (overlaps ? 2.25 * owners : 1) * roundTripMs + quotaMs;
+    const newMs = Math.max(
+      0,
+      Math.min(NEW_ISOLATE_WAIT_MS, getHubWaitMs(setup, isolate)) - exchange.isolateAgeMs,
+    );
+    // Under an exact rule, both waits overlap. Otherwise only the hub can say that the client is claimed.
+    const maxMs = (isExact ? Math.max(newMs, ownerMs) : newMs + ownerMs) + hubMs;
     if (decidedAt - arrivedAt > maxMs && arrivedAt + maxMs < contendedAt)
       return `slow ${exchange.isAllowed ? "grant" : "rejection"}: ${describe(exchange)} waited ${decidedAt - arrivedAt} ms, and a round trip takes ${roundTripMs} ms`;
   }

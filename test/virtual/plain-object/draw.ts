@@ -12,7 +12,7 @@ import {
   WINDOWS_MS,
 } from "./case.ts";
 
-const pick = <const T>(random: Random, values: readonly T[]): T =>
+export const pick = <const T>(random: Random, values: readonly T[]): T =>
   values[drawBelow(random, values.length)] as T;
 
 function drawRule(random: Random, api: Setup["api"]): Rule {

@@ -1,6 +1,6 @@
 /** Sends requests at their times, and records the responses. */
 import type { Deployment, Isolate } from "../support/deployment.ts";
-import { type Answer, type Arrival, type Case, type Exchange, getPop } from "./case.ts";
+import { type Answer, type Arrival, type Case, type Exchange, getPop, OTHER_TRAFFIC } from "./case.ts";
 
 export interface Worker {
   handle(
@@ -19,18 +19,27 @@ export async function sendArrivals(
 ): Promise<Exchange[]> {
   const start = site.now;
   const exchanges: Exchange[] = [];
+  const startTimes = new Map<Isolate<Worker>, number>();
   const responses: Promise<void>[] = [];
   for (const [index, arrival] of arrivals.entries()) {
     const { atMs, client, cost } = arrival;
     if (start + atMs > site.now) await site.advanceTo(start + atMs);
     const isolate = await getIsolate(arrival);
     const arrivedAt = site.now;
-    const request = isolate.createRequest("/", {
-      ip: `11.${client & 255}.${client >> 8}.1`,
+    const startedAt = startTimes.get(isolate) ?? arrivedAt;
+    startTimes.set(isolate, startedAt);
+    const request = isolate.createRequest(client === OTHER_TRAFFIC ? "/other" : "/", {
+      ip: `11.${client & 255}.${(client >> 8) & 255}.1`,
       headers: { "x-cost": String(cost) },
     });
     const onDecided = (answer: Answer): void => {
-      exchanges[index] = { ...arrival, ...answer, arrivedAt, decidedAt: site.now };
+      exchanges[index] = {
+        ...arrival,
+        ...answer,
+        arrivedAt,
+        decidedAt: site.now,
+        isolateAgeMs: arrivedAt - startedAt,
+      };
     };
     responses.push(isolate.run((worker, ctx) => worker.handle(arrival, request, ctx, onDecided)));
   }
@@ -42,7 +51,11 @@ export async function sendArrivals(
 export async function runCase(site: Deployment<Worker>, testCase: Case): Promise<Exchange[]> {
   const isolates: Isolate<Worker>[] = [];
   try {
-    return await sendArrivals(site, testCase.arrivals, ({ isolate }) => {
+    return await sendArrivals(site, testCase.arrivals, ({ isolate, atMs }) => {
+      if (isolates[isolate] === undefined && testCase.evictionsMs?.has(isolate))
+        void site.platform.clock
+          .sleep((testCase.evictionsMs.get(isolate) as number) - atMs)
+          .then(() => isolates[isolate]?.evict());
       isolates[isolate] ??= site.startIsolate(getPop(testCase, isolate));
       return isolates[isolate];
     });

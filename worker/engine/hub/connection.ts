@@ -14,6 +14,7 @@ import { sleep, withTimeout } from "../../../platform/timer.ts";
 import { FOREVER } from "../../../shared/forever.ts";
 import { CallRate } from "../../../shared/hub/call-rate.ts";
 import { advanceCursor } from "../../../shared/hub/feed.ts";
+import { FirstFrameWait } from "../../../shared/hub/first-frame.ts";
 import {
   BRIEF_WATCH,
   FIRST_FRAME_MAX,
@@ -54,6 +55,9 @@ const SUCCESSOR_WAIT: DurationMs = durationMs(200);
 /** A connection that was slow to open still gets this long for its first frame. */
 const LISTEN_MIN: DurationMs = durationMs(250);
 
+/** How often a waiting request checks whether the hub's first frame has arrived. */
+export const CATCH_UP_POLL_MS = 10;
+
 /** Callbacks for other consumers of the hub's feed. */
 export interface FeedHandlers {
   /**
@@ -90,6 +94,9 @@ export class HubConnection {
    * has caught up.
    */
   catchesUpBy: EpochMs = NEVER;
+  readonly firstFrame: FirstFrameWait = new FirstFrameWait();
+  /** Wakes the request that waits for the first frame. A context can wake only its own request, so the others poll. */
+  readonly #wakeCallbacks = new WeakMap<WaitUntilContext, () => void>();
 
   /** @param query further parameters for the hub, each with a leading `&` */
   constructor(
@@ -181,6 +188,7 @@ export class HubConnection {
       if (this.#closedAt !== NEVER && between(this.#closedAt, now) > DISCONNECT_GAP_MAX)
         this.#markOutdated(now);
       this.catchesUpBy = after(now, FIRST_FRAME_MAX);
+      this.firstFrame.onConnecting();
       this.#clients.isListOutdated = true;
     }
     const isLong = timing === LONG_WATCH;
@@ -199,8 +207,23 @@ export class HubConnection {
     this.#schedule.recheckLeases(this.#clients.records(), now);
   }
 
+  /** @param until the result of `firstFrame.join` */
+  async waitForFirstFrame(until: EpochMs, ctx: WaitUntilContext): Promise<void> {
+    const woken = new Promise<void>((resolve) => this.#wakeCallbacks.set(ctx, resolve));
+    while (this.firstFrame.isPending && Date.now() < until)
+      await withTimeout(woken, Math.min(CATCH_UP_POLL_MS, until - Date.now()));
+  }
+
+  /** Called when a frame has arrived, or when none is going to. */
+  #stopWaiting(ctx: WaitUntilContext): void {
+    this.catchesUpBy = NEVER;
+    this.firstFrame.end();
+    this.#wakeCallbacks.get(ctx)?.();
+  }
+
   /** Stops trusting the cached blocks and the list of bans, because the isolate may have missed announcements. */
   #markOutdated(now: EpochMs): void {
+    this.#clients.knownClaims.onDisconnect(this.#closedAt || now);
     if (!this.#clients.isListOutdated) this.#clients.invalidateBlocks(now);
     this.#clients.isListOutdated = true;
   }
@@ -210,7 +233,7 @@ export class HubConnection {
     for (;;) {
       const reason = await this.#listen(until, timing, session);
       const now = epochMs(Date.now());
-      if (reason === "lost") this.catchesUpBy = NEVER;
+      if (reason === "lost") this.#stopWaiting(session.background);
       if (session === this.#listener && !canCall(session.background, now)) this.#schedule.abandon();
       const retryAt = this.#schedule.onEnded(reason, until, now, Math.random());
       if (retryAt === undefined) break;
@@ -292,14 +315,10 @@ export class HubConnection {
       console.error(JSON.stringify({ event: "unreadable-frame", error: frame.error }));
       return "next";
     }
-    const { watched, changes, listed, networks } = frame.value;
-    this.catchesUpBy = NEVER;
+    const { watched, changes, networks } = frame.value;
+    this.#stopWaiting(ctx);
     this.#schedule.onFrame();
-    this.#clients.isListOutdated = false;
-    if (listed !== undefined) {
-      this.#clients.listId = listed.id;
-      this.#clients.listed = new Set(listed.tags);
-    }
+    for (const client of this.#clients.onFrame(frame.value, now)) this.#owners.flush(client, ctx);
     if (networks !== undefined) this.networks.replace(networks);
     if (changes !== undefined) this.#handlers.onRuleChanges(changes, now);
     if (watched !== undefined) this.#schedule.onObserved(now);

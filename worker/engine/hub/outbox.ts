@@ -1,5 +1,5 @@
 /**
- * Sends everything that this isolate reports: the core's spread samples, and the data of plug-ins.
+ * Sends the data that this isolate's plug-ins report.
  * `shared/hub/flush-scheduler.ts` decides what to send and when. A channel can use the WebSocket to the hub,
  * at a twentieth of the price of an RPC call. Without a connection its messages are sent by RPC, like all
  * others.
@@ -16,8 +16,6 @@ import {
   type OutboundTopic,
   POLL_INTERVAL,
 } from "../../../shared/hub/flush-scheduler.ts";
-import { type SpreadSample, SpreadSampleBuffer } from "../../../shared/hub/spread/samples.ts";
-import { createSpreadTopic, type SpreadMessage } from "../../../shared/hub/spread/topic.ts";
 import { BRIEF_WATCH } from "../../../shared/hub/watch-schedule.ts";
 import type { Region } from "../../../shared/places/region.ts";
 import { after, type DurationMs, durationMs, type EpochMs, epochMs, NEVER } from "../../../shared/time.ts";
@@ -86,7 +84,6 @@ export const isCancelled = ({ aliveAt }: FlushSession, now: EpochMs): boolean =>
   now - aliveAt > LIVENESS_TIMEOUT;
 
 export class Outbox {
-  readonly #spreadSamples = new SpreadSampleBuffer();
   readonly #channels: readonly OutboxChannel[];
   readonly #scheduler: FlushScheduler;
   /** The hub of this isolate, once it listens to one. */
@@ -99,18 +96,9 @@ export class Outbox {
   #pollAt: EpochMs = NEVER;
 
   /** @param channels the channels of the plug-ins */
-  constructor(env: Env, channels: readonly OutboxChannel[]) {
-    const spread: OutboxChannel<SpreadMessage> = {
-      topic: createSpreadTopic(this.#spreadSamples),
-      call: ({ body }, region) => getHub(env, region).sighted(body),
-    };
-    this.#channels = [...channels, spread];
+  constructor(channels: readonly OutboxChannel[]) {
+    this.#channels = channels;
     this.#scheduler = new FlushScheduler(this.#channels.map(({ topic }) => topic));
-  }
-
-  /** Adds a spread sample of a client that may be spread thinly over many isolates. */
-  addSpreadSample(sample: SpreadSample): void {
-    this.#spreadSamples.add(sample);
   }
 
   /** The id by which the hub finds its last receipt. It is empty if no channel gets receipts. */

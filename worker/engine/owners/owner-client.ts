@@ -19,6 +19,7 @@ import { sleep, withTimeout } from "../../../platform/timer.ts";
 import type { Client } from "../../../shared/isolate/client.ts";
 import { getPollInterval } from "../../../shared/isolate/latency.ts";
 import type { WaitingRequest } from "../../../shared/isolate/request-decider.ts";
+import type { Sampler } from "../../../shared/isolate/sampler.ts";
 import {
   type AttemptOutcome,
   CONTEXT_MAX,
@@ -26,6 +27,7 @@ import {
   type SentLeaseRequest,
 } from "../../../shared/isolate/sender.ts";
 import type { LeaseRequest } from "../../../shared/protocol/messages.ts";
+import type { SpreadSample } from "../../../shared/protocol/spread-sample.ts";
 import { getOwnerName } from "../../../shared/rules/owner-name.ts";
 import {
   after,
@@ -124,6 +126,14 @@ export class OwnerClient {
       ctx.waitUntil(this.#transport.send(getOwnerName(rule, key), sender.startCall(now, true), ctx));
   }
 
+  /** Sends a sample in the background of this request. */
+  sendSample(sample: SpreadSample, sampler: Sampler, ctx: WaitUntilContext): void {
+    const send = async (): Promise<void> => {
+      if (!(await this.#transport.sendSample(sample, ctx))) sampler.pause(sample.owner, epochMs(Date.now()));
+    };
+    if (canCall(ctx, epochMs(Date.now()))) ctx.waitUntil(send());
+  }
+
   async #runSendLoop(client: Client, context: SendLoopContext): Promise<void> {
     const { sender } = client;
     const { background } = context;
@@ -177,6 +187,7 @@ export class OwnerClient {
 
   /** Waits, in the request's own context, until the request should check again whether it was decided. */
   async waitForReply({ client, waiter, until }: WaitingRequest, ctx: WaitUntilContext): Promise<void> {
+    if (waiter.state !== "waiting") return;
     const woken = new Promise<void>((resolve) => this.#wakeCallbacks.set(ctx, resolve));
     const now = epochMs(Date.now());
     await withTimeout(woken, between(now, earlier(until, client.sender.getNextPollAt(waiter, now))));

@@ -13,6 +13,7 @@ import {
   getLeaseRequestAt,
   type SentLeaseRequest,
 } from "../../../shared/isolate/sender.ts";
+import type { SpreadSample } from "../../../shared/protocol/spread-sample.ts";
 import { classifyFailure } from "../../../shared/retry-policy.ts";
 import { between, type DurationMs, durationMs, epochMs } from "../../../shared/time.ts";
 import { canCall, countCall } from "./call-budget.ts";
@@ -26,6 +27,9 @@ export const LEASE_CALL_TIMEOUT: DurationMs = durationMs(15_000);
 
 /** How long after the deadline a brief context still waits for a late reply. */
 const BRIEF_LATE_MAX: DurationMs = durationMs(750);
+
+/** A context that must end soon waits this long for the reply to a sample. */
+const BRIEF_SAMPLE_TIMEOUT: DurationMs = durationMs(1_000);
 
 const FAILED: AttemptOutcome = { kind: "failed" };
 
@@ -42,6 +46,14 @@ export class OwnerTransport {
   async send(name: string, call: SentLeaseRequest, ctx: WaitUntilContext): Promise<AttemptOutcome> {
     const [outcome] = await this.#call(name, [call], ctx);
     return outcome ?? FAILED;
+  }
+
+  /** Sends a sample once. Returns false if its owner is under high load or unreachable. */
+  async sendSample({ owner, request }: SpreadSample, ctx: WaitUntilContext): Promise<boolean> {
+    const call = countCall(ctx, () => this.#leaseClient.requestLeases(owner, [request]));
+    const timeoutMs = isBrief(ctx) ? BRIEF_SAMPLE_TIMEOUT : LEASE_CALL_TIMEOUT;
+    const replies = await withTimeout(call, timeoutMs).catch(() => undefined);
+    return replies?.[0]?.kind === "replaced";
   }
 
   /**

@@ -1,12 +1,53 @@
-/** While the owner is unreachable, `on_failure = "local"` goes by the request's own limit. A number of 0 fails open under no setting. */
+/**
+ * While the owner is unreachable, `on_failure = "local"` goes by the request's own limit, and by the usage that the
+ * isolate knows of. A number of 0 fails open under no setting.
+ */
+
 import type { Decision } from "../../../../shared/isolate/decision.ts";
+import type {
+  Announcement,
+  LeaseReply,
+  LeaseRequest,
+  LimitStatus,
+} from "../../../../shared/protocol/messages.ts";
+import type { Isolate } from "../../isolate.ts";
 import type { Request } from "../../request.ts";
-import { sumCharged } from "../ledger.ts";
+import { type Ledger, sumCharged } from "../ledger.ts";
 import { addTopUps, getMaxCapacity, getMinCapacity, getTopUpRange } from "../oracle.ts";
 import { describeEntry, LimitChecker } from "./checker.ts";
 
+/** Usage that an owner has reported to an isolate, and when the last of it expires on that isolate's clock. */
+interface KnownUsage {
+  readonly isolate: Isolate;
+  readonly ledger: Ledger | undefined;
+  readonly cost: number;
+  readonly until: number;
+}
+
 export class Fallback extends LimitChecker {
   readonly name = "fallback";
+  readonly #known: KnownUsage[] = [];
+
+  override onReplyReceived(isolate: Isolate, { key }: LeaseRequest, reply: LeaseReply): void {
+    if (reply.kind !== "granted") return;
+    const { quota, topUp, remaining, resetMs } = reply;
+    this.#add(isolate, key, (quota?.capacity ?? 0) + (topUp?.amount ?? 0) - remaining, resetMs);
+    this.#addBlock(isolate, key, reply);
+  }
+
+  override onAnnouncementReceived(isolate: Isolate, announcement: Announcement): void {
+    this.#addBlock(isolate, announcement.key, announcement);
+  }
+
+  #addBlock(isolate: Isolate, key: string, { quota, topUp, fullMs, barredMs }: LimitStatus): void {
+    this.#add(isolate, key, (quota?.capacity ?? 0) + (topUp?.amount ?? 0), fullMs);
+    this.#add(isolate, key, Number.POSITIVE_INFINITY, barredMs);
+  }
+
+  #add(isolate: Isolate, key: string, cost: number, ms = 0): void {
+    if (ms > 0)
+      this.#known.push({ isolate, ledger: this.history.findLedger(key), cost, until: isolate.now() + ms });
+  }
 
   override onDecision(request: Request, { how, admitted, cause }: Decision): void {
     const { history } = this;
@@ -40,9 +81,14 @@ export class Fallback extends LimitChecker {
         if (isolate !== entry.isolate || until <= since) return sum;
         return sum + (until > now ? cost : charged);
       }, entry.cost);
-      if (count <= getMinCapacity(limits))
+      const known = this.#known
+        .filter(
+          (one) => one.isolate === entry.isolate && one.ledger === ledger && one.until > one.isolate.now(),
+        )
+        .reduce((max, { cost }) => Math.max(max, cost), 0);
+      if (count + known <= getMinCapacity(limits))
         this.fail(
-          `${describeEntry(ledger, entry)} was rejected locally: ${count} of ${getMinCapacity(limits)}`,
+          `${describeEntry(ledger, entry)} was rejected locally: ${count + known} of ${getMinCapacity(limits)}`,
         );
     }
   }

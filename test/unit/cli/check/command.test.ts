@@ -37,7 +37,7 @@ describe("npm run check-rules", () => {
     expect(lines[2]).toBe("login: POST on /login, 20 per 1m, threshold 4, sliding-window");
     expect(lines[3]).toMatch(/^ {2}at most 20 in any 1m worldwide, plus 3 for each additional isolate/);
     expect(lines[4]).toBe(
-      "  per million requests: 190,000 round trips to an owner, 230,000 owner calls, 450,000 hub calls, 270,000 rows written: $0.42",
+      "  per million requests: 190,000 round trips to an owner, 710,000 owner calls, 450,000 hub calls, 690,000 rows written: $0.93",
     );
     expect(lines[6]).toMatch(
       /^guarantee: at most L \+ \(k − 1\)\(T − 1 \+ N\) in any interval of one window /,
@@ -75,7 +75,7 @@ describe("npm run check-rules", () => {
     expect(lines[5]).toMatch(/^ {2}lease = auto: adds no overshoot; .* skip the round trip, /);
     // The local allowance covers most of the 10 requests that a client sends to three isolates.
     expect(lines[6]).toMatch(
-      /^ {2}per million requests: 23,418 round trips to an owner, 230,385 owner calls, /,
+      /^ {2}per million requests: 23,418 round trips to an owner, 710,385 owner calls, /,
     );
   });
 
@@ -85,7 +85,7 @@ describe("npm run check-rules", () => {
     [
       'spread = "auto"',
       "spread auto",
-      /^spread = auto: .* probability of 60 %; at its limit .* of 0\.0005 %\. /,
+      /^spread = auto: .* probability of 60 %; if it uses its limit .* of 0\.0005 %\. /,
     ],
     ['spread = "auto"\nthreshold = 1', "spread auto", /^spread = auto: has no effect with a threshold of 1/],
     [
@@ -157,7 +157,7 @@ bursts = 3
         expect.stringContaining("list form"),
         expect.stringContaining('"/login{.:format}?"'),
       ],
-      cost: { requests: 1_000_000, rules: [{ rule: "login", ownerRequests: 230_000, usd: 0.4209 }] },
+      cost: { requests: 1_000_000, rules: [{ rule: "login", ownerRequests: 710_000, usd: 0.9331 }] },
     });
     const bad = checkRules(`${RULES}threshold = 21\n`, "--json");
     expect({ status: bad.status, stderr: bad.stderr }).toEqual({ status: 1, stderr: "" });

@@ -28,10 +28,10 @@ test("estimates the calls, rows and price of a login rule with the default traff
     // Those, and 200,000 ÷ 10 = 20,000 claims × 2 further isolates.
     ownerRequests: 230_000,
     hubMessages: 450_000, // (2 × 20,000 claims + 10,000 blocks) × 9 regions
-    rowsWritten: 270_000, // those and 2 × 20,000
+    rowsWritten: 450_000, // the owner calls, and (2 for the alarm + 9 in hubs) × 20,000
     // Requests (230,000 + 450,000 + 20,000 alarms) × $0.15 + rows × $1 + 230,000 rows read × $0.001, and
     // 230,000 × 10 ms + 50,000 × 300 ms + 450,000 × 25 ms = 28,550 s × 0.128 GB × $12.50: all per million.
-    usd: 0.4209,
+    usd: 0.6009,
   });
 });
 
@@ -139,15 +139,17 @@ test("a strict rule costs the same as a rule with a threshold of 1", () => {
   expect(costs[0]).toEqual(costs[1]);
 });
 
-test("with spread = auto, each sampled request costs two hub messages", () => {
+test("with spread = auto, each sampled request costs an owner call, and every sixth three rows", () => {
   const estimateWithSpread = (limit: number, more: object = {}) =>
     estimateRuleCost(
       { ...LOGIN, limit, spread: "auto", ...more },
       { ...DEFAULT_TRAFFIC_MIX, busy: 0, blocked: 0 },
     );
-  // p = 12 ÷ limit; $0.15 per million calls, and 25 ms each × 0.128 GB × $12.50.
-  expect(estimateWithSpread(1_200)).toMatchObject({ hubMessages: 20_000, usd: 0.0038 });
-  expect(estimateWithSpread(10).hubMessages).toBe(2_000_000);
-  expect(estimateWithSpread(1_200, { cost: 5 }).hubMessages).toBe(100_000);
-  expect(estimateWithSpread(1_200, { threshold: 1 }).hubMessages).toBe(0);
+  // p = 12 ÷ limit
+  expect(estimateWithSpread(1_200)).toMatchObject({ ownerRequests: 10_000, rowsWritten: 5_000, usd: 0.0069 });
+  expect(estimateWithSpread(10).ownerRequests).toBe(1_000_000);
+  expect(estimateWithSpread(1_200, { cost: 5 }).ownerRequests).toBe(50_000);
+  expect(estimateWithSpread(1_200, { threshold: 1 })).toEqual(
+    estimateWithSpread(1_200, { threshold: 1, spread: "off" }),
+  );
 });

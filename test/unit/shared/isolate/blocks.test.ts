@@ -4,12 +4,12 @@
  */
 
 import { describe, expect, it } from "vitest";
-import { BLOCK_TTL, BlockState, COOLDOWN_FRACTION, DENIALS_MAX } from "../../../../shared/isolate/blocks.ts";
+import { BLOCK_TTL, BlockState, DENIALS_MAX } from "../../../../shared/isolate/blocks.ts";
 import { LocalLimits } from "../../../../shared/isolate/local-limits.ts";
 import type { LimitStatus } from "../../../../shared/protocol/messages.ts";
-import { durationMs, NEVER } from "../../../../shared/time.ts";
+import { NEVER } from "../../../../shared/time.ts";
 import { ruleWith } from "../../support/manual-world.ts";
-import { at, MINUTE, T0 } from "../../support/test-owner.ts";
+import { at, T0 } from "../../support/test-owner.ts";
 
 type Notice = Partial<
   Record<Exclude<keyof LimitStatus, "ordered" | "quota" | "penalty" | "topUp" | "credits">, number>
@@ -94,12 +94,10 @@ describe("an isolate's cached block state", () => {
     );
   });
 
-  it("suspends the local allowance while the client is over its limit, and for a cooldown after that", () => {
-    const after = MINUTE * COOLDOWN_FRACTION;
-    expect(createState([{ fullMs: 5_000 }]).ownerRequiredUntil).toBe(at(5_000 + after));
-    expect(createState([{ fullMs: 5_000 }], [{ version: 2 }, 1_000]).ownerRequiredUntil).toBe(
-      at(5_000 + after),
+  it("suspends the local allowance for as long as the newest notice says", () => {
+    expect(createState([{ askFirstMs: 90_000 }]).allowanceSuspendedUntil).toBe(at(90_000));
+    expect(createState([{ askFirstMs: 90_000 }], [{ version: 2 }, 1_000]).allowanceSuspendedUntil).toBe(
+      NEVER,
     );
-    expect(createState([{ askFirstMs: durationMs(90_000) }]).ownerRequiredUntil).toBe(at(90_000));
   });
 });

@@ -145,7 +145,7 @@ describe("an owner", () => {
     expect(sources("a.1")).toBe(1);
     // The same isolate, after it has evicted the client.
     expect(sources("a.2")).toBe(1);
-    expect(sources(`${HUB_SOURCE}.weur`)).toBe(1);
+    instance.receive({ source: `${HUB_SOURCE}.weur` });
     expect(sources("b.1", [1])).toBe(2);
     expect(sources("c.7")).toBe(3);
     expect(instance.command({ kind: "block", until: at(MINUTE) }).announcement?.sources).toBe(3);
@@ -188,8 +188,14 @@ describe("an isolate", () => {
   const AUTO = ruleWith({ limit: 400, burst: 400, threshold: 6, excessMax: 0.05 });
   /** Creates a world with `count` isolates at one POP. */
   function createIsolates(rule: Rule, count = 1, options: Partial<IsolateOptions> = {}) {
-    const world = new World({ rules: [rule], places: CITY_PLACES.slice(0, 1), random: seededRandom(1) });
+    const world = new World({
+      rules: [{ ...rule, spread: "off" }],
+      places: CITY_PLACES.slice(0, 1),
+      random: seededRandom(1),
+    });
     const isolates = Array.from({ length: count }, () => world.createIsolate(0, options));
+    for (const isolate of isolates) isolate.listen();
+    advance(world, 1_000);
     return { world, isolates, isolate: isolates[0] as Isolate };
   }
   /** Sends a request, and returns whether it was allowed locally. */

@@ -77,7 +77,7 @@ describe("the row of an account", () => {
     account.slots.push({ at: NOW, cost: 2, spanMs: durationMs(7) });
     account.leases.all.set("3f9c21d07ab84e55.7", leaseRecord);
     account.leases.foldedUntil = later(60_000);
-    account.longClaimUntil = later(90_000);
+    account.samples = [["sample-1.0", later(90_000)]];
     // Every field must differ from a new account's. Otherwise the test would not notice that the row omits
     // it.
     const fresh = new Account({ rule: POLICY, key: account.key });

@@ -31,7 +31,7 @@ describe("a valid rule", () => {
       blockFor: undefined,
       owners: 0,
       strict: 0,
-      spread: "off",
+      spread: undefined,
       onFailure: "local",
       deadline: "auto",
       align: "key",

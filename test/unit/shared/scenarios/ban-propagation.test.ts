@@ -68,8 +68,7 @@ describe.each(["bytes", "values"] as const)("with messages sent as %s", (wire) =
       world.runUntil(world.scheduler.now + 1_000);
       for (const hub of world.hubs) hub[how]();
       const isolate = world.createIsolate(1);
-      // The first request opens the hub connection, and is decided locally.
-      expect(isAdmitted(isolate, "first")).toBe(true);
+      isolate.listen();
       world.runUntil(world.scheduler.now + 1_000);
       expect(isAdmitted(isolate, "unbanned")).toBe(true);
       // The isolate has only the banned client's tag, so the owner rejects the first request.

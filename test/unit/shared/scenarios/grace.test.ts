@@ -1,9 +1,8 @@
 /** Grace: the requests that an isolate allows beyond the threshold before the owner has replied. */
 import { describe, expect, it } from "vitest";
-import { COOLDOWN_FRACTION } from "../../../../shared/isolate/blocks.ts";
 import type { ClientStore } from "../../../../shared/isolate/clients.ts";
 import { listClientStates } from "../../../../shared/isolate/view.ts";
-import { CLAIM_FRACTION } from "../../../../shared/owner/announcements.ts";
+import { CLAIM_FRACTION } from "../../../../shared/owner/claim.ts";
 import { restoreAnnouncement, retainAnnouncement } from "../../../../shared/protocol/announcements.ts";
 import type { Rule } from "../../../../shared/rules/rule.ts";
 import { durationMs, type EpochMs } from "../../../../shared/time.ts";
@@ -75,7 +74,7 @@ describe("grace", () => {
         world.pass(MINUTE + ms);
         return getOutcome(world.request(1));
       };
-      const pause = MINUTE * COOLDOWN_FRACTION;
+      const pause = MINUTE;
       expect([0, pause - 1, pause].map(getOutcomeAfter)).toEqual([undefined, undefined, "credit"]);
     },
   );

@@ -79,11 +79,11 @@ describe("a client that a hub claimed", () => {
     expect(found).toMatchObject({ claimedBy: "TYO", claimedMs: 2 * MINUTE, found: true });
     const owner = new TestOwner({ limit: 20, grace: 1 });
     expect(owner.getAnnouncement({ want: [1] })).not.toHaveProperty("found");
-    // The hub did not find a client that was already claimed, but its request still suspends the local allowance.
-    const again = owner.getAnnouncement(hub);
+    // The hub did not find a client that was already claimed, but its request makes the owner repeat the claim.
+    const again = owner.getAnnouncement(hub, 10_000);
     expect(again).toMatchObject({ askFirstMs: 2 * MINUTE });
     expect(again).not.toHaveProperty("found");
-    expect(owner.getAnnouncement(hub)).toBeUndefined();
+    expect(owner.getAnnouncement(hub, 10_000)).toBeUndefined();
     const extended = owner.getAnnouncement({ ...hub, seq: 2 }, MINUTE);
     expect(extended).toMatchObject({ claimedMs: 2 * MINUTE });
     expect(extended).not.toHaveProperty("found");

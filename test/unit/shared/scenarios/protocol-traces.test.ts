@@ -217,7 +217,7 @@ describe("a transcript", () => {
 function recordTranscript(rule: object, requests: readonly number[]): string {
   const lines: string[] = [];
   const world = new World({
-    rules: readRules([{ ...rule, align: "clock" }]),
+    rules: readRules([{ ...rule, align: "clock", spread: "off" }]),
     places: PLACES,
     random: seededRandom(1),
     // This grants a lease after fewer requests than in production.

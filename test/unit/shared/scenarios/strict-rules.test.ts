@@ -54,7 +54,7 @@ describe("under a strict rule", () => {
     const owner = new TestOwner(buildPolicy(STRICT, GRID));
     owner.getReply({ source: A, spent: 2, credit: 2, recent: [ago(0, 2)] });
     owner.getReply({ source: `${A.slice(0, -1)}2` });
-    owner.getReply({ source: `${HUB_SOURCE}.weur-1-1` });
+    owner.receive({ source: `${HUB_SOURCE}.weur-1-1` });
     expect(owner.getReply({ source: B, want: [19, 18] })).toMatchObject({ credit: 18, remaining: 18 });
   });
 });

@@ -3,11 +3,11 @@ import { describe, expect, it } from "vitest";
 import { formatSettings, getSettingFacts } from "../../../../../plugins/dashboard/page/rule-settings.ts";
 
 describe("a rule's settings in the dashboard", () => {
-  it("are listed only if they are enabled", () => {
+  it("are listed only if they are enabled, and spread only if it is off", () => {
     expect(formatSettings({})).toBe("");
-    expect(formatSettings({ lease: 0, grace: 0, strict: 0, spread: "off" })).toBe("");
-    expect(formatSettings({ excessMax: 0.05, lease: "auto", grace: 2, spread: "auto" })).toBe(
-      "excess_max 0.05 · lease auto · grace 2 · spread auto",
+    expect(formatSettings({ lease: 0, grace: 0, strict: 0, spread: "auto" })).toBe("");
+    expect(formatSettings({ excessMax: 0.05, lease: "auto", grace: 2, spread: "off" })).toBe(
+      "excess_max 0.05 · lease auto · grace 2 · spread off",
     );
     expect(formatSettings({ lease: 0.1, strict: 4 })).toBe("lease 0.1 · strict 4");
   });

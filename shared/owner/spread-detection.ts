@@ -1,0 +1,47 @@
+/**
+ * Detects a client that stays below the threshold in each of many isolates, from the samples that those isolates send
+ * (`rules/spread-plan.ts`). A sample never counts as usage, so it cannot cause a rejection.
+ */
+
+import { isHubSource } from "../protocol/policy.ts";
+import type { LeaseRequest } from "../protocol/messages.ts";
+import { SAMPLES_TO_CLAIM } from "../rules/spread-plan.ts";
+import { after, between, type DurationMs, durationMs, type EpochMs, later, NEVER } from "../time.ts";
+import type { Account } from "./account.ts";
+
+/** A stored sample counts for this many windows. */
+const SAMPLE_WINDOWS = 2;
+
+/** Any other sample counts for one window, but no longer than an idle owner stays in memory. */
+const BRIEF_SAMPLE_MAX: DurationMs = durationMs(10_000);
+
+/** For this long after a claim, samples come from isolates that it has yet to reach. */
+const CLAIM_DELIVERY_MAX: DurationMs = durationMs(10_000);
+
+/**
+ * Adds a sample to the account. Samples can also detect a client that is already claimed. A hub may then have lost the
+ * claim, so the owner announces it again.
+ */
+export function recordSample(
+  account: Account,
+  { source, sample }: LeaseRequest,
+  now: EpochMs,
+): "ignored" | "recorded" | "detected" {
+  const { claimedUntil, claimMs } = account.announced;
+  const isJustClaimed = claimMs > 0 && claimMs - between(now, claimedUntil) < CLAIM_DELIVERY_MAX;
+  if (claimedUntil > now && isJustClaimed) return "ignored";
+  // A hub up to version 0.4.0 has counted the samples itself.
+  if (isHubSource(source)) return "detected";
+  const { grid, limit, threshold = 1 } = account.policy;
+  const lastsMs =
+    sample === "stored" ? SAMPLE_WINDOWS * grid.lengthMs : Math.min(grid.lengthMs, BRIEF_SAMPLE_MAX);
+  const ends = new Map(account.samples?.filter(([, end]) => end > now));
+  ends.set(source, later(ends.get(source) ?? NEVER, after(now, durationMs(lastsMs))));
+  // Under a very high threshold, even two isolates can exceed the limit without a report.
+  const isSpread = ends.size >= SAMPLES_TO_CLAIM || ends.size * (threshold - 1) > limit;
+  account.samples = isSpread ? undefined : [...ends].sort(([, a], [, b]) => a - b);
+  return isSpread ? "detected" : "recorded";
+}
+
+/** Returns when the account's last sample expires, or NEVER if it has none. */
+export const getSampleExpiry = ({ samples }: Account): EpochMs => samples?.at(-1)?.[1] ?? NEVER;

@@ -1,0 +1,73 @@
+/** A new isolate asks its hub before it allows a request. */
+import { expect, it } from "vitest";
+import { drawBelow, seededRandom } from "../../loadtest/tools/random.ts";
+import { type Deployment, type Isolate, MINUTE, SECOND } from "./support/deployment.ts";
+import { CLIENT_IP, deployRule, getStatuses } from "./support/single-rule.ts";
+
+const RULE = { match: { path: "/" }, limit: 100, window: "1m" };
+
+async function measureWait(site: Deployment, isolate: Isolate, path = "/"): Promise<number> {
+  const since = site.now;
+  expect((await isolate.fetch(path)).status).toBe(200);
+  return site.now - since;
+}
+
+it.each([false, true])(
+  "a banned network hardly passes 30 short-lived isolates (exact: %s)",
+  async (exact) => {
+    const { site, isolate: operator } = await deployRule({ ...RULE, exact });
+    const isolates = Array.from({ length: 30 }, (): Isolate | undefined => site.startIsolate());
+    for (const isolate of isolates) await isolate?.fetch("/");
+    await site.advance(40 * SECOND);
+    await operator.limiter.block("api", "198.51.100.0/24", "24h", { confirm: true });
+    const random = seededRandom(5);
+    let allowed = 0;
+    for (let minute = 0; minute < 120; minute++) {
+      const index = drawBelow(random, isolates.length);
+      isolates[index] ??= site.startIsolate();
+      if ((await isolates[index].fetch("/", { ip: `198.51.100.${minute}` })).ok) allowed++;
+      await site.advance(MINUTE);
+      // Each isolate is evicted after at most five minutes.
+      for (let old = minute % 5; old < isolates.length; old += 5)
+        isolates.splice(old, 1, undefined)[0]?.evict();
+    }
+    console.log(`The banned network got ${allowed} of 120.`);
+    expect(allowed).toBeLessThanOrEqual(6);
+  },
+);
+
+it.each([
+  [{}, 200],
+  [{ exact: true }, 200],
+  [{ deadline: "100ms" }, 100],
+  [{ mode: "shadow" }, 0],
+])("under %j, the first request waits %i ms for a slow hub and its owner together", async (fields, ms) => {
+  const { site, isolate } = await deployRule({ ...RULE, ...fields });
+  site.network.slow({ to: "hub" }, 2 * SECOND);
+  expect(await measureWait(site, isolate, "/unlimited")).toBe(0);
+  expect(await measureWait(site, isolate)).toBe(ms);
+});
+
+it("waits for a slow hub only once", async () => {
+  const { site, isolate } = await deployRule(RULE);
+  site.network.slow({ to: "hub" }, 2 * SECOND);
+  expect([await measureWait(site, isolate), await measureWait(site, isolate)]).toEqual([200, 0]);
+});
+
+it("returns the grant of a request whose network turns out to be banned", async () => {
+  const { site, isolate } = await deployRule({ ...RULE, limit: 2 });
+  await isolate.limiter.block("api", "203.0.113.0/24", 5, { confirm: true });
+  expect(await getStatuses(site.startIsolate(), 1)).toEqual([429]);
+  await site.advance(10 * SECOND);
+  expect(await getStatuses(isolate, 3)).toEqual([200, 200, 429]);
+});
+
+it("applies a claim under one rule while it asks the owner of another", async () => {
+  const quota = { match: { path: "/" }, limit: 1_000, window: "month" } as const;
+  const { site, isolate } = await deployRule({ ...RULE, limit: 20 }, { rules: { quota } });
+  await getStatuses(isolate, 20);
+  await site.advance(40 * SECOND);
+  expect(await getStatuses(site.startIsolate(), 1)).toEqual([429]);
+  await site.advance(SECOND);
+  expect(await isolate.limiter.peek("quota", CLIENT_IP)).toMatchObject({ remaining: 980 });
+});

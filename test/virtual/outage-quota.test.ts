@@ -1,0 +1,52 @@
+/** During an outage, an isolate allows the quota that it knew to be left, plus what has become free since. */
+import { expect, it } from "vitest";
+import { type Isolate, MINUTE, SECOND } from "./support/deployment.ts";
+import { getStatuses } from "./support/requests.ts";
+import { CLIENT_IP, deployRule } from "./support/single-rule.ts";
+
+const countAllowed = async (isolates: readonly Isolate[], count: number): Promise<number> =>
+  (await getStatuses(isolates, "/", { count })).filter((status) => status === 200).length;
+
+it.each([
+  { limit: 5, window: "15m" },
+  { limit: 100, window: "1h" },
+  { limit: 100, window: "month" },
+])("an exhausted client of $limit per $window gets nothing, and a short Retry-After", async (rule) => {
+  const { site } = await deployRule(rule);
+  const isolates = site.startIsolates(4);
+  await countAllowed(isolates, rule.limit + 40);
+  await site.advance(15 * SECOND);
+  site.network.cut({ to: "owner" });
+  expect(await countAllowed(isolates, 100)).toBe(0);
+  expect((await isolates[0].fetch("/")).headers.get("Retry-After")).toBe("10");
+});
+
+it.each([
+  [{ window: "1h" }, 5, 4],
+  [{ window: "hour" }, 5, 10],
+  [{ window: "1h", algorithm: "token-bucket" }, 8, 10],
+])(
+  "under %j, a client gets the %i that were left, and later the %i that have become free",
+  async (fields, left, freed) => {
+    const { site, isolate: london } = await deployRule({ limit: 10, ...fields });
+    const paris = site.startIsolate("CDG");
+    await countAllowed([london], 4);
+    await site.advance(19 * MINUTE);
+    await countAllowed([paris], 1);
+    site.network.cut({ to: "owner" });
+    expect(await countAllowed([paris], 12)).toBe(left);
+    await site.advance(("algorithm" in fields ? 62 : 42) * MINUTE);
+    expect(await countAllowed([paris], 12)).toBe(freed);
+  },
+);
+
+it("an isolate that has received a reset allows the client again", async () => {
+  const { site, isolate: london } = await deployRule({ limit: 10, window: "month" });
+  const paris = site.startIsolate("CDG");
+  await countAllowed([london], 10);
+  expect(await countAllowed([paris], 1)).toBe(0);
+  await london.limiter.reset("api", CLIENT_IP);
+  await site.advance(SECOND);
+  site.network.cut({ to: "owner" });
+  expect(await countAllowed([paris], 12)).toBe(10);
+});
