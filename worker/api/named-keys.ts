@@ -334,12 +334,13 @@ export class NamedKeys {
   async findNetworkBans(request: ResolvedRequest): Promise<readonly FoundBan[]> {
     const { limiter } = this.#host.locate(request.index);
     const { networks } = limiter;
+    const listAddresses = () => (this.isEnforced(request.index) ? screenCall(request).addresses : []);
     const find = (): readonly FoundBan[] =>
-      networks.isEmpty || !this.isEnforced(request.index)
+      networks.isEmpty
         ? []
-        : screenCall(request).addresses.flatMap((client) =>
-            networks.findByAddress(request.rule, client, Date.now()),
-          );
+        : listAddresses().flatMap((client) => networks.findByAddress(request.rule, client, Date.now()));
+    if (limiter.clients.isListOutdated && listAddresses().length > 0)
+      await limiter.waitIfNew(request.rule, this.background);
     if (find().length === 0) return [];
     await limiter.catchUp(this.background);
     return find();
