@@ -257,7 +257,7 @@ export class OwnerCommands {
   /** Surveys every account in memory. */
   surveyAll(): Promise<void> {
     return this.#surveys.add(
-      Array.from(this.#store.accounts.values(), ({ policy, key }) => ({ rule: policy, key })),
+      this.#store.accounts.listCounting().map(({ policy, key }) => ({ rule: policy, key })),
     );
   }
 }

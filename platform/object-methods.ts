@@ -69,8 +69,8 @@ export interface HubCoreMethods {
   /** Stores the name of a window that a call has specified, such as `auth.10s`, in all hubs. */
   addWindow(name: string, isForwarded?: boolean): Promise<void>;
   listWindows(): WindowNames;
-  /** Passes the samples of an isolate of version 0.4.0 or older on to their owners. */
-  sighted(frame: Uint8Array): void;
+  /** Passes the samples of an isolate of version 0.4.0 or older on to their owners, whether or not another hub has forwarded them. */
+  sighted(frame: Uint8Array, isForwarded?: boolean): void;
   /**
    * Deletes a client's data.
    * @param hashes the client's key hashes under all rules

@@ -30,6 +30,7 @@ import {
 } from "./lease-requests.ts";
 import { OwnerLoad } from "./load.ts";
 import { decodeRow, encodeRow, getUnreadableRowExpiry, ROW_RETENTION_MAX } from "./row.ts";
+import { hasOnlySamples } from "./spread-detection.ts";
 import { addRecall, buildSurvey, needsSurvey } from "./survey.ts";
 import { takeDueWarning } from "./warning.ts";
 
@@ -257,10 +258,15 @@ export class Accounts {
     return { expired, unreadable, nextAt: sweepAt };
   }
 
-  /** Returns the status of every account in memory, for display. */
+  /** Returns the accounts in memory, without those that have only samples. */
+  listCounting(): readonly Account[] {
+    return [...this.#accounts.values()].filter((account) => !hasOnlySamples(account));
+  }
+
+  /** Returns the status of those accounts, for display. */
   inspect(now: EpochMs): readonly CommandResult[] {
     for (const account of this.#accounts.values()) expireOverdue(account, now);
-    return Array.from(this.#accounts.values(), (account) => ({
+    return this.listCounting().map((account) => ({
       ...inspectAccount(account, now),
       busy: this.isBusy(now),
     }));

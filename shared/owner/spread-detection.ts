@@ -3,8 +3,8 @@
  * (`rules/spread-plan.ts`). A sample never counts as usage, so it cannot cause a rejection.
  */
 
-import { isHubSource } from "../protocol/policy.ts";
 import type { LeaseRequest } from "../protocol/messages.ts";
+import { isHubSource } from "../protocol/policy.ts";
 import { SAMPLES_TO_CLAIM } from "../rules/spread-plan.ts";
 import { after, between, type DurationMs, durationMs, type EpochMs, later, NEVER } from "../time.ts";
 import type { Account } from "./account.ts";
@@ -45,3 +45,7 @@ export function recordSample(
 
 /** Returns when the account's last sample expires, or NEVER if it has none. */
 export const getSampleExpiry = ({ samples }: Account): EpochMs => samples?.at(-1)?.[1] ?? NEVER;
+
+/** True if neither an isolate's report nor a command has reached the account, so that it counts nothing yet. */
+export const hasOnlySamples = ({ samples, claimedBy, commandedAt }: Account): boolean =>
+  samples !== undefined && claimedBy === "" && commandedAt === NEVER;

@@ -23,7 +23,7 @@ async function sendTo(...pops: readonly string[]): Promise<string[]> {
 
 it("POPs count a client locally until one claims it, and then forward its requests to the owner", async () => {
   expect(await sendTo("LHR", "LHR", "LHR", "CDG", "CDG")).toEqual(Array(5).fill("200 credit"));
-  expect((await getOwnerState(cluster, ip))?.count ?? 0).toBe(0);
+  expect(await getOwnerState(cluster, ip)).toBeUndefined();
 
   // This request reaches the threshold. The grace covers it while London calls the owner.
   expect(await sendTo("LHR")).toEqual(["200 credit"]);

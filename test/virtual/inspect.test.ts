@@ -4,7 +4,7 @@ import { SECOND } from "./support/deployment.ts";
 import { deployForEachTest, getDecision, POPS } from "./support/front-ends.ts";
 
 const ip = "203.0.113.7";
-const base = { window: "365d", threshold: 4 } as const;
+const base = { window: "365d", threshold: 4, spread: "off" } as const;
 const { at, advance } = deployForEachTest({
   rules: {
     forwarded: { ...base, match: { path: "/forwarded" }, limit: 10, lease: 0, grace: 0 },

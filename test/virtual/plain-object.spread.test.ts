@@ -68,3 +68,13 @@ it.runIf(isLarge).each(["1s", "10s"] as const)(
       }
   },
 );
+
+it.runIf(isLarge).each([30, 100, 300])("%i idle isolates add at most one request each", async (isolates) => {
+  const [multiple = 0] = await compare({
+    rule: { algorithm, limit: 20, window: "1m" },
+    load: 5,
+    isolates,
+    kind: "idle",
+  });
+  expect((multiple - 1) * 20 * 10).toBeLessThanOrEqual(isolates);
+});

@@ -496,8 +496,7 @@ export class Limiter implements RuleHost {
     const { auditSamples, spreadSamples } = this.#requests;
     if (auditSamples.length > 0) this.#plugins.recordAuditSamples(auditSamples.splice(0));
     if (spreadSamples.length > 0)
-      for (const sample of spreadSamples.splice(0))
-        this.#owners.sendSample(sample, this.clients.sampler, ctx);
+      for (const sample of spreadSamples.splice(0)) this.#owners.sendSample(sample, this.clients, ctx);
   }
 
   /**

@@ -10,10 +10,13 @@ export interface Spread {
   /** The number of isolates that run at one time. */
   readonly isolates: number;
   /**
-   * A `new` isolate starts with the client's first request to it. A `quiet` one has served one request before the run, and
-   * a `busy` one is connected to its hub whenever the client arrives. A `short-lived` one is replaced after `lifetimeMs`.
+   * - `new`: starts with the client's first request to it.
+   * - `quiet`: gets another request in each window, and is disconnected most of the time.
+   * - `idle`: has served one request before the run, and gets no others.
+   * - `busy`: is connected to its hub whenever the client arrives.
+   * - `short-lived`: is replaced after `lifetimeMs`.
    */
-  readonly kind: "new" | "quiet" | "busy" | "short-lived";
+  readonly kind: "new" | "quiet" | "idle" | "busy" | "short-lived";
   readonly lifetimeMs?: number;
   readonly pops?: number;
   readonly windows?: number;
@@ -54,7 +57,12 @@ export function buildSpreadCase(spread: Spread, seed: number): Case {
   const evictionsMs = new Map<number, number>();
   const addOther = (atMs: number, isolate: number) =>
     arrivals.push({ atMs, isolate, client: OTHER_TRAFFIC, cost: 1 });
-  if (kind === "quiet") for (let isolate = 0; isolate < isolates; isolate++) addOther(0, isolate);
+  for (let isolate = 0; isolate < isolates; isolate++) {
+    if (kind === "quiet" || kind === "idle") addOther(0, isolate);
+    if (kind !== "quiet") continue;
+    for (let window = 0; window < windows; window++)
+      addOther(Math.floor(START_MS + (window + random()) * WINDOWS_MS[rule.window]), isolate);
+  }
   for (let index = 0; index < windows * load * rule.limit; index++) {
     const atMs = Math.floor(START_MS + (index + random()) * gapMs);
     let isolate = drawBelow(random, isolates);

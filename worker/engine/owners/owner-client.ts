@@ -17,9 +17,9 @@ import type { Env } from "../../../platform/env.ts";
 import { getTestHooks } from "../../../platform/test-hooks.ts";
 import { sleep, withTimeout } from "../../../platform/timer.ts";
 import type { Client } from "../../../shared/isolate/client.ts";
+import type { ClientStore } from "../../../shared/isolate/clients.ts";
 import { getPollInterval } from "../../../shared/isolate/latency.ts";
 import type { WaitingRequest } from "../../../shared/isolate/request-decider.ts";
-import type { Sampler } from "../../../shared/isolate/sampler.ts";
 import {
   type AttemptOutcome,
   CONTEXT_MAX,
@@ -127,9 +127,11 @@ export class OwnerClient {
   }
 
   /** Sends a sample in the background of this request. */
-  sendSample(sample: SpreadSample, sampler: Sampler, ctx: WaitUntilContext): void {
+  sendSample(sample: SpreadSample, clients: ClientStore, ctx: WaitUntilContext): void {
     const send = async (): Promise<void> => {
-      if (!(await this.#transport.sendSample(sample, ctx))) sampler.pause(sample.owner, epochMs(Date.now()));
+      const reply = await this.#transport.sendSample(sample, ctx);
+      const client = clients.onSampleReply(sample, reply, epochMs(Date.now()));
+      if (client !== undefined) this.flush(client, ctx);
     };
     if (canCall(ctx, epochMs(Date.now()))) ctx.waitUntil(send());
   }

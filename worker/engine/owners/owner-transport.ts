@@ -13,6 +13,7 @@ import {
   getLeaseRequestAt,
   type SentLeaseRequest,
 } from "../../../shared/isolate/sender.ts";
+import type { LeaseReply } from "../../../shared/protocol/messages.ts";
 import type { SpreadSample } from "../../../shared/protocol/spread-sample.ts";
 import { classifyFailure } from "../../../shared/retry-policy.ts";
 import { between, type DurationMs, durationMs, epochMs } from "../../../shared/time.ts";
@@ -48,12 +49,12 @@ export class OwnerTransport {
     return outcome ?? FAILED;
   }
 
-  /** Sends a sample once. Returns false if its owner is under high load or unreachable. */
-  async sendSample({ owner, request }: SpreadSample, ctx: WaitUntilContext): Promise<boolean> {
+  /** Sends a sample once. Returns `undefined` if the call fails. */
+  async sendSample({ owner, request }: SpreadSample, ctx: WaitUntilContext): Promise<LeaseReply | undefined> {
     const call = countCall(ctx, () => this.#leaseClient.requestLeases(owner, [request]));
     const timeoutMs = isBrief(ctx) ? BRIEF_SAMPLE_TIMEOUT : LEASE_CALL_TIMEOUT;
     const replies = await withTimeout(call, timeoutMs).catch(() => undefined);
-    return replies?.[0]?.kind === "replaced";
+    return replies?.[0];
   }
 
   /**

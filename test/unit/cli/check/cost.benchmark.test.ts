@@ -97,7 +97,8 @@ test.each([false, true])(
     const [isolates, regions] = [16, 3];
     const { usdPerMonth } = await measureBill(onecount, {
       api: "limit",
-      rule: { limit: 100, window: "1m", usage },
+      // Samples are part of a rule's estimate.
+      rule: { limit: 100, window: "1m", usage, spread: "off" },
       isolates,
       warmUpMs: 5 * MINUTE,
       traffic: steady({ clients: 400, everyMs: 100 * SECOND, lengthMs: 10 * MINUTE }),

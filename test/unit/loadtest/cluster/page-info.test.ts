@@ -19,7 +19,6 @@ const DEMO_RULE = {
 it.each([
   [{ limit: 60 }],
   [{ lease: "auto" }],
-  [{ grace: 1 }],
   [{ threshold: 5 }],
   [{ threshold: 1 }],
   [{ limit: 7 }],

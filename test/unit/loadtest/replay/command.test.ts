@@ -62,14 +62,14 @@ describe("a replay in virtual time", () => {
     expect(report.rules).toMatchObject([{ requests: 5, admitted: 3, denied: 2, waited: 3, claims: 1 }]);
     expect(report.rules).toMatchObject([{ excess: 0, falseDenials: 0, admittedPerWindowMax: 3, bound: 3 }]);
     const bill = findDesign(report, "onecount")?.bill;
-    // There are three calls to the owner, two announcements to nine hubs, one connection and one alarm. The
+    // There are four calls to the owner (one is a sample), two announcements to nine hubs, one connection and one alarm. The
     // announcements are the claim, and that the client is over its limit.
-    expect(bill?.objectRequests).toBeLessThan(((3 + 18 + 1 + 1) / 5) * 0.15 + 5e-7);
+    expect(bill?.objectRequests).toBeLessThan(((4 + 18 + 1 + 1) / 5) * 0.15 + 5e-7);
     // Setting the alarm and deleting the row count as two more writes.
     expect(bill?.rowsWritten).toBeLessThan((3 + 2) / 5 + 5e-7);
     // The owner in London waits twice for the farthest hub, which is in Sydney.
     const km = greatCircleKm(findCity("LHR") as City, findCity("SYD") as City);
-    const awake = 3 * 0.01 + (2 * (5 + 0.016 * km) + 18 * 25) / 1_000;
+    const awake = 4 * 0.01 + (2 * (5 + 0.016 * km) + 18 * 25) / 1_000;
     expect(bill?.objectDuration).toBeLessThan((awake / 5) * 0.128 * 12.5 + 5e-4);
   });
 

@@ -77,7 +77,7 @@ it("the first request over the limit bans the client, and its retry time is the 
 
 it("a rejection under one rule creates no owner for another rule that is below its threshold", () => {
   const { world, decisions, request } = createLondonWorld([
-    { limit: 100, window: "1m", threshold: 50 },
+    { limit: 100, window: "1m", threshold: 50, spread: "off" },
     { limit: 1, window: "1m", threshold: 1 },
   ]);
   for (let client = 0; client < 10; client += 1)
