@@ -559,7 +559,7 @@ export const owners = field(
 
 /**
  * What happens to requests that need the key's Durable Object while it is unreachable. With `"local"`, each
- * isolate enforces the limit on its own. `"open"` allows those requests, and `"closed"` responds with 503.
+ * isolate allows the quota that it knew to be left. `"open"` allows those requests, and `"closed"` responds with 503.
  * @example on_failure = "closed"
  */
 export const on_failure = choiceField(["local", "open", "closed"], "local");

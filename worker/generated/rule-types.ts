@@ -580,7 +580,8 @@ export interface CommonRuleFields {
   readonly owners?: 1 | 2 | 4 | 8 | 16 | 32 | 64 | 128 | 256 | 512 | 1024 | 2048 | 4096 | undefined;
   /**
    * What happens to requests that need the key's Durable Object while it is unreachable. With `"local"`, each
-   * isolate enforces the limit on its own. `"open"` allows those requests, and `"closed"` responds with 503.
+   * isolate allows the quota that it knew to be left. `"open"` allows those requests, and `"closed"` responds
+   * with 503.
    *
    * Expects `"local"`, `"open"` or `"closed"`.
    *

@@ -652,7 +652,8 @@ export interface RuleOption {
   readonly owners?: number | undefined;
   /**
    * What happens to requests that need the key's Durable Object while it is unreachable. With `"local"`, each
-   * isolate enforces the limit on its own. `"open"` allows those requests, and `"closed"` responds with 503.
+   * isolate allows the quota that it knew to be left. `"open"` allows those requests, and `"closed"` responds
+   * with 503.
    *
    * Expects `"local"`, `"open"` or `"closed"`.
    *

@@ -34,7 +34,7 @@ describe("the traffic of a planet run", () => {
 });
 
 describe("a small planet run", () => {
-  const size = { isolatesPerPlace: 2, clients: 400, requests: 24_000, durationMs: 240_000, seed: 1 };
+  const size = { isolatesPerPlace: 20, clients: 400, requests: 8_000, durationMs: 240_000, seed: 1 };
   const small = { ...size, places: builtInPlaces(12) };
   const progress: number[] = [];
   const report = runPlanet(small, (share) => progress.push(share));
@@ -42,7 +42,7 @@ describe("a small planet run", () => {
     Object.values(report.shapes).reduce((total, figures) => total + figures[name], 0);
 
   test("counts every request once, and overshoots the limit without exceeding the maximum overshoot", () => {
-    expect([sum("clients"), sum("requests"), sum("admitted") + sum("denied")]).toEqual([400, 24_000, 24_000]);
+    expect([sum("clients"), sum("requests"), sum("admitted") + sum("denied")]).toEqual([400, 8_000, 8_000]);
     expect(report.bound).toEqual({ violated: 0, violations: [] });
     expect(report.shapes.flash.denied).toBeGreaterThan(0);
     expect(report.shapes.flash.peakShare).toBeGreaterThan(0);
@@ -69,7 +69,7 @@ describe("a small planet run", () => {
 
   test("is formatted as text that lists its violations", () => {
     const text = formatPlanet(report);
-    expect(text).toContain("12 places, 24 isolates, 400 clients, 8,000 requests in 4 min of simulated time");
+    expect(text).toContain("12 places, 240 isolates, 400 clients, 8,000 requests in 4 min of simulated time");
     expect(text).toMatch(/\n\nNo violation\.\n$/);
     expect(text).not.toMatch(/NaN|undefined|Infinity/);
     const violation = { rule: "page", client: 7, admitted: 1_320, isolates: 2, bound: 319 };

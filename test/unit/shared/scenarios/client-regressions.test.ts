@@ -190,6 +190,9 @@ it("after an override is removed, requests below the threshold are decided local
   setOverride(scenario, 200, 3_600_000);
   setOverride(scenario, null, 0);
   scenario.world.runUntil(scenario.world.scheduler.now + 180_000);
+  // A disconnected isolate keeps a claim until it connects again.
+  scenario.world.isolates[0]?.listen();
+  scenario.world.runUntil(scenario.world.scheduler.now + 1_000);
   const { calls } = scenario.world.tally;
   scenario.send(7, 1_000);
   expect([countAllowed(scenario.decisions), scenario.world.tally.calls]).toEqual([8, calls]);

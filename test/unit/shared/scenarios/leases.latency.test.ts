@@ -21,6 +21,7 @@ const createApiRule = (overrides: Partial<Rule> = {}): Rule =>
     deadline: "auto",
     lease: "auto",
     grace: 2,
+    spread: "off",
     ...overrides,
   });
 /** A fifth of the limit is enough for the tests whose results do not depend on the startup phase. */
