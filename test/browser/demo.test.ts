@@ -2,7 +2,7 @@
 import type { Page } from "playwright-core";
 import { afterAll, afterEach, beforeAll, expect, it } from "vitest";
 import { type Cluster, startCluster } from "../../loadtest/cluster/cluster.ts";
-import type { ClusterState, Traffic } from "../../loadtest/cluster/types.ts";
+import type { ClusterState } from "../../loadtest/cluster/types.ts";
 import type { SendTrafficRequest, SendTrafficResult } from "../../plugins/dashboard/page/cluster-info.ts";
 import { isFull } from "../length.ts";
 import {
@@ -108,15 +108,12 @@ describeInBrowser("the demo", { shuffle: false }, () => {
     return { claimedAt, owner: owners.find(isClient) };
   }
 
-  it("opens first, and step 1 counts at two POPs without a call to an owner", async () => {
+  it("opens first, and step 1 counts at two POPs without a counter at an owner", async () => {
     await waitForText(page.locator("h1"), "Demo");
-    const countCalls = async (): Promise<number[]> =>
-      (await fetchFromCluster<Traffic>("traffic")).pops.map(({ calls }) => calls);
-    const callsBefore = await countCalls();
     const { result, decisions } = await runStep("Start the demo", 1);
     expect(decisions).toEqual(["LHR", "CDG", "LHR", "CDG", "LHR"].map((pop) => `${pop} allowed credit`));
     expect(result).toBe("5 of 5 requests were decided locally. No Durable Object counts the client yet.");
-    expect(await countCalls()).toEqual(callsBefore);
+    expect(await readCluster()).toEqual({ claimedAt: [], owner: undefined });
     expect(await listPops(page, ".forwards, .owns, .blocks")).toEqual([]);
   });
 
@@ -129,7 +126,7 @@ describeInBrowser("the demo", { shuffle: false }, () => {
 
   it("claims the client with the fourth request at one POP, in step 2", async () => {
     const { result, decisions } = await runStep("Run step 2", 2);
-    expect(decisions.slice(5)).toEqual(["LHR allowed owner"]);
+    expect(decisions.slice(5)).toEqual(["LHR allowed credit"]);
     expect(await readCluster()).toMatchObject({ claimedAt: POPS, owner: { claimedBy: "LHR", count: 6 } });
     expect(result).toBe(
       "LHR claimed the client. The owner has counted 6 requests, and all 4 POPs know about the claim.",
@@ -146,12 +143,13 @@ describeInBrowser("the demo", { shuffle: false }, () => {
     const { result, decisions } = await runStep("Run step 3", 3);
     const rotation = POPS.toReversed();
     expect(decisions.slice(6)).toEqual([
-      ...rotation.map((pop) => `${pop} allowed owner`),
+      // London has the rest of its local allowance as a lease.
+      ...rotation.map((pop) => `${pop} allowed ${pop === "LHR" ? "credit" : "owner"}`),
       "TYO rejected owner",
       ...rotation.map((pop) => `${pop} rejected blocked`),
     ]);
     expect(result).toBe(
-      "5 requests went to the owner, which stopped at 10 of 10. TYO, CHI, CDG and LHR then rejected the client locally.",
+      "4 requests went to the owner, which stopped at 10 of 10. TYO, CHI, CDG and LHR then rejected the client locally.",
     );
     expect((await readCluster()).owner?.count).toBe(10);
     expect(await listPops(page, ".blocks")).toEqual(POPS);

@@ -26,7 +26,7 @@ const RULES = [
     excess_max: 0.02,
     lease: "auto",
     grace: "auto",
-    spread: "auto",
+    spread: "off",
   },
   { ...RULE, name: "exact", match: { path: "/exact" }, limit: 20, threshold: 4, strict: 3 },
   { ...RULE, name: "plain", match: { path: "/plain" }, limit: 20, threshold: 4 },
@@ -82,7 +82,7 @@ describeInBrowser("the settings of a rule", () => {
     await send(5, "/plain", "203.0.113.3");
     const { page, problems } = await openClients();
     await selectClient(page, "203.0.113.1");
-    await waitForText(getFact(page, "Rule settings"), "excess_max 0.02 · lease auto · grace 3 · spread auto");
+    await waitForText(getFact(page, "Rule settings"), "excess_max 0.02 · lease auto · grace 3 · spread off");
     await waitForText(getFact(page, "Threshold"), "4");
     expect(await getFact(page, "Leased").textContent()).toMatch(/^\d+/);
     const basics = ["Owner", "Epoch", "Blocked", "Block propagation"];
@@ -98,7 +98,7 @@ describeInBrowser("the settings of a rule", () => {
         rows.map((row) => [0, 3].map((cell) => row.children[cell]?.textContent?.trim())),
       );
     expect(shown).toEqual([
-      ["api lease auto · grace 3 · spread auto", "auto ≤ 4"],
+      ["api lease auto · grace 3 · spread off", "auto ≤ 4"],
       ["exact strict 3", "1"],
       ["plain", "4"],
       ["plans", "1"],

@@ -38,3 +38,27 @@ it("POPs count a client locally until one claims it, and then forward its reques
   expect(await sendTo(...POPS)).toEqual(Array(4).fill(expect.stringMatching(/^429 /)));
   expect(await getOwnerState(cluster, ip)).toMatchObject({ count: 12, claimedBy: "LHR" });
 });
+
+it("samples claim a client that sends one request to each POP", async () => {
+  // Under so small a limit, every locally allowed request is sampled.
+  const thin = newAddress();
+  await Promise.all(POPS.map((pop) => send(cluster, pop, "/", thin)));
+  await until(
+    "all POPs to report their request",
+    async () => (await getOwnerState(cluster, thin))?.count === 4,
+  );
+  expect(await send(cluster, "CDG", "/", thin)).toMatchObject({ status: 200, decision: "owner" });
+});
+
+it("an outage gives a client that has used its limit no new quota", async () => {
+  const spent = newAddress();
+  for (let sent = 0; sent < 11; sent += 1) await send(cluster, "LHR", "/", spent);
+  await until("CDG to receive the claim", async () =>
+    (await cluster.state()).pops.every(({ keys }) =>
+      keys.some(({ key, claimed }) => claimed && key === `ip=${spent}`),
+    ),
+  );
+  expect(await send(cluster, "CDG", "/", spent)).toMatchObject({ status: 200, decision: "owner" });
+  await cluster.fault({ next: "overloaded", link: ["CDG", "owner"] });
+  expect(await send(cluster, "CDG", "/", spent)).toMatchObject({ status: 429, decision: "degraded" });
+});

@@ -45,7 +45,7 @@ const variables = {
     ...CASES.map(({ rule }) => rule),
     createRule("local", { limit: 12, threshold: 4 }),
     createRule("changed", { limit: 1_000, threshold: 500 }),
-    createRule("spread", { limit: 100, threshold: 50, spread: "auto" }),
+    createRule("spread", { limit: 12, threshold: 4 }),
   ],
 };
 
@@ -61,7 +61,7 @@ const useObjects = (name: string) => ({ objects: { KeyOwner: name, RegionHub: na
 
 /** Sends 600 clients' requests to the limiter, and reports what reached the Durable Objects. They share the Worker's isolate. */
 const createMeasuredWorker = (entry: string): WorkerSpec => ({
-  variables: { ...SECRETS, RULES: [{ name: "site", limit: 100, window: "1h" }] },
+  variables: { ...SECRETS, RULES: [{ name: "site", limit: 100, window: "1h", spread: "off" }] },
   code: `
     import * as onecount from "${entry}";
     const objects = [];
@@ -140,12 +140,12 @@ const urls = await startWorkers(
     spread: {
       variables,
       code: `
-        import { RegionHub as Hub, withRateLimit } from "onecount/core";
-        export { KeyOwner } from "onecount/core";
-        export class RegionHub extends Hub {
-          sighted(...args) {
-            console.log("the hub received spread samples");
-            return super.sighted(...args);
+        import { KeyOwner as Owner, withRateLimit } from "onecount/core";
+        export { RegionHub } from "onecount/core";
+        export class KeyOwner extends Owner {
+          ask(frame) {
+            if (new TextDecoder().decode(frame).includes("sample-")) console.log("an owner received a sample");
+            return super.ask(frame);
           }
         }
         export default withRateLimit(() => new Response("ok"));`,
@@ -262,12 +262,12 @@ describe.concurrent("the core's hub connection", () => {
   it("carries spread samples", async () => {
     await until("spread samples to arrive", async () => {
       await listDecisions(["spread"], "spread", 40);
-      return lines.some((line) => line.includes("the hub received spread samples"));
+      return lines.some((line) => line.includes("an owner received a sample"));
     });
   });
 });
 
-it.concurrent("with the core alone, 600 clients below the threshold cause no row writes and no audit calls", async () => {
+it.concurrent("with the core alone and without samples, 600 clients below the threshold cause no row writes and no audit calls", async () => {
   const measure = async (name: string) =>
     (await (await fetch(`${urls[name]}`)).json()) as { hubs: number; auditCalls: number; rowWrites: number };
   for (const name of ["measured-core", "measured-preset"])

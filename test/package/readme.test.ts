@@ -36,11 +36,10 @@ it("the README's demo starts a cluster that responds as shown", async () => {
   const port = await findFreePorts(5);
   const cluster = await startServer(repository, "npm", "start", "--", "--port", `${port}`);
   onTestFinished(cluster.stop);
-  const buildLoop = (pop: number): string => code(loop).replace(":8788/", `:${port + pop}/`);
-  expect(await runScript(folder, buildLoop(1))).toBe(code(expected).trim());
-  // As the README says, the Tokyo POP rejects the client too, once the announcement has arrived.
-  const inTokyo = async () => new Set((await runScript(folder, buildLoop(4))).split(" "));
-  await expect.poll(inTokyo, { timeout: 30_000 }).toEqual(new Set(["429"]));
+  const script = code(loop)
+    .replace(":8788/", `:${port + 1}/`)
+    .replace(":8791/", `:${port + 4}/`);
+  expect((await runScript(folder, script)).replace(" \n", "\n")).toBe(code(expected).trim());
 });
 
 it.runIf(isFull)("`npm test` runs in a copy without history or builds", async () => {

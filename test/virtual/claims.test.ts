@@ -2,7 +2,7 @@
 import { expect, it } from "vitest";
 import { drawBelow, seededRandom } from "../../loadtest/tools/random.ts";
 import { DAY, MINUTE, SECOND } from "./support/deployment.ts";
-import { deployRule, getStatuses } from "./support/single-rule.ts";
+import { CLIENT_IP, callApi, deployRule, getStatuses } from "./support/single-rule.ts";
 
 const LOGIN = { limit: 20, window: "1m" };
 const OTHER = { ip: "192.0.2.1" };
@@ -97,3 +97,19 @@ it("a flood of new clients creates few owners, and does not delay a real claim",
   expect(await getStatuses(site.startIsolate("NRT"), 1)).toEqual([429]);
   expect(site.objects("owner").length).toBeLessThan(25);
 });
+
+it.each([1, 2, 3, 4])(
+  "a sampled client keeps its readable key if it is inspected before its claim (seed %i)",
+  async (seed) => {
+    const { site, isolate } = await deployRule(
+      { limit: 12, window: "1m" },
+      { seed, env: { KEY_DISPLAY: "plain" } },
+    );
+    await getStatuses(isolate, 3);
+    await site.advance(SECOND);
+    await callApi(isolate, "inspect", { rule: "api", key: CLIENT_IP });
+    await getStatuses(isolate, 1);
+    await site.advance(SECOND);
+    expect((await callApi(isolate, "claims")).claims).toMatchObject([{ key: `ip=${CLIENT_IP}` }]);
+  },
+);

@@ -165,7 +165,7 @@ function Steps({ cluster, rule, demo, onStart }: StepsProps): VNode {
     ],
     [
       "All POPs forward, then block together",
-      `Every POP now sends the client’s requests to the owner. After ${rule.limit} in total, the owner tells all POPs to reject the client.`,
+      `The owner now approves every request, directly or in advance through a lease. After ${rule.limit} in total, the owner tells all POPs to reject the client.`,
     ],
   ];
   const done = demo?.results.length ?? 0;
