@@ -2,6 +2,7 @@ import { sleep, withTimeout } from "../platform/timer.ts";
 import { BLOCK_TTL } from "../shared/isolate/blocks.ts";
 import { type Accounts, getAccountName, type OwnerEffects } from "../shared/owner/accounts.ts";
 import { isInspection, isReleaseAction } from "../shared/owner/commands.ts";
+import { getTransferStatus } from "../shared/owner/credits/transfer.ts";
 import { addPassiveReports } from "../shared/owner/inspection.ts";
 import {
   buildFinalPoll,
@@ -9,7 +10,6 @@ import {
   isQueueAction,
   type QueueAction,
 } from "../shared/owner/queue-commands.ts";
-import { getTransferStatus } from "../shared/owner/transfer.ts";
 import type { Command, CommandReply } from "../shared/protocol/commands.ts";
 import {
   COMMAND_TIMEOUT,

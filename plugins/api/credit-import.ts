@@ -1,10 +1,10 @@
 /**
  * Imports one exported balance. The entry only says where the balance was. If that account is known, its current
- * balance is transferred (`shared/owner/transfer.ts`). The amounts in the file count only if no account remembers
+ * balance is transferred (`shared/owner/credits/transfer.ts`). The amounts in the file count only if no account remembers
  * the balance, and the result then has a warning.
  */
 import { FOREVER } from "../../shared/forever.ts";
-import { sumLots } from "../../shared/owner/credit-balance.ts";
+import { sumLots } from "../../shared/owner/credits/balance.ts";
 import type { CommandAction } from "../../shared/protocol/commands.ts";
 import {
   type CreditEntry,

@@ -7,8 +7,8 @@ import { after, type EpochMs, later, NEVER, windowAt } from "../time.ts";
 import type { Account } from "./account.ts";
 import type { ClientQuota } from "./algorithms.ts";
 import { computeAutoBan } from "./auto-ban.ts";
-import { addHeldCredits } from "./credit-holds.ts";
-import { getBalance, getSpentCredits } from "./credits.ts";
+import { getBalance, getSpentCredits } from "./credits/credits.ts";
+import { addHeldCredits } from "./credits/holds.ts";
 import { computeGrant, type GrantContext, RETRY_NOW } from "./grant.ts";
 import {
   getOverLimitUntil,

@@ -19,7 +19,7 @@ import { inspectAccount } from "./account-status.ts";
 import { type AccountEvent, assumeBlockWasSent, getEventsSince } from "./announcements.ts";
 import { expireOverdue } from "./charges.ts";
 import { applyCommand, createsAccount, inspectMissingAccount, isInspection } from "./commands.ts";
-import { chargeCredits } from "./credits.ts";
+import { chargeCredits } from "./credits/credits.ts";
 import {
   type AccountStep,
   type AddressedReply,

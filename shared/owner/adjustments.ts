@@ -18,14 +18,14 @@ import type { Account } from "./account.ts";
 import { getAlgorithm, refundUsage, refundUsageAt } from "./algorithms.ts";
 import { clearAutoBan } from "./auto-ban.ts";
 import { chargeAccount } from "./charges.ts";
-import { type Balance, deposit, withdraw } from "./credit-balance.ts";
-import { releaseLot } from "./credit-reservations.ts";
-import type { Credits } from "./credit-state.ts";
-import { acceptCounter, getBalance, getDebt, openCredits, refundCredits } from "./credits.ts";
+import { type Balance, deposit, withdraw } from "./credits/balance.ts";
+import { acceptCounter, getBalance, getDebt, openCredits, refundCredits } from "./credits/credits.ts";
+import { releaseLot } from "./credits/reservations.ts";
+import type { Credits } from "./credits/state.ts";
+import { updateTransferLog } from "./credits/transfer-log.ts";
 import { recordIdempotencyKey } from "./idempotency.ts";
 import { getLastUsableAt, type LeaseRecord } from "./leases.ts";
 import { countUsage, getPeriodEnd, getQuota } from "./quota.ts";
-import { updateTransferLog } from "./transfer-log.ts";
 
 export const isRefund = ({ type }: Adjustment): boolean => type.startsWith("refund");
 

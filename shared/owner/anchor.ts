@@ -18,7 +18,7 @@ import type { RulePolicy } from "../protocol/policy.ts";
 import { type EpochMs, epochMs, NEVER } from "../time.ts";
 import type { Account } from "./account.ts";
 import { getAlgorithm } from "./algorithms.ts";
-import { moveCreditPeriodEnd } from "./credits.ts";
+import { moveCreditPeriodEnd } from "./credits/credits.ts";
 import { getHeldCost } from "./leases.ts";
 
 type AccountCalendar = NonNullable<RulePolicy["calendar"]>;

@@ -26,7 +26,8 @@ import { noteAnchor } from "./anchor.ts";
 import { type AnnouncementTriggers, announceIfNeeded } from "./announcements.ts";
 import { adoptRuleChange } from "./change.ts";
 import { expireOverdue } from "./charges.ts";
-import { chargeCredits } from "./credits.ts";
+import { chargeCredits } from "./credits/credits.ts";
+import { applyTransferStep } from "./credits/transfer.ts";
 import { mayBeForgotten, recordExecuted } from "./executed-commands.ts";
 import { checkIdempotencyKey } from "./idempotency.ts";
 import { type AccountStep, EMPTY_STEP, getNextWakeAt, servePending } from "./lease-requests.ts";
@@ -35,7 +36,6 @@ import { acquireSlot, type QueueOutcome, refundLostSlot, settleSlot } from "./qu
 import { getOverLimitUntil } from "./quota.ts";
 import { applyRequestLimit, viewAccount } from "./request-limit.ts";
 import { addRecall } from "./survey.ts";
-import { applyTransferStep } from "./transfer.ts";
 
 export { inspectAccount };
 

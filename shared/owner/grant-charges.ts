@@ -15,7 +15,7 @@ import { sumCosts } from "../spending.ts";
 import { after, type EpochMs } from "../time.ts";
 import type { Account } from "./account.ts";
 import { cancelUsage, getAlgorithm } from "./algorithms.ts";
-import { noteLateUsage } from "./credits.ts";
+import { noteLateUsage } from "./credits/credits.ts";
 import type { Grant } from "./grant.ts";
 import type { GrantCharge, LeaseRecord } from "./leases.ts";
 import { getQuota } from "./quota.ts";

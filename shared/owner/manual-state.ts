@@ -3,7 +3,7 @@ import type { ManualState } from "../protocol/manual-state.ts";
 import type { EpochMs } from "../time.ts";
 import type { Account } from "./account.ts";
 import { isAutoBanned } from "./auto-ban.ts";
-import { getBalanceExpiry } from "./transfer-log.ts";
+import { getBalanceExpiry } from "./credits/transfer-log.ts";
 
 /** Returns `undefined` if the client has no manual ban, no manual override and no credits. */
 export function getManualState(account: Account, now: EpochMs): ManualState | undefined {

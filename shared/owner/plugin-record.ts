@@ -1,5 +1,5 @@
 /**
- * Stores an account's `pluginData` among the idempotency records of its row, as `credit-record.ts` does with
+ * Stores an account's `pluginData` among the idempotency records of its row, as `credits/record.ts` does with
  * credits. The data is usage that has not been billed, and it survives a rollback to version 0.2.0 this way.
  */
 import { after, type DurationMs, durationMs, type EpochMs, later, NEVER } from "../time.ts";

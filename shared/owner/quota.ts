@@ -16,7 +16,7 @@ import {
   getCreditQuota,
   getLeasedExcess,
   getSpentCredits,
-} from "./credits.ts";
+} from "./credits/credits.ts";
 import { getLastUsableAt } from "./leases.ts";
 import { getBaseQuota, getPeriodEnd, getPeriodQuota, isSuspended, readLimit } from "./period-quota.ts";
 

@@ -54,7 +54,7 @@ export interface QueueSlot {
    * without a charge.
    */
   isNotified: boolean;
-  /** The credits that pay for the reservation (`credit-holds.ts`). Only a notified slot has any. */
+  /** The credits that pay for the reservation (`credits/holds.ts`). Only a notified slot has any. */
   credits?: Lots | undefined;
   /**
    * The limit of the caller's request. It is not stored, so it is missing after a restart until the caller asks again.

@@ -9,7 +9,7 @@ const createMutant = (name: string, seed: number, change: Edit, faults: Mutant["
   caughtBy: ["credits"],
   limits: "credits",
 });
-const editCredits = (from: string, to: string): Edit => edit("owner/credits.ts", from, to);
+const editCredits = (from: string, to: string): Edit => edit("owner/credits/credits.ts", from, to);
 
 export const CREDIT_MUTANTS: readonly Mutant[] = [
   createMutant(
@@ -33,7 +33,7 @@ export const CREDIT_MUTANTS: readonly Mutant[] = [
     "the row lacks the credits",
     3,
     edit(
-      "owner/credit-record.ts",
+      "owner/credits/record.ts",
       "if (account.credits === undefined) return records;",
       "if (account.key) return records;",
     ),
@@ -60,7 +60,7 @@ export const CREDIT_MUTANTS: readonly Mutant[] = [
   createMutant(
     "spent credits that are taken back are not owed",
     1,
-    edit("owner/credit-balance.ts", "owed: owed + amount - sumLots(taken)", "owed"),
+    edit("owner/credits/balance.ts", "owed: owed + amount - sumLots(taken)", "owed"),
   ),
   createMutant(
     "a refund ignores the time of its charge",
@@ -71,7 +71,7 @@ export const CREDIT_MUTANTS: readonly Mutant[] = [
     "a reservation holds no credits",
     1,
     edit(
-      "owner/credit-reservations.ts",
+      "owner/credits/reservations.ts",
       "period !== undefined && price > 0",
       "period !== undefined && price < 0",
     ),
@@ -84,14 +84,14 @@ export const CREDIT_MUTANTS: readonly Mutant[] = [
   createMutant(
     "credits pay for own quota that a reservation releases",
     1,
-    edit("owner/credit-reservations.ts", "if (amount <= 0) return;", "if (account.key) return;"),
+    edit("owner/credits/reservations.ts", "if (amount <= 0) return;", "if (account.key) return;"),
   ),
   createMutant("a refund returns no credits", 1, editCredits("refunded, refunded, now", "refunded, 0, now")),
   createMutant(
     "a refund returns credits that have expired",
     1,
     edit(
-      "owner/credit-balance.ts",
+      "owner/credits/balance.ts",
       "added.filter(({ until }) => until > now)",
       "added.map((lot) => (lot.until > now ? lot : { ...lot, until: (2 * now) as EpochMs }))",
     ),

@@ -2,7 +2,7 @@
 import { expect } from "vitest";
 import { drawBelow, type Random, seededRandom } from "../../../loadtest/tools/random.ts";
 import { FOREVER } from "../../../shared/forever.ts";
-import { sumLots } from "../../../shared/owner/credit-balance.ts";
+import { sumLots } from "../../../shared/owner/credits/balance.ts";
 import type { CreditEntry } from "../../../shared/protocol/list-entries.ts";
 import { type Shop, sumEntries } from "../support/credit-shop.ts";
 import { DAY, HOUR, MINUTE, SECOND } from "../support/deployment.ts";

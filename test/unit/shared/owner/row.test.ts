@@ -3,7 +3,7 @@ import { Packr } from "msgpackr";
 import { describe, expect, it } from "vitest";
 import { Account } from "../../../../shared/owner/account.ts";
 import { getAlgorithm, USAGE_ENTRIES_MAX } from "../../../../shared/owner/algorithms.ts";
-import { openCredits } from "../../../../shared/owner/credits.ts";
+import { openCredits } from "../../../../shared/owner/credits/credits.ts";
 import { getAccountExpiry, handleLeaseRequest } from "../../../../shared/owner/lease-requests.ts";
 import type { LeaseRecord } from "../../../../shared/owner/leases.ts";
 import { SOURCES_HARD_MAX } from "../../../../shared/owner/leases.ts";

@@ -5,14 +5,14 @@
  *     balance ── holdCredits ──▶ the slot ── settleHolds ─┬─ used ───▶ `paid`, in the period of the grant
  *                                                         └─ unused ─▶ balance, unless they have expired
  */
-import { type EpochMs, earlier, epochMs, NEVER } from "../time.ts";
-import type { Account } from "./account.ts";
-import { getAlgorithm } from "./algorithms.ts";
-import { appendLots, deposit, listWithdrawn, splitLots, sumLots, withdraw } from "./credit-balance.ts";
-import { contains, getOwnShare, getOwnUsage } from "./credit-holds.ts";
-import type { CreditPeriod, Credits } from "./credit-state.ts";
+import { type EpochMs, earlier, epochMs, NEVER } from "../../time.ts";
+import type { Account } from "../account.ts";
+import { getAlgorithm } from "../algorithms.ts";
+import type { EndedSlot, ExpiredSlot, QueueSlot } from "../slot-queue.ts";
+import { appendLots, deposit, listWithdrawn, splitLots, sumLots, withdraw } from "./balance.ts";
 import { getPrice, measure, replacePeriod } from "./credits.ts";
-import type { EndedSlot, ExpiredSlot, QueueSlot } from "./slot-queue.ts";
+import { contains, getOwnShare, getOwnUsage } from "./holds.ts";
+import type { CreditPeriod, Credits } from "./state.ts";
 
 /** Marks a granted slot as notified, and moves the credits that it needs into it. Call `chargeCredits` first. */
 export function holdCredits(account: Account, slot: QueueSlot): void {

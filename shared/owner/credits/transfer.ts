@@ -11,19 +11,19 @@
  * Invariant: a credit is in one balance, or in one outgoing transfer that its destination has not received.
  */
 
-import { FOREVER } from "../forever.ts";
-import type { CommandRefusal } from "../protocol/commands.ts";
-import { CREDIT_LOTS_MAX } from "../protocol/credits.ts";
-import type { Transfer, TransferStatus, TransferStep } from "../protocol/transfer.ts";
-import { LIMIT_MAX } from "../rules/rule-schema.ts";
-import { type EpochMs, epochMs, later, NEVER } from "../time.ts";
-import type { Account, IdempotencyRecord } from "./account.ts";
-import { inspectAccount } from "./account-status.ts";
-import { applyRaisedLimit } from "./adjustments.ts";
-import { type Balance, deposit, splitLots, sumLots, withdraw } from "./credit-balance.ts";
-import { listHeldCredits } from "./credit-holds.ts";
+import { FOREVER } from "../../forever.ts";
+import type { CommandRefusal } from "../../protocol/commands.ts";
+import { CREDIT_LOTS_MAX } from "../../protocol/credits.ts";
+import type { Transfer, TransferStatus, TransferStep } from "../../protocol/transfer.ts";
+import { LIMIT_MAX } from "../../rules/rule-schema.ts";
+import { type EpochMs, epochMs, later, NEVER } from "../../time.ts";
+import type { Account, IdempotencyRecord } from "../account.ts";
+import { inspectAccount } from "../account-status.ts";
+import { applyRaisedLimit } from "../adjustments.ts";
+import { getExpiryRecordId, listRecords } from "../idempotency.ts";
+import { type Balance, deposit, splitLots, sumLots, withdraw } from "./balance.ts";
 import { getBalance, openCredits } from "./credits.ts";
-import { getExpiryRecordId, listRecords } from "./idempotency.ts";
+import { listHeldCredits } from "./holds.ts";
 import { listOrigins, updateTransferLog } from "./transfer-log.ts";
 
 export function getTransferStatus(account: Account | undefined): TransferStatus {

@@ -8,31 +8,23 @@
  *     counter ── chargeCredits ──▶ the period's own quota, then the balance ── getCreditQuota ──▶ added to the limit
  *
  * Grants and leases count as spent until an isolate reports otherwise. A period that has ended keeps its
- * entry, so that late reports and refunds reach it. `credit-reservations.ts` handles reservations.
+ * entry, so that late reports and refunds reach it. `credits/reservations.ts` handles reservations.
  *
  * Invariant: credits bought − taken back − expired = the balance + reserved credits + those that periods have paid with.
  */
 
-import { getAlignmentAt } from "../calendar.ts";
-import { FOREVER } from "../forever.ts";
-import { CREDIT_REFUND_TTL } from "../protocol/credits.ts";
-import type { Stamp } from "../protocol/list-entries.ts";
-import type { Spending } from "../spending.ts";
-import { after, type EpochMs, later, NEVER, windowAt, windowStart } from "../time.ts";
-import type { Account } from "./account.ts";
-import {
-  appendLots,
-  type Balance,
-  deposit,
-  listWithdrawn,
-  splitLots,
-  sumLots,
-  withdraw,
-} from "./credit-balance.ts";
-import { contains, getEarlierShares, getOwnUsage, listHeldCredits } from "./credit-holds.ts";
-import type { CreditPeriod, Credits } from "./credit-state.ts";
-import { getLastUsableAt, isAbandoned } from "./leases.ts";
-import { getOwnLimit, getPeriodEnd } from "./period-quota.ts";
+import { getAlignmentAt } from "../../calendar.ts";
+import { FOREVER } from "../../forever.ts";
+import { CREDIT_REFUND_TTL } from "../../protocol/credits.ts";
+import type { Stamp } from "../../protocol/list-entries.ts";
+import type { Spending } from "../../spending.ts";
+import { after, type EpochMs, later, NEVER, windowAt, windowStart } from "../../time.ts";
+import type { Account } from "../account.ts";
+import { getLastUsableAt, isAbandoned } from "../leases.ts";
+import { getOwnLimit, getPeriodEnd } from "../period-quota.ts";
+import { appendLots, type Balance, deposit, listWithdrawn, splitLots, sumLots, withdraw } from "./balance.ts";
+import { contains, getEarlierShares, getOwnUsage, listHeldCredits } from "./holds.ts";
+import type { CreditPeriod, Credits } from "./state.ts";
 
 /**
  * The maximum number of periods that are kept for refunds. It covers CREDIT_REFUND_TTL for periods of a day or longer.

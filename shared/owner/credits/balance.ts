@@ -1,7 +1,7 @@
 /** A balance of credits: lots that expire at different times, or a debt. Every function returns a new value. */
-import { FOREVER } from "../forever.ts";
-import type { Lots } from "../protocol/credits.ts";
-import type { EpochMs } from "../time.ts";
+import { FOREVER } from "../../forever.ts";
+import type { Lots } from "../../protocol/credits.ts";
+import type { EpochMs } from "../../time.ts";
 
 /** At most one of the two fields is not empty. */
 export interface Balance {

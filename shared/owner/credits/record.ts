@@ -5,15 +5,15 @@
  */
 
 import * as v from "valibot";
-import { lotsSchema } from "../protocol/credits.ts";
-import { count } from "../protocol/fields.ts";
-import { later, NEVER } from "../time.ts";
-import { type Account, getIdempotencyExpiry, type IdempotencyRecord } from "./account.ts";
-import { deposit } from "./credit-balance.ts";
-import { addHeldCredits } from "./credit-holds.ts";
-import { holdCredits } from "./credit-reservations.ts";
-import { type Credits, creditsSchema } from "./credit-state.ts";
+import { lotsSchema } from "../../protocol/credits.ts";
+import { count } from "../../protocol/fields.ts";
+import { later, NEVER } from "../../time.ts";
+import { type Account, getIdempotencyExpiry, type IdempotencyRecord } from "../account.ts";
+import { deposit } from "./balance.ts";
 import { acceptCounter, getCreditsExpiry } from "./credits.ts";
+import { addHeldCredits } from "./holds.ts";
+import { holdCredits } from "./reservations.ts";
+import { type Credits, creditsSchema } from "./state.ts";
 
 /** The id of any other record is a hash. */
 const RECORD_ID = "credits";

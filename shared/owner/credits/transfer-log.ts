@@ -1,16 +1,16 @@
 /**
  * What an account remembers about the credits that have arrived or left. Like the credits, the log is stored among
- * the idempotency records of the row (`credit-record.ts`), which versions 0.2.0 and 0.3.0 keep after a rollback.
+ * the idempotency records of the row (`credits/record.ts`), which versions 0.2.0 and 0.3.0 keep after a rollback.
  */
 
 import * as v from "valibot";
-import { FOREVER } from "../forever.ts";
-import { CREDIT_REFUND_TTL } from "../protocol/credits.ts";
-import { type TransferLog, transferLogSchema } from "../protocol/transfer.ts";
-import { after, type EpochMs, later, NEVER } from "../time.ts";
-import { type Account, getIdempotencyExpiry, type IdempotencyRecord } from "./account.ts";
-import { parseJson } from "./credit-record.ts";
+import { FOREVER } from "../../forever.ts";
+import { CREDIT_REFUND_TTL } from "../../protocol/credits.ts";
+import { type TransferLog, transferLogSchema } from "../../protocol/transfer.ts";
+import { after, type EpochMs, later, NEVER } from "../../time.ts";
+import { type Account, getIdempotencyExpiry, type IdempotencyRecord } from "../account.ts";
 import { getCreditsExpiry } from "./credits.ts";
+import { parseJson } from "./record.ts";
 
 const RECORD_ID = "transfers";
 

@@ -1,13 +1,13 @@
 /**
  * What open reservations hold. A reservation's credits are in its slot, and not in the balance. The rest of its cost
- * comes from the own quota of the period in which it was granted. `credit-reservations.ts` changes the holds.
+ * comes from the own quota of the period in which it was granted. `credits/reservations.ts` changes the holds.
  */
-import type { Lots } from "../protocol/credits.ts";
-import type { EpochMs } from "../time.ts";
-import type { Account } from "./account.ts";
-import { type Balance, deposit, sumLots } from "./credit-balance.ts";
-import type { CreditPeriod } from "./credit-state.ts";
-import type { QueueSlot } from "./slot-queue.ts";
+import type { Lots } from "../../protocol/credits.ts";
+import type { EpochMs } from "../../time.ts";
+import type { Account } from "../account.ts";
+import type { QueueSlot } from "../slot-queue.ts";
+import { type Balance, deposit, sumLots } from "./balance.ts";
+import type { CreditPeriod } from "./state.ts";
 
 export const contains = ({ start, end }: Pick<CreditPeriod, "start" | "end">, at: EpochMs): boolean =>
   start <= at && at < end;

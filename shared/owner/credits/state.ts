@@ -1,11 +1,11 @@
 /** The credits of an account, as they are kept in memory and in its row. `credits.ts` changes them. */
 
 import * as v from "valibot";
-import { lotsSchema } from "../protocol/credits.ts";
-import { count, time } from "../protocol/fields.ts";
-import type { Stamp } from "../protocol/list-entries.ts";
-import { stampSchema } from "../protocol/manual-state.ts";
-import type { Balance } from "./credit-balance.ts";
+import { lotsSchema } from "../../protocol/credits.ts";
+import { count, time } from "../../protocol/fields.ts";
+import type { Stamp } from "../../protocol/list-entries.ts";
+import { stampSchema } from "../../protocol/manual-state.ts";
+import type { Balance } from "./balance.ts";
 
 const periodSchema = v.object({
   start: time,
