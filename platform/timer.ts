@@ -17,20 +17,61 @@ export const startTimer = (callback: () => void, ms: number): Timer =>
 
 export const stopTimer = (timer: Timer): void => (getTestHooks()?.stopTimer ?? clearTimeout)(timer);
 
-const atLeastOneMs = (ms: number): number => (ms > 1 ? ms : 1);
+/** The runtime allows an invocation 10,000 timers, including those of the application. */
+const UNSHARED_WAITS_MAX = 1_000;
 
-export const sleep = (ms: number): Promise<void> =>
-  new Promise((resolve) => startTimer(resolve, atLeastOneMs(ms)));
+/** Locally, the clock advances while code runs. A shared timer then fires at most this much too early. */
+const SHARE_FOR_MS = 20;
+
+interface SharedTimer {
+  readonly timer: Timer;
+  readonly since: number;
+  readonly callbacks: Set<() => void>;
+}
+
+/** Includes the waits of cancelled requests, which only makes sharing begin sooner. */
+let waits = 0;
+
+/** The timers that began before the pending microtasks, by delay. Only those are sure to belong to this invocation. */
+const shareable = new Map<number, SharedTimer>();
+
+/** Starts a timer, and returns a function that stops it. The many calls of one batch share their timers. */
+function startWait(callback: () => void, ms: number): () => void {
+  if (waits <= UNSHARED_WAITS_MAX) {
+    const timer = startTimer(callback, ms);
+    return () => stopTimer(timer);
+  }
+  let shared = shareable.get(ms);
+  if (!shared?.callbacks.size || Date.now() - shared.since > SHARE_FOR_MS) {
+    const callbacks = new Set<() => void>();
+    const timer = startTimer(() => {
+      for (const run of callbacks) run();
+    }, ms);
+    shared = { timer, since: Date.now(), callbacks };
+    shareable.set(ms, shared);
+    void Promise.resolve().then(() => shareable.delete(ms));
+  }
+  const { timer, callbacks } = shared;
+  callbacks.add(callback);
+  return () => {
+    callbacks.delete(callback);
+    if (callbacks.size === 0) stopTimer(timer);
+  };
+}
+
+export const sleep = (ms: number): Promise<void> => withTimeout(new Promise<void>(() => {}), ms);
 
 /** Waits for a promise for at most `ms`. Returns `undefined` on timeout. No timer is left running. */
 export async function withTimeout<T>(promise: Promise<T>, ms: number): Promise<T | undefined> {
-  let timer: Timer | undefined;
+  let stop: (() => void) | undefined;
   const timeout = new Promise<undefined>((resolve) => {
-    timer = startTimer(() => resolve(undefined), atLeastOneMs(ms));
+    stop = startWait(() => resolve(undefined), ms > 1 ? ms : 1);
   });
+  waits += 1;
   try {
     return await Promise.race([promise, timeout]);
   } finally {
-    if (timer !== undefined) stopTimer(timer);
+    waits -= 1;
+    stop?.();
   }
 }

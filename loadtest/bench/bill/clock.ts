@@ -9,6 +9,8 @@ export interface Actor {
   readonly place: Place;
   /** An actor that has ended runs no more tasks. */
   hasEnded?: boolean;
+  /** The number of its pending timers. */
+  timers?: number;
   /** Keeps a Durable Object awake until the matching `release`. */
   hold?(): void;
   release?(): void;
@@ -53,6 +55,8 @@ export function repeatStep(step: () => boolean): Promise<void> {
     enqueue();
   });
 }
+
+const TIMERS_MAX = 10_000;
 
 export class Clock {
   readonly #outside: Actor;
@@ -99,8 +103,17 @@ export class Clock {
   /** As on Cloudflare, the delay is truncated to whole milliseconds. */
   readonly setTimeout = (run: () => void, ms = 0): Task => {
     const actor = this.current;
+    actor.timers ??= 0;
+    // The limit applies to an invocation and to an object's instance.
+    if (actor.parent !== undefined && actor.timers >= TIMERS_MAX)
+      throw new DOMException(
+        "You have exceeded the number of active timeouts you may set.",
+        "QuotaExceededError",
+      );
+    actor.timers += 1;
     actor.hold?.();
     return this.at(this.now + (Math.trunc(ms) || 0), actor, () => {
+      (actor.timers as number) -= 1;
       run();
       actor.release?.();
     });
@@ -109,6 +122,7 @@ export class Clock {
   readonly clearTimeout = (task: Task | undefined): void => {
     if (!task?.isPending) return;
     task.isPending = false;
+    (task.actor.timers as number) -= 1;
     task.actor.release?.();
   };
 

@@ -4,8 +4,14 @@
  */
 import { type Random, seededRandom } from "../../tools/random.ts";
 import type { Globals } from "./bundle.ts";
-import { Clock } from "./clock.ts";
-import { type Instance, type ObjectClass, type ObjectHost, VirtualObject } from "./durable-object.ts";
+import { type Actor, Clock } from "./clock.ts";
+import {
+  createResetError,
+  type Instance,
+  type ObjectClass,
+  type ObjectHost,
+  VirtualObject,
+} from "./durable-object.ts";
 import { createConnectionError, type Faults, requireActor } from "./faults.ts";
 import { createCrypto, createTimeGlobals, HTTP_GLOBALS } from "./globals.ts";
 import { createMeter, type Meter } from "./meter.ts";
@@ -174,8 +180,9 @@ export class Platform implements ObjectHost {
   #createStub(name: string, locationHint: string | undefined): Stub {
     const { clock, faults } = this;
     const creator = clock.current;
-    /** As on Cloudflare, a stub stays broken once its object has been reset during a call. */
+    /** As on Cloudflare, a stub stays broken once its object has been reset after its first call. */
     let resetError: Error | undefined;
+    let connected: Actor | undefined;
     /** @param method `undefined` for a WebSocket upgrade */
     const call = (
       method: string | undefined,
@@ -184,6 +191,7 @@ export class Platform implements ObjectHost {
       signal?: AbortSignal,
     ): Promise<unknown> => {
       requireActor(creator, this);
+      if (connected?.hasEnded) resetError ??= createResetError();
       if (resetError !== undefined) return Promise.reject(resetError);
       const object = this.#getObject(name, locationHint);
       const { error, delayMs, replyDelayMs, losesReply } =
@@ -196,9 +204,14 @@ export class Platform implements ObjectHost {
           counts.callsByMethod[method] = (counts.callsByMethod[method] ?? 0) + 1;
         }
       };
+      if (Object(error).durableObjectReset) resetError = error;
       if (error !== undefined)
         return new Promise((_, reject) => clock.setTimeout(() => reject(error), 1 + (delayMs ?? 0)));
-      const reply = object.send(count, handle, { delayMs, replyDelayMs, signal });
+      const connect = (instance: Instance): unknown => {
+        connected ??= clock.current;
+        return handle(instance);
+      };
+      const reply = object.send(count, connect, { delayMs, replyDelayMs, signal });
       reply.catch((cause) => {
         if (cause?.durableObjectReset) resetError = cause;
       });
