@@ -7,17 +7,25 @@ import type { BodyObserver } from "../../http/small-body.ts";
 /** A longer body is assumed to have output. */
 const LENGTH_MAX = 65_536;
 
-/** The types of events that have no output: those of Anthropic, of OpenAI Responses, and of Vercel's AI SDK. */
+/** The types of events that have no output: those of Anthropic, of OpenAI Responses, of Gemini, and of Vercel's AI SDK. */
 const BOOKKEEPING =
-  /^(ping|message_(start|stop)|response\.(created|queued|in_progress)|(start|finish)(-step)?)$/;
+  /^(ping|message_(start|stop)|response\.(created|queued|in_progress)|interaction\.(created|start|status_update)|(start|finish)(-step)?)$/;
 
 /** The lines of an event stream that have no JSON. */
 const FRAMING = /^(|(event|id|retry)?:.*|data: ?\[DONE\])$/;
 
 interface ModelEvent {
   readonly type?: unknown;
+  readonly event_type?: unknown;
   readonly error?: unknown;
+  readonly choices?: readonly { readonly delta?: object }[];
 }
+
+/** An OpenAI chat stream opens with a chunk that has only the role. */
+const hasNoOutput = ({ type, event_type, choices }: ModelEvent): boolean =>
+  choices?.every(
+    ({ delta }) => delta && Object.entries(delta).every(([name, value]) => name === "role" || !value),
+  ) ?? BOOKKEEPING.test(`${type ?? event_type}`);
 
 const isError = ({ type, error }: ModelEvent): boolean =>
   type === "error" || type === "response.failed" || (typeof error === "object" && error !== null);
@@ -43,9 +51,7 @@ export class FailureDetector implements BodyObserver {
       : text.split(/[\r\n]/).flatMap((line) => (FRAMING.test(line) ? [] : line.replace(/^data:/, "")));
     try {
       const events = documents.map((document) => JSON.parse(document) as ModelEvent);
-      return (
-        events.some(isError) && events.every((event) => isError(event) || BOOKKEEPING.test(`${event.type}`))
-      );
+      return events.some(isError) && events.every((event) => isError(event) || hasNoOutput(event));
     } catch {
       return false;
     }
