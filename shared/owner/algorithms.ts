@@ -36,6 +36,8 @@ export interface FormerLimit {
   readonly limit: number;
   readonly burst: number;
   readonly until: EpochMs;
+  /** The limit ended because a request stated a lower one. */
+  readonly byRequest?: boolean | undefined;
 }
 
 /** The client's current limit, and its earlier limits, oldest first. */

@@ -91,6 +91,18 @@ export function recordFormerLimit(account: Account, at: EpochMs): void {
     account.former = [...former, { limit, burst, until: at }].slice(-FORMER_LIMITS_MAX);
 }
 
+/** Keeps the tokens that a bucket has gained under `previous`, after a request has stated another limit. */
+export function keepRefill(account: Account, previous: ClientQuota, now: EpochMs): void {
+  const { algorithm, limit, burst = limit } = previous;
+  if (!ALGORITHMS[algorithm].refillsEvenly) return;
+  const next = getQuota(account).limit;
+  const former = [...account.former];
+  while (former.at(-1)?.byRequest && (former.at(-1)?.limit as number) <= next) former.pop();
+  if (next < limit && (former.at(-1)?.until ?? NEVER) < now)
+    former.push({ limit, burst, until: now, byRequest: true });
+  account.former = former.slice(-FORMER_LIMITS_MAX);
+}
+
 /**
  * Returns when the client's override, its top-ups or the temporary rule change end, whichever is first, or NEVER if
  * there is none of them.

@@ -5,8 +5,8 @@
  * Worker's code in `override`, marked `byCode`. The limit from code is stored so that the API can use it, and
  * so can requests whose callback failed. Versions up to 0.1.0 also read it there. It is never announced.
  *
- * A token bucket keeps no history of these limits. Each request sees the bucket as if its own limit had
- * always applied.
+ * A token bucket refills at a lower limit only from the first request that states it. A request with a higher limit
+ * sees the bucket as if that limit had always applied.
  */
 
 import type { Override } from "../protocol/commands.ts";
@@ -17,7 +17,8 @@ import type { Account } from "./account.ts";
 import { keepAnchor, noteAnchor } from "./anchor.ts";
 import { exceedsPenalty, isAutoBanned } from "./auto-ban.ts";
 import { adoptRuleChange } from "./change.ts";
-import { expireTemporaryLimits, getRequestLimit } from "./quota.ts";
+import { getBaseQuota } from "./period-quota.ts";
+import { expireTemporaryLimits, getRequestLimit, keepRefill } from "./quota.ts";
 
 const HOUR: DurationMs = durationMs(3_600_000);
 /** Twice the longest ban. An escalating ban with many steps would otherwise keep a row for most of a year. */
@@ -35,11 +36,13 @@ export function applyRequestLimit(account: Account, request: StatedLimit, now: E
   expireTemporaryLimits(account, now);
   const isNoted = noteAnchor(account, request.rule, now);
   if (request.keepsLimit === true) return isAdopted || isNoted;
+  const previous = getBaseQuota(account);
   // A temporary change belongs to one plan, so another plan comes with its own change.
   if (!isSamePlan) account.change = request.change;
   expireTemporaryLimits(account, now);
   const changes = findChanges(account, request, now);
   Object.assign(account, changes, { policy: keepAnchor(request.rule, account.policy, now) });
+  if (changes !== undefined) keepRefill(account, previous, now);
   return isAdopted || isNoted || changes !== undefined;
 }
 

@@ -11,6 +11,8 @@ import {
   type CommandResult,
   getLongPollWait,
 } from "../../shared/protocol/commands.ts";
+import { withLimit } from "../../shared/protocol/limit.ts";
+import { getCapacity } from "../../shared/rules/capacity.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import { after, between, durationMs, type EpochMs, epochMs } from "../../shared/time.ts";
 import type { WaitUntilContext } from "../engine/owners/wait-until.ts";
@@ -97,12 +99,13 @@ function toVerdict(
 ): RuleVerdict {
   const { limit, count, resetAt, bannedUntil, credits, creditsSpent } = result;
   const tooLarge = cost > getLargestCost(rule, limit, creditsSpent);
+  const capacity = getCapacity(withLimit(rule, limit, rule.window));
   const admitted = turn?.state === "held";
   return {
     admitted,
     how: "owner",
     limit,
-    remaining: bannedUntil ? 0 : Math.max(0, limit - count),
+    remaining: bannedUntil ? 0 : Math.max(0, capacity - count),
     resetAt,
     credits,
     reason: getOwnerReason(result, tooLarge),

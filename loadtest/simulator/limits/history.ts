@@ -1,6 +1,8 @@
 /** Keeps the ledgers of a limit world. It watches requests, decisions and messages, and never reads an account or a client's record. */
 import type { Decision } from "../../../shared/isolate/decision.ts";
 import type { KeyHasher } from "../../../shared/keys/key.ts";
+import { getLimitValue } from "../../../shared/owner/quota.ts";
+import { decodeRow } from "../../../shared/owner/row.ts";
 import type { RuleChange } from "../../../shared/protocol/change.ts";
 import type { Adjustment } from "../../../shared/protocol/commands.ts";
 import type { RequestLimit } from "../../../shared/protocol/limit.ts";
@@ -339,6 +341,14 @@ export class History extends Observer {
     if (reply.credit > leaseRequest.credit) this.#grantedAt.set(`${isolate.name} ${ledger.client}`, at);
     if (typeof leaseRequest.codeLimit === "number" && leaseRequest.want.length > 0)
       ledger.numberStoredAt = Math.min(ledger.numberStoredAt, this.now);
+  }
+
+  override onRowStored(_owner: Owner, _name: string, row: Uint8Array): void {
+    const account = this.shape.algorithm === "token-bucket" ? decodeRow(row) : undefined;
+    const ledger = account && this.findLedger(account.key);
+    if (account === undefined || ledger === undefined) return;
+    ledger.replacedLimits.set(ledger.storedLimit, this.now);
+    ledger.storedLimit = getLimitValue(account).limit;
   }
 
   override onCommandDurable({ clock }: Owner, done: ExecutedCommand): void {

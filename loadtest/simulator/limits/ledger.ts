@@ -100,6 +100,10 @@ export class Ledger {
   readonly setCounts: SetCount[] = [];
   /** By idempotency key: the first adjustment that became durable. The later ones must have no effect. */
   readonly adjustments = new Map<string | undefined, ExecutedCommand>();
+  /** The limit of the latest request that the owner has stored. */
+  storedLimit = 0;
+  /** The limits that it stored before, each with the last time at which it was replaced. */
+  readonly replacedLimits = new Map<number, number>();
   /** When an isolate first got a reply to a lease request with a number. The owner has stored a number since. */
   numberStoredAt: number = Number.POSITIVE_INFINITY;
 

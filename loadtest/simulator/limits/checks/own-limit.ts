@@ -89,13 +89,15 @@ export class OwnLimit extends LimitChecker {
         // A debt of more than one window is forgiven.
         missing = Math.min(
           capacity + limit,
-          Math.max(0, missing - (limit * Math.max(0, from - last)) / window) + charged,
+          Math.max(0, missing - getRefill(ledger, limit, last, from) / window) + charged,
         );
         last = from;
       }
       return (
-        Math.max(entry.cost, missing - sumRefunds(ledger, counted, since) - (limit * driftMs) / window) -
-        capacity
+        Math.max(
+          entry.cost,
+          missing - sumRefunds(ledger, counted, since) - (getRate(ledger, limit, since) * driftMs) / window,
+        ) - capacity
       );
     };
     const excess = Math.min(...limits.map(getExcess));
@@ -103,6 +105,17 @@ export class OwnLimit extends LimitChecker {
       ? undefined
       : `with ${excess.toFixed(2)} too few tokens under ${JSON.stringify(limits)}`;
   }
+}
+
+/** A lower limit slows a bucket only from the time at which it replaces the higher one. */
+const getRate = ({ storedLimit, replacedLimits }: Ledger, limit: number, at: number): number =>
+  Math.max(limit, storedLimit, ...[...replacedLimits].map(([former, until]) => (until > at ? former : 0)));
+
+/** Returns the tokens that a bucket gains between two times, multiplied by the window. */
+function getRefill(ledger: Ledger, limit: number, from: number, until: number): number {
+  if (from >= until) return 0;
+  const next = Math.min(until, ...[...ledger.replacedLimits.values()].filter((at) => at > from));
+  return getRate(ledger, limit, from) * (next - from) + getRefill(ledger, limit, next, until);
 }
 
 /**
