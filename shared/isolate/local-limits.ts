@@ -120,7 +120,7 @@ export class LocalLimits {
     anchored?: ClientCalendar,
   ): LocalLimits {
     if (limit === "rule" && anchored === undefined) return this.base;
-    const codeLimit = limit === "unknown" ? lastCodeLimit : limit === "rule" ? undefined : limit;
+    const codeLimit = typeof limit === "number" ? limit : limit === "rule" ? undefined : lastCodeLimit;
     const limits = new LocalLimits(this.rule, this.base, limit, codeLimit, anchored);
     limits.refresh(now);
     return limits;
@@ -147,7 +147,7 @@ export class LocalLimits {
    * a client that the code refuses.
    */
   get mayBeHigher(): boolean {
-    return this.requestLimit === "unknown" || this.requestLimit === 0;
+    return this.requestLimit === "unknown" || this.requestLimit === "stored" || this.requestLimit === 0;
   }
 
   /**

@@ -208,6 +208,7 @@ const commandSchema = v.object({
   change: v.optional(changeTermsSchema),
   /** The same as in a lease request. */
   codeLimit: v.optional(v.nullable(count)),
+  keepsLimit: flag,
   key: hex(32),
   /** The readable key, only where `KEY_DISPLAY` allows it. */
   label: v.optional(v.string()),

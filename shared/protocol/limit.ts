@@ -31,9 +31,10 @@ export const maxLimit = (a: LimitValue, b: LimitValue): LimitValue =>
 
 /**
  * The limit that a request states: a number from code, `rule` for the limit of its rule or plan, or `unknown`
- * if the code failed or was not involved. With `unknown`, the client keeps its last limit from code.
+ * if the code failed or was not involved. With `unknown`, the client keeps its last limit from code. With `stored`,
+ * its plan is unknown too, so it keeps both.
  */
-export type RequestLimit = number | "rule" | "unknown";
+export type RequestLimit = number | "rule" | "unknown" | "stored";
 
 /** A rule or a policy. */
 interface LimitFields {

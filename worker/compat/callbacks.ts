@@ -171,7 +171,8 @@ export class Callbacks<Env, Context> implements MiddlewareCallbacks<Env, Context
           );
         const calendar = this.#runner.checkAnchor("customerOf", customer?.anchor, rule);
         // A candidate rule tests its own limit, so the customer's limit does not apply.
-        if (customer === undefined || rule.isCandidate) return { key, calendar };
+        if (rule.isCandidate) return { key, calendar };
+        if (customer === undefined) return { key, unknown: "plan" };
         const { limit = null } = customer;
         if (typeof limit === "string" && isMistakenLimit(limit, requestContext.config.limiter?.rules))
           this.#runner.report(

@@ -46,7 +46,7 @@ export class LimitOracle {
 
   /** The numbers from code that may apply, with `undefined` for none. A request with an unknown limit gets an earlier one. */
   getNumbers(ledger: Ledger, { limit }: Statement): readonly (number | undefined)[] {
-    if (limit !== "unknown") return [limit === "rule" ? undefined : limit];
+    if (limit !== "unknown" && limit !== "stored") return [limit === "rule" ? undefined : limit];
     const numbers = new Set<number | undefined>();
     for (const other of ledger.statements)
       if (typeof other.limit === "number") numbers.add(other.limit);

@@ -296,11 +296,12 @@ class RouteCallbacks<Env, Context> implements MiddlewareCallbacks<Env, Context> 
         ),
       rule.calendar && invoke("anchor", "an anchor", (_value): _value is unknown => true),
     ]);
-    return andThen(results, ([key, plan, limit, finalCost, anchor]) => {
+    return andThen(results, ([key, plan, limit, finalCost, anchor]): CallbackOverride => {
       if (key != null) this.#plan?.onKey(rule);
       return {
         key: typeof key === "number" ? String(key) : (key ?? undefined),
-        limit: limit === null ? plan : (limit ?? plan ?? undefined),
+        limit: limit ?? plan,
+        unknown: (limit ?? plan) === undefined ? "plan" : limit === undefined ? "limit" : undefined,
         cost: finalCost,
         calendar: this.#runner.checkAnchor("anchor", anchor, rule),
       };

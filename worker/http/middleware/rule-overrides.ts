@@ -6,7 +6,7 @@ import type { ClientCalendar } from "../../../shared/calendar.ts";
 import type { RequestLimit } from "../../../shared/protocol/limit.ts";
 import type { RequestAttributes } from "../../../shared/request/attributes.ts";
 import { isPreflight } from "../../../shared/request/preflight.ts";
-import type { ParsedRequest } from "../../../shared/rules/request-key.ts";
+import { formatCustomKey, type ParsedRequest } from "../../../shared/rules/request-key.ts";
 import { getConfiguredName, type Rule } from "../../../shared/rules/rule.ts";
 import type { RuleSet } from "../../../shared/rules/rule-set.ts";
 import { filterByName, findPlanRule, type IndexedRule } from "../../api/rule-names.ts";
@@ -23,6 +23,8 @@ export interface CallbackOverride {
    * client keeps its current limit.
    */
   readonly limit?: number | string | null | undefined;
+  /** What a failed callback has left unknown. The client keeps its last value. */
+  readonly unknown?: "plan" | "limit" | undefined;
   readonly cost?: number | undefined;
   /** The rule's calendar with the client's anchor. */
   readonly calendar?: ClientCalendar | undefined;
@@ -59,13 +61,21 @@ export function createRuleOverrides(
     const isCorsPreflight = isPreflight(requested.attributes as RequestAttributes);
     const indexes: number[] = [];
     let refused = set;
-    for (const [position, { key, limit, cost, calendar, isSkipped }] of overrides.entries()) {
+    for (const [position, { key, limit, unknown, cost, calendar, isSkipped }] of overrides.entries()) {
       if (isSkipped === true) continue;
-      const index = findPlanIndex(limiter, set.indexes[position] as number, limit);
+      const matched = set.indexes[position] as number;
+      const customKey = key && key !== REFUSE && !route?.isOwnKey(matched, key, requested) ? key : undefined;
+      const keepsPlan = unknown === "plan" && limiter.rules[matched]?.plan !== undefined;
+      const index = keepsPlan
+        ? limiter.clients.findLastPlan(
+            matched,
+            customKey ? formatCustomKey(customKey) : requested.getKey(matched),
+          )
+        : findPlanIndex(limiter, matched, limit);
       indexes.push(index);
       if (key === REFUSE && !isCorsPreflight) refused = refused.withRejection(index);
-      else if (key && key !== REFUSE && !route?.isOwnKey(index, key, requested)) keys.set(index, key);
-      if (limit === undefined) limits.set(index, "unknown");
+      else if (customKey) keys.set(index, customKey);
+      if (limit === undefined || unknown) limits.set(index, keepsPlan ? "stored" : "unknown");
       else if (typeof limit === "number" && !(limit === 0 && isCorsPreflight)) limits.set(index, limit);
       if (calendar !== undefined) calendars.set(index, calendar);
       if (cost !== undefined) costs.set(index, cost);
