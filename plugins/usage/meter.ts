@@ -86,6 +86,8 @@ export class UsageMeter implements UsageRecorder, PendingUsage {
 
   /** An owner delivers its usage once a day. In a shorter window, it would have to keep the account for that alone. */
   onWait(request: KeyAndCost, { index, limits }: RulePart, { sender }: Client): void {
+    // The owners of two methods can grant the same request.
+    if (limits.rule.plan?.by === "method") return;
     if (limits.rule.window >= 24 * HOUR_MS && limits.rule.atOnce !== true)
       sender.usageHandover ??= new Handover(this.getUsageKey(index, request.getKey(index)));
   }

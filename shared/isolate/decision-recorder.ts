@@ -59,6 +59,11 @@ export interface RequestDeciderOptions {
 /** Returns the final cost under a rule, given the reserved cost, or `undefined` to keep the reservation. */
 export type GetFinalCost = (rule: Rule, reserved: number, reservation: Reservation) => number | undefined;
 
+/** A request with a method override can count under several plans of a rule, but is billed under only the first. */
+const isMetered = (part: RulePart, { parts }: UndecidedRequest): boolean =>
+  part.limits.rule.usage === true &&
+  parts.find(({ limits }) => limits.rule.name === part.limits.rule.name) === part;
+
 export class DecisionRecorder {
   readonly #clients: ClientStore;
   readonly #samples: SampleBuffer;
@@ -87,7 +92,7 @@ export class DecisionRecorder {
         ? this.#reserveUntilResponse(part, rule, request, now)
         : undefined;
       if (reservedCharge !== undefined) reservedCharges = [...(reservedCharges ?? []), reservedCharge];
-      if (rule.usage === true && reservedCharge?.user === undefined)
+      if (isMetered(part, request) && reservedCharge?.user === undefined)
         this.#options.meter?.count(keyAndCost, part, true, now);
       if (isDenied(part)) {
         const mode = part.limits.change?.mode ?? rule.mode;
@@ -147,7 +152,7 @@ export class DecisionRecorder {
     now: EpochMs,
   ): ReservedCharge | undefined {
     // A concurrency slot always counts as 1, so the response's cost is not metered.
-    const meter = rule.usage === true && rule.atOnce !== true ? this.#options.meter : undefined;
+    const meter = isMetered(part, request) && rule.atOnce !== true ? this.#options.meter : undefined;
     if (isDenied(part) && meter === undefined) return undefined;
     const { cost, settled } = part;
     const client = settled?.client ?? this.#getOrCreateRecord(part, request, now);
