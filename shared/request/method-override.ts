@@ -1,5 +1,6 @@
 /** Reads the headers and the parameter with which frameworks let a POST request stand for another method. */
 import type { RequestAttributes } from "./attributes.ts";
+import { isBarePreflight } from "./preflight.ts";
 
 const HEADERS = ["x-http-method-override", "x-http-method", "x-method-override"];
 const PARAMETER = "_method";
@@ -8,9 +9,10 @@ const NONE: readonly string[] = [];
 /**
  * Lists the methods that the application may use in place of the request's own. It may also ignore them, so they
  * can only add rules. GET has none. Otherwise an image on any page could spend a visitor's quota for POST.
+ * A preflight has none either, although it repeats the URL of the actual request.
  */
 export function listMethodOverrides(attributes: RequestAttributes): readonly string[] {
-  if (attributes.method === "GET") return NONE;
+  if (attributes.method === "GET" || isBarePreflight(attributes)) return NONE;
   attributes.valueCache ??= new Map();
   let overrides = attributes.valueCache.get(PARAMETER);
   if (overrides === undefined) {

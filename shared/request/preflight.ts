@@ -6,3 +6,9 @@ import type { RequestAttributes } from "./attributes.ts";
  */
 export const isPreflight = (attributes: RequestAttributes): boolean =>
   attributes.method === "OPTIONS" && attributes.header("access-control-request-method") !== undefined;
+
+/** True for a preflight as browsers send it. An imitation with credentials or a body could make a handler do real work. */
+export const isBarePreflight = (attributes: RequestAttributes): boolean =>
+  isPreflight(attributes) &&
+  !Number(attributes.header("content-length")) &&
+  !["authorization", "cookie", "transfer-encoding"].some((name) => attributes.header(name));

@@ -258,6 +258,11 @@ export class ParsedRequest implements CountedRequest {
     );
   }
 
+  /** For a preflight: true if a function supplies the key or the limit of the actual request. */
+  isSetByCode(ruleIndex: number): boolean {
+    return this.#limits?.has(ruleIndex) === true;
+  }
+
   getLimit(ruleIndex: number): RequestLimit {
     return this.#limits?.get(ruleIndex) ?? "rule";
   }

@@ -21,6 +21,7 @@ import type { Client } from "../../shared/isolate/client.ts";
 import type { TableSize } from "../../shared/isolate/client-table.ts";
 import { ClientStore } from "../../shared/isolate/clients.ts";
 import { createRefusal, type Decision } from "../../shared/isolate/decision.ts";
+import { isCustomerQuota, PreflightGuard } from "../../shared/isolate/preflights.ts";
 import { type Meter, RequestDecider, type WaitingRequest } from "../../shared/isolate/request-decider.ts";
 import type { Reservation } from "../../shared/isolate/reservation.ts";
 import { isQuotaExhausted } from "../../shared/isolate/view.ts";
@@ -30,6 +31,7 @@ import { getRegion, type Region } from "../../shared/places/region.ts";
 import type { RuleChange } from "../../shared/protocol/change.ts";
 import type { RequestLimit } from "../../shared/protocol/limit.ts";
 import type { RequestAttributes } from "../../shared/request/attributes.ts";
+import { isBarePreflight } from "../../shared/request/preflight.ts";
 import { compileMatcher, type Matcher, type NetworkCheck } from "../../shared/rules/match.ts";
 import { type CountedRequest, KeyExtractor, ParsedRequest } from "../../shared/rules/request-key.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
@@ -135,6 +137,7 @@ export class Limiter implements RuleHost {
   readonly #enforce: boolean;
   readonly #owners: OwnerClient;
   readonly #deferred: DeferredRequests;
+  readonly #preflights: PreflightGuard;
   readonly #waitQueue: WaitQueue;
   readonly #hubConnection: HubConnection;
   readonly #degradedLog: DegradedLog;
@@ -222,6 +225,7 @@ export class Limiter implements RuleHost {
       (request) => this.#hubConnection.onLeaseRequest(request),
     );
     this.#deferred = new DeferredRequests(this.clients, this.#owners);
+    this.#preflights = new PreflightGuard(rules);
     this.#waitQueue = new WaitQueue(env);
     this.#outbox = new Outbox(runner.channels);
     this.#hubConnection = new HubConnection(
@@ -278,7 +282,24 @@ export class Limiter implements RuleHost {
     const set = filter?.selectUncounted(matched, requested) ?? matched;
     // The metrics must not report a request that is already counted as unmatched.
     if (set !== matched && set.isEmpty) return undefined;
-    return this.decideWithRules(set, requested, now, ctx, connection);
+    const attributes = requested.attributes as RequestAttributes;
+    if (!isBarePreflight(attributes) || set.refusedBy || this.networks.decide(set.enforced, requested, now))
+      return this.decideWithRules(set, requested, now, ctx, connection);
+    const counting = set.indexes
+      .filter(
+        (index) =>
+          !isCustomerQuota(
+            this.keyExtractors[index] as KeyExtractor,
+            attributes,
+            requested.isSetByCode(index),
+          ),
+      )
+      .reduce((rules, index) => rules.withRule(index), this.noRules);
+    const rule = set.enforced.find((enforced) => !counting.enforced.includes(enforced));
+    const flood = rule && this.#preflights.count(rule, requested.client.format(rule.ipv6Prefix) ?? "", now);
+    if (!flood) return this.decideWithRules(counting, requested, now, ctx, connection);
+    this.reportDecision({ ...flood, rule }, set, requested, ctx);
+    return flood;
   }
 
   /** Decides a request under the rules that match it. Returns `undefined` if there are none. */

@@ -176,6 +176,7 @@ class RouteCallbacks<Env, Context> implements MiddlewareCallbacks<Env, Context> 
     if (isPlain) return NO_OVERRIDES;
     return createRuleOverrides(limiter, (rule) => this.#resolveOverride(args, rule), {
       selection,
+      identifiesCustomers: (rule) => (this.#find(rule, "key") ?? this.#find(rule, "limit")) !== undefined,
       // Only the client's own IP address counts as one. Otherwise a user named "203.0.113.9" could spend that
       // address's quota.
       isOwnKey(index, key, { attributes, client }) {

@@ -37,6 +37,8 @@ export interface RouteOverrides {
   readonly selection: RuleSelection;
   /** True if a callback's key names the client that the rule's own `key` selects, so that the two share a counter. */
   isOwnKey(ruleIndex: number, key: string, requested: ParsedRequest): boolean;
+  /** True if a function supplies the keys or the limits of this rule. */
+  identifiesCustomers(rule: Rule): boolean;
   /** Receives the rules that decide the request. */
   onResolved(set: RuleSet, requested: ParsedRequest): void;
 }
@@ -77,6 +79,8 @@ export function createRuleOverrides(
       else if (customKey) keys.set(index, customKey);
       if (limit === undefined || unknown) limits.set(index, keepsPlan ? "stored" : "unknown");
       else if (typeof limit === "number" && !(limit === 0 && isCorsPreflight)) limits.set(index, limit);
+      else if (isCorsPreflight && (route?.identifiesCustomers(limiter.rules[index] as Rule) ?? true))
+        limits.set(index, "rule");
       if (calendar !== undefined) calendars.set(index, calendar);
       if (cost !== undefined) costs.set(index, cost);
     }

@@ -1,0 +1,60 @@
+/**
+ * A CORS preflight does not identify its customer, so it cannot be counted against a customer's quota. Under such a
+ * rule, the isolate only stops floods from one IP address. Other rules count preflights (`rules/request-key.ts`).
+ */
+import { ALGORITHMS } from "../algorithms/table.ts";
+import type { RequestAttributes } from "../request/attributes.ts";
+import { getPartValue } from "../request/key-parts.ts";
+import type { KeyExtractor } from "../rules/request-key.ts";
+import type { Rule } from "../rules/rule.ts";
+import { after, type DurationMs, durationMs, type EpochMs, NEVER } from "../time.ts";
+import { createAdmission, type Decision } from "./decision.ts";
+
+const WINDOW: DurationMs = durationMs(60_000);
+const LIMIT_MIN = 600;
+
+/** The counters take about 1 MB. Beyond this number, the oldest is dropped. */
+const ADDRESSES_MAX = 10_000;
+
+/**
+ * True if the rule bills the actual request, or may give it another key or limit than its preflight.
+ * @param isSetByCode true if a function supplies the rule's keys or limits
+ */
+export function isCustomerQuota(
+  { rule, parts }: KeyExtractor,
+  preflight: RequestAttributes,
+  isSetByCode: boolean,
+): boolean {
+  const { plan, match, usage, algorithm } = rule;
+  if (plan?.name === "OPTIONS" || match.methods?.join() === "OPTIONS") return false;
+  const headers = parts.filter(({ kind }) => kind === "header" || kind === "cookie");
+  if (headers.length > 0) return headers.some((part) => getPartValue(part, preflight) === undefined);
+  return isSetByCode || plan !== undefined || usage === true || ALGORITHMS[algorithm].hasFixedWindows;
+}
+
+export class PreflightGuard {
+  readonly #counts = new Map<string, number>();
+  readonly #limit: number;
+  #resetAt: EpochMs = NEVER;
+
+  constructor(rules: readonly Rule[]) {
+    const rates = rules.map(({ limit, window }) => Math.ceil((2 * limit * WINDOW) / window));
+    this.#limit = Math.max(LIMIT_MIN, ...rates);
+  }
+
+  /** Counts a preflight. Returns a rejection in the name of `rule` if it is part of a flood. */
+  count(rule: Rule, address: string, now: EpochMs): Decision | undefined {
+    const [counts, limit] = [this.#counts, this.#limit];
+    if (now >= this.#resetAt) {
+      counts.clear();
+      this.#resetAt = after(now, WINDOW);
+    }
+    const count = (counts.get(address) ?? 0) + 1;
+    counts.set(address, count);
+    if (counts.size > ADDRESSES_MAX) counts.delete(counts.keys().next().value as string);
+    if (count <= limit) return undefined;
+    const { calendar: _, ...shown } = { ...rule, limit, burst: limit, window: WINDOW };
+    const quota = { rule: shown, limit, remaining: 0, resetAt: this.#resetAt };
+    return { ...createAdmission(shown, [quota]), admitted: false, how: "blocked", retryAt: quota.resetAt };
+  }
+}
