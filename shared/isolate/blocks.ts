@@ -160,6 +160,11 @@ export class BlockState {
     return this.#exhaustedUntil > now && this.covers(now);
   }
 
+  /** Returns until when this cost does not fit according to the owner's last notice, or NEVER. */
+  getKnownRetryAt(now: EpochMs, cost: number): EpochMs {
+    return later(this.getBlockedUntil(now, cost), this.isExhausted(now) ? this.#exhaustedUntil : NEVER);
+  }
+
   /** Returns true if the owner recently reported that no quota remains. */
   wasJustExhausted(now: EpochMs): boolean {
     return (

@@ -18,7 +18,7 @@ import type { KeyAndCost } from "../rules/request-key.ts";
 import { dependsOnResponse } from "../rules/response-cost.ts";
 import { isEnforced } from "../rules/rule.ts";
 import type { RuleSet } from "../rules/rule-set.ts";
-import { after, type DurationMs, durationMs, type EpochMs, soonest } from "../time.ts";
+import { after, type DurationMs, durationMs, type EpochMs, later, soonest } from "../time.ts";
 import type { Client } from "./client.ts";
 import type { ClientStore } from "./clients.ts";
 import { createAdmission, type Decision } from "./decision.ts";
@@ -59,6 +59,8 @@ export interface WaitingRequest extends UndecidedRequest, OwnerWait {
   keyAndCost: KeyAndCost;
   /** The part that the owner has to decide. */
   readonly part: RulePart;
+  /** Set if an owner has rejected the request, which waits only to learn whether `part` needs a longer wait. */
+  readonly rejection?: readonly [part: RulePart, retryAt: EpochMs];
 }
 
 /** A request that is waiting for the hub of a new isolate. */
@@ -200,6 +202,7 @@ export class RequestDecider {
     // A rejection also reports the remaining quota under the other rules, and other requests may have used
     // some of it in the meantime.
     for (const other of waiting.parts) this.#clients.check(other, now);
+    if (waiting.rejection !== undefined) return this.#rejectByOwner(waiting, ...waiting.rejection, now);
     // The owner may have rejected the request under a limit that has changed since, so it is evaluated again.
     // A rule that is now off or in shadow mode needs no second round trip.
     const { latestChange, change } = part.limits;
@@ -210,10 +213,52 @@ export class RequestDecider {
     else if (waiter.state !== "denied") {
       const denial = this.#applyOnFailure(waiting, part, sender.cause ?? "deadline", now, waiter.queuedAt);
       if (denial !== undefined) return denial;
-    } else if (this.#isEnforced(part))
-      return this.#recorder.deny(waiting, part, "owner", waiter.retryAt, now);
+    } else if (this.#isEnforced(part)) return this.#rejectByOwner(waiting, part, waiter.retryAt, now);
     else part.settled = { how: "owner", isDenied: true };
     return this.#evaluate(waiting, now);
+  }
+
+  /** Rejects a request, once the other owners that it has asked and that could name a longer wait have replied. */
+  #rejectByOwner(
+    waiting: WaitingRequest,
+    denied: RulePart,
+    retryAt: EpochMs,
+    now: EpochMs,
+  ): Decision | WaitingRequest {
+    const { window, waitMax } = denied.limits.rule;
+    for (const part of waiting.parts) {
+      const { early } = part;
+      if (early?.waiter.state !== "waiting" || part.index <= waiting.part.index || waitMax !== undefined)
+        continue;
+      if (this.#isEnforced(part) && part.limits.rule.window > window)
+        return keepWaiting({ ...waiting, ...early, part, rejection: [denied, retryAt] }, now);
+    }
+    return this.#reject(waiting, denied, "owner", retryAt, now);
+  }
+
+  /** Rejects a request until none of its rules is known to reject it. */
+  #reject(
+    request: UndecidedRequest,
+    denied: RulePart,
+    how: Decision["how"],
+    retryAt: EpochMs,
+    now: EpochMs,
+  ): Decision {
+    let longest = retryAt;
+    for (const part of request.parts) {
+      const { client, cost, early, verdict } = part;
+      if (part === denied || !this.#isEnforced(part)) continue;
+      // The request may yet join a queue, which an outdated notice or a second queue must not prevent.
+      if (denied.limits.rule.waitMax !== undefined && (verdict !== "denied" || part.limits.rule.waitMax))
+        continue;
+      if (early?.waiter.state === "denied") longest = later(longest, early.waiter.retryAt);
+      else if (verdict === "denied" || (verdict === "needs-owner" && early?.waiter.state !== "granted"))
+        longest = later(longest, client?.lease.blocks.getKnownRetryAt(now, cost) ?? retryAt);
+    }
+    const decision = this.#recorder.deny(request, denied, how, retryAt, now);
+    return longest > decision.retryAt && !decision.isDenyListed
+      ? { ...decision, retryAt: longest }
+      : decision;
   }
 
   /** Evaluates all rules. This runs on arrival, and again whenever an owner has decided another part. */
@@ -227,7 +272,7 @@ export class RequestDecider {
     }
     if (denied !== undefined) {
       denied.client?.lease.onLocalDenial(denied.cost, now);
-      return this.#recorder.deny(request, denied, "blocked", getLocalRetryAt(denied, now), now);
+      return this.#reject(request, denied, "blocked", getLocalRetryAt(denied, now), now);
     }
     return needsOwner === undefined
       ? this.#recorder.admit(request, now)

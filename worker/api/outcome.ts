@@ -162,8 +162,10 @@ export function fromDecision(decision: Decision, quotas: readonly Quota[]): Limi
 export function combineOutcomes(outcomes: readonly Outcome[]): Outcome {
   const results = outcomes.map(({ result }) => result);
   const result = results.find(({ success }) => !success) ?? (findLowestQuota(results) as LimitResult);
+  // A rejection without a wait is permanent.
+  const retryAfter = result.retryAfter && Math.max(...results.map((other) => other.retryAfter));
   return {
-    result: { ...result, quotas: results.flatMap(({ quotas }) => quotas) },
+    result: { ...result, retryAfter, quotas: results.flatMap(({ quotas }) => quotas) },
     how: (outcomes[results.indexOf(result)] as Outcome).how,
     known: outcomes.flatMap(({ known }) => known),
   };
