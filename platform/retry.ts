@@ -11,6 +11,7 @@ import {
   RETRY_PER_SECOND,
 } from "../shared/retry-policy.ts";
 import { type EpochMs, epochMs } from "../shared/time.ts";
+import { isCallLimitReached } from "./errors.ts";
 import { sleep } from "./timer.ts";
 
 export interface RetryOptions {
@@ -19,7 +20,7 @@ export interface RetryOptions {
   /** The object's name, if the caller waits for it anyway. The call is then repeated after every kind of failure. */
   readonly waitsFor?: string | undefined;
   /** No call is repeated after an abort. */
-  readonly signal?: AbortSignal | undefined;
+  readonly signal?: Pick<AbortSignal, "aborted"> | undefined;
 }
 
 const budget = new Budget(RETRY_BURST, RETRY_PER_SECOND);
@@ -54,6 +55,7 @@ async function waitForRetry(
     await sleep(ms);
     return true;
   };
+  if (isCallLimitReached(error)) return false;
   const kind = classifyFailure(error);
   const now = epochMs(Date.now());
   if (kind === "transient" && (failures === 1 || budget.take(now)))

@@ -27,17 +27,15 @@ export const COMMAND_TIMEOUT: DurationMs = durationMs(5_000);
 /** The longest time that a caller can wait for a queue slot. */
 export const SLOT_WAIT_MAX: DurationMs = durationMs(900_000);
 
-/** The maximum wait for a slot within one call. The owner must reply before the call times out. */
-const LONG_POLL_MAX: DurationMs = durationMs(COMMAND_TIMEOUT - 2_000);
+/** The usual wait for a slot within one call. A call that waits longer gets a longer timeout. */
+export const LONG_POLL: DurationMs = durationMs(COMMAND_TIMEOUT - 2_000);
 
 /**
  * Returns the `waitMs` of a caller's next `acquire`. The last two calls share the remaining time. Otherwise it could
  * run out between two calls, and the owner would not know that the caller has left.
  */
-export const getLongPollWait = (remainingMs: DurationMs): DurationMs =>
-  remainingMs <= LONG_POLL_MAX
-    ? remainingMs
-    : durationMs(Math.min(LONG_POLL_MAX, Math.floor(remainingMs / 2)));
+export const getLongPollWait = (remainingMs: DurationMs, pollMs: number = LONG_POLL): DurationMs =>
+  remainingMs <= pollMs ? remainingMs : durationMs(Math.min(pollMs, Math.floor(remainingMs / 2)));
 
 /**
  * A different limit for one client, until it expires or is removed. The client's usage is kept. `none` marks

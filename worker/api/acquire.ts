@@ -4,12 +4,14 @@
  * (`shared/owner/slot-queue.ts`). This file long-polls the owner until the caller gets a slot or its wait ends.
  */
 import type { Env } from "../../platform/env.ts";
+import { withTimeout } from "../../platform/timer.ts";
 import type { QueueSlotResult } from "../../shared/protocol/command-result.ts";
 import {
   type ActionByKind,
   type CommandAction,
   type CommandResult,
   getLongPollWait,
+  LONG_POLL,
 } from "../../shared/protocol/commands.ts";
 import { withLimit } from "../../shared/protocol/limit.ts";
 import { getCapacity } from "../../shared/rules/capacity.ts";
@@ -24,6 +26,15 @@ import { getLargestCost, getOwnerReason, type RuleVerdict } from "./outcome.ts";
 
 /** The default duration of a reservation. */
 const DEFAULT_HOLD_MS = 120_000;
+
+/**
+ * All of an isolate's waiting callers may belong to one invocation, which has 1,000 calls on the Free plan. They
+ * lengthen their polls so that together they make about this many.
+ */
+const POLLS_MAX = 300;
+
+/** The waiting callers. An entry expires by itself, because a cancelled request cannot remove it. */
+const callers = new Set<{ readonly until: EpochMs }>();
 
 export interface AcquireOptions extends Pick<AcquireRequest, "waitMs" | "holdMs" | "ticket"> {
   readonly cost: number;
@@ -61,6 +72,7 @@ export async function acquireSlot(
   } = options;
   const since = arrivedAt ?? options.since ?? epochMs(Date.now());
   const until = after(since, durationMs(waitMs));
+  let pollMs: number = LONG_POLL;
   const buildAction = (): CommandAction => {
     // The owner queues a caller that has waited, so the time for retries must not count as a wait.
     const waitedMs = waitMs > 0 ? between(since, epochMs(Date.now())) : durationMs(0);
@@ -74,18 +86,46 @@ export async function acquireSlot(
       cameAt: arrivedAt,
       holdMs: durationMs(holdMs),
       usage: options.usage,
-      waitMs: getLongPollWait(remainingMs),
+      waitMs: getLongPollWait(remainingMs, pollMs),
       remainingMs,
       ...(arrivedAt !== undefined && { countsFromGrant: true }),
     };
   };
   const waitsUntil = waitMs > 0 ? until : undefined;
-  for (;;) {
+  const poll = async (): Promise<CommandResult> => {
     if (signal?.aborted) throw new Unavailable("the caller has disconnected");
-    const result = await sendCommand(env, rule, key, buildAction, options.ctx, { waitsUntil, signal });
-    const { turn } = result;
-    const isDone = turn?.state !== "waits" || Date.now() >= until;
-    if (isDone || options.isOutdated?.()) return toVerdict(result, turn, rule, key, ticket, cost);
+    let isReplaced = false;
+    const ended = {
+      get aborted(): boolean {
+        return isReplaced || signal?.aborted === true;
+      },
+    };
+    const sent = sendCommand(env, rule, key, buildAction, options.ctx, { waitsUntil, signal: ended });
+    if (pollMs <= LONG_POLL) return sent;
+    while (!options.isOutdated?.() && !signal?.aborted) {
+      const result = await withTimeout(sent, LONG_POLL);
+      if (result !== undefined) return result;
+    }
+    // The owner stops serving a poll when the next one arrives.
+    sent.catch(() => {});
+    [isReplaced, pollMs] = [true, 1];
+    return poll();
+  };
+  const caller = { until };
+  // Each queued HTTP request has calls of its own.
+  if (arrivedAt === undefined && waitMs > LONG_POLL) callers.add(caller);
+  try {
+    for (;;) {
+      const result = await poll();
+      const { turn } = result;
+      const now = Date.now();
+      const isDone = turn?.state !== "waits" || now >= until;
+      if (isDone || options.isOutdated?.()) return toVerdict(result, turn, rule, key, ticket, cost);
+      for (const other of callers) if (other.until <= now) callers.delete(other);
+      if (callers.has(caller)) pollMs = Math.max(LONG_POLL, Math.ceil((callers.size * waitMs) / POLLS_MAX));
+    }
+  } finally {
+    callers.delete(caller);
   }
 }
 

@@ -1,6 +1,7 @@
 /** Sends commands to the owner of a key, and decodes its replies. */
 
 import type { Env } from "../../platform/env.ts";
+import { isCallLimitReached } from "../../platform/errors.ts";
 import { callWithRetries } from "../../platform/retry.ts";
 import { withTimeout } from "../../platform/timer.ts";
 import { FOREVER } from "../../shared/forever.ts";
@@ -17,6 +18,7 @@ import {
   encodeCommand,
   encodeGuardedCommand,
   IDEMPOTENCY_KEYS_MAX,
+  LONG_POLL,
   needsDeduplication,
 } from "../../shared/protocol/commands.ts";
 import { CREDIT_LOTS_MAX } from "../../shared/protocol/credits.ts";
@@ -92,7 +94,7 @@ interface CommandOptions {
   /** The caller waits for the owner until this time, even if the owner is overloaded or does not reply. */
   readonly waitsUntil?: EpochMs | undefined;
   /** After an abort the command is not sent again. */
-  readonly signal?: AbortSignal | undefined;
+  readonly signal?: Pick<AbortSignal, "aborted"> | undefined;
 }
 
 /** Returns 16 random hex digits, which identify a call or a queue slot across retries. */
@@ -164,7 +166,8 @@ async function deliver(
   const until = waitsUntil ?? after(epochMs(Date.now()), COMMAND_TIMEOUT);
   const send = async (frame: Uint8Array): Promise<Decoded<CommandReply>> => {
     const call = () => env.KEY_OWNER.getByName(owner).command(frame);
-    const timeoutMs = waitsUntil === undefined ? until - Date.now() : COMMAND_TIMEOUT;
+    const extraMs = command.action.kind === "acquire" ? Math.max(0, command.action.waitMs - LONG_POLL) : 0;
+    const timeoutMs = waitsUntil === undefined ? until - Date.now() : COMMAND_TIMEOUT + extraMs;
     return decodeCommandReply(await requireReply(ctx ? countCall(ctx, call) : call(), timeoutMs));
   };
   const fail = (error: unknown): never => throwNoReply(OWNER, error);
@@ -206,6 +209,7 @@ async function requireReply<T>(call: Promise<T>, timeoutMs: number): Promise<T> 
 
 function throwNoReply(target: string, cause: unknown): never {
   throwIfPluginMissing(cause);
+  if (isCallLimitReached(cause)) throw new NoReply("this invocation has reached Cloudflare's limit on calls");
   if (cause instanceof CallTimeout)
     throw new NoReply(`${target} could not be reached within ${formatDuration(COMMAND_TIMEOUT)}`);
   const [error, at] = [String(cause), Date.now()];

@@ -178,8 +178,9 @@ export async function reserve(scope: Scope, call: Call, options: QueueOptions): 
   const { waitMs, holdMs = defaultHoldMs, ticket = createId() } = options;
   const { keepsQueuePosition } = scope.caller.frontEnd;
   const { background, connection } = scope.keys;
-  // Code that calls the limiter's method is still there after its own client has disconnected.
-  const signal = keepsQueuePosition ? connection?.signal : undefined;
+  // Code that calls the limiter's method after its client has disconnected is background work, which goes on.
+  const signal =
+    keepsQueuePosition || (waitMs && !connection?.signal.aborted) ? connection?.signal : undefined;
   const waiting = waitForSlot(scope, request, { waitMs, holdMs, ticket, signal }, epochMs(Date.now()));
   const release = (): Promise<unknown> =>
     sendToOwner(scope, request, { kind: "settle", ticket, cost: 0 }).catch(() => undefined);
@@ -187,7 +188,7 @@ export async function reserve(scope: Scope, call: Call, options: QueueOptions): 
   const verdict = await (options.ticket
     ? waiting
     : forbidRepeat(
-        releaseIfAbandoned(waiting, release, signal, background),
+        releaseIfAbandoned(rule, waiting, release, signal, background),
         "the cost could be charged twice",
       ));
   reportReservation(scope.keys, request, verdict);
@@ -201,6 +202,7 @@ export async function reserve(scope: Scope, call: Call, options: QueueOptions): 
 
 /** Releases a slot whose receipt cannot reach the caller, because the wait fails or the caller disconnects. */
 async function releaseIfAbandoned(
+  rule: Rule,
   waiting: Promise<RuleVerdict>,
   release: () => Promise<unknown>,
   signal: AbortSignal | undefined,
@@ -210,13 +212,17 @@ async function releaseIfAbandoned(
   const onAbort = (): void => background.waitUntil(Promise.all([release(), waiting.then(release, release)]));
   signal?.addEventListener("abort", onAbort);
   try {
-    return await waiting;
+    const verdict = await waiting;
+    if (!signal?.aborted) return verdict;
   } catch (error) {
-    if (!signal?.aborted) background.waitUntil(release());
-    throw error;
+    if (!signal?.aborted) {
+      background.waitUntil(release());
+      throw error;
+    }
   } finally {
     signal?.removeEventListener("abort", onAbort);
   }
+  return { admitted: false, how: "owner", limit: rule.limit, reason: "limit" };
 }
 
 /** Starts over, with the same ticket, whenever a temporary change of the rule begins or ends. */
