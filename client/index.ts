@@ -83,7 +83,7 @@ export interface ClientOptions {
   /** The Worker's COUNT_TOKEN for a service that only counts, or else its VIEW_TOKEN or ADMIN_TOKEN. */
   readonly token: string;
   /**
-   * How long to wait for the complete response, in milliseconds. Defaults to 500. Slower calls get extra
+   * How long to wait for the complete response, in milliseconds. Defaults to 6,000. Slower calls get extra
    * time: `peek`, `reset` and `unblock`, for example, get another 500 ms.
    */
   readonly timeoutMs?: number | undefined;
@@ -103,11 +103,8 @@ const RULE_CHANGE_EXTRA_MS = 20_000;
 /** Two collectors may each have to scan a year of usage. */
 const USAGE_EXTRA_MS = 10_000;
 
-/**
- * This is enough for a first request to a distant owner, and short enough that a user barely notices the
- * wait.
- */
-const DEFAULT_TIMEOUT_MS = 500;
+/** Longer than the Worker waits for an owner by default, so that a rule's `on_failure` decides in an outage. */
+const DEFAULT_TIMEOUT_MS = 6_000;
 /**
  * Reading or resetting a counter waits until all isolates have reported what they allowed, or have received
  * the reset.

@@ -16,6 +16,7 @@ import {
   changesCredits,
   decodeCommand,
   encodeCommandReply,
+  isCreditMark,
 } from "../shared/protocol/commands.ts";
 import type { Announcement, LeaseRequest } from "../shared/protocol/messages.ts";
 import { SCHEMA, SCHEMA_MIN } from "../shared/protocol/schema.ts";
@@ -171,7 +172,8 @@ export class OwnerCommands {
     const sent =
       announcements.length > 0 &&
       this.#announceCommand(announcements, setsEntry || liftsBan ? command.value : undefined);
-    const isDelivered = !sent || action.kind === "block" || (await waitForDelivery(sent));
+    const isDelivered =
+      !sent || action.kind === "block" || isCreditMark(action) || (await waitForDelivery(sent));
     if ("error" in reply || !liftsBan) return encodeCommandReply(reply, command.schema);
     // An isolate that missed the announcement stops trusting its cached block after this time.
     const everywhereBy = isDelivered ? epochMs(Date.now()) : after(now, BLOCK_TTL);

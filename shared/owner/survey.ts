@@ -1,6 +1,6 @@
 /** A survey asks all isolates to report their usage, before a command that depends on the complete count. */
 
-import type { Command, CommandAction } from "../protocol/commands.ts";
+import { type Command, type CommandAction, isCreditMark } from "../protocol/commands.ts";
 import type { Announcement } from "../protocol/messages.ts";
 import type { EpochMs } from "../time.ts";
 import type { Account } from "./account.ts";
@@ -25,6 +25,7 @@ export function buildSurvey(account: Account, now: EpochMs): Announcement {
  * @param account the client's account, if it has one
  */
 export function needsSurvey({ action }: Command, account: Account | undefined, now: EpochMs): boolean {
+  if (isCreditMark(action)) return false;
   const refundCost = getRefundCost(action);
   if (refundCost === undefined)
     return action.kind === "peek" || action.kind === "reset" || action.kind === "adjust";
