@@ -35,19 +35,12 @@ export function checkIdempotencyKey(
   return isFull ? "too-many-keys" : undefined;
 }
 
-/**
- * A change of credits has a second record, whose amount is their expiry time. A transfer needs that time to undo the
- * change, and released versions accept no further field in a record.
- */
-export const getExpiryRecordId = (id: string): string => `${id}.`;
-
 /** Records an adjustment's key, if it has one, and drops the expired keys. */
 export function recordIdempotencyKey(account: Account, adjustment: Adjustment, now: EpochMs): void {
   const { id, amount, expiresAt = FOREVER } = adjustment;
   if (id === undefined) return;
   const until = later(after(now, IDEMPOTENCY_TTL), getPeriodEnd(account.policy, now));
-  const records = listRecords(account, now);
-  if (changesCredits(adjustment) && amount > 0)
-    records.push([getExpiryRecordId(id), "expire-credits", expiresAt, until]);
-  account.idempotency = [...records, [id, getOperation(adjustment), amount, until]];
+  const record = [id, getOperation(adjustment), amount, until] as const;
+  const hasExpiry = changesCredits(adjustment) && amount > 0;
+  account.idempotency = [...listRecords(account, now), hasExpiry ? [...record, expiresAt] : record];
 }

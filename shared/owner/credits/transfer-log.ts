@@ -10,6 +10,7 @@ import { type TransferLog, transferLogSchema } from "../../protocol/transfer.ts"
 import { after, type EpochMs, later, NEVER } from "../../time.ts";
 import { type Account, getIdempotencyExpiry, type IdempotencyRecord } from "../account.ts";
 import { getCreditsExpiry } from "./credits.ts";
+import { encodePurchases } from "./purchase-records.ts";
 import { parseJson } from "./record.ts";
 
 const RECORD_ID = "transfers";
@@ -42,7 +43,7 @@ export function getBalanceExpiry(account: Account): EpochMs {
 /** Returns the account's idempotency records, followed by its log. */
 export function encodeRecords(account: Account, now: EpochMs): readonly IdempotencyRecord[] | undefined {
   const [keysUntil, until] = [getIdempotencyExpiry(account), getBalanceExpiry(account)];
-  const records = keysUntil > now ? account.idempotency : undefined;
+  const records = keysUntil > now ? encodePurchases(account.idempotency ?? []) : undefined;
   if (account.transfers === undefined || until <= now) return records;
   return [...(records ?? []), [RECORD_ID, JSON.stringify(account.transfers), 0, later(until, keysUntil)]];
 }

@@ -16,14 +16,15 @@ import type { CommandRefusal } from "../../protocol/commands.ts";
 import { CREDIT_LOTS_MAX } from "../../protocol/credits.ts";
 import type { Transfer, TransferStatus, TransferStep } from "../../protocol/transfer.ts";
 import { LIMIT_MAX } from "../../rules/rule-schema.ts";
-import { type EpochMs, epochMs, later, NEVER } from "../../time.ts";
+import { type EpochMs, later, NEVER } from "../../time.ts";
 import type { Account, IdempotencyRecord } from "../account.ts";
 import { inspectAccount } from "../account-status.ts";
 import { applyRaisedLimit } from "../adjustments.ts";
-import { getExpiryRecordId, listRecords } from "../idempotency.ts";
+import { listRecords } from "../idempotency.ts";
 import { type Balance, deposit, splitLots, sumLots, withdraw } from "./balance.ts";
 import { getBalance, openCredits } from "./credits.ts";
 import { listHeldCredits } from "./holds.ts";
+import { decodePurchases, encodePurchases } from "./purchase-records.ts";
 import { listOrigins, updateTransferLog } from "./transfer-log.ts";
 
 export function getTransferStatus(account: Account | undefined): TransferStatus {
@@ -82,7 +83,7 @@ function withdrawBalance(account: Account, to: Transfer["to"], now: EpochMs): vo
   // Whatever stays or arrives later is another balance. Its origin is unique here, so it can name the transfer too.
   const at = Math.max(now, ...origins, transfers?.changedAt ?? 0) + 1;
   // The records leave with the credits. Two accounts therefore have the same key only if both have applied its change.
-  const purchases = idempotency.filter(isCreditRecord);
+  const purchases = encodePurchases(idempotency.filter(isCreditRecord));
   account.idempotency = idempotency.filter((record) => !isCreditRecord(record));
   updateTransferLog(
     account,
@@ -113,7 +114,9 @@ function depositTransfer(
   if (received.includes(id)) return undefined;
   const own = listRecords(account, now);
   const arriving = new Map(
-    purchases.filter(([, , , until]) => until > now).map((record) => [record[0], record]),
+    decodePurchases(purchases)
+      .filter(([, , , until]) => until > now)
+      .map((record) => [record[0], record]),
   );
   const records = new Map(arriving);
   for (const record of own) records.set(record[0], record);
@@ -127,10 +130,11 @@ function depositTransfer(
       for (const { amount, until } of [...copy.lots, { amount: -copy.owed, until: FOREVER }])
         balance = undoChange(balance, amount, until, now);
     // A webhook that was sent again before the move has changed both balances.
-    for (const [key, type, amount] of own) {
-      const [other, expiry] = [arriving.get(key), records.get(getExpiryRecordId(key))];
-      if (expiry && other?.[1] === type && other[2] === amount)
-        balance = undoChange(balance, type === "add-credits" ? amount : -amount, epochMs(expiry[2]), now);
+    for (const [key, type, amount, , ownExpiry] of own) {
+      const [, otherType, otherAmount, , otherExpiry] = arriving.get(key) ?? [];
+      const expiresAt = ownExpiry ?? otherExpiry;
+      if (expiresAt && otherType === type && otherAmount === amount)
+        balance = undoChange(balance, type === "add-credits" ? amount : -amount, expiresAt, now);
     }
     if (Math.abs(getBalance(balance)) > LIMIT_MAX) return "credits-too-large";
     if (balance.lots.length > CREDIT_LOTS_MAX) return "too-many-lots";
