@@ -50,9 +50,13 @@ export const transferStatusSchema = v.object({
   log: v.optional(transferLogSchema),
   /** The origins of the current balance. Two accounts share one only if the balance was copied. */
   origins: list(count),
+  /** The stamp of the current balance. */
+  stamp: stampSchema,
   /** The time of the last request or change. */
   usedAt: time,
   /** The credits that reservations hold. */
   held: count,
+  /** Whether requests or reservations have reached the account. Owners up to version 0.4.0 omit it. */
+  isUsed: v.optional(v.boolean()),
 });
 export type TransferStatus = Readonly<v.InferOutput<typeof transferStatusSchema>>;

@@ -211,14 +211,14 @@ describe("credits for a bare key", () => {
     expect(await buy("forwarded", ip, 5)).toMatchObject({ account: `key=${ip}` });
   });
 
-  it("are added once, and taken back there, even if another counter is in use by then", async () => {
+  it("are added once, and taken back from the counter that they have moved to", async () => {
     const key = createKey();
     await Promise.all([1, 2].map(() => buy("bearer", key, 5, "payment")));
     await code("limit", "bearer", key);
     expect(await buy("bearer", key, 5, "payment")).toMatchObject({ duplicate: true, credits: 5 });
     expect((await buy("bearer", key, 6, "payment")).message).toContain("already used");
     await buy("bearer", key, -2, "refund");
-    expect(await readBalances(key)).toEqual([0, 0, 3]);
+    expect(await readBalances(key)).toEqual([3, 0, 0]);
   });
 });
 

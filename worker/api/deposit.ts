@@ -27,6 +27,8 @@ export async function pickAccount(
       account: await sendToOwner(scope, request, { kind: "peek" }),
     })),
   );
+  if (peeked.filter(({ account }) => account.claimedBy !== "" && account.count > 0).length > 1)
+    scope.keys.locate(first.index).limiter.unusedCredits.reportTwoCounters(first.rule);
   const funded = peeked.filter(({ account }) => isRemoval && account.credits !== undefined);
   return pickInUse(funded.length > 0 ? funded : peeked, ({ account }) => rankUse(account)).request;
 }

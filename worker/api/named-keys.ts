@@ -164,6 +164,20 @@ export class NamedKeys {
     return limiter.charge(decision, ({ atOnce }, held) => (atOnce === true ? 0 : held), this.background);
   }
 
+  /** Wraps a decision that goes straight to the owner. See `UnusedCredits.decide`. */
+  withCredits<Result extends { readonly admitted: boolean }>(
+    request: ResolvedRequest,
+    decide: () => Promise<Result>,
+  ): Promise<Result> {
+    const { limiter, localIndex } = this.#host.locate(request.index);
+    const requested = fromExplicitKeys(
+      new Map([[localIndex, { ...request, ...this.resolve(request), limit: "unknown" }]]),
+    );
+    return limiter.unusedCredits.mayExist([localIndex], requested)
+      ? limiter.unusedCredits.decide([localIndex], requested, this.background, decide)
+      : decide();
+  }
+
   /**
    * Resolves a key. Returns `undefined` if no client of the rule can have it.
    * @param isCounted true to count a request, which accepts any string; false to look up an existing client

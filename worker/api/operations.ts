@@ -181,7 +181,10 @@ export async function reserve(scope: Scope, call: Call, options: QueueOptions): 
   // Code that calls the limiter's method after its client has disconnected is background work, which goes on.
   const signal =
     keepsQueuePosition || (waitMs && !connection?.signal.aborted) ? connection?.signal : undefined;
-  const waiting = waitForSlot(scope, request, { waitMs, holdMs, ticket, signal }, epochMs(Date.now()));
+  const since = epochMs(Date.now());
+  const waiting = scope.keys.withCredits(request, () =>
+    waitForSlot(scope, request, { waitMs, holdMs, ticket, signal }, since),
+  );
   const release = (): Promise<unknown> =>
     sendToOwner(scope, request, { kind: "settle", ticket, cost: 0 }).catch(() => undefined);
   // The owner recognizes a repeat by its ticket, and the caller never learns a generated one.

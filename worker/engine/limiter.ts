@@ -40,6 +40,7 @@ import { type EpochMs, epochMs, NEVER } from "../../shared/time.ts";
 import { HiddenIpWarnings } from "../http/hidden-ip-warnings.ts";
 import { UnreadCostWarnings } from "../http/unread-costs.ts";
 import { WaitQueue, type WaitQueueResult } from "../http/wait-queue.ts";
+import { UnusedCredits } from "./credits/unused-credits.ts";
 import { DegradedLog } from "./degraded-log.ts";
 import { CATCH_UP_POLL_MS, HubConnection } from "./hub/connection.ts";
 import { Outbox } from "./hub/outbox.ts";
@@ -138,6 +139,7 @@ export class Limiter implements RuleHost {
   readonly #owners: OwnerClient;
   readonly #deferred: DeferredRequests;
   readonly #preflights: PreflightGuard;
+  readonly unusedCredits: UnusedCredits;
   readonly #waitQueue: WaitQueue;
   readonly #hubConnection: HubConnection;
   readonly #degradedLog: DegradedLog;
@@ -226,6 +228,7 @@ export class Limiter implements RuleHost {
     );
     this.#deferred = new DeferredRequests(this.clients, this.#owners);
     this.#preflights = new PreflightGuard(rules);
+    this.unusedCredits = new UnusedCredits(env, this);
     this.#waitQueue = new WaitQueue(env);
     this.#outbox = new Outbox(runner.channels);
     this.#hubConnection = new HubConnection(
@@ -310,6 +313,20 @@ export class Limiter implements RuleHost {
     ctx: WaitUntilContext,
     connection?: ClientConnection,
   ): Decision | undefined | Promise<Decision | undefined> {
+    if (set.refusedBy || !this.unusedCredits.mayExist(set.indexes, requested))
+      return this.#decideOnce(set, requested, now, ctx, connection);
+    const copy = requested.copy();
+    const decide = () => this.#decideAgain(set, copy, ctx, connection);
+    return this.unusedCredits.decide(set.indexes, copy, ctx, decide);
+  }
+
+  #decideOnce(
+    set: RuleSet,
+    requested: CountedRequest,
+    now: EpochMs,
+    ctx: WaitUntilContext,
+    connection: ClientConnection | undefined,
+  ): Decision | undefined | Promise<Decision | undefined> {
     if (set.isEmpty) {
       this.#plugins.emit(notifyUnmatched);
       return undefined;
@@ -393,7 +410,7 @@ export class Limiter implements RuleHost {
     const set = indexes
       .filter((index) => this.#stillCovers(index, requested))
       .reduce((rules, index) => rules.withRule(index), this.noRules);
-    return this.decideWithRules(set, requested, epochMs(Date.now()), ctx, connection);
+    return this.#decideOnce(set, requested, epochMs(Date.now()), ctx, connection);
   }
 
   /** Decides one of a new isolate's first requests, which waits for the hub and for its owners at the same time. */

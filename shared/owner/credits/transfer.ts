@@ -1,6 +1,7 @@
 /**
  * Moves credits between two accounts, which have different owners. An import drives the steps
- * (`plugins/api/credit-import.ts`). Each step can be repeated, and any later import can finish the transfer.
+ * (`plugins/api/credit-import.ts`). So does a first request (`worker/engine/credits/unused-credits.ts`).
+ * Each step can be repeated, and any later import can finish the transfer.
  *
  *     destination:  open ─┐              ┌─▶ deposit ─┐             ┌─▶ close
  *     source:             └─▶ withdraw ──┘            └─▶ confirm ──┘
@@ -28,12 +29,19 @@ import { decodePurchases, encodePurchases } from "./purchase-records.ts";
 import { listOrigins, updateTransferLog } from "./transfer-log.ts";
 
 export function getTransferStatus(account: Account | undefined): TransferStatus {
-  if (account === undefined) return { origins: [], usedAt: NEVER, held: 0 };
+  if (account === undefined) return { origins: [], usedAt: NEVER, held: 0, isUsed: false };
+  const { claimedBy, slots, setCount, leases, credits } = account;
   const requestTimes = Array.from(account.leases.all.values(), ({ seenAt }) => seenAt);
   return {
     log: account.transfers,
+    stamp: credits?.stamp,
     origins: listOrigins(account),
     held: sumLots(listHeldCredits(account)),
+    isUsed:
+      claimedBy !== "" ||
+      leases.queue.all.length > 0 ||
+      (slots.length > 0 && setCount === undefined) ||
+      credits?.periods.some(({ paid }) => paid.length > 0) === true,
     usedAt: requestTimes.reduce(later, account.commandedAt),
   };
 }
@@ -70,6 +78,9 @@ export function applyTransferStep(
 
 const isCreditRecord = ([, type]: IdempotencyRecord): boolean => type.endsWith("-credits");
 
+/** A mark says that another counter of the same key has the change. */
+const isMark = ([, , amount]: IdempotencyRecord): boolean => amount === 0;
+
 /** Credits that reservations or open grants hold stay, because the settlements come to this account. */
 function withdrawBalance(account: Account, to: Transfer["to"], now: EpochMs): void {
   const { credits, transfers, key, idempotency = [] } = account;
@@ -84,7 +95,7 @@ function withdrawBalance(account: Account, to: Transfer["to"], now: EpochMs): vo
   const at = Math.max(now, ...origins, transfers?.changedAt ?? 0) + 1;
   // The records leave with the credits. Two accounts therefore have the same key only if both have applied its change.
   const purchases = encodePurchases(idempotency.filter(isCreditRecord));
-  account.idempotency = idempotency.filter((record) => !isCreditRecord(record));
+  account.idempotency = idempotency.filter((record) => !isCreditRecord(record) || isMark(record));
   updateTransferLog(
     account,
     { outgoing: { id: `${key}.${at}`, to, lots, owed, origins, purchases }, copy: undefined },
@@ -119,7 +130,7 @@ function depositTransfer(
       .map((record) => [record[0], record]),
   );
   const records = new Map(arriving);
-  for (const record of own) records.set(record[0], record);
+  for (const record of own) if (!isMark(record) || !arriving.has(record[0])) records.set(record[0], record);
   // During a rollback, version 0.3.0 may have copied the balance from the export file.
   const hasCopy = listOrigins(account).some((origin) => origins.includes(origin));
   if (!hasCopy || copy) {
