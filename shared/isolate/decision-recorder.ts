@@ -275,7 +275,11 @@ export class DecisionRecorder {
       if (user !== undefined && cost > 0) this.#options.meter?.add(part.index, user, cost, now);
       if (client.sender.isNeeded(now)) due.push(client);
       const { table } = this.#clients;
-      quotas = quotas.map((quota) => (quota.rule === rule ? estimateQuota(part, table, now) : quota));
+      const update = (quota: Quota): Quota =>
+        part.settled?.slotQuota === undefined
+          ? estimateQuota(part, table, now)
+          : { ...quota, remaining: Math.max(0, quota.remaining + reservation.cost - cost) };
+      quotas = quotas.map((quota) => (quota.rule === rule ? update(quota) : quota));
     }
     return { ...rest, quotas, due, ...(reservedCharges.length > 0 && { reservedCharges }) };
   }

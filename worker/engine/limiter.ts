@@ -40,6 +40,7 @@ import { type EpochMs, epochMs, NEVER } from "../../shared/time.ts";
 import { HiddenIpWarnings } from "../http/hidden-ip-warnings.ts";
 import { UnreadCostWarnings } from "../http/unread-costs.ts";
 import { WaitQueue, type WaitQueueResult } from "../http/wait-queue.ts";
+import { listResponseHolds, mayNeedHold, type ResponseHold } from "./credits/response-holds.ts";
 import { UnusedCredits } from "./credits/unused-credits.ts";
 import { DegradedLog } from "./degraded-log.ts";
 import { CATCH_UP_POLL_MS, HubConnection } from "./hub/connection.ts";
@@ -346,6 +347,12 @@ export class Limiter implements RuleHost {
       ctx.waitUntil(decided);
       return decided;
     }
+    const holds = listResponseHolds(this, set, requested, now);
+    if (holds !== undefined) {
+      const decided = this.#decideWithHolds(holds, set, requested.copy(), now, ctx, connection);
+      ctx.waitUntil(decided);
+      return decided;
+    }
     const outcome = this.#requests.decide(set, requested, now);
     this.keyLabels.remember(set, requested);
     if (
@@ -360,6 +367,28 @@ export class Limiter implements RuleHost {
     // it.
     ctx.waitUntil(decided);
     return decided;
+  }
+
+  async #decideWithHolds(
+    holds: readonly ResponseHold[],
+    set: RuleSet,
+    requested: CountedRequest,
+    since: EpochMs,
+    ctx: WaitUntilContext,
+    connection: ClientConnection | undefined,
+  ): Promise<Decision> {
+    const results = await Promise.all(holds.map((hold) => this.#waitQueue.hold(...hold, ctx)));
+    const quotas = results.flatMap(({ slotQuota }) => slotQuota ?? []);
+    const outcome = this.#requests.decide(set, requested, epochMs(Date.now()), quotas);
+    this.keyLabels.remember(set, requested);
+    // The reply to a report tells the isolate the client's quota for an outage, and whether it has credits at all.
+    for (const [, { hash }] of holds) {
+      const client = this.clients.findRecord(hash);
+      if (client === undefined || client.lease.blocks.isFresh(since)) continue;
+      client.lease.balance.scheduleReport(since);
+      this.#owners.flush(client, ctx);
+    }
+    return this.#waitForDecision(outcome, set, requested, since, ctx, connection, results);
   }
 
   #rejectNetwork(
@@ -422,6 +451,11 @@ export class Limiter implements RuleHost {
     ctx: WaitUntilContext,
     connection: ClientConnection | undefined,
   ): Promise<Decision | undefined> {
+    // Only the hub's list shows whether the request needs a slot or a lease.
+    if (set.enforced.some(mayNeedHold)) {
+      await this.#hubConnection.waitForFirstFrame(until, ctx);
+      return this.#decideAgain(set, requested, ctx, connection);
+    }
     const prepared = this.#requests.prepare(set, requested, since);
     for (const client of prepared.due) this.#owners.flush(client, ctx);
     await this.#hubConnection.waitForFirstFrame(until, ctx);
@@ -466,11 +500,11 @@ export class Limiter implements RuleHost {
     since: EpochMs,
     ctx: WaitUntilContext,
     connection: ClientConnection | undefined,
+    queueResults: WaitQueueResult[] = [],
   ): Promise<Decision> {
     let outcome: Decision | WaitingRequest =
       first.kind === "waiting" ? { ...first, keyAndCost: requested } : first;
     // A request keeps its slots while it waits under another rule. Otherwise it would alternate between the queues.
-    const queueResults: WaitQueueResult[] = [];
     const decideAgain = (now: EpochMs): Decision | WaitingRequest => {
       const slotQuotas = queueResults.flatMap(({ slotQuota }) => slotQuota ?? []);
       return this.#requests.decide(set, requested, now, slotQuotas);

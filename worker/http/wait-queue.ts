@@ -16,12 +16,14 @@ import type { Env } from "../../platform/env.ts";
 import { sleep, withTimeout } from "../../platform/timer.ts";
 import type { Client } from "../../shared/isolate/client.ts";
 import type { Decision, Quota } from "../../shared/isolate/decision.ts";
+import { getDeadline } from "../../shared/isolate/latency.ts";
 import type { Reservation } from "../../shared/isolate/reservation.ts";
 import { COMMAND_TIMEOUT } from "../../shared/protocol/commands.ts";
+import type { Rule } from "../../shared/rules/rule.ts";
 import { after, type DurationMs, durationMs, type EpochMs, epochMs } from "../../shared/time.ts";
 import { type AcquireOptions, acquireSlot } from "../api/acquire.ts";
 import { createId, sendCommand } from "../api/command.ts";
-import { parseKeyHash } from "../api/named-key.ts";
+import { type NamedKey, parseKeyHash } from "../api/named-key.ts";
 import type { WaitUntilContext } from "../engine/owners/wait-until.ts";
 
 /**
@@ -128,12 +130,7 @@ export class WaitQueue {
       isOutdated,
       ctx,
     };
-    const settleTicket = (charged: number): Promise<unknown> => {
-      const action = { kind: "settle", ticket, cost: charged, sentAt: epochMs(Date.now()) } as const;
-      // A slot that is never settled is charged when it expires. There is time for a retry after a timeout.
-      const waitsUntil = after(action.sentAt, durationMs(2 * COMMAND_TIMEOUT));
-      return sendCommand(this.#env, rule, key, action, ctx, { waitsUntil }).catch(() => {});
-    };
+    const settleTicket = (charged: number): Promise<unknown> => this.#settle(rule, key, ticket, charged, ctx);
     const acquiring = acquireSlot(this.#env, rule, key, acquireOptions).catch(() => undefined);
     const reply = await waitUnlessOutdated(waitUnlessAborted(acquiring, signal), isOutdated, listen);
     const hasSlot = reply?.admitted === true;
@@ -169,6 +166,49 @@ export class WaitQueue {
           ctx.waitUntil(settleTicket(admitted && hasSlot ? cost : 0));
       },
     };
+  }
+
+  /**
+   * Takes a slot without queueing, so that the owner sets aside what pays for the response. If the request gets none
+   * within the rule's deadline, it is decided like any other.
+   */
+  async hold(rule: Rule, key: NamedKey, cost: number, ctx: WaitUntilContext): Promise<WaitQueueResult> {
+    const ticket = createId();
+    const settleTicket = (charged: number): Promise<unknown> => this.#settle(rule, key, ticket, charged, ctx);
+    const acquiring = acquireSlot(this.#env, rule, key, { ticket, cost, ctx }).catch(() => undefined);
+    const reply = await withTimeout(acquiring, getDeadline(rule, undefined));
+    if (!reply?.admitted) {
+      // A call that is still in flight may reach the owner after the first release.
+      if (reply === undefined) ctx.waitUntil(acquiring.then(() => settleTicket(0)));
+      if (reply === undefined || reply.ticket) ctx.waitUntil(settleTicket(0));
+      return { slotQuota: undefined, settle: () => {} };
+    }
+    const { limit, remaining = 0, resetAt = 0, credits } = reply;
+    const { calendar } = key;
+    return {
+      slotQuota: {
+        rule,
+        limit,
+        remaining,
+        resetAt: epochMs(resetAt),
+        credits,
+        ...(calendar && { calendar }),
+      },
+      settle: ({ admitted, reservedCharges }) => {
+        const open = reservedCharges?.find(({ part }) => part.limits.rule === rule);
+        if (open !== undefined) this.#openSlots.set(open.reservation, settleTicket);
+        else ctx.waitUntil(settleTicket(admitted ? cost : 0));
+      },
+    };
+  }
+
+  #settle(rule: Rule, key: NamedKey, ticket: string, cost: number, ctx: WaitUntilContext): Promise<unknown> {
+    const action = { kind: "settle", ticket, cost, sentAt: epochMs(Date.now()) } as const;
+    // A slot that is never settled is charged when it expires. There is time for a retry after a timeout.
+    const waitsUntil = after(action.sentAt, durationMs(2 * COMMAND_TIMEOUT));
+    // A later request may have stated another limit or anchor.
+    const stored = { ...key, limit: "stored", calendar: undefined } as const;
+    return sendCommand(this.#env, rule, stored, action, ctx, { waitsUntil }).catch(() => {});
   }
 
   /**

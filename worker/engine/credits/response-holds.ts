@@ -1,0 +1,49 @@
+/**
+ * A lease does not say what pays for it. If a client has credits and the response sets the cost, the request therefore
+ * takes a slot at the owner, as `reserve` does (`shared/owner/credits/reservations.ts`).
+ */
+import type { KeyHasher } from "../../../shared/keys/key.ts";
+import { getListTag } from "../../../shared/protocol/manual-state.ts";
+import type { CountedRequest } from "../../../shared/rules/request-key.ts";
+import type { Rule } from "../../../shared/rules/rule.ts";
+import type { RuleSet } from "../../../shared/rules/rule-set.ts";
+import type { EpochMs } from "../../../shared/time.ts";
+import { type NamedKey, parseKeyHash } from "../../api/named-key.ts";
+import { type CreditHost, canHaveCredits } from "./unused-credits.ts";
+
+export type ResponseHold = readonly [rule: Rule, key: NamedKey, cost: number];
+
+export const mayNeedHold = (rule: Rule): boolean => rule.costAfter !== undefined && canHaveCredits(rule);
+
+/** Returns the slots that a request needs, or `undefined` if it needs none. */
+export function listResponseHolds(
+  { clients, rules, keyLabels }: CreditHost,
+  set: RuleSet,
+  requested: CountedRequest,
+  now: EpochMs,
+): readonly ResponseHold[] | undefined {
+  if (!set.enforced.some(mayNeedHold) || requested.attributes === undefined) return undefined;
+  const holds: ResponseHold[] = [];
+  for (const rule of set.enforced) {
+    const index = rules.indexOf(rule);
+    const hash = (clients.hashers[index] as KeyHasher).hash(requested.getKey(index));
+    const cost = requested.getCost(index);
+    const { lease, sender } = clients.findRecord(hash) ?? {};
+    // A flood of rejected requests must cause no calls.
+    if (lease?.blocks.rejects(now, cost)) return undefined;
+    // The list also has clients with an override, so it decides only until the owner has reported a balance.
+    const credits = lease?.blocks.credits;
+    const hasCredits =
+      credits || lease?.hasReply ? (credits?.balance ?? 0) > 0 : clients.listed.has(getListTag(hash));
+    if (!mayNeedHold(rule) || !hasCredits || sender?.cause !== undefined) continue;
+    const key = {
+      ...parseKeyHash(hash),
+      label: keyLabels.getLabel?.(requested, index),
+      limit: requested.getLimit?.(index) ?? "rule",
+      calendar: requested.getCalendar?.(index),
+      change: clients.localLimits[index]?.latestChange,
+    };
+    holds.push([rule, key, cost]);
+  }
+  return holds.length > 0 ? holds : undefined;
+}
