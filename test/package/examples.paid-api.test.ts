@@ -31,6 +31,7 @@ const readPage = async (key: string): Promise<string> =>
 const createSession = (account: string, id: string): object => ({
   id: `cs_${id}`,
   payment_intent: `pi_${id}`,
+  amount_total: 1_000,
   payment_status: "paid",
   client_reference_id: account,
   metadata: { credits: "500" },
@@ -107,6 +108,23 @@ it("removes the credits for the refunded share of a purchase, in whatever order 
   await sendEvent("checkout.session.completed", createSession("eve", "3"));
   expect(await readPage(key)).toContain("1,250 of 1,250");
 });
+
+it("follows failed refunds and chargebacks, also if an event arrives again later", async () => {
+  const { key } = await signUp("fay");
+  await sendEvent("checkout.session.completed", createSession("fay", "4"));
+  await sendRefund("4", 400);
+  for (const [type, id, amount, status, total] of [
+    ["refund.failed", "re_1", 400, "failed", "1,500"],
+    ["refund.created", "re_1", 400, "succeeded", "1,500"],
+    ["refund.created", "re_2", 400, "succeeded", "1,300"],
+    ["charge.dispute.funds_withdrawn", "du_1", 1_000, "needs_response", "1,000"],
+    ["charge.dispute.funds_reinstated", "du_1", 1_000, "won", "1,300"],
+    ["charge.dispute.funds_withdrawn", "du_1", 1_000, "needs_response", "1,300"],
+  ] as const) {
+    expect(await sendEvent(type, { id, payment_intent: "pi_4", amount, status })).toBe(200);
+    expect(await readPage(key), type).toContain(`${total} of ${total}`);
+  }
+}, 60_000);
 
 it("charges nothing for invalid requests, and responds to bad input with a client error", async () => {
   const { id, key } = await signUp("cho");

@@ -6,7 +6,7 @@
 import { Hono } from "hono";
 import { bodyLimit } from "hono/body-limit";
 import { type Env, findAccount } from "./accounts.js";
-import { addPurchase, refundPurchase } from "./purchases.js";
+import { addPurchase, recordReversal, refundPurchase } from "./purchases.js";
 
 /** An older signature is refused, so that a recorded webhook cannot be replayed later. */
 const SIGNATURE_AGE_MAX_SECONDS = 300;
@@ -17,9 +17,22 @@ const PAYMENT_EVENTS = ["checkout.session.completed", "checkout.session.async_pa
 /** With a coupon for 100 %, no payment is required. */
 const PAID_STATUSES = ["paid", "no_payment_required"];
 
+const REFUND_EVENTS = ["refund.created", "refund.updated", "refund.failed"];
+
+/** A mere inquiry of the customer's bank moves no funds, and so causes neither event. */
+const DISPUTE_EVENTS = ["charge.dispute.funds_withdrawn", "charge.dispute.funds_reinstated"];
+
+interface RefundOrDispute {
+  readonly id: string;
+  readonly payment_intent?: string | null;
+  readonly amount: number;
+  readonly status: string;
+}
+
 interface CheckoutSession {
   readonly id: string;
   readonly payment_intent?: string | null;
+  readonly amount_total?: number | null;
   readonly payment_status: string;
   readonly client_reference_id?: string | null;
   readonly metadata?: { readonly credits?: string } | null;
@@ -63,8 +76,16 @@ payments.post("/", bodyLimit({ maxSize: 1_000_000 }), async (c) => {
     return c.json({ applied: await refundPurchase(DB, payment_intent, amount_refunded / amount) });
   }
 
+  if (REFUND_EVENTS.includes(type) || DISPUTE_EVENTS.includes(type)) {
+    const { id, payment_intent: paymentIntent, amount, status } = data.object as RefundOrDispute;
+    if (!paymentIntent) return c.json({ applied: false });
+    const kind = REFUND_EVENTS.includes(type) ? "refund" : "chargeback";
+    const isUndone = ["failed", "canceled", "won"].includes(status);
+    return c.json({ applied: await recordReversal(DB, { id, paymentIntent, kind, amount, isUndone }) });
+  }
+
   if (!PAYMENT_EVENTS.includes(type)) return c.json({ applied: false });
-  const { id, payment_intent, payment_status, client_reference_id, metadata } =
+  const { id, payment_intent, amount_total, payment_status, client_reference_id, metadata } =
     data.object as CheckoutSession;
   if (!PAID_STATUSES.includes(payment_status) || metadata?.credits === undefined)
     return c.json({ applied: false });
@@ -74,6 +95,12 @@ payments.post("/", bodyLimit({ maxSize: 1_000_000 }), async (c) => {
   if (account === null || !Number.isSafeInteger(credits) || credits < 1)
     return c.json({ error: "The payment has an unknown account or an invalid number of credits." }, 400);
 
-  const purchase = { id, accountId: account.id, paymentIntent: payment_intent ?? null, credits };
+  const purchase = {
+    id,
+    accountId: account.id,
+    paymentIntent: payment_intent ?? null,
+    credits,
+    amount: amount_total,
+  };
   return c.json({ applied: await addPurchase(DB, purchase) });
 });

@@ -36,7 +36,8 @@ const program = `
 /** Has the methods of D1 that the example uses. */
 function createDatabase(): object {
   const database = new DatabaseSync(":memory:");
-  database.exec(readFileSync(join(ROOT, "examples/paid-api/migrations/0001_accounts.sql"), "utf8"));
+  for (const name of ["0001_accounts.sql", "0002_reversals.sql"])
+    database.exec(readFileSync(join(ROOT, "examples/paid-api/migrations", name), "utf8"));
   const prepare = (sql: string, values: SQLInputValue[] = []): object => {
     const all = async () => ({ results: database.prepare(sql).all(...values) });
     return {
