@@ -6,6 +6,7 @@
  * `SEED=7` replays one case, and `SEED=1000 SEEDS=500` runs 500 cases from that seed on.
  */
 import { it } from "vitest";
+import { runServiceTrial } from "./credit-conservation/service.ts";
 import { Trial } from "./credit-conservation/trial.ts";
 import { listSeeds } from "./plain-object/draw.ts";
 import { deployShop } from "./support/credit-shop.ts";
@@ -23,3 +24,7 @@ it.each(listSeeds(3))("credits are conserved (SEED=%i)", async (seed) => {
   for (let step = 0; step < STEPS; step += 1) await trial.runStep();
   await trial.finish();
 });
+
+it.each(listSeeds(3))("a customer with quota or credits is allowed (SEED=%i)", (seed) =>
+  runServiceTrial(seed, STEPS),
+);

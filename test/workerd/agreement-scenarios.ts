@@ -113,6 +113,49 @@ export const SCENARIOS: Readonly<Record<string, (runtime: Runtime) => Promise<vo
     await waiting;
   },
 
+  async "a stub stays broken after a reset between its calls"({ env, reset }) {
+    const stub = env.KEY_OWNER.getByName("agreement-stub");
+    await stub.inspect();
+    await reset("KEY_OWNER", "agreement-stub");
+    expect(await getError(stub.inspect())).toBeDefined();
+  },
+
+  async "credits that precede the first request pay for it"(runtime) {
+    const { limiter } = startLimiter(runtime, { window: "month", key: ["header:x-first-purchase"] });
+    await limiter.topUp("api", "k1", 10, { carryOver: true, idempotencyKey: "payment" });
+    expect(await limiter.reserve("api", "k1", { cost: 11 })).toMatchObject({ success: true, remaining: 0 });
+  },
+
+  async "a browser is served under its plan, although the lookup fails"(runtime) {
+    const { limiter, bindings } = startLimiter(runtime, { window: "month", limits: { by: "code", pro: 4 } });
+    await limiter.limit("api", "browser", { plan: "pro" });
+    const plan = () => Promise.reject(new Error("database"));
+    const app = limiter.protect(() => new Response("ok"), "api", { key: () => "browser", plan });
+    const send = async (init: RequestInit) =>
+      (
+        await app.fetch(
+          new Request("https://site.example/", init) as never,
+          bindings as never,
+          { waitUntil() {} } as never,
+        )
+      ).status;
+    const preflight = { method: "OPTIONS", headers: { "Access-Control-Request-Method": "GET" } };
+    for (const status of [200, 200, 200, 429])
+      expect([await send(preflight), await send({})]).toEqual([200, status]);
+  },
+
+  async "a waiting reservation is rejected when its request is aborted"(runtime) {
+    const { limiter, nextCommand } = startLimiter(runtime, { limit: 1 });
+    await limiter.reserve("api", "aborted");
+    const connection = new AbortController();
+    const request = new Request("https://site.example/", { signal: connection.signal });
+    const queued = nextCommand();
+    const waiting = limiter.reserve("api", "aborted", { wait: "10m", request });
+    await queued;
+    connection.abort();
+    expect((await waiting).success).toBe(false);
+  },
+
   async "an error that an object throws arrives as remote"({ env }) {
     const error = await getError(env.REGION_HUB.getByName("agreement").listEntries(undefined as never));
     expect(error).toMatchObject({ name: "TypeError", remote: true });
