@@ -2,6 +2,7 @@ import { sleep, withTimeout } from "../platform/timer.ts";
 import { BLOCK_TTL } from "../shared/isolate/blocks.ts";
 import { type Accounts, getAccountName, type OwnerEffects } from "../shared/owner/accounts.ts";
 import { isInspection, isReleaseAction } from "../shared/owner/commands.ts";
+import { getTransferStatus } from "../shared/owner/credits/transfer.ts";
 import { addPassiveReports } from "../shared/owner/inspection.ts";
 import {
   buildFinalPoll,
@@ -9,13 +10,13 @@ import {
   isQueueAction,
   type QueueAction,
 } from "../shared/owner/queue-commands.ts";
-import { getTransferStatus } from "../shared/owner/transfer.ts";
 import type { Command, CommandReply } from "../shared/protocol/commands.ts";
 import {
   COMMAND_TIMEOUT,
   changesCredits,
   decodeCommand,
   encodeCommandReply,
+  isCreditMark,
 } from "../shared/protocol/commands.ts";
 import type { Announcement, LeaseRequest } from "../shared/protocol/messages.ts";
 import { SCHEMA, SCHEMA_MIN } from "../shared/protocol/schema.ts";
@@ -171,7 +172,8 @@ export class OwnerCommands {
     const sent =
       announcements.length > 0 &&
       this.#announceCommand(announcements, setsEntry || liftsBan ? command.value : undefined);
-    const isDelivered = !sent || action.kind === "block" || (await waitForDelivery(sent));
+    const isDelivered =
+      !sent || action.kind === "block" || isCreditMark(action) || (await waitForDelivery(sent));
     if ("error" in reply || !liftsBan) return encodeCommandReply(reply, command.schema);
     // An isolate that missed the announcement stops trusting its cached block after this time.
     const everywhereBy = isDelivered ? epochMs(Date.now()) : after(now, BLOCK_TTL);

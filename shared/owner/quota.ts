@@ -16,7 +16,7 @@ import {
   getCreditQuota,
   getLeasedExcess,
   getSpentCredits,
-} from "./credits.ts";
+} from "./credits/credits.ts";
 import { getLastUsableAt } from "./leases.ts";
 import { getBaseQuota, getPeriodEnd, getPeriodQuota, isSuspended, readLimit } from "./period-quota.ts";
 
@@ -89,6 +89,18 @@ export function recordFormerLimit(account: Account, at: EpochMs): void {
   const { limit, burst = limit } = quota;
   if (ALGORITHMS[quota.algorithm].refillsEvenly && (former.at(-1)?.until ?? NEVER) < at)
     account.former = [...former, { limit, burst, until: at }].slice(-FORMER_LIMITS_MAX);
+}
+
+/** Keeps the tokens that a bucket has gained under `previous`, after a request has stated another limit. */
+export function keepRefill(account: Account, previous: ClientQuota, now: EpochMs): void {
+  const { algorithm, limit, burst = limit } = previous;
+  if (!ALGORITHMS[algorithm].refillsEvenly) return;
+  const next = getQuota(account).limit;
+  const former = [...account.former];
+  while (former.at(-1)?.byRequest && (former.at(-1)?.limit as number) <= next) former.pop();
+  if (next < limit && (former.at(-1)?.until ?? NEVER) < now)
+    former.push({ limit, burst, until: now, byRequest: true });
+  account.former = former.slice(-FORMER_LIMITS_MAX);
 }
 
 /**

@@ -21,6 +21,7 @@ import type { Client } from "../../shared/isolate/client.ts";
 import type { TableSize } from "../../shared/isolate/client-table.ts";
 import { ClientStore } from "../../shared/isolate/clients.ts";
 import { createRefusal, type Decision } from "../../shared/isolate/decision.ts";
+import { isCustomerQuota, PreflightGuard } from "../../shared/isolate/preflights.ts";
 import { type Meter, RequestDecider, type WaitingRequest } from "../../shared/isolate/request-decider.ts";
 import type { Reservation } from "../../shared/isolate/reservation.ts";
 import { isQuotaExhausted } from "../../shared/isolate/view.ts";
@@ -30,6 +31,7 @@ import { getRegion, type Region } from "../../shared/places/region.ts";
 import type { RuleChange } from "../../shared/protocol/change.ts";
 import type { RequestLimit } from "../../shared/protocol/limit.ts";
 import type { RequestAttributes } from "../../shared/request/attributes.ts";
+import { isBarePreflight } from "../../shared/request/preflight.ts";
 import { compileMatcher, type Matcher, type NetworkCheck } from "../../shared/rules/match.ts";
 import { type CountedRequest, KeyExtractor, ParsedRequest } from "../../shared/rules/request-key.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
@@ -38,6 +40,8 @@ import { type EpochMs, epochMs, NEVER } from "../../shared/time.ts";
 import { HiddenIpWarnings } from "../http/hidden-ip-warnings.ts";
 import { UnreadCostWarnings } from "../http/unread-costs.ts";
 import { WaitQueue, type WaitQueueResult } from "../http/wait-queue.ts";
+import { listResponseHolds, mayNeedHold, type ResponseHold } from "./credits/response-holds.ts";
+import { UnusedCredits } from "./credits/unused-credits.ts";
 import { DegradedLog } from "./degraded-log.ts";
 import { CATCH_UP_POLL_MS, HubConnection } from "./hub/connection.ts";
 import { Outbox } from "./hub/outbox.ts";
@@ -135,6 +139,8 @@ export class Limiter implements RuleHost {
   readonly #enforce: boolean;
   readonly #owners: OwnerClient;
   readonly #deferred: DeferredRequests;
+  readonly #preflights: PreflightGuard;
+  readonly unusedCredits: UnusedCredits;
   readonly #waitQueue: WaitQueue;
   readonly #hubConnection: HubConnection;
   readonly #degradedLog: DegradedLog;
@@ -222,6 +228,8 @@ export class Limiter implements RuleHost {
       (request) => this.#hubConnection.onLeaseRequest(request),
     );
     this.#deferred = new DeferredRequests(this.clients, this.#owners);
+    this.#preflights = new PreflightGuard(rules);
+    this.unusedCredits = new UnusedCredits(env, this);
     this.#waitQueue = new WaitQueue(env);
     this.#outbox = new Outbox(runner.channels);
     this.#hubConnection = new HubConnection(
@@ -278,7 +286,24 @@ export class Limiter implements RuleHost {
     const set = filter?.selectUncounted(matched, requested) ?? matched;
     // The metrics must not report a request that is already counted as unmatched.
     if (set !== matched && set.isEmpty) return undefined;
-    return this.decideWithRules(set, requested, now, ctx, connection);
+    const attributes = requested.attributes as RequestAttributes;
+    if (!isBarePreflight(attributes) || set.refusedBy || this.networks.decide(set.enforced, requested, now))
+      return this.decideWithRules(set, requested, now, ctx, connection);
+    const counting = set.indexes
+      .filter(
+        (index) =>
+          !isCustomerQuota(
+            this.keyExtractors[index] as KeyExtractor,
+            attributes,
+            requested.isSetByCode(index),
+          ),
+      )
+      .reduce((rules, index) => rules.withRule(index), this.noRules);
+    const rule = set.enforced.find((enforced) => !counting.enforced.includes(enforced));
+    const flood = rule && this.#preflights.count(rule, requested.client.format(rule.ipv6Prefix) ?? "", now);
+    if (!flood) return this.decideWithRules(counting, requested, now, ctx, connection);
+    this.reportDecision({ ...flood, rule }, set, requested, ctx);
+    return flood;
   }
 
   /** Decides a request under the rules that match it. Returns `undefined` if there are none. */
@@ -288,6 +313,20 @@ export class Limiter implements RuleHost {
     now: EpochMs,
     ctx: WaitUntilContext,
     connection?: ClientConnection,
+  ): Decision | undefined | Promise<Decision | undefined> {
+    if (set.refusedBy || !this.unusedCredits.mayExist(set.indexes, requested))
+      return this.#decideOnce(set, requested, now, ctx, connection);
+    const copy = requested.copy();
+    const decide = () => this.#decideAgain(set, copy, ctx, connection);
+    return this.unusedCredits.decide(set.indexes, copy, ctx, decide);
+  }
+
+  #decideOnce(
+    set: RuleSet,
+    requested: CountedRequest,
+    now: EpochMs,
+    ctx: WaitUntilContext,
+    connection: ClientConnection | undefined,
   ): Decision | undefined | Promise<Decision | undefined> {
     if (set.isEmpty) {
       this.#plugins.emit(notifyUnmatched);
@@ -308,6 +347,12 @@ export class Limiter implements RuleHost {
       ctx.waitUntil(decided);
       return decided;
     }
+    const holds = listResponseHolds(this, set, requested, now);
+    if (holds !== undefined) {
+      const decided = this.#decideWithHolds(holds, set, requested.copy(), now, ctx, connection);
+      ctx.waitUntil(decided);
+      return decided;
+    }
     const outcome = this.#requests.decide(set, requested, now);
     this.keyLabels.remember(set, requested);
     if (
@@ -322,6 +367,28 @@ export class Limiter implements RuleHost {
     // it.
     ctx.waitUntil(decided);
     return decided;
+  }
+
+  async #decideWithHolds(
+    holds: readonly ResponseHold[],
+    set: RuleSet,
+    requested: CountedRequest,
+    since: EpochMs,
+    ctx: WaitUntilContext,
+    connection: ClientConnection | undefined,
+  ): Promise<Decision> {
+    const results = await Promise.all(holds.map((hold) => this.#waitQueue.hold(...hold, ctx)));
+    const quotas = results.flatMap(({ slotQuota }) => slotQuota ?? []);
+    const outcome = this.#requests.decide(set, requested, epochMs(Date.now()), quotas);
+    this.keyLabels.remember(set, requested);
+    // The reply to a report tells the isolate the client's quota for an outage, and whether it has credits at all.
+    for (const [, { hash }] of holds) {
+      const client = this.clients.findRecord(hash);
+      if (client === undefined || client.lease.blocks.isFresh(since)) continue;
+      client.lease.balance.scheduleReport(since);
+      this.#owners.flush(client, ctx);
+    }
+    return this.#waitForDecision(outcome, set, requested, since, ctx, connection, results);
   }
 
   #rejectNetwork(
@@ -372,7 +439,7 @@ export class Limiter implements RuleHost {
     const set = indexes
       .filter((index) => this.#stillCovers(index, requested))
       .reduce((rules, index) => rules.withRule(index), this.noRules);
-    return this.decideWithRules(set, requested, epochMs(Date.now()), ctx, connection);
+    return this.#decideOnce(set, requested, epochMs(Date.now()), ctx, connection);
   }
 
   /** Decides one of a new isolate's first requests, which waits for the hub and for its owners at the same time. */
@@ -384,6 +451,11 @@ export class Limiter implements RuleHost {
     ctx: WaitUntilContext,
     connection: ClientConnection | undefined,
   ): Promise<Decision | undefined> {
+    // Only the hub's list shows whether the request needs a slot or a lease.
+    if (set.enforced.some(mayNeedHold)) {
+      await this.#hubConnection.waitForFirstFrame(until, ctx);
+      return this.#decideAgain(set, requested, ctx, connection);
+    }
     const prepared = this.#requests.prepare(set, requested, since);
     for (const client of prepared.due) this.#owners.flush(client, ctx);
     await this.#hubConnection.waitForFirstFrame(until, ctx);
@@ -428,11 +500,11 @@ export class Limiter implements RuleHost {
     since: EpochMs,
     ctx: WaitUntilContext,
     connection: ClientConnection | undefined,
+    queueResults: WaitQueueResult[] = [],
   ): Promise<Decision> {
     let outcome: Decision | WaitingRequest =
       first.kind === "waiting" ? { ...first, keyAndCost: requested } : first;
     // A request keeps its slots while it waits under another rule. Otherwise it would alternate between the queues.
-    const queueResults: WaitQueueResult[] = [];
     const decideAgain = (now: EpochMs): Decision | WaitingRequest => {
       const slotQuotas = queueResults.flatMap(({ slotQuota }) => slotQuota ?? []);
       return this.#requests.decide(set, requested, now, slotQuotas);

@@ -176,6 +176,7 @@ class RouteCallbacks<Env, Context> implements MiddlewareCallbacks<Env, Context> 
     if (isPlain) return NO_OVERRIDES;
     return createRuleOverrides(limiter, (rule) => this.#resolveOverride(args, rule), {
       selection,
+      identifiesCustomers: (rule) => (this.#find(rule, "key") ?? this.#find(rule, "limit")) !== undefined,
       // Only the client's own IP address counts as one. Otherwise a user named "203.0.113.9" could spend that
       // address's quota.
       isOwnKey(index, key, { attributes, client }) {
@@ -296,11 +297,12 @@ class RouteCallbacks<Env, Context> implements MiddlewareCallbacks<Env, Context> 
         ),
       rule.calendar && invoke("anchor", "an anchor", (_value): _value is unknown => true),
     ]);
-    return andThen(results, ([key, plan, limit, finalCost, anchor]) => {
+    return andThen(results, ([key, plan, limit, finalCost, anchor]): CallbackOverride => {
       if (key != null) this.#plan?.onKey(rule);
       return {
         key: typeof key === "number" ? String(key) : (key ?? undefined),
-        limit: limit === null ? plan : (limit ?? plan ?? undefined),
+        limit: limit ?? plan,
+        unknown: (limit ?? plan) === undefined ? "plan" : limit === undefined ? "limit" : undefined,
         cost: finalCost,
         calendar: this.#runner.checkAnchor("anchor", anchor, rule),
       };

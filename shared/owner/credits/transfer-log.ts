@@ -1,16 +1,17 @@
 /**
  * What an account remembers about the credits that have arrived or left. Like the credits, the log is stored among
- * the idempotency records of the row (`credit-record.ts`), which versions 0.2.0 and 0.3.0 keep after a rollback.
+ * the idempotency records of the row (`credits/record.ts`), which versions 0.2.0 and 0.3.0 keep after a rollback.
  */
 
 import * as v from "valibot";
-import { FOREVER } from "../forever.ts";
-import { CREDIT_REFUND_TTL } from "../protocol/credits.ts";
-import { type TransferLog, transferLogSchema } from "../protocol/transfer.ts";
-import { after, type EpochMs, later, NEVER } from "../time.ts";
-import { type Account, getIdempotencyExpiry, type IdempotencyRecord } from "./account.ts";
-import { parseJson } from "./credit-record.ts";
+import { FOREVER } from "../../forever.ts";
+import { CREDIT_REFUND_TTL } from "../../protocol/credits.ts";
+import { type TransferLog, transferLogSchema } from "../../protocol/transfer.ts";
+import { after, type EpochMs, later, NEVER } from "../../time.ts";
+import { type Account, getIdempotencyExpiry, type IdempotencyRecord } from "../account.ts";
 import { getCreditsExpiry } from "./credits.ts";
+import { encodePurchases } from "./purchase-records.ts";
+import { parseJson } from "./record.ts";
 
 const RECORD_ID = "transfers";
 
@@ -42,7 +43,7 @@ export function getBalanceExpiry(account: Account): EpochMs {
 /** Returns the account's idempotency records, followed by its log. */
 export function encodeRecords(account: Account, now: EpochMs): readonly IdempotencyRecord[] | undefined {
   const [keysUntil, until] = [getIdempotencyExpiry(account), getBalanceExpiry(account)];
-  const records = keysUntil > now ? account.idempotency : undefined;
+  const records = keysUntil > now ? encodePurchases(account.idempotency ?? []) : undefined;
   if (account.transfers === undefined || until <= now) return records;
   return [...(records ?? []), [RECORD_ID, JSON.stringify(account.transfers), 0, later(until, keysUntil)]];
 }

@@ -1,6 +1,7 @@
 /**
  * Moves credits between two accounts, which have different owners. An import drives the steps
- * (`plugins/api/credit-import.ts`). Each step can be repeated, and any later import can finish the transfer.
+ * (`plugins/api/credit-import.ts`). So does a first request (`worker/engine/credits/unused-credits.ts`).
+ * Each step can be repeated, and any later import can finish the transfer.
  *
  *     destination:  open ─┐              ┌─▶ deposit ─┐             ┌─▶ close
  *     source:             └─▶ withdraw ──┘            └─▶ confirm ──┘
@@ -11,28 +12,36 @@
  * Invariant: a credit is in one balance, or in one outgoing transfer that its destination has not received.
  */
 
-import { FOREVER } from "../forever.ts";
-import type { CommandRefusal } from "../protocol/commands.ts";
-import { CREDIT_LOTS_MAX } from "../protocol/credits.ts";
-import type { Transfer, TransferStatus, TransferStep } from "../protocol/transfer.ts";
-import { LIMIT_MAX } from "../rules/rule-schema.ts";
-import { type EpochMs, epochMs, later, NEVER } from "../time.ts";
-import type { Account, IdempotencyRecord } from "./account.ts";
-import { inspectAccount } from "./account-status.ts";
-import { applyRaisedLimit } from "./adjustments.ts";
-import { type Balance, deposit, splitLots, sumLots, withdraw } from "./credit-balance.ts";
-import { listHeldCredits } from "./credit-holds.ts";
+import { FOREVER } from "../../forever.ts";
+import type { CommandRefusal } from "../../protocol/commands.ts";
+import { CREDIT_LOTS_MAX } from "../../protocol/credits.ts";
+import type { Transfer, TransferStatus, TransferStep } from "../../protocol/transfer.ts";
+import { LIMIT_MAX } from "../../rules/rule-schema.ts";
+import { type EpochMs, later, NEVER } from "../../time.ts";
+import type { Account, IdempotencyRecord } from "../account.ts";
+import { inspectAccount } from "../account-status.ts";
+import { applyRaisedLimit } from "../adjustments.ts";
+import { listRecords } from "../idempotency.ts";
+import { type Balance, deposit, splitLots, sumLots, withdraw } from "./balance.ts";
 import { getBalance, openCredits } from "./credits.ts";
-import { getExpiryRecordId, listRecords } from "./idempotency.ts";
+import { listHeldCredits } from "./holds.ts";
+import { decodePurchases, encodePurchases } from "./purchase-records.ts";
 import { listOrigins, updateTransferLog } from "./transfer-log.ts";
 
 export function getTransferStatus(account: Account | undefined): TransferStatus {
-  if (account === undefined) return { origins: [], usedAt: NEVER, held: 0 };
+  if (account === undefined) return { origins: [], usedAt: NEVER, held: 0, isUsed: false };
+  const { claimedBy, slots, setCount, leases, credits } = account;
   const requestTimes = Array.from(account.leases.all.values(), ({ seenAt }) => seenAt);
   return {
     log: account.transfers,
+    stamp: credits?.stamp,
     origins: listOrigins(account),
     held: sumLots(listHeldCredits(account)),
+    isUsed:
+      claimedBy !== "" ||
+      leases.queue.all.length > 0 ||
+      (slots.length > 0 && setCount === undefined) ||
+      credits?.periods.some(({ paid }) => paid.length > 0) === true,
     usedAt: requestTimes.reduce(later, account.commandedAt),
   };
 }
@@ -69,6 +78,9 @@ export function applyTransferStep(
 
 const isCreditRecord = ([, type]: IdempotencyRecord): boolean => type.endsWith("-credits");
 
+/** A mark says that another counter of the same key has the change. */
+const isMark = ([, , amount]: IdempotencyRecord): boolean => amount === 0;
+
 /** Credits that reservations or open grants hold stay, because the settlements come to this account. */
 function withdrawBalance(account: Account, to: Transfer["to"], now: EpochMs): void {
   const { credits, transfers, key, idempotency = [] } = account;
@@ -82,8 +94,8 @@ function withdrawBalance(account: Account, to: Transfer["to"], now: EpochMs): vo
   // Whatever stays or arrives later is another balance. Its origin is unique here, so it can name the transfer too.
   const at = Math.max(now, ...origins, transfers?.changedAt ?? 0) + 1;
   // The records leave with the credits. Two accounts therefore have the same key only if both have applied its change.
-  const purchases = idempotency.filter(isCreditRecord);
-  account.idempotency = idempotency.filter((record) => !isCreditRecord(record));
+  const purchases = encodePurchases(idempotency.filter(isCreditRecord));
+  account.idempotency = idempotency.filter((record) => !isCreditRecord(record) || isMark(record));
   updateTransferLog(
     account,
     { outgoing: { id: `${key}.${at}`, to, lots, owed, origins, purchases }, copy: undefined },
@@ -113,10 +125,12 @@ function depositTransfer(
   if (received.includes(id)) return undefined;
   const own = listRecords(account, now);
   const arriving = new Map(
-    purchases.filter(([, , , until]) => until > now).map((record) => [record[0], record]),
+    decodePurchases(purchases)
+      .filter(([, , , until]) => until > now)
+      .map((record) => [record[0], record]),
   );
   const records = new Map(arriving);
-  for (const record of own) records.set(record[0], record);
+  for (const record of own) if (!isMark(record) || !arriving.has(record[0])) records.set(record[0], record);
   // During a rollback, version 0.3.0 may have copied the balance from the export file.
   const hasCopy = listOrigins(account).some((origin) => origins.includes(origin));
   if (!hasCopy || copy) {
@@ -127,10 +141,11 @@ function depositTransfer(
       for (const { amount, until } of [...copy.lots, { amount: -copy.owed, until: FOREVER }])
         balance = undoChange(balance, amount, until, now);
     // A webhook that was sent again before the move has changed both balances.
-    for (const [key, type, amount] of own) {
-      const [other, expiry] = [arriving.get(key), records.get(getExpiryRecordId(key))];
-      if (expiry && other?.[1] === type && other[2] === amount)
-        balance = undoChange(balance, type === "add-credits" ? amount : -amount, epochMs(expiry[2]), now);
+    for (const [key, type, amount, , ownExpiry] of own) {
+      const [, otherType, otherAmount, , otherExpiry] = arriving.get(key) ?? [];
+      const expiresAt = ownExpiry ?? otherExpiry;
+      if (expiresAt && otherType === type && otherAmount === amount)
+        balance = undoChange(balance, type === "add-credits" ? amount : -amount, expiresAt, now);
     }
     if (Math.abs(getBalance(balance)) > LIMIT_MAX) return "credits-too-large";
     if (balance.lots.length > CREDIT_LOTS_MAX) return "too-many-lots";
