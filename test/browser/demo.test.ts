@@ -218,7 +218,8 @@ describeInBrowser("the controls of the local cluster", () => {
     // Each POP is a button, so the keyboard is enough.
     for (const pop of POPS) {
       await getBadge(page, pop).press("Enter");
-      await waitForText(page.locator("#sent"), `${pop}: allowed locally.`);
+      // Samples may have claimed the client by the last request.
+      await waitForText(page.locator("#sent"), new RegExp(`^${pop}: allowed`));
     }
     await click(page, "Inspect client");
     await waitForText(page.locator("#panel-title"), "ip=203.0.113.77");

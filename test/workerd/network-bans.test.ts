@@ -27,6 +27,13 @@ it("applies lists and a network's ban to the request of a call", async () => {
   expect((await limiter.unban("networks", "2001:db8:1::/64", { network: true })).found).toBe(true);
 });
 
+it("a new isolate waits for its hub, and rejects its first call from a banned network", async () => {
+  await create().block("networks", "198.51.100.0/24", "1h", { network: true });
+  const isSuccess = async () => (await create().limit("networks", from("198.51.100.7"))).success;
+  // Each attempt is a new limiter's first call. On a slow machine, the hub can miss the 0.2 s.
+  await expect.poll(isSuccess, PATIENT).toBe(false);
+});
+
 it("resets and bans a client of Better Auth by its IP address", async () => {
   const limiter = create();
   const storage = createBetterAuthStorage(limiter, "networks");

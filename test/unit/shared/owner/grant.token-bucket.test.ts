@@ -9,7 +9,7 @@ const take = (cost: number) =>
   });
 
 it("sizes a lease by the burst, and leases nothing from the last quarter of the bucket", () => {
-  expect([1, 85, 90, 110].map((cost) => take(cost).credit - cost)).toEqual([10, 5, 0, 0]);
+  expect([1, 85, 90, 110].map((cost) => take(cost).credit - cost)).toEqual([15, 5, 0, 0]);
 });
 
 it("tells an isolate when the bucket has refilled enough for a lease", () => {

@@ -24,15 +24,17 @@ for (const testCase of WITHIN_LIMIT_CASES)
     expect(runs.filter(({ denied }) => denied > 0)).toEqual([]);
   });
 
-it("a client at 80 % of its limit is never rejected, and at most 1 % of its requests wait", () => {
+it("a client at 80 % of its limit is never rejected, and few of its requests wait", () => {
   const runs = [1, 4].flatMap((isolates) =>
     [60, 300].map((limit) => {
-      const options = { limit, share: 0.8, isolates: assignPops(isolates), seed: 1, windows };
+      const options = { limit, share: 0.8, isolates: assignPops(isolates), seed: 1, windows: 20 };
       const { denied, waited, requests } = runSteadyClient(open, options);
       return { isolates, limit, denied, waited: waited / requests };
     }),
   );
-  expect(runs.filter(({ denied, waited }) => denied > 0 || waited > 0.01)).toEqual([]);
+  // A claimed client that is slow in each isolate waits whenever it has no lease there.
+  const getMaxWaited = ({ limit, isolates }: (typeof runs)[number]) => (limit / isolates < 20 ? 0.03 : 0.01);
+  expect(runs.filter((run) => run.denied > 0 || run.waited > getMaxWaited(run))).toEqual([]);
 });
 
 it("a client at 95 % of its limit has no false rejections", () => {

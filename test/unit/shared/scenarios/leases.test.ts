@@ -37,22 +37,25 @@ describe("a lease", () => {
   });
 
   it.each([
-    ["a quarter of the limit in a minute", "a third", MINUTE, 20, [7, 5, 3]],
+    ["a quarter of the limit in a minute", "a third", MINUTE, 20, [10, 4, 2]],
     ["a sixteenth in an hour", "half", 60 * MINUTE, 5, [3, 1, 1]],
-  ])("is limited to %s over all isolates, and each gets %s of the rest", (_, _part, window, max, shares) => {
-    const world = createWorld(leasing(80, { window: durationMs(window) }), 5);
-    const leased = shares.map((_share, at) => {
-      send(world, at);
-      // In a long window, a client gets no lease with its first request.
-      if (getAvailable(world, at) === 0) send(world, at);
-      return getAvailable(world, at);
-    });
-    expect([leased, getMaxLeased(80, durationMs(window))]).toEqual([shares, max]);
-    send(world, 3);
-    send(world, 4);
-    const all = world.nodes.reduce((sum, { index }) => sum + getAvailable(world, index), 0);
-    expect(all).toBeLessThanOrEqual(max);
-  });
+  ])(
+    "is limited to %s over all isolates, and each after the first gets %s of the rest",
+    (_, _part, window, max, shares) => {
+      const world = createWorld(leasing(80, { window: durationMs(window) }), 5);
+      const leased = shares.map((_share, at) => {
+        send(world, at);
+        // In a long window, a client gets no lease with its first request.
+        if (getAvailable(world, at) === 0) send(world, at);
+        return getAvailable(world, at);
+      });
+      expect([leased, getMaxLeased(80, durationMs(window))]).toEqual([shares, max]);
+      send(world, 3);
+      send(world, 4);
+      const all = world.nodes.reduce((sum, { index }) => sum + getAvailable(world, index), 0);
+      expect(all).toBeLessThanOrEqual(max);
+    },
+  );
 
   it("is no larger than the fraction that the rule sets", () => {
     const getLeaseSize = (limit: number): number => {
@@ -157,10 +160,10 @@ describe("a lease", () => {
 
   it("pays for waiting requests in their order, as far as it reaches", () => {
     const world = createWorld(leasing(80));
-    const requests = [1, 2, 5, 1].map((cost) => world.request(0, { cost }));
+    const requests = [1, 2, 8, 1].map((cost) => world.request(0, { cost }));
     world.deliver(world.takeMessage("lease-request"));
     world.deliver(world.takeMessage("reply"));
-    // The lease is 7, so the last request does not fit.
+    // The lease is 10, so the last request does not fit.
     expect(requests.map(getOutcome)).toEqual(["owner", "owner", "owner", undefined]);
     world.deliverAll();
     expect(requests.map(isAdmitted)).toEqual([true, true, true, true]);
