@@ -46,6 +46,12 @@ export const ROW_PREFIX = "account:";
 /** A counter may be stored for this many windows after its client's last request (docs/operations/personal-data.md). */
 const RETAINED_WINDOWS = 4;
 
+/**
+ * The next requests of a visit move a row's expiry by a few seconds. The alarm is set that much later, but at most half a
+ * window, because setting it again costs as much as a row.
+ */
+const VISIT_MS = 30_000;
+
 export class OwnerRole implements OwnerMethods {
   /** Accounts are loaded from storage on first use. */
   readonly #accounts = new Accounts();
@@ -124,11 +130,10 @@ export class OwnerRole implements OwnerMethods {
     const effects = (this.#extended ?? this.#accounts).handleLeaseRequests(calls, now);
     if (effects === "stale") return this.#abort();
     const windowMs = calls[0]?.request.rule.grid.lengthMs ?? 0;
-    await this.#applyEffects(
-      effects,
-      now,
-      after(now, durationMs(RETAINED_WINDOWS * windowMs + 2 * CLOCK_SKEW_MAX)),
-    );
+    const slackMs = durationMs(Math.min(VISIT_MS, Math.floor(windowMs / 2)));
+    const alarmAt = effects.alarmAt && after(effects.alarmAt, slackMs);
+    const retainUntil = after(now, durationMs(RETAINED_WINDOWS * windowMs + 2 * CLOCK_SKEW_MAX + slackMs));
+    await this.#applyEffects({ ...effects, alarmAt }, now, retainUntil);
   }
 
   command(frame: Uint8Array): Promise<Uint8Array> {

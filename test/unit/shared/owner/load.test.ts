@@ -34,6 +34,8 @@ function addLoad(owner: TestOwner, count: number, ms = 0): void {
 /** Returns the lease size and the `busy` flag, under normal and under high load. */
 function getLeaseSizes(lease: number | undefined) {
   const owner = new TestOwner({ limit: 100_000, ...(lease !== undefined && { lease }) });
+  // A client with only one isolate gets larger leases anyway.
+  owner.getReply({ source: "other.1" });
   // The isolate returns its whole lease with the next lease request.
   const requestLease = (seq: number) => {
     const { credit, busy } = owner.getReply({ seq, want: [1], refill: true });
