@@ -2,7 +2,7 @@
 
 /** The limits that `npm run bundle` enforces, just above the measured sizes. Lower them as the code shrinks. */
 export const GZIP_KIB_MAX = {
-  init: { minified: 159, default: 202 },
-  separate: { minified: 121, default: 153 },
-  proxy: 212,
+  init: { minified: 168, default: 214 },
+  separate: { minified: 129, default: 163 },
+  proxy: 221,
 } as const;

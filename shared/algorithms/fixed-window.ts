@@ -43,6 +43,8 @@ class WindowUsage implements UsageEstimate {
   readonly #tagLo: number;
   #cost = 0;
   #end: EpochMs = NEVER;
+  /** When the owner's window ends. If this isolate's clock is wrong, `#end` can be up to a window later. */
+  #reportedUntil: EpochMs = NEVER;
 
   constructor(limits: EstimateLimits, tagLo: number) {
     this.#limits = limits;
@@ -61,6 +63,7 @@ class WindowUsage implements UsageEstimate {
   applyReport(report: OwnerQuotaReport): void {
     const delayMs = Math.min(MESSAGE_DELAY_MAX, this.#limits.rule.window / 2);
     this.#end = this.#limits.getWindowEnd(this.#tagLo, epochMs(report.resetAt - delayMs));
+    this.#reportedUntil = report.resetAt;
     this.#cost = getReportedUsage(report) + report.since;
   }
 
@@ -69,7 +72,7 @@ class WindowUsage implements UsageEstimate {
   }
 
   getMinUsed(now: EpochMs): number {
-    return this.getUsed(now);
+    return this.#reportedUntil > now ? this.getUsed(now) : 0;
   }
 
   getResetAt(now: EpochMs): EpochMs {

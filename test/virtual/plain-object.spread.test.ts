@@ -1,5 +1,5 @@
 /**
- * One client over many isolates, beside a plain Durable Object. With `SEED=7`, or `SEED=1 SEEDS=60` as in the release
+ * One client over many isolates, beside a plain Durable Object. With `SEED=7`, or `SEED=1 SEEDS=40` as in the release
  * check, the drawn cases have up to 300 isolates, and the short windows are measured too.
  */
 import { expect, it } from "vitest";

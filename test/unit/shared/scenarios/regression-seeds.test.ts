@@ -89,6 +89,11 @@ const LIMIT_WORLDS = [
   [976_017_225, "a refund returns only its own tokens during a gradual deployment"],
   [977_010_365, "a refund from a version with a lower limit ends a rejection under the higher limit"],
   [978_005_585, "a ticket that is settled during its wait takes no slot when the wait ends"],
+  [
+    99_409_853,
+    "the local fallback does not carry reported usage into the next window when its clock is ahead",
+  ],
+  [99_410_259, "the local fallback frees reported usage when the owner's window ends"],
 ] as const;
 
 const BILLING_WORLDS = [
