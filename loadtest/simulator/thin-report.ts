@@ -78,7 +78,7 @@ export function summarizeRate(reports: readonly ThinReport[]): ThinFigures {
   };
 }
 
-/** Returns true if no client exceeded its bound, and no isolate called its hub more than once per second. */
+/** Returns true if no client exceeded its bound, and no isolate sent more than one sample per second. */
 export const isThinValid = (figures: readonly ThinFigures[]): boolean =>
   figures.every(({ spread, beyond, callsMax }) => spread === "off" || (beyond === 0 && callsMax <= 1));
 
@@ -114,7 +114,7 @@ export function formatThin(figures: readonly ThinFigures[]): string {
     formatTable([[...head, "calls"], ...rows], 1),
     "",
     "Medians, with the maximum in brackets. propagated: to the last isolate. over: clients that got more than the limit plus what they sent",
-    "until then. calls: the most hub calls of one isolate within a second.",
+    "until then. calls: the most samples of one isolate within a second.",
     `Documented probability that a client is undetected at its limit: ${getMissProbabilityAtLimit().toExponential(1)}.`,
   ].join("\n")}\n`;
 }

@@ -105,7 +105,7 @@ export const ISOLATE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "requests that on_failure allowed are never reported",
-    seed: 67,
+    seed: 219,
     edits: [
       edit(
         "isolate/lease-state.ts",

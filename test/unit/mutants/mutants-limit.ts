@@ -226,7 +226,7 @@ export const LIMIT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "an automatic ban from shadow mode applies once the rule is enforced",
-    seed: 178,
+    seed: 270,
     edits: [
       edit(
         "owner/request-limit.ts",

@@ -158,7 +158,7 @@ export const OWNER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "a lease that is too small for the waiting requests is not returned",
-    seed: 70,
+    seed: 314,
     edits: [
       edit("owner/usage-report.ts", "unused: request.want.length > 0 ? 0 : Math.max", "unused: Math.max"),
       edit(
