@@ -43,9 +43,11 @@ it.each([
 });
 
 it("bans and unbans an address, and keeps the counters of its paths", async () => {
-  const { pop, consume, run } = await start();
+  const { site, pop, consume, run } = await start();
   await pop.limiter.limit("auth", `${IP}|/a`, { window: 900, limit: 1 });
   await run(`block auth ${IP} --for 1h`);
+  // The ban has to travel from Tokyo to London.
+  await site.advance(200);
   expect([await consume(`${IP}|/b`), await consume(`${IP}|/c`, 10)]).toEqual([false, false]);
   await run(`unban auth ${IP}`);
   expect([await consume(`${IP}|/a`), await consume(`${IP}|/b`)]).toEqual([false, true]);

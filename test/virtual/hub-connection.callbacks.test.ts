@@ -9,6 +9,7 @@ const SILENCE_MS = 5_000;
 
 async function connectToHub() {
   const clients = {
+    rules: [],
     invalidateBlocks: vi.fn(),
     records: vi.fn(() => []),
     listLongLeases: () => [],
