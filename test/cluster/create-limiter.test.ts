@@ -8,7 +8,7 @@ import { type CallResult, createIp, createKey, startIsolates } from "./create-li
 const { urls, log, send, sendMany, post, call, callAt } = await startIsolates();
 
 describe("limit", () => {
-  it("does no I/O below the threshold", async () => {
+  it("does no I/O below the threshold if samples are off", async () => {
     const { results, ...io } = (await (await send(`/measure?user=${createKey()}`)).json()) as {
       results: CallResult[];
     };

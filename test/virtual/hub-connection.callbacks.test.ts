@@ -14,7 +14,11 @@ async function connectToHub() {
     records: vi.fn(() => []),
     listLongLeases: () => [],
     onAnnouncement() {},
-    onFrame: () => [],
+    isListOutdated: false,
+    onFrame() {
+      this.isListOutdated = false;
+      return [];
+    },
     knownClaims: { onDisconnect() {} },
   };
   const handlers = { onUnblock: vi.fn(), onAnnouncements() {}, onWatched() {}, onRuleChanges() {} };

@@ -7,7 +7,7 @@ import { beforeEach, describe, expect, it } from "vitest";
 import { captureLog, getStatuses, type LogLine } from "./black-box.ts";
 import { createRule, freshWorker } from "./fresh-worker.ts";
 
-const RULES = [createRule({ limit: 2, threshold: 1 })];
+const RULES = [createRule({ algorithm: "sliding-window", limit: 2, threshold: 1 })];
 const WORKERS = "2a06:98c0:3600::103";
 
 let warnings: LogLine[];
@@ -124,7 +124,7 @@ describe("preflights", () => {
   it("are not refused for a missing key header, which browsers omit from them", async () => {
     const rules = [createRule({ limit: 2, threshold: 1, key: ["header:x-api-key"], missing: "deny" })];
     const worker = await freshWorker({ RULES: rules });
-    expect(await getStatuses(worker, 3, preflight)).toEqual([200, 200, 429]);
+    expect(await getStatuses(worker, 3, preflight)).toEqual([200, 200, 200]);
     expect((await worker.fetch("/", { method: "OPTIONS" })).status).toBe(403);
   });
 });
