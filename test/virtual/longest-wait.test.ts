@@ -1,4 +1,4 @@
-/** A client that has used up several rules is told to wait until all of them allow it. */
+/** A client that has used up several rules gets a `Retry-After` that covers all of them. */
 import { expect, it } from "vitest";
 import { deploy, SECOND } from "./support/deployment.ts";
 

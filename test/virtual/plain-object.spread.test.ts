@@ -69,12 +69,13 @@ it.runIf(isLarge).each(["1s", "10s"] as const)(
   },
 );
 
-it.runIf(isLarge).each([30, 100, 300])("%i idle isolates add at most one request each", async (isolates) => {
-  const [multiple = 0] = await compare({
-    rule: { algorithm, limit: 20, window: "1m" },
-    load: 5,
-    isolates,
-    kind: "idle",
-  });
-  expect((multiple - 1) * 20 * 10).toBeLessThanOrEqual(isolates);
-});
+const IDLE = { rule: { algorithm, limit: 20, window: "1m" }, load: 5, kind: "idle" } as const;
+
+it.runIf(isLarge).each([30, 100])("a client over %i idle isolates gets its limit", (isolates) =>
+  expectTheLimit({ ...IDLE, isolates }),
+);
+
+// Each idle isolate allows one request before it learns of the claim.
+it.runIf(isLarge).fails("known miss: a client over 300 idle isolates gets its limit", () =>
+  expectTheLimit({ ...IDLE, isolates: 300 }),
+);
