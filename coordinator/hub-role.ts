@@ -15,6 +15,7 @@ import type { HubCoreMethods, WindowNames } from "../platform/object-methods.ts"
 import { startTimer } from "../platform/timer.ts";
 import { ChangeSync } from "../shared/hub/change-sync.ts";
 import { Feed, type HubFrame } from "../shared/hub/feed.ts";
+import { CROWDED_CONNECTIONS } from "../shared/hub/first-frame.ts";
 import { createClaimBudget } from "../shared/isolate/fair-claims.ts";
 import { REGIONS } from "../shared/places/region.ts";
 import { decodeAnnouncements, retainAnnouncement } from "../shared/protocol/announcements.ts";
@@ -65,6 +66,7 @@ export class HubRole implements HubCoreMethods {
   readonly #sampleBudget = createClaimBudget();
   readonly #owners: HubLeaseClient;
   #unreadableReported = false;
+  #isCrowded = false;
 
   constructor(host: ObjectHost, plugins: ObjectPluginSet) {
     const { ctx, env } = host;
@@ -296,9 +298,12 @@ export class HubRole implements HubCoreMethods {
       now,
     );
     const networks = this.#networkDelivery.getMissedList(query, now);
+    // Listing the sockets takes linear time, so a large hub must not do that for each connection.
+    this.#isCrowded ||= this.#host.ctx.getWebSockets(WATCH_TAG).length >= CROWDED_CONNECTIONS;
+    const firstOnly = { ...(networks && { networks }), ...(this.#isCrowded && { crowded: true }) };
     const missed = this.#lists
       .attachToFirstFrame(frames, query.get("listed"), now)
-      .map((frame, index) => (index === 0 && networks ? { ...frame, networks } : frame));
+      .map((frame, index) => (index === 0 ? { ...frame, ...firstOnly } : frame));
     this.#syncChanges(now);
     const notice = this.#getWatchNotice();
     sendFrames([server], notice === undefined ? missed : [...missed, notice]);

@@ -11,6 +11,8 @@ export interface Environment {
   readonly tally: Tally;
   readonly random: Random;
   readonly wire: "bytes" | "values";
+  /** True if each region has many further isolates, which are not simulated. */
+  readonly isCrowded?: boolean;
   /** Returns the one-way latency between a place and a region's hub, in ms. */
   hubDistance(place: number, region: Region): number;
 }

@@ -168,8 +168,8 @@ export class HubConnection {
     this.#isolate.world.scheduler.after(between(this.#isolate.now(), until), resume);
   }
 
-  #stopWaiting(): void {
-    this.firstFrame.end();
+  #stopWaiting(isCrowded?: boolean): void {
+    this.firstFrame.end(isCrowded);
     for (const resume of this.#waiters.splice(0)) this.#isolate.world.scheduler.after(0, resume);
   }
 
@@ -188,7 +188,7 @@ export class HubConnection {
     if (!isolate.alive) return;
     const { world, links } = isolate;
     world.tally.connections += 1;
-    this.firstFrame.onConnecting();
+    this.firstFrame.onConnecting(isolate.now());
     const ended = (how: WatchEnd): void => this.#ended(how, until, timing, connection);
     const end = once(() => ended("lost"));
     const oneWayMs = world.hubDistance(isolate.place, this.#region);
@@ -266,7 +266,7 @@ export class HubConnection {
     if (!("value" in read)) throw new Error("an isolate cannot decode its hub's frame");
     const { value } = read;
     this.onFrame(until);
-    this.#stopWaiting();
+    this.#stopWaiting(value.crowded);
     for (const client of isolate.clients.onFrame(value, isolate.now())) isolate.flush(client);
     if (value.changes !== undefined) isolate.change(value.changes);
     for (const announcement of value.news) isolate.hear(announcement);

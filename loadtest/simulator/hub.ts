@@ -8,6 +8,7 @@ import { ChangeStore } from "../../coordinator/change-store.ts";
 import { ClaimStore } from "../../coordinator/claim-store.ts";
 import { ListStore } from "../../coordinator/list-store.ts";
 import { Feed, type FeedCursor, type HubFrame } from "../../shared/hub/feed.ts";
+import { CROWDED_CONNECTIONS } from "../../shared/hub/first-frame.ts";
 import {
   decodeAnnouncements,
   encodeFeed,
@@ -27,6 +28,7 @@ export class Hub {
   /** True if it runs a release that cannot decode announcements. */
   isOlder = false;
   #incarnations = 0;
+  #isCrowded = false;
   readonly #storage = { kv: new MemoryRows() };
   #feed: Feed;
   #blocks: BlockStore;
@@ -67,7 +69,11 @@ export class Hub {
     this.#connections.add(connection);
     const now = this.clock.now();
     const missed = this.#claims.attachToFirstFrame(this.#feed.catchUp(feed, number, now), feed, now);
-    const frames = this.#changes.attachToFirstFrame(missed, now);
+    this.#isCrowded ||= [...this.#connections].filter(({ open }) => open).length >= CROWDED_CONNECTIONS;
+    const crowded = this.#isCrowded || this.#world.isCrowded;
+    const frames = this.#changes
+      .attachToFirstFrame(missed, now)
+      .map((frame, index) => (index === 0 && crowded ? { ...frame, crowded } : frame));
     this.#deliver([connection], this.lists.attachToFirstFrame(frames, listId, now));
   }
 
@@ -91,6 +97,7 @@ export class Hub {
 
   /** Hibernates. The hub loses its memory, but keeps its storage and its connections. */
   sleep(): void {
+    this.#isCrowded = false;
     this.#feed = this.#newFeed();
     this.#blocks = this.#newBlocks();
     this.lists = new ListStore(this.#storage, this.clock.now());

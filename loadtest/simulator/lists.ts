@@ -96,7 +96,13 @@ function compareLists(world: World, expected: ReadonlyMap<string, Entries>): str
 export function findListViolation(seed: number): Violation | undefined {
   const random = seededRandom(seedFor(seed, "lists"));
   const places = shuffled(CITY_PLACES, random).slice(0, 3);
-  const world = new World({ rules: drawRules(random), places, random, wire: "bytes" });
+  const world = new World({
+    rules: drawRules(random),
+    places,
+    random,
+    wire: "bytes",
+    isCrowded: seed % 3 === 0,
+  });
   const start = world.scheduler.now;
   const pass = (ms: number): void => void world.scheduler.runUntil(world.scheduler.now + ms);
   const report = (text: string): Violation => ({ checker: "lists", text, atMs: world.scheduler.now - start });

@@ -115,6 +115,7 @@ function runMainTrial(options: TrialOptions): TrialResult {
     places,
     random,
     wire: "bytes",
+    isCrowded: seed % 2 === 0,
     leaseAfter: plan.leaseAfter,
     contexts: getContextStream(seed, options, "main"),
     ...(begin !== undefined && { start: begin }),

@@ -52,6 +52,7 @@ export interface WorldOptions {
   readonly observer?: Observer;
   /** Whether messages are encoded. The default is `values`, which is faster but cannot simulate different releases. */
   readonly wire?: "bytes" | "values";
+  readonly isCrowded?: boolean;
   /** The virtual time at the start, as Unix time in milliseconds. */
   readonly start?: number;
   /** A factor on all latencies. With 0, messages take no time. */
@@ -87,6 +88,7 @@ export class World implements IsolateWorld, OwnerWorld {
   readonly network: Network;
   readonly hashers: readonly KeyHasher[];
   readonly wire: "bytes" | "values";
+  readonly isCrowded: boolean;
   /** Draws the context of a call. Set only in a world with brief contexts. */
   readonly drawContext: (() => ContextKind) | undefined;
   observer: Observer;
@@ -127,6 +129,7 @@ export class World implements IsolateWorld, OwnerWorld {
     this.random = options.random;
     this.observer = options.observer ?? new Observer();
     this.wire = options.wire ?? "values";
+    this.isCrowded = options.isCrowded ?? false;
     this.drawContext = options.contexts && drawContexts(options.contexts);
     if (this.drawContext !== undefined) this.tally.briefWorlds += 1;
     this.scheduler = new VirtualScheduler(options.start ?? START);

@@ -54,6 +54,22 @@ it("waits for a slow hub only once", async () => {
   expect([await measureWait(site, isolate), await measureWait(site, isolate)]).toEqual([200, 0]);
 });
 
+it("an idle isolate asks its hub again, but only if it was one of many", async () => {
+  const { site, isolate: lone } = await deployRule(RULE);
+  await lone.fetch("/", { ip: "192.0.2.1" });
+  const crowd = Array.from({ length: 33 }, () => site.startIsolate());
+  for (const isolate of crowd) await isolate.fetch("/unlimited");
+  const [first, second] = crowd.slice(-2) as [Isolate, Isolate];
+  await site.advance(3 * MINUTE);
+  await getStatuses(site.startIsolate(), 100);
+  await site.advance(SECOND);
+  expect(await getStatuses(first, 1)).toEqual([429]);
+  await site.advance(30 * MINUTE);
+  site.network.slow({ to: "hub" }, 2 * SECOND);
+  expect(await measureWait(site, lone)).toBe(0);
+  expect([await measureWait(site, second), await measureWait(site, second)]).toEqual([200, 0]);
+});
+
 it("returns the grant of a request whose network turns out to be banned", async () => {
   const { site, isolate } = await deployRule({ ...RULE, limit: 2 });
   await isolate.limiter.block("api", "203.0.113.0/24", 5, { confirm: true });

@@ -69,13 +69,13 @@ it.runIf(isLarge).each(["1s", "10s"] as const)(
   },
 );
 
-const IDLE = { rule: { algorithm, limit: 20, window: "1m" }, load: 5, kind: "idle" } as const;
-
-it.runIf(isLarge).each([30, 100])("a client over %i idle isolates gets its limit", (isolates) =>
-  expectTheLimit({ ...IDLE, isolates }),
-);
-
-// Each idle isolate allows one request before it learns of the claim.
-it.runIf(isLarge).fails("known miss: a client over 300 idle isolates gets its limit", () =>
-  expectTheLimit({ ...IDLE, isolates: 300 }),
+it.runIf(isLarge).each([
+  [30, 5, 1],
+  [100, 5, 1],
+  [300, 2, 1],
+  [300, 5, 1],
+  [300, 10, 1],
+  [300, 5, 4],
+])("a client over %i idle isolates gets its limit, at %i times that in %i POPs", (isolates, load, pops) =>
+  expectTheLimit({ rule: { algorithm, limit: 20, window: "1m" }, kind: "idle", isolates, load, pops }),
 );

@@ -188,9 +188,9 @@ export class HubConnection {
       if (this.#closedAt !== NEVER && between(this.#closedAt, now) > DISCONNECT_GAP_MAX)
         this.#markOutdated(now);
       this.catchesUpBy = after(now, FIRST_FRAME_MAX);
-      this.firstFrame.onConnecting();
       this.#clients.isListOutdated = true;
     }
+    this.firstFrame.onConnecting(now);
     const isLong = timing === LONG_WATCH;
     this.#longUntil = isLong ? until : NEVER;
     if (isLong) this.#clients.leasableSince = NEVER;
@@ -215,9 +215,9 @@ export class HubConnection {
   }
 
   /** Called when a frame has arrived, or when none is going to. */
-  #stopWaiting(ctx: WaitUntilContext): void {
+  #stopWaiting(ctx: WaitUntilContext, isCrowded?: boolean): void {
     this.catchesUpBy = NEVER;
-    this.firstFrame.end();
+    this.firstFrame.end(isCrowded);
     this.#wakeCallbacks.get(ctx)?.();
   }
 
@@ -315,8 +315,8 @@ export class HubConnection {
       console.error(JSON.stringify({ event: "unreadable-frame", error: frame.error }));
       return "next";
     }
-    const { watched, changes, networks } = frame.value;
-    this.#stopWaiting(ctx);
+    const { watched, changes, networks, crowded } = frame.value;
+    this.#stopWaiting(ctx, crowded);
     this.#schedule.onFrame();
     for (const client of this.#clients.onFrame(frame.value, now)) this.#owners.flush(client, ctx);
     if (networks !== undefined) this.networks.replace(networks);
