@@ -115,7 +115,6 @@ function runMainTrial(options: TrialOptions): TrialResult {
     places,
     random,
     wire: "bytes",
-    isCrowded: seed % 2 === 0,
     leaseAfter: plan.leaseAfter,
     contexts: getContextStream(seed, options, "main"),
     ...(begin !== undefined && { start: begin }),

@@ -68,6 +68,7 @@ export function runLimitTrial({ seed, print, observer, ...options }: TrialOption
     lift: getLiftKind(seed),
   };
   const world = new World({
+    isCrowded: seed % 4 < 2,
     rules: plan.rules,
     places: plan.places,
     random: getStream("world"),

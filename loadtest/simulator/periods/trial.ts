@@ -37,6 +37,7 @@ export function runPeriodTrial({
   const { rules, places, bursts } = plan;
   const start = (bursts[0] as Burst).at - 2 * LEAD_MS;
   const world = new World({
+    isCrowded: seed % 4 < 2,
     rules,
     places,
     start,

@@ -29,6 +29,7 @@ export function runCreditTrial({ seed, print, ...options }: TrialOptions): Trial
   const { rules, places, start } = plan;
   const leaseAfter = drawLeaseAfter(getStream("pace"));
   const world = new World({
+    isCrowded: seed % 4 < 2,
     rules,
     places,
     start,
