@@ -38,6 +38,7 @@ import type {
   UnbanDecision,
 } from "../worker/api/results.ts";
 import { summarizeRules } from "../worker/api/rule-summaries.ts";
+import { withObjects } from "../worker/api/session.ts";
 import { combineLimiters, loadWorkerConfigs } from "../worker/engine/worker-rules.ts";
 import { deployedConfig } from "./deployed-config.ts";
 
@@ -237,7 +238,7 @@ export class RateLimiter extends WorkerEntrypoint<Env> {
     const rules = combineLimiters([config, ...others], background);
     return new LimiterApi(
       rules,
-      { ...this.env, ...config.objects },
+      withObjects(this.env, config.objects),
       background,
       config.limiter.region,
       "service-binding",

@@ -5,8 +5,12 @@ export type Framework = keyof typeof FRAMEWORKS;
 
 export interface SiteCase {
   readonly framework: Framework;
-  readonly clients: "quiet" | "busy";
+  readonly clients: "quiet" | "busy" | "leased" | "rejected";
+  /** Onecount comes first. The default is all limiters of the framework. */
+  readonly limiters?: readonly Limiter[];
 }
+
+const LOCAL: readonly Limiter[] = ["onecount", "none", "memory", "free"];
 
 /** By the name that `--cases` takes. */
 export const SITE_CASES: Readonly<Record<string, SiteCase>> = {
@@ -14,12 +18,21 @@ export const SITE_CASES: Readonly<Record<string, SiteCase>> = {
   "plain-busy": { framework: "plain", clients: "busy" },
   hono: { framework: "hono", clients: "quiet" },
   "hono-busy": { framework: "hono", clients: "busy" },
+  "hono-leased": { framework: "hono", clients: "leased", limiters: LOCAL },
+  "hono-rejected": { framework: "hono", clients: "rejected", limiters: LOCAL },
+  "hono-calls": { framework: "hono", clients: "quiet", limiters: ["call", "call-bindings", "none", "free"] },
+  "hono-exact": { framework: "hono", clients: "busy", limiters: ["exact", "none", "object"] },
   itty: { framework: "itty", clients: "quiet" },
 };
+
+export const FURTHER_BINDINGS = 100;
 
 export const LIMITERS = {
   onecount: "Onecount",
   headers: "Onecount with quota headers on every response",
+  call: "Onecount's limit()",
+  "call-bindings": "Onecount's limit() with 100 further bindings",
+  exact: "Onecount under an exact rule without leases",
   none: "no limiter",
   memory: "hono-rate-limiter, memory store",
   binding: "Cloudflare's binding, as Wrangler emulates it",

@@ -1,7 +1,7 @@
 /** The Workers of the cold start benchmark. Each responds with "hello", and has its own limiter. */
 import { type RuleTable, toRawRules } from "../../shared/rules/rule-table.ts";
 import type { Compatibility } from "../cluster/config.ts";
-import { RELEASE_0_2, releasedSource } from "../tools/released.ts";
+import { RELEASE_0_2, RELEASE_0_4, releasedSource } from "../tools/released.ts";
 import {
   bundleProject,
   initProject,
@@ -27,6 +27,7 @@ export const STARTUP_CASES = {
   separate: "init --separate-objects, 2 rules",
   preset: "full preset, 2 rules",
   "init-released": "init of version 0.2.0, 2 rules",
+  "init-exact-released": "init of version 0.4.0, 2 rules, first request under an exact rule",
 } as const;
 
 export type StartupCase = keyof typeof STARTUP_CASES;
@@ -97,7 +98,7 @@ const PRESET = `import { withRateLimit } from "onecount";
 export { KeyOwner } from "onecount";
 export default withRateLimit({ fetch: () => new Response("hello\\n") });`;
 
-/** Bundles the named Workers. Without git history, the Worker of the earlier release is left out. */
+/** Bundles the named Workers. Without git history, the Workers of earlier releases are left out. */
 export async function buildWorkers(scope: Scope, names: readonly StartupCase[]): Promise<StartupSetup> {
   const folder = await scope.folder();
   await installPackage(folder);
@@ -118,6 +119,23 @@ export async function buildWorkers(scope: Scope, names: readonly StartupCase[]):
     bundleProject(await writeProject(parent, name, code, date));
   const init = await bundleProject(project);
   const limited = { vars: withRules(2), objects: "shared" } as const;
+  const exactRules = { ...limited.vars.RULES, api: { ...API_RULE, exact: true } };
+  const buildReleased = async (
+    commit: string,
+    rules: unknown,
+  ): Promise<Omit<StartupWorker, "name"> | undefined> => {
+    const source = releasedSource(commit);
+    if (source === undefined) return undefined;
+    const installation = await scope.folder();
+    await installPackage(installation, source);
+    const released = await initProject(installation, "init");
+    const config = await readConfig(released);
+    return {
+      ...(await bundleProject(released)),
+      ...limited,
+      vars: { ...config.vars, ...limited.vars, RULES: rules },
+    };
+  };
   const builders: Record<StartupCase, () => Promise<Omit<StartupWorker, "name"> | undefined>> = {
     empty: async () => ({ ...(await bundleCode("empty", EMPTY)), vars: {} }),
     upstash: async () => ({ ...(await bundleCode("upstash", UPSTASH)), vars: UPSTASH_VARS }),
@@ -125,11 +143,7 @@ export async function buildWorkers(scope: Scope, names: readonly StartupCase[]):
     "hono-rate-limiter": async () => ({ ...(await bundleCode("hono", HONO_RATE_LIMITER)), vars: {} }),
     init: async () => ({ ...init, ...limited }),
     // The copies share the client's owner, so it is running when the measured requests arrive.
-    "init-exact": async () => ({
-      ...init,
-      ...limited,
-      vars: { ...limited.vars, RULES: { ...limited.vars.RULES, api: { ...API_RULE, exact: true } } },
-    }),
+    "init-exact": async () => ({ ...init, ...limited, vars: { ...limited.vars, RULES: exactRules } }),
     async "init-unminified"() {
       const unminified = await removeMinifySettings(await initProject(folder, "unminified"));
       return { ...(await bundleProject(unminified)), ...limited };
@@ -142,17 +156,9 @@ export async function buildWorkers(scope: Scope, names: readonly StartupCase[]):
       ...limited,
       vars: { ...limited.vars, RULE_IDS: {}, HEADERS: "near" },
     }),
-    async "init-released"() {
-      const source = releasedSource(RELEASE_0_2);
-      if (source === undefined) return undefined;
-      const installation = await scope.folder();
-      await installPackage(installation, source);
-      const released = await initProject(installation, "init");
-      const config = await readConfig(released);
-      // That release reads the rules as a list.
-      const releasedVars = { ...config.vars, ...limited.vars, RULES: toRawRules(limited.vars.RULES) };
-      return { ...(await bundleProject(released)), ...limited, vars: releasedVars };
-    },
+    // That release reads the rules as a list.
+    "init-released": () => buildReleased(RELEASE_0_2, toRawRules(limited.vars.RULES)),
+    "init-exact-released": () => buildReleased(RELEASE_0_4, exactRules),
   };
   const workers: StartupWorker[] = [];
   for (const name of names) {

@@ -60,7 +60,7 @@ export const bench = ({ rounds, progress, starts }: Context): Promise<Outcome> =
     /** @param base the Worker whose figure divides that of `name` */
     const createGoal = (
       text: string,
-      figure: "totalMs" | "gzipKib",
+      figure: "totalMs" | "firstRequestMs" | "gzipKib",
       most: number,
       name: StartupCase,
       base?: StartupCase,
@@ -78,6 +78,13 @@ export const bench = ({ rounds, progress, starts }: Context): Promise<Outcome> =
         1,
         "init",
         "init-released",
+      ),
+      ...createGoal(
+        "the first exact request takes at most two thirds of its time in version 0.4.0",
+        "firstRequestMs",
+        2 / 3,
+        "init-exact",
+        "init-exact-released",
       ),
     ]);
   });

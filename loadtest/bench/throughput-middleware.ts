@@ -27,6 +27,7 @@ import {
 import {
   FRAMEWORKS,
   type Framework,
+  FURTHER_BINDINGS,
   LIMITERS,
   LIMITERS_BY_FRAMEWORK,
   type Limiter,
@@ -48,12 +49,17 @@ const CLIENTS = {
   quiet: { text: "clients below the threshold", count: 30_000, owners: 0, limit: SITE.limit, windowS: 10 },
   // Their owners run in the same process, so the CPU time includes the leases.
   busy: { text: "busy clients under their limit", count: 200, owners: 200, limit: LIMIT, windowS: 60 },
+  // So few clients get leases for thousands of requests, and their refills hardly count.
+  leased: { text: "clients with large leases", count: 4, owners: 4, limit: LIMIT, windowS: 60 },
+  rejected: { text: "a client over its limit", count: 1, owners: 1, limit: 20, windowS: 3_000 },
 } as const;
+/** The goals, as shares of the memory store's throughput. */
+const MEMORY_STORE_SHARES = { quiet: 0.9, leased: 0.85, rejected: 0.85, busy: undefined };
 /**
  * Limiters that wait for I/O are several times slower, and get fewer requests. They get fewer clients too, because a
  * Durable Object for each client needs a database file.
  */
-const WITH_IO = { limiters: ["binding", "upstash", "object"], requests: 32, clients: 200 };
+const WITH_IO = { limiters: ["binding", "upstash", "object", "exact"], requests: 32, clients: 200 };
 /** The accuracy test: one client rotates through the POPs, under a rule like that for logins. */
 export const ACCURACY_TEST = { pops: 4, requests: 120, limit: 20, windowS: 30 * 86_400 } as const;
 
@@ -65,6 +71,7 @@ const createSiteScenario = (
   text: `${CLIENTS[clients].text}, ${FRAMEWORKS[framework]}`,
   address: (index) => getClientAddress(index % count),
   owners: CLIENTS[clients].owners,
+  status: clients === "rejected" ? 429 : 200,
 });
 
 /** Starts one site at several POPs, which share their Durable Objects and Redis. */
@@ -82,7 +89,17 @@ async function serveSite(
     LIMIT: limit,
     WINDOW_S: windowS,
     UPSTASH: `http://${outside}`,
-    RULES: { site: { match: { path: "/**" }, limit, window: `${windowS}s`, deadline } },
+    RULES: {
+      site: {
+        match: { path: "/**" },
+        limit,
+        window: `${windowS}s`,
+        deadline,
+        ...(limiter === "exact" && { exact: true, lease: 0 }),
+      },
+    },
+    ...(limiter === "call-bindings" &&
+      Object.fromEntries(Array.from({ length: FURTHER_BINDINGS }, (_, index) => [`APP_${index}`, "text"]))),
     ...(limiter === "headers" && { HEADERS: "draft-10" }),
   });
   const service =
@@ -112,18 +129,20 @@ export const countAllowed = (framework: Framework, limiter: Limiter): Promise<nu
 
 export async function compareSites(name: string, context: Context): Promise<Outcome> {
   const site = SITE_CASES[name] as SiteCase;
-  const { framework } = site;
+  const { framework, limiters: wanted = LIMITERS_BY_FRAMEWORK[framework] } = site;
   const scenario = createSiteScenario(site);
-  const limiters = LIMITERS_BY_FRAMEWORK[framework].filter(
-    (limiter) => limiter !== "upstash" || findRedis() !== undefined,
-  );
+  const limiters = wanted.filter((limiter) => limiter !== "upstash" || findRedis() !== undefined);
   const { onecount, others } = await withScope(async (scope) => {
     const comparison = new Comparison(scope);
     const servers: Server[] = [];
     for (const limiter of limiters) {
       const { requests = REQUESTS, clients } = WITH_IO.limiters.includes(limiter) ? WITH_IO : {};
       const server = await serveSite(scope, [framework, limiter], { ...CLIENTS[site.clients], pops: 1 });
-      await comparison.add(LIMITERS[limiter], createSiteScenario(site, clients), server, requests);
+      const own: Scenario = {
+        ...createSiteScenario(site, clients),
+        ...(limiter === "none" && { status: 200 }),
+      };
+      await comparison.add(LIMITERS[limiter], own, server, requests);
       servers.push(server);
     }
     const results = await comparison.measure(context);
@@ -134,7 +153,7 @@ export async function compareSites(name: string, context: Context): Promise<Outc
     others[limiters.indexOf(limiter) - 1] as RelativeResult;
   const sites = [];
   for (const limiter of limiters) {
-    const { result = onecount, ratio = 1 } = limiter === "onecount" ? {} : compareWith(limiter);
+    const { result = onecount, ratio = 1 } = limiter === limiters[0] ? {} : compareWith(limiter);
     sites.push({
       ...result,
       throughput: compareWith("none").ratio / ratio,
@@ -150,17 +169,20 @@ export async function compareSites(name: string, context: Context): Promise<Outc
   const checkNoSlower = (text: string, { ratio, noise }: RelativeResult): Goal =>
     atLeast(`${scenario.text}: no slower than ${text}; noise ${percent(noise)}, as a ratio`, ratio, 1);
   const [fastest] = limiters
+    .slice(1)
     .filter((limiter) => limiter === "memory" || WITH_IO.limiters.includes(limiter))
     .map(compareWith)
     .toSorted((a, b) => a.ratio - b.ratio);
-  const goals = fastest
-    ? [
-        checkNoSlower(`the fastest other limiter (${fastest.slower})`, fastest),
-        checkNoSlower(LIMITERS.free, compareWith("free")),
-      ]
-    : [];
-  const skipped =
-    limiters.length < LIMITERS_BY_FRAMEWORK[framework].length ? [`${LIMITERS.upstash}: ${NO_REDIS}`] : [];
+  const goals: Goal[] = [];
+  if (fastest) goals.push(checkNoSlower(`the fastest other limiter (${fastest.slower})`, fastest));
+  if (limiters.includes("free")) goals.push(checkNoSlower(LIMITERS.free, compareWith("free")));
+  const share = MEMORY_STORE_SHARES[site.clients];
+  if (share !== undefined && limiters.includes("memory")) {
+    const { ratio, noise } = compareWith("memory");
+    const text = `${scenario.text}: at least ${fixed(share)} of the memory store's throughput; noise ${percent(noise)}`;
+    goals.push(atLeast(text, ratio, share));
+  }
+  const skipped = limiters.length < wanted.length ? [`${LIMITERS.upstash}: ${NO_REDIS}`] : [];
   const text = [`${scenario.text}\n${table}`, ...skipped.map((reason) => `SKIPPED ${reason}`)];
   return createOutcome(text, { name, sites, skipped }, goals);
 }

@@ -18,8 +18,14 @@ export interface IndexedRule {
   readonly rule: Rule;
 }
 
-export const filterByName = (rules: readonly Rule[], name: string): readonly IndexedRule[] =>
-  rules.flatMap((rule, index) => (rule.name === name ? [{ index, rule }] : []));
+/** Runs twice for each call. V8 does not optimize `flatMap`. */
+export function filterByName(rules: readonly Rule[], name: string): readonly IndexedRule[] {
+  const found: IndexedRule[] = [];
+  rules.forEach((rule, index) => {
+    if (rule.name === name) found.push({ index, rule });
+  });
+  return found;
+}
 
 /** @param rules all rules of one name; the first is for clients without a plan */
 export function findPlanRule(rules: readonly [IndexedRule, ...IndexedRule[]], plan: string): IndexedRule {

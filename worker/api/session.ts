@@ -16,7 +16,7 @@ import { RuleLookup } from "./rule-names.ts";
 
 export interface Session {
   readonly limiter: Limiter;
-  /** The bindings, including the Durable Objects. */
+  /** The bindings, including the Durable Objects. Read them by name, because a copy would have only the objects. */
   readonly env: Env;
   readonly background: WaitUntilContext;
   readonly rules: RuleLookup;
@@ -33,6 +33,13 @@ export interface ConnectionMessage extends PendingMessage {
 /** Without the platform's `waitUntil`, an open connection keeps its context alive by itself. */
 export const openBackground = (config: WorkingConfig, request?: Request): WaitUntilContext =>
   new Background(config.getBackgroundContext({ waitUntil: () => {} }), "maybe-request", request);
+
+/**
+ * Adds the Durable Objects to the bindings, which it inherits. Most calls read no binding, and a copy would take longer
+ * than the decision, because the platform's `env` is a proxy. The application never receives the result.
+ */
+export const withObjects = (env: Env, objects: WorkingConfig["objects"]): Env =>
+  ({ __proto__: env, ...objects }) as Env;
 
 /**
  * @param config its `limiter` may be that of a window
@@ -60,7 +67,7 @@ export function openSession(
   limiter.keepHubConnected(request, epochMs(Date.now()), background);
   return {
     limiter,
-    env: { ...env, ...objects },
+    env: withObjects(env, objects),
     background,
     rules: new RuleLookup(limiter.rules),
     // The request of a message has only opened the connection, so its signal says nothing about the sender.

@@ -251,6 +251,11 @@ export class ConfigLoader {
     precompileRules(parsed.rules, env);
   }
 
+  /** The rules that `prepare` has parsed. */
+  get preparedRules(): ParsedRules["rules"] {
+    return this.#prepared?.parsed.rules ?? [];
+  }
+
   /** A module with a top-level `await` can still add limiters and middlewares after `prepare`. */
   #listRuleInputs({ RULES, RULE_IDS }: Env): readonly unknown[] {
     return [RULES, RULE_IDS, startupSettings.length, this.#settings.costAfterRules?.length];

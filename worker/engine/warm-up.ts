@@ -6,6 +6,7 @@
  * sample request through a limiter that it then discards. Nothing here performs I/O, logs, or calls the application.
  */
 import type { Env } from "../../platform/env.ts";
+import { runSampleExchange } from "../../shared/isolate/sample-exchange.ts";
 import { SECRET_WORDS } from "../../shared/keys/key.ts";
 import { decodeFeed } from "../../shared/protocol/announcements.ts";
 import { parseRules } from "../../shared/rules/rule.ts";
@@ -48,6 +49,8 @@ async function prepare(loader: ConfigLoader): Promise<void> {
   if (ambient === undefined || !isStarting()) return;
   loader.prepare(ambient.env as Env);
   await decideSampleRequest();
+  // Under other rules, an isolate's first request rarely waits for an owner.
+  if (loader.preparedRules.some(({ threshold }) => threshold === 1)) runSampleExchange();
 }
 
 async function decideSampleRequest(): Promise<void> {

@@ -61,7 +61,8 @@ class Run {
     const { capacity, hubScale } = workload;
     const faults: Faults = {
       onMessage: (_, to, method) => void this.hubLoad.record(to, method, this.platform.clock.now),
-      getCapacity: (object) => (isHub(object) && hubScale ? OBJECT_CAPACITY / hubScale : capacity),
+      getCapacity: (object) =>
+        isHub(object) && hubScale ? (capacity ?? OBJECT_CAPACITY) / hubScale : capacity,
     };
     this.platform = new Platform(
       seed,

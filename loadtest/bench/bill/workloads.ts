@@ -267,6 +267,11 @@ export const getBillWorkloads = (log: readonly LogEntry[]): Readonly<Record<stri
   ...getLogWorkloads(log),
   "hot-key-200%": hotKey(2, [0.7 / 2, 1.5 / 2]),
   "hot-key-80%": hotKey(0.8, [1, 1]),
+  // If CPU time is the limit, Onecount's objects serve about half as many calls as a plain one.
+  "hot-key-200%-500-calls": { ...hotKey(2, [0.7 / 2, 1.5 / 2]), capacity: 50 },
+  "hot-key-80%-500-calls": { ...hotKey(0.8, [1, 1]), capacity: 50 },
+  "busy-clients-second-500-calls": { ...busyClients("sliding-window"), capacity: 500 },
+  "busy-clients-second-bucket-500-calls": { ...busyClients("token-bucket"), capacity: 500 },
   "flood-one-client-minute": flood(PER_MINUTE, 4, steady({ clients: 1, everyMs: 1, lengthMs: 130 * SECOND })),
   "flood-one-client-login": flood(LOGIN, 4, steady({ clients: 1, everyMs: 1, lengthMs: MINUTE })),
   "flood-many-clients-minute": flood(PER_MINUTE, 30, crowd(100_000, 100 * SECOND)),

@@ -22,7 +22,7 @@ const { FRAMEWORK, LIMITER, LIMIT, WINDOW_S, COUNTER, BINDING, UPSTASH } = env a
   readonly BINDING: DurableObjectNamespace;
   readonly UPSTASH: string;
 };
-const onecount = LIMITER === "onecount" || LIMITER === "headers" ? createLimiter() : undefined;
+const onecount = ["onecount", "headers", "exact"].includes(LIMITER) ? createLimiter() : undefined;
 
 const page = ({ url }: Request): Response => Response.json({ path: new URL(url).pathname });
 const reject = (): Response => new Response("too many requests\n", { status: 429 });
@@ -61,6 +61,10 @@ const binding =
 /** Returns the function that the handler calls, for the limiters that are not middleware. */
 function createLimitCall(): ((key: string) => Promise<{ readonly success: boolean }>) | undefined {
   if (LIMITER === "object") return async (key) => ({ success: await COUNTER.getByName(key).hit() });
+  if (LIMITER === "call" || LIMITER === "call-bindings") {
+    const limiter = createLimiter();
+    return (key) => limiter.limit("site", key);
+  }
   if (binding !== undefined) return (key) => binding.limit({ key });
   if (LIMITER !== "upstash") return undefined;
   // With pipelining, one request would wait for another's I/O, which Workers do not allow.

@@ -46,6 +46,12 @@ import { isBrief, type WaitUntilContext } from "./wait-until.ts";
 /** How long a brief context sends. */
 const BRIEF_CONTEXT_MAX: DurationMs = durationMs(1_000);
 
+/**
+ * The reply to a request's own call wakes it. It still polls this often, because another context may replace a call
+ * that then never ends.
+ */
+const OWN_CALL_POLL_MS = 100;
+
 /** The context of a request that sends lease requests for a client. */
 interface SendLoopContext extends SenderContext {
   readonly background: WaitUntilContext;
@@ -58,6 +64,8 @@ export class OwnerClient {
   readonly #onReply: (roundTripMs: number, isBusy: boolean) => void;
   /** The callback that wakes the request waiting in each context, if there is one. */
   readonly #wakeCallbacks = new WeakMap<WaitUntilContext, () => void>();
+  /** The attempt that is running for a lease request. Only its own context may await `ended`. */
+  readonly #attempts = new WeakMap<SentLeaseRequest, { ctx: WaitUntilContext; ended: Promise<void> }>();
   readonly #onSend: (request: LeaseRequest) => void;
   /**
    * The clients that brief contexts have left with later work. It is `undefined` while no connection would do
@@ -145,8 +153,12 @@ export class OwnerClient {
       const step = sender.next(context, now, Math.random());
       if (step.kind === "done") {
         if (!isBrief(background) || !this.#handOver(client, now)) break;
-      } else if (step.kind === "send") background.waitUntil(this.#attempt(client, step.call, context));
-      else {
+      } else if (step.kind === "send") {
+        const { call } = step;
+        const ended = this.#attempt(client, call, context).finally(() => this.#attempts.delete(call));
+        this.#attempts.set(call, { ctx: background, ended });
+        background.waitUntil(ended);
+      } else {
         const ended = new Promise<void>((resolve) => {
           context.onAttemptEnd = resolve;
         });
@@ -190,8 +202,15 @@ export class OwnerClient {
   /** Waits, in the request's own context, until the request should check again whether it was decided. */
   async waitForReply({ client, waiter, until }: WaitingRequest, ctx: WaitUntilContext): Promise<void> {
     if (waiter.state !== "waiting") return;
-    const woken = new Promise<void>((resolve) => this.#wakeCallbacks.set(ctx, resolve));
     const now = epochMs(Date.now());
+    const { call } = client.sender;
+    const attempt = call && this.#attempts.get(call);
+    if (attempt?.ctx === ctx && call?.waiters.includes(waiter) && call.repeatAt > now)
+      return withTimeout(
+        attempt.ended,
+        Math.min(OWN_CALL_POLL_MS, between(now, earlier(until, call.repeatAt))),
+      );
+    const woken = new Promise<void>((resolve) => this.#wakeCallbacks.set(ctx, resolve));
     await withTimeout(woken, between(now, earlier(until, client.sender.getNextPollAt(waiter, now))));
     this.#wakeCallbacks.delete(ctx);
   }

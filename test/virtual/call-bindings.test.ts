@@ -1,0 +1,21 @@
+/** A call must not get slower with the number of the Worker's bindings. */
+import { expect, it, vi } from "vitest";
+import { deploy } from "./support/deployment.ts";
+
+it("a call reads none of the application's bindings", async () => {
+  const get = vi.fn();
+  const site = await deploy({
+    worker: ({ onecount, env }) => ({
+      limiter: onecount.createLimiter({
+        rules: { api: { match: false, limit: 100, window: "1m" } },
+        env: Object.freeze(Object.defineProperty({ ...env }, "DATABASE", { get, enumerable: true })),
+      }),
+    }),
+  });
+  const { limiter } = site.startIsolate();
+  await limiter.limit("api", "ann");
+  get.mockClear();
+  await limiter.limit("api", "ann");
+  expect(await limiter.peek("api", "ann")).toMatchObject({ remaining: 98 });
+  expect(get).not.toHaveBeenCalled();
+});
