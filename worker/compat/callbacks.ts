@@ -7,8 +7,8 @@ import {
   andThen,
   type CallbackArgs,
   CallbackRunner,
-  createCallbackArgs,
   normalizeThenable,
+  type RouterHooks,
   settleAll,
 } from "../http/middleware/callback-runner.ts";
 import type { MiddlewareCallbacks } from "../http/middleware/middleware.ts";
@@ -53,10 +53,11 @@ export class Callbacks<Env, Context> implements MiddlewareCallbacks<Env, Context
     env: Env,
     ctx: ExecutionContext,
     context: Context,
+    router: RouterHooks<Context> | undefined,
   ): CallbackArgs<Env, Context> | undefined {
     const { skip, keyOf, costOf, customerOf } = this.#options;
     if ((skip ?? keyOf ?? costOf ?? customerOf) === undefined) return undefined;
-    return createCallbackArgs(request, env, ctx, context);
+    return this.#runner.buildArgs(request, env, ctx, context, router);
   }
 
   onResponse(requestContext: RequestContext): void {

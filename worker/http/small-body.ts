@@ -14,7 +14,8 @@ export const SMALL_BODY_MAX: number = 64 * 1024;
 
 /**
  * Has the same read methods as a `Request`, so that the limiter and your handler find the same account in a
- * form. Each method returns `undefined` if the body is larger than 64 KiB or was already read.
+ * form. Each method returns `undefined` if the body is larger than 64 KiB, or if your code has consumed it. A body
+ * that was read through Hono's `c.req`, as validators do, is still available.
  */
 export interface SmallBody {
   text(): Promise<string | undefined>;
@@ -34,13 +35,14 @@ export interface BodyObserver {
 
 type BodyBytes = Promise<Uint8Array<ArrayBuffer> | undefined>;
 
-/** @param type the body's `Content-Type`, which is needed to parse forms */
-function createSmallBody(getBytes: () => BodyBytes, type: string | null = null): SmallBody {
+/** @param getType returns the body's `Content-Type`, which is needed to parse forms */
+function createSmallBody(getBytes: () => BodyBytes, getType?: () => string | null): SmallBody {
   // The compatibility date decides whether `text()` keeps a byte-order mark, so all bodies are read through a
   // `Response`.
   const read = async <T>(parse: (body: Response) => Promise<T>): Promise<T | undefined> => {
     const bytes = await getBytes();
-    return bytes && parse(new Response(bytes, type === null ? {} : { headers: { "Content-Type": type } }));
+    const type = getType?.();
+    return bytes && parse(new Response(bytes, type ? { headers: { "Content-Type": type } } : {}));
   };
   const ignoreError = (): undefined => undefined;
   return {
@@ -59,26 +61,44 @@ export interface RequestBody extends SmallBody {
 
 /**
  * Gives access to a request's body while the handler can still read it. The body is read once, on first use.
+ * @param onGone called if the application has consumed the body, and the router has no copy
  */
-export function peekRequestBody(request: Request): RequestBody {
-  let bytes: ReturnType<typeof readRequestBytes> | undefined;
+export function peekRequestBody<Context>(
+  request: Request,
+  onGone?: () => void,
+  cache?: BodyCache<Context>,
+  context?: Context,
+): RequestBody {
+  let bytes: ReturnType<typeof readBytes> | undefined;
+  let source: Request | Response = request;
+  const load = async (): ReturnType<typeof readBytes> => {
+    const cached = cache?.readCachedBody(context as Context);
+    if (cached !== undefined) source = await cached;
+    else if (request.bodyUsed || request.body?.locked) return void onGone?.();
+    if (Number(request.headers.get("Content-Length")) > SMALL_BODY_MAX) return TOO_LARGE;
+    return readBytes(source.body && (cached ? source : request.clone()).body);
+  };
+  const getType = (): string | null => source.headers.get("Content-Type");
   const watch = (onTooLarge?: () => void): SmallBody =>
     createSmallBody(async () => {
-      bytes ??= readRequestBytes(request).catch(() => undefined);
+      bytes ??= load().catch(() => undefined);
       const result = await bytes;
       if (result === TOO_LARGE) onTooLarge?.();
       return result ?? undefined;
-    }, request.headers.get("Content-Type"));
+    }, getType);
   return { ...watch(), watch };
+}
+
+/** A router that keeps a copy of the body that the application has read. */
+export interface BodyCache<Context> {
+  readCachedBody(context: Context): Promise<Response> | undefined;
 }
 
 const TOO_LARGE = null;
 
-async function readRequestBytes(request: Request): Promise<Awaited<BodyBytes> | typeof TOO_LARGE> {
-  if (request.bodyUsed) return undefined;
-  if (Number(request.headers.get("Content-Length")) > SMALL_BODY_MAX) return TOO_LARGE;
+async function readBytes(body: ReadableStream | null): Promise<Awaited<BodyBytes> | typeof TOO_LARGE> {
   const buffer = new BoundedByteBuffer();
-  const reader = request.body && request.clone().body?.getReader();
+  const reader = body?.getReader();
   for (let next = await reader?.read(); next?.done === false; next = await reader?.read()) {
     buffer.read(next.value);
     if (buffer.contents !== undefined) continue;

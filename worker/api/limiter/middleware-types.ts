@@ -140,7 +140,8 @@ export interface MiddlewareOptions<
   readonly rules?: { readonly [Rule in Name]?: RuleCallbacks<Rule, Context, Env> | undefined } | undefined;
   /**
    * Returns your own response to a rejected request. `Retry-After` and the quota headers are added unless the
-   * response has them or is cacheable.
+   * response has them or is cacheable. You can also throw Hono's `HTTPException`, which reaches `app.onError` from a
+   * Hono middleware, and becomes the response elsewhere. Any other error is logged, and the default rejection is sent.
    *
    * @example
    * app.use(rateLimit(limiter, "api", { onDenied: (c, { retryAfter }) => c.json({ retryAfter }, 429) }));

@@ -17,8 +17,8 @@ import {
   andThen,
   type CallbackArgs,
   CallbackRunner,
-  createCallbackArgs,
   normalizeThenable,
+  type RouterHooks,
   settleAll,
 } from "../../http/middleware/callback-runner.ts";
 import { Middleware, type MiddlewareCallbacks } from "../../http/middleware/middleware.ts";
@@ -145,7 +145,15 @@ class RouteCallbacks<Env, Context> implements MiddlewareCallbacks<Env, Context> 
     this.#runner = new CallbackRunner(options);
   }
 
-  readonly buildArgs = createCallbackArgs<Env, Context>;
+  buildArgs(
+    request: Request,
+    env: Env,
+    ctx: ExecutionContext,
+    context: Context,
+    router: RouterHooks<Context> | undefined,
+  ): CallbackArgs<Env, Context> {
+    return this.#runner.buildArgs(request, env, ctx, context, router);
+  }
 
   /** Returns a rule's own function, or else the middleware's. */
   #find<Name extends keyof RuleCallbacks>(rule: Rule, name: Name): RuleCallbacks<string, Context, Env>[Name] {

@@ -11,6 +11,7 @@ import { getMaxReplacementLimit } from "../../../shared/rules/capacity.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
 import type { CallbackCost } from "../settle.ts";
 import {
+  type BodyCache,
   peekRequestBody,
   REFUSE,
   type RequestBody,
@@ -30,19 +31,17 @@ export interface CallbackArgs<Env = unknown, Context = unknown> {
   readonly context: Context;
 }
 
-export const createCallbackArgs = <Env, Context>(
-  request: Request,
-  env: Env,
-  ctx: ExecutionContext,
-  context: Context,
-): CallbackArgs<Env, Context> => ({
-  request,
-  body: peekRequestBody(request),
-  isBodyUnread: !request.bodyUsed,
-  env,
-  ctx,
-  context,
-});
+/** Hono's `HTTPException`. Hono recognizes it by this method too. */
+export interface HttpException extends Error {
+  readonly res?: Response | undefined;
+  getResponse(): Response;
+}
+
+/** What a router's adapter adds to a middleware. */
+export interface RouterHooks<Context> extends BodyCache<Context> {
+  /** Hands an exception from `onDenied` to the application's error handler, with the headers of the default rejection. */
+  throwDenial(exception: HttpException, denial: Response, context: Context): never;
+}
 
 /**
  * Converts a thenable to a promise. RPC calls and database queries can be awaited, but are not instances of
@@ -73,6 +72,20 @@ export class CallbackRunner {
 
   constructor(options: { readonly timeoutMs?: number | undefined }) {
     this.#options = options;
+  }
+
+  readonly #onBodyGone = (): void =>
+    this.report("body", "was already read. Run the limiter first, or read a clone of the request");
+
+  buildArgs<Env, Context>(
+    request: Request,
+    env: Env,
+    ctx: ExecutionContext,
+    context: Context,
+    router: RouterHooks<Context> | undefined,
+  ): CallbackArgs<Env, Context> {
+    const body = peekRequestBody(request, this.#onBodyGone, router, context);
+    return { request, body, isBodyUnread: !request.bodyUsed, env, ctx, context };
   }
 
   invokeSkip(
@@ -167,13 +180,15 @@ export class CallbackRunner {
     return anchored;
   }
 
-  /** Returns the response of `onDenied`, or `undefined` if it fails. */
+  /** Returns the response of `onDenied`, or `undefined` if it fails. Rejects only with an `HttpException`. */
   async awaitResponse(onDenied: () => Promise<unknown>): Promise<Response | undefined> {
     try {
       const response = await onDenied();
       if (response instanceof Response) return response;
       this.report("onDenied", `returned ${quote(response)}, not a Response`);
     } catch (error) {
+      // Any other error is a bug, which must not turn a 429 into a 500.
+      if (error instanceof Error && "getResponse" in error) throw error;
       this.report("onDenied", `threw ${String(error)}`);
     }
     return undefined;
@@ -289,6 +304,8 @@ async function awaitCallback<T extends object>(
 ): Promise<T | undefined> {
   const result = await withTimeout(done, ms);
   if (result !== undefined || !isBodyUnread || request.body === null) return result;
+  // The callback is reading the request itself.
+  if (request.bodyUsed) return done;
   const arrived = body.text().catch(() => undefined);
   return Promise.race([done, arrived.then((text) => (text === undefined ? done : withTimeout(done, ms)))]);
 }

@@ -4,10 +4,13 @@ import { CDN_CACHE_HEADERS, isSharedCacheable } from "../../../shared/shared-cac
 import { epochMs } from "../../../shared/time.ts";
 import { copyRequest, isRequestContext } from "../request-context.ts";
 import { EXPOSE_HEADERS } from "../response.ts";
+import type { HttpException } from "./callback-runner.ts";
+import { readCachedBody } from "./hono-body.ts";
 import { attachLimiterResult, copyLimiterResult, getRateLimitUpdate } from "./limiter-result.ts";
 import type { Middleware } from "./middleware.ts";
 
 export function createHonoMiddleware<Env>(middleware: Middleware<Env, Context>): MiddlewareHandler {
+  middleware.router = { readCachedBody, throwDenial };
   return async (c, next) => {
     copyLimiterResult(c, c.req.raw);
     const pending = middleware.enter(c.req.raw, c.env, getExecutionContext(c), c, c);
@@ -51,6 +54,19 @@ export function createHonoMiddleware<Env>(middleware: Middleware<Env, Context>):
     }
     return undefined;
   };
+}
+
+/** Hono copies the headers of `c.res` to the response of the error handler. */
+function throwDenial(exception: HttpException, denial: Response, { res }: Context): never {
+  const isSet = (name: string): boolean => res.headers.has(name) || exception.res?.headers.has(name) === true;
+  const hasOwnCors = isSet("Access-Control-Allow-Origin");
+  for (const [name, value] of denial.headers) {
+    if (name === "content-type" || (hasOwnCors && name.startsWith("access-control-allow-"))) continue;
+    if (name === "vary" || name === EXPOSE_HEADERS.toLowerCase() || !isSet(name))
+      res.headers.append(name, value);
+  }
+  keepUncacheable(denial, res);
+  throw exception;
 }
 
 /**

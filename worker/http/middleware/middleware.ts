@@ -22,7 +22,7 @@ import { parseTarget } from "../request-attributes.ts";
 import { RequestContext } from "../request-context.ts";
 import { buildDenialResponse, EXPOSE_HEADERS, SERVER_TIMING } from "../response.ts";
 import type { AppCallbacks } from "../settle.ts";
-import { andThen, type CallbackArgs } from "./callback-runner.ts";
+import { andThen, type CallbackArgs, type HttpException, type RouterHooks } from "./callback-runner.ts";
 import type { LivePage } from "./options.ts";
 import { findPreviousResult } from "./previous-result.ts";
 
@@ -48,6 +48,7 @@ export interface MiddlewareCallbacks<AppEnv, Context> {
     env: AppEnv,
     ctx: ExecutionContext,
     context: Context,
+    router: RouterHooks<Context> | undefined,
   ): CallbackArgs<AppEnv, Context> | undefined;
   /** Returns the callbacks that are still needed after the decision. */
   getAppCallbacks(args: CallbackArgs<AppEnv, Context> | undefined): AppCallbacks;
@@ -60,7 +61,7 @@ export interface MiddlewareCallbacks<AppEnv, Context> {
   ): CountingOverrides | Promise<CountingOverrides>;
   /**
    * Returns the application's response to a rejected request, or `undefined` if it has no such callback or
-   * returns no response.
+   * returns no response. The promise rejects if the callback throws an `HttpException`.
    */
   invokeOnDenied(
     response: Response,
@@ -101,6 +102,7 @@ export class Middleware<AppEnv, Context> {
   readonly #parts: MiddlewareParts<AppEnv, Context>;
   readonly #callbacks: MiddlewareCallbacks<AppEnv, Context>;
   #hasLoggedFault = false;
+  router: RouterHooks<Context> | undefined;
 
   constructor(parts: MiddlewareParts<AppEnv, Context>) {
     this.#parts = parts;
@@ -153,7 +155,7 @@ export class Middleware<AppEnv, Context> {
       config.limiter?.onOperatorRequest(background);
       return dashboardResponse;
     }
-    const args = this.#callbacks.buildArgs(request, appEnv, ctx, context);
+    const args = this.#callbacks.buildArgs(request, appEnv, ctx, context, this.router);
     const requestContext = new RequestContext(
       request,
       env,
@@ -229,7 +231,10 @@ export class Middleware<AppEnv, Context> {
   ): Promise<Response> {
     const pending = this.#callbacks.invokeOnDenied(response, requestContext, env, ctx, context);
     if (pending === undefined) return response;
-    const custom = await pending;
+    const custom = await pending.catch((exception: HttpException) => {
+      this.router?.throwDenial(exception, response, context);
+      return exception.getResponse();
+    });
     // `onDenied` may have consumed the default response's body, so that response is built again.
     return custom === undefined
       ? buildDenialResponse(requestContext, decision)
