@@ -3,6 +3,7 @@
  * once worldwide.
  */
 
+import { getTestHooks } from "../platform/test-hooks.ts";
 import { EventLog, type OwnerEvent } from "../shared/log-events.ts";
 import type { AccountEvent } from "../shared/owner/announcements.ts";
 import { type EpochMs, NEVER } from "../shared/time.ts";
@@ -14,7 +15,7 @@ export class Journal {
   /** Never throws. */
   write(change: AccountEvent, now: EpochMs): void {
     try {
-      const line = this.#log.formatLine(() => toOwnerEvent(change), now);
+      const line = (getTestHooks()?.log ?? this.#log).formatLine(() => toOwnerEvent(change), now);
       if (line !== undefined) console.info(line);
     } catch {
       // A failure to log must not change the reply.

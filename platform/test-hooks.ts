@@ -4,6 +4,7 @@
  */
 import type { Client } from "../shared/isolate/client.ts";
 import type { EventLog } from "../shared/log-events.ts";
+import type { RequestAttributes } from "../shared/request/attributes.ts";
 
 /** Sends the lease request that is due for a client. */
 export interface ClientFlusher {
@@ -11,8 +12,13 @@ export interface ClientFlusher {
 }
 
 export interface TestHooks {
-  /** Takes the place of the isolate's log. */
-  readonly log: Pick<EventLog, "formatLine">;
+  /** True once `onecount/testing` is imported. */
+  readonly isInTest: boolean;
+  /** Takes the place of the logs of isolates and owners. */
+  readonly log: Pick<EventLog, "formatLine"> & {
+    /** Called with the key of a request whose IP address may be missing. An older copy of the package lacks it. */
+    checkKey?(key: string, request: RequestAttributes): void;
+  };
   startTimer(callback: () => void, ms: number): unknown;
   stopTimer(timer: unknown): void;
   /** Registers a function that discards state when the limiters are next reset. */

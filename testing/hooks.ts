@@ -2,16 +2,11 @@
 import type { Env } from "../platform/env.ts";
 import type { ClientFlusher, HookedGlobal, TestHooks } from "../platform/test-hooks.ts";
 import type { Client } from "../shared/isolate/client.ts";
-import { EventLog } from "../shared/log-events.ts";
+import { TestLog } from "./log.ts";
 import { createPrefix, removePrefix, Sandbox } from "./sandbox.ts";
 import { Timers } from "./timers.ts";
 
 type ExportedObjects = Partial<Record<"KeyOwner" | "RegionHub", Env["KEY_OWNER"]>>;
-
-/** These warn about a deployment. Every test without a secret or a client's IP address would repeat them. */
-const MUTED_EVENTS: readonly string[] = ["weak-secret", "hidden-address"];
-
-const createLog = (): EventLog => new EventLog((time) => new Date(time).toISOString());
 
 export class Hooks implements TestHooks {
   readonly timers: Timers = new Timers();
@@ -23,13 +18,7 @@ export class Hooks implements TestHooks {
   createObjects: ((env: Env) => Env["KEY_OWNER"]) | undefined;
   readonly #discards = new Set<() => void>();
 
-  /** Each test gets a new one, because the log's rate limit would not recover after the clock goes back. */
-  #log = createLog();
-
-  readonly log: TestHooks["log"] = {
-    formatLine: (getEvent, now) =>
-      MUTED_EVENTS.includes(getEvent().event) ? undefined : this.#log.formatLine(getEvent, now),
-  };
+  readonly log: TestLog = new TestLog();
   readonly startTimer: TestHooks["startTimer"] = (callback, ms) => this.timers.start(callback, ms);
   readonly stopTimer: TestHooks["stopTimer"] = (timer) => this.timers.stop(timer as never);
 
@@ -65,7 +54,7 @@ export class Hooks implements TestHooks {
   /** Discards what the limiters have in memory. Under a new prefix, they also get new Durable Objects. */
   reset(prefix: string = createPrefix()): void {
     this.timers.stopAll();
-    this.#log = createLog();
+    this.log.resetRateLimit();
     this.sandbox = new Sandbox(prefix);
     for (const discard of this.#discards) discard();
     this.#discards.clear();

@@ -1,4 +1,5 @@
 /** Validates the arguments of a limiter's methods. Each function throws a `LimiterError` that names the argument. */
+import { getTestHooks } from "../../../platform/test-hooks.ts";
 import { CALENDAR_UNITS } from "../../../shared/calendar.ts";
 import { quote } from "../../../shared/quote.ts";
 import { ceilCost } from "../../../shared/rules/cost.ts";
@@ -92,7 +93,9 @@ function resolveKey(
     // A request gets the key by which a middleware would count it.
     const read = readRequester(part, config.proxies);
     requester ??= read;
-    return (limiter.keyExtractors[index] as KeyExtractor).getKeyText(read.attributes, read.client);
+    const text = (limiter.keyExtractors[index] as KeyExtractor).getKeyText(read.attributes, read.client);
+    if (read.attributes.client === null) getTestHooks()?.log.checkKey?.(text, read.attributes);
+    return text;
   };
   const text = Array.isArray(key) ? JSON.stringify(key.map(resolvePart)) : resolvePart(key);
   return { key: text, requester: requester ?? (request && readRequester(request, config.proxies)) };
