@@ -41,6 +41,7 @@ function attach(host: IsolateHost): IsolateHooks {
       tally.countDecision(decision, decision.how === "credit" ? set.indexes[0] : undefined);
       if (!decision.admitted) denials.recordDenial(decision, request, now);
     },
+    retractDecision: (decision) => tally.retractDecision(decision),
     onUnmatched: () => tally.countUnlimited(),
     onFault: () => tally.countFault(),
     onUnreadCost: () => tally.countUnreadCost(),

@@ -156,6 +156,8 @@ export class Limiter implements RuleHost {
   readonly usage: UsageRecorder | undefined;
   /** The part of `usage` that is called during a decision. */
   readonly meter: Meter | undefined;
+  /** `undefined` without the metrics plug-in. */
+  readonly retractDecision: IsolateHooks["retractDecision"];
   /** False for a limiter that receives no announcements. */
   hasHub = true;
   /** False for a limiter that never connects, such as one with a plug-in's own rules. */
@@ -216,6 +218,7 @@ export class Limiter implements RuleHost {
     this.#plugins = runner;
     this.usage = runner.usage;
     this.meter = runner.meter;
+    this.retractDecision = runner.retractDecision;
     this.#requests = new RequestDecider(this.clients, {
       enforce,
       ...(runner.meter !== undefined && { meter: runner.meter }),

@@ -92,6 +92,8 @@ export interface IsolateHooks extends Partial<IsolateEvents> {
   readonly channel?: OutboxChannel;
   readonly usage?: UsageRecorder;
   readonly audit?: AuditRecorder;
+  /** Removes an allowed decision from the metrics. It must not throw. */
+  readonly retractDecision?: (decision: Decision) => void;
 }
 
 /** The internal shape of a `BuiltInPlugin`. */

@@ -45,6 +45,7 @@ export class PluginRunner {
   /** The part of `usage` that is called during a decision. It never throws. */
   readonly meter: Meter | undefined;
   readonly audit: AuditRecorder | undefined;
+  readonly retractDecision: IsolateHooks["retractDecision"];
   readonly #attached: readonly AttachedPlugin[];
   /** A separate list, so that a request does not visit plug-ins that ignore decisions. */
   readonly #decisionListeners: readonly AttachedPlugin[];
@@ -64,6 +65,7 @@ export class PluginRunner {
     this.channels = allHooks.flatMap(({ channel }) => channel ?? []);
     this.usage = allHooks.find(({ usage }) => usage !== undefined)?.usage;
     this.meter = meter ?? (this.usage && this.#guardMeter(this.usage));
+    this.retractDecision = allHooks.find((hooks) => hooks.retractDecision)?.retractDecision;
     this.audit = allHooks.find(({ audit }) => audit !== undefined)?.audit;
   }
 

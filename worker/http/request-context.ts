@@ -33,6 +33,7 @@ import { type CountingOverrides, NEAR_LIMIT_HEADER } from "../engine/limiter.ts"
 import { writeLog } from "../engine/log.ts";
 import type { WaitUntilContext } from "../engine/owners/wait-until.ts";
 import { getBodyLength } from "./body-length.ts";
+import { keepOneDecision } from "./counted-decisions.ts";
 import { selectUncounted } from "./counted-rules.ts";
 import type { CountedRule, LimiterResult, MiddlewarePass } from "./middleware/limiter-result.ts";
 import type { Renewal } from "./renewal.ts";
@@ -111,6 +112,8 @@ export class RequestContext implements MiddlewarePass {
   /** The rules under which this middleware counts the request. */
   readonly counted: CountedRule[] = [];
   declare countedEarlier: MiddlewarePass["countedEarlier"];
+  /** Set if the metrics count the request under the decision of another middleware. */
+  declare isRetracted: true | undefined;
   /** True once the handler has responded or failed. */
   hasEnded = false;
   /** Set under a rule that may report no quota. Returns this isolate's estimates for the request's rules. */
@@ -206,6 +209,7 @@ export class RequestContext implements MiddlewarePass {
    */
   #afterDecision(decision: Decision | undefined, at?: EpochMs): Response | undefined {
     this.decision = decision;
+    if (this.previous !== undefined) keepOneDecision(this);
     if (isEnabled(this.env.SERVER_TIMING, false)) {
       const now = Date.now();
       this.decidedInMs = Math.max(0, now - (this.#enteredAt ?? now));

@@ -1,7 +1,7 @@
 /**
  * An isolate's counters: each decision once, the round trips of its lease requests, and the announcements
- * that it received. The counters only grow and use a fixed amount of memory. Counting a request takes a few
- * nanoseconds.
+ * that it received. Snapshots only grow, and the counters use a fixed amount of memory. Counting a request
+ * takes a few nanoseconds.
  */
 import type { RuleCounts } from "../../../shared/hub/region-metrics.ts";
 import type { Decision } from "../../../shared/isolate/decision.ts";
@@ -20,6 +20,8 @@ export class Tally {
   readonly rules: readonly Rule[];
   /** All counters in one array, so that they can be copied, compared and subtracted together. */
   readonly #counts: Float64Array;
+  /** The highest value of each counter in any snapshot. */
+  readonly #reported: Float64Array;
   readonly #degradedOffset: number;
   readonly #extraOffset: number;
   readonly #latencyOffset: number;
@@ -33,17 +35,26 @@ export class Tally {
     this.#latencyOffset = this.#extraOffset + rules.length * EXTRA_COUNTER_COUNT;
     this.#scalarOffset = this.#latencyOffset + LATENCY_BUCKET_COUNT;
     this.#counts = new Float64Array(this.#scalarOffset + SCALAR_COUNT);
+    this.#reported = this.#counts.slice();
   }
 
   /**
    * Counts a decision under the rule it names.
    * @param ruleIndex avoids a search where the index is known
    */
-  countDecision(decision: Decision, ruleIndex: number = this.rules.indexOf(decision.rule)): void {
-    this.#add(ruleIndex * OUTCOME_COUNT + getOutcomeIndex(decision.how, decision.admitted));
+  countDecision(decision: Decision, ruleIndex: number = this.rules.indexOf(decision.rule), by = 1): void {
+    this.#add(ruleIndex * OUTCOME_COUNT + getOutcomeIndex(decision.how, decision.admitted), by);
     if (decision.cause === undefined) return;
     const cause = DEGRADED_CAUSES.indexOf(decision.cause);
-    this.#add(this.#degradedOffset + ruleIndex * DEGRADED_CAUSES.length + cause);
+    this.#add(this.#degradedOffset + ruleIndex * DEGRADED_CAUSES.length + cause, by);
+  }
+
+  /**
+   * Takes a decision back. If a snapshot already has it, the next decision of its kind is omitted instead, because
+   * Prometheus treats a counter that shrinks as restarted.
+   */
+  retractDecision(decision: Decision): void {
+    this.countDecision(decision, undefined, -1);
   }
 
   /** Counts a request that no rule covers. */
@@ -96,13 +107,17 @@ export class Tally {
 
   /** A copy of all counters. */
   snapshot(): TallySnapshot {
-    return new TallySnapshot(this.#counts.slice());
+    const counts = this.#counts.map((count, index) => Math.max(count, this.#reported[index] as number));
+    this.#reported.set(counts);
+    return new TallySnapshot(counts);
   }
 
   /** Subtracts the counters of an earlier snapshot. */
   subtract(snapshot: TallySnapshot): void {
-    for (let index = 0; index < this.#counts.length; index++)
-      this.#add(index, -(snapshot.counts[index] ?? 0));
+    for (const [index, count] of snapshot.counts.entries()) {
+      this.#add(index, -count);
+      (this.#reported[index] as number) -= count;
+    }
   }
 
   /** Returns the number of requests counted since a snapshot, and whether any counter has changed. */
@@ -114,7 +129,7 @@ export class Tally {
     let hasChanges = false;
     for (let index = 0; index < this.#counts.length; index++) {
       const delta = (this.#counts[index] as number) - (snapshot?.counts[index] ?? 0);
-      if (delta === 0) continue;
+      if (delta <= 0) continue;
       hasChanges = true;
       if (index < this.#degradedOffset || index === this.#scalarOffset + UNLIMITED) requests += delta;
     }

@@ -39,6 +39,7 @@ export interface MiddlewarePass extends SettlingRequest {
   readonly previous: LimiterResult | undefined;
   result: LimiterResult | undefined;
   readonly counted: CountedRule[];
+  isRetracted: true | undefined;
   readonly hasEnded: boolean;
   readonly estimateQuotas: ((includesUnenforced: boolean) => readonly Quota[]) | undefined;
 }

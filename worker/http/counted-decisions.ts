@@ -1,0 +1,23 @@
+/** Makes the metrics count a request once, however many middlewares decide it. */
+import type { Decision } from "../../shared/isolate/decision.ts";
+import { NEVER } from "../../shared/time.ts";
+import type { MiddlewarePass } from "./middleware/limiter-result.ts";
+
+/** Ranks decisions as `getPartPriority` ranks the rules of one middleware. A shadow rule's rejection has a retry time. */
+const getPriority = ({ admitted, retryAt, how }: Decision): number =>
+  !admitted || retryAt !== NEVER ? 3 : how === "degraded" ? 2 : Number(how === "owner");
+
+const isInMetrics = ({ decision, config, isRetracted }: MiddlewarePass): boolean =>
+  decision !== undefined && config.limiter?.retractDecision !== undefined && !isRetracted;
+
+/** Keeps the more important of this decision and the earlier one. In a tie the later, more specific middleware wins. */
+export function keepOneDecision(current: MiddlewarePass): void {
+  let result = current.previous;
+  while (result !== undefined && !isInMetrics(result.requestContext)) result = result.previous;
+  if (result === undefined || !isInMetrics(current)) return;
+  const earlier = result.requestContext;
+  const dropped =
+    getPriority(current.decision as Decision) < getPriority(earlier.decision as Decision) ? current : earlier;
+  dropped.isRetracted = true;
+  dropped.config.limiter?.retractDecision?.(dropped.decision as Decision);
+}
