@@ -236,7 +236,7 @@ export const getUsageExpiry = ({ window, calendar }: RuleWindow, at: EpochMs): E
   calendar === undefined ? after(at, window) : getCalendarWindow(calendar, at).end;
 
 /** The longest expected delay of an owner's message, in ms. */
-const MESSAGE_DELAY_MAX = 1_000;
+export const MESSAGE_DELAY_MAX = 1_000;
 
 /**
  * Corrects a time that was received as a duration and is therefore late by the message's delay. If a calendar

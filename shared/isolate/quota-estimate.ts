@@ -3,7 +3,7 @@
  * each client's usage with the rule's algorithm, and corrects it with the owner's replies. What may be
  * allowed locally is a separate calculation: see local-limits.ts.
  */
-import { getCalendarWindow, getUsageExpiry } from "../calendar.ts";
+import { getCalendarWindow, getUsageExpiry, MESSAGE_DELAY_MAX } from "../calendar.ts";
 import { SHORT_WAIT_MAX } from "../protocol/messages.ts";
 import { isLongWindow } from "../rules/lease-limits.ts";
 import { getCapacity } from "../rules/rule.ts";
@@ -91,7 +91,20 @@ export const isTooLarge = ({ limits, client, cost }: RulePart, now: EpochMs): bo
 export function getDeniedQuota(part: RulePart, quota: Quota, retryAt: EpochMs, now: EpochMs): Quota {
   const isBlocked = part.client !== undefined && part.client.lease.blocks.getBlockedUntil(now) > now;
   const remaining = isBlocked ? 0 : Math.min(quota.remaining, part.cost - 1);
-  return { ...quota, remaining, resetAt: isTooLarge(part, now) ? quota.resetAt : retryAt };
+  return {
+    ...quota,
+    remaining,
+    resetAt: isTooLarge(part, now) ? quota.resetAt : removeDelay(part, retryAt, now),
+  };
+}
+
+/** An owner sends a duration, so the end of a fixed window arrives late by the time that its message took. */
+function removeDelay({ limits, client, lo }: RulePart, retryAt: EpochMs, now: EpochMs): EpochMs {
+  const { algorithm, rule } = limits;
+  // `BlockState.toEndTime` has already corrected the end of a calendar window.
+  if (!algorithm.hasFixedWindows || rule.calendar || client?.lease.blocks.isBanned(now)) return retryAt;
+  const end = limits.getWindowEnd(lo, now);
+  return end < retryAt && retryAt - end < Math.min(MESSAGE_DELAY_MAX, rule.window / 2) ? end : retryAt;
 }
 
 /**

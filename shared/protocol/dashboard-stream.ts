@@ -95,6 +95,8 @@ export interface KeyCount {
   readonly window: number;
   /** The cost that this isolate allowed in the window. */
   readonly used: number;
+  /** The end of a fixed window, after which `used` no longer counts. Older releases omit it. */
+  readonly resetAt?: number;
   /** The unused part of this isolate's lease. Omitted if there is none. */
   readonly ahead?: number;
   /** The threshold in effect at this isolate, if the rule's threshold is automatic. */

@@ -1,6 +1,9 @@
 /** The dashboard's event stream over HTTP: a watched client, an attack, and an unreachable hub. */
 import { describe, expect, it } from "vitest";
 import { GlobalView } from "../../plugins/dashboard/logic/global-view.ts";
+import { buildOverview } from "../../plugins/dashboard/page/overview.ts";
+import { createState } from "../../plugins/dashboard/page/state.ts";
+import { applyMessage } from "../../plugins/dashboard/page/state-updates.ts";
 import { BULK_CHANGE_MAX } from "../../shared/protocol/bulk-change.ts";
 import type { BulkChangeResult, LiveMessage } from "../../shared/protocol/dashboard-stream.ts";
 import { isFull } from "../length.ts";
@@ -14,6 +17,7 @@ const { at, advance, now, getSite } = deployForEachTest({
     search: { match: { path: "/search" }, limit: 1, window: "1h" },
     poll: { match: { path: "/poll" }, limit: 1, window: "1m" },
     api: { match: { path: "/api" }, key: ["header:x-api-key"], limit: 10, window: "1h" },
+    fixed: { match: { path: "/fixed" }, limit: 20, window: "1m", algorithm: "fixed-window", align: "clock" },
   },
   env: { KEY_DISPLAY: "plain", DENIED_DETAILS: "true" },
   worker: ({ createLimiter, load, rules }) =>
@@ -55,7 +59,10 @@ it("streams a watched client's usage per POP, its account and its timeline, incl
   await at("LHR").fetch("/demo", { ip });
   const page = await followStream(`?rule=demo&key=${encodeURIComponent(`ip=${ip}`)}`);
   expect(page.response.headers.get("content-type")).toBe("text/event-stream; charset=utf-8");
-  expect(page.messages[0]).toMatchObject({ kind: "hello", rules: [{ name: "demo", limit: 10 }, {}, {}, {}] });
+  expect(page.messages[0]).toMatchObject({
+    kind: "hello",
+    rules: [{ name: "demo", limit: 10 }, {}, {}, {}, {}],
+  });
 
   for (const pop of ["CDG", "LHR", "CDG", "LHR"]) await at(pop).fetch("/demo", { ip });
   // The requests are counted locally, and shown before any isolate has claimed the client.
@@ -187,4 +194,23 @@ describe.runIf(isFull)("an attack", () => {
     expect((await at("LHR").fetch("/search", { ip: "198.18.0.1" })).status).toBe(200);
     await page.stop();
   });
+});
+
+it.each([2, 20])("shows none of %i requests once their fixed window has ended", async (count) => {
+  const page = await followStream();
+  const listUsage = (): number[] => {
+    const state = createState();
+    for (const message of page.messages) applyMessage(state, message);
+    return buildOverview(state, undefined, now(), "fixed").clients.flatMap(({ used }) => used || []);
+  };
+  await advance(50 * SECOND - (now() % (60 * SECOND)));
+  for (let sent = 0; sent < count; sent += 1) await at("LHR").fetch("/fixed", { ip });
+  await advance(UPDATE_MS);
+  expect(listUsage()).toEqual([count]);
+  await advance(2 * UPDATE_MS);
+  expect(listUsage()).toEqual([]);
+  await at("LHR").fetch("/fixed", { ip });
+  await advance(UPDATE_MS);
+  expect(listUsage()).toEqual([1]);
+  await page.stop();
 });

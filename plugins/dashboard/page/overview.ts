@@ -136,7 +136,7 @@ function getOwnerCount(client: LiveClient | null): number | undefined {
 }
 
 const TAG_DIGITS = 16;
-const HASH = /^[0-9a-f]{16}(?:[0-9a-f]{16})?$/;
+export const HASH = /^[0-9a-f]{16}(?:[0-9a-f]{16})?$/;
 
 /**
  * Recognises the same client in different messages. A claimed key is known by its hash. Before that, only the
@@ -229,7 +229,8 @@ function buildClientRow(
   for (const count of counts) {
     const atPop = pops.get(count.pop) ?? { used: 0, claimed: false, blockedUntil: 0, blockedSince: Infinity };
     pops.set(count.pop, atPop);
-    if (count.window === window) {
+    // An idle isolate sends no report when a window ends.
+    if (count.window === window && (count.resetAt ?? Infinity) > now) {
       atPop.used += count.used;
       used += count.used;
       ahead += count.ahead ?? 0;

@@ -6,8 +6,9 @@ import {
   getUsedAt,
   isEntryExpired,
 } from "../../../shared/isolate/view.ts";
+import { getWindowAlignment } from "../../../shared/rules/window-alignment.ts";
 import type { EpochMs } from "../../../shared/time.ts";
-import { NEVER } from "../../../shared/time.ts";
+import { NEVER, windowAt, windowEnd } from "../../../shared/time.ts";
 import type { ReportedKey } from "./report.ts";
 import { KEYS_REPORTED_MAX } from "./report.ts";
 
@@ -71,6 +72,7 @@ function buildReportedKey(
     label: getLabel(slot) ?? null,
     window: getCurrentWindow(clients, slot, now),
     used,
+    ...getFixedWindowUsage(clients, slot, now),
     ...(leased > 0 && { ahead: leased }),
     ...(excessMax !== undefined && {
       threshold: clients.getThreshold(clients.table.getRuleIndex(slot), now),
@@ -79,4 +81,29 @@ function buildReportedKey(
     blockedUntil: until > now ? until : null,
     blockedSince: until > now ? (client?.lease.blocks.since ?? null) : null,
   };
+}
+
+/** An isolate remembers each cost for the length of a window, which can reach back into the previous fixed window. */
+function getFixedWindowUsage(
+  clients: ClientStore,
+  slot: number,
+  now: EpochMs,
+): Pick<ReportedKey, "used" | "resetAt"> | undefined {
+  const { table } = clients;
+  if (!clients.localLimits[table.getRuleIndex(slot)]?.algorithm.hasFixedWindows) return undefined;
+  const lease = clients.getRecordAt(slot)?.lease;
+  const calendar = lease?.blocks.calendar;
+  const alignment = getWindowAlignment(
+    { ...getRuleAt(clients, slot), ...(calendar && { calendar }) },
+    table.getTag(slot).lo,
+    now,
+  );
+  const resetAt = windowEnd(alignment, windowAt(alignment, now));
+  let used = lease?.balance.getReserved(now) ?? 0;
+  const spend = (cost: number, at: EpochMs): void => {
+    if (at >= resetAt - alignment.lengthMs) used += cost;
+  };
+  if (lease === undefined) table.replay(slot, now, { spend });
+  else for (const { cost, at } of lease.usage.recent.list(now)) spend(cost, at);
+  return { used, resetAt };
 }

@@ -45,6 +45,8 @@ const keySchema = v.object({
   label: v.nullable(v.string()),
   window: count,
   used: count,
+  /** The end of a fixed window. */
+  resetAt: v.exactOptional(time),
   /** The unused part of the isolate's lease, and the current threshold if it is automatic. */
   ahead: v.exactOptional(count),
   threshold: v.exactOptional(count),
