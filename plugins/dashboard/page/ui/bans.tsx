@@ -152,7 +152,11 @@ function ListCard({ name }: { readonly name: ListName }): VNode {
     >
       {isAdding && (
         <div class="card-body">
-          <NetworkForm onClose={() => setAdding(false)} />
+          {state.beganAt === 0 ? (
+            <p role="status">Waiting for the rules…</p>
+          ) : (
+            <NetworkForm onClose={() => setAdding(false)} />
+          )}
         </div>
       )}
       {error && (

@@ -13,6 +13,7 @@ import {
 } from "../client-table.ts";
 import { formatCompact, formatCount, formatTimeLeft, pluralize } from "../format.ts";
 import { buildHeadline } from "../headline.ts";
+import { HASH } from "../overview.ts";
 import { formatCommonAttributes, formatList, formatTimeOfDay } from "../phrases.ts";
 import { keepStableOrder } from "../stable-order.ts";
 import {
@@ -225,6 +226,7 @@ export function ClientTable({ rows }: { readonly rows: readonly TableRow[] }): V
     last.movedAt = performance.now();
   };
   const ids = new Set(rows.map(({ id }) => id));
+  const keys = rows.flatMap(({ target }) => ("client" in target ? target.client.key : []));
   const isSelected = ({ target }: TableRow): boolean =>
     "group" in target
       ? typeof panel === "object" && panel.id === target.group.id
@@ -257,6 +259,12 @@ export function ClientTable({ rows }: { readonly rows: readonly TableRow[] }): V
             .join(" ")
         }
       />
+      {keys.some((key) => HASH.test(key)) && (
+        <p class="footnote">
+          Keys are hashed unless the variable <code>KEY_DISPLAY</code> is "plain" or "masked". Search finds a
+          client by its IP address or key either way.
+        </p>
+      )}
     </div>
   );
 }
