@@ -8,7 +8,7 @@ import {
 } from "../../../shared/isolate/view.ts";
 import { getWindowAlignment } from "../../../shared/rules/window-alignment.ts";
 import type { EpochMs } from "../../../shared/time.ts";
-import { NEVER, windowAt, windowEnd } from "../../../shared/time.ts";
+import { epochMs, NEVER, windowAt, windowEnd } from "../../../shared/time.ts";
 import type { ReportedKey } from "./report.ts";
 import { KEYS_REPORTED_MAX } from "./report.ts";
 
@@ -99,11 +99,12 @@ function getFixedWindowUsage(
     now,
   );
   const resetAt = windowEnd(alignment, windowAt(alignment, now));
-  let used = lease?.balance.getReserved(now) ?? 0;
+  const start = epochMs(resetAt - alignment.lengthMs);
+  if (lease) return { used: lease.balance.getReserved(now) + lease.usage.recent.used(now, start), resetAt };
+  let used = 0;
   const spend = (cost: number, at: EpochMs): void => {
-    if (at >= resetAt - alignment.lengthMs) used += cost;
+    if (at >= start) used += cost;
   };
-  if (lease === undefined) table.replay(slot, now, { spend });
-  else for (const { cost, at } of lease.usage.recent.list(now)) spend(cost, at);
+  table.replay(slot, now, { spend });
   return { used, resetAt };
 }
