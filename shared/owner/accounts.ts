@@ -182,12 +182,14 @@ export class Accounts {
   ): Announcement {
     // A client without an account has no epoch for isolates to learn. The version is the current time.
     // Otherwise hubs would drop a second survey as a duplicate.
-    const account = this.#accounts.get(getAccountName(client)) ?? {
+    const known = this.#accounts.get(getAccountName(client));
+    const account = known ?? {
       ...new Account(client),
       epoch: 0,
       version: now,
     };
-    const survey = addRecall(buildSurvey(account, now), account, client.action);
+    // Under a limit of 0, hubs would otherwise list a client that was only looked up as over its limit.
+    const survey = addRecall(buildSurvey(account, now, known ? undefined : NEVER), account, client.action);
     // Ordinary reports could make the owner claim the client. A claimed client is counted by the owner anyway.
     return isInspection(client.action) && survey.claimedMs === 0 ? { ...survey, passive: true } : survey;
   }

@@ -11,13 +11,14 @@ import { countUsage } from "./quota.ts";
 /**
  * Builds an announcement that asks every isolate to report its usage. Both inspecting and resetting an
  * account need the complete usage. The announcement does not claim the client.
+ * @param overLimitUntil replaces the end of the account's block
  */
-export function buildSurvey(account: Account, now: EpochMs): Announcement {
+export function buildSurvey(account: Account, now: EpochMs, overLimitUntil?: EpochMs): Announcement {
   account.version += 1;
   // An epoch that is not stored yet is used again after the next load. Hubs would then drop that load's first
   // announcements as duplicates.
   const order = account.epochUnwritten && account.epoch > 0 && { epoch: account.epoch - 1, version: now };
-  return { ...buildAnnouncement(account, now), ...order, tell: true };
+  return { ...buildAnnouncement(account, now, overLimitUntil), ...order, tell: true };
 }
 
 /**

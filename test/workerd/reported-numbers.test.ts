@@ -1,0 +1,57 @@
+/** The cases of test/virtual/reported-numbers.test.ts that need no control over time. */
+import { Hono } from "hono";
+import { expect, it, vi } from "vitest";
+import { api } from "../../plugins/api/index.ts";
+import { metrics } from "../../plugins/metrics/index.ts";
+import { rateLimit } from "../../presets/core-hono.ts";
+import { createLimiter } from "../../presets/library.ts";
+import { getStatuses } from "./black-box.ts";
+import { type App, freshApp, getFetch } from "./fresh-app.ts";
+
+const ADMIN_TOKEN = "correct horse battery staple";
+const headers = { Authorization: `Bearer ${ADMIN_TOKEN}` };
+
+/** @param name the prefix of the rules' names, because tests share the hubs */
+function start(name: string, limit: number): App {
+  const rule = {
+    match: false,
+    window: "30d",
+    algorithm: "fixed-window",
+    align: "clock",
+    deadline: "10s",
+  } as const;
+  const rules = { [`${name}-a`]: { ...rule, limit: 10 }, [`${name}-b`]: { ...rule, limit } };
+  const limiter = createLimiter({ rules, headers: "legacy", plugins: [metrics, api] });
+  const app = new Hono()
+    .use(rateLimit(limiter, `${name}-a`), rateLimit(limiter, `${name}-b`))
+    .get("/", (c) => c.text("ok"));
+  return freshApp(getFetch(app), { RULES: undefined, ADMIN_TOKEN });
+}
+
+it("the metrics count a request that a second middleware rejects only as rejected", async () => {
+  const app = start("twice", 1);
+  expect(await getStatuses(app, 8)).toContain(429);
+  await vi.waitFor(async () => {
+    const text = new TextDecoder().decode(
+      await (await app.fetch("/_onecount/metrics", { headers })).arrayBuffer(),
+    );
+    const sum = (rule: string): number =>
+      Array.from(text.matchAll(new RegExp(`^onecount_decisions_total\\S*"${rule}"\\S* (\\d+)`, "gm"))).reduce(
+        (total, [, count]) => total + Number(count),
+        0,
+      );
+    expect(sum("twice-b")).toBe(8);
+    // A report can leave while one request is between the middlewares.
+    expect(sum("twice-a")).toBeLessThanOrEqual(1);
+  });
+});
+
+it("erasing a client does not list it under a limit of 0", async () => {
+  const app = start("erased", 0);
+  expect(
+    (await app.fetch("/_onecount/v1/forget", { method: "POST", headers, body: '{"key":"ann"}' })).status,
+  ).toBe(200);
+  expect(await (await app.fetch("/_onecount/v1/claims?rule=erased-b", { headers })).json()).toMatchObject({
+    claims: [],
+  });
+});
