@@ -33,13 +33,16 @@ describeInBrowser("on a first visit", () => {
 
   it("a ban form that opens before the rules have arrived waits for them", async () => {
     const { page } = await openPage(`${worker.url}/_onecount/live/`);
-    const stream = Promise.withResolvers<void>();
-    await page.route("**/v1/live*", (route) => stream.promise.then(() => route.continue()));
+    let openStream = (): void => {};
+    const opened = new Promise<void>((resolve) => {
+      openStream = resolve;
+    });
+    await page.route("**/v1/live*", (route) => opened.then(() => route.continue()));
     await logIn(page);
     await goTo(page, "Bans and overrides");
     await page.getByRole("button", { name: "Ban a network" }).click();
     await page.getByRole("form").or(page.getByText("Waiting for the rules")).waitFor();
-    stream.resolve();
+    openStream();
     await page.waitForSelector('#status[data-kind="live"]');
     await page.getByLabel("IP range").fill("198.51.100.0/24");
     const response = page.waitForResponse(

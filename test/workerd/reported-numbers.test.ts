@@ -46,6 +46,13 @@ it("the metrics count a request that a second middleware rejects only as rejecte
   });
 });
 
+it("X-RateLimit-Reset of a 429 is the end of the window", async () => {
+  const app = start("reset", 1);
+  await app.fetch();
+  const response = await app.fetch();
+  expect([response.status, Number(response.headers.get("X-RateLimit-Reset")) % 86_400]).toEqual([429, 0]);
+});
+
 it("erasing a client does not list it under a limit of 0", async () => {
   const app = start("erased", 0);
   expect(
