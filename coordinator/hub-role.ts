@@ -83,6 +83,8 @@ export class HubRole implements HubCoreMethods {
       ...host,
       region,
       feed: this.#feed,
+      getNetworkBanEnd: (ruleVersion, network) =>
+        this.#networks.find({ ruleVersion, network, key: "" })?.until,
       listRuleChanges: (now) => this.#changes.merge([], now),
       getSpreadCounts: () => readSpreadCounts(ctx.storage.kv),
       getWatchNotice: () => this.#getWatchNotice(),

@@ -79,6 +79,7 @@ export class NetworkDelivery {
     const { ctx, feed } = this.#host;
     if (this.#store.save(now)) this.#onStored(now);
     if (this.#store.getList(now).id === previousId) return;
+    this.#host.notifyChange();
     for (const tag of [TABLES_TAG, TEXT_TAG]) {
       const sockets = ctx.getWebSockets(tag);
       if (sockets.length > 0)

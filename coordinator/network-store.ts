@@ -61,7 +61,7 @@ export class NetworkStore {
     return Math.max(0, NETWORK_BANS_MAX - this.#listActive(now).length);
   }
 
-  #find(selector: NetworkSelector): StoredBan | undefined {
+  find(selector: NetworkSelector): StoredBan | undefined {
     return selector.network
       ? this.#bans.get(getName(selector))
       : [...this.#bans.values()].find(
@@ -70,18 +70,18 @@ export class NetworkStore {
   }
 
   #set(ban: StoredBan): StoredBan {
-    this.#isListOutdated ||= ban.until !== (this.#find(ban)?.until ?? 0);
+    this.#isListOutdated ||= ban.until !== (this.find(ban)?.until ?? 0);
     this.#bans.set(getName(ban), ban);
     return ban;
   }
 
   /** Executes all commands, or none if their new bans do not fit. Call `save` afterwards. */
   execute(commands: readonly NetworkCommand[], callId: string, now: EpochMs): readonly NetworkResult[] {
-    const isBanned = (selector: NetworkSelector): boolean => (this.#find(selector)?.until ?? 0) > now;
+    const isBanned = (selector: NetworkSelector): boolean => (this.find(selector)?.until ?? 0) > now;
     const added = commands.filter((command) => command.kind === "ban" && !isBanned(command));
     const fits = new Set(added.map(getName)).size <= this.countFree(now);
     return commands.map((command, index) => {
-      const known = this.#find(command);
+      const known = this.find(command);
       const found = isBanned(command);
       const { ruleVersion, rule, key, network = known?.network } = command;
       if (!fits || network === undefined) return { found };
@@ -101,7 +101,7 @@ export class NetworkStore {
 
   /** A copy is never refused. Otherwise simultaneous bans in two regions could leave the hubs with different lists. */
   addCopy(ban: NetworkBan, now: EpochMs): void {
-    const known = this.#find(ban);
+    const known = this.find(ban);
     const order = compareChanges(ban, known);
     if (order > 0) this.#set({ ...ban, isUnsent: false, receivedAt: now });
     else if (known && !known.isUnsent && known.until <= now) this.#set({ ...known, receivedAt: now });
@@ -109,7 +109,7 @@ export class NetworkStore {
 
   /** A ban that has changed since it was sent stays unsent. */
   markSent(bans: readonly StoredBan[]): void {
-    for (const ban of bans) if (this.#find(ban) === ban) this.#set({ ...ban, isUnsent: false });
+    for (const ban of bans) if (this.find(ban) === ban) this.#set({ ...ban, isUnsent: false });
   }
 
   /** Stores the changes, and deletes the bans that have ended. Returns true if any bans remain. */

@@ -12,6 +12,7 @@ import type { RetainedAnnouncement } from "../../shared/protocol/announcements.t
 import {
   type AnnouncementBatch,
   type Counts,
+  type DenialPeriodView,
   type KeyCount,
   type Keys,
   LIVE_UPDATE_INTERVAL,
@@ -158,13 +159,24 @@ export class DashboardSockets {
     return { kind: "keys", at: now, region: this.#hub.region, keys };
   }
 
+  /** The ban may have been lifted or shortened since the client's last rejection. */
+  #updateNetworkBan(period: DenialPeriodView): DenialPeriodView {
+    const { rule, networkBan } = period;
+    if (networkBan === undefined) return period;
+    const until = this.#hub.getNetworkBanEnd(rule, networkBan.network) ?? networkBan.until;
+    return { ...period, networkBan: { ...networkBan, until } };
+  }
+
   #buildLimitedClients(): LimitedClients {
     const now = epochMs(Date.now());
     return {
       kind: "limited",
       at: now,
       region: this.#hub.region,
-      clients: this.#history.denialPeriods.listByRate(now).slice(0, LIMITED_SHOWN_MAX),
+      clients: this.#history.denialPeriods
+        .listByRate(now)
+        .slice(0, LIMITED_SHOWN_MAX)
+        .map((period) => this.#updateNetworkBan(period)),
       ruleChanges: this.#hub.listRuleChanges(now),
       adrift: this.#reports.listUnreachable(now),
       changes: this.#history

@@ -1,13 +1,14 @@
 /** The dashboard's event stream over HTTP: a watched client, an attack, and an unreachable hub. */
 import { describe, expect, it } from "vitest";
 import { GlobalView } from "../../plugins/dashboard/logic/global-view.ts";
+import { listNetworkBanned } from "../../plugins/dashboard/page/denial-history.ts";
 import { buildOverview } from "../../plugins/dashboard/page/overview.ts";
 import { createState } from "../../plugins/dashboard/page/state.ts";
 import { applyMessage } from "../../plugins/dashboard/page/state-updates.ts";
 import { BULK_CHANGE_MAX } from "../../shared/protocol/bulk-change.ts";
 import type { BulkChangeResult, LiveMessage } from "../../shared/protocol/dashboard-stream.ts";
 import { isFull } from "../length.ts";
-import { SECOND } from "./support/deployment.ts";
+import { type DefaultWorker, SECOND } from "./support/deployment.ts";
 import { deployForEachTest, POPS } from "./support/front-ends.ts";
 
 const ip = "203.0.113.7";
@@ -20,10 +21,10 @@ const { at, advance, now, getSite } = deployForEachTest({
     fixed: { match: { path: "/fixed" }, limit: 20, window: "1m", algorithm: "fixed-window", align: "clock" },
   },
   env: { KEY_DISPLAY: "plain", DENIED_DETAILS: "true" },
-  worker: ({ createLimiter, load, rules }) =>
-    createLimiter({ rules, plugins: [load("api").api, load("dashboard").dashboard] }).protect(
-      () => new Response("ok"),
-    ),
+  worker: ({ createLimiter, load, rules }) => {
+    const limiter = createLimiter({ rules, plugins: [load("api").api, load("dashboard").dashboard] });
+    return { limiter, ...limiter.protect(() => new Response("ok")) };
+  },
 });
 const { api, fetchApi } = at("LHR");
 
@@ -50,6 +51,11 @@ async function followStream(client: string | object = "") {
   return {
     response,
     messages,
+    getState() {
+      const state = createState();
+      for (const message of messages) applyMessage(state, message);
+      return state;
+    },
     getClient: () => messages.findLast((message) => message.kind === "client"),
     stop: () => reader.cancel(),
   };
@@ -198,11 +204,8 @@ describe.runIf(isFull)("an attack", () => {
 
 it.each([2, 20])("shows none of %i requests once their fixed window has ended", async (count) => {
   const page = await followStream();
-  const listUsage = (): number[] => {
-    const state = createState();
-    for (const message of page.messages) applyMessage(state, message);
-    return buildOverview(state, undefined, now(), "fixed").clients.flatMap(({ used }) => used || []);
-  };
+  const listUsage = (): number[] =>
+    buildOverview(page.getState(), undefined, now(), "fixed").clients.flatMap(({ used }) => used || []);
   await advance(50 * SECOND - (now() % (60 * SECOND)));
   for (let sent = 0; sent < count; sent += 1) await at("LHR").fetch("/fixed", { ip });
   await advance(UPDATE_MS);
@@ -214,3 +217,19 @@ it.each([2, 20])("shows none of %i requests once their fixed window has ended", 
   expect(listUsage()).toEqual([1]);
   await page.stop();
 });
+
+it.each([5, 120])(
+  "drops the label of a network's ban that code lifts %i seconds after a rejection",
+  async (seconds) => {
+    const page = await followStream();
+    const { limiter } = getSite().startIsolate<DefaultWorker>();
+    await limiter.block("search", "203.0.113.0/24", "1h", { network: true });
+    for (let sent = 0; sent < 2; sent += 1) await at("LHR").fetch("/search", { ip });
+    await advance(seconds * SECOND);
+    expect(listNetworkBanned(page.getState(), now())).toHaveLength(1);
+    await limiter.unban("search", "203.0.113.0/24", { network: true });
+    await advance(UPDATE_MS);
+    expect(listNetworkBanned(page.getState(), now())).toEqual([]);
+    await page.stop();
+  },
+);

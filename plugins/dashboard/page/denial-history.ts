@@ -113,7 +113,11 @@ function mergeReports(a: DenialPeriodView, b: DenialPeriodView): DenialPeriodVie
   return {
     ...older,
     ...newer,
-    networkBan: newer.networkBan,
+    // Without a further rejection, an earlier end means that the ban was lifted or shortened.
+    networkBan: (a.last === b.last && a.networkBan && a.networkBan.until < (b.networkBan?.until ?? 0)
+      ? a
+      : newer
+    ).networkBan,
     pops,
     since: Math.min(a.since, b.since),
     denied: Object.values(pops).reduce((sum, denied) => sum + denied, 0),
@@ -246,8 +250,8 @@ export const hasUnblocked = (
   (change.what === "unban" ? blockedUntil === 0 : UNBLOCKING_CHANGES.includes(change.what));
 
 /**
- * True if the ban of a network that rejected a client still applies. Hubs do not report an unban from code or from a
- * file, so only a recent rejection counts as evidence.
+ * True if the ban of a network that rejected a client still applies. Hubs report an unban from code or from a file
+ * only for the clients that they list, so only a recent rejection counts as evidence.
  */
 export const hasNetworkBan = (
   { rule, last, networkBan }: Pick<ClientDenialPeriod, "rule" | "last" | "networkBan">,
