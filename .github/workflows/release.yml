@@ -1,4 +1,5 @@
-# Publishes the package to npm when a tag such as v0.4.0 is pushed. CONTRIBUTING.md describes the steps of a release.
+# Stages the package on npm when a tag such as v0.4.0 is pushed. A maintainer then approves it.
+# CONTRIBUTING.md describes the steps of a release.
 name: Release
 
 on:
@@ -31,6 +32,7 @@ jobs:
       - uses: actions/setup-node@v6
         with:
           node-version: 24
+          check-latest: true
           package-manager-cache: false
       - name: Check that the tag matches the package's version
         run: |
@@ -43,7 +45,8 @@ jobs:
       # npm accepts provenance only if the package names the repository that built it.
       - name: Add the repository to package.json
         run: npm pkg set repository.type=git "repository.url=git+$GITHUB_SERVER_URL/$GITHUB_REPOSITORY.git"
-      - name: Publish
+      # `npm stage` needs npm 11.15 or later.
+      - name: Stage the release
         env:
           # Only the first release needs this secret. npm prefers trusted publishing once that is set up.
           NPM_TOKEN: ${{ secrets.NPM_TOKEN }}
@@ -51,4 +54,4 @@ jobs:
           registry=$(npm config get registry)
           if [ -n "$NPM_TOKEN" ]; then npm config set "${registry#https:}:_authToken" "$NPM_TOKEN"; fi
           npm pack --pack-destination "$RUNNER_TEMP"
-          npm publish "$RUNNER_TEMP"/onecount-*.tgz --provenance --access public
+          npm stage publish "$RUNNER_TEMP"/onecount-*.tgz --provenance --access public
