@@ -54,7 +54,7 @@ export interface TopUpRequest extends AdjustmentRequest {
   readonly amount: number;
   /**
    * Adds credits instead of quota for the current period. Credits are spent after each period's own quota,
-   * and last until then. A negative amount takes credits back.
+   * and last until they are spent. A negative amount takes credits back.
    */
   readonly carryOver?: boolean | undefined;
   /**

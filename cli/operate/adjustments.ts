@@ -122,7 +122,7 @@ export const topUp = createCommand({
   summary: "Adds quota for one client until its current period ends, or credits that last.",
   options: TOP_UP_OPTIONS,
   optionsHelp: `
-  --carry-over      add credits, which are spent after each period's own quota and last until then
+  --carry-over      add credits, which pay after each period's own quota and last until they are spent
   --expires-at DATE when the credits expire, such as 2028-01-31; by default they never do
   --take-back       remove AMOUNT credits instead, for example after a payment was refunded`,
   done: "The quota is topped up.",

@@ -29,7 +29,7 @@ export interface BlockEntry<Name extends string = string> {
   /** The end, as Unix time in milliseconds. */
   readonly until: number | "forever";
   /**
-   * What set the entry: `code`, `service-binding` or the id of a token. It is null for an entry that version 0.1.0 set.
+   * What set the entry: `code`, `service-binding` or the id of a token. It is null if that is unknown.
    */
   readonly by: string | null;
   /** The name that the caller gave. It is not verified. */

@@ -207,7 +207,7 @@ const MATCH_FIELDS = { ...CONDITION_FIELDS, not: matchNot };
 /**
  * The conditions that a request must meet for the rule to apply. With `false`, the rule applies only when your
  * code or an API call names it.
- * @default `false`
+ * @default `false`, but all requests for a limiter's only rule or in the deprecated list form
  * @example match = { path = "/login", methods = ["POST"] }
  */
 export const match = field(
@@ -256,7 +256,7 @@ export const ipv4_prefix = field(
 
 /**
  * The number of requests allowed per window, worldwide. For a token bucket, the number of tokens added per
- * window. A limit of 0 rejects every request.
+ * window. A limit of 0 rejects every request, unless the client has credits or an override.
  * @remarks A request with a `cost` counts as that many requests. A token bucket has a lower maximum, which depends
  * on its window: {@maxLimit 1h} for 1h, and {@maxLimit 30d} for 30d. That maximum also applies to `burst`,
  * `limits` and `candidate`.

@@ -435,7 +435,7 @@ export interface CommonRuleFields {
    *
    * Expects an object with any of path, methods, hosts, headers, query, country, asn and not, or false.
    *
-   * Default: `false`.
+   * Default: `false`, but all requests for a limiter's only rule or in the deprecated list form.
    * @example
    * ```ts
    * { match: { path: "/login", methods: ["POST"] } }
@@ -498,7 +498,7 @@ export interface CommonRuleFields {
   readonly ipv4_prefix?: number | undefined;
   /**
    * The number of requests allowed per window, worldwide. For a token bucket, the number of tokens added per
-   * window. A limit of 0 rejects every request.
+   * window. A limit of 0 rejects every request, unless the client has credits or an override.
    *
    * A request with a `cost` counts as that many requests. A token bucket has a lower maximum, which depends
    * on its window: 625499948 for 1h, and 868749 for 30d. That maximum also applies to `burst`, `limits` and

@@ -83,7 +83,7 @@ export interface RuleCallbacks<
   /**
    * Returns this request's limit, which takes precedence over the plan's. With `undefined` or `null` the limit of
    * the plan or rule applies. A fraction is rounded up. A limit of 0 rejects the request with 403, unless the
-   * client has an override. Checking for one takes a round trip.
+   * client has an override or credits. Checking for them takes a round trip.
    *
    * @example
    * app.use(rateLimit(limiter, "api", { limit: (c) => c.get("team").quota }));

@@ -207,7 +207,7 @@ export interface AdjustmentOptions<Plan = AnyPlan> extends Omit<RefundOptions<Pl
 export interface TopUpOptions<Plan = AnyPlan> extends AdjustmentOptions<Plan> {
   /**
    * Adds credits instead of quota for the current period. Credits are spent after each period's own quota,
-   * and last until then. A negative amount takes credits back.
+   * and last until they are spent. A negative amount takes credits back.
    */
   readonly carryOver?: boolean | undefined;
   /**
