@@ -5,8 +5,8 @@ import { deploy } from "./support/deployment.ts";
 it("a call reads none of the application's bindings", async () => {
   const get = vi.fn();
   const site = await deploy({
-    worker: ({ onecount, env }) => ({
-      limiter: onecount.createLimiter({
+    worker: ({ createLimiter, env }) => ({
+      limiter: createLimiter({
         rules: { api: { match: false, limit: 100, window: "1m" } },
         env: Object.freeze(Object.defineProperty({ ...env }, "DATABASE", { get, enumerable: true })),
       }),

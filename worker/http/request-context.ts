@@ -89,8 +89,8 @@ export class RequestContext implements MiddlewarePass {
   readonly env: Env;
   readonly config: ResolvedConfig;
   readonly background: WaitUntilContext;
-  /** The application's callbacks. */
-  readonly callbacks: AppCallbacks | undefined;
+  /** The application's callbacks, until the handler has responded. */
+  callbacks: AppCallbacks | undefined;
   /**
    * `undefined` if no rule matches the request or the limiter could not run. The quotas are updated when the
    * handler responds.
@@ -265,6 +265,10 @@ export class RequestContext implements MiddlewarePass {
     this.hasEnded = true;
     if (response instanceof Response) {
       const settled = settleResponse(this, response);
+      // A `Request` with a property of its own survives minor garbage collections, and so does this object. These two
+      // fields would also keep the framework's context and the response alive.
+      this.callbacks = undefined;
+      this.dispatch = undefined;
       return settled instanceof Promise
         ? settled.then((observed) => withRateLimitHeaders(this, observed))
         : withRateLimitHeaders(this, settled);

@@ -129,14 +129,16 @@ interface RoutePlan {
   onKey(rule: Rule): void;
 }
 
-const NO_OVERRIDES: CountingOverrides = {};
-
 class RouteCallbacks<Env, Context> implements MiddlewareCallbacks<Env, Context> {
   readonly #selection: RuleSelection;
   readonly #options: RouteOptions<Env, Context>;
   readonly #uses: RuleUses;
   readonly #runner: CallbackRunner;
   #plan: RoutePlan | undefined;
+  readonly #withoutFunctions: AppCallbacks = {
+    hasOwnCost: () => false,
+    costAfter: () => (_, rules) => this.#runner.invokeCostAfter(rules, true, () => undefined),
+  };
 
   constructor(selection: RuleSelection, options: RouteOptions<Env, Context>, uses: RuleUses) {
     this.#selection = selection;
@@ -151,8 +153,10 @@ class RouteCallbacks<Env, Context> implements MiddlewareCallbacks<Env, Context> 
     ctx: ExecutionContext,
     context: Context,
     router: RouterHooks<Context> | undefined,
-  ): CallbackArgs<Env, Context> {
-    return this.#runner.buildArgs(request, env, ctx, context, router);
+    config: ResolvedConfig,
+  ): CallbackArgs<Env, Context> | undefined {
+    const isPlain = config.limiter !== undefined && this.#getPlan(config, config.limiter).isPlain;
+    return isPlain ? undefined : this.#runner.buildArgs(request, env, ctx, context, router);
   }
 
   /** Returns a rule's own function, or else the middleware's. */
@@ -162,8 +166,8 @@ class RouteCallbacks<Env, Context> implements MiddlewareCallbacks<Env, Context> 
     return (Object.hasOwn(rules, ruleName) ? rules[ruleName]?.[name] : undefined) ?? this.#options[name];
   }
 
-  getAppCallbacks(maybeArgs: CallbackArgs<Env, Context> | undefined): AppCallbacks {
-    const args = maybeArgs as CallbackArgs<Env, Context>;
+  getAppCallbacks(args: CallbackArgs<Env, Context> | undefined): AppCallbacks {
+    if (args === undefined) return this.#withoutFunctions;
     return {
       hasOwnCost: (rule) =>
         this.#find(rule, "cost") !== undefined ||
@@ -180,8 +184,7 @@ class RouteCallbacks<Env, Context> implements MiddlewareCallbacks<Env, Context> 
     requestContext: RequestContext,
     limiter: Limiter,
   ): CountingOverrides {
-    const { selection, isPlain } = this.#getPlan(requestContext.config, limiter);
-    if (isPlain) return NO_OVERRIDES;
+    const { selection } = this.#getPlan(requestContext.config, limiter);
     return createRuleOverrides(limiter, (rule) => this.#resolveOverride(args, rule), {
       selection,
       identifiesCustomers: (rule) => (this.#find(rule, "key") ?? this.#find(rule, "limit")) !== undefined,

@@ -26,7 +26,7 @@ export function createHonoMiddleware<Env>(middleware: Middleware<Env, Context>):
       if (exposed !== null && c.res.headers.has(EXPOSE_HEADERS))
         c.res.headers.append(EXPOSE_HEADERS, exposed);
       c.res = result;
-      keepUncacheable(result, c.res);
+      if (c.res !== result) keepUncacheable(result, c.res);
       return c.res;
     }
     const headers = result.taggedHeaders;
@@ -46,7 +46,8 @@ export function createHonoMiddleware<Env>(middleware: Middleware<Env, Context>):
       result.onHandlerError();
       return undefined;
     }
-    const response = await result.finishResponse(c.res);
+    const finished = result.finishResponse(c.res);
+    const response = finished instanceof Promise ? await finished : finished;
     if (response !== c.res) {
       // Hono merges the headers of a response that is set over another one.
       c.res = undefined;

@@ -24,7 +24,7 @@ import { buildDenialResponse, EXPOSE_HEADERS, SERVER_TIMING } from "../response.
 import type { AppCallbacks } from "../settle.ts";
 import { andThen, type CallbackArgs, type HttpException, type RouterHooks } from "./callback-runner.ts";
 import type { LivePage } from "./options.ts";
-import { findPreviousResult } from "./previous-result.ts";
+import { findPreviousResult, recordOriginal } from "./previous-result.ts";
 
 /**
  * The argument of `livePage` and of a plug-in's `serve`. Its public type is `object`, because applications
@@ -49,6 +49,7 @@ export interface MiddlewareCallbacks<AppEnv, Context> {
     ctx: ExecutionContext,
     context: Context,
     router: RouterHooks<Context> | undefined,
+    config: ResolvedConfig,
   ): CallbackArgs<AppEnv, Context> | undefined;
   /** Returns the callbacks that are still needed after the decision. */
   getAppCallbacks(args: CallbackArgs<AppEnv, Context> | undefined): AppCallbacks;
@@ -155,7 +156,7 @@ export class Middleware<AppEnv, Context> {
       config.limiter?.onOperatorRequest(background);
       return dashboardResponse;
     }
-    const args = this.#callbacks.buildArgs(request, appEnv, ctx, context, this.router);
+    const args = this.#callbacks.buildArgs(request, appEnv, ctx, context, this.router, config);
     const requestContext = new RequestContext(
       request,
       env,
@@ -165,11 +166,14 @@ export class Middleware<AppEnv, Context> {
     );
     requestContext.middleware = this;
     requestContext.dispatch = dispatch;
-    requestContext.previous = findPreviousResult(requestContext, kind === "request" ? ctx : undefined);
+    const ownCtx = kind === "request" ? ctx : undefined;
+    requestContext.previous = findPreviousResult(requestContext, ownCtx);
     const rejection =
       args === undefined
         ? requestContext.enter(parseTarget(request))
         : this.#decideWithCallbacks(requestContext, args);
+    // No copy continues a rejected request, and the record would keep it in memory until a full garbage collection.
+    if (!(rejection instanceof Response)) recordOriginal(requestContext, ownCtx);
     return rejection instanceof Promise
       ? rejection.then((resolved) => this.#afterDecision(requestContext, resolved, appEnv, ctx, context))
       : this.#afterDecision(requestContext, rejection, appEnv, ctx, context);
@@ -221,24 +225,26 @@ export class Middleware<AppEnv, Context> {
   }
 
   /** Returns the response from `onDenied`, or else the default rejection. */
-  async #respondToDenial(
+  #respondToDenial(
     requestContext: RequestContext,
     decision: Decision,
     response: Response,
     env: AppEnv,
     ctx: ExecutionContext,
     context: Context,
-  ): Promise<Response> {
+  ): Response | Promise<Response> {
     const pending = this.#callbacks.invokeOnDenied(response, requestContext, env, ctx, context);
     if (pending === undefined) return response;
-    const custom = await pending.catch((exception: HttpException) => {
+    const chosen = pending.catch((exception: HttpException) => {
       this.router?.throwDenial(exception, response, context);
       return exception.getResponse();
     });
     // `onDenied` may have consumed the default response's body, so that response is built again.
-    return custom === undefined
-      ? buildDenialResponse(requestContext, decision)
-      : addDenialHeaders(custom, response);
+    return chosen.then((custom) =>
+      custom === undefined
+        ? buildDenialResponse(requestContext, decision)
+        : addDenialHeaders(custom, response),
+    );
   }
 
   #failOpen(error: unknown): undefined {

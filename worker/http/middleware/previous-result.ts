@@ -31,8 +31,7 @@ export function findPreviousResult(
   if (!Object.isExtensible(ctx)) return previous;
   const holder = ctx as WithOriginal;
   const original = holder[ORIGINAL];
-  if (original === undefined) holder[ORIGINAL] = { request, latest: current };
-  else if (original !== null) {
+  if (original !== undefined && original !== null) {
     const { latest } = original;
     if (request === latest.request || (previous !== undefined && previous === latest.result))
       original.latest = current;
@@ -43,6 +42,13 @@ export function findPreviousResult(
     }
   }
   return previous;
+}
+
+/** Records the request if it is the first of its execution context. */
+export function recordOriginal(latest: RequestContext, ctx: object | undefined): void {
+  const holder = ctx as WithOriginal;
+  if (Object.isExtensible(ctx) && holder[ORIGINAL] === undefined)
+    holder[ORIGINAL] = { request: latest.request, latest };
 }
 
 /** Middlewares such as Hono's `methodOverride` continue an incoming request with a new `Request` for the same path. */
