@@ -39,6 +39,7 @@ const FIRST_IN_ISOLATE = [
   "test/workerd/plugins.test.ts",
   "test/workerd/proxy-worker.test.ts",
   "test/workerd/region-hub.test.ts",
+  "test/workerd/reported-numbers.test.ts",
   "test/workerd/schema-versions.test.ts",
 ];
 const inWorkerd = {

@@ -30,7 +30,8 @@ function start(name: string, limit: number): App {
 
 it("the metrics count a request that a second middleware rejects only as rejected", async () => {
   const app = start("twice", 1);
-  expect(await getStatuses(app, 8)).toContain(429);
+  // An isolate with fewer requests delays its report.
+  expect(await getStatuses(app, 40)).toContain(429);
   await vi.waitFor(async () => {
     const text = new TextDecoder().decode(
       await (await app.fetch("/_onecount/metrics", { headers })).arrayBuffer(),
@@ -40,10 +41,10 @@ it("the metrics count a request that a second middleware rejects only as rejecte
         (total, [, count]) => total + Number(count),
         0,
       );
-    expect(sum("twice-b")).toBe(8);
+    expect(sum("twice-b")).toBe(40);
     // A report can leave while one request is between the middlewares.
     expect(sum("twice-a")).toBeLessThanOrEqual(1);
-  });
+  }, 50_000);
 });
 
 it("X-RateLimit-Reset of a 429 is the end of the window", async () => {
