@@ -395,8 +395,8 @@ function commitChange(
   account.version += 1;
   account.commandedAt = now;
   // Under a limit of 0 even an erased client is over its limit, and hubs would list it until the window ends.
-  const announced =
-    triggers && announceIfNeeded(account, triggers, now, isForgetAction(action) ? NEVER : undefined);
+  const until = isForgetAction(action) ? NEVER : undefined;
+  const announced = triggers === undefined ? undefined : announceIfNeeded(account, triggers, now, until);
   const result = buildResult();
   // Pending lease requests may now fit, or can now be rejected.
   const served = getNextWakeAt(account) === NEVER ? EMPTY_STEP : servePending(account, now);

@@ -20,7 +20,7 @@ function start(name: string, limit: number): App {
     align: "clock",
     deadline: "10s",
   } as const;
-  const rules = { [`${name}-a`]: { ...rule, limit: 10 }, [`${name}-b`]: { ...rule, limit } };
+  const rules = { [`${name}-a`]: { ...rule, limit: 100, exact: true }, [`${name}-b`]: { ...rule, limit } };
   const limiter = createLimiter({ rules, headers: "legacy", plugins: [metrics, api] });
   const app = new Hono()
     .use(rateLimit(limiter, `${name}-a`), rateLimit(limiter, `${name}-b`))
