@@ -7,6 +7,8 @@ import type { LogEntry } from "../../cli/traffic/logs/entry.ts";
 import { readLogs } from "../../cli/traffic/logs/read.ts";
 import { quote } from "../../shared/quote.ts";
 import { sum } from "../tools/statistics.ts";
+import { buildBundle } from "../virtual-platform/bundle.ts";
+import { type Counts, getUsdPerMillion, ROLES } from "../virtual-platform/meter.ts";
 import {
   atMost,
   type Context,
@@ -16,11 +18,9 @@ import {
   percent,
   tabulate,
 } from "./benchmark.ts";
-import { buildBundle } from "./bill/bundle.ts";
 import { PEAK_SECONDS } from "./bill/hub-load.ts";
 import { createOnecount, type Limiter, PLAIN, PLAIN_WITH_CLEANUP } from "./bill/limiters.ts";
 import { type Measurement, measureBill, measureLoss } from "./bill/measure.ts";
-import { type Counts, getUsdPerMillion, ROLES } from "./bill/meter.ts";
 import { type BillWorkload, getBillWorkloads, LOSS_WORKLOADS } from "./bill/workloads.ts";
 
 const DEFAULT_LOG = join(import.meta.dirname, "../../examples/traffic/access.log");

@@ -19,7 +19,7 @@ import { findUsageKey, loadHashKey } from "../usage/previous-secret.ts";
 import { type AccountsApi, listAccounts } from "./accounts-api.ts";
 import { eraseClients, type ForgetResult } from "./forget.ts";
 import { addPreviousKeys, eraseInactiveEntries } from "./forget-earlier.ts";
-import type { ListsApi } from "./lists-api.ts";
+import type { ListsApi } from "./lists/lists-api.ts";
 import { findUnreached, type UnreachedRule } from "./unreached.ts";
 
 /** The most calls that `forget` makes for windows. The Free plan allows a request 1,000 calls in all. */

@@ -9,7 +9,7 @@ import type { ResolvedKey } from "../../shared/rules/supplied-key.ts";
 import { parseKeyHash } from "../../worker/api/named-key.ts";
 import { hashUsageKey, loadHashKey } from "../usage/previous-secret.ts";
 import type { ErasureTarget } from "./forget.ts";
-import type { ListsApi } from "./lists-api.ts";
+import type { ListsApi } from "./lists/lists-api.ts";
 
 /** Adds the hashes that the person's keys had under the previous secret. */
 export function addPreviousKeys(

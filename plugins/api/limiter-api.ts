@@ -29,7 +29,7 @@ import type { UsageReport } from "../usage/report-types.ts";
 import { AccountsApi } from "./accounts-api.ts";
 import { ClientSearch } from "./client-search.ts";
 import { HubsApi } from "./hubs-api.ts";
-import { ListsApi } from "./lists-api.ts";
+import { ListsApi } from "./lists/lists-api.ts";
 import { fetchUsage } from "./usage.ts";
 
 export class LimiterApi {

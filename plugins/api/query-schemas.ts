@@ -10,7 +10,7 @@ import { quote } from "../../shared/quote.ts";
 import { BadRequest } from "../../worker/api/errors.ts";
 import { dropUndefined } from "../../worker/api/limit-request.ts";
 import { DATE_FORMAT } from "../common/dates.ts";
-import { listQuerySchema } from "./list-schemas.ts";
+import { listQuerySchema } from "./lists/list-schemas.ts";
 
 export const USAGE_PERIODS = ["hour", "day", "month", "period"] as const;
 

@@ -33,7 +33,7 @@ import { authorizeCounting, authorizeRoute, authorizeSettlement } from "./author
 import { describeDeployment } from "./details.ts";
 import { fetchHistory } from "./history.ts";
 import { readJsonBody } from "./json-body.ts";
-import { pruneSchema } from "./list-schemas.ts";
+import { pruneSchema } from "./lists/list-schemas.ts";
 import { openLiveStream } from "./live.ts";
 import { buildMetricsResponse } from "./metrics.ts";
 import { loadOpenApi } from "./openapi-embedded.ts";

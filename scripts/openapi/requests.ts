@@ -15,7 +15,7 @@ import {
   listQuerySchema,
   overrideEntrySchema,
   pruneSchema,
-} from "../../plugins/api/list-schemas.ts";
+} from "../../plugins/api/lists/list-schemas.ts";
 import {
   claimsQuerySchema,
   hashQuerySchema,

@@ -1,6 +1,6 @@
 /** Records the events that reach the hubs of a deployment whose traffic is scaled down. */
-import type { Actor } from "./clock.ts";
-import { VirtualObject } from "./durable-object.ts";
+import type { Actor } from "../../virtual-platform/clock.ts";
+import { VirtualObject } from "../../virtual-platform/durable-object.ts";
 
 /** The events per second that a Durable Object handles at full scale. */
 export const OBJECT_CAPACITY = 1_000;

@@ -1,10 +1,10 @@
 /** The limiters that the bill compares: Onecount, and a plain Durable Object that counts each request. */
-import type { Bundle, Globals } from "./bundle.ts";
-import type { Clock } from "./clock.ts";
-import type { ObjectClass } from "./durable-object.ts";
-import type { Pop } from "./places.ts";
-import type { Platform } from "./platform.ts";
-import type { MeteredStorage } from "./storage.ts";
+import type { Bundle, Globals } from "../../virtual-platform/bundle.ts";
+import type { Clock } from "../../virtual-platform/clock.ts";
+import type { ObjectClass } from "../../virtual-platform/durable-object.ts";
+import type { Pop } from "../../virtual-platform/places.ts";
+import type { Platform } from "../../virtual-platform/platform.ts";
+import type { MeteredStorage } from "../../virtual-platform/storage.ts";
 import { DAY, HOUR, MINUTE, SECOND, type Visit } from "./traffic.ts";
 
 const WINDOWS = {

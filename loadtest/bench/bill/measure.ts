@@ -1,12 +1,12 @@
 /** Runs one workload against one limiter. */
 import { seededRandom } from "../../tools/random.ts";
-import type { Actor } from "./clock.ts";
-import type { Faults } from "./faults.ts";
+import type { Actor } from "../../virtual-platform/clock.ts";
+import type { Faults } from "../../virtual-platform/faults.ts";
+import { type Counts, getUsdPerMillion, type Meter, sumCounts } from "../../virtual-platform/meter.ts";
+import { POPS, type Pop } from "../../virtual-platform/places.ts";
+import { Platform } from "../../virtual-platform/platform.ts";
 import { HubLoad, type HubMeasurement, isHub, OBJECT_CAPACITY } from "./hub-load.ts";
 import type { Application, Limiter, WorkerInstance } from "./limiters.ts";
-import { type Counts, getUsdPerMillion, type Meter, sumCounts } from "./meter.ts";
-import { POPS, type Pop } from "./places.ts";
-import { Platform } from "./platform.ts";
 import { DAY, MINUTE, SECOND, type Traffic, type Visit } from "./traffic.ts";
 
 export interface Workload extends Application {

@@ -1,6 +1,6 @@
 /**
  * Moves credits between two accounts, which have different owners. An import drives the steps
- * (`plugins/api/credit-import.ts`). So does a first request (`worker/engine/credits/unused-credits.ts`).
+ * (`plugins/api/lists/credit-import.ts`). So does a first request (`worker/engine/credits/unused-credits.ts`).
  * Each step can be repeated, and any later import can finish the transfer.
  *
  *     destination:  open ─┐              ┌─▶ deposit ─┐             ┌─▶ close

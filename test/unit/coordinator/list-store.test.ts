@@ -2,9 +2,9 @@
 import { describe, expect, it } from "vitest";
 import type { Kv } from "../../../coordinator/kv.ts";
 import { ListStore } from "../../../coordinator/list-store.ts";
-import { copy } from "../../../loadtest/bench/bill/storage.ts";
 import { findListViolation } from "../../../loadtest/simulator/lists.ts";
 import { MemoryRows } from "../../../loadtest/simulator/rows.ts";
+import { copy } from "../../../loadtest/virtual-platform/storage.ts";
 import { FOREVER } from "../../../shared/forever.ts";
 import { Feed } from "../../../shared/hub/feed.ts";
 import { BLOCK_TTL } from "../../../shared/isolate/blocks.ts";

@@ -14,20 +14,20 @@
  * Warning: functions that a test writes see Node's real `Date` and `setTimeout`. Use `now` and `sleep` of `Scope`.
  */
 import { onTestFinished } from "vitest";
-import type { Bundle, Globals } from "../../../loadtest/bench/bill/bundle.ts";
-import { type ObjectClass, VirtualObject } from "../../../loadtest/bench/bill/durable-object.ts";
-import { createConnectionError } from "../../../loadtest/bench/bill/faults.ts";
-import { getRole } from "../../../loadtest/bench/bill/meter.ts";
-import { POPS, type Pop } from "../../../loadtest/bench/bill/places.ts";
-import { Platform } from "../../../loadtest/bench/bill/platform.ts";
+import type { Bundle, Globals } from "../../../loadtest/virtual-platform/bundle.ts";
+import { type ObjectClass, VirtualObject } from "../../../loadtest/virtual-platform/durable-object.ts";
+import { createConnectionError } from "../../../loadtest/virtual-platform/faults.ts";
+import { getRole } from "../../../loadtest/virtual-platform/meter.ts";
+import { POPS, type Pop } from "../../../loadtest/virtual-platform/places.ts";
+import { Platform } from "../../../loadtest/virtual-platform/platform.ts";
 import type { RuleDefinition } from "../../../presets/library.ts";
 import { Driver } from "./driver.ts";
 import { Isolate, type LoadedWorker } from "./isolate.ts";
 import { isSelected, Network, type Selector } from "./network.ts";
 import { type Code, getBundle, type Package } from "./package.ts";
 
-export { createOverloadError, createResetError } from "../../../loadtest/bench/bill/durable-object.ts";
 export { DAY, HOUR, MINUTE, SECOND } from "../../../loadtest/bench/bill/traffic.ts";
+export { createOverloadError, createResetError } from "../../../loadtest/virtual-platform/durable-object.ts";
 export type { Isolate } from "./isolate.ts";
 
 /** What the top level of a Worker can use: its isolate's own copy of the package, its variables, and virtual time. */

@@ -1,7 +1,8 @@
 /** Advances virtual time while the test waits for something, and stops it at the moment when the wait ends. */
-import { repeatStep } from "../../../loadtest/bench/bill/clock.ts";
-import type { Platform } from "../../../loadtest/bench/bill/platform.ts";
+
 import { DAY } from "../../../loadtest/bench/bill/traffic.ts";
+import { repeatStep } from "../../../loadtest/virtual-platform/clock.ts";
+import type { Platform } from "../../../loadtest/virtual-platform/platform.ts";
 
 /** Alarms may go on forever, so a wait also counts as hung after this much virtual time. */
 const HANG_AFTER_MS = 2 * DAY;

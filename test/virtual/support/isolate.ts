@@ -1,7 +1,7 @@
 /** One isolate of the Worker. Each call from the test is a separate invocation, and awaiting it advances the clock. */
-import type { Actor } from "../../../loadtest/bench/bill/clock.ts";
-import type { Pop } from "../../../loadtest/bench/bill/places.ts";
-import type { Platform } from "../../../loadtest/bench/bill/platform.ts";
+import type { Actor } from "../../../loadtest/virtual-platform/clock.ts";
+import type { Pop } from "../../../loadtest/virtual-platform/places.ts";
+import type { Platform } from "../../../loadtest/virtual-platform/platform.ts";
 import type { KeyOwnerMethods, RegionHubMethods } from "../../../platform/object-methods.ts";
 import type { Driver } from "./driver.ts";
 import { Invocation } from "./invocation.ts";

@@ -1,8 +1,8 @@
 /** Records the messages to and from Durable Objects, and injects faults. Each fault returns a function that ends it. */
-import type { Actor } from "../../../loadtest/bench/bill/clock.ts";
-import { VirtualObject } from "../../../loadtest/bench/bill/durable-object.ts";
-import { createConnectionError, type Fault, type Faults } from "../../../loadtest/bench/bill/faults.ts";
-import type { Pop } from "../../../loadtest/bench/bill/places.ts";
+import type { Actor } from "../../../loadtest/virtual-platform/clock.ts";
+import { VirtualObject } from "../../../loadtest/virtual-platform/durable-object.ts";
+import { createConnectionError, type Fault, type Faults } from "../../../loadtest/virtual-platform/faults.ts";
+import type { Pop } from "../../../loadtest/virtual-platform/places.ts";
 import { Invocation } from "./invocation.ts";
 
 /** The Free plan's limit. */

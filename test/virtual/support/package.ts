@@ -2,7 +2,7 @@
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Plugin } from "esbuild";
-import { type Bundle, buildBundle } from "../../../loadtest/bench/bill/bundle.ts";
+import { type Bundle, buildBundle } from "../../../loadtest/virtual-platform/bundle.ts";
 import { ENTRIES, ROOT } from "../../../scripts/entries.ts";
 
 interface Entries {

@@ -9,12 +9,12 @@ import {
   estimateRuleCost,
   estimateUsageMonthUsd,
 } from "../../../../cli/check/cost.ts";
-import { buildBundle } from "../../../../loadtest/bench/bill/bundle.ts";
 import { createOnecount, type RuleOptions } from "../../../../loadtest/bench/bill/limiters.ts";
 import { measureBill, type Workload } from "../../../../loadtest/bench/bill/measure.ts";
-import { getUsdPerMillion } from "../../../../loadtest/bench/bill/meter.ts";
 import { crowd, HOUR, MINUTE, SECOND, steady } from "../../../../loadtest/bench/bill/traffic.ts";
 import { readRules } from "../../../../loadtest/tools/read-rules.ts";
+import { buildBundle } from "../../../../loadtest/virtual-platform/bundle.ts";
+import { getUsdPerMillion } from "../../../../loadtest/virtual-platform/meter.ts";
 import { REGIONS } from "../../../../shared/places/region.ts";
 import type { Rule } from "../../../../shared/rules/rule.ts";
 

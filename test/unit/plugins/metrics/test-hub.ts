@@ -1,7 +1,7 @@
 /** A restartable hub with its storage, and helpers that build reports for it. */
 
-import { copy } from "../../../../loadtest/bench/bill/storage.ts";
 import { MemoryRows } from "../../../../loadtest/simulator/rows.ts";
+import { copy } from "../../../../loadtest/virtual-platform/storage.ts";
 import { HubHistory } from "../../../../plugins/metrics/hub-history.ts";
 import { decodeReport, type Report } from "../../../../plugins/metrics/logic/report.ts";
 import { Reports } from "../../../../plugins/metrics/logic/reports.ts";

@@ -1,9 +1,9 @@
 /** Checks the bill benchmark's meter against costs that can be calculated manually, and runs the real bundle on it. */
 import { describe, expect, test } from "vitest";
-import { buildBundle } from "../../../../../loadtest/bench/bill/bundle.ts";
 import { createOnecount, PLAIN, PLAIN_WITH_CLEANUP } from "../../../../../loadtest/bench/bill/limiters.ts";
 import { measureBill, measureLoss, type Workload } from "../../../../../loadtest/bench/bill/measure.ts";
 import { HOUR, MINUTE, SECOND, steady } from "../../../../../loadtest/bench/bill/traffic.ts";
+import { buildBundle } from "../../../../../loadtest/virtual-platform/bundle.ts";
 
 const onecount = createOnecount(await buildBundle());
 

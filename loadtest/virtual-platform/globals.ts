@@ -1,6 +1,6 @@
 /** The globals of a Worker that Node lacks, or that would use real time or real randomness in Node. */
 import { createHash, createHmac, timingSafeEqual } from "node:crypto";
-import type { Random } from "../../tools/random.ts";
+import type { Random } from "../tools/random.ts";
 import type { Globals } from "./bundle.ts";
 import type { Clock } from "./clock.ts";
 

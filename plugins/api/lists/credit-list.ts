@@ -2,11 +2,11 @@
  * Lists the clients' credits. A hub knows only which clients have credits, because a balance
  * changes with every request. Each balance is therefore read from its owner.
  */
-import { isForever } from "../../shared/forever.ts";
-import { deposit, withdraw } from "../../shared/owner/credits/balance.ts";
-import type { CreditEntry, CreditPage, ListOptions } from "../../shared/protocol/list-entries.ts";
-import { epochMs } from "../../shared/time.ts";
-import { fetchStoredPage, type ListSource, toListEntry } from "../../worker/api/lists.ts";
+import { isForever } from "../../../shared/forever.ts";
+import { deposit, withdraw } from "../../../shared/owner/credits/balance.ts";
+import type { CreditEntry, CreditPage, ListOptions } from "../../../shared/protocol/list-entries.ts";
+import { epochMs } from "../../../shared/time.ts";
+import { fetchStoredPage, type ListSource, toListEntry } from "../../../worker/api/lists.ts";
 import { type CallAccount, fetchAccount } from "./credit-accounts.ts";
 
 /** The maximum number of owners that one page calls. They are called at once. */

@@ -2,7 +2,7 @@
  * The Workers platform in virtual time. It runs the package's real bundle, including its Durable Objects and plug-ins,
  * and meters what Cloudflare bills. A Durable Object is created at its location hint, or else next to its first caller.
  */
-import { type Random, seededRandom } from "../../tools/random.ts";
+import { type Random, seededRandom } from "../tools/random.ts";
 import type { Globals } from "./bundle.ts";
 import { type Actor, Clock } from "./clock.ts";
 import {

@@ -1,6 +1,6 @@
 /** What Cloudflare bills for Durable Objects, counted for each kind of object. */
-import { estimateBill } from "../../../cli/check/prices.ts";
-import { REGIONS } from "../../../shared/places/region.ts";
+import { estimateBill } from "../../cli/check/prices.ts";
+import { REGIONS } from "../../shared/places/region.ts";
 
 export const ROLES = ["owner", "hub", "collector", "auditor"] as const;
 export type Role = (typeof ROLES)[number];

@@ -1,9 +1,9 @@
 /** Reads and changes the accounts that a move of credits involves, whether they are active or not. */
-import type { CommandAction } from "../../shared/protocol/commands.ts";
-import type { Lots } from "../../shared/protocol/credits.ts";
-import type { StoredEntry } from "../../shared/protocol/list-entries.ts";
-import type { TransferStatus } from "../../shared/protocol/transfer.ts";
-import type { callOwner } from "../../worker/api/command.ts";
+import type { CommandAction } from "../../../shared/protocol/commands.ts";
+import type { Lots } from "../../../shared/protocol/credits.ts";
+import type { StoredEntry } from "../../../shared/protocol/list-entries.ts";
+import type { TransferStatus } from "../../../shared/protocol/transfer.ts";
+import type { callOwner } from "../../../worker/api/command.ts";
 
 export type Address = Omit<StoredEntry, "until">;
 

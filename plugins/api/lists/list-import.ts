@@ -5,36 +5,36 @@
  */
 
 import type * as v from "valibot";
-import { FOREVER, isForever } from "../../shared/forever.ts";
-import { REGIONS } from "../../shared/places/region.ts";
-import { encodeAnnouncements } from "../../shared/protocol/announcements.ts";
-import type { CommandAction } from "../../shared/protocol/commands.ts";
+import { FOREVER, isForever } from "../../../shared/forever.ts";
+import { REGIONS } from "../../../shared/places/region.ts";
+import { encodeAnnouncements } from "../../../shared/protocol/announcements.ts";
+import type { CommandAction } from "../../../shared/protocol/commands.ts";
 import type {
   ImportFailure,
   ImportNotice,
   ImportRequest,
   ImportResult,
   ListName,
-} from "../../shared/protocol/list-entries.ts";
-import type { Announcement } from "../../shared/protocol/messages.ts";
-import { isNetworkHash, type NetworkCommand } from "../../shared/protocol/network-bans.ts";
-import { quote } from "../../shared/quote.ts";
-import { checkCallAccess } from "../../shared/rules/allow-deny.ts";
-import { isWithinClient, parseNetwork } from "../../shared/rules/network.ts";
-import type { Rule } from "../../shared/rules/rule.ts";
-import { CLOCK_SKEW_MAX, type EpochMs, epochMs, NEVER } from "../../shared/time.ts";
-import { assertAdjustable } from "../../worker/api/adjustments.ts";
-import type { Call, Scope } from "../../worker/api/call.ts";
-import { createKeyError, listCandidates } from "../../worker/api/candidates.ts";
-import { assertOverrideFits, toOverrideLimit } from "../../worker/api/client-commands.ts";
-import { callOwner, callWithTimeout } from "../../worker/api/command.ts";
-import { pickAccount } from "../../worker/api/deposit.ts";
-import { BadRequest, Unavailable } from "../../worker/api/errors.ts";
-import { findBypass, findPartialBan, ON_ALLOW_LIST } from "../../worker/api/ineffective-commands.ts";
-import { parseInput } from "../../worker/api/limit-request.ts";
-import type { ListSource } from "../../worker/api/lists.ts";
-import { type NamedKey, parseKeyHash } from "../../worker/api/named-key.ts";
-import type { ResolvedRequest } from "../../worker/api/named-keys.ts";
+} from "../../../shared/protocol/list-entries.ts";
+import type { Announcement } from "../../../shared/protocol/messages.ts";
+import { isNetworkHash, type NetworkCommand } from "../../../shared/protocol/network-bans.ts";
+import { quote } from "../../../shared/quote.ts";
+import { checkCallAccess } from "../../../shared/rules/allow-deny.ts";
+import { isWithinClient, parseNetwork } from "../../../shared/rules/network.ts";
+import type { Rule } from "../../../shared/rules/rule.ts";
+import { CLOCK_SKEW_MAX, type EpochMs, epochMs, NEVER } from "../../../shared/time.ts";
+import { assertAdjustable } from "../../../worker/api/adjustments.ts";
+import type { Call, Scope } from "../../../worker/api/call.ts";
+import { createKeyError, listCandidates } from "../../../worker/api/candidates.ts";
+import { assertOverrideFits, toOverrideLimit } from "../../../worker/api/client-commands.ts";
+import { callOwner, callWithTimeout } from "../../../worker/api/command.ts";
+import { pickAccount } from "../../../worker/api/deposit.ts";
+import { BadRequest, Unavailable } from "../../../worker/api/errors.ts";
+import { findBypass, findPartialBan, ON_ALLOW_LIST } from "../../../worker/api/ineffective-commands.ts";
+import { parseInput } from "../../../worker/api/limit-request.ts";
+import type { ListSource } from "../../../worker/api/lists.ts";
+import { type NamedKey, parseKeyHash } from "../../../worker/api/named-key.ts";
+import type { ResolvedRequest } from "../../../worker/api/named-keys.ts";
 import {
   commandNetworks,
   describeMissed,
@@ -42,10 +42,11 @@ import {
   type NetworkTarget,
   TOO_MANY_NETWORKS,
   toNetworkCommand,
-} from "../../worker/api/network-commands.ts";
-import { BLOCK_SECONDS_MAX, OVERRIDE_SECONDS_MAX } from "../../worker/api/request-bounds.ts";
-import type { IndexedRule } from "../../worker/api/rule-names.ts";
-import { parseDate } from "../common/dates.ts";
+} from "../../../worker/api/network-commands.ts";
+import { BLOCK_SECONDS_MAX, OVERRIDE_SECONDS_MAX } from "../../../worker/api/request-bounds.ts";
+import type { IndexedRule } from "../../../worker/api/rule-names.ts";
+import { parseDate } from "../../common/dates.ts";
+import { toUnavailable } from "../faults.ts";
 import type { Address, CallAccount } from "./credit-accounts.ts";
 import {
   BalanceImport,
@@ -56,7 +57,6 @@ import {
   type Target,
   TRANSFER_CALLS,
 } from "./credit-import.ts";
-import { toUnavailable } from "./faults.ts";
 import {
   blockEntrySchema,
   creditEntrySchema,

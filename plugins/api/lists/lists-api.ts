@@ -4,9 +4,9 @@
  * then, but a permanent entry would be stored forever.
  */
 
-import { isMissingMethod } from "../../platform/errors.ts";
-import { withTimeout } from "../../platform/timer.ts";
-import { COMMAND_TIMEOUT, type CommandAction } from "../../shared/protocol/commands.ts";
+import { isMissingMethod } from "../../../platform/errors.ts";
+import { withTimeout } from "../../../platform/timer.ts";
+import { COMMAND_TIMEOUT, type CommandAction } from "../../../shared/protocol/commands.ts";
 import type {
   CreditPage,
   ImportResult,
@@ -14,16 +14,16 @@ import type {
   ListOptions,
   PruneResult,
   StoredEntry,
-} from "../../shared/protocol/list-entries.ts";
-import { PAGE_SIZE_MAX } from "../../shared/protocol/list-entries.ts";
-import type { Rule } from "../../shared/rules/rule.ts";
-import type { Scope } from "../../worker/api/call.ts";
-import { callOwner } from "../../worker/api/command.ts";
-import { fetchPage, fetchStoredPage, type ListSource } from "../../worker/api/lists.ts";
-import { parseKeyHash } from "../../worker/api/named-key.ts";
-import { commandNetworks } from "../../worker/api/network-commands.ts";
-import type { IndexedRule, RuleLookup } from "../../worker/api/rule-names.ts";
-import type { WorkerRules } from "../../worker/engine/worker-rules.ts";
+} from "../../../shared/protocol/list-entries.ts";
+import { PAGE_SIZE_MAX } from "../../../shared/protocol/list-entries.ts";
+import type { Rule } from "../../../shared/rules/rule.ts";
+import type { Scope } from "../../../worker/api/call.ts";
+import { callOwner } from "../../../worker/api/command.ts";
+import { fetchPage, fetchStoredPage, type ListSource } from "../../../worker/api/lists.ts";
+import { parseKeyHash } from "../../../worker/api/named-key.ts";
+import { commandNetworks } from "../../../worker/api/network-commands.ts";
+import type { IndexedRule, RuleLookup } from "../../../worker/api/rule-names.ts";
+import type { WorkerRules } from "../../../worker/engine/worker-rules.ts";
 import type { Address, CallAccount } from "./credit-accounts.ts";
 import { fetchCreditPage } from "./credit-list.ts";
 import { FEW_RETRIES, importEntries } from "./list-import.ts";

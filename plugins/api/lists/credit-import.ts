@@ -3,19 +3,19 @@
  * balance is transferred (`shared/owner/credits/transfer.ts`). The amounts in the file count only if no account remembers
  * the balance, and the result then has a warning.
  */
-import { FOREVER } from "../../shared/forever.ts";
-import { sumLots } from "../../shared/owner/credits/balance.ts";
-import type { CommandAction } from "../../shared/protocol/commands.ts";
+import { FOREVER } from "../../../shared/forever.ts";
+import { sumLots } from "../../../shared/owner/credits/balance.ts";
+import type { CommandAction } from "../../../shared/protocol/commands.ts";
 import {
   type CreditEntry,
   type ImportNotice,
   PAGE_SIZE_MAX,
   type StoredEntry,
-} from "../../shared/protocol/list-entries.ts";
-import type { Transfer, TransferStatus, TransferStep } from "../../shared/protocol/transfer.ts";
-import { epochMs } from "../../shared/time.ts";
-import { Unavailable } from "../../worker/api/errors.ts";
-import { fetchStoredPage, type ListSource } from "../../worker/api/lists.ts";
+} from "../../../shared/protocol/list-entries.ts";
+import type { Transfer, TransferStatus, TransferStep } from "../../../shared/protocol/transfer.ts";
+import { epochMs } from "../../../shared/time.ts";
+import { Unavailable } from "../../../worker/api/errors.ts";
+import { fetchStoredPage, type ListSource } from "../../../worker/api/lists.ts";
 import { type Address, type CallAccount, type CreditAccount, fetchAccount } from "./credit-accounts.ts";
 
 export interface ExportedBalance extends Pick<CreditEntry, "lots" | "owed"> {

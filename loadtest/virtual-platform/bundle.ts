@@ -37,8 +37,8 @@ const PURE_MODULE = /^\/\/ (shared|.*node_modules\/(valibot|msgpackr))\//;
  * @param input what to bundle, by default the package's main entry
  */
 export async function buildBundle(
-  source: string = join(import.meta.dirname, "../../.."),
-  input: BuildOptions = { entryPoints: ["./presets/library.ts"] },
+  source: string = join(import.meta.dirname, "../.."),
+  input: BuildOptions = { entryPoints: ["../bench/bill/presets/library.ts"] },
 ): Promise<Bundle> {
   const { outputFiles } = await build({
     ...input,
