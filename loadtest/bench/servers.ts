@@ -1,6 +1,8 @@
 /** Runs Workers in a separate workerd process. */
+
 import { mkdir, writeFile } from "node:fs/promises";
 import { join } from "node:path";
+import { LATEST_FEATURES } from "../../cli/terminal/wrangler-version.ts";
 import { bundle } from "../cluster/bundle.ts";
 import { buildWorkerdConfig, NO_INTERNET, socket, storage, variables, worker } from "../cluster/config.ts";
 import { chooseFree, HOST } from "../cluster/ports.ts";
@@ -65,7 +67,10 @@ export async function serve(
 ): Promise<Server> {
   const folder = await scope.folder();
   const file = readWranglerFile(DEFAULT_WRANGLER_FILE);
-  const platform = { ...file, compatibilityDate: file.compatibilityDate ?? "2026-10-01" };
+  const platform = {
+    ...file,
+    compatibilityDate: file.compatibilityDate ?? LATEST_FEATURES.compatibilityDate,
+  };
   const named = services.map((service, at) => ({ ...service, name: at === 0 ? "core" : `other-${at}` }));
   const entries = Object.fromEntries(named.map(({ name, entry }) => [name, entry]));
   await bundle(entries, folder, { minify: file.minify, keepNames: file.keepNames, alias: MINIFLARE });

@@ -4,10 +4,12 @@
  *
  * The cluster needs a free port for each POP, and one more. It leaves no process or file behind.
  */
+
 import { randomBytes } from "node:crypto";
 import { mkdir, mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { LATEST_FEATURES } from "../../cli/terminal/wrangler-version.ts";
 import { buildPage } from "../../scripts/page.ts";
 import { formatProblem, parseRules } from "../../shared/rules/rule.ts";
 import { isRuleTable } from "../../shared/rules/rule-table.ts";
@@ -175,7 +177,7 @@ async function prepare(options: ClusterOptions): Promise<Launch> {
         vars,
         getModule: (pop) => getPopModule(pop, options.sources),
         pageInfo: buildPageInfo(pops, parsed.ok ? parsed.rules : [], randomBytes(32).toString("hex")),
-        compatibilityDate: file.compatibilityDate ?? "2026-10-01",
+        compatibilityDate: file.compatibilityDate ?? LATEST_FEATURES.compatibilityDate,
         compatibilityFlags: file.compatibilityFlags,
       }),
   };

@@ -53,8 +53,8 @@ const RULES = [
 const log: string[] = [];
 const urls = await startWorkers(
   {
-    signal: { code, variables: { RULES }, compatibilityFlags: ["enable_request_signal"] },
-    plain: { code, variables: { RULES } },
+    signal: { code, variables: { RULES } },
+    plain: { code, variables: { RULES }, compatibilityFlags: ["disable_request_signal"] },
   },
   {
     externalAddress: `127.0.0.1:${(origin.address() as AddressInfo).port}`,

@@ -45,7 +45,7 @@ const RULES = [
 const log = new EventEmitter();
 const { site } = await startWorkers(
   {
-    site: { code, variables: { RULES, HEADERS: "draft-10" }, compatibilityFlags: ["enable_request_signal"] },
+    site: { code, variables: { RULES, HEADERS: "draft-10" } },
   },
   { onOutput: (line) => line.includes("trace:") && log.emit("trace", line.split(" ").at(-1)) },
 );

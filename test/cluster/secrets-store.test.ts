@@ -1,4 +1,5 @@
 /** Secrets from Miniflare's local Secrets Store, in the deployable Worker, a middleware, the service binding and a Durable Object. */
+
 import { createHmac } from "node:crypto";
 import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -7,6 +8,7 @@ import { fileURLToPath } from "node:url";
 import type { Plugin } from "esbuild";
 import { convertV4MiniflareOptions, Miniflare, Response as WorkerResponse } from "miniflare";
 import { afterAll, describe, expect, it, vi } from "vitest";
+import { LATEST_FEATURES } from "../../cli/terminal/wrangler-version.ts";
 import { bundle } from "../../loadtest/cluster/bundle.ts";
 
 const source = (path: string): string =>
@@ -77,7 +79,7 @@ async function describeWorker(name: string, program: string) {
     name,
     modules: true,
     script: await readFile(join(folder, `${program}.js`), "utf8"),
-    compatibilityDate: "2026-10-01",
+    compatibilityDate: LATEST_FEATURES.compatibilityDate,
     bindings: { RULES },
     secretsStoreSecrets: Object.fromEntries(
       NAMES.map((secret) => [secret, { store_id: name, secret_name: secret }]),

@@ -71,7 +71,7 @@ for (const STYLE of STYLES)
     workers[`${STYLE}-${LIMITER}`] = {
       code: `export * from ${path}; export { default } from ${path};`,
       variables: { STYLE, LIMITER, RULES, KEY_SECRET: "a secret for the transparency test" },
-      compatibilityFlags: LIMITER === "callbacks" ? ["enable_request_signal"] : [],
+      compatibilityFlags: LIMITER === "callbacks" ? [] : ["disable_request_signal"],
       ...(STYLE === "gateway" && { origin: "object-none" }),
     };
 const faults: string[] = [];

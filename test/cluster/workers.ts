@@ -1,8 +1,10 @@
 /** Runs Workers in one workerd process, as a user would deploy them, without the cluster's simulated network. */
+
 import { mkdir, mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll } from "vitest";
+import { LATEST_FEATURES } from "../../cli/terminal/wrangler-version.ts";
 import { bundle } from "../../loadtest/cluster/bundle.ts";
 import {
   buildWorkerdConfig,
@@ -129,6 +131,10 @@ function buildService(
     (className) => `(className = "${className}", uniqueKey = "${name}-${className}", enableSql = true)`,
   );
   const objects = `durableObjectNamespaces = [${namespaces.join(", ")}], durableObjectStorage = (localDisk = "storage"),`;
-  const compatibility = { compatibilityDate: "2026-10-01", compatibilityFlags: [], ...spec };
+  const compatibility = {
+    compatibilityDate: LATEST_FEATURES.compatibilityDate,
+    compatibilityFlags: [],
+    ...spec,
+  };
   return worker(name, module, compatibility, bindings, classes.length === 0 ? "" : objects);
 }

@@ -72,11 +72,16 @@ function buildResult(
   const wait = admitted || retryAt === undefined ? 0 : getRetrySeconds(rule, retryAt, epochMs(Date.now()));
   return {
     success: admitted,
-    ...main,
+    // Spreading `main` here would make V8 add the later properties on its slow path.
+    rule: main.rule,
+    limit: main.limit,
+    remaining: main.remaining,
+    reset: main.reset,
     retryAfter: wait ?? 0,
     reason: admitted ? undefined : reason,
     source: SOURCES[how],
     quotas,
+    ...(main.credits !== undefined && { credits: main.credits }),
   };
 }
 

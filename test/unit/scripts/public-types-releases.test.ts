@@ -1,31 +1,40 @@
-/** Code that reads or builds the public types of the last release still compiles. */
+/** Code that reads or builds the public types of the last releases still compiles. */
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { afterAll, expect, it } from "vitest";
-import { CACHE, NO_HISTORY, RELEASE_0_3, releasedSource } from "../../../loadtest/tools/released.ts";
+import {
+  CACHE,
+  NO_HISTORY,
+  RELEASE_0_3,
+  RELEASE_0_4,
+  releasedSource,
+} from "../../../loadtest/tools/released.ts";
 import { findBreakingChanges } from "../../../loadtest/tools/type-comparison.ts";
 import { writeDeclarations } from "../../../scripts/declarations.ts";
 
-const source = releasedSource(RELEASE_0_3);
-if (source === undefined) console.warn(NO_HISTORY);
+const hasHistory = releasedSource(RELEASE_0_3) !== undefined;
+if (!hasHistory) console.warn(NO_HISTORY);
 
 // The folder is in the repository, so that the declarations find the types of Hono and itty-router.
 mkdirSync(CACHE, { recursive: true });
 const folder = mkdtempSync(join(CACHE, "types-"));
 afterAll(() => rmSync(folder, { recursive: true }));
 
-it.skipIf(source === undefined)("no public type has a breaking change since the last release", async () => {
-  const load = (file: string) =>
-    import(/* @vite-ignore */ pathToFileURL(join(source ?? "", "scripts", file)).href);
-  (await load("declarations.ts")).writeDeclarations(join(folder, "released"));
-  writeDeclarations(join(folder, "current"));
-  const entries = Object.keys((await load("entries.ts")).ENTRIES).map((name) => ({
-    released: join(folder, "released", `${name}.d.ts`),
-    current: join(folder, "current", `${name}.d.ts`),
-  }));
-  expect(findBreakingChanges(entries, ["@cloudflare/workers-types"])).toEqual([]);
-});
+it.skipIf(!hasHistory).each([RELEASE_0_3, RELEASE_0_4])(
+  "no public type has a breaking change since %s",
+  async (release) => {
+    const load = (file: string) =>
+      import(/* @vite-ignore */ pathToFileURL(join(releasedSource(release) ?? "", "scripts", file)).href);
+    (await load("declarations.ts")).writeDeclarations(join(folder, release));
+    writeDeclarations(join(folder, "current"));
+    const entries = Object.keys((await load("entries.ts")).ENTRIES).map((name) => ({
+      released: join(folder, release, `${name}.d.ts`),
+      current: join(folder, "current", `${name}.d.ts`),
+    }));
+    expect(findBreakingChanges(entries, ["@cloudflare/workers-types"])).toEqual([]);
+  },
+);
 
 /** A released declaration, its replacement, and the finding if the change breaks programs. */
 const CHANGES: readonly (readonly [released: string, current: string, finding?: string])[] = [
