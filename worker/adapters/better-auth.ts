@@ -3,10 +3,12 @@
 import { ClientAddress } from "../../shared/request/address.ts";
 import { ADAPTER_HOOKS } from "../api/limiter/adapter-hooks.ts";
 import { checkOptions } from "../api/limiter/arguments.ts";
+import { LimiterError } from "../api/limiter/error.ts";
 import type { OnecountLimiter, RulePlanNames } from "../api/limiter/types.ts";
+import { OLD_BETTER_AUTH } from "./better-auth-version.ts";
 import { createAddressHooks } from "./counter-links.ts";
 
-/** The value for `rateLimit.customStorage` in Better Auth 1.7. */
+/** The value for `rateLimit.customStorage` in Better Auth 1.6.17 or later. */
 export interface BetterAuthStorage {
   /** Counts a request. Better Auth passes the limit as `max`, and the window in seconds. */
   consume(
@@ -18,22 +20,25 @@ export interface BetterAuthStorage {
 /**
  * Returns a storage that enforces Better Auth's rate limits worldwide. Better Auth's own settings decide each
  * path's limit and window. The rule supplies all other fields, such as `on_failure`. It must be defined in
- * code.
+ * code. It needs Better Auth 1.6.17 or later.
  *
  * The rule's `allow` and `deny` lists, bans and `reset` apply by IP address. Better Auth reports only the /64 network
  * of an IPv6 client, so pass `request` if a list has single IPv6 addresses or headers.
  *
  * @example
- * const limiter = createLimiter({ rules: { auth: { limit: 100, window: "10s" } } });
+ * const limiter = createLimiter({ rules: { auth: { match: false, limit: 100, window: "10s" } } });
  * const auth = betterAuth({ rateLimit: { enabled: true, customStorage: createBetterAuthStorage(limiter, "auth") } });
  */
 export function createBetterAuthStorage<Plans extends RulePlanNames>(
   limiter: OnecountLimiter<Plans>,
   rule: NoInfer<keyof Plans & string>,
   options: { readonly request?: Request | undefined } = {},
-): BetterAuthStorage {
+): BetterAuthStorage & Record<"get" | "set", () => Promise<never>> {
   checkOptions(options, ["request"]);
   return {
+    // The types of Better Auth 1.6 require these two, but only versions without `consume` call them.
+    get: rejectOldVersion,
+    set: rejectOldVersion,
     async consume(key, { window, max }) {
       // Better Auth's own storages accept any number, but a limit is an integer.
       if (max === Number.POSITIVE_INFINITY) return { allowed: true, retryAfter: null };
@@ -51,4 +56,9 @@ export function createBetterAuthStorage<Plans extends RulePlanNames>(
       return { allowed: success, retryAfter: retryAfter > 0 ? retryAfter : null };
     },
   };
+}
+
+/** Allowing the request instead would leave sign-ins without brute-force protection. */
+async function rejectOldVersion(): Promise<never> {
+  throw new LimiterError("invalid-config", OLD_BETTER_AUTH);
 }
