@@ -78,7 +78,7 @@ function toUrlPath(file: string): string {
  * Whether the Worker runs before static assets for this path. Patterns that begin with `!` exclude paths and
  * take precedence.
  */
-function isWorkerFirst({ workerFirst }: Assets, path: string): boolean {
+export function isWorkerFirst({ workerFirst }: Assets, path: string): boolean {
   if (typeof workerFirst === "boolean") return workerFirst;
   const matchesAny = (patterns: readonly string[]): boolean =>
     patterns.some((pattern) => globToRegExp(pattern).test(path));

@@ -10,11 +10,13 @@ import { buildSnippets, type Snippet } from "./additions.ts";
 import { checkAnalytics } from "./analytics.ts";
 import { type Application, AppliedRules } from "./applied-rules.ts";
 import { getAssetNotes } from "./assets.ts";
+import { findBetterAuthWarnings } from "./better-auth.ts";
 import { type BindingProblem, canReachOwner } from "./bindings.ts";
 import { findCacheWarnings } from "./cache.ts";
 import { buildCostReport, type CostReport, DEFAULT_TRAFFIC_MIX, type TrafficMix } from "./cost.ts";
 import { getDeprecationNotes } from "./deprecations.ts";
 import { getEnvironmentNotes } from "./environments.ts";
+import { findHiddenRouteWarnings, getHiddenDashboardNotes } from "./fallback-page.ts";
 import { getDeployNotes, getFreePlanNotes, getWebhookNotes } from "./notes.ts";
 import { PluginImports } from "./plugins.ts";
 import type { Position } from "./positions.ts";
@@ -24,6 +26,7 @@ import { checkRelatedWorkers } from "./related-workers.ts";
 import { findSignalWarnings } from "./request-signal.ts";
 import { findRouteWarnings } from "./routes.ts";
 import { checkEntries, findIdWarnings } from "./rule-ids.ts";
+import { getRuleNotes } from "./rule-notes.ts";
 import { type ConfiguredRuleSet, type RuleSetOptions, readRuleSets } from "./rule-sets.ts";
 import { explainRuleOptions } from "./rule-warnings/explain-options.ts";
 import { buildFormatSuffixNotes } from "./rule-warnings/formats.ts";
@@ -253,6 +256,8 @@ export function checkSource(source: Source, options: CheckOptions = {}): CheckRe
         ...plugins.findProjectWarnings(scopes?.checked ?? []),
         ...findUnrunnableWarnings(source, scopes?.checked ?? [], code),
         ...(scopes === undefined ? [] : findOldWranglerWarnings(options.wrangler)),
+        ...removeRepeats(findHiddenRouteWarnings(scopes?.checked ?? [], code)),
+        ...findBetterAuthWarnings(code),
         ...related.warnings,
         ...analytics.warnings,
         ...findPreviewWarnings(scopes?.checked ?? [], readScopes(source.config)),
@@ -272,6 +277,12 @@ export function checkSource(source: Source, options: CheckOptions = {}): CheckRe
       ...related.notes,
       ...analytics.notes,
       ...getDeprecationNotes(parts, limiters),
+      ...new Set(getHiddenDashboardNotes(scopes?.checked ?? [], code)),
+      ...new Set(
+        parts
+          .flatMap((ruleSet) => groupRuleVariants(ruleSet.rules))
+          .flatMap((entry) => getRuleNotes(entry, code.addsCredits)),
+      ),
       ...getFreePlanNotes(rules),
       ...buildFormatSuffixNotes(rules.filter(({ match }) => !match.paths[0]?.endsWith(DEMO_PATH))),
     ],

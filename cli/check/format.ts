@@ -3,7 +3,7 @@ import { ALGORITHMS } from "../../shared/algorithms/table.ts";
 import { formatWindow } from "../../shared/calendar.ts";
 import { quote } from "../../shared/quote.ts";
 import { formatCostSource, type ResponseCondition } from "../../shared/rules/response-cost.ts";
-import { formatProblem, type Rule } from "../../shared/rules/rule.ts";
+import { formatProblem, getConfiguredName, type Rule } from "../../shared/rules/rule.ts";
 import type { RuleProblem } from "../../shared/rules/rule-problem.ts";
 import { formatVariableProblem } from "../../shared/rules/variables.ts";
 import { formatDuration } from "../../shared/time.ts";
@@ -94,7 +94,10 @@ export function formatVerdict(file: string, report: CheckReport): string {
     length === 0
       ? "all right"
       : `${hasGaps ? "but some requests are not limited, " : ""}${formatCount(length, "warning")}`;
-  return `${file}: ${formatCount(groupRules(report).length, "rule")}, ${verdict}`;
+  const names = new Set(report.rules.map(getConfiguredName));
+  const { size: environments } = new Set(report.rules.map(({ env }) => env));
+  const where = environments > 1 ? ` in ${environments} environments` : "";
+  return `${file}: ${formatCount(names.size, "rule")}${where}, ${verdict}`;
 }
 
 /** Formats each rule: which requests it limits, the maximum that it allows, and which code applies it. */

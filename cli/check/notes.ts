@@ -98,7 +98,7 @@ export function getFreePlanNotes(rules: readonly Rule[]): readonly string[] {
   ];
 }
 
-const isOnAllTraffic = (rule: Rule): boolean => {
+export const isOnAllTraffic = (rule: Rule): boolean => {
   const { paths: _, ...conditions } = rule.match;
   return coversAllPaths(rule) && Object.values(conditions).every((condition) => condition === undefined);
 };

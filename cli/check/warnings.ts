@@ -15,6 +15,7 @@ import { findCustomerWarnings } from "./customers.ts";
 import { findHeadWarnings } from "./head-requests.ts";
 import { findNeverMatchesWarnings } from "./never-matches.ts";
 import { findOverLimitWarnings } from "./over-limit.ts";
+import { sellsOnlyCredits } from "./rule-notes.ts";
 import { findAccessListWarnings } from "./rule-warnings/access-lists.ts";
 import type { Finding } from "./rule-warnings/finding.ts";
 import { findIneffectiveFields } from "./rule-warnings/ineffective-fields.ts";
@@ -53,13 +54,14 @@ export function findRuleWarnings(
     customers,
     choosesKeys,
     choosesCosts,
-  }: Pick<CodeAnalysis, "customers" | "choosesKeys" | "choosesCosts"> = {},
+    addsCredits,
+  }: Pick<CodeAnalysis, "customers" | "choosesKeys" | "choosesCosts" | "addsCredits"> = {},
   limiters: readonly SourceLimiter[] = [],
 ): readonly Warning[] {
   return configured.flatMap((entry) =>
     [
       ...findAssetWarnings(entry.rules[0], served),
-      ...findZeroLimitWarnings(entry),
+      ...(sellsOnlyCredits(entry, addsCredits) ? [] : findZeroLimitWarnings(entry)),
       ...findThresholdWarnings(entry),
       // Rules that look alike, such as one for a user and one for a team, differ if code supplies their keys.
       ...(choosesKeys === true

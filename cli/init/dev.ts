@@ -34,3 +34,11 @@ export const buildWranglerDev = (flags: string, port?: unknown): DevServer => ({
   port: typeof port === "number" ? port : WRANGLER_DEV_PORT,
   isBuildTool: false,
 });
+
+/** Returns the command that generates a Worker's main module. */
+export function findBuildCommand(folder: string): string | undefined {
+  const { packages, scripts } = readManifest(folder);
+  // The script `build` runs only Next.js, whose output is not a Worker.
+  if ("@opennextjs/cloudflare" in packages) return "npx opennextjs-cloudflare build";
+  return "build" in scripts ? "npm run build" : undefined;
+}

@@ -1,5 +1,5 @@
 /** Decides whether editing a main module could break a script that runs it, or another file that imports it. */
-import { basename, dirname, relative } from "node:path";
+import { dirname, relative } from "node:path";
 import type { HandlerKind } from "../source/default-export.ts";
 import type { SourceModule } from "../source/module.ts";
 import type { ModuleGraph } from "../source/module-graph.ts";
@@ -69,13 +69,15 @@ interface Import {
 }
 
 function findImports(graph: ModuleGraph, main: SourceModule): readonly Import[] {
-  const stem = basename(main.path).replace(SOURCE_FILE, "");
-  // The hints avoid parsing most files. An index module is also imported by the name of its folder, or as "." and "..".
-  const hints = [stem, ...(stem === "index" ? [basename(dirname(main.path)), '."', ".'", '/"', "/'"] : [])];
+  // Searching the text first avoids parsing most files.
+  const mayImportMain = (module: SourceModule): boolean =>
+    Array.from(module.text.matchAll(/["']([^"'\n]+)(?=["'])/g)).some(
+      ([, specifier = ""]) => graph.resolve(specifier, module.path) === main,
+    );
   return graph
     .listAll()
     .filter((module) => module !== main && SOURCE_FILE.test(module.path))
-    .filter(({ text }) => hints.some((hint) => text.includes(hint)))
+    .filter(mayImportMain)
     .flatMap((importer) =>
       importer.listNodes().flatMap((path): Import | [] => {
         const source = getSpecifier(path);

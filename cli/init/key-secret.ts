@@ -100,6 +100,7 @@ export function appendLine(text: string | undefined, line: string): string {
 export const formatSecretStep = (flags: string, env?: string): string =>
   env === undefined
     ? `Set a secret for hashing client keys. The first command prints one, and the second asks you to paste it.
+    If Wrangler offers to create the Worker, accept, so that the first deploy already has the secret.
     Keep a copy, because Cloudflare never shows it again, and you need the old value to rotate it.
       openssl rand -hex 32
       npx wrangler secret put ${SECRET_NAME}${flags}`

@@ -22,7 +22,7 @@ import type { RuleTable } from "../traffic/replay/rule-table.ts";
 import { getObjectsWorkerName, planObjectsWorker, planProxy, renderConfig } from "./companions.ts";
 import { applyConfigChange, type ConfigChange } from "./config-change.ts";
 import { hasKeySecret, planConfigChanges, removeDuplicates } from "./config-plan.ts";
-import { buildWranglerDev, type DevServer, detectBuildTool } from "./dev.ts";
+import { buildWranglerDev, type DevServer, detectBuildTool, findBuildCommand } from "./dev.ts";
 import { editConfig } from "./edit-config.ts";
 import { choosePackageEntry, type EntryPlan, planEntries } from "./entries.ts";
 import { type FileChange, readTextIfExists } from "./files.ts";
@@ -228,7 +228,7 @@ function planForProxy(
   const secret = planSecret(source, code, folder, flag, site);
   const { main } = site.config;
   const isBuilt = typeof main === "string" && existsSync(join(folder, main));
-  const build = !isBuilt && "build" in readManifest(folder).scripts ? "npm run build && " : "";
+  const build = isBuilt ? undefined : findBuildCommand(folder);
   const dev = buildWranglerDev(flag + formatConfigFlag(folder, site.file));
   return {
     ...limiter,
@@ -243,7 +243,7 @@ function planForProxy(
           ]),
       ...(secret.note === undefined ? [] : [secret.note]),
     ],
-    dev: { ...dev, command: build + dev.command },
+    dev: build === undefined ? dev : { ...dev, command: `${build} && ${dev.command}` },
     deploySteps: [
       ...secret.steps,
       `Add routes for the paths that you want to limit to ${source.file}. Only requests on those routes are limited.`,

@@ -8,7 +8,7 @@ import { isTable } from "../../shared/rules/rule-schema.ts";
 import { extractRules } from "../../shared/rules/rules-text.ts";
 import { readSource, type Source } from "../check/source.ts";
 import type { SourceModule } from "./module.ts";
-import { listImports, ModuleGraph } from "./module-graph.ts";
+import { BUILD_OUTPUT, listImports, ModuleGraph } from "./module-graph.ts";
 import type { SourceRules } from "./types.ts";
 
 export interface BundledRules {
@@ -31,6 +31,8 @@ export interface CodeAnalysis {
   readonly choosesKeys?: boolean;
   /** True if code may pass a request's cost to a middleware or a call. */
   readonly choosesCosts?: boolean;
+  /** True if the code, the HTTP API or the service binding may add credits. */
+  readonly addsCredits?: boolean;
   /** The first module that imports the package. Set only if no such module uses a limiter. */
   readonly uncalled?: string | undefined;
   /** The main module. Set only if it does not export `KeyOwner`. */
@@ -87,6 +89,7 @@ const SELECTS_PLANS =
 const FRAMEWORK = /^@tanstack\/[\w-]+\/server-entry$/;
 const STANDALONE_WORKER = /["']onecount\/worker["']/;
 const SERVES_API = /["']onecount\/(?:worker|live-page|api|dashboard)["']/;
+const ADDS_CREDITS = /\b(?:topUp|RateLimiter)\b/;
 /** Matches an export of `KeyOwner`, or any `export *`. */
 const EXPORTS_OWNER = /\bexport\s*\*|\bexport\b[^;]*\bKeyOwner\b/;
 const EXPORTS_HUB = /\bexport\s*\*|\bexport\b[^;]*\bRegionHub\b/;
@@ -110,11 +113,10 @@ export function analyzeCode({ file, config }: Source): CodeAnalysis {
   const mainFile = resolve(folder, isFramework ? "src/server.ts" : config.main);
   const graph = new ModuleGraph(folder, mainFile);
   const main = graph.get(mainFile);
+  addFrameworkRoutes(graph);
   const modules = graph.listBundled();
   const codes = modules.map(({ code }) => code);
-  const withPackage = modules.filter((module) =>
-    listImports(module).some(({ specifier }) => PACKAGE.test(specifier)),
-  );
+  const withPackage = modules.filter(importsPackage);
   const files = [...graph.reachable].filter(isRulesFile).map((target) => ({
     source: readSource(toDisplayPath(target)),
     isOption: withPackage.length > 0,
@@ -140,6 +142,7 @@ export function analyzeCode({ file, config }: Source): CodeAnalysis {
     customers: withPackage.length === 0 ? undefined : detectCustomerOption(codes),
     choosesKeys: withPackage.length > 0 && codes.some((each) => CHOOSES_KEYS.test(each)),
     choosesCosts: withPackage.length > 0 && codes.some((each) => CHOOSES_COSTS.test(each)),
+    addsCredits: isStandalone || codes.some((each) => ADDS_CREDITS.test(each) || SERVES_API.test(each)),
     graph,
     modules: modules.map(({ path }) => path),
     usesPackage: withPackage.length > 0,
@@ -153,6 +156,28 @@ export function analyzeCode({ file, config }: Source): CodeAnalysis {
       ...(hasOwner && !EXPORTS_HUB.test(code) && { withoutHub: toDisplayPath(main) }),
     }),
   };
+}
+
+const hasImport = (module: SourceModule, pattern: RegExp): boolean =>
+  listImports(module).some(({ specifier }) => pattern.test(specifier));
+
+const importsPackage = (module: SourceModule): boolean => hasImport(module, PACKAGE);
+
+/** Matches the imports through which React Router, Astro and TanStack Start load a project's routes. */
+const ROUTE_LOADER = /^(?:virtual:react-router\/|@astrojs\/cloudflare\/|@tanstack\/[\w-]+\/server)/;
+
+/** Adds the routes that use the package, if the Worker wraps a framework's build or has no other limiter. */
+function addFrameworkRoutes(graph: ModuleGraph): void {
+  const modules = graph.listBundled();
+  const withPackage = modules.filter(importsPackage);
+  if (withPackage.length === 0) return;
+  const hasLimiter = withPackage.some(({ code }) => USES_LIMITER.test(code));
+  if (
+    modules.some(
+      (module) => hasImport(module, BUILD_OUTPUT) || (!hasLimiter && hasImport(module, ROUTE_LOADER)),
+    )
+  )
+    graph.setRoutes(graph.listDeployable().filter(importsPackage));
 }
 
 /** Returns the modules of an analysis, without reading or parsing a file again. */

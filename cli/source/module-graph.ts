@@ -5,6 +5,7 @@
 import { dirname, join, relative, resolve, sep } from "node:path";
 import { isFile } from "../terminal/manifest.ts";
 import { findOwnConfig, listEntries, listFolders } from "../terminal/project-files.ts";
+import { type Alias, expandAlias, readAliases } from "./aliases.ts";
 import { SourceModule } from "./module.ts";
 
 export interface Import {
@@ -17,6 +18,8 @@ export interface Import {
 const IMPORT = /\b(?:from|import|require)\s*(\(?)\s*(["'`])([^"'`\n]+)\2/g;
 const SOURCE_FILE = /\.(?:[cm]?[jt]sx?|astro|svelte|vue)$/;
 const NOT_DEPLOYED = /\.(?:test|spec|d)\.\w+$|(?:^|[\\/])(?:tests?|__tests__|e2e)[\\/]/;
+/** Matches an import of the Worker that Next.js, SvelteKit or Nuxt builds. */
+export const BUILD_OUTPUT = /\/\.(?:open-next|svelte-kit|output)\//;
 const EXTENSIONS = ["", ".ts", ".tsx", ".mts", ".js", ".jsx", ".mjs", "/index.ts", "/index.tsx", "/index.js"];
 
 /** By default, it leaves out the imports in comments and literals. */
@@ -32,6 +35,8 @@ export class ModuleGraph {
   readonly #folder: string;
   readonly #main: string | undefined;
   readonly #modules = new Map<string, SourceModule>();
+  #aliases: readonly Alias[] | undefined;
+  #routes: readonly SourceModule[] = [];
   #reachable: ReadonlySet<SourceModule> | undefined;
   #possibleImports: readonly Import[] | undefined;
 
@@ -57,13 +62,20 @@ export class ModuleGraph {
     return file === undefined ? undefined : this.get(file);
   }
 
-  /** The main module, followed by the files that it imports, directly or not. */
+  /** Adds modules that a framework loads by their paths. They replace the build's output, which has old copies of them. */
+  setRoutes(routes: readonly SourceModule[]): void {
+    this.#routes = routes;
+    this.#reachable = this.#possibleImports = undefined;
+  }
+
+  /** The main module and the routes, followed by the files that they import, directly or not. */
   get reachable(): ReadonlySet<SourceModule> {
     if (this.#reachable !== undefined) return this.#reachable;
-    const modules = new Set(this.#main === undefined ? [] : [this.get(this.#main)]);
+    const modules = new Set(this.#main === undefined ? [] : [this.get(this.#main), ...this.#routes]);
     // Iterating over a Set also visits the entries that are added during the loop.
     for (const module of modules)
       for (const { specifier } of listImports(module)) {
+        if (this.#routes.length > 0 && BUILD_OUTPUT.test(specifier)) continue;
         const target = this.resolve(specifier, module.path);
         if (target !== undefined) modules.add(target);
       }
@@ -85,7 +97,7 @@ export class ModuleGraph {
    * module does not import, because a framework may load those by their paths.
    */
   get possibleImports(): readonly Import[] {
-    this.#possibleImports ??= [...new Set([...this.listBundled(), ...this.#listDeployable()])].flatMap(
+    this.#possibleImports ??= [...new Set([...this.listBundled(), ...this.listDeployable()])].flatMap(
       (module) => listImports(module, module.text),
     );
     return this.#possibleImports;
@@ -101,7 +113,7 @@ export class ModuleGraph {
   }
 
   /** Leaves out tests, and the folders of other Workers. */
-  #listDeployable(): readonly SourceModule[] {
+  listDeployable(): readonly SourceModule[] {
     const folders = listFolders(this.#folder);
     const otherWorkers = folders.slice(1).filter((folder) => findOwnConfig(folder) !== undefined);
     return this.listAll(
@@ -110,13 +122,19 @@ export class ModuleGraph {
   }
 
   /**
-   * Lists the paths that an import may refer to. In most projects, aliases such as `@/x` point into the
-   * configuration's directory or its `src`.
+   * Lists the paths that an import may refer to. An alias such as `@/x` that only the bundler defines
+   * usually points into the configuration's directory or its `src`.
    */
   #listTargets(specifier: string, importer: string): readonly string[] {
     if (specifier.startsWith(".")) return [resolve(dirname(importer), specifier)];
+    // An alias for Onecount itself must not hide that a module imports the package.
+    if (/^onecount(?:$|\/)/.test(specifier)) return [];
     const [, path] = /^(?:[@~$#]\/|#)(.+)/.exec(specifier) ?? [];
-    return path === undefined ? [] : [resolve(this.#folder, path), resolve(this.#folder, "src", path)];
+    this.#aliases ??= readAliases(this.#folder);
+    return [
+      ...this.#aliases.flatMap((alias) => expandAlias(alias, specifier)),
+      ...(path === undefined ? [] : [resolve(this.#folder, path), resolve(this.#folder, "src", path)]),
+    ];
   }
 }
 

@@ -9,6 +9,7 @@ export interface Manifest {
   readonly name: unknown;
   readonly version: unknown;
   readonly scripts: Table;
+  readonly imports: Table;
   /** Both `dependencies` and `devDependencies`. */
   readonly packages: Table;
   readonly hasWorkspaces: boolean;
@@ -18,13 +19,14 @@ const asTable = (value: unknown): Table => (isTable(value) ? value : {});
 
 /** A missing or invalid file reads as empty. The package manager reports an invalid one. */
 export function readManifest(folder: string): Manifest {
-  const { name, version, scripts, dependencies, devDependencies, workspaces } = readJsonTable(
+  const { name, version, scripts, imports, dependencies, devDependencies, workspaces } = readJsonTable(
     join(folder, "package.json"),
   );
   return {
     name,
     version,
     scripts: asTable(scripts),
+    imports: asTable(imports),
     packages: { ...asTable(dependencies), ...asTable(devDependencies) },
     hasWorkspaces: workspaces !== undefined,
   };

@@ -34,14 +34,12 @@ export const describeTokenBucketBound: DescribeBound = ({
   window,
   targetOvershoot,
 }) => {
-  const limitText = `in any time τ at most ${burst} + ${limit}·τ/${window} worldwide`;
+  const limitText = `at most a burst of ${burst} and then ${limit} per ${window} worldwide`;
   if (localAllowance === 0) return [`${limitText}, regardless of how many isolates see the client`];
   const target =
-    targetOvershoot === undefined
-      ? ""
-      : `${targetOvershoot}, for each window of ${window} that τ touches; at worst `;
+    targetOvershoot === undefined ? "" : `${targetOvershoot}, for each window of ${window}; at worst `;
   return [
-    `${limitText}, ${target}plus ${localAllowance} for each isolate and each window of ${window} that τ touches (and ${localAllowance} if an isolate evicts the client from memory)`,
+    `${limitText}, ${target}plus ${localAllowance} for each isolate and each window of ${window} (and ${localAllowance} if an isolate evicts the client from memory)`,
     `requests that isolates allow locally may leave the bucket at most ${limit} in debt`,
   ];
 };

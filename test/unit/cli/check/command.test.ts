@@ -56,7 +56,9 @@ describe("npm run check-rules", () => {
     expect(lines[2]).toBe(
       "login: POST on /login, 20 per 1m, threshold 4, token-bucket, burst 50, cost 2, 64 shared owners",
     );
-    expect(lines[3]).toMatch(/^ {2}in any time τ at most 50 \+ 20·τ\/1m worldwide, .* is banned for 10m;/);
+    expect(lines[3]).toMatch(
+      /^ {2}at most a burst of 50 and then 20 per 1m worldwide, .* is banned for 10m;/,
+    );
   });
 
   test("says that a small limit has no leases", () => {

@@ -122,3 +122,40 @@ describe("a handler that a package creates", () => {
     expect(await init()).toMatchObject({ status: 1, stderr: expect.stringContaining("cannot tell whether") });
   });
 });
+
+describe("a script that imports the main module through an alias", () => {
+  const paths = { "@app/*": ["./src/*"], server: ["./src/index.ts"] };
+
+  it.each([
+    ["#app", { "package.json": { imports: { "#app": "./src/index.ts" } } }],
+    ["#lib/index", { "package.json": { imports: { "#lib/*": { types: null, default: "./src/*.js" } } } }],
+    ["@app/index", { "tsconfig.json": `// A comment\n${JSON.stringify({ compilerOptions: { paths } })}` }],
+    [
+      "server",
+      {
+        "tsconfig.json": { extends: "./config/base" },
+        "config/base.json": { extends: "../tsconfig.json", compilerOptions: { baseUrl: "..", paths } },
+      },
+    ],
+  ])("keeps its import of %s unchanged", async (specifier, files) => {
+    const main = 'import { Hono } from "hono";\nexport default new Hono();\n';
+    write({
+      ...files,
+      "wrangler.json": { name: "app", main: "src/index.ts", compatibility_date: "2026-12-01" },
+      "src/index.ts": main,
+      "scripts/smoke.ts": `import app from "${specifier}";\n`,
+    });
+    expect((await init()).status).toBe(0);
+    expect(read("src/index.ts")).toBe(main);
+  });
+});
+
+it("prints OpenNext's build command for Next.js, and the secret before the first deploy", async () => {
+  write({
+    "package.json": { scripts: { build: "next build" }, dependencies: { "@opennextjs/cloudflare": "*" } },
+    "wrangler.json": { name: "app", main: ".open-next/worker.js", compatibility_date: "2026-12-01" },
+  });
+  const { stdout } = await init();
+  expect(stdout).toContain("run `npx opennextjs-cloudflare build && npx wrangler dev -c limiter/");
+  expect(stdout).toMatch(/offers to create.*secret put KEY_SECRET.*wrangler deploy/s);
+});

@@ -357,7 +357,7 @@ describe("a rule", () => {
       "plus 20 unless more isolates see the client than estimated; at worst plus 6 for",
     );
     expect(explainBound(parseRule({ algorithm: "token-bucket", burst: 50 }))).toContain(
-      "in any time τ at most 50 + 400·τ/1m worldwide, plus 20 unless more isolates see the client than estimated, for each window of 1m that τ touches; at worst plus 5 for each isolate and each window",
+      "at most a burst of 50 and then 400 per 1m worldwide, plus 20 unless more isolates see the client than estimated, for each window of 1m; at worst plus 5 for each isolate and each window",
     );
     expect(explainBound(parseRule({ limit: 20 }))).toContain(
       "regardless of how many isolates see the client",

@@ -25,10 +25,10 @@ describe("the text of a rule's guarantee", () => {
 
   test("states a token bucket's maximum for any time span, and its maximum debt", () => {
     expect(explain({ algorithm: "token-bucket", burst: 50, on_failure: "closed" })).toBe(
-      "in any time τ at most 50 + 20·τ/1m worldwide, plus 3 for each isolate and each window of 1m that τ touches (and 3 if an isolate evicts the client from memory); requests that isolates allow locally may leave the bucket at most 20 in debt; on_failure = closed responds with 503 while the owner is unreachable.",
+      "at most a burst of 50 and then 20 per 1m worldwide, plus 3 for each isolate and each window of 1m (and 3 if an isolate evicts the client from memory); requests that isolates allow locally may leave the bucket at most 20 in debt; on_failure = closed responds with 503 while the owner is unreachable.",
     );
     expect(explain({ algorithm: "token-bucket", threshold: 1, on_failure: "closed" })).toBe(
-      "in any time τ at most 20 + 20·τ/1m worldwide, regardless of how many isolates see the client; on_failure = closed responds with 503 while the owner is unreachable.",
+      "at most a burst of 20 and then 20 per 1m worldwide, regardless of how many isolates see the client; on_failure = closed responds with 503 while the owner is unreachable.",
     );
   });
 
