@@ -18,3 +18,9 @@ export interface WorkersModule {
 
 /** Resolves to `undefined` in a Worker whose bundler has cut it off from the module. */
 export const loadWorkers = async (): Promise<WorkersModule | undefined> => workers;
+
+/** The part of Vite's API for hot module replacement that this package uses. */
+export type HotContext = Record<"on" | "off", (event: string, listener: () => void) => void>;
+
+/** Returns `undefined` unless `vite dev` runs the Worker. */
+export const getHotContext = (): HotContext | undefined => (import.meta as { hot?: HotContext }).hot;

@@ -44,6 +44,11 @@ export const PAGE_HEADERS: Readonly<Record<string, string>> = {
   "Content-Security-Policy": `${CONTENT_SECURITY_POLICY}; sandbox allow-scripts allow-forms allow-downloads`,
 };
 
+/** `vite dev` answers CORS preflights itself, and refuses those of a sandbox. So the dashboard has none there. */
+export const VITE_DEV_HEADERS: Readonly<Record<string, string>> = {
+  "Content-Security-Policy": CONTENT_SECURITY_POLICY,
+};
+
 /** Added to API responses so that the dashboard can read them. */
 export const API_HEADERS: Readonly<Record<string, string>> = CORS_HEADERS;
 

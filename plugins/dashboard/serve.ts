@@ -5,6 +5,7 @@
  */
 
 import type { Env } from "../../platform/env.ts";
+import { getHotContext } from "../../platform/workers.ts";
 import { describeFault } from "../../shared/fault.ts";
 import type { HostAndPath } from "../../shared/request/url.ts";
 import { isSecretBinding } from "../../shared/rules/variable-kinds.ts";
@@ -12,7 +13,7 @@ import type { ResolvedConfig } from "../../worker/engine/config.ts";
 import type { WaitUntilContext } from "../../worker/engine/owners/wait-until.ts";
 import { normalizeToken } from "../api/admin-token.ts";
 import { getApiPrefix, handleApiRequest } from "../api/api.ts";
-import { API_HEADERS, PAGE_HEADERS, PREFLIGHT_HEADERS } from "./page-headers.ts";
+import { API_HEADERS, PAGE_HEADERS, PREFLIGHT_HEADERS, VITE_DEV_HEADERS } from "./page-headers.ts";
 
 /**
  * The dashboard requires a token and the ASSETS binding. It also requires an API prefix, or it would take a
@@ -59,6 +60,7 @@ async function serveDashboard(request: Request, pathname: string, env: Env): Pro
   if (asset === undefined) return undefined;
   const response = new Response(asset.body, asset);
   setHeaders(response, PAGE_HEADERS);
+  if (getHotContext() !== undefined) setHeaders(response, VITE_DEV_HEADERS);
   return response;
 }
 

@@ -10,6 +10,7 @@ import { fail, getErrorMessage, parseOptions, runCli } from "../../cli/terminal/
 import { quote } from "../../shared/quote.ts";
 import { extractFiles, readRepositoryFile } from "./docs.ts";
 import { getStatuses, ROOT, replaceInFile, run, startDevServer, startServer } from "./tools.ts";
+import { testViteDashboard } from "./vite-dashboard.ts";
 
 interface Project {
   /** The generator's package, and the command that runs it. */
@@ -22,6 +23,8 @@ interface Project {
   readonly manualEdits?: readonly (readonly [file: string, from: string, to: string])[];
   /** The command that builds the project before it can start. */
   readonly build?: string;
+  /** Further steps of the manual, which follow the first 429. */
+  readonly nextSteps?: (folder: string) => Promise<void>;
   /** Commands that must succeed after the limiter is added. */
   readonly checks: readonly string[];
 }
@@ -66,6 +69,10 @@ const PROJECTS: Readonly<Record<string, Project>> = {
   "react-router": { checks: ["npm run typecheck", BUILD] },
   astro: { checks: [TYPES, BUILD] },
   "hono-vite": { checks: ["npm run cf-typegen && npx --no-install tsc --noEmit", BUILD] },
+  "vite-spa": {
+    nextSteps: testViteDashboard,
+    checks: ["npm run cf-typegen && npx --no-install tsc --noEmit", BUILD],
+  },
   "sveltekit-route": {
     route: { file: "src/routes/report/+server.js", worker: ".svelte-kit/cloudflare/_worker.js" },
     build: "npx --no-install vite build",
@@ -113,7 +120,7 @@ async function generateProject(folder: string, name: string, { generator }: Proj
 async function testInit(
   created: string,
   name: string,
-  { manualEdits = [], build, checks }: Project,
+  { manualEdits = [], build, nextSteps, checks }: Project,
 ): Promise<void> {
   const startedAt = performance.now();
   for (const [file, from, to] of manualEdits) replaceInFile(join(created, file), from, to);
@@ -133,6 +140,7 @@ async function testInit(
   } finally {
     await server.stop();
   }
+  await nextSteps?.(created);
   for (const line of checks) await runShell(created, line);
 }
 
@@ -146,7 +154,8 @@ async function testRoute(created: string, name: string, { route, build = "true" 
   replaceInFile(join(created, "worker.ts"), ".open-next/worker.js", worker);
   // With the long deadline, a slow machine does not look like an outage. Failing closed shows a real one.
   replaceInFile(join(created, file), "limit: 5,", 'limit: 5, deadline: "10s", on_failure: "closed",');
-  await runShell(created, build);
+  const check = "npx --no-install onecount check --strict";
+  await runShell(created, `${check} && ${build} && ${check}`);
   const server = await startDevServer(created, "npx", "--no-install", "wrangler", "dev");
   try {
     const statuses = (await getStatuses(7, new URL("/report", server.url).href, { method: "POST" })).join(

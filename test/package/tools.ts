@@ -1,6 +1,7 @@
 /** Creates test projects, and runs Wrangler, npm and the CLI in them as a user would. */
 
 import { type ChildProcess, execFile, spawn } from "node:child_process";
+import { once } from "node:events";
 import { cpSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join, relative } from "node:path";
@@ -110,6 +111,8 @@ export interface DevServer {
   readonly url: string;
   /** Returns the server's output so far. */
   readonly printed: () => string;
+  /** Resolves once the standard output contains a text. Rejects after a minute. */
+  waitForOutput(text: string): Promise<void>;
   stop(): Promise<void>;
 }
 
@@ -147,6 +150,10 @@ export async function startServer(cwd: string, command: string, ...args: string[
   return {
     url,
     printed: () => printed,
+    async waitForOutput(text) {
+      const signal = AbortSignal.timeout(60_000);
+      while (!printed.includes(text)) await once(child.stdout, "data", { signal });
+    },
     stop: () => stopProcessGroup(child, exited),
   };
 }

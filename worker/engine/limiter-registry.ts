@@ -6,7 +6,6 @@
  */
 
 import type { Env } from "../../platform/env.ts";
-import { getTestHooks } from "../../platform/test-hooks.ts";
 import { isSecretBinding } from "../../shared/rules/variable-kinds.ts";
 import { API_VARIABLES } from "../../shared/rules/variable-table.ts";
 import { ENUM_VARIABLES } from "../../shared/rules/variables.ts";
@@ -16,6 +15,7 @@ import { SMALL_TABLE } from "./limiter.ts";
 import { isStarting } from "./platform.ts";
 import type { Plugin } from "./plugin.ts";
 import { findRequestHandler, parsePlugins } from "./plugin-list.ts";
+import { onReload } from "./reload.ts";
 import { startupSettings } from "./rule-reader.ts";
 import type { Settings } from "./settings.ts";
 import { warmUp } from "./warm-up.ts";
@@ -103,7 +103,7 @@ export function createLoaderResolver(
   return (env) => {
     if (loader === undefined) {
       loader = getCachedLoader(env, settings, preset);
-      getTestHooks()?.onReset(() => {
+      onReload(() => {
         loader = cache = undefined;
       });
     }

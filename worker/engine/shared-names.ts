@@ -3,11 +3,12 @@
  * ids, such rules share one counter. Each isolate encounters them in its own order, so isolates could not
  * agree on which rule should get another id.
  */
-import { getTestHooks } from "../../platform/test-hooks.ts";
+
 import { quote } from "../../shared/quote.ts";
 import type { ParsedRules } from "../../shared/rules/rule.ts";
 import { createProblem } from "../../shared/rules/rule-problem.ts";
 import { hashVersion } from "../../shared/rules/rule-versions.ts";
+import { onReload } from "./reload.ts";
 
 /** Bounds the map, because a handler may generate a new name for each request. */
 const SEEN_MAX = 256;
@@ -16,7 +17,7 @@ const SEEN_MAX = 256;
 const seen = new Map<string, string>();
 
 export function findSharedNames(parsed: ParsedRules): ParsedRules {
-  getTestHooks()?.onReset(() => seen.clear());
+  onReload(() => seen.clear());
   const problems = parsed.rules.flatMap((rule) => {
     if (rule.stableId !== true || rule.isCandidate || rule.plan?.name !== undefined) return [];
     const content = hashVersion(JSON.stringify(rule));
