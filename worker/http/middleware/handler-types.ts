@@ -16,19 +16,21 @@ type PreservedFetch<Own> = [Own] extends [never]
     ? { fetch(...args: Args): Promise<Awaited<Result>> }
     : unknown;
 
-/** The members of a handler with the types that it declares. Of a router only the event handlers are kept. */
+/** The members of a handler with the types that it declares. itty-router creates its methods on access, so it loses them. */
 export type Preserved<Handler> = unknown extends Handler
   ? unknown
   : [Handler] extends [never]
     ? unknown
     : Handler extends (...args: never) => unknown
       ? PreservedFetch<Handler>
-      : PreservedFetch<Handler extends { fetch: infer Own } ? Own : undefined> & {
-          [Name in keyof Handler as Exclude<
-            Handler extends { routes: unknown[] } ? Extract<Name, keyof ExportedHandler> : Name,
-            "fetch"
-          >]: Handler[Name];
-        };
+      : Handler extends { fetch: infer Own; routes: unknown[]; basePath: unknown }
+        ? PreservedFetch<Own> & Omit<Handler, "fetch">
+        : PreservedFetch<Handler extends { fetch: infer Own } ? Own : undefined> & {
+            [Name in keyof Handler as Exclude<
+              Handler extends { routes: unknown[] } ? Extract<Name, keyof ExportedHandler> : Name,
+              "fetch"
+            >]: Handler[Name];
+          };
 
 /** A handler, its fetch function, or a class that extends `WorkerEntrypoint`. */
 export type AppHandlerInput<Env> =
