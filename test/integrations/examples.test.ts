@@ -3,7 +3,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, inject, it, onTestFinished } from "vitest";
 import { tsc } from "../package/compile.ts";
-import { copyExample, getStatuses, onecount, ROOT, replaceInFile } from "../package/tools.ts";
+import { copyExample, type DevServer, getStatuses, onecount, ROOT, replaceInFile } from "../package/tools.ts";
 import { createSignIn, importPackage, startWorker } from "./projects.ts";
 
 const createProject = (name: string): string => copyExample("integrations", `third-party/${name}`);
@@ -53,6 +53,30 @@ describe.runIf(inject("isInstalled"))("with the real packages", () => {
     const refused = await fetch(`${url}/api/auth/error`, init);
     expect([refused.status, refused.headers.get("X-Retry-After")]).toEqual([429, "7200"]);
     expect(printed()).not.toMatch(/bad-config|-fault/);
+  });
+
+  /** Starts the recipe with an older Better Auth, after a type check. */
+  async function startOlderBetterAuth(version: string): Promise<DevServer> {
+    const folder = createProject(`better-auth-${version}`);
+    const file = join(folder, "src/better-auth.ts");
+    replaceInFile(file, '"better-auth"', `"better-auth-${version}"`);
+    replaceInFile(
+      file,
+      "customStorage:",
+      'customRules: { "/ok": { window: 3_600, max: 2 } }, customStorage:',
+    );
+    expect(tsc(folder, "-p", ".")).toBe("");
+    return startWorker(folder, "src/better-auth.ts", "--var", `BETTER_AUTH_SECRET:${crypto.randomUUID()}`);
+  }
+
+  it("Better Auth 1.6 compiles, and applies its limits", async () => {
+    const { url } = await startOlderBetterAuth("1.6");
+    expect(await getStatuses(3, `${url}/api/auth/ok`)).toEqual([200, 200, 429]);
+  });
+
+  it("Better Auth 1.4 fails with the version that the adapter needs", async () => {
+    const { url } = await startOlderBetterAuth("1.4");
+    expect(await (await fetch(`${url}/api/auth/ok`)).text()).toContain("needs Better Auth 1.6.17 or later");
   });
 
   it("tRPC counts each call of a batch, under the procedure's own rule", async () => {
