@@ -10,7 +10,7 @@ const DASHBOARD_IMPORT = /["']onecount\/(?:dashboard|live-page)["']/;
 const ROUTE = /(?:\(|==|\bcase)\s*["'`]\/\w/;
 
 const getApiPrefix = ({ vars }: Scope): string =>
-  typeof vars.API_PREFIX === "string" && vars.API_PREFIX !== "" ? vars.API_PREFIX : "/_onecount";
+  `/${String(vars.API_PREFIX ?? "").replace(/^[\s/]+|[\s/]+$/g, "") || "_onecount"}`;
 
 /** A Worker that only passes requests on to its static assets has no routes to lose. */
 function hasOwnRoutes({ binding }: Assets, code: CodeAnalysis): boolean {
@@ -25,7 +25,10 @@ export function findHiddenRouteWarnings(scopes: readonly Scope[], code: CodeAnal
     const { assets } = scope;
     if (assets?.answersNavigation !== true || typeof assets.workerFirst === "boolean") return [];
     const listsOwnPath = assets.workerFirst.some(
-      (path) => !path.startsWith("!") && !path.startsWith(getApiPrefix(scope)) && !path.endsWith(DEMO_PATH),
+      (path) =>
+        !path.startsWith("!") &&
+        !path.replace(/\*?$/, "/").startsWith(`${getApiPrefix(scope)}/`) &&
+        !path.endsWith(DEMO_PATH),
     );
     if (listsOwnPath || !hasOwnRoutes(assets, code)) return [];
     const text =

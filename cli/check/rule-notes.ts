@@ -23,7 +23,8 @@ export function getRuleNotes(entry: RuleWithPlans, addsCredits: boolean | undefi
 
 /** @param addsCredits whether the Worker has a way to add credits */
 export const sellsOnlyCredits = ({ rules }: RuleWithPlans, addsCredits: boolean | undefined): boolean =>
-  addsCredits === true && rules.every((rule) => rule.limit === 0 && rule.algorithm === "fixed-window");
+  addsCredits === true &&
+  rules.every((rule) => rule.limit === 0 && ALGORITHMS[rule.algorithm].hasFixedWindows);
 
 function describeFailClosed(rule: Rule): string | undefined {
   if (rule.onFailure !== "closed" || rule.limit === 0 || getLocalAllowance(rule) === 0) return undefined;

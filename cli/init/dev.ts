@@ -39,6 +39,6 @@ export const buildWranglerDev = (flags: string, port?: unknown): DevServer => ({
 export function findBuildCommand(folder: string): string | undefined {
   const { packages, scripts } = readManifest(folder);
   // The script `build` runs only Next.js, whose output is not a Worker.
-  if ("@opennextjs/cloudflare" in packages) return "npx opennextjs-cloudflare build";
+  if ("@opennextjs/cloudflare" in packages) return "npx --no-install opennextjs-cloudflare build";
   return "build" in scripts ? "npm run build" : undefined;
 }

@@ -156,6 +156,8 @@ it("prints OpenNext's build command for Next.js, and the secret before the first
     "wrangler.json": { name: "app", main: ".open-next/worker.js", compatibility_date: "2026-12-01" },
   });
   const { stdout } = await init();
-  expect(stdout).toContain("run `npx opennextjs-cloudflare build && npx wrangler dev -c limiter/");
+  expect(stdout).toContain(
+    "run `npx --no-install opennextjs-cloudflare build && npx wrangler dev -c limiter/",
+  );
   expect(stdout).toMatch(/offers to create.*secret put KEY_SECRET.*wrangler deploy/s);
 });
