@@ -8,7 +8,7 @@ import { PRESET_PLUGINS } from "./plugins.ts";
  * module. It throws if a rule is invalid, so that the deploy fails.
  *
  * @example
- * const limiter = createLimiter({ rules: { login: { limit: 5, window: "15m" } } });
+ * const limiter = createLimiter({ rules: { login: { match: false, limit: 5, window: "15m" } } });
  * const { success } = await limiter.limit("login", email, { request });
  */
 export const createLimiter: typeof createCoreLimiter = ((options?: LimiterOptions) =>

@@ -515,7 +515,7 @@ const banSchema = durationSchema(BLOCK_FOR_MIN, BLOCK_FOR_MAX);
  * @remarks The ban length drops by one step for each period without a violation. That period is the longest
  * entry in the list.
  * @default no ban
- * @example block_for = ["1m", "10m", "1h"]
+ * @example block_for = ["15m", "1h", "1d"]
  */
 export const block_for = field(
   v.optional(v.union([banSchema, v.pipe(v.array(banSchema), v.minLength(1), v.maxLength(BLOCK_STEPS_MAX))])),

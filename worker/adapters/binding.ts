@@ -34,7 +34,7 @@ export interface RateLimitBinding {
  * limiter's rules. Pass it to any code that expects a `RateLimit`.
  *
  * @example
- * const limiter = createLimiter({ rules: { api: { limit: 100, window: "1m" } } });
+ * const limiter = createLimiter({ rules: { api: { match: false, limit: 100, window: "1m" } } });
  * const binding = createRateLimitBinding(limiter, "api");
  * const { success } = await binding.limit({ key: user.id, request });
  */

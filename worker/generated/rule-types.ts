@@ -355,7 +355,7 @@ export interface RateRuleFields extends CommonRuleFields {
    * Default: no ban.
    * @example
    * ```ts
-   * { block_for: ["1m", "10m", "1h"] }
+   * { block_for: ["15m", "1h", "1d"] }
    * ```
    */
   readonly block_for?: Duration | readonly Duration[] | undefined;

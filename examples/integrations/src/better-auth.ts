@@ -4,7 +4,7 @@ import { createBetterAuthStorage } from "onecount/adapters";
 
 export { KeyOwner } from "onecount";
 
-const limiter = createLimiter({ rules: { auth: { limit: 100, window: "10s" } } });
+const limiter = createLimiter({ rules: { auth: { match: false, limit: 100, window: "10s" } } });
 
 export default {
   fetch(request: Request, env: { BETTER_AUTH_SECRET: string }): Promise<Response> {

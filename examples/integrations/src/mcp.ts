@@ -6,8 +6,8 @@ export { KeyOwner } from "onecount";
 
 const limiter = createLimiter({
   rules: {
-    search: { limit: 60, window: "1m" },
-    reports: { limit: 3, window: "1h" },
+    search: { match: false, limit: 60, window: "1m" },
+    reports: { match: false, limit: 3, window: "1h" },
   },
 });
 

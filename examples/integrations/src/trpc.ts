@@ -6,8 +6,8 @@ export { KeyOwner } from "onecount";
 
 const limiter = createLimiter({
   rules: {
-    search: { limit: 100, window: "1m" },
-    invites: { limit: 5, window: "1h" },
+    search: { match: false, limit: 100, window: "1m" },
+    invites: { match: false, limit: 5, window: "1h" },
   },
 });
 

@@ -5,9 +5,9 @@ export { KeyOwner } from "onecount";
 
 const limiter = createLimiter({
   rules: {
-    user: { limit: 20, window: "1h" },
-    team: { limit: 50, window: "1h" },
-    organization: { limit: 80, window: "1h" },
+    user: { match: false, limit: 20, window: "1h" },
+    team: { match: false, limit: 50, window: "1h" },
+    organization: { match: false, limit: 80, window: "1h" },
   },
 });
 

@@ -1,6 +1,7 @@
 /** Readers copy the documentation's rules and configuration as they are, so each block has to be valid and safe. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
+import { parse as parseScript } from "@babel/parser";
 import { Ajv } from "ajv";
 import { type ParseError, parse as parseJsonc } from "jsonc-parser";
 import { parse as parseToml } from "smol-toml";
@@ -75,6 +76,43 @@ it("every block of rules is valid, and has no warning", () => {
   );
   expect(results.length).toBeGreaterThan(6);
   expect(results.filter(([, ...kinds]) => kinds.length > 0)).toEqual([]);
+});
+
+interface SyntaxNode {
+  readonly key?: { readonly name?: string; readonly value?: string };
+  readonly value?: SyntaxNode;
+  readonly properties?: readonly SyntaxNode[];
+}
+
+const getKey = ({ key }: SyntaxNode): string | undefined => key?.name ?? key?.value;
+
+/** Returns the names of the rules in a syntax tree that have no `match`. */
+function findUnmatchedRules(node: unknown): string[] {
+  if (typeof node !== "object" || node === null) return [];
+  const fields = (node as SyntaxNode).value?.properties?.map(getKey) ?? [];
+  if (!fields.includes("limit") || !(fields.includes("window") || fields.includes("hold_max")))
+    return Object.values(node).flatMap(findUnmatchedRules);
+  // A spread has no key, and supplies the fields that several rules share.
+  return fields.includes("match") || fields.includes(undefined) ? [] : [String(getKey(node))];
+}
+
+// A limiter's only rule applies to every request if it has no `match`, and any rule can become the only one.
+it("every sample of a rule says `match` or `match: false`", () => {
+  const inCode = BLOCKS.filter(
+    ({ language, code }) => /^[jt]s$/.test(language) && /\b(window|hold_max):/.test(code),
+  ).flatMap(({ code, location }) => {
+    const tree = parseScript(code, { sourceType: "module", plugins: ["typescript"], errorRecovery: true });
+    return findUnmatchedRules(tree.program).map((name) => `${location}: ${name}`);
+  });
+  const inVariables = parseBlocks().flatMap(({ location, value }) =>
+    findRules(value)
+      // In the deprecated list form, a rule without `match` always applies to every request.
+      .filter((rules) => !Array.isArray(rules))
+      .flatMap((rules) => Object.entries<object>(Object(rules)))
+      .filter(([, rule]) => ("window" in rule || "hold_max" in rule) && !("match" in rule))
+      .map(([name]) => `${location}: ${name}`),
+  );
+  expect([...inCode, ...inVariables]).toEqual([]);
 });
 
 it("every block of Wrangler configuration matches Wrangler's schema", () => {

@@ -19,8 +19,8 @@ import type { InferPlanNames, LimiterOptions, OnecountLimiter } from "./types.ts
  * @example
  * const limiter = createLimiter({
  *   rules: {
- *     login: { limit: 5, window: "15m" },
- *     api: { limit: 100, limits: { pro: 1_000 }, window: "month" },
+ *     login: { match: false, limit: 5, window: "15m" },
+ *     api: { match: false, limit: 100, limits: { pro: 1_000 }, window: "month" },
  *   },
  * });
  * const { success, remaining, reset } = await limiter.limit("api", user.id, { plan: user.plan, request });

@@ -23,7 +23,7 @@ export interface LimiterOptions<Rules = Record<string, Record<string, unknown>>>
    * name replaces single fields.
    *
    * @example
-   * createLimiter({ rules: { login: { limit: 5, window: "15m" } } });
+   * createLimiter({ rules: { login: { match: false, limit: 5, window: "15m" } } });
    */
   readonly rules?: RuleDefinitions<Rules> | undefined;
   /**

@@ -595,7 +595,7 @@ export interface RuleOption {
    * Default: no ban.
    * @example
    * ```ts
-   * { block_for: ["1m", "10m", "1h"] }
+   * { block_for: ["15m", "1h", "1d"] }
    * ```
    */
   readonly block_for?: string | readonly string[] | undefined;
