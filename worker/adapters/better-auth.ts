@@ -32,6 +32,17 @@ export interface BetterAuthStorage {
 export function createBetterAuthStorage<Plans extends RulePlanNames>(
   limiter: OnecountLimiter<Plans>,
   rule: NoInfer<keyof Plans & string>,
+  options?: { readonly request?: Request | undefined },
+): BetterAuthStorage & Record<"get" | "set", () => Promise<never>>;
+/** The same function. `ReturnType` reads this signature, so a mock of the storage needs only `consume`. */
+export function createBetterAuthStorage<Plans extends RulePlanNames>(
+  limiter: OnecountLimiter<Plans>,
+  rule: NoInfer<keyof Plans & string>,
+  options?: { readonly request?: Request | undefined },
+): BetterAuthStorage;
+export function createBetterAuthStorage<Plans extends RulePlanNames>(
+  limiter: OnecountLimiter<Plans>,
+  rule: NoInfer<keyof Plans & string>,
   options: { readonly request?: Request | undefined } = {},
 ): BetterAuthStorage & Record<"get" | "set", () => Promise<never>> {
   checkOptions(options, ["request"]);
