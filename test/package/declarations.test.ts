@@ -29,6 +29,8 @@ const limiter = createLimiter();
 export const app = limiter.protect(new Hono<{ Bindings: { NAME: string } }>().get("/", (c) => c.text("ok")));
 export const response: Response = await app.request("/");
 export const paths: string[] = app.routes.map(({ path }) => path);
+// @ts-expect-error: The result would have no limiter.
+app.use(async () => {});
 // @ts-expect-error: Hono would copy the routes without the limiter.
 new Hono().route("/", app);
 // @ts-expect-error: A proxy creates this method, so the wrapper does not have it.

@@ -16,6 +16,13 @@ type PreservedFetch<Own> = [Own] extends [never]
     ? { fetch(...args: Args): Promise<Awaited<Result>> }
     : unknown;
 
+/** The names of a router's methods that return the router, which has no limiter. */
+type ChainingMethod<Router> = {
+  [Name in keyof Router]-?: Router[Name] extends (...args: never) => { routes: unknown[] }
+    ? Exclude<Name, keyof ExportedHandler>
+    : never;
+}[keyof Router];
+
 /** The members of a handler with the types that it declares. itty-router creates its methods on access, so it loses them. */
 export type Preserved<Handler> = unknown extends Handler
   ? unknown
@@ -24,7 +31,7 @@ export type Preserved<Handler> = unknown extends Handler
     : Handler extends (...args: never) => unknown
       ? PreservedFetch<Handler>
       : Handler extends { fetch: infer Own; routes: unknown[]; basePath: unknown }
-        ? PreservedFetch<Own> & Omit<Handler, "fetch">
+        ? PreservedFetch<Own> & Omit<Handler, "fetch" | ChainingMethod<Handler>>
         : PreservedFetch<Handler extends { fetch: infer Own } ? Own : undefined> & {
             [Name in keyof Handler as Exclude<
               Handler extends { routes: unknown[] } ? Extract<Name, keyof ExportedHandler> : Name,
