@@ -101,6 +101,11 @@ const globToRegExp = (pattern: string): RegExp =>
 export const coversAllPaths = ({ match }: Rule): boolean =>
   match.paths.some((path) => path === EVERY_PATH || path === "*" || path === "/*");
 
+export const isOnAllTraffic = (rule: Rule): boolean => {
+  const { paths: _, ...conditions } = rule.match;
+  return coversAllPaths(rule) && Object.values(conditions).every((condition) => condition === undefined);
+};
+
 /** Warns if a rule for specific paths matches requests that never reach the Worker. */
 export function findAssetWarnings(rule: Rule, served: ServedAssets | undefined): readonly Finding[] {
   if (served === undefined || coversAllPaths(rule)) return [];

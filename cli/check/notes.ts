@@ -7,7 +7,7 @@ import { API_TOKEN_NAMES } from "../../shared/rules/variable-table.ts";
 import { parseBoolean } from "../../shared/rules/variables.ts";
 import type { CodeAnalysis } from "../source/analysis.ts";
 import { formatNumber } from "../terminal/columns.ts";
-import { coversAllPaths } from "./assets.ts";
+import { isOnAllTraffic } from "./assets.ts";
 import { FREE_PLAN } from "./prices.ts";
 import type { Scopes } from "./scopes.ts";
 import { callsItself } from "./unlimited.ts";
@@ -97,8 +97,3 @@ export function getFreePlanNotes(rules: readonly Rule[]): readonly string[] {
     `the rule ${quote(costlyRule.name)} is exact on all traffic. At ${formatNumber(FREE_PLAN.requests)} requests a day, it can use up the Free plan's Durable Object requests and row writes. A rule that is not exact usually needs less`,
   ];
 }
-
-export const isOnAllTraffic = (rule: Rule): boolean => {
-  const { paths: _, ...conditions } = rule.match;
-  return coversAllPaths(rule) && Object.values(conditions).every((condition) => condition === undefined);
-};

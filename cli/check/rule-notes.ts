@@ -4,7 +4,7 @@ import { quote } from "../../shared/quote.ts";
 import { getLocalAllowance } from "../../shared/rules/bound.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import { formatDuration } from "../../shared/time.ts";
-import { isOnAllTraffic } from "./notes.ts";
+import { isOnAllTraffic } from "./assets.ts";
 import type { RuleWithPlans } from "./rule-warnings/rule-groups.ts";
 
 export function getRuleNotes(entry: RuleWithPlans, addsCredits: boolean | undefined): readonly string[] {

@@ -171,13 +171,17 @@ function addFrameworkRoutes(graph: ModuleGraph): void {
   const modules = graph.listBundled();
   const withPackage = modules.filter(importsPackage);
   if (withPackage.length === 0) return;
+  const mayUseLimiter = (module: SourceModule): boolean =>
+    listImports(module).some(({ specifier }) =>
+      importsPackage(graph.resolve(specifier, module.path) ?? module),
+    );
   const hasLimiter = withPackage.some(({ code }) => USES_LIMITER.test(code));
   if (
     modules.some(
       (module) => hasImport(module, BUILD_OUTPUT) || (!hasLimiter && hasImport(module, ROUTE_LOADER)),
     )
   )
-    graph.setRoutes(graph.listDeployable().filter(importsPackage));
+    graph.setRoutes(graph.listDeployable().filter(mayUseLimiter));
 }
 
 /** Returns the modules of an analysis, without reading or parsing a file again. */

@@ -83,6 +83,15 @@ describe("a limiter in a framework's route", () => {
     expect(status).toBe(0);
   });
 
+  it("is followed from a shared module into the route", () => {
+    const { stdout } = check({
+      ...createWorker('export { default } from "./.open-next/worker.js";', { vars: { RULES } }),
+      "limits.ts": `${IMPORT} export const limiter = createLimiter();`,
+      "app/route.ts": 'import { limiter } from "@/limits"; limiter.limit("api", id);',
+    });
+    expect(stdout).toContain("applied by limit (app/route.ts:1)");
+  });
+
   it("does not count in a Worker without a framework", () => {
     const { stderr } = check({ ...createWorker("export default {};"), "unused.js": createRoute(5) });
     expect(stderr).toContain("nothing is rate limited");
