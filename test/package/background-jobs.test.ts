@@ -71,7 +71,7 @@ beforeAll(async () => {
     "src/index.ts": INDEX,
     "src/jobs.ts": replaceAll(findSample("env.JOBS"), { 'limit: 10, window: "1m"': FAST }),
     "src/monthly.ts": replaceAll(findSample("env.JOBS"), {
-      'jobs: { limit: 10, window: "1m"': 'monthly: { limit: 2, window: "30d"',
+      'jobs: { match: false, limit: 10, window: "1m"': 'monthly: { limit: 2, window: "30d"',
       '"jobs"': '"monthly"',
     }),
     "src/orders.ts": replaceAll(findSample("api.example.com"), {

@@ -110,7 +110,7 @@ it("the token budget works together with a limit on requests", async () => {
   const middleware = /`(rateLimit\(limiter, "requests".*?)`/.exec(page)?.[1];
   const worker = await startGuide("llm-budgets", "requests", await startModel(), (code) =>
     code
-      .replace("tokens: { limit", `${rule}, $&`)
+      .replace("tokens: { match", `${rule}, $&`)
       .replace('rateLimit(limiter, "tokens"', `${middleware}, $&`),
   );
   expect(await chat(worker, 12, 10)).toEqual([...repeat(10, 200), 429, 429]);
