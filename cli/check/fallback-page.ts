@@ -15,7 +15,7 @@ const getApiPrefix = ({ vars }: Scope): string =>
 /** A Worker that only passes requests on to its static assets has no routes to lose. */
 function hasOwnRoutes({ binding }: Assets, code: CodeAnalysis): boolean {
   const modules = getModules(code);
-  const servesAssets = binding !== undefined && modules.some(({ text }) => text.includes(binding));
+  const servesAssets = typeof binding === "string" && modules.some(({ text }) => text.includes(binding));
   return modules.some(({ text }) => !servesAssets || ROUTE.test(text));
 }
 

@@ -111,8 +111,6 @@ export interface DevServer {
   readonly url: string;
   /** Returns the server's output so far. */
   readonly printed: () => string;
-  /** Resolves once the standard output contains a text. Rejects after a minute. */
-  waitForOutput(text: string): Promise<void>;
   stop(): Promise<void>;
 }
 
@@ -120,8 +118,13 @@ export interface DevServer {
 export const startDevServer = (cwd: string, command: string, ...args: string[]): Promise<DevServer> =>
   startServer(cwd, command, ...args, "--port", "0", "--inspector-port", "0", "--ip", "127.0.0.1");
 
+interface ServerProcess extends DevServer {
+  /** Resolves once the standard output contains a text. Rejects after a minute. */
+  waitForOutput(text: string): Promise<void>;
+}
+
 /** Starts a server, and waits until it prints its URL. */
-export async function startServer(cwd: string, command: string, ...args: string[]): Promise<DevServer> {
+export async function startServer(cwd: string, command: string, ...args: string[]): Promise<ServerProcess> {
   // The server gets its own process group, so that its child processes can be stopped with it.
   const child = spawn(command, args, { cwd, env: ENVIRONMENT, detached: true });
   let printed = "";
