@@ -78,7 +78,7 @@ function toUrlPath(file: string): string {
  * Whether the Worker runs before static assets for this path. Patterns that begin with `!` exclude paths and
  * take precedence.
  */
-function isWorkerFirst({ workerFirst }: Assets, path: string): boolean {
+export function isWorkerFirst({ workerFirst }: Assets, path: string): boolean {
   if (typeof workerFirst === "boolean") return workerFirst;
   const matchesAny = (patterns: readonly string[]): boolean =>
     patterns.some((pattern) => globToRegExp(pattern).test(path));
@@ -100,6 +100,11 @@ const globToRegExp = (pattern: string): RegExp =>
  */
 export const coversAllPaths = ({ match }: Rule): boolean =>
   match.paths.some((path) => path === EVERY_PATH || path === "*" || path === "/*");
+
+export const isOnAllTraffic = (rule: Rule): boolean => {
+  const { paths: _, ...conditions } = rule.match;
+  return coversAllPaths(rule) && Object.values(conditions).every((condition) => condition === undefined);
+};
 
 /** Warns if a rule for specific paths matches requests that never reach the Worker. */
 export function findAssetWarnings(rule: Rule, served: ServedAssets | undefined): readonly Finding[] {

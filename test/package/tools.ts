@@ -1,6 +1,7 @@
 /** Creates test projects, and runs Wrangler, npm and the CLI in them as a user would. */
 
 import { type ChildProcess, execFile, spawn } from "node:child_process";
+import { once } from "node:events";
 import { cpSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join, relative } from "node:path";
@@ -117,8 +118,13 @@ export interface DevServer {
 export const startDevServer = (cwd: string, command: string, ...args: string[]): Promise<DevServer> =>
   startServer(cwd, command, ...args, "--port", "0", "--inspector-port", "0", "--ip", "127.0.0.1");
 
+interface ServerProcess extends DevServer {
+  /** Resolves once the standard output contains a text. Rejects after a minute. */
+  waitForOutput(text: string): Promise<void>;
+}
+
 /** Starts a server, and waits until it prints its URL. */
-export async function startServer(cwd: string, command: string, ...args: string[]): Promise<DevServer> {
+export async function startServer(cwd: string, command: string, ...args: string[]): Promise<ServerProcess> {
   // The server gets its own process group, so that its child processes can be stopped with it.
   const child = spawn(command, args, { cwd, env: ENVIRONMENT, detached: true });
   let printed = "";
@@ -147,6 +153,10 @@ export async function startServer(cwd: string, command: string, ...args: string[
   return {
     url,
     printed: () => printed,
+    async waitForOutput(text) {
+      const signal = AbortSignal.timeout(60_000);
+      while (!printed.includes(text)) await once(child.stdout, "data", { signal });
+    },
     stop: () => stopProcessGroup(child, exited),
   };
 }
