@@ -1,10 +1,12 @@
 /** Measures cold starts: one workerd process loads many copies of a Worker, and each copy gets its first request. */
+
 import { copyFile, mkdir, readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { buildWorkerdConfig, socket, storage, variables, worker } from "../cluster/config.ts";
 import { HOST } from "../cluster/ports.ts";
 import { startWorkerd } from "../cluster/workerd-process.ts";
+import { getClientAddress } from "./addresses.ts";
 import { readCpuNanoseconds } from "./cpu.ts";
 import { HttpClient } from "./http-client.ts";
 import { withScope } from "./scope.ts";
@@ -75,7 +77,7 @@ export const measureStartup = (setup: StartupSetup, measured: StartupWorker): Pr
       for (const name of copies) {
         const { status } = await scope
           .keep(new HttpClient(`http://${HOST}:${ports.get(name)}`))
-          .get(FIRST_PATH);
+          .get(FIRST_PATH, getClientAddress(measured.hasOneClient ? 0 : names.indexOf(name)));
         if (status !== 200) throw new Error(`${measured.name} responded with ${status}: ${logs.join("\n")}`);
       }
       return readIdleCpuMs(pid);

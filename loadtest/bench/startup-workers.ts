@@ -40,6 +40,11 @@ export interface StartupWorker extends Upload {
    * elsewhere, which is "shared". With "own", each copy of the Worker also starts a hub.
    */
   readonly objects?: "shared" | "own";
+  /**
+   * True if all copies serve one client, whose owner is then running when the measured requests arrive. Under a rule
+   * that is not exact, samples could get that client claimed.
+   */
+  readonly hasOneClient?: boolean;
 }
 
 export interface StartupSetup extends Compatibility {
@@ -142,7 +147,6 @@ export async function buildWorkers(scope: Scope, names: readonly StartupCase[]):
     "upstash-called": async () => ({ ...(await bundleCode("called", UPSTASH_CALLED)), vars: UPSTASH_VARS }),
     "hono-rate-limiter": async () => ({ ...(await bundleCode("hono", HONO_RATE_LIMITER)), vars: {} }),
     init: async () => ({ ...init, ...limited }),
-    // The copies share the client's owner, so it is running when the measured requests arrive.
     "init-exact": async () => ({ ...init, ...limited, vars: { ...limited.vars, RULES: exactRules } }),
     async "init-unminified"() {
       const unminified = await removeMinifySettings(await initProject(folder, "unminified"));
@@ -164,7 +168,8 @@ export async function buildWorkers(scope: Scope, names: readonly StartupCase[]):
   for (const name of names) {
     scope.signal.throwIfAborted();
     const worker = await builders[name]();
-    if (worker !== undefined) workers.push({ name, ...worker });
+    if (worker !== undefined)
+      workers.push({ name, ...worker, hasOneClient: worker.vars.RULES === exactRules });
   }
   const objects = await bundleCode("objects", `export { KeyOwner } from "onecount";\n${EMPTY}`);
   return { workers, objectsFile: objects.file, compatibilityDate: date, compatibilityFlags: flags };
