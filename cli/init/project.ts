@@ -98,7 +98,7 @@ export function planForConfig(file: string, options: InitOptions): InitPlan {
   if (options.separateObjects && scopes.some(({ declared }) => declared.classes.has("KeyOwner")))
     refuse(
       `${file} already declares the class KeyOwner`,
-      "Moving it to another Worker would reset all counters. If that is acceptable, first remove Onecount as\ndocs/operations/going-live.md#remove-onecount describes.",
+      "A new class in another Worker would reset all counters. To keep your data, transfer the class as\ndocs/operations/going-live.md#keep-the-durable-objects-in-their-own-worker describes.",
     );
   if ((options.separateObjects || scopes.some(usesOtherObjects)) && scopes.some(isPreviewWithoutObjects))
     refuse(

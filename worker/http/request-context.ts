@@ -36,6 +36,7 @@ import { getBodyLength } from "./body-length.ts";
 import { keepOneDecision } from "./counted-decisions.ts";
 import { selectUncounted } from "./counted-rules.ts";
 import type { CountedRule, LimiterResult, MiddlewarePass } from "./middleware/limiter-result.ts";
+import { prepareEstimates } from "./quota-estimates.ts";
 import type { Renewal } from "./renewal.ts";
 import { WorkerRequestAttributes } from "./request-attributes.ts";
 import {
@@ -117,7 +118,7 @@ export class RequestContext implements MiddlewarePass {
   /** True once the handler has responded or failed. */
   hasEnded = false;
   /** Set under a rule that may report no quota. Returns this isolate's estimates for the request's rules. */
-  declare estimateQuotas: MiddlewarePass["estimateQuotas"];
+  estimateQuotas: MiddlewarePass["estimateQuotas"];
   #enteredAt: EpochMs | undefined;
   /**
    * Call this when the handler has stopped working on the request. It is `undefined` if no rule waits for
@@ -186,6 +187,7 @@ export class RequestContext implements MiddlewarePass {
   }
 
   selectUncounted(set: RuleSet, requested: ParsedRequest): RuleSet {
+    if (this.callbacks?.readsQuotas) this.estimateQuotas = prepareEstimates(set, requested, this.counted);
     return selectUncounted(this, set, requested);
   }
 

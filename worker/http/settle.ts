@@ -57,6 +57,8 @@ export type CostFunction = (response: Response, rules: readonly Rule[]) => Callb
 
 /** The application's callbacks that are still needed after a request is decided. */
 export interface AppCallbacks {
+  /** True if the application gets a result with a quota for each rule. */
+  readonly readsQuotas?: boolean;
   /** True if a callback sets the cost under this rule. The middleware then charges in addition to earlier ones. */
   hasOwnCost(rule: Rule): boolean;
   /**

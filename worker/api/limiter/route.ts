@@ -2,11 +2,9 @@
 
 import { quote } from "../../../shared/quote.ts";
 import type { RequestAttributes } from "../../../shared/request/attributes.ts";
-import { isLongWindow } from "../../../shared/rules/lease-limits.ts";
 import type { KeyExtractor } from "../../../shared/rules/request-key.ts";
 import { getConfiguredName, type Rule } from "../../../shared/rules/rule.ts";
 import { isTable } from "../../../shared/rules/rule-schema.ts";
-import type { RuleSet } from "../../../shared/rules/rule-set.ts";
 import { findImplicitRule } from "../../../shared/rules/rule-table.ts";
 import { resolveSuppliedKey } from "../../../shared/rules/supplied-key.ts";
 import type { ResolvedConfig } from "../../engine/config.ts";
@@ -33,7 +31,7 @@ import { checkOptions } from "./arguments.ts";
 import { type Engine, loadAmbient } from "./engine.ts";
 import { LimiterError } from "./error.ts";
 import type { CallbackInfo, MiddlewareOptions, RuleCallbacks } from "./middleware-types.ts";
-import { estimateLocalQuota, fromDecision, listQuotas } from "./results.ts";
+import { fromDecision, listQuotas } from "./results.ts";
 import { findRouteWarnings } from "./route-warnings.ts";
 
 const CALLBACK_NAMES = ["key", "plan", "limit", "anchor", "cost", "costAfter", "skip"] as const;
@@ -120,10 +118,9 @@ function selectByMatch({ definitions }: Engine, listed: readonly string[]): Rule
 
 /** How a middleware decides requests under the rules in force. */
 interface RoutePlan {
-  /** The limiter replaces its empty rule set whenever a temporary change alters a rule's mode. */
-  readonly noRules: RuleSet;
+  readonly rules: readonly Rule[];
   readonly selection: RuleSelection;
-  /** True if the limiter's own matching and keys suffice, and every decision reports its quotas. */
+  /** True if the limiter's own matching and keys suffice. */
   readonly isPlain: boolean;
   /** Called when a function returns a key for a rule. */
   onKey(rule: Rule): void;
@@ -136,6 +133,7 @@ class RouteCallbacks<Env, Context> implements MiddlewareCallbacks<Env, Context> 
   readonly #runner: CallbackRunner;
   #plan: RoutePlan | undefined;
   readonly #withoutFunctions: AppCallbacks = {
+    readsQuotas: true,
     hasOwnCost: () => false,
     costAfter: () => (_, rules) => this.#runner.invokeCostAfter(rules, true, () => undefined),
   };
@@ -169,6 +167,7 @@ class RouteCallbacks<Env, Context> implements MiddlewareCallbacks<Env, Context> 
   getAppCallbacks(args: CallbackArgs<Env, Context> | undefined): AppCallbacks {
     if (args === undefined) return this.#withoutFunctions;
     return {
+      readsQuotas: true,
       hasOwnCost: (rule) =>
         this.#find(rule, "cost") !== undefined ||
         (this.#find(rule, "costAfter") !== undefined && "code" in (rule.costAfter ?? {})),
@@ -197,33 +196,12 @@ class RouteCallbacks<Env, Context> implements MiddlewareCallbacks<Env, Context> 
           !text.startsWith("key=") && text === extractor.getKeyText(attributes as RequestAttributes, client)
         );
       },
-      onResolved({ indexes, enforced }, current) {
-        const isUnenforced = enforced.length === 0 && indexes.length > 0;
-        if (!isUnenforced && !enforced.some(({ window }) => isLongWindow(window))) return;
-        const requested = current.copy();
-        requestContext.estimateQuotas = (includesUnenforced) =>
-          requestContext.counted
-            .map(({ index }) => index)
-            .filter((index) => {
-              const rule = limiter.rules[index] as Rule;
-              return includesUnenforced ? !rule.isCandidate : enforced.includes(rule);
-            })
-            .map((index) =>
-              estimateLocalQuota(
-                limiter,
-                index,
-                requested.getKey(index),
-                requested.getLimit(index),
-                requested.getCalendar(index),
-              ),
-            );
-      },
     });
   }
 
   /** Rules may come from the variable RULES, so they are known only at the first request. */
-  #getPlan(config: ResolvedConfig, { rules, noRules }: Limiter): RoutePlan {
-    if (this.#plan?.noRules === noRules) return this.#plan;
+  #getPlan(config: ResolvedConfig, { rules }: Limiter): RoutePlan {
+    if (this.#plan?.rules === rules) return this.#plan;
     const options = this.#options;
     const { named, keepsOthers } = this.#selection;
     const table = config.ruleTable;
@@ -249,11 +227,8 @@ class RouteCallbacks<Env, Context> implements MiddlewareCallbacks<Env, Context> 
     const isPlain =
       keepsOthers &&
       selection.named.length === 0 &&
-      CALLBACK_NAMES.every((name) => options[name] === undefined) &&
-      rules.every(
-        ({ window }, index) => !isLongWindow(window) && noRules.withRule(index).enforced.length > 0,
-      );
-    this.#plan = { noRules, selection, isPlain, onKey };
+      CALLBACK_NAMES.every((name) => options[name] === undefined);
+    this.#plan = { rules, selection, isPlain, onKey };
     return this.#plan;
   }
 

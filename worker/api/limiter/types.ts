@@ -397,7 +397,7 @@ export interface OnecountLimiter<Plans extends RulePlanNames = RulePlanNames> {
    *
    * @example
    * await limiter.block("api", user.id, "1h");
-   * await limiter.block("api", "198.51.100.0/24", "1d", { confirm: true });
+   * await limiter.block("api", "198.51.100.0/24", "1d", { network: true });
    */
   block<Name extends keyof Plans & string>(
     rule: Name,

@@ -39,8 +39,6 @@ export interface RouteOverrides {
   isOwnKey(ruleIndex: number, key: string, requested: ParsedRequest): boolean;
   /** True if a function supplies the keys or the limits of this rule. */
   identifiesCustomers(rule: Rule): boolean;
-  /** Receives the rules that decide the request. */
-  onResolved(set: RuleSet, requested: ParsedRequest): void;
 }
 
 /**
@@ -87,11 +85,7 @@ export function createRuleOverrides(
     if (refused.refusedBy !== undefined) return refused;
     // The plans of a rule are adjacent, so the indexes are still sorted.
     const isSame = set.indexes.every((index, position) => index === indexes[position]);
-    const resolved = isSame
-      ? set
-      : indexes.reduce((combined, index) => combined.withRule(index), limiter.noRules);
-    route?.onResolved(resolved, requested);
-    return resolved;
+    return isSame ? set : indexes.reduce((combined, index) => combined.withRule(index), limiter.noRules);
   };
 
   const resolve = (

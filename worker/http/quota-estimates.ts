@@ -1,0 +1,23 @@
+/** Lets the application read a quota that a decision does not report. */
+import { isLongWindow } from "../../shared/rules/lease-limits.ts";
+import type { ParsedRequest } from "../../shared/rules/request-key.ts";
+import type { RuleSet } from "../../shared/rules/rule-set.ts";
+import { estimateLocalQuota } from "../api/local-quota.ts";
+import type { CountedRule, MiddlewarePass } from "./middleware/limiter-result.ts";
+
+/** Returns `undefined` if every decision under these rules reports its quotas. */
+export function prepareEstimates(
+  { indexes, enforced, refusedBy }: RuleSet,
+  current: ParsedRequest,
+  counted: readonly CountedRule[],
+): MiddlewarePass["estimateQuotas"] {
+  const isUnenforced = enforced.length === 0 && indexes.length > 0;
+  if (refusedBy || !(isUnenforced || enforced.some(({ window }) => isLongWindow(window)))) return undefined;
+  const requested = current.copy();
+  return (includesUnenforced) =>
+    counted
+      .filter(({ rule, isEnforced }) => (includesUnenforced ? !rule.isCandidate : isEnforced))
+      .map(({ limiter, index, limit, calendar }) =>
+        estimateLocalQuota(limiter, index, requested.getKey(index), limit, calendar),
+      );
+}
