@@ -23,11 +23,13 @@ export function runSampleExchange(): Decision | undefined {
   const decider = new RequestDecider(clients, { enforce: true });
   const set = RuleSet.empty(rules).withRule(0);
   const prepared = decider.prepare(set, { getKey: () => "sample", getCost: () => 1 }, now);
+  decider.isOutdated(prepared);
   const waiting = decider.proceed(prepared, now);
   if (waiting.kind !== "waiting") return undefined;
   const { sender } = waiting.client;
   const step = sender.next({ since: now }, now, 0);
   if (step.kind !== "send") return undefined;
+  sender.next({ since: now }, now, 0);
   const request = getLeaseRequestAt(step.call, now);
   encodeLeaseRequests([request]);
   const grant: GrantReply = {
@@ -39,6 +41,7 @@ export function runSampleExchange(): Decision | undefined {
     creditMs: durationMs(1_000),
     retryMs: [],
     remaining: 4,
+    expiring: [[durationMs(1_000), 1]],
     resetMs: durationMs(1_000),
   };
   const decoded = decodeReply(encodeReply([grant]), [request]);

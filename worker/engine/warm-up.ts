@@ -5,15 +5,20 @@
  * Much of that work is V8 compiling each function on its first call. So besides parsing the rules, this module sends a
  * sample request through a limiter that it then discards. Nothing here performs I/O, logs, or calls the application.
  */
+
 import type { Env } from "../../platform/env.ts";
+import { FOREVER } from "../../shared/forever.ts";
 import { runSampleExchange } from "../../shared/isolate/sample-exchange.ts";
 import { SECRET_WORDS } from "../../shared/keys/key.ts";
 import { decodeFeed } from "../../shared/protocol/announcements.ts";
 import { parseRules } from "../../shared/rules/rule.ts";
-import { parseTarget } from "../http/request-attributes.ts";
+import { type EpochMs, NEVER } from "../../shared/time.ts";
+import { Middleware, type MiddlewareCallbacks } from "../http/middleware/middleware.ts";
 import { RequestContext } from "../http/request-context.ts";
 import { buildConfig, type ConfigLoader } from "./config.ts";
 import { Limiter } from "./limiter.ts";
+import { shareBudget } from "./owners/call-budget.ts";
+import type { WaitUntilContext } from "./owners/wait-until.ts";
 import { isStarting, loadPlatform } from "./platform.ts";
 
 /** Its first request is decided locally, and is too far below the threshold to be reported. */
@@ -25,13 +30,23 @@ const SAMPLE_RULE = {
   spread: "off",
 };
 
-/** MessagePack for `[3, { a: [] }]`. */
-const SAMPLE_FRAME = new Uint8Array([0x92, 3, 0x81, 0xa1, 0x61, 0x90]);
+/** MessagePack for a hub's empty frame. The encoder is not used, because most first requests do not need it. */
+const SAMPLE_FRAME = `\x92\x03\x84\xa4feed\xd9\x24${"0".repeat(36)}\xa5after\0\xa4upTo\0\xa4news\x90`;
 
+/** Runs up to the point at which it would connect. The isolate's location must come from a real request. */
 class SampleLimiter extends Limiter {
-  override keepHubConnected(): void {}
-  override flushOutbox(): void {}
+  override keepHubConnected(_: Request | undefined, now: EpochMs, ctx: WaitUntilContext): void {
+    shareBudget(ctx, { calls: 0, exhaustedUntil: FOREVER });
+    super.keepHubConnected(undefined, now, ctx);
+  }
 }
+
+const NO_CALLBACKS: MiddlewareCallbacks<Env, undefined> = {
+  buildArgs: () => undefined,
+  getAppCallbacks: () => ({ readsQuotas: true, hasOwnCost: () => false, costAfter: () => undefined }),
+  getOverrides: () => ({}),
+  invokeOnDenied: () => undefined,
+};
 
 let hasStarted = false;
 
@@ -64,13 +79,13 @@ async function decideSampleRequest(): Promise<void> {
   const request = new Request("https://sample.invalid/sample/1", {
     headers: { "CF-Connecting-IP": "192.0.2.1" },
   });
-  const context = new RequestContext(
-    request,
-    env,
-    { ...config, ok: true, limiter, skippedRules: [], parts },
-    { waitUntil() {} },
-  );
-  await context.enter(parseTarget(request));
-  await context.runHandler(() => new Response());
-  decodeFeed(SAMPLE_FRAME);
+  const middleware = new Middleware({
+    getLoader: () => ({ for: () => ({ ...config, ok: true, limiter, skippedRules: [], parts }) }),
+    callbacks: NO_CALLBACKS,
+    serve: undefined,
+  });
+  const context = await middleware.enter(request, env, {} as ExecutionContext, undefined);
+  if (context instanceof RequestContext) await context.runHandler(() => new Response());
+  const frame = decodeFeed(Uint8Array.from(SAMPLE_FRAME, (character) => character.charCodeAt(0)));
+  if (frame.ok) limiter.clients.onFrame(frame.value, NEVER);
 }

@@ -74,7 +74,7 @@ export interface MiddlewareCallbacks<AppEnv, Context> {
 }
 
 export interface MiddlewareParts<AppEnv, Context> {
-  readonly getLoader: (env: Env) => ConfigLoader;
+  readonly getLoader: (env: Env) => Pick<ConfigLoader, "for">;
   readonly callbacks: MiddlewareCallbacks<AppEnv, Context>;
   /** Serves the API and the dashboard. */
   readonly serve: LivePage | undefined;
