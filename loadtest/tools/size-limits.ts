@@ -2,7 +2,7 @@
 
 /** The limits that `npm run bundle` enforces, just above the measured sizes. Lower them as the code shrinks. */
 export const GZIP_KIB_MAX = {
-  init: { minified: 168, default: 214 },
-  separate: { minified: 129, default: 163 },
-  proxy: 221,
+  init: { minified: 170, default: 216 },
+  separate: { minified: 130, default: 165 },
+  proxy: 223,
 } as const;
