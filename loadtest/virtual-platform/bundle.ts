@@ -38,7 +38,7 @@ const PURE_MODULE = /^\/\/ (shared|.*node_modules\/(valibot|msgpackr))\//;
  */
 export async function buildBundle(
   source: string = join(import.meta.dirname, "../.."),
-  input: BuildOptions = { entryPoints: ["../bench/bill/presets/library.ts"] },
+  input: BuildOptions = { entryPoints: ["./presets/library.ts"] },
 ): Promise<Bundle> {
   const { outputFiles } = await build({
     ...input,

@@ -10,7 +10,7 @@ import { captureLog } from "./black-box.ts";
 import { type App, freshApp, getFetch } from "./fresh-app.ts";
 
 const create = () =>
-  createLimiter({ rules: { login: { match: false, limit: 1, window: "1h", deadline: "10s" } } });
+  createLimiter({ rules: { guesses: { match: false, limit: 1, window: "1h", deadline: "10s" } } });
 const start = (app: Parameters<typeof getFetch>[0]): App => freshApp(getFetch(app), { RULES: undefined });
 const ok = (): Response => new Response("ok");
 
@@ -28,7 +28,7 @@ describe("a key function that reads the body", () => {
 
   /** Tries one account twice and then another one, each time from a new IP address. */
   async function guess(first: MiddlewareHandler, encode: (email: string) => BodyInit): Promise<number[]> {
-    const limit = rateLimit(create(), "login", { key: (_c, { body }) => readEmail(body) });
+    const limit = rateLimit(create(), "guesses", { key: (_c, { body }) => readEmail(body) });
     const app = start(new Hono().post("/", first, limit, ok));
     const statuses: number[] = [];
     for (const [host, email] of ["ann", "ann", "bob"].entries())
@@ -70,7 +70,7 @@ describe("an HTTPException from onDenied", () => {
   const onDenied = (): never => {
     throw new HTTPException(429, { message: "Slow down" });
   };
-  const createApp = () => new Hono().get("/", rateLimit(create(), "login", { onDenied }), ok);
+  const createApp = () => new Hono().get("/", rateLimit(create(), "guesses", { onDenied }), ok);
 
   it.each([
     [
@@ -79,7 +79,7 @@ describe("an HTTPException from onDenied", () => {
       "Slow down!",
     ],
     ["reaches Hono's default error handler", createApp, "Slow down"],
-    ["becomes the response outside Hono", () => create().protect(ok, "login", { onDenied }), "Slow down"],
+    ["becomes the response outside Hono", () => create().protect(ok, "guesses", { onDenied }), "Slow down"],
   ])("%s, with Retry-After", async (_name, build, text) => {
     const lines = captureLog("error");
     const app = start(build());
