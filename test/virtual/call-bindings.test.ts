@@ -2,7 +2,8 @@
 import { expect, it, vi } from "vitest";
 import { deploy } from "./support/deployment.ts";
 
-it("a call reads none of the application's bindings", async () => {
+/** `get` is called whenever the application's own binding is read. */
+async function deployWithBinding() {
   const get = vi.fn();
   const site = await deploy({
     worker: ({ createLimiter, env }) => ({
@@ -12,6 +13,19 @@ it("a call reads none of the application's bindings", async () => {
       }),
     }),
   });
+  return { site, get };
+}
+
+it("a batch of first calls builds one limiter, which copies the bindings once", async () => {
+  const { site, get } = await deployWithBinding();
+  await site
+    .startIsolate()
+    .run(({ limiter }) => Promise.all(["ann", "bob", "cat"].map((key) => limiter.limit("api", key))));
+  expect(get).toHaveBeenCalledOnce();
+});
+
+it("a call reads none of the application's bindings", async () => {
+  const { site, get } = await deployWithBinding();
   const { limiter } = site.startIsolate();
   await limiter.limit("api", "ann");
   get.mockClear();

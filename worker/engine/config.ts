@@ -93,6 +93,20 @@ export type ResolvedConfig = {
 
 export type WorkingConfig = Extract<ResolvedConfig, { readonly ok: true }>;
 
+/** The inputs of a configuration that have to be awaited. */
+interface LoadedInputs extends Platform {
+  readonly keySecrets: KeySecrets;
+  readonly secrets: DerivedSecrets;
+}
+
+async function loadInputs(keySecrets: KeySecrets): Promise<LoadedInputs> {
+  // Failed token attempts are counted even without a limiter. If the configured key cannot be read, they are
+  // hashed with a random key, never with the public default.
+  const secret = keySecrets.ok ? keySecrets.keySecret : crypto.randomUUID();
+  const secrets = { keys: await deriveSecret("keys", secret), sample: await deriveSecret("sample", secret) };
+  return { ...(await loadPlatform()), keySecrets, secrets };
+}
+
 /**
  * Builds the limiter. Call it within a request, because random numbers are not available in the
  * global scope. Each valid rule applies, even if other rules are invalid.
@@ -105,10 +119,18 @@ export async function buildConfig(
   bindings: Env,
   settings: Settings = {},
   parsed: ParsedRules = parseRules(selectRawRules(bindings, settings), undefined, readIds(bindings).ids),
-  loaded?: KeySecrets,
-  plugins: PluginList = parsePlugins(settings.plugins),
 ): Promise<ResolvedConfig> {
-  const keySecrets = loaded ?? (await loadKeySecrets(bindings));
+  const inputs = await loadInputs(await loadKeySecrets(bindings));
+  return assembleConfig(bindings, settings, parsed, inputs, parsePlugins(settings.plugins));
+}
+
+function assembleConfig(
+  bindings: Env,
+  settings: Settings,
+  parsed: ParsedRules,
+  { keySecrets, secrets, exported, getBackgroundContext }: LoadedInputs,
+  plugins: PluginList,
+): ResolvedConfig {
   const invalidNames = findInvalidVariables(bindings).filter((name) => !settings.unread?.includes(name));
   // A variable that is null counts as not set. `loadKeySecrets` reports KEY_SECRET.
   const problems = invalidNames
@@ -117,7 +139,6 @@ export async function buildConfig(
   if (!keySecrets.ok)
     problems.push(...keySecrets.problems.map((problem) => `${problem}; no rule applies until this is fixed`));
   const validEnv = omitVariables(bindings, invalidNames);
-  const { exported, getBackgroundContext } = await loadPlatform();
   const objects = resolveNamespaces(getTestHooks()?.bindObjects(validEnv, exported) ?? validEnv, exported);
   const env = { ...validEnv, ...objects };
   // An unknown jurisdiction also leaves no namespaces, but it is reported separately.
@@ -136,13 +157,6 @@ export async function buildConfig(
   ];
   problems.push(...invalidValues.map(formatVariableProblem), ...(settings.problems ?? []));
   problems.push(...findPluginProblems(plugins, parsed.rules));
-  // Failed token attempts are counted even without a limiter. If the configured key cannot be read, they are
-  // hashed with a random key, never with the public default.
-  const keySecret = keySecrets.ok ? keySecrets.keySecret : crypto.randomUUID();
-  const secrets = {
-    keys: await deriveSecret("keys", keySecret),
-    sample: await deriveSecret("sample", keySecret),
-  };
   const common = {
     bindings,
     plugins,
@@ -270,8 +284,8 @@ export class ConfigLoader {
   }
 
   /**
-   * Returns the configuration, and builds it if necessary. Concurrent first requests may each build one,
-   * because a request must not await another request's promise. All of them use the first that finishes.
+   * Returns the configuration, and builds it if necessary. Concurrent first requests each load the secrets,
+   * because a request must not await another request's promise. The first that has them builds it for all.
    * @param ctx the context of an HTTP request, which never waits for a reload. Callers without a context wait
    *   for a reload if they would otherwise fail.
    */
@@ -326,13 +340,12 @@ export class ConfigLoader {
     const secrets = !isReload && this.#secrets?.ok ? this.#secrets : await loadKeySecrets(env);
     if (isReload && !secrets.ok)
       writeLog("error", () => ({ event: "bad-config", problems: secrets.problems }));
-    const { ids } = readIds(env);
-    const built =
-      this.#getReusableConfig(secrets) ??
-      (await buildConfig(env, this.#settings, this.#getRules(env, ids), secrets, this.#plugins));
+    const inputs = await loadInputs(secrets);
     // Another request may have finished in the meantime.
     const existing = this.#getReusableConfig(secrets);
     if (existing !== undefined) return existing;
+    const { ids } = readIds(env);
+    const built = assembleConfig(env, this.#settings, this.#getRules(env, ids), inputs, this.#plugins);
     const { problems } = built;
     if (problems.length > 0)
       writeLog("error", () => ({
