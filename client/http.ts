@@ -99,7 +99,10 @@ function parseJson(text: string): { readonly kind: "response"; readonly json: un
   try {
     return { kind: "response", json: JSON.parse(text) };
   } catch {
-    return createFailure("server", `the response is not JSON: ${text.slice(0, MAX_EXCERPT_LENGTH)}`);
+    return createFailure(
+      "server",
+      `the response is not JSON: ${text.slice(0, MAX_EXCERPT_LENGTH).trim()}. Check the URL, and that the Worker has the plug-in api or dashboard`,
+    );
   }
 }
 

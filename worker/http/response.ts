@@ -119,7 +119,13 @@ function buildDenialBody(decision: Decision, seconds: number): DenialBody {
     };
   if ((ban !== undefined || isForever(retryAt)) && tooLarge !== true)
     return { contentType: PROBLEM_TYPE, body: getBanBody(rule, ban, retryAt) };
-  const limit = quotas.find((quota) => quota.rule === rule)?.limit ?? rule.limit;
+  const { limit = rule.limit, credits } = quotas.find((quota) => quota.rule === rule) ?? {};
+  // Such a limit includes purchases, so it is no rate.
+  if (credits !== undefined) {
+    const advice = tooLarge === true ? "" : ` Try again in ${describeWait(seconds)}.`;
+    const detail = `Not enough quota or credits for this request. Credits left: ${credits}.${advice}`;
+    return { contentType: PROBLEM_TYPE, body: buildProblem(rule, detail) };
+  }
   const body =
     tooLarge === true
       ? buildLimitProblem(rule, limit, limit > 0 ? " This request costs more than the whole quota." : "")

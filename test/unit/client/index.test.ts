@@ -142,7 +142,7 @@ describe("a failed call returns the reason instead of throwing", () => {
       "an HTML response",
       (response) => response.end("<html>"),
       "server",
-      /^the response is not JSON: <html>$/,
+      /^the response is not JSON: <html>\. Check the URL, and that the Worker has the plug-in api or dashboard$/,
     ],
     [
       "truncated JSON",
