@@ -53,6 +53,9 @@ class BucketUsage implements UsageEstimate {
   readonly #getLimit: GetLimit;
   #deficit = 0;
   #updatedAt: EpochMs = NEVER;
+  /** The highest rate since the last report, such as that of an override which has ended, and the deficit at that rate. */
+  #maxRate = 0;
+  #minDeficit = 0;
 
   constructor(limits: EstimateLimits, getLimit: GetLimit) {
     this.#limits = limits;
@@ -66,6 +69,8 @@ class BucketUsage implements UsageEstimate {
   spend(cost: number, at: EpochMs): void {
     const { window } = this.#limits.rule;
     this.#deficit = this.#getDeficit(at) + cost * window;
+    this.#maxRate = Math.max(this.#maxRate, this.#getRate(at));
+    this.#minDeficit = this.#getDeficit(at, this.#minDeficit, this.#maxRate) + cost * window;
     this.#updatedAt = later(this.#updatedAt, at);
   }
 
@@ -76,6 +81,8 @@ class BucketUsage implements UsageEstimate {
     if (report.remaining > 0)
       this.#deficit = Math.min(this.#deficit, getReportedUsage(report) * this.#limits.rule.window);
     this.#updatedAt = now;
+    this.#minDeficit = this.#deficit;
+    this.#maxRate = report.quota.limit;
     this.spend(report.since, now);
   }
 
@@ -84,14 +91,15 @@ class BucketUsage implements UsageEstimate {
   }
 
   getMinUsed(now: EpochMs): number {
-    return this.getUsed(now);
+    const rate = Math.max(this.#maxRate, this.#getRate(now));
+    return Math.ceil(this.#getDeficit(now, this.#minDeficit, rate) / this.#limits.rule.window);
   }
 
   getResetAt(now: EpochMs): EpochMs {
     return after(now, durationMs(Math.ceil(this.#getDeficit(now) / this.#getRate(now))));
   }
 
-  #getDeficit(time: EpochMs): number {
-    return Math.max(0, this.#deficit - this.#getRate(time) * Math.max(0, between(this.#updatedAt, time)));
+  #getDeficit(time: EpochMs, deficit: number = this.#deficit, rate: number = this.#getRate(time)): number {
+    return Math.max(0, deficit - rate * Math.max(0, between(this.#updatedAt, time)));
   }
 }

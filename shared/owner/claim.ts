@@ -42,12 +42,14 @@ export const isClaimEnding = ({ announced, policy }: Account, now: EpochMs): boo
 
 /** Returns the claim that starts now. Its length varies by key, so that clients that start together are not renewed together. */
 export function buildClaim(
-  { key, policy, announced }: Account,
+  { key, policy, announced, claimedBy }: Account,
   now: EpochMs,
 ): Pick<AnnouncedState, "claimedUntil" | "claimMs"> {
-  const previousMs = isExactPolicy(policy)
-    ? 0
-    : Math.max(announced.claimMs, between(now, announced.claimedUntil));
+  // A client that only commands have reached is not busy.
+  const previousMs =
+    isExactPolicy(policy) || claimedBy === ""
+      ? 0
+      : Math.max(announced.claimMs, between(now, announced.claimedUntil));
   const factor = 1 - Number.parseInt(key.slice(-2), 16) / 512;
   const renewalMs = Math.floor(factor * Math.min(CLAIM_MAX, CLAIM_GROWTH * previousMs));
   const claimMs = durationMs(Math.max(2 * policy.grid.lengthMs, renewalMs));

@@ -53,6 +53,7 @@ const MAIN_WORLDS = [
   [976_020_876, "a retry at the stated time is allowed after the record of an unreported grant is dropped"],
   [976_025_741, "an expensive request is decided in time while cheaper ones take a bucket's refill"],
   [976_033_318, "an expensive request is decided in time under a short deadline"],
+  [161_690_909, "a second override does not lengthen the claim of a client without requests"],
 ] as const;
 
 const LIMIT_WORLDS = [
@@ -94,6 +95,7 @@ const LIMIT_WORLDS = [
     "the local fallback does not carry reported usage into the next window when its clock is ahead",
   ],
   [99_410_259, "the local fallback frees reported usage when the owner's window ends"],
+  [161_690_105, "the local fallback knows that a bucket refilled faster until its override ended"],
 ] as const;
 
 const BILLING_WORLDS = [
