@@ -18,6 +18,11 @@ export const SITE_CASES: Readonly<Record<string, SiteCase>> = {
   "plain-busy": { framework: "plain", clients: "busy" },
   hono: { framework: "hono", clients: "quiet" },
   "hono-busy": { framework: "hono", clients: "busy" },
+  "hono-samples": {
+    framework: "hono",
+    clients: "quiet",
+    limiters: ["onecount", "unsampled", "none", "memory"],
+  },
   "hono-leased": { framework: "hono", clients: "leased", limiters: LOCAL },
   "hono-rejected": { framework: "hono", clients: "rejected", limiters: LOCAL },
   "hono-calls": { framework: "hono", clients: "quiet", limiters: ["call", "call-bindings", "none", "free"] },
@@ -30,6 +35,7 @@ export const FURTHER_BINDINGS = 100;
 export const LIMITERS = {
   onecount: "Onecount",
   headers: "Onecount with quota headers on every response",
+  unsampled: "Onecount without samples",
   call: "Onecount's limit()",
   "call-bindings": "Onecount's limit() with 100 further bindings",
   exact: "Onecount under an exact rule without leases",

@@ -6,7 +6,6 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { buildWorkerdConfig, socket, storage, variables, worker } from "../cluster/config.ts";
 import { HOST } from "../cluster/ports.ts";
 import { startWorkerd } from "../cluster/workerd-process.ts";
-import { getClientAddress } from "./addresses.ts";
 import { readCpuNanoseconds } from "./cpu.ts";
 import { HttpClient } from "./http-client.ts";
 import { withScope } from "./scope.ts";
@@ -77,7 +76,7 @@ export const measureStartup = (setup: StartupSetup, measured: StartupWorker): Pr
       for (const name of copies) {
         const { status } = await scope
           .keep(new HttpClient(`http://${HOST}:${ports.get(name)}`))
-          .get(FIRST_PATH, getClientAddress(measured.hasOneClient ? 0 : names.indexOf(name)));
+          .get(FIRST_PATH, `192.0.2.${measured.hasOneClient ? 1 : 1 + names.indexOf(name)}`);
         if (status !== 200) throw new Error(`${measured.name} responded with ${status}: ${logs.join("\n")}`);
       }
       return readIdleCpuMs(pid);

@@ -1,9 +1,10 @@
 /** Sends the same requests to several servers, checks their responses, and compares their CPU time. */
 
-import { readdir } from "node:fs/promises";
+import { readdir, stat } from "node:fs/promises";
 import { join } from "node:path";
 import { formatNumber } from "../../cli/terminal/columns.ts";
 import { fail } from "../../cli/terminal/run.ts";
+import { SAMPLES_BURST, SAMPLES_PER_SECOND } from "../../shared/isolate/sampler.ts";
 import { type Columns, type Context, fixed, NOISE_COLUMNS, range } from "./benchmark.ts";
 import { type HttpClient, keepInFlight } from "./http-client.ts";
 import { type HttpResponse, toWorkerResponse, type WorkerResponse } from "./http-response.ts";
@@ -62,12 +63,14 @@ function keepAwake(work: Promise<void>): Promise<void> {
 
 /**
  * Responses do not show whether an owner was called, so this counts the owners' databases. One more object may be
- * auditing a sample of clients.
+ * auditing a sample of clients. Clients below the threshold reach an owner only within the budget for samples.
  */
 export async function checkOwners({ text, owners }: Scenario, { folder }: Server): Promise<void> {
   const files = await readdir(join(folder, "storage", "KeyOwner")).catch(() => []);
   const found = files.filter((file) => /^[0-9a-f]{64}\.sqlite$/.test(file)).length;
-  if (found !== owners && found !== owners + 1)
+  const seconds = (Date.now() - (await stat(join(folder, "core.js"))).mtimeMs) / 1_000;
+  const samples = owners === 0 ? SAMPLES_BURST + SAMPLES_PER_SECOND * seconds : 0;
+  if (found < owners || found > owners + 1 + samples)
     fail(`${text}: ${found} clients have an owner instead of ${owners}`);
 }
 

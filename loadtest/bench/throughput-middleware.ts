@@ -96,6 +96,7 @@ async function serveSite(
         window: `${windowS}s`,
         deadline,
         ...(limiter === "exact" && { exact: true, lease: 0 }),
+        ...(limiter === "unsampled" && { spread: "off" }),
       },
     },
     ...(limiter === "call-bindings" &&

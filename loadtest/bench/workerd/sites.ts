@@ -22,7 +22,9 @@ const { FRAMEWORK, LIMITER, LIMIT, WINDOW_S, COUNTER, BINDING, UPSTASH } = env a
   readonly BINDING: DurableObjectNamespace;
   readonly UPSTASH: string;
 };
-const onecount = ["onecount", "headers", "exact"].includes(LIMITER) ? createLimiter() : undefined;
+const onecount = ["onecount", "headers", "exact", "unsampled"].includes(LIMITER)
+  ? createLimiter()
+  : undefined;
 
 const page = ({ url }: Request): Response => Response.json({ path: new URL(url).pathname });
 const reject = (): Response => new Response("too many requests\n", { status: 429 });
