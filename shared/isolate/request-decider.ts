@@ -60,7 +60,7 @@ export interface WaitingRequest extends UndecidedRequest, OwnerWait {
   /** The part that the owner has to decide. */
   readonly part: RulePart;
   /** Set if an owner has rejected the request, which waits only to learn whether `part` needs a longer wait. */
-  readonly rejection?: readonly [part: RulePart, retryAt: EpochMs];
+  readonly rejection?: readonly [part: RulePart, retryAt: EpochMs, changeId: number | undefined];
 }
 
 /** A request that is waiting for the hub of a new isolate. */
@@ -202,7 +202,14 @@ export class RequestDecider {
     // A rejection also reports the remaining quota under the other rules, and other requests may have used
     // some of it in the meantime.
     for (const other of waiting.parts) this.#clients.check(other, now);
-    if (waiting.rejection !== undefined) return this.#rejectByOwner(waiting, ...waiting.rejection, now);
+    if (waiting.rejection !== undefined) {
+      const [denied, retryAt, changeId] = waiting.rejection;
+      if (changeId === denied.limits.latestChange?.id)
+        return this.#rejectByOwner(waiting, denied, retryAt, now);
+      // The rule that rejected the request has changed while another owner was replying.
+      if (!this.#isEnforced(denied)) denied.settled = { how: "owner", isDenied: true };
+      return this.#evaluate(waiting, now);
+    }
     // The owner may have rejected the request under a limit that has changed since, so it is evaluated again.
     // A rule that is now off or in shadow mode needs no second round trip.
     const { latestChange, change } = part.limits;
@@ -231,7 +238,10 @@ export class RequestDecider {
       if (early?.waiter.state !== "waiting" || part.index <= waiting.part.index || waitMax !== undefined)
         continue;
       if (this.#isEnforced(part) && part.limits.rule.window > window)
-        return keepWaiting({ ...waiting, ...early, part, rejection: [denied, retryAt] }, now);
+        return keepWaiting(
+          { ...waiting, ...early, part, rejection: [denied, retryAt, denied.limits.latestChange?.id] },
+          now,
+        );
     }
     return this.#reject(waiting, denied, "owner", retryAt, now);
   }

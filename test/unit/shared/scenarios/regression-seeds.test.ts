@@ -54,6 +54,7 @@ const MAIN_WORLDS = [
   [976_025_741, "an expensive request is decided in time while cheaper ones take a bucket's refill"],
   [976_033_318, "an expensive request is decided in time under a short deadline"],
   [161_690_909, "a second override does not lengthen the claim of a client without requests"],
+  [208_187_055, "a rule that is turned off while its rejection waits for another owner rejects nothing"],
 ] as const;
 
 const LIMIT_WORLDS = [
