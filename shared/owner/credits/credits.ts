@@ -153,7 +153,10 @@ export function chargeCredits(account: Account, now: EpochMs): void {
     // A lease came from the period's own quota. Its return frees credits only as far as that quota can replace them.
     const returned = Math.min(-cost, Math.max(0, stored.leased - period.leased));
     const aboveLimit = Math.min(returned, Math.max(0, getOwnUsage(account, period) - period.limit));
-    const creditsMax = Math.min(period.returnable, -cost - aboveLimit);
+    // For expired credits, the client would lose that quota and get nothing back.
+    const [, replaced] = splitLots(period.paid, Math.max(0, sumLots(period.paid) - returned));
+    const expired = sumLots(replaced.filter(({ until }) => until <= now));
+    const creditsMax = Math.min(period.returnable, -cost - aboveLimit, -cost - expired);
     const result =
       cost > 0 ? pay(account, balance, period, cost) : repay(balance, period, -cost, creditsMax, now);
     balance = result.balance;

@@ -125,6 +125,18 @@ describe("credits", () => {
     expect(customer.read()).toEqual([43, 43]);
   });
 
+  it("that have expired do not return in place of an unused lease", () => {
+    const customer = new Customer({ limit: 100, lease: 0.5 });
+    customer.command(buy(3, 1_000));
+    customer.reserve(100, 0, 5_000, OTHER_TICKET);
+    customer.reserve(3, 0, 5_000);
+    customer.settle(10, 2_000, OTHER_TICKET);
+    customer.settle(3, 2_000);
+    expect(customer.getReply({ refill: true }, 9_000).credit).toBeGreaterThan(0);
+    customer.getReply({ seq: 2, refill: false }, 9_000);
+    expect(customer.read(9_000)).toEqual([90, 0]);
+  });
+
   it("pay at once for a grant that another rule may release, and return if it does", () => {
     const customer = createCustomer(50);
     customer.getReply({ want: [30], once: true, mayRelease: true });

@@ -55,6 +55,7 @@ const MAIN_WORLDS = [
   [976_033_318, "an expensive request is decided in time under a short deadline"],
   [161_690_909, "a second override does not lengthen the claim of a client without requests"],
   [208_187_055, "a rule that is turned off while its rejection waits for another owner rejects nothing"],
+  [107_637_253, "a repeated lease request does not restore a reservation that a reset has cleared"],
 ] as const;
 
 const LIMIT_WORLDS = [
