@@ -155,8 +155,8 @@ export function chargeCredits(account: Account, now: EpochMs): void {
     const aboveLimit = Math.min(returned, Math.max(0, getOwnUsage(account, period) - period.limit));
     // For expired credits, the client would lose that quota and get nothing back.
     const [, replaced] = splitLots(period.paid, Math.max(0, sumLots(period.paid) - returned));
-    const expired = sumLots(replaced.filter(({ until }) => until <= now));
-    const creditsMax = Math.min(period.returnable, -cost - aboveLimit, -cost - expired);
+    const valid = sumLots(replaced.filter((lot) => lot.until > now));
+    const creditsMax = Math.min(period.returnable, -cost - aboveLimit, -cost - returned + valid);
     const result =
       cost > 0 ? pay(account, balance, period, cost) : repay(balance, period, -cost, creditsMax, now);
     balance = result.balance;
