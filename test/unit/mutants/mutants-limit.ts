@@ -239,7 +239,7 @@ export const LIMIT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "an automatic ban records the mode of the latest request instead of the rejected one",
-    seed: 1165,
+    seed: 3069,
     edits: [edit("owner/request-limit.ts", "request.rule === account.policy && findChanges", "findChanges")],
     caughtBy: ["escalation", "limit-no-false-rejections"],
     ...NO_FAULTS,
