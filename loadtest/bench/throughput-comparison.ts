@@ -4,7 +4,11 @@ import { readdir, stat } from "node:fs/promises";
 import { join } from "node:path";
 import { formatNumber } from "../../cli/terminal/columns.ts";
 import { fail } from "../../cli/terminal/run.ts";
-import { SAMPLES_BURST, SAMPLES_PER_SECOND } from "../../shared/isolate/sampler.ts";
+import {
+  FIRST_SAMPLES_PER_SECOND,
+  REPEAT_SAMPLES_PER_SECOND,
+  SAMPLES_BURST,
+} from "../../shared/isolate/sampler.ts";
 import { type Columns, type Context, fixed, NOISE_COLUMNS, range } from "./benchmark.ts";
 import { type HttpClient, keepInFlight } from "./http-client.ts";
 import { type HttpResponse, toWorkerResponse, type WorkerResponse } from "./http-response.ts";
@@ -69,7 +73,8 @@ export async function checkOwners({ text, owners }: Scenario, { folder }: Server
   const files = await readdir(join(folder, "storage", "KeyOwner")).catch(() => []);
   const found = files.filter((file) => /^[0-9a-f]{64}\.sqlite$/.test(file)).length;
   const seconds = (Date.now() - (await stat(join(folder, "core.js"))).mtimeMs) / 1_000;
-  const samples = owners === 0 ? SAMPLES_BURST + SAMPLES_PER_SECOND * seconds : 0;
+  const samples =
+    owners === 0 ? 2 * SAMPLES_BURST + (FIRST_SAMPLES_PER_SECOND + REPEAT_SAMPLES_PER_SECOND) * seconds : 0;
   if (found < owners || found > owners + 1 + samples)
     fail(`${text}: ${found} clients have an owner instead of ${owners}`);
 }

@@ -47,7 +47,7 @@ export class SampleBuffer {
   }
 
   /**
-   * Samples a request that a rule allowed without reporting it to the owner.
+   * Samples a request that a rule allowed without reporting it to the owner. Call it after counting the cost.
    * @param keys `undefined` once the request has its response. The part then has a record.
    */
   sampleUnreported(part: RulePart, keys: KeyAndCost | undefined, now: EpochMs): void {
@@ -59,7 +59,8 @@ export class SampleBuffer {
     const key = keys ? clients.hashers[index]?.hash(keys.getKey(index)) : client?.key;
     if (key === undefined) return;
     const owner = getOwnerName(limits.rule, key);
-    if (!clients.sampler.trySend(owner, index, keys && clients.hashNetwork(keys), now)) return;
+    const isRepeat = (client?.lease.usage.recent.used(now) ?? part.used) > cost;
+    if (!clients.sampler.trySend(owner, index, keys && clients.hashNetwork(keys), isRepeat, now)) return;
     const label = keys ? this.#getLabel?.(keys, index) : client?.label;
     const rule = buildPolicy(limits.rule, getWindowAlignment(limits.rule, lo, now));
     const request = buildSampleRequest(clients.isolate, {

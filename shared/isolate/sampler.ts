@@ -12,18 +12,22 @@ import { after, type DurationMs, durationMs, type EpochMs, NEVER } from "../time
 import { FairClaims } from "./fair-claims.ts";
 
 /**
- * A sample can create a Durable Object, so a flood of new clients must not cause a flood of samples. This budget is
+ * A sample can create a Durable Object, so a flood of new clients must not cause a flood of samples. These budgets are
  * separate from that of claims, so that samples never delay a client that has reached the threshold.
  */
 export const SAMPLES_BURST = 20;
-export const SAMPLES_PER_SECOND = 5;
+/** For a client's first request to this isolate within a window. Few such clients are anywhere near their limit. */
+export const FIRST_SAMPLES_PER_SECOND = 1;
+/** For its further requests. Even a thinly spread client reaches some isolates twice, so new clients cannot hide it. */
+export const REPEAT_SAMPLES_PER_SECOND = 4;
 
 /** How long an isolate sends no sample to an owner that was under high load or unreachable. */
 export const SAMPLE_PAUSE: DurationMs = durationMs(10_000);
 
 export class Sampler {
-  readonly #budget: FairClaims;
-  /** When each pause ends, by the owner's name. The budget bounds their number. */
+  readonly #firstBudget: FairClaims;
+  readonly #repeatBudget: FairClaims;
+  /** When each pause ends, by the owner's name. The budgets bound their number. */
   readonly #pauses = new Map<string, EpochMs>();
   /** The distance to the next sample. It is distributed exponentially, so all rules and limits can share it. */
   #gap: number;
@@ -31,7 +35,12 @@ export class Sampler {
 
   /** @param seed 32 random bits of this isolate */
   constructor(ruleCount: number, seed: number) {
-    this.#budget = new FairClaims(ruleCount, seed, new Budget(SAMPLES_BURST, SAMPLES_PER_SECOND));
+    this.#firstBudget = new FairClaims(ruleCount, seed, new Budget(SAMPLES_BURST, FIRST_SAMPLES_PER_SECOND));
+    this.#repeatBudget = new FairClaims(
+      ruleCount,
+      seed,
+      new Budget(SAMPLES_BURST, REPEAT_SAMPLES_PER_SECOND),
+    );
     this.#state = seed | 0 || 1;
     this.#gap = this.#drawGap();
   }
@@ -50,9 +59,17 @@ export class Sampler {
   /**
    * Takes a token to send a sample. Returns false if the sample has to be dropped.
    * @param network a hash of the request's source network, or `undefined` if that is unknown
+   * @param isRepeat whether the client has other usage in this isolate within the window
    */
-  trySend(owner: string, ruleIndex: number, network: number | undefined, now: EpochMs): boolean {
-    return (this.#pauses.get(owner) ?? NEVER) <= now && this.#budget.take(ruleIndex, network, now);
+  trySend(
+    owner: string,
+    ruleIndex: number,
+    network: number | undefined,
+    isRepeat: boolean,
+    now: EpochMs,
+  ): boolean {
+    const budget = isRepeat ? this.#repeatBudget : this.#firstBudget;
+    return (this.#pauses.get(owner) ?? NEVER) <= now && budget.take(ruleIndex, network, now);
   }
 
   /** Keeps samples from crowding out lease requests at an owner, above all at one that many clients share. */

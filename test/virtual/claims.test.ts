@@ -98,6 +98,26 @@ it("a flood of new clients creates few owners, and does not delay a real claim",
   expect(site.objects("owner").length).toBeLessThan(25);
 });
 
+it("a flood of new clients does not hide a client that stays below the threshold in each isolate", async () => {
+  const { site } = await deployRule({ limit: 12, window: "1m" });
+  for (const [at, isolate] of site.startIsolates(3).entries()) {
+    for (let client = 0; client < 50; client++) await isolate.fetch("/", { ip: `11.${client}.${at}.1` });
+    await getStatuses(isolate, 3);
+  }
+  await site.advance(SECOND);
+  expect(site.logs("claim")).toHaveLength(1);
+});
+
+it("clients with one request each start one owner per second", async () => {
+  const { site, isolate } = await deployRule(LOGIN);
+  for (let client = 0; client < 200; client++) {
+    await isolate.fetch("/", { ip: `11.${client}.0.1` });
+    await site.advance(50);
+  }
+  expect(site.objects("owner").length).toBeGreaterThan(25);
+  expect(site.objects("owner").length).toBeLessThanOrEqual(31);
+});
+
 it.each([1, 2, 3, 4])(
   "a sampled client keeps its readable key if it is inspected before its claim (seed %i)",
   async (seed) => {

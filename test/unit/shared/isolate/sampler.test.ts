@@ -38,17 +38,17 @@ describe("the sampler", () => {
     expect(draw(1, limits, 1).join()).not.toBe(draw(1, limits, 2).join());
   });
 
-  it("keeps a part of its budget from a flooding network", () => {
+  it.each([false, true])("keeps a part of its budget from a flooding network (repeats: %s)", (isRepeat) => {
     const sampler = new Sampler(1, 7);
-    const sent = Array.from({ length: 100 }, () => sampler.trySend("a", 0, 1, at(0)));
+    const sent = Array.from({ length: 100 }, () => sampler.trySend("a", 0, 1, isRepeat, at(0)));
     expect(sent.filter(Boolean).length).toBeLessThan(SAMPLES_BURST);
-    expect(sampler.trySend("a", 0, 2, at(0))).toBe(true);
+    expect(sampler.trySend("a", 0, 2, isRepeat, at(0))).toBe(true);
   });
 
   it("pauses the samples for one owner", () => {
     const sampler = new Sampler(1, 7);
     sampler.pause("a", at(0));
-    const trySend = (owner: string, ms: number) => sampler.trySend(owner, 0, undefined, at(ms));
+    const trySend = (owner: string, ms: number) => sampler.trySend(owner, 0, undefined, false, at(ms));
     expect([trySend("a", 1), trySend("b", 1), trySend("a", SAMPLE_PAUSE)]).toEqual([false, true, true]);
   });
 });
