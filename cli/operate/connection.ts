@@ -37,7 +37,7 @@ export interface ApiRequest<Schema extends v.GenericSchema> {
   /** The fields of the response that `format` reads. */
   readonly schema: Schema;
   /** Returns the lines to print. They are escaped afterwards. */
-  format(response: v.InferOutput<Schema>): readonly string[];
+  format(response: v.InferOutput<Schema>): readonly string[] | Promise<readonly string[]>;
 }
 
 /** Calls the API and prints the result. Ends the command if the call fails. */
@@ -47,7 +47,8 @@ export async function callAndPrint<Schema extends v.GenericSchema>(
 ): Promise<void> {
   const json = await callApi(values, path, body);
   const response = parseResponse(schema, json);
-  print(values, json as object, () => format(response));
+  const lines = values.json ? [] : await format(response);
+  print(values, json as object, () => lines);
 }
 
 export function parseResponse<Schema extends v.GenericSchema>(

@@ -23,6 +23,7 @@ import {
   WHO_OPTION,
 } from "./connection.ts";
 import { formatRows, formatTime, timeSchema } from "./format.ts";
+import { buildListNotes } from "./list-notes.ts";
 
 export const LIST_OPTIONS = {
   ...COMMON_OPTIONS,
@@ -85,6 +86,8 @@ async function fetchCredits(values: ListValues, onPage: OnPage): Promise<readonl
 export async function listEntries(list: ListName, values: ListValues): Promise<void> {
   const entries = await fetchAll(list, values);
   const state = values.inactive ? "inactive" : "in force";
+  const hasHashes = entries.some(({ label }) => label === null);
+  const notes = values.json ? [] : await buildListNotes(values, entries, hasHashes);
   print(values, { [list]: entries }, () =>
     entries.length === 0
       ? [`No ${list === "blocks" ? "manual ban" : "override"} is ${state}.`]
@@ -98,7 +101,7 @@ export async function listEntries(list: ListName, values: ListValues): Promise<v
           SINCE: ({ at }) => (at === null ? undefined : formatTime(at)),
           // The commands that remove an entry need the whole key or the hash.
           HASH: ({ key, hash }) => (key === null ? hash : undefined),
-        }),
+        }).concat(notes),
   );
 }
 

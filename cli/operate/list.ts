@@ -8,6 +8,7 @@ import { fail, parseOptions } from "../terminal/run.ts";
 import { callAndPrint, formatCommonHelp, READ_TOKENS } from "./connection.ts";
 import { INACTIVE_HELP, LIST_OPTIONS, listEntries } from "./entries.ts";
 import { formatRows, formatStatus, statusSchema } from "./format.ts";
+import { buildListNotes } from "./list-notes.ts";
 import { listRules } from "./rules.ts";
 
 const buildHelp = (usage: string): string => `Usage: ${usage} [clients] [--rule NAME]
@@ -24,6 +25,8 @@ Options:
   --rule NAME       list only the clients or entries of this rule
 ${INACTIVE_HELP}
 ${formatCommonHelp(READ_TOKENS)}`;
+
+const KEY_HASH: RegExp = /^[0-9a-f]{32}$/;
 
 const claimSchema = v.object({
   rule: v.string(),
@@ -58,6 +61,13 @@ export function list(args: string[], usage: string): Promise<void> {
   return callAndPrint(values, {
     path: rule === undefined ? "/v1/claims" : `/v1/claims?${new URLSearchParams({ rule })}`,
     schema: v.object({ claims: v.array(claimSchema) }),
-    format: ({ claims }) => formatClaims(claims),
+    format: async ({ claims }) => [
+      ...formatClaims(claims),
+      ...(await buildListNotes(
+        values,
+        claims,
+        claims.some(({ key }) => KEY_HASH.test(key)),
+      )),
+    ],
   });
 }

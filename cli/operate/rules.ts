@@ -13,6 +13,7 @@ import {
   callAndPrint,
   formatCommonHelp,
   getOperatorName,
+  sendToApi,
   WHO_HELP,
   WHO_OPTION,
 } from "./connection.ts";
@@ -40,6 +41,25 @@ const ruleSchema = v.object({
   mode: v.string(),
   calendar: v.optional(v.object({ unit: v.string() })),
 });
+const rulesSchema = v.object({ rules: v.array(ruleSchema), changes: v.nullish(changesSchema) });
+type DeployedRules = v.InferOutput<typeof rulesSchema>;
+
+export interface RuleSelector {
+  readonly rule: string;
+  readonly plan?: string | undefined;
+}
+
+/** Fetches the rules to explain another call's result. Returns `undefined` on failure, so that the result is still printed. */
+export async function fetchRules(values: CommonValues): Promise<DeployedRules | undefined> {
+  const response = await sendToApi(values, "/v1/rules");
+  return response.kind !== "failed" && v.is(rulesSchema, response.json) ? response.json : undefined;
+}
+
+export const findChanges = (
+  deployed: DeployedRules | undefined,
+  { rule, plan }: RuleSelector,
+): v.InferOutput<typeof changesSchema> =>
+  (deployed?.changes ?? []).filter((each) => each.rule === rule && each.plan === plan);
 
 const formatChanges = (changes: v.InferOutput<typeof changesSchema>): readonly string[] =>
   formatRows(changes, {
@@ -63,7 +83,7 @@ const formatWindow = ({
 export const listRules = (values: CommonValues): Promise<void> =>
   callAndPrint(values, {
     path: "/v1/rules",
-    schema: v.object({ rules: v.array(ruleSchema), changes: v.nullish(changesSchema) }),
+    schema: rulesSchema,
     format: ({ rules, changes }) => [
       ...formatRows(rules, {
         RULE: ({ name }) => name,
