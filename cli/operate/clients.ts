@@ -25,6 +25,7 @@ import {
   WHO_OPTION,
 } from "./connection.ts";
 import { formatEnd, formatRows, formatStatus, formatTime, statusSchema, timeSchema } from "./format.ts";
+import { fetchRules } from "./rules.ts";
 
 const accountSchema = v.object({
   rule: v.string(),
@@ -65,8 +66,25 @@ const toRows = (accounts: readonly Account[], isNetwork = false, hasCount = true
     isNetwork ? row : { ...row, limit, ...(hasCount && { count }) },
   );
 
-const formatAccounts = (accounts: readonly Row[]): readonly string[] =>
-  formatRows(accounts, {
+const lacksQuotaAndCredits = ({ limit, credits = 0, override }: Row): boolean =>
+  limit === 0 && credits <= 0 && override === null;
+
+/** Returns the accounts whose quota does not return by waiting. A limit of 0 from a temporary change does end. */
+async function findUnfunded(values: CommonValues, accounts: readonly Row[]): Promise<readonly Row[]> {
+  const candidates = accounts.filter(lacksQuotaAndCredits);
+  if (candidates.length === 0) return [];
+  const changes = (await fetchRules(values))?.changes ?? [];
+  return candidates.filter(
+    ({ rule }) => !changes.some((change) => change.rule === rule && change.limit === 0),
+  );
+}
+
+const formatUnfundedStatus = ({ bannedUntil }: Row): string =>
+  `${bannedUntil ? `banned ${formatEnd(bannedUntil)}, ` : ""}no quota and no credits`;
+
+async function formatAccounts(values: CommonValues, accounts: readonly Row[]): Promise<readonly string[]> {
+  const unfunded = await findUnfunded(values, accounts);
+  return formatRows(accounts, {
     RULE: ({ rule }) => rule,
     PLAN: ({ plan }) => plan,
     KEY: ({ key }) => key,
@@ -74,10 +92,11 @@ const formatAccounts = (accounts: readonly Row[]): readonly string[] =>
     LIMIT: ({ limit }) => limit,
     "TOP-UP": ({ topUp }) => topUp,
     CREDITS: ({ credits }) => credits,
-    RESETS: ({ count = 0, resetAt }) => (count > 0 ? formatTime(resetAt) : undefined),
-    STATUS: formatStatus,
+    RESETS: (row) => ((row.count ?? 0) > 0 && !unfunded.includes(row) ? formatTime(row.resetAt) : undefined),
+    STATUS: (row) => (unfunded.includes(row) ? formatUnfundedStatus(row) : formatStatus(row)),
     OVERRIDE: ({ override }) => (override === null ? undefined : formatEnd(override.until)),
   });
+}
 
 const CLIENT_OPTIONS = { ...COMMON_OPTIONS, hash: { type: "boolean" } } as const;
 const CHANGE_OPTIONS = { ...CLIENT_OPTIONS, ...WHO_OPTION } as const;
@@ -136,7 +155,7 @@ function changeClient(
     path: `/v1/${route}`,
     body: { ...client, ...fields, who: getOperatorName(command.values.who) },
     schema: clientSchema,
-    format(response) {
+    async format(response) {
       const { found, warning, network, accounts } = response;
       const headline =
         found === false
@@ -154,7 +173,7 @@ function changeClient(
           : (describeRemainingBan(route, response) ?? headline),
         ...(warning === undefined ? [] : [`Warning: ${warning}.`]),
         "",
-        ...formatAccounts(toRows(accounts, network, hasCount)),
+        ...(await formatAccounts(command.values, toRows(accounts, network, hasCount))),
       ];
     },
   });
@@ -180,8 +199,8 @@ ${formatCommonHelp(READ_TOKENS)}`;
       path: "/v1/inspect",
       body: readClient(command),
       schema: clientSchema,
-      format: ({ warning, network, accounts }) => [
-        ...formatAccounts(toRows(accounts, network)),
+      format: async ({ warning, network, accounts }) => [
+        ...(await formatAccounts(values, toRows(accounts, network))),
         ...(warning === undefined ? [] : ["", `Warning: ${warning}.`]),
       ],
     });
@@ -190,12 +209,12 @@ ${formatCommonHelp(READ_TOKENS)}`;
     path: "/v1/find",
     body: { key: readKey(positionals[0]) },
     schema: searchSchema,
-    format({ found }) {
+    async format({ found }) {
       if (found.length === 0) return ["No rule can have this key."];
       const accounts = found.flatMap((client) => toRows(client.accounts, isNetworkHash(client.hash)));
       const missing = found.filter((client) => client.accounts.length === 0);
       return [
-        ...(accounts.length > 0 ? formatAccounts(accounts) : []),
+        ...(accounts.length > 0 ? await formatAccounts(values, accounts) : []),
         ...missing.map(({ rule }) => `${rule}: unknown, because the key's owner did not reply.`),
         ...found.flatMap(({ rule, warning }) => (warning ? ["", `Warning for ${rule}: ${warning}.`] : [])),
       ];

@@ -94,6 +94,33 @@ describe("credits", () => {
     expect((await cli("inspect", "api", key)).stdout).toMatch(/CREDITS.* 515 /s);
   });
 
+  it("are reported as missing by `inspect`, without a date, under a limit of 0", async () => {
+    const inspect = async (rule: string): Promise<string> => (await cli("inspect", rule, "spender")).stdout;
+    const outputs = [await inspect("prepaid")];
+    await code("limit", "prepaid", "spender");
+    outputs.push(await inspect("prepaid"));
+    for (const rule of ["prepaid", "api"]) await buy(rule, "spender", 2);
+    expect(await inspect("prepaid")).toContain("not blocked");
+    await code("limit", "prepaid", "spender", { cost: 2 });
+    outputs.push(await inspect("prepaid"));
+    for (const output of outputs) {
+      expect(output).toContain("no quota and no credits");
+      expect(output).not.toMatch(/RESETS|until/);
+    }
+    await cli("block", "prepaid", "spender", "--for", "1h");
+    expect(await inspect("prepaid")).toMatch(/banned until \S+, no quota and no credits/);
+    await code("limit", "api", "spender", { cost: 12 });
+    expect(await inspect("api")).toContain("over its limit until");
+    // These limits of 0 end, so their dates are useful.
+    await cli("override", "api", "spender", "--limit", "0", "--for", "1h");
+    expect(await inspect("api")).not.toContain("no quota");
+    await cli("change", "sliding", "--limit", "0", "--for", "1h");
+    await advance(5 * SECOND);
+    await code("limit", "sliding", "spender");
+    expect(await inspect("sliding")).toContain("over its limit until");
+    await cli("change", "sliding", "--end");
+  });
+
   it("pay under a limit of 0 from the rule, a plan or the code", async () => {
     await Promise.all(
       (
