@@ -63,6 +63,8 @@ const isCommitted = (root: string, file: string): boolean =>
   queryGit(root, "ls-files", "--error-unmatch", "--", file) === true;
 
 const GITIGNORE = ".gitignore";
+/** The first lines of a `.gitignore` that `init` creates. */
+const NEW_GITIGNORE: string = "node_modules\n.wrangler\n";
 
 /**
  * Asks git whether it ignores the file. Outside a repository, reads `.gitignore` instead, which may exist
@@ -83,7 +85,13 @@ function planGitignore(root: string, file: string): readonly FileChange[] {
   const gitignore = join(root, GITIGNORE);
   const before = readTextIfExists(gitignore);
   const name = basename(file);
-  return [{ file: gitignore, before, after: appendLine(before, name === DEV_VARS ? `${name}*` : name) }];
+  return [
+    {
+      file: gitignore,
+      before,
+      after: appendLine(before ?? NEW_GITIGNORE, name === DEV_VARS ? `${name}*` : name),
+    },
+  ];
 }
 
 /** Appends a line to a text. If the text has no final newline, neither has the result. */

@@ -56,7 +56,7 @@ it.each([".env.staging", ".env.staging.local", ".env.example"])(
     expect(await init()).toMatchObject({ status: 0 });
     expect(existsSync(".dev.vars")).toBe(false);
     expect(read(".env.local")).toMatch(/^KEY_SECRET=/);
-    expect(read(".gitignore")).toBe(".env.local\n");
+    expect(read(".gitignore")).toBe("node_modules\n.wrangler\n.env.local\n");
     expect((await init()).stdout).toMatch(/^Nothing to change/);
   },
 );

@@ -88,7 +88,7 @@ export default limiter.protect({
     const [, secret = ""] = /^KEY_SECRET=([0-9a-f]{64})\n$/.exec(read(".dev.vars")) ?? [];
     expect(secret).not.toBe("");
     expect(stdout).not.toContain(secret);
-    expect(read(".gitignore")).toBe(".dev.vars*\n");
+    expect(read(".gitignore")).toBe("node_modules\n.wrangler\n.dev.vars*\n");
     expect(stdout).toContain("first Durable Object. Such a Worker has no Version URLs");
     expect(stdout).toMatch(/run `npx wrangler dev`, .*\n.*seq 7.* http:\/\/localhost:8787\/onecount-demo;/);
     expect(stdout).toMatch(/Keep a copy.*\n +openssl rand -hex 32\n +npx wrangler secret put KEY_SECRET\n/);
