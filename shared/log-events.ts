@@ -50,7 +50,7 @@ export interface BadConfigEvent {
   readonly leftOut?: readonly string[];
 }
 
-/** Rules with a limit of 0. */
+/** Rules with a limit of 0 that cannot have credits. */
 export interface DeniesAllEvent {
   readonly event: "denies-all";
   /** The rules' names. */

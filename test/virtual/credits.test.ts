@@ -72,6 +72,11 @@ const FRONT_ENDS = Object.entries<(method: Method, key: string, fields: Fields) 
 });
 
 describe("credits", () => {
+  it("can pay under a limit of 0, so that limit logs no warning", async () => {
+    expect(await visit("visitor")).toMatchObject({ success: false });
+    expect(getSite().logs("denies-all")).toEqual([]);
+  });
+
   it.each(FRONT_ENDS)("are bought and taken back (%s)", async (key, send) => {
     const expiresAt = new Date(now() + 400 * DAY).toISOString();
     expect(await send("topUp", key, { amount: 500 })).toMatchObject({

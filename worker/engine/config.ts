@@ -22,6 +22,7 @@ import { isSecretBinding } from "../../shared/rules/variable-kinds.ts";
 import { findVariableProblems, formatVariableProblem } from "../../shared/rules/variables.ts";
 import type { EpochMs } from "../../shared/time.ts";
 import { ALLOW_ANY_ORIGIN, type CorsPolicy, findCorsProblems, parseCorsOrigins } from "../http/cors.ts";
+import { canHaveCredits } from "./credits/unused-credits.ts";
 import { type KeySecrets, loadKeySecrets } from "./key-secrets.ts";
 import { Limiter, precompileRules } from "./limiter.ts";
 import { writeLog } from "./log.ts";
@@ -366,7 +367,8 @@ export class ConfigLoader {
 
   #logWarnings(env: Env, secrets: KeySecrets, allRules: readonly Rule[]): void {
     // Other rate limiters treat a limit of 0 as unlimited, and the author may have meant that.
-    const rules = allRules.flatMap(({ limit, name }) => (limit === 0 ? name : []));
+    // A rule that can have credits still allows the customers who bought some.
+    const rules = allRules.flatMap((rule) => (rule.limit === 0 && !canHaveCredits(rule) ? rule.name : []));
     if (rules.length > 0) writeLog("warn", () => ({ event: "denies-all", rules }));
     const problems = [
       ...(env.KEY_SECRET
