@@ -1,6 +1,6 @@
 /** One run: starts a cluster, sends load while the plan's faults happen, lets the cluster recover, and checks the history. */
 import { randomUUID } from "node:crypto";
-import type { Violation } from "../../cli/probe/checker.ts";
+import { checkHistory, type Violation } from "../../cli/probe/checker.ts";
 import { type Disruption, formatTime, type History } from "../../cli/probe/history.ts";
 import { withScope } from "../bench/scope.ts";
 import { seededRandom, seedFor } from "../tools/random.ts";
@@ -9,7 +9,6 @@ import { BEHAVIORS, Client } from "./clients.ts";
 import { INJECTORS } from "./inject.ts";
 import { Member, type Program } from "./member.ts";
 import type { Plan } from "./plan.ts";
-import { checkUpgradeHistory } from "./upgrade.ts";
 
 /** workerd's time until it moves the objects of a lost member. */
 const TAKEOVER_MS = 20_000;
@@ -74,7 +73,6 @@ export const runPlan = (plan: Plan, { bucketPort, current, previous }: Setup): P
         }),
     );
 
-    const oldIsolates = isUpgrade ? members.map(({ isolate }) => isolate) : [];
     const loadEnd = new AbortController();
     const load = Promise.all([
       ...clients.map((client) => client.sendLoad(waitUnless(loadEnd.signal), loadEnd.signal)),
@@ -122,7 +120,7 @@ export const runPlan = (plan: Plan, { bucketPort, current, previous }: Setup): P
           ? []
           : [{ check: "usage", client, description: `no complete report: ${failures[index]}` }],
       );
-      const violations = [...checkUpgradeHistory(history, oldIsolates), ...unreported];
+      const violations = [...checkHistory(history), ...unreported];
       if (clock() > deadline || !violations.some(({ check }) => check === "usage"))
         return { history, violations, output };
     }
