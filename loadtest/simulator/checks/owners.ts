@@ -26,6 +26,8 @@ export class GrantsWithinLimit extends Checker {
 
   /** The rule change at that time. A newer one may lift a ban, which `bans.ts` checks. */
   readonly #changeIds = new WeakMap<Account, number | undefined>();
+  /** Each record as it was last checked. Only its isolate's report or a command may reduce its lease. */
+  readonly #leases = new WeakMap<LeaseRecord, Pick<LeaseRecord, "seq" | "unused">>();
 
   override onAccountLoaded(_owner: Owner, account: Account): void {
     const known = this.#of(account);
@@ -56,6 +58,7 @@ export class GrantsWithinLimit extends Checker {
       this.fail(
         `${name} counts leases of ${leased} instead of ${done.leased} after a ${done.command.action.kind}`,
       );
+    for (const record of done.account?.leases.all.values() ?? []) this.#leases.delete(record);
     const until = getBanEnd(done);
     if (done.account !== undefined && until !== undefined) this.#lastBanEnd.set(done.account, until);
   }
@@ -70,6 +73,7 @@ export class GrantsWithinLimit extends Checker {
         known.get(source) ?? this.#statedCeilings.get(`${getName(account)} ${source}`) ?? share.spent;
       if (credit > before) isGranted = true;
       known.set(source, credit);
+      this.#checkLease(source, share);
     }
     const lastBanEnd = this.#lastBanEnd.get(account) ?? NEVER;
     const isLifted =
@@ -85,6 +89,15 @@ export class GrantsWithinLimit extends Checker {
         `the owner of ${this.truth.byAccount(getName(account))?.client} under ${account.policy.name} made a grant, ` +
           `although usage and leases total ${counted} of ${max}`,
       );
+  }
+
+  /** The sum of the leases comes from the owner's own records, so it cannot show that the owner has forgotten one. */
+  #checkLease(source: string, record: LeaseRecord): void {
+    const { seq, unused } = record;
+    const before = this.#leases.get(record);
+    if (before?.seq === seq && unused < before.unused)
+      this.fail(`the lease of ${source} fell from ${before.unused} to ${unused} without a report`);
+    this.#leases.set(record, { seq, unused });
   }
 
   #of(account: Account): Map<string, number> {

@@ -50,8 +50,8 @@ export class History extends Observer {
   readonly #leaseRequests = new Map<string, SentRequest>();
   /** By source: the sequence number of the lease request whose reply is awaited. */
   readonly #awaited = new Map<string, number>();
-  /** By isolate and client: when the lease request left whose reply last raised the isolate's credit. */
-  readonly #grantedAt = new Map<string, number>();
+  /** By isolate and client: the lease request whose reply last raised the isolate's credit. */
+  readonly #lastGrants = new Map<string, { readonly sentAt: number; readonly receivedAt: number }>();
   /** By isolate and tag: how often the client was evicted. */
   readonly #evictions = new Map<Isolate, Map<string, number>>();
 
@@ -302,7 +302,9 @@ export class History extends Observer {
     // A request with an anchor has no local allowance.
     entry.paidBy = this.world.anchored === undefined && sumCharged(recent) <= allowance ? "local" : "owner";
     if (entry.paidBy === "local") return;
-    entry.grantedAt = this.#grantedAt.get(`${isolate.name} ${ledger.client}`) ?? 0;
+    const grant = this.#lastGrants.get(`${isolate.name} ${ledger.client}`);
+    entry.grantedAt = grant?.sentAt ?? 0;
+    entry.grantReceivedAt = grant?.receivedAt;
     // Credit is a ceiling for all that an isolate has spent, so the owner counts the earlier requests too.
     for (const other of recent) other.knownAt = Math.min(other.knownAt, this.now);
   }
@@ -338,7 +340,8 @@ export class History extends Observer {
       return;
     this.#awaited.delete(leaseRequest.source);
     const { ledger, at } = sent;
-    if (reply.credit > leaseRequest.credit) this.#grantedAt.set(`${isolate.name} ${ledger.client}`, at);
+    if (reply.credit > leaseRequest.credit)
+      this.#lastGrants.set(`${isolate.name} ${ledger.client}`, { sentAt: at, receivedAt: this.now });
     if (typeof leaseRequest.codeLimit === "number" && leaseRequest.want.length > 0)
       ledger.numberStoredAt = Math.min(ledger.numberStoredAt, this.now);
   }

@@ -28,6 +28,8 @@ export interface Entry extends Statement {
   generation: number;
   /** The owner made the grant that paid for it no earlier than this. */
   grantedAt: number;
+  /** When that grant reached the isolate, if a lease request asked for it. */
+  grantReceivedAt?: number | undefined;
   /** From this time on, the owner must count it. */
   knownAt: number;
   /** The state of its last wait in the queue. */

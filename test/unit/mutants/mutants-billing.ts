@@ -96,7 +96,7 @@ export const BILLING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "leases stay valid after a set count",
-    seed: 453,
+    seed: 190,
     edits: [
       edit("owner/adjustments.ts", '  account.leases.revoke("", now);\n', ""),
       edit("owner/survey.ts", "{ ...announcement, recall: [...leases.all.keys()] }", "announcement"),

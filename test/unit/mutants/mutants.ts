@@ -106,7 +106,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: "an owner stops counting a lease as soon as it expires",
-    seed: 583,
+    seed: 3,
     trace: "an expired lease counts for one more window",
     edits: [
       edit(

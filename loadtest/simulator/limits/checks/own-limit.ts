@@ -26,6 +26,14 @@ export class OwnLimit extends LimitChecker {
         ? this.#checkBucket(ledger, entry, limits, span)
         : this.#checkWindow(ledger, entry, limits);
     if (problem !== undefined) this.fail(`${describeEntry(ledger, entry)} was allowed, ${problem}`);
+    else if (this.#isLeaseRevoked(ledger, entry))
+      this.fail(`${describeEntry(ledger, entry)} was paid from a lease that a set count had revoked`);
+  }
+
+  #isLeaseRevoked(ledger: Ledger, { isolate, from, grantReceivedAt }: Entry): boolean {
+    const set = ledger.getSetCount(this.history.now);
+    if (set === undefined || grantReceivedAt === undefined) return false;
+    return grantReceivedAt < set.at && this.history.hasReceived(isolate, set.storedAt, from);
   }
 
   /** Overrides that ended before this time cannot have paid for the request. */
