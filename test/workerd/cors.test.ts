@@ -45,6 +45,21 @@ const EXPOSED = ["ratelimit", "ratelimit-policy", "retry-after"];
 const NO_ACCESS = { by: null, credentials: null, vary: "Origin" };
 
 describe("a rejection", () => {
+  it("has no headers of the previous rejection, even if the application has changed that one", async () => {
+    const worker = await freshWorker({ RULES, DEBUG_HEADERS: "false" });
+    await worker.fetch("/");
+    for (const origin of [APP, "https://other.example", null])
+      for (let repeat = 0; repeat < 4; repeat++) {
+        const { status, headers } = await worker.fetch("/", origin === null ? {} : from(origin));
+        expect([status, headers.get("Access-Control-Allow-Origin"), headers.get("Set-Cookie")]).toEqual([
+          429,
+          origin,
+          null,
+        ]);
+        headers.set("Set-Cookie", "session=1");
+      }
+  });
+
   it("is readable by any origin, and with credentials only by same-site origins", async () => {
     const crossSite = { by: APP, credentials: null, vary: "Origin", exposed: EXPOSED };
     expect(readCors(await getRejection({}, from(APP)))).toEqual(crossSite);

@@ -33,9 +33,8 @@ import type { ResolvedConfig } from "../engine/config.ts";
 import { getCurrentPop } from "../engine/location.ts";
 import { getBodyLength } from "./body-length.ts";
 import { buildCorsHeaders } from "./cors.ts";
+import { type HeaderValues, reuseHeaders } from "./repeated-headers.ts";
 import type { RequestState } from "./request-state.ts";
-
-type HeaderValues = Record<string, string>;
 
 /** This header is a list. Each party that handles the request appends its own entry. */
 export const SERVER_TIMING = "Server-Timing";
@@ -68,7 +67,10 @@ export function buildDenialResponse(
   addRateLimitHeaders(requestContext, now, headers);
   const cors = buildCorsHeaders(requestContext.request, requestContext.config.cors);
   if (cors !== undefined) Object.assign(headers, cors, { [EXPOSE_HEADERS]: listExposedHeaders(headers) });
-  return new Response(body, { status: lacksLength ? 411 : getDenialStatus(decision), headers });
+  return new Response(body, {
+    status: lacksLength ? 411 : getDenialStatus(decision),
+    headers: reuseHeaders(headers),
+  });
 }
 
 /** A rule that limits bytes cannot count such an upload before it has passed. */
