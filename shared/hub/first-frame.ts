@@ -10,10 +10,10 @@ import { after, between, type DurationMs, durationMs, type EpochMs, earlier, NEV
 import { QUIET_MAX } from "./watch-schedule.ts";
 
 /** A hub in the isolate's region is faster, unless it has to be created. */
-export const NEW_ISOLATE_WAIT_MAX: DurationMs = durationMs(200);
+const NEW_ISOLATE_WAIT_MAX: DurationMs = durationMs(200);
 
 /** Each waiting request needs a timer, and the platform allows an invocation 10,000. Further requests do not wait. */
-export const NEW_ISOLATE_WAITERS_MAX = 1_024;
+const NEW_ISOLATE_WAITERS_MAX = 1_024;
 
 /** A hub with this many connections reports that its region is crowded. */
 export const CROWDED_CONNECTIONS = 32;

@@ -35,11 +35,8 @@ export interface OutboundTopic<Message extends OutboundMessage = OutboundMessage
   readonly needsHub?: boolean;
   /** True if there is data that must not wait for the next request. */
   needsContext(now: EpochMs): boolean;
-  /**
-   * How long the data may be batched, or `undefined` if there is none. A topic without this method is sent at
-   * every poll.
-   */
-  getInterval?(now: EpochMs): DurationMs | undefined;
+  /** How long the data may be batched, or `undefined` if there is none. */
+  getInterval(now: EpochMs): DurationMs | undefined;
   takeMessages(now: EpochMs): readonly Message[];
   /** Handles the outcome of a call. Returns the error, if the receiver could not decode the message. */
   onReply(message: Message, reply: CallReply, now: EpochMs): string | undefined;
@@ -109,7 +106,6 @@ export class FlushScheduler {
   }
 
   #isDue(topic: OutboundTopic, now: EpochMs): boolean {
-    if (topic.getInterval === undefined) return true;
     const intervalMs = topic.getInterval(now);
     const flushedAt = this.#flushedAt.get(topic.method) ?? this.#startedAt;
     const isFinalPoll = now >= this.#endsAt;
