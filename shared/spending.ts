@@ -45,23 +45,30 @@ function mergeEntries(earlier: Spending, later: Spending): Spending {
  * Merges the two adjacent entries with the smallest cost × time. This keeps entries similar in size, and at
  * any time only about one of them counts for too long.
  * @param end only the oldest `end` entries may be merged; at least 2
+ * @returns a lower bound for the cost × time of the remaining pairs
  */
-export function mergeSmallestPair(slots: Spending[], end: number = slots.length): void {
+export function mergeSmallestPair(slots: Spending[], end: number = slots.length): number {
   let best = 1;
   let minSize = Number.POSITIVE_INFINITY;
+  let secondSize = minSize;
   // Owners run this loop over hundreds of entries for each lease request, so it avoids allocation.
   let before = slots[0] as Spending;
   for (let index = 1; index < end; index += 1) {
     const next = slots[index] as Spending;
-    const size = getMergedSpan(before, next) * (before.cost + next.cost);
+    const size = getMergedSize(before, next);
     if (size < minSize) {
       best = index;
+      secondSize = minSize;
       minSize = size;
-    }
+    } else if (size < secondSize) secondSize = size;
     before = next;
   }
   slots.splice(best - 1, 2, mergeEntries(slots[best - 1] as Spending, slots[best] as Spending));
+  return secondSize;
 }
+
+const getMergedSize = (earlier: Spending, later: Spending): number =>
+  getMergedSpan(earlier, later) * (earlier.cost + later.cost);
 
 const getMergedSpan = ({ at, spanMs = durationMs(0) }: Spending, later: Spending): number =>
   Math.max(between(at, later.at) + spanMs, later.spanMs ?? 0);
@@ -83,6 +90,8 @@ export class RecentSpending {
   #sum = 0;
   /** The owner knows all usage up to this time. Later entries are not merged while older ones can be. */
   #reportedUntil: EpochMs = NEVER;
+  /** No pair of adjacent entries has a smaller cost × time. It is 0 unless any pair may be merged. */
+  #minPairSize = 0;
 
   /**
    * @param maxEntries at least 2
@@ -98,16 +107,31 @@ export class RecentSpending {
 
   add(cost: number, now: EpochMs): void {
     this.#expire(now);
-    insertSpending(this.#slots, { at: now, cost });
     this.#sum += cost;
+    const entry = { at: now, cost };
+    if (this.#tryExtendNewest(entry)) return;
+    insertSpending(this.#slots, entry);
+    this.#minPairSize = 0;
     if (this.#slots.length <= this.#maxEntries) return;
     const firstUnreported = this.#slots.findIndex(({ at }) => at > this.#reportedUntil);
-    mergeSmallestPair(this.#slots, firstUnreported < 2 ? undefined : firstUnreported);
+    if (firstUnreported < 2) this.#minPairSize = mergeSmallestPair(this.#slots);
+    else mergeSmallestPair(this.#slots, firstUnreported);
+  }
+
+  /** A busy client's request usually forms the smallest pair with the newest entry, which saves the search for that pair. */
+  #tryExtendNewest(entry: Spending): boolean {
+    const last = this.#maxEntries - 1;
+    const newest = this.#slots[last];
+    if (newest === undefined || newest.at > entry.at || newest.at <= this.#reportedUntil) return false;
+    if (getMergedSize(newest, entry) >= this.#minPairSize) return false;
+    this.#slots[last] = mergeEntries(newest, entry);
+    return true;
   }
 
   /** Records that the owner has received all usage up to this time. */
   markReported(until: EpochMs): void {
     this.#reportedUntil = later(this.#reportedUntil, until);
+    this.#minPairSize = 0;
     while (this.#unreported.length > 0 && (this.#unreported[0] as Spending).at <= until)
       this.#unreported.shift();
   }
