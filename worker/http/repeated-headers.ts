@@ -5,20 +5,13 @@
 
 export type HeaderValues = Record<string, string>;
 
-let lastValues: HeaderValues = {};
+let lastText = "";
 let lastHeaders: Headers | undefined;
 
-function equalsLastValues(values: HeaderValues): boolean {
-  const names = Object.keys(values);
-  return (
-    names.length === Object.keys(lastValues).length &&
-    names.every((name) => values[name] === lastValues[name])
-  );
-}
-
-/** Returns the headers for the constructor of `Response`. Neither the argument nor the result may be changed afterwards. */
+/** Returns the headers for the constructor of `Response`. The result must not be changed. */
 export function reuseHeaders(values: HeaderValues): HeaderValues | Headers {
-  if (equalsLastValues(values)) lastHeaders ??= new Headers(values);
-  else [lastValues, lastHeaders] = [values, undefined];
+  const text = JSON.stringify(values);
+  if (text === lastText) lastHeaders ??= new Headers(values);
+  else [lastText, lastHeaders] = [text, undefined];
   return lastHeaders ?? values;
 }
