@@ -1,6 +1,8 @@
 /** The commands for one client: `inspect`, `block`, `unban`, `unblock`, `reset` and `override`. */
+
 import * as v from "valibot";
 import { isNetworkHash } from "../../shared/protocol/network-bans.ts";
+import { quote } from "../../shared/quote.ts";
 import { describeWideNetwork, parseNetwork } from "../../shared/rules/network.ts";
 import { BLOCK_SECONDS_MAX, OVERRIDE_SECONDS_MAX } from "../../worker/api/request-bounds.ts";
 import { ask, canAsk } from "../init/prompt.ts";
@@ -163,7 +165,7 @@ function changeClient(
           : network
             ? found
               ? "The ban is lifted."
-              : "The network is banned. Calls from code must pass the request or its IP address for the ban to apply."
+              : `The network is banned under the rule ${quote(client.rule)}. Calls from code must pass the request or its IP address for the ban to apply.`
             : done;
       // Other changes do not wait for the isolates' reports, so their count can be too low.
       const hasCount = RESETTING_ROUTES.includes(route);

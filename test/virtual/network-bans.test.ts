@@ -199,7 +199,9 @@ it.each(["198.50.0.0/15", "2001:db8::/31", "0.0.0.0/0"])("asks before it bans %s
     "is wider than",
   );
   expect(await listNetworks()).toEqual([]);
-  expect((await run(`block site ${key} --for 1h --force`)).stdout).toContain("The network is banned");
+  expect((await run(`block site ${key} --for 1h --force`)).stdout).toContain(
+    'The network is banned under the rule "site"',
+  );
   expect((await run("list blocks")).stdout).toContain(key);
   expect((await run(`inspect site ${key}`)).stdout).toContain("banned until");
   expect((await run(`unblock site ${key}`)).stdout).toContain("The ban is lifted");

@@ -176,8 +176,13 @@ export function combineOutcomes(outcomes: readonly Outcome[]): Outcome {
   };
 }
 
-function getReason({ unavailable, isDenyListed, tooLarge, ban }: Decision, limit: number): RejectionReason {
+function getReason(
+  { unavailable, isDenyListed, tooLarge, ban, bannedNetwork }: Decision,
+  limit: number,
+): RejectionReason {
   if (unavailable) return "unavailable";
+  // No owner was asked, so a limit of 0 does not mean that the key has no credits.
+  if (bannedNetwork) return "blocked";
   if (isDenyListed === true || limit === 0) return "denied";
   if (tooLarge === true) return "too-large";
   return ban === undefined ? "limit" : "blocked";

@@ -8,7 +8,7 @@ import type { RuleSettings } from "../../shared/rules/rule-settings.ts";
  * Why a request was rejected:
  *
  * - `"limit"`: the quota is used up.
- * - `"blocked"`: the key is banned, by `block` or by the rule's `block_for`.
+ * - `"blocked"`: the key or its network is banned, by `block` or by the rule's `block_for`.
  * - `"denied"`: the key is on the rule's `deny` list, its limit is 0 and it has no credits, or a `key`
  *   function returned `REFUSE`.
  * - `"too-large"`: the cost is higher than the whole quota.
