@@ -43,7 +43,7 @@ const PARTS: Readonly<Record<string, Part>> = {
       const python = join(bin, "python");
       const sample: Sample = {
         language: "python",
-        timeout: ["timeout=1", "timeout=60"],
+        timeout: ["timeout=6", "timeout=60"],
         policy: ["FAIL_OPEN = True", "FAIL_OPEN = False"],
         build: async (code) => (variables) => run(folder, [python, "-c", code], variables),
       };
@@ -73,7 +73,7 @@ const PARTS: Readonly<Record<string, Part>> = {
       const generator = await installGoTools(folder);
       const sample: Sample = {
         language: "go",
-        timeout: ["Timeout: time.Second", "Timeout: time.Minute"],
+        timeout: ["Timeout: 6 * time.Second", "Timeout: time.Minute"],
         policy: ["failOpen = true", "failOpen = false"],
         async build(code) {
           writeFileSync(join(folder, "sample.go"), code);
