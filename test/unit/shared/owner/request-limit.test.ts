@@ -71,3 +71,32 @@ it("keeps a queued request waiting after a restart, even if another request brin
   owner.restart().getReply({ source: B, rule: { ...owner.rule, limit: 100 }, want: [1] }, 20);
   expect(owner.result(acquire, 30).turn?.state).toBe("waits");
 });
+
+const LATE_COPIES = [
+  ["replaced", [1, 2]],
+  ["answered", [1]],
+] as const;
+
+it.each(LATE_COPIES)(
+  "a late copy of a lease request that was %s does not refill a bucket at its higher limit",
+  (_, seqs) => {
+    const owner = new TestOwner({ algorithm: "token-bucket", burst: 10 });
+    const raised = { want: [1], codeLimit: 600 };
+    for (const seq of seqs) owner.getReply({ ...raised, seq, spent: seq - 1, credit: seq - 1 });
+    const cost = 10 - seqs.length;
+    expect(owner.getReply({ source: B, want: [cost], codeLimit: null }).credit).toBe(cost);
+    owner.receive({ ...raised, seq: 1 }, 1_000);
+    // The empty bucket gains one token in 6 s.
+    const next = { source: B, seq: 2, spent: cost, credit: cost, want: [1], codeLimit: null };
+    expect(owner.getReply(next, 2_000).retryMs).toEqual([4_000]);
+  },
+);
+
+it.each(LATE_COPIES)("a late copy of a lease request that was %s lifts no automatic ban", (_, seqs) => {
+  const owner = new TestOwner({ blockForMs: MINUTE });
+  const raised = { source: B, rule: { ...owner.rule, limit: 1_000 } };
+  for (const seq of seqs) owner.getReply({ ...raised, seq });
+  expect(owner.getReply(exceed(10)).barredMs).toBe(MINUTE);
+  owner.receive({ ...raised, seq: 1 }, 1_000);
+  expect(owner.inspect(1_000).blockedUntil).toBe(at(MINUTE));
+});

@@ -98,6 +98,8 @@ const LIMIT_WORLDS = [
   ],
   [99_410_259, "the local fallback frees reported usage when the owner's window ends"],
   [161_690_105, "the local fallback knows that a bucket refilled faster until its override ended"],
+  [45_846_221, "a late copy of a replaced lease request does not refill a bucket at its higher limit"],
+  [45_847_052, "a late copy of a replaced lease request does not make room for queued requests"],
 ] as const;
 
 const BILLING_WORLDS = [
