@@ -128,6 +128,18 @@ const hotKey = (load: number, allowedShare: readonly [number, number]): BillWork
   allowedShare,
 });
 
+/** The same client at 300 isolates, and at half of a per-minute limit. Leases have to keep its owner from overloading. */
+const leasedKey = (capacity: number): BillWorkload => ({
+  api: "limit",
+  rule: { limit: 120_000, window: "1m" },
+  isolates: 30,
+  capacity,
+  warmUpMs: MINUTE,
+  traffic: steady({ clients: 1, everyMs: 1, lengthMs: 2 * MINUTE }),
+  allowedShare: [1, 1],
+  maxWaiting: 0.01,
+});
+
 /** Clients that send three requests per minute, under a limit of one. */
 const slowOverLimit = (clients: number): Workload => ({
   api: "limit",
@@ -267,9 +279,11 @@ export const getBillWorkloads = (log: readonly LogEntry[]): Readonly<Record<stri
   ...getLogWorkloads(log),
   "hot-key-200%": hotKey(2, [0.7 / 2, 1.5 / 2]),
   "hot-key-80%": hotKey(0.8, [1, 1]),
+  "leased-key": leasedKey(100),
   // If CPU time is the limit, Onecount's objects serve about half as many calls as a plain one.
   "hot-key-200%-500-calls": { ...hotKey(2, [0.7 / 2, 1.5 / 2]), capacity: 50 },
   "hot-key-80%-500-calls": { ...hotKey(0.8, [1, 1]), capacity: 50 },
+  "leased-key-500-calls": leasedKey(50),
   "busy-clients-second-500-calls": { ...busyClients("sliding-window"), capacity: 500 },
   "busy-clients-second-bucket-500-calls": { ...busyClients("token-bucket"), capacity: 500 },
   "flood-one-client-minute": flood(PER_MINUTE, 4, steady({ clients: 1, everyMs: 1, lengthMs: 130 * SECOND })),
