@@ -13,11 +13,14 @@ const UNITS = [
 
 const formatCount = (count: number, unit: string): string => `${count} ${unit}${count === 1 ? "" : "s"}`;
 
-/** Formats a limit, such as `3 requests per minute`. It is in units if a request can cost more than 1. */
-export function describeLimit(rule: LimitTerms, limit: number): string {
+/**
+ * Formats a limit, such as `3 requests per minute`. It is in units if a request can cost more than 1.
+ * @param hasOwnCost true if a function of the application sets the cost
+ */
+export function describeLimit(rule: LimitTerms, limit: number, hasOwnCost = false): string {
   const { window, calendar, atOnce, cost, costBy, costAfter } = rule;
   if (atOnce === true) return formatCount(limit, "concurrent request");
-  const quota = formatCount(limit, cost === 1 && !costBy && !costAfter ? "request" : "unit");
+  const quota = formatCount(limit, cost === 1 && !costBy && !costAfter && !hasOwnCost ? "request" : "unit");
   if (calendar !== undefined) return `${quota} per ${calendar.unit}`;
   const [unit, unitMs] = UNITS.find(([, ms]) => window % ms === 0) ?? ["second", 1_000];
   return `${quota} per ${window === unitMs ? unit : formatCount(window / unitMs, unit)}`;

@@ -20,6 +20,20 @@ it.each(["clock", "key"] as const)(
   },
 );
 
+it("a 429 states the limit in units if a function sets the cost", async () => {
+  const site = await deploy({
+    worker: ({ createLimiter }) =>
+      createLimiter({ rules: { api: { match: false, limit: 10, window: "1h" } } }).protect(
+        () => new Response("ok"),
+        "api",
+        { cost: () => 5 },
+      ),
+  });
+  const isolate = site.startIsolate();
+  for (let sent = 0; sent < 2; sent += 1) await isolate.fetch("/");
+  expect(await (await isolate.fetch("/")).text()).toContain("Rate limit exceeded: 10 units per hour.");
+});
+
 it.each(["one limiter", "two limiters"])(
   "the metrics count a request once in three middlewares of %s",
   async (setup) => {

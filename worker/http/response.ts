@@ -35,6 +35,7 @@ import { getBodyLength } from "./body-length.ts";
 import { buildCorsHeaders } from "./cors.ts";
 import { type HeaderValues, reuseHeaders } from "./repeated-headers.ts";
 import type { RequestState } from "./request-state.ts";
+import type { AppCallbacks } from "./settle.ts";
 
 /** This header is a list. Each party that handles the request appends its own entry. */
 export const SERVER_TIMING = "Server-Timing";
@@ -50,7 +51,7 @@ const AUTOMATIC_RETRY_SECONDS_MAX = 600;
  * that cannot be counted, or 503 if the owner is unreachable and the rule fails closed.
  */
 export function buildDenialResponse(
-  requestContext: RequestState,
+  requestContext: RequestState & { readonly callbacks: AppCallbacks | undefined },
   decision: Decision,
   now: EpochMs = epochMs(Date.now()),
 ): Response {
@@ -58,7 +59,7 @@ export function buildDenialResponse(
   const lacksLength = isUploadOfUnknownLength(decision, requestContext.request);
   const { contentType, body } = lacksLength
     ? { contentType: PROBLEM_TYPE, body: buildLengthRequiredBody() }
-    : buildDenialBody(decision, seconds ?? 0);
+    : buildDenialBody(decision, seconds ?? 0, requestContext.callbacks?.hasOwnCost(decision.rule) === true);
   const headers: HeaderValues = { "Content-Type": contentType, "Cache-Control": "no-store" };
   if (decision.isDenyListed !== true && decision.tooLarge !== true && seconds !== undefined) {
     headers["Retry-After"] = formatRetryAfter(seconds);
@@ -104,7 +105,7 @@ interface DenialBody {
 }
 
 /** @param seconds the time until a retry may succeed */
-function buildDenialBody(decision: Decision, seconds: number): DenialBody {
+function buildDenialBody(decision: Decision, seconds: number, hasOwnCost: boolean): DenialBody {
   const { rule, quotas, unavailable, isDenyListed, tooLarge, ban, retryAt } = decision;
   const { action } = rule;
   if (unavailable)
@@ -130,19 +131,25 @@ function buildDenialBody(decision: Decision, seconds: number): DenialBody {
   }
   const body =
     tooLarge === true
-      ? buildLimitProblem(rule, limit, limit > 0 ? " This request costs more than the whole quota." : "")
-      : getQuotaExceededBody(rule, limit, seconds);
+      ? buildLimitProblem(
+          rule,
+          limit,
+          hasOwnCost,
+          limit > 0 ? " This request costs more than the whole quota." : "",
+        )
+      : getQuotaExceededBody(rule, limit, hasOwnCost, seconds);
   return { contentType: PROBLEM_TYPE, body };
 }
 
 /** Caches the last 429 body of each rule. A client that keeps sending requests gets the same body for a second. */
-const bodyCache = new WeakMap<Rule, { limit: number; seconds: number; body: string }>();
+const bodyCache = new WeakMap<Rule, { limit: number; hasOwnCost: boolean; seconds: number; body: string }>();
 
-function getQuotaExceededBody(rule: Rule, limit: number, seconds: number): string {
+function getQuotaExceededBody(rule: Rule, limit: number, hasOwnCost: boolean, seconds: number): string {
   const cached = bodyCache.get(rule);
-  if (cached?.limit === limit && cached.seconds === seconds) return cached.body;
-  const body = buildLimitProblem(rule, limit, ` Try again in ${describeWait(seconds)}.`);
-  bodyCache.set(rule, { limit, seconds, body });
+  if (cached?.limit === limit && cached.hasOwnCost === hasOwnCost && cached.seconds === seconds)
+    return cached.body;
+  const body = buildLimitProblem(rule, limit, hasOwnCost, ` Try again in ${describeWait(seconds)}.`);
+  bodyCache.set(rule, { limit, hasOwnCost, seconds, body });
   return body;
 }
 
@@ -162,8 +169,8 @@ function getBanBody(rule: Rule, ban: Decision["ban"], until: EpochMs): string {
   return lastBanBody.body;
 }
 
-const buildLimitProblem = (rule: Rule, limit: number, advice: string): string =>
-  buildProblem(rule, `Rate limit exceeded: ${describeLimit(rule, limit)}.${advice}`);
+const buildLimitProblem = (rule: Rule, limit: number, hasOwnCost: boolean, advice: string): string =>
+  buildProblem(rule, `Rate limit exceeded: ${describeLimit(rule, limit, hasOwnCost)}.${advice}`);
 
 function buildProblem(rule: Rule, detail: string): string {
   const { action } = rule;
