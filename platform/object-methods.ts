@@ -117,7 +117,7 @@ export interface HubPluginMethods {
   story(ruleVersion: string, tag: string): readonly TimelineEvent[];
   /**
    * Returns the clients that are currently claimed, over the limit or banned, newest first. After a restart,
-   * the hub knows only manual bans and later announcements.
+   * the hub knows only manual bans and later announcements, so it adds the clients that its region has rejected.
    * @param ruleVersions 16 hex digits each
    * @param limit at most CLAIMS_LISTED_MAX
    */

@@ -159,7 +159,7 @@ export class RateLimiter extends WorkerEntrypoint<Env> {
     return (await this.#createApi()).importEntries(request);
   }
 
-  /** Lists the claimed keys, which are those whose owner currently counts the requests of all isolates. */
+  /** Lists the keys that were recently rejected, and the claimed ones, whose owner counts the requests of all isolates. */
   async claims(rule?: string): Promise<readonly Claim[]> {
     return (await this.#createApi()).listClaims(rule);
   }

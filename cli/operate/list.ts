@@ -7,7 +7,7 @@ import { formatNumber } from "../terminal/columns.ts";
 import { fail, parseOptions } from "../terminal/run.ts";
 import { callAndPrint, formatCommonHelp, READ_TOKENS } from "./connection.ts";
 import { INACTIVE_HELP, LIST_OPTIONS, listEntries } from "./entries.ts";
-import { formatRows, formatStatus, statusSchema } from "./format.ts";
+import { formatRows, formatStatus, formatTime, statusSchema, timeSchema } from "./format.ts";
 import { buildListNotes } from "./list-notes.ts";
 import { listRules } from "./rules.ts";
 
@@ -15,8 +15,8 @@ const buildHelp = (usage: string): string => `Usage: ${usage} [clients] [--rule 
        ${usage} blocks|overrides [--rule NAME] [--inactive]
        ${usage} rules
 
-clients    Lists the clients that are counted globally now, because they reached a rule's threshold or are blocked.
-           It shows the newest ${formatNumber(CLAIMS_LISTED_MAX)}. A banned client that sends no requests can be missing.
+clients    Lists the clients that have reached a rule's threshold, are blocked, or were just rejected.
+           It shows at most ${formatNumber(CLAIMS_LISTED_MAX)}. A client that has sent nothing for five minutes can be missing.
 blocks     Lists all manual bans that are in force.
 overrides  Lists all overrides that are in force.
 rules      Lists the rules of the running Worker, and their temporary changes.
@@ -32,6 +32,7 @@ const claimSchema = v.object({
   rule: v.string(),
   plan: v.optional(v.string()),
   key: v.string(),
+  rejectedAt: v.optional(timeSchema),
   ...statusSchema.entries,
 });
 
@@ -41,7 +42,10 @@ function formatClaims(claims: readonly v.InferOutput<typeof claimSchema>[]): rea
     RULE: ({ rule }) => rule,
     PLAN: ({ plan }) => plan,
     KEY: ({ key }) => key,
-    STATUS: formatStatus,
+    STATUS: (claim) =>
+      claim.rejectedAt === undefined
+        ? formatStatus(claim)
+        : `last rejected at ${formatTime(claim.rejectedAt)}`,
   });
   return claims.length < CLAIMS_LISTED_MAX
     ? table

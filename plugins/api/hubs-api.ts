@@ -12,6 +12,7 @@ import type { ManualChange } from "../../worker/api/audit.ts";
 import { callWithTimeout } from "../../worker/api/command.ts";
 import type { Claim } from "../../worker/api/results.ts";
 import type { WaitUntilContext } from "../../worker/engine/owners/wait-until.ts";
+import { HISTORY_CALL_MAX } from "./history.ts";
 
 export class HubsApi {
   readonly #env: Env;
@@ -40,14 +41,24 @@ export class HubsApi {
     return timelines.flat().toSorted((a, b) => a.at - b.at);
   }
 
-  /** Lists the keys that are claimed under these rules, as far as this region's hub knows. Newest first. */
+  /**
+   * Lists the clients that are claimed or rejected under these rules. An idle hub loses its announcements, so all hubs
+   * are asked. Only this region's hub has to reply.
+   */
   async fetchClaims(rules: readonly Rule[]): Promise<readonly Claim[]> {
     const byVersion = new Map(rules.filter(({ sharesId }) => !sharesId).map((rule) => [rule.version, rule]));
-    const hub = this.#env.REGION_HUB.getByName(this.#region, { locationHint: this.#region });
-    const announcements = await callWithTimeout("the region's hub", () =>
-      hub.claims([...byVersion.keys()], CLAIMS_LISTED_MAX),
-    );
-    return announcements.flatMap((item) => {
+    const ask = async (region: Region): Promise<readonly ClaimView[]> =>
+      this.#env.REGION_HUB.getByName(region, { locationHint: region }).claims(
+        [...byVersion.keys()],
+        CLAIMS_LISTED_MAX,
+      );
+    const replies = await Promise.all([
+      callWithTimeout("the region's hub", () => ask(this.#region)),
+      ...REGIONS.filter((region) => region !== this.#region).map((region) =>
+        withTimeout(ask(region), HISTORY_CALL_MAX).catch(() => undefined),
+      ),
+    ]);
+    return mergeClaims(replies.flatMap((views) => views ?? [])).flatMap((item) => {
       const found = byVersion.get(item.ruleVersion);
       return found === undefined ? [] : [toClaim(item, found)];
     });
@@ -72,6 +83,17 @@ export class HubsApi {
   }
 }
 
+/** Keeps one entry for each client: its first announcement, or else its latest rejection. */
+function mergeClaims(views: readonly ClaimView[]): readonly ClaimView[] {
+  const announced = views.filter(({ rejectedAt }) => rejectedAt === undefined);
+  const rejected = views
+    .filter(({ rejectedAt }) => rejectedAt !== undefined)
+    .sort((a, b) => Number(b.rejectedAt) - Number(a.rejectedAt));
+  const merged = new Map<string, ClaimView>();
+  for (const view of [...announced, ...rejected]) if (!merged.has(view.key)) merged.set(view.key, view);
+  return [...merged.values()].slice(0, CLAIMS_LISTED_MAX);
+}
+
 const toClaim = (announcement: ClaimView, rule: Rule): Claim => ({
   rule: rule.name,
   ...(rule.plan?.name !== undefined && { plan: rule.plan.name }),
@@ -79,4 +101,5 @@ const toClaim = (announcement: ClaimView, rule: Rule): Claim => ({
   claimedUntil: announcement.claimedUntil ?? null,
   blockedUntil: Math.max(announcement.fullUntil ?? 0, announcement.penaltyUntil ?? 0) || null,
   bannedUntil: announcement.penaltyUntil ?? null,
+  ...(announcement.rejectedAt !== undefined && { rejectedAt: announcement.rejectedAt }),
 });

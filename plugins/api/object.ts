@@ -8,6 +8,7 @@ import { POLL_INTERVAL } from "../../shared/hub/flush-scheduler.ts";
 import { getTagDigits } from "../../shared/keys/key.ts";
 import type { RetainedAnnouncement } from "../../shared/protocol/announcements.ts";
 import { type DurationMs, durationMs, type EpochMs, epochMs, later } from "../../shared/time.ts";
+import type { HubHistory } from "../metrics/hub-history.ts";
 import { createMetricsHub } from "../metrics/metrics-hub.ts";
 import { metricsObjects } from "../metrics/object.ts";
 import { Timelines } from "./logic/timelines.ts";
@@ -35,9 +36,14 @@ function createApiHub(hub: HubHost): HubExtension {
     story: (ruleVersion, tag) => timelines.getEvents(ruleVersion, tag),
     claims(ruleVersions, limit) {
       const now = epochMs(Date.now());
-      return hub.feed
+      const announced = hub.feed
         .listClaims(ruleVersions, limit, now)
         .map((announcement) => toClaimView(announcement, now));
+      const keys = new Set(announced.map(({ key }) => key));
+      const rejected = listRejected(metrics.hubHistory, now).filter(
+        ({ key, ruleVersion }) => !keys.has(key) && ruleVersions.includes(ruleVersion),
+      );
+      return [...announced, ...rejected].slice(0, limit);
     },
     async busiest() {
       if (hub.getWatchNotice() === undefined) {
@@ -59,6 +65,21 @@ function createApiHub(hub: HubHost): HubExtension {
       hub.notifyChange();
     },
   };
+}
+
+/** Returns the clients that the dashboard shows as limited, newest first. Unlike the feed, they survive hibernation. */
+function listRejected({ denialPeriods, limitedClients }: HubHistory, now: EpochMs): readonly ClaimView[] {
+  const limited = new Set(limitedClients.listLimited(now).map(({ hash }) => hash));
+  return denialPeriods
+    .serializeOpen()
+    .filter(({ hash }) => limited.has(hash))
+    .map(({ hash, rule, label, last }) => ({
+      key: hash,
+      ruleVersion: rule,
+      label: label ?? undefined,
+      rejectedAt: last,
+    }))
+    .reverse();
 }
 
 /**

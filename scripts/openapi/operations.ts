@@ -196,7 +196,7 @@ const CLIENTS: readonly Operation[] = [
     permission: "view",
     summary: "List busy and rejected clients",
     description:
-      "Lists the clients that are over their limit, banned or claimed. A client is claimed when all data centers have been told to report its requests, which usually happens once it has used a quarter of its limit. A client that keeps reaching a short limit is listed as blocked only part of the time.",
+      "Lists the clients that are over their limit, banned or claimed. A client is claimed when all data centers have been told to report its requests, which usually happens once it has used a quarter of its limit. It also lists up to 256 clients per region that were rejected in the last minute, or in the last five minutes if they still have to wait.",
     query: QUERIES.claims,
     result: [
       json("ClaimsResult", {

@@ -332,6 +332,10 @@ const ClaimedClient = defineObject<Claim>({
   ),
   blockedUntil,
   bannedUntil,
+  rejectedAt: optional(
+    long,
+    "The last rejection of a client whose current state is unknown. The other times are null then, although the client may still be over its limit. `POST /v1/inspect` returns its state.",
+  ),
 });
 
 const nullableText = (description: string) => describe(v.nullable(text), description);
@@ -617,7 +621,9 @@ export const RESPONSE_SCHEMAS = {
   }),
   ErasedData,
   UnreachedRule,
-  ClaimsResult: v.object({ claims: list(ClaimedClient, "At most 1,000 clients, newest first.") }),
+  ClaimsResult: v.object({
+    claims: list(ClaimedClient, "At most 1,000 clients. Those with `rejectedAt` come last."),
+  }),
   ClaimedClient,
   RulesResult: v.object({
     rules: list(Rule, "One entry for each rule. A rule with plans has one entry for each plan."),

@@ -2,8 +2,8 @@ import type { KeyHash } from "../keys/hash.ts";
 import type { EpochMs } from "../time.ts";
 
 /**
- * A hub's reply to a Worker about a client that is claimed, over the limit or banned. Workers of all releases
- * read this format.
+ * A hub's reply to a Worker about a client that is claimed, over the limit, banned or recently rejected. Workers of
+ * all releases read this format.
  */
 export interface ClaimView {
   readonly key: KeyHash;
@@ -14,4 +14,6 @@ export interface ClaimView {
   readonly fullUntil?: EpochMs | undefined;
   /** The end of an automatic or manual ban. */
   readonly penaltyUntil?: EpochMs | undefined;
+  /** The last rejection in the hub's region. It is set only if the hub has no announcement about the client. */
+  readonly rejectedAt?: EpochMs | undefined;
 }

@@ -149,4 +149,6 @@ export interface Claim {
   readonly blockedUntil: number | null;
   /** The end of a manual or automatic ban. Null if the key is not banned. */
   readonly bannedUntil?: number | null;
+  /** The last rejection of a client whose current state is unknown. The other times are null then. */
+  readonly rejectedAt?: number;
 }
