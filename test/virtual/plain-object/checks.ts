@@ -165,6 +165,26 @@ const REGIONS: Readonly<Record<string, string>> = { EU: "weur", NA: "enam", AS: 
 const HUB_POLL_MS = 10;
 const NEW_ISOLATE_WAIT_MS = 200;
 
+/** After this long without a request, an isolate has no connection to its hub. */
+const QUIET_MS = 30_000;
+
+/**
+ * Returns a later rule under which the client may have been claimed while this isolate was quiet. The isolate then learns
+ * of the claim while the request waits for an earlier rule's owner, and has to ask that rule's owner too.
+ */
+function findUnknownClaim(
+  { rules }: Setup,
+  earlier: readonly Exchange[],
+  exchange: Exchange,
+): Rule | undefined {
+  const getAgeMs = ({ arrivedAt }: Exchange): number => exchange.arrivedAt - arrivedAt;
+  const isHere = ({ isolate }: Exchange): boolean => isolate === exchange.isolate;
+  if (earlier.some((other) => isHere(other) && getAgeMs(other) < QUIET_MS)) return undefined;
+  return earlier.some((other) => !isHere(other))
+    ? rules.slice(1).find((rule) => getAllowance(rule) > 0)
+    : undefined;
+}
+
 /** A request within its limit, for which no lease has to be revoked, waits for one round trip. */
 const checkOneRoundTrip: Check = (setup, exchanges) => {
   const contendedAt = Math.min(...setup.rules.map((rule) => findFirstContention(setup, rule, exchanges)));
@@ -173,6 +193,8 @@ const checkOneRoundTrip: Check = (setup, exchanges) => {
   const ownerPops = [
     ...new Set((isExact ? exchanges.slice(0, 1) : exchanges).map(({ isolate }) => getPop(setup, isolate))),
   ];
+  /** By isolate: a claim lasts for at least a window, so only one request in that time can be the first to learn of it. */
+  const claimKnownUntil = new Map<number, number>();
   for (const [index, exchange] of exchanges.entries()) {
     const { isolate, arrivedAt, decidedAt } = exchange;
     const roundTripMs = Math.max(...ownerPops.map((pop) => getRoundTripMs(getPop(setup, isolate), pop)));
@@ -196,7 +218,12 @@ const checkOneRoundTrip: Check = (setup, exchanges) => {
     );
     // Under an exact rule, both waits overlap. Otherwise only the hub can say that the client is claimed.
     const maxMs = (isExact ? Math.max(newMs, ownerMs) : newMs + ownerMs) + hubMs;
-    if (decidedAt - arrivedAt > maxMs && arrivedAt + maxMs < contendedAt)
+    if (decidedAt - arrivedAt <= maxMs || arrivedAt + maxMs >= contendedAt) continue;
+    const claimed = findUnknownClaim(setup, exchanges.slice(0, index), exchange);
+    const isNewClaim = claimed !== undefined && arrivedAt >= (claimKnownUntil.get(isolate) ?? 0);
+    if (isNewClaim && decidedAt - arrivedAt <= maxMs + roundTripMs)
+      claimKnownUntil.set(isolate, arrivedAt + WINDOWS_MS[claimed.window]);
+    else
       return `slow ${exchange.isAllowed ? "grant" : "rejection"}: ${describe(exchange)} waited ${decidedAt - arrivedAt} ms, and a round trip takes ${roundTripMs} ms`;
   }
   return undefined;
