@@ -19,6 +19,8 @@ const FIXED = { algorithm: "fixed-window" };
 const BUCKET = { algorithm: "token-bucket" };
 const BANS = { block_for: "30s" };
 const LONG = { window: "10m" };
+/** Under such small limits, every local decision sends a sample. That gives the largest worlds too many states. */
+const NO_SAMPLES = { spread: "off" };
 
 type Size = readonly [isolates: number, requests: number, pauses: number];
 
@@ -130,7 +132,12 @@ export const WORLDS: readonly WorldSpec[] = [
   world("leases", "Exact limit 4 with leases; requests cost 1 or 3", [2, 3, 1], each(exact(4)), {
     costs: [1, 3],
   }),
-  world("local", "Limits 2 and 3 with a local allowance", [3, 4, 1], each(inexact(2), inexact(3), grace(3))),
+  world(
+    "local",
+    "Limits 2 and 3 with a local allowance, without samples",
+    [3, 4, 1],
+    each(inexact(2, NO_SAMPLES), inexact(3, NO_SAMPLES), grace(3, NO_SAMPLES)),
+  ),
   world(
     "midway",
     "Exact limit 3 and inexact limit 2. The clock also jumps to the middle of a window.",
@@ -142,8 +149,14 @@ export const WORLDS: readonly WorldSpec[] = [
   ),
   world("exact", "Exact limits 2 and 3", [3, 3, 2], each(exact(2), exact(3))),
   world("one", "Exact limit 1", [3, 3, 1], each(exact(1))),
-  world("local-faults", "Limit 2 with a local allowance", [2, 3, 2], each(inexact(2)), {
-    faults: { loss: 1, death: 1 },
-  }),
+  world(
+    "local-faults",
+    "Limit 2 with a local allowance, without samples",
+    [2, 3, 2],
+    each(inexact(2, NO_SAMPLES)),
+    {
+      faults: { loss: 1, death: 1 },
+    },
+  ),
   world("exact-faults", "Exact limit 1", [2, 2, 0], each(exact(1)), { faults: { loss: 1, death: 1 } }),
 ];
