@@ -118,7 +118,8 @@ export class DenialRecorder {
       const { path = "", agent = "", country = "" } = getDetails() ?? {};
       const slot = this.#clients.table.lookup(hasher.hi, hasher.lo);
       const client = slot < 0 ? undefined : this.#clients.getRecordAt(slot);
-      const allowedMs = between(client?.lease.getFirstUsedAt(now) ?? now, now);
+      const oldestUsage = client?.lease.usage.recent.list(now).at(-1);
+      const allowedMs = oldestUsage ? between(oldestUsage.at, now) + (oldestUsage.spanMs ?? 0) : 0;
       const regularAfterMs = Math.max(REGULAR_MIN, Math.min(rule.window / 2, REGULAR_MAX));
       return {
         // Use the lowest id among these rules, so that the client has the same id under each of them.

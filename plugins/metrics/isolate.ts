@@ -9,6 +9,7 @@ import { DenialRecorder } from "./denial-recorder.ts";
 import { findBusiestClients } from "./logic/busiest.ts";
 import { Reporter } from "./logic/reporter.ts";
 import { Tally } from "./logic/tally.ts";
+import { getAutomaticThresholds } from "./logic/thresholds.ts";
 import { createReportTopic, type ReportMessage } from "./logic/topic.ts";
 
 function attach(host: IsolateHost): IsolateHooks {
@@ -24,7 +25,7 @@ function attach(host: IsolateHost): IsolateHooks {
     capacity: clients.table.capacity,
     replacements: clients.table.replacements,
     paidByLease: clients.paidByLease,
-    thresholds: clients.getAutomaticThresholds(now),
+    thresholds: getAutomaticThresholds(clients, now),
     keys: isWatched ? findBusiestClients(clients, subscribed, (slot) => labels.getBySlot(slot), now) : [],
     ...denials.getDenialStatus(since, now),
   }));

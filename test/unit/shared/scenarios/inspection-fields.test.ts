@@ -4,6 +4,7 @@ import { Timelines } from "../../../../plugins/api/logic/timelines.ts";
 import { findBusiestClients } from "../../../../plugins/metrics/logic/busiest.ts";
 import { decodeReport } from "../../../../plugins/metrics/logic/report.ts";
 import { REPORTER_RETENTION, Reports } from "../../../../plugins/metrics/logic/reports.ts";
+import { getAutomaticThresholds } from "../../../../plugins/metrics/logic/thresholds.ts";
 import { BLOCK_TTL } from "../../../../shared/isolate/blocks.ts";
 import { listClientStates } from "../../../../shared/isolate/view.ts";
 import { inspectAccount } from "../../../../shared/owner/commands.ts";
@@ -173,14 +174,14 @@ describe("the inspection of an isolate", () => {
     const [key] = listReported(world);
     expect(key).not.toHaveProperty("ahead");
     expect(key).not.toHaveProperty("threshold");
-    expect(world.node(0).clients.getAutomaticThresholds(world.now)).toEqual([]);
+    expect(getAutomaticThresholds(world.node(0).clients, world.now)).toEqual([]);
   });
 
   it("shows the automatic threshold, which falls once the number of isolates is announced", () => {
     const rule = ruleWith({ limit: 300, threshold: 6, excessMax: 0.05 });
     const world = new ManualWorld({ rules: [rule] });
     const { clients } = world.node(0);
-    expect(clients.getAutomaticThresholds(world.now)).toEqual([[rule.name, 6]]);
+    expect(getAutomaticThresholds(clients, world.now)).toEqual([[rule.name, 6]]);
     const announcement = {
       key: KEY,
       ruleVersion: rule.version,
@@ -191,7 +192,7 @@ describe("the inspection of an isolate", () => {
     };
     clients.onAnnouncement({ ...announcement, claimedMs: MINUTE }, world.now, 0);
     // 5 % of 300 is 15, which leaves one request for each of the other 15 isolates.
-    expect(clients.getAutomaticThresholds(world.now)).toEqual([[rule.name, 2]]);
+    expect(getAutomaticThresholds(clients, world.now)).toEqual([[rule.name, 2]]);
     world.request(0);
     expect(listReported(world)[0]).toMatchObject({ threshold: 2 });
   });
