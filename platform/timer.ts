@@ -59,10 +59,20 @@ function startWait(callback: () => void, ms: number): () => void {
   };
 }
 
+/** `undefined` once timers are known to work. */
+let areTimersRefused: (() => boolean) | undefined;
+
+/** Waits have no timeout until `isRefused` first returns false. The runtime refuses timers during startup. */
+export function skipTimeoutsWhile(isRefused: () => boolean): void {
+  areTimersRefused = isRefused;
+}
+
 export const sleep = (ms: number): Promise<void> => withTimeout(new Promise<void>(() => {}), ms);
 
 /** Waits for a promise for at most `ms`. Returns `undefined` on timeout. No timer is left running. */
 export async function withTimeout<T>(promise: Promise<T>, ms: number): Promise<T | undefined> {
+  if (areTimersRefused?.()) return promise;
+  areTimersRefused = undefined;
   let stop: (() => void) | undefined;
   const timeout = new Promise<undefined>((resolve) => {
     stop = startWait(() => resolve(undefined), ms > 1 ? ms : 1);

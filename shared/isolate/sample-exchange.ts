@@ -23,7 +23,6 @@ export function runSampleExchange(): Decision | undefined {
   const decider = new RequestDecider(clients, { enforce: true });
   const set = RuleSet.empty(rules).withRule(0);
   const prepared = decider.prepare(set, { getKey: () => "sample", getCost: () => 1 }, now);
-  decider.isOutdated(prepared);
   const waiting = decider.proceed(prepared, now);
   if (waiting.kind !== "waiting") return undefined;
   const { sender } = waiting.client;

@@ -1,4 +1,7 @@
 /** A limiter that is created at module scope does its preparation during startup, without any visible effect. */
+import { mkdtemp, readdir, readFile, rm } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { expect, it, onTestFinished } from "vitest";
 import type { Compatibility } from "../../loadtest/cluster/config.ts";
@@ -14,7 +17,12 @@ const RULE = { name: "api", match: { path: "/**" }, limit: 2, window: "30d", thr
 const bundles = new Map<string, Buffer>();
 
 /** Starts a Worker whose module ends in `body`. */
-async function start(body: string, variables: object = {}, compatibility: Partial<Compatibility> = {}) {
+async function start(
+  body: string,
+  variables: object = {},
+  compatibility: Partial<Compatibility> = {},
+  v8Flags: string[] = [],
+) {
   const code = `import { createLimiter, withRateLimit } from ${source("presets/core.ts")};
     export { KeyOwner, RegionHub } from ${source("presets/core.ts")};
     const RULE = ${JSON.stringify(RULE)};
@@ -28,16 +36,52 @@ async function start(body: string, variables: object = {}, compatibility: Partia
         ...compatibility,
       },
     },
-    { bundles, onOutput: (line) => /"event":"(?:claim|block)"/.test(line) || problems.push(line) },
+    { bundles, v8Flags, onOutput: (line) => /"event":"(?:claim|block)"/.test(line) || problems.push(line) },
   );
   onTestFinished(stop);
   const send = () => fetch(urls.site ?? "", { headers: { "CF-Connecting-IP": "192.0.2.1" } });
   return {
     send,
+    stop,
     problems,
     getStatuses: async () => [(await send()).status, (await send()).status, (await send()).status],
   };
 }
+
+/** Returns the names of the functions that V8 has compiled on demand before the first request, according to its log. */
+async function listStartupFunctions(rule: object) {
+  const folder = await mkdtemp(join(tmpdir(), "onecount-v8-log-"));
+  onTestFinished(() => rm(folder, { recursive: true }));
+  const { send, stop } = await start(
+    `const limited = withRateLimit(() => new Response());
+     export default { fetch: function handleFirstRequest(...args) { return limited.fetch(...args); } };`,
+    { RULES: [rule] },
+    {},
+    ["--log-function-events", `--logfile=${join(folder, "v8.log")}`],
+  );
+  expect((await send()).status).toBe(200);
+  await stop();
+  const logs = await Promise.all((await readdir(folder)).map((file) => readFile(join(folder, file), "utf8")));
+  const log = logs.find((text) => text.includes("handleFirstRequest")) ?? "";
+  const names = Array.from(log.matchAll(/^function,parse-function,.*,(.*)$/gm), ([, name]) => name);
+  expect(names).toContain("handleFirstRequest");
+  return names.slice(0, names.indexOf("handleFirstRequest"));
+}
+
+// The warm-up ignores failures, so only these tests notice if it stops halfway.
+it("startup runs the code from the hub's first frame to the handler, but not that of a call to an owner", async () => {
+  const names = await listStartupFunctions({ ...RULE, limit: 1_000, threshold: 100 });
+  expect(names).toEqual(
+    expect.arrayContaining(["openHubSocket", "advanceCursor", "#waitForDecision", "attachLimiterResult"]),
+  );
+  expect(names).not.toContain("encodeLeaseRequests");
+});
+
+it("under an exact rule, startup also runs the code of a call to an owner", async () => {
+  expect(await listStartupFunctions(RULE)).toEqual(
+    expect.arrayContaining(["encodeLeaseRequests", "#onGrant"]),
+  );
+});
 
 it("the first request parses no rule", async () => {
   const { send } = await start(`

@@ -46,6 +46,7 @@ export interface WorkersOptions extends Pick<NonNullable<Parameters<typeof bundl
   readonly bundles?: Map<string, Buffer>;
   /** Further arguments of `workerd serve`. */
   readonly args?: readonly string[];
+  readonly v8Flags?: readonly string[];
   readonly onOutput?: (line: string) => void;
 }
 
@@ -72,6 +73,7 @@ export async function runWorkers(
     storageFolder: kept,
     bundles = new Map(),
     args = [],
+    v8Flags,
     onOutput = () => undefined,
     ...build
   }: WorkersOptions = {},
@@ -103,7 +105,10 @@ export async function runWorkers(
       : `(name = "internet", external = (address = "${outside}", http = ()))`;
   const sockets = names.map((name) => socket(name, `${HOST}:0`, name));
   const configFile = join(folder, "config.capnp");
-  await writeFile(configFile, buildWorkerdConfig([...services, storage(storagePath), network], sockets));
+  await writeFile(
+    configFile,
+    buildWorkerdConfig([...services, storage(storagePath), network], sockets, v8Flags),
+  );
   const workerd = await startWorkerd({ configFile, folder, sockets: names, args, onOutput });
   return {
     ...workerd,

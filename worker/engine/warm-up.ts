@@ -3,21 +3,20 @@
  * on the Free plan has 10 ms.
  *
  * Much of that work is V8 compiling each function on its first call. So besides parsing the rules, this module sends a
- * sample request through a limiter that it then discards. Nothing here performs I/O, logs, or calls the application.
+ * sample request through a limiter that it then discards. Like a real first request, the sample connects to a hub and
+ * waits for its first frame. That hub is a stand-in, so nothing here performs I/O, logs, or calls the application.
  */
 
 import type { Env } from "../../platform/env.ts";
-import { FOREVER } from "../../shared/forever.ts";
+import { skipTimeoutsWhile } from "../../platform/timer.ts";
 import { runSampleExchange } from "../../shared/isolate/sample-exchange.ts";
 import { SECRET_WORDS } from "../../shared/keys/key.ts";
-import { decodeFeed } from "../../shared/protocol/announcements.ts";
 import { parseRules } from "../../shared/rules/rule.ts";
-import { type EpochMs, NEVER } from "../../shared/time.ts";
+import type { EpochMs } from "../../shared/time.ts";
 import { Middleware, type MiddlewareCallbacks } from "../http/middleware/middleware.ts";
-import { RequestContext } from "../http/request-context.ts";
+import { limitHandler } from "../http/middleware/wrap-handler.ts";
 import { buildConfig, type ConfigLoader } from "./config.ts";
 import { Limiter } from "./limiter.ts";
-import { shareBudget } from "./owners/call-budget.ts";
 import type { WaitUntilContext } from "./owners/wait-until.ts";
 import { isStarting, loadPlatform } from "./platform.ts";
 
@@ -33,20 +32,34 @@ const SAMPLE_RULE = {
 /** MessagePack for a hub's empty frame. The encoder is not used, because most first requests do not need it. */
 const SAMPLE_FRAME = `\x92\x03\x84\xa4feed\xd9\x24${"0".repeat(36)}\xa5after\0\xa4upTo\0\xa4news\x90`;
 
-/** Runs up to the point at which it would connect. The isolate's location must come from a real request. */
+/** A stand-in for the hub's WebSocket. It delivers one frame and never closes. */
+const SAMPLE_SOCKET = {
+  accept(): void {},
+  addEventListener(type: string, listener: (event: { data: Uint8Array }) => void): void {
+    if (type === "message") listener({ data: Uint8Array.from(SAMPLE_FRAME, (byte) => byte.charCodeAt(0)) });
+  },
+};
+
+/** A stand-in for the namespace of Durable Objects. */
+const SAMPLE_OBJECTS = { getByName: () => ({ fetch: () => ({ webSocket: SAMPLE_SOCKET }) }) };
+
+/** The isolate's location must come from a real request. */
 class SampleLimiter extends Limiter {
   override keepHubConnected(_: Request | undefined, now: EpochMs, ctx: WaitUntilContext): void {
-    shareBudget(ctx, { calls: 0, exhaustedUntil: FOREVER });
     super.keepHubConnected(undefined, now, ctx);
   }
 }
 
-const NO_CALLBACKS: MiddlewareCallbacks<Env, undefined> = {
+const NO_CALLBACKS: MiddlewareCallbacks<Env, Request> = {
   buildArgs: () => undefined,
   getAppCallbacks: () => ({ readsQuotas: true, hasOwnCost: () => false, costAfter: () => undefined }),
   getOverrides: () => ({}),
   invokeOnDenied: () => undefined,
 };
+
+interface SampleHandler {
+  fetch(request: Request, env: Env, ctx: WaitUntilContext): Promise<Response>;
+}
 
 let hasStarted = false;
 
@@ -63,15 +76,18 @@ async function prepare(loader: ConfigLoader): Promise<void> {
   // After startup, the work would count against some request.
   if (ambient === undefined || !isStarting()) return;
   loader.prepare(ambient.env as Env);
+  skipTimeoutsWhile(isStarting);
   await decideSampleRequest();
-  // Under other rules, an isolate's first request rarely waits for an owner.
+  // Under other rules, an isolate's first request rarely waits for an owner. The sample request cannot do so, because
+  // a sender treats the time 0, at which the clock stands during startup, as NEVER.
   if (loader.preparedRules.some(({ threshold }) => threshold === 1)) runSampleExchange();
 }
 
 async function decideSampleRequest(): Promise<void> {
-  const env = { HEADERS: "near" } as Env;
+  const bindings = { HEADERS: "near", KEY_OWNER: SAMPLE_OBJECTS } as unknown as Env;
   // Without rules this builds no limiter, which would need random numbers. Those are not available during startup.
-  const config = await buildConfig(env, {}, { ok: true, rules: [] });
+  const config = await buildConfig(bindings, {}, { ok: true, rules: [] });
+  const env = config.objects as Env;
   const zeros = new Uint32Array(SECRET_WORDS);
   const { rules } = parseRules([SAMPLE_RULE]);
   const parts = { env, secrets: { keys: zeros, sample: zeros }, plugins: { builtIn: [] } };
@@ -79,13 +95,16 @@ async function decideSampleRequest(): Promise<void> {
   const request = new Request("https://sample.invalid/sample/1", {
     headers: { "CF-Connecting-IP": "192.0.2.1" },
   });
+  // The platform's `waitUntil` throws during startup.
+  const ctx = { waitUntil: (work: Promise<unknown>): void => void work.catch(() => undefined) };
+  const getBackgroundContext = (): WaitUntilContext => ctx;
   const middleware = new Middleware({
-    getLoader: () => ({ for: () => ({ ...config, ok: true, limiter, skippedRules: [], parts }) }),
+    getLoader: () => ({
+      for: () => ({ ...config, ok: true, limiter, skippedRules: [], parts, getBackgroundContext }),
+    }),
     callbacks: NO_CALLBACKS,
     serve: undefined,
   });
-  const context = await middleware.enter(request, env, {} as ExecutionContext, undefined);
-  if (context instanceof RequestContext) await context.runHandler(() => new Response());
-  const frame = decodeFeed(Uint8Array.from(SAMPLE_FRAME, (character) => character.charCodeAt(0)));
-  if (frame.ok) limiter.clients.onFrame(frame.value, NEVER);
+  const handler = limitHandler(() => new Response(), middleware) as SampleHandler;
+  await handler.fetch(request, env, ctx);
 }

@@ -1,5 +1,5 @@
 import { afterEach, expect, it, vi } from "vitest";
-import { sleep, withTimeout } from "../../../platform/timer.ts";
+import { skipTimeoutsWhile, sleep, withTimeout } from "../../../platform/timer.ts";
 
 afterEach(() => void vi.restoreAllMocks());
 
@@ -19,3 +19,15 @@ it.each([
     expect(timers.mock.calls.map(([, delay]) => delay)).toEqual([wholeMs, wholeMs]);
   },
 );
+
+it("a wait sets no timer while timers are refused, and every later wait sets one without asking again", async () => {
+  const timers = vi.spyOn(globalThis, "setTimeout");
+  const isRefused = vi.fn(() => true);
+  skipTimeoutsWhile(isRefused);
+  expect(await withTimeout(Promise.resolve("frame"), 5)).toBe("frame");
+  isRefused.mockReturnValueOnce(false);
+  await sleep(1);
+  await sleep(2);
+  expect(timers.mock.calls.map(([, delay]) => delay)).toEqual([1, 2]);
+  expect(isRefused).toHaveBeenCalledTimes(2);
+});
