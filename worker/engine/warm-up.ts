@@ -84,7 +84,12 @@ async function prepare(loader: ConfigLoader): Promise<void> {
 }
 
 async function decideSampleRequest(): Promise<void> {
-  const bindings = { HEADERS: "near", KEY_OWNER: SAMPLE_OBJECTS } as unknown as Env;
+  // A namespace that is not bound would be taken from the Worker's own exports.
+  const bindings = {
+    HEADERS: "near",
+    KEY_OWNER: SAMPLE_OBJECTS,
+    REGION_HUB: SAMPLE_OBJECTS,
+  } as unknown as Env;
   // Without rules this builds no limiter, which would need random numbers. Those are not available during startup.
   const config = await buildConfig(bindings, {}, { ok: true, rules: [] });
   const env = config.objects as Env;
