@@ -61,14 +61,19 @@ interface SampleHandler {
   fetch(request: Request, env: Env, ctx: WaitUntilContext): Promise<Response>;
 }
 
+/**
+ * Replaces the platform's `waitUntil`, which throws during startup. If anything fails, the first request does the work
+ * and reports the problem.
+ */
+const BACKGROUND: WaitUntilContext = { waitUntil: (work) => work.catch(() => undefined) };
+
 let hasStarted = false;
 
 /** Call it at module scope. Only the first limiter is prepared. The others then find most code compiled. */
 export function warmUp(loader: ConfigLoader): void {
   if (hasStarted) return;
   hasStarted = true;
-  // If anything fails, the first request does the work and reports the problem.
-  prepare(loader).catch(() => undefined);
+  BACKGROUND.waitUntil(prepare(loader));
 }
 
 async function prepare(loader: ConfigLoader): Promise<void> {
@@ -100,16 +105,20 @@ async function decideSampleRequest(): Promise<void> {
   const request = new Request("https://sample.invalid/sample/1", {
     headers: { "CF-Connecting-IP": "192.0.2.1" },
   });
-  // The platform's `waitUntil` throws during startup.
-  const ctx = { waitUntil: (work: Promise<unknown>): void => void work.catch(() => undefined) };
-  const getBackgroundContext = (): WaitUntilContext => ctx;
   const middleware = new Middleware({
     getLoader: () => ({
-      for: () => ({ ...config, ok: true, limiter, skippedRules: [], parts, getBackgroundContext }),
+      for: () => ({
+        ...config,
+        ok: true,
+        limiter,
+        skippedRules: [],
+        parts,
+        getBackgroundContext: () => BACKGROUND,
+      }),
     }),
     callbacks: NO_CALLBACKS,
     serve: undefined,
   });
   const handler = limitHandler(() => new Response(), middleware) as SampleHandler;
-  await handler.fetch(request, env, ctx);
+  await handler.fetch(request, env, BACKGROUND);
 }
