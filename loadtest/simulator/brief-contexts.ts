@@ -190,7 +190,7 @@ export class BriefHubConnection extends HubConnection {
     if (until === undefined) return;
     if (!this.listens) {
       if (this.#closedAt !== NEVER && between(this.#closedAt, now) > DISCONNECT_GAP_MAX) this.#markOutdated();
-      clients.isListOutdated = true;
+      clients.listed.isOutdated = true;
     }
     const isLong = timing === LONG_WATCH;
     this.#longUntil = isLong ? until : NEVER;
@@ -222,8 +222,8 @@ export class BriefHubConnection extends HubConnection {
 
   #markOutdated(): void {
     const { clients } = this.#isolate;
-    if (!clients.isListOutdated) clients.invalidateBlocks(this.#isolate.now());
-    clients.isListOutdated = true;
+    if (!clients.listed.isOutdated) clients.invalidateBlocks(this.#isolate.now());
+    clients.listed.isOutdated = true;
   }
 
   protected override onFrame(until: EpochMs): void {

@@ -2,8 +2,13 @@
 import { getUsageExpiry } from "../calendar.ts";
 import { after, type EpochMs, earlier } from "../time.ts";
 import { BLOCK_TTL } from "./blocks.ts";
+import { DelayedUsage } from "./delayed-usage.ts";
+import { FallbackShare } from "./fallback-share.ts";
 import type { FailureCause } from "./outage.ts";
 import { getClientWindow, type RulePart } from "./part.ts";
+
+/** Steps of this size cover [0, 1) evenly, so even a few requests get nearly their exact share. */
+const GOLDEN_RATIO = 0.618034;
 
 const getCapacity = ({ limits, client }: RulePart, now: EpochMs): number =>
   (client?.lease.blocks.getOverride(now) ?? limits).capacity + (client?.lease.blocks.getTopUp(now) ?? 0);
@@ -43,4 +48,40 @@ export function exceedsKnownQuota(part: RulePart, now: EpochMs, expired = 0): bo
 export function getFallbackRetryAt(part: RulePart, now: EpochMs): EpochMs {
   const expiry = getUsageExpiry(getClientWindow(part), now);
   return exceedsKnownQuota(part, now) ? earlier(expiry, after(now, BLOCK_TTL)) : expiry;
+}
+
+export class LocalFallback {
+  /** A number in [0, 1) that picks the requests within a share. */
+  #draw: number;
+
+  constructor(seed: number) {
+    this.#draw = (seed >>> 0) / 2 ** 32;
+  }
+
+  /**
+   * Decides a part by `on_failure = "local"`. Returns true if the cost fits the quota that this isolate knows of, and
+   * if it is within this isolate's share of a client that overloads its owner.
+   * @param queuedAt when the request began to wait for the owner
+   */
+  tryAllow(part: RulePart, cause: FailureCause, now: EpochMs, queuedAt: EpochMs): boolean {
+    const { client, cost } = part;
+    const expired = queuedAt < now ? 0 : (client?.lease.delayed?.getExpired(now) ?? 0);
+    let fits = fitsAlone(part, cause, now, expired) && !exceedsKnownQuota(part, now, expired);
+    // A concurrency limit has no rate to share.
+    if (client === undefined || client.rule.atOnce === true) return fits;
+    const { lease } = client;
+    lease.fallback ??= new FallbackShare();
+    const fraction = lease.fallback.getFraction(cost, now);
+    if (fraction < 1 && lease.blocks.covers(now)) {
+      this.#draw = (this.#draw + GOLDEN_RATIO) % 1;
+      fits &&= this.#draw < fraction;
+      lease.blocks.suspendAllowance(now);
+    }
+    if (fits && queuedAt < now && client.rule.calendar === undefined) {
+      lease.delayed ??= new DelayedUsage(client.rule.window);
+      lease.delayed.add(cost, queuedAt, now);
+    }
+    lease.fallback.record(cost, fits, cause, now);
+    return fits;
+  }
 }

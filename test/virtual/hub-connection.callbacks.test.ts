@@ -1,5 +1,7 @@
 /** What `HubConnection` tells the rest of its isolate about gaps and unbans. */
 import { expect, it, vi } from "vitest";
+import { KnownClaims } from "../../shared/isolate/known-claims.ts";
+import { ListedClients } from "../../shared/isolate/listed-clients.ts";
 import { encodeAnnouncements } from "../../shared/protocol/announcements.ts";
 import { durationMs, epochMs } from "../../shared/time.ts";
 import { deploy, HOUR, MINUTE, SECOND } from "./support/deployment.ts";
@@ -13,13 +15,8 @@ async function connectToHub() {
     invalidateBlocks: vi.fn(),
     records: vi.fn(() => []),
     listLongLeases: () => [],
-    onAnnouncement() {},
-    isListOutdated: false,
-    onFrame() {
-      this.isListOutdated = false;
-      return [];
-    },
-    knownClaims: { onDisconnect() {} },
+    listed: new ListedClients(),
+    knownClaims: new KnownClaims(),
   };
   const handlers = { onUnblock: vi.fn(), onAnnouncements() {}, onWatched() {}, onRuleChanges() {} };
   const site = await deploy({

@@ -3,6 +3,7 @@
  * lease requests when they are due. It only executes what the core decides. `worker/engine/limiter.ts` does the same
  * in a Worker.
  */
+import { applyAnnouncement } from "../../../shared/isolate/announcements.ts";
 import type { Client } from "../../../shared/isolate/client.ts";
 import { ClientStore, type ClientStoreOptions } from "../../../shared/isolate/clients.ts";
 import type { Decision } from "../../../shared/isolate/decision.ts";
@@ -44,7 +45,7 @@ export abstract class VirtualRuntime {
   ): void;
 
   hear(announcement: Announcement): void {
-    const client = this.clients.onAnnouncement(announcement, this.now(), this.jitter());
+    const client = applyAnnouncement(this.clients, announcement, this.now(), this.jitter());
     if (client !== undefined) this.flush(client);
   }
 

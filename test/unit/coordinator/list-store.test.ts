@@ -1,4 +1,5 @@
 /** A hub's lists of bans and overrides: the work that they take, and what isolates receive. */
+
 import { describe, expect, it } from "vitest";
 import type { Kv } from "../../../coordinator/kv.ts";
 import { ListStore } from "../../../coordinator/list-store.ts";
@@ -7,6 +8,7 @@ import { MemoryRows } from "../../../loadtest/simulator/rows.ts";
 import { copy } from "../../../loadtest/virtual-platform/storage.ts";
 import { FOREVER } from "../../../shared/forever.ts";
 import { Feed } from "../../../shared/hub/feed.ts";
+import { applyAnnouncement } from "../../../shared/isolate/announcements.ts";
 import { BLOCK_TTL } from "../../../shared/isolate/blocks.ts";
 import { ClientStore } from "../../../shared/isolate/clients.ts";
 import { KeyHasher } from "../../../shared/keys/key.ts";
@@ -119,10 +121,10 @@ describe.each([1_000, 10_000])("%d imported overrides", (count) => {
     });
     const feed = new Feed("feed");
     for (let client = 0; client < count; client += 1) {
-      clients.onAnnouncement(announce(client), at(0), 0);
+      applyAnnouncement(clients, announce(client), at(0), 0);
       feed.publish(retainAnnouncement(announce(client), at(0)), at(0));
     }
-    expect([clients.listed.size, clients.table.size, [...clients.records()]]).toEqual([count, 0, []]);
+    expect([clients.listed.tags.size, clients.table.size, [...clients.records()]]).toEqual([count, 0, []]);
     expect(feed.catchUp("", 0, at(BLOCK_TTL)).flatMap(({ announcements }) => announcements)).toEqual([]);
   });
 });

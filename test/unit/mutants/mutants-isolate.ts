@@ -82,10 +82,10 @@ export const ISOLATE_MUTANTS: readonly Mutant[] = [
     seed: 2,
     edits: [
       edit(
-        "isolate/clients.ts",
-        "    client.lease.onAnnouncement(announcement,",
-        "  for (const { rule, lease } of this.records()) if (rule === client.rule) lease.blocks.applyNotice(announcement, now, true, now);\n" +
-          "    client.lease.onAnnouncement(announcement,",
+        "isolate/announcements.ts",
+        "  client.lease.onAnnouncement(announcement,",
+        "  for (const { rule, lease } of clients.records()) if (rule === client.rule) lease.blocks.applyNotice(announcement, now, true, now);\n" +
+          "  client.lease.onAnnouncement(announcement,",
       ),
     ],
     caughtBy: ["no-false-rejections", "manual-bans", "retry-after"],
@@ -96,7 +96,7 @@ export const ISOLATE_MUTANTS: readonly Mutant[] = [
     seed: 3,
     edits: [
       edit(
-        "isolate/clients.ts",
+        "isolate/local-fallback.ts",
         "fitsAlone(part, cause, now, expired) && !exceedsKnownQuota(part, now, expired)",
         "true",
       ),
@@ -119,7 +119,7 @@ export const ISOLATE_MUTANTS: readonly Mutant[] = [
     name: "the local allowance is one request too large",
     edits: [
       edit(
-        "isolate/clients.ts",
+        "isolate/cost-check.ts",
         "return used + cost + floor <= limits.localAllowance ?",
         "return used + cost + floor <= limits.localAllowance + 1 ?",
       ),

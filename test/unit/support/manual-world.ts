@@ -6,7 +6,9 @@
  * Use the simulator's `World` instead if a test needs hubs, latency or random faults. Its messages cannot be
  * inspected or edited.
  */
+
 import { readRules } from "../../../loadtest/tools/read-rules.ts";
+import { applyAnnouncement } from "../../../shared/isolate/announcements.ts";
 import type { Client } from "../../../shared/isolate/client.ts";
 import { ClientStore, type ClientStoreOptions } from "../../../shared/isolate/clients.ts";
 import type { Decision } from "../../../shared/isolate/decision.ts";
@@ -334,7 +336,7 @@ export class ManualWorld {
     }
     if (message.kind === "reply") message.client.sender.onReply(message.reply, now, 0.5);
     else {
-      const client = node.clients.onAnnouncement(message.announcement, now, 0.5);
+      const client = applyAnnouncement(node.clients, message.announcement, now, 0.5);
       if (client !== undefined) node.known.add(client);
     }
     this.#resume(node);

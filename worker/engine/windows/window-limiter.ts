@@ -42,7 +42,7 @@ export class WindowLimiter extends Limiter {
     this.#base = base;
     this.#baseIndex = baseIndex;
     this.hasHub = hasHub;
-    this.clients.isListOutdated = !hasHub;
+    this.clients.listed.isOutdated = !hasHub;
   }
 
   override keepHubConnected(request: Request | undefined, now: EpochMs, ctx: WaitUntilContext): void {

@@ -1,7 +1,9 @@
 /** The client table: its size, the accuracy of its counters, and evictions from a full set. */
+
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { drawBelow, seededRandom } from "../../../../loadtest/tools/random.ts";
+import { applyAnnouncement } from "../../../../shared/isolate/announcements.ts";
 import { ClientTable, type RecordHooks } from "../../../../shared/isolate/client-table.ts";
 import { ClientStore } from "../../../../shared/isolate/clients.ts";
 import { ENTRY_BYTES, SET_SIZE } from "../../../../shared/isolate/entry.ts";
@@ -156,7 +158,7 @@ function createIsolate(sets: number, ...rules: readonly Rule[]) {
     announce: (client: number, ms: number, version = 1, forMs: number = MINUTE): void => {
       const [claimedMs, askFirstMs] = [durationMs(forMs), durationMs(forMs)];
       const claim = { ruleVersion: rules[0]?.version ?? "", epoch: 1, version, claimedMs, askFirstMs };
-      clients.onAnnouncement({ ...claim, key: getKey(client), recall: [] }, at(ms), 0);
+      applyAnnouncement(clients, { ...claim, key: getKey(client), recall: [] }, at(ms), 0);
     },
     used: (client: number, ms = 0): number =>
       clients.getRecordAt(find(client, ms))?.lease.balance.getUsedOrReserved(at(ms)) ??

@@ -1,5 +1,7 @@
 /** How an isolate applies announcements of claims and bans. */
+
 import { describe, expect, it } from "vitest";
+import { applyAnnouncement } from "../../../../shared/isolate/announcements.ts";
 import type { Client } from "../../../../shared/isolate/client.ts";
 import type { ClientStore } from "../../../../shared/isolate/clients.ts";
 import { getAvailableAt, listClientStates } from "../../../../shared/isolate/view.ts";
@@ -38,7 +40,8 @@ function createIsolate(options: ConstructorParameters<typeof ManualWorld>[0] = {
       client: string,
       fields: Partial<Announcement> = {},
       now: EpochMs = world.now,
-    ): Client | undefined => clients.onAnnouncement({ ...claim, key: getKey(client), ...fields }, now, 0.5),
+    ): Client | undefined =>
+      applyAnnouncement(clients, { ...claim, key: getKey(client), ...fields }, now, 0.5),
     getRecord: (client: string): Client | undefined => clients.getRecordAt(findSlot(client)),
     getAvailable: (client: string, now: EpochMs = world.now): number =>
       getAvailableAt(clients, findSlot(client, now), now),

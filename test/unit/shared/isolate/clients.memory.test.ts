@@ -1,5 +1,7 @@
 /** An isolate's records stay bounded while clients come and go. */
+
 import { describe, expect, it } from "vitest";
+import { applyAnnouncement } from "../../../../shared/isolate/announcements.ts";
 import type { Client } from "../../../../shared/isolate/client.ts";
 import type { ClientStore } from "../../../../shared/isolate/clients.ts";
 import { WAIT_MAX } from "../../../../shared/isolate/timeouts.ts";
@@ -16,7 +18,7 @@ const getKey = (client: number): string => hasher.hash(`ip=${client}`);
 describe("an isolate that receives a claim for a new client every second", () => {
   const announce = (clients: ClientStore, client: number, now: EpochMs): void => {
     const claim = { ruleVersion: rule.version, epoch: 1, version: 1, claimedMs: MINUTE, recall: [] };
-    clients.onAnnouncement({ ...claim, key: getKey(client) }, now, 0);
+    applyAnnouncement(clients, { ...claim, key: getKey(client) }, now, 0);
   };
   const getRecord = (clients: ClientStore, client: number): Client | undefined => {
     const { hi, lo } = parseTag(getKey(client));

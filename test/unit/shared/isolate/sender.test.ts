@@ -1,4 +1,5 @@
 import { describe, expect, it } from "vitest";
+import { applyAnnouncement } from "../../../../shared/isolate/announcements.ts";
 import type { Client } from "../../../../shared/isolate/client.ts";
 import { DEADLINE_AUTO_MAX, DEADLINE_AUTO_MIN } from "../../../../shared/isolate/latency.ts";
 import { LeaseState } from "../../../../shared/isolate/lease-state.ts";
@@ -30,7 +31,7 @@ function createClient(fields: Partial<Rule> = {}, isConnected = true): Client {
   const { clients } = new ManualWorld({ rules: [ruleWith({ deadline: durationMs(200), ...fields })] }).node(
     0,
   );
-  clients.isListOutdated = !isConnected;
+  clients.listed.isOutdated = !isConnected;
   const { hi, lo } = parseTag(KEY);
   const slot = clients.table.findOrCreate(0, hi, lo, T0);
   clients.table.add(slot, 1, T0);
@@ -402,7 +403,7 @@ describe("a report without waiting requests", () => {
     const { clients } = new ManualWorld().node(0);
     const { hi, lo } = parseTag(KEY);
     clients.table.add(clients.table.findOrCreate(0, hi, lo, T0), 1, T0);
-    const client = clients.onAnnouncement({ ...claim, version: 1 }, T0, 0.5);
+    const client = applyAnnouncement(clients, { ...claim, version: 1 }, T0, 0.5);
     if (client === undefined) throw new Error("expected a client with a report");
     return client.sender;
   };

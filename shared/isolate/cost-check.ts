@@ -1,0 +1,61 @@
+/** Checks whether the isolate can allow or reject a cost under one rule by itself, or has to ask the client's owner. */
+import { getMaxLimit } from "../rules/capacity.ts";
+import type { EpochMs } from "../time.ts";
+import type { Client } from "./client.ts";
+import type { ClientTable } from "./client-table.ts";
+import type { Verdict } from "./lease-state.ts";
+import type { ListedClients } from "./listed-clients.ts";
+import type { LocalLimits } from "./local-limits.ts";
+import type { RulePart } from "./part.ts";
+import { WAITERS_MAX } from "./waiter-queue.ts";
+
+/** The part of the `ClientStore` that the check reads. */
+interface CheckedStore {
+  readonly table: ClientTable;
+  readonly listed: ListedClients;
+  getFloor(slot: number, now: EpochMs): number;
+}
+
+/**
+ * Returns true if another request would wait in vain. That is the case if the limit was just exhausted, and
+ * the waiting requests could already use up the whole limit or have filled the queue. Without this check, a
+ * flood from a client over its limit would be decided by `on_failure`, as if the owner were unreachable.
+ */
+function isQueueSaturated({ sender, lease: { blocks } }: Client, now: EpochMs): boolean {
+  // A token bucket refills while the requests wait, so it can allow more of them than its capacity.
+  const { limit, capacity } = blocks.getLimit(now);
+  return (
+    sender.waiting >= Math.min(Math.max(1, limit, capacity), WAITERS_MAX) && blocks.wasJustExhausted(now)
+  );
+}
+
+/** True if the client's owner may know a higher limit than this isolate does. */
+const mayOwnerKnowMore = ({ listed, table }: CheckedStore, limits: LocalLimits, slot: number): boolean =>
+  limits.mayBeHigher || listed.isIncomplete || listed.hasAt(table, slot);
+
+export function checkCost(
+  clients: CheckedStore,
+  { limits, slot, cost, client, used }: RulePart,
+  now: EpochMs,
+): Verdict {
+  const floor = clients.getFloor(slot, now);
+  const { rule } = limits;
+  if (client !== undefined) {
+    const { lease } = client;
+    // Only the owner knows whether the client has a higher limit by now. No limit can cover a cost that is
+    // not countable.
+    const mayBeHigher =
+      mayOwnerKnowMore(clients, limits, slot) ||
+      lease.blocks.allowanceSuspendedUntil > now ||
+      (limits.mayHaveTopUp && !lease.blocks.isFresh(now));
+    const mayFit = cost <= limits.capacity || (mayBeHigher && cost <= getMaxLimit(rule, rule.window));
+    const verdict = mayFit ? lease.check(cost, floor, now) : "denied";
+    return verdict === "needs-owner" && isQueueSaturated(client, now) ? "denied" : verdict;
+  }
+  if (cost > limits.capacity)
+    return (mayOwnerKnowMore(clients, limits, slot) || limits.mayHaveTopUp) &&
+      cost <= getMaxLimit(rule, rule.window)
+      ? "needs-owner"
+      : "denied";
+  return used + cost + floor <= limits.localAllowance ? "fits" : "needs-owner";
+}
