@@ -23,7 +23,7 @@ export type ManualState = Readonly<v.InferOutput<typeof manualStateSchema>>;
 
 /**
  * The most tags that isolates receive. They take 0.9 MB in a frame, and 1.8 MB in a hub's cache row, of at
- * most 1 MiB and 2 MB.
+ * most 32 MiB and 2 MB.
  */
 export const LIST_TAGS_MAX = 100_000;
 
