@@ -140,7 +140,7 @@ it("writes the tags at most once a second during an import, and loses none of th
   expect(new ListStore({ kv }, at(60_000)).getTags("", at(60_000))?.tags).toHaveLength(100);
 });
 
-it("sends at most as many tags as fit into one message", () => {
+it("sends at most LIST_TAGS_MAX tags, which take less than 1 MiB", () => {
   const { store } = fill(LIST_TAGS_MAX + 10);
   expect(store.getTags("", at(0))?.tags).toHaveLength(LIST_TAGS_MAX);
   expect(encodeTags(store).length).toBeLessThan(2 ** 20);
