@@ -15,21 +15,20 @@ test/browser/out) also gets one contact sheet for each kind of traffic and look.
 `;
 
 const BASE = { deadline: "10s", owners: 16 };
-const RULES = [
-  {
+const RULES = {
+  api: {
     ...BASE,
-    name: "api",
     match: { path: "/api/**" },
     key: ["header:x-api-key"],
     limit: 120,
     window: "1h",
     usage: true,
   },
-  { ...BASE, name: "login", match: { path: "/login", methods: ["POST"] }, limit: 3, window: "15m" },
-  { ...BASE, name: "search", match: { path: "/search" }, limit: 30, window: "10m" },
-  { ...BASE, name: "pages", match: { path: "/" }, limit: 300, window: "1m", mode: "shadow" },
-  { name: "demo", ...DEMO_RULE },
-];
+  login: { ...BASE, match: { path: "/login", methods: ["POST"] }, limit: 3, window: "15m" },
+  search: { ...BASE, match: { path: "/search" }, limit: 30, window: "10m" },
+  pages: { ...BASE, match: { path: "/" }, limit: 300, window: "1m", mode: "shadow" },
+  demo: DEMO_RULE,
+};
 const CUSTOMERS =
   "acme globex initech umbrella hooli stark wayne wonka tyrell soylent vandelay aperture".split(" ");
 const LOOKS = {
