@@ -21,7 +21,7 @@ import { REPORT_ROWS_PER_SECOND } from "../../plugins/metrics/logic/reports.ts";
 import { COLLECTORS } from "../../plugins/usage/logic/collectors.ts";
 import { USAGE_INTERVAL } from "../../plugins/usage/logic/parts.ts";
 import { WATCH_JITTER, WATCH_MIN } from "../../shared/hub/watch-schedule.ts";
-import { CLAIM_FRACTION } from "../../shared/owner/claim.ts";
+import { getClaimFraction } from "../../shared/owner/claim.ts";
 import { REGIONS } from "../../shared/places/region.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import { getSpreadPlan, STORED_FRACTION } from "../../shared/rules/spread-plan.ts";
@@ -69,7 +69,7 @@ export interface RuleCost {
   readonly usd: number;
 }
 
-type CostModelRule = CallModelRule & Pick<Rule, "spread" | "threshold">;
+type CostModelRule = CallModelRule & Pick<Rule, "spread" | "threshold" | "claimsLate">;
 
 /** Estimates a rule's calls, written rows and price in US dollars, per million requests. */
 export function estimateRuleCost(
@@ -94,7 +94,8 @@ export function estimateRuleCost(
   const isAnnounced =
     !alwaysCallsOwner &&
     (lease === 0 ||
-      estimatePeakUsage(rule, requestsPerWindow) >= CLAIM_FRACTION * Math.min(limit, rule.burst ?? limit));
+      estimatePeakUsage(rule, requestsPerWindow) >=
+        getClaimFraction(rule) * Math.min(limit, rule.burst ?? limit));
   const announcements =
     ((isAnnounced ? ANNOUNCEMENTS_PER_CLAIM * claims : 0) + REQUESTS * blocked) * REGIONS.length;
   const counts = {

@@ -1,7 +1,7 @@
 /** Builds the description of the cluster that the dashboard loads. */
 
 import type { ClusterInfo, DemoRule, ExampleRequest } from "../../plugins/dashboard/page/cluster-info.ts";
-import { CLAIM_FRACTION } from "../../shared/owner/claim.ts";
+import { getClaimFraction } from "../../shared/owner/claim.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import type { Pop } from "./types.ts";
 
@@ -66,4 +66,6 @@ const suitsDemo = (rule: Rule): boolean =>
   rule.threshold <= DEMO_THRESHOLD_MAX &&
   rule.limit >= 2 * rule.threshold &&
   // The request that reaches the threshold has to cause the claim.
-  (rule.lease === 0 ? rule.limit <= DEMO_LIMIT_MAX : rule.limit * CLAIM_FRACTION <= rule.threshold);
+  (rule.lease === 0 && rule.claimsLate !== true
+    ? rule.limit <= DEMO_LIMIT_MAX
+    : rule.limit * getClaimFraction(rule) <= rule.threshold);

@@ -52,7 +52,7 @@ it.each(["sliding-window", "token-bucket"])(
 );
 
 it("rarely renews a busy client's claim, and delivers a ban while that claim lasts", async () => {
-  const { site, send, countAnnouncements } = await deploySite({ limit: 30, window: "1s" });
+  const { site, send, countAnnouncements } = await deploySite({ limit: 30, window: "1s", threshold: 4 });
   expect(await send(80, 20 * SECOND)).toBe(250);
   expect(countAnnouncements()).toBeLessThanOrEqual(3);
 

@@ -52,6 +52,37 @@ it("four POPs cause one signed warning, whose retries keep its id after an owner
   }
 });
 
+it.each([
+  ["a new customer", 0],
+  ["a customer that has just upgraded", 5],
+])("warns %s at 30 isolates by its own limit, not by the rule's", async (_, sentBefore) => {
+  const warnings: unknown[] = [];
+  let limit = 30;
+  const site = await deploy({
+    env,
+    fetch: async (request) => {
+      warnings.push(await request.json());
+      return new Response();
+    },
+    worker: ({ createLimiter }) =>
+      createLimiter({ rules: { api: { limit: 30, window: "1m", warn_at: 0.8 } } }).protect(
+        () => new Response("ok"),
+        "api",
+        { key: () => "ann", limit: () => limit },
+      ),
+  });
+  await getStatuses([site.startIsolate()], "/", { count: sentBefore });
+  await site.advance(10 * SECOND);
+  limit = 200;
+  const isolates = site.startIsolates(30);
+  for (let sent = 0; sent < 180; sent++) {
+    expect((await isolates[sent % 30]?.fetch("/"))?.status).toBe(200);
+    await site.advance(100);
+  }
+  await site.advance(10 * SECOND);
+  expect(warnings).toMatchObject([{ limit: 200 }]);
+});
+
 it("the manual's showRemaining sample displays the remaining quota", async () => {
   const page = readFileSync(join(ROOT, "docs/reference/rules.md"), "utf8");
   const [code] = /export function showRemaining.*?^\}/ms.exec(page) ?? [""];

@@ -2,7 +2,6 @@
 import { describe, expect, it } from "vitest";
 import type { ClientStore } from "../../../../shared/isolate/clients.ts";
 import { listClientStates } from "../../../../shared/isolate/view.ts";
-import { CLAIM_FRACTION } from "../../../../shared/owner/claim.ts";
 import { restoreAnnouncement, retainAnnouncement } from "../../../../shared/protocol/announcements.ts";
 import type { Rule } from "../../../../shared/rules/rule.ts";
 import { durationMs, type EpochMs } from "../../../../shared/time.ts";
@@ -79,13 +78,13 @@ describe("grace", () => {
     },
   );
 
-  it("ends at other isolates only once CLAIM_FRACTION of the limit is used, so that the limit is exact", () => {
+  it("ends at other isolates only once a quarter of the limit is used, so that the limit is exact", () => {
     const world = new ManualWorld({
       nodes: 2,
       rules: [{ ...leasing, limit: 40, algorithm: "sliding-window" }],
     });
     use(world, 1, 1);
-    use(world, 0, 40 * CLAIM_FRACTION - 1);
+    use(world, 0, 40 / 4 - 1);
     world.tick(100);
     expect([...world.node(1).known]).toEqual([]);
     while (world.count() < 30) use(world, 0, 1);
