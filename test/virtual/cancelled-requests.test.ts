@@ -22,6 +22,7 @@ it("the next request sends the usage that a cancelled one left behind", async ()
 
 it("a shared owner gets further lease requests after the request that called it was cancelled", async () => {
   const { site, isolate } = await deployRule({ limit: 5, threshold: 1, owners: 1 });
+  await isolate.limiter.peek("api", "192.0.2.1");
   site.network.cut({ to: "owner" });
   const cancelled = expect(isolate.limiter.limit("api", "ann")).rejects.toThrow("cancelled");
   await site.advance(1);

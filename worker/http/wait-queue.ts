@@ -171,11 +171,20 @@ export class WaitQueue {
   /**
    * Takes a slot without queueing, so that the owner sets aside what pays for the response. If the request gets none
    * within the rule's deadline, it is decided like any other.
+   * @param onCallEnd called when the call to the owner ends, even after the deadline
    */
-  async hold(rule: Rule, key: NamedKey, cost: number, ctx: WaitUntilContext): Promise<WaitQueueResult> {
+  async hold(
+    rule: Rule,
+    key: NamedKey,
+    cost: number,
+    ctx: WaitUntilContext,
+    onCallEnd: () => void,
+  ): Promise<WaitQueueResult> {
     const ticket = createId();
     const settleTicket = (charged: number): Promise<unknown> => this.#settle(rule, key, ticket, charged, ctx);
-    const acquiring = acquireSlot(this.#env, rule, key, { ticket, cost, ctx }).catch(() => undefined);
+    const acquiring = acquireSlot(this.#env, rule, key, { ticket, cost, ctx })
+      .catch(() => undefined)
+      .finally(onCallEnd);
     const reply = await withTimeout(acquiring, getDeadline(rule, undefined));
     if (!reply?.admitted) {
       // A call that is still in flight may reach the owner after the first release.

@@ -1,6 +1,6 @@
 /**
  * The runtime layer around an isolate's pure core, in virtual time. It suspends waiting requests, and sends
- * lease requests when they are due. It only executes what the core decides. `worker/engine/limiter.ts` does the same
+ * lease requests when they are due. It only executes what the core decides. `worker/engine/pipeline.ts` does the same
  * in a Worker.
  */
 import { applyAnnouncement } from "../../../shared/isolate/announcements.ts";

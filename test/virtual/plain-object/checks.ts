@@ -163,7 +163,7 @@ function getHubWaitMs(setup: Setup, isolate: number): number {
 
 const REGIONS: Readonly<Record<string, string>> = { EU: "weur", NA: "enam", AS: "apac" };
 const HUB_POLL_MS = 10;
-const NEW_ISOLATE_WAIT_MS = 200;
+const NEW_ISOLATE_WAIT_MS = 600;
 
 /** After this long without a request, an isolate has no connection to its hub. */
 const QUIET_MS = 30_000;
@@ -216,8 +216,8 @@ const checkOneRoundTrip: Check = (setup, exchanges) => {
       0,
       Math.min(NEW_ISOLATE_WAIT_MS, getHubWaitMs(setup, isolate)) - exchange.isolateAgeMs,
     );
-    // Under an exact rule, both waits overlap. Otherwise only the hub can say that the client is claimed.
-    const maxMs = (isExact ? Math.max(newMs, ownerMs) : newMs + ownerMs) + hubMs;
+    // A new isolate asks an owner only after its hub, so that a request from a banned network is not counted.
+    const maxMs = newMs + ownerMs + hubMs;
     if (decidedAt - arrivedAt <= maxMs || arrivedAt + maxMs >= contendedAt) continue;
     const claimed = findUnknownClaim(setup, exchanges.slice(0, index), exchange);
     const isNewClaim = claimed !== undefined && arrivedAt >= (claimKnownUntil.get(isolate) ?? 0);

@@ -35,11 +35,13 @@ const BRIEF_SAMPLE_TIMEOUT: DurationMs = durationMs(1_000);
 const FAILED: AttemptOutcome = { kind: "failed" };
 
 export class OwnerTransport {
+  readonly #env: Env;
   readonly #leaseClient: HubLeaseClient;
   /** The pending lease requests for shared owners, by the owner's name. */
   readonly #routes = new Map<string, LeaseBatcher>();
 
   constructor(env: Env) {
+    this.#env = env;
     this.#leaseClient = new HubLeaseClient(env);
   }
 
@@ -47,6 +49,11 @@ export class OwnerTransport {
   async send(name: string, call: SentLeaseRequest, ctx: WaitUntilContext): Promise<AttemptOutcome> {
     const [outcome] = await this.#call(name, [call], ctx);
     return outcome ?? FAILED;
+  }
+
+  /** Starts an owner, and changes nothing. Owners of every release refuse an empty frame before they load an account. */
+  wake(name: string, ctx: WaitUntilContext): Promise<unknown> {
+    return countCall(ctx, () => this.#env.KEY_OWNER.getByName(name).ask(new Uint8Array()));
   }
 
   /** Sends a sample once. Returns `undefined` if the call fails. */

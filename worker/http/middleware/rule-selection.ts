@@ -1,10 +1,5 @@
-/**
- * Matches a request against some of a limiter's rules: those that a route names, without those that a callback skips.
- */
-import type { RequestAttributes } from "../../../shared/request/attributes.ts";
 import { compileMatcher, type Matcher } from "../../../shared/rules/match.ts";
 import { EVERY_PATH } from "../../../shared/rules/path-pattern.ts";
-import type { ParsedRequest } from "../../../shared/rules/request-key.ts";
 import { getConfiguredName } from "../../../shared/rules/rule.ts";
 import type { RuleSet } from "../../../shared/rules/rule-set.ts";
 import type { Limiter } from "../../engine/limiter.ts";
@@ -28,17 +23,17 @@ const MATCHERS_MAX = 256;
 /** Keyed by the limiter's empty set, which is replaced whenever a temporary change alters a rule's mode. */
 const matchers = new WeakMap<RuleSet, Map<string, Matcher>>();
 
-export function matchSelection(limiter: Limiter, selection: RuleSelection, request: ParsedRequest): RuleSet {
+export function getMatcher(limiter: Limiter, selection: RuleSelection): Matcher {
   const cache = matchers.get(limiter.noRules) ?? new Map<string, Matcher>();
   matchers.set(limiter.noRules, cache);
   const id = `${selection.keepsOthers} ${selection.named} ${selection.skipped}`;
   const match = cache.get(id) ?? compileSelection(limiter, selection);
   if (cache.size < MATCHERS_MAX) cache.set(id, match);
-  return match(request.attributes as RequestAttributes, request.client);
+  return match;
 }
 
 function compileSelection(
-  { rules, noRules, clients, isNetworkBanned }: Limiter,
+  { rules, noRules, clients }: Limiter,
   { named, keepsOthers, skipped }: RuleSelection,
 ): Matcher {
   const selectPaths = (name: string, paths: readonly string[]): readonly string[] => {
@@ -52,8 +47,8 @@ function compileSelection(
   }));
   const match = compileMatcher(copies, true, clients.modes);
   // The limiter compares rules by identity, so the set is rebuilt from the originals.
-  return (attributes, client) => {
-    const { indexes, refusedBy } = match(attributes, client, isNetworkBanned);
+  return (attributes, client, isBanned) => {
+    const { indexes, refusedBy } = match(attributes, client, isBanned);
     const set = indexes.reduce((combined, index) => combined.withRule(index), noRules);
     return refusedBy === undefined ? set : set.withRejection(copies.indexOf(refusedBy));
   };
