@@ -3,8 +3,9 @@
  * random arrivals at a constant average rate, and no help from other clients in keeping isolates connected. `cost.benchmark.test.ts` compares the estimates
  * with the bill benchmark.
  *
- * - Under a rule without leases, every request waits for a call.
- * - A slow client takes no lease. Each of its requests is one call. It waits for that call, unless the local allowance covers it.
+ * - Under a rule without leases, every request is one call.
+ * - A slow client takes no lease. Each of its requests is one call.
+ * - A request without a lease waits if the client is claimed, or has used its local allowance.
  * - A faster client takes leases that are sized by its pace, and capped by its remaining quota. An isolate requests more once it has
  *   used a fixed fraction of its lease, or when half of the lease's lifetime is over.
  * - Requests wait once the remaining quota is little more than one unit per isolate, because leases must then be revoked from other
@@ -17,8 +18,12 @@ import { LEASE_AFTER, SLOW_LEASE } from "../../shared/isolate/pace.ts";
 import { LEASE_FRACTION, LEASE_FRACTION_LONG } from "../../shared/owner/grant.ts";
 import { getLeaseTtl, getMaxLeased, isLongWindow } from "../../shared/rules/lease-limits.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
+import { getPoissonTail } from "./poisson.ts";
 
-export type CallModelRule = Pick<Rule, "limit" | "cost" | "window" | "lease" | "grace" | "algorithm"> &
+export type CallModelRule = Pick<
+  Rule,
+  "limit" | "cost" | "window" | "lease" | "grace" | "algorithm" | "spread" | "threshold" | "claimsLate"
+> &
   Partial<Pick<Rule, "burst">>;
 
 /** Totals for one client in one window. */
@@ -30,34 +35,55 @@ export interface CallEstimate {
 /** A fast client's lease covers about this much of its traffic (shared/isolate/pace.ts). */
 const FAST_LEASE_MS = 45_000;
 
-/** In short windows, the local allowance covers most requests that have no lease. About this share of them waits. */
-const WAITING_WITH_ALLOWANCE = 0.1;
+/**
+ * A rule with a short window and a local allowance leases sooner than others. Half of the requests find a lease at this
+ * many requests per isolate and window. The number is fitted to the benchmark.
+ */
+const HALF_LEASED_REQUESTS = 3;
 
-/** @param requests the client's requests in one window, summed over all `isolates` */
-export function estimateCalls(rule: CallModelRule, requests: number, isolates: number): CallEstimate {
-  const { limit, burst = limit, cost, window, lease, grace, algorithm } = rule;
+/**
+ * @param requests the client's requests in one window, summed over all `isolates`
+ * @param claimedShare the share of the time for which the client is claimed
+ */
+export function estimateCalls(
+  rule: CallModelRule,
+  requests: number,
+  isolates: number,
+  claimedShare = 0,
+): CallEstimate {
+  const { limit, burst = limit, cost, window, lease, threshold, grace, algorithm } = rule;
   const activeIsolates = Math.min(isolates, requests);
   const gapMs = (window * activeIsolates) / requests;
   const maxLeased = getMaxLeased(limit, window, burst);
   const { refillsEvenly } = ALGORITHMS[algorithm];
+  const allowance = Math.floor((threshold - 1 + grace) / cost);
+  const withoutAllowance = claimedShare + (1 - claimedShare) * getPoissonTail(requests / isolates, allowance);
   // The last part of a token bucket is never leased.
   const leasable = (refillsEvenly ? burst - maxLeased : limit) - estimatePeakUsage(rule, requests);
   if (lease === 0 || maxLeased === 0 || (refillsEvenly && leasable <= 0))
-    return { calls: requests, waiting: requests };
+    return { calls: requests, waiting: withoutAllowance * requests };
 
   const remaining = Math.max(1, leasable);
   const refills = (requests * cost) / estimateUnitsPerRefill(rule, remaining, activeIsolates, gapMs);
   const nearLimitRequests = requests * Math.min(1, ((activeIsolates * cost) / remaining) ** 2 / 3);
   const leaseCalls = Math.min(requests, refills + activeIsolates * estimateRenewals(rule, gapMs));
   const unleasedShare = estimateUnleasedShare(rule, gapMs);
-  const hasAllowance = grace >= cost;
-  const waitingShare = unleasedShare * (hasAllowance && !isLongWindow(window) ? WAITING_WITH_ALLOWANCE : 1);
+  const leasesSooner = allowance > 0 && !isLongWindow(window);
+  const withoutLease = leasesSooner
+    ? 1 / (1 + (requests / isolates / HALF_LEASED_REQUESTS) ** 2)
+    : unleasedShare;
+  // The calls at the threshold bring an unclaimed client a lease in time for about half of the later requests.
+  const exposedShare = leasesSooner ? (withoutAllowance + claimedShare) / 2 : withoutAllowance;
   return {
     calls: unleasedShare * requests + (1 - unleasedShare) * (leaseCalls + nearLimitRequests),
-    waiting: Math.min(
-      requests,
-      waitingShare * requests + nearLimitRequests + (hasAllowance ? 0 : activeIsolates),
-    ),
+    waiting:
+      exposedShare *
+      Math.min(
+        requests,
+        withoutLease * requests +
+          (1 - withoutLease) * nearLimitRequests +
+          (grace >= cost ? 0 : activeIsolates),
+      ),
   };
 }
 
@@ -76,7 +102,7 @@ function estimateUnleasedShare({ window }: CallModelRule, gapMs: number): number
   // With random arrivals, a client near LEASE_AFTER is above it part of the time. The exponent is fitted to the benchmark.
   const tooSlow = 1 / (1 + (recentRequests / LEASE_AFTER) ** 3);
   // An isolate returns its long leases if no request renews its hub connection in time. The factor is fitted too.
-  return Math.max(tooSlow, isLong ? Math.exp((-0.5 * WATCH_LEAD_MAX) / gapMs) : 0);
+  return tooSlow + (1 - tooSlow) * (isLong ? Math.exp((-0.5 * WATCH_LEAD_MAX) / gapMs) : 0);
 }
 
 /** Estimates how often one isolate renews its lease in a window because the lease is getting old. */

@@ -3,48 +3,48 @@
  * this file. `usage.ts` and `prices.ts` convert the message counts into a bill. When in doubt, the model
  * overestimates. `cost.benchmark.test.ts` compares it with the bill benchmark.
  *
- * - Claims: client windows that have an owner. This is the number of claimed requests divided by a claimed
+ * - Accounts: client windows that have an owner. This is the number of busy clients' requests divided by one such
  *   client's requests per window. Such a client uses `pace` of the limit, but at least the threshold. With
  *   threshold = 1, every request needs the owner, and each of the remaining requests counts as a separate
  *   client.
- * - Lease requests: the waiting requests and owner calls of claimed clients, excluding blocked requests. See
+ * - Lease requests: the waiting requests and owner calls of busy clients, excluding blocked requests. See
  *   `calls.ts`.
- * - Reports: each additional isolate reports once what it had allowed locally, which makes claims × (isolates
+ * - Reports: each additional isolate reports once what it had allowed locally, which makes accounts × (isolates
  *   − 1).
  * - Hub messages: each announced claim, each revocation and each block is sent to the hub of every region. The model assumes
  *   that a block stops only one request.
- * - Samples: each sampled request of an unclaimed client is one call, to an owner that has no row yet.
- * - Rows: one per lease request, report or stored sample, two for the alarm of each claim or stored sample, and one in
+ * - Samples: each sampled request of any other client is one call, to an owner that has no row yet.
+ * - Rows: one per lease request, report or stored sample, two for the alarm of each account or stored sample, and one in
  *   each hub for each announced claim. The model assumes that no client stays claimed.
  */
 import { REPORT_ROWS_PER_SECOND } from "../../plugins/metrics/logic/reports.ts";
 import { COLLECTORS } from "../../plugins/usage/logic/collectors.ts";
 import { USAGE_INTERVAL } from "../../plugins/usage/logic/parts.ts";
 import { WATCH_JITTER, WATCH_MIN } from "../../shared/hub/watch-schedule.ts";
-import { getClaimFraction } from "../../shared/owner/claim.ts";
 import { REGIONS } from "../../shared/places/region.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
-import { getSpreadPlan, STORED_FRACTION } from "../../shared/rules/spread-plan.ts";
-import { type CallModelRule, estimateCalls, estimatePeakUsage } from "./calls.ts";
+import { getSpreadPlan, STORED_FRACTION, storesLoneSamples } from "../../shared/rules/spread-plan.ts";
+import { type CallModelRule, estimateCalls } from "./calls.ts";
+import { estimateClaimedShare } from "./claimed-share.ts";
 import { estimateBill, PRICES, type Usage } from "./prices.ts";
 import { estimateUsage, HUB_SECONDS, NO_MESSAGES } from "./usage.ts";
 
 /** The traffic that the estimate assumes. */
 export interface TrafficMix {
-  /** The fraction of requests that come from claimed clients. */
+  /** The fraction of requests that come from busy clients, which reach the threshold. */
   readonly busy: number;
   /**
-   * The fraction of all requests that are rejected without calling the owner. They come from claimed clients.
+   * The fraction of all requests that are rejected without calling the owner. They come from busy clients.
    */
   readonly blocked: number;
-  /** Isolates that see a claimed client in a window. */
+  /** Isolates that see a busy client in a window. */
   readonly isolates: number;
-  /** The fraction of its limit that a claimed client uses in a window. */
+  /** The fraction of its limit that a busy client uses in a window. */
   readonly pace: number;
 }
 
 /**
- * One request in five comes from a claimed client. These values are guesses; replace them with measurements
+ * One request in five comes from a busy client. These values are guesses; replace them with measurements
  * where available.
  */
 export const DEFAULT_TRAFFIC_MIX: TrafficMix = { busy: 0.2, blocked: 0.01, isolates: 3, pace: 0.5 };
@@ -69,41 +69,35 @@ export interface RuleCost {
   readonly usd: number;
 }
 
-type CostModelRule = CallModelRule & Pick<Rule, "spread" | "threshold" | "claimsLate">;
-
 /** Estimates a rule's calls, written rows and price in US dollars, per million requests. */
 export function estimateRuleCost(
-  rule: CostModelRule,
+  rule: CallModelRule,
   { busy, blocked, isolates, pace }: TrafficMix,
 ): RuleCost {
-  const { limit, threshold, cost, lease } = rule;
+  const { limit, threshold, cost, window } = rule;
   // A limit of 0 rejects every request, so no owner has to count.
   if (limit === 0) return { asks: 0, ownerRequests: 0, hubMessages: 0, rowsWritten: 0, usd: 0 };
   const alwaysCallsOwner = threshold === 1;
   const coldOwnerRequests = alwaysCallsOwner ? REQUESTS * (1 - busy) : 0;
   const requestsPerWindow = Math.max(1, Math.max(threshold, pace * limit) / cost);
-  const claims = (REQUESTS * busy) / requestsPerWindow + coldOwnerRequests;
+  const accounts = (REQUESTS * busy) / requestsPerWindow + coldOwnerRequests;
   const hotRequests = REQUESTS * (busy - blocked);
-  const perHotClient = estimateCalls(rule, requestsPerWindow, isolates);
+  const claimedShare = estimateClaimedShare(rule, requestsPerWindow, isolates);
+  const perHotClient = estimateCalls(rule, requestsPerWindow, isolates, claimedShare);
   const asks = (hotRequests * perHotClient.waiting) / requestsPerWindow + coldOwnerRequests;
-  const reports = alwaysCallsOwner ? 0 : claims * (isolates - 1);
+  const reports = alwaysCallsOwner ? 0 : accounts * (isolates - 1);
   const samples = REQUESTS * (1 - busy) * Math.min(1, cost * (getSpreadPlan(rule)?.probability ?? 0));
+  const storedSamples = storesLoneSamples(limit, threshold, window) ? samples * STORED_FRACTION : 0;
   const calls =
     (hotRequests * perHotClient.calls) / requestsPerWindow + coldOwnerRequests + reports + samples;
-  // An exact rule claims nobody. With leases, a client that uses a small part of its limit is not claimed either.
-  const isAnnounced =
-    !alwaysCallsOwner &&
-    (lease === 0 ||
-      estimatePeakUsage(rule, requestsPerWindow) >=
-        getClaimFraction(rule) * Math.min(limit, rule.burst ?? limit));
-  const announcements =
-    ((isAnnounced ? ANNOUNCEMENTS_PER_CLAIM * claims : 0) + REQUESTS * blocked) * REGIONS.length;
+  const claims = claimedShare * accounts;
+  const announcements = (ANNOUNCEMENTS_PER_CLAIM * claims + REQUESTS * blocked) * REGIONS.length;
   const counts = {
     calls,
     asks: calls,
-    rowsWritten: calls - samples * (1 - STORED_FRACTION) + (isAnnounced ? claims * REGIONS.length : 0),
+    rowsWritten: calls - samples + storedSamples + claims * REGIONS.length,
     announcements,
-    opened: claims + samples * STORED_FRACTION,
+    opened: accounts + storedSamples,
   };
   const messages = { ...NO_MESSAGES, ...counts };
   const usage = estimateUsage(messages, REQUESTS, FARTHEST_HUB_MS);

@@ -12,6 +12,7 @@ const BENCHMARKS: Readonly<Record<string, () => Promise<{ bench(context: Context
   memory: () => import("./memory.ts"),
   startup: () => import("./startup.ts"),
   bill: () => import("./bill.ts"),
+  "large-site": () => import("./large-site.ts"),
   latency: () => import("./latency.ts"),
   processes: () => import("./processes.ts"),
   throughput: () => import("./throughput.ts"),

@@ -23,6 +23,7 @@ Runs the benchmarks on this machine. They take several minutes, and need an othe
 memory      the memory of one isolate's counters, after millions of clients
 startup     the cost of a cold start in workerd
 bill        what Cloudflare would charge, simulated in virtual time
+large-site  the load that 100,000 ordinary users put on the hubs, scaled down and in virtual time
 latency     the latency that each limiter adds at four POPs
 processes   throughput and latency on one to three workerd processes, if SeaweedFS is installed
 throughput  the CPU time per request in workerd, compared with other limiters and with an earlier commit

@@ -40,7 +40,7 @@ function explainAutoThreshold({ threshold, excessMax }: RuleTuning): readonly st
   if (excessMax === undefined) return [];
   if (threshold === 1)
     return [
-      `threshold = auto: excess_max = ${excessMax} leaves no local allowance, so the threshold is 1 and every client is claimed at its first request`,
+      `threshold = auto: excess_max = ${excessMax} leaves no local allowance, so the threshold is 1 and the owner counts every client from its first request`,
     ];
   return [
     `threshold = auto: ${threshold} while up to ${MIN_ISOLATE_ESTIMATE} isolates see a claimed client, and lower with more isolates; one widely spread client lowers it for all clients`,
@@ -50,7 +50,7 @@ function explainAutoThreshold({ threshold, excessMax }: RuleTuning): readonly st
 function explainGrace({ grace, threshold }: RuleTuning): readonly string[] {
   if (grace === 0) return [];
   return [
-    `grace = ${grace}: claiming a client adds no latency; each isolate may allow ${threshold - 1} + ${grace} before the owner replies, which the guarantee includes`,
+    `grace = ${grace}: reaching the threshold adds no latency; each isolate may allow ${threshold - 1} + ${grace} before the owner replies, which the guarantee includes`,
   ];
 }
 
@@ -61,7 +61,7 @@ function explainLease({ lease: fraction, limit, window, burst }: RuleTuning): re
   const amount =
     fraction === "auto" ? "the quota that it is likely to use" : `${fraction} of the remaining quota`;
   return [
-    `lease = ${fraction}: adds no overshoot; most requests of a claimed client skip the round trip, because the owner grants an isolate ${amount} in advance, and revokes it when others need it`,
+    `lease = ${fraction}: adds no overshoot; if a client sends often enough to one isolate, the owner grants that isolate ${amount} in advance, and revokes it when others need it. Slower clients wait for the owner once they have no local allowance`,
   ];
 }
 
@@ -74,7 +74,7 @@ function explainSpread(rule: RuleTuning): readonly string[] {
   if (rule.spread !== "auto") return [];
   const plan = getSpreadPlan(rule);
   if (plan === undefined)
-    return ["spread = auto: has no effect with a threshold of 1, which claims every client"];
+    return ["spread = auto: has no effect with a threshold of 1, because the owner counts every request"];
   const { reports, probability } = plan;
   const missed = getMissProbability(plan, rule.limit);
   const odds =

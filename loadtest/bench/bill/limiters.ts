@@ -7,7 +7,7 @@ import type { Platform } from "../../virtual-platform/platform.ts";
 import type { MeteredStorage } from "../../virtual-platform/storage.ts";
 import { DAY, HOUR, MINUTE, SECOND, type Visit } from "./traffic.ts";
 
-const WINDOWS = {
+export const WINDOWS = {
   "1s": SECOND,
   "1m": MINUTE,
   "15m": 15 * MINUTE,

@@ -73,6 +73,35 @@ test.each<Case>([
   TIMEOUT,
 );
 
+test.each<[RuleOptions, number, number]>([
+  [{ limit: 20, window: "1m" }, 0.45, 3],
+  [{ limit: 20, window: "1m" }, 0.8, 3],
+  [{ limit: 20, window: "1m", threshold: 4 }, 0.45, 3],
+  [{ limit: 30, window: "1m", lease: 0 }, 0.3, 3],
+  [{ limit: 100, window: "15m" }, 0.05, 3],
+  [{ limit: 100, window: "15m" }, 0.45, 3],
+])(
+  "the share of waiting requests is estimated to 10 points under %j, at a pace of %d over %i isolates",
+  async (rule, pace, isolates) => {
+    const parsed = parseRule(rule);
+    const perWindow = pace * rule.limit;
+    const { requests, waited } = await measureBill(onecount, {
+      api: "limit",
+      rule,
+      isolates,
+      warmUpMs: 3 * parsed.window,
+      traffic: steady({
+        clients: Math.ceil(150 / perWindow),
+        everyMs: parsed.window / perWindow,
+        lengthMs: 8 * parsed.window,
+      }),
+    });
+    const { asks } = estimateRuleCost(parsed, { busy: 1, blocked: 0, isolates, pace });
+    expect(Math.abs(waited / requests - asks / 1e6)).toBeLessThan(0.1);
+  },
+  TIMEOUT,
+);
+
 test(
   "the estimate covers clients that send one request each under an exact rule",
   async () => {

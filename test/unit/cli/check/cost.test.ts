@@ -95,7 +95,7 @@ describe("the estimate for a claimed client of a rule with leases", () => {
 
   test("has one round trip per isolate, unless grace covers the first request", () => {
     const countWaiting = (rule: object) =>
-      Math.floor(estimateCalls({ ...LEASED, limit: 5_000, ...rule }, 1_000, 4).waiting);
+      Math.floor(estimateCalls({ ...LEASED, limit: 5_000, ...rule }, 1_000, 4, 1).waiting);
     expect([countWaiting({}), countWaiting({ grace: 0 }), countWaiting({ cost: 3 })]).toEqual([0, 4, 4]);
   });
 
@@ -111,7 +111,7 @@ describe("the estimate for a claimed client of a rule with leases", () => {
     const bucket = { ...LEASED, algorithm: "token-bucket", limit: 600 } as const;
     expect(estimateCalls({ ...bucket, burst: 600 }, 300, 4).calls).toBeLessThan(40);
     expect(estimateCalls({ ...bucket, burst: 20 }, 300, 4).calls).toBeGreaterThan(250);
-    expect(estimateCalls({ ...bucket, burst: 6_000 }, 600, 4)).toEqual({ calls: 600, waiting: 600 });
+    expect(estimateCalls({ ...bucket, burst: 6_000 }, 600, 4, 1)).toEqual({ calls: 600, waiting: 600 });
   });
 
   test("is under a fifth of the price without leases, but leases save nothing for single requests", () => {
@@ -139,14 +139,19 @@ test("a strict rule costs the same as a rule with a threshold of 1", () => {
   expect(costs[0]).toEqual(costs[1]);
 });
 
-test("with spread = auto, each sampled request costs an owner call, and every sixth three rows", () => {
+test("with spread = auto, each sampled request costs an owner call, and in a long window every sixth three rows", () => {
   const estimateWithSpread = (limit: number, more: object = {}) =>
     estimateRuleCost(
       { ...LOGIN, limit, spread: "auto", ...more },
       { ...DEFAULT_TRAFFIC_MIX, busy: 0, blocked: 0 },
     );
   // p = 12 ÷ limit
-  expect(estimateWithSpread(1_200)).toMatchObject({ ownerRequests: 10_000, rowsWritten: 5_000, usd: 0.0069 });
+  expect(estimateWithSpread(1_200)).toMatchObject({ ownerRequests: 10_000, rowsWritten: 0 });
+  expect(estimateWithSpread(1_200, { window: 900_000 })).toMatchObject({
+    ownerRequests: 10_000,
+    rowsWritten: 5_000,
+    usd: 0.0069,
+  });
   expect(estimateWithSpread(10).ownerRequests).toBe(1_000_000);
   expect(estimateWithSpread(1_200, { cost: 5 }).ownerRequests).toBe(50_000);
   expect(estimateWithSpread(1_200, { threshold: 1 })).toEqual(

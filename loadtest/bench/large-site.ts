@@ -1,0 +1,105 @@
+/**
+ * Measures what 100,000 ordinary users over 1,000 isolates ask of the hubs. One in SCALE of both runs in virtual time, so
+ * each isolate has its full traffic, and the hubs' figures are extrapolated.
+ */
+import { formatNumber } from "../../cli/terminal/columns.ts";
+import { REGIONS } from "../../shared/places/region.ts";
+import { buildBundle } from "../virtual-platform/bundle.ts";
+import { atMost, type Context, createOutcome, fixed, type Outcome, percent, tabulate } from "./benchmark.ts";
+import { type Application, createOnecount, WINDOWS } from "./bill/limiters.ts";
+import { type Measurement, measureBill, type Workload } from "./bill/measure.ts";
+import { SECOND, steady } from "./bill/traffic.ts";
+
+const USERS = 100_000;
+const ISOLATES = 1_000;
+const SCALE = 250;
+const ISOLATES_PER_USER = 3;
+/** The events per second that a hub can serve. */
+const HUB_CAPACITY = 500;
+const WARM_UP_WINDOWS = 2;
+const MEASURED_WINDOWS = 3;
+
+type Rules = Omit<Application, "api">;
+
+const CASES: Readonly<Record<string, Rules>> = {
+  "20 per minute": { rule: { limit: 20, window: "1m" } },
+  "60 per minute": { rule: { limit: 60, window: "1m" } },
+  "100 per minute": { rule: { limit: 100, window: "1m" } },
+};
+
+interface OrdinaryUsers extends Workload {
+  readonly users: number;
+  readonly windowSeconds: number;
+}
+
+/** Each user sends at random times, at its own rate of 30 to 60 % of the first rule's limit. */
+export function buildOrdinaryUsers(rules: Rules, users: number): OrdinaryUsers {
+  const windowMs = WINDOWS[rules.rule.window ?? "1m"];
+  return {
+    ...rules,
+    api: "limit",
+    users,
+    windowSeconds: windowMs / SECOND,
+    isolates: ISOLATES / SCALE,
+    warmUpMs: WARM_UP_WINDOWS * windowMs,
+    traffic: (random, isolates) =>
+      Array.from({ length: users }, (_, client) => {
+        const everyMs = windowMs / (rules.rule.limit * (0.3 + (0.3 * (client + 0.5)) / users));
+        // Users that all started at once would be a flood of new clients.
+        const start = random() * windowMs;
+        const lengthMs = (WARM_UP_WINDOWS + MEASURED_WINDOWS) * windowMs - start;
+        return steady({ clients: 1, everyMs, lengthMs })(random, ISOLATES_PER_USER).map(
+          ({ at, isolate }) => ({
+            at: start + at,
+            client,
+            isolate: (client + isolate) % isolates,
+          }),
+        );
+      }).flat(),
+  };
+}
+
+/** Returns the announcements per second and user. Every hub receives each of them. */
+export const getAnnouncementRate = (
+  { users, windowSeconds }: OrdinaryUsers,
+  { byRole }: Measurement,
+): number =>
+  (byRole.hub.callsByMethod.announce ?? 0) / REGIONS.length / users / (MEASURED_WINDOWS * windowSeconds);
+
+export async function bench({ progress }: Context): Promise<Outcome> {
+  const onecount = createOnecount(await buildBundle());
+  const rows = [];
+  for (const [name, rules] of Object.entries(CASES)) {
+    const workload = buildOrdinaryUsers(rules, USERS / SCALE);
+    const bill = await measureBill(onecount, workload);
+    const { connections, messages } = bill.byRole.hub;
+    const announcements = USERS * getAnnouncementRate(workload, bill);
+    rows.push({
+      name,
+      bill,
+      announcements,
+      // At worst, each announcement is a new claim of two windows, and all isolates are in one region.
+      claims: announcements * 2 * workload.windowSeconds,
+      events:
+        announcements + (SCALE * (connections + messages)) / (MEASURED_WINDOWS * workload.windowSeconds),
+    });
+    progress(rows.length / Object.keys(CASES).length);
+  }
+  const table = tabulate(rows, {
+    limit: ({ name }) => name,
+    "announcements/s": ({ announcements }) => announcements.toFixed(0),
+    "events/s at a hub": ({ events }) => events.toFixed(0),
+    "claims, at most": ({ claims }) => formatNumber(Math.round(claims)),
+    "users that saturate a hub": ({ events }) =>
+      formatNumber(Number(((USERS * HUB_CAPACITY) / events).toPrecision(2))),
+    allowed: ({ bill }) => percent(bill.allowed / bill.requests),
+    waiting: ({ bill }) => percent(bill.waited / bill.requests),
+    "$/million": ({ bill }) => fixed(bill.usdPerMillion),
+  });
+  const title = `${formatNumber(USERS)} users at 30 to 60 % of their limit, each on ${ISOLATES_PER_USER} of ${formatNumber(ISOLATES)} isolates.
+One in ${SCALE} users and isolates runs. The hubs' load is multiplied back, as if they never shed announcements.`;
+  const goals = rows.map(({ name, events }) =>
+    atMost(`${name}: at most ${HUB_CAPACITY} events per second at a hub`, events, HUB_CAPACITY),
+  );
+  return createOutcome([title, table], { rows }, goals);
+}

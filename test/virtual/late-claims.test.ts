@@ -1,0 +1,56 @@
+/** Measures the overshoot in the window in which a client goes from one isolate to 60, for docs/concepts/accuracy.md. */
+import { expect, it } from "vitest";
+import { drawBelow, seededRandom } from "../../loadtest/tools/random.ts";
+import { cases } from "../length.ts";
+import { SECOND } from "./support/deployment.ts";
+import { deployRule } from "./support/single-rule.ts";
+
+const LIMIT = 100;
+const ISOLATES = 60;
+
+interface Case {
+  /** The requests to the first isolate. */
+  readonly alone: number;
+  /** A quiet isolate has had one request, 42 to 102 s before the client arrives. */
+  readonly others: "new" | "quiet";
+  readonly threshold?: number;
+}
+
+/** After its requests to one isolate, the client sends 300 more to the others within 50 s. */
+async function countAllowed({ alone, others, threshold }: Case, seed: number): Promise<number> {
+  const { site, isolate: first } = await deployRule({ limit: LIMIT, window: "1m", threshold }, { seed });
+  const isolates = site.startIsolates(ISOLATES);
+  if (others === "quiet") {
+    for (const [index, isolate] of isolates.entries())
+      await Promise.all([isolate.fetch("/", { ip: `192.0.2.${index}` }), site.advance(SECOND)]);
+    await site.advance(34 * SECOND);
+  }
+  const random = seededRandom(seed);
+  const responses = [];
+  for (let sent = 0; sent < alone; sent++) {
+    responses.push(first.fetch("/"));
+    await site.advance(50);
+  }
+  await site.advance(2 * SECOND);
+  for (let sent = 0; sent < 300; sent++) {
+    responses.push(isolates[drawBelow(random, ISOLATES)]?.fetch("/"));
+    await site.advance(166);
+  }
+  return (await Promise.all(responses)).filter((response) => response?.ok).length;
+}
+
+it.each<[Case, number]>([
+  [{ alone: 70, others: "new" }, 200],
+  [{ alone: 70, others: "new", threshold: 4 }, LIMIT],
+  [{ alone: 101, others: "quiet" }, 300],
+])(
+  "a client that spreads out (%j) gets at most %i",
+  async (traffic, most) => {
+    const allowed = [];
+    for (let seed = 1; seed <= cases(10); seed++) allowed.push(await countAllowed(traffic, seed));
+    console.log(`${JSON.stringify(traffic)}: ${allowed.toSorted((a, b) => a - b).join(", ")} allowed`);
+    expect(Math.min(...allowed)).toBeGreaterThanOrEqual(LIMIT);
+    expect(Math.max(...allowed)).toBeLessThanOrEqual(most);
+  },
+  120_000,
+);
