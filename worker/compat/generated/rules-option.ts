@@ -390,7 +390,8 @@ export interface RuleOption {
    *
    * Below the threshold, requests are decided locally, with no added latency. `"auto"` picks the highest
    * threshold that keeps the overshoot within `excess_max`, based on how many isolates see the rule's busiest
-   * clients.
+   * clients. Setting any threshold also ends a client's local allowance sooner: at one quarter of its limit
+   * instead of three quarters.
    *
    * Expects `"auto"` or an integer from 1 to the limit.
    *
