@@ -10,8 +10,7 @@ import { Connection, type ServerSocket } from "./socket.ts";
 import { MeteredStorage } from "./storage.ts";
 
 const HIBERNATE_AFTER_MS = 10_000;
-/** The assumed times to start an instance, to handle an event, and to make a write durable. */
-const START_MS = 5;
+/** The assumed times to handle an event and to make a write durable. */
 const EVENT_MS = 1;
 const WRITE_MS = 10;
 /** An object with a limited capacity refuses events once this much work is queued. */
@@ -25,6 +24,8 @@ export type ObjectClass = new (ctx: never, env: object) => object;
 
 export interface ObjectHost extends Host {
   readonly meter: Meter;
+  /** Returns how long an instance takes to start. */
+  drawStartMs(): number;
   createInstance(ctx: object): Instance;
 }
 
@@ -263,7 +264,7 @@ export class VirtualObject implements Actor {
     this.hibernateIfIdle();
     this.hold();
     if (this.#instance === undefined) {
-      this.#readyAt = clock.now + START_MS;
+      this.#readyAt = clock.now + this.#host.drawStartMs();
       try {
         this.#instance = clock.runAs(incarnation, () => this.#host.createInstance(this.#createContext()));
       } catch (error) {

@@ -20,15 +20,23 @@ export const POPS: readonly Pop[] = [
 
 const ASIA: Place = { latitude: 22.3, longitude: 114 };
 
+const WESTERN_EUROPE: Place = { latitude: 52.3, longitude: 4.8 };
+const EASTERN_EUROPE: Place = { latitude: 52.2, longitude: 21 };
+const EASTERN_AMERICA: Place = { latitude: 39, longitude: -77.5 };
+
+/**
+ * Cloudflare hosts no objects in South America, Africa or the Middle East. It uses eastern North America for the first,
+ * and a nearby place for the others, which is assumed to be in Europe.
+ */
 const HINTED_PLACES: Readonly<Record<string, Place>> = {
-  weur: { latitude: 52.3, longitude: 4.8 },
-  eeur: { latitude: 52.2, longitude: 21 },
-  enam: { latitude: 39, longitude: -77.5 },
+  weur: WESTERN_EUROPE,
+  eeur: EASTERN_EUROPE,
+  enam: EASTERN_AMERICA,
   wnam: { latitude: 37.4, longitude: -122 },
-  sam: { latitude: -23.4, longitude: -46.5 },
+  sam: EASTERN_AMERICA,
   oc: { latitude: -33.9, longitude: 151 },
-  afr: { latitude: -26, longitude: 28 },
-  me: { latitude: 25.3, longitude: 55.4 },
+  afr: WESTERN_EUROPE,
+  me: EASTERN_EUROPE,
 };
 
 /** The remaining location hints are all in Asia. */

@@ -2,7 +2,7 @@
  * The Workers platform in virtual time. It runs the package's real bundle, including its Durable Objects and plug-ins,
  * and meters what Cloudflare bills. A Durable Object is created at its location hint, or else next to its first caller.
  */
-import { type Random, seededRandom } from "../tools/random.ts";
+import { type Random, seededRandom, seedFor } from "../tools/random.ts";
 import type { Globals } from "./bundle.ts";
 import { type Actor, Clock } from "./clock.ts";
 import {
@@ -21,6 +21,11 @@ import { copy } from "./storage.ts";
 /** Early in a month, so that no workload crosses the end of a monthly window. */
 const START = Date.UTC(2027, 0, 5);
 
+export type StartTimes = readonly [minMs: number, maxMs: number];
+
+/** What a third party has measured on Cloudflare for a call to an object that has to start. */
+export const SLOW_STARTS: StartTimes = [200, 400];
+
 export type Stub = Readonly<Record<string, (...args: unknown[]) => Promise<unknown>>>;
 
 interface FetchOptions {
@@ -38,6 +43,8 @@ export interface PlatformOptions {
    * writes that are not yet durable.
    */
   readonly faults?: Faults;
+  /** Each start of an object, also after hibernation, draws its duration from this range. The default is 5 ms. */
+  readonly objectStartMs?: StartTimes | undefined;
 }
 
 type ObjectLoader = (globals: Globals, clock: Clock) => ObjectClass;
@@ -64,6 +71,7 @@ class ObjectResponse {
 export class Platform implements ObjectHost {
   readonly clock: Clock;
   readonly faults: Faults | undefined;
+  readonly drawStartMs: () => number;
   meter: Meter = createMeter();
   /** How often each event was logged with `console.warn` or `console.error`. */
   readonly warnings: Record<string, number> = {};
@@ -81,10 +89,16 @@ export class Platform implements ObjectHost {
   #createObject!: (ctx: object) => object;
   #isLoading = false;
 
-  constructor(seed: number, loadObjectClass: ObjectLoader, { start = START, faults }: PlatformOptions = {}) {
+  constructor(
+    seed: number,
+    loadObjectClass: ObjectLoader,
+    { start = START, faults, objectStartMs: [minMs, maxMs] = [5, 5] }: PlatformOptions = {},
+  ) {
     this.clock = new Clock(start, { place: POPS[0] as Pop });
     this.faults = faults;
     this.#random = seededRandom(seed);
+    const startRandom = seededRandom(seedFor(seed, "starts"));
+    this.drawStartMs = () => minMs + startRandom() * (maxMs - minMs);
     this.deployObjects(loadObjectClass, this.env);
   }
 

@@ -74,6 +74,7 @@ it("an isolate reports all its counters to its hub, including that an owner was 
   const rule = { match: { path: "/api" }, limit: 1_000, threshold: 1, lease: 0, grace: 0, owners: 1 };
   const { site, isolate } = await deployRule(rule);
   await isolate.fetch("/");
+  await site.advance(100);
   await isolate.fetch("/api");
   await site.advance(2 * SECOND - (site.now % SECOND));
   // One isolate cannot make enough calls in a second, so its first lease request is repeated.

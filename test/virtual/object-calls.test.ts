@@ -8,7 +8,14 @@ import { SECOND } from "./support/deployment.ts";
 import { deployRule, getStatuses } from "./support/single-rule.ts";
 
 it("after an error that is not transient, an owner is retried once, and on_failure applies without further delay", async () => {
-  const { site, isolate } = await deployRule({ limit: 5, threshold: 1, on_failure: "closed" });
+  const { site, isolate } = await deployRule({
+    match: { path: "/" },
+    limit: 5,
+    threshold: 1,
+    on_failure: "closed",
+  });
+  await isolate.fetch("/unlimited");
+  await site.advance(100);
   const getByName = vi.spyOn(isolate.env.KEY_OWNER as Env["KEY_OWNER"], "getByName");
   site.network.fail({ to: "owner" }, new Error("Internal error"));
   const since = site.now;

@@ -30,8 +30,17 @@ it("applies lists and a network's ban to the request of a call", async () => {
 it("a new isolate waits for its hub, and rejects its first call from a banned network", async () => {
   await create().block("networks", "198.51.100.0/24", "1h", { network: true });
   const isSuccess = async () => (await create().limit("networks", from("198.51.100.7"))).success;
-  // Each attempt is a new limiter's first call. On a slow machine, the hub can miss the 0.2 s.
+  // Each attempt is a new limiter's first call. On a slow machine, the hub can miss the 0.6 s.
   await expect.poll(isSuccess, PATIENT).toBe(false);
+});
+
+it.each([false, true])("a new isolate whose hub does not reply asks the owner (exact: %s)", async (exact) => {
+  const rules = { unlisted: { limit: 100, window: "1h", deadline: "10s", exact } } as const;
+  const own = { ...env, RULES: undefined, KEY_SECRET: crypto.randomUUID() };
+  const REGION_HUB = { getByName: () => ({ fetch: () => new Promise(() => {}) }) };
+  const limiter = createLimiter({ rules, env: { ...own, REGION_HUB } });
+  // Under the exact rule, a call has woken the owner before, and must not have counted.
+  expect(await limiter.limit("unlisted", "ann")).toMatchObject({ source: "owner", remaining: 99 });
 });
 
 it("resets and bans a client of Better Auth by its IP address", async () => {

@@ -19,7 +19,7 @@ import { type ObjectClass, VirtualObject } from "../../../loadtest/virtual-platf
 import { createConnectionError } from "../../../loadtest/virtual-platform/faults.ts";
 import { getRole } from "../../../loadtest/virtual-platform/meter.ts";
 import { POPS, type Pop } from "../../../loadtest/virtual-platform/places.ts";
-import { Platform } from "../../../loadtest/virtual-platform/platform.ts";
+import { Platform, type PlatformOptions } from "../../../loadtest/virtual-platform/platform.ts";
 import type { RuleDefinition } from "../../../presets/library.ts";
 import { Driver } from "./driver.ts";
 import { Isolate, type LoadedWorker } from "./isolate.ts";
@@ -69,7 +69,7 @@ export interface Version<W> extends WorkerOptions<W>, Code {
   readonly fetch?: (request: Request) => Response | Promise<Response>;
 }
 
-export interface DeploymentOptions<W> extends Version<W> {
+export interface DeploymentOptions<W> extends Version<W>, Pick<PlatformOptions, "objectStartMs"> {
   /** An ISO date, or Unix time in milliseconds. The default is 2027-01-05. */
   readonly start?: string | number;
   readonly seed?: number;
@@ -108,7 +108,7 @@ export class Deployment<W = DefaultWorker> {
   #bundle: Bundle;
 
   /** A test calls `deploy`. Code outside a test passes the result of `getBundle`, and calls `close` at the end. */
-  constructor({ seed = 1, start, ...version }: DeploymentOptions<W>, bundle: Bundle) {
+  constructor({ seed = 1, start, objectStartMs, ...version }: DeploymentOptions<W>, bundle: Bundle) {
     this.network = new Network(
       () => this.now,
       (error) => this.platform.onError(error),
@@ -116,6 +116,7 @@ export class Deployment<W = DefaultWorker> {
     this.platform = new Platform(seed, () => Object, {
       start: typeof start === "string" ? Date.parse(start) : start,
       faults: this.network,
+      objectStartMs,
     });
     this.#driver = new Driver(this.platform);
     this.#version = version;
