@@ -55,7 +55,10 @@ it.each([100, 400])("a fault of %i ms causes no fallback, and few calls", async 
 it.each([650, 1_100])("a first contact of %i ms takes one call", async (delayMs) => {
   const site = await deploy({ rules });
   site.network.slow(OWNER, delayMs);
-  expect((await site.startIsolate().fetch("/login")).status).toBe(200);
+  const isolate = site.startIsolate();
+  await isolate.fetch("/unlimited");
+  await site.advance(100);
+  expect((await isolate.fetch("/login")).status).toBe(200);
   await site.advance(MINUTE);
   expect(site.network.calls(OWNER).length).toBe(1);
 });
