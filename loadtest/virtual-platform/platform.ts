@@ -142,16 +142,21 @@ export class Platform implements ObjectHost {
   }
 
   /** Runs the top level of a new isolate. As on Cloudflare, the time is 0 there, and random values are refused. */
-  load<T>(evaluate: (globals: Globals) => T, env: object = this.env, clockOffsetMs = 0): T {
+  load<T>(
+    evaluate: (globals: Globals) => T,
+    env: object = this.env,
+    clockOffsetMs: number | (() => number) = 0,
+  ): T {
+    const getOffsetMs = typeof clockOffsetMs === "number" ? () => clockOffsetMs : clockOffsetMs;
     this.#isLoading = true;
     try {
-      return evaluate(this.#createGlobals(env, clockOffsetMs));
+      return evaluate(this.#createGlobals(env, getOffsetMs));
     } finally {
       this.#isLoading = false;
     }
   }
 
-  #createGlobals(env: object, clockOffsetMs: number): Globals {
+  #createGlobals(env: object, getOffsetMs: () => number): Globals {
     const { clock, waitUntil } = this;
     const random = this.#random;
     const warn = (line: unknown): void => {
@@ -173,7 +178,7 @@ export class Platform implements ObjectHost {
         waitUntil,
       }),
       ...HTTP_GLOBALS,
-      ...createTimeGlobals(clock, () => (this.#isLoading ? 0 : Math.floor(clock.now + clockOffsetMs))),
+      ...createTimeGlobals(clock, () => (this.#isLoading ? 0 : Math.floor(clock.now + getOffsetMs()))),
       WebSocketPair: new Proxy(Object, {
         construct: () => (clock.current.parent as VirtualObject).createSocketPair(),
       }),
@@ -219,8 +224,17 @@ export class Platform implements ObjectHost {
         }
       };
       if (Object(error).durableObjectReset) resetError = error;
-      if (error !== undefined)
-        return new Promise((_, reject) => clock.setTimeout(() => reject(error), 1 + (delayMs ?? 0)));
+      if (error !== undefined) {
+        // A pending call keeps its caller awake, but does not count as one of its timers.
+        const actor = clock.current;
+        actor.hold?.();
+        return new Promise((_, reject) =>
+          clock.at(clock.now + Math.trunc(1 + (delayMs ?? 0)), actor, () => {
+            reject(error);
+            actor.release?.();
+          }),
+        );
+      }
       const connect = (instance: Instance): unknown => {
         connected ??= clock.current;
         return handle(instance);

@@ -1,6 +1,7 @@
 /** workerd allows one invocation 10,000 timers. */
 import { expect, it } from "vitest";
-import { deploy } from "./support/deployment.ts";
+import { isFull } from "../length.ts";
+import { deploy, MINUTE } from "./support/deployment.ts";
 
 it("5,200 calls at once are decided by their owners", async () => {
   const site = await deploy({ rules: { mail: { limit: 1, window: "24h", owners: 4 } } });
@@ -13,3 +14,23 @@ it("5,200 calls at once are decided by their owners", async () => {
     );
   expect(new Set(sources)).toEqual(new Set(["owner"]));
 });
+
+it.each(isFull ? (["cut", "fail"] as const) : (["cut"] as const))(
+  "5,200 calls on a busy machine are decided in an outage (%s), and leave most timers to the application",
+  async (fault) => {
+    const site = await deploy({
+      rules: { mail: { limit: 1, window: "24h" } },
+      worker: ({ createLimiter, rules, sleep }) => ({ limiter: createLimiter({ rules }), sleep }),
+    });
+    site.network.callsPerInvocation = Number.POSITIVE_INFINITY;
+    site.network[fault]({ to: "owner" });
+    // The clock advances while code runs, so the calls have different deadlines.
+    let clockReads = 0;
+    const isolate = site.startIsolate("LHR", { clockOffsetMs: () => clockReads++ / 100 });
+    const results = await isolate.run(({ limiter, sleep }) => {
+      for (let timer = 0; timer < 7_000; timer += 1) void sleep(MINUTE);
+      return Promise.all(Array.from({ length: 5_200 }, (_, user) => limiter.limit("mail", `${user}`)));
+    });
+    expect(results.filter(({ success }) => success)).toHaveLength(5_200);
+  },
+);

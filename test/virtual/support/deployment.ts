@@ -76,8 +76,8 @@ export interface DeploymentOptions<W> extends Version<W>, Pick<PlatformOptions, 
 }
 
 export interface IsolateOptions<W> extends WorkerOptions<W> {
-  /** How far the isolate's clock is ahead. */
-  readonly clockOffsetMs?: number;
+  /** How far the isolate's clock is ahead. A function is called whenever the isolate reads its clock. */
+  readonly clockOffsetMs?: number | (() => number);
 }
 
 type Tuple<T, N extends number, Items extends T[] = []> = number extends N
