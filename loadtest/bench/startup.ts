@@ -60,7 +60,7 @@ export const bench = ({ rounds, progress, starts }: Context): Promise<Outcome> =
     /** @param base the Worker whose figure divides that of `name` */
     const createGoal = (
       text: string,
-      figure: "totalMs" | "firstRequestMs" | "gzipKib",
+      figure: "loadMs" | "totalMs" | "firstRequestMs" | "gzipKib",
       most: number,
       name: StartupCase,
       base?: StartupCase,
@@ -85,6 +85,13 @@ export const bench = ({ rounds, progress, starts }: Context): Promise<Outcome> =
         2 / 3,
         "init-exact",
         "init-exact-released",
+      ),
+      ...createGoal(
+        "loading takes at most 0.9 of its time in version 0.5.0",
+        "loadMs",
+        0.9,
+        "init",
+        "init-previous",
       ),
     ]);
   });

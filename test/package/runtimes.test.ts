@@ -82,6 +82,22 @@ describe("in workerd", () => {
     expect((await callWorker({ ...spec, classes: [] }))[0]).toContain("the class KeyOwner is not declared");
   });
 
+  it("under nodejs_compat, the limiter does not load Buffer, and the application can still use it", async () => {
+    const source = `${LIMITER}
+      export default {
+        async fetch() {
+          const { success, source } = await limiter.limit("api", "äö€😀".repeat(20));
+          return Response.json([success, source === "fallback", bufferReads.splice(0).length, Buffer.from("a").toString("hex"), bufferReads.pop()]);
+        },
+      };`;
+    const spy = `globalThis.bufferReads = [];
+      { const original = Buffer; Object.defineProperty(globalThis, "Buffer", { get: () => (bufferReads.push("read"), original) }); }`;
+    const code = spy + (await bundle(source, "browser"));
+    expect(await callWorker({ code, compatibilityFlags: ["nodejs_compat"] })).toEqual(
+      [true, true, false].map((success) => JSON.stringify([success, false, 0, "61", "read"])),
+    );
+  });
+
   it("a bundle for Node throws an explanatory error if it cannot import cloudflare:workers", async () => {
     const [body] = await callWorker({ code: await bundle(WORKER, "node"), compatibilityFlags: [] });
     expect(body).toContain("the Worker was bundled for Node");
