@@ -42,6 +42,7 @@ export const buildWorkerdConfig = (
   services: readonly string[],
   sockets: readonly string[],
   v8Flags: readonly string[] = [],
+  autogates: readonly string[] = [],
 ): string => `using Workerd = import "/workerd/workerd.capnp";
 
 const config :Workerd.Config = (
@@ -51,6 +52,7 @@ const config :Workerd.Config = (
   sockets = [
     ${sockets.join(",\n    ")}
   ],
+  autogates = [${autogates.map(toLiteral).join(", ")}],
   v8Flags = [${v8Flags.map(toLiteral).join(", ")}]
 );
 `;
