@@ -39,6 +39,10 @@ export class ClientRecords implements RecordHooks {
     this.#recordsMax = recordsMax;
   }
 
+  get size(): number {
+    return this.#records.length - this.#freeIndexes.length;
+  }
+
   get(index: number): Client | undefined {
     return this.#records[index];
   }

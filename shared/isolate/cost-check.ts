@@ -13,7 +13,7 @@ import { WAITERS_MAX } from "./waiter-queue.ts";
 interface CheckedStore {
   readonly table: ClientTable;
   readonly listed: ListedClients;
-  getFloor(slot: number, now: EpochMs): number;
+  isAllowanceSuspended(slot: number, now: EpochMs): boolean;
 }
 
 /**
@@ -38,7 +38,7 @@ export function checkCost(
   { limits, slot, cost, client, used }: RulePart,
   now: EpochMs,
 ): Verdict {
-  const floor = clients.getFloor(slot, now);
+  const floor = clients.table.floor(slot, now);
   const { rule } = limits;
   if (client !== undefined) {
     const { lease } = client;
@@ -57,5 +57,7 @@ export function checkCost(
       cost <= getMaxLimit(rule, rule.window)
       ? "needs-owner"
       : "denied";
-  return used + cost + floor <= limits.localAllowance ? "fits" : "needs-owner";
+  return used + cost + floor <= limits.localAllowance && !clients.isAllowanceSuspended(slot, now)
+    ? "fits"
+    : "needs-owner";
 }

@@ -2,7 +2,17 @@
  * Encodes and decodes announcements (owner to hub) and feed frames (hub to isolate). Also converts
  * announcements to the form in which a hub retains them for later subscribers.
  */
-import { after, between, type DurationMs, durationMs, type EpochMs, epochMs, NEVER } from "../time.ts";
+import {
+  after,
+  between,
+  type DurationMs,
+  durationMs,
+  type EpochMs,
+  earlier,
+  epochMs,
+  later,
+  NEVER,
+} from "../time.ts";
 import { type Decoded, decode, encodeEnvelope } from "./codec.ts";
 import { type Announcement, announcementsSchema, type FeedFrame, feedSchema } from "./messages.ts";
 import { LEASE_SCHEMA } from "./schema.ts";
@@ -44,6 +54,13 @@ export function retainAnnouncement(announcement: Announcement, now: EpochMs): Re
     ...(overrideMs !== undefined && { overrideUntil: toDeadline(overrideMs) }),
     ...(issuedAt !== undefined && { transitMs: between(issuedAt, now) }),
   };
+}
+
+/** Returns until when a claim or an automatic ban has to keep isolates from using the client's local allowance. */
+export function getClaimEnd(item: RetainedAnnouncement): EpochMs {
+  // A listed client has no local allowance anyway, and neither has one under an exact rule.
+  const claimedUntil = item.manual ? NEVER : earlier(item.claimedUntil, item.allowanceSuspendedUntil);
+  return later(claimedUntil, item.penalty ? item.bannedUntil : NEVER);
 }
 
 /** Converts a retained announcement back, with the durations that remain at `now`. */

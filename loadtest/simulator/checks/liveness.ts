@@ -137,7 +137,8 @@ export class UsageReported extends Checker {
       account.leases.foldedUntil > now ? (this.#charged.get(record.source) ?? 0) : leaseRequest.confirmed;
     const counted = share === undefined ? known : getCeiling(share);
     const unreported = Math.min(own(0, since), leaseRequest.spent + own(last.admissions, since) - counted);
-    const allowance = record.lease.claimedUntil > isolate.now() || rule.strict > 0 ? 0 : rule.threshold - 1;
+    const allowance =
+      isolate.clients.getClaimEnd(record.slot) > isolate.now() || rule.strict > 0 ? 0 : rule.threshold - 1;
     if (unreported > allowance)
       this.fail(
         `the owner of ${client} under ${rule.name} does not count ${unreported} that ${isolate.name} allowed`,

@@ -124,7 +124,11 @@ describe.each([1_000, 10_000])("%d imported overrides", (count) => {
       applyAnnouncement(clients, announce(client), at(0), 0);
       feed.publish(retainAnnouncement(announce(client), at(0)), at(0));
     }
-    expect([clients.listed.tags.size, clients.table.size, [...clients.records()]]).toEqual([count, 0, []]);
+    expect([clients.listed.listTags().length, clients.table.size, [...clients.records()]]).toEqual([
+      count,
+      0,
+      [],
+    ]);
     expect(feed.catchUp("", 0, at(BLOCK_TTL)).flatMap(({ announcements }) => announcements)).toEqual([]);
   });
 });

@@ -109,7 +109,7 @@ export const ISOLATE_MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         "isolate/lease-state.ts",
-        "return this.claimedUntil > now || this.usage.recent.used(now) > this.limits.reportThreshold;",
+        "return this.balance.isAllowanceSuspended(now) || this.usage.recent.used(now) > this.limits.reportThreshold;",
         "return now < 0;",
       ),
     ],
@@ -120,8 +120,8 @@ export const ISOLATE_MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         "isolate/cost-check.ts",
-        "return used + cost + floor <= limits.localAllowance ?",
-        "return used + cost + floor <= limits.localAllowance + 1 ?",
+        "return used + cost + floor <= limits.localAllowance &&",
+        "return used + cost + floor <= limits.localAllowance + 1 &&",
       ),
     ],
     caughtBy: ["spending", "max-overshoot"],

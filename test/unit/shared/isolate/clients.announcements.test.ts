@@ -84,12 +84,13 @@ describe("an isolate that receives announcements", () => {
 
   it("suspends its local allowance for the announced time", () => {
     const { announce, getAvailable } = createIsolate();
-    announce("c", { askFirstMs: MINUTE });
+    const claimedMs = durationMs(1);
+    announce("c", { claimedMs, askFirstMs: MINUTE });
     expect([getAvailable("c", at(MINUTE - 1)), getAvailable("c", at(MINUTE))]).toEqual([0, 3]);
     // A newer announcement replaces an older one, even with a shorter time.
-    announce("c", { version: 2, askFirstMs: durationMs(3 * MINUTE) }, at(MINUTE));
+    announce("c", { claimedMs, version: 2, askFirstMs: durationMs(3 * MINUTE) }, at(MINUTE));
     expect(getAvailable("c", at(2 * MINUTE))).toBe(0);
-    announce("c", { version: 3 }, at(2 * MINUTE));
+    announce("c", { claimedMs: durationMs(0), version: 3 }, at(2 * MINUTE));
     expect(getAvailable("c", at(2 * MINUTE))).toBe(3);
   });
 
@@ -130,7 +131,7 @@ describe("an isolate that receives a lower epoch from a recreated account", () =
     const { announce, getRecord, clients } = createIsolate();
     announce("c", { epoch: 3, claimedMs: durationMs(1) });
     announce("c", { epoch: 1, fullMs: MINUTE });
-    expect(getRecord("c")?.lease).toMatchObject({ claimedUntil: at(2 * MINUTE), blocks: { epoch: 3 } });
+    expect(getRecord("c")?.lease).toMatchObject({ blocks: { epoch: 3 } });
     expect(listStates({ clients }, T0)).toMatchObject([{ claimed: true, blockedUntil: null }]);
     announce("c", { epoch: 1, fullMs: MINUTE }, at(2 * MINUTE));
     expect(listStates({ clients }, at(2 * MINUTE))).toMatchObject([{ blockedUntil: at(3 * MINUTE) }]);
@@ -144,16 +145,16 @@ describe("an isolate that receives announcements for more clients than it has re
     return { ...isolate, spend: (client: string) => isolate.world.request(0, { client }) };
   };
 
-  it("evicts records without local usage first, which lowers no local allowance", () => {
+  it("evicts records without local usage first, which lowers no local allowance and ends no claim", () => {
     const { spend, announce, getRecord, getAvailable, clients } = createSmallIsolate();
     spend("here");
     announce("here");
     const record = getRecord("here");
     expect(record).toBeDefined();
-    for (let n = 0; n < 200; n += 1) announce(`elsewhere ${n}`);
+    for (let n = 0; n < 200; n += 1) announce(`elsewhere ${n}`, { askFirstMs: claim.claimedMs });
     expect(getRecord("here")).toBe(record);
     expect(getRecord("elsewhere 199")).toBeDefined();
-    expect([getAvailable("here"), getAvailable("new"), clients.table.replacements]).toEqual([2, 3, 0]);
+    expect([getAvailable("elsewhere 0"), getAvailable("new"), clients.table.replacements]).toEqual([0, 3, 0]);
   });
 
   it("evicts a record with usage only if there is no other, and leaves a floor", () => {

@@ -1,7 +1,7 @@
 /** An isolate's records stay bounded while clients come and go. */
 
 import { describe, expect, it } from "vitest";
-import { applyAnnouncement } from "../../../../shared/isolate/announcements.ts";
+import { ANNOUNCED_RECORDS_MAX, applyAnnouncement } from "../../../../shared/isolate/announcements.ts";
 import type { Client } from "../../../../shared/isolate/client.ts";
 import type { ClientStore } from "../../../../shared/isolate/clients.ts";
 import { WAIT_MAX } from "../../../../shared/isolate/timeouts.ts";
@@ -17,7 +17,14 @@ const getKey = (client: number): string => hasher.hash(`ip=${client}`);
 
 describe("an isolate that receives a claim for a new client every second", () => {
   const announce = (clients: ClientStore, client: number, now: EpochMs): void => {
-    const claim = { ruleVersion: rule.version, epoch: 1, version: 1, claimedMs: MINUTE, recall: [] };
+    const claim = {
+      ruleVersion: rule.version,
+      epoch: 1,
+      version: 1,
+      claimedMs: MINUTE,
+      askFirstMs: MINUTE,
+      recall: [],
+    };
     applyAnnouncement(clients, { ...claim, key: getKey(client) }, now, 0);
   };
   const getRecord = (clients: ClientStore, client: number): Client | undefined => {
@@ -40,6 +47,15 @@ describe("an isolate that receives a claim for a new client every second", () =>
     expect(max).toBeLessThan(2 * 180);
     expect(max).toBeGreaterThanOrEqual(180);
     expect(getRecord(clients, 3_599)).toBeDefined();
+  });
+
+  it("opens a bounded number of records in a flood, and still knows every claim", () => {
+    const clients = createClients();
+    const count = ANNOUNCED_RECORDS_MAX + 100;
+    for (let client = 0; client < count; client += 1) announce(clients, client, at(0));
+    expect(clients.recordCount).toBe(ANNOUNCED_RECORDS_MAX);
+    const { hi, lo } = parseTag(getKey(count - 1));
+    expect(clients.isAllowanceSuspended(clients.table.findOrCreate(0, hi, lo, at(0)), at(0))).toBe(true);
   });
 
   it("keeps the record of a client with a waiting request, however many clients follow", () => {

@@ -1,0 +1,60 @@
+/**
+ * Chooses what a hub sends to an isolate that connects. Each announcement costs the isolate a record, so it receives only the
+ * latest ones. Two tables (`shared/protocol/tag-table.ts`) send all other claimed or listed clients to their owners.
+ */
+import type { Feed, FeedCursor, HubFrame } from "../shared/hub/feed.ts";
+import { type DurationMs, durationMs, type EpochMs } from "../shared/time.ts";
+import type { ClaimStore } from "./claim-store.ts";
+import type { ListStore } from "./list-store.ts";
+
+/** The most announcements for a new isolate, whose first request pays for them. */
+export const NEW_ISOLATE_MAX = 16;
+
+/** The same for an isolate that may know the clients, and may have usage to report. */
+export const RETURNING_ISOLATE_MAX = 256;
+
+/** The most claims for an isolate that reads no tables. Version 0.5.0 stored as many claims and automatic bans. */
+const OLD_ISOLATE_CLAIMS_MAX = 2_048;
+
+/** A rule with entries in a full list sheds for at least this long after each connection. */
+const FULL_LIST_SHEDDING: DurationMs = durationMs(600_000);
+
+export interface HubStores {
+  readonly feed: Feed;
+  readonly claims: ClaimStore;
+  readonly lists: ListStore;
+}
+
+export interface Subscriber extends Readonly<FeedCursor> {
+  /** The id of the listed tags that the isolate has. It is `null` for version 0.1.0, which cannot use them. */
+  readonly listId: string | null;
+  /** False up to version 0.5.0. */
+  readonly readsTables: boolean;
+}
+
+/** Returns a connection's initial frames. There is always at least one. */
+export function buildCatchUp(
+  { feed, claims, lists }: HubStores,
+  { feed: knownFeed, number, listId, readsTables }: Subscriber,
+  now: EpochMs,
+): readonly HubFrame[] {
+  const isNew = knownFeed === "";
+  const max = isNew ? NEW_ISOLATE_MAX : RETURNING_ISOLATE_MAX;
+  const frames = feed.catchUp(knownFeed, number, now, readsTables ? max : undefined);
+  const lacksClaims = knownFeed !== feed.id || (readsTables && (frames.at(-1)?.upTo ?? 0) - number > max);
+  const sent = new Set(frames.flatMap(({ announcements }) => announcements.map(({ key }) => key)));
+  const namedClaims = (lacksClaims && !(isNew && readsTables) ? claims.list(now) : [])
+    .filter(([key]) => !sent.has(key))
+    .slice(readsTables ? -max : -OLD_ISOLATE_CLAIMS_MAX);
+  for (const ruleVersion of lists.listIncompleteRules())
+    claims.shed(ruleVersion, FULL_LIST_SHEDDING, now, FULL_LIST_SHEDDING);
+  const shedding = claims.listShedding(now);
+  const listed = listId !== null && lists.getTags(listId, now, readsTables);
+  const firstOnly = {
+    ...(lacksClaims && readsTables && { claimTable: claims.getTable(now) }),
+    ...(namedClaims.length > 0 && { claims: namedClaims }),
+    ...(shedding.length > 0 && { shedding }),
+    ...(listed && { listed }),
+  };
+  return frames.map((frame, index) => (index === 0 ? { ...frame, ...firstOnly } : frame));
+}
