@@ -80,7 +80,7 @@ const encodeTags = (store: ListStore): Uint8Array =>
 describe.each([1_000, 10_000])("%d imported overrides", (count) => {
   it("need a constant number of row operations each to be stored and exported", () => {
     const { kv, store } = fill(count);
-    expect([kv.reads, kv.writes]).toEqual([2 + 2 * count, count]);
+    expect([kv.reads, kv.writes]).toEqual([1 + 2 * count, count]);
     kv.reads = 0;
     const query = { list: "overrides", hashIds: { [version]: "" }, inactive: false, limit: 1_000 } as const;
     const keys: string[] = [];
@@ -91,24 +91,24 @@ describe.each([1_000, 10_000])("%d imported overrides", (count) => {
     expect([new Set(keys).size, kv.reads]).toEqual([count, count]);
   });
 
-  it("cost two row reads when the hub wakes up, and 9 bytes each to send to an isolate", () => {
+  it("cost one row read when the hub wakes up, and 9 bytes each to send to an isolate", () => {
     const { kv, store } = fill(count);
     expect(Math.round(encodeTags(store).length / count)).toBe(9);
     const { id = "" } = store.getTags("", at(0)) ?? {};
     [kv.reads, kv.writes] = [0, 0];
     const awake = new ListStore({ kv }, at(1));
     expect([awake.getTags(id, at(1)), awake.getTags("", at(1))?.tags.length]).toEqual([undefined, count]);
-    expect([kv.reads, kv.writes]).toEqual([2, 0]);
+    expect([kv.reads, kv.writes]).toEqual([1, 0]);
   });
 
-  it("cost two row reads when the hub wakes up after a change", () => {
+  it("cost one row read when the hub wakes up after a change", () => {
     const { kv, store } = fill(count);
     store.saveTags(at(0));
     store.record(retainAnnouncement(announce(count), at(5_000)), at(5_000));
     store.saveTags(at(5_000));
     [kv.reads, kv.writes] = [0, 0];
     expect(new ListStore({ kv }, at(60_000)).getTags("", at(60_000))?.tags).toHaveLength(count + 1);
-    expect([kv.reads, kv.writes]).toEqual([2, 0]);
+    expect([kv.reads, kv.writes]).toEqual([1, 0]);
   });
 
   it("create no client records in an isolate, and expire from the feed", () => {

@@ -109,8 +109,8 @@ export const ISOLATE_MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         "isolate/lease-state.ts",
-        "return this.balance.isAllowanceSuspended(now) || this.usage.recent.used(now) > this.limits.reportThreshold;",
-        "return now < 0;",
+        "this.balance.isAllowanceSuspended(now) || this.usage.recent.used(now) > this.limits.reportThreshold",
+        "now < 0",
       ),
     ],
     caughtBy: ["usage-reported", "no-false-rejections"],
