@@ -16,7 +16,7 @@ export const RETURNING_ISOLATE_MAX = 256;
 /** The most claims for an isolate that reads no tables. Version 0.5.0 stored as many claims and automatic bans. */
 const OLD_ISOLATE_CLAIMS_MAX = 2_048;
 
-/** A rule with entries in a full list sheds for at least this long after each connection. */
+/** A rule with entries in a full list sheds for at least this long after each connection, announcement or alarm. */
 const FULL_LIST_SHEDDING: DurationMs = durationMs(600_000);
 
 export interface HubStores {
@@ -30,6 +30,13 @@ export interface Subscriber extends Readonly<FeedCursor> {
   readonly listId: string | null;
   /** False up to version 0.5.0. */
   readonly readsTables: boolean;
+}
+
+export function shedIfListIsFull(claims: ClaimStore, lists: ListStore, now: EpochMs): void {
+  for (const { ruleVersion, rule } of lists.listIncompleteRules()) {
+    claims.setRuleName(ruleVersion, rule);
+    claims.shed(ruleVersion, FULL_LIST_SHEDDING, now, FULL_LIST_SHEDDING);
+  }
 }
 
 /** Returns a connection's initial frames. There is always at least one. */
@@ -46,8 +53,7 @@ export function buildCatchUp(
   const namedClaims = (lacksClaims && !(isNew && readsTables) ? claims.list(now) : [])
     .filter(([key]) => !sent.has(key))
     .slice(readsTables ? -max : -OLD_ISOLATE_CLAIMS_MAX);
-  for (const ruleVersion of lists.listIncompleteRules())
-    claims.shed(ruleVersion, FULL_LIST_SHEDDING, now, FULL_LIST_SHEDDING);
+  shedIfListIsFull(claims, lists, now);
   const shedding = claims.listShedding(now);
   const listed = listId !== null && lists.getTags(listId, now, readsTables);
   const firstOnly = {

@@ -1,7 +1,7 @@
 /**
  * Stores a hub's claims in one row, because a flood can add thousands. The row maps key hashes to end times, as in version
  * 0.5.0, so a rollback keeps the claims. Each rule's keys follow a heading whose value is the negated end of its shedding.
- * Version 0.5.0 takes a heading for a claim that has ended.
+ * A heading consists of the rule's version, a space and the rule's name. Version 0.5.0 takes it for a claim that has ended.
  */
 import { type ClaimSet, UNKNOWN_RULE } from "../shared/claim-set.ts";
 import { type EpochMs, epochMs, NEVER } from "../shared/time.ts";
@@ -16,6 +16,8 @@ const OLD_BANS_ROW = "auto-bans";
 export const TAG_DIGITS = 13;
 
 export class ClaimRows {
+  /** By rule version. */
+  readonly ruleNames: Map<string, string> = new Map();
   readonly #kv: Kv;
   #hasOldBans = false;
 
@@ -29,7 +31,8 @@ export class ClaimRows {
     for (const [name, end] of (this.#kv.get(ROW) as Map<string, EpochMs> | undefined) ?? []) {
       if (end > 0) claims.set(ruleVersion, name, end, NEVER);
       else {
-        ruleVersion = name;
+        ruleVersion = name.replace(/ .*/s, "");
+        if (name !== ruleVersion) this.ruleNames.set(ruleVersion, name.slice(ruleVersion.length + 1));
         claims.shed(ruleVersion, epochMs(-end));
       }
     }
@@ -42,7 +45,8 @@ export class ClaimRows {
   write({ rules }: ClaimSet<string>): void {
     const row = new Map<string, number>();
     for (const [ruleVersion, { ends, shedsUntil }] of rules) {
-      row.set(ruleVersion, -shedsUntil);
+      const name = this.ruleNames.get(ruleVersion);
+      row.set(name === undefined ? ruleVersion : `${ruleVersion} ${name}`, -shedsUntil);
       for (const [key, end] of ends) row.set(key, end);
     }
     if (row.size === 0) this.#kv.delete(ROW);

@@ -1,4 +1,5 @@
 /** The metrics that a hub returns for its region. */
+import type { SheddingPeriod } from "../protocol/dashboard-stream.ts";
 import type { Rule } from "../rules/rule.ts";
 
 /**
@@ -26,6 +27,8 @@ export interface RegionMetrics {
    * The number of clients that this hub detected and claimed because many isolates saw them, by rule name.
    */
   readonly found?: ReadonlyMap<string, number>;
+  /** Includes periods that have ended. Hubs of older releases omit it. */
+  readonly shedding?: readonly SheddingPeriod[];
 }
 
 /** The current state of a POP's isolates. */

@@ -72,6 +72,7 @@ export function restoreAnnouncement(retained: RetainedAnnouncement, now: EpochMs
     allowanceSuspendedUntil,
     overrideUntil,
     transitMs,
+    ruleName: _ruleName,
     ...rest
   } = retained;
   // An isolate discards the whole frame if one of its numbers is not a safe integer.

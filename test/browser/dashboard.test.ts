@@ -12,6 +12,7 @@ import { PAGE_HEADERS } from "../../plugins/dashboard/page-headers.ts";
 import { buildPage } from "../../scripts/page.ts";
 import { REGIONS } from "../../shared/places/region.ts";
 import type { LiveAnnouncement, LiveMessage } from "../../shared/protocol/dashboard-stream.ts";
+import { epochMs } from "../../shared/time.ts";
 import {
   closePages,
   describeInBrowser,
@@ -219,6 +220,27 @@ describeInBrowser("the dashboard of a deployed Worker", () => {
       await expectPlainText();
     }
     expect([await page.title(), problems]).toEqual(["Onecount dashboard", []]);
+  });
+
+  it("says once that a rule sheds load, and when another rule stopped", async () => {
+    const few = await startServer(0);
+    const at = Date.now();
+    // The third period ended too long ago, and the fourth rule is no longer deployed.
+    const shedding = [10, -10, -70, 10].map((minutes, index) => ({
+      ruleVersion: `${index + 1}`.repeat(16),
+      since: epochMs(at - 7_200_000),
+      until: epochMs(at + 60_000 * minutes),
+    }));
+    for (const region of REGIONS)
+      few.addInitialMessage({ kind: "limited", at, region, clients: [], adrift: [], changes: [], shedding });
+    const { page, problems } = await logIn(few.url);
+    const notices = page.getByRole("status").filter({ hasText: "high load" });
+    await notices.first().waitFor();
+    expect(await notices.allTextContents()).toEqual([
+      expect.stringMatching(/the rule login has been sending all requests to Durable Objects since \d/),
+      expect.stringMatching(/^The rule search works as usual again\..* from \d.* to \d/),
+    ]);
+    expect([await findAxeViolations(page), problems]).toEqual([[], []]);
   });
 
   it("quotes Cloudflare's error once if no region's hub responds", async () => {

@@ -293,7 +293,7 @@ describe.concurrent("the core with chosen plug-ins", () => {
     });
     await listDecisions(["complete"], "changed", 40);
     await until("the decisions to be counted", async () =>
-      (await (await callApi("complete", "/metrics")).text()).includes('rule="changed"'),
+      (await (await callApi("complete", "/metrics")).text()).includes('rule="changed",mode='),
     );
   });
 

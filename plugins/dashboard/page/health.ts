@@ -1,4 +1,6 @@
 /** Describes the state of the dashboard's connection, and problems of the limiter itself. Pure. */
+import { SHEDDING_SHOWN_FOR } from "../../../shared/protocol/dashboard-stream.ts";
+import { mergeShedding } from "../../metrics/logic/shedding.ts";
 import { formatList, formatQuota, formatTimeOfDay } from "./phrases.ts";
 import type { State } from "./state.ts";
 import type { StreamStatus } from "./stream.ts";
@@ -62,4 +64,25 @@ export function describeOutages(state: State, now: number): readonly string[] {
     };
     return `${outage} ${fallbackText[rule.onFailure ?? "local"]}`;
   });
+}
+
+export interface SheddingNotice {
+  readonly rule: string;
+  readonly isOver: boolean;
+  readonly text: string;
+}
+
+/** Returns one notice for each rule that sheds load, or has recently stopped. */
+export function describeShedding({ limited, deployed }: State, now: number): readonly SheddingNotice[] {
+  const periods = [...limited.values()]
+    .flatMap(({ shedding = [] }) => shedding)
+    .filter(({ until }) => now - until < SHEDDING_SHOWN_FOR);
+  return Array.from(mergeShedding(periods, deployed), ([rule, { since, until }]) => {
+    const start = formatTimeOfDay(since, now);
+    const isOver = until <= now;
+    const text = isOver
+      ? `The rule ${rule} works as usual again. Because of high load, it sent all requests to Durable Objects from ${start} to ${formatTimeOfDay(until, now)}.`
+      : `Because of high load, the rule ${rule} has been sending all requests to Durable Objects since ${start}. Limits still apply, but requests take longer and cost more.`;
+    return { rule, isOver, text };
+  }).sort((a, b) => a.rule.localeCompare(b.rule));
 }

@@ -2,7 +2,7 @@
 import type { AttributedRuleChange, LiveRule } from "../../../shared/protocol/dashboard-stream.ts";
 import type { ActiveManualChange } from "../logic/global-view.ts";
 import { type LimitedRow, listLimitedNow } from "./denial-history.ts";
-import { describeOutages } from "./health.ts";
+import { describeOutages, describeShedding, type SheddingNotice } from "./health.ts";
 import { getCurrentOverview, getPastOverview, type LimitedOverview } from "./limited-overview.ts";
 import { buildOverview, type Overview } from "./overview.ts";
 import { describeHubErrors } from "./refusals.ts";
@@ -26,6 +26,7 @@ export interface Model {
   readonly ruleChanges: readonly AttributedRuleChange[];
   /** Problems of the limiter itself. */
   readonly problems: readonly string[];
+  readonly shedding: readonly SheddingNotice[];
 }
 
 export interface Selection {
@@ -57,6 +58,7 @@ export function buildModel(state: State, { client, ruleFilter, past }: Selection
     shown: shown ?? (state.beganAt === 0 ? { ...current, clients: undefined } : current),
     snapshot: buildOverview(state, client, now, ruleFilter),
     activeChanges: state.everywhere.listActiveChanges(now),
+    shedding: describeShedding(state, now),
     problems: [...describeHubErrors(state), ...describeOutages(state, now)],
   };
 }

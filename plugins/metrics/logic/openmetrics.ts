@@ -135,6 +135,11 @@ export const METRICS = [
     unit: "seconds",
     help: "The Unix time at which a temporary rule change ends.",
   },
+  {
+    name: "onecount_shedding",
+    type: "gauge",
+    help: "1 while the rule sends all requests to owners because of high load, and otherwise 0.",
+  },
   { name: "onecount_build", type: "info", help: "The Onecount release and its storage format." },
 ] as const satisfies readonly MetricFamily[];
 
@@ -161,6 +166,7 @@ export function formatOpenMetrics(
   regions: readonly RegionScrape[],
   accuracy: readonly AccuracyStats[],
   changes: readonly AttributedRuleChange[] = [],
+  isSheddingByRule: ReadonlyMap<string, boolean> = new Map(),
 ): string {
   const samples = new Map<MetricName, Sample[]>();
   const add = (name: MetricName, suffix: string, labels: MetricLabels, value: number): void => {
@@ -178,6 +184,8 @@ export function formatOpenMetrics(
   for (const stats of accuracy) addAccuracy(add, stats);
   for (const { rule, plan = "", limit = "", mode = "", until } of changes)
     add("onecount_rule_changed_until_seconds", "", { rule, plan, limit: `${limit}`, mode }, until / 1_000);
+  for (const [rule, isShedding] of isSheddingByRule)
+    add("onecount_shedding", "", { rule }, Number(isShedding));
   add("onecount_build", "_info", { version: VERSION, schema: String(SCHEMA) }, 1);
   const lines = METRICS.flatMap((family) => formatFamily(family, samples.get(family.name) ?? []));
   return `${[...lines, "# EOF"].join("\n")}\n`;

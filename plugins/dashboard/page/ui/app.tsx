@@ -182,6 +182,11 @@ function Warnings(): VNode {
           <p>{model.problems.join(" ")}</p>
         </div>
       )}
+      {model.shedding.map(({ rule, isOver, text }) => (
+        <div key={rule} class={isOver ? "callout good" : "callout warning"}>
+          <p role="status">{text}</p>
+        </div>
+      ))}
       {past && (ui.view === "overview" || ui.view === "clients") && (
         <div id="past" class="callout accent">
           <p role="status">
