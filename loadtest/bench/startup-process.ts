@@ -9,6 +9,7 @@ import { startWorkerd } from "../cluster/workerd-process.ts";
 import { readCpuNanoseconds } from "./cpu.ts";
 import { HttpClient } from "./http-client.ts";
 import { withScope } from "./scope.ts";
+import { fillHub, HUB_FILLER } from "./startup-full-hub.ts";
 import { FIRST_PATH, REDIS_STAND_IN, type StartupSetup, type StartupWorker } from "./startup-workers.ts";
 
 /** The isolates in one process. */
@@ -55,6 +56,7 @@ export const measureStartup = (setup: StartupSetup, measured: StartupWorker): Pr
     await copyFile(measured.file, join(folder, "index.js"));
     await copyFile(setup.objectsFile, join(folder, "objects.js"));
     await writeFile(join(folder, "redis.js"), REDIS_STAND_IN);
+    await writeFile(join(folder, "filler.js"), HUB_FILLER);
     const names = Array.from({ length: COPIES }, (_, index) => `copy-${index}`);
     const bindings = [...variables(measured.vars), ...(measured.objects === "shared" ? [SHARED_OWNER] : [])];
     const services = [
@@ -62,15 +64,17 @@ export const measureStartup = (setup: StartupSetup, measured: StartupWorker): Pr
       ...names.map((name) =>
         worker(name, "index.js", setup, bindings, measured.objects === "own" ? declareOwner(name) : ""),
       ),
+      worker("filler", "filler.js", setup, [SHARED_OWNER]),
       storage(stored),
       worker("internet", "redis.js", setup, []),
     ];
-    const sockets = names.map((name) => socket(name, `${HOST}:0`, name));
+    const listeners = [...names, "filler"];
+    const sockets = listeners.map((name) => socket(name, `${HOST}:0`, name));
     await writeFile(configFile, buildWorkerdConfig(services, sockets));
     const logs: string[] = [];
     const onOutput = (line: string): void => void logs.push(line);
     const { pid, ports } = scope.keep(
-      await startWorkerd({ configFile, folder, sockets: names, onOutput, signal: scope.signal }),
+      await startWorkerd({ configFile, folder, sockets: listeners, onOutput, signal: scope.signal }),
     );
     const sendFirstRequests = async (copies: readonly string[]): Promise<number> => {
       for (const name of copies) {
@@ -82,6 +86,12 @@ export const measureStartup = (setup: StartupSetup, measured: StartupWorker): Pr
       return readIdleCpuMs(pid);
     };
     const loaded = await readIdleCpuMs(pid);
+    if (measured.floodedRule !== undefined) {
+      await fillHub(`http://${HOST}:${ports.get("filler")}`, measured.floodedRule);
+      // The hub writes its rows a second later, and logs that the rule sheds load.
+      await sleep(1_500);
+      logs.length = 0;
+    }
     const warm = await sendFirstRequests(names.slice(0, WARM_UP_COPIES));
     const done = await sendFirstRequests(names.slice(WARM_UP_COPIES));
     if (logs.length > 0) throw new Error(`${measured.name} logged: ${logs.join("\n")}`);

@@ -93,5 +93,13 @@ export const bench = ({ rounds, progress, starts }: Context): Promise<Outcome> =
         "init",
         "init-previous",
       ),
+      ...createGoal(
+        "a full hub at most doubles the first request's time",
+        "firstRequestMs",
+        2,
+        "init-full-hub",
+        "init",
+      ),
+      ...createGoal("so does a rule that sheds load", "firstRequestMs", 2, "init-shedding", "init"),
     ]);
   });

@@ -146,7 +146,7 @@ export async function runAttack(bundle: Bundle, attack: Attack): Promise<AttackR
   for (const isolate of [...isolates, newIsolate]) isolate.hasEnded = true;
   await wait(15 * SECOND);
   const afterHibernation = start();
-  for (let bot = bots - 1; bot > bots / 2; bot -= Math.ceil(bots / 100))
+  for (let bot = bots - 1; bot > bots - 10 * botsPerSecond; bot -= Math.ceil(botsPerSecond / 5))
     send(0, afterHibernation, BOTS + bot, 1, "allowedOverLimit");
 
   await wait(attack.recoveryMs);

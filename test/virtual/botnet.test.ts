@@ -1,0 +1,12 @@
+/** The quicker attacks of `npm run bench -- --only botnet`. */
+import { expect, it } from "vitest";
+import type { Attack } from "../../loadtest/bench/botnet/attack.ts";
+import { ATTACKS, listGoals, measureAttack } from "../../loadtest/bench/botnet.ts";
+
+it.each(["hourly-limit", "automatic-bans", "two-rules", "shared-owners"])(
+  "%s: a botnet harms no other client",
+  async (name) => {
+    const result = await measureAttack(ATTACKS[name] as Attack);
+    expect(listGoals([result]).filter(({ met }) => !met)).toEqual([]);
+  },
+);
