@@ -1,6 +1,5 @@
 /** What `HubConnection` tells the rest of its isolate about gaps and unbans. */
 import { expect, it, vi } from "vitest";
-import { FirstFrameWait } from "../../shared/hub/first-frame.ts";
 import { KnownClaims } from "../../shared/isolate/known-claims.ts";
 import { ListedClients } from "../../shared/isolate/listed-clients.ts";
 import { encodeAnnouncements } from "../../shared/protocol/announcements.ts";
@@ -16,7 +15,6 @@ async function connectToHub() {
     invalidateBlocks: vi.fn(),
     records: vi.fn(() => []),
     listLongLeases: () => [],
-    firstFrame: new FirstFrameWait(),
     listed: new ListedClients(),
     knownClaims: new KnownClaims(),
   };
