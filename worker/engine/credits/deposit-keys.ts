@@ -1,0 +1,17 @@
+/** Finds the counters whose credits a request may take. */
+import { unescapeKeyValue } from "../../../shared/request/key-text.ts";
+import { CUSTOM_PREFIX, type KeyExtractor } from "../../../shared/rules/request-key.ts";
+import { listAlternativeKeys, resolveLookupKey } from "../../../shared/rules/supplied-key.ts";
+
+/**
+ * Lists the other counters that may have got a purchase for the same bare value as this key. A custom key is never among
+ * them, because a client could otherwise take a user's credits by sending that user's id in a header.
+ * @param text a key in its explicit form
+ */
+export function listDepositKeys(extractor: KeyExtractor, text: string): readonly string[] {
+  const prefix = [CUSTOM_PREFIX, "header:authorization="].find((candidate) => text.startsWith(candidate));
+  if (prefix === undefined || (prefix !== CUSTOM_PREFIX && text.includes(" "))) return [];
+  return listAlternativeKeys(extractor, unescapeKeyValue(text.slice(prefix.length)), false, false)
+    .flatMap((key) => resolveLookupKey(extractor, key)?.text ?? [])
+    .filter((key) => key !== text);
+}
