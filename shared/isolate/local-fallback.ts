@@ -29,7 +29,7 @@ export function fitsAlone(part: RulePart, cause: FailureCause, now: EpochMs, exp
 }
 
 /** True if the cost exceeds the quota that the owner last reported as remaining, plus what has become free since. */
-export function exceedsKnownQuota(part: RulePart, now: EpochMs, expired = 0): boolean {
+export function exceedsKnownQuota(part: RulePart, now: EpochMs, expired = 0, queuedAt = now): boolean {
   const { cost, client } = part;
   // Concurrency slots become free at any time.
   if (client === undefined || client.rule.atOnce === true) return false;
@@ -37,7 +37,8 @@ export function exceedsKnownQuota(part: RulePart, now: EpochMs, expired = 0): bo
   if (blocks.isBanned(now)) return true;
   // The share already accounts for the other isolates.
   if (fallback?.isShared(now)) return false;
-  if (blocks.isExhausted(now)) return true;
+  // An announcement can overtake the grant with which this very request has used up the quota.
+  if (blocks.isExhausted(now) && !blocks.isUndeniedSince(queuedAt, now)) return true;
   const reserved = balance.getReserved(now) + balance.getFallbackReserved(now);
   return (
     isEstimateValid && usage.estimate.getMinUsed(now) - expired + reserved + cost > getCapacity(part, now)
@@ -66,7 +67,7 @@ export class LocalFallback {
   tryAllow(part: RulePart, cause: FailureCause, now: EpochMs, queuedAt: EpochMs): boolean {
     const { client, cost } = part;
     const expired = queuedAt < now ? 0 : (client?.lease.delayed?.getExpired(now) ?? 0);
-    let fits = fitsAlone(part, cause, now, expired) && !exceedsKnownQuota(part, now, expired);
+    let fits = fitsAlone(part, cause, now, expired) && !exceedsKnownQuota(part, now, expired, queuedAt);
     // A concurrency limit has no rate to share.
     if (client === undefined || client.rule.atOnce === true) return fits;
     const { lease } = client;

@@ -50,3 +50,11 @@ it("an isolate that has received a reset allows the client again", async () => {
   site.network.cut({ to: "owner" });
   expect(await countAllowed([paris], 12)).toBe(10);
 });
+
+it("allows the request that has used up the quota, if the announcement overtakes its late grant", async () => {
+  const { site, isolate } = await deployRule({ limit: 20, window: "1m" });
+  await isolate.fetch("/", { ip: "192.0.2.1" });
+  site.network.inject({ to: "owner" }, () => ({ replyDelayMs: 5 * SECOND }));
+  const limit = async () => (await isolate.limiter.limit("api", CLIENT_IP, { cost: 20 })).success;
+  expect([await limit(), await limit()]).toEqual([true, false]);
+});

@@ -97,7 +97,7 @@ export const ISOLATE_MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         "isolate/local-fallback.ts",
-        "fitsAlone(part, cause, now, expired) && !exceedsKnownQuota(part, now, expired)",
+        "fitsAlone(part, cause, now, expired) && !exceedsKnownQuota(part, now, expired, queuedAt)",
         "true",
       ),
     ],
