@@ -13,6 +13,7 @@ const BENCHMARKS: Readonly<Record<string, () => Promise<{ bench(context: Context
   startup: () => import("./startup.ts"),
   bill: () => import("./bill.ts"),
   "large-site": () => import("./large-site.ts"),
+  botnet: () => import("./botnet.ts"),
   latency: () => import("./latency.ts"),
   processes: () => import("./processes.ts"),
   throughput: () => import("./throughput.ts"),

@@ -24,6 +24,7 @@ memory      the memory of one isolate's counters, after millions of clients
 startup     the cost of a cold start in workerd
 bill        what Cloudflare would charge, simulated in virtual time
 large-site  the load that 100,000 ordinary users put on the hubs, scaled down and in virtual time
+botnet      what up to a million bots do to the hubs and to other clients, in virtual time
 latency     the latency that each limiter adds at four POPs
 processes   throughput and latency on one to three workerd processes, if SeaweedFS is installed
 throughput  the CPU time per request in workerd, compared with other limiters and with an earlier commit
@@ -35,7 +36,8 @@ throughput  the CPU time per request in workerd, compared with other limiters an
                ${CASES.join(", ")}
 --starts LIST  the Workers that startup measures (default: all): some of
                ${STARTUP_WORKERS.join(", ")}
---workloads RE the workloads of bill whose names match this regular expression, such as "login|llm" (default: all)
+--workloads RE the workloads of bill and botnet whose names match this regular expression, such as "login|llm"
+               (default: all)
 --log FILE     the access log for the workloads of bill that replay one (default: examples/traffic/access.log)
 --beside ID    another commit for throughput and bill to measure, or "none" (default: ${RELEASE} for throughput,
                none for bill)

@@ -41,6 +41,15 @@ describe("after a flood of announcements", () => {
     expect(site.objects("hub").filter(({ storage }) => storage.rows.has("claims"))).toEqual([]);
   });
 
+  it("two flooded rules both shed", async () => {
+    const { site, isolate } = await deploySmall();
+    const bots = Array.from({ length: 60 }, (_, bot) => `10.2.0.${bot}`);
+    await flood(site, 60);
+    await Promise.all(bots.map((ip) => isolate.limiter.limit("other", ip, { cost: 100 })));
+    await site.advance(SECOND);
+    expect([await waits(site, "/"), await waits(site, "/other")]).toEqual([true, true]);
+  });
+
   it("a hub that has missed the flood sheds too", async () => {
     const { site, isolate } = await deploySmall();
     const heal = site.network.fail({ to: "apac" });
