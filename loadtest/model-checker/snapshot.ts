@@ -71,9 +71,9 @@ const NUMBERS: Kind<Numbers> = {
   },
 };
 
-/** Rows and messages, which are immutable. */
-const BYTES: Kind<Uint8Array> = {
-  read: (bytes) => [Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString("latin1")],
+/** Rows, messages and tag tables, which are immutable. */
+const BYTES: Kind<Uint8Array | DataView> = {
+  read: (bytes) => [Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString("latin1")],
   write() {},
 };
 
@@ -128,8 +128,8 @@ function getKind(object: object): Kind {
   if (Array.isArray(object)) return ARRAY;
   if (object instanceof Map) return MAP;
   if (object instanceof Set) return SET;
-  if (object instanceof Uint8Array) return BYTES;
-  if (ArrayBuffer.isView(object) && !(object instanceof DataView)) return NUMBERS;
+  if (object instanceof Uint8Array || object instanceof DataView) return BYTES;
+  if (ArrayBuffer.isView(object)) return NUMBERS;
   const tag = Object.prototype.toString.call(object);
   if (tag !== "[object Object]") throw new Error(`a snapshot cannot read an ${tag}`);
   return FIELDS;
