@@ -104,6 +104,11 @@ export class Tally {
   /** Worlds with brief contexts (`brief-contexts.ts`), and the brief hub connections in them. */
   briefWorlds = 0;
   briefConnections = 0;
+  /** Worlds in which a hub shed load, a hub dropped a claim, an owner withheld one, and a region did not shed for that one. */
+  sheddingWorlds = 0;
+  droppingWorlds = 0;
+  withholdingWorlds = 0;
+  partlySheddingWorlds = 0;
   /** Requests that waited for an owner. */
   waited = 0;
   /** Temporary rule changes that were made. */
@@ -129,6 +134,10 @@ const COUNTS = [
   "connections",
   "briefWorlds",
   "briefConnections",
+  "sheddingWorlds",
+  "droppingWorlds",
+  "withholdingWorlds",
+  "partlySheddingWorlds",
   "waited",
   "changes",
 ] as const;

@@ -2,14 +2,16 @@
 import type { Decision } from "../../shared/isolate/decision.ts";
 import type { Account } from "../../shared/owner/account.ts";
 import type { Accounts } from "../../shared/owner/accounts.ts";
+import type { RetainedAnnouncement } from "../../shared/protocol/announcements.ts";
 import type { RuleChange } from "../../shared/protocol/change.ts";
 import type { CommandAction } from "../../shared/protocol/commands.ts";
 import type { Announcement, LeaseReply, LeaseRequest } from "../../shared/protocol/messages.ts";
+import type { Hub, HubObserver } from "./hub.ts";
 import type { Isolate, IsolateObserver } from "./isolate.ts";
 import type { ExecutedCommand, Owner, OwnerObserver } from "./owner.ts";
 import type { Request } from "./request.ts";
 
-export class Observer implements IsolateObserver, OwnerObserver {
+export class Observer implements IsolateObserver, OwnerObserver, HubObserver {
   /** A request has arrived, and has not been handled yet. */
   onArrival(_request: Request): void {}
   /** A request was decided, and its isolate has counted it. */
@@ -44,6 +46,10 @@ export class Observer implements IsolateObserver, OwnerObserver {
   onRowStored(_owner: Owner, _name: string, _row: Uint8Array): void {}
   /** A reply is about to reach its isolate. */
   onReplyReceived(_isolate: Isolate, _leaseRequest: LeaseRequest, _reply: LeaseReply): void {}
+  /** A hub has applied these announcements, each of which is the newest of its client. */
+  onAnnouncementsAccepted(_hub: Hub, _announcements: readonly RetainedAnnouncement[]): void {}
+  /** A hub has lost its memory. `hasLostWrite` is true if its claims were waiting to be written. */
+  onHubRestarted(_hub: Hub, _hasLostWrite: boolean): void {}
   /** An announcement is about to reach an isolate. */
   onAnnouncementReceived(_isolate: Isolate, _announcement: Announcement): void {}
   /** Adds a line to the transcript. */

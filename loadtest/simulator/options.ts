@@ -154,6 +154,7 @@ function parseTrials(flags: Flags): TrialsInvocation | TranscriptInvocation {
   const plan: PlanOptions = {
     strict: parseChoice(flags, "strict", ["none", "all"], "expected all or none") ?? "drawn",
     calendar: "drawn",
+    claims: "drawn",
     changes: parseChoice(flags, "changes", ["none", "all"], "expected all or none") ?? "drawn",
     brief: parseChoice(flags, "brief", ["none", "all"], "expected all or none") ?? "drawn",
     limits:

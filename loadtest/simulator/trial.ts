@@ -14,7 +14,15 @@ import { runCreditTrial } from "./limits/credits/trial.ts";
 import { runLimitTrial } from "./limits/trial.ts";
 import { findListViolation } from "./lists.ts";
 import { runPeriodTrial } from "./periods/trial.ts";
-import { drawPlan, getContextStream, getLiftKind, type Plan, type PlanSettings } from "./plan.ts";
+import {
+  drawPlan,
+  getContextStream,
+  getLiftKind,
+  type Plan,
+  type PlanSettings,
+  withLateClaims,
+  withSmallHubs,
+} from "./plan.ts";
 import type { Request } from "./request.ts";
 import { getIdleMs, getRetentionMs } from "./retention.ts";
 import { changeRules } from "./rule-changes.ts";
@@ -65,8 +73,11 @@ export function drawMainPlan(options: TrialOptions): Plan & PlanSettings {
     calendar: getStream("calendar"),
     leases: getStream("loans"),
   };
+  const plan = drawPlan(getStream("plan"), later, options);
   return {
-    ...drawPlan(getStream("plan"), later, options),
+    ...(options.claims === undefined
+      ? plan
+      : withSmallHubs(withLateClaims(plan, getStream("claims")), getStream("hubs"))),
     leaseAfter: drawLeaseAfter(getStream("pace")),
     lift: getLiftKind(seed),
     hasChanges: getStream("changes")() < CHANGING[options.changes ?? "none"],
@@ -116,6 +127,7 @@ function runMainTrial(options: TrialOptions): TrialResult {
     random,
     wire: "bytes",
     leaseAfter: plan.leaseAfter,
+    hubLimits: plan.hubLimits,
     contexts: getContextStream(seed, options, "main"),
     ...(begin !== undefined && { start: begin }),
   });

@@ -4,6 +4,7 @@
  */
 
 import { once, VirtualScheduler } from "../../cli/traffic/replay/scheduler.ts";
+import type { HubLimits } from "../../coordinator/claim-store.ts";
 import type { ClientCalendar } from "../../shared/calendar.ts";
 import type { TableSize } from "../../shared/isolate/client-table.ts";
 import { LEASE_AFTER } from "../../shared/isolate/pace.ts";
@@ -53,6 +54,7 @@ export interface WorldOptions {
   /** Whether messages are encoded. The default is `values`, which is faster but cannot simulate different releases. */
   readonly wire?: "bytes" | "values";
   readonly isCrowded?: boolean;
+  readonly hubLimits?: HubLimits | undefined;
   /** The virtual time at the start, as Unix time in milliseconds. */
   readonly start?: number;
   /** A factor on all latencies. With 0, messages take no time. */
@@ -89,6 +91,7 @@ export class World implements IsolateWorld, OwnerWorld {
   readonly hashers: readonly KeyHasher[];
   readonly wire: "bytes" | "values";
   readonly isCrowded: boolean;
+  readonly hubLimits: HubLimits | undefined;
   /** Draws the context of a call. Set only in a world with brief contexts. */
   readonly drawContext: (() => ContextKind) | undefined;
   observer: Observer;
@@ -130,6 +133,7 @@ export class World implements IsolateWorld, OwnerWorld {
     this.observer = options.observer ?? new Observer();
     this.wire = options.wire ?? "values";
     this.isCrowded = options.isCrowded ?? false;
+    this.hubLimits = options.hubLimits;
     this.drawContext = options.contexts && drawContexts(options.contexts);
     if (this.drawContext !== undefined) this.tally.briefWorlds += 1;
     this.scheduler = new VirtualScheduler(options.start ?? START);

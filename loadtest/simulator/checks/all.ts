@@ -5,6 +5,7 @@ import type { Request } from "../request.ts";
 import type { World } from "../world.ts";
 import { BansEnforced } from "./bans.ts";
 import type { Checker, Violation } from "./checker.ts";
+import { ClaimsCovered } from "./claims.ts";
 import { GroundTruth } from "./ground-truth.ts";
 import { DecidedInTime, IdleStateDeleted, UsageReported } from "./liveness.ts";
 import { LocalFallbackLimit } from "./local-fallback.ts";
@@ -80,6 +81,12 @@ export class ObserverGroup extends Observer {
   override onAnnouncementReceived(...args: Parameters<Observer["onAnnouncementReceived"]>): void {
     for (const observer of this.#all) observer.onAnnouncementReceived(...args);
   }
+  override onAnnouncementsAccepted(...args: Parameters<Observer["onAnnouncementsAccepted"]>): void {
+    for (const observer of this.#all) observer.onAnnouncementsAccepted(...args);
+  }
+  override onHubRestarted(...args: Parameters<Observer["onHubRestarted"]>): void {
+    for (const observer of this.#all) observer.onHubRestarted(...args);
+  }
   override note(...args: Parameters<Observer["note"]>): void {
     for (const observer of this.#all) observer.note(...args);
   }
@@ -113,6 +120,7 @@ export class Checks extends ObserverGroup {
       new LocalFallbackLimit(truth, report),
       new Progress(truth, report),
       new RuleChangesApplied(truth, report, nothingFails),
+      ...(world.hubLimits === undefined ? [] : [new ClaimsCovered(truth, report, nothingFails)]),
       ...(nothingFails
         ? [
             new NoFalseRejections(truth, report),

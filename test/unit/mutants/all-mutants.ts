@@ -8,6 +8,7 @@ import { LIMIT_MUTANTS } from "./mutants-limit.ts";
 import { EVICTION_CONTROL, OWNER_MUTANTS } from "./mutants-owner.ts";
 import { PERIOD_MUTANTS } from "./mutants-periods.ts";
 import { SETTLE_MUTANTS } from "./mutants-settle.ts";
+import { SHEDDING_MUTANTS } from "./mutants-shedding.ts";
 
 /** The mutants that the simulator must catch. */
 export const ALL_MUTANTS: readonly Mutant[] = [
@@ -20,6 +21,7 @@ export const ALL_MUTANTS: readonly Mutant[] = [
   ...BILLING_MUTANTS,
   ...CREDIT_MUTANTS,
   ...PERIOD_MUTANTS,
+  ...SHEDDING_MUTANTS,
 ];
 
 /** Edits that break no invariant, so no checker may report them. */

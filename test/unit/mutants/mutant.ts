@@ -29,6 +29,8 @@ export interface Mutant {
   readonly strict?: "all" | "drawn";
   /** Set if rules may have calendar windows. */
   readonly calendar?: "drawn";
+  /** Set if rules may claim late, and hubs may shed load. */
+  readonly claims?: "drawn";
   /** Set if the trials include temporary rule changes. */
   readonly changes?: "all" | "drawn";
   /** Set to run the limit, billing, credit or period worlds instead of the main worlds. */

@@ -45,13 +45,14 @@ async function runOnThread(trials: MutantTrials): Promise<MutantResult> {
 
 /** Returns the checkers that reported a violation for a mutant, up to the first expected one. */
 async function runMutant(
-  { edits, caughtBy, faults = FAULT_NAMES, strict, calendar, changes, limits }: Mutant,
+  { edits, caughtBy, faults = FAULT_NAMES, strict, calendar, claims, changes, limits }: Mutant,
   seeds: Iterable<number>,
 ): Promise<readonly string[]> {
   const plan = {
     faults,
     ...(strict !== undefined && { strict }),
     ...(calendar !== undefined && { calendar }),
+    ...(claims !== undefined && { claims }),
     ...(changes !== undefined && { changes }),
     ...(limits !== undefined && { limits }),
   };
@@ -91,7 +92,7 @@ describe("a mutant", () => {
     "exists for every checker",
     async () => {
       const rules = readRules([{ limit: 10, window: "1m" }]);
-      const main = new Checks(new World({ rules, places: [], random: seededRandom(1) }), true);
+      const main = new Checks(new World({ rules, places: [], random: seededRandom(1), hubLimits: {} }), true);
       const names = [...main.names, ...LIMIT_CHECKERS, ...CREDIT_CHECKERS, ...PERIOD_CHECKERS];
       // The previous tests have already triggered every checker. If this test runs alone, it has to run the mutants
       // itself.

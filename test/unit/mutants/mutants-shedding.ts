@@ -1,0 +1,51 @@
+/** Mutants of load shedding. The main worlds with small hubs have to catch them. */
+import { edit, type Mutant } from "./mutant.ts";
+
+const SMALL_HUBS = { claims: "drawn", faults: [], caughtBy: ["claims-covered"] } as const;
+const CLAIM_STORE = "../coordinator/claim-store.ts";
+
+export const SHEDDING_MUTANTS: readonly Mutant[] = [
+  {
+    name: "a hub forgets a withheld claim when its cutoff ends",
+    seed: 5,
+    edits: [edit(CLAIM_STORE, "cutoff.forMs + cutoff.claimMs", "cutoff.forMs")],
+    ...SMALL_HUBS,
+  },
+  {
+    name: "a hub forgets the claims that are withheld under another hub's cutoff",
+    seed: 48,
+    edits: [edit(CLAIM_STORE, "this.#coverCutoff(item.ruleVersion, item.cutoff, now);", "")],
+    ...SMALL_HUBS,
+  },
+  {
+    name: "an owner withholds a claim without a cutoff",
+    seed: 5,
+    edits: [
+      edit(
+        "owner/shedding.ts",
+        "if (!isCutOff(key, cutoff)) return false;",
+        "if (!cutoff) return before.claimedUntil <= now;",
+      ),
+    ],
+    ...SMALL_HUBS,
+  },
+  {
+    name: "a full hub forgets a dropped claim",
+    seed: 6,
+    edits: [edit("claim-set.ts", "rule.shedsUntil = later(rule.shedsUntil, end);", "")],
+    ...SMALL_HUBS,
+  },
+  {
+    name: "a restarted hub forgets that a rule sheds",
+    seed: 48,
+    edits: [edit("../coordinator/claim-rows.ts", "claims.shed(ruleVersion, epochMs(-end));", "")],
+    ...SMALL_HUBS,
+    faults: ["hub"],
+  },
+  {
+    name: "an isolate keeps the local allowance while a rule sheds",
+    seed: 5,
+    edits: [edit("isolate/clients.ts", "this.knownClaims.isShedding(rule.version, now)", "false")],
+    ...SMALL_HUBS,
+  },
+];
