@@ -56,6 +56,8 @@ const MAIN_WORLDS = [
   [161_690_909, "a second override does not lengthen the claim of a client without requests"],
   [208_187_055, "a rule that is turned off while its rejection waits for another owner rejects nothing"],
   [107_637_253, "a repeated lease request does not restore a reservation that a reset has cleared"],
+  [99, "a claim of two months does not end after the twelve days that a hub's table can state"],
+  [257, "an owner stops waiting when a slow lease request is repeated just before its deadline"],
 ] as const;
 
 const LIMIT_WORLDS = [
