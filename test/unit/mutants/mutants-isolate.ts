@@ -180,7 +180,7 @@ export const ISOLATE_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: "shared/rules/rule-variants.ts",
-        find: "(config.strict === false ? resolveThresholdAndGrace(config) : { threshold: 1, grace: 0 })",
+        find: "config.strict === false ? resolveThresholdAndGrace(config) : { threshold: 1, grace: 0 }",
         replace: "resolveThresholdAndGrace(config)",
       },
     ],
