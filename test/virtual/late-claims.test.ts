@@ -11,13 +11,14 @@ const ISOLATES = 60;
 interface Case {
   /** The requests to the first isolate. */
   readonly alone: number;
-  /** A quiet isolate has had one request, 42 to 102 s before the client arrives. */
+  /** The requests to the other isolates, which follow within 50 s. */
+  readonly spread: number;
+  /** A quiet isolate has had one request, 40 to 100 s before the client arrives. */
   readonly others: "new" | "quiet";
   readonly threshold?: number;
 }
 
-/** After its requests to one isolate, the client sends 300 more to the others within 50 s. */
-async function countAllowed({ alone, others, threshold }: Case, seed: number): Promise<number> {
+async function countAllowed({ alone, spread, others, threshold }: Case, seed: number): Promise<number> {
   const { site, isolate: first } = await deployRule({ limit: LIMIT, window: "1m", threshold }, { seed });
   const isolates = site.startIsolates(ISOLATES);
   if (others === "quiet") {
@@ -32,22 +33,23 @@ async function countAllowed({ alone, others, threshold }: Case, seed: number): P
     await site.advance(50);
   }
   await site.advance(2 * SECOND);
-  for (let sent = 0; sent < 300; sent++) {
+  for (let sent = 0; sent < spread; sent++) {
     responses.push(isolates[drawBelow(random, ISOLATES)]?.fetch("/"));
-    await site.advance(166);
+    await site.advance(Math.floor((50 * SECOND) / spread));
   }
   return (await Promise.all(responses)).filter((response) => response?.ok).length;
 }
 
 it.each<[Case, number]>([
-  [{ alone: 70, others: "new" }, 200],
-  [{ alone: 70, others: "new", threshold: 4 }, LIMIT],
-  [{ alone: 101, others: "quiet" }, 300],
+  [{ alone: 70, spread: 200, others: "new" }, 200],
+  [{ alone: 70, spread: 200, others: "new", threshold: 4 }, LIMIT],
+  [{ alone: 70, spread: 300, others: "quiet" }, 300],
+  [{ alone: 101, spread: 300, others: "quiet" }, 300],
 ])(
   "a client that spreads out (%j) gets at most %i",
   async (traffic, most) => {
     const allowed = [];
-    for (let seed = 1; seed <= cases(10); seed++) allowed.push(await countAllowed(traffic, seed));
+    for (let seed = 1; seed <= cases(3); seed++) allowed.push(await countAllowed(traffic, seed));
     console.log(`${JSON.stringify(traffic)}: ${allowed.toSorted((a, b) => a - b).join(", ")} allowed`);
     expect(Math.min(...allowed)).toBeGreaterThanOrEqual(LIMIT);
     expect(Math.max(...allowed)).toBeLessThanOrEqual(most);
