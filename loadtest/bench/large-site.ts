@@ -3,6 +3,8 @@
  * each isolate has its full traffic, and the hubs' figures are extrapolated.
  */
 import { formatNumber } from "../../cli/terminal/columns.ts";
+import { CLAIMS_MAX } from "../../coordinator/claim-store.ts";
+import { ANNOUNCEMENTS_PER_SECOND } from "../../shared/hub/announcement-load.ts";
 import { REGIONS } from "../../shared/places/region.ts";
 import { buildBundle } from "../virtual-platform/bundle.ts";
 import { atMost, type Context, createOutcome, fixed, type Outcome, percent, tabulate } from "./benchmark.ts";
@@ -66,6 +68,8 @@ export const getAnnouncementRate = (
 ): number =>
   (byRole.hub.callsByMethod.announce ?? 0) / REGIONS.length / users / (MEASURED_WINDOWS * windowSeconds);
 
+const formatUsers = (multiple: number): string => formatNumber(Number((USERS * multiple).toPrecision(2)));
+
 export async function bench({ progress }: Context): Promise<Outcome> {
   const onecount = createOnecount(await buildBundle());
   const rows = [];
@@ -90,8 +94,9 @@ export async function bench({ progress }: Context): Promise<Outcome> {
     "announcements/s": ({ announcements }) => announcements.toFixed(0),
     "events/s at a hub": ({ events }) => events.toFixed(0),
     "claims, at most": ({ claims }) => formatNumber(Math.round(claims)),
-    "users that saturate a hub": ({ events }) =>
-      formatNumber(Number(((USERS * HUB_CAPACITY) / events).toPrecision(2))),
+    "users before shedding": ({ announcements, claims }) =>
+      formatUsers(Math.min(ANNOUNCEMENTS_PER_SECOND / announcements, CLAIMS_MAX / claims)),
+    "users that saturate a hub": ({ events }) => formatUsers(HUB_CAPACITY / events),
     allowed: ({ bill }) => percent(bill.allowed / bill.requests),
     waiting: ({ bill }) => percent(bill.waited / bill.requests),
     "$/million": ({ bill }) => fixed(bill.usdPerMillion),

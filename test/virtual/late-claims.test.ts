@@ -2,7 +2,7 @@
 import { expect, it } from "vitest";
 import { drawBelow, seededRandom } from "../../loadtest/tools/random.ts";
 import { cases } from "../length.ts";
-import { SECOND } from "./support/deployment.ts";
+import { type Isolate, SECOND } from "./support/deployment.ts";
 import { deployRule } from "./support/single-rule.ts";
 
 const LIMIT = 100;
@@ -16,9 +16,14 @@ interface Case {
   /** A quiet isolate has had one request, 40 to 100 s before the client arrives. */
   readonly others: "new" | "quiet";
   readonly threshold?: number;
+  /** The Worker calls `limiter.limit` instead of using a middleware, so its isolates disconnect after a second. */
+  readonly fromCode?: true;
 }
 
-async function countAllowed({ alone, spread, others, threshold }: Case, seed: number): Promise<number> {
+async function countAllowed(
+  { alone, spread, others, threshold, fromCode }: Case,
+  seed: number,
+): Promise<number> {
   const { site, isolate: first } = await deployRule({ limit: LIMIT, window: "1m", threshold }, { seed });
   const isolates = site.startIsolates(ISOLATES);
   if (others === "quiet") {
@@ -26,23 +31,28 @@ async function countAllowed({ alone, spread, others, threshold }: Case, seed: nu
       await Promise.all([isolate.fetch("/", { ip: `192.0.2.${index}` }), site.advance(SECOND)]);
     await site.advance(34 * SECOND);
   }
+  const send = async (isolate: Isolate): Promise<boolean> =>
+    fromCode
+      ? (await isolate.limiter.limit("api", "ann", { request: isolate.createRequest() })).success
+      : (await isolate.fetch("/")).ok;
   const random = seededRandom(seed);
   const responses = [];
   for (let sent = 0; sent < alone; sent++) {
-    responses.push(first.fetch("/"));
+    responses.push(send(first));
     await site.advance(50);
   }
   await site.advance(2 * SECOND);
   for (let sent = 0; sent < spread; sent++) {
-    responses.push(isolates[drawBelow(random, ISOLATES)]?.fetch("/"));
+    responses.push(send(isolates[drawBelow(random, ISOLATES)] as Isolate));
     await site.advance(Math.floor((50 * SECOND) / spread));
   }
-  return (await Promise.all(responses)).filter((response) => response?.ok).length;
+  return (await Promise.all(responses)).filter(Boolean).length;
 }
 
 it.each<[Case, number]>([
-  [{ alone: 70, spread: 200, others: "new" }, 200],
-  [{ alone: 70, spread: 200, others: "new", threshold: 4 }, LIMIT],
+  [{ alone: 70, spread: 200, others: "new" }, 150],
+  [{ alone: 70, spread: 200, others: "new", fromCode: true }, 220],
+  [{ alone: 70, spread: 200, others: "new", fromCode: true, threshold: 4 }, LIMIT],
   [{ alone: 70, spread: 300, others: "quiet" }, 300],
   [{ alone: 101, spread: 300, others: "quiet" }, 300],
 ])(

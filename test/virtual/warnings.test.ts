@@ -71,8 +71,10 @@ it.each([
         { key: () => "ann", limit: () => limit },
       ),
   });
-  await getStatuses([site.startIsolate()], "/", { count: sentBefore });
-  await site.advance(10 * SECOND);
+  if (sentBefore > 0) {
+    await getStatuses([site.startIsolate()], "/", { count: sentBefore });
+    await site.advance(10 * SECOND);
+  }
   limit = 200;
   const isolates = site.startIsolates(30);
   for (let sent = 0; sent < 180; sent++) {
