@@ -1,7 +1,7 @@
 /** Measures the overshoot in the window in which a client goes from one isolate to 60, for docs/concepts/accuracy.md. */
 import { expect, it } from "vitest";
 import { drawBelow, seededRandom } from "../../loadtest/tools/random.ts";
-import { cases } from "../length.ts";
+import { listSeeds } from "./plain-object/draw.ts";
 import { type Isolate, SECOND } from "./support/deployment.ts";
 import { deployRule } from "./support/single-rule.ts";
 
@@ -59,7 +59,7 @@ it.each<[Case, number]>([
   "a client that spreads out (%j) gets at most %i",
   async (traffic, most) => {
     const allowed = [];
-    for (let seed = 1; seed <= cases(3); seed++) allowed.push(await countAllowed(traffic, seed));
+    for (const seed of listSeeds(1)) allowed.push(await countAllowed(traffic, seed));
     console.log(`${JSON.stringify(traffic)}: ${allowed.toSorted((a, b) => a - b).join(", ")} allowed`);
     expect(Math.min(...allowed)).toBeGreaterThanOrEqual(LIMIT);
     expect(Math.max(...allowed)).toBeLessThanOrEqual(most);
