@@ -2,7 +2,7 @@
 import { expect, it } from "vitest";
 import { drawBelow, seededRandom } from "../../loadtest/tools/random.ts";
 import { listSeeds } from "./plain-object/draw.ts";
-import { type Isolate, SECOND } from "./support/deployment.ts";
+import { SECOND } from "./support/deployment.ts";
 import { deployRule } from "./support/single-rule.ts";
 
 const LIMIT = 100;
@@ -31,7 +31,7 @@ async function countAllowed(
       await Promise.all([isolate.fetch("/", { ip: `192.0.2.${index}` }), site.advance(SECOND)]);
     await site.advance(34 * SECOND);
   }
-  const send = async (isolate: Isolate): Promise<boolean> =>
+  const send = async (isolate: typeof first): Promise<boolean> =>
     fromCode
       ? (await isolate.limiter.limit("api", "ann", { request: isolate.createRequest() })).success
       : (await isolate.fetch("/")).ok;
@@ -43,7 +43,7 @@ async function countAllowed(
   }
   await site.advance(2 * SECOND);
   for (let sent = 0; sent < spread; sent++) {
-    responses.push(send(isolates[drawBelow(random, ISOLATES)] as Isolate));
+    responses.push(send(isolates[drawBelow(random, ISOLATES)] as typeof first));
     await site.advance(Math.floor((50 * SECOND) / spread));
   }
   return (await Promise.all(responses)).filter(Boolean).length;
