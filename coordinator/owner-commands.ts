@@ -153,7 +153,7 @@ export class OwnerCommands {
     let reply = addPassiveReports(effects.reply, command.value, row, [...reports.values()], now);
     const { action, returnsNews } = command.value;
     if ("result" in reply && (action.kind === "transfer" || (action.kind === "peek" && action.forTransfer)))
-      reply = { ...reply, transfer: getTransferStatus(this.#store.accounts.get(name)) };
+      reply = { ...reply, transfer: getTransferStatus(this.#store.accounts.get(name), now) };
     const setsEntry =
       "result" in reply &&
       (action.kind === "block" || (action.kind === "override" && !action.byCode) || changesCredits(action));

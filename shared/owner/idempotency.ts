@@ -28,12 +28,18 @@ export function checkIdempotencyKey(
   const type = getOperation(adjustment);
   if (id === undefined) return undefined;
   const records = listRecords(account, now);
+  const movedId = getMovedId(id, type);
+  const moved = records.find((record) => record[0] === movedId);
+  if (moved !== undefined) return moved[2] === amount ? "duplicate" : "key-reused";
   const known = records.find((record) => record[0] === id);
   if (known !== undefined) return known[1] === type && known[2] === amount ? "duplicate" : "key-reused";
   // Each type has its own maximum, so that many refunds cannot prevent a paid top-up.
   const isFull = records.filter((record) => record[1] === type).length >= IDEMPOTENCY_KEYS_MAX;
   return isFull ? "too-many-keys" : undefined;
 }
+
+/** Names the record that stays behind when a purchase moves to another counter, so that a repeat is still a duplicate. */
+export const getMovedId = (id: string, type: string): string => `${type} ${id}`;
 
 /** Records an adjustment's key, if it has one, and drops the expired keys. */
 export function recordIdempotencyKey(account: Account, adjustment: Adjustment, now: EpochMs): void {

@@ -20,8 +20,15 @@ const transferSchema = v.object({
 });
 export type Transfer = Readonly<v.InferOutput<typeof transferSchema>>;
 
+/** An ID consists of the source's hash and the time of the withdrawal. */
+export function parseTransferId(id: string): { readonly source: string; readonly at: number } {
+  const dot = id.indexOf(".");
+  return { source: id.slice(0, dot), at: Number(id.slice(dot + 1)) };
+}
+
 export const transferStepSchema = v.union([
-  v.object({ type: v.picklist(["open", "withdraw"]), to: addressSchema }),
+  // `staysActive` says that purchases can still reach the source. Owners up to version 0.5.0 ignore it.
+  v.object({ type: v.picklist(["open", "withdraw"]), to: addressSchema, staysActive: flag }),
   v.object({ type: v.literal("deposit"), transfer: transferSchema }),
   v.object({ type: v.literal("confirm"), id: v.string() }),
   v.object({ type: v.picklist(["close", "mark-copy"]) }),
@@ -58,5 +65,7 @@ export const transferStatusSchema = v.object({
   held: count,
   /** Whether requests or reservations have reached the account. Owners up to version 0.4.0 omit it. */
   isUsed: v.optional(v.boolean()),
+  /** Whether an operator has banned or suspended the client. Owners up to version 0.5.0 omit it. */
+  isBlocked: v.optional(v.boolean()),
 });
 export type TransferStatus = Readonly<v.InferOutput<typeof transferStatusSchema>>;

@@ -29,3 +29,20 @@ it("an import moves credits to an edited rule, and empties the old counter", asy
   expect(await call("credits")).toMatchObject({ credits: [{ key: "key=ann", lots: [{ amount: 100 }] }] });
   expect(await call(inactive)).toMatchObject({ credits: [] });
 });
+
+it("credits follow a token that is first sent without Bearer", async () => {
+  const worker = await freshWorker({
+    RULES: { spelled: { limit: 0, window: "month", match: { path: "/" }, key: ["header:authorization"] } },
+    ADMIN_TOKEN,
+    KEY_SECRET: "5e".repeat(32),
+  });
+  await worker.fetch("/_onecount/v1/top-up", {
+    method: "POST",
+    headers: { Authorization: `Bearer ${ADMIN_TOKEN}` },
+    body: JSON.stringify({ rule: "spelled", key: "k1", amount: 2, carryOver: true }),
+  });
+  const statuses: number[] = [];
+  for (const authorization of ["k1", "Bearer k1", "Bearer k1"])
+    statuses.push((await worker.fetch("/", { headers: { authorization } })).status);
+  expect(statuses).toEqual([200, 200, 429]);
+});

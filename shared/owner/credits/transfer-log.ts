@@ -6,7 +6,7 @@
 import * as v from "valibot";
 import { FOREVER } from "../../forever.ts";
 import { CREDIT_REFUND_TTL } from "../../protocol/credits.ts";
-import { type TransferLog, transferLogSchema } from "../../protocol/transfer.ts";
+import { parseTransferId, type TransferLog, transferLogSchema } from "../../protocol/transfer.ts";
 import { after, type EpochMs, later, NEVER } from "../../time.ts";
 import { type Account, getIdempotencyExpiry, type IdempotencyRecord } from "../account.ts";
 import { getCreditsExpiry } from "./credits.ts";
@@ -20,6 +20,25 @@ export const listOrigins = ({ credits }: Account): number[] => [
   ...new Set([...(credits?.stamp ? [credits.stamp.at] : []), ...(credits?.imported ?? [])]),
 ];
 
+/**
+ * Requests can move credits back and forth without end, and each move adds an ID and an origin. This many moves from one
+ * source take half an hour, and no isolate repeats a deposit so late.
+ */
+const HISTORY_MAX = 64;
+
+/** Keeps the oldest and the newest origins. */
+export const trimOrigins = (origins: readonly number[]): number[] =>
+  [...new Set(origins)]
+    .sort((a, b) => a - b)
+    .filter((_, index, all) => index < HISTORY_MAX || index >= all.length - HISTORY_MAX);
+
+/** Drops only an ID of the same source, which has confirmed its earlier transfers. */
+export function addReceived(received: readonly string[], id: string): string[] {
+  const { source } = parseTransferId(id);
+  const dropped = received.filter((other) => parseTransferId(other).source === source).at(-HISTORY_MAX);
+  return [...received.filter((other) => other !== dropped), id];
+}
+
 /** Also remembers the current balance, so that no backup restores it. */
 export function updateTransferLog(account: Account, changes: Partial<TransferLog>, now: EpochMs): void {
   const { transfers, credits } = account;
@@ -28,7 +47,7 @@ export function updateTransferLog(account: Account, changes: Partial<TransferLog
     ...transfers,
     changedAt: now,
     stamp: credits?.stamp ?? transfers?.stamp,
-    known: [...new Set([...(transfers?.known ?? []), ...listOrigins(account)])],
+    known: trimOrigins([...(transfers?.known ?? []), ...listOrigins(account)]),
     ...changes,
   };
 }

@@ -59,3 +59,25 @@ export async function deployShop(options: DeploymentOptions<unknown> = {}, rule:
 }
 
 export type Shop = Awaited<ReturnType<typeof deployShop>>;
+
+/** A shop whose rule counts requests by their `Authorization` header. */
+export async function deployTokenShop(options: DeploymentOptions<unknown> = {}, fields: object = {}) {
+  const shop = await deployShop(options, {
+    ...PREPAID,
+    match: { path: "/" },
+    key: ["header:authorization"],
+    ...fields,
+  });
+  let usual = shop.site.startIsolate();
+  const send = async (authorization: string, isolate?: typeof usual): Promise<boolean> => {
+    if (usual.hasEnded) usual = shop.site.startIsolate();
+    return (await (isolate ?? usual).fetch("/", { headers: { authorization } })).ok;
+  };
+  /** Returns how many requests are allowed before the first rejection. */
+  const drain = async (authorization: string): Promise<number> => {
+    let allowed = 0;
+    for (; allowed < 200 && (await send(authorization)); allowed += 1) await shop.site.advance(5 * SECOND);
+    return allowed;
+  };
+  return { ...shop, send, drain };
+}
