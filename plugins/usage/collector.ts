@@ -9,7 +9,12 @@
  * The usage that owners hold goes straight into `usage`. Each collector receives it from the owners.
  */
 
-import type { HeldUsage, UsageQuery, UsageResultRow } from "../../shared/protocol/usage-query.ts";
+import type {
+  HeldUsage,
+  HourChecksums,
+  UsageQuery,
+  UsageResultRow,
+} from "../../shared/protocol/usage-query.ts";
 import type { Database } from "./database.ts";
 import { FinalUsageTable } from "./final-usage.ts";
 import { isHourExpired, Ledger, type SourcePositions } from "./logic/ledger.ts";
@@ -244,6 +249,17 @@ export class Collector {
   read(query: UsageQuery): readonly UsageResultRow[] {
     const { ledger, days } = this.#open();
     return days.read(query, ledger.pending);
+  }
+
+  readChecksums(query: UsageQuery): HourChecksums {
+    const { ledger, days } = this.#open();
+    return days.readChecksums(query, ledger.pending);
+  }
+
+  /** False if the other collector has all parts that it could still accept from this one. */
+  get hasJournal(): boolean {
+    this.#open();
+    return [...this.#database.exec("SELECT 1 FROM usage_journal LIMIT 1")].length > 0;
   }
 }
 

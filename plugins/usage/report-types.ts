@@ -24,7 +24,8 @@ export interface UsageReport<By = "hour" | "day" | "month" | "period"> {
   /** The end of the reported range, exclusive. */
   readonly to: string;
   /**
-   * The start of each period on which the two collectors disagree. Null if only one collector was reachable.
+   * The start of each period on which the two collectors disagree, or which they could not compare with each other.
+   * Null if only one collector was reachable.
    */
   readonly differs: readonly string[] | null;
   /**

@@ -3,12 +3,14 @@
  * are also added up by month.
  */
 
-import type { UsageQuery, UsageResultRow } from "../../shared/protocol/usage-query.ts";
+import type { HourChecksums, UsageQuery, UsageResultRow } from "../../shared/protocol/usage-query.ts";
 import type { Database } from "./database.ts";
 import { type HourlyUsage, isHourExpired } from "./logic/ledger.ts";
 import { RETENTION_DAYS, USAGE_RESULT_ROWS_MAX } from "./logic/parts.ts";
+import { addToChecksums, UsageChecksums } from "./usage-checksums.ts";
 import { UsageMonths } from "./usage-months.ts";
 import { type ClientUsageSum, keepTopClients, mergeSums, ResultTooLargeError } from "./usage-sums.ts";
+import { getPeriodStart } from "./utc-periods.ts";
 
 const HOURS_PER_DAY = 24;
 /** A client counts as known if it was active within this many days, today included. */
@@ -29,6 +31,7 @@ type HourlySum = readonly [hour: number, sum: ClientUsageSum];
 export class UsageDays {
   readonly #database: Database;
   readonly #months: UsageMonths;
+  readonly #checksums: UsageChecksums;
   /** The first day that is not part of its month's sums. */
   #firstUnsummedDay: number;
   #size: { readonly day: number; readonly clients: number } | undefined;
@@ -41,6 +44,7 @@ export class UsageDays {
       "CREATE TABLE IF NOT EXISTS usage (day INTEGER, key TEXT, label TEXT, admitted INTEGER, denied INTEGER, hours TEXT, PRIMARY KEY (day, key)) WITHOUT ROWID",
     );
     this.#months = new UsageMonths(database);
+    this.#checksums = new UsageChecksums(database);
   }
 
   /** The number of clients with usage on a day. */
@@ -94,8 +98,9 @@ export class UsageDays {
         total += added;
       }
       this.#database.exec(UPSERT_DAY, day, key, label, total, JSON.stringify(hours));
-      if (day < this.#firstUnsummedDay)
-        this.#months.add(getPeriodStart(day * HOURS_PER_DAY, "month"), [[key, total, 0, label]]);
+      if (day >= this.#firstUnsummedDay) continue;
+      this.#checksums.delete(day);
+      this.#months.add(getPeriodStart(day * HOURS_PER_DAY, "month"), [[key, total, 0, label]]);
     }
   }
 
@@ -107,14 +112,17 @@ export class UsageDays {
     const oldestDay = Math.floor(hour / HOURS_PER_DAY) - RETENTION_DAYS;
     this.#database.exec("DELETE FROM usage WHERE day < ?", oldestDay);
     this.#months.deleteBefore(oldestDay * HOURS_PER_DAY);
+    this.#checksums.delete(0, oldestDay - 1);
     let firstOpenDay = Math.floor(hour / HOURS_PER_DAY);
     while (!isHourExpired(firstOpenDay * HOURS_PER_DAY - 1, hour)) firstOpenDay -= 1;
     const days = "SELECT DISTINCT day FROM usage WHERE day >= ? AND day < ? ORDER BY day";
-    for (const { day } of [...this.#database.exec(days, this.#firstUnsummedDay, firstOpenDay)])
+    for (const { day } of [...this.#database.exec(days, this.#firstUnsummedDay, firstOpenDay)]) {
+      this.#checksums.load(Number(day));
       this.#months.add(
         getPeriodStart(Number(day) * HOURS_PER_DAY, "month"),
         this.#readDay(Number(day), undefined),
       );
+    }
     this.#firstUnsummedDay = Math.max(this.#firstUnsummedDay, firstOpenDay);
     return this.#firstUnsummedDay;
   }
@@ -124,7 +132,23 @@ export class UsageDays {
     this.#months.deleteClient(key);
     const days = listLastDays(Math.floor(hour / HOURS_PER_DAY), RETENTION_DAYS + 1);
     const query = `DELETE FROM usage WHERE day IN (${days}) AND key = ? RETURNING day`;
-    return Array.from(this.#database.exec(query, key), ({ day }) => Number(day));
+    const deleted = Array.from(this.#database.exec(query, key), ({ day }) => Number(day));
+    for (const day of deleted) this.#checksums.delete(day);
+    return deleted;
+  }
+
+  /** @param unflushed usage that is not in the table yet */
+  readChecksums({ from, to }: UsageQuery, unflushed: Iterable<Readonly<HourlyUsage>>): HourChecksums {
+    const all: HourChecksums = {};
+    for (let day = Math.floor(from / HOURS_PER_DAY); day * HOURS_PER_DAY < to; day += 1)
+      Object.assign(
+        all,
+        day < this.#firstUnsummedDay ? this.#checksums.load(day) : this.#checksums.compute(day),
+      );
+    for (const { hour, key, admitted, denied } of unflushed) addToChecksums(all, hour, key, admitted, denied);
+    return Object.fromEntries(
+      Object.entries(all).filter(([hour]) => Number(hour) >= from && Number(hour) < to),
+    );
   }
 
   get isEmpty(): boolean {
@@ -255,12 +279,4 @@ const parseLabel = ({ label }: Row): string | null => (label === null ? null : S
 function getNextMonthStart(hour: number): number {
   const at = new Date(hour * 3_600_000);
   return Date.UTC(at.getUTCFullYear(), at.getUTCMonth() + 1) / 3_600_000;
-}
-
-/** The first hour of the period (in UTC) that contains this hour. */
-function getPeriodStart(hour: number, by: UsageQuery["by"]): number {
-  if (by === "hour") return hour;
-  if (by === "day") return hour - (hour % HOURS_PER_DAY);
-  const at = new Date(hour * 3_600_000);
-  return Date.UTC(at.getUTCFullYear(), at.getUTCMonth()) / 3_600_000;
 }

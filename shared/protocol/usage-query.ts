@@ -22,11 +22,18 @@ export type UsageResultRow = readonly [
   label: string | null,
 ];
 
+/** A checksum of all usage in each hour, by hours since the Unix epoch. A missing hour stands for 0. */
+export type HourChecksums = Record<number, number>;
+
 /** The reply to a query with `countsPending`. */
 export interface UsageReply {
   readonly rows: readonly UsageResultRow[] | null;
   /** The number of owners that may hold usage of the range which `rows` lacks. */
   readonly pending: number;
+  /** Present if `rows` has all clients by day or month. Collectors up to version 0.5.0 omit it. */
+  readonly checksums?: HourChecksums;
+  /** Present if the collector could not fetch the other collector's parts. From this hour on, `rows` may still grow. */
+  readonly unsyncedFrom?: number;
 }
 
 /**

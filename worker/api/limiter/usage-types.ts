@@ -47,4 +47,6 @@ export interface UsageResult {
    * Object that handles the usage is unreachable.
    */
   readonly final: boolean;
+  /** Says where usage may be missing because of an outage. `final` is then false. The wording can change. */
+  readonly incomplete?: string;
 }

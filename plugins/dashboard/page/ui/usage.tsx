@@ -131,6 +131,8 @@ interface UsageSummary {
   /** The highest usage first. */
   readonly clients: readonly ClientUsage[];
   readonly isComplete: boolean;
+  /** The past days on which the collectors disagree. */
+  readonly differingDays: readonly string[];
   readonly pending: number;
 }
 
@@ -152,7 +154,9 @@ function summarize({ usage, differs, pending = 0 }: UsageReport, from: number, t
     client.rejected += denied;
   }
   const clients = [...byKey.values()].sort((a, b) => b.allowed - a.allowed || b.rejected - a.rejected);
-  return { days, clients, isComplete: differs !== null, pending };
+  const today = new Date().toISOString().slice(0, 10);
+  const differingDays = (differs ?? []).map((time) => time.slice(0, 10)).filter((day) => day < today);
+  return { days, clients, isComplete: differs !== null, differingDays, pending };
 }
 
 function Report({
@@ -196,7 +200,7 @@ function Report({
         )}
       </div>
     );
-  const { days, clients, isComplete, pending } = summary;
+  const { days, clients, isComplete, differingDays, pending } = summary;
   const allowed = clients.reduce((sum, client) => sum + client.allowed, 0);
   const rejected = clients.reduce((sum, client) => sum + client.rejected, 0);
   return (
@@ -212,6 +216,12 @@ function Report({
         <p class="callout warning">
           One of the two usage collectors is unreachable. Wait until it is back before you bill from these
           figures.
+        </p>
+      )}
+      {differingDays.length > 0 && (
+        <p class="callout warning">
+          The two usage collectors disagree on {differingDays.join(", ")}. These figures use the higher number
+          of each hour.
         </p>
       )}
       <dl class="stats">

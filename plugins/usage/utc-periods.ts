@@ -1,0 +1,11 @@
+/** The periods of a usage query. Times are in hours since the Unix epoch. */
+import type { UsageQuery } from "../../shared/protocol/usage-query.ts";
+import { HOUR_MS } from "./logic/parts.ts";
+
+/** The first hour of the period (in UTC) that contains this hour. */
+export function getPeriodStart(hour: number, by: UsageQuery["by"]): number {
+  if (by === "hour") return hour;
+  if (by === "day") return hour - (hour % 24);
+  const at = new Date(hour * HOUR_MS);
+  return Date.UTC(at.getUTCFullYear(), at.getUTCMonth()) / HOUR_MS;
+}
