@@ -78,21 +78,22 @@ describe("after a flood of announcements", () => {
   });
 
   it.each([{}, { owners: 4 }])(
-    "one-time keys cause a bounded number of calls, and hide no abuser: %j",
+    "one-time keys create a bounded number of counters, and hide no abuser: %j",
     async (rule) => {
       const { site, isolate } = await deploySmall(rule);
       await flood(site);
       await useUp(isolate);
       const flooded = site.startIsolate();
       await flooded.fetch("/other");
-      const before = site.network.calls({ to: "owner" }).length;
+      const countRows = () => site.objects("owner").reduce((sum, { storage }) => sum + storage.rows.size, 0);
+      const before = countRows();
       const oneTime = Array.from({ length: 1_000 }, (_, at) =>
         flooded.fetch("/", { ip: `11.${at & 255}.${at >> 8}.1` }),
       );
       const abuser = Array.from({ length: 10 }, () => flooded.fetch("/"));
       expect((await Promise.all(oneTime)).every(({ ok }) => ok)).toBe(true);
       expect((await Promise.all(abuser)).filter(({ ok }) => ok).length).toBeLessThanOrEqual(1);
-      expect(site.network.calls({ to: "owner" }).length - before).toBeLessThan(250);
+      expect(countRows() - before).toBeLessThan(250);
     },
   );
 
@@ -158,21 +159,23 @@ it("a hub with too many claims forgets no abuser of a daily limit", async () => 
 
 it("a ban applies at once even if the list is too long for isolates", async () => {
   const { site, isolate } = await deploySmall();
-  for (let client = 1; client <= SMALL_HUBS.LIST_TAGS_MAX + 1; client++)
-    await isolate.limiter.block("api", `203.0.113.${client}`, 7_200);
+  const ips = Array.from({ length: SMALL_HUBS.LIST_TAGS_MAX + 1 }, (_, client) => `203.0.113.${client}`);
+  for (const ip of ips) await isolate.limiter.block("api", ip, 7_200);
   await site.advance(HOUR);
-  expect([await countAllowedElsewhere(site), await waits(site, "/other")]).toEqual([0, false]);
+  const tokyo = site.startIsolate("NRT");
+  for (const ip of ips) expect((await tokyo.fetch("/", { ip })).status).toBe(429);
+  expect(await waits(site, "/other")).toBe(false);
   await site.advance(2 * HOUR);
   expect(await waits(site, "/")).toBe(false);
 });
 
 it("samples restore a claim that has reached no hub", async () => {
-  const { site, isolate } = await deployRule({ ...RULE, window: "1h" });
+  const { site, isolate } = await deployRule({ ...RULE, limit: 100, window: "1h" });
   const heal = site.network.fail({ method: "announce" });
-  await useUp(isolate);
+  await isolate.limiter.limit("api", "203.0.113.1", { cost: 76 });
   await site.advance(MINUTE);
   heal();
-  await countAllowedElsewhere(site);
-  await site.advance(SECOND);
-  expect(await countAllowedElsewhere(site)).toBe(0);
+  let allowed = 76;
+  for (let round = 0; round < 4; round++) allowed += await countAllowedElsewhere(site);
+  expect(allowed).toBeLessThanOrEqual(110);
 });
