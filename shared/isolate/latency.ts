@@ -33,10 +33,10 @@ const DEADLINE_AUTO_SLACK: DurationMs = durationMs(100);
 const ROUND_TRIP_WEIGHT: number = 1 / 8;
 
 /**
- * An owner may delay its reply by the deadline minus one round trip, minus this margin for a slower return
- * trip.
+ * An owner may delay its reply by the deadline minus one round trip, minus this margin for a write and a slower
+ * trip. Otherwise ordinary jitter would make a healthy owner look unreachable.
  */
-const REPLY_MARGIN: DurationMs = durationMs(20);
+const REPLY_MARGIN: DurationMs = durationMs(70);
 
 /**
  * Returns the smoothed round trip after a reply. An owner that was given time to revoke leases (`patienceMs`)

@@ -310,7 +310,7 @@ describe("the deadline for an owner's reply", () => {
     const { request, giveUpAt } = send(sender, 0);
     expect(giveUpAt).toBe(at(sender.deadline));
     expect(request.patienceMs + 160).toBeLessThan(sender.deadline);
-    expect(request.patienceMs).toBeGreaterThan(200);
+    expect(request.patienceMs).toBeGreaterThan(160);
   });
 
   it("postpones the retry if the owner was given time to revoke leases", () => {

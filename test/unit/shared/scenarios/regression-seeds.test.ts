@@ -57,7 +57,8 @@ const MAIN_WORLDS = [
   [208_187_055, "a rule that is turned off while its rejection waits for another owner rejects nothing"],
   [107_637_253, "a repeated lease request does not restore a reservation that a reset has cleared"],
   [99, "a claim of two months does not end after the twelve days that a hub's table can state"],
-  [257, "an owner stops waiting when a slow lease request is repeated just before its deadline"],
+  [257, "a nearby owner that holds a slow lease request replies before the deadline"],
+  [731_090_465, "a distant owner that holds a slow lease request replies before the deadline"],
 ] as const;
 
 const LIMIT_WORLDS = [
