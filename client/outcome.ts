@@ -43,6 +43,8 @@ interface DecisionFields {
   readonly source: "local" | "owner" | "fallback";
   /** The quota under each rule that reports one. */
   readonly quotas: readonly Quota[];
+  /** After `peek`: why the rule's requests may use another counter than this key's. */
+  readonly warning?: string;
   /** @deprecated Use `source`. */
   readonly how: string;
   /** @deprecated Use `reset`. */
@@ -129,6 +131,8 @@ export interface Adjusted extends Quota {
   readonly duplicate: boolean;
   /** Only with `carryOver`: the key whose credits the call applies to, such as `header:x-api-key=k1` or `key=ann`. */
   readonly account?: string;
+  /** Why the rule's requests may use another counter than this key's. */
+  readonly warning?: string;
   /** @deprecated Use `duplicate`. */
   readonly isDuplicate: boolean;
 }

@@ -55,6 +55,7 @@ function parseDecision(decision: unknown): Outcome {
     limit,
     remaining: asNumber(remaining),
     ...readCredits(decision),
+    ...readWarning(decision),
     reset: toUnixMs(decision.reset) ?? resetAtMs ?? Date.now(),
     retryAfter: retryAfter ?? 0,
     source: how === "owner" ? how : how === "degraded" ? "fallback" : "local",
@@ -110,6 +111,7 @@ export function parseAdjusted(body: unknown): Adjusted | Failed {
     ...quota,
     duplicate,
     isDuplicate: duplicate,
+    ...readWarning(decision),
     ...(typeof account === "string" && { account }),
   };
 }

@@ -81,6 +81,8 @@ export class ClientTable {
   #ownFloors = new Uint16Array();
   /** For each set, two numbers: the floor for new entries, and when it expires. */
   #setFloors = new Float64Array();
+  /** For each entry: the two words of its hash after the tag, or zeros. Allocated on first use, up to 2 MB. */
+  #rests: Int32Array | undefined;
   #sets = 0;
   readonly #setsMax: number;
   readonly #seed: number;
@@ -256,7 +258,18 @@ export class ClientTable {
     return { hi: this.#words[slot + TAG_HI] as number, lo: this.#words[slot + TAG_LO] as number };
   }
 
+  /** Returns a word of the hash after the tag, or 0 if `setRest` was not called for this entry. */
+  getRest(slot: number, word: 0 | 1): number {
+    return this.#rests?.[getRestIndex(slot) + word] ?? 0;
+  }
+
+  setRest(slot: number, rest: Int32Array): void {
+    this.#rests ??= new Int32Array(2 * this.#sets * SET_SIZE);
+    this.#rests.set(rest, getRestIndex(slot));
+  }
+
   #clear(slot: number): void {
+    this.#rests?.fill(0, getRestIndex(slot), getRestIndex(slot) + 2);
     // A loop is faster than `fill` for so few words.
     for (let at = slot; at < slot + ENTRY_WORDS; at++) this.#words[at] = 0;
     this.size -= 1;
@@ -285,6 +298,8 @@ export class ClientTable {
   /** Splits each set into several. Each new set inherits some of the old set's clients, and its floor. */
   #grow(): void {
     const [words, ownFloors, floors] = [this.#words, this.#ownFloors, this.#setFloors];
+    const rests = this.#rests;
+    this.#rests = undefined;
     this.#resize(GROWTH_FACTOR * this.#sets);
     for (let at = 0; at < this.#setFloors.length; at++)
       this.#setFloors[at] = floors[2 * Math.floor(at / (2 * GROWTH_FACTOR)) + (at % 2)] as number;
@@ -294,6 +309,7 @@ export class ClientTable {
       while (this.#words[target + LINKS] !== 0) target += ENTRY_WORDS;
       this.#words.set(words.subarray(slot, slot + ENTRY_WORDS), target);
       this.#ownFloors[target / ENTRY_WORDS] = ownFloors[slot / ENTRY_WORDS] as number;
+      if (rests) this.setRest(target, rests.subarray(getRestIndex(slot), getRestIndex(slot) + 2));
       const record = this.getRecordIndex(target);
       if (record >= 0) this.#records.moved(record, target);
     }
@@ -368,6 +384,8 @@ export class ClientTable {
     return Math.floor(((x >>> 0) / 2 ** 32) * this.#sets) * SET_WORDS;
   }
 }
+
+const getRestIndex = (slot: number): number => (2 * slot) / ENTRY_WORDS;
 
 /** Returns the index in `#setFloors` for an entry's set. */
 const getFloorIndex = (slot: number): number => 2 * Math.floor(slot / SET_WORDS);

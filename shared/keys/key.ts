@@ -66,9 +66,15 @@ export class KeyHasher {
    * in `hi` and `lo`.
    */
   hash(key: KeyMessage): KeyHash {
+    const rest = this.hashRest(key);
+    return hex64(this.hi, this.lo) + hex64(rest[0] ?? 0, rest[1] ?? 0);
+  }
+
+  /** Like `tag`, and returns the two words of the hash that follow the tag. The next call overwrites them. */
+  hashRest(key: KeyMessage): Int32Array {
     this.tag(key);
     halfSipHash64(this.#restKey[0] ?? 0, this.#restKey[1] ?? 0, toMessage(key), this.#rest);
-    return hex64(this.hi, this.lo) + hex64(this.#rest[0] ?? 0, this.#rest[1] ?? 0);
+    return this.#rest;
   }
 }
 

@@ -3,7 +3,7 @@ import { type KeyMessage, UNKNOWN_ADDRESS } from "../keys/key.ts";
 import { ClientAddress } from "../request/address.ts";
 import { resemblesAddress, unwrapAddress } from "../request/address-spelling.ts";
 import { isAlias } from "../request/caller.ts";
-import type { KeyPart } from "../request/key-parts.ts";
+import { decodePartValue, type KeyPart } from "../request/key-parts.ts";
 import {
   escapeKeyValue,
   formatKeyPart,
@@ -19,6 +19,9 @@ import {
   type KeyExtractor,
   PREFLIGHT_PREFIXES,
 } from "./request-key.ts";
+
+/** Stands for the key "", so that clients without a header or an id share one counter. */
+export const EMPTY_KEY = "(empty)";
 
 /** A key as it is counted, and in readable form. */
 export interface ResolvedKey {
@@ -49,7 +52,10 @@ export function resolveLookupKey(extractor: KeyExtractor, text: string): Resolve
     if (keyText.startsWith(CUSTOM_PREFIX) && keyText !== CUSTOM_PREFIX)
       return resolveCustomKey(unescapeKeyValue(keyText.slice(CUSTOM_PREFIX.length)));
     const parsed = parseKeyText(extractor, keyText);
-    if (parsed !== undefined) return hasPossibleValues(extractor, keyText) ? parsed : undefined;
+    if (parsed !== undefined) {
+      const possible = hasPossibleValues(extractor, keyText) ? keyText : decodeKey(extractor, keyText);
+      return possible === undefined ? undefined : parseKeyText(extractor, possible);
+    }
     const address = unwrapAddress(keyText, extractor.rule.ipv6Prefix, extractor.rule.ipv4Prefix);
     const isForRequests = looksLikeRequestKey(keyText) || (extractor.isPlain && looksLikeIpAddress(keyText));
     // An application may use `203.0.113.9:443` as a key of its own, so the address is only an alternative.
@@ -68,6 +74,7 @@ const PART_VALUES: Readonly<Partial<Record<KeyPart["kind"], RegExp>>> = {
   method: /^[A-Z-]+$/,
   country: /^[A-Z][A-Z\d]$/,
   asn: /^\d+$/,
+  all: /^1$/,
   // The runtime removes blanks around a value. `Basic ` is the canonical form of credentials without a valid digit.
   header: /^(?:Basic |[^ ](?:.*[^ \r\n])?)$/s,
 };
@@ -81,16 +88,82 @@ const hasPossibleValues = ({ parts }: KeyExtractor, text: string): boolean =>
     isPossibleValue(parts[index] as KeyPart, value),
   );
 
+/**
+ * Reads the values in a key as a client sends them, such as `ann%40example.com` in a cookie. Returns the key of such a
+ * request in the explicit form, or `undefined` if no request has these values.
+ */
+function decodeKey(extractor: KeyExtractor, text: string): string | undefined {
+  const { parts } = extractor;
+  const isBare =
+    parts.length === 1 &&
+    !looksLikeRequestKey(text) &&
+    ![CUSTOM_PREFIX, ...PREFLIGHT_PREFIXES].some((prefix) => text.startsWith(prefix));
+  const decoded = (isBare ? [text] : parseKeyValues(text, parts))?.map((sent, index) => {
+    const part = parts[index] as KeyPart;
+    const value = decodePartValue(part, sent);
+    if (value === undefined || !isPossibleValue(part, value) || (isBare && part.kind === "all"))
+      return undefined;
+    // A path keeps the escapes of its URL.
+    return `${part.text}=${part.kind === "path" ? value.replaceAll("&", "%26") : escapeKeyValue(value)}`;
+  });
+  return decoded?.includes(undefined) ? undefined : decoded?.join("&");
+}
+
+/** Writes a JSON list as `limit` does. Returns `undefined` for any other text. */
+function normalizeList(text: string): string | undefined {
+  try {
+    return text.startsWith("[")
+      ? JSON.stringify(JSON.parse(text).map((item: unknown) => `${item}` || EMPTY_KEY))
+      : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+/**
+ * Lists the counters that a text names if it is decoded, in the form of `resolveLookupKey`.
+ * @param known the keys to leave out, in that form
+ */
+export function listDecodedKeys(
+  extractor: KeyExtractor,
+  text: string,
+  known: readonly string[],
+): readonly string[] {
+  const resolve = (key: string): string | undefined => resolveLookupKey(extractor, key)?.text;
+  // The path `/100%` is displayed as `/100%25`, which is a path too.
+  const displayed = text.replace(/(?<=^|&)path=[^&]*/, (path) => path.replaceAll("%25", "%"));
+  const keys = [extractor.isPlain ? text : decodeKey(extractor, text), normalizeList(text), displayed];
+  const byCounter = new Map(
+    keys.flatMap((key = text) => (key === text ? [] : [[resolve(key), key] as const])),
+  );
+  for (const counter of [undefined, ...known.map(resolve)]) byCounter.delete(counter);
+  return [...byCounter.values()];
+}
+
 /** True if a request can lack a part of the key. It is then counted by its IP address. */
 const hasOptionalPart = ({ parts }: KeyExtractor): boolean => parts.some((part) => "name" in part);
 
 /**
  * Lists the keys under which requests may count a bare value, besides the key that the value resolves to. They are in
- * the form of `resolveLookupKey`. A key in an explicit form, such as `ip=…`, has none.
+ * the form of `resolveLookupKey`. A key in the form in which it is displayed, such as `ip=…`, has none.
  * @param isLookup true if `text` is resolved by `resolveLookupKey`, for which `key=…` is an explicit form too
  * @param hasKeyFunction true if a middleware's function supplies keys for the rule
  */
 export function listAlternativeKeys(
+  extractor: KeyExtractor,
+  text: string,
+  isLookup: boolean,
+  hasKeyFunction: boolean,
+): readonly string[] {
+  const literal = listLiteralKeys(extractor, text, isLookup, hasKeyFunction);
+  // Code passes values that are already decoded. Decoding them again would let a user named `%61nn` get ann banned.
+  const own = isLookup ? resolveLookupKey(extractor, text)?.text : undefined;
+  // A displayed key is decoded too. A request's host is displayed in ASCII.
+  if (own === undefined || (own === text && !/(?:^|&)host=[^&]*[^ -~]/.test(text))) return literal;
+  return [...listDecodedKeys(extractor, text, [text, ...literal]), ...literal];
+}
+
+function listLiteralKeys(
   extractor: KeyExtractor,
   text: string,
   isLookup: boolean,
@@ -115,6 +188,7 @@ export function listAlternativeKeys(
     ];
   if (own !== custom && !isGrouped) return [];
   const [part, ...otherParts] = extractor.parts as [KeyPart, ...KeyPart[]];
+  if (text === "all" && `${extractor.rule.key}` === text) return ["all=1"];
   const isValue = otherParts.length === 0 && part.kind !== "all" && isPossibleValue(part, text);
   // An API key is usually sent as a bearer token.
   const isToken = part.text === "header:authorization" && !text.includes(" ");
@@ -158,7 +232,8 @@ export function describeKeyFormat(extractor: KeyExtractor): string {
   const { ipv4Prefix } = extractor.rule;
   const address = `an IP address, ${ipv4Prefix ? `an IPv4 network of size /${ipv4Prefix}, ` : ""}an IPv6 network of size /`;
   if (extractor.isPlain) return `${address}${extractor.rule.ipv6Prefix}, or ${customForm}`;
-  const parts = extractor.parts.map((part) => `${part.text}=…`).join("&");
+  if (`${extractor.rule.key}` === "all") return `the key all, or ${customForm}`;
+  const parts = extractor.parts.map(({ text }) => `${text}=${text === "all" ? 1 : "…"}`).join("&");
   const fallback = hasOptionalPart(extractor) ? ", ip=… for a client that is counted by IP address" : "";
   return `${parts}${fallback}, or ${customForm}`;
 }

@@ -2,11 +2,14 @@
 import type { Page } from "playwright-core";
 import { afterAll, afterEach, beforeAll, expect, it } from "vitest";
 import { closePages, describeInBrowser, openPage, useBrowser } from "./browser.ts";
-import { getClientRows, goTo } from "./dashboard.ts";
+import { act, getClientRows, getFact, goTo, waitForText } from "./dashboard.ts";
 import { type DeployedWorker, startDeployedWorker } from "./deployed-worker.ts";
 
 const TOKEN = "correct horse battery staple";
-const RULES = { api: { match: { path: "/api" }, limit: 1, window: "1h", deadline: "10s" } };
+const RULES = {
+  api: { match: { path: "/api" }, limit: 1, window: "1h", deadline: "10s" },
+  site: { match: { path: "/site" }, limit: 100, window: "1m" },
+};
 
 let worker: DeployedWorker;
 useBrowser();
@@ -29,6 +32,30 @@ describeInBrowser("on a first visit", () => {
     for (let sent = 0; sent < 2; sent += 1) await (await fetch(`${worker.url}/api`)).text();
     await getClientRows(page).first().waitFor();
     expect(await page.locator("main").textContent()).toContain("KEY_DISPLAY");
+  });
+
+  it("the row of a client below the threshold opens its counter, and bans it", async () => {
+    const { page } = await openPage(`${worker.url}/_onecount/live/`);
+    const send = async (): Promise<number> => {
+      const response = await fetch(`${worker.url}/site`, { headers: { "CF-Connecting-IP": "203.0.113.9" } });
+      await response.text();
+      return response.status;
+    };
+    await logIn(page);
+    await goTo(page, "Clients");
+    await page.waitForSelector('#status[data-kind="live"]');
+    expect([await send(), await send()]).toEqual([200, 200]);
+    await getClientRows(page)
+      .filter({ hasText: /site.*2\s\/\s100/ })
+      .getByRole("button")
+      .first()
+      .click();
+    await waitForText(page.locator("#client-status"), /of 100/);
+    expect(await getFact(page, "Usage").textContent()).toContain("2 of 100");
+    await act(page, "Ban");
+    await waitForText(page.locator("#notice"), /^Banned [\da-f]{32} under site/);
+    // The ban reaches the isolate by an announcement. These requests are too few to reach the limit.
+    await expect.poll(send, { interval: 500, timeout: 20_000 }).toBe(429);
   });
 
   it("a ban form that opens before the rules have arrived waits for them", async () => {

@@ -243,8 +243,8 @@ describe("an IP address", () => {
     const counted = createIp();
     await visit("forwarded", { "x-real-ip": counted });
     expect(await ban("forwarded", counted)).not.toHaveProperty("warning");
-    expect(await ban("forwarded", `ip=${createIp()}`)).not.toHaveProperty("warning");
-    expect(await ban("forwarded", createKey())).not.toHaveProperty("warning");
+    expect(await ban("forwarded", `ip=${createIp()}`)).toHaveProperty("warning");
+    expect(await ban("forwarded", createKey())).toHaveProperty("warning");
     expect(await ban("api", createIp())).toHaveProperty(
       "warning",
       expect.stringContaining("with another key"),

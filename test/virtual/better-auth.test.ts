@@ -70,3 +70,9 @@ it("stores few links for a client, until they expire or the client is erased", a
   await site.advance(DAY);
   expect(listLinks()).toEqual([]);
 });
+
+it("warns that an override by IP address misses the counters of its paths", async () => {
+  const { consume, run } = await start();
+  await consume(`${IP}|/a`);
+  expect(await run(`override auth ${IP} --limit 50 --for 1h`)).toMatch(/^The override is stored.\nWarning/);
+});

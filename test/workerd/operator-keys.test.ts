@@ -83,7 +83,11 @@ describe.each<Command>(["block", "import"])("%s", (command) => {
   ])("bans %s", async (key, ip) => {
     const { ban, isRejected } = await createOperator();
     for (const rule of ["address", "token"]) {
-      expect(await ban(command, rule, key)).toBeUndefined();
+      // Only the ban of a network also rejects the requests that have an API key.
+      const isPartial = command === "block" && rule === "token" && key.endsWith(":443");
+      expect(await ban(command, rule, key)).toEqual(
+        isPartial ? expect.stringContaining("header:x-api-key") : undefined,
+      );
       expect([await isRejected(rule, ip), await isRejected(rule, "192.0.2.1")]).toEqual([true, false]);
     }
   });
@@ -112,7 +116,10 @@ describe.each<Command>(["block", "import"])("%s", (command) => {
     "key=203.0.113.5 # x",
   ])("accepts the application's own key %s, and leaves the IP address alone", async (key) => {
     const { ban, isRejected } = await createOperator();
-    expect(await ban(command, "address", key)).toBeUndefined();
+    const isInDoubt = command === "block" && !key.startsWith("key=");
+    expect(await ban(command, "address", key)).toEqual(
+      isInDoubt ? expect.stringContaining("no usage is known") : undefined,
+    );
     expect(await isRejected("address", "203.0.113.5")).toBe(false);
   });
 

@@ -38,6 +38,9 @@ export const describeAdjustment = ({
   ...(accountKey !== undefined && { account: accountKey }),
 });
 
+export const addWarning = (outcome: Outcome, warning: string | undefined): Outcome =>
+  warning === undefined ? outcome : { ...outcome, result: { ...outcome.result, warning } };
+
 /** The facts about a request under one rule. It has no quota if the rule does not count the key. */
 export interface RuleVerdict extends Omit<Outcome, "result" | "known"> {
   readonly admitted: boolean;

@@ -68,6 +68,8 @@ export interface LimitDecision {
   readonly receipt?: string;
   /** A caller that retries with this ticket within a minute keeps its position in the queue. */
   readonly ticket?: string;
+  /** After `peek` or an adjustment: why the rule's requests may use another counter than this key's. */
+  readonly warning?: string;
   /** @deprecated Use `success`. */
   readonly admitted: boolean;
   /** @deprecated Use `source`. Its value `"local"` covers both `"credit"` and `"blocked"`. */

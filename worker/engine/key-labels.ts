@@ -15,6 +15,8 @@ export class KeyLabels {
    * displayed.
    */
   readonly getLabel: ((requested: KeyAndCost, ruleIndex: number) => string) | undefined;
+  /** Set by a plug-in that shows clients. A command needs a client's whole hash, and a decision only its tag. */
+  keepsHashes = false;
   readonly #clients: ClientStore;
   readonly #display: ((text: string) => string) | undefined;
   /** The labels by key tag. */
@@ -46,8 +48,9 @@ export class KeyLabels {
       : `${formatted.slice(0, LABEL_MAX - 1)}…`;
   }
 
-  /** Stores the labels of those of a request's clients that are in the client table. */
+  /** Stores the names of those of a request's clients that are in the client table. Call it right after counting. */
   remember(set: RuleSet, requested: CountedRequest): void {
+    if (this.keepsHashes) for (const ruleIndex of set.indexes) this.#rememberHash(ruleIndex, requested);
     if (this.getLabel === undefined) return;
     for (const ruleIndex of set.indexes) {
       const hasher = this.#clients.hashers[ruleIndex] as KeyHasher;
@@ -55,6 +58,17 @@ export class KeyLabels {
       if (this.#clients.table.lookup(hasher.hi, hasher.lo) >= 0)
         this.#labels.set(hex64(hasher.hi, hasher.lo), this.getLabel(requested, ruleIndex));
     }
+  }
+
+  #rememberHash(ruleIndex: number, requested: CountedRequest): void {
+    const { table, hashers } = this.#clients;
+    const hasher = hashers[ruleIndex] as KeyHasher;
+    // The hasher still has the tag from the decision, so a known client is not hashed again.
+    const slot = table.lookup(hasher.hi, hasher.lo);
+    if (slot < 0 || table.getRest(slot, 0) !== 0) return;
+    const rest = hasher.hashRest(requested.getKey(ruleIndex));
+    // The tag is that of an earlier request if the decision has ended before this rule.
+    if (table.isAt(slot, hasher.hi, hasher.lo)) table.setRest(slot, rest);
   }
 
   /** Returns the label of the client in a slot of the table, or `undefined` if none is known. */

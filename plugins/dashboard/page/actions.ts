@@ -95,7 +95,12 @@ export async function changeClient(
   const shown = changes[0]?.key;
   const name = formatKey(shown === `ip=${client.key}` ? shown : client.key);
   const isInVain = lastAction.kind === "unban" && changes.every(({ found }) => found === false);
-  const summary = isInVain ? `Found no ban of ${name}` : describeAction(lastAction, name);
+  const isOnlyStored = warnings !== "" && lastAction.seconds !== undefined;
+  const summary = isInVain
+    ? `Found no ban of ${name}`
+    : isOnlyStored
+      ? `Stored ${lastAction.kind === "block" ? "a ban" : "an override"} for ${name}`
+      : describeAction(lastAction, name);
   store.update({
     notice: {
       text: `${summary} under ${formatList(clients.map(({ rule }) => rule))}.${delay}${warnings}`,

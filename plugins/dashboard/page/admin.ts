@@ -22,14 +22,16 @@ export interface ApiAccess {
  */
 export const buildLiveRequest = ({ base }: ApiAccess, selected: SelectedClient | undefined) => ({
   url: `${base}v1/live`,
-  ...(selected !== undefined && { body: JSON.stringify(toApiClient(selected)) }),
+  ...(selected !== undefined && canQueryOwner(selected) && { body: JSON.stringify(toApiClient(selected)) }),
 });
 
 const HASH_PATTERN = /^[0-9a-f]{16}(?:[0-9a-f]{16})?$/;
 /** Masked keys end in `*`, and shortened ones in `…`. */
 const isReadable = (key: string): boolean => !HASH_PATTERN.test(key) && !/\*|…$/.test(key);
 
-const isByHash = ({ key, hash }: SelectedClient): boolean => hash !== null && !isReadable(key);
+/** A readable key lets the Worker check the rule's lists. One with escapes can stand for two counters. */
+const isByHash = ({ key, hash }: SelectedClient): boolean =>
+  hash !== null && (!isReadable(key) || key.includes("%"));
 const getKeyOrHash = (selected: SelectedClient): string =>
   isByHash(selected) && selected.hash !== null ? selected.hash : selected.key;
 
@@ -41,8 +43,8 @@ const toApiClient = (selected: SelectedClient) => ({
 });
 
 /**
- * Returns true if the client's owner can be queried. Before a client is claimed, only its displayed key is
- * known, which may be incomplete.
+ * Returns true if the client's owner can be queried. For a client below the threshold, an isolate of version 0.5.0
+ * reports only the displayed key, which may be incomplete.
  */
 export const canQueryOwner = ({ key, hash }: SelectedClient): boolean => hash !== null || isReadable(key);
 

@@ -61,8 +61,8 @@ export interface LimitResult<Name extends string = string> extends LimitQuota<Na
    */
   readonly reconnect?: true;
   /**
-   * Only after `block`, `unban`, `reset`, `override` and `removeOverride`: why the call may not have the effect that you
-   * expect, for example because no network was banned.
+   * After `peek` or a change of a client: why the call may not have the effect that you expect, for example because
+   * the rule's requests use another key.
    */
   readonly warning?: string;
 }

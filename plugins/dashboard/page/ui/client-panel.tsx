@@ -72,7 +72,7 @@ export function ClientPanel({ selected }: { readonly selected: SelectedClient })
       : row
         ? "over"
         : getUsageStatus({ used, limit }, (account?.blockedUntil ?? 0) > now);
-  const isLoading = state.client === null && row === undefined;
+  const isLoading = state.client === null && row === undefined && canQueryOwner(client);
   const sentence = describeClientStatus(state, model.limited, client, state.client?.accounts ?? [], now);
   const line = model.current.lines.find((entry) => entry.kind === "client" && isClient(entry.row));
   const reason = line?.kind === "client" && line.why ? REASONS[line.why] : undefined;
@@ -106,6 +106,9 @@ export function ClientPanel({ selected }: { readonly selected: SelectedClient })
       {reason && <p class="callout accent">{reason.join(". ")}</p>}
       {state.client?.problem && (
         <p class="callout warning">The counter could not be read: {state.client.problem}</p>
+      )}
+      {state.client?.warning && !networkBan && (
+        <p class="callout warning">Warning: {state.client.warning}.</p>
       )}
       {override && <OverrideNote client={client} override={override} />}
       {!canQueryOwner(client) ? (

@@ -57,8 +57,7 @@ async function search({ store }: Dashboard, text: string): Promise<SearchResult>
   let found: readonly FoundClient[] = [];
   let error: string | undefined;
   try {
-    // A hash is never used as a key.
-    if (!/^[0-9a-f]{16,32}$/.test(text)) found = await findClient(store.requireAccess(), text);
+    found = await findClient(store.requireAccess(), text);
   } catch (thrown) {
     error = getErrorMessage(thrown);
   }
