@@ -13,7 +13,7 @@ import {
   useBrowser,
   WIDE_DARK,
 } from "./browser.ts";
-import { getFact, goTo, waitForText } from "./dashboard.ts";
+import { filterByRule, getFact, goTo, waitForText } from "./dashboard.ts";
 
 const RULE = { lease: 0, grace: 0, window: "30d", algorithm: "fixed-window", deadline: "10s" };
 const RULES = [
@@ -76,7 +76,7 @@ async function selectClient(page: Page, ip: string): Promise<void> {
 }
 
 describeInBrowser("the settings of a rule", () => {
-  it("are shown next to the rule, and their effects only for the rules that have them", async () => {
+  it("are shown for the selected rule, and their effects only for the rules that have them", async () => {
     await send(24, "/api", "203.0.113.1");
     await send(5, "/exact", "203.0.113.2");
     await send(5, "/plain", "203.0.113.3");
@@ -92,17 +92,15 @@ describeInBrowser("the settings of a rule", () => {
     await selectClient(page, "203.0.113.3");
     expect(await listCounterFacts(page)).toEqual(basics);
     await goTo(page, "Overview");
-    const shown = await page
-      .locator("#rules tbody tr")
-      .evaluateAll((rows) =>
-        rows.map((row) => [0, 3].map((cell) => row.children[cell]?.textContent?.trim())),
-      );
-    expect(shown).toEqual([
-      ["api lease auto · grace 3 · spread off", "auto ≤ 4"],
-      ["exact strict 3", "1"],
-      ["plain", "4"],
-      ["plans", "1"],
-    ]);
+    expect(await page.locator("main").textContent()).not.toMatch(/threshold|lease auto|No measurements/i);
+    for (const [name, settings] of [
+      ["api", "threshold auto ≤ 4 · excess_max 0.02 · lease auto · grace 3 · spread off"],
+      ["exact", "threshold 1 · strict 3"],
+      ["plain", "threshold 4"],
+    ] as const) {
+      await filterByRule(page, name);
+      await waitForText(page.locator("#rule-settings"), `Settings: ${settings}`);
+    }
     expect(problems).toEqual([]);
   });
 

@@ -1,10 +1,13 @@
 /** The dashboard's event stream over HTTP: a watched client, an attack, and an unreachable hub. */
 import { describe, expect, it } from "vitest";
 import { GlobalView } from "../../plugins/dashboard/logic/global-view.ts";
+import { buildTableRows } from "../../plugins/dashboard/page/client-table.ts";
 import { listNetworkBanned } from "../../plugins/dashboard/page/denial-history.ts";
+import { buildModel } from "../../plugins/dashboard/page/model.ts";
 import { buildOverview } from "../../plugins/dashboard/page/overview.ts";
 import { createState } from "../../plugins/dashboard/page/state.ts";
 import { applyMessage } from "../../plugins/dashboard/page/state-updates.ts";
+import { CODE_LIMITS_MAX } from "../../plugins/metrics/logic/code-limits.ts";
 import { BULK_CHANGE_MAX } from "../../shared/protocol/bulk-change.ts";
 import type { BulkChangeResult, LiveMessage } from "../../shared/protocol/dashboard-stream.ts";
 import { isFull } from "../length.ts";
@@ -12,7 +15,7 @@ import { type DefaultWorker, SECOND } from "./support/deployment.ts";
 import { deployForEachTest, POPS } from "./support/front-ends.ts";
 
 const ip = "203.0.113.7";
-const { at, advance, now, getSite } = deployForEachTest({
+const { at, advance, now, getSite, deployEmpty } = deployForEachTest({
   rules: {
     demo: { match: { path: "/demo" }, limit: 10, lease: 0, grace: 0, window: "30d", threshold: 4 },
     search: { match: { path: "/search" }, limit: 1, window: "1h" },
@@ -55,6 +58,15 @@ async function followStream(client: string | object = "") {
       const state = createState();
       for (const message of messages) applyMessage(state, message);
       return state;
+    },
+    listRows() {
+      const state = this.getState();
+      const { shown, snapshot } = buildModel(
+        state,
+        { client: undefined, ruleFilter: undefined, past: undefined },
+        now(),
+      );
+      return buildTableRows(state, shown.lines, snapshot);
     },
     getClient: () => messages.findLast((message) => message.kind === "client"),
     stop: () => reader.cancel(),
@@ -230,6 +242,95 @@ it.each([5, 120])(
     await limiter.unban("search", "203.0.113.0/24", { network: true });
     await advance(UPDATE_MS);
     expect(listNetworkBanned(page.getState(), now())).toEqual([]);
+    await page.stop();
+  },
+);
+
+describe("a limit that the call passes", () => {
+  const deployRule = (exact = false) =>
+    deployEmpty({ rules: { api: { limit: 50, window: "1h", ...(exact && { exact }) } } });
+  const call = (limit?: number, pop = "LHR", key = "ann") => at(pop).code("limit", "api", key, { limit });
+
+  it.each([
+    { exact: true, used: 27, limit: 30, status: "near" },
+    { exact: false, used: 27, limit: 30, status: "near" },
+    { exact: false, used: 2, limit: 30, status: "allowed" },
+    { exact: false, used: 55, limit: 100, status: "allowed" },
+  ])("is in the client's row: %j", async ({ exact, ...row }) => {
+    await deployRule(exact);
+    for (let sent = 0; sent < row.used; sent += 1) await call(row.limit);
+    await call(undefined, "CDG", "bob");
+    const page = await followStream();
+    expect(page.listRows()).toMatchObject([row, { used: 1, limit: 50 }]);
+    await page.stop();
+  });
+
+  it("follows the latest call, and is omitted while isolates disagree", async () => {
+    await deployRule();
+    const page = await followStream();
+    const shown = [];
+    for (const [limit, pop] of [
+      [30, "LHR"],
+      [undefined, "LHR"],
+      [40, "CDG"],
+      [40, "LHR"],
+    ] as const) {
+      await call(limit, pop);
+      await advance(UPDATE_MS);
+      shown.push(...page.listRows().map((row) => row.limit));
+    }
+    expect(shown).toEqual([30, 50, undefined, 40]);
+    await page.stop();
+  });
+
+  it.runIf(isFull)("is omitted once the isolate has forgotten it", async () => {
+    await deployRule();
+    for (let sent = 0; sent < 2; sent += 1) await call(30);
+    for (let client = 0; client <= CODE_LIMITS_MAX; client += 1) await call(30, "LHR", `user-${client}`);
+    const page = await followStream();
+    expect(buildOverview(page.getState(), undefined, now()).clients[0]).toMatchObject({
+      used: 2,
+      codeLimit: null,
+    });
+    expect(page.listRows().map(({ limit }) => limit)).not.toContain(50);
+    await page.stop();
+  });
+
+  it("is not an override", async () => {
+    await deployRule(true);
+    await call(30);
+    const client = { rule: "api", key: "ann" };
+    expect((await api("inspect", client)).body.accounts).toMatchObject([
+      { count: 1, limit: 30, override: null },
+    ]);
+    expect((await api("override", { ...client, limit: null })).body).toMatchObject({ found: false });
+  });
+});
+
+it.each([
+  { window: "1m", cost: 1, rounds: 1, seconds: 30, restartsHub: true },
+  // An owner announces neither a repeated block, nor the rejection of a cost while some quota remains.
+  { window: "1m", cost: 1, rounds: 2, seconds: 8, restartsHub: false },
+  { window: "1h", cost: 3, rounds: 1, seconds: 120, restartsHub: false },
+] as const)(
+  "shows the wait of a client that was rejected before the dashboard opened: %j",
+  async ({ rounds, seconds, restartsHub, ...rule }) => {
+    await deployEmpty({ rules: { api: { limit: 5, ...rule } } });
+    for (let round = 0; round < rounds; round += 1) {
+      await advance(65 * SECOND);
+      for (let sent = 0; sent < 7; sent += 1) await at("LHR").fetch("/", { ip });
+    }
+    await advance(seconds * SECOND);
+    if (restartsHub) getSite().resetObjects("hub");
+    const page = await followStream();
+    const [row] = page.listRows();
+    const { status, headers } = await at("LHR").fetch("/", { ip });
+    expect([status, row?.status]).toEqual([429, "over"]);
+    const retryAt = now() + Number(headers.get("Retry-After")) * SECOND;
+    expect(Math.abs((row?.until ?? 0) - retryAt)).toBeLessThan(2 * SECOND);
+    await at("LHR").code("reset", "api", ip);
+    await advance(UPDATE_MS);
+    expect(page.listRows().flatMap(({ until }) => until ?? [])).toEqual([]);
     await page.stop();
   },
 );

@@ -121,6 +121,9 @@ function buildLimitedRow(
   const bannedUntil = ban?.until ?? (isReleased ? undefined : announced?.getEnd(row));
   const status = bannedUntil !== undefined ? "banned" : isReleased ? "unblocked" : "over";
   const limit = row.quota?.limit;
+  // Owners do not announce every block, and a hub forgets announcements when it hibernates.
+  const isRejectionCurrent = announced !== undefined && status === "over" && (change?.at ?? 0) < row.last;
+  const retryAt = row.until || (isRejectionCurrent ? (row.retryAt ?? 0) : 0);
   return {
     id,
     target: { client: row },
@@ -132,7 +135,7 @@ function buildLimitedRow(
     rejected: row.denied,
     since: row.since,
     pops: row.pops.map(([pop]) => pop),
-    until: status === "unblocked" ? undefined : Math.max(bannedUntil ?? 0, row.until) || undefined,
+    until: status === "unblocked" ? undefined : Math.max(bannedUntil ?? 0, retryAt) || undefined,
   };
 }
 
@@ -171,10 +174,12 @@ function buildBusyRow(
   const isReset =
     (change?.what === "unblock" || change?.what === "reset") && change.at + (rule?.windowMs ?? 0) > now;
   const used = isReset && client !== chosen ? undefined : client.used;
-  // Isolates do not report a client's plan, or a limit that code has set.
+  // Isolates do not report a client's plan. Those up to version 0.5.0 do not report a limit from code either.
   const hasPlans = state.deployed.some(({ version, variantId }) => version === client.version && variantId);
   const ruleLimit = hasPlans || client.used > (rule?.limit ?? 0) ? undefined : rule?.limit;
-  const limit = changes.overrides.get(id)?.limit ?? ruleLimit;
+  const limit =
+    changes.overrides.get(id)?.limit ??
+    (client.codeLimit === null ? undefined : (client.codeLimit ?? ruleLimit));
   const bannedUntil =
     (ban ?? changes.networkBans.get(id))?.until ?? (isReset ? undefined : changes.announced?.getEnd(client));
   const usageStatus = getUsageStatus({ used, limit }, client.blockedUntil > 0 && !isReset);

@@ -23,6 +23,8 @@ export interface ClientDenialPeriod extends SelectedClient {
   readonly version: string;
   /** The limit of the latest rejected request, if that was not the rule's own. */
   readonly limit?: number | undefined;
+  /** When the latest rejected request could be retried. */
+  readonly retryAt?: number | undefined;
   readonly since: number;
   readonly last: number;
   readonly denied: number;
@@ -210,6 +212,7 @@ function combineRegions(
     const rule = state.rules.get(version)?.name;
     return rule === undefined || rule === reported.name ? [] : [[rule, hash]];
   });
+  const { limit, retryAt, networkBan } = known !== undefined && known.last > reported.last ? known : reported;
   return {
     id: known?.id ?? `${reported.name} ${reported.hash} ${reported.since}`,
     version: reported.rule,
@@ -217,8 +220,9 @@ function combineRegions(
     key: reported.key,
     hash: reported.hash,
     others: known?.others ?? others,
-    limit: known !== undefined && known.last > reported.last ? known.limit : reported.limit,
-    networkBan: (known !== undefined && known.last > reported.last ? known : reported).networkBan,
+    limit,
+    retryAt,
+    networkBan,
     since: known?.since ?? reported.since,
     last: Math.max(known?.last ?? 0, reported.last),
     denied: (known?.denied ?? 0) + reported.denied,

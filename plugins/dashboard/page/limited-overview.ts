@@ -172,6 +172,8 @@ function createRowLookup(
     const pastRow = pastRows.get(getClientId(client));
     if (pastRow !== undefined && pastRow.since >= client.since - HUB_REPLY_MS) return pastRow;
     const { rule, hash, since, denied } = client;
+    // A denial period can span several blocks. Its latest rejection then belongs to the current one.
+    const latest = pastRow !== undefined && pastRow.last >= since - HUB_REPLY_MS ? pastRow : undefined;
     return {
       id: getClientId(client),
       version: "",
@@ -186,7 +188,8 @@ function createRowLookup(
       pops: [],
       about: null,
       letInAt: undefined,
-      quota: getQuota({ version: "", rule, hash }),
+      quota: getQuota({ version: "", rule, hash, limit: latest?.limit }),
+      retryAt: latest?.retryAt,
       until: 0,
       blocked: undefined,
     };

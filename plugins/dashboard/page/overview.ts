@@ -23,6 +23,8 @@ export interface ClientRow {
   readonly hash: string | null;
   /** The cost that all reporting isolates allowed in the newest window. */
   readonly used: number;
+  /** The limit that the Worker's code passed, if any; `null` if it is unknown, or differs between isolates. */
+  readonly codeLimit: number | null | undefined;
   /** All POPs that know the client. Some may only have received the announcement of its block. */
   readonly pops: ReadonlyMap<string, ClientAtPop>;
   /** The POPs with requests from the client, busiest first. */
@@ -226,6 +228,7 @@ function buildClientRow(
   let used = 0;
   let ahead = 0;
   let threshold = Infinity;
+  const codeLimits = new Set<KeyCount["limit"]>();
   for (const count of counts) {
     const atPop = pops.get(count.pop) ?? { used: 0, claimed: false, blockedUntil: 0, blockedSince: Infinity };
     pops.set(count.pop, atPop);
@@ -233,6 +236,7 @@ function buildClientRow(
     if (count.window === window && (count.resetAt ?? Infinity) > now) {
       atPop.used += count.used;
       used += count.used;
+      if (count.used > 0 || typeof count.limit === "number") codeLimits.add(count.limit);
       ahead += count.ahead ?? 0;
       threshold = Math.min(threshold, count.threshold ?? Infinity);
     }
@@ -249,6 +253,7 @@ function buildClientRow(
     key,
     hash,
     used,
+    codeLimit: codeLimits.size > 1 ? null : [...codeLimits][0],
     pops,
     where: [...pops.keys()]
       .filter((pop) => (pops.get(pop)?.used ?? 0) > 0)

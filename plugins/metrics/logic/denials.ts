@@ -63,6 +63,8 @@ export interface DeniedClient extends DeniedIdentity {
   readonly denied: number;
   /** The limit of the latest rejected request, if that was not the rule's own. */
   readonly limit?: number | undefined;
+  /** When the latest rejected request could be retried. Older releases omit it. */
+  readonly retryAt?: number | undefined;
   /** Set if the latest request was rejected because its network is banned. */
   readonly networkBan?: FoundBan | undefined;
   readonly about?: DeniedRequestDetails;
@@ -73,6 +75,7 @@ interface OpenDenialPeriod extends DeniedIdentity {
   last: EpochMs;
   denied: number;
   limit?: number | undefined;
+  retryAt?: number | undefined;
   networkBan?: FoundBan | undefined;
   about?: DeniedRequestDetails;
 }
@@ -96,6 +99,7 @@ export class DenialTracker {
     getDetails: () => DeniedRequestDetails | undefined,
     limit?: number,
     networkBan?: FoundBan,
+    retryAt?: EpochMs,
   ): void {
     const id = tagToId(tag);
     const known = this.#periods.get(id);
@@ -104,6 +108,7 @@ export class DenialTracker {
     // A client that is rejected repeatedly is already at the end of the map.
     if (period !== this.#newest) this.#moveToEnd(id, period);
     period.last = now;
+    period.retryAt = retryAt;
     period.denied += 1;
     if (limit !== period.limit) period.limit = limit;
     if (networkBan !== period.networkBan) period.networkBan = networkBan;

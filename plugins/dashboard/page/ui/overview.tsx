@@ -304,32 +304,25 @@ const ACCURACY_COLUMNS: readonly Column<AccuracyStats>[] = [
   },
 ];
 
-function AccuracyCard(): VNode {
+function AccuracyCard(): VNode | null {
   const { store } = useDashboard();
   const { ruleFilter } = store.ui;
   const stats =
     store.state.accuracy?.rules.filter(({ rule }) => ruleFilter === undefined || rule === ruleFilter) ?? [];
+  if (stats.length === 0) return null;
   return (
     <Card title="Accuracy" hint="The limiter compared with an exact counter, for 1 % of clients">
-      {stats.length === 0 ? (
-        <Empty title="No measurements yet">
-          Results appear once a sampled client has completed a window.
-        </Empty>
-      ) : (
-        <>
-          <Table
-            id="accuracy"
-            label="Accuracy"
-            columns={ACCURACY_COLUMNS}
-            rows={stats}
-            getKey={({ rule }) => rule}
-          />
-          <p class="footnote">
-            Over: allowed, but an exact counter would have rejected them. Under: the reverse. Worst: the
-            largest overshoot of one client in one window, next to the guaranteed maximum.
-          </p>
-        </>
-      )}
+      <Table
+        id="accuracy"
+        label="Accuracy"
+        columns={ACCURACY_COLUMNS}
+        rows={stats}
+        getKey={({ rule }) => rule}
+      />
+      <p class="footnote">
+        Over: allowed, but an exact counter would have rejected them. Under: the reverse. Worst: the largest
+        overshoot of one client in one window, next to the guaranteed maximum.
+      </p>
     </Card>
   );
 }

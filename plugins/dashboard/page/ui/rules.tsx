@@ -26,6 +26,11 @@ interface RuleTableRow {
 const getRejectionRate = ({ traffic }: RuleTableRow): number | undefined =>
   traffic === undefined || traffic.requests === 0 ? undefined : traffic.rejected / traffic.requests;
 
+function describeSettings(rule: LiveRule): string {
+  const threshold = `threshold ${rule.excessMax === undefined ? "" : "auto ≤ "}${formatCount(rule.threshold)}`;
+  return [threshold, formatSettings(rule)].filter(Boolean).join(" · ");
+}
+
 export function RulesCard(): VNode {
   const { store, model } = useDashboard();
   const { state, past, ui } = store;
@@ -51,18 +56,15 @@ export function RulesCard(): VNode {
       name: "Rule",
       class: "grow",
       getSortValue: ({ rule }) => rule.name,
-      render: ({ rule: { excessMax, ...rule } }) => (
-        <>
-          <button
-            type="button"
-            class="link strong"
-            title={rule.guarantee}
-            onClick={() => store.update({ ruleFilter: rule.name })}
-          >
-            {rule.name}
-          </button>{" "}
-          <span class="dim widest settings">{formatSettings(rule)}</span>
-        </>
+      render: ({ rule }) => (
+        <button
+          type="button"
+          class="link strong"
+          title={rule.guarantee}
+          onClick={() => store.update({ ruleFilter: rule.name })}
+        >
+          {rule.name}
+        </button>
       ),
     },
     {
@@ -91,11 +93,6 @@ export function RulesCard(): VNode {
         ) : (
           <Pill tone="neutral">Enforce</Pill>
         ),
-    },
-    {
-      name: "Threshold",
-      class: "number widest",
-      render: ({ rule }) => `${rule.excessMax === undefined ? "" : "auto ≤ "}${formatCount(rule.threshold)}`,
     },
     {
       name: "Requests",
@@ -171,6 +168,11 @@ export function RulesCard(): VNode {
         <Empty title={`There is no rule named ${ui.ruleFilter}`}>
           Select “All rules” at the top of the page.
         </Empty>
+      )}
+      {ui.ruleFilter !== undefined && rules[0] && (
+        <p id="rule-settings" class="footnote">
+          Settings: {describeSettings(rules[0])}
+        </p>
       )}
       {rows.length > RULES_LOADED_MAX && (
         <p class="footnote">
