@@ -18,11 +18,12 @@ it.each([
 ])(
   "after a request with %j, the credits pay for %j (%i ms later, %j)",
   async (wrong, right, pauseMs, fields) => {
-    const { site, buy, send, drain } = await deployTokenShop({}, fields);
+    const { site, buy, send, drain, getBalance } = await deployTokenShop({}, fields);
     await buy("k1", 10, PAYMENT);
     expect(await send(wrong)).toBe(true);
     await site.advance(pauseMs);
     expect(await send(right)).toBe(true);
+    expect(await getBalance("k1")).toBe(8);
     expect(await buy("k1", 10, PAYMENT)).toMatchObject({ duplicate: true });
     await buy("k1", 5);
     expect(await drain(right)).toBe(13);
