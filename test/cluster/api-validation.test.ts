@@ -54,6 +54,7 @@ describe("POST /v1/limit and /v1/peek", () => {
     ['{"rule":"ip","key":"a","cost":1e999}', "got Infinity", COST],
     [{ ...A, cost: -1e300 }, "got -1e+300", COST],
     [{ ...A, drain: 1 }, "drain"],
+    [{ ...A, limit: 5 }, 'unexpected field "limit"'],
     [{ ...A, drain: true, holdMs: 5 }, 'unexpected field "drain"'],
     [{ rule: "plans", key: "a", plan: 5 }, "plan: expected the name of a plan, got 5"],
     [{ all: [] }, "all: expected a list of 1 to 100 requests, got an empty list"],

@@ -31,6 +31,53 @@ const ONE_USED = {
   how: "credit",
 };
 
+describe.each([false, true])("the fields limit and ip, with exact: %s", (exact) => {
+  const rule = exact ? "exact" : "leased";
+  beforeEach(async () => {
+    const lists = { allow: ["192.0.2.0/24"], deny: ["198.51.100.0/24"] };
+    const common = { match: false, limit: 20, window: "1h", deadline: "10s", exact };
+    await freshBinding({ RULES: { [rule]: { ...common, ...lists }, other: common } });
+  });
+
+  it.each([null, undefined])("apply a call's limit, and the rule's for %s", async (none) => {
+    const call = { rule, key: newKey() };
+    expect(await limiter.limit({ ...call, limit: 2, cost: 2 })).toMatchObject({ success: true, limit: 2 });
+    expect(await limiter.limit({ ...call, limit: 2 })).toMatchObject({ success: false, limit: 2 });
+    expect(await limiter.peek(call)).toMatchObject({ success: false, limit: 2 });
+    expect(await limiter.limit({ ...call, limit: none })).toMatchObject({ success: true, limit: 20 });
+    expect(await limiter.peek({ ...call, limit: 50 })).toMatchObject({ success: true, remaining: 47 });
+    expect(await limiter.acquire({ ...call, limit: 50, cost: 30 })).toMatchObject({ success: true });
+    expect(await limiter.limit({ ...call, limit: 60, cost: -1 })).toMatchObject({ limit: 60 });
+    const all = [
+      { ...call, limit: 60 },
+      { ...call, rule: "other", limit: 0 },
+    ];
+    expect(await limiter.limit({ all })).toMatchObject({ success: false, rule: "other" });
+  });
+
+  it.each(["limit", "peek", "acquire"] as const)("apply lists and network bans in %s", async (method) => {
+    await limiter.block(rule, "203.0.113.9/32", 600);
+    const key = newKey();
+    const decide = async (ip: string | null, limit = 20) => await limiter[method]({ rule, key, ip, limit });
+    expect(await decide("203.0.113.9")).toMatchObject({ success: false, reason: "blocked" });
+    expect(await decide("198.51.100.1")).toMatchObject({ success: false });
+    expect(await decide("192.0.2.1", 0)).toMatchObject({ success: true });
+    expect(await decide("203.0.113.10")).toMatchObject({ success: true });
+    expect(await decide(null)).toMatchObject({ success: true });
+  });
+});
+
+it("reports an invalid limit or IP address", async () => {
+  const binding = await freshBinding({});
+  const call = { rule: "login", key: newKey() };
+  for (const limit of [-1, 1.5, Number.NaN, 2 ** 53, "5" as never])
+    await expect(binding.limit({ ...call, limit })).rejects.toThrow("limit: expected an integer from 0 to");
+  await expect(binding.limit({ ...call, ip: 1 as never })).rejects.toThrow("ip: expected an IP address");
+  const warn = vi.spyOn(console, "warn").mockImplementation(() => {});
+  expect(await binding.limit({ ...call, ip: "unknown", limit: 0 })).toMatchObject({ success: false });
+  expect(JSON.stringify(warn.mock.calls)).toContain("ip: expected one IP address");
+});
+
 describe("the service binding", () => {
   // With the default deadline, a busy machine would turn an owner's decision into a local fallback.
   beforeEach(async () => {

@@ -10,6 +10,7 @@
  * | A negative cost in `limit` | Invalid | Sent as a refund |
  * | An empty key | One shared counter | Invalid |
  * | A ban of 0 seconds | Changes nothing | Invalid |
+ * | A limit for one call, and the client's IP address | The options `limit` and `request` | `limit` and `ip`, only in the binding |
  * | `drain` | Not offered | Passed on to `limit` |
  * | Counting under another window | The option `window` | Not offered |
  * | A quota that the isolate can only estimate | Reported | `remaining` and its entry in `quotas` are absent |

@@ -74,6 +74,21 @@ export interface LimitRequest {
   readonly drain?: boolean | undefined;
 }
 
+/** The further fields of `limit`, `peek` and `acquire` in the service binding. */
+export interface BindingOptions {
+  /**
+   * The limit for this call, which takes precedence over the plan's. The key keeps its counter when its limit changes.
+   * `null` and `undefined` select the limit of the plan or the rule. Under a rule without plans, a call that omits the
+   * field keeps the client's last limit.
+   */
+  readonly limit?: number | null | undefined;
+  /**
+   * The client's IP address, such as the header `CF-Connecting-IP`. The rule's `allow` and `deny` lists and its banned
+   * networks apply to it, whatever the key is. It does not select the counter.
+   */
+  readonly ip?: string | null | undefined;
+}
+
 /** The input of `acquire`: waits in a queue for quota, and reserves it until `settle`. */
 export interface AcquireRequest extends LimitRequest {
   /** The maximum time to wait, in milliseconds. By default, the call does not wait. */
@@ -103,8 +118,8 @@ export interface Settlement {
 /**
  * A request that counts against several rules, each named once. Either all rules allow it, or none counts it.
  */
-export interface LimitTogether {
-  readonly all: readonly LimitRequest[];
+export interface LimitTogether<Request = LimitRequest> {
+  readonly all: readonly Request[];
 }
 
 /**
@@ -193,20 +208,40 @@ function convertDates(input: unknown): unknown {
     : { ...input, ...Object.fromEntries(dates.map((name) => [name, Number(input[name])])) };
 }
 
+/** Parses a request under one rule. `parseBindingOptions` validates the binding's fields, because it has the rule. */
+function parseRuleRequest<S extends v.GenericSchema<unknown, object> & { readonly entries: object }>(
+  schema: S,
+  input: unknown,
+  isBinding: boolean,
+  expected?: Expectations,
+  path?: string,
+): v.InferOutput<S> {
+  if (!isBinding || !isTable(input)) return parseInput(schema, input, expected, path);
+  const { limit = null, ip, ...request } = input;
+  return { ...parseInput(schema, request, expected, path), ip, ...("limit" in input && { limit }) };
+}
+
 /**
  * Parses one request, or several from `{ all: […] }`. Throws `BadRequest` with the invalid field and its
  * allowed values.
  * @param allowsRefundAndDrain true for `limit`, which also accepts a negative cost and `drain`
+ * @param isBinding true to accept `BindingOptions`
  */
-export function parseLimitRequest(input: unknown, allowsRefundAndDrain = false): readonly LimitRequest[] {
+export function parseLimitRequest(
+  input: unknown,
+  allowsRefundAndDrain = false,
+  isBinding = false,
+): readonly LimitRequest[] {
   if (!hasField(input, "all"))
     return [
       allowsRefundAndDrain
-        ? parseInput(countedRequestSchema, input, REFUNDABLE_COST)
-        : parseInput(limitRequestSchema, input),
+        ? parseRuleRequest(countedRequestSchema, input, isBinding, REFUNDABLE_COST)
+        : parseRuleRequest(limitRequestSchema, input, isBinding),
     ];
   const { all } = parseInput(multiRuleSchema, input);
-  const requests = all.map((item, index) => parseInput(limitRequestSchema, item, undefined, `all[${index}]`));
+  const requests = all.map((item, index) =>
+    parseRuleRequest(limitRequestSchema, item, isBinding, undefined, `all[${index}]`),
+  );
   // With several reservations, one could be settled and another lost.
   if (requests.some(({ holdMs }) => holdMs !== undefined))
     throw new BadRequest('holdMs: a reservation applies to one rule, and cannot be used in "all"');
@@ -221,12 +256,12 @@ export function parseLimitRequest(input: unknown, allowsRefundAndDrain = false):
  * Parses the input of `limit`, where the cost may be negative. That does not apply with `holdMs`, because a
  * reservation is refunded by `settle`.
  */
-export const parseCountedRequest = (input: unknown): readonly LimitRequest[] =>
-  parseLimitRequest(input, !hasField(input, "holdMs"));
+export const parseCountedRequest = (input: unknown, isBinding = false): readonly LimitRequest[] =>
+  parseLimitRequest(input, !hasField(input, "holdMs"), isBinding);
 
 /** Parses `{ rule, key, waitMs, … }`. */
-export const parseAcquireRequest = (input: unknown): AcquireRequest =>
-  parseInput(acquireRequestSchema, input);
+export const parseAcquireRequest = (input: unknown, isBinding = false): AcquireRequest =>
+  parseRuleRequest(acquireRequestSchema, input, isBinding);
 
 /** Parses `{ rule, key, amount }`. */
 export const parseUsageRecord = (input: unknown): UsageRecord => parseInput(usageRecordSchema, input);
