@@ -11,7 +11,7 @@
  * Invariant: a rule sheds until every claim that was dropped or withheld has ended.
  */
 import * as v from "valibot";
-import { after, between, type DurationMs, durationMs, type EpochMs, later, NEVER } from "../time.ts";
+import { after, between, type DurationMs, durationMs, type EpochMs, NEVER } from "../time.ts";
 import { length } from "./fields.ts";
 
 export const CUTOFF_STEP: DurationMs = durationMs(10_000);
@@ -51,7 +51,8 @@ export class Cutoffs {
 
   /** Never shortens a cutoff, because a hub that has restarted begins with short ones. */
   extend(ruleVersion: string, { forMs, claimMs }: Cutoff, now: EpochMs): void {
-    const until = later(this.#cutoffs.get(ruleVersion)?.until ?? NEVER, after(now, forMs));
-    this.#cutoffs.set(ruleVersion, { until, claimMs });
+    const until = after(now, forMs);
+    if (until >= (this.#cutoffs.get(ruleVersion)?.until ?? NEVER))
+      this.#cutoffs.set(ruleVersion, { until, claimMs });
   }
 }

@@ -51,6 +51,13 @@ describe("after a flood of announcements", () => {
   });
 
   it("a hub that has missed the flood sheds too", async () => {
+    const { site } = await deploySmall();
+    site.network.fail({ from: "owner", to: "apac" });
+    await flood(site, 32);
+    expect(await waits(site, "/", "NRT")).toBe(true);
+  });
+
+  it("so does a hub that was unreachable, once it receives an announcement", async () => {
     const { site, isolate } = await deploySmall();
     const heal = site.network.fail({ to: "apac" });
     await flood(site, 32);
