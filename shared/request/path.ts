@@ -40,6 +40,25 @@ function isNormalized(path: string): boolean {
 export const escapeNonAscii = (path: string): string =>
   path.replace(/\P{ASCII}+/gu, (text) => encodeURIComponent(text.replace(/[\ud800-\udfff]/gu, "\ufffd")));
 
+/** A character of two, three or four bytes. Only valid UTF-8 matches, so decoding it cannot throw. */
+const ESCAPED_CHARACTER =
+  /%(?:c[2-9a-f]|d[\da-f]|(?:e(?!0%[89]|d%[ab])[\da-f]|f0%[9ab][\da-f])%[89ab][\da-f])%[89ab][\da-f]/g;
+
+/**
+ * Converts escaped letters to lower case, for matching only. Keys and rule versions keep the case of these letters,
+ * because counters are stored under them.
+ * @param text with escapes in lower case
+ */
+export const foldEscapedCase = (text: string): string =>
+  text.replace(ESCAPED_CHARACTER, (escaped) => {
+    const letter = decodeURIComponent(escaped);
+    // Some letters share their capital, such as σ and ς. Others have no single one, such as ß.
+    const upper = letter.toUpperCase();
+    const lower = (upper.length === letter.length ? upper : letter).toLowerCase();
+    // Otherwise `/ſtatic` would get the exemption of `/static`.
+    return lower.charCodeAt(0) < 0x80 ? escaped : encodeURIComponent(lower).toLowerCase();
+  });
+
 const decodeAscii = (path: string): string =>
   path.replace(/%[0-9a-f]{2}/gi, (triplet) => {
     const code = Number.parseInt(triplet.slice(1), 16);

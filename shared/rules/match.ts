@@ -11,8 +11,9 @@
 import type { ClientAddress } from "../request/address.ts";
 import type { RequestAttributes } from "../request/attributes.ts";
 import { listMethodOverrides } from "../request/method-override.ts";
-import { getPathVariants, isAmbiguousPath, normalizePathStrict } from "../request/path.ts";
+import { foldEscapedCase, getPathVariants, isAmbiguousPath, normalizePathStrict } from "../request/path.ts";
 import { isPreflight } from "../request/preflight.ts";
+import { isPrintableAscii } from "../unicode.ts";
 import { type AccessCheck, compileAccessCheck } from "./allow-deny.ts";
 import { type Condition, compileConditions, compilePlanCondition } from "./conditions.ts";
 import { listExceptions } from "./exceptions.ts";
@@ -319,6 +320,9 @@ export function compileMatcher(rules: readonly Rule[], enforce = true, modes?: C
   const needsPath =
     patterns.some(({ test }) => test !== undefined) ||
     rules.some(({ match }) => listExceptions(match).some(({ paths }) => paths !== undefined));
+  const needsFolding = rules.some(({ match }) =>
+    [match, ...listExceptions(match)].some(({ paths = [] }) => !paths.every(isPrintableAscii)),
+  );
   /** Origins can interpret some paths in several ways. Each such reading is looked up separately. */
   const matchReadings = (
     readings: readonly string[],
@@ -331,7 +335,8 @@ export function compileMatcher(rules: readonly Rule[], enforce = true, modes?: C
       .sort(compareRuleOrder);
   return (attributes, client, isBanned) => {
     // If all rules cover every path, the path is not read at all.
-    const strict = needsPath ? normalizePathStrict(attributes.pathname) : "/";
+    const normalized = needsPath ? normalizePathStrict(attributes.pathname) : "/";
+    const strict = needsFolding ? foldEscapedCase(normalized) : normalized;
     const readings = needsPath && isAmbiguousPath(strict) ? getPathVariants(strict) : undefined;
     let found = none;
     /** A rule with several paths can occur several times in a row. */

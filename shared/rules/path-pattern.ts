@@ -13,7 +13,7 @@
  *
  * Optional parts are expanded, so one pattern becomes several patterns without optional parts.
  */
-import { escapeNonAscii } from "../request/path.ts";
+import { escapeNonAscii, foldEscapedCase } from "../request/path.ts";
 import { hasUnicodeCharacter } from "../unicode.ts";
 
 /** The maximum length of a rule's path. With wildcards, the work for each request grows with this length. */
@@ -279,7 +279,7 @@ export function findPatternError(pattern: string): string | undefined {
  * @param narrow true if a `*` segment must match at least one segment, so that borderline paths do not match
  */
 export const expandPattern = (pattern: string, narrow = false): readonly (readonly string[])[] =>
-  parsePattern(pattern, narrow);
+  parsePattern(pattern, narrow).map((segments) => segments.map(foldEscapedCase));
 
 /** Returns a canonical form of the pattern. Patterns with the same meaning give the same value. */
 export function canonicalizePattern(pattern: string): unknown {

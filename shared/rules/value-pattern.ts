@@ -2,7 +2,7 @@
  * Patterns for values, as in `{ like = "acme-*" }`. `*` matches any characters, and case is ignored, as in
  * paths. Matching takes a single pass, whatever a client sends.
  */
-import { escapeNonAscii } from "../request/path.ts";
+import { escapeNonAscii, foldEscapedCase } from "../request/path.ts";
 import { compilePathMatcher } from "./path-matcher.ts";
 import { ANY } from "./path-pattern.ts";
 
@@ -22,6 +22,8 @@ const toNormalizedPath = (text: string): string => `/${escapeNonAscii(text).toLo
 
 /** Compiles a pattern into a predicate on values. */
 export function compileValuePattern(pattern: string): (value: string) => boolean {
-  const matches = compilePathMatcher([toNormalizedPath(pattern).slice(1)]);
+  const normalized = foldEscapedCase(toNormalizedPath(pattern));
+  const matches = compilePathMatcher([normalized.slice(1)]);
+  if (normalized.includes("%")) return (value) => matches(foldEscapedCase(toNormalizedPath(value)));
   return (value) => matches(toNormalizedPath(value));
 }

@@ -36,6 +36,13 @@ function watchLog(level: "warn" | "error", event: string) {
 }
 
 describe("a rule in the table", () => {
+  it("ignores the case of letters outside ASCII in its path", async () => {
+    const bindings = createEnv({ login: { ...rule, match: { path: "/Вход" } } });
+    const worker = createLimiter().protect({ fetch: handler });
+    expect(await send(worker, bindings, "/вход", 2)).toEqual([200, 200]);
+    expect(await send(worker, bindings, "/ВХОД")).toEqual([429]);
+  });
+
   it("keeps its counter when its limit is edited, and when it moves into code and back", async () => {
     const { KEY_SECRET } = createEnv();
     const count = async (RULES: unknown, rules = {}) =>

@@ -8,7 +8,7 @@ import {
 } from "../../../../shared/request/path.ts";
 import { compileMatcher } from "../../../../shared/rules/match.ts";
 import { compilePathMatcher } from "../../../../shared/rules/path-matcher.ts";
-import { expandPattern } from "../../../../shared/rules/path-pattern.ts";
+import { canonicalizePattern, expandPattern } from "../../../../shared/rules/path-pattern.ts";
 import type { Rule } from "../../../../shared/rules/rule.ts";
 import { cases } from "../../../length.ts";
 import { codePoint } from "../../support/code-point.ts";
@@ -315,4 +315,36 @@ describe("the rules that match a request", () => {
       expect(measureMatch("/a;b/c%2fd/e.")).toEqual({ found: [], isCheap: true });
     },
   );
+});
+
+describe("letters outside ASCII", () => {
+  test.each([
+    ["/Вход", "/вход"],
+    ["/вход/:id", "/ВХОД;x/7"],
+    ["/*/ΟΔΟΣ", "/a/οδος"],
+    ["/straße", "/STRAẞE"],
+    ["/𐐀", "/𐐨"],
+  ])("%s covers %s", (pattern, path) => {
+    expect(covers(pattern, encodeURI(path))).toBe(true);
+  });
+
+  test("case is ignored in exceptions and in `like`, but no letter passes for an ASCII one", () => {
+    const match = createTestMatcher(
+      parseMatchRules({ query: { q: { like: "É*" } }, not: { path: ["/Вход", "/static"] } }),
+    );
+    const isCovered = (path: string): boolean =>
+      !match({ pathname: encodeURI(path), query: "q=%C3%A9t" }).isEmpty;
+    expect(["/вХод", "/выход", "/ſtatic"].map(isCovered)).toEqual([false, true, true]);
+  });
+
+  test("invalid UTF-8 is matched as it is", () => {
+    const bytes = Array.from({ length: 128 }, (_, index) => `%${(128 + index).toString(16)}`);
+    const sequences = bytes.flatMap((first) => bytes.map((second) => `${first}${second}%80%80`));
+    expect(covers("/é/*", `/%C3%89/${sequences.join("")}%d0`)).toBe(true);
+  });
+
+  test("keys and rule versions keep the spelling under which counters are stored", () => {
+    expect(normalizePathStrict("/В")).toBe("/%d0%92");
+    expect(canonicalizePattern("/В")).toEqual(["%d0%92"]);
+  });
 });
