@@ -4,18 +4,23 @@ import type { Rule } from "../../shared/rules/rule.ts";
 import type { ProblemPath } from "../../shared/rules/rule-problem.ts";
 import { findImplicitRule, getDefinition } from "../../shared/rules/rule-table.ts";
 import type { CodeLocation, RuleUse, SourceLimiter } from "../source/types.ts";
+import { findReach, formatRoutes } from "./middleware-reach.ts";
 import { findNearestWord } from "./nearest.ts";
 import type { ConfiguredRuleSet } from "./rule-sets.ts";
 import { groupRuleVariants } from "./rule-warnings/rule-groups.ts";
 import type { Warning } from "./warnings.ts";
 
-/** A place that applies a rule. With the kind `unknown`, it may do so. */
+/** A place that applies a rule. With the kind `unknown`, it may do so. With `unreachable`, it gets no route's requests. */
 export interface Application extends CodeLocation {
-  readonly kind: "middleware" | "call" | "unknown";
+  readonly kind: "middleware" | "call" | "unknown" | "unreachable";
   /** The function or method, such as `protect`. */
   readonly name: string;
   /** Set if the rule has no `match`, and applies only because it is the limiter's only rule. */
   readonly implicit?: true;
+  /** The routes that respond before the middleware runs, such as `GET /health`. */
+  readonly skippedRoutes?: readonly string[];
+  /** Set if the kind is `unknown` because routes may respond before the middleware runs. */
+  readonly isOrderUnknown?: true;
 }
 
 /** A warning about a place in the code, or about a rule where it is written. */
@@ -46,6 +51,8 @@ export class AppliedRules {
   readonly #applications = new Map<string, Application[]>();
   /** The rules that a middleware applies, or may apply. */
   readonly #inMiddleware = new Set<string>();
+  /** Warnings about middlewares that do not name the rule. They are dropped if another middleware applies it. */
+  readonly #unreached: UsageWarning[] = [];
 
   /**
    * @param ruleSets all rules of one deployment
@@ -63,6 +70,9 @@ export class AppliedRules {
       const rules = all.filter(({ ruleSet }) => ruleSet.limiters.includes(limiter));
       for (const use of limiter.uses) this.#addUse(limiter, rules, use);
     }
+    const isUnreached = ({ rule }: UsageWarning): boolean =>
+      !this.find(rule)?.some(({ kind }) => kind === "middleware" || kind === "unknown");
+    this.warnings.push(...this.#unreached.filter(isUnreached));
     // Without a middleware, the rules of a list are meant for calls, and never needed `match = false`.
     const hasMiddleware = limiters.some(({ uses }) => uses.some(({ kind }) => kind === "middleware"));
     for (const written of all) this.#checkApplied(written, hasMiddleware);
@@ -83,7 +93,9 @@ export class AppliedRules {
       (written) => isNamed(written) || (use.appliesMatching === true && matchesRequests(written)),
     );
     const add = (written: WrittenRule, application: Application): void => {
-      this.#applications.get(written.name)?.push(application);
+      this.#applications
+        .get(written.name)
+        ?.push(application.kind === "middleware" ? this.#checkReach(use, written, application) : application);
       if (kind !== "call") this.#inMiddleware.add(written.name);
     };
     for (const written of rules) {
@@ -100,6 +112,22 @@ export class AppliedRules {
       this.#checkCallbacks(use, written, applied.length > 1);
       this.#checkMount(use, written);
     }
+  }
+
+  #checkReach(
+    { placements = [], rules, location }: RuleUse,
+    { name, rule }: WrittenRule,
+    application: Application,
+  ): Application {
+    const reach = findReach(placements, rule.match);
+    if (reach.kind === "unknown") return { ...application, kind: "unknown", isOrderUnknown: true };
+    if (reach.kind === "reached")
+      return reach.skippedRoutes.length === 0
+        ? application
+        : { ...application, skippedRoutes: reach.skippedRoutes };
+    const warnings = rules?.includes(name) === true ? this.warnings : this.#unreached;
+    warnings.push({ kind: "middleware-unreachable", rule: name, field: "", text: reach.text, location });
+    return { ...application, kind: "unreachable" };
   }
 
   #checkMount({ mountPrefix, location }: RuleUse, { name, rule }: WrittenRule): void {
@@ -197,15 +225,25 @@ function findOnlyRule(
 
 /** For example: `applied by protect (src/index.ts:9), limit (src/login.ts:4)`. */
 export function formatApplications(applications: readonly Application[]): string {
-  const known = applications.filter(({ kind }) => kind !== "unknown");
+  const known = applications.filter(({ kind }) => kind === "middleware" || kind === "call");
   const unknown = applications.find(({ kind }) => kind === "unknown");
   const places = known.map(
-    (place) => `${place.name} (${formatPlace(place)})${place.implicit ? " to every request" : ""}`,
+    (place) =>
+      `${place.name} (${formatPlace(place)})${place.implicit ? " to every request" : ""}${place.skippedRoutes ? ` except on the routes above it (${formatRoutes(place.skippedRoutes)})` : ""}`,
   );
+  const [first] = applications;
+  if (first === undefined) return "HTTP API or service binding only";
   if (unknown === undefined)
-    return known.length === 0 ? "HTTP API or service binding only" : `applied by ${places.join(", ")}`;
-  const reason = `${unknown.name === "" ? "a limiter's use cannot be followed" : "a rule name is not a constant"} (${formatPlace(unknown)})`;
+    return known.length === 0
+      ? `not applied: its requests do not reach ${first.name} (${formatPlace(first)})`
+      : `applied by ${places.join(", ")}`;
+  const reason = `${explainUnknown(unknown)} (${formatPlace(unknown)})`;
   return known.length === 0
     ? `unknown where it applies: ${reason}`
     : `applied by ${places.join(", ")}, and possibly elsewhere: ${reason}`;
+}
+
+function explainUnknown({ name, isOrderUnknown }: Application): string {
+  if (isOrderUnknown) return `routes may respond before ${name} runs`;
+  return name === "" ? "a limiter's use cannot be followed" : "a rule name is not a constant";
 }

@@ -12,6 +12,7 @@ import { isCountry, suggestCountry } from "./countries.ts";
 import { formatDidYouMean } from "./nearest.ts";
 import type { Finding } from "./rule-warnings/finding.ts";
 import { coversConditions } from "./rule-warnings/overlaps.ts";
+import { findUnlikelyConditions } from "./rule-warnings/unlikely-conditions.ts";
 
 /**
  * An `import` of `node:http` would load everything that `fetch` needs, which takes a third of the check's run
@@ -19,13 +20,14 @@ import { coversConditions } from "./rule-warnings/overlaps.ts";
  */
 const { METHODS } = createRequire(import.meta.url)("node:http") as typeof import("node:http");
 
-export function findNeverMatchesWarnings(
-  { match, key, costBy, allow, deny }: Rule,
-  plans: readonly Rule[],
-): readonly Finding[] {
+export function findNeverMatchesWarnings(rule: Rule, plans: readonly Rule[]): readonly Finding[] {
+  const { match, key, costBy, allow, deny } = rule;
   const by = plans[0]?.plan?.by;
   const planNames = plans.flatMap(({ plan }) => (plan?.like === undefined ? (plan?.name ?? []) : []));
   return [
+    ...findUnlikelyConditions(rule, plans).flatMap(({ level, at, text }) =>
+      level === "warning" ? createFinding(at, text) : [],
+    ),
     ...checkConditions(match, ["match"]),
     ...listExceptions(match).flatMap((not, index) => {
       const at = Array.isArray(match.not) ? ["match", "not", index] : ["match", "not"];
@@ -49,7 +51,7 @@ const SINGLE_NAME_ADVICE = "Use an exact name";
 const createFinding = (at: ProblemPath, text: string): Finding => ({ kind: "never-matches", at, text });
 
 function checkConditions(
-  { paths, methods, hosts, headers, query, country }: Conditions,
+  { methods, hosts, headers, query, country }: Conditions,
   at: ProblemPath,
 ): readonly Finding[] {
   const checkList = (field: string, part: string, values: readonly string[] = []) =>
@@ -67,7 +69,6 @@ function checkConditions(
     );
   const { accept, ...others } = headers ?? {};
   return [
-    ...(paths ?? []).flatMap((path) => checkPath(path, [...at, "path"])),
     ...checkList("methods", "method", methods),
     ...(hosts ?? []).flatMap((host, index) =>
       checkHost(host, host.replace(/^\*\./, ""), [...at, "hosts", index]),
@@ -134,21 +135,6 @@ function normalizeHost(name: string): string | undefined {
   const labels = name.replace(/^\.+|\.+$/g, "");
   const url = `https://${labels}/`;
   return URL.canParse(url) && !labels.includes("..") ? new URL(url).hostname : undefined;
-}
-
-/** Matches wildcard and alternation syntax from other routers and from regular expressions. */
-const FOREIGN_SYNTAX = /\[[\w.-]+\]|<[\w:.-]+>|\{[\w.-]+\}(?!\?)|[,|](?=\/)|\$$/;
-
-function checkPath(path: string, at: ProblemPath): readonly Finding[] {
-  const [found] = FOREIGN_SYNTAX.exec(path.replace(/\\./g, "")) ?? [];
-  if (found === undefined) return [];
-  const advice =
-    found === "$"
-      ? "Remove it, because a pattern always matches the whole path"
-      : /[,|]/.test(found)
-        ? "Use a list of paths"
-        : `Use ":name" to match one path segment`;
-  return [createFinding(at, `${JSON.stringify(path)} is matched literally, including "${found}". ${advice}`)];
 }
 
 /** The platform trims whitespace around header values. */

@@ -6,6 +6,7 @@ import type { Rule } from "../../shared/rules/rule.ts";
 import { formatDuration } from "../../shared/time.ts";
 import { isOnAllTraffic } from "./assets.ts";
 import type { RuleWithPlans } from "./rule-warnings/rule-groups.ts";
+import { findUnlikelyConditions } from "./rule-warnings/unlikely-conditions.ts";
 
 export function getRuleNotes(entry: RuleWithPlans, addsCredits: boolean | undefined): readonly string[] {
   const notes = [
@@ -14,6 +15,12 @@ export function getRuleNotes(entry: RuleWithPlans, addsCredits: boolean | undefi
       describeSiteWideCount(rule),
       describeShortBan(rule),
     ]),
+    ...findUnlikelyConditions(entry.rules[0], entry.rules)
+      .filter(({ level }) => level === "note")
+      .map(
+        ({ at, text }) =>
+          `may miss requests in ${at.filter((key) => typeof key === "string").join(".")}: ${text}`,
+      ),
     sellsOnlyCredits(entry, addsCredits)
       ? "has a limit of 0, so it rejects every request that credits do not pay for"
       : undefined,

@@ -6,3 +6,9 @@ export interface Finding {
   readonly at: ProblemPath;
   readonly text: string;
 }
+
+/** A probable mistake is a warning, and a possible one is a note. */
+export interface Suspicion {
+  readonly level: "warning" | "note";
+  readonly text: string;
+}

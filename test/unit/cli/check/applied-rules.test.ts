@@ -62,8 +62,8 @@ describe("where a rule applies", () => {
   const EXPORTED = `import { createLimiter } from "onecount"; export ${define({ site: SITE })}`;
 
   it.each<[string, string, Files?]>([
-    ["protect", 'limiter.protect(app, "site");'],
-    ["protect", "limiter.protect(app, { rules: { site: { key(request) {} } } });"],
+    ["protect", 'handler = limiter.protect(app, "site");'],
+    ["protect", "handler = limiter.protect(app, { rules: { site: { key(request) {} } } });"],
     ["rateLimit", 'const NAMES = ["site"] as const; app.use(rateLimit(limiter, NAMES, buildOptions()));'],
     ["rateLimit", 'router.get("/", ittyLimit(limiter, "site"));'],
     ["limit", 'const other = limiter as Limiter; type L = typeof limiter; other?.limit("site", key);'],
@@ -97,7 +97,7 @@ describe("where a rule applies", () => {
 
   it.each<[string, string, Files?]>([
     ["a name from a variable", "limiter.limit(name, key);"],
-    ["a middleware's names from a call", "limiter.protect(app, pick());"],
+    ["a middleware's names from a call", "handler = limiter.protect(app, pick());"],
     ["keys from a variable", "limiter.limitAll(keys);"],
     ["an argument", "mount(app, limiter);"],
     ["a property", "app.context = { limiter };"],
@@ -132,7 +132,7 @@ describe("where a rule applies", () => {
   });
 
   it("combines the limiters that share the variable", () => {
-    const code = `${define({ login: LOGIN })} limiter.protect(app); createLimiter().limit("site", key);`;
+    const code = `${define({ login: LOGIN })} handler = limiter.protect(app); createLimiter().limit("site", key);`;
     const { warnings, rules } = getReport(code, {}, { RULES: { site: SITE } });
     expect([warnings, rules.map(({ name }) => name)]).toEqual([[], ["login", "site"]]);
   });
@@ -143,7 +143,7 @@ describe.each<[string, (rules: object, code: string) => readonly string[]]>([
   ["in RULES", (RULES, code) => listWarnings(`const limiter = createLimiter(); ${code}`, {}, { RULES })],
 ])("rules %s", (_, warn) => {
   it.each([
-    "limiter.protect(app);",
+    "handler = limiter.protect(app);",
     "app.use(rateLimit(limiter));",
     "AutoRouter({ ...ittyLimit(limiter, {}) });",
   ])("warn if %s applies the only rule, which has no match", (middleware) => {
@@ -156,49 +156,53 @@ describe.each<[string, (rules: object, code: string) => readonly string[]]>([
   });
 
   it("warn if a second rule stops the site-wide rule", () => {
-    expect(warn({ site: SITE, login: LOGIN }, "limiter.protect(app);")).toEqual(["rule-unused site"]);
+    expect(warn({ site: SITE, login: LOGIN }, "handler = limiter.protect(app);")).toEqual([
+      "rule-unused site",
+    ]);
     expect(check({}, "--strict").status).toBe(1);
     expect(
-      warn({ site: { ...SITE, match: { path: "/**" } }, login: LOGIN }, "limiter.protect(app);"),
+      warn({ site: { ...SITE, match: { path: "/**" } }, login: LOGIN }, "handler = limiter.protect(app);"),
     ).toEqual([]);
   });
 
   it("warn if only an operation that does not count names a rule", () => {
-    const code = 'limiter.protect(app); limiter.block("site", ip, "1h"); limiter.reset(name, ip);';
+    const code = 'handler = limiter.protect(app); limiter.block("site", ip, "1h"); limiter.reset(name, ip);';
     expect(warn({ site: SITE, login: LOGIN }, code)).toEqual(["rule-unused site"]);
   });
 
   it("warn if no middleware applies a rule with match", () => {
-    expect(warn({ site: SITE, login: LOGIN }, 'limiter.protect(app, "site");')).toEqual([
+    expect(warn({ site: SITE, login: LOGIN }, 'handler = limiter.protect(app, "site");')).toEqual([
       "match-unused login",
     ]);
-    expect(warn({ site: SITE, login: LOGIN }, 'limiter.protect(app, ["site", "login"]);')).toEqual([]);
+    expect(warn({ site: SITE, login: LOGIN }, 'handler = limiter.protect(app, ["site", "login"]);')).toEqual(
+      [],
+    );
   });
 
   const KEYS = { ip: { ...SITE, key: ["ip"] }, account: { limit: 5, window: "15m" } };
 
   it("warn if a key function replaces a rule's own key", () => {
-    expect(warn(KEYS, 'rateLimit(limiter, ["ip", "account"], { key: (c) => c.user });')).toEqual([
+    expect(warn(KEYS, 'handler = rateLimit(limiter, ["ip", "account"], { key: (c) => c.user });')).toEqual([
       "key-overridden ip",
     ]);
     expect(check().stdout).toContain("rules: { NAME: { key } }");
   });
 
   it.each([
-    'rateLimit(limiter, ["ip", "account"], { rules: { account: { key } } });',
-    'rateLimit(limiter, ["ip", "account"], { key, rules: { ip: { key: getIp } } });',
-    'function key(c, { rule }) {} rateLimit(limiter, ["ip", "account"], { key });',
-    'rateLimit(limiter, "ip", { key }); rateLimit(limiter, "account", { key });',
+    'handler = rateLimit(limiter, ["ip", "account"], { rules: { account: { key } } });',
+    'handler = rateLimit(limiter, ["ip", "account"], { key, rules: { ip: { key: getIp } } });',
+    'function key(c, { rule }) {} handler = rateLimit(limiter, ["ip", "account"], { key });',
+    'handler = rateLimit(limiter, "ip", { key }); handler = rateLimit(limiter, "account", { key });',
   ])("accept %s", (code) => {
     expect(warn(KEYS, code)).toEqual([]);
   });
 
   it.each([
     'limiter.limit("logn", key);',
-    'rateLimit(limiter, ["login", "logn"]);',
+    'handler = rateLimit(limiter, ["login", "logn"]);',
     "limiter.limitAll({ logn: key });",
   ])("warn about the unknown name in %s", (code) => {
-    expect(warn({ login: LOGIN }, `limiter.protect(app); ${code}`)).toEqual(["unknown-rule logn"]);
+    expect(warn({ login: LOGIN }, `handler = limiter.protect(app); ${code}`)).toEqual(["unknown-rule logn"]);
     expect(check().stdout).toContain('Did you mean "login"?');
   });
 
@@ -210,16 +214,18 @@ describe.each<[string, (rules: object, code: string) => readonly string[]]>([
       bucket: { ...SITE, algorithm: "token-bucket" },
     };
     const names = JSON.stringify(Object.keys(rules));
-    expect(warn(rules, `limiter.protect(app, ${names}, { costAfter });`)).toEqual([
+    expect(warn(rules, `handler = limiter.protect(app, ${names}, { costAfter });`)).toEqual([
       "cost-after-unused slots",
       "cost-after-unused header",
     ]);
-    expect(warn(rules, `limiter.protect(app, ${names}, { rules: { bucket: { costAfter } } });`)).toEqual([]);
+    expect(
+      warn(rules, `handler = limiter.protect(app, ${names}, { rules: { bucket: { costAfter } } });`),
+    ).toEqual([]);
   });
 });
 
 it("checks names in each environment, and reports a mistake in code once", () => {
-  const code = `${define({ login: LOGIN })} limiter.protect(app); limiter.limit("site", key); limiter.peek("gone", key);`;
+  const code = `${define({ login: LOGIN })} handler = limiter.protect(app); limiter.limit("site", key); limiter.peek("gone", key);`;
   const { warnings } = getReport(code, {}, { RULES: { site: SITE } }, { env: { staging: OBJECTS } });
   expect(warnings.map(({ rule, env }) => [rule, env])).toEqual([
     ["gone", undefined],
@@ -272,7 +278,9 @@ it("warns about a rule of a list that the middlewares leave out", () => {
     name,
     ...rule,
   }));
-  expect(listWarnings('createLimiter().protect(app, "login");', {}, { RULES })).toEqual(["rule-unused site"]);
+  expect(listWarnings('handler = createLimiter().protect(app, "login");', {}, { RULES })).toEqual([
+    "rule-unused site",
+  ]);
   expect(check().stdout).toContain("Run onecount convert first");
 });
 

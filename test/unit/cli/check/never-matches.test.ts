@@ -195,3 +195,59 @@ describe("the maximum of grace in docs/reference/rules.md holds for small limits
     expect(check({ rules: [{ ...LOGIN, ...fields }] }).ok).toBe(ok);
   });
 });
+
+describe("a condition that real requests are unlikely to meet", () => {
+  const listLevels = (fields: object): readonly string[] => [
+    ...listWarnings(fields).map(() => "warning"),
+    ...(JSON.stringify(check({ rules: [{ ...LOGIN, ...fields }] })).includes("may miss requests")
+      ? ["note"]
+      : []),
+  ];
+
+  test.each([
+    ...[
+      "/users/$id",
+      "/f/.*",
+      "/f/$",
+      "/f/*splat",
+      "/f/{*rest}",
+      "/*.{js,css}",
+      "/u/[^/]*",
+      "/u/\\d*",
+      "/u/{id:int}",
+      "/a|b",
+      "/^a",
+    ].map((path) => ({ path, levels: ["warning"] })),
+    ...["/login.*", "/*admin"].map((path) => ({ path, levels: ["note"] })),
+    ...["/\\$export", "/\\.*", "/.well-known/*", "/*.js", "/:$id", "/a{/:b}?"].map((path) => ({
+      path,
+      levels: [],
+    })),
+  ])("the path $path gets $levels", ({ path, levels }) => {
+    expect(listLevels({ match: { path } })).toEqual(levels);
+  });
+
+  test.each([
+    [{ "Content-Type": "application/json" }, ["warning"]],
+    [{ "user-agent": "GPTBot" }, ["warning"]],
+    [{ "accept-language": "de" }, ["warning"]],
+    [{ authorization: "Bearer" }, ["warning"]],
+    [{ accept: "text/event-stream" }, ["note"]],
+    [{ "user-agent": "our-monitor" }, ["note"]],
+    [
+      { "user-agent": "curl/8.5.0", accept: { like: "*text/html*" }, cookie: "*", authorization: "Bearer a" },
+      [],
+    ],
+  ])("the headers %j get %j", (headers, levels) => {
+    expect(listLevels({ match: { headers } })).toEqual(levels);
+  });
+
+  test.each([
+    [{ match: { headers: { accept: ["text/html", "application/json"] } } }, 'Use { like = "*text/html*" }'],
+    [{ match: { not: { headers: { accept: "text/html" } } } }, "match.not.headers.accept"],
+    [{ limits: { by: "header:accept-language", de: 5 } }, "limits.like"],
+    [{ deny: ["header:user-agent=GPTBot"] }, "like"],
+  ])("%j points to a pattern", (fields, advice) => {
+    expect(listWarnings(fields)[0]).toContain(advice);
+  });
+});

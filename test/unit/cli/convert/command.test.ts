@@ -224,10 +224,13 @@ it("keeps a rule for GET from covering HEAD, and says so", async () => {
 });
 
 it.each([
-  ["createLimiter().protect(app);", { path: "/**" }],
-  ['const limiter = createLimiter(); limiter.protect(app, "site"); limiter.protect(other);', { path: "/**" }],
+  ["handler = createLimiter().protect(app);", { path: "/**" }],
+  [
+    'const limiter = createLimiter(); handler = limiter.protect(app, "site"); handler = limiter.protect(other);',
+    { path: "/**" },
+  ],
   ["mount(createLimiter());", { path: "/**" }],
-  ['createLimiter().protect(app, "site");', undefined],
+  ['handler = createLimiter().protect(app, "site");', undefined],
   ['createLimiter().limit("site", key);', undefined],
   ['export { RateLimiter } from "onecount";', false],
 ])("chooses the match of a rule that has none for: %s", async (code, match) => {
@@ -237,7 +240,7 @@ it.each([
 });
 
 it("keeps the only rule in code applied to every request", async () => {
-  const code = 'createLimiter({ rules: { all: { limit: 100, window: "1m" } } }).protect(app);';
+  const code = 'handler = createLimiter({ rules: { all: { limit: 100, window: "1m" } } }).protect(app);';
   await expectConverted(createProject({ RULES: [LOGIN] }, code));
   expect(readVars().RULES.all).toEqual({ match: { path: "/**" } });
   expect(Object.keys(readVars().RULE_IDS)).toEqual(["login"]);
