@@ -4,7 +4,7 @@
  * Environment variables configure a script (`k6 run -e NAME=VALUE`):
  *   POPS       the POPs and their URLs, as JSON: {"LHR":"http://127.0.0.1:8788"}
  *   LIMIT, THRESHOLD, WINDOW (seconds)   the rule that the script expects
- *   SOURCES    the isolates that one client reaches: k in L + (k − 1)(T − 1)
+ *   SOURCES    the isolates that one client reaches: k in L + (k − 1)(T − 1 + grace)
  *   WINDOWS    the windows that the run touches (default: the most that it could touch)
  *   RATE, SECONDS or MINUTES             the load
  *   LATENCY_MS the maximum p95 of each POP. It is a sanity check, far above any network latency.
@@ -69,6 +69,7 @@ export function readPlan(script: ScriptName) {
   const plan: Plan = PLANS[script];
   const limit = readSetting("LIMIT", plan.limit);
   const threshold = readSetting("THRESHOLD", plan.threshold);
+  const grace = plan.grace === "auto" ? Math.floor(threshold / 2) : 0;
   const windowSeconds = readSetting("WINDOW", plan.windowSeconds);
   const sources = readSetting("SOURCES", Math.min(POPS.length, plan.sources ?? POPS.length));
   const seconds = 60 * readSetting("MINUTES", readSetting("SECONDS", plan.seconds) / 60);
@@ -79,7 +80,7 @@ export function readPlan(script: ScriptName) {
     rate: Math.max(1, Math.round(readSetting("RATE", plan.rate))),
     seconds,
     /** The guaranteed maximum for one client in one window. */
-    bound: limit + (sources - 1) * (threshold - 1),
+    bound: limit + (sources - 1) * (threshold - 1 + grace),
     windows: readSetting("WINDOWS", Math.ceil(seconds / windowSeconds) + 1),
   };
 }

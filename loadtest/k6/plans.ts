@@ -8,7 +8,7 @@ export interface RuleSettings {
   readonly threshold: number;
   readonly windowSeconds: number;
   readonly algorithm: "fixed-window" | "sliding-window";
-  /** The default is 0, so that a script can compute the maximum from the limit and the threshold. */
+  /** `"auto"` is half the threshold. The default is 0. */
   readonly grace?: "auto";
   /** The number of owners that the rule's clients share. By default, each claimed client has its own. */
   readonly owners?: number;

@@ -26,7 +26,9 @@ test("without k6, the built-in runner passes all checks of the demo scenario", a
   expect({ code, stdout }).toMatchObject({ code: 0, stdout: expect.stringContaining("✓ then TYO rejects") });
   expect(stdout).not.toContain("✗");
   // A k6 script cannot import the product's formula for the maximum, so check that its copy agrees.
-  expect(stdout).toContain(`count<=${getWindowBound({ limit: 10, threshold: 4, sources: 4 })} `);
+  const maximum = getWindowBound({ limit: 10, threshold: 4, grace: 2, sources: 4 });
+  expect(stdout).toContain(`count<=${maximum} `);
+  expect(stdout).toContain(`The maximum is ${maximum} `);
   expect(stdout).toMatch(/^requests +10 allowed, 4 rejected$/m);
   expect(stdout).toMatch(/^claims +1 client with an owner$/m);
   expect(stderr).toMatch(
