@@ -23,6 +23,7 @@ describe("the package", () => {
       "dist/LICENSES.txt",
       ...["cluster.json", "icon.svg", "index.html", "page.css"].map((file) => `dist/page/${file}`),
       "dist/sbom.cdx.json",
+      "loadtest/k6/rate-limit.js",
       "package.json",
       "schema/openapi.json",
       "schema/rules.schema.json",
