@@ -10,6 +10,7 @@ import { noteLateUsage } from "./credits/credits.ts";
 import { getEarlierShares } from "./credits/holds.ts";
 import { settleHolds } from "./credits/reservations.ts";
 import { rememberExpiredSlots } from "./expired-slots.ts";
+import { advanceWindow, backdateWindow } from "./first-request-window.ts";
 import { expireTemporaryLimits, getOwnLimit, getQuota } from "./quota.ts";
 import type { EndedSlot, ExpiredSlot } from "./slot-queue.ts";
 
@@ -18,8 +19,9 @@ import type { EndedSlot, ExpiredSlot } from "./slot-queue.ts";
  * @param carries if true, cost above the limit is carried over to later windows as debt
  */
 export function chargeAccount(account: Account, spending: Spending, now: EpochMs, carries = false): void {
-  const quota = getQuota(account);
   if (spending.at < account.forgivenUntil) return;
+  backdateWindow(account, spending.at, now);
+  const quota = getQuota(account);
   account.grantRun = undefined;
   const { slots } = account;
   const { add } = getAlgorithm(quota);
@@ -46,6 +48,7 @@ export function chargeSlots(
 ): readonly ExpiredSlot[] {
   if (account.credits !== undefined) return settleHolds(account, ended, now);
   return ended.map(({ slot: { ticket }, ...spending }) => {
+    if (spending.cost > 0) backdateWindow(account, spending.at, now);
     const quota = getQuota(account);
     // The quota of an expired charge may have been granted again. That must not turn the charge into a debt.
     const isOver = quota.carries === true && getAlgorithm(quota).count([], [spending], quota, now) === 0;
@@ -74,6 +77,7 @@ export function advanceAccount(account: Account, now: EpochMs): void {
  * slots are freed.
  */
 export function expireOverdue(account: Account, now: EpochMs): void {
+  advanceWindow(account, now);
   expireTemporaryLimits(account, now);
   const overdue = account.leases.queue.expire(now);
   if (account.policy.atOnce === true) return;

@@ -17,6 +17,7 @@ import type { Account } from "./account.ts";
 import { keepAnchor, noteAnchor } from "./anchor.ts";
 import { exceedsPenalty, isAutoBanned } from "./auto-ban.ts";
 import { adoptRuleChange } from "./change.ts";
+import { keepWindow } from "./first-request-window.ts";
 import { getBaseQuota } from "./period-quota.ts";
 import { expireTemporaryLimits, getRequestLimit, keepRefill } from "./quota.ts";
 
@@ -41,7 +42,8 @@ export function applyRequestLimit(account: Account, request: StatedLimit, now: E
   if (!isSamePlan) account.change = request.change;
   expireTemporaryLimits(account, now);
   const changes = findChanges(account, request, now);
-  Object.assign(account, changes, { policy: keepAnchor(request.rule, account.policy, now) });
+  const policy = keepAnchor(request.rule, account.policy, now);
+  Object.assign(account, changes, { policy: keepWindow(policy, account.policy) });
   if (changes !== undefined) keepRefill(account, previous, now);
   return isAdopted || isNoted || changes !== undefined;
 }

@@ -32,7 +32,7 @@ export function findCalendarProblems(raw: RawFields, label: string): readonly Ru
   const reason = `The window "${window}" resets for all clients when the ${window} ends`;
   if (findAlgorithm(algorithm)?.hasFixedWindows === false)
     problems.push(report("algorithm", `"fixed-window". ${reason}`));
-  if (align === "key") problems.push(report("align", `"clock". ${reason}`));
+  if (align === "key" || align === "first-request") problems.push(report("align", `"clock". ${reason}`));
   return problems;
 }
 

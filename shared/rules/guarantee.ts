@@ -24,7 +24,8 @@ type GuaranteeFields = Pick<
   | "blockFor"
   | "blockAgain"
   | "mode"
->;
+> &
+  Partial<Pick<Rule, "align">>;
 
 function describeOvershoot(rule: GuaranteeFields): string {
   const localAllowance = getLocalAllowance(rule);
@@ -54,9 +55,9 @@ function describeLimit(rule: GuaranteeFields): readonly string[] {
   });
 }
 
-const describeWindow = ({ window, calendar }: GuaranteeFields): string =>
+const describeWindow = ({ window, calendar, align }: GuaranteeFields): string =>
   calendar === undefined
-    ? `window of ${formatDuration(window)}`
+    ? `window of ${formatDuration(window)}${align === "first-request" ? " (from the client's first request)" : ""}`
     : `calendar ${calendar.unit} (${calendar.timeZone})`;
 
 function describeBans({ blockFor, blockAgain = [] }: GuaranteeFields): readonly string[] {

@@ -168,6 +168,25 @@ function checkExact({ raw, get, report }: Subject): void {
     report(["exact"], exact, "true or no value, because the rule's other fields make it exact");
 }
 
+function checkAlign({ raw, get, report, definition }: Subject): void {
+  if (raw.align !== "first-request") return;
+  if (definition?.hasFixedWindows === false) {
+    report(["align"], raw.align, 'no value. This alignment requires the algorithm "fixed-window"');
+    return;
+  }
+  for (const [field, exactValue] of [
+    ["threshold", 1],
+    ["grace", 0],
+    ["lease", 0],
+  ] as const)
+    if ((get(field) ?? exactValue) !== exactValue)
+      report(
+        [field],
+        raw[field],
+        'no value. With align "first-request", the Durable Object decides every request',
+      );
+}
+
 function checkCost({ raw, get, report, limit, burst, algorithm, isWindowed }: Subject): void {
   const cost = get("cost");
   if (limit === undefined || cost === undefined) return;
@@ -204,6 +223,7 @@ const CHECKS: readonly (readonly [field: keyof RuleConfig, check: (subject: Subj
   ["grace", checkGrace],
   ["strict", checkStrict],
   ["exact", checkExact],
+  ["align", checkAlign],
   ["cost", checkCost],
 ];
 

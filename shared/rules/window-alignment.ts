@@ -1,14 +1,14 @@
 /** Determines where a key's windows begin and end under a rule. */
 
 import { getCalendarAlignment } from "../calendar.ts";
-import { durationMs, type EpochMs, type WindowAlignment, windowAt, windowEnd } from "../time.ts";
+import { after, durationMs, type EpochMs, type WindowAlignment, windowAt, windowEnd } from "../time.ts";
 import type { Rule } from "./rule.ts";
 
 /**
  * Returns the length and offset of one key's windows. With `align = "key"`, the key's hash shifts the
  * windows, so that clients do not all reset at :00. With `align = "clock"`, windows begin at multiples of
  * their length in Unix time. For calendar windows, the result is correct only for the window that contains
- * `at`.
+ * `at`. With `align = "first-request"`, the owner replaces the offset.
  * @param tagLo the last 32 bits of the key's tag
  */
 export const getWindowAlignment = (
@@ -20,12 +20,13 @@ export const getWindowAlignment = (
     ? { lengthMs: window, offsetMs: durationMs(align === "clock" ? 0 : (tagLo >>> 0) % window) }
     : getCalendarAlignment(calendar, at);
 
-/** The end of the key's window that contains `at`. */
+/** The end of the key's window that contains `at`. A window that starts with a request is assumed to start at `at`. */
 export function getKeyWindowEnd(
   rule: Parameters<typeof getWindowAlignment>[0],
   tagLo: number,
   at: EpochMs,
 ): EpochMs {
+  if (rule.align === "first-request") return after(at, rule.window);
   const alignment = getWindowAlignment(rule, tagLo, at);
   return windowEnd(alignment, windowAt(alignment, at));
 }

@@ -138,3 +138,14 @@ it.runIf(isFull)(
     expect(sent.length - denied).toBeGreaterThan(100);
   },
 );
+
+it("the replay starts a window with the client's first request", async () => {
+  const rule = { name: "site", limit: 2, window: "1m", algorithm: "fixed-window", align: "first-request" };
+  const rules = writeTemporary("first.json", JSON.stringify({ vars: { RULES: [rule] } }));
+  const seconds = [0, 58, 59, 85, 86, 144, 146];
+  const lines = seconds.map((second) => formatLine(START + 1_000 * second, "203.0.113.1", "/"));
+  const logs = [writeTemporary("first-log.json", lines.join(""))];
+  const options = { logs, fields: {}, from: undefined, length: undefined, quotas: [], rule: undefined };
+  const { tallies } = await runReplay(findRules(rules, undefined), options);
+  expect(seconds.filter((_, index) => tallies[0]?.denied.has(index))).toEqual([59, 144]);
+});

@@ -69,9 +69,18 @@ export class PeriodChecker extends Observer {
   #checkReset({ at }: Request, { quotas: [quota] }: Decision, now: number): void {
     const { boundaries } = this.#plan;
     if (boundaries === undefined || quota === undefined) return;
-    const end = boundaries.find((boundary) => boundary > at - DELAY_MS) as number;
+    const end =
+      this.#rule.align === "first-request"
+        ? this.#getFirstAllowedAt(now) + this.#rule.window
+        : (boundaries.find((boundary) => boundary > at - DELAY_MS) as number);
     if (end > now + DELAY_MS && Math.abs(quota.resetAt - end) > DELAY_MS)
       this.#report("period-end", `the period ends at ${toIso(end)}, not at ${toIso(quota.resetAt)}`);
+  }
+
+  /** Returns when the current period's first request was allowed. */
+  #getFirstAllowedAt(now: number): number {
+    const start = this.#getStart(now);
+    return Math.min(now, ...[...this.#ledger.values()].filter((allowedAt) => allowedAt >= start));
   }
 
   /** Returns the earliest time from which usage counts at `at`. */

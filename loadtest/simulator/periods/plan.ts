@@ -42,15 +42,18 @@ export interface PeriodPlan extends Plan {
   readonly changesAnchor: boolean;
 }
 
-export function drawPeriodPlan(random: Random, options: PlanOptions): PeriodPlan {
+export function drawPeriodPlan(random: Random, options: PlanOptions, startsOnRequest = false): PeriodPlan {
   const hasFaults = random() < 0.5;
   const faults = new Set(
     FAULTS.filter((fault) => options.faults.includes(fault) && hasFaults && random() < 0.5),
   );
   const start = Date.parse(pick(random, STARTS)) + drawBelow(random, DAY_MS);
   const limit = pick(random, [12, 60, 5e9, 1e13 - 1, 1e13]);
-  const { window, ...schedule } =
+  const drawRegular = (): Schedule =>
     random() < 0.8 ? drawCalendar(random, start, faults.size === 0) : drawDuration(random, start);
+  const { window, ...schedule } = startsOnRequest
+    ? drawFirstRequests(random, start, faults.size === 0)
+    : drawRegular();
   // Without a local allowance and a local fallback, the limit is exact. An anchor removes the allowance by itself.
   const isAlwaysAnchored = schedule.bursts.every(({ anchors }) => !anchors.includes(undefined));
   const accuracy = { threshold: isAlwaysAnchored ? 4 : 1, on_failure: "closed", deadline: "2s" };
@@ -95,6 +98,29 @@ function drawDuration(random: Random, start: number): Schedule {
     window: { window: `${days}d`, ...(isFixed && { algorithm: "fixed-window", align: "clock" }) },
     boundaries: isFixed ? boundaries : undefined,
     bursts: listBurstTimes(boundaries).flatMap((times) => times.map((at) => ({ at, anchors: [undefined] }))),
+    changesAnchor: false,
+  };
+}
+
+/**
+ * Each period consists of a window that its first burst starts, and a pause.
+ * @param isReliable false if a whole burst can be lost. A later burst then starts the window, so the pause is longer.
+ */
+function drawFirstRequests(random: Random, start: number, isReliable: boolean): Schedule {
+  const length = pick(random, [60_000, 900_000, DAY_MS, 31 * DAY_MS]);
+  const marginMs = 10_000;
+  const boundaries = [start];
+  const times: number[] = [];
+  while (boundaries.length < PERIODS) {
+    const first = (boundaries.at(-1) as number) + marginMs;
+    times.push(first, first + length / 2, first + length - marginMs);
+    const pauseMs = pick(random, [0, drawBelow(random, 4 * length)]);
+    boundaries.push(first + length + pauseMs + (isReliable ? 0 : length + marginMs));
+  }
+  return {
+    window: { window: `${length / 1_000}s`, algorithm: "fixed-window", align: "first-request", lease: 0 },
+    boundaries,
+    bursts: times.map((at) => ({ at, anchors: [undefined] })),
     changesAnchor: false,
   };
 }

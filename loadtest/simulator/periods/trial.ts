@@ -22,6 +22,8 @@ import { drawLeaseAfter, World } from "../world.ts";
 import { PeriodChecker } from "./checker.ts";
 import { type Burst, drawPeriodPlan, type PeriodPlan } from "./plan.ts";
 
+/** In every seventh world, windows start with the first request. */
+const FIRST_REQUEST_EVERY = 7;
 const BURST_MS = 4_000;
 /** Isolates connect to their hubs this long before a burst. */
 const LEAD_MS = 1_000;
@@ -33,7 +35,7 @@ export function runPeriodTrial({
   ...options
 }: TrialOptions): TrialResult & { readonly plan: PeriodPlan } {
   const getStream = (name: string): Random => seededRandom(seedFor(seed, `periods ${name}`));
-  const plan = drawPeriodPlan(getStream("plan"), options);
+  const plan = drawPeriodPlan(getStream("plan"), options, seed % FIRST_REQUEST_EVERY === 0);
   const { rules, places, bursts } = plan;
   const start = (bursts[0] as Burst).at - 2 * LEAD_MS;
   const world = new World({

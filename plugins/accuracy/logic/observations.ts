@@ -90,6 +90,8 @@ export class Observations {
     const buffer = this.#buffers[ruleIndex];
     // An auditor replays requests under a single limit, which is the rule's own.
     if (rule === undefined || buffer === undefined || rule.sharesId === true) return;
+    // Observations are grouped by window, and only the owner knows when these windows start.
+    if (rule.align === "first-request") return;
     const grid = getWindowAlignment(rule, lo, at);
     const window = windowAt(grid, at);
     const open = this.#ensureWindow(buffer, hex32(hi) + hex32(lo), grid.offsetMs, window);

@@ -6,7 +6,7 @@ const WITH_COMMANDS = { limits: "only", faults: ["command"] } as const;
 const WITH_CHANGES = { ...NO_FAULTS, changes: "all" } as const;
 
 const SPENDABLE = "isWithinLimit(this.leaseLimit, this.#blocks.getLimit(now))";
-const APPLY = "  Object.assign(account, changes, { policy: keepAnchor(request.rule, account.policy, now) });";
+const APPLY = "  Object.assign(account, changes, { policy: keepWindow(policy, account.policy) });";
 
 export const LIMIT_MUTANTS: readonly Mutant[] = [
   {

@@ -5,6 +5,13 @@ const NO_FAULTS = { limits: "periods", faults: [] } as const;
 
 export const PERIOD_MUTANTS: readonly Mutant[] = [
   {
+    name: "a window does not start with the first request",
+    seed: 7,
+    edits: [edit("owner/first-request-window.ts", "if (!isOpen) startWindow(account, now);", "")],
+    caughtBy: ["period-end", "period-limit"],
+    ...NO_FAULTS,
+  },
+  {
     name: "an anchor on the 31st runs into the month after a shorter one",
     seed: 50,
     edits: [edit("calendar.ts", "date.getUTCDate()), lastDay)", "date.getUTCDate()), lastDay + 3 * DAY)")],

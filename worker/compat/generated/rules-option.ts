@@ -679,10 +679,11 @@ export interface RuleOption {
    */
   readonly deadline?: string | undefined;
   /**
-   * When fixed windows start: at a different offset for each key (`"key"`), or at the same clock time for all
-   * keys (`"clock"`).
+   * When fixed windows start: at a different offset for each key (`"key"`), at the same clock time for all
+   * keys (`"clock"`), or with a key's first counted request (`"first-request"`). The last value requires the
+   * algorithm `"fixed-window"`, and makes the rule exact.
    *
-   * Expects `"key"` or `"clock"`.
+   * Expects `"key"`, `"clock"` or `"first-request"`.
    *
    * Default: `"key"`.
    * @example
