@@ -33,6 +33,14 @@ export interface TurnRequest extends LimitRequest {
   readonly waitMs?: number | undefined;
   /** The ticket of an earlier denied outcome. Pass it to keep the same position in the queue. */
   readonly ticket?: string | undefined;
+  /** @deprecated Only `limit` accepts `drain`. */
+  readonly drain?: boolean | undefined;
+}
+
+/** The input of `peek`. */
+export interface PeekRequest extends LimitRequest {
+  /** @deprecated Only `limit` accepts `drain`. */
+  readonly drain?: boolean | undefined;
 }
 
 /**

@@ -95,6 +95,14 @@ export interface AcquireRequest extends LimitRequest {
   readonly waitMs?: number | undefined;
   /** The ticket of an earlier decision. Pass it to keep the same position in the queue. */
   readonly ticket?: string | undefined;
+  /** @deprecated Only `limit` accepts `drain`. */
+  readonly drain?: boolean | undefined;
+}
+
+/** The input of `peek`. */
+export interface PeekRequest extends LimitRequest {
+  /** @deprecated Only `limit` accepts `drain`. */
+  readonly drain?: boolean | undefined;
 }
 
 /** Usage to record for a client. It does not count against any limit. */
