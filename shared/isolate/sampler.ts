@@ -25,6 +25,7 @@ export const REPEAT_SAMPLES_PER_SECOND = 4;
 export const SAMPLE_PAUSE: DurationMs = durationMs(10_000);
 
 export class Sampler {
+  isEnabled = true;
   readonly #firstBudget: FairClaims;
   readonly #repeatBudget: FairClaims;
   /** When each pause ends, by the owner's name. The budgets bound their number. */
@@ -51,7 +52,7 @@ export class Sampler {
    */
   sample(cost: number, rate: number): LeaseRequest["sample"] {
     if (cost > 0) this.#gap -= cost * rate;
-    if (this.#gap >= 0) return undefined;
+    if (this.#gap >= 0 || !this.isEnabled) return undefined;
     this.#gap = this.#drawGap();
     return this.#random() <= STORED_FRACTION ? "stored" : "brief";
   }

@@ -11,6 +11,8 @@ import {
   OLDER_RELEASE,
   RELEASE,
   RELEASE_0_1,
+  RELEASE_0_4,
+  RELEASE_0_5,
   releasedSource,
 } from "../../loadtest/tools/released.ts";
 import { runWorkers } from "../cluster/workers.ts";
@@ -60,6 +62,18 @@ const SPECIAL = {
     middlewares: [[20, 19], [15, 13], "denied by plain", [200, 429], "true 3/5 -", 6, 8, 7, [true, false]],
     observed: true,
   },
+  [RELEASE_0_4]: ["true keyed 4 true 1 4", "true keyed 4 true 1 4", "0 left", "429", "0 left"],
+  [RELEASE_0_5]: [
+    "ok",
+    "true 1 15d",
+    "ok",
+    "true 0 30d",
+    "ok",
+    "429",
+    "true 1 15d",
+    "true 0 30d",
+    "false 0 15d",
+  ],
 };
 
 /** The headers of each request, and the response under a limit of 4. */
@@ -135,12 +149,12 @@ describe.each(Object.entries(SPECIAL))("the program for %s", (release, special) 
   });
 });
 
-it.skipIf(!isFull || SOURCE_0_2 === undefined)(
-  `the program for ${RELEASE_0_2} runs with its own release`,
-  () => {
-    const code = readFileSync(join(ROOT, "test/package/programs", `${RELEASE_0_2}.ts`), "utf8");
-    const folder = createProject(`${RELEASE_0_2}-own-run`, importFromSource(SOURCE_0_2 ?? "", code));
-    return expectBehavior(folder, SPECIAL[RELEASE_0_2]);
+it.skipIf(!isFull || SOURCE_0_2 === undefined).each([RELEASE_0_2, RELEASE_0_4, RELEASE_0_5] as const)(
+  "the program for %s runs with its own release",
+  (release) => {
+    const code = readFileSync(join(ROOT, "test/package/programs", `${release}.ts`), "utf8");
+    const folder = createProject(`${release}-own-run`, importFromSource(releasedSource(release) ?? "", code));
+    return expectBehavior(folder, SPECIAL[release]);
   },
 );
 

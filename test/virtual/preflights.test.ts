@@ -1,6 +1,7 @@
 /** A browser sends a request only if its CORS preflight passes. */
 import { expect, it } from "vitest";
 import { deploy, MINUTE } from "./support/deployment.ts";
+import { getStatuses } from "./support/requests.ts";
 
 const PREFLIGHT = {
   method: "OPTIONS",
@@ -56,5 +57,39 @@ it.each(["x-api-key", "authorization", "content-length"])(
     expect((await fetch("/", { ...PREFLIGHT, headers: { ...PREFLIGHT.headers, [name]: "1" } })).ok).toBe(
       false,
     );
+  },
+);
+
+it.each([
+  ["alone", {}, {}],
+  ["in shadow mode", { mode: "shadow" }, {}],
+  ["beside a rule that counts it", {}, { site: { match: { path: "/**" }, limit: 500, window: "1m" } }],
+] as const)(
+  "the handler of a preflight reads the result of a customer's rule %s",
+  async (_, fields, others) => {
+    const site = await deploy({
+      rules: {
+        api: { match: { path: "/**" }, key: ["header:x-api-key"], limit: 100, window: "1m", ...fields },
+        ...others,
+      },
+      worker: ({ createLimiter, getLimitResult, rules }) =>
+        createLimiter({ rules }).protect((request: Request) =>
+          Response.json(getLimitResult(request) ?? null),
+        ),
+    });
+    const response = await site.startIsolate().fetch("/", PREFLIGHT);
+    expect(await response.json()).toMatchObject({ success: true, rule: "api", limit: 100, remaining: 100 });
+  },
+);
+
+it.each(["1h", "day"] as const)(
+  "a plain rule by IP address counts preflights in the fixed window %s",
+  async (window) => {
+    const site = await deploy({
+      rules: { site: { match: { path: "/**" }, limit: 3, window, algorithm: "fixed-window" } },
+    });
+    const isolate = site.startIsolate();
+    expect(await getStatuses([isolate], "/", { ...PREFLIGHT, count: 4 })).toEqual([200, 200, 200, 429]);
+    expect((await isolate.fetch("/")).status).toBe(200);
   },
 );

@@ -8,7 +8,10 @@ const getPriority = ({ admitted, retryAt, how }: Decision): number =>
   !admitted || retryAt !== NEVER ? 3 : how === "degraded" ? 2 : Number(how === "owner");
 
 const isInMetrics = ({ decision, config, isRetracted }: MiddlewarePass): boolean =>
-  decision !== undefined && config.limiter?.retractDecision !== undefined && !isRetracted;
+  decision !== undefined &&
+  !decision.isUnreported &&
+  config.limiter?.retractDecision !== undefined &&
+  !isRetracted;
 
 /** Keeps the more important of this decision and the earlier one. In a tie the later, more specific middleware wins. */
 export function keepOneDecision(current: MiddlewarePass): void {

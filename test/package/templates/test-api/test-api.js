@@ -308,3 +308,18 @@ it.runIf(workers)("works for requests that run in their own context", async () =
   await endOutage();
   expect(await getStatuses()).toEqual(Array(6).fill(429));
 });
+
+it("a test gets the same results in every run", async () => {
+  const sampled = createLimiter({ rules: { api: { limit: 20, window: "1m", deadline: "10s" } } });
+  const runs = new Set();
+  for (let run = 0; run < 40; run += 1) {
+    await resetLimiters();
+    const results = [];
+    for (let call = 0; call < 7; call += 1) {
+      const { source, remaining } = await sampled.limit("api", "ann");
+      results.push(`${source} ${remaining}`);
+    }
+    runs.add(results.join());
+  }
+  expect([...runs]).toHaveLength(1);
+}, 60_000);
