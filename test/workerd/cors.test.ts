@@ -50,7 +50,7 @@ describe("a rejection", () => {
     await worker.fetch("/");
     for (const origin of [APP, "https://other.example", null])
       for (let repeat = 0; repeat < 4; repeat++) {
-        const { status, headers } = await worker.fetch("/", origin === null ? {} : from(origin));
+        const { status, headers } = await worker.fetch("/", origin === null ? {} : from(origin, "same-site"));
         expect([status, headers.get("Access-Control-Allow-Origin"), headers.get("Set-Cookie")]).toEqual([
           429,
           origin,
@@ -61,10 +61,11 @@ describe("a rejection", () => {
   });
 
   it("is readable by any origin, and with credentials only by same-site origins", async () => {
-    const crossSite = { by: APP, credentials: null, vary: "Origin", exposed: EXPOSED };
+    const crossSite = { by: "*", credentials: null, vary: "Origin", exposed: EXPOSED };
     expect(readCors(await getRejection({}, from(APP)))).toEqual(crossSite);
     expect(readCors(await getRejection({}, from(APP, "same-site")))).toEqual({
       ...crossSite,
+      by: APP,
       credentials: "true",
     });
     expect(readCors(await getRejection({}, {}))).toEqual({ by: null, credentials: null, vary: null });
@@ -79,7 +80,7 @@ describe("a rejection", () => {
     [`*, ${APP}`, "https://other.example", null],
   ])("with CORS_ORIGINS = %j can be read by %s", async (CORS_ORIGINS, origin, credentials) => {
     expect(readCors(await getRejection({ CORS_ORIGINS }, from(origin)))).toMatchObject({
-      by: origin,
+      by: credentials ? origin : "*",
       credentials,
     });
   });
@@ -104,12 +105,12 @@ describe("a rejection", () => {
     ] as const) {
       const response = await (await freshWorker(variables)).fetch("/", from(APP));
       expect(response.status).toBe(status);
-      expect(readCors(response)).toMatchObject({ by: APP, vary: "Origin" });
+      expect(readCors(response)).toMatchObject({ by: "*", vary: "Origin" });
       if (status === 503) expect(readCors(response).exposed).toContain("retry-after");
     }
   });
 
-  it("from onDenied is readable too, and keeps the CORS headers that onDenied sets", async () => {
+  it("from onDenied is readable without credentials, and keeps the CORS headers that onDenied sets", async () => {
     const readCustomRejection = async (headers: HeadersInit) => {
       const onDenied = () => new Response("slow down", { status: 429, headers });
       const app = freshApp(
@@ -120,8 +121,8 @@ describe("a rejection", () => {
       return readCors(await app.fetch("/", from(APP, "same-site")));
     };
     expect(await readCustomRejection({})).toEqual({
-      by: APP,
-      credentials: "true",
+      by: "*",
+      credentials: null,
       vary: "Origin",
       exposed: EXPOSED,
     });
@@ -170,14 +171,14 @@ describe("with a router's own CORS middleware, quota headers and rejections are 
   router.all("*", () => new Response(""));
 
   it.each([
-    ["Hono", app.fetch, ["x-mine"]],
-    ["itty-router", router.fetch, []],
-  ] as const)("%s", async (_, fetch, own) => {
+    ["Hono", app.fetch, ["x-mine"], APP],
+    ["itty-router", router.fetch, [], "*"],
+  ] as const)("%s", async (_, fetch, own, by) => {
     const app = freshApp(fetch as never, { DEBUG_HEADERS: "false" });
     const quotas = ["ratelimit", "ratelimit-policy"];
     const [allowed, rejected] = [await app.fetch("/", from(APP)), await app.fetch("/", from(APP))];
     expect([allowed.status, rejected.status]).toEqual([200, 429]);
     expect(readCors(allowed)).toMatchObject({ by: APP, exposed: [...quotas, ...own] });
-    expect(readCors(rejected)).toMatchObject({ by: APP, exposed: [...EXPOSED, ...own] });
+    expect(readCors(rejected)).toMatchObject({ by, exposed: [...EXPOSED, ...own] });
   });
 });

@@ -5,8 +5,12 @@ import { freshApp } from "./fresh-app.ts";
 import { createRule, freshWorker } from "./fresh-worker.ts";
 
 it("gives each rejection its own headers, however many identical ones came before", async () => {
-  const worker = await freshWorker({ RULES: [createRule({ limit: 0 })], DEBUG_HEADERS: "false" });
   const [a, b] = ["https://a.example", "https://b.example"];
+  const worker = await freshWorker({
+    RULES: [createRule({ limit: 0 })],
+    DEBUG_HEADERS: "false",
+    CORS_ORIGINS: [a, b],
+  });
   for (const origin of [null, null, null, a, a, a, b, b, b, null]) {
     const { status, headers } = await worker.fetch("/", { headers: origin ? { Origin: origin } : {} });
     const seen = [status, headers.get("Access-Control-Allow-Origin"), headers.get("x-added")];

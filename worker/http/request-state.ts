@@ -11,4 +11,5 @@ export interface RequestState {
   readonly background: WaitUntilContext;
   readonly decidedInMs: number | undefined;
   decision: Decision | undefined;
+  hasOwnCors(): boolean;
 }
