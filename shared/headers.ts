@@ -6,6 +6,7 @@
  */
 import { type ClientCalendar, getCalendarAlignment } from "./calendar.ts";
 import { getCapacity } from "./rules/capacity.ts";
+import { isContentLengthCost } from "./rules/response-cost.ts";
 import type { Rule } from "./rules/rule-types.ts";
 import { type EpochMs, NEVER, secondsUntil } from "./time.ts";
 
@@ -13,7 +14,10 @@ import { type EpochMs, NEVER, secondsUntil } from "./time.ts";
 export const QUOTA_EXCEEDED = "https://iana.org/assignments/http-problem-types#quota-exceeded";
 export const PROBLEM_TYPE = "application/problem+json";
 
-type Policy = Pick<Rule, "name" | "displayName" | "limit" | "window" | "atOnce" | "calendar">;
+type Policy = Pick<
+  Rule,
+  "name" | "displayName" | "limit" | "window" | "atOnce" | "calendar" | "costBy" | "costAfter"
+>;
 
 /** Returns the policy name that clients see. Names are unique in a deployment, regardless of case. */
 export const getPolicyName = ({ name, displayName = name }: Pick<Rule, "name" | "displayName">): string =>
@@ -42,9 +46,14 @@ function getPolicyItem({ rule, limit, calendar }: ClientLimit, now: EpochMs): st
   return policy;
 }
 
+const countsBytes = ({ costBy, costAfter }: Policy): boolean =>
+  costAfter === undefined ? costBy?.header === "content-length" : isContentLengthCost(costAfter);
+
 const formatPolicyItem = (rule: Policy, limit: number, now: EpochMs): string =>
   `"${getPolicyName(rule)}";q=${limit};${
-    rule.atOnce === true ? 'qu="concurrent-requests"' : `w=${getWindowSeconds(rule, now)}`
+    rule.atOnce === true
+      ? 'qu="concurrent-requests"'
+      : `${countsBytes(rule) ? 'qu="content-bytes";' : ""}w=${getWindowSeconds(rule, now)}`
   }`;
 
 /** In whole seconds, rounded up. */
@@ -70,43 +79,46 @@ export interface RemainingQuota {
   readonly rule: Pick<Rule, "name" | "displayName" | "atOnce">;
   /** Remaining cost. Negative numbers are shown as 0. */
   readonly remaining: number;
-  /** When the quota resets. It is sent in seconds, rounded up, so that clients do not retry too early. */
   readonly resetAt: EpochMs;
+  /** When more quota is available. The default is `resetAt`. */
+  readonly refillAt?: EpochMs | undefined;
 }
+
+/**
+ * Every format reports when more quota is available. Drafts 10 and 12 define the time that way, and the older formats
+ * do not promise the full quota at a reset. It is sent in seconds, rounded up, so that clients do not retry too early.
+ */
+const getReportedTime = ({ resetAt, refillAt }: RemainingQuota): EpochMs => refillAt ?? resetAt;
 
 /** The `RateLimit` header, `"login";r=0;t=37`, with one item for each rule. */
 export const formatRateLimitHeader = (quotas: readonly RemainingQuota[], now: EpochMs): string =>
   joinList(quotas, formatDraft10Item, now);
 
-const formatDraft10Item = ({ rule, remaining, resetAt }: RemainingQuota, now: EpochMs): string =>
-  `"${getPolicyName(rule)}";r=${Math.max(0, Math.floor(remaining))}${formatResetParam("t", rule, resetAt, now)}`;
+const formatDraft10Item = (quota: RemainingQuota, now: EpochMs): string =>
+  `"${getPolicyName(quota.rule)}";r=${formatRemaining(quota)}${formatResetParam("t", quota, now)}`;
 
 /** Concurrency limits have no reset time: a slot is free as soon as a request ends. */
-const formatResetParam = (
-  name: "t" | "w",
-  { atOnce }: RemainingQuota["rule"],
-  at: EpochMs,
-  now: EpochMs,
-): string => (atOnce === true ? "" : `;${name}=${secondsUntil(at, now)}`);
+const formatResetParam = (name: "t" | "w", quota: RemainingQuota, now: EpochMs): string =>
+  quota.rule.atOnce === true ? "" : `;${name}=${secondsUntil(getReportedTime(quota), now)}`;
 
 /** The `RateLimit` header in the format of draft-12: `"login";a=0;w=37`. */
 export const formatDraft12Header = (quotas: readonly RemainingQuota[], now: EpochMs): string =>
   joinList(quotas, formatDraft12Item, now);
 
-const formatDraft12Item = ({ rule, remaining, resetAt }: RemainingQuota, now: EpochMs): string =>
-  `"${getPolicyName(rule)}";a=${Math.max(0, Math.floor(remaining))}${formatResetParam("w", rule, resetAt, now)}`;
+const formatDraft12Item = (quota: RemainingQuota, now: EpochMs): string =>
+  `"${getPolicyName(quota.rule)}";a=${formatRemaining(quota)}${formatResetParam("w", quota, now)}`;
 
 /**
  * Builds the pre-draft headers that express-rate-limit and GitHub send: `X-RateLimit-Limit`, `-Remaining` and
  * `-Reset` (Unix time in seconds). They describe the rule with the lowest remaining quota.
  */
 export function buildLegacyHeaders(quotas: readonly HeaderQuota[]): Record<string, string> {
-  const lowest = findLowestQuota(quotas);
+  const lowest = findBindingQuota(quotas);
   if (lowest === undefined) return {};
   return {
     "X-RateLimit-Limit": `${lowest.limit}`,
     "X-RateLimit-Remaining": formatRemaining(lowest),
-    "X-RateLimit-Reset": `${Math.ceil(lowest.resetAt / 1000)}`,
+    "X-RateLimit-Reset": `${Math.ceil(getReportedTime(lowest) / 1000)}`,
   };
 }
 
@@ -122,6 +134,19 @@ export function findLowestQuota<T extends Pick<HeaderQuota, "remaining">>(
   return lowest;
 }
 
+/** Like `findLowestQuota`. If several quotas are used up, the client has to wait for the last one to refill. */
+function findBindingQuota(quotas: readonly HeaderQuota[]): HeaderQuota | undefined {
+  let binding = findLowestQuota(quotas);
+  for (const quota of quotas)
+    if (
+      quota.remaining < 1 &&
+      !quota.rule.atOnce &&
+      getReportedTime(quota) > getReportedTime(binding as HeaderQuota)
+    )
+      binding = quota;
+  return binding;
+}
+
 /**
  * Returns true once half of the quota is used. The quota is the rule's limit, a token bucket's burst, or the
  * client's own limit.
@@ -129,7 +154,7 @@ export function findLowestQuota<T extends Pick<HeaderQuota, "remaining">>(
 export const isNearLimit = ({ rule, limit, remaining }: HeaderQuota & { readonly rule: Rule }): boolean =>
   2 * remaining <= (limit === rule.limit ? getCapacity(rule) : limit);
 
-const formatRemaining = ({ remaining }: HeaderQuota): string => `${Math.max(0, Math.floor(remaining))}`;
+const formatRemaining = ({ remaining }: RemainingQuota): string => `${Math.max(0, Math.floor(remaining))}`;
 
 /**
  * Builds the headers of draft-ietf-httpapi-ratelimit-headers-06 and -07 for the rule with the lowest
@@ -141,10 +166,10 @@ export function buildOlderDraftHeaders(
   now: EpochMs,
   isDraft6: boolean,
 ): Record<string, string> {
-  const lowest = findLowestQuota(quotas.filter(({ rule }) => rule.atOnce !== true));
+  const lowest = findBindingQuota(quotas.filter(({ rule }) => rule.atOnce !== true));
   if (lowest === undefined) return {};
-  const { rule, limit, resetAt } = lowest;
-  const [remaining, reset] = [formatRemaining(lowest), `${secondsUntil(resetAt, now)}`];
+  const { rule, limit } = lowest;
+  const [remaining, reset] = [formatRemaining(lowest), `${secondsUntil(getReportedTime(lowest), now)}`];
   return {
     "RateLimit-Policy": `${limit};w=${getWindowSeconds(rule, now)}`,
     ...(isDraft6

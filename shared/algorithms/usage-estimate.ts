@@ -11,6 +11,11 @@ export interface UsageEstimate {
   getMinUsed(now: EpochMs): number;
   /** Returns when the full quota is available again, if nothing more is spent. */
   getResetAt(now: EpochMs): EpochMs;
+  /**
+   * Returns when the usage has fallen to `target`, if nothing more is spent. Omitted if all usage expires together.
+   * @param cost the cost of the client's latest request
+   */
+  getRefillAt?(target: number, now: EpochMs, cost: number): EpochMs;
 }
 
 /** The owner's report of a client's quota across all isolates. */
@@ -19,6 +24,8 @@ export interface OwnerQuotaReport {
   /** The limit that `remaining` refers to. */
   readonly quota: { readonly limit: number; readonly capacity: number };
   readonly resetAt: EpochMs;
+  /** If the quota is used up: when a cost of 1 fits again. */
+  readonly overLimitUntil?: EpochMs;
   /** Under a sliding window: the parts of the usage, and the earliest time at which each expires. */
   readonly expiring?: readonly { readonly at: EpochMs; readonly cost: number }[] | undefined;
   /** The cost allowed here since the lease request was sent. */

@@ -25,6 +25,7 @@ import {
 } from "./entry.ts";
 import {
   addToNewest,
+  findExcessAge,
   getPrecision,
   type HistoryPrecision,
   prependCost,
@@ -143,6 +144,12 @@ export class ClientTable {
   /** Returns the cost allowed in the last window. For a client with a record, read the record instead. */
   used(slot: number, now: EpochMs): number {
     return sumRecentCost(this.#words, slot + SPENT, this.#getMaxAge(slot, now));
+  }
+
+  /** Returns how long before the expiry of its newest cost a client's usage falls to `target`, in milliseconds. */
+  getRefillLeadMs(slot: number, target: number): number {
+    const age = findExcessAge(this.#words, slot + SPENT, target);
+    return age && age * (1 << (this.#precisions[this.getRuleIndex(slot)] as HistoryPrecision).bits);
   }
 
   /**

@@ -8,7 +8,10 @@ export interface Quota {
   /** The client's limit: the rule's, unless another one applies to this client. */
   readonly limit: number;
   readonly remaining: number;
+  /** When the full quota is available again. For the rule that rejected a request: when that request fits. */
   readonly resetAt: EpochMs;
+  /** When more quota is available, and enough for another request of this cost. The default is `resetAt`. */
+  readonly refillAt?: EpochMs | undefined;
   /** The balance of credits, if the client has one. */
   readonly credits?: number | undefined;
   /** The client's calendar, if it has an anchor. */

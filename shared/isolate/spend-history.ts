@@ -49,6 +49,17 @@ export function sumRecentCost(words: Int32Array, first: number, maxAge: number):
   return sum;
 }
 
+/** Returns the age of the newest word that has to expire for the sum to fall to `target`. */
+export function findExcessAge(words: Int32Array, first: number, target: number): number {
+  let sum = 0;
+  for (let at = first; at < first + HISTORY_WORDS; at++) {
+    const word = words[at] as number;
+    sum += word & HALF_MAX;
+    if (sum > target) return word >>> HALF_BITS;
+  }
+  return 0;
+}
+
 /**
  * Refunds cost that `sumRecentCost` counts. The oldest cost goes first, so the remainder counts for as long
  * as possible.

@@ -114,7 +114,7 @@ export function getCostAtHeaders(
   return "field" in costAfter ? undefined : parseCost(costAfter, value, onUnreadCost);
 }
 
-const isContentLengthCost = (cost: ResponseCost): boolean =>
+export const isContentLengthCost = (cost: ResponseCost): boolean =>
   "header" in cost && cost.header === "content-length";
 
 /** Without a cost from code, the reserved cost is charged. */

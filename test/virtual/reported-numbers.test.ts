@@ -80,3 +80,28 @@ it.each(["an unknown", "a banned"])("erasing %s client does not list it under a 
     expect(site.objects("owner").flatMap(({ storage }) => [...storage.rows.keys()])).toEqual([]);
   expect(await isolate.limiter.limit("credits", "ann")).toMatchObject({ success: false });
 });
+
+it.each([
+  [{ by: "header:content-length", max: 100 }, 'qu="content-bytes";'],
+  [{ by: "response-header:content-length", hold: 1, max: 100 }, 'qu="content-bytes";'],
+  [{ by: "header:x-cost", max: 100 }, ""],
+] as const)("the policy header names the unit of the cost %j", async (cost, unit) => {
+  const site = await deploy({
+    rules: { api: { match: { path: "/*" }, limit: 5_000, window: "1m", cost } },
+    env: { HEADERS: "draft-10" },
+  });
+  const { headers } = await site.startIsolate().fetch("/");
+  expect(headers.get("RateLimit-Policy")).toBe(`"api";q=5000;${unit}w=60`);
+});
+
+it.each([
+  ["text/html", "text/html; charset=utf-8"],
+  ["text/html;Charset=UTF-8", "text/html;Charset=UTF-8"],
+  ["application/json", "application/json"],
+])("a rule's body of the type %s is sent as %s", async (content_type, sent) => {
+  const action = { kind: "deny", body: '"Später"', content_type } as const;
+  const site = await deploy({ rules: { api: { match: { path: "/*" }, limit: 1, window: "1m", action } } });
+  const { fetch } = site.startIsolate();
+  await fetch("/");
+  expect((await fetch("/")).headers.get("Content-Type")).toBe(sent);
+});
