@@ -118,3 +118,16 @@ it.each(STYLES)("the %s headers cover the longer wait if two quotas are used up"
     await site.advance(readWaitMs(headers, 1, site.now));
   }
 });
+
+it("a client with leases waits only until its oldest request expires", async () => {
+  const site = await deploy({ rules: { api: { match, limit: 700, window: "1m" } } });
+  const { fetch } = site.startIsolate();
+  await fetch("/");
+  const freeAt = site.now + MINUTE;
+  let waitMs = 0;
+  for (let sent = 1; sent < 700; sent += 1) {
+    await site.advance(16);
+    waitMs = readWaitMs((await fetch("/")).headers, 1, site.now);
+  }
+  expect(Math.abs(site.now + waitMs - freeAt)).toBeLessThan(2 * SECOND);
+});

@@ -33,7 +33,7 @@ const itty = AutoRouter({ finally: [finishRateLimit] }).get(
 );
 
 const app = new Hono<{ Bindings: object }>();
-app.get("/plain", (c) => plain.fetch(c.req.raw, c.env, c.executionCtx as ExecutionContext));
+app.get("/plain", (c) => plain.fetch(c.req.raw as never, c.env, c.executionCtx as ExecutionContext));
 app.get("/hono", rateLimit(limiter, "hono", options), ok);
 app.get("/itty", (c) => itty.fetch(c.req.raw, c.env, c.executionCtx));
 
