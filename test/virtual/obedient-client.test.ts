@@ -4,9 +4,9 @@ import { describe, expect, it } from "vitest";
 import { ALGORITHM_NAMES, type Algorithm } from "../../shared/algorithms/table.ts";
 import { HEADER_STYLES } from "../../shared/headers.ts";
 import { cases, isFull } from "../length.ts";
-import { deploy, type Isolate, MINUTE, SECOND } from "./support/deployment.ts";
+import { deploy, type Isolate, MINUTE, type Rules, SECOND } from "./support/deployment.ts";
 
-const match = { path: "/*" };
+const match = { path: "/*" } as const;
 const STYLES = HEADER_STYLES.filter((style) => style !== "none");
 const WINDOWS = 5;
 
@@ -57,7 +57,7 @@ describe.each(ALGORITHM_NAMES)("under a %s", (algorithm) => {
           window: "1m",
           ...(algorithm === "fixed-window" && ({ align: "clock" } as const)),
           ...(isExact && { threshold: 1, lease: 0 }),
-        } as const;
+        } as Rules[string];
         const site = await deploy({ seed, rules: { api }, env: { HEADERS: style } });
         const isolates = site.startIsolates(isExact ? 3 : 1);
         // A client with perfect knowledge sends the same requests, with the same latency and pauses.
