@@ -260,3 +260,19 @@ describe("the RateLimiterClient constructor", () => {
     expect(() => new RateLimiterClient({ token: "t", ...options })).toThrow(TypeError);
   });
 });
+
+it("warns once about each unknown field of a request, and still sends the others", async () => {
+  const warn = vi.spyOn(console, "warn").mockImplementation(() => {});
+  onTestFinished(() => warn.mockRestore());
+  const { client, requests } = await startClient(json(DECISION));
+  const add = (fields: object) => ({ ...request, ...fields });
+  expect(await client.limit(add({ limit: 30, unset: undefined }))).toEqual(ADMITTED);
+  expect(requests[0]?.body).toEqual({ ...request, cost: 1 });
+  await client.limitBatch([add({ limit: 30, costs: 2 })]);
+  await client.peek({ all: [add({ ip: "192.0.2.1" })], cost: 2 });
+  await client.acquire(add({ waitMs: 5, wait: 5 }));
+  const names = warn.mock.calls.map(([line]) => /the field "(\w+)"/.exec(line)?.[1]);
+  expect(names).toEqual(["limit", "costs", "ip", "cost", "wait"]);
+  await client.limit(add(Array(100).fill(1)));
+  expect(warn).toHaveBeenCalledTimes(20);
+});
