@@ -38,5 +38,5 @@ export function describeMissingObjects(): string {
 
 { "tag": "v2", "new_sqlite_classes": ["KeyOwner"] }
 
-The Worker's main module also needs: export { KeyOwner } from "onecount";`;
+In Vitest, pass that file to cloudflareTest as wrangler.configPath. The Worker's main module also needs: export { KeyOwner } from "onecount";`;
 }
