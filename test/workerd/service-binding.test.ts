@@ -268,12 +268,12 @@ describe("errors of the service binding", () => {
     vi.spyOn(console, "warn").mockImplementation(() => {});
     const unavailable = { name: "Unavailable", code: "unavailable" };
     for (const call of [
-      binding.peek({ rule: "login", key: "a" }),
-      binding.inspect("login", "a"),
-      binding.reset("login", "a"),
-      binding.block("login", "a", 5),
+      () => binding.peek({ rule: "login", key: "a" }),
+      () => binding.inspect("login", "a"),
+      () => binding.reset("login", "a"),
+      () => binding.block("login", "a", 5),
     ])
-      await expect(call).rejects.toMatchObject(unavailable);
+      await expect(call()).rejects.toMatchObject(unavailable);
     // The attempted changes are logged with an unknown outcome.
     expect(log.mock.calls.map(([line]) => JSON.parse(String(line)) as object)).toMatchObject([
       { what: "reset", outcome: "unknown" },

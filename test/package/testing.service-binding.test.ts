@@ -1,0 +1,84 @@
+/** Runs the testing guide's setups for the service binding, and a setup that does not declare `KeyOwner`. */
+import { expect, it } from "vitest";
+import { findSectionBlocks, readRepositoryFile } from "./docs.ts";
+import { bin, createProject, run } from "./tools.ts";
+
+const [nodeTest = "", testWorker = "", config = "", workerdTest = ""] = findSectionBlocks(
+  readRepositoryFile("docs/guides/testing.md"),
+  "Test through the service binding",
+).map(({ code }) => code.replace('"2m"', '"2h"'));
+
+const COMMON = { main: "src/index.ts", compatibility_date: "2026-12-01" };
+const APPLICATION = {
+  "wrangler.jsonc": JSON.stringify({
+    ...COMMON,
+    name: "app",
+    services: [{ binding: "LIMITER", service: "app-limiter", entrypoint: "RateLimiter" }],
+  }),
+  // With a long window and a long deadline, a slow machine neither ends the window nor looks like an outage.
+  "limiter/wrangler.jsonc": JSON.stringify({
+    ...COMMON,
+    name: "app-limiter",
+    vars: {
+      RULES: { demo: { match: false, limit: 5, window: "1h", deadline: "10s", on_failure: "closed" } },
+    },
+  }),
+  "src/index.ts": `export default {
+    async fetch(request, env) {
+      const { success } = await env.LIMITER.limit({ rule: "demo", key: request.headers.get("CF-Connecting-IP") });
+      return new Response(null, { status: success ? 200 : 429 });
+    },
+  };`,
+};
+
+const FURTHER_TEST = `
+import { endOutage, startOutage } from "onecount/testing";
+it("starts with new counters, and has outages", async () => {
+  await startOutage();
+  expect(await getStatus()).toBe(429);
+  await endOutage();
+  expect(await getStatus()).toBe(200);
+  await resetLimiters();
+  for (let i = 0; i < 5; i++) expect(await getStatus()).toBe(200);
+});`;
+
+const runTests = (name: string, files: Readonly<Record<string, string>>) =>
+  run(
+    createProject(name, { "package.json": '{ "type": "module" }', ...files }),
+    bin("vitest"),
+    ..."run --maxWorkers 1 --reporter=default --testTimeout 60000 --hookTimeout 60000".split(" "),
+  );
+
+it.each([
+  ["Node", nodeTest, {}],
+  ["workerd", workerdTest, { "test/worker.ts": testWorker, "vitest.config.ts": config }],
+])(
+  "an application tests its limits through the binding in %s",
+  async (runtime, test, files) => {
+    const tests = { "test/limits.test.ts": test + FURTHER_TEST };
+    const { code, stdout, stderr } = await runTests(`binding-${runtime}`, {
+      ...APPLICATION,
+      ...files,
+      ...tests,
+    });
+    expect(stdout + stderr).toContain("2 passed (2)");
+    expect(stdout + stderr).not.toMatch(/limiter-fault|bad-config|this is not Cloudflare/i);
+    expect(code).toBe(0);
+  },
+  300_000,
+);
+
+it("a Vitest setup without KeyOwner is a configuration error, with and without onecount/testing", async () => {
+  const test = `import { createLimiter } from "onecount/core";
+    import { expect, it } from "vitest";
+    const limiter = createLimiter({ rules: { login: { match: false, limit: 5, window: "1m" } } });
+    it("throws", () => expect(limiter.limit("login", "ann")).rejects.toThrow(/KeyOwner is not declared.*configPath/s));`;
+  const { stdout, stderr } = await runTests("undeclared-in-vitest", {
+    "vitest.config.ts": `import { cloudflareTest } from "@cloudflare/vitest-plugin";
+      export default { plugins: [cloudflareTest({ main: "./index.ts", miniflare: { compatibilityDate: "2026-12-01" } })] };`,
+    "index.ts": 'export { KeyOwner } from "onecount/core"; export default {};',
+    "plain.test.ts": test,
+    "hooks.test.ts": `import "onecount/testing";\n${test}`,
+  });
+  expect(stdout + stderr).toContain("2 passed (2)");
+}, 300_000);
