@@ -11,6 +11,7 @@ import { readOptions } from "./options.ts";
 const BENCHMARKS: Readonly<Record<string, () => Promise<{ bench(context: Context): Promise<Outcome> }>>> = {
   memory: () => import("./memory.ts"),
   startup: () => import("./startup.ts"),
+  service: () => import("./service.ts"),
   bill: () => import("./bill.ts"),
   "large-site": () => import("./large-site.ts"),
   botnet: () => import("./botnet.ts"),

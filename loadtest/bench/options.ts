@@ -22,6 +22,7 @@ Runs the benchmarks on this machine. They take several minutes, and need an othe
 
 memory      the memory of one isolate's counters, after millions of clients
 startup     the cost of a cold start in workerd
+service     the cost of a call through the service binding, and of starting the second Worker
 bill        what Cloudflare would charge, simulated in virtual time
 large-site  the load that 100,000 ordinary users put on the hubs, scaled down and in virtual time
 botnet      what up to a million bots do to the hubs and to other clients, in virtual time

@@ -25,6 +25,14 @@ export interface StartupSample {
   /** Includes the request's background work, such as connecting to the hub. */
   readonly firstRequestMs: number;
   readonly memoryMb: number;
+  /** A request of a new client to an isolate that is warm. NaN without `laterRequests`. */
+  readonly laterRequestMs: number;
+}
+
+interface MeasuredWorker extends Omit<StartupWorker, "name" | "gzipKib"> {
+  readonly name: string;
+  /** The code of an application that gets the requests, and has this Worker as its service binding LIMITER. */
+  readonly caller?: string | undefined;
 }
 
 const declareOwner = (uniqueKey: string): string =>
@@ -48,7 +56,11 @@ const readMemoryMb = async (pid: number): Promise<number> =>
   Number(/RssAnon:\s*(\d+)/.exec(await readFile(`/proc/${pid}/status`, "utf8"))?.[1]) / 1_024;
 
 /** Throws if the Worker logs anything, because it may then have skipped work that is to be measured. */
-export const measureStartup = (setup: StartupSetup, measured: StartupWorker): Promise<StartupSample> =>
+export const measureStartup = (
+  setup: Omit<StartupSetup, "workers">,
+  measured: MeasuredWorker,
+  { copies: copyCount = COPIES, laterRequests = 0 } = {},
+): Promise<StartupSample> =>
   withScope(async (scope) => {
     const folder = await scope.folder();
     const [configFile, stored] = [join(folder, "config.capnp"), join(folder, "storage")];
@@ -57,13 +69,20 @@ export const measureStartup = (setup: StartupSetup, measured: StartupWorker): Pr
     await copyFile(setup.objectsFile, join(folder, "objects.js"));
     await writeFile(join(folder, "redis.js"), REDIS_STAND_IN);
     await writeFile(join(folder, "filler.js"), HUB_FILLER);
-    const names = Array.from({ length: COPIES }, (_, index) => `copy-${index}`);
+    if (measured.caller) await writeFile(join(folder, "caller.js"), measured.caller);
+    const names = Array.from({ length: copyCount }, (_, index) => `copy-${index}`);
     const bindings = [...variables(measured.vars), ...(measured.objects === "shared" ? [SHARED_OWNER] : [])];
     const services = [
       worker("objects", "objects.js", setup, [], declareOwner("objects")),
-      ...names.map((name) =>
-        worker(name, "index.js", setup, bindings, measured.objects === "own" ? declareOwner(name) : ""),
-      ),
+      ...names.flatMap((name) => {
+        const objects = measured.objects === "own" ? declareOwner(name) : "";
+        if (!measured.caller) return worker(name, "index.js", setup, bindings, objects);
+        const limiter = `(name = "LIMITER", service = (name = "${name}-limiter", entrypoint = "RateLimiter"))`;
+        return [
+          worker(name, "caller.js", setup, [limiter]),
+          worker(`${name}-limiter`, "index.js", setup, bindings, objects),
+        ];
+      }),
       worker("filler", "filler.js", setup, [SHARED_OWNER]),
       storage(stored),
       worker("internet", "redis.js", setup, []),
@@ -94,10 +113,22 @@ export const measureStartup = (setup: StartupSetup, measured: StartupWorker): Pr
     }
     const warm = await sendFirstRequests(names.slice(0, WARM_UP_COPIES));
     const done = await sendFirstRequests(names.slice(WARM_UP_COPIES));
+    const memoryMb = await readMemoryMb(pid);
+    const client = scope.keep(new HttpClient(`http://${HOST}:${ports.get("copy-0")}`));
+    const sendLaterRequests = async (network: string): Promise<number> => {
+      for (let index = 0; index < laterRequests; index++) {
+        const { status } = await client.get(FIRST_PATH, `${network}.${index >> 8}.${index & 255}`);
+        if (status !== 200) throw new Error(`${measured.name} responded with ${status}: ${logs.join("\n")}`);
+      }
+      return laterRequests > 0 ? readIdleCpuMs(pid) : done;
+    };
+    const compiled = await sendLaterRequests("198.18");
+    const laterMs = (await sendLaterRequests("198.19")) - compiled;
     if (logs.length > 0) throw new Error(`${measured.name} logged: ${logs.join("\n")}`);
     return {
-      loadMs: loaded / COPIES,
-      firstRequestMs: (done - warm) / (COPIES - WARM_UP_COPIES),
-      memoryMb: (await readMemoryMb(pid)) / COPIES,
+      loadMs: loaded / copyCount,
+      firstRequestMs: (done - warm) / (copyCount - WARM_UP_COPIES),
+      memoryMb: memoryMb / copyCount,
+      laterRequestMs: laterMs / laterRequests,
     };
   });
