@@ -264,7 +264,7 @@ describe("the RateLimiterClient constructor", () => {
 it("warns once about each unknown field of a request, and still sends the others", async () => {
   const warn = vi.spyOn(console, "warn").mockImplementation(() => {});
   onTestFinished(() => warn.mockRestore());
-  const { client, requests } = await startClient(json(DECISION));
+  const { client, requests } = await startClient(json({ decision: DECISION }));
   const add = (fields: object) => ({ ...request, ...fields });
   expect(await client.limit(add({ limit: 30, unset: undefined }))).toEqual(ADMITTED);
   expect(requests[0]?.body).toEqual({ ...request, cost: 1 });
