@@ -310,13 +310,15 @@ it.runIf(workers)("works for requests that run in their own context", async () =
 });
 
 it("a test gets the same results in every run", async () => {
-  const sampled = createLimiter({ rules: { api: { limit: 20, window: "1m", deadline: "10s" } } });
+  // Each limiter looks like another isolate to the owner, so random samples could claim the client.
+  const rule = { limit: 20, window: "1m", deadline: "10s" };
+  const limiters = ["a", "b", "c", "d", "e", "f"].map((own) => createLimiter({ rules: { api: rule, [own]: rule } }));
   const runs = new Set();
-  for (let run = 0; run < 40; run += 1) {
+  for (let run = 0; run < 20; run += 1) {
     await resetLimiters();
     const results = [];
-    for (let call = 0; call < 7; call += 1) {
-      const { source, remaining } = await sampled.limit("api", "ann");
+    for (let call = 0; call < 18; call += 1) {
+      const { source, remaining } = await limiters[call % limiters.length].limit("api", "ann");
       results.push(`${source} ${remaining}`);
     }
     runs.add(results.join());
