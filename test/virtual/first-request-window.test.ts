@@ -76,11 +76,7 @@ it.each(Array.from({ length: cases(30) }, (_, index) => index + 1))(
       expect(responses, `step ${step}`).toMatchObject(
         count === 1 ? expected : expected.map(({ status }) => ({ status })),
       );
-      // Under any rule, an isolate with too many waiting requests rejects further ones for a second.
-      const fromOwner = responses.filter(
-        ({ status, seconds }) => count === 1 || status === 200 || seconds > 1,
-      );
-      for (const { seconds } of fromOwner)
+      for (const { seconds } of responses)
         expect(Math.abs(sentAt + seconds * SECOND - end), `step ${step}`).toBeLessThan(2 * SECOND);
     }
   },
