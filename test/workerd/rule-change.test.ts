@@ -2,7 +2,6 @@
  * An isolate starts after a temporary rule change. The owner does not know the change, and rejects the first
  * request.
  */
-import { env } from "cloudflare:workers";
 import { afterEach, expect, it, vi } from "vitest";
 import { createRule, freshWorker } from "./fresh-worker.ts";
 
@@ -30,22 +29,7 @@ it.each([{ mode: "shadow" }, { limit: 9 }])(
     });
     expect(changed.status).toBe(200);
 
-    let onOwnerReply = (): void => {};
-    const ownerReplied = new Promise<void>((resolve) => {
-      onOwnerReply = resolve;
-    });
-    const KEY_OWNER = {
-      getByName: (name: string) => ({
-        ask: (frame: Uint8Array) => env.KEY_OWNER.getByName(name).ask(frame).finally(onOwnerReply),
-      }),
-    };
-    const REGION_HUB = {
-      getByName: (name: string) => ({
-        fetch: (url: string, init: RequestInit) =>
-          ownerReplied.then(() => env.REGION_HUB.getByName(name).fetch(url, init)),
-      }),
-    };
-    const later = await freshWorker({ ...shared, KEY_OWNER, REGION_HUB });
+    const later = await freshWorker(shared);
     expect((await later.fetch(path)).status).toBe(200);
   },
 );

@@ -40,8 +40,9 @@ describe("a Worker whose owners run another release", () => {
     async (speaks) => {
       const warned = captureLog("warn");
       let calls = 0;
-      const ask = async (): Promise<Uint8Array> => {
-        calls += 1;
+      const ask = async (frame: Uint8Array): Promise<Uint8Array> => {
+        // If the hub is slow, an empty call wakes the owner first.
+        if (frame.length > 0) calls += 1;
         return encode({ error: "unknown-schema", speaks }, SCHEMA_MIN);
       };
       const rules = [createRule({ threshold: 1, on_failure: "closed" })];
