@@ -13,8 +13,11 @@ import { readScopes, type Scope } from "./worker-config.ts";
 
 type WarningsAndNotes = Pick<CheckReport, "warnings" | "notes">;
 
-/** @param file a Worker's Wrangler configuration */
-export function checkOtherConfigs(file: string, code?: CodeAnalysis): WarningsAndNotes {
+/**
+ * @param file a Worker's Wrangler configuration
+ * @param isService whether the Worker is an application's limiter, which the application's build does not include
+ */
+export function checkOtherConfigs(file: string, code?: CodeAnalysis, isService = false): WarningsAndNotes {
   const { read, unread } = findIgnoredConfigs(file);
   const ignoredWithRules = unread.filter(hasRules);
   const others = unread.filter((other) => !ignoredWithRules.includes(other));
@@ -28,7 +31,7 @@ export function checkOtherConfigs(file: string, code?: CodeAnalysis): WarningsAn
   // Wrangler treats such a file as empty, without a warning.
   const hasUppercaseExtension = /\.(toml|jsonc?)$/i.test(file) && !/\.(toml|jsonc?)$/.test(file);
   const program = findCfConfig(dirname(file));
-  const built = findGeneratedConfig(dirname(file));
+  const built = isService ? undefined : findGeneratedConfig(dirname(file));
   const hasRulesInCode = code !== undefined && (code.files.length > 0 || code.ownRules !== undefined);
   const siblings = listSiblingConfigs(file).filter((other) => !hasLimiter(other, hasRulesInCode));
   const isDeployable = (other: string): boolean =>

@@ -24,8 +24,8 @@ export interface FileChange {
   /** `undefined` if the file does not exist yet. */
   readonly before: string | undefined;
   readonly after: string;
-  /** A secret in the new text that must not appear on the screen or in a log. */
-  readonly secret?: string;
+  /** The names of the added secrets, whose values must not appear on the screen or in a log. */
+  readonly secrets?: readonly string[];
 }
 
 /** Returns a file's text without its byte-order mark, or `undefined` if the file does not exist. */
@@ -67,7 +67,7 @@ export function writeChanges(changes: readonly FileChange[]): () => void {
  * step is recorded in `undoSteps` before the next one can fail.
  * @returns a function that replaces the target
  */
-function stageFile({ file, before, after, secret }: FileChange, undoSteps: (() => void)[]): () => void {
+function stageFile({ file, before, after, secrets }: FileChange, undoSteps: (() => void)[]): () => void {
   const writeTemporary = (target: string, text: string, mode: number): string => {
     const path = `${target}.onecount-${process.pid}`;
     undoSteps.push(() => rmSync(path, { force: true }));
@@ -78,7 +78,7 @@ function stageFile({ file, before, after, secret }: FileChange, undoSteps: (() =
     if (lstatSync(file, { throwIfNoEntry: false }) !== undefined) throw new Error("it already exists");
     const folder = mkdirSync(dirname(file), { recursive: true });
     if (folder !== undefined) undoSteps.push(() => rmSync(folder, { recursive: true, force: true }));
-    const temporary = writeTemporary(file, after, secret === undefined ? 0o666 : 0o600);
+    const temporary = writeTemporary(file, after, secrets === undefined ? 0o666 : 0o600);
     return () => {
       renameSync(temporary, file);
       undoSteps.push(() => rmSync(file, { force: true }));

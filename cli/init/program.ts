@@ -50,7 +50,7 @@ env: { RULES: { type: "json", value: ${JSON.stringify(toRulesByName([buildDemoRu
   return {
     folder,
     rulesIn: file,
-    changes: [...(edit === "wrap" ? [] : edit), ...secret.changes],
+    changes: [...("reason" in edit ? [] : edit), ...secret.changes],
     configs: [],
     notes: secret.note === undefined ? [] : [secret.note],
     dev: buildWranglerDev(" --experimental-new-config"),

@@ -9,7 +9,8 @@ import { basename, dirname, join } from "node:path";
 import { fail, getErrorMessage, parseOptions, runCli } from "../../cli/terminal/run.ts";
 import { quote } from "../../shared/quote.ts";
 import { extractFiles, readRepositoryFile } from "./docs.ts";
-import { getStatuses, ROOT, replaceInFile, run, startDevServer, startServer } from "./tools.ts";
+import { pasteEdits, runShell, tryCommands } from "./init-output.ts";
+import { getStatuses, ROOT, replaceInFile, run, startDevServer } from "./tools.ts";
 import { testViteDashboard } from "./vite-dashboard.ts";
 
 interface Project {
@@ -19,6 +20,10 @@ interface Project {
   readonly isInstalled?: true;
   /** Set if the project calls the limiter in a route instead of running `init`: the route's file, and the build's Worker. */
   readonly route?: { readonly file: string; readonly worker: string };
+  /** The flags of `init`. */
+  readonly flags?: string;
+  /** The folder in `templates/`, if it has another name than the project. */
+  readonly template?: string;
   /** Manual edits that the project needs: the file, the text to find, and its replacement. */
   readonly manualEdits?: readonly (readonly [file: string, from: string, to: string])[];
   /** The command that builds the project before it can start. */
@@ -73,6 +78,15 @@ const PROJECTS: Readonly<Record<string, Project>> = {
     nextSteps: testViteDashboard,
     checks: ["npm run cf-typegen && npx --no-install tsc --noEmit", BUILD],
   },
+  "vite-service": {
+    template: "vite-spa",
+    flags: "--service --dashboard",
+    checks: [
+      "npm run cf-typegen && npx --no-install tsc --noEmit",
+      BUILD,
+      `${WRANGLER} deploy --dry-run -c limiter/wrangler.jsonc`,
+    ],
+  },
   "sveltekit-route": {
     route: { file: "src/routes/report/+server.js", worker: ".svelte-kit/cloudflare/_worker.js" },
     build: "npx --no-install vite build",
@@ -87,13 +101,6 @@ const PROJECTS: Readonly<Record<string, Project>> = {
   },
 };
 
-/** Runs a shell command. Throws an error with its output if it fails. */
-async function runShell(cwd: string, line: string): Promise<string> {
-  const { code, stdout, stderr } = await run(cwd, "sh", "-ec", line);
-  if (code !== 0) throw new Error(`${line}\n${stdout}${stderr}`);
-  return stdout;
-}
-
 /** Runs a command that depends on third-party packages. If it fails, reports the project as skipped and returns false. */
 async function runOrSkip(what: string, cwd: string, line: string): Promise<boolean> {
   const { code, stdout, stderr } = await run(cwd, "sh", "-ec", line);
@@ -102,9 +109,14 @@ async function runOrSkip(what: string, cwd: string, line: string): Promise<boole
 }
 
 /** Creates a project in a folder. Returns false if its generator is unavailable. */
-async function generateProject(folder: string, name: string, { generator }: Project): Promise<boolean> {
+async function generateProject(
+  folder: string,
+  name: string,
+  { generator, template }: Project,
+): Promise<boolean> {
   if (generator === undefined) {
-    cpSync(join(ROOT, "test/package/templates", name), join(folder, name), { recursive: true });
+    cpSync(join(ROOT, "test/package/templates", template ?? name), join(folder, name), { recursive: true });
+    if (template !== undefined) replaceInFile(join(folder, name, "package.json"), template, name);
     return true;
   }
   const { packageSpec, command } = generator;
@@ -120,26 +132,18 @@ async function generateProject(folder: string, name: string, { generator }: Proj
 async function testInit(
   created: string,
   name: string,
-  { manualEdits = [], build, nextSteps, checks }: Project,
+  { manualEdits = [], build, flags = "", nextSteps, checks }: Project,
 ): Promise<void> {
   const startedAt = performance.now();
   for (const [file, from, to] of manualEdits) replaceInFile(join(created, file), from, to);
   if (build !== undefined) await runShell(created, build);
-  const initOutput = await runShell(created, "npx --no-install onecount init");
-  const [, start = "", loop = ""] = /run `(.+?)`, and in another terminal:\n(.+)/.exec(initOutput) ?? [];
-  const server = await startServer(created, "sh", "-c", start);
-  try {
-    const output = await runShell(
-      created,
-      loop.replace(/http:\/\/localhost:\d+\//, new URL("/", server.url).href),
-    );
-    const seconds = ((performance.now() - startedAt) / 1_000).toFixed(1);
-    if (!/^(200|404)( \1){4} 429 429$/.test(output.trim()))
-      throw new Error(`${loop}\n${output}\n${server.printed()}`);
-    console.log(`${name}: ${manualEdits.length} manual edits, ${seconds} s to the first 429`);
-  } finally {
-    await server.stop();
-  }
+  const output = await runShell(created, `npx --no-install onecount init ${flags}`);
+  if (flags !== "") pasteEdits(created, output);
+  // Otherwise Vite creates this folder, which makes a running `wrangler dev` restart.
+  mkdirSync(join(created, "node_modules"), { recursive: true });
+  await tryCommands(created, output);
+  const seconds = ((performance.now() - startedAt) / 1_000).toFixed(1);
+  console.log(`${name}: ${manualEdits.length} manual edits, ${seconds} s to the first 429`);
   await nextSteps?.(created);
   for (const line of checks) await runShell(created, line);
 }

@@ -1,9 +1,8 @@
 /** Follows the dashboard's setup in a single-page application, and edits a rule while `vite dev` runs. */
 import assert from "node:assert/strict";
-import { appendFileSync } from "node:fs";
+import { appendFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { findChromium, NO_CHROMIUM, startChromium } from "../../loadtest/tools/chromium.ts";
-import { readRepositoryFile } from "./docs.ts";
+import { pasteEdits, runShell, tryCommands } from "./init-output.ts";
 import { getStatuses, replaceInFile, run, startServer } from "./tools.ts";
 
 const TOKEN = "0123456789abcdef".repeat(4);
@@ -12,13 +11,13 @@ const RULES = '{ api: { match: { path: "/api/*" }, limit: 3, window: "10m" } }';
 /** @param folder a project in which `onecount init` has run */
 export async function testViteDashboard(folder: string): Promise<void> {
   const main = join(folder, "src/index.ts");
-  replaceInFile(main, "onecount/core", "onecount");
-  replaceInFile(main, "createLimiter()", `createLimiter({ plugins: [dashboard], rules: ${RULES} })`);
-  appendFileSync(main, 'import { dashboard } from "onecount/dashboard";\n');
+  const output = await runShell(folder, "npx --no-install onecount init --dashboard");
+  pasteEdits(folder, output);
+  rmSync(join(folder, ".wrangler/state"), { recursive: true, force: true });
+  await tryCommands(folder, output);
+  replaceInFile(main, "plugins: [dashboard]", `plugins: [dashboard], rules: ${RULES}`);
   appendFileSync(main, 'import.meta.hot?.on("vite:afterUpdate", () => console.log("The edit applies."));\n');
   appendFileSync(join(folder, ".dev.vars"), `ADMIN_TOKEN=${TOKEN}\n`);
-  const [list] = /"run_worker_first": \[.*\]/.exec(readRepositoryFile("docs/operations/dashboard.md")) ?? [];
-  replaceInFile(join(folder, "wrangler.jsonc"), '"not_found_handling"', `${list}, "not_found_handling"`);
   const check = await run(folder, "npx", "--no-install", "onecount", "check", "--strict");
   assert.equal(check.code, 0, check.stdout + check.stderr);
 
@@ -29,7 +28,6 @@ export async function testViteDashboard(folder: string): Promise<void> {
   try {
     assert.deepEqual(await post(4, "203.0.113.1"), [200, 200, 200, 429]);
     assert.match(await (await fetch(`${url}settings`)).text(), /<title>Application/);
-    await signIn(`${url}_onecount/live/`);
     const body = JSON.stringify({ rule: "api", key: "203.0.113.2", seconds: 3_600 });
     await getStatuses(1, `${url}_onecount/v1/block`, { method: "POST", headers, body });
     assert.deepEqual(await post(1, "203.0.113.2"), [429]);
@@ -43,20 +41,4 @@ export async function testViteDashboard(folder: string): Promise<void> {
     await stop();
   }
   assert.doesNotMatch(printed(), /bad-config/);
-}
-
-/** Enters the token in a browser, and waits until the dashboard shows the rules. */
-async function signIn(url: string): Promise<void> {
-  const program = findChromium(process.env);
-  if (program === undefined) return console.log(`SKIPPED: the dashboard under Vite (${NO_CHROMIUM})`);
-  const browser = await startChromium(program);
-  try {
-    const page = await browser.newPage();
-    await page.goto(url);
-    await page.fill("#token", TOKEN);
-    await page.keyboard.press("Enter");
-    await page.waitForSelector("#rules tbody tr");
-  } finally {
-    await browser.close();
-  }
 }

@@ -1,0 +1,105 @@
+/** Checks an application against the limiter that it calls through a service binding. */
+import { dirname, relative } from "node:path";
+import { quote } from "../../shared/quote.ts";
+import { getConfiguredName } from "../../shared/rules/rule.ts";
+import { analyzeCode, type CodeAnalysis, getModules } from "../source/analysis.ts";
+import type { SourceModule } from "../source/module.ts";
+import { ModuleGraph } from "../source/module-graph.ts";
+import { getChild, getChildren, getName, type NodePath, unwrap } from "../source/syntax.ts";
+import type { CheckReport } from "./check.ts";
+import type { Source } from "./source.ts";
+import { UNLIMITED } from "./unlimited.ts";
+import { LIMITER_ENTRYPOINT, readScopes, type Scope } from "./worker-config.ts";
+
+type Warnings = CheckReport["warnings"];
+
+export const exportsEntrypoint = (code: CodeAnalysis): boolean =>
+  getModules(code).some((module) => /\bexport\s*\*|\bexport\b[^;]*\bRateLimiter\b/.test(module.code));
+
+export interface CheckedLimiter {
+  readonly source: Source;
+  readonly code: CodeAnalysis;
+  readonly report: CheckReport;
+}
+
+/** @param env the only environment to check */
+export function findServiceWarnings(
+  site: Source,
+  { source, code, report }: CheckedLimiter,
+  env: string | undefined,
+): Warnings {
+  const scopes = readScopes(site.config);
+  const [binding = ""] = scopes.flatMap(({ limiterService }) => limiterService?.binding ?? []);
+  const warn = (file: string, text: string): Warnings => [
+    { kind: UNLIMITED, rule: "RULES", field: "", text, file },
+  ];
+  // A framework loads modules that the main module does not import.
+  const { graph = new ModuleGraph(dirname(site.file)) } = analyzeCode(site);
+  const callers = [...new Set([...graph.listBundled(), ...graph.listDeployable()])].filter(
+    ({ path, text }) => !path.endsWith(".d.ts") && !/\.config\.\w+$/.test(path) && text.includes(binding),
+  );
+  const knowsAllRules = report.ok && code.sourceRules?.unreadable.length === 0;
+  const named = knowsAllRules ? callers.flatMap((module) => findRuleNames(module, binding)) : [];
+  const checkScope = ({ env: siteEnv, isPreview, limiterService }: Scope): Warnings => {
+    const subject = `${isPreview ? "a preview of " : ""}${siteEnv === undefined ? "the top level" : `the environment ${siteEnv}`}`;
+    if (limiterService === undefined)
+      return warn(
+        site.file,
+        `${subject} has no binding ${binding}, so its calls fail. Bindings are not inherited`,
+      );
+    const { service } = limiterService;
+    const target = readScopes(source.config).find(({ workerName }) => workerName === service);
+    if (target === undefined)
+      return warn(site.file, `${source.file} does not deploy ${quote(service)}, which ${subject} binds`);
+    const names = report.rules
+      .filter((rule) => rule.env === target.env && rule.previews !== true)
+      .map(getConfiguredName);
+    return named
+      .filter((name) => names.length > 0 && !names.includes(getName(name)))
+      .map((name) => ({
+        kind: "unknown-rule",
+        rule: getName(name),
+        field: "",
+        text: `${quote(service)} has no such rule, so this call fails. It has ${[...new Set(names)].map(quote).join(", ")}`,
+        file: relative("", name.module),
+        ...(name.node.loc && { line: name.node.loc.start.line, column: name.node.loc.start.column + 1 }),
+      }));
+  };
+  return [
+    ...(exportsEntrypoint(code)
+      ? []
+      : warn(
+          source.file,
+          `the Worker does not export ${LIMITER_ENTRYPOINT}, so every call fails. Export it from "onecount"`,
+        )),
+    ...(callers.length > 0
+      ? []
+      : warn(
+          site.file,
+          `no code uses the binding ${binding}, so nothing is limited. Call env.${binding}.limit({ rule, key })`,
+        )),
+    ...scopes.filter((scope) => env === undefined || scope.env === env).flatMap(checkScope),
+  ];
+}
+
+/** Finds the rule names that are literals in calls such as `env.LIMITER.limit({ rule: "api", key })`. */
+const findRuleNames = (module: SourceModule, binding: string): readonly NodePath[] =>
+  module.listNodes().flatMap((call) => {
+    const [receiver] = getChildren(call, "callee")
+      .flatMap((callee) => getChildren(callee, "object"))
+      .map(unwrap);
+    if (receiver === undefined || getName(getChild(receiver, "property") ?? receiver) !== binding) return [];
+    return getChildren(call, "arguments").slice(0, 1).flatMap(readRuleNames);
+  });
+
+function readRuleNames(argument: NodePath): readonly NodePath[] {
+  const value = unwrap(argument);
+  if (value.node.type === "StringLiteral") return [value];
+  const fields = getChildren(value, "properties").filter((field) =>
+    /^(?:rule|all)$/.test(getName(getChild(field, "key"))),
+  );
+  return [
+    ...getChildren(value, "elements"),
+    ...fields.flatMap((field) => getChildren(field, "value")),
+  ].flatMap(readRuleNames);
+}

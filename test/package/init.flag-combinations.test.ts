@@ -1,0 +1,18 @@
+import { expect, it } from "vitest";
+import { createApplication, expectTypesAndTestsToPass, followInit, measureKiB } from "./init-flags.ts";
+
+it.each([
+  ["plain", "--service"],
+  ["plain", "--dashboard"],
+  ["hono", "--dashboard"],
+  ["hono", "--service --dashboard"],
+] as const)(
+  "a %s Worker with %s responds with 429, and its types and tests pass",
+  { timeout: 240_000 },
+  async (kind, flags) => {
+    const folder = createApplication(kind + flags.replace(" ", ""), kind);
+    const before = flags.includes("--service") ? await measureKiB(folder) : undefined;
+    await expectTypesAndTestsToPass(folder, await followInit(folder, ...flags.split(" ")));
+    if (before !== undefined) expect((await measureKiB(folder)) - before).toBeLessThan(2);
+  },
+);
