@@ -105,13 +105,17 @@ export function readSections(pages: readonly Page[]): Section[] {
   const others = pages
     .filter(({ path }) => !taken.has(path))
     .map((page) => ({ title: readTitle(page), path: page.path, summary: "" }));
-  const isExample = ({ path }: { path: string }): boolean => path.startsWith("examples/");
-  const isForContributors = ({ path }: { path: string }): boolean => path.startsWith("contributing/");
+  const listFolder = (folder: string) => others.filter(({ path }) => path.startsWith(folder));
+  const examples = listFolder("examples/");
+  const upgrading = listFolder("upgrading/");
+  const contributing = listFolder("contributing/");
+  const grouped = new Set([...examples, ...upgrading, ...contributing]);
   return [
     start,
     ...listed,
-    { title: "Examples", entries: others.filter(isExample) },
-    { title: "Project", entries: others.filter((entry) => !isExample(entry) && !isForContributors(entry)) },
-    { title: "Contributing", entries: others.filter(isForContributors) },
+    { title: "Examples", entries: examples },
+    { title: "Earlier versions", entries: upgrading },
+    { title: "Project", entries: others.filter((entry) => !grouped.has(entry)) },
+    { title: "Contributing", entries: contributing },
   ];
 }

@@ -11,7 +11,7 @@ const INTRODUCTION = `# HTTP routes
 This page lists every route and field of the [HTTP API](http-api.md). Read that page first: it shows how to turn the API
 on, how to authenticate, and how to [write a key](http-api.md#keys).
 
-In the samples, you can ignore the [deprecated fields](deprecated.md#deprecated-field-names), and the debugging fields
+In the samples, you can ignore the [deprecated fields](../upgrading/deprecated.md#deprecated-field-names), and the debugging fields
 \`claimed\`, \`claimedBy\`, \`sources\`, \`window\` and \`epoch\`.
 
 The descriptions use the terms of [How it works](../concepts/how-it-works.md), and two more:

@@ -5,7 +5,7 @@ import { isTable } from "../../shared/rules/rule-schema.ts";
 import { formatTable } from "../markdown.ts";
 import { FIELDS, type FieldDoc } from "../schema/fields.ts";
 
-/** docs/reference/deprecated.md describes these fields, which only older projects have. */
+/** docs/upgrading/deprecated.md describes these fields, which only older projects have. */
 const DEPRECATED_FIELDS: readonly string[] = ["name", "strict"];
 
 export const formatFieldTable = (): string =>
