@@ -1,22 +1,27 @@
-/** Generates the field table in docs/reference/rules.md from the definitions of the fields. */
+/** Generates the section "Fields" of docs/reference/rules.md from the definitions of the fields. */
 import { parse } from "smol-toml";
 import * as v from "valibot";
 import { isTable } from "../../shared/rules/rule-schema.ts";
-import { formatTable } from "../markdown.ts";
 import { FIELDS, type FieldDoc } from "../schema/fields.ts";
 
 /** docs/upgrading/deprecated.md describes these fields, which only older projects have. */
 const DEPRECATED_FIELDS: readonly string[] = ["name", "strict"];
 
-export const formatFieldTable = (): string =>
-  formatTable(
-    ["Field", "Description", "Example", "Default"],
-    FIELDS.filter(({ path }) => !DEPRECATED_FIELDS.includes(path)).map(formatFieldRow),
-  );
+export const formatFields = (): string =>
+  FIELDS.filter(({ path }) => !DEPRECATED_FIELDS.includes(path))
+    .map(formatField)
+    .join("\n\n");
 
-function formatFieldRow(doc: FieldDoc): string[] {
+function formatField(doc: FieldDoc): string {
   const description = `${doc.meaning} ${doc.remarks ?? ""}`.trimEnd();
-  return [`\`${doc.path}\``, description, formatExample(doc), formatDefault(doc)].map(formatCell);
+  const fallback = formatDefault(doc);
+  const facts = [formatExample(doc)];
+  if (fallback !== "") facts.push(`Default: ${fallback}`.replace("Default: required", "Required"));
+  return [
+    `${doc.path.includes(".") ? "####" : "###"} \`${doc.path}\``,
+    formatText(description),
+    facts.map((fact) => `- ${formatText(fact)}`).join("\n"),
+  ].join("\n\n");
 }
 
 /** Returns the `@default` text, or else the value that the validator fills in. An empty list or table is omitted. */
@@ -33,11 +38,11 @@ const CHOICE = /^(?:"[\w-]+"|, | or )+$/;
 
 /** Returns the field's enum values, or else one example value. The schema has the full range. */
 function formatExample({ path, definition, example }: FieldDoc): string {
-  if (CHOICE.test(definition.expected)) return definition.expected;
+  if (CHOICE.test(definition.expected)) return `Values: ${definition.expected}`;
   const value = path
     .split(".")
     .reduce<unknown>((parent, key) => (isTable(parent) ? parent[key] : undefined), parse(example));
-  return `\`${formatToml(value)}\``;
+  return `Example: \`${path} = ${formatToml(value)}\``;
 }
 
 /** Formats a value as single-line TOML. */
@@ -54,10 +59,10 @@ function formatToml(value: unknown): string {
 const CODE = /`[^`]+`|\{ [^}]+ \}|\[[^\]]+\]|"[^"]*"/g;
 
 /**
- * Formats text as a table cell. Rule syntax is displayed as code, and Markdown characters in the rest are
+ * Formats text as Markdown. Rule syntax is displayed as code, and Markdown characters in the rest are
  * escaped.
  */
-function formatCell(text: string): string {
+function formatText(text: string): string {
   let [from, output] = [0, ""];
   for (const { 0: code, index } of text.matchAll(CODE)) {
     output += `${escapeMarkdown(text.slice(from, index))}\`${code.replaceAll("`", "")}\``;
