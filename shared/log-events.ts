@@ -16,6 +16,9 @@ import type { EpochMs } from "./time.ts";
 export const LOG_BURST = 20;
 export const LOG_PER_SECOND = 2;
 
+/** The page of the package that has a heading for each log event, and for each warning of `onecount check`. */
+export const MESSAGES_PAGE = "onecount/docs/reference/messages.md";
+
 export interface OwnerEvent {
   readonly event: AccountEventName;
   /** The rule's name. */

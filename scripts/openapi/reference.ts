@@ -16,7 +16,7 @@ In the samples, you can ignore the [deprecated fields](../upgrading/deprecated.m
 
 The descriptions use the terms of [How it works](../concepts/how-it-works.md), and two more:
 
-- The **audit log** consists of the [\`audit\` events](../operations/monitoring.md#log-events) in your Worker's log.
+- The **audit log** consists of the [\`audit\` events](messages.md#audit) in your Worker's log.
 - An **account** is Onecount's record of one client: its counter, its ban and its own limit, if any. It has nothing to
   do with a user's login or a Cloudflare account.
 

@@ -21,7 +21,7 @@ const TERMS: readonly (readonly [pattern: string, target: string])[] = [
   ["quota warning", "rules.md#quota-warnings"],
   ["token bucket", "rules.md#windows-and-algorithms"],
   ["overrides?", "rules.md#which-limit-applies"],
-  ["audit log", "../operations/monitoring.md#log-events"],
+  ["audit log", "messages.md#audit"],
   ["KEY_DISPLAY|KEY_SECRET|DENIED_DETAILS", "configuration.md#variables"],
   ["JURISDICTION", "configuration.md#data-location"],
   ["rule(?:'s)? id", "rules.md#edit-a-rule"],

@@ -113,7 +113,9 @@ describe.runIf(isFull).each(["plain", "hash"])(
       await rotate("second");
       await countAllowed("api", "ann", 4);
       expect(await readUsage("&key=ann")).toEqual([4]);
-      expect(await check()).toMatch(/warning: KEY_SECRET was changed on .* KEY_SECRET_PREVIOUS is not set/i);
+      expect(await check()).toMatch(
+        /warning: KEY_SECRET was changed on .* KEY_SECRET_PREVIOUS is not set.*\n {2}see .*messages\.md#rotated-secret/i,
+      );
 
       await rotate("second", "second");
       expect(await readUsage("&key=ann")).toEqual([4]);

@@ -65,6 +65,7 @@ describe("zone settings that hide IP addresses", () => {
     expect(warnings).toEqual([
       {
         event: "hidden-address",
+        docs: expect.any(String),
         at: expect.any(String),
         problem: expect.stringContaining('"Remove visitor IP headers"'),
       },
@@ -84,7 +85,12 @@ describe("zone settings that hide IP addresses", () => {
       [200, 200],
     ]);
     expect(warnings).toEqual([
-      { event: "hidden-address", at: expect.any(String), problem: expect.stringContaining('"Pseudo IPv4"') },
+      {
+        event: "hidden-address",
+        docs: expect.any(String),
+        at: expect.any(String),
+        problem: expect.stringContaining('"Pseudo IPv4"'),
+      },
     ]);
   });
 });

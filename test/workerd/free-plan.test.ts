@@ -48,6 +48,7 @@ describe("when the Free plan's daily quota is used up", () => {
     expect(lines.filter(({ event }) => event === "degraded-start")).toEqual([
       {
         event: "degraded-start",
+        docs: expect.any(String),
         at: expect.any(String),
         rule: "test",
         pop: "local",

@@ -15,6 +15,7 @@ beforeEach(() => {
 });
 
 const common = { at: expect.stringMatching(/^\d{4}-.*Z$/), rule: "test", pop: "local" };
+const docs = "onecount/docs/reference/messages.md";
 const hash = expect.stringMatching(/^[0-9a-f]{32}$/);
 
 describe("the log", () => {
@@ -62,10 +63,10 @@ describe("the log", () => {
     const worker = await freshWorker({ KEY_OWNER, RULES: rules });
     for (let sent = 0; sent < 3; sent += 1) await worker.fetch("/", { ip: IP });
     const reason = { cause: "unreachable", error: "Error: gone" };
-    expect(lines).toEqual([{ event: "degraded-start", ...common, key: hash, ...reason }]);
+    expect(lines).toEqual([{ event: "degraded-start", ...common, key: hash, ...reason, docs }]);
     isReachable = true;
     await worker.fetch("/", { ip: "203.0.113.10" });
-    expect(lines.slice(1)).toEqual([{ event: "degraded-end", ...common, key: hash, decisions: 3 }]);
+    expect(lines.slice(1)).toEqual([{ event: "degraded-end", ...common, key: hash, decisions: 3, docs }]);
   });
 
   it("reports the end of an outage with any request after 10 s without failures", async () => {
@@ -91,6 +92,7 @@ describe("the log", () => {
       {
         event: "bad-config",
         at: common.at,
+        docs,
         problems: [
           expect.stringContaining("limit: expected an integer"),
           expect.stringContaining('got "0s"'),
@@ -107,10 +109,12 @@ describe("the log", () => {
       expect.stringMatching(/^KEY_SECRET is not set: /),
       expect.stringMatching(/^ADMIN_TOKEN has fewer than 16 characters/),
     ];
-    expect(lines).toEqual([{ event: "weak-secret", at: common.at, problems }]);
+    expect(lines).toEqual([{ event: "weak-secret", at: common.at, docs, problems }]);
     // A middleware has no API, so it does not check the token.
     await new ConfigLoader().for(weak);
-    expect(lines.slice(1)).toEqual([{ event: "weak-secret", at: common.at, problems: problems.slice(0, 1) }]);
+    expect(lines.slice(1)).toEqual([
+      { event: "weak-secret", at: common.at, docs, problems: problems.slice(0, 1) },
+    ]);
     const strong = { KEY_SECRET: "0123456789abcdef", ADMIN_TOKEN: "0123456789abcdef" };
     await new ConfigLoader({ hasApi: true }).for({ ...weak, ...strong });
     expect(lines).toHaveLength(2);

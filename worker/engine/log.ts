@@ -1,6 +1,6 @@
 /** The isolate's log. `shared/log-events.ts` defines the events and limits their rate. */
 import { getTestHooks } from "../../platform/test-hooks.ts";
-import { EventLog, type LogEvent } from "../../shared/log-events.ts";
+import { EventLog, type LogEvent, MESSAGES_PAGE } from "../../shared/log-events.ts";
 import { escapeUnsafe } from "../../shared/quote.ts";
 import { epochMs } from "../../shared/time.ts";
 
@@ -11,9 +11,12 @@ const log = new EventLog((time) => new Date(time).toISOString());
  * Writes a log line, unless the log's rate limit is exceeded. Never throws.
  * @param level `error` if an operator needs to act
  */
-export function writeLog(level: "info" | "warn" | "error", event: () => LogEvent): void {
+export function writeLog(level: "warn" | "error", event: () => LogEvent): void {
   try {
-    const line = (getTestHooks()?.log ?? log).formatLine(event, epochMs(Date.now()));
+    const line = (getTestHooks()?.log ?? log).formatLine(
+      () => ({ ...event(), docs: MESSAGES_PAGE }),
+      epochMs(Date.now()),
+    );
     if (line !== undefined) console[level](escapeUnsafe(line));
   } catch {
     // A failure to log must not change the decision.

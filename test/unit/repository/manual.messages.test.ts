@@ -1,0 +1,31 @@
+/** Checks that the page of log events and warnings has a heading for each code in the source, and no others. */
+import { globSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+import { expect, it } from "vitest";
+import { MESSAGES_PAGE } from "../../../shared/log-events.ts";
+
+const ROOT = new URL("../../..", import.meta.url).pathname;
+const read = (file: string): string => readFileSync(join(ROOT, file), "utf8");
+
+/** Finds the string literals, and the unions of them, that directly follow `prefix`. */
+function findCodes(glob: string, prefix: RegExp): string[] {
+  const pattern = new RegExp(`(?:${prefix.source})\\s*("[a-z-]+"(?:\\s*\\| "[a-z-]+")*)`, "g");
+  return globSync(glob, { cwd: ROOT })
+    .flatMap((file) => [...read(file).matchAll(pattern)])
+    .flatMap(([, literals = ""]) => literals.match(/[a-z-]+/g) ?? []);
+}
+
+/** These only look like codes: a data point, the ways in which a rule is applied, and fields of Wrangler. */
+const NOT_CODES = ["denial", "middleware", "call", "unknown", "unreachable", "reached", "main", "vars"];
+
+it("each log event and each warning of check has one heading on the page that the messages name", () => {
+  const events = findCodes(
+    "{shared,worker,coordinator,platform,plugins,presets,testing}/**/*.ts",
+    /\bevent:|#log(?:Once)?\(|type AccountEventName =/,
+  );
+  const warnings = findCodes("cli/{check,ids}/**/*.ts", /\bkind:|\bwarn\(|const [A-Z_]+ =/);
+  const codes = [...new Set([...events, ...warnings])].filter((code) => !NOT_CODES.includes(code));
+  const page = read(MESSAGES_PAGE.replace("onecount/", ""));
+  const headings = Array.from(page.matchAll(/^#### `(.+)`$/gm), ([, code]) => code);
+  expect(headings.sort()).toEqual(codes.sort());
+});
