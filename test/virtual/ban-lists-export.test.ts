@@ -114,7 +114,7 @@ describe.runIf(isFull).each(["plain", "hash"])(
       await countAllowed("api", "ann", 4);
       expect(await readUsage("&key=ann")).toEqual([4]);
       expect(await check()).toMatch(
-        /warning: KEY_SECRET was changed on .* KEY_SECRET_PREVIOUS is not set.*\n {2}see .*messages\.md#rotated-secret/i,
+        /warning: KEY_SECRET was changed on .* KEY_SECRET_PREVIOUS is not set.* see .*messages\.md#rotated-secret/i,
       );
 
       await rotate("second", "second");
