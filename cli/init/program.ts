@@ -72,6 +72,6 @@ function findMainModule(file: string): string {
   }
   return refuse(
     `init cannot find the main module that ${file} imports with { type: "cf-worker" }`,
-    "Add the limiter manually, as docs/quick-start.md describes.",
+    "Add the limiter manually, as docs/guides/other-setups.md#without-init describes.",
   );
 }

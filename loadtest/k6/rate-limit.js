@@ -5,7 +5,7 @@
  *
  *   k6 run -e URL=http://127.0.0.1:8787/api/items -e LIMIT=100 -e WINDOW=1m rate-limit.js
  *
- * "Run a load test" in docs/operations/going-live.md lists all settings.
+ * "Run a load test" in docs/operations/test-deployment.md lists all settings.
  */
 import { check, sleep } from "k6";
 import http from "k6/http";

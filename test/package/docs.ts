@@ -3,6 +3,7 @@ import { readFileSync } from "node:fs";
 
 export const README = readRepositoryFile("README.md");
 export const QUICK_START = readRepositoryFile("docs/quick-start.md");
+export const ADD_LIMITS = readRepositoryFile("docs/add-limits.md");
 
 export function readRepositoryFile(file: string): string {
   return readFileSync(new URL(`../../${file}`, import.meta.url), "utf8");

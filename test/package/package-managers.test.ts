@@ -1,5 +1,5 @@
 /**
- * Installs the package with pnpm, Yarn and Bun, as docs/quick-start.md describes. Each installation
+ * Installs the package with pnpm, Yarn and Bun, as docs/guides/other-setups.md describes. Each installation
  * from git builds the package and takes minutes, so those run only with `GIT_INSTALLS=yes`.
  */
 import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";

@@ -1,4 +1,4 @@
-/** Follows the quick start and the proxy guide from an empty folder that has only the tarball. */
+/** Follows the README's installation, the pages for newcomers and the proxy guide, starting in a clone. */
 import {
   copyFileSync,
   mkdirSync,
@@ -10,9 +10,19 @@ import {
 } from "node:fs";
 import { tmpdir } from "node:os";
 import { basename, dirname, join } from "node:path";
-import { expect, inject, it, onTestFinished } from "vitest";
-import { type Block, extractFiles, findSectionBlocks, QUICK_START, readRepositoryFile } from "./docs.ts";
-import { bin, ROOT, run, startDevServer } from "./tools.ts";
+import { parse } from "jsonc-parser";
+import { afterAll, beforeAll, expect, inject, it, onTestFinished } from "vitest";
+import { isFull } from "../length.ts";
+import {
+  ADD_LIMITS,
+  type Block,
+  extractFiles,
+  findSectionBlocks,
+  QUICK_START,
+  README,
+  readRepositoryFile,
+} from "./docs.ts";
+import { bin, copyRepository, ROOT, run, startDevServer } from "./tools.ts";
 
 const code = (block: Block | undefined): string => block?.code ?? "";
 const lines = (block: Block | undefined): string[] => code(block).trim().split("\n");
@@ -31,20 +41,54 @@ function writeFiles(folder: string, files: Readonly<Record<string, string>>): vo
   }
 }
 
-/** Runs the commands of the quick start's first step, and returns the new project's folder. */
+const parent = mkdtempSync(join(tmpdir(), "onecount-quick-start-"));
+const [pack, createProject] = findSectionBlocks(QUICK_START, "1. Install");
+/** The reader's working directory after the commands that build the package. */
+let cwd = "";
+
+beforeAll(async () => {
+  const clone = join(parent, "onecount");
+  copyRepository(clone);
+  const commands = lines(pack);
+  if (!isFull) {
+    // A short run reuses the tarball of the other tests, because this line is slow and needs a registry.
+    expect(commands.shift()).toBe("npm ci && npm pack --pack-destination ..");
+    copyFileSync(inject("tarball"), join(parent, basename(inject("tarball"))));
+  }
+  cwd = (await runScript(clone, [...commands, "pwd"].join("\n"))).split("\n").at(-1) ?? "";
+}, 600_000);
+afterAll(() => rmSync(parent, { recursive: true, force: true }), 600_000);
+
+/** Stands in for `npm install --save-dev`. The tools are large, so this repository's copies are linked instead. */
+function linkTools(project: string, command = ""): void {
+  expect(command).toMatch(/^npm install --save-dev /);
+  for (const name of command.split(" ").slice(3)) {
+    const executable = name === "typescript" ? "tsc" : name;
+    symlinkSync(join(ROOT, "node_modules", name), join(project, "node_modules", name));
+    symlinkSync(bin(executable), join(project, "node_modules/.bin", executable));
+  }
+}
+
+/** Creates a new project as the quick start does, and returns its folder. */
 async function install(): Promise<string> {
-  const folder = mkdtempSync(join(tmpdir(), "onecount-quick-start-"));
-  onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
-  const tarball = inject("tarball");
-  copyFileSync(tarball, join(folder, basename(tarball)));
-  const commands = lines(findSectionBlocks(QUICK_START, "1. Install")[0]);
-  // These packages are large, so this repository's copies are linked instead.
-  expect(commands.pop()).toBe("npm install --save-dev wrangler typescript");
-  await runScript(folder, `export npm_config_offline=true\n${commands.join("\n")}`);
-  const project = join(folder, "hello");
-  symlinkSync(join(ROOT, "node_modules/wrangler"), join(project, "node_modules/wrangler"));
-  for (const name of ["wrangler", "tsc"]) symlinkSync(bin(name), join(project, "node_modules/.bin", name));
+  const project = join(cwd, "hello");
+  onTestFinished(() => rmSync(project, { recursive: true, force: true }));
+  const commands = lines(createProject);
+  const installTools = commands.pop();
+  await runScript(cwd, `export npm_config_offline=true\n${commands.join("\n")}`);
+  linkTools(project, installTools);
   return project;
+}
+
+/** Makes the edits of "Add your limits", and runs its tests and checks. */
+async function addLimits(project: string): Promise<void> {
+  const config = parse(readFileSync(join(project, "wrangler.jsonc"), "utf8"));
+  for (const heading of ["1. Limit a route", "2. Limit a user"])
+    Object.assign(config.vars.RULES, parse(code(findSectionBlocks(ADD_LIMITS, heading)[0])).vars.RULES);
+  writeFiles(project, { ...extractFiles(ADD_LIMITS), "wrangler.jsonc": JSON.stringify(config, null, 2) });
+  const [installTools, ...commands] = lines(findSectionBlocks(ADD_LIMITS, "3. Test the limits").at(-1));
+  linkTools(project, installTools);
+  expect(await runScript(project, commands.join("\n"))).toMatch(/Tests +2 passed/);
 }
 
 /** Runs a section's first block, whose last line starts a Worker, and compares the output of its second with its third. */
@@ -67,7 +111,22 @@ async function tryWorker(project: string, [start, loop, expected]: readonly Bloc
   return url;
 }
 
-it("the quick start gives the files that it shows, a 429, and a type error for a misspelled rule name", async () => {
+it("the README's installation adds a limiter to a Worker beside the clone", async () => {
+  const [packInReadme, addPackage] = findSectionBlocks(README, "Install");
+  expect(packInReadme).toEqual(pack);
+  const project = join(parent, "my-worker");
+  writeFiles(project, {
+    "package.json": '{ "type": "module" }',
+    "wrangler.toml": 'name = "my-worker"\nmain = "index.js"\ncompatibility_date = "2026-01-01"\n',
+    "index.js": 'export default { fetch: () => new Response("Hello") };\n',
+  });
+  await runScript(cwd, `export npm_config_offline=true\n${code(addPackage)}`);
+  expect(await runScript(project, "npx --no-install onecount check --strict")).toContain(
+    "applied by protect",
+  );
+}, 600_000);
+
+it("the pages for newcomers give the files that they show, a 429 and passing tests", async () => {
   const project = await install();
   const { "tsconfig.json": tsconfig = "", ...shown } = extractFiles(QUICK_START);
   writeFiles(project, { "tsconfig.json": tsconfig });
@@ -78,8 +137,18 @@ it("the quick start gives the files that it shows, a 429, and a type error for a
 
   await tryWorker(project, findSectionBlocks(QUICK_START, "3. See a 429"));
 
-  await runScript(project, code(findSectionBlocks(QUICK_START, "4. Add your own rules").at(-1)));
-  const [inCode] = findSectionBlocks(QUICK_START, "Count by user instead of by IP address");
+  await addLimits(project);
+
+  if (isFull) {
+    const goingLive = readRepositoryFile("docs/operations/going-live.md");
+    const [prepare] = findSectionBlocks(goingLive, "1. Prepare");
+    expect(await runScript(project, code(prepare))).toContain("/_onecount/live/");
+    await runScript(project, `${lines(findSectionBlocks(goingLive, "2. Deploy")[0]).at(-1)} --dry-run`);
+    await runScript(project, "npx vitest run");
+  }
+
+  // With rules in code, a misspelled rule name is a type error.
+  const [inCode] = findSectionBlocks(readRepositoryFile("docs/guides/other-setups.md"), "Rules in code");
   writeFiles(project, { "src/emails.ts": code(inCode).replace('limit("emails"', 'limit("emials"') });
   expect((await run(project, bin("tsc"))).stdout).toContain('"emials"');
 }, 600_000);

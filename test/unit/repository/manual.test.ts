@@ -67,7 +67,12 @@ describe("the configurations and guides that users copy", () => {
   });
 
   it("mention KEY_SECRET wherever a Worker is first deployed", () => {
-    for (const page of ["README.md", "docs/guides/proxy.md", "docs/quick-start.md", "examples/README.md"])
+    for (const page of [
+      "README.md",
+      "docs/guides/proxy.md",
+      "docs/operations/going-live.md",
+      "examples/README.md",
+    ])
       expect([page, read(page)]).toEqual([page, expect.stringContaining("KEY_SECRET")]);
     for (const [file, text] of configurations)
       if (file.startsWith("examples/"))
