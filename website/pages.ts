@@ -98,6 +98,7 @@ export function readSections(pages: readonly Page[]): Section[] {
     entries: [
       { title: "Overview", path: "index.md", summary: "What Onecount is, and when to use it" },
       { title: "Quick start", path: "quick-start.md", summary: "Add a rate limit to your Worker" },
+      { title: "Add your limits", path: "add-limits.md", summary: "Limit by route and by user" },
       { title: "All pages", path: toSitePath(INDEX), summary: "The index of the documentation" },
     ],
   };
