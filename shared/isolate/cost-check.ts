@@ -24,9 +24,11 @@ interface CheckedStore {
 function isQueueSaturated({ sender, lease: { blocks } }: Client, now: EpochMs): boolean {
   // A token bucket refills while the requests wait, so it can allow more of them than its capacity.
   const { limit, capacity } = blocks.getLimit(now);
-  return (
-    sender.waiting >= Math.min(Math.max(1, limit, capacity), WAITERS_MAX) && blocks.wasJustExhausted(now)
-  );
+  // Only the owner knows when a new fixed window ends, and an exact rule promises the right retry time.
+  const isNewWindow =
+    blocks.limits.mustAskOwner && blocks.limits.algorithm.hasFixedWindows && !blocks.isExhausted(now);
+  const max = isNewWindow ? WAITERS_MAX : Math.min(Math.max(1, limit, capacity), WAITERS_MAX);
+  return sender.waiting >= max && blocks.wasJustExhausted(now);
 }
 
 /** True if the client's owner may know a higher limit than this isolate does. */
