@@ -123,7 +123,7 @@ test("lease = 0.1 saves as many waits and lease requests as automatic leases", (
   expect(asks).toBeLessThan(requests / 50);
 });
 
-test.fails("known miss: in a sliding window, 99 % of an over-limit client's requests wait less than a revocation", () => {
+test("in a sliding window, 99 % of an over-limit client's requests wait less than a revocation", () => {
   const { p99Ms } = simulate(createApiRule({ limit: 5_000, algorithm: "sliding-window" }), 7_500);
   expect(p99Ms).toBeLessThan(REVOKE_TIMEOUT);
 });
