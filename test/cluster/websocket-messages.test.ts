@@ -8,9 +8,10 @@ import { startWorkers } from "./workers.ts";
 
 /**
  * Replies to each message with its number and its decision. The hub's class also stands in for the app's own Durable
- * Object.
+ * Object. It imports `env`, because a hub's own bindings cannot open WebSockets.
  */
 const CODE = `
+import { env } from "cloudflare:workers";
 import { messageLimiter, RegionHub as Hub } from "onecount";
 export { KeyOwner } from "onecount";
 
@@ -29,7 +30,7 @@ export class RegionHub extends Hub {
     return new Response(null, { status: 101, webSocket: client });
   }
   webSocketMessage(socket, data) {
-    return this.ctx.id.name === "room" ? reply(socket, this.env, data) : super.webSocketMessage(socket, data);
+    return this.ctx.id.name === "room" ? reply(socket, env, data) : super.webSocketMessage(socket, data);
   }
 }
 
