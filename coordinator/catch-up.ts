@@ -10,7 +10,10 @@ import type { ListStore } from "./list-store.ts";
 /** The most announcements for a new isolate, whose first request pays for them. */
 export const NEW_ISOLATE_MAX = 16;
 
-/** The same for an isolate that may know the clients, and may have usage to report. */
+/** From a hub with more announcements than this, it receives none. So few would hardly ever concern its clients. */
+const LARGE_FEED = 256;
+
+/** The most announcements for an isolate that may know the clients, and may have usage to report. */
 export const RETURNING_ISOLATE_MAX = 256;
 
 /** The most claims for an isolate that reads no tables. Version 0.5.0 stored as many claims and automatic bans. */
@@ -46,7 +49,7 @@ export function buildCatchUp(
   now: EpochMs,
 ): readonly HubFrame[] {
   const isNew = knownFeed === "";
-  const max = isNew ? NEW_ISOLATE_MAX : RETURNING_ISOLATE_MAX;
+  const max = isNew ? (feed.size > LARGE_FEED ? 0 : NEW_ISOLATE_MAX) : RETURNING_ISOLATE_MAX;
   const frames = feed.catchUp(knownFeed, number, now, readsTables ? max : undefined);
   const lacksClaims = knownFeed !== feed.id || (readsTables && (frames.at(-1)?.upTo ?? 0) - number > max);
   const sent = new Set(frames.flatMap(({ announcements }) => announcements.map(({ key }) => key)));

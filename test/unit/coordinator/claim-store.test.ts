@@ -1,7 +1,7 @@
 /** The claims and automatic bans that a hub keeps across hibernation, and what they cost. */
 import fc from "fast-check";
 import { describe, expect, it, vi } from "vitest";
-import { buildCatchUp, NEW_ISOLATE_MAX, RETURNING_ISOLATE_MAX } from "../../../coordinator/catch-up.ts";
+import { buildCatchUp, RETURNING_ISOLATE_MAX } from "../../../coordinator/catch-up.ts";
 import { CLAIMS_MAX, ClaimStore, type HubLimits, WRITE_BURST } from "../../../coordinator/claim-store.ts";
 import { ListStore } from "../../../coordinator/list-store.ts";
 import { MemoryRows } from "../../../loadtest/simulator/rows.ts";
@@ -128,7 +128,7 @@ it("writes one row a second in a flood, and sends a bounded frame that keeps rev
     hub.connect(count, "feed", count - 1),
   ];
   expect([fresh, returning, current].map((frame) => frame?.announcements.length)).toEqual([
-    NEW_ISOLATE_MAX + 1,
+    0,
     RETURNING_ISOLATE_MAX + 1,
     1,
   ]);
