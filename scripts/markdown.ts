@@ -26,7 +26,7 @@ const LINK = new RegExp(
 
 /** Contributors' pages are in the repository and on the website, but not in the package. */
 export const isContributorPage = (page: string): boolean =>
-  /^(CONTRIBUTING\.md$|(docs\/contributing|loadtest|test)\/)/.test(page);
+  /^(CONTRIBUTING\.md$|(docs\/contributing|loadtest|simulation|test)\/)/.test(page);
 
 /** Returns the paths of all documentation pages, relative to the checkout `root`. */
 export function listPages(root: string): string[] {
@@ -38,7 +38,7 @@ export function listPages(root: string): string[] {
     });
   return [
     ...["README.md", "CHANGELOG.md", "CONTRIBUTING.md", "SECURITY.md"],
-    ...["loadtest/README.md", "test/README.md"],
+    ...["loadtest/README.md", "simulation/README.md", "test/README.md"],
     ...inFolder("docs").sort(),
     ...inFolder("examples").sort(),
   ];

@@ -27,6 +27,7 @@ const MOVED: Readonly<Record<string, string>> = {
   "CONTRIBUTING.md": "contributing/index.md",
   "SECURITY.md": "security.md",
   "loadtest/README.md": "contributing/tools.md",
+  "simulation/README.md": "contributing/simulation.md",
   "test/README.md": "contributing/tests.md",
 };
 

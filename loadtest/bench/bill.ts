@@ -6,9 +6,13 @@ import { fail } from "../../cli/terminal/run.ts";
 import type { LogEntry } from "../../cli/traffic/logs/entry.ts";
 import { readLogs } from "../../cli/traffic/logs/read.ts";
 import { quote } from "../../shared/quote.ts";
-import { sum } from "../tools/statistics.ts";
-import { buildBundle } from "../virtual-platform/bundle.ts";
-import { type Counts, getUsdPerMillion, ROLES } from "../virtual-platform/meter.ts";
+import { PEAK_SECONDS } from "../../simulation/bill/hub-load.ts";
+import { createOnecount, type Limiter, PLAIN, PLAIN_WITH_CLEANUP } from "../../simulation/bill/limiters.ts";
+import { type Measurement, measureBill, measureLoss } from "../../simulation/bill/measure.ts";
+import { type BillWorkload, getBillWorkloads, LOSS_WORKLOADS } from "../../simulation/bill/workloads.ts";
+import { sum } from "../../simulation/tools/statistics.ts";
+import { buildBundle } from "../../simulation/virtual-platform/bundle.ts";
+import { type Counts, getUsdPerMillion, ROLES } from "../../simulation/virtual-platform/meter.ts";
 import {
   atMost,
   type Context,
@@ -18,10 +22,6 @@ import {
   percent,
   tabulate,
 } from "./benchmark.ts";
-import { PEAK_SECONDS } from "./bill/hub-load.ts";
-import { createOnecount, type Limiter, PLAIN, PLAIN_WITH_CLEANUP } from "./bill/limiters.ts";
-import { type Measurement, measureBill, measureLoss } from "./bill/measure.ts";
-import { type BillWorkload, getBillWorkloads, LOSS_WORKLOADS } from "./bill/workloads.ts";
 
 const DEFAULT_LOG = join(import.meta.dirname, "../../examples/traffic/access.log");
 /** Another seed changes a bill by up to about this factor. */

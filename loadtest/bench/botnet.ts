@@ -1,11 +1,11 @@
 /** What a botnet does to the hubs, the isolates and the other clients, in virtual time. */
 import { CLAIMS_MAX } from "../../coordinator/claim-store.ts";
 import { ANNOUNCEMENTS_PER_SECOND } from "../../shared/hub/announcement-load.ts";
-import { buildBundle } from "../virtual-platform/bundle.ts";
-import { replaceConstants } from "../virtual-platform/constants.ts";
+import { DAY, HOUR, MINUTE } from "../../simulation/bill/traffic.ts";
+import { type Attack, type AttackResult, runAttack } from "../../simulation/botnet/attack.ts";
+import { buildBundle } from "../../simulation/virtual-platform/bundle.ts";
+import { replaceConstants } from "../../simulation/virtual-platform/constants.ts";
 import { atMost, type Context, createOutcome, type Goal, type Outcome, tabulate } from "./benchmark.ts";
-import { DAY, HOUR, MINUTE } from "./bill/traffic.ts";
-import { type Attack, type AttackResult, runAttack } from "./botnet/attack.ts";
 
 /** 50,000 bots reach their limit in each minute. */
 const BASE: Attack = {

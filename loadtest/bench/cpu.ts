@@ -1,7 +1,7 @@
 /** Reads a process's CPU time. Unlike elapsed time, it does not include the work of other processes. */
 import { readdirSync, readFileSync } from "node:fs";
 import { fail, getErrorMessage } from "../../cli/terminal/run.ts";
-import { sum } from "../tools/statistics.ts";
+import { sum } from "../../simulation/tools/statistics.ts";
 
 /** Returns the user and kernel time of all threads in nanoseconds. `/proc/PID/stat` counts it in ticks of 10 ms. */
 function parseStatNanoseconds(text: string): number {

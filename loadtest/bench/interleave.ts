@@ -5,7 +5,7 @@
  * Each round measures every variant twice. On an idle machine, the ratio of the two times (A/A) would be 1. Its
  * distance from 1 is the noise, and only a larger difference between two variants counts.
  */
-import { median, sum } from "../tools/statistics.ts";
+import { median, sum } from "../../simulation/tools/statistics.ts";
 
 export interface Variant {
   readonly name: string;

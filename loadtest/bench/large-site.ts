@@ -6,11 +6,11 @@ import { formatNumber } from "../../cli/terminal/columns.ts";
 import { CLAIMS_MAX } from "../../coordinator/claim-store.ts";
 import { ANNOUNCEMENTS_PER_SECOND } from "../../shared/hub/announcement-load.ts";
 import { REGIONS } from "../../shared/places/region.ts";
-import { buildBundle } from "../virtual-platform/bundle.ts";
+import { type Application, createOnecount, WINDOWS } from "../../simulation/bill/limiters.ts";
+import { type Measurement, measureBill, type Workload } from "../../simulation/bill/measure.ts";
+import { SECOND, steady } from "../../simulation/bill/traffic.ts";
+import { buildBundle } from "../../simulation/virtual-platform/bundle.ts";
 import { atMost, type Context, createOutcome, fixed, type Outcome, percent, tabulate } from "./benchmark.ts";
-import { type Application, createOnecount, WINDOWS } from "./bill/limiters.ts";
-import { type Measurement, measureBill, type Workload } from "./bill/measure.ts";
-import { SECOND, steady } from "./bill/traffic.ts";
 
 const USERS = 100_000;
 const ISOLATES = 1_000;

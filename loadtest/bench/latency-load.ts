@@ -1,6 +1,6 @@
 /** Sends the traffic of one run, and records each request's latency. */
 import { setTimeout } from "node:timers/promises";
-import type { Random } from "../tools/random.ts";
+import type { Random } from "../../simulation/tools/random.ts";
 import { keepInFlight } from "./http-client.ts";
 import type { LatencyLimiter, Sample } from "./latency-limiters.ts";
 

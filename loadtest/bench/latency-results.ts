@@ -1,6 +1,6 @@
 /** Computes the added latency from a limiter's samples, and checks it against the goals. */
 import { formatMs } from "../../cli/terminal/columns.ts";
-import { median, percentile, sum } from "../tools/statistics.ts";
+import { median, percentile, sum } from "../../simulation/tools/statistics.ts";
 import { atMost, type Goal } from "./benchmark.ts";
 import { type Spread, type Summary, summarize } from "./interleave.ts";
 import type { Pattern, Run } from "./latency-load.ts";

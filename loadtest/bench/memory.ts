@@ -9,7 +9,7 @@ import type { RequestAttributes } from "../../shared/request/attributes.ts";
 import { KeyExtractor, ParsedRequest } from "../../shared/rules/request-key.ts";
 import { RuleSet } from "../../shared/rules/rule-set.ts";
 import { epochMs } from "../../shared/time.ts";
-import { readRules } from "../tools/read-rules.ts";
+import { readRules } from "../../simulation/tools/read-rules.ts";
 import { getClientAddress, LIMIT, WINDOW_S } from "./addresses.ts";
 import { atMost, createOutcome, fixed, type Outcome, tabulate } from "./benchmark.ts";
 

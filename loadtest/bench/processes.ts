@@ -5,10 +5,10 @@
  */
 import { randomUUID } from "node:crypto";
 import { formatMs, formatNumber } from "../../cli/terminal/columns.ts";
+import { median, percentile, sum } from "../../simulation/tools/statistics.ts";
 import { ClusterError } from "../cluster/error.ts";
 import { findSeaweed, NO_SEAWEED, startBucket } from "../faults/bucket.ts";
 import { COMPATIBILITY_DATE, Member, type Program } from "../faults/member.ts";
-import { median, percentile, sum } from "../tools/statistics.ts";
 import { bundleProject, installPackage, writeProject } from "../tools/user-project.ts";
 import { type Context, createOutcome, type Outcome, percent, range, tabulate } from "./benchmark.ts";
 import { HttpClient, keepInFlight } from "./http-client.ts";

@@ -1,5 +1,5 @@
 /** A variant that is measured by a server's CPU time. Requests per second would depend on the machine's other load. */
-import { median } from "../tools/statistics.ts";
+import { median } from "../../simulation/tools/statistics.ts";
 import { readCpuNanoseconds } from "./cpu.ts";
 import type { Variant } from "./interleave.ts";
 

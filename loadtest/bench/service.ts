@@ -1,7 +1,7 @@
 /** What the service binding costs in workerd, compared with a limiter in the application's own Worker. */
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
-import { median } from "../tools/statistics.ts";
+import { median } from "../../simulation/tools/statistics.ts";
 import { bundleProject, initProject, installPackage, readConfig } from "../tools/user-project.ts";
 import { type Context, createOutcome, type Outcome, range, tabulate } from "./benchmark.ts";
 import { summarize } from "./interleave.ts";

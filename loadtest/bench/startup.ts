@@ -1,6 +1,6 @@
 /** What a new isolate costs in workerd: loading the Worker's code, and handling the first request. */
 
-import { median } from "../tools/statistics.ts";
+import { median } from "../../simulation/tools/statistics.ts";
 import {
   atMost,
   type Context,

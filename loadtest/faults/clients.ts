@@ -2,7 +2,7 @@
 import type { Ban, Call, ClientHistory } from "../../cli/probe/history.ts";
 import { type Clock, callLimit, type Observation, recordBan, recordCall } from "../../cli/probe/record.ts";
 import { RateLimiterClient } from "../../client/index.ts";
-import { drawBelow, type Random } from "../tools/random.ts";
+import { drawBelow, type Random } from "../../simulation/tools/random.ts";
 import { ADMIN_TOKEN, type Member } from "./member.ts";
 import type { Plan } from "./plan.ts";
 import { RULES, type RuleName } from "./worker.ts";

@@ -1,5 +1,5 @@
 /** Draws the faults of a run from its seed. The seed fixes what is done and when, but not how the processes are scheduled. */
-import { drawBelow, seededRandom, seedFor, shuffled } from "../tools/random.ts";
+import { drawBelow, seededRandom, seedFor, shuffled } from "../../simulation/tools/random.ts";
 
 export const FAULT_KINDS = [
   "kill",

@@ -2,8 +2,8 @@
 import { randomUUID } from "node:crypto";
 import { checkHistory, type Violation } from "../../cli/probe/checker.ts";
 import { type Disruption, formatTime, type History } from "../../cli/probe/history.ts";
+import { seededRandom, seedFor } from "../../simulation/tools/random.ts";
 import { withScope } from "../bench/scope.ts";
-import { seededRandom, seedFor } from "../tools/random.ts";
 import { until } from "../tools/until.ts";
 import { BEHAVIORS, Client } from "./clients.ts";
 import { INJECTORS } from "./inject.ts";

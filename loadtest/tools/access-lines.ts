@@ -2,8 +2,8 @@
  * Generates an access log for measurements. Clients, paths and user agents follow Zipf's law, as on real sites: a few
  * are very frequent, and most occur once or twice.
  */
-import { zipf } from "../simulator/zipf.ts";
-import { drawBelow, seededRandom } from "./random.ts";
+import { zipf } from "../../simulation/simulator/zipf.ts";
+import { drawBelow, seededRandom } from "../../simulation/tools/random.ts";
 
 const START = Date.parse("2026-01-12T07:27:00Z");
 const PAGES = ["/", "/login", "/cart", "/search?q=", "/api/items/", "/img/", "/static/app."] as const;

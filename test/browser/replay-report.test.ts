@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { afterAll, afterEach, beforeAll, expect, it } from "vitest";
-import { drawBelow, seededRandom } from "../../loadtest/tools/random.ts";
+import { drawBelow, seededRandom } from "../../simulation/tools/random.ts";
 import {
   closePages,
   describeInBrowser,

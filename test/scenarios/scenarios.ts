@@ -2,7 +2,7 @@
  * The demo, and a scenario for every row of the failure table. Each has steps and a transcript, which must be the
  * same with every driver. No scenario depends on timing.
  */
-import type { Row } from "../../loadtest/simulator/faults.ts";
+import type { Row } from "../../simulation/simulator/faults.ts";
 import type { ScenarioRunner } from "./runner.ts";
 
 export interface Scenario {

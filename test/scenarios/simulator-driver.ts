@@ -1,17 +1,17 @@
 /** Runs scenarios in the simulator: the production core in virtual time. */
 
-import type { Isolate } from "../../loadtest/simulator/isolate.ts";
-import { Observer } from "../../loadtest/simulator/observer.ts";
-import type { Owner } from "../../loadtest/simulator/owner.ts";
-import type { Request } from "../../loadtest/simulator/request.ts";
-import { World, type WorldPlace } from "../../loadtest/simulator/world.ts";
-import { seededRandom } from "../../loadtest/tools/random.ts";
 import { listClientStates } from "../../shared/isolate/view.ts";
 import { Accounts } from "../../shared/owner/accounts.ts";
 import { findCity } from "../../shared/places/cities.ts";
 import { getRegion } from "../../shared/places/region.ts";
 import { parseRules, type Rule } from "../../shared/rules/rule.ts";
 import { getBadConfigStatus, getDenialStatus } from "../../shared/status.ts";
+import type { Isolate } from "../../simulation/simulator/isolate.ts";
+import { Observer } from "../../simulation/simulator/observer.ts";
+import type { Owner } from "../../simulation/simulator/owner.ts";
+import type { Request } from "../../simulation/simulator/request.ts";
+import { World, type WorldPlace } from "../../simulation/simulator/world.ts";
+import { seededRandom } from "../../simulation/tools/random.ts";
 import { type OwnerState, POPS, type PopName, type ScenarioDriver, type ScenarioFault } from "./runner.ts";
 import { RULE, type Scenario } from "./scenarios.ts";
 

@@ -1,7 +1,7 @@
 /** The quicker attacks of `npm run bench -- --only botnet`. */
 import { expect, it } from "vitest";
-import type { Attack } from "../../loadtest/bench/botnet/attack.ts";
 import { ATTACKS, listGoals, measureAttack } from "../../loadtest/bench/botnet.ts";
+import type { Attack } from "../../simulation/botnet/attack.ts";
 
 it.each(["hourly-limit", "automatic-bans", "two-rules", "shared-owners"])(
   "%s: a botnet harms no other client",

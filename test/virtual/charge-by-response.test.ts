@@ -1,6 +1,6 @@
 /** The origin's response decides what a request is charged, and how long it holds a concurrency slot. */
 import { expect, it } from "vitest";
-import { seededRandom } from "../../loadtest/tools/random.ts";
+import { seededRandom } from "../../simulation/tools/random.ts";
 import { cases, isFull } from "../length.ts";
 import { type Scope, SECOND } from "./support/deployment.ts";
 import { deployForEachTest, POPS } from "./support/front-ends.ts";

@@ -1,6 +1,6 @@
 /** A customer sends its token with and without `Bearer`. These are two counters, and the credits follow the requests. */
 import { expect, it } from "vitest";
-import { seededRandom } from "../../loadtest/tools/random.ts";
+import { seededRandom } from "../../simulation/tools/random.ts";
 import { cases, isFull } from "../length.ts";
 import { listSeeds, pick } from "./plain-object/draw.ts";
 import { deployTokenShop, sumEntries } from "./support/credit-shop.ts";

@@ -1,7 +1,7 @@
 /** Fixed windows that start with the client's first request. */
 import { MemoryStore } from "express-rate-limit";
 import { describe, expect, it, vi } from "vitest";
-import { drawBelow, seededRandom } from "../../loadtest/tools/random.ts";
+import { drawBelow, seededRandom } from "../../simulation/tools/random.ts";
 import { cases } from "../length.ts";
 import { deploy, MINUTE, type Scope, SECOND } from "./support/deployment.ts";
 import { deployForEachTest } from "./support/front-ends.ts";

@@ -1,8 +1,8 @@
 /** An isolate's connection to its hub: its lifetime, its failures, and the reports that it carries. */
 import { expect, it } from "vitest";
-import { sum } from "../../loadtest/tools/statistics.ts";
 import { QUIET_REQUESTS } from "../../shared/hub/watch-schedule.ts";
 import { HIGH_LOAD_PER_SECOND } from "../../shared/owner/load.ts";
+import { sum } from "../../simulation/tools/statistics.ts";
 import { MINUTE, SECOND } from "./support/deployment.ts";
 import { countReported, countSockets, deployRule, getStatuses } from "./support/single-rule.ts";
 

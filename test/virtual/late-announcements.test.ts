@@ -1,9 +1,9 @@
 /** A hub's list of bans follows the owner although announcements are slow. */
 import { expect, it } from "vitest";
-import type { Fault } from "../../loadtest/virtual-platform/faults.ts";
 import { FOREVER } from "../../shared/forever.ts";
 import { type CommandAction, encodeCommand } from "../../shared/protocol/commands.ts";
 import { durationMs } from "../../shared/time.ts";
+import type { Fault } from "../../simulation/virtual-platform/faults.ts";
 import { createOverloadError, deploy, MINUTE, SECOND } from "./support/deployment.ts";
 import type { Code } from "./support/package.ts";
 

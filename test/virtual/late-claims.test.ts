@@ -1,6 +1,6 @@
 /** Measures the overshoot in the window in which a client goes from one isolate to 60, for docs/concepts/accuracy.md. */
 import { expect, it } from "vitest";
-import { drawBelow, seededRandom } from "../../loadtest/tools/random.ts";
+import { drawBelow, seededRandom } from "../../simulation/tools/random.ts";
 import { listSeeds } from "./plain-object/draw.ts";
 import { SECOND } from "./support/deployment.ts";
 import { deployRule } from "./support/single-rule.ts";

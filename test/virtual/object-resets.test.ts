@@ -1,7 +1,7 @@
 /** A reset of an object before, during or after a call changes neither the call's result nor its effect. */
 import { describe, expect, it } from "vitest";
-import { seededRandom } from "../../loadtest/tools/random.ts";
 import { PROBE_OVERLOADED_MAX } from "../../shared/retry-policy.ts";
+import { seededRandom } from "../../simulation/tools/random.ts";
 import {
   createOverloadError,
   createResetError,

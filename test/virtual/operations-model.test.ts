@@ -15,7 +15,7 @@
  * - The fields of an account that are meant for debugging.
  */
 import { expect, it } from "vitest";
-import { seededRandom, seedFor } from "../../loadtest/tools/random.ts";
+import { seededRandom, seedFor } from "../../simulation/tools/random.ts";
 import { API, LIBRARY } from "../../worker/api/front-ends.ts";
 import { isFull } from "../length.ts";
 import { listDifferences } from "./model/compare.ts";

@@ -1,9 +1,9 @@
 /** Users at 30 to 60 % of their limit must not burden the hubs and the isolates, or displace an abuser's claim. */
 import { expect, it } from "vitest";
-import { type Application, createOnecount, PLAIN } from "../../loadtest/bench/bill/limiters.ts";
-import { measureBill } from "../../loadtest/bench/bill/measure.ts";
 import { buildOrdinaryUsers, getAnnouncementRate } from "../../loadtest/bench/large-site.ts";
-import { buildBundle } from "../../loadtest/virtual-platform/bundle.ts";
+import { type Application, createOnecount, PLAIN } from "../../simulation/bill/limiters.ts";
+import { measureBill } from "../../simulation/bill/measure.ts";
+import { buildBundle } from "../../simulation/virtual-platform/bundle.ts";
 import { cases } from "../length.ts";
 import { MINUTE, SECOND } from "./support/deployment.ts";
 import { deployRule } from "./support/single-rule.ts";

@@ -3,7 +3,7 @@
  * visit, all customers send requests, and their account pages must then match the ledger. `SEED=7` plays another year.
  */
 import { expect, it } from "vitest";
-import { drawBelow, type Random, seededRandom, seedFor } from "../../loadtest/tools/random.ts";
+import { drawBelow, type Random, seededRandom, seedFor } from "../../simulation/tools/random.ts";
 import { isFull } from "../length.ts";
 import { Customer, type World } from "./paid-api/customer.ts";
 import { type Edit, POPS, startDeployment } from "./paid-api/deployment.ts";

@@ -3,8 +3,8 @@
  * maximum overshoot.
  */
 import { expect, it } from "vitest";
-import { drawBelow, seededRandom } from "../../loadtest/tools/random.ts";
 import { getWindowBound } from "../../shared/rules/bound.ts";
+import { drawBelow, seededRandom } from "../../simulation/tools/random.ts";
 import { cases, isFull } from "../length.ts";
 import { deploy, type Isolate, SECOND } from "./support/deployment.ts";
 import { getInTurn, VERBOSE_ENV } from "./support/requests.ts";

@@ -3,8 +3,8 @@
  * observers and usage records must see the same as with a plain Durable Object. `SEED=7` replays one case.
  */
 import { expect, it } from "vitest";
-import { POPS } from "../../loadtest/virtual-platform/places.ts";
-import { SLOW_STARTS } from "../../loadtest/virtual-platform/platform.ts";
+import { POPS } from "../../simulation/virtual-platform/places.ts";
+import { SLOW_STARTS } from "../../simulation/virtual-platform/platform.ts";
 import { cases } from "../length.ts";
 import { listSeeds } from "./plain-object/draw.ts";
 import {

@@ -1,8 +1,8 @@
 /** Each request brings its own limit. Several isolates, also of different deploys, share owners and hubs. */
 
 import { beforeEach, describe, expect, it } from "vitest";
-import { sum } from "../../loadtest/tools/statistics.ts";
 import { SYNC_PERIOD } from "../../shared/hub/change-sync.ts";
+import { sum } from "../../simulation/tools/statistics.ts";
 import { type Deployment, deploy, type Rules, type Scope, SECOND } from "./support/deployment.ts";
 import { ADMIN_TOKEN, callApi, countLeased, fetchApi, getEngine } from "./support/single-rule.ts";
 

@@ -1,6 +1,6 @@
 /** Runs the scenarios with the deployable Worker. test/unit/shared/scenarios/failure-table.test.ts runs them in the simulator. */
 import { expect, it } from "vitest";
-import { POPS as PLACES } from "../../loadtest/virtual-platform/places.ts";
+import { POPS as PLACES } from "../../simulation/virtual-platform/places.ts";
 import { isFull } from "../length.ts";
 import {
   type OwnerState,

@@ -1,7 +1,6 @@
 /** The delivery of usage from an isolate through a hub to the collectors, and usage queries. */
 
 import { expect, it } from "vitest";
-import { sum } from "../../loadtest/tools/statistics.ts";
 import {
   parseRuleParts,
   type RuleParts,
@@ -9,6 +8,7 @@ import {
   toEpochHour,
 } from "../../plugins/usage/logic/parts.ts";
 import { epochMs } from "../../shared/time.ts";
+import { sum } from "../../simulation/tools/statistics.ts";
 import { isFull } from "../length.ts";
 import { type Deployment, deploy, MINUTE, SECOND } from "./support/deployment.ts";
 import { deployRule } from "./support/single-rule.ts";

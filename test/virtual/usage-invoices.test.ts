@@ -1,11 +1,11 @@
 /** Usage is billed exactly once, whether an isolate or an owner records it, and a final result never changes. */
 import { describe, expect, it } from "vitest";
 import { ROW_PREFIX } from "../../coordinator/owner-role.ts";
-import type { VirtualObject } from "../../loadtest/virtual-platform/durable-object.ts";
 import type { Account } from "../../shared/owner/account.ts";
 import { decodeRow, encodeRow } from "../../shared/owner/row.ts";
 import { parseRules } from "../../shared/rules/rule.ts";
 import { epochMs } from "../../shared/time.ts";
+import type { VirtualObject } from "../../simulation/virtual-platform/durable-object.ts";
 import {
   DAY,
   type DefaultWorker,

@@ -1,6 +1,6 @@
 /** Each collector misses other usage. Together they have all of it, so every view must too. */
 import { expect, it } from "vitest";
-import { seededRandom } from "../../loadtest/tools/random.ts";
+import { seededRandom } from "../../simulation/tools/random.ts";
 import { cases } from "../length.ts";
 import { listSeeds, pick } from "./plain-object/draw.ts";
 import { DAY, HOUR } from "./support/deployment.ts";

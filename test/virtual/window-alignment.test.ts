@@ -1,9 +1,9 @@
 /** The exact counter of `npm run replay` must use the real limiter's windows, or its comparisons would be wrong. */
 import { expect, it } from "vitest";
-import { createRuleMatcher } from "../../loadtest/replay/charges.ts";
-import { getWindowIndex } from "../../loadtest/replay/exact-counter.ts";
 import { parseRules } from "../../shared/rules/rule.ts";
 import { epochMs } from "../../shared/time.ts";
+import { createRuleMatcher } from "../../simulation/replay/charges.ts";
+import { getWindowIndex } from "../../simulation/replay/exact-counter.ts";
 import { deriveSecret } from "../../worker/engine/secret.ts";
 import { cases } from "../length.ts";
 import { deploy } from "./support/deployment.ts";

@@ -1,8 +1,8 @@
 /** Measures the utilization of the machine, and the CPU time and memory of the workerd process. */
 import { readFileSync } from "node:fs";
 import { type CpuInfo, cpus } from "node:os";
+import { median } from "../../../simulation/tools/statistics.ts";
 import { readNanosecondsByThread } from "../../bench/cpu.ts";
-import { median } from "../../tools/statistics.ts";
 
 const SAMPLE_MS = 500;
 

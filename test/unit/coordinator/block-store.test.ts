@@ -1,11 +1,11 @@
 /** A hub stores a bounded number of manual bans. It stores no automatic bans and no expired ones. */
 import { expect, it } from "vitest";
 import { BLOCKS_STORED_MAX, BlockStore } from "../../../coordinator/block-store.ts";
-import { MemoryRows } from "../../../loadtest/simulator/rows.ts";
 import { Feed } from "../../../shared/hub/feed.ts";
 import { retainAnnouncement } from "../../../shared/protocol/announcements.ts";
 import type { Announcement } from "../../../shared/protocol/messages.ts";
 import { durationMs } from "../../../shared/time.ts";
+import { MemoryRows } from "../../../simulation/simulator/rows.ts";
 import { at } from "../support/test-owner.ts";
 
 const HOUR = 3_600_000;

@@ -4,12 +4,12 @@ import { describe, expect, it, vi } from "vitest";
 import { buildCatchUp, RETURNING_ISOLATE_MAX } from "../../../coordinator/catch-up.ts";
 import { CLAIMS_MAX, ClaimStore, type HubLimits, WRITE_BURST } from "../../../coordinator/claim-store.ts";
 import { ListStore } from "../../../coordinator/list-store.ts";
-import { MemoryRows } from "../../../loadtest/simulator/rows.ts";
 import { Feed } from "../../../shared/hub/feed.ts";
 import { KnownClaims } from "../../../shared/isolate/known-claims.ts";
 import { retainAnnouncement } from "../../../shared/protocol/announcements.ts";
 import { getListTag } from "../../../shared/protocol/manual-state.ts";
 import { durationMs } from "../../../shared/time.ts";
+import { MemoryRows } from "../../../simulation/simulator/rows.ts";
 import { at, MINUTE } from "../support/test-owner.ts";
 
 const getKey = (client: number) =>

@@ -3,9 +3,6 @@
 import { describe, expect, it } from "vitest";
 import type { Kv } from "../../../coordinator/kv.ts";
 import { ListStore } from "../../../coordinator/list-store.ts";
-import { findListViolation } from "../../../loadtest/simulator/lists.ts";
-import { MemoryRows } from "../../../loadtest/simulator/rows.ts";
-import { copy } from "../../../loadtest/virtual-platform/storage.ts";
 import { FOREVER } from "../../../shared/forever.ts";
 import { Feed } from "../../../shared/hub/feed.ts";
 import { applyAnnouncement } from "../../../shared/isolate/announcements.ts";
@@ -17,6 +14,9 @@ import { LIST_TAGS_MAX } from "../../../shared/protocol/manual-state.ts";
 import type { Announcement } from "../../../shared/protocol/messages.ts";
 import { parseRules, type Rule } from "../../../shared/rules/rule.ts";
 import { durationMs, type EpochMs } from "../../../shared/time.ts";
+import { findListViolation } from "../../../simulation/simulator/lists.ts";
+import { MemoryRows } from "../../../simulation/simulator/rows.ts";
+import { copy } from "../../../simulation/virtual-platform/storage.ts";
 import { cases } from "../../length.ts";
 import { at } from "../support/test-owner.ts";
 

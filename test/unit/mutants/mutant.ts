@@ -4,7 +4,7 @@
  * version of that code.
  */
 import { join } from "node:path/posix";
-import type { Fault } from "../../../loadtest/simulator/faults.ts";
+import type { Fault } from "../../../simulation/simulator/faults.ts";
 
 export interface Edit {
   /** The path, relative to the project's root. */

@@ -14,7 +14,7 @@ export const CHANGE_MUTANTS: readonly Mutant[] = [
     name: "a rule change reaches an isolate only with its next hub connection",
     edits: [
       {
-        file: "loadtest/simulator/hub.ts",
+        file: "simulation/simulator/hub.ts",
         find: "this.#deliver(this.#connections, [{ ...this.#feed.emptyFrame, changes }]);",
         replace: "",
       },

@@ -189,7 +189,7 @@ export const ISOLATE_MUTANTS: readonly Mutant[] = [
   },
 ];
 
-/** The simulator's random worlds do not expose these. `test/unit/loadtest/model-checker/explore.test.ts` runs the model checker on them. */
+/** The simulator's random worlds do not expose these. `test/unit/simulation/model-checker/explore.test.ts` runs the model checker on them. */
 export const MODEL_CHECKER_MUTANTS: readonly Mutant[] = [
   {
     name: "an isolate keeps the epoch of a deleted account",

@@ -54,7 +54,7 @@ export const OWNER_MUTANTS: readonly Mutant[] = [
     trace: "write-ahead",
     edits: [
       {
-        file: "loadtest/simulator/owner.ts",
+        file: "simulation/simulator/owner.ts",
         find: "const leave = (): void => {",
         replace: "sendMessages();\n    const leave = (): void => {",
       },

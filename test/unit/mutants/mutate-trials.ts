@@ -3,7 +3,7 @@
  * violation, up to the first expected one. Ending the thread frees all compiled modules.
  */
 import { parentPort } from "node:worker_threads";
-import type { PlanOptions } from "../../../loadtest/simulator/plan.ts";
+import type { PlanOptions } from "../../../simulation/simulator/plan.ts";
 import type { Edit } from "./mutant.ts";
 import { loadMutant } from "./mutate.ts";
 

@@ -8,11 +8,11 @@ import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { compileFunction } from "node:vm";
 import { build, transform } from "esbuild";
-import type { runTrial } from "../../../loadtest/simulator/trial.ts";
+import type { runTrial } from "../../../simulation/simulator/trial.ts";
 import type { Edit } from "./mutant.ts";
 
 const ROOT = fileURLToPath(new URL("../../../", import.meta.url));
-const TRIAL = "loadtest/simulator/trial.ts";
+const TRIAL = "simulation/simulator/trial.ts";
 const COMMON = { format: "cjs", target: "esnext" } as const;
 
 /** The compiled body of a CommonJS module. */

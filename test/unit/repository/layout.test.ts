@@ -11,7 +11,7 @@ const RUNTIME = ["shared/", "platform/", "coordinator/", "worker/", "plugins/", 
 /** Code that runs outside the Worker. */
 const TOOLING = ["cli/", "client/", "scripts/"];
 /** The folders of the import graph. None of them may have an import cycle. */
-const FOLDERS = [...RUNTIME, ...TOOLING, "loadtest/"];
+const FOLDERS = [...RUNTIME, ...TOOLING, "loadtest/", "simulation/"];
 
 /** Maps each file's path, relative to the root, to its text. */
 const SOURCES = new Map(
@@ -158,8 +158,8 @@ it("only the entry points import the deprecated API", () => {
   expect(findImports(others, (target, file) => isDeprecated(target) && !isDeprecated(file))).toEqual([]);
 });
 
-it("the CLI, the HTTP client and the build scripts import nothing from loadtest/ or test/", () => {
-  expect(findImports(TOOLING, (target) => isIn(target, ["loadtest/", "test/"]))).toEqual([]);
+it("the CLI, the HTTP client and the build scripts import nothing from loadtest/, simulation/ or test/", () => {
+  expect(findImports(TOOLING, (target) => isIn(target, ["loadtest/", "simulation/", "test/"]))).toEqual([]);
 });
 
 describe("import cycles", () => {

@@ -27,7 +27,7 @@ describe.each(PAGES)("%s", (page) => {
     const exampleScripts = page.startsWith("examples/") ? ["check", "types", "deploy"] : [];
     expect(commands.filter((name) => !(name in scripts) && !exampleScripts.includes(name))).toEqual([]);
     const topFolders =
-      "worker|coordinator|shared|loadtest|test|cli|scripts|examples|docs|platform|client|schema|plugins|presets";
+      "worker|coordinator|shared|loadtest|simulation|test|cli|scripts|examples|docs|platform|client|schema|plugins|presets";
     const paths = text.matchAll(new RegExp(`\`((?:${topFolders})/[\\w./-]*)\``, "g"));
     const named = Array.from(paths, ([, path = ""]) => path);
     // The testing guide names files in the reader's own project.
@@ -89,6 +89,7 @@ describe("the source code", () => {
     "presets",
     "shared",
     "loadtest",
+    "simulation",
     "test",
     "cli",
     "client",

@@ -2,7 +2,6 @@
 import fc from "fast-check";
 import { Temporal } from "temporal-polyfill";
 import { describe, expect, it } from "vitest";
-import { listBoundaries } from "../../../loadtest/simulator/periods/calendar.ts";
 import { parseAnchor } from "../../../shared/anchor.ts";
 import {
   CALENDAR_UNITS,
@@ -14,6 +13,7 @@ import {
   MIN_WINDOW_LENGTH,
 } from "../../../shared/calendar.ts";
 import { epochMs, windowEnd, windowStart } from "../../../shared/time.ts";
+import { listBoundaries } from "../../../simulation/simulator/periods/calendar.ts";
 import { cases } from "../../length.ts";
 import "../support/seed.ts";
 

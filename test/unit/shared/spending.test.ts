@@ -1,5 +1,4 @@
 import { expect, it } from "vitest";
-import { drawBelow, seededRandom } from "../../../loadtest/tools/random.ts";
 import {
   insertSpending,
   mergeSmallestPair,
@@ -7,6 +6,7 @@ import {
   type Spending,
 } from "../../../shared/spending.ts";
 import { durationMs, epochMs, NEVER } from "../../../shared/time.ts";
+import { drawBelow, seededRandom } from "../../../simulation/tools/random.ts";
 
 const WINDOW = durationMs(500);
 

@@ -7,7 +7,6 @@
  * inspected or edited.
  */
 
-import { readRules } from "../../../loadtest/tools/read-rules.ts";
 import { applyAnnouncement } from "../../../shared/isolate/announcements.ts";
 import type { Client } from "../../../shared/isolate/client.ts";
 import { ClientStore, type ClientStoreOptions } from "../../../shared/isolate/clients.ts";
@@ -27,6 +26,7 @@ import type { Rule } from "../../../shared/rules/rule.ts";
 import { RuleSet } from "../../../shared/rules/rule-set.ts";
 import { getWindowAlignment } from "../../../shared/rules/window-alignment.ts";
 import { type EpochMs, epochMs, NEVER } from "../../../shared/time.ts";
+import { readRules } from "../../../simulation/tools/read-rules.ts";
 import { T0 } from "./test-owner.ts";
 
 export const SECRET = new Uint32Array([1, 2, 3, 4, 5, 6, 7, 8]);

@@ -1,8 +1,6 @@
 /** An isolate in the simulator's world that returns the audit and spread samples of each request. */
 
 import { once } from "../../../cli/traffic/replay/scheduler.ts";
-import type { Isolate, IsolateOptions } from "../../../loadtest/simulator/isolate.ts";
-import type { World } from "../../../loadtest/simulator/world.ts";
 import type { Decision } from "../../../shared/isolate/decision.ts";
 import {
   RequestDecider,
@@ -13,6 +11,8 @@ import type { AuditSample } from "../../../shared/isolate/sample-buffer.ts";
 import type { SpreadSample } from "../../../shared/protocol/spread-sample.ts";
 import { RuleSet } from "../../../shared/rules/rule-set.ts";
 import { between } from "../../../shared/time.ts";
+import type { Isolate, IsolateOptions } from "../../../simulation/simulator/isolate.ts";
+import type { World } from "../../../simulation/simulator/world.ts";
 
 /** The decision on a request, and its samples. */
 export interface Outcome extends Decision {

@@ -1,7 +1,7 @@
 /** Draws a customer's purchases and requests, and checks that it is served exactly while it has quota or credits. */
 import { expect } from "vitest";
-import { drawBelow, seededRandom } from "../../../loadtest/tools/random.ts";
 import { sumLots } from "../../../shared/owner/credits/balance.ts";
+import { drawBelow, seededRandom } from "../../../simulation/tools/random.ts";
 import { deployShop } from "../support/credit-shop.ts";
 import { DAY, MINUTE, SECOND } from "../support/deployment.ts";
 import { readHoldings } from "./holdings.ts";

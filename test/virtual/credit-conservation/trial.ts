@@ -1,9 +1,9 @@
 /** Draws the steps of one customer and an operator, and compares the stored credits with a ledger of the responses. */
 import { expect } from "vitest";
-import { drawBelow, type Random, seededRandom } from "../../../loadtest/tools/random.ts";
 import { FOREVER } from "../../../shared/forever.ts";
 import { sumLots } from "../../../shared/owner/credits/balance.ts";
 import type { CreditEntry } from "../../../shared/protocol/list-entries.ts";
+import { drawBelow, type Random, seededRandom } from "../../../simulation/tools/random.ts";
 import { type Shop, sumEntries } from "../support/credit-shop.ts";
 import { DAY, HOUR, MINUTE, SECOND } from "../support/deployment.ts";
 import { readHoldings } from "./holdings.ts";

@@ -2,7 +2,7 @@
  * Draws the calls of one client. They depend only on the seed and on the model's state. A few calls are never drawn,
  * and a comment gives the reason for each.
  */
-import { drawBelow, type Random } from "../../../loadtest/tools/random.ts";
+import { drawBelow, type Random } from "../../../simulation/tools/random.ts";
 import { ISOLATE_COUNT } from "./deployment.ts";
 import type { Call, Interface } from "./interfaces.ts";
 import { type Client, getEnd, HELD_RETRY_MS, Model, type Operation, type Seconds } from "./model.ts";

@@ -1,5 +1,5 @@
 /** The input and the output of one run: rules, the requests that clients send, and the responses that they receive. */
-import { getOneWayMs, type Place, POPS, type Pop } from "../../../loadtest/virtual-platform/places.ts";
+import { getOneWayMs, type Place, POPS, type Pop } from "../../../simulation/virtual-platform/places.ts";
 
 export const WINDOWS_MS = {
   "1s": 1_000,

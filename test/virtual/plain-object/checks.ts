@@ -2,7 +2,7 @@
  * The promises, stated in terms of what a client sends and receives. Each check takes one client's exchanges in order
  * of arrival, and describes the first violation that it finds.
  */
-import { getHintedPlace } from "../../../loadtest/virtual-platform/places.ts";
+import { getHintedPlace } from "../../../simulation/virtual-platform/places.ts";
 import {
   type Exchange,
   getAllowance,

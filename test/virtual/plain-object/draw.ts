@@ -1,5 +1,5 @@
 /** Draws ordinary rules and traffic from a seed. */
-import { drawBelow, type Random, seededRandom, seedFor } from "../../../loadtest/tools/random.ts";
+import { drawBelow, type Random, seededRandom, seedFor } from "../../../simulation/tools/random.ts";
 import {
   type Arrival,
   type Case,

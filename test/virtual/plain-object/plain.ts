@@ -1,7 +1,7 @@
 /** The yardstick: one Durable Object for each client, which decides every request. It shares no code with Onecount. */
-import type { ObjectClass } from "../../../loadtest/virtual-platform/durable-object.ts";
-import type { Platform } from "../../../loadtest/virtual-platform/platform.ts";
-import type { MeteredStorage } from "../../../loadtest/virtual-platform/storage.ts";
+import type { ObjectClass } from "../../../simulation/virtual-platform/durable-object.ts";
+import type { Platform } from "../../../simulation/virtual-platform/platform.ts";
+import type { MeteredStorage } from "../../../simulation/virtual-platform/storage.ts";
 import { Deployment, type Scope } from "../support/deployment.ts";
 import {
   type Case,

@@ -1,6 +1,6 @@
 /** Cases with bans, credits and costs from the response, and a plain Durable Object that decides them. */
-import { drawBelow, seededRandom } from "../../../loadtest/tools/random.ts";
-import type { Platform } from "../../../loadtest/virtual-platform/platform.ts";
+import { drawBelow, seededRandom } from "../../../simulation/tools/random.ts";
+import type { Platform } from "../../../simulation/virtual-platform/platform.ts";
 import type { Scope } from "../support/deployment.ts";
 
 export const CUSTOMERS = ["ann", "bob", "eve"];

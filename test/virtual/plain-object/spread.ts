@@ -1,5 +1,5 @@
 /** Cases in which one client reaches up to 300 isolates, under a rule with the default settings. */
-import { drawBelow, seededRandom, seedFor } from "../../../loadtest/tools/random.ts";
+import { drawBelow, seededRandom, seedFor } from "../../../simulation/tools/random.ts";
 import { type Arrival, type Case, type Exchange, OTHER_TRAFFIC, type Rule, WINDOWS_MS } from "./case.ts";
 import { pick } from "./draw.ts";
 

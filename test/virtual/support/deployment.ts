@@ -14,20 +14,23 @@
  * Warning: functions that a test writes see Node's real `Date` and `setTimeout`. Use `now` and `sleep` of `Scope`.
  */
 import { onTestFinished } from "vitest";
-import type { Bundle, Globals } from "../../../loadtest/virtual-platform/bundle.ts";
-import { type ObjectClass, VirtualObject } from "../../../loadtest/virtual-platform/durable-object.ts";
-import { createConnectionError } from "../../../loadtest/virtual-platform/faults.ts";
-import { getRole } from "../../../loadtest/virtual-platform/meter.ts";
-import { POPS, type Pop } from "../../../loadtest/virtual-platform/places.ts";
-import { Platform, type PlatformOptions } from "../../../loadtest/virtual-platform/platform.ts";
 import type { RuleDefinition } from "../../../presets/library.ts";
+import type { Bundle, Globals } from "../../../simulation/virtual-platform/bundle.ts";
+import { type ObjectClass, VirtualObject } from "../../../simulation/virtual-platform/durable-object.ts";
+import { createConnectionError } from "../../../simulation/virtual-platform/faults.ts";
+import { getRole } from "../../../simulation/virtual-platform/meter.ts";
+import { POPS, type Pop } from "../../../simulation/virtual-platform/places.ts";
+import { Platform, type PlatformOptions } from "../../../simulation/virtual-platform/platform.ts";
 import { Driver } from "./driver.ts";
 import { Isolate, type LoadedWorker } from "./isolate.ts";
 import { isSelected, Network, type Selector } from "./network.ts";
 import { type Code, getBundle, type Package } from "./package.ts";
 
-export { DAY, HOUR, MINUTE, SECOND } from "../../../loadtest/bench/bill/traffic.ts";
-export { createOverloadError, createResetError } from "../../../loadtest/virtual-platform/durable-object.ts";
+export { DAY, HOUR, MINUTE, SECOND } from "../../../simulation/bill/traffic.ts";
+export {
+  createOverloadError,
+  createResetError,
+} from "../../../simulation/virtual-platform/durable-object.ts";
 export type { Isolate } from "./isolate.ts";
 
 /** What the top level of a Worker can use: its isolate's own copy of the package, its variables, and virtual time. */

@@ -1,8 +1,8 @@
 /** Advances virtual time while the test waits for something, and stops it at the moment when the wait ends. */
 
-import { DAY } from "../../../loadtest/bench/bill/traffic.ts";
-import { repeatStep } from "../../../loadtest/virtual-platform/clock.ts";
-import type { Platform } from "../../../loadtest/virtual-platform/platform.ts";
+import { DAY } from "../../../simulation/bill/traffic.ts";
+import { repeatStep } from "../../../simulation/virtual-platform/clock.ts";
+import type { Platform } from "../../../simulation/virtual-platform/platform.ts";
 
 /** Alarms may go on forever, so a wait also counts as hung after this much virtual time. */
 const HANG_AFTER_MS = 2 * DAY;

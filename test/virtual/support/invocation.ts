@@ -2,8 +2,8 @@
  * One event in a Worker, such as a request. It ends once it has responded and its `waitUntil` work is done, or else
  * 30 s after its response. Then its timers stop, its sockets close, and no reply reaches it.
  */
-import type { Actor, Clock, Task } from "../../../loadtest/virtual-platform/clock.ts";
-import type { Place } from "../../../loadtest/virtual-platform/places.ts";
+import type { Actor, Clock, Task } from "../../../simulation/virtual-platform/clock.ts";
+import type { Place } from "../../../simulation/virtual-platform/places.ts";
 
 const WAIT_UNTIL_MAX_MS = 30_000;
 

@@ -1,8 +1,9 @@
 /** One isolate of the Worker. Each call from the test is a separate invocation, and awaiting it advances the clock. */
-import type { Actor } from "../../../loadtest/virtual-platform/clock.ts";
-import type { Pop } from "../../../loadtest/virtual-platform/places.ts";
-import type { Platform } from "../../../loadtest/virtual-platform/platform.ts";
+
 import type { KeyOwnerMethods, RegionHubMethods } from "../../../platform/object-methods.ts";
+import type { Actor } from "../../../simulation/virtual-platform/clock.ts";
+import type { Pop } from "../../../simulation/virtual-platform/places.ts";
+import type { Platform } from "../../../simulation/virtual-platform/platform.ts";
 import type { Driver } from "./driver.ts";
 import { Invocation } from "./invocation.ts";
 import type { Package } from "./package.ts";

@@ -1,8 +1,12 @@
 /** Records the messages to and from Durable Objects, and injects faults. Each fault returns a function that ends it. */
-import type { Actor } from "../../../loadtest/virtual-platform/clock.ts";
-import { VirtualObject } from "../../../loadtest/virtual-platform/durable-object.ts";
-import { createConnectionError, type Fault, type Faults } from "../../../loadtest/virtual-platform/faults.ts";
-import type { Pop } from "../../../loadtest/virtual-platform/places.ts";
+import type { Actor } from "../../../simulation/virtual-platform/clock.ts";
+import { VirtualObject } from "../../../simulation/virtual-platform/durable-object.ts";
+import {
+  createConnectionError,
+  type Fault,
+  type Faults,
+} from "../../../simulation/virtual-platform/faults.ts";
+import type { Pop } from "../../../simulation/virtual-platform/places.ts";
 import { Invocation } from "./invocation.ts";
 
 /** The Free plan's limit. */

@@ -1,8 +1,8 @@
 /** A deployment with one rule and the HTTP API, and ways to observe it. */
 import { expect } from "vitest";
-import { sum } from "../../../loadtest/tools/statistics.ts";
 import type { RuleDefinition } from "../../../presets/library.ts";
 import { epochMs } from "../../../shared/time.ts";
+import { sum } from "../../../simulation/tools/statistics.ts";
 import type { Limiter } from "../../../worker/engine/limiter.ts";
 import {
   type DefaultWorker,

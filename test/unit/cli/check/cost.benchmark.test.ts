@@ -9,14 +9,14 @@ import {
   estimateRuleCost,
   estimateUsageMonthUsd,
 } from "../../../../cli/check/cost.ts";
-import { createOnecount, type RuleOptions } from "../../../../loadtest/bench/bill/limiters.ts";
-import { measureBill, type Workload } from "../../../../loadtest/bench/bill/measure.ts";
-import { crowd, HOUR, MINUTE, SECOND, steady } from "../../../../loadtest/bench/bill/traffic.ts";
-import { readRules } from "../../../../loadtest/tools/read-rules.ts";
-import { buildBundle } from "../../../../loadtest/virtual-platform/bundle.ts";
-import { getUsdPerMillion } from "../../../../loadtest/virtual-platform/meter.ts";
 import { REGIONS } from "../../../../shared/places/region.ts";
 import type { Rule } from "../../../../shared/rules/rule.ts";
+import { createOnecount, type RuleOptions } from "../../../../simulation/bill/limiters.ts";
+import { measureBill, type Workload } from "../../../../simulation/bill/measure.ts";
+import { crowd, HOUR, MINUTE, SECOND, steady } from "../../../../simulation/bill/traffic.ts";
+import { readRules } from "../../../../simulation/tools/read-rules.ts";
+import { buildBundle } from "../../../../simulation/virtual-platform/bundle.ts";
+import { getUsdPerMillion } from "../../../../simulation/virtual-platform/meter.ts";
 
 /** A measurement may be this many times the estimate, as docs/concepts/cost.md says. */
 const FACTOR_MAX = 1.25;

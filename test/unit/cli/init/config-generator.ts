@@ -1,6 +1,6 @@
 /** Generates Wrangler configurations in random mixtures of styles, with many comments. */
 import fc from "fast-check";
-import { drawBelow, seededRandom } from "../../../../loadtest/tools/random.ts";
+import { drawBelow, seededRandom } from "../../../../simulation/tools/random.ts";
 
 type Table = Record<string, unknown>;
 const isTable = (value: unknown): value is Table =>

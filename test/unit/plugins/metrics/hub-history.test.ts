@@ -1,7 +1,6 @@
 /** A hub's history counts each request once despite restarts and duplicate reports, and its storage is bounded. */
 
 import { describe, expect, it } from "vitest";
-import { MemoryRows } from "../../../../loadtest/simulator/rows.ts";
 import {
   ACTIVE_CHANGES_MAX,
   CHANGES_MAX,
@@ -16,6 +15,7 @@ import { encodeReport, type Report } from "../../../../plugins/metrics/logic/rep
 import { retainAnnouncement } from "../../../../shared/protocol/announcements.ts";
 import type { ManualChangeView } from "../../../../shared/protocol/dashboard-stream.ts";
 import { after, type DurationMs, durationMs, type EpochMs, epochMs } from "../../../../shared/time.ts";
+import { MemoryRows } from "../../../../simulation/simulator/rows.ts";
 import { cases } from "../../../length.ts";
 import { createReport, Hub, readReport } from "./test-hub.ts";
 

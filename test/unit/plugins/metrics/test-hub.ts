@@ -1,12 +1,12 @@
 /** A restartable hub with its storage, and helpers that build reports for it. */
 
-import { MemoryRows } from "../../../../loadtest/simulator/rows.ts";
-import { copy } from "../../../../loadtest/virtual-platform/storage.ts";
 import { HubHistory } from "../../../../plugins/metrics/hub-history.ts";
 import { decodeReport, type Report } from "../../../../plugins/metrics/logic/report.ts";
 import { Reports } from "../../../../plugins/metrics/logic/reports.ts";
 import { ReportStore } from "../../../../plugins/metrics/report-store.ts";
 import type { EpochMs } from "../../../../shared/time.ts";
+import { MemoryRows } from "../../../../simulation/simulator/rows.ts";
+import { copy } from "../../../../simulation/virtual-platform/storage.ts";
 
 /** Storage that copies its values and counts its writes. */
 export class CountingStorage extends MemoryRows {

@@ -1,8 +1,5 @@
 /** Usage records over days: isolates report to two collectors, whose storage stays bounded. */
 import { describe, expect, it } from "vitest";
-import { MemoryDatabase } from "../../../../loadtest/simulator/database.ts";
-import { runUsageCollection } from "../../../../loadtest/simulator/usage.ts";
-import { seededRandom } from "../../../../loadtest/tools/random.ts";
 import { Collector } from "../../../../plugins/usage/collector.ts";
 import { addToBook, type Book } from "../../../../plugins/usage/logic/book.ts";
 import { foldIntoOthers } from "../../../../plugins/usage/logic/others.ts";
@@ -11,6 +8,9 @@ import { UsageBuffer } from "../../../../plugins/usage/logic/usage-buffer.ts";
 import type { UsageResultRow } from "../../../../shared/protocol/usage-query.ts";
 import { LIMIT_MAX } from "../../../../shared/rules/rule-schema.ts";
 import { epochMs } from "../../../../shared/time.ts";
+import { MemoryDatabase } from "../../../../simulation/simulator/database.ts";
+import { runUsageCollection } from "../../../../simulation/simulator/usage.ts";
+import { seededRandom } from "../../../../simulation/tools/random.ts";
 import { cases, isFull } from "../../../length.ts";
 
 const [FRIDAY, MONDAY] = [475_000, 475_062];

@@ -1,7 +1,6 @@
 /** A hub's feed delivers each announcement once, and lets a subscriber detect and fill gaps. */
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { seededRandom } from "../../../../loadtest/tools/random.ts";
 import {
   advanceCursor,
   CLAIMS_LISTED_MAX,
@@ -17,6 +16,7 @@ import { getAccountExpiry } from "../../../../shared/owner/lease-requests.ts";
 import { type RetainedAnnouncement, retainAnnouncement } from "../../../../shared/protocol/announcements.ts";
 import { WINDOW_MIN } from "../../../../shared/rules/rule-schema.ts";
 import { durationMs, NEVER } from "../../../../shared/time.ts";
+import { seededRandom } from "../../../../simulation/tools/random.ts";
 import { cases, isFull } from "../../../length.ts";
 import { at, T0, TestOwner } from "../../support/test-owner.ts";
 

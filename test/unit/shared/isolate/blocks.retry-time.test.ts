@@ -1,9 +1,9 @@
 /** The retry time that an isolate reports from a cached ban. */
 import { describe, expect, it } from "vitest";
-import { readRules } from "../../../../loadtest/tools/read-rules.ts";
 import { FOREVER } from "../../../../shared/forever.ts";
 import type { CommandAction } from "../../../../shared/protocol/commands.ts";
 import { type EpochMs, epochMs } from "../../../../shared/time.ts";
+import { readRules } from "../../../../simulation/tools/read-rules.ts";
 import { ManualWorld } from "../../support/manual-world.ts";
 import { at, MINUTE } from "../../support/test-owner.ts";
 

@@ -2,7 +2,6 @@
 
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { drawBelow, seededRandom } from "../../../../loadtest/tools/random.ts";
 import { applyAnnouncement } from "../../../../shared/isolate/announcements.ts";
 import { ClientTable, type RecordHooks } from "../../../../shared/isolate/client-table.ts";
 import { ClientStore } from "../../../../shared/isolate/clients.ts";
@@ -14,6 +13,7 @@ import { KeyHasher, parseTag } from "../../../../shared/keys/key.ts";
 import type { Rule } from "../../../../shared/rules/rule.ts";
 import { RuleSet } from "../../../../shared/rules/rule-set.ts";
 import { durationMs, type EpochMs, epochMs } from "../../../../shared/time.ts";
+import { drawBelow, seededRandom } from "../../../../simulation/tools/random.ts";
 import { cases } from "../../../length.ts";
 import { ruleWith } from "../../support/manual-world.ts";
 import { at, MINUTE } from "../../support/test-owner.ts";

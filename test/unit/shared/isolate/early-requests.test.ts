@@ -1,9 +1,9 @@
 /** A request under several rules asks all of their owners at once. */
 import { describe, expect, it } from "vitest";
-import { readRules } from "../../../../loadtest/tools/read-rules.ts";
 import { EARLY_HOLD_MAX, expireEarlyGrants } from "../../../../shared/isolate/early-requests.ts";
 import { LEASE_AFTER } from "../../../../shared/isolate/pace.ts";
 import { epochMs } from "../../../../shared/time.ts";
+import { readRules } from "../../../../simulation/tools/read-rules.ts";
 import { isAdmitted, ManualWorld, type Message } from "../../support/manual-world.ts";
 
 const createWorld = (first: object, second: object) =>

@@ -3,12 +3,6 @@
  * that.
  */
 import { describe, expect, it, test } from "vitest";
-import { FAULT_NAMES } from "../../../../loadtest/simulator/faults.ts";
-import type { Isolate, IsolateOptions } from "../../../../loadtest/simulator/isolate.ts";
-import { CITY_PLACES } from "../../../../loadtest/simulator/plan.ts";
-import { drawMainPlan, runTrial } from "../../../../loadtest/simulator/trial.ts";
-import { World } from "../../../../loadtest/simulator/world.ts";
-import { seededRandom } from "../../../../loadtest/tools/random.ts";
 import { IsolateEstimate, LocalLimits } from "../../../../shared/isolate/local-limits.ts";
 import { decodeAnnouncements, encodeAnnouncements } from "../../../../shared/protocol/announcements.ts";
 import {
@@ -25,6 +19,12 @@ import { buildPolicy } from "../../../../shared/rules/policy.ts";
 import { formatProblem, parseRules, type Rule } from "../../../../shared/rules/rule.ts";
 import { getAutoLocalAllowance } from "../../../../shared/rules/threshold.ts";
 import { durationMs } from "../../../../shared/time.ts";
+import { FAULT_NAMES } from "../../../../simulation/simulator/faults.ts";
+import type { Isolate, IsolateOptions } from "../../../../simulation/simulator/isolate.ts";
+import { CITY_PLACES } from "../../../../simulation/simulator/plan.ts";
+import { drawMainPlan, runTrial } from "../../../../simulation/simulator/trial.ts";
+import { World } from "../../../../simulation/simulator/world.ts";
+import { seededRandom } from "../../../../simulation/tools/random.ts";
 import { isFull } from "../../../length.ts";
 import { buildLeaseRequest } from "../../support/lease-request-fixtures.ts";
 import { A, at, B, C, MINUTE, T0, TestOwner } from "../../support/test-owner.ts";

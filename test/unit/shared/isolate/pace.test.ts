@@ -1,8 +1,8 @@
 /** When an isolate asks for a lease, and for how much, with production's settings. */
 import { describe, expect, it } from "vitest";
-import { readRules } from "../../../../loadtest/tools/read-rules.ts";
 import { LEASE_AFTER, Pace, SLOW_LEASE } from "../../../../shared/isolate/pace.ts";
 import { durationMs, epochMs } from "../../../../shared/time.ts";
+import { readRules } from "../../../../simulation/tools/read-rules.ts";
 import { isAdmitted, ManualWorld } from "../../support/manual-world.ts";
 
 const MINUTE = 60_000;

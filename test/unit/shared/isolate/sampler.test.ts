@@ -1,13 +1,13 @@
 /** Which requests an isolate samples to detect thinly spread clients. */
 
 import { describe, expect, it } from "vitest";
-import { CITY_PLACES } from "../../../../loadtest/simulator/plan.ts";
-import { World } from "../../../../loadtest/simulator/world.ts";
-import { seededRandom } from "../../../../loadtest/tools/random.ts";
-import { readRules } from "../../../../loadtest/tools/read-rules.ts";
 import { LocalLimits } from "../../../../shared/isolate/local-limits.ts";
 import { SAMPLE_PAUSE, SAMPLES_BURST, Sampler } from "../../../../shared/isolate/sampler.ts";
 import { getOwnerName } from "../../../../shared/rules/owner-name.ts";
+import { CITY_PLACES } from "../../../../simulation/simulator/plan.ts";
+import { World } from "../../../../simulation/simulator/world.ts";
+import { seededRandom } from "../../../../simulation/tools/random.ts";
+import { readRules } from "../../../../simulation/tools/read-rules.ts";
 import { type Outcome, SampledIsolate } from "../../support/sampled-isolate.ts";
 import { at } from "../../support/test-owner.ts";
 import { ruleWith } from "../rules/rule-fixtures.ts";

@@ -1,6 +1,5 @@
 /** Top-ups, set counts and idempotency keys at the owner, and their effect on isolates. */
 import { describe, expect, it } from "vitest";
-import { readRules } from "../../../../loadtest/tools/read-rules.ts";
 import { getAccountName } from "../../../../shared/owner/accounts.ts";
 import {
   type Adjustment,
@@ -10,6 +9,7 @@ import {
 import type { LeaseRequest } from "../../../../shared/protocol/messages.ts";
 import { LIMIT_MAX } from "../../../../shared/rules/rule-schema.ts";
 import { durationMs } from "../../../../shared/time.ts";
+import { readRules } from "../../../../simulation/tools/read-rules.ts";
 import { hashIdempotencyKey } from "../../../../worker/api/idempotency-key.ts";
 import { isFull } from "../../../length.ts";
 import { buildLeaseRequest } from "../../support/lease-request-fixtures.ts";

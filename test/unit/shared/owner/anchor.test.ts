@@ -1,17 +1,17 @@
 /** Which anchor an owner keeps in force, and running totals beyond 2^53, in a simulated world without faults. */
 import { describe, expect, it } from "vitest";
-import { FAULT_NAMES } from "../../../../loadtest/simulator/faults.ts";
-import { runPeriodTrial } from "../../../../loadtest/simulator/periods/trial.ts";
-import { CITY_PLACES } from "../../../../loadtest/simulator/plan.ts";
-import { World } from "../../../../loadtest/simulator/world.ts";
-import { seededRandom } from "../../../../loadtest/tools/random.ts";
-import { readRules } from "../../../../loadtest/tools/read-rules.ts";
 import { parseAnchor } from "../../../../shared/anchor.ts";
 import { getCalendarAlignment, getCalendarWindow } from "../../../../shared/calendar.ts";
 import type { CommandAction } from "../../../../shared/protocol/commands.ts";
 import { buildLimitFields } from "../../../../shared/rules/policy.ts";
 import type { Rule } from "../../../../shared/rules/rule.ts";
 import { getWindowAlignment } from "../../../../shared/rules/window-alignment.ts";
+import { FAULT_NAMES } from "../../../../simulation/simulator/faults.ts";
+import { runPeriodTrial } from "../../../../simulation/simulator/periods/trial.ts";
+import { CITY_PLACES } from "../../../../simulation/simulator/plan.ts";
+import { World } from "../../../../simulation/simulator/world.ts";
+import { seededRandom } from "../../../../simulation/tools/random.ts";
+import { readRules } from "../../../../simulation/tools/read-rules.ts";
 import { cases, isFull } from "../../../length.ts";
 import { A, B, T0, TestOwner } from "../../support/test-owner.ts";
 

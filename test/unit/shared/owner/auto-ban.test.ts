@@ -1,9 +1,9 @@
 /** Escalating bans and what lifts them, at an owner that restarts before every step. */
 import fc from "fast-check";
 import { expect, it } from "vitest";
-import { ExactCounter } from "../../../../loadtest/replay/exact-counter.ts";
 import { parseRules } from "../../../../shared/rules/rule.ts";
 import { durationMs } from "../../../../shared/time.ts";
+import { ExactCounter } from "../../../../simulation/replay/exact-counter.ts";
 import { ago, at, MINUTE, TestOwner } from "../../support/test-owner.ts";
 
 const HOUR = 60 * MINUTE;

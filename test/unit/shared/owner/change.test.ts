@@ -1,12 +1,5 @@
 /** Temporary rule changes at four POPs in the simulator, with all of its checkers. */
 import { afterEach, describe, expect, it } from "vitest";
-import { advance } from "../../../../loadtest/simulator/checks/advance.ts";
-import { Checks } from "../../../../loadtest/simulator/checks/all.ts";
-import type { Isolate } from "../../../../loadtest/simulator/isolate.ts";
-import { CITY_PLACES } from "../../../../loadtest/simulator/plan.ts";
-import { World } from "../../../../loadtest/simulator/world.ts";
-import { seededRandom } from "../../../../loadtest/tools/random.ts";
-import { readRules } from "../../../../loadtest/tools/read-rules.ts";
 import type { Decision } from "../../../../shared/isolate/decision.ts";
 import { Account } from "../../../../shared/owner/account.ts";
 import { getAlgorithm, USAGE_ENTRIES_MAX } from "../../../../shared/owner/algorithms.ts";
@@ -17,6 +10,13 @@ import { buildPolicy } from "../../../../shared/rules/policy.ts";
 import type { Rule } from "../../../../shared/rules/rule.ts";
 import { getWindowAlignment } from "../../../../shared/rules/window-alignment.ts";
 import { durationMs, epochMs } from "../../../../shared/time.ts";
+import { advance } from "../../../../simulation/simulator/checks/advance.ts";
+import { Checks } from "../../../../simulation/simulator/checks/all.ts";
+import type { Isolate } from "../../../../simulation/simulator/isolate.ts";
+import { CITY_PLACES } from "../../../../simulation/simulator/plan.ts";
+import { World } from "../../../../simulation/simulator/world.ts";
+import { seededRandom } from "../../../../simulation/tools/random.ts";
+import { readRules } from "../../../../simulation/tools/read-rules.ts";
 
 const HOUR = 3_600_000;
 const places = CITY_PLACES.filter(({ code }) => ["LHR", "CDG", "ORD", "NRT"].includes(code));

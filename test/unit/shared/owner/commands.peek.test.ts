@@ -1,9 +1,9 @@
 /** `peek` gives the decision that a request gets while quota is reserved. */
 import { describe, expect, it } from "vitest";
-import { formatTicket } from "../../../../loadtest/simulator/manual-owner.ts";
-import { readRules } from "../../../../loadtest/tools/read-rules.ts";
 import { applyCommand } from "../../../../shared/owner/commands.ts";
 import { durationMs } from "../../../../shared/time.ts";
+import { formatTicket } from "../../../../simulation/simulator/manual-owner.ts";
+import { readRules } from "../../../../simulation/tools/read-rules.ts";
 import { ManualWorld } from "../../support/manual-world.ts";
 import { MINUTE } from "../../support/test-owner.ts";
 

@@ -1,9 +1,9 @@
 /** Refunds at the owner and at isolates. A refund never exceeds the charged cost. */
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { readRules } from "../../../../loadtest/tools/read-rules.ts";
 import { type KeyHasher, parseTag } from "../../../../shared/keys/key.ts";
 import { durationMs } from "../../../../shared/time.ts";
+import { readRules } from "../../../../simulation/tools/read-rules.ts";
 import { cases } from "../../../length.ts";
 import { getOutcome, isAdmitted, ManualWorld } from "../../support/manual-world.ts";
 import { ago, at, MINUTE, TestOwner } from "../../support/test-owner.ts";

@@ -1,11 +1,11 @@
 /** A reservation that expires is charged in full. A late settlement corrects that charge. */
 import { describe, expect, it } from "vitest";
-import { ManualOwner } from "../../../../loadtest/simulator/manual-owner.ts";
 import { EXPIRED_SLOTS_MAX } from "../../../../shared/owner/expired-slots.ts";
 import { buildPolicy } from "../../../../shared/rules/policy.ts";
 import { parseRules, type Rule } from "../../../../shared/rules/rule.ts";
 import { getWindowAlignment } from "../../../../shared/rules/window-alignment.ts";
 import { durationMs, NEVER } from "../../../../shared/time.ts";
+import { ManualOwner } from "../../../../simulation/simulator/manual-owner.ts";
 
 const HOLD = durationMs(120_000);
 const DAY = 86_400_000;

@@ -1,7 +1,7 @@
 /** A ticket whose caller has left stays in the stored row, and must not take quota when that row is loaded. */
 import { describe, expect, it } from "vitest";
-import { formatTicket } from "../../../../loadtest/simulator/manual-owner.ts";
 import { durationMs } from "../../../../shared/time.ts";
+import { formatTicket } from "../../../../simulation/simulator/manual-owner.ts";
 import { MINUTE, TestOwner } from "../../support/test-owner.ts";
 
 const LATER = 40 * 24 * 60 * MINUTE;

@@ -1,13 +1,13 @@
 /** An owner's slot queue in virtual time, with callers at several POPs, owner restarts and lost messages. */
 import { describe, expect, it } from "vitest";
-import { formatTicket, ManualOwner } from "../../../../loadtest/simulator/manual-owner.ts";
-import { runQueueSlots } from "../../../../loadtest/simulator/queue-slots.ts";
-import { seededRandom } from "../../../../loadtest/tools/random.ts";
 import { Accounts } from "../../../../shared/owner/accounts.ts";
 import { QUEUE_SLOTS_MAX } from "../../../../shared/owner/slot-queue.ts";
 import { buildPolicy } from "../../../../shared/rules/policy.ts";
 import { getWindowAlignment } from "../../../../shared/rules/window-alignment.ts";
 import { durationMs, epochMs, NEVER } from "../../../../shared/time.ts";
+import { formatTicket, ManualOwner } from "../../../../simulation/simulator/manual-owner.ts";
+import { runQueueSlots } from "../../../../simulation/simulator/queue-slots.ts";
+import { seededRandom } from "../../../../simulation/tools/random.ts";
 import { cases } from "../../../length.ts";
 import { buildLeaseRequest, NOW, POLICY } from "../../support/lease-request-fixtures.ts";
 import { createRules, isAdmitted, ManualWorld, ruleWith } from "../../support/manual-world.ts";

@@ -1,12 +1,12 @@
 /** Parsing, validating and describing rules with `window = "day"` or `"month"`. */
 import { describe, expect, it } from "vitest";
 import { isMadeRedundantBy } from "../../../../cli/check/rule-warnings/redundant-rules.ts";
-import { readRules } from "../../../../loadtest/tools/read-rules.ts";
 import { MAX_WINDOW_LENGTH } from "../../../../shared/calendar.ts";
 import { formatPolicyHeader } from "../../../../shared/headers.ts";
 import { explainBound } from "../../../../shared/rules/guarantee.ts";
 import { formatProblem, parseRules, type Rule } from "../../../../shared/rules/rule.ts";
 import { epochMs } from "../../../../shared/time.ts";
+import { readRules } from "../../../../simulation/tools/read-rules.ts";
 
 const MONTHLY = { name: "api", limit: 10_000, window: "month" };
 const parseMonthlyRule = (fields: object): Rule => readRules([{ ...MONTHLY, ...fields }])[0] as Rule;

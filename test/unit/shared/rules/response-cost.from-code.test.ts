@@ -1,9 +1,9 @@
 /** Rules that take their final cost from the application's `costAfter` function. */
 import { describe, expect, it } from "vitest";
-import { readRules } from "../../../../loadtest/tools/read-rules.ts";
 import { getCostAtHeaders, withCostFromCode } from "../../../../shared/rules/response-cost.ts";
 import type { Rule } from "../../../../shared/rules/rule.ts";
 import { RuleSet } from "../../../../shared/rules/rule-set.ts";
+import { readRules } from "../../../../simulation/tools/read-rules.ts";
 import { ManualWorld } from "../../support/manual-world.ts";
 
 const BUCKET = { algorithm: "token-bucket", limit: 1, window: "1h", burst: 1_000, threshold: 1 };

@@ -1,6 +1,7 @@
 /** Builds rules for tests. */
-import { readRules } from "../../../../loadtest/tools/read-rules.ts";
+
 import { parseRules, type Rule } from "../../../../shared/rules/rule.ts";
+import { readRules } from "../../../../simulation/tools/read-rules.ts";
 
 export const LOGIN = { name: "login", limit: 20, window: "1m" };
 

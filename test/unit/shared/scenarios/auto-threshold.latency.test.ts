@@ -1,9 +1,9 @@
 /** How many requests wait for an owner with `threshold = "auto"`, when a crowd arrives at once. */
 import { expect, test } from "vitest";
-import { readOptions } from "../../../../loadtest/replay/options.ts";
-import { runSweep, type SweepRow } from "../../../../loadtest/replay/sweep.ts";
-import { zipf } from "../../../../loadtest/simulator/zipf.ts";
-import { seededRandom } from "../../../../loadtest/tools/random.ts";
+import { readOptions } from "../../../../simulation/replay/options.ts";
+import { runSweep, type SweepRow } from "../../../../simulation/replay/sweep.ts";
+import { zipf } from "../../../../simulation/simulator/zipf.ts";
+import { seededRandom } from "../../../../simulation/tools/random.ts";
 import { isFull } from "../../../length.ts";
 import { createTempFolder } from "../../temp-project.ts";
 

@@ -1,6 +1,6 @@
 /** Lease requests that an isolate must send although none of its requests is waiting, because the owner's state is out of date. */
 import { expect, it } from "vitest";
-import { readRules } from "../../../../loadtest/tools/read-rules.ts";
+import { readRules } from "../../../../simulation/tools/read-rules.ts";
 import { isAdmitted, ManualWorld } from "../../support/manual-world.ts";
 
 const RULE = { window: "60s", threshold: 1, grace: 0 };

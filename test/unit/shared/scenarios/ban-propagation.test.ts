@@ -1,12 +1,12 @@
 /** A manual ban applies at every POP, even while hub connections are renewed and after hubs restart. */
 
 import { describe, expect, it } from "vitest";
-import { getPlace } from "../../../../loadtest/clients/simulated-world.ts";
-import type { Isolate } from "../../../../loadtest/simulator/isolate.ts";
-import { World } from "../../../../loadtest/simulator/world.ts";
-import { seededRandom } from "../../../../loadtest/tools/random.ts";
-import { readRules } from "../../../../loadtest/tools/read-rules.ts";
 import { epochMs } from "../../../../shared/time.ts";
+import { getPlace } from "../../../../simulation/clients/simulated-world.ts";
+import type { Isolate } from "../../../../simulation/simulator/isolate.ts";
+import { World } from "../../../../simulation/simulator/world.ts";
+import { seededRandom } from "../../../../simulation/tools/random.ts";
+import { readRules } from "../../../../simulation/tools/read-rules.ts";
 import { isFull } from "../../../length.ts";
 
 const HOUR_MS = 3_600_000;

@@ -1,8 +1,5 @@
 /** Calendar quotas: how isolates and the owner behave around the midnight at which a month ends. */
 import { describe, expect, it } from "vitest";
-import { FAULT_NAMES } from "../../../../loadtest/simulator/faults.ts";
-import { runTrial } from "../../../../loadtest/simulator/trial.ts";
-import { readRules } from "../../../../loadtest/tools/read-rules.ts";
 import { formatRetryAfter } from "../../../../shared/headers.ts";
 import { decodeLeaseRequests, encodeLeaseRequests } from "../../../../shared/protocol/lease-codec.ts";
 import { getLocalAllowance, getWindowBound } from "../../../../shared/rules/bound.ts";
@@ -10,6 +7,9 @@ import { buildPolicy } from "../../../../shared/rules/policy.ts";
 import type { Rule } from "../../../../shared/rules/rule.ts";
 import { getWindowAlignment } from "../../../../shared/rules/window-alignment.ts";
 import { type EpochMs, epochMs, secondsUntil } from "../../../../shared/time.ts";
+import { FAULT_NAMES } from "../../../../simulation/simulator/faults.ts";
+import { runTrial } from "../../../../simulation/simulator/trial.ts";
+import { readRules } from "../../../../simulation/tools/read-rules.ts";
 import { cases } from "../../../length.ts";
 import { buildLeaseRequest } from "../../support/lease-request-fixtures.ts";
 import { getOutcome, isAdmitted, ManualWorld, type Request } from "../../support/manual-world.ts";

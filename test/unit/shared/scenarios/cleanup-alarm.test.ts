@@ -1,9 +1,9 @@
 /** Setting an alarm is billed like writing a row, so an owner does not move it for a small gain. */
 import { expect, test } from "vitest";
-import { createOnecount } from "../../../../loadtest/bench/bill/limiters.ts";
-import { measureBill } from "../../../../loadtest/bench/bill/measure.ts";
-import { HOUR } from "../../../../loadtest/bench/bill/traffic.ts";
-import { buildBundle } from "../../../../loadtest/virtual-platform/bundle.ts";
+import { createOnecount } from "../../../../simulation/bill/limiters.ts";
+import { measureBill } from "../../../../simulation/bill/measure.ts";
+import { HOUR } from "../../../../simulation/bill/traffic.ts";
+import { buildBundle } from "../../../../simulation/virtual-platform/bundle.ts";
 
 const onecount = createOnecount(await buildBundle());
 

@@ -1,8 +1,8 @@
 /** A flood of new clients under one of 100 rules must not affect any other client. */
 import { expect, it } from "vitest";
-import { World } from "../../../../loadtest/simulator/world.ts";
-import { seededRandom } from "../../../../loadtest/tools/random.ts";
-import { readRules } from "../../../../loadtest/tools/read-rules.ts";
+import { World } from "../../../../simulation/simulator/world.ts";
+import { seededRandom } from "../../../../simulation/tools/random.ts";
+import { readRules } from "../../../../simulation/tools/read-rules.ts";
 
 /** 100 rules, which is the maximum of two configurations. */
 const RULES = [0, 50].flatMap((first) =>

@@ -1,17 +1,17 @@
 /** Regression tests for what one client experiences, in the simulator. */
 import { expect, it } from "vitest";
-import type { Isolate } from "../../../../loadtest/simulator/isolate.ts";
-import { Observer } from "../../../../loadtest/simulator/observer.ts";
-import { builtInPlaces } from "../../../../loadtest/simulator/places.ts";
-import { CITY_PLACES } from "../../../../loadtest/simulator/plan.ts";
-import { World } from "../../../../loadtest/simulator/world.ts";
-import { seededRandom } from "../../../../loadtest/tools/random.ts";
-import { readRules } from "../../../../loadtest/tools/read-rules.ts";
 import type { Decision } from "../../../../shared/isolate/decision.ts";
 import { SET_SIZE } from "../../../../shared/isolate/entry.ts";
 import type { CommandAction } from "../../../../shared/protocol/commands.ts";
 import type { LeaseRequest } from "../../../../shared/protocol/messages.ts";
 import { epochMs } from "../../../../shared/time.ts";
+import type { Isolate } from "../../../../simulation/simulator/isolate.ts";
+import { Observer } from "../../../../simulation/simulator/observer.ts";
+import { builtInPlaces } from "../../../../simulation/simulator/places.ts";
+import { CITY_PLACES } from "../../../../simulation/simulator/plan.ts";
+import { World } from "../../../../simulation/simulator/world.ts";
+import { seededRandom } from "../../../../simulation/tools/random.ts";
+import { readRules } from "../../../../simulation/tools/read-rules.ts";
 
 const LONDON = CITY_PLACES.filter(({ code }) => code === "LHR");
 

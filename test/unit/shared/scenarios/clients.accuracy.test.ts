@@ -1,24 +1,24 @@
 /** Black-box tests of one client within a window, and at window boundaries. */
 import { expect, it } from "vitest";
-import { assignPops, forSeeds } from "../../../../loadtest/clients/scenario.ts";
+import { assignPops, forSeeds } from "../../../../simulation/clients/scenario.ts";
 import {
   PACES_MS,
   runSequentialRequests,
   SEQUENTIAL_CASES,
-} from "../../../../loadtest/clients/sequential-requests.ts";
-import { openSimulatedWorld as open } from "../../../../loadtest/clients/simulated-world.ts";
+} from "../../../../simulation/clients/sequential-requests.ts";
+import { openSimulatedWorld as open } from "../../../../simulation/clients/simulated-world.ts";
 import {
   PATTERNS,
   runSingleWindow,
   SHARES,
   SINGLE_WINDOW_CASES,
-} from "../../../../loadtest/clients/single-window.ts";
+} from "../../../../simulation/clients/single-window.ts";
 import {
   ALGORITHMS,
   attackWindowBoundaries,
   BOUNDARY_COUNT,
   createRule,
-} from "../../../../loadtest/clients/window-boundaries.ts";
+} from "../../../../simulation/clients/window-boundaries.ts";
 import { cases, isFull } from "../../../length.ts";
 
 for (const { name, rules, draw } of SEQUENTIAL_CASES)

@@ -1,14 +1,14 @@
 /** Black-box tests of retries, of an evicted isolate, and of a whole site's traffic. */
 import { expect, it } from "vitest";
-import { replayAccessLog } from "../../../../loadtest/clients/access-log.ts";
-import { PACES, runEviction } from "../../../../loadtest/clients/eviction.ts";
-import { runRetry } from "../../../../loadtest/clients/retry-after.ts";
-import { assignPops, forSeeds, type Log } from "../../../../loadtest/clients/scenario.ts";
-import { openSimulatedWorld as open } from "../../../../loadtest/clients/simulated-world.ts";
-import { ALGORITHMS, createRule } from "../../../../loadtest/clients/window-boundaries.ts";
-import { seededRandom } from "../../../../loadtest/tools/random.ts";
 import { getMaxLeased } from "../../../../shared/rules/lease-limits.ts";
 import { durationMs } from "../../../../shared/time.ts";
+import { replayAccessLog } from "../../../../simulation/clients/access-log.ts";
+import { PACES, runEviction } from "../../../../simulation/clients/eviction.ts";
+import { runRetry } from "../../../../simulation/clients/retry-after.ts";
+import { assignPops, forSeeds, type Log } from "../../../../simulation/clients/scenario.ts";
+import { openSimulatedWorld as open } from "../../../../simulation/clients/simulated-world.ts";
+import { ALGORITHMS, createRule } from "../../../../simulation/clients/window-boundaries.ts";
+import { seededRandom } from "../../../../simulation/tools/random.ts";
 import { cases } from "../../../length.ts";
 
 /** Retry-After has whole seconds. */

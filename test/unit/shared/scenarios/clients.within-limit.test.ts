@@ -1,14 +1,14 @@
 /** Black-box tests of clients that stay just below their limit. */
 import { expect, it } from "vitest";
-import { assignPops } from "../../../../loadtest/clients/scenario.ts";
-import { openSimulatedWorld as open } from "../../../../loadtest/clients/simulated-world.ts";
-import { runSteadyClient, STEADY_WINDOWS } from "../../../../loadtest/clients/steady-client.ts";
+import { assignPops } from "../../../../simulation/clients/scenario.ts";
+import { openSimulatedWorld as open } from "../../../../simulation/clients/simulated-world.ts";
+import { runSteadyClient, STEADY_WINDOWS } from "../../../../simulation/clients/steady-client.ts";
 import {
   getWithinLimitOptions,
   runWithinLimit,
   WITHIN_LIMIT_CASES,
   WITHIN_LIMIT_WINDOWS,
-} from "../../../../loadtest/clients/within-limit.ts";
+} from "../../../../simulation/clients/within-limit.ts";
 import { cases } from "../../../length.ts";
 
 const windows = cases(STEADY_WINDOWS);

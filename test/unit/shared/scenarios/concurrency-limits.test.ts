@@ -1,9 +1,9 @@
 /** Concurrency limits, checked against an independent count of the requests in flight. */
 import { describe, expect, it } from "vitest";
-import { seededRandom } from "../../../../loadtest/tools/random.ts";
 import type { Client } from "../../../../shared/isolate/client.ts";
 import type { Rule } from "../../../../shared/rules/rule.ts";
 import { after, between, durationMs, type EpochMs, epochMs, later } from "../../../../shared/time.ts";
+import { seededRandom } from "../../../../simulation/tools/random.ts";
 import { createRules, isAdmitted, ManualWorld, type Request } from "../../support/manual-world.ts";
 
 /** The one-way latency, in ms. */

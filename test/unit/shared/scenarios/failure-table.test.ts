@@ -1,6 +1,6 @@
 /** Runs the scenarios in the simulator. test/virtual/scenarios.test.ts runs them with the real Worker. */
 import { expect, it } from "vitest";
-import { ROWS } from "../../../../loadtest/simulator/faults.ts";
+import { ROWS } from "../../../../simulation/simulator/faults.ts";
 import { ScenarioRunner } from "../../../scenarios/runner.ts";
 import { SCENARIOS } from "../../../scenarios/scenarios.ts";
 import { SimulatorDriver } from "../../../scenarios/simulator-driver.ts";

@@ -1,6 +1,6 @@
 /** Announcements travel through hubs and may arrive late. That must not cause false rejections. */
 import { expect, it } from "vitest";
-import { readRules } from "../../../../loadtest/tools/read-rules.ts";
+import { readRules } from "../../../../simulation/tools/read-rules.ts";
 import { getOutcome, isAdmitted, ManualWorld, type Message } from "../../support/manual-world.ts";
 
 /** Short enough that a revocation does not time out. */

@@ -1,9 +1,9 @@
 /** An isolate returns its leases when its hub connection ends, unless a request has opened the next one by then. */
 import { expect, test } from "vitest";
-import { createOnecount } from "../../../../loadtest/bench/bill/limiters.ts";
-import { measureBill } from "../../../../loadtest/bench/bill/measure.ts";
-import { MINUTE, SECOND, steady } from "../../../../loadtest/bench/bill/traffic.ts";
-import { buildBundle } from "../../../../loadtest/virtual-platform/bundle.ts";
+import { createOnecount } from "../../../../simulation/bill/limiters.ts";
+import { measureBill } from "../../../../simulation/bill/measure.ts";
+import { MINUTE, SECOND, steady } from "../../../../simulation/bill/traffic.ts";
+import { buildBundle } from "../../../../simulation/virtual-platform/bundle.ts";
 
 test("a request every few seconds keeps a lease that was granted during a hub connection, so most requests need no call", async () => {
   const { byRole, requests } = await measureBill(createOnecount(await buildBundle()), {

@@ -1,8 +1,8 @@
 import { describe, expect, it } from "vitest";
-import { readRules } from "../../../../loadtest/tools/read-rules.ts";
 import { WAIT_MAX } from "../../../../shared/isolate/timeouts.ts";
 import { GRANT_TTL } from "../../../../shared/protocol/messages.ts";
 import { epochMs } from "../../../../shared/time.ts";
+import { readRules } from "../../../../simulation/tools/read-rules.ts";
 import { isAdmitted, ManualWorld } from "../../support/manual-world.ts";
 
 const LIMIT = 1_000;

@@ -1,6 +1,6 @@
 /** Two races that random schedules reach in fewer than one of 100,000 runs. */
 import { expect, it } from "vitest";
-import { readRules } from "../../../../loadtest/tools/read-rules.ts";
+import { readRules } from "../../../../simulation/tools/read-rules.ts";
 import { isAdmitted, ManualWorld } from "../../support/manual-world.ts";
 
 it("a retry at the stated time is allowed at once, however late the earlier grant was used", () => {

@@ -1,12 +1,12 @@
 /** The oldest compatible release has no limit of 0. It decodes all messages and rows with one, as a limit of 1. */
 import { describe, expect, it } from "vitest";
-import { readRules } from "../../../../loadtest/tools/read-rules.ts";
 import { encodeAnnouncements } from "../../../../shared/protocol/announcements.ts";
 import { encodeCommand, encodeCommandReply } from "../../../../shared/protocol/commands.ts";
 import { encodeLeaseRequests } from "../../../../shared/protocol/lease-codec.ts";
 import { buildPolicy } from "../../../../shared/rules/policy.ts";
 import type { Rule } from "../../../../shared/rules/rule.ts";
 import { getWindowAlignment } from "../../../../shared/rules/window-alignment.ts";
+import { readRules } from "../../../../simulation/tools/read-rules.ts";
 import { buildLeaseRequest, NOW } from "../../support/lease-request-fixtures.ts";
 import { released, releasedFrames } from "../../support/released-code.ts";
 import { at, T0, TestOwner } from "../../support/test-owner.ts";

@@ -1,14 +1,14 @@
 /** Regression tests for the bugs that the model checker has found in the core. */
 import { expect, it } from "vitest";
-import type { Action, WorldEvent } from "../../../../loadtest/model-checker/events.ts";
-import { ModelWorld } from "../../../../loadtest/model-checker/model-world.ts";
-import { CITY_PLACES } from "../../../../loadtest/simulator/plan.ts";
-import { START, World } from "../../../../loadtest/simulator/world.ts";
-import { seededRandom } from "../../../../loadtest/tools/random.ts";
-import { readRules } from "../../../../loadtest/tools/read-rules.ts";
 import { RELEASE_TIMEOUT } from "../../../../shared/protocol/messages.ts";
 import type { Rule } from "../../../../shared/rules/rule.ts";
 import { after, durationMs } from "../../../../shared/time.ts";
+import type { Action, WorldEvent } from "../../../../simulation/model-checker/events.ts";
+import { ModelWorld } from "../../../../simulation/model-checker/model-world.ts";
+import { CITY_PLACES } from "../../../../simulation/simulator/plan.ts";
+import { START, World } from "../../../../simulation/simulator/world.ts";
+import { seededRandom } from "../../../../simulation/tools/random.ts";
+import { readRules } from "../../../../simulation/tools/read-rules.ts";
 import { isAdmitted, ManualWorld, ruleWith } from "../../support/manual-world.ts";
 
 const HOUR_MS = 3_600_000;

@@ -4,14 +4,14 @@
  */
 
 import { resolvePops } from "../../../../loadtest/cluster/pops.ts";
-import type { Isolate } from "../../../../loadtest/simulator/isolate.ts";
-import { Observer } from "../../../../loadtest/simulator/observer.ts";
-import type { Request } from "../../../../loadtest/simulator/request.ts";
-import { World } from "../../../../loadtest/simulator/world.ts";
-import { seededRandom } from "../../../../loadtest/tools/random.ts";
-import { readRules } from "../../../../loadtest/tools/read-rules.ts";
 import type { Decision } from "../../../../shared/isolate/decision.ts";
 import { getRegion } from "../../../../shared/places/region.ts";
+import type { Isolate } from "../../../../simulation/simulator/isolate.ts";
+import { Observer } from "../../../../simulation/simulator/observer.ts";
+import type { Request } from "../../../../simulation/simulator/request.ts";
+import { World } from "../../../../simulation/simulator/world.ts";
+import { seededRandom } from "../../../../simulation/tools/random.ts";
+import { readRules } from "../../../../simulation/tools/read-rules.ts";
 
 const SEED = 1;
 /** The time after the last request until all are decided. It is twice the longest automatic timeout. */

@@ -1,7 +1,7 @@
 /** An idle owner leaves memory, so a slow client restarts its owner with every request. */
 import { describe, expect, it } from "vitest";
-import { readRules } from "../../../../loadtest/tools/read-rules.ts";
 import { LEASE_AFTER } from "../../../../shared/isolate/pace.ts";
+import { readRules } from "../../../../simulation/tools/read-rules.ts";
 import { isAdmitted, ManualWorld } from "../../support/manual-world.ts";
 
 const createWorld = (fields: object, nodes = 2) =>

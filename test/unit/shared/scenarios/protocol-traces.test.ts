@@ -4,16 +4,16 @@
  * transcripts. To update them, run `npx vitest run --project unit test/unit/shared/scenarios/protocol-traces.test.ts --update`.
  */
 import { describe, expect, it } from "vitest";
-import type { Isolate } from "../../../../loadtest/simulator/isolate.ts";
-import { CITY_PLACES } from "../../../../loadtest/simulator/plan.ts";
-import type { Request } from "../../../../loadtest/simulator/request.ts";
-import { Transcript } from "../../../../loadtest/simulator/transcript.ts";
-import { World } from "../../../../loadtest/simulator/world.ts";
-import { seededRandom } from "../../../../loadtest/tools/random.ts";
-import { readRules } from "../../../../loadtest/tools/read-rules.ts";
 import { BLOCK_TTL } from "../../../../shared/isolate/blocks.ts";
 import { getAlgorithm } from "../../../../shared/owner/algorithms.ts";
 import { durationMs, epochMs } from "../../../../shared/time.ts";
+import type { Isolate } from "../../../../simulation/simulator/isolate.ts";
+import { CITY_PLACES } from "../../../../simulation/simulator/plan.ts";
+import type { Request } from "../../../../simulation/simulator/request.ts";
+import { Transcript } from "../../../../simulation/simulator/transcript.ts";
+import { World } from "../../../../simulation/simulator/world.ts";
+import { seededRandom } from "../../../../simulation/tools/random.ts";
+import { readRules } from "../../../../simulation/tools/read-rules.ts";
 import { NOW, POLICY } from "../../support/lease-request-fixtures.ts";
 import { TestOwner } from "../../support/test-owner.ts";
 

@@ -1,9 +1,9 @@
 /** Which requests the simulator's own-limit checker counts after a refund. */
 import { describe, expect, it } from "vitest";
-import { OwnLimit } from "../../../../loadtest/simulator/limits/checks/own-limit.ts";
-import type { History } from "../../../../loadtest/simulator/limits/history.ts";
-import { type Entry, Ledger, type Refund } from "../../../../loadtest/simulator/limits/ledger.ts";
-import type { Request } from "../../../../loadtest/simulator/request.ts";
+import { OwnLimit } from "../../../../simulation/simulator/limits/checks/own-limit.ts";
+import type { History } from "../../../../simulation/simulator/limits/history.ts";
+import { type Entry, Ledger, type Refund } from "../../../../simulation/simulator/limits/ledger.ts";
+import type { Request } from "../../../../simulation/simulator/request.ts";
 
 const LIMIT = 20;
 const WINDOW_START = 1_000;

@@ -4,7 +4,7 @@
  */
 import { readFileSync } from "node:fs";
 import { expect, it } from "vitest";
-import { runStoredWorld, type StoredWorld } from "../../../../loadtest/simulator/stored-world.ts";
+import { runStoredWorld, type StoredWorld } from "../../../../simulation/simulator/stored-world.ts";
 
 const WORLDS = readFileSync(new URL("./regression-worlds.jsonl", import.meta.url), "utf8")
   .trim()

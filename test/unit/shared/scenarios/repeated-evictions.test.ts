@@ -1,13 +1,13 @@
 /** A deployment evicts isolates without warning. The client's remaining quota must stay usable. */
 import { describe, expect, it } from "vitest";
-import { getPeakInAnyInterval } from "../../../../loadtest/clients/bound.ts";
-import { Client } from "../../../../loadtest/clients/client.ts";
-import { runRepeatedEvictions } from "../../../../loadtest/clients/repeated-evictions.ts";
-import { WITH_LEASES } from "../../../../loadtest/clients/rule-cases.ts";
-import { openSimulatedWorld } from "../../../../loadtest/clients/simulated-world.ts";
-import { readRules } from "../../../../loadtest/tools/read-rules.ts";
 import { getMaxLeased } from "../../../../shared/rules/lease-limits.ts";
 import { durationMs } from "../../../../shared/time.ts";
+import { getPeakInAnyInterval } from "../../../../simulation/clients/bound.ts";
+import { Client } from "../../../../simulation/clients/client.ts";
+import { runRepeatedEvictions } from "../../../../simulation/clients/repeated-evictions.ts";
+import { WITH_LEASES } from "../../../../simulation/clients/rule-cases.ts";
+import { openSimulatedWorld } from "../../../../simulation/clients/simulated-world.ts";
+import { readRules } from "../../../../simulation/tools/read-rules.ts";
 import { cases } from "../../../length.ts";
 
 const HOUR = 3_600_000;

@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
-import { readRules } from "../../../../loadtest/tools/read-rules.ts";
 import { epochMs } from "../../../../shared/time.ts";
+import { readRules } from "../../../../simulation/tools/read-rules.ts";
 import { isAdmitted, ManualWorld } from "../../support/manual-world.ts";
 
 it.each([

@@ -3,13 +3,13 @@
  * the usage.
  */
 import { describe, expect, test } from "vitest";
-import { DAY, HOUR, MINUTE, SECOND } from "../../../../loadtest/bench/bill/traffic.ts";
-import { drawBelow, seededRandom } from "../../../../loadtest/tools/random.ts";
 import { releasedSource } from "../../../../loadtest/tools/released.ts";
-import { type Bundle, buildBundle } from "../../../../loadtest/virtual-platform/bundle.ts";
-import type { ObjectClass } from "../../../../loadtest/virtual-platform/durable-object.ts";
-import { POPS } from "../../../../loadtest/virtual-platform/places.ts";
-import { Platform } from "../../../../loadtest/virtual-platform/platform.ts";
+import { DAY, HOUR, MINUTE, SECOND } from "../../../../simulation/bill/traffic.ts";
+import { drawBelow, seededRandom } from "../../../../simulation/tools/random.ts";
+import { type Bundle, buildBundle } from "../../../../simulation/virtual-platform/bundle.ts";
+import type { ObjectClass } from "../../../../simulation/virtual-platform/durable-object.ts";
+import { POPS } from "../../../../simulation/virtual-platform/places.ts";
+import { Platform } from "../../../../simulation/virtual-platform/platform.ts";
 import { RELEASE_0_2 } from "../../../release-0.2.ts";
 
 interface Package {

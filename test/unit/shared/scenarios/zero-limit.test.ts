@@ -1,7 +1,7 @@
 /** A limit of 0 rejects every request, unless an override gives the client another limit. */
 import { describe, expect, it } from "vitest";
-import { readRules } from "../../../../loadtest/tools/read-rules.ts";
 import type { Rule } from "../../../../shared/rules/rule.ts";
+import { readRules } from "../../../../simulation/tools/read-rules.ts";
 import { getOutcome, isAdmitted, ManualWorld } from "../../support/manual-world.ts";
 import { at, TestOwner } from "../../support/test-owner.ts";
 

@@ -2,7 +2,7 @@
 import { expect, it } from "vitest";
 import { DEFAULT_DESTINATION } from "../../../../../cli/traffic/propose/destination.ts";
 import { proposeFromLogs } from "../../../../../cli/traffic/propose/logs.ts";
-import { drawBelow, type Random, seededRandom } from "../../../../../loadtest/tools/random.ts";
+import { drawBelow, type Random, seededRandom } from "../../../../../simulation/tools/random.ts";
 import { cases } from "../../../../length.ts";
 import { createTempFolder } from "../../../temp-project.ts";
 import { BROWSER, line, times } from "./log-lines.ts";

@@ -7,14 +7,14 @@ import { PeakTracker, WINDOW_NAMES, WINDOWS } from "../../../../../cli/traffic/p
 import { Proposer } from "../../../../../cli/traffic/propose/proposer.ts";
 import { SiteProfiler } from "../../../../../cli/traffic/propose/site-profile.ts";
 import { TopCounter } from "../../../../../cli/traffic/replay/top-counter.ts";
-import { getPeaks } from "../../../../../loadtest/proposals/criteria.ts";
-import { drawBelow, seededRandom } from "../../../../../loadtest/tools/random.ts";
 import { Auditor } from "../../../../../plugins/accuracy/logic/auditor.ts";
 import { Observations } from "../../../../../plugins/accuracy/logic/observations.ts";
 import { decodeReport } from "../../../../../plugins/accuracy/logic/report.ts";
 import { buildProposal } from "../../../../../plugins/dashboard/page/proposal.ts";
 import type { DemandSummary, LiveRule } from "../../../../../shared/protocol/dashboard-stream.ts";
 import { epochMs } from "../../../../../shared/time.ts";
+import { getPeaks } from "../../../../../simulation/proposals/criteria.ts";
+import { drawBelow, seededRandom } from "../../../../../simulation/tools/random.ts";
 import { ruleWith } from "../../../shared/rules/rule-fixtures.ts";
 import { readText } from "../logs/read-text.ts";
 import { line, START, times } from "./log-lines.ts";

@@ -3,13 +3,13 @@ import { describe, expect, it } from "vitest";
 import type { LogEntry } from "../../../../../cli/traffic/logs/entry.ts";
 import { toRequestAttributes, toResponseAttributes } from "../../../../../cli/traffic/replay/attributes.ts";
 import { ReplaySimulation } from "../../../../../cli/traffic/replay/simulation.ts";
-import { ExactCounter } from "../../../../../loadtest/replay/exact-counter.ts";
-import { readRules } from "../../../../../loadtest/tools/read-rules.ts";
 import { KeyHasher } from "../../../../../shared/keys/key.ts";
 import { ClientAddress } from "../../../../../shared/request/address.ts";
 import type { Rule } from "../../../../../shared/rules/rule.ts";
 import { getWindowAlignment } from "../../../../../shared/rules/window-alignment.ts";
 import { epochMs } from "../../../../../shared/time.ts";
+import { ExactCounter } from "../../../../../simulation/replay/exact-counter.ts";
+import { readRules } from "../../../../../simulation/tools/read-rules.ts";
 import { cases } from "../../../../length.ts";
 
 const START = 1_768_203_600_000;

@@ -1,14 +1,14 @@
 /** The audit samples that a decision produces, and an audit of the real limiter in the simulator. */
 import { describe, expect, it } from "vitest";
-import { CITY_PLACES } from "../../../../../loadtest/simulator/plan.ts";
-import { World } from "../../../../../loadtest/simulator/world.ts";
-import { seededRandom } from "../../../../../loadtest/tools/random.ts";
-import { readRules } from "../../../../../loadtest/tools/read-rules.ts";
 import { AUDIT_WAIT, Auditor } from "../../../../../plugins/accuracy/logic/auditor.ts";
 import { OBSERVE_INTERVAL, Observations } from "../../../../../plugins/accuracy/logic/observations.ts";
 import { decodeReport } from "../../../../../plugins/accuracy/logic/report.ts";
 import type { CommandAction } from "../../../../../shared/protocol/commands.ts";
 import { after, durationMs, epochMs } from "../../../../../shared/time.ts";
+import { CITY_PLACES } from "../../../../../simulation/simulator/plan.ts";
+import { World } from "../../../../../simulation/simulator/world.ts";
+import { seededRandom } from "../../../../../simulation/tools/random.ts";
+import { readRules } from "../../../../../simulation/tools/read-rules.ts";
 import { cases } from "../../../../length.ts";
 import { type Outcome, SampledIsolate } from "../../../support/sampled-isolate.ts";
 

@@ -2,7 +2,6 @@
 
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { ExactCounter } from "../../../../../loadtest/replay/exact-counter.ts";
 import { decodeAudit, encodeAudit } from "../../../../../plugins/accuracy/logic/audit-row.ts";
 import {
   AUDIT_KEYS_MAX,
@@ -29,6 +28,7 @@ import { encode } from "../../../../../shared/protocol/codec.ts";
 import { buildPolicy } from "../../../../../shared/rules/policy.ts";
 import type { Rule } from "../../../../../shared/rules/rule.ts";
 import { durationMs, type EpochMs, epochMs } from "../../../../../shared/time.ts";
+import { ExactCounter } from "../../../../../simulation/replay/exact-counter.ts";
 import { ruleWith } from "../../../shared/rules/rule-fixtures.ts";
 
 /** The lower half of this key's tag is 0, so its windows start at whole minutes. */

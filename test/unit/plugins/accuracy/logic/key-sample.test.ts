@@ -1,7 +1,7 @@
 /** The audit samples 1 % of all keys. The sample is the same in every isolate, and has no visible pattern. */
 import { describe, expect, it } from "vitest";
-import { seededRandom } from "../../../../../loadtest/tools/random.ts";
 import { AUDIT_SAMPLE_RATE, KeySample } from "../../../../../plugins/accuracy/logic/key-sample.ts";
+import { seededRandom } from "../../../../../simulation/tools/random.ts";
 
 const KEYS = 400_000;
 const random = seededRandom(11);

@@ -1,9 +1,5 @@
 /** The OpenMetrics output lists each family once, groups its samples, and escapes labels. */
 import { describe, expect, it } from "vitest";
-import { CITY_PLACES } from "../../../../../loadtest/simulator/plan.ts";
-import { World } from "../../../../../loadtest/simulator/world.ts";
-import { seededRandom } from "../../../../../loadtest/tools/random.ts";
-import { readRules } from "../../../../../loadtest/tools/read-rules.ts";
 import packageJson from "../../../../../package.json" with { type: "json" };
 import { formatOpenMetrics, METRICS } from "../../../../../plugins/metrics/logic/openmetrics.ts";
 import { DEGRADED_CAUSES } from "../../../../../plugins/metrics/logic/outcomes.ts";
@@ -13,6 +9,10 @@ import { Tally } from "../../../../../plugins/metrics/logic/tally.ts";
 import { createRefusal } from "../../../../../shared/isolate/decision.ts";
 import { OUTCOMES } from "../../../../../shared/protocol/dashboard-stream.ts";
 import { VERSION } from "../../../../../shared/version.ts";
+import { CITY_PLACES } from "../../../../../simulation/simulator/plan.ts";
+import { World } from "../../../../../simulation/simulator/world.ts";
+import { seededRandom } from "../../../../../simulation/tools/random.ts";
+import { readRules } from "../../../../../simulation/tools/read-rules.ts";
 import { ruleWith } from "../../../shared/rules/rule-fixtures.ts";
 import { SampledIsolate } from "../../../support/sampled-isolate.ts";
 import { T0 } from "../../../support/test-owner.ts";

@@ -1,0 +1,192 @@
+/** The limiters that the bill compares: Onecount, and a plain Durable Object that counts each request. */
+import type { Bundle, Globals } from "../virtual-platform/bundle.ts";
+import type { Clock } from "../virtual-platform/clock.ts";
+import type { ObjectClass } from "../virtual-platform/durable-object.ts";
+import type { Pop } from "../virtual-platform/places.ts";
+import type { Platform } from "../virtual-platform/platform.ts";
+import type { MeteredStorage } from "../virtual-platform/storage.ts";
+import { DAY, HOUR, MINUTE, SECOND, type Visit } from "./traffic.ts";
+
+export const WINDOWS = {
+  "1s": SECOND,
+  "1m": MINUTE,
+  "15m": 15 * MINUTE,
+  "1h": HOUR,
+  day: DAY,
+  month: 30 * DAY,
+} as const;
+
+export interface RuleOptions {
+  readonly limit: number;
+  readonly window?: keyof typeof WINDOWS;
+  readonly [field: string]: unknown;
+}
+
+/** How a Worker uses its limiter. */
+export interface Application {
+  /** `job` calls `limit()` without a request, as a queue consumer or a cron run does. */
+  readonly api: "limit" | "job" | "reserve" | "middleware";
+  readonly rule: RuleOptions;
+  /** A rule with the same key, which `limit` checks too. The plain object keeps both counters in one row. */
+  readonly secondRule?: RuleOptions;
+}
+
+/** The tokens that an LLM request reserves, and those that it uses. */
+export const RESERVED_TOKENS = 8_000;
+const USED_TOKENS = 1_500;
+
+export interface WorkerInstance {
+  /** Returns whether the request was allowed. Calls `onDecided` when the handler can start. */
+  handle(visit: Visit, onDecided: () => void): Promise<boolean>;
+  /** Returns a client's remaining quota. */
+  peek?(client: number): Promise<number>;
+  ban?(client: number): Promise<unknown>;
+}
+
+export interface Limiter {
+  loadObjectClass(globals: Globals, clock: Clock): ObjectClass;
+  loadWorker(globals: Globals, platform: Platform, pop: Pop, application: Application): WorkerInstance;
+}
+
+/** The part of the package that the workloads use. It is the same in all releases since 0.2.0. */
+interface Package {
+  readonly KeyOwner: ObjectClass;
+  createLimiter(options: object): {
+    limit(rule: string, key: string, options: object): Promise<{ success: boolean }>;
+    limitAll(keys: object, options: object): Promise<{ success: boolean }>;
+    peek(rule: string, key: string): Promise<{ remaining: number }>;
+    block(rule: string, key: string, seconds: number): Promise<unknown>;
+    reserve(
+      rule: string,
+      key: string,
+      options: object,
+    ): Promise<{ success: boolean; settle(cost: number): Promise<unknown> }>;
+    protect(handler: (request: Request) => Promise<Response>): {
+      fetch(request: Request, env: object, ctx: object): Promise<Response>;
+    };
+  };
+}
+
+function createRequest({ colo, continent, longitude }: Pop, client: number, id = 0): Request {
+  const address = `10.${(client >> 16) & 255}.${(client >> 8) & 255}.${client & 255}`;
+  const headers = { "cf-connecting-ip": address, "x-visit": String(id) };
+  const cf = { colo, continent, longitude: String(longitude), asn: 64_500 };
+  return Object.assign(new Request("https://site.example/", { headers }), { cf });
+}
+
+export const createOnecount = (bundle: Bundle): Limiter => ({
+  loadObjectClass: (globals) => (bundle(globals) as Package).KeyOwner,
+  loadWorker(globals, { clock, env, waitUntil }, pop, { api, rule, secondRule }) {
+    const main = api === "middleware" ? { ...rule, match: { path: "/" } } : rule;
+    const rules = { ...(secondRule && { second: secondRule }), main };
+    const limiter = (bundle(globals) as Package).createLimiter({ rules });
+    const peek = async (client: number) => (await limiter.peek("main", `u${client}`)).remaining;
+
+    if (api === "middleware") {
+      const running = new Map<number, readonly [Visit, () => void]>();
+      let lastId = 0;
+      const site = limiter.protect(async ({ headers }) => {
+        const [visit, onDecided] = running.get(Number(headers.get("x-visit"))) ?? [];
+        onDecided?.();
+        await clock.sleep(visit?.handlerMs ?? 0);
+        const tokens = String(visit?.cost ?? USED_TOKENS);
+        return new Response(null, { status: visit?.status ?? 204, headers: { "x-tokens": tokens } });
+      });
+      return {
+        async handle(visit, onDecided) {
+          const id = ++lastId;
+          running.set(id, [visit, onDecided]);
+          const { status } = await site.fetch(createRequest(pop, visit.client, id), env, { waitUntil });
+          running.delete(id);
+          return status !== 429;
+        },
+      };
+    }
+
+    if (api === "reserve")
+      return {
+        async handle({ client, cost, handlerMs = 0 }, onDecided) {
+          const reservation = await limiter.reserve("main", `u${client}`, { cost: cost ?? RESERVED_TOKENS });
+          onDecided();
+          if (!reservation.success) return false;
+          await clock.sleep(handlerMs);
+          await reservation.settle(cost ?? USED_TOKENS);
+          return true;
+        },
+      };
+
+    return {
+      peek,
+      ban: (client) => limiter.block("main", `u${client}`, 60),
+      async handle({ client, cost = 1 }) {
+        const key = `u${client}`;
+        const options = api === "job" ? {} : { request: createRequest(pop, client) };
+        const result = await (secondRule === undefined
+          ? limiter.limit("main", key, { ...options, cost })
+          : limiter.limitAll({ second: key, main: { key, cost } }, options));
+        return result.success;
+      },
+    };
+  },
+});
+
+interface Counter {
+  readonly used: number;
+  readonly until: number;
+}
+
+/** A Worker has no other counter to fall back on, so it rejects a request that an overloaded object refuses. */
+function rejectIfOverloaded(error: { readonly overloaded?: boolean }): false {
+  if (error.overloaded) return false;
+  throw error;
+}
+
+/** One object for each key, one call for each request, and one written row for each allowed request. */
+const createPlain = (deletesCounters: boolean): Limiter => ({
+  loadObjectClass: (_, clock) =>
+    class {
+      readonly #storage: MeteredStorage;
+
+      constructor({ storage }: { storage: MeteredStorage }) {
+        this.#storage = storage;
+      }
+
+      async take(limit: number, windowMs: number, cost: number): Promise<boolean> {
+        const stored = this.#storage.kv.get("counter") as Counter | undefined;
+        const { used, until } =
+          stored !== undefined && stored.until > clock.now
+            ? stored
+            : { used: 0, until: clock.now + windowMs };
+        if (cost > 0 && used + cost > limit) return false;
+        this.#storage.kv.put("counter", { used: Math.max(0, used + cost), until });
+        if (deletesCounters && stored === undefined) await this.#storage.setAlarm(until);
+        return true;
+      }
+
+      async alarm(): Promise<void> {
+        const { until } = this.#storage.kv.get("counter") as Counter;
+        await (until > clock.now ? this.#storage.setAlarm(until) : this.#storage.deleteAll());
+      }
+    },
+  loadWorker: (_, { clock, env }, __, { api, rule }) => ({
+    async handle({ client, cost, handlerMs = 0, status }, onDecided) {
+      const take = async (amount: number) =>
+        (await env.KEY_OWNER.getByName(`key.${client}`)
+          .take?.(rule.limit, WINDOWS[rule.window ?? "15m"], amount)
+          .catch(rejectIfOverloaded)) === true;
+      if (api === "limit" || api === "job") return take(cost ?? 1);
+      const countsTokens = api === "reserve" || rule.cost !== undefined;
+      const reserved = countsTokens ? (cost ?? RESERVED_TOKENS) : 1;
+      if (!(await take(reserved))) return false;
+      onDecided();
+      await clock.sleep(handlerMs);
+      // A failed login stays counted. Everything else needs a second call, which returns what was not used.
+      if (status !== 401) await take((countsTokens ? (cost ?? USED_TOKENS) : 0) - reserved);
+      return true;
+    },
+  }),
+});
+
+export const PLAIN: Limiter = createPlain(false);
+/** It also deletes a counter after its window, as Onecount does. */
+export const PLAIN_WITH_CLEANUP: Limiter = createPlain(true);
