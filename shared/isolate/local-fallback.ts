@@ -1,6 +1,6 @@
 /** What `on_failure = "local"` may allow, by the isolate's own counter and by what the owner last said. */
 import { getUsageExpiry } from "../calendar.ts";
-import { after, type EpochMs, earlier } from "../time.ts";
+import { after, type EpochMs, earlier, epochMs } from "../time.ts";
 import { BLOCK_TTL } from "./blocks.ts";
 import { DelayedUsage } from "./delayed-usage.ts";
 import { FallbackShare } from "./fallback-share.ts";
@@ -14,6 +14,24 @@ const getCapacity = ({ limits, client }: RulePart, now: EpochMs): number =>
   (client?.lease.blocks.getOverride(now) ?? limits).capacity + (client?.lease.blocks.getTopUp(now) ?? 0);
 
 /**
+ * Returns the end of a fixed window that is no calendar period, and otherwise `undefined`. The isolate's counter
+ * does not reset at that time, because the local allowance slides.
+ */
+function getFixedWindowEnd({ limits, client, lo }: RulePart, now: EpochMs): EpochMs | undefined {
+  const { algorithm, rule } = limits;
+  if (client === undefined || !algorithm.hasFixedWindows || rule.calendar !== undefined) return undefined;
+  const knownEnd = client.lease.usage.estimate.getResetAt(now);
+  return rule.align === "first-request" && knownEnd > now ? knownEnd : limits.getWindowEnd(lo, now);
+}
+
+/** Returns the part of the isolate's counter that belongs to the previous fixed window. */
+function getPreviousUsage(part: RulePart, now: EpochMs): number {
+  const [end, recent] = [getFixedWindowEnd(part, now), part.client?.lease.usage.recent];
+  if (end === undefined || recent === undefined) return 0;
+  return recent.used(now) - recent.used(now, epochMs(end - part.limits.rule.window));
+}
+
+/**
  * True if the cost would fit if no other isolate saw the client.
  * @param expired the part of the isolate's counter that no longer counts (`delayed-usage.ts`)
  */
@@ -25,7 +43,7 @@ export function fitsAlone(part: RulePart, cause: FailureCause, now: EpochMs, exp
     client === undefined
       ? used
       : client.lease.balance.getUsedOrReserved(now) + client.lease.balance.getFallbackReserved(now);
-  return queued + counted - expired + cost <= getCapacity(part, now);
+  return queued + counted - Math.max(expired, getPreviousUsage(part, now)) + cost <= getCapacity(part, now);
 }
 
 /** True if the cost exceeds the quota that the owner last reported as remaining, plus what has become free since. */
@@ -47,7 +65,7 @@ export function exceedsKnownQuota(part: RulePart, now: EpochMs, expired = 0, que
 
 /** Returns when a rejected client may retry. That is soon if the isolate may have missed a reset of the owner's counter. */
 export function getFallbackRetryAt(part: RulePart, now: EpochMs): EpochMs {
-  const expiry = getUsageExpiry(getClientWindow(part), now);
+  const expiry = getFixedWindowEnd(part, now) ?? getUsageExpiry(getClientWindow(part), now);
   return exceedsKnownQuota(part, now) ? earlier(expiry, after(now, BLOCK_TTL)) : expiry;
 }
 

@@ -58,3 +58,23 @@ it("allows the request that has used up the quota, if the announcement overtakes
   const limit = async () => (await isolate.limiter.limit("api", CLIENT_IP, { cost: 20 })).success;
   expect([await limit(), await limit()]).toEqual([true, false]);
 });
+
+it.each(["key", "clock", "first-request"])(
+  "a fixed window with align = %s resets on time during an outage, and Retry-After says when",
+  async (align) => {
+    const { site, isolate } = await deployRule({ limit: 10, window: "1h", algorithm: "fixed-window", align });
+    const { reset } = await isolate.limiter.limit("api", CLIENT_IP);
+    await site.advance(reset - site.now - MINUTE);
+    expect(await countAllowed([isolate], 9)).toBe(9);
+    site.network.cut({ to: "owner" });
+    await site.advance(2 * MINUTE);
+    expect(await countAllowed([isolate], 12)).toBe(10);
+
+    await site.advance(30 * MINUTE);
+    const retryAfter = Number((await isolate.fetch("/")).headers.get("Retry-After"));
+    await site.advance((retryAfter - 10) * SECOND);
+    expect(await countAllowed([isolate], 1)).toBe(0);
+    await site.advance(10 * SECOND);
+    expect(await countAllowed([isolate], 12)).toBe(10);
+  },
+);

@@ -1,9 +1,11 @@
-/** With `on_failure = "local"`, an isolate allows at most the limit in any interval of one window. */
+/** With `on_failure = "local"`, an isolate allows at most the limit in each fixed window, or in any interval of one window. */
 import type { Decision } from "../../../shared/isolate/decision.ts";
+import { windowAt, windowStart } from "../../../shared/time.ts";
+import type { Clock } from "../clock.ts";
 import type { Request } from "../request.ts";
 import { getCapacity } from "./capacity.ts";
 import { Checker } from "./checker.ts";
-import { type AllowedRequest, CLOCK_ROUNDING_MS } from "./ground-truth.ts";
+import { type AllowedRequest, CLOCK_ROUNDING_MS, type ClientHistory } from "./ground-truth.ts";
 
 export class LocalFallbackLimit extends Checker {
   readonly name = "local-fallback";
@@ -21,7 +23,7 @@ export class LocalFallbackLimit extends Checker {
       // If requests are waiting on all entries of its table, an isolate cannot track another client.
       if (last?.isCovered !== false || last.generation < 0 || rule.onFailure !== "local") continue;
       const start =
-        history.getWindowStart(isolate.clock, now) +
+        getCountStart(history, isolate.clock, now) +
         isolate.clock.getErrorSince(now - 2 * rule.window) +
         CLOCK_ROUNDING_MS;
       const since = Math.max(start, ...history.listPeriodRestarts(isolate.clock));
@@ -51,3 +53,11 @@ export class LocalFallbackLimit extends Checker {
 
 /** A request that waited while the isolate evicted the client may have been counted in the previous record. */
 const mayBeInEvictedRecord = ({ generation, waited }: AllowedRequest): boolean => generation > 0 && waited;
+
+/** Unlike the local allowance, the fallback resets with every fixed window, as the owner's counter does. */
+function getCountStart(history: ClientHistory, clock: Clock, now: number): number {
+  const { algorithm, calendar } = history.rule;
+  if (algorithm !== "fixed-window" || calendar !== undefined) return history.getWindowStart(clock, now);
+  const alignment = history.getAlignmentAt(now);
+  return windowStart(alignment, windowAt(alignment, clock.now())) - clock.aheadMs;
+}

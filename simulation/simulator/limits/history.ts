@@ -166,11 +166,16 @@ export class History extends Observer {
   /** The requests that the entry's isolate allowed in the last window and still remembers, with the entry itself. */
   getLocalWindow(ledger: Ledger, { isolate, generation, paidBy }: Entry): readonly Entry[] {
     const { window } = this.shape;
-    const { maxErrorMs } = isolate.clock;
+    const { maxErrorMs, aheadMs } = isolate.clock;
+    // Unlike the local allowance, the fallback resets with every fixed window.
+    const start =
+      paidBy === "fallback" && this.shape.algorithm === "fixed-window"
+        ? this.getPeriod(ledger, isolate.clock.now()).start - aheadMs
+        : this.now - window;
     // An isolate forgets the usage of a calendar window when that window ends.
     const since =
       this.world.anchored === undefined
-        ? this.now - window + isolate.clock.getErrorSince(this.now - 2 * window) + CLOCK_ROUNDING_MS
+        ? start + isolate.clock.getErrorSince(this.now - 2 * window) + CLOCK_ROUNDING_MS
         : this.getPeriod(ledger, this.now + maxErrorMs).start + maxErrorMs + CLOCK_ROUNDING_MS;
     return ledger.allowed.filter(
       (other) =>
