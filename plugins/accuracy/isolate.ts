@@ -4,13 +4,13 @@ import type { Rule } from "../../shared/rules/rule.ts";
 import type { OutboxChannel } from "../../worker/engine/hub/outbox.ts";
 import type { BuiltInPlugin } from "../../worker/engine/plugin.ts";
 import type { IsolateHooks, IsolateHost, PluginDefinition } from "../../worker/engine/plugin-hooks.ts";
-import { KeySample } from "./logic/key-sample.ts";
+import { AuditSelection } from "./logic/audit-selection.ts";
 import { Observations } from "./logic/observations.ts";
 import { getAuditorName } from "./logic/report.ts";
 import { createObservationTopic, type ObservationMessage } from "./logic/topic.ts";
 
 function attach({ env, isolate, clients: { rules }, secrets }: IsolateHost): IsolateHooks {
-  const sampledKeys = new KeySample(secrets.sample);
+  const auditedKeys = new AuditSelection(secrets.audit);
   const observations = new Observations(isolate, rules);
   const channel: OutboxChannel<ObservationMessage> = {
     topic: createObservationTopic(observations),
@@ -20,8 +20,8 @@ function attach({ env, isolate, clients: { rules }, secrets }: IsolateHost): Iso
   return {
     channel,
     audit: {
-      isSampled: (hi, lo) => sampledKeys.has(hi, lo),
-      record: (sample) => observations.record(sample),
+      isAudited: (hi, lo) => auditedKeys.has(hi, lo),
+      record: (event) => observations.record(event),
     },
   };
 }

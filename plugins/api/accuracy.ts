@@ -13,7 +13,7 @@ import { mergeTotals } from "../accuracy/logic/totals.ts";
 export const ACCURACY_CALL_MAX: DurationMs = durationMs(1_000);
 
 /**
- * Returns the statistics for each rule name, measured on a 1 % sample of keys. The plans of a rule are merged
+ * Returns the statistics for each rule name, measured on the 1 % of keys that are audited. The plans of a rule are merged
  * into one entry. A rule is omitted if it has no observations yet, or if its auditor does not reply within
  * ACCURACY_CALL_MAX. Never rejects.
  */

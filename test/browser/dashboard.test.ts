@@ -395,10 +395,10 @@ describeInBrowser("the dashboard of a deployed Worker, after login", () => {
     await page.getByText("20 per minute (current)").waitFor();
     const preview = page.locator("#what-answer");
     expect(await preview.textContent()).toMatch(
-      /^About 800 clients .* between 344 and 1,576\. 8 of 250 sampled clients/,
+      /^About 800 clients .* between 344 and 1,576\. 8 of 250 audited clients/,
     );
     expect(await page.textContent("#what-proposal")).toMatch(
-      /^Proposed: \d+ (a|per) minute\. .*based on only 250 sampled clients/,
+      /^Proposed: \d+ (a|per) minute\. .*based on only 250 audited clients/,
     );
     expect(await page.textContent("#what-trial")).toMatch(/^candidate = \{ limit = \d+, window = "1m" \}$/);
     await page.getByLabel("Limit to preview").press("End");

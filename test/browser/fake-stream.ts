@@ -49,7 +49,7 @@ const RULES: readonly LiveRule[] = [
 }));
 /** The share of requests for each of `OUTCOMES`. */
 const SHARES = [0, 0.42, 0.05, 0.22, 0.28, 0, 0, 0.03] as const;
-/** The peak demand of each sampled client as a share of the limit, in descending order. */
+/** The peak demand of each audited client as a share of the limit, in descending order. */
 const DEMANDS = Array.from({ length: 250 }, (_, index) => 3 / (1 + index / 4));
 /** The most clients that a hub reports. */
 const REPORTED_KEYS_MAX = 100;

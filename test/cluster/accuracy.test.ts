@@ -8,11 +8,11 @@ const cluster = await ownCluster({
   rules: [{ name: "api", limit: 4, threshold: 3, window: "1h" }],
   pops: ["LHR"],
   distance: 0,
-  // Every client is sampled, instead of 1 %.
-  limits: { AUDIT_SAMPLE_RATE: 1, OBSERVE_INTERVAL: 200 },
+  // Every client is audited, instead of 1 %.
+  limits: { AUDITED_FRACTION: 1, OBSERVE_INTERVAL: 200 },
 });
 
-it("a rule has accuracy metrics after its first sampled request", async () => {
+it("a rule has accuracy metrics after its first audited request", async () => {
   const hasFigures = async () => /^onecount_accuracy_\w+{rule="api"}/m.test(await fetchMetrics(cluster));
   expect(await hasFigures()).toBe(false);
   await send(cluster, "LHR", "/", newAddress());

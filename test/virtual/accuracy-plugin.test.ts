@@ -1,8 +1,8 @@
-/** The accuracy plug-in: the reports that isolates send about sampled keys, and the auditor object that stores them. */
+/** The accuracy plug-in: the reports that isolates send about audited keys, and the auditor object that stores them. */
 import { beforeEach, describe, expect, it } from "vitest";
 import { AUDIT_REPORTS_MAX, AUDIT_RETENTION } from "../../plugins/accuracy/audit.ts";
+import { AuditSelection } from "../../plugins/accuracy/logic/audit-selection.ts";
 import { AUDIT_WAIT } from "../../plugins/accuracy/logic/auditor.ts";
-import { KeySample } from "../../plugins/accuracy/logic/key-sample.ts";
 import { OBSERVE_INTERVAL } from "../../plugins/accuracy/logic/observations.ts";
 import {
   type AccuracyReport,
@@ -130,15 +130,15 @@ describe("the auditor of a rule", () => {
   });
 });
 
-/** Splits 5,000 IP addresses into those that are sampled under this secret and rule, and the others. */
+/** Splits 5,000 IP addresses into those that are audited under this secret and rule, and the others. */
 async function splitAddresses(secret: string, rule: Rule) {
-  const sample = new KeySample(await deriveSecret("sample", secret));
+  const sample = new AuditSelection(await deriveSecret("sample", secret));
   const hasher = new KeyHasher(await deriveSecret("keys", secret), rule.version);
-  const found = { sampled: [] as string[], others: [] as string[] };
+  const found = { audited: [] as string[], others: [] as string[] };
   for (let n = 0; n < 5_000; n += 1) {
     const ip = `10.0.${n >> 8}.${n & 255}`;
     hasher.tag(new ClientAddress().read(ip).toKey(rule.ipv6Prefix));
-    (sample.has(hasher.hi, hasher.lo) ? found.sampled : found.others).push(ip);
+    (sample.has(hasher.hi, hasher.lo) ? found.audited : found.others).push(ip);
   }
   return found;
 }
@@ -168,9 +168,9 @@ describe("an isolate", () => {
       return report.value;
     });
 
-  it("reports the decisions for sampled keys only, in the background after OBSERVE_INTERVAL", async () => {
-    const { worker, rule, sampled, others } = await startReporter();
-    const [ip] = sampled as [string];
+  it("reports the decisions for audited keys only, in the background after OBSERVE_INTERVAL", async () => {
+    const { worker, rule, audited, others } = await startReporter();
+    const [ip] = audited as [string];
     const statuses: number[] = [];
     for (let sent = 0; sent < 5; sent += 1) {
       statuses.push((await worker.fetch("/", { ip })).status);
@@ -189,11 +189,11 @@ describe("an isolate", () => {
   });
 
   it("resends the same report if the auditor is unreachable, and then sends newer observations", async () => {
-    const { worker, sampled } = await startReporter();
+    const { worker, audited } = await startReporter();
     site.network.fail({ method: "observe", times: 1 });
-    await worker.fetch("/", { ip: sampled[1] as string });
+    await worker.fetch("/", { ip: audited[1] as string });
     await site.advance(OBSERVE_INTERVAL + 1);
-    await worker.fetch("/", { ip: sampled[2] as string });
+    await worker.fetch("/", { ip: audited[2] as string });
     await site.advance(2 * OBSERVE_INTERVAL);
     const reports = listReports();
     expect(reports.map(({ seq, windows }) => [seq, windows.length])).toEqual([
@@ -207,12 +207,12 @@ describe("an isolate", () => {
 
   it("dates a request as its distant owner does, so that an exact rule shows no overshoot", async () => {
     const rules = { api: { match: api.match, limit: 1, window: "1s", algorithm: "fixed-window" } } as const;
-    const { worker, rule, sampled } = await startReporter(rules);
+    const { worker, rule, audited } = await startReporter(rules);
     const tokyo = site.startIsolate("NRT", { rules });
     // Some requests are granted at the end of a window, and their replies arrive in the next.
     for (let sent = 0; sent < 80; sent += 1)
       await Promise.all([
-        (sent === 0 ? worker : tokyo).fetch("/", { ip: sampled[0] as string }),
+        (sent === 0 ? worker : tokyo).fetch("/", { ip: audited[0] as string }),
         site.advance(sent % 2 === 0 ? 500 : 2_470),
       ]);
     await site.advance(2 * MINUTE);
@@ -231,8 +231,8 @@ describe("an isolate", () => {
       threshold: 1,
       key: ["header:x-all"],
     } as const;
-    const { worker, sampled } = await startReporter({ all, api: { ...api, limit: 4 } });
-    const ip = sampled[0] as string;
+    const { worker, audited } = await startReporter({ all, api: { ...api, limit: 4 } });
+    const ip = audited[0] as string;
     const post = { ip, method: "POST", headers: { "x-all": "1" } };
     const responses = [await worker.fetch("/", post), await worker.fetch("/", post)];
     expect(responses.map(({ status }) => status)).toEqual([200, 429]);

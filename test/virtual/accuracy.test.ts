@@ -17,8 +17,8 @@ const { at, advance, now } = deployForEachTest({
       owners: 16,
     },
   },
-  // Every client is sampled, instead of 1 %.
-  constants: { AUDIT_SAMPLE_RATE: 1 },
+  // Every client is audited, instead of 1 %.
+  constants: { AUDITED_FRACTION: 1 },
 });
 
 /** Sends twice the limit to all POPs at once. Returns the number of allowed requests. */

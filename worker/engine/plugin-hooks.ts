@@ -7,7 +7,7 @@ import type { ClientCalendar } from "../../shared/calendar.ts";
 import type { ClientStore } from "../../shared/isolate/clients.ts";
 import type { Decision } from "../../shared/isolate/decision.ts";
 import type { Meter } from "../../shared/isolate/request-decider.ts";
-import type { AuditSample } from "../../shared/isolate/sample-buffer.ts";
+import type { AuditEvent } from "../../shared/isolate/sample-buffer.ts";
 import type { KeyMessage } from "../../shared/keys/key.ts";
 import type { KeyHash } from "../../shared/protocol/policy.ts";
 import type { CountedRequest } from "../../shared/rules/request-key.ts";
@@ -82,8 +82,8 @@ export interface UsageRecorder extends Meter {
 /** Selects the clients that are also counted exactly, and receives the outcomes of their requests. */
 export interface AuditRecorder {
   /** Called for every request, with the client's tag. */
-  readonly isSampled: (hi: number, lo: number) => boolean;
-  record(sample: AuditSample): void;
+  readonly isAudited: (hi: number, lo: number) => boolean;
+  record(event: AuditEvent): void;
 }
 
 /** A plug-in's part of one limiter. */

@@ -7,7 +7,7 @@ import { describeFault } from "../../shared/fault.ts";
 import type { ClientStore } from "../../shared/isolate/clients.ts";
 import type { Decision } from "../../shared/isolate/decision.ts";
 import type { Meter } from "../../shared/isolate/request-decider.ts";
-import type { AuditSample } from "../../shared/isolate/sample-buffer.ts";
+import type { AuditEvent } from "../../shared/isolate/sample-buffer.ts";
 import type { CountedRequest } from "../../shared/rules/request-key.ts";
 import type { RuleSet } from "../../shared/rules/rule-set.ts";
 import type { EpochMs } from "../../shared/time.ts";
@@ -99,9 +99,9 @@ export class PluginRunner {
       }
   }
 
-  recordAuditSamples(samples: readonly AuditSample[]): void {
+  recordAuditEvents(events: readonly AuditEvent[]): void {
     this.emit(({ audit }) => {
-      for (const sample of samples) audit?.record(sample);
+      for (const event of events) audit?.record(event);
     });
   }
 

@@ -6,6 +6,7 @@ const DEVELOPMENT_SECRET = "onecount: no KEY_SECRET is set";
 /**
  * Derives 256 bits from the secret, as eight 32-bit integers. Each purpose gets a different value, so one
  * reveals nothing about another.
+ * @param purpose part of the hash, so it must not change. "sample" is the purpose of the audit.
  */
 export async function deriveSecret(
   purpose: "keys" | "sample",
@@ -20,5 +21,5 @@ export interface DerivedSecrets {
   /** The secret for hashing keys. */
   readonly keys: Uint32Array;
   /** Chooses the keys that are also counted exactly, to measure accuracy. */
-  readonly sample: Uint32Array;
+  readonly audit: Uint32Array;
 }

@@ -1,5 +1,5 @@
 /**
- * The audit state of one sampled key: the cost that the limiter allowed, next to an exact reference count.
+ * The audit state of one audited key: the cost that the limiter allowed, next to an exact reference count.
  * After each window, the exact count is reset to the actual count. Otherwise a request that was allowed a
  * moment late would show as an undershoot in one window and as an overshoot in the next.
  */

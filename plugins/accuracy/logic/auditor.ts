@@ -1,5 +1,5 @@
 /**
- * The auditor of one rule measures its accuracy. It collects every isolate's observations of the sampled
+ * The auditor of one rule measures its accuracy. It collects every isolate's observations of the audited
  * keys, and compares them with an exact count of the same requests. The caller persists the state and
  * supplies the time.
  *
@@ -48,7 +48,7 @@ import { type AccuracyTotals, EMPTY_TOTALS, mergeTotals } from "./totals.ts";
 export const AUDIT_WAIT: DurationMs = durationMs(45_000);
 
 /**
- * The maximum numbers of sampled keys, rows and isolates. The state must fit into one stored value of 2 MB.
+ * The maximum numbers of audited keys, rows and isolates. The state must fit into one stored value of 2 MB.
  * Additional keys are skipped.
  */
 export const AUDIT_KEYS_MAX = 2_048;
@@ -128,7 +128,7 @@ export class Auditor {
   }
 
   /**
-   * Returns the peak demand of the sampled clients. Token buckets have none, because a single number cannot
+   * Returns the peak demand of the audited clients. Token buckets have none, because a single number cannot
    * show how full a bucket of another size would have been.
    */
   getDemand(now: EpochMs): DemandSummary | undefined {

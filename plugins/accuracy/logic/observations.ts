@@ -1,5 +1,5 @@
 /**
- * Buffers one isolate's observations of sampled keys until an auditor has received them. Each rule has at
+ * Buffers one isolate's observations of audited keys until an auditor has received them. Each rule has at
  * most one report in flight, which is retried byte for byte until it is acknowledged.
  *
  *    record ──▶ open windows ──takeReport──▶ report ──onAcknowledged──▶ deleted
@@ -8,7 +8,7 @@
  * Memory is bounded. On overflow, whole windows of a key are dropped and marked as incomplete, so a result
  * may be missing but is never wrong.
  */
-import type { AuditSample } from "../../../shared/isolate/sample-buffer.ts";
+import type { AuditEvent } from "../../../shared/isolate/sample-buffer.ts";
 import { hex32 } from "../../../shared/keys/hash.ts";
 import { buildPolicy } from "../../../shared/rules/policy.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
@@ -27,7 +27,7 @@ import {
 import { encodeReport, type ObservedRow, type ObservedWindow } from "./report.ts";
 
 /**
- * Requests of a sampled key are aggregated in steps of window / limit, the time in which one unit of quota is
+ * Requests of an audited key are aggregated in steps of window / limit, the time in which one unit of quota is
  * restored. These constants clamp the step. With longer steps, the exact count could not determine when quota
  * was available. With shorter steps, each request would need its own row.
  */
@@ -85,7 +85,7 @@ export class Observations {
   }
 
   /** Records the outcome of a request. */
-  record({ ruleIndex, hi, lo, at, cost, outcome, isOverridden }: AuditSample): void {
+  record({ ruleIndex, hi, lo, at, cost, outcome, isOverridden }: AuditEvent): void {
     const rule = this.#rules[ruleIndex];
     const buffer = this.#buffers[ruleIndex];
     // An auditor replays requests under a single limit, which is the rule's own.

@@ -1,5 +1,5 @@
 /**
- * An isolate's report to a rule's auditor about the requests of sampled keys. Reports are additive. Each has
+ * An isolate's report to a rule's auditor about the requests of audited keys. Reports are additive. Each has
  * a source and a sequence number, so a duplicate is counted only once.
  */
 

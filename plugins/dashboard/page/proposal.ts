@@ -2,7 +2,7 @@
  * Proposes a limit for a rule from live traffic. As in the replay, the limit follows from the distribution of
  * clients, and one client never sets it. Pure.
  *
- * Hubs know less than a log does: only the peak demand of a sample of clients, without paths, responses or
+ * Hubs know less than a log does: only the peak demand of the audited clients, without paths, responses or
  * user agents. No client is therefore called a suspect here, and the limit is always proposed as a trial.
  */
 import {
@@ -60,14 +60,14 @@ export const getCustomerDemands = (
 
 /**
  * Returns an explanation (`words`) and a configuration line for the rule. Both are empty while no client has
- * been sampled, and for a rule with plans, which has several limits.
+ * been audited, and for a rule with plans, which has several limits.
  */
 export function buildProposal(
   rule: LiveRule,
   demand: DemandSummary,
   customers: readonly number[],
 ): { readonly words: string; readonly line: string } {
-  const { peaks, clients, share: sampleRate } = demand;
+  const { peaks, clients, share: fraction } = demand;
   if (rule.plan !== undefined || clients === 0) return { words: "", line: "" };
   const { name, windowMs, mode, calendar } = rule;
   const { limit, basis } = proposeLimit(name, demand);
@@ -85,10 +85,10 @@ export function buildProposal(
     `Proposed: ${formatRate(limit, windowMs)}${isUnchanged ? ", the current limit" : ""}.`,
     basis !== undefined &&
       basis.clients <= peaks.length &&
-      `${formatCount(basis.clients)} of ${formatClients(clients, "sampled")} sent ${formatRate(basis.peak, windowMs)} or more.`,
-    describeOutliers(peaks, "sampled"),
+      `${formatCount(basis.clients)} of ${formatClients(clients, "audited")} sent ${formatRate(basis.peak, windowMs)} or more.`,
+    describeOutliers(peaks, "audited"),
     describeOutliers(customers, "regular"),
-    `This is based on only ${formatClients(clients, "sampled")} (1 in ${formatCount(1 / sampleRate)}). Replay an access log to include all clients.`,
+    `This is based on only ${formatClients(clients, "audited")} (1 in ${formatCount(1 / fraction)}). Replay an access log to include all clients.`,
     !isUnchanged &&
       (mode === "shadow" ? 'Try it with mode = "shadow":' : "Try it alongside the current limit:"),
   ];

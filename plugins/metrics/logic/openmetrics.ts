@@ -122,7 +122,7 @@ export const METRICS = [
   {
     name: "onecount_accuracy_worst",
     type: "gauge",
-    help: "The largest amount by which a sampled client exceeded its limit in one window.",
+    help: "The largest amount by which an audited client exceeded its limit in one window.",
   },
   {
     name: "onecount_accuracy_bound",

@@ -26,9 +26,9 @@ export function WhatIfCard(): VNode {
   const [selected, setSelected] = useState("");
   const candidates = [...model.rules.values()].flatMap((rule): readonly Candidate[] => {
     const limited = model.current.rules.find((entry) => entry.rule === rule.name)?.clients ?? 0;
-    const sampled = store.state.accuracy?.rules.find((entry) => entry.rule === rule.name)?.demand;
-    // A rule can limit clients before any of them is in the sample.
-    const demand = sampled ?? (limited > 0 && !hasNoEstimate(rule) ? EMPTY_DEMAND : undefined);
+    const audited = store.state.accuracy?.rules.find((entry) => entry.rule === rule.name)?.demand;
+    // A rule can limit clients before any of them is audited.
+    const demand = audited ?? (limited > 0 && !hasNoEstimate(rule) ? EMPTY_DEMAND : undefined);
     return demand === undefined || (ruleFilter ?? rule.name) !== rule.name ? [] : [{ rule, demand, limited }];
   });
   const candidate = candidates.find(({ rule }) => rule.name === selected) ?? candidates[0];
@@ -37,7 +37,7 @@ export function WhatIfCard(): VNode {
     <Card
       id="what-if"
       title="Preview another limit"
-      hint="An estimate from a sample of clients. Nothing is changed."
+      hint="An estimate from the audited clients, a random 1 %. Nothing is changed."
       actions={
         candidate && (
           <Select
@@ -51,8 +51,8 @@ export function WhatIfCard(): VNode {
       }
     >
       {candidate === undefined ? (
-        <Empty title="No sampled clients yet">
-          One in 100 clients is sampled. Check back when there is more traffic.
+        <Empty title="No audited clients yet">
+          One in 100 clients is audited. Check back when there is more traffic.
         </Empty>
       ) : (
         <Preview key={candidate.rule.name} {...candidate} />

@@ -145,7 +145,7 @@ it("quotas are reported only for enforced rules", () => {
 
 it("the fast path produces the same decisions, usage and spread samples as the audited path", () => {
   const rules = createRules({ limit: 1_000, threshold: 900, spread: "auto", usage: true });
-  const [unclaimed, getCounts] = [false, true].map((isSampled) => {
+  const [unclaimed, getCounts] = [false, true].map((isAudited) => {
     const world = new ManualWorld({ rules });
     const used: unknown[] = [];
     const count: Meter["count"] = (_, { index, hi, lo, cost }, isAdmitted, now) =>
@@ -153,7 +153,7 @@ it("the fast path produces the same decisions, usage and spread samples as the a
     const meter: Meter = { count, getUser: () => ({}), add: () => undefined };
     const requests = new RequestDecider(world.node(0).clients, {
       enforce: true,
-      isSampled: () => isSampled,
+      isAudited: () => isAudited,
       meter,
     });
     const decisions = Array.from({ length: 500 }, (_, n) =>
@@ -167,7 +167,7 @@ it("the fast path produces the same decisions, usage and spread samples as the a
       decisions,
       used,
       spreadSamples: requests.spreadSamples,
-      auditCount: requests.auditSamples.length,
+      auditCount: requests.auditEvents.length,
     };
   });
   expect(unclaimed).toEqual({ ...getCounts, auditCount: 0 });

@@ -251,10 +251,10 @@ it.each([
   ["by their responses", { count: { status: [401] } }, 0],
   ["by their number", {}, 6],
 ])(
-  "produces audit samples only if the response does not matter: a rule that charges requests %s",
+  "produces audit events only if the response does not matter: a rule that charges requests %s",
   (_, fields, samples) => {
     const world = new ManualWorld({ rules: createRules({ limit: 5, threshold: 6, ...fields }) });
-    const requests = new RequestDecider(world.node(0).clients, { enforce: true, isSampled: () => true });
+    const requests = new RequestDecider(world.node(0).clients, { enforce: true, isAudited: () => true });
     const set = RuleSet.empty(world.rules).withRule(0);
     const charged = { getKey: () => "ip=c", getCost: () => 1 };
     for (let times = 0; times < 6; times += 1) {
@@ -263,7 +263,7 @@ it.each([
         requests.onResponse(outcome, (_rule, held) => held, world.now);
     }
     // A cost above the limit produces no sample.
-    expect(requests.auditSamples).toHaveLength(Math.max(0, samples - 1));
+    expect(requests.auditEvents).toHaveLength(Math.max(0, samples - 1));
   },
 );
 

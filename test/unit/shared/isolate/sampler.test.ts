@@ -8,7 +8,7 @@ import { CITY_PLACES } from "../../../../simulation/simulator/plan.ts";
 import { World } from "../../../../simulation/simulator/world.ts";
 import { seededRandom } from "../../../../simulation/tools/random.ts";
 import { readRules } from "../../../../simulation/tools/read-rules.ts";
-import { type Outcome, SampledIsolate } from "../../support/sampled-isolate.ts";
+import { AuditedIsolate, type Outcome } from "../../support/audited-isolate.ts";
 import { at } from "../../support/test-owner.ts";
 import { ruleWith } from "../rules/rule-fixtures.ts";
 
@@ -63,14 +63,14 @@ describe("an isolate's spread samples", () => {
   const listSamples = ({ spreadSamples }: Outcome) => spreadSamples.map(({ request }) => request.rule.limit);
 
   it("cover locally allowed cost under the rules with spread detection", () => {
-    const isolate = new SampledIsolate(
+    const isolate = new AuditedIsolate(
       createWorld(small, { ...small, spread: "off" }, { ...small, limit: 9 }),
     );
     expect(listSamples(isolate.request("ip=1"))).toEqual([8, 9]);
   });
 
   it("exclude cost that is reported to the owner or paid from a lease", () => {
-    const isolate = new SampledIsolate(createWorld({ ...small, grace: 1, lease: "auto" }));
+    const isolate = new AuditedIsolate(createWorld({ ...small, grace: 1, lease: "auto" }));
     const outcomes = Array.from({ length: 7 }, () => isolate.request("ip=1"));
     expect(outcomes.map(listSamples)).toEqual([[8], [8], [8], [], [], [], []]);
     expect(outcomes.every(({ admitted }) => admitted)).toBe(true);
@@ -78,7 +78,7 @@ describe("an isolate's spread samples", () => {
 
   it("exclude requests that on_failure allows, because their owners are unreachable", () => {
     // The isolate can create no records, so it contacts no owner.
-    const isolate = new SampledIsolate(
+    const isolate = new AuditedIsolate(
       createWorld({ ...small, on_failure: "open" }),
       0,
       {},
@@ -90,7 +90,7 @@ describe("an isolate's spread samples", () => {
   });
 
   it("name the client and its owner, and report no usage", () => {
-    const isolate = new SampledIsolate(createWorld({ ...small, name: "login" }));
+    const isolate = new AuditedIsolate(createWorld({ ...small, name: "login" }));
     const { hashers, rules, pop } = isolate.isolate.clients;
     const key = hashers[0]?.hash("ip=1") ?? "";
     expect(isolate.request("ip=1", 2).spreadSamples).toMatchObject([

@@ -54,7 +54,7 @@ it("a busy client's peak stays exact while a flood of other clients is evicted",
   expect([classifier.legitimate.getBuckets("pages", "1m")[0]?.peak, classifier.cutAt]).toEqual([100, 1]);
 });
 
-it("among thousands of clients only the least active ones are sampled", async () => {
+it("among thousands of clients only the least active ones are audited", async () => {
   const crowd = times(2_100, (at) => line(`10.0.${at >> 8}.${at & 255}`, 0, "GET /"));
   const late = times(6, (at) => line(`2001:db8::${at + 1}`, 1 + at, "GET /"));
   const { entries } = await readText(crowd + late);
@@ -118,7 +118,7 @@ it("the dashboard and the replay find the same clients in the same requests", as
   const [pages] = proposer.buildProposal(DEFAULT_DESTINATION, { files: [] }).rules;
   expect(pages).toMatchObject({ limit: 300, honest: 41, suspects: [4_000, 2_000, 900] });
   const page = buildProposal({ ...RULE, limit: 5_000 }, auditor.getDemand(later) as DemandSummary, []);
-  expect(page.words).toContain("It would reject 3 sampled clients, at up to 4,000 a minute.");
+  expect(page.words).toContain("It would reject 3 audited clients, at up to 4,000 a minute.");
   expect(page.line).toBe('candidate = { limit = 300, window = "1m" }');
 });
 
@@ -127,9 +127,9 @@ it("one client does not set the dashboard's limit, and is reported with the limi
   expect(buildProposal({ ...RULE, mode: "shadow" }, few, [700])).toEqual({
     words:
       "Proposed: 200 a minute. " +
-      "It would reject 1 sampled client, at up to 400 a minute. A limit of 500 would allow that rate. " +
+      "It would reject 1 audited client, at up to 400 a minute. A limit of 500 would allow that rate. " +
       "It would reject 1 regular client, at up to 700 a minute. A limit of 800 would allow that rate. " +
-      "This is based on only 2 sampled clients (1 in 100). Replay an access log to include all clients. " +
+      "This is based on only 2 audited clients (1 in 100). Replay an access log to include all clients. " +
       'Try it with mode = "shadow":',
     line: "limit = 200",
   });

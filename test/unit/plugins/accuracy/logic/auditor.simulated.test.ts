@@ -1,4 +1,4 @@
-/** The audit samples that a decision produces, and an audit of the real limiter in the simulator. */
+/** The audit events that a decision produces, and an audit of the real limiter in the simulator. */
 import { describe, expect, it } from "vitest";
 import { AUDIT_WAIT, Auditor } from "../../../../../plugins/accuracy/logic/auditor.ts";
 import { OBSERVE_INTERVAL, Observations } from "../../../../../plugins/accuracy/logic/observations.ts";
@@ -10,7 +10,7 @@ import { World } from "../../../../../simulation/simulator/world.ts";
 import { seededRandom } from "../../../../../simulation/tools/random.ts";
 import { readRules } from "../../../../../simulation/tools/read-rules.ts";
 import { cases } from "../../../../length.ts";
-import { type Outcome, SampledIsolate } from "../../../support/sampled-isolate.ts";
+import { AuditedIsolate, type Outcome } from "../../../support/audited-isolate.ts";
 
 const CODES = ["LHR", "NRT", "ORD"];
 const PLACES = CODES.flatMap((code) => CITY_PLACES.filter((place) => place.code === code));
@@ -22,14 +22,14 @@ const createWorld = (rules: readonly object[], seed = 1): World =>
 /** A rule that sends every request to the owner. */
 const exactRule = { limit: 3, window: "1m", threshold: 1, lease: 0, grace: 0 };
 
-/** Sends a client's requests, and returns the audit samples of the last one. */
+/** Sends a client's requests, and returns the audit events of the last one. */
 function getLastSamples(rules: readonly object[], requests: number) {
-  const observed = new SampledIsolate(createWorld(rules));
+  const observed = new AuditedIsolate(createWorld(rules));
   for (let before = 1; before < requests; before += 1) observed.request(CLIENT);
-  return observed.request(CLIENT).auditSamples.map(({ ruleIndex, outcome }) => [ruleIndex, outcome]);
+  return observed.request(CLIENT).auditEvents.map(({ ruleIndex, outcome }) => [ruleIndex, outcome]);
 }
 
-describe("the audit samples of a request", () => {
+describe("the audit events of a request", () => {
   it("include every rule if all of them allow the request", () => {
     const rules = [{ ...exactRule, threshold: 3 }, exactRule];
     expect(getLastSamples(rules, 1)).toEqual([
@@ -52,40 +52,39 @@ describe("the audit samples of a request", () => {
   });
 
   it("are empty if the cost exceeds the limit", () => {
-    const observed = new SampledIsolate(createWorld([exactRule]));
-    const { admitted, auditSamples } = observed.request(CLIENT, 4);
-    expect([admitted, auditSamples]).toEqual([false, []]);
+    const observed = new AuditedIsolate(createWorld([exactRule]));
+    const { admitted, auditEvents } = observed.request(CLIENT, 4);
+    expect([admitted, auditEvents]).toEqual([false, []]);
   });
 
-  it("exist only for sampled clients, and have the cost and the time of the owner's decision", () => {
+  it("exist only for audited clients, and have the cost and the time of the owner's decision", () => {
     const world = createWorld([exactRule]);
     const [hasher] = world.hashers;
     const key = hasher?.hash(CLIENT) ?? "";
-    const isSampled = (hi: number): boolean => (hi >>> 0).toString(16).padStart(8, "0") === key.slice(0, 8);
-    const observed = new SampledIsolate(world, 0, { isSampled });
-    expect(observed.request("ip=203.0.113.10", 2).auditSamples).toEqual([]);
-    const { auditSamples } = observed.request(CLIENT, 2);
+    const isAudited = (hi: number): boolean => (hi >>> 0).toString(16).padStart(8, "0") === key.slice(0, 8);
+    const observed = new AuditedIsolate(world, 0, { isAudited });
+    expect(observed.request("ip=203.0.113.10", 2).auditEvents).toEqual([]);
+    const { auditEvents } = observed.request(CLIENT, 2);
     const [account] = [...world.owners.values()].at(-1)?.current?.accounts.values() ?? [];
-    expect(auditSamples).toMatchObject([{ cost: 2, at: account?.slots[0]?.at, isOverridden: false }]);
+    expect(auditEvents).toMatchObject([{ cost: 2, at: account?.slots[0]?.at, isOverridden: false }]);
     expect(
-      new SampledIsolate(createWorld([exactRule]), 0, { isSampled: () => false }).request(CLIENT)
-        .auditSamples,
+      new AuditedIsolate(createWorld([exactRule]), 0, { isAudited: () => false }).request(CLIENT).auditEvents,
     ).toEqual([]);
   });
 
   it('have the outcome "unowned" if on_failure decided the request', () => {
     const world = createWorld([{ ...exactRule, on_failure: "open" }]);
     for (const { toOwner } of world.links) toOwner.cut = true;
-    expect(new SampledIsolate(world).request(CLIENT).auditSamples).toMatchObject([{ outcome: "unowned" }]);
+    expect(new AuditedIsolate(world).request(CLIENT).auditEvents).toMatchObject([{ outcome: "unowned" }]);
   });
 });
 
-describe("isOverridden in an audit sample", () => {
+describe("isOverridden in an audit event", () => {
   /** Sends a client's first request, and returns a function that sends admin commands for that client. */
   function createKnownClient(rule: object) {
     const world = createWorld([rule]);
-    const observed = new SampledIsolate(world);
-    expect(observed.request(CLIENT).auditSamples).toMatchObject([{ isOverridden: false }]);
+    const observed = new AuditedIsolate(world);
+    expect(observed.request(CLIENT).auditEvents).toMatchObject([{ isOverridden: false }]);
     const command = (action: CommandAction): void => {
       world.command(0, 0, CLIENT, action, () => {});
       world.runUntil(world.scheduler.now + 1_000);
@@ -96,9 +95,9 @@ describe("isOverridden in an audit sample", () => {
   it("is true during a manual ban, and false once it is lifted", () => {
     const { observed, command, until } = createKnownClient(exactRule);
     command({ kind: "block", until });
-    expect(observed.request(CLIENT).auditSamples).toMatchObject([{ outcome: "denied", isOverridden: true }]);
+    expect(observed.request(CLIENT).auditEvents).toMatchObject([{ outcome: "denied", isOverridden: true }]);
     command({ kind: "unblock" });
-    expect(observed.request(CLIENT).auditSamples).toMatchObject([
+    expect(observed.request(CLIENT).auditEvents).toMatchObject([
       { outcome: "admitted", isOverridden: false },
     ]);
   });
@@ -106,10 +105,8 @@ describe("isOverridden in an audit sample", () => {
   it("is true during an override", () => {
     const { observed, command, until } = createKnownClient(exactRule);
     command({ kind: "override", limit: 2, until });
-    expect(observed.request(CLIENT).auditSamples).toMatchObject([
-      { outcome: "admitted", isOverridden: true },
-    ]);
-    expect(observed.request(CLIENT).auditSamples).toMatchObject([{ outcome: "denied", isOverridden: true }]);
+    expect(observed.request(CLIENT).auditEvents).toMatchObject([{ outcome: "admitted", isOverridden: true }]);
+    expect(observed.request(CLIENT).auditEvents).toMatchObject([{ outcome: "denied", isOverridden: true }]);
   });
 
   it("is false during an automatic ban", () => {
@@ -117,18 +114,18 @@ describe("isOverridden in an audit sample", () => {
     for (let again = 0; again < 2; again += 1)
       expect(observed.request(CLIENT)).toMatchObject({
         admitted: false,
-        auditSamples: [{ isOverridden: false }],
+        auditEvents: [{ isOverridden: false }],
       });
   });
 });
 
-/** Audits clients that exceed their limit from three continents. All of them are sampled. */
+/** Audits clients that exceed their limit from three continents. All of them are audited. */
 function runAudit(definition: object, seed: number) {
   const world = createWorld([definition], seed);
   const random = seededRandom(seed);
   const auditor = new Auditor();
   const isolates = PLACES.map((_, place) => ({
-    observed: new SampledIsolate(world, place),
+    observed: new AuditedIsolate(world, place),
     observations: new Observations(`${place}`, world.rules),
   }));
   const report = (): void => {
@@ -145,8 +142,8 @@ function runAudit(definition: object, seed: number) {
     const { observed, observations } = isolates[
       Math.floor(random() * isolates.length)
     ] as (typeof isolates)[number];
-    const done = ({ auditSamples }: Outcome): void => {
-      for (const sample of auditSamples) observations.record(sample);
+    const done = ({ auditEvents }: Outcome): void => {
+      for (const sample of auditEvents) observations.record(sample);
     };
     observed.send(client, done, random() < 0.1 ? 3 : 1);
   };

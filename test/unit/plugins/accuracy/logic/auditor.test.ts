@@ -1,4 +1,4 @@
-/** The auditor compares the decisions that isolates report for sampled keys with an exact counter. */
+/** The auditor compares the decisions that isolates report for audited keys with an exact counter. */
 
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
@@ -23,7 +23,7 @@ import {
 } from "../../../../../plugins/accuracy/logic/observations.ts";
 import { decodeReport, encodeReport } from "../../../../../plugins/accuracy/logic/report.ts";
 import { MAX_WINDOW_LENGTH } from "../../../../../shared/calendar.ts";
-import type { AuditSample } from "../../../../../shared/isolate/sample-buffer.ts";
+import type { AuditEvent } from "../../../../../shared/isolate/sample-buffer.ts";
 import { encode } from "../../../../../shared/protocol/codec.ts";
 import { buildPolicy } from "../../../../../shared/rules/policy.ts";
 import type { Rule } from "../../../../../shared/rules/rule.ts";
@@ -62,12 +62,12 @@ class AuditFixture {
   }
 
   /** Records a number of requests in an isolate, and reports them at once. */
-  observe(isolate: string, requests: number, part: Partial<AuditSample> & { at: EpochMs }): this {
+  observe(isolate: string, requests: number, part: Partial<AuditEvent> & { at: EpochMs }): this {
     for (let request = 0; request < requests; request += 1) this.record(isolate, part);
     return this.report(isolate, part.at);
   }
 
-  record(isolate: string, part: Partial<AuditSample> & { at: EpochMs }): void {
+  record(isolate: string, part: Partial<AuditEvent> & { at: EpochMs }): void {
     const common = { ...KEY, cost: 1, outcome: "admitted" as const, isOverridden: false };
     this.isolate(isolate).record({ ...common, ...part });
   }

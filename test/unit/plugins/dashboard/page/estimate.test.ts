@@ -1,4 +1,4 @@
-/** Estimates from sampled clients how many would exceed another limit. */
+/** Estimates from audited clients how many would exceed another limit. */
 import { describe, expect, it } from "vitest";
 import { estimateOverLimit } from "../../../../../plugins/dashboard/page/estimate.ts";
 

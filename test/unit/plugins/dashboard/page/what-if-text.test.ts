@@ -9,6 +9,6 @@ it('the estimate for another limit does not say "no clients" while clients are b
     /^3 clients are limited now\. Probably at most 367 clients would/,
   );
   expect(describeWhatIf(demand, 20, 1_801)).toBe(
-    "1,801 clients are limited now. 0 of 250 sampled clients exceeded this limit in the last 24 hours.",
+    "1,801 clients are limited now. 0 of 250 audited clients exceeded this limit in the last 24 hours.",
   );
 });

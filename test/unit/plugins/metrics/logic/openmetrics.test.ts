@@ -14,7 +14,7 @@ import { World } from "../../../../../simulation/simulator/world.ts";
 import { seededRandom } from "../../../../../simulation/tools/random.ts";
 import { readRules } from "../../../../../simulation/tools/read-rules.ts";
 import { ruleWith } from "../../../shared/rules/rule-fixtures.ts";
-import { SampledIsolate } from "../../../support/sampled-isolate.ts";
+import { AuditedIsolate } from "../../../support/audited-isolate.ts";
 import { T0 } from "../../../support/test-owner.ts";
 
 const rule = ruleWith({ name: 'lo"g\\in', mode: "enforce" });
@@ -170,7 +170,7 @@ describe("the OpenMetrics output", () => {
   ])("counts in onecount_ahead_total %s", (_, fields) => {
     const rules = readRules([{ limit: 100, window: "1m", threshold: 4, ...fields }]);
     const world = new World({ rules, places: CITY_PLACES.slice(0, 1), random: seededRandom(1) });
-    const observed = new SampledIsolate(world);
+    const observed = new AuditedIsolate(world);
     const tally = new Tally(rules);
     const decisionSources = Array.from({ length: 30 }, () => {
       const decision = observed.request("ip=1");

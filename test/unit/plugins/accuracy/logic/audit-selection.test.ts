@@ -1,14 +1,14 @@
-/** The audit samples 1 % of all keys. The sample is the same in every isolate, and has no visible pattern. */
+/** The audit events 1 % of all keys. The sample is the same in every isolate, and has no visible pattern. */
 import { describe, expect, it } from "vitest";
-import { AUDIT_SAMPLE_RATE, KeySample } from "../../../../../plugins/accuracy/logic/key-sample.ts";
+import { AUDITED_FRACTION, AuditSelection } from "../../../../../plugins/accuracy/logic/audit-selection.ts";
 import { seededRandom } from "../../../../../simulation/tools/random.ts";
 
 const KEYS = 400_000;
 const random = seededRandom(11);
 const randomWord = (): number => Math.floor(random() * 2 ** 32) | 0;
 const tags = Array.from({ length: KEYS }, () => [randomWord(), randomWord()] as const);
-const sample = new KeySample([randomWord(), randomWord()]);
-const sampled = tags.filter(([hi, lo]) => sample.has(hi, lo));
+const sample = new AuditSelection([randomWord(), randomWord()]);
+const audited = tags.filter(([hi, lo]) => sample.has(hi, lo));
 
 /** Asserts that counts are uniformly distributed: χ² is within five standard deviations of its mean. */
 function expectUniform(counts: readonly number[]): void {
@@ -20,15 +20,15 @@ function expectUniform(counts: readonly number[]): void {
 
 const countBy = (getGroup: (hi: number, lo: number) => number, groups: number): number[] => {
   const counts = new Array<number>(groups).fill(0);
-  for (const [hi, lo] of sampled) counts[getGroup(hi, lo)] = (counts[getGroup(hi, lo)] ?? 0) + 1;
+  for (const [hi, lo] of audited) counts[getGroup(hi, lo)] = (counts[getGroup(hi, lo)] ?? 0) + 1;
   return counts;
 };
 
 describe("the sample of keys", () => {
   it("contains the configured fraction of keys", () => {
-    const deviation = Math.sqrt(KEYS * AUDIT_SAMPLE_RATE * (1 - AUDIT_SAMPLE_RATE));
-    expect(Math.abs(sampled.length - KEYS * AUDIT_SAMPLE_RATE)).toBeLessThan(5 * deviation);
-    const [none, all] = [new KeySample([1, 2], 0), new KeySample([1, 2], 1)];
+    const deviation = Math.sqrt(KEYS * AUDITED_FRACTION * (1 - AUDITED_FRACTION));
+    expect(Math.abs(audited.length - KEYS * AUDITED_FRACTION)).toBeLessThan(5 * deviation);
+    const [none, all] = [new AuditSelection([1, 2], 0), new AuditSelection([1, 2], 1)];
     expect(tags.every(([hi, lo]) => !none.has(hi, lo) && all.has(hi, lo))).toBe(true);
   });
 
@@ -44,16 +44,16 @@ describe("the sample of keys", () => {
     for (const shift of [0, 8, 16, 24]) {
       let count = 0;
       for (let n = 0; n < 65_536; n += 1) if (sample.has(0x5eed, Math.imul(n, 1 << shift))) count += 1;
-      const expected = 65_536 * AUDIT_SAMPLE_RATE;
-      // With a larger shift, `n` overflows and keys repeat, so whole groups are sampled together.
+      const expected = 65_536 * AUDITED_FRACTION;
+      // With a larger shift, `n` overflows and keys repeat, so whole groups are audited together.
       if (shift <= 16) expect(Math.abs(count - expected)).toBeLessThan(6 * Math.sqrt(expected));
     }
   });
 
   it("is independent of the sample with another seed", () => {
-    const other = new KeySample([randomWord(), randomWord()]);
-    const both = sampled.filter(([hi, lo]) => other.has(hi, lo)).length;
-    const expected = sampled.length * AUDIT_SAMPLE_RATE;
+    const other = new AuditSelection([randomWord(), randomWord()]);
+    const both = audited.filter(([hi, lo]) => other.has(hi, lo)).length;
+    const expected = audited.length * AUDITED_FRACTION;
     expect(Math.abs(both - expected)).toBeLessThan(5 * Math.sqrt(expected));
   });
 
@@ -63,10 +63,10 @@ describe("the sample of keys", () => {
       [hi ^ 1, lo],
       [hi, lo ^ 1],
     ]) {
-      const other = new KeySample(seed);
-      const one = new KeySample([hi, lo]);
+      const other = new AuditSelection(seed);
+      const one = new AuditSelection([hi, lo]);
       const same = tags.filter(([a, b]) => one.has(a, b) && other.has(a, b)).length;
-      expect(same).toBeLessThan(KEYS * AUDIT_SAMPLE_RATE * 0.05);
+      expect(same).toBeLessThan(KEYS * AUDITED_FRACTION * 0.05);
     }
   });
 });

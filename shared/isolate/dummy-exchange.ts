@@ -11,18 +11,18 @@ import type { Decision } from "./decision.ts";
 import { RequestDecider } from "./request-decider.ts";
 import { getLeaseRequestAt } from "./sender.ts";
 
-const SAMPLE_RULE = { name: "sample", limit: 5, window: "1m", exact: true };
+const DUMMY_RULE = { name: "dummy", limit: 5, window: "1m", exact: true };
 
 /** Returns the decision, or `undefined` if the exchange ended early. */
-export function runSampleExchange(): Decision | undefined {
-  const { rules } = parseRules([SAMPLE_RULE]);
-  const hashers = [new KeyHasher(new Uint32Array(SECRET_WORDS), "sample")];
+export function runDummyExchange(): Decision | undefined {
+  const { rules } = parseRules([DUMMY_RULE]);
+  const hashers = [new KeyHasher(new Uint32Array(SECRET_WORDS), "dummy")];
   const clients = new ClientStore({ isolate: "", seed: 0, pop: "", rules, hashers, table: { sets: 1 } });
   // The clock stands at 0 during startup.
   const now = epochMs(Date.UTC(2026, 0));
   const decider = new RequestDecider(clients, { enforce: true });
   const set = RuleSet.empty(rules).withRule(0);
-  const waiting = decider.decide(set, { getKey: () => "sample", getCost: () => 1 }, now);
+  const waiting = decider.decide(set, { getKey: () => "dummy", getCost: () => 1 }, now);
   if (waiting.kind !== "waiting") return undefined;
   const { sender } = waiting.client;
   const step = sender.next({ since: now }, now, 0);

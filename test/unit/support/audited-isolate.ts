@@ -7,7 +7,7 @@ import {
   type RequestDeciderOptions,
   type WaitingRequest,
 } from "../../../shared/isolate/request-decider.ts";
-import type { AuditSample } from "../../../shared/isolate/sample-buffer.ts";
+import type { AuditEvent } from "../../../shared/isolate/sample-buffer.ts";
 import type { SpreadSample } from "../../../shared/protocol/spread-sample.ts";
 import { RuleSet } from "../../../shared/rules/rule-set.ts";
 import { between } from "../../../shared/time.ts";
@@ -16,11 +16,11 @@ import type { World } from "../../../simulation/simulator/world.ts";
 
 /** The decision on a request, and its samples. */
 export interface Outcome extends Decision {
-  readonly auditSamples: readonly AuditSample[];
+  readonly auditEvents: readonly AuditEvent[];
   readonly spreadSamples: readonly SpreadSample[];
 }
 
-export class SampledIsolate {
+export class AuditedIsolate {
   readonly isolate: Isolate;
   readonly #world: World;
   readonly #requests: RequestDecider;
@@ -36,7 +36,7 @@ export class SampledIsolate {
     this.isolate.listen();
     this.#requests = new RequestDecider(this.isolate.clients, {
       enforce: true,
-      isSampled: () => true,
+      isAudited: () => true,
       ...options,
     });
   }
@@ -64,8 +64,8 @@ export class SampledIsolate {
       return;
     }
     for (const client of outcome.due) isolate.flush(client);
-    const { auditSamples, spreadSamples } = this.#requests;
-    done({ ...outcome, auditSamples: auditSamples.splice(0), spreadSamples: spreadSamples.splice(0) });
+    const { auditEvents, spreadSamples } = this.#requests;
+    done({ ...outcome, auditEvents: auditEvents.splice(0), spreadSamples: spreadSamples.splice(0) });
   }
 
   /** Sends a request, and runs the world until it is decided. */
