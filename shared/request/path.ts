@@ -59,6 +59,19 @@ export const foldEscapedCase = (text: string): string =>
     return lower.charCodeAt(0) < 0x80 ? escaped : encodeURIComponent(lower).toLowerCase();
   });
 
+const maskDigits = (escaped: string): string =>
+  escaped.replace(/\w/g, (digit) => String.fromCharCode(0x41 + Number.parseInt(digit, 16)));
+
+/**
+ * Replaces the digits of escaped characters with the capitals A to P, which no normalized path contains. Invalid UTF-8
+ * stays, because some origins read it as text.
+ */
+export const maskEscapes = (text: string): string =>
+  text.includes("%") ? text.replace(ESCAPED_CHARACTER, maskDigits).replace(/%2[5f]/g, maskDigits) : text;
+
+/** Escapes each stray `%` that decoding could turn into the start of an escape, as in `%b%30`. */
+export const escapeStrayPercents = (path: string): string => path.replace(/%(?=[\da-f]?%)/gi, "%25");
+
 const decodeAscii = (path: string): string =>
   path.replace(/%[0-9a-f]{2}/gi, (triplet) => {
     const code = Number.parseInt(triplet.slice(1), 16);

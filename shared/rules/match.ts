@@ -11,7 +11,13 @@
 import type { ClientAddress } from "../request/address.ts";
 import type { RequestAttributes } from "../request/attributes.ts";
 import { listMethodOverrides } from "../request/method-override.ts";
-import { foldEscapedCase, getPathVariants, isAmbiguousPath, normalizePathStrict } from "../request/path.ts";
+import {
+  escapeStrayPercents,
+  foldEscapedCase,
+  getPathVariants,
+  isAmbiguousPath,
+  normalizePathStrict,
+} from "../request/path.ts";
 import { isPreflight } from "../request/preflight.ts";
 import { isPrintableAscii } from "../unicode.ts";
 import { type AccessCheck, compileAccessCheck } from "./allow-deny.ts";
@@ -333,11 +339,19 @@ export function compileMatcher(rules: readonly Rule[], enforce = true, modes?: C
         trie.findCandidates(path).filter((candidate) => matchesRequest(candidate, attributes, path)),
       )
       .sort(compareRuleOrder);
+  const normalize = (path: string): string =>
+    needsFolding ? foldEscapedCase(normalizePathStrict(path)) : normalizePathStrict(path);
+  /** Returns `undefined` if `strict` is the only reading. */
+  const listReadings = (path: string, strict: string): readonly string[] | undefined => {
+    const escaped = path === strict ? path : escapeStrayPercents(path);
+    if (escaped !== path) return [strict, normalize(escaped)].flatMap(getPathVariants);
+    return isAmbiguousPath(strict) ? getPathVariants(strict) : undefined;
+  };
   return (attributes, client, isBanned) => {
     // If all rules cover every path, the path is not read at all.
-    const normalized = needsPath ? normalizePathStrict(attributes.pathname) : "/";
-    const strict = needsFolding ? foldEscapedCase(normalized) : normalized;
-    const readings = needsPath && isAmbiguousPath(strict) ? getPathVariants(strict) : undefined;
+    const path = needsPath ? attributes.pathname : "/";
+    const strict = normalize(path);
+    const readings = needsPath ? listReadings(path, strict) : undefined;
     let found = none;
     /** A rule with several paths can occur several times in a row. */
     let previousIndex = -1;

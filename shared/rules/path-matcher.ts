@@ -9,6 +9,7 @@
  *    0 ────► 1 ────► 2 ────► 3 ──────────────► 4        /a:name/*
  *                            ⟲ [^/]            ⟲ any
  */
+import { maskEscapes } from "../request/path.ts";
 import { ANY, GLOBSTAR, isLiteral, NAME, SEGMENTS } from "./path-pattern.ts";
 
 export type PathMatcher = (path: string) => boolean;
@@ -18,8 +19,18 @@ const SLASH = 0x2f;
 const ASCII_CODES = 128;
 const WORD_BITS = 32;
 
-/** Compiles a matcher for normalised paths. The matcher allocates nothing and never throws. */
+/** Only such a digit can match inside an escape, as the `0` of `*0` would in `%d0%b0`. */
+const HEX_AFTER_WILDCARD = new RegExp(`[${ANY}${NAME}${SEGMENTS}][0-9a-f]`);
+
+/** Compiles a matcher for normalised paths. The matcher never throws. */
 export function compilePathMatcher(segments: readonly string[]): PathMatcher {
+  if (!HEX_AFTER_WILDCARD.test(segments.join("/"))) return compileTextMatcher(segments);
+  const matches = compileTextMatcher(segments.map(maskEscapes));
+  return (path) => matches(maskEscapes(path));
+}
+
+/** Compiles a matcher that treats escapes as plain text. The matcher allocates nothing and never throws. */
+export function compileTextMatcher(segments: readonly string[]): PathMatcher {
   const firstWildcard = segments.findIndex((segment) => !isLiteral(segment));
   const text = `/${segments.join("/")}`;
   if (firstWildcard === -1) return (path) => path === text;

@@ -3,7 +3,7 @@
  * paths. Matching takes a single pass, whatever a client sends.
  */
 import { escapeNonAscii, foldEscapedCase } from "../request/path.ts";
-import { compilePathMatcher } from "./path-matcher.ts";
+import { compilePathMatcher, compileTextMatcher } from "./path-matcher.ts";
 import { ANY } from "./path-pattern.ts";
 
 /**
@@ -23,7 +23,12 @@ const toNormalizedPath = (text: string): string => `/${escapeNonAscii(text).toLo
 /** Compiles a pattern into a predicate on values. */
 export function compileValuePattern(pattern: string): (value: string) => boolean {
   const normalized = foldEscapedCase(toNormalizedPath(pattern));
-  const matches = compilePathMatcher([normalized.slice(1)]);
-  if (normalized.includes("%")) return (value) => matches(foldEscapedCase(toNormalizedPath(value)));
-  return (value) => matches(toNormalizedPath(value));
+  const matchesPath = compilePathMatcher([normalized.slice(1)]);
+  const matchesText = compileTextMatcher([normalized.slice(1)]);
+  const needsFolding = normalized.includes("%");
+  return (value) => {
+    const path = toNormalizedPath(value);
+    // A `%` in the value itself need not start an escape.
+    return (value.includes("%") ? matchesText : matchesPath)(needsFolding ? foldEscapedCase(path) : path);
+  };
 }

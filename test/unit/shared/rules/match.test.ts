@@ -337,6 +337,29 @@ describe("letters outside ASCII", () => {
     expect(["/вХод", "/выход", "/ſtatic"].map(isCovered)).toEqual([false, true, true]);
   });
 
+  test.each([
+    ["/*0", "/%D0%B0", false],
+    ["/*admin", "/%C3%ADmin", false],
+    ["/{:name}5", "/100%25", false],
+    ["/*f", "/a%2F", false],
+    ["/*0", "/%D0%B0%30", true],
+    ["/я/*0я", "/%D0%AF/%D0%B00%D1%8F;x", true],
+    ["/*0", "/%25d0%25b0", true],
+    // Some origins keep a stray `%` or invalid UTF-8 as text.
+    ["/*0", "/%d0%b%30", true],
+    ["/*file", "/%%32file;x", true],
+    ["/*admin", "/%admin", true],
+  ])("an escape's digits are not text: %s covers %s: %s", (pattern, path, expected) => {
+    expect(covers(pattern, path)).toBe(expected);
+  });
+
+  test("an escape's digits are not text in exceptions or in `like`", () => {
+    const match = createTestMatcher(parseMatchRules({ query: { q: { like: "*0" } }, not: { path: "/*0" } }));
+    const isCovered = (value: string): boolean =>
+      !match({ pathname: "/%D0%B0", query: `q=${encodeURIComponent(value)}` }).isEmpty;
+    expect(["°0", "°", "%c2%b0"].map(isCovered)).toEqual([true, false, true]);
+  });
+
   test("invalid UTF-8 is matched as it is", () => {
     const bytes = Array.from({ length: 128 }, (_, index) => `%${(128 + index).toString(16)}`);
     const sequences = bytes.flatMap((first) => bytes.map((second) => `${first}${second}%80%80`));
