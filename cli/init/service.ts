@@ -263,19 +263,22 @@ function planTypes(
 }
 
 function formatCall(code: CodeAnalysis, binding: string, path: string): string {
-  const call = `env.${binding}.limit({ rule: "demo", key: ip })`;
+  const formatCheck = (env: string, rejection: string): string => `try {
+      const { success, retryAfter } = await ${env}.${binding}.limit({ rule: "demo", key: ip });
+      if (!success) return ${rejection};
+    } catch (error) {
+      console.error("The rate limiter failed, so the request is allowed.", error);
+    }`;
   if (getModules(code).some(({ text }) => /\bnew \w*Hono\b/.test(text)))
     return `Add this call above the routes of your Hono app:
   app.use("${path}", async (c, next) => {
     const ip = c.req.header("CF-Connecting-IP") ?? "unknown";
-    const { success, retryAfter } = await c.${call};
-    if (!success) return c.text("Too many requests", 429, { "Retry-After": String(retryAfter) });
+    ${formatCheck("c.env", 'c.text("Too many requests", 429, { "Retry-After": String(retryAfter) })')}
     return next();
   });`;
   return `Add this call at the start of your handler, async fetch(request, env), or of your framework's middleware:
   if (new URL(request.url).pathname === "${path}") {
     const ip = request.headers.get("CF-Connecting-IP") ?? "unknown";
-    const { success, retryAfter } = await ${call};
-    if (!success) return new Response("Too many requests", { status: 429, headers: { "Retry-After": String(retryAfter) } });
+    ${formatCheck("env", 'new Response("Too many requests", { status: 429, headers: { "Retry-After": String(retryAfter) } })')}
   }`;
 }

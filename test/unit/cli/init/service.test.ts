@@ -1,4 +1,6 @@
 import { existsSync, readFileSync, rmSync } from "node:fs";
+import { runInNewContext } from "node:vm";
+import { Hono } from "hono";
 import { beforeEach, expect, it } from "vitest";
 import { checkRules } from "../../../../cli/check/command.ts";
 import { readSource } from "../../../../cli/check/source.ts";
@@ -53,6 +55,28 @@ it("binds each environment under a free name, and leaves the code and the previe
   expect((await init()).stdout).toContain("Nothing to change");
   expect((await init("--path", "/login")).stderr).toContain("Add a rule to limiter/wrangler.json");
   expect(readFileSync("index.ts", "utf8")).toBe(MAIN);
+});
+
+it.each([
+  ["a handler", MAIN],
+  ["Hono", 'import { Hono } from "hono";\nexport default new Hono();\n'],
+])("prints a call for %s that fails open and logs the error", async (_, main) => {
+  writeWorker();
+  write({ "index.ts": main });
+  const [, call] = /Add this call.*\n((?: {2}.*\n)+)/.exec((await init("--service")).stdout) ?? [];
+  const errors: unknown[] = [];
+  const send = async (env: object): Promise<number> => {
+    const handle = runInNewContext(
+      `async (request, env, app) => { ${call} return app.get("*", (c) => c.text("ok")).fetch(request, env); }`,
+      { URL, Response, console: { error: (error: unknown) => errors.push(error) } },
+    );
+    return (await handle(new Request("http://localhost/onecount-demo"), env, new Hono())).status;
+  };
+  expect(await send({ LIMITER: { limit: async () => ({ success: false, retryAfter: 1 }) } })).toBe(429);
+  expect(await send({ LIMITER: { limit: () => Promise.reject(new Error("down")) } })).toBe(200);
+  // A preview has no binding.
+  expect(await send({})).toBe(200);
+  expect(errors).toHaveLength(2);
 });
 
 it("passes both configurations in the scripts that generate types, once", async () => {
