@@ -9,7 +9,7 @@ import type { RuleTable } from "../traffic/replay/rule-table.ts";
 import { buildWranglerDev } from "./dev.ts";
 import { planModule } from "./entries.ts";
 import { readTextIfExists } from "./files.ts";
-import { formatSecretStep, planKeySecret } from "./key-secret.ts";
+import { formatSecretStep, formatSecretWarning, planKeySecret } from "./key-secret.ts";
 import { LEAN_ENTRY } from "./new-entry.ts";
 import type { InitPlan } from "./project.ts";
 import { refuse } from "./refusal.ts";
@@ -57,7 +57,10 @@ env: { RULES: { type: "json", value: ${JSON.stringify(toRulesByName([buildDemoRu
     demoPath: text.includes(DEMO_PATH) ? DEMO_PATH : undefined,
     addedRules: [],
     keptRules: rules.map(({ name }) => String(name)),
-    deploySteps: [formatSecretStep(" --name NAME")],
+    deploySteps: [
+      ...(code.usesPackage === true ? [formatSecretWarning(" --name NAME")] : []),
+      formatSecretStep(" --name NAME"),
+    ],
   };
 }
 

@@ -64,7 +64,7 @@ const REFUSALS: [RegExp, Files, ...string[]][] = [
   ],
   [/KeyOwner needs SQLite storage/, withConfig({ migrations: [{ tag: "v1", new_classes: ["KeyOwner"] }] })],
   [
-    /would reset all counters/,
+    /not deployed.*undo.*would reset all counters/s,
     withConfig({ migrations: [{ tag: "v1", new_sqlite_classes: ["KeyOwner"] }] }),
     "--separate-objects",
   ],

@@ -98,6 +98,13 @@ export default limiter.protect({
     expect(readAllFiles()).toEqual(before);
   });
 
+  it("gets a warning against replacing KEY_SECRET from each later run", async () => {
+    write(PLAIN);
+    expect((await init()).stdout).not.toContain("do not set it again");
+    for (const flags of [[], ["--path", "/login"]])
+      expect((await init(...flags)).stdout).toMatch(/do not set it again.*secret put KEY_SECRET/s);
+  });
+
   it("keeps its line endings, byte-order mark, missing final newline and permissions", async () => {
     const asOnWindows = (text: string) => `\ufeff${text.trimEnd().replaceAll("\n", "\r\n")}`;
     write({ "wrangler.jsonc": asOnWindows(CONFIG), "src/index.ts": asOnWindows(CODE) });
