@@ -7,7 +7,7 @@ import type { ActionByKind, CommandAction } from "../protocol/commands.ts";
 import { REVOKE_TIMEOUT, type StatedLimit } from "../protocol/messages.ts";
 import { getCapacity } from "../rules/capacity.ts";
 import { LIMIT_MAX } from "../rules/rule-schema.ts";
-import { after, type DurationMs, durationMs, type EpochMs, later, NEVER } from "../time.ts";
+import { after, type DurationMs, durationMs, type EpochMs, earlier, later, NEVER } from "../time.ts";
 import type { Account } from "./account.ts";
 import { advanceAccount, chargeAccount, chargeSlots } from "./charges.ts";
 import { sumLots } from "./credits/balance.ts";
@@ -17,7 +17,7 @@ import { holdCredits } from "./credits/reservations.ts";
 import { reduceCharge, takeExpiredSlot } from "./expired-slots.ts";
 import { createQuotaProbe } from "./grant.ts";
 import { type AccountStep, servePending } from "./lease-requests.ts";
-import { findEarliestFit, getQuota, getRetryTime, SLOT_RETRY_DELAY } from "./quota.ts";
+import { findEarliestFit, getQuota, getRetryTime, getUsedQuota, SLOT_RETRY_DELAY } from "./quota.ts";
 import { getChargeTime, type QueueSlot } from "./slot-queue.ts";
 
 export type QueueAction = ActionByKind<"acquire" | "settle">;
@@ -85,7 +85,9 @@ export function acquireSlot(
   if (slot !== undefined && slot.heldAt !== NEVER) {
     const wasNotified = slot.isNotified;
     confirmSlot(account, slot, now);
-    return { step: { ...step, store: step.store || !wasNotified }, slotResult: { state: "held" } };
+    // Only a queued HTTP request has quota headers.
+    const refill = cameAt !== undefined && { retryAt: findRefillTime(account, cost, now) };
+    return { step: { ...step, store: step.store || !wasNotified }, slotResult: { state: "held", ...refill } };
   }
   const probe = createQuotaProbe(account, now);
   // A caller that has been waiting keeps waiting, even if its slot was granted and expired before it could be
@@ -103,6 +105,14 @@ export function acquireSlot(
     step: { ...step, store: step.store || (isNew && isWaiting) },
     slotResult: { state: isWaiting ? "waits" : "none", retryAt: getRetryTime(account, cost, retryAt, now) },
   };
+}
+
+/** Returns when the client has more quota than now, and enough for `cost`, if all granted slots are charged. */
+function findRefillTime(account: Account, cost: number, now: EpochMs): EpochMs {
+  const used = getUsedQuota(account, now);
+  const needed = Math.max(cost, getCapacity(getQuota(account)) - used.cost + 1);
+  const reserved = account.leases.queue.getReservedUsage(now);
+  return earlier(used.resetAt, findEarliestFit(account, needed, 0, now, reserved));
 }
 
 /** Decides what pays for a granted slot, unless that has been decided. */

@@ -10,7 +10,10 @@ import type { EpochMs } from "../time.ts";
  */
 export interface QueueSlotResult {
   readonly state: "held" | "waits" | "settled" | "none";
-  /** When quota may be available. Omitted if the cost can never fit. */
+  /**
+   * When quota may be available. Omitted if the cost can never fit. For the held slot of a queued HTTP request, it is when
+   * more quota is available. Owners up to 0.5.0 omit that.
+   */
   readonly retryAt?: EpochMs;
 }
 

@@ -131,3 +131,26 @@ it("a client with leases waits only until its oldest request expires", async () 
   }
   expect(Math.abs(site.now + waitMs - freeAt)).toBeLessThan(2 * SECOND);
 });
+
+it.each([
+  ["sliding-window", 1, 4],
+  ["sliding-window", 3, 4],
+  ["token-bucket", 1, 10],
+  ["token-bucket", 3, 10],
+] as const)(
+  "a %s reports the next refill to a queued request of cost %i",
+  async (algorithm, cost, seconds) => {
+    const site = await deploy({
+      rules: {
+        api: { match, algorithm, cost, limit: 2 * cost, window: "20s", over: "wait", wait_max: "20s" },
+      },
+      env: { HEADERS: "draft-10" },
+    });
+    const { fetch } = site.startIsolate();
+    await fetch("/");
+    await site.advance(3.5 * SECOND);
+    await fetch("/");
+    const { status, headers } = await fetch("/");
+    expect([status, headers.get("RateLimit")]).toEqual([200, `"api";r=0;t=${seconds}`]);
+  },
+);

@@ -156,7 +156,13 @@ export class WaitQueue {
       });
     return {
       slotQuota: hasSlot
-        ? { rule, limit: reply.limit, remaining: reply.remaining ?? 0, resetAt: epochMs(reply.resetAt ?? 0) }
+        ? {
+            rule,
+            limit: reply.limit,
+            remaining: reply.remaining ?? 0,
+            resetAt: epochMs(reply.resetAt ?? 0),
+            refillAt: rule.atOnce || reply.retryAt === undefined ? undefined : epochMs(reply.retryAt),
+          }
         : undefined,
       settle: ({ admitted, reservedCharges }) => {
         const open = reservedCharges?.find(({ part }) => part.index === overLimitPart.index);
