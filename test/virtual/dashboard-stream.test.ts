@@ -303,8 +303,42 @@ describe("a limit that the call passes", () => {
     expect((await api("inspect", client)).body.accounts).toMatchObject([
       { count: 1, limit: 30, override: null },
     ]);
-    expect((await api("override", { ...client, limit: null })).body).toMatchObject({ found: false });
+    expect((await api("override", { ...client, limit: null })).body).toMatchObject({
+      found: false,
+      accounts: [{ limit: 30 }],
+    });
   });
+
+  it.each([
+    [[2], 2],
+    [[1, 2], undefined],
+  ])("is in a group's row if its members share it: %j", async (limits, limit) => {
+    await deployRule(true);
+    const page = await followStream();
+    for (let client = 0; client < 40; client += 1)
+      for (let sent = 0; sent < 3; sent += 1)
+        await call(limits[client % limits.length], "LHR", `user-${client}`);
+    await advance(UPDATE_MS);
+    expect(
+      page
+        .listRows()
+        .filter(({ target }) => "group" in target)
+        .map((row) => row.limit),
+    ).toEqual([limit]);
+    await page.stop();
+  });
+});
+
+it.each([
+  { used: 10, carryOver: false },
+  { used: 12, carryOver: true },
+])("a client's row includes its top-up: %j", async ({ used, carryOver }) => {
+  await deployEmpty({ rules: { api: { limit: 10, window: "month" } } });
+  await at("LHR").code("topUp", "api", "ann", 20, { idempotencyKey: "pay-1", carryOver });
+  for (let sent = 0; sent < used; sent += 1) await at("LHR").code("limit", "api", "ann");
+  const page = await followStream();
+  expect(page.listRows()).toMatchObject([{ used, limit: 30, status: "allowed" }]);
+  await page.stop();
 });
 
 it.each([

@@ -17,12 +17,8 @@ import {
   OUTCOMES,
 } from "../../../shared/protocol/dashboard-stream.ts";
 import { epochMs } from "../../../shared/time.ts";
-import {
-  GROUP_ATTRIBUTES,
-  LimitedClientSet,
-  type LimitedSetEntry,
-} from "../../metrics/logic/limited-client-set.ts";
-import { type LimitedSummary, summarizeLimited } from "./limited-summary.ts";
+import { LimitedClientSet, type LimitedSetEntry } from "../../metrics/logic/limited-client-set.ts";
+import { isInGroup, type LimitedSummary, summarizeLimited } from "./limited-summary.ts";
 
 /** The denial rate is averaged over this time. */
 const RATE_WINDOW_MS = 5_000;
@@ -175,14 +171,8 @@ export class GlobalView {
     except: ReadonlySet<string>,
     now: number,
   ): readonly string[] {
-    const isInGroup = ({ texts, hash }: LimitedSetEntry): boolean =>
-      texts[0] === rule &&
-      !except.has(hash) &&
-      GROUP_ATTRIBUTES.every(
-        (attribute, index) => common[attribute] === undefined || common[attribute] === texts[1 + index],
-      );
     return this.#listMembers(now)
-      .filter(isInGroup)
+      .filter((entry) => !except.has(entry.hash) && isInGroup(entry, { rule, common }))
       .map(({ hash }) => hash);
   }
 

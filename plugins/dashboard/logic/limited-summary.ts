@@ -206,3 +206,13 @@ function findMostCommon(members: readonly LimitedSetEntry[], known: CommonAttrib
   }
   return best;
 }
+
+/** True if a client has the rule and the common attributes of a group. */
+export const isInGroup = (
+  { texts }: LimitedSetEntry,
+  { rule, common }: Pick<ClientGroup, "rule" | "common">,
+): boolean =>
+  texts[0] === rule &&
+  GROUP_ATTRIBUTES.every(
+    (attribute, index) => common[attribute] === undefined || common[attribute] === texts[1 + index],
+  );

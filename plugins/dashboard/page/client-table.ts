@@ -145,7 +145,6 @@ function buildGroupRow(
   state: State,
   lines: readonly LimitedLine[],
 ): TableRow {
-  const [rule, ...plans] = [...state.rules.values()].filter(({ name }) => name === group.rule);
   const ban = findGroupBan(bans.values(), group);
   const banned = ban?.clients ?? announced?.countInGroup(state, group, lines) ?? 0;
   const status = ban !== undefined || banned > 0 ? "banned" : "over";
@@ -157,7 +156,7 @@ function buildGroupRow(
     until: ban?.until,
     pops: [],
     status,
-    ...(status === "over" && plans.length === 0 && { used: rule?.limit, limit: rule?.limit }),
+    ...(status === "over" && { used: group.quota?.limit, limit: group.quota?.limit }),
     ...(banned > 0 && banned < group.clients && { banned }),
   };
 }
@@ -176,10 +175,11 @@ function buildBusyRow(
   const used = isReset && client !== chosen ? undefined : client.used;
   // Isolates do not report a client's plan. Those up to version 0.5.0 do not report a limit from code either.
   const hasPlans = state.deployed.some(({ version, variantId }) => version === client.version && variantId);
-  const ruleLimit = hasPlans || client.used > (rule?.limit ?? 0) ? undefined : rule?.limit;
-  const limit =
+  const ruleLimit = hasPlans || client.used > (rule?.limit ?? 0) + client.topUp ? undefined : rule?.limit;
+  const baseLimit =
     changes.overrides.get(id)?.limit ??
     (client.codeLimit === null ? undefined : (client.codeLimit ?? ruleLimit));
+  const limit = baseLimit === undefined ? undefined : baseLimit + client.topUp;
   const bannedUntil =
     (ban ?? changes.networkBans.get(id))?.until ?? (isReset ? undefined : changes.announced?.getEnd(client));
   const usageStatus = getUsageStatus({ used, limit }, client.blockedUntil > 0 && !isReset);

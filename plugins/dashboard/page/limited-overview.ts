@@ -13,6 +13,7 @@ import { epochMs } from "../../../shared/time.ts";
 import type { LimitedSetEntry } from "../../metrics/logic/limited-client-set.ts";
 import {
   type ClientGroup,
+  isInGroup,
   type LimitedSummary,
   type OutlierReason,
   summarizeLimited,
@@ -37,6 +38,8 @@ export interface ClientLine {
 export interface GroupLine extends ClientGroup {
   readonly kind: "group";
   readonly id: string;
+  /** The quota of the members that hubs list; `undefined` if they list none, or if the limits differ. */
+  readonly quota: LimitedRow["quota"];
 }
 
 export type LimitedLine = ClientLine | GroupLine;
@@ -84,8 +87,18 @@ export function getCurrentOverview(
   const hasTotals = missing.length < REGIONS.length;
   const isKnown = hasTotals || rows.length > 0 || now - state.beganAt > HUB_REPLY_MS;
   const summary = hasTotals ? totals : summarizeRows(rows, now);
+  const listMembers = (group: ClientGroup): readonly LimitedRow[] => {
+    if (!hasTotals) return filterByGroup(rows, group);
+    const hashes = new Set(state.everywhere.listGroupHashes(group.rule, group.common, new Set(), now));
+    return rows.filter(({ rule, hash }) => rule === group.rule && hashes.has(hash ?? ""));
+  };
   return {
-    ...buildLimitedOverview(summary, createRowLookup(state, rows, now, summary.listed), ruleFilter),
+    ...buildLimitedOverview(
+      summary,
+      createRowLookup(state, rows, now, summary.listed),
+      listMembers,
+      ruleFilter,
+    ),
     ...(!isKnown && { clients: undefined }),
     deniedPerSecond,
     isAtLeast: hasTotals ? missing.length > 0 : rows.length >= HUB_LIST_MAX,
@@ -106,6 +119,7 @@ export function getPastOverview(
     ...buildLimitedOverview(
       summarizeRows(rows, to),
       ({ rule, hash }) => byClient.get(getClientId({ rule, hash })),
+      (group) => filterByGroup(rows, group),
       ruleFilter,
     ),
     isAtLeast: isTruncated || rows.length >= HUB_LIST_MAX,
@@ -118,6 +132,7 @@ const getClientId = ({ rule, hash }: { readonly rule: string; readonly hash: str
 function buildLimitedOverview(
   { clients, isEstimate, rules, listed: individuals, groups, unlistedCount }: LimitedSummary,
   getRow: (client: LimitedSummary["listed"][number]) => LimitedRow | undefined,
+  listMembers: (group: ClientGroup) => readonly LimitedRow[],
   ruleFilter: string | undefined,
 ): Pick<LimitedOverview, "clients" | "isEstimate" | "rules" | "lines" | "more"> {
   const isShown = ({ rule }: { readonly rule: string }): boolean =>
@@ -126,9 +141,12 @@ function buildLimitedOverview(
     const row = getRow(client);
     return row === undefined ? [] : [{ kind: "client", id: getClientId(client), row, why: client.reason }];
   });
+  const individualIds = new Set(individuals.map(getClientId));
   const groupLines = groups.filter(isShown).map((group): GroupLine => {
     const id = `${group.rule} ${JSON.stringify(group.common)}`;
-    return { ...group, kind: "group", id };
+    const [first, ...others] = listMembers(group).filter((row) => !individualIds.has(getClientId(row)));
+    const isShared = others.every(({ quota }) => quota?.limit === first?.quota?.limit);
+    return { ...group, kind: "group", id, quota: isShared ? first?.quota : undefined };
   });
   const ruleClients = rules.find(({ rule }) => rule === ruleFilter)?.clients ?? 0;
   const listed = clientLines.length + groupLines.reduce((sum, group) => sum + group.clients, 0);
@@ -199,6 +217,9 @@ function createRowLookup(
 /** Builds the totals from the listed clients, for when no region reports totals. */
 const summarizeRows = (rows: readonly LimitedRow[], now: number): LimitedSummary =>
   summarizeLimited(toSetEntries(rows), epochMs(now));
+
+const filterByGroup = (rows: readonly LimitedRow[], group: ClientGroup): readonly LimitedRow[] =>
+  toSetEntries(rows).flatMap((entry, index) => (isInGroup(entry, group) ? (rows[index] ?? []) : []));
 
 function toSetEntries(rows: readonly LimitedRow[]): readonly LimitedSetEntry[] {
   const ids = new Map<string, number>();

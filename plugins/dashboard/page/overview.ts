@@ -25,6 +25,8 @@ export interface ClientRow {
   readonly used: number;
   /** The limit that the Worker's code passed, if any; `null` if it is unknown, or differs between isolates. */
   readonly codeLimit: number | null | undefined;
+  /** The quota that top-ups and credits add to the limit. */
+  readonly topUp: number;
   /** All POPs that know the client. Some may only have received the announcement of its block. */
   readonly pops: ReadonlyMap<string, ClientAtPop>;
   /** The POPs with requests from the client, busiest first. */
@@ -227,6 +229,7 @@ function buildClientRow(
   const pops = new Map<string, ClientAtPop>();
   let used = 0;
   let ahead = 0;
+  let topUp = 0;
   let threshold = Infinity;
   const codeLimits = new Set<KeyCount["limit"]>();
   for (const count of counts) {
@@ -237,6 +240,7 @@ function buildClientRow(
       atPop.used += count.used;
       used += count.used;
       if (count.used > 0 || typeof count.limit === "number") codeLimits.add(count.limit);
+      topUp = Math.max(topUp, count.topUp ?? 0);
       ahead += count.ahead ?? 0;
       threshold = Math.min(threshold, count.threshold ?? Infinity);
     }
@@ -254,6 +258,7 @@ function buildClientRow(
     hash,
     used,
     codeLimit: codeLimits.size > 1 ? null : [...codeLimits][0],
+    topUp,
     pops,
     where: [...pops.keys()]
       .filter((pop) => (pops.get(pop)?.used ?? 0) > 0)

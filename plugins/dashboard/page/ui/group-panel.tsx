@@ -37,12 +37,11 @@ export function GroupPanel({ selected }: { readonly selected: GroupLine }): VNod
   const [action, setAction] = useState<GroupAction["what"] | undefined>(undefined);
   const line = model.shown.lines.find(({ id }) => id === selected.id);
   const group = line?.kind === "group" ? line : selected;
-  const { rule, common, clients, since } = group;
+  const { rule, common, clients, since, quota } = group;
   const ban = findGroupBan(model.activeChanges, group);
   const rows = buildTableRows(store.state, model.shown.lines, store.past ? undefined : model.snapshot);
   const row = rows.find(({ id }) => id === selected.id);
   const hasBans = ban !== undefined || row?.status === "banned";
-  const quota = model.rules.get(rule);
   return (
     <Panel
       title={pluralize(clients, "similar client")}
