@@ -80,12 +80,25 @@ async function install(): Promise<string> {
   return project;
 }
 
+type Rules = Record<string, { mode?: string }>;
+
+function editRules(project: string, edit: (rules: Rules) => void): void {
+  const config = parse(readFileSync(join(project, "wrangler.jsonc"), "utf8"));
+  edit(config.vars.RULES);
+  writeFiles(project, { "wrangler.jsonc": JSON.stringify(config, null, 2) });
+}
+
+/** Adds the rules that a section shows for wrangler.jsonc. */
+function addRules(project: string, blocks: readonly Block[]): void {
+  for (const block of blocks.filter(({ language }) => language === "jsonc"))
+    editRules(project, (rules) => Object.assign(rules, parse(block.code).vars.RULES));
+}
+
 /** Makes the edits of "Add your limits", and runs its tests and checks. */
 async function addLimits(project: string): Promise<void> {
-  const config = parse(readFileSync(join(project, "wrangler.jsonc"), "utf8"));
   for (const heading of ["1. Limit a route", "2. Limit a user"])
-    Object.assign(config.vars.RULES, parse(code(findSectionBlocks(ADD_LIMITS, heading)[0])).vars.RULES);
-  writeFiles(project, { ...extractFiles(ADD_LIMITS), "wrangler.jsonc": JSON.stringify(config, null, 2) });
+    addRules(project, findSectionBlocks(ADD_LIMITS, heading));
+  writeFiles(project, extractFiles(ADD_LIMITS));
   const [installTools, ...commands] = lines(findSectionBlocks(ADD_LIMITS, "3. Test the limits").at(-1));
   linkTools(project, installTools);
   expect(await runScript(project, commands.join("\n"))).toMatch(/Tests +2 passed/);
@@ -141,8 +154,14 @@ it("the pages for newcomers give the files that they show, a 429 and passing tes
 
   if (isFull) {
     const goingLive = readRepositoryFile("docs/operations/going-live.md");
-    const [prepare] = findSectionBlocks(goingLive, "1. Prepare");
-    expect(await runScript(project, code(prepare))).toContain("/_onecount/live/");
+    const prepare = findSectionBlocks(goingLive, "1. Prepare");
+    editRules(project, (rules) => delete rules.demo);
+    addRules(project, prepare);
+    expect(await runScript(project, code(prepare.at(-1)))).toContain("/_onecount/live/");
+    editRules(project, (rules) => {
+      for (const rule of Object.values(rules)) rule.mode = "shadow";
+    });
+    await runScript(project, "npx --no-install onecount check --strict");
     await runScript(project, `${lines(findSectionBlocks(goingLive, "2. Deploy")[0]).at(-1)} --dry-run`);
     await runScript(project, "npx vitest run");
   }
