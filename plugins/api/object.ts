@@ -12,7 +12,7 @@ import type { HubHistory } from "../metrics/hub-history.ts";
 import { createMetricsHub } from "../metrics/metrics-hub.ts";
 import { metricsObjects } from "../metrics/object.ts";
 import { Timelines } from "./logic/timelines.ts";
-import { readSecretRecords, recordSecret } from "./secret-records.ts";
+import { SecretRecords } from "./secret-records.ts";
 
 /** How long isolates need to report their clients on request: one polling interval plus a round trip. */
 const REPORT_WAIT: DurationMs = durationMs(POLL_INTERVAL + 300);
@@ -20,6 +20,7 @@ const REPORT_WAIT: DurationMs = durationMs(POLL_INTERVAL + 300);
 function createApiHub(hub: HubHost): HubExtension {
   const metrics = hub.use(createMetricsHub);
   const timelines = new Timelines();
+  const secrets = new SecretRecords(hub.ctx.storage.kv);
   metrics.addReportListener(({ keys, pop }, now) => {
     for (const key of keys) timelines.recordSeen(key, pop, now);
   });
@@ -31,8 +32,8 @@ function createApiHub(hub: HubHost): HubExtension {
       for (const hash of hashes) timelines.delete(getTagDigits(hash));
       return 0;
     },
-    onConnect: (_socket, query, _headers, now) => recordSecret(hub.ctx.storage.kv, query, now),
-    keySecrets: () => readSecretRecords(hub.ctx.storage.kv),
+    onConnect: (_socket, query, _headers, now) => secrets.record(query, now),
+    keySecrets: () => secrets.list(),
     story: (ruleVersion, tag) => timelines.getEvents(ruleVersion, tag),
     claims(ruleVersions, limit) {
       const now = epochMs(Date.now());
