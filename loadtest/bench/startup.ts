@@ -5,6 +5,7 @@ import {
   atMost,
   type Context,
   createOutcome,
+  fixed,
   type Goal,
   type Outcome,
   range,
@@ -57,6 +58,14 @@ export const bench = ({ rounds, progress, starts }: Context): Promise<Outcome> =
       rounds: ({ spread }) => range(spread, format),
       MB: ({ memoryMb }) => format(memoryMb),
     });
+    /** Shows the noise of a ratio. */
+    const formatRounds = (figure: keyof StartupSample, name: StartupCase, base: StartupCase): string => {
+      const empty = median(emptySamples.map((sample) => sample[figure]));
+      const read = (wanted: StartupCase, round: number): number =>
+        (workers.find((worker) => worker.name === wanted)?.samples[round]?.[figure] ?? Number.NaN) - empty;
+      const ratios = summarize(emptySamples.map((_, round) => read(name, round) / read(base, round)));
+      return `by round: ${range(ratios.spread, fixed)}, median ${fixed(ratios.median)}`;
+    };
     /** @param base the Worker whose figure divides that of `name` */
     const createGoal = (
       text: string,
@@ -67,7 +76,11 @@ export const bench = ({ rounds, progress, starts }: Context): Promise<Outcome> =
     ): readonly Goal[] => {
       const read = (wanted: StartupCase) => figures.find((row) => row.name === wanted)?.[figure];
       const [value, divisor] = [read(name), base === undefined ? 1 : read(base)];
-      return value === undefined || divisor === undefined ? [] : [atMost(text, value / divisor, most)];
+      if (value === undefined || divisor === undefined) return [];
+      const hasRounds = base !== undefined && (figure === "loadMs" || figure === "firstRequestMs");
+      return [
+        atMost(hasRounds ? `${text} (${formatRounds(figure, name, base)})` : text, value / divisor, most),
+      ];
     };
     const heading = `A new isolate in workerd: ms of CPU time and MB of memory beyond an empty Worker, medians of ${rounds} rounds`;
     return createOutcome([heading, table], { workers: figures }, [
