@@ -26,7 +26,8 @@ const MINIFLARE = {
 
 /** The root of this repository. */
 export const SOURCE: string = join(import.meta.dirname, "../..");
-export const getEntryPath = (name: string): string => join(import.meta.dirname, "workerd", `${name}.ts`);
+export const getEntryPath = (name: string, source: string = SOURCE): string =>
+  join(source, "loadtest/bench/workerd", `${name}.ts`);
 
 export interface Service {
   readonly entry: string;

@@ -79,7 +79,7 @@ async function serveSite(
   scope: Scope,
   [framework, limiter]: readonly [Framework, Limiter],
   { pops, limit, windowS, deadline }: { pops: number; limit: number; windowS: number; deadline?: string },
-  options: ServeOptions = {},
+  { source, ...options }: ServeOptions & { readonly source?: string | undefined } = {},
 ): Promise<Server> {
   const redis = limiter === "upstash" ? findRedis() : undefined;
   const outside = redis && (await startUpstash(scope, redis));
@@ -106,7 +106,7 @@ async function serveSite(
   const service =
     limiter === "binding"
       ? { entry: getEntryPath("binding"), vars, objects: { BINDING: "BindingCounter" } }
-      : { entry: getEntryPath("sites"), vars, objects: { ...objects, COUNTER: "Counter" } };
+      : { entry: getEntryPath("sites", source), vars, objects: { ...objects, COUNTER: "Counter" } };
   return serve(scope, Array(pops).fill(service), { ...options, ...(outside && { outside }) });
 }
 
@@ -133,21 +133,31 @@ export async function compareSites(name: string, context: Context): Promise<Outc
   const { framework, limiters: wanted = LIMITERS_BY_FRAMEWORK[framework] } = site;
   const scenario = createSiteScenario(site);
   const limiters = wanted.filter((limiter) => limiter !== "upstash" || findRedis() !== undefined);
+  // The default commit is older than these sites.
+  const beside = context.beside?.isRequested ? context.beside : undefined;
   const { onecount, others } = await withScope(async (scope) => {
     const comparison = new Comparison(scope);
-    const servers: Server[] = [];
-    for (const limiter of limiters) {
+    const add = async (label: string, limiter: Limiter, source?: string): Promise<Server> => {
       const { requests = REQUESTS, clients } = WITH_IO.limiters.includes(limiter) ? WITH_IO : {};
-      const server = await serveSite(scope, [framework, limiter], { ...CLIENTS[site.clients], pops: 1 });
+      const server = await serveSite(
+        scope,
+        [framework, limiter],
+        { ...CLIENTS[site.clients], pops: 1 },
+        { source },
+      );
       const own: Scenario = {
         ...createSiteScenario(site, clients),
         ...(limiter === "none" && { status: 200 }),
       };
-      await comparison.add(LIMITERS[limiter], own, server, requests);
-      servers.push(server);
-    }
+      await comparison.add(label, own, server, requests);
+      return server;
+    };
+    const servers: Server[] = [];
+    for (const limiter of limiters) servers.push(await add(LIMITERS[limiter], limiter));
+    const earlier = beside && (await add(beside.name, limiters[0] as Limiter, beside.source));
     const results = await comparison.measure(context);
     await checkOwners(scenario, servers[0] as Server);
+    if (earlier) await checkOwners(scenario, earlier);
     return results;
   });
   const compareWith = (limiter: Limiter): RelativeResult =>
@@ -175,6 +185,7 @@ export async function compareSites(name: string, context: Context): Promise<Outc
     .map(compareWith)
     .toSorted((a, b) => a.ratio - b.ratio);
   const goals: Goal[] = [];
+  if (beside) goals.push(checkNoSlower(beside.name, others.at(-1) as RelativeResult));
   if (fastest) goals.push(checkNoSlower(`the fastest other limiter (${fastest.slower})`, fastest));
   if (limiters.includes("free")) goals.push(checkNoSlower(LIMITERS.free, compareWith("free")));
   const share = MEMORY_STORE_SHARES[site.clients];
