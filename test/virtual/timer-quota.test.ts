@@ -1,7 +1,7 @@
 /** workerd allows one invocation 10,000 timers. */
 import { expect, it } from "vitest";
 import { isFull } from "../length.ts";
-import { deploy, MINUTE } from "./support/deployment.ts";
+import { deploy, MINUTE, SECOND } from "./support/deployment.ts";
 
 it("5,200 calls at once are decided by their owners", async () => {
   const site = await deploy({ rules: { mail: { limit: 1, window: "24h", owners: 4 } } });
@@ -32,5 +32,30 @@ it.each(isFull ? (["cut", "fail"] as const) : (["cut"] as const))(
       return Promise.all(Array.from({ length: 5_200 }, (_, user) => limiter.limit("mail", `${user}`)));
     });
     expect(results.filter(({ success }) => success)).toHaveLength(5_200);
+  },
+);
+
+it.each([
+  ["local", true],
+  ["closed", false],
+] as const)(
+  "on_failure = %s decides if the runtime is so busy that each reply takes 25 s, and no timer fires",
+  async (onFailure, success) => {
+    const site = await deploy({ rules: { mail: { limit: 1, window: "24h", on_failure: onFailure } } });
+    const callTimes: number[] = [];
+    const getDelayMs = () => 25 * SECOND * callTimes.filter((time) => time < site.now).length;
+    const isolate = site.startIsolate("LHR", { clockOffsetMs: getDelayMs });
+    await isolate.limiter.peek("mail", "ann");
+    await isolate.limiter.limit("mail", "bob");
+    await site.advance(SECOND);
+    site.network.inject({ to: "owner" }, () => {
+      if (callTimes.length < 20) callTimes.push(site.now);
+      return {};
+    });
+    const result = await isolate.run(async ({ limiter }) => ({
+      ...(await limiter.limit("mail", "ann")),
+      waitedMs: getDelayMs(),
+    }));
+    expect(result).toMatchObject({ success, source: "fallback", waitedMs: 25 * SECOND });
   },
 );

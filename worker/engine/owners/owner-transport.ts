@@ -13,7 +13,7 @@ import {
   getLeaseRequestAt,
   type SentLeaseRequest,
 } from "../../../shared/isolate/sender.ts";
-import type { LeaseReply } from "../../../shared/protocol/messages.ts";
+import { GRANT_TTL, type LeaseReply } from "../../../shared/protocol/messages.ts";
 import type { SpreadSample } from "../../../shared/protocol/spread-sample.ts";
 import { classifyFailure } from "../../../shared/retry-policy.ts";
 import { between, type DurationMs, durationMs, epochMs } from "../../../shared/time.ts";
@@ -33,6 +33,18 @@ const BRIEF_LATE_MAX: DurationMs = durationMs(750);
 const BRIEF_SAMPLE_TIMEOUT: DurationMs = durationMs(1_000);
 
 const FAILED: AttemptOutcome = { kind: "failed" };
+
+/**
+ * A very busy runtime delivers replies, but fires no timeout. If the grant has expired meanwhile, the call counts as timed
+ * out. Otherwise its requests would ask again and again, and keep the runtime that busy.
+ */
+function toOutcome({ sentAt, waiters }: SentLeaseRequest, reply: LeaseReply): AttemptOutcome {
+  const isTooLate =
+    between(sentAt, epochMs(Date.now())) >= GRANT_TTL &&
+    waiters.some(({ state }) => state === "waiting") &&
+    !(reply.kind === "granted" && reply.retryMs.some((ms) => ms > 0));
+  return isTooLate ? FAILED : { kind: "replied", reply };
+}
 
 export class OwnerTransport {
   readonly #env: Env;
@@ -124,7 +136,7 @@ export class OwnerTransport {
         countCall(ctx, () => this.#leaseClient.requestLeases(name, requests)),
         isBrief(ctx) ? deadlineMs + BRIEF_LATE_MAX : LEASE_CALL_TIMEOUT,
       );
-      return replies?.map((reply) => ({ kind: "replied", reply })) ?? [];
+      return replies?.map((reply, index) => toOutcome(calls[index] as SentLeaseRequest, reply)) ?? [];
     } catch (error) {
       const kind = classifyFailure(error);
       return calls.map(() => ({ kind: kind === "permanent" ? "failed" : kind, error: String(error) }));
