@@ -116,7 +116,14 @@ export default defineConfig({
           name: "virtual",
           include: ["test/virtual/**/*.test.ts"],
           // Each isolate is a short-lived copy of the bundle, so V8's top-tier compiler costs more time than it saves.
-          execArgv: ["--no-opt", "--min-semi-space-size=32"],
+          // The files keep all cores busy, so parallel garbage collection only adds work.
+          execArgv: [
+            "--no-opt",
+            "--min-semi-space-size=32",
+            "--initial-old-space-size=512",
+            "--single-threaded-gc",
+            "--no-flush-bytecode",
+          ],
           exclude,
           isolate: false,
           ...cpuBoundTimeouts,

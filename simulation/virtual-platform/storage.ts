@@ -26,6 +26,7 @@ export function copy<T>(value: T): T {
   if (typeof value !== "object" || value === null) return value;
   if (value instanceof Uint8Array) return new Uint8Array(value) as T;
   if (Array.isArray(value)) return value.map(copy) as T;
+  if (value instanceof Map) return new Map(Array.from(value, copy)) as T;
   if (value.constructor !== Object) return structuredClone(value);
   const fields = { ...value } as Record<string, unknown>;
   for (const name in fields) {
