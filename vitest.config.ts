@@ -116,14 +116,7 @@ export default defineConfig({
           name: "virtual",
           include: ["test/virtual/**/*.test.ts"],
           // Each isolate is a short-lived copy of the bundle, so V8's top-tier compiler costs more time than it saves.
-          // The files keep all cores busy, so parallel garbage collection only adds work.
-          execArgv: [
-            "--no-opt",
-            "--min-semi-space-size=32",
-            "--initial-old-space-size=512",
-            "--single-threaded-gc",
-            "--no-flush-bytecode",
-          ],
+          execArgv: ["--no-opt", "--min-semi-space-size=32"],
           exclude,
           isolate: false,
           ...cpuBoundTimeouts,

@@ -60,9 +60,12 @@ export function receiveResponse(
   if (signal.aborted) cancel();
   else signal.addEventListener("abort", cancel);
   invocation.onEnd(() => end ?? finish({ error: new Error("The isolate was evicted") }));
-  pump().then(
-    () => finish({}),
-    (error: unknown) => finish({ error }),
-  );
+  pump()
+    .then(
+      () => finish({}),
+      (error: unknown) => finish({ error }),
+    )
+    // Node keeps a request's signal until it collects the request, so the listener would keep the whole deployment in memory.
+    .finally(() => signal.removeEventListener("abort", cancel));
   return new Response(new ReadableStream({ pull, cancel: disconnect }, { highWaterMark: 0 }), response);
 }
