@@ -126,6 +126,34 @@ export const SCENARIOS: Readonly<Record<string, (runtime: Runtime) => Promise<vo
     expect(await limiter.reserve("api", "k1", { cost: 11 })).toMatchObject({ success: true, remaining: 0 });
   },
 
+  async "removing a missing override keeps the limit from code"(runtime) {
+    const { limiter } = startLimiter(runtime, { window: "month", key: ["header:x-no-override"] });
+    await limiter.limit("api", "ann", { limit: 7 });
+    await limiter.removeOverride("api", "ann");
+    expect(await limiter.topUp("api", "ann", 1)).toMatchObject({ remaining: 7 });
+  },
+
+  async "a path pattern does not match the digits of an escape"(runtime) {
+    const { limiter, bindings } = startLimiter(runtime, { limit: 0, match: { path: "/*0" } });
+    const app = limiter.protect(() => new Response("ok"), { key: () => "ann" });
+    const getStatus = async (path: string) => {
+      const request = new Request(`https://site.example${path}`);
+      return (await app.fetch(request as never, bindings as never, { waitUntil() {} } as never)).status;
+    };
+    expect([await getStatus("/%C2%B0"), await getStatus("/%C2%B00")]).toEqual([200, 429]);
+  },
+
+  async "during an outage, a rejection ends with the fixed window"({ createLimiter, env }) {
+    const getByName = () => ({ ask: () => Promise.reject(new Error("unreachable")) });
+    const limiter = createLimiter({
+      rules: { api: { limit: 1, window: "24h", algorithm: "fixed-window", align: "clock" } },
+      env: { ...env, KEY_OWNER: { getByName } },
+    });
+    await limiter.limit("api", "ann");
+    const { success, reset } = await limiter.limit("api", "ann");
+    expect([success, new Date(reset).toISOString().slice(11)]).toEqual([false, "00:00:00.000Z"]);
+  },
+
   async "a browser is served under its plan, although the lookup fails"(runtime) {
     const { limiter, bindings } = startLimiter(runtime, { window: "month", limits: { by: "code", pro: 4 } });
     await limiter.limit("api", "browser", { plan: "pro" });

@@ -245,8 +245,10 @@ export default withRateLimit({}, { rules });
     });
     expect(read("src/index.ts")).toBe(CODE);
     write({ "cloudflare.config.ts": `${PROGRAM}export default { worker: { exports: { KeyOwner: {} } } };` });
-    expect(await init()).toMatchObject({ status: 0 });
+    const warning = "if you have already set KEY_SECRET";
+    expect(await init()).toMatchObject({ status: 0, stdout: expect.not.stringContaining(warning) });
     expect(read("src/index.ts")).toContain("export default limiter.protect({");
+    expect(await init()).toMatchObject({ status: 0, stdout: expect.stringContaining(warning) });
   });
 });
 
