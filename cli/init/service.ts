@@ -4,7 +4,7 @@ import { isTable } from "../../shared/rules/rule-schema.ts";
 import { findProxyConfig, findServiceSource, hasOwnLimiter } from "../check/related-workers.ts";
 import { exportsEntrypoint } from "../check/service-binding.ts";
 import type { Source } from "../check/source.ts";
-import { LIMITER_ENTRYPOINT, readScopes } from "../check/worker-config.ts";
+import { LIMITER_ENTRYPOINT, readScopes, type Scope } from "../check/worker-config.ts";
 import { analyzeCode, type CodeAnalysis, getModules } from "../source/analysis.ts";
 import { addSourceRules } from "../source/rules-in-code.ts";
 import { findUp, readManifest } from "../terminal/manifest.ts";
@@ -34,6 +34,13 @@ import { getServiceTestSteps } from "./test-setup.ts";
 
 const BINDING_NAMES: readonly string[] = ["LIMITER", "ONECOUNT"];
 const LIMITER_PORT = 8788;
+
+/** From this compatibility date, an error keeps its own properties across RPC. */
+const ERROR_CODES_SINCE = "2026-04-21";
+
+const losesErrorCodes = ({ compatibilityDate: date, compatibilityFlags: flags }: Scope): boolean =>
+  flags.includes("legacy_error_serialization") ||
+  (typeof date === "string" && date < ERROR_CODES_SINCE && !flags.includes("enhanced_error_serialization"));
 
 /** Returns the limiter's Worker that an earlier run has created. */
 export function findOwnService(site: Source): Source | undefined {
@@ -98,6 +105,12 @@ export function planForService(site: Source, options: InitOptions): InitPlan {
     notes: [
       ...limiter.notes,
       ...(secret.note === undefined ? [] : [secret.note]),
+      ...[site, source]
+        .filter(({ config }) => readScopes(config).some(losesErrorCodes))
+        .map(
+          ({ file }) =>
+            `Before you pass a client's value as a key or a cost, set the compatibility flag enhanced_error_serialization in ${file}. Otherwise errors lose their code, and the printed call allows a request with an invalid value.`,
+        ),
       ...(scopes.some(({ isPreview, limiterService }) => isPreview && limiterService === undefined)
         ? [
             `Previews got no binding ${binding}, because they would change production's counters. Calls fail there until you bind them to a second deployment of the limiter.`,
@@ -263,22 +276,24 @@ function planTypes(
 }
 
 function formatCall(code: CodeAnalysis, binding: string, path: string): string {
-  const formatCheck = (env: string, rejection: string): string => `try {
+  const formatCheck = (env: string, rejection: string, invalid: string): string => `try {
       const { success, retryAfter } = await ${env}.${binding}.limit({ rule: "demo", key: ip });
       if (!success) return ${rejection};
     } catch (error) {
-      console.error("The rate limiter failed, so the request is allowed.", error);
+      console.error("The call to the rate limiter failed.", error);
+      // Reject an invalid key or cost, and otherwise fail open.
+      if (Object(error).code === "bad-request") return ${invalid};
     }`;
   if (getModules(code).some(({ text }) => /\bnew \w*Hono\b/.test(text)))
     return `Add this call above the routes of your Hono app:
   app.use("${path}", async (c, next) => {
     const ip = c.req.header("CF-Connecting-IP") ?? "unknown";
-    ${formatCheck("c.env", 'c.text("Too many requests", 429, { "Retry-After": String(retryAfter) })')}
+    ${formatCheck("c.env", 'c.text("Too many requests", 429, { "Retry-After": String(retryAfter) })', 'c.text("Bad request", 400)')}
     return next();
   });`;
   return `Add this call at the start of your handler, async fetch(request, env), or of your framework's middleware:
   if (new URL(request.url).pathname === "${path}") {
     const ip = request.headers.get("CF-Connecting-IP") ?? "unknown";
-    ${formatCheck("env", 'new Response("Too many requests", { status: 429, headers: { "Retry-After": String(retryAfter) } })')}
+    ${formatCheck("env", 'new Response("Too many requests", { status: 429, headers: { "Retry-After": String(retryAfter) } })', 'new Response("Bad request", { status: 400 })')}
   }`;
 }

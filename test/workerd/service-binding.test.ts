@@ -343,3 +343,12 @@ describe("a Worker that is only called through its service binding", () => {
     expect(JSON.stringify(log.mock.calls)).not.toContain(key);
   });
 });
+
+it("gives an invalid argument another error code than an unknown rule or an invalid configuration", async () => {
+  const getCode = (call: Promise<unknown>) => call.catch(({ code }) => code);
+  await freshBinding({ RULES: { mail: { limit: 1, window: "1m" } } });
+  expect(await getCode(limiter.limit({ rule: "mail", key: "ann", cost: Number.NaN }))).toBe("bad-request");
+  expect(await getCode(limiter.limit({ rule: "missing", key: "ann" }))).toBe("unknown-rule");
+  await freshBinding({ RULES: { mail: { limit: -1, window: "1m" } } });
+  expect(await getCode(limiter.limit({ rule: "mail", key: "ann" }))).toBe("invalid-config");
+});

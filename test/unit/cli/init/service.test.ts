@@ -60,7 +60,7 @@ it("binds each environment under a free name, and leaves the code and the previe
 it.each([
   ["a handler", MAIN],
   ["Hono", 'import { Hono } from "hono";\nexport default new Hono();\n'],
-])("prints a call for %s that fails open and logs the error", async (_, main) => {
+])("prints a call for %s that fails open, unless an argument is invalid", async (_, main) => {
   writeWorker();
   write({ "index.ts": main });
   const [, call] = /Add this call.*\n((?: {2}.*\n)+)/.exec((await init("--service")).stdout) ?? [];
@@ -76,7 +76,19 @@ it.each([
   expect(await send({ LIMITER: { limit: () => Promise.reject(new Error("down")) } })).toBe(200);
   // A preview has no binding.
   expect(await send({})).toBe(200);
-  expect(errors).toHaveLength(2);
+  const failWith = (code: string) => send({ LIMITER: { limit: () => Promise.reject({ code }) } });
+  expect([await failWith("invalid-config"), await failWith("bad-request")]).toEqual([200, 400]);
+  expect(errors).toHaveLength(4);
+});
+
+it.each([
+  [{ compatibility_date: "2026-04-20" }, true],
+  [{ compatibility_date: "2026-04-21" }, false],
+  [{ compatibility_date: "2026-04-20", compatibility_flags: ["enhanced_error_serialization"] }, false],
+  [{ compatibility_flags: ["legacy_error_serialization"] }, true],
+])("with %j, warns that errors lose their code: %s", async (settings, warns) => {
+  writeWorker(settings);
+  expect((await init("--service")).stderr.includes("enhanced_error_serialization")).toBe(warns);
 });
 
 it("passes both configurations in the scripts that generate types, once", async () => {
