@@ -39,7 +39,7 @@ const rules = Object.entries(RULES).map(([name, { fields }]) => [
   { match: { path: `/${name}` }, ...fields },
 ]);
 
-/** Version 0.4.0 runs this program too. */
+/** The previous release runs this program too. */
 const CODE = `import { createLimiter } from "onecount";
 import { api } from "onecount/api";
 
