@@ -107,17 +107,17 @@ export const METRICS = [
   {
     name: "onecount_accuracy_admitted",
     type: "counter",
-    help: "Cost allowed for the clients in the accuracy sample.",
+    help: "Cost allowed for audited clients.",
   },
   {
     name: "onecount_accuracy_over",
     type: "counter",
-    help: "Allowed cost in the accuracy sample that an exact counter would have rejected.",
+    help: "Allowed cost of audited clients that an exact counter would have rejected.",
   },
   {
     name: "onecount_accuracy_under",
     type: "counter",
-    help: "Rejected cost in the accuracy sample that an exact counter would have allowed.",
+    help: "Rejected cost of audited clients that an exact counter would have allowed.",
   },
   {
     name: "onecount_accuracy_worst",

@@ -54,7 +54,7 @@ it("a busy client's peak stays exact while a flood of other clients is evicted",
   expect([classifier.legitimate.getBuckets("pages", "1m")[0]?.peak, classifier.cutAt]).toEqual([100, 1]);
 });
 
-it("among thousands of clients only the least active ones are audited", async () => {
+it("among thousands of clients only the least active ones are sampled", async () => {
   const crowd = times(2_100, (at) => line(`10.0.${at >> 8}.${at & 255}`, 0, "GET /"));
   const late = times(6, (at) => line(`2001:db8::${at + 1}`, 1 + at, "GET /"));
   const { entries } = await readText(crowd + late);

@@ -1,4 +1,4 @@
-/** The audit events 1 % of all keys. The sample is the same in every isolate, and has no visible pattern. */
+/** The audit covers 1 % of all keys. The selection is the same in every isolate, and has no visible pattern. */
 import { describe, expect, it } from "vitest";
 import { AUDITED_FRACTION, AuditSelection } from "../../../../../plugins/accuracy/logic/audit-selection.ts";
 import { seededRandom } from "../../../../../simulation/tools/random.ts";
@@ -7,8 +7,8 @@ const KEYS = 400_000;
 const random = seededRandom(11);
 const randomWord = (): number => Math.floor(random() * 2 ** 32) | 0;
 const tags = Array.from({ length: KEYS }, () => [randomWord(), randomWord()] as const);
-const sample = new AuditSelection([randomWord(), randomWord()]);
-const audited = tags.filter(([hi, lo]) => sample.has(hi, lo));
+const selection = new AuditSelection([randomWord(), randomWord()]);
+const audited = tags.filter(([hi, lo]) => selection.has(hi, lo));
 
 /** Asserts that counts are uniformly distributed: χ² is within five standard deviations of its mean. */
 function expectUniform(counts: readonly number[]): void {
@@ -24,7 +24,7 @@ const countBy = (getGroup: (hi: number, lo: number) => number, groups: number): 
   return counts;
 };
 
-describe("the sample of keys", () => {
+describe("the selection of keys", () => {
   it("contains the configured fraction of keys", () => {
     const deviation = Math.sqrt(KEYS * AUDITED_FRACTION * (1 - AUDITED_FRACTION));
     expect(Math.abs(audited.length - KEYS * AUDITED_FRACTION)).toBeLessThan(5 * deviation);
@@ -43,14 +43,14 @@ describe("the sample of keys", () => {
   it("has the configured rate among keys that differ in only a few bits", () => {
     for (const shift of [0, 8, 16, 24]) {
       let count = 0;
-      for (let n = 0; n < 65_536; n += 1) if (sample.has(0x5eed, Math.imul(n, 1 << shift))) count += 1;
+      for (let n = 0; n < 65_536; n += 1) if (selection.has(0x5eed, Math.imul(n, 1 << shift))) count += 1;
       const expected = 65_536 * AUDITED_FRACTION;
       // With a larger shift, `n` overflows and keys repeat, so whole groups are audited together.
       if (shift <= 16) expect(Math.abs(count - expected)).toBeLessThan(6 * Math.sqrt(expected));
     }
   });
 
-  it("is independent of the sample with another seed", () => {
+  it("is independent of the selection with another seed", () => {
     const other = new AuditSelection([randomWord(), randomWord()]);
     const both = audited.filter(([hi, lo]) => other.has(hi, lo)).length;
     const expected = audited.length * AUDITED_FRACTION;
