@@ -35,6 +35,6 @@ export function buildFormatSuffixNotes(rules: readonly Rule[]): readonly string[
   const [name, path] = first;
   const others = found.size === 1 ? "" : ` and ${found.size - 1} more`;
   return [
-    `format suffixes such as .json, which some origins serve as the same page, are not covered by the rule ${quote(name)} on ${quote(path)}${others}; use ${quote(addFormatSuffix(path))} to cover them`,
+    `format suffixes such as .json, which some origins serve as the same page, are not covered by the rule ${quote(name)} on ${quote(path)}${others}; use ${quote(addFormatSuffix(path))} to cover them, unless your router matches only the exact path`,
   ];
 }

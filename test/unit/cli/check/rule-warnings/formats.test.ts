@@ -14,7 +14,7 @@ test.each([
   ["/user/:id?/posts", "/user/:id?/posts{.:format}?", "/user/posts"],
 ])("%s gets a note about format suffixes, and the suggested %s covers them", (path, suggested, requested) => {
   expect(buildFormatSuffixNotes(buildRules(path))).toEqual([
-    `format suffixes such as .json, which some origins serve as the same page, are not covered by the rule "r0" on "${path}"; use "${suggested}" to cover them`,
+    `format suffixes such as .json, which some origins serve as the same page, are not covered by the rule "r0" on "${path}"; use "${suggested}" to cover them, unless your router matches only the exact path`,
   ]);
   const covers = (pattern: string, pathname: string) =>
     !createTestMatcher(buildRules(pattern))({ pathname }).isEmpty;
