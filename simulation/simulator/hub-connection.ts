@@ -13,6 +13,7 @@ import {
 import { applyFrame } from "../../shared/isolate/announcements.ts";
 import type { Client } from "../../shared/isolate/client.ts";
 import type { ClientStore } from "../../shared/isolate/clients.ts";
+import { applyHubFailure, expectHubFrame } from "../../shared/isolate/hub-outage.ts";
 import type { Region } from "../../shared/places/region.ts";
 import { decodeFeed } from "../../shared/protocol/announcements.ts";
 import type { RuleChange } from "../../shared/protocol/change.ts";
@@ -188,6 +189,7 @@ export class HubConnection {
     const { world, links } = isolate;
     world.tally.connections += 1;
     this.firstFrame.onConnecting(isolate.now());
+    if (!this.listens) expectHubFrame(isolate.clients, isolate.now());
     const ended = (how: WatchEnd): void => this.#ended(how, until, timing, connection);
     const end = once(() => ended("lost"));
     const oneWayMs = world.hubDistance(isolate.place, this.#region);
@@ -234,6 +236,8 @@ export class HubConnection {
     if (connection.connected && how === "lost") isolate.clients.invalidateBlocks(now);
     if (how === "lost") this.#stopWaiting();
     if (!this.listens) isolate.clients.knownClaims.onDisconnect(now);
+    if (!this.listens && !connection.connected)
+      for (const client of applyHubFailure(isolate.clients, now)) isolate.flush(client);
     const again = this.schedule.onEnded(how, until, now, isolate.world.random());
     if (again !== undefined)
       isolate.world.scheduler.after(between(now, again), () => this.connect(until, timing));
