@@ -7,6 +7,7 @@
 
 import { getErrorMessage } from "../../cli/terminal/run.ts";
 import { ALGORITHMS } from "../../shared/algorithms/table.ts";
+import { ClaimSet } from "../../shared/claim-set.ts";
 import { KeyHasher } from "../../shared/keys/key.ts";
 import type { Region } from "../../shared/places/region.ts";
 import type { Announcement, LeaseRequest } from "../../shared/protocol/messages.ts";
@@ -126,6 +127,11 @@ export class ModelWorld extends World {
 
   getIgnoredFields(object: object): readonly string[] {
     return IGNORED_FIELDS.get(object.constructor) ?? [];
+  }
+
+  /** The order of a claim set's rules only breaks a tie when the set is full, which takes thousands of clients. */
+  getUnorderedMap(object: object): ReadonlyMap<string, unknown> | undefined {
+    return object instanceof ClaimSet ? object.rules : undefined;
   }
 
   isExcluded(object: object): boolean {

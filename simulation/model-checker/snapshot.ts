@@ -18,6 +18,8 @@ export interface Heap {
    * read.
    */
   getIgnoredFields(object: object): readonly string[];
+  /** Returns the object's map whose order is restored but not hashed, if it has one. */
+  getUnorderedMap(object: object): ReadonlyMap<string, unknown> | undefined;
 }
 
 type Numbers = Float64Array | Int32Array;
@@ -192,6 +194,7 @@ export class Snapshotter {
    */
   #readFrom(first: number, isChecker: boolean, saved: unknown[]): void {
     const reached = this.#reached;
+    const unordered: object[] = [];
     for (let at = first; at < reached.length; at += 1) {
       const object = reached[at] as object;
       if (this.#heap.isExcluded(object)) continue;
@@ -199,7 +202,10 @@ export class Snapshotter {
       const { kind, number, ignored } = this.#kinds.get(type) ?? this.#register(object);
       const values = kind.read(object as never);
       saved.push(kind, object, values);
-      let counted = isChecker && kind === MAP ? this.#sorted(object as Map<unknown, unknown>) : values;
+      const map = kind === FIELDS ? this.#heap.getUnorderedMap(object) : undefined;
+      if (map !== undefined) unordered.push(map);
+      const isUnordered = kind === MAP && (isChecker || unordered.includes(object));
+      let counted = isUnordered ? this.#sorted(object as Map<unknown, unknown>) : values;
       if (ignored.length > 0) counted = counted.filter((_, index) => !ignored.includes(index));
       this.#mix(number, counted.length);
       // Instances of a class always have the same fields, but messages do not.

@@ -119,6 +119,18 @@ describe("the optimizations of the model checker", () => {
     expect(steps).toBeLessThan(more);
   });
 
+  it("reach the same result in fewer steps by ignoring the order in which two rules' claims arrive", () => {
+    class Ordered extends World {
+      override getUnorderedMap(): undefined {}
+    }
+    const rules = ["10s", "20s"].map((window, index) => ({ ...EXACT, name: `r${index}`, limit: 1, window }));
+    const scripts = listScripts(tiny({ isolates: 1, requests: 2, pauses: 0, slow: true, rules: [rules] }));
+    const { steps, ...result } = exploreAll(scripts);
+    const { steps: more, ...expected } = exploreAll(scripts, Ordered);
+    expect(result).toEqual(expected);
+    expect(steps).toBeLessThan(more);
+  });
+
   it("lose no outcome by treating isolates as interchangeable, and run fewer steps than there are orders", () => {
     const world = tiny({ isolates: 2, requests: 3 });
     const { orders, steps, outcomes } = exploreAll(listScripts(world));
@@ -129,7 +141,8 @@ describe("the optimizations of the model checker", () => {
 
 describe("a snapshot", () => {
   const createSnapshotter = (code: string): [Snapshotter, { go(): number }] => {
-    const heap = "{ checks: made.checks ?? {}, isExcluded: () => false, getIgnoredFields: () => [], made }";
+    const heap =
+      "{ checks: made.checks ?? {}, isExcluded: () => false, getIgnoredFields: () => [], getUnorderedMap() {}, made }";
     const source = rewrite(`${code}; const heap = ${heap}`, "test");
     const all = new Function("$open", "WeakMap", `${source}; return heap;`)(open, ReadableWeakMap);
     return [new Snapshotter(all), all.made];
