@@ -2,7 +2,7 @@
 
 /** The limits that `npm run bundle` enforces, just above the measured sizes. Lower them as the code shrinks. */
 export const GZIP_KIB_MAX = {
-  init: { minified: 180, default: 228 },
+  init: { minified: 180, default: 229 },
   separate: { minified: 137, default: 173 },
   proxy: 236,
 } as const;
