@@ -236,6 +236,7 @@ export class HubConnection {
     if (connection.connected && how === "lost") isolate.clients.invalidateBlocks(now);
     if (how === "lost") this.#stopWaiting();
     if (!this.listens) isolate.clients.knownClaims.onDisconnect(now);
+    if (!this.listens && this.#connections.size > 0) expectHubFrame(isolate.clients, now);
     if (!this.listens && !connection.connected)
       for (const client of applyHubFailure(isolate.clients, now)) isolate.flush(client);
     const again = this.schedule.onEnded(how, until, now, isolate.world.random());

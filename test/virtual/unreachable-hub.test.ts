@@ -1,7 +1,7 @@
 /** An owner cannot revoke a lease from an isolate that has no connection to its hub. */
 import { describe, expect, it } from "vitest";
 import { SECOND } from "./support/deployment.ts";
-import { deployRule, getStatuses } from "./support/single-rule.ts";
+import { CLIENT_IP, deployRule, getStatuses } from "./support/single-rule.ts";
 
 const LIMIT = 60;
 const RULE = { limit: LIMIT, window: "2m" };
@@ -80,4 +80,32 @@ describe.each(["cut", "fail"] as const)("with the fault %s between one isolate a
     await send(200);
     expect(await send(40)).toBeLessThan(20);
   });
+});
+
+it("an isolate takes no lease if the successor of its closed connection hangs", async () => {
+  const { site, isolate } = await deployRule(RULE);
+  await getStatuses(isolate, 5, { ip: "192.0.2.1" });
+  await site.advance(26.8 * SECOND);
+  site.network.cut({ from: isolate, to: "hub", method: "connect" });
+  await isolate.fetch("/", { ip: "192.0.2.1" });
+  await site.advance(1.9 * SECOND);
+  expect(await countAllowed(isolate, 4)).toBe(4);
+  await site.advance(50);
+  const { success } = await site.startIsolate().limiter.limit("api", CLIENT_IP, { cost: LIMIT - 4 });
+  expect(success).toBe(true);
+});
+
+it("returning the leases of many clients takes only a part of one request's calls", async () => {
+  const { site, isolate } = await deployRule(RULE);
+  await Promise.all(
+    Array.from({ length: 150 }, (_, index) => getStatuses(isolate, 4, { ip: `192.0.2.${index}` })),
+  );
+  await site.advance(SECOND);
+  const before = site.network.calls({ from: isolate, to: "owner" }).length;
+  site.network.fail({ from: isolate, to: "hub" });
+  site.resetObjects("hub");
+  await site.advance(10 * SECOND);
+  const calls = site.network.calls({ from: isolate, to: "owner" }).length - before;
+  expect(calls).toBeGreaterThan(50);
+  expect(calls).toBeLessThanOrEqual(100);
 });

@@ -36,6 +36,8 @@ export function shareBudget(ctx: WaitUntilContext, budget: CallBudget): void {
 export const canCall = (ctx: WaitUntilContext, now: EpochMs): boolean =>
   (budgets.get(ctx)?.exhaustedUntil ?? NEVER) <= now;
 
+export const getCallCount = (ctx: WaitUntilContext): number => budgets.get(ctx)?.calls ?? 0;
+
 /** Makes a call, counts it, and notes whether the platform refused it. Passes on the call's result or error. */
 export async function countCall<T>(ctx: WaitUntilContext, call: () => Promise<T>): Promise<T> {
   const budget = budgets.get(ctx) ?? createBudget();
