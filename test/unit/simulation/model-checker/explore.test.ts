@@ -142,7 +142,7 @@ describe("the optimizations of the model checker", () => {
 describe("a snapshot", () => {
   const createSnapshotter = (code: string): [Snapshotter, { go(): number }] => {
     const heap =
-      "{ checks: made.checks ?? {}, isExcluded: () => false, getIgnoredFields: () => [], getUnorderedMap() {}, made }";
+      "{ checks: made.checks ?? {}, isExcluded: () => false, getIgnoredFields: () => [], getUnorderedMap: () => undefined, made }";
     const source = rewrite(`${code}; const heap = ${heap}`, "test");
     const all = new Function("$open", "WeakMap", `${source}; return heap;`)(open, ReadableWeakMap);
     return [new Snapshotter(all), all.made];
