@@ -5,12 +5,13 @@
  *     balance ── holdCredits ──▶ the slot ── settleHolds ─┬─ used ───▶ `paid`, in the period of the grant
  *                                                         └─ unused ─▶ balance, unless they have expired
  */
+import { type Spending, sumCosts } from "../../spending.ts";
 import { type EpochMs, earlier, epochMs, NEVER } from "../../time.ts";
 import type { Account } from "../account.ts";
 import { getAlgorithm } from "../algorithms.ts";
 import type { EndedSlot, ExpiredSlot, QueueSlot } from "../slot-queue.ts";
 import { appendLots, deposit, listWithdrawn, splitLots, sumLots, withdraw } from "./balance.ts";
-import { getPrice, measure, replacePeriod } from "./credits.ts";
+import { chargeCredits, getPrice, measure, replacePeriod } from "./credits.ts";
 import { contains, getOwnShare, getOwnUsage } from "./holds.ts";
 import type { CreditPeriod, Credits } from "./state.ts";
 
@@ -33,6 +34,41 @@ export function holdCredits(account: Account, slot: QueueSlot): void {
     });
   }
   slot.isNotified = true;
+}
+
+/**
+ * `holdCredits` assumes that leases are unused. If a report shows usage from before a reservation, that usage gets the own
+ * quota back, and the reservation holds the credits that have stood in. Otherwise a cancellation might not return them.
+ */
+export function correctHolds(account: Account, reported: readonly Spending[], now: EpochMs): void {
+  if (account.credits === undefined) return;
+  const { start } = account.credits.periods.at(-1) as CreditPeriod;
+  const getEarlierCost = ({ heldAt }: QueueSlot): number =>
+    sumCosts(reported.filter(({ at }) => start <= at && at <= heldAt));
+  // If a reservation has left own quota, later usage may be what needs the credits.
+  const mayHaveFit = ({ credits, heldAt }: QueueSlot): boolean =>
+    credits === undefined && account.slots.some(({ at }) => at > heldAt);
+  const slots = account.leases.queue.all.filter(
+    (slot) => slot.isNotified && !mayHaveFit(slot) && getEarlierCost(slot) > 0,
+  );
+  if (slots.length > 0) chargeCredits(account, now);
+  let moved = 0;
+  for (const slot of slots.reverse()) {
+    const period = account.credits.periods.at(-1) as CreditPeriod;
+    const { own, paid, leased, returnable } = period;
+    const amount = Math.min(getEarlierCost(slot) - moved, getOwnShare(slot), returnable - leased);
+    if (amount <= 0) continue;
+    const [earlierLots, recent] = splitLots(paid, sumLots(paid) - returnable);
+    const [standIns, kept] = splitLots(recent, amount);
+    slot.credits = appendLots(slot.credits ?? [], standIns);
+    account.credits = replacePeriod(account.credits, period, {
+      ...period,
+      own: own + amount,
+      paid: appendLots(earlierLots, kept),
+      returnable: returnable - amount,
+    });
+    moved += amount;
+  }
 }
 
 /**
