@@ -1,14 +1,13 @@
 /** Credits of a client whose isolate holds a lease. */
 import { expect, it } from "vitest";
-import { deployShop } from "./support/credit-shop.ts";
+import { deployRule } from "./support/single-rule.ts";
 
 it.each([20, 21, 23])(
   "%i requests from a lease cost no credits if a later reservation is cancelled after a downgrade",
   async (count) => {
-    const { site, buy } = await deployShop({}, { window: "month", limit: 400 });
-    const isolate = site.startIsolate();
+    const { site, isolate } = await deployRule({ window: "month", limit: 400 });
     const { limiter } = isolate;
-    await buy("ann", 100);
+    await limiter.topUp("api", "ann", 100, { carryOver: true });
     for (let sent = 0; sent < count; sent += 1) {
       await limiter.limit("api", "ann");
       await site.advance(100);
