@@ -149,9 +149,11 @@ export const SCENARIOS: Readonly<Record<string, (runtime: Runtime) => Promise<vo
       rules: { api: { limit: 1, window: "24h", algorithm: "fixed-window", align: "clock" } },
       env: { ...env, KEY_OWNER: { getByName } },
     });
-    await limiter.limit("api", "ann");
-    const { success, reset } = await limiter.limit("api", "ann");
-    expect([success, new Date(reset).toISOString().slice(11)]).toEqual([false, "00:00:00.000Z"]);
+    // One of three calls is rejected, even if midnight falls between them.
+    const limit = () => limiter.limit("api", "ann");
+    const results = [await limit(), await limit(), await limit()];
+    const reset = results.find(({ success }) => !success)?.reset;
+    expect(reset && new Date(reset).toISOString().slice(11)).toBe("00:00:00.000Z");
   },
 
   async "a browser is served under its plan, although the lookup fails"(runtime) {
