@@ -188,9 +188,8 @@ export class OwnerCommands {
   async #handleSlotCommand(command: Command, action: QueueAction): Promise<CommandReply> {
     if (action.kind === "acquire" && action.usage && !this.#store.extended)
       this.#plugins.reportMissing("usage");
-    const execute = async (slotAction: QueueAction): Promise<CommandReply> => {
+    const execute = async (slotAction: QueueAction, now: EpochMs): Promise<CommandReply> => {
       this.#store.load([command]);
-      const now = epochMs(Date.now());
       const { reply, ...effects } = (this.#store.extended ?? this.#store.accounts).executeCommand(
         { ...command, action: slotAction },
         now,
@@ -201,8 +200,9 @@ export class OwnerCommands {
     if (action.kind === "settle" && action.cost !== 0 && command.rule.atOnce !== true)
       await waitForClock(action.sentAt);
     if (action.kind === "settle") this.#slotWaiters.get(action.ticket)?.("settled");
+    // `getCallWait` needs the exact time of the decision. In local workerd, the clock may advance between two reads.
     const since = epochMs(Date.now());
-    const reply = await execute(action);
+    const reply = await execute(action, since);
     if (action.kind !== "acquire" || !("result" in reply) || reply.result.turn?.state !== "waits")
       return reply;
     const { ticket } = action;
@@ -214,7 +214,8 @@ export class OwnerCommands {
     this.#slotWaiters.delete(ticket);
     // Asking again would queue the ticket for a caller that has left, and its slot would be charged.
     if (event === "settled") return reply;
-    return execute(buildFinalPoll(action, between(since, epochMs(Date.now()))));
+    const now = epochMs(Date.now());
+    return execute(buildFinalPoll(action, between(since, now)), now);
   }
 
   /**

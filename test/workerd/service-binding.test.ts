@@ -152,6 +152,13 @@ describe("the service binding", () => {
   it("can reserve all remaining quota, including the quota leased to isolates", async () => {
     const key = newKey();
     expect(await limiter.limit({ rule: "login", key, cost: 8 })).toMatchObject({ how: "owner" });
+    // In local workerd, the clock occasionally advances between two reads. Here it always does.
+    const { now } = Date;
+    let latest = 0;
+    vi.spyOn(Date, "now").mockImplementation(() => {
+      latest = Math.max(now(), latest + 1);
+      return latest;
+    });
     expect(await limiter.limit({ rule: "login", key, cost: 12, holdMs: 1_000 })).toMatchObject({
       admitted: true,
       remaining: 0,
