@@ -10,11 +10,11 @@ import {
   isQueueAction,
   type QueueAction,
 } from "../shared/owner/queue-commands.ts";
+import { decodeCommand } from "../shared/protocol/command-schema.ts";
 import type { Command, CommandReply } from "../shared/protocol/commands.ts";
 import {
   COMMAND_TIMEOUT,
   changesCredits,
-  decodeCommand,
   encodeCommandReply,
   isCreditMark,
 } from "../shared/protocol/commands.ts";

@@ -11,21 +11,21 @@ export function getListTagAt(table: ClientTable, slot: number): number {
 }
 
 export class ListedClients {
-  #table = new TagTable();
+  table: TagTable = new TagTable();
   /** The tags that were added or removed since the hub sent its table. */
-  readonly #changed = new Set<number>();
+  readonly changed: Set<number> = new Set();
   /** The hub's id for its table. The hub sends all tags to an isolate that connects with another id. */
   id = "";
   /** True from the attempt to connect to the hub until its first frame. During that time the list may lack clients. */
   isOutdated = false;
 
   get isEmpty(): boolean {
-    return this.#table.size === 0 && this.#changed.size === 0;
+    return this.table.size === 0 && this.changed.size === 0;
   }
 
   /** True if a client that is not on the list may still have a ban or an override. */
   get isIncomplete(): boolean {
-    return this.isOutdated || this.#table.size >= LIST_TAGS_MAX;
+    return this.isOutdated || this.table.size >= LIST_TAGS_MAX;
   }
 
   /** True if the client with this hash is listed. */
@@ -39,19 +39,14 @@ export class ListedClients {
   }
 
   #hasTag(tag: number): boolean {
-    return this.#table.has(tag) !== this.#changed.has(tag);
-  }
-
-  /** Returns all tags, for inspection. */
-  listTags(): readonly number[] {
-    return [...this.#table.values(), ...this.#changed].filter((tag) => this.#hasTag(tag));
+    return this.table.has(tag) !== this.changed.has(tag);
   }
 
   /** Records whether the client with this hash has a manual ban or override. */
   set(key: string, isListed: boolean): void {
     const tag = getListTag(key);
     if (this.#hasTag(tag) === isListed) return;
-    if (!this.#changed.delete(tag)) this.#changed.add(tag);
+    if (!this.changed.delete(tag)) this.changed.add(tag);
     this.id = "changed";
   }
 
@@ -59,7 +54,13 @@ export class ListedClients {
     this.isOutdated = false;
     if (listed === undefined) return;
     this.id = listed.id;
-    this.#table = new TagTable(listed.table ?? encodeTags(listed.tags));
-    this.#changed.clear();
+    this.table = new TagTable(listed.table ?? encodeTags(listed.tags));
+    this.changed.clear();
   }
+}
+
+/** Returns all tags, for inspection. */
+export function listTags({ table, changed }: ListedClients): readonly number[] {
+  const received = Array.from({ length: table.size }, (_, index) => table.get(index));
+  return [...received, ...changed].filter((tag) => table.has(tag) !== changed.has(tag));
 }

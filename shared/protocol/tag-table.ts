@@ -29,11 +29,7 @@ export class TagTable {
     return this.#findFrom(tag) === tag;
   }
 
-  values(): readonly number[] {
-    return Array.from({ length: this.size }, (_, index) => this.#get(index));
-  }
-
-  #get(index: number): number {
+  get(index: number): number {
     return this.#view.getFloat64(ENTRY_BYTES * index, true);
   }
 
@@ -48,7 +44,7 @@ export class TagTable {
     let found = Number.POSITIVE_INFINITY;
     for (let low = 0, high = this.size; low < high; ) {
       const middle = (low + high) >>> 1;
-      const entry = this.#get(middle);
+      const entry = this.get(middle);
       if (entry < value) low = middle + 1;
       else {
         found = entry;

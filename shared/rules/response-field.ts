@@ -6,6 +6,7 @@
  * every event. A zero never replaces a value, because some streams end with a usage of zeros. The reader buffers
  * only a few bytes and never throws. It finds nothing in a body that is not JSON.
  */
+import { tryParseJson } from "../json.ts";
 
 const [QUOTE, BACKSLASH, COLON, COMMA] = [0x22, 0x5c, 0x3a, 0x2c];
 const [OPEN_OBJECT, CLOSE_OBJECT, OPEN_ARRAY, CLOSE_ARRAY] = [0x7b, 0x7d, 0x5b, 0x5d];
@@ -181,14 +182,6 @@ function decodeUtf8(bytes: readonly number[]): string {
     return decodeURIComponent(bytes.map((byte) => `%${byte.toString(16).padStart(2, "0")}`).join(""));
   } catch {
     return "";
-  }
-}
-
-function tryParseJson(text: string): unknown {
-  try {
-    return JSON.parse(text);
-  } catch {
-    return undefined;
   }
 }
 

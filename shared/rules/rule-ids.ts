@@ -18,7 +18,9 @@
  * Invariant: the same name and shape give the same id in every release. Otherwise an upgrade would reset all
  * counters.
  */
+
 import { ALGORITHMS } from "../algorithms/table.ts";
+import { tryParseJson } from "../json.ts";
 import { quote } from "../quote.ts";
 import { type EpochMs, epochMs } from "../time.ts";
 import { isTable } from "./rule-schema.ts";
@@ -214,7 +216,7 @@ export interface ParsedRuleIds {
 /** Reads the variable RULE_IDS: a table, or the same as JSON text. Never throws. */
 export function parseRuleIds(value: unknown, now: EpochMs): ParsedRuleIds {
   if (value === undefined) return { ids: undefined, problems: [] };
-  const table = typeof value === "string" ? parseJson(value) : value;
+  const table = typeof value === "string" ? tryParseJson(value) : value;
   if (!isPlainObject(table)) {
     const expected =
       'an object or a JSON string. Use {} in a new project, and otherwise run "onecount ids". Until this is fixed, rules may use other counters than before';
@@ -235,11 +237,3 @@ export function parseRuleIds(value: unknown, now: EpochMs): ParsedRuleIds {
 /** A binding is an object without own fields, so the prototype is checked to tell it from `{}`. */
 const isPlainObject = (value: unknown): value is Record<string, unknown> =>
   isTable(value) && [null, Object.prototype].includes(Object.getPrototypeOf(value));
-
-function parseJson(text: string): unknown {
-  try {
-    return JSON.parse(text);
-  } catch {
-    return undefined;
-  }
-}

@@ -13,11 +13,11 @@ import { findCity, HUB_CITIES } from "../../shared/places/cities.ts";
 import { estimateRoundTripMs } from "../../shared/places/distance.ts";
 import { REGIONS, type Region } from "../../shared/places/region.ts";
 import type { RuleChange } from "../../shared/protocol/change.ts";
+import { decodeCommand } from "../../shared/protocol/command-schema.ts";
 import {
   type Command,
   type CommandAction,
   type CommandReply,
-  decodeCommand,
   encodeCommand,
 } from "../../shared/protocol/commands.ts";
 import type { LeaseRequest } from "../../shared/protocol/messages.ts";

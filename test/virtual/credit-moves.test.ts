@@ -1,7 +1,7 @@
 /** An export and an import move credits after a rotation or an edit, or restore them from a backup. */
 import { describe, expect, it } from "vitest";
 import { decodeRow } from "../../shared/owner/row.ts";
-import { decodeCommand } from "../../shared/protocol/commands.ts";
+import { decodeCommand } from "../../shared/protocol/command-schema.ts";
 import { writeInput } from "./support/command.ts";
 import { deployShop, sumEntries } from "./support/credit-shop.ts";
 import { DAY } from "./support/deployment.ts";

@@ -1,7 +1,7 @@
 /** What `createLimiter` reports for banned clients, reserved quota, abandoned tickets and costs from `costAfter`. */
 import { describe, expect, it } from "vitest";
 import type { MiddlewareOptions } from "../../presets/library.ts";
-import { decodeCommand } from "../../shared/protocol/commands.ts";
+import { decodeCommand } from "../../shared/protocol/command-schema.ts";
 import { DAY, deploy, type Rules, SECOND } from "./support/deployment.ts";
 
 const DAY_SECONDS = 86_400;

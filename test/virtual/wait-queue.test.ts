@@ -1,6 +1,6 @@
 /** The wait queue of `over = "wait"`. */
 import { expect, it } from "vitest";
-import { decodeCommand } from "../../shared/protocol/commands.ts";
+import { decodeCommand } from "../../shared/protocol/command-schema.ts";
 import { isFull } from "../length.ts";
 import { deploy, type Rules, SECOND } from "./support/deployment.ts";
 import type { RequestOptions } from "./support/isolate.ts";

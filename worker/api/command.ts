@@ -33,7 +33,7 @@ import { after, type EpochMs, epochMs, formatDuration } from "../../shared/time.
 import { writeLog } from "../engine/log.ts";
 import { countCall } from "../engine/owners/call-budget.ts";
 import type { WaitUntilContext } from "../engine/owners/wait-until.ts";
-import { BadRequest, throwIfPluginMissing, Unavailable } from "./errors.ts";
+import { BadRequest, OTHER_RELEASE, throwIfPluginMissing, Unavailable } from "./errors.ts";
 import type { NamedKey } from "./named-key.ts";
 
 const OWNER = "the key's owner";
@@ -142,7 +142,7 @@ export async function callOwner(
     else if (reply.value.error !== "until-too-far" || !("until" in action) || action.until !== FOREVER)
       throw new RefusedCommand(reply.value.error);
   }
-  throw new Unavailable("the key's owner runs another release; retry in a few minutes");
+  throw new Unavailable(OTHER_RELEASE);
 }
 
 /**

@@ -33,3 +33,5 @@ export class Unavailable extends Error {
     this.repeatable = repeatable;
   }
 }
+
+export const OTHER_RELEASE = "the key's owner runs another release; retry in a few minutes";

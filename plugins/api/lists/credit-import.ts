@@ -14,7 +14,7 @@ import {
 } from "../../../shared/protocol/list-entries.ts";
 import type { Transfer, TransferStatus, TransferStep } from "../../../shared/protocol/transfer.ts";
 import { epochMs } from "../../../shared/time.ts";
-import { Unavailable } from "../../../worker/api/errors.ts";
+import { OTHER_RELEASE, Unavailable } from "../../../worker/api/errors.ts";
 import { fetchStoredPage, type ListSource } from "../../../worker/api/lists.ts";
 import { type Address, type CallAccount, type CreditAccount, fetchAccount } from "./credit-accounts.ts";
 
@@ -134,8 +134,7 @@ export class BalanceImport {
 
   async #fetch(address: Address, action?: CommandAction): Promise<Account> {
     const { status, ...rest } = await fetchAccount(this.#call, address, action);
-    if (status === undefined)
-      throw new Unavailable("the key's owner runs another release; retry in a few minutes");
+    if (status === undefined) throw new Unavailable(OTHER_RELEASE);
     const account = { ...rest, status };
     this.#accounts.set(address.key, account);
     return account;

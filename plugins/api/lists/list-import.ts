@@ -29,7 +29,7 @@ import { createKeyError, listCandidates } from "../../../worker/api/candidates.t
 import { assertOverrideFits, toOverrideLimit } from "../../../worker/api/client-commands.ts";
 import { callOwner, callWithTimeout } from "../../../worker/api/command.ts";
 import { pickAccount } from "../../../worker/api/deposit.ts";
-import { BadRequest, Unavailable } from "../../../worker/api/errors.ts";
+import { BadRequest, OTHER_RELEASE, Unavailable } from "../../../worker/api/errors.ts";
 import { findBypass, findPartialBan, ON_ALLOW_LIST } from "../../../worker/api/ineffective-commands.ts";
 import { parseInput } from "../../../worker/api/limit-request.ts";
 import type { ListSource } from "../../../worker/api/lists.ts";
@@ -472,8 +472,7 @@ async function runJobs(
         ...FEW_RETRIES,
         returnsNews: true,
       });
-      if (news === undefined)
-        throw new Unavailable("the key's owner runs another release; retry in a few minutes");
+      if (news === undefined) throw new Unavailable(OTHER_RELEASE);
       announcements.push(...news);
     },
   );

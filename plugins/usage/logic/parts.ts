@@ -6,6 +6,7 @@
  */
 
 import * as v from "valibot";
+import { tryParseJson } from "../../../shared/json.ts";
 import { count, flag, positive } from "../../../shared/protocol/fields.ts";
 import { type DurationMs, durationMs, type EpochMs } from "../../../shared/time.ts";
 
@@ -89,12 +90,8 @@ export const stringifyUsageAck = (usage: AckedSeqs): string => JSON.stringify({ 
 export const stringifyUsageCut = (cutUsageAt: EpochMs): string => JSON.stringify({ cutUsageAt });
 
 function parseJson<S extends v.GenericSchema>(schema: S, text: string): v.InferOutput<S> | undefined {
-  try {
-    const parsed = v.safeParse(schema, JSON.parse(text));
-    return parsed.success ? parsed.output : undefined;
-  } catch {
-    return undefined;
-  }
+  const parsed = v.safeParse(schema, tryParseJson(text));
+  return parsed.success ? parsed.output : undefined;
 }
 
 /** Returns `undefined` for any other message. */

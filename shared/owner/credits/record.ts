@@ -5,6 +5,7 @@
  */
 
 import * as v from "valibot";
+import { tryParseJson } from "../../json.ts";
 import { lotsSchema } from "../../protocol/credits.ts";
 import { count } from "../../protocol/fields.ts";
 import { later, NEVER } from "../../time.ts";
@@ -73,18 +74,10 @@ export function extractCreditRecord(account: Account, isCharged: boolean): boole
   const { idempotency = [] } = account;
   const record = idempotency.find(([id]) => id === RECORD_ID);
   if (record === undefined) return true;
-  const parsed = v.safeParse(recordSchema, parseJson(record[1]));
+  const parsed = v.safeParse(recordSchema, tryParseJson(record[1]));
   if (!parsed.success) return false;
   restoreCredits(account, parsed.output);
   account.idempotency = idempotency.length > 1 ? idempotency.filter((other) => other !== record) : undefined;
   if (!isCharged) acceptCounter(account, false);
   return true;
-}
-
-export function parseJson(text: string): unknown {
-  try {
-    return JSON.parse(text);
-  } catch {
-    return undefined;
-  }
 }

@@ -5,13 +5,13 @@
 
 import * as v from "valibot";
 import { FOREVER } from "../../forever.ts";
+import { tryParseJson } from "../../json.ts";
 import { CREDIT_REFUND_TTL } from "../../protocol/credits.ts";
 import { parseTransferId, type TransferLog, transferLogSchema } from "../../protocol/transfer.ts";
 import { after, type EpochMs, later, NEVER } from "../../time.ts";
 import { type Account, getIdempotencyExpiry, type IdempotencyRecord } from "../account.ts";
 import { getCreditsExpiry } from "./credits.ts";
 import { encodePurchases } from "./purchase-records.ts";
-import { parseJson } from "./record.ts";
 
 const RECORD_ID = "transfers";
 
@@ -71,7 +71,7 @@ export function encodeRecords(account: Account, now: EpochMs): readonly Idempote
 export function extractTransferLog(account: Account): boolean {
   const record = account.idempotency?.find(([id]) => id === RECORD_ID);
   if (record === undefined) return true;
-  const parsed = v.safeParse(transferLogSchema, parseJson(record[1]));
+  const parsed = v.safeParse(transferLogSchema, tryParseJson(record[1]));
   if (parsed.success) account.transfers = parsed.output;
   account.idempotency = account.idempotency?.filter((other) => other !== record);
   return parsed.success;

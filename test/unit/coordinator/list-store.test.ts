@@ -8,6 +8,7 @@ import { Feed } from "../../../shared/hub/feed.ts";
 import { applyAnnouncement } from "../../../shared/isolate/announcements.ts";
 import { BLOCK_TTL } from "../../../shared/isolate/blocks.ts";
 import { ClientStore } from "../../../shared/isolate/clients.ts";
+import { listTags } from "../../../shared/isolate/listed-clients.ts";
 import { KeyHasher } from "../../../shared/keys/key.ts";
 import { encodeFeed, retainAnnouncement } from "../../../shared/protocol/announcements.ts";
 import { LIST_TAGS_MAX } from "../../../shared/protocol/manual-state.ts";
@@ -124,7 +125,7 @@ describe.each([1_000, 10_000])("%d imported overrides", (count) => {
       applyAnnouncement(clients, announce(client), at(0), 0);
       feed.publish(retainAnnouncement(announce(client), at(0)), at(0));
     }
-    expect([clients.listed.listTags().length, clients.table.size, [...clients.records()]]).toEqual([
+    expect([listTags(clients.listed).length, clients.table.size, [...clients.records()]]).toEqual([
       count,
       0,
       [],

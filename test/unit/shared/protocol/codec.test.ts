@@ -12,8 +12,8 @@ import {
   retainAnnouncement,
 } from "../../../../shared/protocol/announcements.ts";
 import { encode } from "../../../../shared/protocol/codec.ts";
+import { decodeCommand } from "../../../../shared/protocol/command-schema.ts";
 import {
-  decodeCommand,
   decodeCommandReply,
   encodeCommand,
   encodeCommandReply,
