@@ -64,6 +64,9 @@ keepFilesInMemory();
 /** Node loads the sources directly. Vite would transform each file, and turn every use of an import into a getter call. */
 const inNode = { experimental: { viteModuleRunner: false, nodeLoader: false } };
 
+/** Collects garbage less often. Each core already runs a test process, so the collector's own threads would only compete. */
+const GC_FLAGS = ["--min-semi-space-size=64", "--initial-old-space-size=512", "--single-threaded-gc"];
+
 /** These only stop tests that hang. In CI, the full run gets only the CPU time that other tests leave. */
 const cpuBoundTimeouts = isFull ? { testTimeout: 900_000, hookTimeout: 900_000 } : { testTimeout: 120_000 };
 
@@ -102,7 +105,7 @@ export default defineConfig({
           name: "unit",
           include: ["test/unit/**/*.test.ts"],
           exclude,
-          execArgv: ["--min-semi-space-size=32"],
+          execArgv: GC_FLAGS,
           setupFiles: ["test/unit/support/seed.ts"],
           isolate: false,
           ...cpuBoundTimeouts,
@@ -118,8 +121,7 @@ export default defineConfig({
           ...inNode,
           name: "virtual",
           include: ["test/virtual/**/*.test.ts"],
-          // Each isolate is a short-lived copy of the bundle, so V8's top-tier compiler costs more time than it saves.
-          execArgv: ["--no-opt", "--min-semi-space-size=32"],
+          execArgv: GC_FLAGS,
           exclude,
           isolate: false,
           ...cpuBoundTimeouts,
