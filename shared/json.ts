@@ -1,8 +1,8 @@
-/** Returns `undefined` if the text is not JSON. */
-export function tryParseJson(text: string): unknown {
+/** Returns `fallback` if the text is not JSON. */
+export function tryParseJson(text: string, fallback?: unknown): unknown {
   try {
     return JSON.parse(text);
   } catch {
-    return undefined;
+    return fallback;
   }
 }

@@ -35,6 +35,11 @@ export interface GuaranteeTerms {
 /** Describes an algorithm's bound, as clauses of the rule's guarantee. */
 export type DescribeBound = (terms: GuaranteeTerms) => readonly string[];
 
+/** The parts that the descriptions of all algorithms share. */
+export const NO_OVERSHOOT = "regardless of how many isolates see the client";
+export const describeEviction = (localAllowance: number): string =>
+  `(and ${localAllowance} if an isolate evicts the client from memory)`;
+
 export interface AlgorithmDefinition {
   /**
    * True if quota refills evenly, at the rate of the limit. False if each request counts in full until it

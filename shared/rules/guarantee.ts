@@ -1,4 +1,5 @@
 /** Describes a rule's guarantee as text. `bound.ts` has the formulas. */
+import { describeEviction, NO_OVERSHOOT } from "../algorithms/definition.ts";
 import { ALGORITHMS, BOUND_DESCRIPTIONS } from "../algorithms/table.ts";
 import { unreachable } from "../assert.ts";
 import { durationMs, formatDuration } from "../time.ts";
@@ -29,8 +30,8 @@ type GuaranteeFields = Pick<
 
 function describeOvershoot(rule: GuaranteeFields): string {
   const localAllowance = getLocalAllowance(rule);
-  if (localAllowance === 0) return "regardless of how many isolates see the client";
-  const worstCase = `plus ${localAllowance} for each additional isolate that sees the client (and ${localAllowance} if an isolate evicts the client from memory)`;
+  if (localAllowance === 0) return NO_OVERSHOOT;
+  const worstCase = `plus ${localAllowance} for each additional isolate that sees the client ${describeEviction(localAllowance)}`;
   return rule.excessMax === undefined ? worstCase : `${describeTargetOvershoot(rule)}; at worst ${worstCase}`;
 }
 

@@ -1,4 +1,5 @@
 /** Extracts the rules from a variable, an option or a file. */
+import { tryParseJson } from "../json.ts";
 import { isTable } from "./rule-schema.ts";
 
 /**
@@ -6,17 +7,9 @@ import { isTable } from "./rule-schema.ts";
  * JSON text. Anything else is returned unchanged, so that `parseRules` can report the problem.
  */
 export function extractRules(raw: unknown): unknown {
-  const parsed = typeof raw === "string" ? parseJsonOrKeep(raw) : raw;
+  const parsed = typeof raw === "string" ? tryParseJson(raw, raw) : raw;
   if (!isTable(parsed)) return parsed;
   const { rules = parsed.RULES } = parsed;
   // A table may have a rule that is named "rules".
   return isTable(rules) && typeof rules.limit === "number" ? parsed : (rules ?? parsed);
-}
-
-function parseJsonOrKeep(text: string): unknown {
-  try {
-    return JSON.parse(text);
-  } catch {
-    return text;
-  }
 }
