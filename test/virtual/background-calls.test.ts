@@ -36,8 +36,8 @@ it("several requests return the leases of an isolate that has become idle", asyn
 it("a busy isolate's next requests return revoked leases", async () => {
   const { site, isolate, countRejected } = await leaseToAll();
   const rejected = countRejected();
-  for (let sent = 0; sent < 20; sent += 1)
-    await Promise.all([isolate.fetch("/", { ip: `198.51.100.${sent}` }), site.advance(30)]);
+  for (let sent = 0; sent < 60; sent += 1)
+    await Promise.all([isolate.fetch("/", { ip: `198.51.100.${sent}` }), site.advance(10)]);
   expect(await rejected).toBe(0);
 });
 

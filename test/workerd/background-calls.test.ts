@@ -9,12 +9,16 @@ it("a request offers its excess calls to another one, and makes those that are l
   const background = new BackgroundCalls(owners as never);
   const [connected, other] = [createExecutionContext(), createExecutionContext()];
   const countSent = () => [connected, other].map((one) => sent.filter(({ ctx }) => ctx === one).length);
-  const clients = Array.from({ length: 1_200 }, (_, index) => index);
+  const clients = Array.from({ length: 1_200 }, (_, index) => ({ index, sender: { isNeeded: () => true } }));
   await countCall(connected, async () => {});
   background.flush(clients as never, connected);
-  background.takeOver(other);
-  expect(countSent()).toEqual([499, 500]);
+  background.onRequest({ kind: "maybe-request", waitUntil() {} });
+  // The second call is from another middleware of the same request.
+  const request = new Request("https://site.example/");
+  background.onRequest(Object.assign(other, { request }));
+  background.onRequest({ request, waitUntil() {} });
+  expect(countSent()).toEqual([499, 100]);
   await waitOnExecutionContext(connected);
-  expect(countSent()).toEqual([700, 500]);
+  expect(countSent()).toEqual([1_100, 100]);
   expect(sent.map(({ client }) => client)).toEqual(clients);
 });

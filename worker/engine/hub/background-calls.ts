@@ -7,7 +7,7 @@ import type { Client } from "../../../shared/isolate/client.ts";
 import { epochMs } from "../../../shared/time.ts";
 import { canCall, getCallCount } from "../owners/call-budget.ts";
 import type { OwnerClient } from "../owners/owner-client.ts";
-import type { WaitUntilContext } from "../owners/wait-until.ts";
+import { isBrief, type WaitUntilContext } from "../owners/wait-until.ts";
 
 /** Half of the Free plan's limit. */
 const BACKGROUND_CALLS_MAX = 500;
@@ -20,6 +20,8 @@ export const HANDOVER_MS = 100;
 
 export class BackgroundCalls {
   readonly #waiting = new Set<Client>();
+  /** The clients that each request has taken. `getCallCount` lacks delayed calls, and those of other middlewares. */
+  readonly #taken = new WeakMap<object, number>();
   readonly #owners: OwnerClient;
 
   constructor(owners: OwnerClient) {
@@ -31,7 +33,7 @@ export class BackgroundCalls {
    * owners would count the leases as spent, although a paid plan allows ten times as many calls.
    */
   flush(clients: readonly Client[], ctx: WaitUntilContext): void {
-    for (const client of clients) this.#waiting.add(client);
+    for (const client of clients) if (client.sender.isNeeded(epochMs(Date.now()))) this.#waiting.add(client);
     this.takeOver(ctx);
     if (this.#waiting.size > 0)
       ctx.waitUntil(
@@ -41,12 +43,19 @@ export class BackgroundCalls {
       );
   }
 
-  /** Sends for as many waiting clients as this request has calls to spare. Cheap if none is waiting. */
-  takeOver(ctx: WaitUntilContext): void {
-    if (this.#waiting.size === 0) return;
-    let calls = getCallCount(ctx);
+  /** Called for every request. A brief context takes nothing, because one invocation can have any number of them. */
+  onRequest(ctx: WaitUntilContext): void {
+    // The request's own decision waits for this, so it takes only a few clients.
+    if (this.#waiting.size > 0 && !isBrief(ctx)) this.takeOver(ctx, BACKGROUND_CALLS_MAX / 5);
+  }
+
+  /** Sends for as many waiting clients as this request has calls to spare. */
+  takeOver(ctx: WaitUntilContext, max: number = BACKGROUND_CALLS_MAX): void {
+    const request = ctx.request ?? ctx;
+    let calls = Math.max(getCallCount(ctx), this.#taken.get(request) ?? 0);
     for (const client of this.#waiting) {
-      if (calls++ >= BACKGROUND_CALLS_MAX) return;
+      if (calls >= max) return;
+      this.#taken.set(request, ++calls);
       this.#send(client, ctx);
     }
   }
