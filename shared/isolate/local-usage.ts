@@ -23,6 +23,8 @@ export class LocalUsage {
   /** The usage estimate behind the quota that is reported to the client. */
   readonly estimate: UsageEstimate;
   readonly #blocks: BlockState;
+  /** The charged cost that was allowed after unreported usage, by time. */
+  #charged: Map<EpochMs, number> | undefined;
 
   /** @param tagLo the last 32 bits of the client's tag */
   constructor(blocks: BlockState, tagLo: number) {
@@ -59,18 +61,29 @@ export class LocalUsage {
   confirm(spent: number, until: EpochMs): void {
     this.confirmed = Math.max(this.confirmed, spent);
     this.recent.markReported(until);
+    for (const [at] of this.#charged ?? []) if (at < until) this.#charged?.delete(at);
   }
 
   /** Records that the owner has already charged the cost that was just added. */
   confirmCharge(cost: number, now: EpochMs): void {
     this.confirmed += cost;
     if (this.confirmed === this.spent) this.recent.markReported(now);
+    else this.#charged = (this.#charged ?? new Map()).set(now, cost + (this.#charged?.get(now) ?? 0));
   }
 
-  /** Returns the recent usage as a lease request reports it. */
+  /**
+   * Returns the recent usage as a lease request reports it. The owner dates new usage by the first entries, so charged
+   * cost comes last. Otherwise older usage would get its time, and could count in the next window.
+   */
   listRecent(now: EpochMs): RecentUsage[] {
-    return this.recent
-      .list(now)
-      .map(({ at, cost }) => ({ agoMs: durationMs(Math.max(0, between(at, now))), cost }));
+    const first: RecentUsage[] = [];
+    const last: RecentUsage[] = [];
+    for (const { at, cost } of this.recent.list(now)) {
+      const agoMs = durationMs(Math.max(0, between(at, now)));
+      const charged = Math.min(cost, this.#charged?.get(at) ?? 0);
+      if (cost > charged) first.push({ agoMs, cost: cost - charged });
+      if (charged > 0) last.push({ agoMs, cost: charged });
+    }
+    return [...first, ...last];
   }
 }

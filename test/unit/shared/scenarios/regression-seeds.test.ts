@@ -59,6 +59,8 @@ const MAIN_WORLDS = [
   [99, "a claim of two months does not end after the twelve days that a hub's table can state"],
   [257, "a nearby owner that holds a slow lease request replies before the deadline"],
   [731_090_465, "a distant owner that holds a slow lease request replies before the deadline"],
+  [8_664_599, "a rejection that ends while the request waits for another rule does not apply"],
+  [8_664_919, "usage from a lease is not dated to a later grant in the next window"],
 ] as const;
 
 const LIMIT_WORLDS = [
