@@ -1,6 +1,7 @@
 /** Sends an owner's announcements to the hubs of all regions. */
 
 import type { Env } from "../platform/env.ts";
+import { getHub } from "../platform/hub.ts";
 import { withTimeout } from "../platform/timer.ts";
 import { REGIONS } from "../shared/places/region.ts";
 import { encodeAnnouncements } from "../shared/protocol/announcements.ts";
@@ -29,11 +30,7 @@ export class Announcer {
    */
   async announce(announcements: readonly Announcement[]): Promise<boolean> {
     const frame = encodeAnnouncements(announcements);
-    const calls = Promise.allSettled(
-      REGIONS.map((region) =>
-        this.#env.REGION_HUB.getByName(region, { locationHint: region }).announce(frame),
-      ),
-    );
+    const calls = Promise.allSettled(REGIONS.map((region) => getHub(this.#env, region).announce(frame)));
     this.#inFlight.add(calls);
     const results = await calls;
     this.#inFlight.delete(calls);

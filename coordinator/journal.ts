@@ -3,6 +3,7 @@
  * once worldwide.
  */
 
+import { toIsoTime } from "../platform/iso-time.ts";
 import { getTestHooks } from "../platform/test-hooks.ts";
 import { EventLog, type OwnerEvent } from "../shared/log-events.ts";
 import type { AccountEvent } from "../shared/owner/announcements.ts";
@@ -10,7 +11,7 @@ import { type EpochMs, NEVER } from "../shared/time.ts";
 
 /** Rate-limits the log lines of one object. */
 export class Journal {
-  readonly #log = new EventLog((time) => new Date(time).toISOString());
+  readonly #log = new EventLog(toIsoTime);
 
   /** Never throws. */
   write(change: AccountEvent, now: EpochMs): void {

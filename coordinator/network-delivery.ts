@@ -1,4 +1,5 @@
 /** Delivers the changes of a hub's banned networks to its isolates and to the other hubs. */
+import { getHub } from "../platform/hub.ts";
 import { withTimeout } from "../platform/timer.ts";
 import { REGIONS } from "../shared/places/region.ts";
 import type {
@@ -97,8 +98,7 @@ export class NetworkDelivery {
     const others = REGIONS.filter((region) => region !== this.#host.region);
     const replies = await Promise.all(
       others.map((region) => {
-        const call = async () =>
-          env.REGION_HUB.getByName(region, { locationHint: region }).changeNetworks(bans);
+        const call = async () => getHub(env, region).changeNetworks(bans);
         return withTimeout(call(), PEER_TIMEOUT_MS).catch(() => undefined);
       }),
     );

@@ -2,6 +2,7 @@
  * Records when each rule has shed load (`shared/protocol/shedding.ts`), for the log, the metrics and the dashboard. All hubs
  * shed, so the rule's version selects the one that logs. That hub's alarm logs the end, even after a restart.
  */
+import { toIsoTime } from "../platform/iso-time.ts";
 import { REGIONS, type Region } from "../shared/places/region.ts";
 import { SHEDDING_SHOWN_FOR, type SheddingPeriod } from "../shared/protocol/dashboard-stream.ts";
 import { after, type DurationMs, durationMs, type EpochMs, earlier } from "../shared/time.ts";
@@ -14,8 +15,6 @@ const ROW = "shedding";
 const PAUSE_MAX: DurationMs = durationMs(60_000);
 
 type StoredPeriods = Map<string, SheddingPeriod & { readonly isOver?: true }>;
-
-const formatTime = (time: EpochMs): string => new Date(time).toISOString();
 
 export class SheddingPeriods {
   readonly #kv: Kv;
@@ -47,8 +46,8 @@ export class SheddingPeriods {
         periods.set(ruleVersion, { ...period, isOver: true });
         this.#log("shedding-end", period, now, {
           message: "The load has dropped, and the rule works as usual again.",
-          since: formatTime(since),
-          until: formatTime(until),
+          since: toIsoTime(since),
+          until: toIsoTime(until),
         });
       }
       if (after(until, SHEDDING_SHOWN_FOR) <= now) periods.delete(ruleVersion);
@@ -86,7 +85,6 @@ export class SheddingPeriods {
     now: EpochMs,
     fields: object,
   ): void {
-    if (this.#logs(ruleVersion))
-      console.warn(JSON.stringify({ event, at: formatTime(now), rule, ...fields }));
+    if (this.#logs(ruleVersion)) console.warn(JSON.stringify({ event, at: toIsoTime(now), rule, ...fields }));
   }
 }

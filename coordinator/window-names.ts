@@ -1,4 +1,5 @@
 /** A hub's list of the windows that calls have specified, such as `auth.10s`. Every hub has all names. */
+import { getHub } from "../platform/hub.ts";
 import { withTimeout } from "../platform/timer.ts";
 import { REGIONS } from "../shared/places/region.ts";
 import { COMMAND_TIMEOUT } from "../shared/protocol/commands.ts";
@@ -17,9 +18,7 @@ export async function storeWindowName(host: HubHost, name: string, isForwarded: 
   if (readWindowNames(host).includes(name)) return;
   // This hub stores the name last. If another hub misses it, the next call is then forwarded again.
   const others = REGIONS.filter((other) => !isForwarded && other !== region);
-  const calls = others.map(async (other) =>
-    env.REGION_HUB.getByName(other, { locationHint: other }).addWindow(name, true),
-  );
+  const calls = others.map(async (other) => getHub(env, other).addWindow(name, true));
   if (!(await withTimeout(Promise.all(calls), COMMAND_TIMEOUT)))
     throw new Error("a hub did not reply in time");
   ctx.storage.kv.put(ROW, [...new Set([...readWindowNames(host), name])].slice(-NAMES_MAX));

@@ -1,5 +1,7 @@
 /** Fetches the history from all hubs. Each hub stores the history of its own region. */
+
 import type { Env } from "../../platform/env.ts";
+import { getHub } from "../../platform/hub.ts";
 import { withTimeout } from "../../platform/timer.ts";
 import { REGIONS } from "../../shared/places/region.ts";
 import type { DurationMs } from "../../shared/time.ts";
@@ -14,10 +16,10 @@ export const HISTORY_CALL_MAX: DurationMs = durationMs(3_000);
  * `?from=` returns all events since that time, optionally for one `rule`. `?at=` returns the details of one
  * minute or hour.
  */
-export async function fetchHistory({ REGION_HUB }: Env, query: Readonly<Record<string, unknown>>) {
+export async function fetchHistory(env: Env, query: Readonly<Record<string, unknown>>) {
   const { from = 0, at, rule } = parseHistoryQuery(query);
   const replies = REGIONS.map(async (region) => {
-    const hub = REGION_HUB.getByName(region, { locationHint: region });
+    const hub = getHub(env, region);
     const call: Promise<unknown> = at === undefined ? hub.history(from, rule) : hub.moment(at);
     return [region, await withTimeout(call, HISTORY_CALL_MAX).catch(throwIfPluginMissing)] as const;
   });

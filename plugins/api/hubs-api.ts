@@ -1,5 +1,7 @@
 /** The API's calls to hubs. They read announcements about clients, and report manual changes. */
+
 import type { Env } from "../../platform/env.ts";
+import { getHub } from "../../platform/hub.ts";
 import { callWithRetries } from "../../platform/retry.ts";
 import { withTimeout } from "../../platform/timer.ts";
 import type { ClaimView } from "../../shared/hub/claim-view.ts";
@@ -31,7 +33,7 @@ export class HubsApi {
    * @param tags the result of `AccountsApi.getTags`
    */
   async fetchTimeline(tags: readonly string[]): Promise<readonly TimelineEvent[]> {
-    const hub = this.#env.REGION_HUB.getByName(this.#region, { locationHint: this.#region });
+    const hub = getHub(this.#env, this.#region);
     const timelines = await Promise.all(
       tags.map((name) => {
         const [version = "", tag = ""] = name.split(".");
@@ -48,10 +50,7 @@ export class HubsApi {
   async fetchClaims(rules: readonly Rule[]): Promise<readonly Claim[]> {
     const byVersion = new Map(rules.filter(({ sharesId }) => !sharesId).map((rule) => [rule.version, rule]));
     const ask = async (region: Region): Promise<readonly ClaimView[]> =>
-      this.#env.REGION_HUB.getByName(region, { locationHint: region }).claims(
-        [...byVersion.keys()],
-        CLAIMS_LISTED_MAX,
-      );
+      getHub(this.#env, region).claims([...byVersion.keys()], CLAIMS_LISTED_MAX);
     const replies = await Promise.all([
       callWithTimeout("the region's hub", () => ask(this.#region)),
       ...REGIONS.filter((region) => region !== this.#region).map((region) =>
@@ -71,13 +70,13 @@ export class HubsApi {
   publishChange({ key, ...change }: ManualChange, displayKey = key): void {
     const message = { ...change, at: Date.now(), hash: key, key: displayKey };
     for (const region of REGIONS) {
-      const getHub = () => this.#env.REGION_HUB.getByName(region, { locationHint: region });
+      const getStub = () => getHub(this.#env, region);
       // This region's hub stores the change. The others only mark the changes that it replaces. A hub of an
       // older release lacks these methods.
       const call = async () =>
         region === this.#region
-          ? callWithRetries(async (isRepeat) => getHub().changed(message, isRepeat))
-          : getHub().replaced(message);
+          ? callWithRetries(async (isRepeat) => getStub().changed(message, isRepeat))
+          : getStub().replaced(message);
       this.#background.waitUntil(withTimeout(call(), COMMAND_TIMEOUT).catch(() => undefined));
     }
   }

@@ -7,7 +7,10 @@
  * There is no leader, so a change can be made while some hubs are unreachable. If two changes race, the later
  * one wins at every hub.
  */
+
 import type { Env } from "../../platform/env.ts";
+import { getHub } from "../../platform/hub.ts";
+import { toIsoTime } from "../../platform/iso-time.ts";
 import { REGIONS, type Region } from "../../shared/places/region.ts";
 import { keepNewestChanges, stampNextChange } from "../../shared/protocol/change.ts";
 import type { AttributedRuleChange } from "../../shared/protocol/dashboard-stream.ts";
@@ -30,9 +33,7 @@ type Hub = ReturnType<Env["REGION_HUB"]["getByName"]>;
 
 /** Returns `undefined` if the hub is unreachable, or runs a release that lacks the method. */
 const callHub = <T>(env: Env, region: Region, call: (hub: Hub) => Promise<T>): Promise<T | undefined> =>
-  callWithTimeout(region, () => call(env.REGION_HUB.getByName(region, { locationHint: region }))).catch(
-    () => undefined,
-  );
+  callWithTimeout(region, () => call(getHub(env, region))).catch(() => undefined);
 
 /** Sends changes to a hub. Returns all changes that the hub stores. */
 const syncChanges = (env: Env, region: Region, changes: readonly AttributedRuleChange[] = []) =>
@@ -79,7 +80,7 @@ export async function changeRule(name: string, input: unknown, call: ApiCall): P
     const clients = await countAffectedClients(change, env, rules, replaced);
     const reasons = [
       other &&
-        `${other.who ?? `The token ${other.by}`} has changed this rule until ${new Date(other.until).toISOString()}. `,
+        `${other.who ?? `The token ${other.by}`} has changed this rule until ${toIsoTime(other.until)}. `,
       clients >= CONFIRM_CLIENTS_MIN ? `At least ${clients} clients would be rejected immediately. ` : "",
     ].join("");
     // Released clients recognize this error by the word "confirm" in quotation marks.

@@ -2,7 +2,9 @@
  * Notices a rotation of KEY_SECRET, for `onecount check --url`. It compares the Worker's secrets with the
  * hubs' records (`secret-records.ts`).
  */
+
 import type { Env } from "../../platform/env.ts";
+import { getHub } from "../../platform/hub.ts";
 import { withTimeout } from "../../platform/timer.ts";
 import type { SecretRecord } from "../../shared/hub/secret-record.ts";
 import { getSecretId } from "../../shared/keys/key.ts";
@@ -23,7 +25,7 @@ export async function describeRotation(
   const previous = await loadHashKey(env, "KEY_SECRET_PREVIOUS");
   const replies = await Promise.all(
     REGIONS.map((region) => {
-      const call = async () => env.REGION_HUB.getByName(region, { locationHint: region }).keySecrets();
+      const call = async () => getHub(env, region).keySecrets();
       return withTimeout(call(), COMMAND_TIMEOUT).catch(() => undefined);
     }),
   );

@@ -1,4 +1,5 @@
 /** Parses the time range of a usage query, and builds the report for `by=period`. */
+import { toIsoTime } from "../../platform/iso-time.ts";
 import { getCalendarWindow } from "../../shared/calendar.ts";
 import { quote } from "../../shared/quote.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
@@ -88,9 +89,7 @@ export function parsePeriod(query: UsageParameters): Period {
   const to = parseQueryTime("to", query.to) ?? now.getTime() + HOUR_MS;
   const { by } = parsePeriodQuery({ by: query.by });
   if (query.to !== undefined && to < from)
-    throw new BadRequest(
-      `to: expected a time after "from" (${new Date(from).toISOString()}), got ${quote(query.to)}`,
-    );
+    throw new BadRequest(`to: expected a time after "from" (${toIsoTime(from)}), got ${quote(query.to)}`);
   // Clamp the range: collectors keep no older hours, and future hours have no usage.
   const end = Math.min(toEpochHour(epochMs(now.getTime())) + 1, toEpochHour(epochMs(to)));
   const first = Math.max(end - HOURS_MAX, toEpochHour(epochMs(from)));

@@ -1,8 +1,10 @@
 /** Sends an isolate's usage to its hub, or to the collectors themselves while the hub is unreachable. */
+
 import type { Env } from "../../platform/env.ts";
+import { getHub } from "../../platform/hub.ts";
 import { withTimeout } from "../../platform/timer.ts";
 import { type DurationMs, durationMs } from "../../shared/time.ts";
-import { CALL_TIMEOUT, getHub, type OutboxChannel } from "../../worker/engine/hub/outbox.ts";
+import { CALL_TIMEOUT, type OutboxChannel } from "../../worker/engine/hub/outbox.ts";
 import { COLLECTOR_TIMEOUT, sendParts } from "./collector-calls.ts";
 import {
   parseRuleParts,

@@ -1,6 +1,7 @@
 /** Bans a network, lifts its ban or inspects it. See `shared/protocol/network-bans.ts`. */
 
 import { isMissingMethod } from "../../platform/errors.ts";
+import { getHub } from "../../platform/hub.ts";
 import { REGIONS, type Region } from "../../shared/places/region.ts";
 import type { CommandAction, CommandResult } from "../../shared/protocol/commands.ts";
 import {
@@ -20,7 +21,6 @@ import {
 } from "../../shared/rules/network.ts";
 import { IP_PREFIX } from "../../shared/rules/request-key.ts";
 import { epochMs } from "../../shared/time.ts";
-import { getHub } from "../engine/hub/outbox.ts";
 import type { Scope } from "./call.ts";
 import { callWithTimeout, createId } from "./command.ts";
 import { BadRequest, Unavailable } from "./errors.ts";

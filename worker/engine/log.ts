@@ -1,11 +1,12 @@
 /** The isolate's log. `shared/log-events.ts` defines the events and limits their rate. */
+import { toIsoTime } from "../../platform/iso-time.ts";
 import { getTestHooks } from "../../platform/test-hooks.ts";
 import { EventLog, type LogEvent, MESSAGES_PAGE } from "../../shared/log-events.ts";
 import { escapeUnsafe } from "../../shared/quote.ts";
 import { epochMs } from "../../shared/time.ts";
 
 /** Shared by all limiters of the isolate, because they share the log and its rate limit. */
-const log = new EventLog((time) => new Date(time).toISOString());
+const log = new EventLog(toIsoTime);
 
 /**
  * Writes a log line, unless the log's rate limit is exceeded. Never throws.

@@ -5,6 +5,7 @@
  */
 
 import type * as v from "valibot";
+import { getHub } from "../../../platform/hub.ts";
 import { FOREVER, isForever } from "../../../shared/forever.ts";
 import { REGIONS } from "../../../shared/places/region.ts";
 import { encodeAnnouncements } from "../../../shared/protocol/announcements.ts";
@@ -487,9 +488,7 @@ async function announceToHubs({ env }: Importer, announcements: readonly Announc
   );
   const results = await Promise.allSettled(
     REGIONS.map((region) =>
-      callWithTimeout(`the hub of the region ${region}`, async () =>
-        env.REGION_HUB.getByName(region, { locationHint: region }).announce(frame),
-      ),
+      callWithTimeout(`the hub of the region ${region}`, async () => getHub(env, region).announce(frame)),
     ),
   );
   const failed = results.find((result) => result.status === "rejected");

@@ -5,6 +5,7 @@
  */
 
 import { isMissingMethod } from "../../../platform/errors.ts";
+import { getHub } from "../../../platform/hub.ts";
 import { withTimeout } from "../../../platform/timer.ts";
 import { COMMAND_TIMEOUT, type CommandAction } from "../../../shared/protocol/commands.ts";
 import type {
@@ -106,7 +107,7 @@ export class ListsApi {
   async #hasLists(): Promise<boolean> {
     const { env, region } = this.#source;
     const query = { list: "blocks", hashIds: {}, inactive: true, cursor: "", limit: 1 } as const;
-    const call = async () => env.REGION_HUB.getByName(region, { locationHint: region }).listEntries(query);
+    const call = async () => getHub(env, region).listEntries(query);
     return withTimeout(call(), COMMAND_TIMEOUT).then(
       () => true,
       (error: unknown) => !isMissingMethod(error),

@@ -8,7 +8,6 @@
  * it starts new ones for the new hub.
  */
 
-import type { Env } from "../../../platform/env.ts";
 import { sleep, withTimeout } from "../../../platform/timer.ts";
 import {
   FlushScheduler,
@@ -60,9 +59,6 @@ export interface OutboxChannel<Message extends OutboundMessage = OutboundMessage
    */
   call(message: Message, region: Region, isUrgent: boolean): Promise<unknown>;
 }
-
-export const getHub = ({ REGION_HUB }: Env, region: Region): ReturnType<Env["REGION_HUB"]["getByName"]> =>
-  REGION_HUB.getByName(region, { locationHint: region });
 
 /** A request context that sends the outbox's messages until it ends or another session starts. */
 export interface FlushSession {

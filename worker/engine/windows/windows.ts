@@ -5,7 +5,9 @@
  *
  * The hubs store the names, so that lists and `forget` find the windows that only other isolates have used.
  */
+
 import { isMissingMethod } from "../../../platform/errors.ts";
+import { getHub } from "../../../platform/hub.ts";
 import type { WindowNames } from "../../../platform/object-methods.ts";
 import { CALENDAR_UNITS } from "../../../shared/calendar.ts";
 import { formatProblem, parseRuleTable, type Rule } from "../../../shared/rules/rule.ts";
@@ -14,7 +16,6 @@ import { formatDuration, parseDuration } from "../../../shared/time.ts";
 import { callWithTimeout } from "../../api/command.ts";
 import { BadRequest } from "../../api/errors.ts";
 import type { WorkingConfig } from "../config.ts";
-import { getHub } from "../hub/outbox.ts";
 import type { Limiter } from "../limiter.ts";
 import type { WaitUntilContext } from "../owners/wait-until.ts";
 import { readIds } from "../rule-reader.ts";
