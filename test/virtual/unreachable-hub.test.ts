@@ -95,17 +95,38 @@ it("an isolate takes no lease if the successor of its closed connection hangs", 
   expect(success).toBe(true);
 });
 
-it("returning the leases of many clients takes only a part of one request's calls", async () => {
-  const { site, isolate } = await deployRule(RULE);
-  await Promise.all(
-    Array.from({ length: 150 }, (_, index) => getStatuses(isolate, 4, { ip: `192.0.2.${index}` })),
-  );
-  await site.advance(SECOND);
-  const before = site.network.calls({ from: isolate, to: "owner" }).length;
-  site.network.fail({ from: isolate, to: "hub" });
-  site.resetObjects("hub");
-  await site.advance(10 * SECOND);
-  const calls = site.network.calls({ from: isolate, to: "owner" }).length - before;
-  expect(calls).toBeGreaterThan(50);
-  expect(calls).toBeLessThanOrEqual(100);
+describe("an isolate with many leases that loses its hub", () => {
+  const IPS = Array.from({ length: 150 }, (_, index) => `192.0.2.${index}`);
+
+  async function loseHub(constants?: Record<string, number>) {
+    const { site, isolate } = await deployRule(RULE, { constants });
+    await Promise.all(IPS.map((ip) => getStatuses(isolate, 4, { ip })));
+    await site.advance(SECOND);
+    const before = site.network.calls({ from: isolate, to: "owner" }).length;
+    site.network.fail({ from: isolate, to: "hub" });
+    site.resetObjects("hub");
+    await site.advance(10 * SECOND);
+    /** Each client asks another isolate for the rest of its quota. */
+    async function countRejected(): Promise<number> {
+      const { limiter } = site.startIsolate("CDG");
+      const results = await Promise.all(IPS.map((ip) => limiter.limit("api", ip, { cost: LIMIT - 4 })));
+      return results.filter(({ success }) => !success).length;
+    }
+    const calls = site.network.calls({ from: isolate, to: "owner" }).length - before;
+    return { site, isolate, calls, countRejected };
+  }
+
+  it("returns all of them, so that no client loses quota", async () => {
+    const { countRejected } = await loseHub();
+    expect(await countRejected()).toBe(0);
+  });
+
+  it("takes only a part of one request's calls, and leaves the rest to the next requests", async () => {
+    const { site, isolate, calls, countRejected } = await loseHub({ BACKGROUND_CALLS_MAX: 100 });
+    expect(calls).toBeGreaterThan(50);
+    expect(calls).toBeLessThanOrEqual(100);
+    for (let sent = 0; sent < 5; sent += 1) await isolate.fetch("/", { ip: `198.51.100.${sent}` });
+    await site.advance(SECOND);
+    expect(await countRejected()).toBe(0);
+  });
 });

@@ -28,13 +28,18 @@ export class BackgroundCalls {
     this.#owners = owners;
   }
 
+  /** Sends what is due for these clients while this request has calls to spare, and leaves the rest to other requests. */
+  offer(clients: readonly Client[], ctx: WaitUntilContext): void {
+    for (const client of clients) if (client.sender.isNeeded(epochMs(Date.now()))) this.#waiting.add(client);
+    this.takeOver(ctx);
+  }
+
   /**
    * Sends what is due for these clients. If no other request takes the excess, this one sends that too. Otherwise
    * owners would count the leases as spent, although a paid plan allows ten times as many calls.
    */
   flush(clients: readonly Client[], ctx: WaitUntilContext): void {
-    for (const client of clients) if (client.sender.isNeeded(epochMs(Date.now()))) this.#waiting.add(client);
-    this.takeOver(ctx);
+    this.offer(clients, ctx);
     if (this.#waiting.size > 0)
       ctx.waitUntil(
         sleep(HANDOVER_MS).then(() => {
