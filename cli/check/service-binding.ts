@@ -16,6 +16,15 @@ type Warnings = CheckReport["warnings"];
 export const exportsEntrypoint = (code: CodeAnalysis): boolean =>
   getModules(code).some((module) => /\bexport\s*\*|\bexport\b[^;]*\bRateLimiter\b/.test(module.code));
 
+/** From this compatibility date, an error keeps its own properties across RPC. */
+const ERROR_CODES_SINCE = "2026-04-21";
+
+const ERROR_CODE = /["'`](?:bad-request|unknown-rule|invalid-config)["'`]/;
+
+export const losesErrorCodes = ({ compatibilityDate: date, compatibilityFlags: flags }: Scope): boolean =>
+  flags.includes("legacy_error_serialization") ||
+  (typeof date === "string" && date < ERROR_CODES_SINCE && !flags.includes("enhanced_error_serialization"));
+
 export interface CheckedLimiter {
   readonly source: Source;
   readonly code: CodeAnalysis;
@@ -40,7 +49,16 @@ export function findServiceWarnings(
   );
   const knowsAllRules = report.ok && code.sourceRules?.unreadable.length === 0;
   const named = knowsAllRules ? callers.flatMap((module) => findRuleNames(module, binding)) : [];
-  const checkScope = ({ env: siteEnv, isPreview, limiterService }: Scope): Warnings => {
+  const readsErrorCodes = callers.some(({ text }) => ERROR_CODE.test(text));
+  const checkErrorCodes = (file: string, scope: Scope, subject: string): Warnings =>
+    readsErrorCodes && losesErrorCodes(scope)
+      ? warn(
+          file,
+          `errors of the binding ${binding} lose their code in ${subject}, so your code takes an invalid key or cost for an outage. Set the compatibility flag enhanced_error_serialization, and remove legacy_error_serialization if it is set`,
+        )
+      : [];
+  const checkScope = (scope: Scope): Warnings => {
+    const { env: siteEnv, isPreview, limiterService } = scope;
     const subject = `${isPreview ? "a preview of " : ""}${siteEnv === undefined ? "the top level" : `the environment ${siteEnv}`}`;
     if (limiterService === undefined)
       return warn(
@@ -54,7 +72,7 @@ export function findServiceWarnings(
     const names = report.rules
       .filter((rule) => rule.env === target.env && rule.previews !== true)
       .map(getConfiguredName);
-    return named
+    const unknownRules: Warnings = named
       .filter((name) => names.length > 0 && !names.includes(getName(name)))
       .map((name) => ({
         kind: "unknown-rule",
@@ -64,6 +82,11 @@ export function findServiceWarnings(
         file: relative("", name.module),
         ...(name.node.loc && { line: name.node.loc.start.line, column: name.node.loc.start.column + 1 }),
       }));
+    return [
+      ...unknownRules,
+      ...checkErrorCodes(site.file, scope, subject),
+      ...checkErrorCodes(source.file, target, quote(service)),
+    ];
   };
   return [
     ...(exportsEntrypoint(code)

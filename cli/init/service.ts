@@ -2,9 +2,9 @@
 import { dirname, join, resolve } from "node:path";
 import { isTable } from "../../shared/rules/rule-schema.ts";
 import { findProxyConfig, findServiceSource, hasOwnLimiter } from "../check/related-workers.ts";
-import { exportsEntrypoint } from "../check/service-binding.ts";
+import { exportsEntrypoint, losesErrorCodes } from "../check/service-binding.ts";
 import type { Source } from "../check/source.ts";
-import { LIMITER_ENTRYPOINT, readScopes, type Scope } from "../check/worker-config.ts";
+import { LIMITER_ENTRYPOINT, readScopes } from "../check/worker-config.ts";
 import { analyzeCode, type CodeAnalysis, getModules } from "../source/analysis.ts";
 import { addSourceRules } from "../source/rules-in-code.ts";
 import { findUp, readManifest } from "../terminal/manifest.ts";
@@ -34,13 +34,6 @@ import { getServiceTestSteps } from "./test-setup.ts";
 
 const BINDING_NAMES: readonly string[] = ["LIMITER", "ONECOUNT"];
 const LIMITER_PORT = 8788;
-
-/** From this compatibility date, an error keeps its own properties across RPC. */
-const ERROR_CODES_SINCE = "2026-04-21";
-
-const losesErrorCodes = ({ compatibilityDate: date, compatibilityFlags: flags }: Scope): boolean =>
-  flags.includes("legacy_error_serialization") ||
-  (typeof date === "string" && date < ERROR_CODES_SINCE && !flags.includes("enhanced_error_serialization"));
 
 /** Returns the limiter's Worker that an earlier run has created. */
 export function findOwnService(site: Source): Source | undefined {

@@ -30,10 +30,10 @@ const writeCall = (rule: string): void =>
 export default { fetch: (request, env) => env.LIMITER.limit({ rule: "${rule}", key: "a" }) };`,
   });
 
-function check(): CommandOutput {
+function check(flag = "--strict"): CommandOutput {
   const output = new CommandOutput();
   try {
-    return output.finish(checkRules(["--strict"], "onecount check"));
+    return output.finish(checkRules([flag], "onecount check"));
   } catch (error) {
     return output.fail(error);
   }
@@ -120,6 +120,35 @@ it("check follows the binding, and compares the calls with the rules", async () 
   expect(check()).toMatchObject({ status: 0, stdout: expect.stringContaining("limiter/wrangler.json") });
   writeCall("dem");
   expect(check().stdout).toMatch(/index\.ts:2.*has no such rule/s);
+});
+
+it("check reports each Worker that drops an error code which the call reads", async () => {
+  writeWorker();
+  await init("--service");
+  const legacy = { compatibility_date: "2026-04-20" };
+  const listReported = (settings: object, onError: string): string[] => {
+    writeWorker({ ...bind("shop-limiter"), ...settings });
+    write({
+      "index.ts": `export default { fetch: (request, env) => env.LIMITER.limit({ rule: "demo", key: "a" }).catch(${onError}) };`,
+    });
+    const { warnings } = JSON.parse(check("--json").stdout);
+    return warnings
+      .filter(({ text }) => text.includes("enhanced_error_serialization"))
+      .map(({ file }) => file);
+  };
+  const readsCode = '(error) => error.code === "bad-request"';
+  expect(listReported({}, readsCode)).toEqual([]);
+  expect(listReported(legacy, readsCode)).toEqual(["wrangler.json"]);
+  expect(listReported(legacy, "() => true")).toEqual([]);
+
+  const limiter = readSource("limiter/wrangler.json").config;
+  write({
+    "limiter/wrangler.json": JSON.stringify({
+      ...limiter,
+      compatibility_flags: ["legacy_error_serialization"],
+    }),
+  });
+  expect(listReported({}, readsCode)).toEqual(["limiter/wrangler.json"]);
 });
 
 it("check finds a binding that cannot work", async () => {
