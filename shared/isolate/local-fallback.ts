@@ -2,6 +2,7 @@
 import { getUsageExpiry } from "../calendar.ts";
 import { after, type EpochMs, earlier, epochMs } from "../time.ts";
 import { BLOCK_TTL } from "./blocks.ts";
+import type { ClientTable } from "./client-table.ts";
 import { DelayedUsage } from "./delayed-usage.ts";
 import { FallbackShare } from "./fallback-share.ts";
 import type { FailureCause } from "./outage.ts";
@@ -19,9 +20,11 @@ const getCapacity = ({ limits, client }: RulePart, now: EpochMs): number =>
  */
 function getFixedWindowEnd({ limits, client, lo }: RulePart, now: EpochMs): EpochMs | undefined {
   const { algorithm, rule } = limits;
-  if (client === undefined || !algorithm.hasFixedWindows || rule.calendar !== undefined) return undefined;
-  const knownEnd = client.lease.usage.estimate.getResetAt(now);
-  return rule.align === "first-request" && knownEnd > now ? knownEnd : limits.getWindowEnd(lo, now);
+  if (!algorithm.hasFixedWindows || rule.calendar !== undefined) return undefined;
+  if (rule.align !== "first-request") return limits.getWindowEnd(lo, now);
+  // Only a record shows when such a window has started.
+  const knownEnd = client?.lease.usage.estimate.getResetAt(now);
+  return knownEnd === undefined || knownEnd > now ? knownEnd : limits.getWindowEnd(lo, now);
 }
 
 /** Returns the part of the isolate's counter that belongs to the previous fixed window. */
@@ -29,6 +32,22 @@ function getPreviousUsage(part: RulePart, now: EpochMs): number {
   const [end, recent] = [getFixedWindowEnd(part, now), part.client?.lease.usage.recent];
   if (end === undefined || recent === undefined) return 0;
   return recent.used(now) - recent.used(now, epochMs(end - part.limits.rule.window));
+}
+
+/**
+ * Removes the previous fixed window's usage from the table entry of a client without a record. An entry has only a few
+ * timestamps, so further requests would merge that usage into the current window.
+ */
+function dropPreviousUsage(part: RulePart, table: ClientTable, now: EpochMs): void {
+  const end = getFixedWindowEnd(part, now);
+  if (end === undefined || part.used === 0) return;
+  let previous = part.used;
+  table.replay(part.slot, now, {
+    spend: (cost, at) => {
+      if (at >= end - part.limits.rule.window) previous -= cost;
+    },
+  });
+  if (previous > 0) part.used = table.refund(part.slot, previous, now) ?? part.used;
 }
 
 /**
@@ -72,8 +91,10 @@ export function getFallbackRetryAt(part: RulePart, now: EpochMs): EpochMs {
 export class LocalFallback {
   /** A number in [0, 1) that picks the requests within a share. */
   #draw: number;
+  readonly #table: ClientTable;
 
-  constructor(seed: number) {
+  constructor(seed: number, table: ClientTable) {
+    this.#table = table;
     this.#draw = (seed >>> 0) / 2 ** 32;
   }
 
@@ -84,6 +105,7 @@ export class LocalFallback {
    */
   tryAllow(part: RulePart, cause: FailureCause, now: EpochMs, queuedAt: EpochMs): boolean {
     const { client, cost } = part;
+    dropPreviousUsage(part, this.#table, now);
     const expired = queuedAt < now ? 0 : (client?.lease.delayed?.getExpired(now) ?? 0);
     let fits = fitsAlone(part, cause, now, expired) && !exceedsKnownQuota(part, now, expired, queuedAt);
     // A concurrency limit has no rate to share.

@@ -78,3 +78,31 @@ it.each(["key", "clock", "first-request"])(
     expect(await countAllowed([isolate], 12)).toBe(10);
   },
 );
+
+it.each(["key", "clock"])(
+  "a fixed window with align = %s also resets on time in an isolate that has no memory for the client's record",
+  async (align) => {
+    const rule = { limit: 20, window: "1h", algorithm: "fixed-window", align };
+    const { site, isolate } = await deployRule(rule, { constants: { HOT_KEYS_MAX: 0 } });
+    const { reset } = await isolate.limiter.limit("api", CLIENT_IP);
+    async function countAllowedSlowly(count: number): Promise<number> {
+      let allowed = 0;
+      for (let sent = 0; sent < count; sent += 1) {
+        allowed += await countAllowed([isolate], 1);
+        await site.advance(SECOND);
+      }
+      return allowed;
+    }
+    await site.advance(reset - site.now - 19 * SECOND);
+    expect(await countAllowedSlowly(19)).toBe(19);
+    expect(await countAllowedSlowly(22)).toBe(20);
+
+    await site.advance(30 * MINUTE);
+    const retryAfter = Number((await isolate.fetch("/")).headers.get("Retry-After"));
+    expect(retryAfter).toBeLessThan(30 * 60);
+    await site.advance((retryAfter - 10) * SECOND);
+    expect(await countAllowed([isolate], 1)).toBe(0);
+    await site.advance(10 * SECOND);
+    expect(await countAllowed([isolate], 22)).toBe(20);
+  },
+);
