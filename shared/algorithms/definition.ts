@@ -35,6 +35,12 @@ export interface GuaranteeTerms {
 /** Describes an algorithm's bound, as clauses of the rule's guarantee. */
 export type DescribeBound = (terms: GuaranteeTerms) => readonly string[];
 
+/**
+ * Returns the maximum cost that an exact counter allows in an interval of `windows` window lengths.
+ * @param isAligned true if the interval starts with a window, or lies within one
+ */
+export type GetMaxAllowed = (quota: LimitAndBurst, windows: number, isAligned: boolean) => number;
+
 /** The parts that the descriptions of all algorithms share. */
 export const NO_OVERSHOOT = "regardless of how many isolates see the client";
 export const describeEviction = (localAllowance: number): string =>
@@ -56,11 +62,6 @@ export interface AlgorithmDefinition {
   getCapacity(quota: LimitAndBurst): number;
   /** Returns the time without allowed requests after which a used-up quota is fully available again. */
   getRecoveryMs(quota: LimitAndBurst, window: DurationMs): DurationMs;
-  /**
-   * Returns the maximum cost that an exact counter allows in an interval of `windows` window lengths.
-   * @param isAligned true if the interval starts with a window, or lies within one
-   */
-  getMaxAllowed(quota: LimitAndBurst, windows: number, isAligned: boolean): number;
 
   /** Returns the maximum cost that all isolates allow together in one window, including the overshoot. */
   getBound(inputs: BoundInputs): number;

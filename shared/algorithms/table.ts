@@ -4,17 +4,17 @@
  *
  * To add an algorithm:
  *
- * 1. Write its definition in a new file in this folder, and list it in both tables below.
+ * 1. Write its definition in a new file in this folder, and list it in the tables below.
  * 2. Add its counting to the table in `owner/algorithms.ts`. The counting is separate so that a Worker without
  *    Durable Objects does not bundle it.
  *
  * Warning: an owner rejects a lease request with an algorithm that it does not know. Release a new algorithm
  * before any rule uses it.
  */
-import type { AlgorithmDefinition, DescribeBound } from "./definition.ts";
-import { describeFixedWindowBound, fixedWindow } from "./fixed-window.ts";
-import { describeSlidingWindowBound, slidingWindow } from "./sliding-window.ts";
-import { describeTokenBucketBound, tokenBucket } from "./token-bucket.ts";
+import type { AlgorithmDefinition, DescribeBound, GetMaxAllowed } from "./definition.ts";
+import { describeFixedWindowBound, fixedWindow, getFixedWindowMax } from "./fixed-window.ts";
+import { describeSlidingWindowBound, getSlidingWindowMax, slidingWindow } from "./sliding-window.ts";
+import { describeTokenBucketBound, getTokenBucketMax, tokenBucket } from "./token-bucket.ts";
 
 /** The algorithms that an owner supports. Rules, messages and stored rows use these names. */
 export const ALGORITHM_NAMES = ["fixed-window", "sliding-window", "token-bucket"] as const;
@@ -31,6 +31,13 @@ export const BOUND_DESCRIPTIONS: Readonly<Record<Algorithm, DescribeBound>> = {
   "fixed-window": describeFixedWindowBound,
   "sliding-window": describeSlidingWindowBound,
   "token-bucket": describeTokenBucketBound,
+};
+
+/** Only `onecount check` needs these, so they are not part of the definitions either. */
+export const MAX_ALLOWED: Readonly<Record<Algorithm, GetMaxAllowed>> = {
+  "fixed-window": getFixedWindowMax,
+  "sliding-window": getSlidingWindowMax,
+  "token-bucket": getTokenBucketMax,
 };
 
 export const DEFAULT_ALGORITHM = "sliding-window";

@@ -22,7 +22,7 @@
  *    token bucket    all traffic that passes a bucket that is no larger and refills no faster
  */
 
-import { ALGORITHMS } from "../../../shared/algorithms/table.ts";
+import { ALGORITHMS, MAX_ALLOWED } from "../../../shared/algorithms/table.ts";
 import { type Calendar, MIN_WINDOW_LENGTH } from "../../../shared/calendar.ts";
 import { getLocalAllowance } from "../../../shared/rules/bound.ts";
 import { listExceptions } from "../../../shared/rules/exceptions.ts";
@@ -104,5 +104,5 @@ function getMaxAllowedInWindow(other: Rule, rule: Rule): number {
   const nested = rule.window % other.window === 0 || other.window % rule.window === 0;
   const aligned =
     ALGORITHMS[rule.algorithm].hasFixedWindows && nested && isClockAligned(rule) && isClockAligned(other);
-  return ALGORITHMS[other.algorithm].getMaxAllowed(other, windowRatio, aligned);
+  return MAX_ALLOWED[other.algorithm](other, windowRatio, aligned);
 }
