@@ -131,7 +131,7 @@ it("check reports each Worker that drops an error code which the call reads", as
     write({
       "index.ts": `export default { fetch: (request, env) => env.LIMITER.limit({ rule: "demo", key: "a" }).catch(${onError}) };`,
     });
-    const { warnings } = JSON.parse(check("--json").stdout);
+    const { warnings }: { warnings: { text: string; file: string }[] } = JSON.parse(check("--json").stdout);
     return warnings
       .filter(({ text }) => text.includes("enhanced_error_serialization"))
       .map(({ file }) => file);
