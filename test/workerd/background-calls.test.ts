@@ -3,13 +3,18 @@ import { expect, it } from "vitest";
 import { BackgroundCalls } from "../../worker/engine/hub/background-calls.ts";
 import { countCall } from "../../worker/engine/owners/call-budget.ts";
 
-it("a request offers its excess calls to another one, and makes those that are left", async () => {
+function setUp() {
   const sent: { client: unknown; ctx: unknown }[] = [];
   const owners = { flush: (client: unknown, ctx: unknown) => sent.push({ client, ctx }) };
   const background = new BackgroundCalls(owners as never);
   const [connected, other] = [createExecutionContext(), createExecutionContext()];
   const countSent = () => [connected, other].map((one) => sent.filter(({ ctx }) => ctx === one).length);
   const clients = Array.from({ length: 1_200 }, (_, index) => ({ index, sender: { isNeeded: () => true } }));
+  return { sent, background, connected, other, countSent, clients };
+}
+
+it("a request offers its excess calls to another one, and makes those that are left", async () => {
+  const { sent, background, connected, other, countSent, clients } = setUp();
   await countCall(connected, async () => {});
   background.flush(clients as never, connected);
   background.onRequest({ kind: "maybe-request", waitUntil() {} });
@@ -21,4 +26,13 @@ it("a request offers its excess calls to another one, and makes those that are l
   await waitOnExecutionContext(connected);
   expect(countSent()).toEqual([1_100, 100]);
   expect(sent.map(({ client }) => client)).toEqual(clients);
+});
+
+it("calls that are only offered stay with later requests", async () => {
+  const { background, connected, other, countSent, clients } = setUp();
+  background.offer(clients as never, connected);
+  await waitOnExecutionContext(connected);
+  expect(countSent()).toEqual([500, 0]);
+  background.onRequest(other);
+  expect(countSent()).toEqual([500, 100]);
 });
