@@ -1,0 +1,62 @@
+/**
+ * The fields of a rule that cannot apply to a call, because the call has no request to read or no response to see.
+ * `onecount check` reports them for the calls that it finds, and the Worker logs each of them once.
+ */
+import type { Rule } from "./rule-types.ts";
+
+/** What a call passes. `check` sets a flag to true if it cannot tell. */
+export interface CallShape {
+  /** The adapters and `limitAll` count as `limit`, and `acquire` as `reserve`. */
+  readonly method: "limit" | "peek" | "reserve";
+  /** True if the call passes `plan` or `limit`, or a request or a key from which the plan can be read. */
+  readonly hasPlan: boolean;
+  readonly hasCost: boolean;
+  /** True if the call has a `Request`, as its key or as the option `request`. */
+  readonly hasRequest: boolean;
+  /** True if the key is neither a `Request` nor a request's key in its text form, such as `all=1`. */
+  readonly hasCustomKey: boolean;
+}
+
+export interface UnappliedField {
+  readonly field: "key" | "limits" | "cost" | "count" | "action";
+  /** What happens instead, and what to do. It has no text from the call, so a client cannot vary it. */
+  readonly problem: string;
+}
+
+/** @param rule the rule for clients without a plan */
+export function listUnappliedFields(rule: Rule, call: CallShape): readonly UnappliedField[] {
+  const { key, plan, costBy, costAfter, count, action } = rule;
+  const { method } = call;
+  const fields: UnappliedField[] = [];
+  const add = (field: UnappliedField["field"], reason: string): number =>
+    fields.push({ field, problem: `${field} does not apply to this call of ${method}: ${reason}` });
+  if (plan !== undefined && plan.by !== "code" && !call.hasPlan)
+    add(
+      "limits",
+      `it has no request to read ${plan.by} from, so it gets the rule's own limit. Pass plan or request`,
+    );
+  if (costBy !== undefined && !call.hasCost && !call.hasRequest)
+    add(
+      "cost",
+      `it has no request to read header:${costBy.header} from, so it costs 1. Pass cost or request`,
+    );
+  // A peek also looks at the shared counter, and it charges and rejects nothing.
+  if (method === "peek") return fields;
+  if (key[0] === "all" && call.hasCustomKey)
+    add(
+      "key",
+      'its key has a counter of its own. To use the counter that all requests share, pass the key "all=1"',
+    );
+  if (method === "limit" && costAfter !== undefined && !("code" in costAfter) && !call.hasCost)
+    add("cost", "it sees no response, so it is charged cost.hold. Pass cost, or use reserve and settle");
+  if (method === "limit" && count !== undefined)
+    add(
+      "count",
+      "it sees no response, so it is always counted. Use reserve, and cancel what should not count",
+    );
+  if (action.kind === "tag")
+    add("action", "it cannot add a header to a request, and succeeds even over the limit. Use a middleware");
+  else if (action.status !== 429 || action.body !== undefined)
+    add("action", "it builds no response. Set the status and the body in your code");
+  return fields;
+}
