@@ -54,7 +54,7 @@ export class BannedNetworks {
     if (this.isEmpty) return undefined;
     let rejection: Decision | undefined;
     for (const rule of rules)
-      for (const client of request.listAddresses?.(rule) ?? [])
+      for (const client of request.listAddresses(rule))
         for (const { network, until } of this.findByAddress(rule, client, now))
           if (until > (rejection?.retryAt ?? now))
             rejection = {

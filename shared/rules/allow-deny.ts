@@ -6,7 +6,7 @@ import { ClientAddress } from "../request/address.ts";
 import type { RequestAttributes } from "../request/attributes.ts";
 import { type KeyPart, normalizePartValue, parseKeyPart } from "../request/key-parts.ts";
 import { parseKeyValues, unescapeKeyValue } from "../request/key-text.ts";
-import { AccessList, compilePlanCondition } from "./conditions.ts";
+import { AccessList } from "./conditions.ts";
 import type { Rule } from "./rule.ts";
 
 /**
@@ -34,6 +34,8 @@ export function compileAccessCheck(rule: Rule): AccessCheck | undefined {
 export interface Requester {
   readonly client: ClientAddress;
   readonly attributes?: RequestAttributes;
+  /** True if the call's key, or an item of it, is read from `attributes`. */
+  readonly suppliesKey?: boolean;
 }
 
 /** A call under one rule. */
@@ -93,10 +95,15 @@ function splitKeyList(key: string): readonly string[] {
 }
 
 /**
- * True if a key from an API call belongs to the rule's plan, judging only by the parts that the key contains.
+ * Returns the attributes that name a call's plan: those of its key, if that is written with the part of `limits.by`, or else
+ * those of its request.
  */
-export const isKeyInPlan = (rule: Rule, key: string): boolean =>
-  compilePlanCondition(rule)?.(buildAttributesFromKey(rule, key)) !== false;
+export function findPlanSource({ rule, key, requester }: ScreenedCall): RequestAttributes | undefined {
+  const by = parseKeyPart(rule.plan?.by ?? "");
+  if (by === undefined) return undefined;
+  const fromKey = requester?.suppliesKey ? undefined : buildAttributesFromKey(rule, key);
+  return fromKey?.valueCache?.has(by.text) ? fromKey : requester?.attributes;
+}
 
 const noValues = (): readonly string[] => [];
 

@@ -18,14 +18,12 @@ import {
   isAmbiguousPath,
   normalizePathStrict,
 } from "../request/path.ts";
-import { isPreflight } from "../request/preflight.ts";
 import { isPrintableAscii } from "../unicode.ts";
-import { type AccessCheck, compileAccessCheck } from "./allow-deny.ts";
-import { type Condition, compileConditions, compilePlanCondition } from "./conditions.ts";
+import { type Condition, compileConditions } from "./conditions.ts";
 import { listExceptions } from "./exceptions.ts";
 import { compilePathMatcher, type PathMatcher } from "./path-matcher.ts";
 import { expandPattern, GLOBSTAR, isLiteral, isOneSegment } from "./path-pattern.ts";
-import { KeyExtractor } from "./request-key.ts";
+import { KeyExtractor, type Treatment } from "./request-key.ts";
 import type { Conditions, Rule } from "./rule.ts";
 import { type ChangedModes, RuleSet } from "./rule-set.ts";
 
@@ -211,31 +209,21 @@ interface CompiledRule {
   /** Most rules have no further conditions. */
   readonly conditions: readonly Condition[];
   readonly except: ((attributes: RequestAttributes, readings: readonly string[]) => boolean) | undefined;
-  readonly lists: AccessCheck | undefined;
-  readonly keyExtractor: KeyExtractor;
-  readonly missing: Rule["missing"];
+  readonly extractor: KeyExtractor;
   /** True if the rule covers every request with a matching method and path. */
   readonly isUnconditional: boolean;
 }
 
 function compileRule(rule: Rule): CompiledRule {
-  const plan = compilePlanCondition(rule);
-  const conditions = [...compileConditions(rule.match), ...(plan === undefined ? [] : [plan])];
+  const conditions = compileConditions(rule.match);
   const exceptions = listExceptions(rule.match).map(compileException);
   const except: CompiledRule["except"] =
     exceptions.length > 1
       ? (attributes, readings) => exceptions.some((excludes) => excludes(attributes, readings))
       : exceptions[0];
-  const lists = compileAccessCheck(rule);
-  const isBare = conditions.length === 0 && except === undefined && lists === undefined;
-  return {
-    conditions,
-    except,
-    lists,
-    keyExtractor: new KeyExtractor(rule),
-    missing: rule.missing,
-    isUnconditional: isBare && rule.missing === "ip",
-  };
+  const extractor = new KeyExtractor(rule);
+  const isUnconditional = conditions.length === 0 && except === undefined && extractor.countsAll;
+  return { conditions, except, extractor, isUnconditional };
 }
 
 /**
@@ -266,15 +254,22 @@ function addIfMatching(
 ): RuleSet {
   if (rule.isUnconditional) return set.withRule(index);
   for (const condition of rule.conditions) if (!condition(attributes)) return set;
-  const isAllowListed = rule.lists?.(attributes, client);
-  if (isAllowListed !== undefined) return isAllowListed ? set : set.withRejection(index);
-  if (rule.missing === "ip" || !rule.keyExtractor.isMissingPart(attributes)) return set.withRule(index);
-  // A CORS preflight carries no credentials, so it is counted by IP address instead of being rejected for a
-  // missing key part.
-  if (rule.missing === "deny")
-    return isPreflight(attributes) ? set.withRule(index) : set.withRejection(index);
+  if (!rule.extractor.isInPlan(attributes)) return set;
+  return addRule(set, index, rule.extractor.screen(attributes, client), client, isBanned);
+}
+
+/** Adds a rule to a request's set if it counts or rejects the request. */
+export function addRule(
+  set: RuleSet,
+  index: number,
+  treatment: Treatment,
+  client: ClientAddress | undefined,
+  isBanned: NetworkCheck | undefined,
+): RuleSet {
+  if (treatment === "refused") return set.withRejection(index);
   // The ban of a network needs no key.
-  return rule.keyExtractor.isSkipped(attributes) && !isBanned?.(index, client) ? set : set.withRule(index);
+  const applies = treatment === "skipped" ? client && isBanned?.(index, client) : treatment === "counted";
+  return applies ? set.withRule(index) : set;
 }
 
 /** True if a rule rejects the network of this IP address. */

@@ -1,5 +1,9 @@
-/** The key and cost of a request under each rule that covers it. */
+/**
+ * Reads a request for a rule: its plan, its entry in the rule's lists, its key and its cost, and whether it is a
+ * preflight. Middlewares and calls both use `KeyExtractor`, so that they cannot read one request differently.
+ */
 
+import { ALGORITHMS } from "../algorithms/table.ts";
 import type { ClientCalendar } from "../calendar.ts";
 import { type KeyMessage, UNKNOWN_ADDRESS } from "../keys/key.ts";
 import type { RequestLimit } from "../protocol/limit.ts";
@@ -8,7 +12,9 @@ import type { RequestAttributes } from "../request/attributes.ts";
 import { type HiddenIpCause, readCaller } from "../request/caller.ts";
 import { getPartValue, hasConflictingValues, type KeyPart, parseKeyPart } from "../request/key-parts.ts";
 import { escapeKeyValue } from "../request/key-text.ts";
-import { isPreflight } from "../request/preflight.ts";
+import { isBarePreflight, isPreflight } from "../request/preflight.ts";
+import { type AccessCheck, checkCallAccess, compileAccessCheck, type ScreenedCall } from "./allow-deny.ts";
+import { type Condition, compilePlanCondition } from "./conditions.ts";
 import { ceilCost, getHeaderCost, roundCost } from "./cost.ts";
 import type { Rule } from "./rule.ts";
 
@@ -33,42 +39,23 @@ export interface CountedRequest extends KeyAndCost {
   /** The request's attributes. It is `undefined` for an API call, which passes its keys explicitly. */
   readonly attributes?: RequestAttributes | undefined;
   /** Returns the IP addresses to which a rule's network bans apply. */
-  listAddresses?(rule: Rule): readonly ClientAddress[];
+  listAddresses(rule: Rule): readonly ClientAddress[];
+  readonly isPreflight: boolean;
+  /** True if this is a preflight that the rule does not count. */
+  isFreePreflight(ruleIndex: number): boolean;
+  /** True if the request lacks its key, and the rule has `missing = "skip"`. */
+  isSkipped(ruleIndex: number): boolean;
   /** Returns the key in readable form. */
   getKeyText(ruleIndex: number): string;
   /** A copy that stays valid after the request. */
   copy(): CountedRequest;
 }
 
-/** The key, cost and limit that an API call passes for one rule. */
-export interface ExplicitKey {
-  readonly key: KeyMessage;
-  readonly text: string;
-  readonly cost: number;
-  readonly limit: RequestLimit;
-  readonly calendar?: ClientCalendar | undefined;
-}
-
 /**
- * Wraps the keys of an API call as a `CountedRequest`.
- * @param parts the keys, by rule index
+ * What a rule does with a request. It leaves an `exempt` one alone. It does not count a `skipped` one either, but
+ * rejects it while its network is banned.
  */
-export const fromExplicitKeys = (
-  parts: ReadonlyMap<number, ExplicitKey>,
-  listAddresses: (rule: Rule) => readonly ClientAddress[] = () => [],
-): CountedRequest => {
-  const getPart = (ruleIndex: number): ExplicitKey => parts.get(ruleIndex) as ExplicitKey;
-  const request: CountedRequest = {
-    getKey: (ruleIndex) => getPart(ruleIndex).key,
-    getCost: (ruleIndex) => getPart(ruleIndex).cost,
-    getLimit: (ruleIndex) => getPart(ruleIndex).limit,
-    getCalendar: (ruleIndex) => getPart(ruleIndex).calendar,
-    getKeyText: (ruleIndex) => getPart(ruleIndex).text,
-    listAddresses,
-    copy: () => request,
-  };
-  return request;
-};
+export type Treatment = "counted" | "exempt" | "skipped" | "refused";
 
 /** The largest IPv6 network that one customer usually gets. */
 export const NETWORK_PREFIX_BITS = 48;
@@ -86,12 +73,15 @@ const DENIED_PREFLIGHT_PREFIX = "preflight:denied&";
 /** A client may have a separate counter under each of these prefixes. */
 export const PREFLIGHT_PREFIXES: readonly string[] = [PREFLIGHT_PREFIX, DENIED_PREFLIGHT_PREFIX];
 
+export const getPreflightPrefix = (isOverLimit: boolean): string =>
+  isOverLimit ? DENIED_PREFLIGHT_PREFIX : PREFLIGHT_PREFIX;
+
 /**
  * Returns the readable form of a custom key. It never collides with a key that is extracted from a request.
  */
 export const formatCustomKey = (key: string): string => CUSTOM_PREFIX + escapeKeyValue(key);
 
-/** Extracts the key and the cost of requests under one rule. */
+/** Reads requests for one rule. Each method reads only what it needs, because most requests need no more than a key. */
 export class KeyExtractor {
   readonly rule: Rule;
   readonly parts: readonly KeyPart[];
@@ -99,12 +89,66 @@ export class KeyExtractor {
   readonly isPlain: boolean;
   /** The fixed cost of a request, if the rule has one. */
   readonly cost: number | undefined;
+  /** True if the rule counts every request that it matches. */
+  readonly countsAll: boolean;
+  readonly #isInPlan: Condition | undefined;
+  readonly #checkLists: AccessCheck | undefined;
 
   constructor(rule: Rule) {
     this.rule = rule;
     this.parts = rule.key.map(parseKeyPart).filter((part) => part !== undefined);
     this.isPlain = rule.key.length === 1 && rule.key[0] === "ip";
     this.cost = rule.costBy === undefined ? rule.cost : undefined;
+    this.#isInPlan = compilePlanCondition(rule);
+    this.#checkLists = compileAccessCheck(rule);
+    this.countsAll = this.#isInPlan === undefined && this.#checkLists === undefined && rule.missing === "ip";
+  }
+
+  /** False if another plan of the rule is responsible for the request. */
+  isInPlan(attributes: RequestAttributes): boolean {
+    return this.#isInPlan?.(attributes) !== false;
+  }
+
+  screen(attributes: RequestAttributes, client: ClientAddress): Treatment {
+    return this.#getTreatment(this.#checkLists?.(attributes, client), attributes);
+  }
+
+  /** The key of a call can be on a list too. It can be missing only if it is read from a request. */
+  screenCall(call: ScreenedCall): Treatment {
+    const { requester } = call;
+    return this.#getTreatment(
+      checkCallAccess(call),
+      requester?.suppliesKey ? requester.attributes : undefined,
+    );
+  }
+
+  #getTreatment(isAllowListed: boolean | undefined, keySource: RequestAttributes | undefined): Treatment {
+    if (isAllowListed !== undefined) return isAllowListed ? "exempt" : "refused";
+    const { missing } = this.rule;
+    if (missing === "ip" || keySource === undefined || !this.isMissingPart(keySource)) return "counted";
+    // A CORS preflight carries no credentials, so it is counted by IP address instead of being rejected for a
+    // missing key part.
+    if (missing === "deny") return isPreflight(keySource) ? "counted" : "refused";
+    return this.isSkipped(keySource) ? "skipped" : "counted";
+  }
+
+  /**
+   * True for a preflight that the rule must not count, because the rule bills the actual request, or may give it another
+   * key or limit.
+   * @param isSetByCode true if the application supplies the key or the limit
+   */
+  isFreePreflight(attributes: RequestAttributes, isSetByCode: boolean): boolean {
+    const { parts, rule } = this;
+    const { plan, match, usage, algorithm } = rule;
+    if (!isBarePreflight(attributes) || plan?.name === "OPTIONS" || match.methods?.join() === "OPTIONS")
+      return false;
+    const headers = parts.filter(({ kind }) => kind === "header" || kind === "cookie");
+    if (headers.length > 0) return headers.some((part) => getPartValue(part, attributes) === undefined);
+    if (isSetByCode || plan !== undefined || usage === true) return true;
+    // Customers can buy quota in fixed windows. An IP address is no customer, unless all of its quota has to be bought.
+    return (
+      ALGORITHMS[algorithm].hasFixedWindows && (rule.limit === 0 || parts.every(({ kind }) => kind !== "ip"))
+    );
   }
 
   /**
@@ -244,7 +288,7 @@ export class ParsedRequest implements CountedRequest {
         : formatCustomKey(customKey);
     if (this.#preflightKeys === undefined) return text;
     const isOverLimit = this.#isOverLimit(ruleIndex, this.#getBaseKey(ruleIndex));
-    const prefixed = (isOverLimit ? DENIED_PREFLIGHT_PREFIX : PREFLIGHT_PREFIX) + text;
+    const prefixed = getPreflightPrefix(isOverLimit) + text;
     this.#preflightKeys.set(ruleIndex, prefixed);
     return prefixed;
   }
@@ -258,9 +302,20 @@ export class ParsedRequest implements CountedRequest {
     );
   }
 
-  /** For a preflight: true if a function supplies the key or the limit of the actual request. */
-  isSetByCode(ruleIndex: number): boolean {
-    return this.#limits?.has(ruleIndex) === true;
+  get isPreflight(): boolean {
+    return this.#preflightKeys !== undefined;
+  }
+
+  isFreePreflight(ruleIndex: number): boolean {
+    // A preflight has an entry in `#limits` if a function supplies the key or the limit of the actual request.
+    return (this.#extractors[ruleIndex] as KeyExtractor).isFreePreflight(
+      this.#attributes as RequestAttributes,
+      this.#limits?.has(ruleIndex) === true,
+    );
+  }
+
+  isSkipped(ruleIndex: number): boolean {
+    return (this.#extractors[ruleIndex] as KeyExtractor).isSkipped(this.#attributes as RequestAttributes);
   }
 
   getLimit(ruleIndex: number): RequestLimit {

@@ -59,6 +59,11 @@ export class RuleSet {
     return extended;
   }
 
+  /** Like `withRule`, for several rules in ascending order. */
+  withRules(indexes: readonly number[]): RuleSet {
+    return indexes.reduce<RuleSet>((set, index) => set.withRule(index), this);
+  }
+
   /**
    * Returns this set, marked as rejected by the given rule. Returns the set unchanged if it is already
    * rejected or the rule is not enforced.

@@ -4,7 +4,7 @@
  */
 import type { Rule } from "./rule-types.ts";
 
-/** What a call passes. `check` sets a flag to true if it cannot tell. */
+/** What a call passes. If `check` cannot tell, it chooses the value that causes no finding. */
 export interface CallShape {
   /** The adapters and `limitAll` count as `limit`, and `acquire` as `reserve`. */
   readonly method: "limit" | "peek" | "reserve";

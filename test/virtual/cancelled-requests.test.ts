@@ -23,6 +23,7 @@ it("the next request sends the usage that a cancelled one left behind", async ()
 it("a shared owner gets further lease requests after the request that called it was cancelled", async () => {
   const { site, isolate } = await deployRule({ limit: 5, threshold: 1, owners: 1 });
   await isolate.limiter.peek("api", "192.0.2.1");
+  const before = site.network.calls({ method: "ask" }).length;
   site.network.cut({ to: "owner" });
   const cancelled = expect(isolate.limiter.limit("api", "ann")).rejects.toThrow("cancelled");
   await site.advance(1);
@@ -30,7 +31,7 @@ it("a shared owner gets further lease requests after the request that called it 
   await cancelled;
   void isolate.limiter.limit("api", "bob");
   await site.advance(BATCH_WAIT_MAX + 1);
-  expect(site.network.calls({ method: "ask" })).toHaveLength(2);
+  expect(site.network.calls({ method: "ask" })).toHaveLength(before + 2);
 });
 
 it("wrong admin tokens are still delayed after many delayed requests were cancelled", async () => {

@@ -41,7 +41,7 @@ it("a long poll ends when its rule is turned off", async () => {
 it("a reached call limit is named, and not retried", async () => {
   const site = await deploy({ rules: { api: { limit: 1, window: "1m" } } });
   let calls = 0;
-  site.network.inject({ to: "owner" }, () => {
+  site.network.inject({ to: "owner", method: "command" }, () => {
     calls += 1;
     return { error: new Error("Too many API requests by single Worker invocation.") };
   });

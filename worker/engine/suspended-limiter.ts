@@ -11,7 +11,11 @@ import { Limiter } from "./limiter.ts";
 export class SuspendedLimiter extends Limiter {
   override keepHubConnected(): void {}
 
-  override decideWithRules({ enforced }: RuleSet, _requested: unknown, now: EpochMs): Decision | undefined {
+  protected override runPipeline(
+    { enforced }: RuleSet,
+    _requested: unknown,
+    now: EpochMs,
+  ): Decision | undefined {
     const rule = enforced.find(({ onFailure }) => onFailure === "closed");
     if (rule === undefined) return undefined;
     const retryAt = after(now, durationMs(1_000));

@@ -122,13 +122,40 @@ export function parseForwardableTarget({ url }: Request): HostAndPath | undefine
 export const parseTarget = ({ url }: Request): HostAndPath | undefined =>
   parseHostAndPath(url) ?? tryParseUrl(url);
 
+/**
+ * A HEAD request can state the length of an upload without sending it. Rules then see no `Content-Length`, so
+ * no bytes are charged. If the request does have a body, the header counts: otherwise HEAD would be a free
+ * way to upload.
+ */
+function hideUnsentLength(request: Request): RequestLike {
+  const { method } = request;
+  if (method !== "HEAD" || !request.headers.has("Content-Length") || getBodyLength(request) !== 0)
+    return request;
+  const headers = new Headers(request.headers);
+  headers.delete("Content-Length");
+  return { method, url: request.url, headers, cf: request.cf };
+}
+
+export const readAttributes = (
+  request: Request,
+  target: HostAndPath,
+  proxies: TrustedProxies | undefined,
+): RequestAttributes => new WorkerRequestAttributes(hideUnsentLength(request), target, proxies);
+
 /** Reads a request that code has passed to a call, as a middleware would read it. */
-export function readRequester(request: Request, proxies: TrustedProxies | undefined): Required<Requester> {
-  const target = parseTarget(request) ?? { hostname: "", pathname: "/" };
-  const attributes = new WorkerRequestAttributes(request, target, proxies);
+export function readRequester(
+  request: Request,
+  proxies: TrustedProxies | undefined,
+  suppliesKey = false,
+): Required<Requester> {
+  const attributes = readAttributes(
+    request,
+    parseTarget(request) ?? { hostname: "", pathname: "/" },
+    proxies,
+  );
   const client = new ClientAddress();
   readCaller(client, attributes);
-  return { attributes, client };
+  return { attributes, client, suppliesKey };
 }
 
 const tryParseUrl = (url: string): URL | undefined => (URL.canParse(url) ? new URL(url) : undefined);

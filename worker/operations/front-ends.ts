@@ -4,7 +4,7 @@
  *
  * The differences in behavior are the fields of `FrontEnd`. The others concern only parsing and converting:
  *
- * | | `createLimiter` (`limiter/`) | HTTP API and service binding (`requests-api.ts`) |
+ * | | `createLimiter` (`library/`) | HTTP API and service binding (`requests-api.ts`) |
  * |---|---|---|
  * | A cost of 0 | Works like `peek` | Invalid |
  * | A negative cost in `limit` | Invalid | Sent as a refund |
@@ -60,3 +60,47 @@ export const API: FrontEnd = {
 
 /** `messageLimiter`. An error for each message would break the application's connections. */
 export const getMessageFrontEnd = (): FrontEnd => ({ ...API, toleratesConcurrencyLimit: true });
+
+/** `own key` is every call whose key is not a `Request`. `reserve` includes `acquire`. */
+export type WayIn = "any" | "own key" | "peek" | "reserve" | "better-auth" | "binding" | "http";
+
+export interface FieldDifference {
+  /** Fields of a rule, or the one use of a field that is affected. */
+  readonly subjects: readonly string[];
+  readonly ways: readonly WayIn[];
+  readonly reason: string;
+}
+
+/**
+ * Where a call differs from a middleware without a report. `test/virtual/rule-fields.test.ts` fails for any other
+ * difference, and for an entry that is no longer needed. "Rule fields in a call" in docs/reference/typescript-api.md has
+ * the same list.
+ */
+export const FIELD_DIFFERENCES: readonly FieldDifference[] = [
+  { subjects: ["match"], ways: ["any"], reason: "A call names its rule." },
+  { subjects: ["missing"], ways: ["own key"], reason: "A key that the call passes is never missing." },
+  { subjects: ["key", "limits"], ways: ["better-auth"], reason: "Better Auth passes its own key and limit." },
+  {
+    subjects: ["preflight", "a header in a list"],
+    ways: ["binding", "http"],
+    reason: "The call has no request. It knows only the headers in its key.",
+  },
+  { subjects: ["an address outside the key"], ways: ["http"], reason: "Only the binding accepts `ip`." },
+  {
+    subjects: ["threshold", "excess_max", "lease", "grace"],
+    ways: ["peek", "reserve"],
+    reason: "The call always asks the owner.",
+  },
+  {
+    subjects: ["on_failure", "deadline"],
+    ways: ["peek", "reserve"],
+    reason: "The call retries for 5 seconds, and then throws if the rule is enforced.",
+  },
+  {
+    subjects: ["over", "wait_max"],
+    ways: ["peek", "reserve"],
+    reason: "`peek` never waits, and `reserve` waits for as long as its option `wait` says.",
+  },
+  { subjects: ["block_for"], ways: ["reserve"], reason: "A rejected reservation starts no ban." },
+  { subjects: ["action"], ways: ["peek"], reason: "A peek rejects nothing." },
+];

@@ -3,7 +3,6 @@
 import type { Client } from "../../../shared/isolate/client.ts";
 import type { ClientStoreOptions } from "../../../shared/isolate/clients.ts";
 import { createRefusal, type Decision } from "../../../shared/isolate/decision.ts";
-import { isCustomerQuota } from "../../../shared/isolate/preflights.ts";
 import type { WaitingRequest } from "../../../shared/isolate/request-decider.ts";
 import {
   type AttemptOutcome,
@@ -14,7 +13,6 @@ import { isQuotaExhausted } from "../../../shared/isolate/view.ts";
 import type { KeyHasher } from "../../../shared/keys/key.ts";
 import type { SpreadSample } from "../../../shared/protocol/spread-sample.ts";
 import type { RequestAttributes } from "../../../shared/request/attributes.ts";
-import { isBarePreflight } from "../../../shared/request/preflight.ts";
 import type { Matcher } from "../../../shared/rules/match.ts";
 import { type CountedRequest, type KeyExtractor, ParsedRequest } from "../../../shared/rules/request-key.ts";
 import { getCostAtHeaders, type ResponseAttributes } from "../../../shared/rules/response-cost.ts";
@@ -70,12 +68,12 @@ export class ReplayIsolate extends VirtualRuntime {
   /** Handles a request. `done` is not called if no rule covers it. */
   request(attributes: RequestAttributes, response: ResponseAttributes, done: DecisionCallback): void {
     const keys = this.#requested.read(attributes, 1);
-    const { match, countings } = this.#environment;
+    const { match } = this.#environment;
     let set = match(attributes, keys.client);
-    if (set.refusedBy === undefined && isBarePreflight(attributes))
-      set = set.indexes
-        .filter((index) => !isCustomerQuota(countings[index] as KeyExtractor, attributes, false))
-        .reduce((rest, index) => rest.withRule(index), RuleSet.empty(this.clients.rules, true));
+    if (set.refusedBy === undefined && keys.isPreflight)
+      set = RuleSet.empty(this.clients.rules, true).withRules(
+        set.indexes.filter((index) => !keys.isFreePreflight(index)),
+      );
     if (set.isEmpty) return;
     const pending: InFlightRequest = { ruleIndexes: set.indexes, keys, answer: response, done };
     if (set.refusedBy !== undefined) done(createRefusal(set.refusedBy), set.indexes, keys);

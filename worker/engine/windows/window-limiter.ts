@@ -7,7 +7,7 @@ import type { Meter } from "../../../shared/isolate/request-decider.ts";
 import type { CountedRequest, KeyAndCost } from "../../../shared/rules/request-key.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
 import { getVariantId } from "../../../shared/rules/variant-id.ts";
-import type { EpochMs } from "../../../shared/time.ts";
+import { type EpochMs, epochMs } from "../../../shared/time.ts";
 import type { WorkingConfig } from "../config.ts";
 import { Limiter, SMALL_TABLE } from "../limiter.ts";
 import type { WaitUntilContext } from "../owners/wait-until.ts";
@@ -47,13 +47,23 @@ export class WindowLimiter extends Limiter {
 
   override keepHubConnected(request: Request | undefined, now: EpochMs, ctx: WaitUntilContext): void {
     this.#base.keepHubConnected(request, now, ctx);
-    // A temporary limit is meant for the base rule's window, so only the other terms apply here.
+    this.#inheritChange(now);
+    if (this.hasHub) super.keepHubConnected(request, now, ctx);
+    else this.clients.invalidateBlocks(now);
+  }
+
+  override catchUp(ctx: WaitUntilContext): Promise<void> | undefined {
+    const waits = [this.#base.catchUp(ctx), super.catchUp(ctx)];
+    const inherit = (): undefined => void this.#inheritChange(epochMs(Date.now()));
+    return waits.some(Boolean) ? Promise.all(waits).then(inherit) : inherit();
+  }
+
+  /** A temporary limit is meant for the base rule's window, so only the other terms apply here. */
+  #inheritChange(now: EpochMs): void {
     const change = this.#base.clients.localLimits[this.#baseIndex]?.latestChange;
     const inherited =
       change && this.rules.map((rule) => ({ ...change, limit: undefined, ruleVersion: getVariantId(rule) }));
     this.applyRuleChanges(inherited ?? [], now);
-    if (this.hasHub) super.keepHubConnected(request, now, ctx);
-    else this.clients.invalidateBlocks(now);
   }
 
   override flushOutbox(now: EpochMs, ctx: WaitUntilContext): void {

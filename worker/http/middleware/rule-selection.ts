@@ -49,7 +49,7 @@ function compileSelection(
   // The limiter compares rules by identity, so the set is rebuilt from the originals.
   return (attributes, client, isBanned) => {
     const { indexes, refusedBy } = match(attributes, client, isBanned);
-    const set = indexes.reduce((combined, index) => combined.withRule(index), noRules);
+    const set = noRules.withRules(indexes);
     return refusedBy === undefined ? set : set.withRejection(copies.indexOf(refusedBy));
   };
 }

@@ -1,5 +1,6 @@
 import { describe, expect, test } from "vitest";
-import { isKeyInPlan } from "../../../../shared/rules/allow-deny.ts";
+import { findPlanSource } from "../../../../shared/rules/allow-deny.ts";
+import { KeyExtractor } from "../../../../shared/rules/request-key.ts";
 import type { Rule } from "../../../../shared/rules/rule.ts";
 import { createTestMatcher, type TestRequest } from "./request-fixtures.ts";
 import { parseTestRules } from "./rule-fixtures.ts";
@@ -225,7 +226,10 @@ describe("a plan", () => {
     expect(new Set(tenants.map(({ version }) => version)).size).toBe(4);
     // A key that a caller supplies also selects the plan.
     const keyed = parseRule({ key: ["header:x-tenant"], limits: { by: "header:x-tenant", like } });
-    const named = keyed.filter((rule) => isKeyInPlan(rule, "header:x-tenant=acme-7"));
+    const named = keyed.filter((rule) => {
+      const source = findPlanSource({ rule, key: "header:x-tenant=acme-7" });
+      return source !== undefined && new KeyExtractor(rule).isInPlan(source);
+    });
     expect(named.map(({ limit }) => limit)).toEqual([100]);
     expect(tenants.map(({ plan }) => plan?.name)).toEqual([undefined, "acme-1", "acme-vip-*", "acme-*"]);
   });

@@ -1,4 +1,4 @@
-/** Logs calls that probably got the limit of another plan than their author meant. Their results stay as released. */
+/** Logs calls that probably do not do what their author meant. Each problem is logged once for a rule. */
 import { getTestHooks } from "../../platform/test-hooks.ts";
 import { quote } from "../../shared/quote.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
@@ -7,15 +7,16 @@ import { writeLog } from "../engine/log.ts";
 /** The texts have only names from the rules, so clients cannot make this set grow. */
 const logged = new Set<string>();
 
-function warnOnce({ name }: Rule, problem: string): void {
+export function warnOnce(event: "plan-mismatch" | "ineffective-call", { name }: Rule, problem: string): void {
   if (logged.has(name + problem)) return;
   if (logged.size === 0) getTestHooks()?.onReset(() => logged.clear());
   logged.add(name + problem);
-  writeLog("warn", () => ({ event: "plan-mismatch", rule: name, problem }));
+  writeLog("warn", () => ({ event, rule: name, problem }));
 }
 
 export const warnMissingPlan = (rule: Rule): void =>
   warnOnce(
+    "plan-mismatch",
     rule,
     "peek got no plan for a client that has one, so it reports the rule's own limit. Pass the client's plan",
   );
@@ -23,6 +24,7 @@ export const warnMissingPlan = (rule: Rule): void =>
 /** @param rule the variant for the listed plan */
 export const warnPlanCase = (rule: Rule): void =>
   warnOnce(
+    "plan-mismatch",
     rule,
     `a plan differs from ${quote(rule.plan?.name)} only in case, so it gets the rule's own limit`,
   );

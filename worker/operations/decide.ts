@@ -1,0 +1,119 @@
+/** Sends the counters of a call through the pipeline, as a middleware sends a request. */
+import type { ClientCalendar } from "../../shared/calendar.ts";
+import type { KeyMessage } from "../../shared/keys/key.ts";
+import type { RequestLimit } from "../../shared/protocol/limit.ts";
+import { quote } from "../../shared/quote.ts";
+import type { ClientAddress } from "../../shared/request/address.ts";
+import { screenCall } from "../../shared/rules/allow-deny.ts";
+import { addRule, type NetworkCheck } from "../../shared/rules/match.ts";
+import type { CountedRequest } from "../../shared/rules/request-key.ts";
+import type { Rule } from "../../shared/rules/rule.ts";
+import type { RuleSet } from "../../shared/rules/rule-set.ts";
+import { epochMs } from "../../shared/time.ts";
+import { BadRequest } from "../engine/errors.ts";
+import type { CallDecision, OwnerQuestion } from "../engine/owners/owner-question.ts";
+import type { RuleVerdict } from "../engine/owners/verdict.ts";
+import type { Scope } from "./call.ts";
+import type { Counter } from "./counter.ts";
+import { createUncountedVerdict } from "./outcome.ts";
+
+/** A call, in the form in which the pipeline reads a request. */
+class CallRequest implements CountedRequest {
+  readonly #counters: readonly Counter[];
+
+  constructor(counters: readonly Counter[]) {
+    this.#counters = counters;
+  }
+
+  #find(ruleIndex: number): Counter {
+    return this.#counters.find(({ handle }) => handle.index === ruleIndex) as Counter;
+  }
+
+  getKey(ruleIndex: number): KeyMessage {
+    return this.#find(ruleIndex).resolved.key;
+  }
+
+  getKeyText(ruleIndex: number): string {
+    return this.#find(ruleIndex).resolved.text;
+  }
+
+  getCost(ruleIndex: number): number {
+    return this.#find(ruleIndex).cost;
+  }
+
+  getLimit(ruleIndex: number): RequestLimit {
+    return this.#find(ruleIndex).statedLimit;
+  }
+
+  getCalendar(ruleIndex: number): ClientCalendar | undefined {
+    return this.#find(ruleIndex).calendar;
+  }
+
+  listAddresses(rule: Rule): readonly ClientAddress[] {
+    return this.#counters.flatMap((counter) => (counter.rule === rule ? screenCall(counter).addresses : []));
+  }
+
+  get isPreflight(): boolean {
+    return this.#counters.some(({ preflight }) => preflight !== undefined);
+  }
+
+  isFreePreflight(ruleIndex: number): boolean {
+    return this.#find(ruleIndex).preflight === "free";
+  }
+
+  isSkipped(ruleIndex: number): boolean {
+    return this.#find(ruleIndex).treatment === "skipped";
+  }
+
+  copy(): CountedRequest {
+    return this;
+  }
+}
+
+/** Either all rules allow the call, or none counts it. Returns `undefined` if no rule applies to it. */
+export async function decide(
+  { background, connection }: Scope,
+  counters: readonly Counter[],
+  question?: OwnerQuestion,
+): Promise<CallDecision | undefined> {
+  const [first] = counters as [Counter];
+  const { limiter } = first.handle;
+  const other = counters.find(({ handle }) => handle.limiter !== limiter);
+  if (other !== undefined)
+    throw new BadRequest(
+      `all: expected rules of one limiter, got ${quote(first.rule.name)} and ${quote(other.rule.name)}`,
+    );
+  // `RuleSet.withRule` requires rules in ascending order.
+  const sorted = counters.toSorted((a, b) => a.handle.index - b.handle.index);
+  const match = (isBanned: NetworkCheck): RuleSet =>
+    sorted.reduce(
+      (set, { handle, treatment, requester }) =>
+        addRule(set, handle.index, treatment, requester?.client, isBanned),
+      limiter.noRules,
+    );
+  const requested = new CallRequest(sorted);
+  const hubWait =
+    limiter.hub.firstFrame.isPending &&
+    limiter.waitForNetworks(match, requested, epochMs(Date.now()), background);
+  if (hubWait) await hubWait;
+  const set = match(limiter.isNetworkBanned);
+  const decision = await limiter.decideWithRules(
+    set,
+    requested,
+    epochMs(Date.now()),
+    background,
+    connection,
+    question,
+  );
+  if (decision?.reservedCharges === undefined) return decision;
+  // There is no response to wait for, so settle now. A concurrency slot is released, and any other
+  // reservation is charged in full.
+  return limiter.charge(decision, ({ atOnce }, held) => (atOnce === true ? 0 : held), background);
+}
+
+/** Describes the decision on a question that has not reached the owner. */
+export function toVerdict(rule: Rule, decision: CallDecision | undefined): RuleVerdict {
+  const verdict = createUncountedVerdict(rule, decision?.admitted !== false);
+  if (decision?.admitted !== false || decision.isDenyListed) return verdict;
+  return { ...verdict, reason: decision.bannedNetwork ? "blocked" : "limit", retryAt: decision.retryAt };
+}

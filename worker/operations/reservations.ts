@@ -1,0 +1,157 @@
+/** The operations `reserve` and `settle`. */
+
+import { roundCost } from "../../shared/rules/cost.ts";
+import type { Rule } from "../../shared/rules/rule.ts";
+import { epochMs, formatDuration } from "../../shared/time.ts";
+import { type AcquireOptions, acquireSlot } from "../engine/owners/acquire.ts";
+import { createId, forbidRepeat, sendCommand } from "../engine/owners/command.ts";
+import { parseKeyHash } from "../engine/owners/named-key.ts";
+import type { RuleVerdict } from "../engine/owners/verdict.ts";
+import type { WaitUntilContext } from "../engine/owners/wait-until.ts";
+import { type Call, resolveRequest, type Scope, sendToOwner } from "./call.ts";
+import { warnOnce } from "./call-warnings.ts";
+import type { Counter } from "./counter.ts";
+import { decide, toVerdict } from "./decide.ts";
+import { buildOutcome, type Outcome } from "./outcome.ts";
+import { getReservationUsage, recordReservation } from "./reservation-usage.ts";
+import { reportUnappliedFields } from "./unapplied-fields.ts";
+import { loadUngroupedEntry } from "./ungrouped-keys.ts";
+
+/** The ticket in a receipt for which nothing was reserved, because the rule does not count the key. */
+const NO_RESERVATION_TICKET = "0".repeat(16);
+
+type QueueOptions = Pick<AcquireOptions, "waitMs" | "holdMs" | "ticket">;
+
+/** Waits in the queue for quota, and reserves it until `settle`. */
+export async function reserve(scope: Scope, call: Call, options: QueueOptions): Promise<Outcome> {
+  // A reservation has one counter. Of several plans, that is the one with the lowest limit.
+  const [request, ...others] = resolveRequest(scope, call);
+  const { rule } = request;
+  reportUnappliedFields("reserve", call, request);
+  const loading = loadUngroupedEntry(scope, request);
+  if (loading !== undefined) await loading;
+  const { waitMs, ticket = createId() } = options;
+  const holdMs = getHoldMs(rule, options.holdMs);
+  const { keepsQueuePosition } = scope.caller.frontEnd;
+  const { background, connection } = scope;
+  // Code that calls the limiter's method after its client has disconnected is background work, which goes on.
+  const signal =
+    keepsQueuePosition || (waitMs && !connection?.signal.aborted) ? connection?.signal : undefined;
+  const candidates = others.filter((other) => other.rule.isCandidate);
+  const waiting = takeSlot(scope, request, candidates, { waitMs, holdMs, ticket, signal });
+  const release = (): Promise<unknown> =>
+    sendToOwner(scope, request, { kind: "settle", ticket, cost: 0 }).catch(() => undefined);
+  // The owner recognizes a repeat by its ticket, and the caller never learns a generated one.
+  const verdict = await (options.ticket
+    ? waiting
+    : forbidRepeat(
+        releaseIfAbandoned(rule, waiting, release, signal, background),
+        "the cost could be charged twice",
+      ));
+  if (verdict.ticket !== undefined && keepsQueuePosition) return buildOutcome(rule, verdict);
+  if (verdict.how === "owner" || verdict.how === "degraded")
+    recordReservation(request, verdict.admitted, background);
+  if (verdict.ticket === undefined) return buildOutcome(rule, verdict);
+  // Otherwise the position would stay in the owner's row for a minute.
+  await release();
+  return buildOutcome(rule, { ...verdict, ticket: undefined });
+}
+
+/** A concurrency limit stores `hold_max` as its window. */
+function getHoldMs(rule: Rule, requestedMs: number | undefined): number | undefined {
+  if (rule.atOnce !== true || (requestedMs !== undefined && requestedMs <= rule.window)) return requestedMs;
+  if (requestedMs !== undefined)
+    warnOnce(
+      "ineffective-call",
+      rule,
+      `a reservation asks to be held for longer than hold_max, so its slot is released after ${formatDuration(rule.window)}. Raise hold_max`,
+    );
+  return rule.window;
+}
+
+/** Releases a slot whose receipt cannot reach the caller, because the wait fails or the caller disconnects. */
+async function releaseIfAbandoned(
+  rule: Rule,
+  waiting: Promise<RuleVerdict>,
+  release: () => Promise<unknown>,
+  signal: AbortSignal | undefined,
+  background: WaitUntilContext,
+): Promise<RuleVerdict> {
+  // A call that is still in flight may reach the owner after the first release.
+  const onAbort = (): void => background.waitUntil(Promise.all([release(), waiting.then(release, release)]));
+  signal?.addEventListener("abort", onAbort);
+  try {
+    const verdict = await waiting;
+    if (!signal?.aborted) return verdict;
+  } catch (error) {
+    if (!signal?.aborted) {
+      background.waitUntil(release());
+      throw error;
+    }
+  } finally {
+    signal?.removeEventListener("abort", onAbort);
+  }
+  return { admitted: false, how: "owner", limit: rule.limit, reason: "limit" };
+}
+
+/** @param candidates count the reserved cost, if the rule allows it */
+async function takeSlot(
+  scope: Scope,
+  request: Counter,
+  candidates: readonly Counter[],
+  options: QueueOptions & Pick<AcquireOptions, "signal">,
+): Promise<RuleVerdict> {
+  const { env, background } = scope;
+  const { handle, rule, cost } = request;
+  const since = epochMs(Date.now());
+  const ask = (): Promise<RuleVerdict> => {
+    const { named } = request;
+    // The wait ends when a temporary change of the rule begins or ends. The pipeline then asks again, with the same ticket.
+    const isOutdated = (): boolean => {
+      handle.limiter.listen(background);
+      return handle.change?.id !== named.change?.id;
+    };
+    return acquireSlot(env, rule, named, {
+      ...options,
+      ...(!handle.isEnforced && { waitMs: 0 }),
+      cost,
+      since,
+      isOutdated,
+      usage: getReservationUsage(request),
+      ctx: background,
+    });
+  };
+  const question = { index: handle.index, isReadOnly: false, movesCredits: true, ask };
+  const decision = await decide(scope, [request, ...candidates], question);
+  const verdict = decision?.verdict ?? toVerdict(rule, decision);
+  if (decision?.admitted === false || verdict.receipt !== undefined) return verdict;
+  // Nothing is reserved. If the owner would have rejected the call, the settlement still has to reach it as usage.
+  const ticket = !verdict.admitted && getReservationUsage(request) ? options.ticket : NO_RESERVATION_TICKET;
+  return {
+    ...verdict,
+    admitted: true,
+    receipt: `${rule.version}.${request.hash}.${ticket}`,
+    ticket: undefined,
+  };
+}
+
+/** Settles a reservation, or corrects the charge of an expired one. Returns false if nothing changed. */
+export async function settle(
+  { env, rules, background }: Scope,
+  receipt: string,
+  cost: number | undefined,
+): Promise<boolean> {
+  const [version = "", hash = "", ticket = ""] = receipt.split(".");
+  if (ticket === NO_RESERVATION_TICKET) return true;
+  const rule = rules.findByVersion(version);
+  // The rule has been edited since, so it has new counters.
+  if (rule === undefined) return false;
+  const action = {
+    kind: "settle",
+    ticket,
+    sentAt: epochMs(Date.now()),
+    ...(cost !== undefined && { cost: roundCost(rule.cost * cost) }),
+  } as const;
+  const { turn } = await sendCommand(env, rule, parseKeyHash(hash), action, background);
+  return turn?.state === "settled";
+}

@@ -1,0 +1,19 @@
+/** Logs the fields of a rule that cannot apply to a call. */
+import { findPlanSource } from "../../shared/rules/allow-deny.ts";
+import { CUSTOM_PREFIX } from "../../shared/rules/request-key.ts";
+import { type CallShape, listUnappliedFields } from "../../shared/rules/unapplied-fields.ts";
+import type { Call } from "./call.ts";
+import { warnOnce } from "./call-warnings.ts";
+import type { Counter } from "./counter.ts";
+
+export function reportUnappliedFields(method: CallShape["method"], call: Call, counter: Counter): void {
+  const { rule } = counter;
+  const shape = {
+    method,
+    hasPlan: !rule.plan || (call.plan ?? call.limit ?? findPlanSource(counter)) !== undefined,
+    hasCost: call.cost !== undefined,
+    hasRequest: call.requester?.attributes !== undefined,
+    hasCustomKey: rule.key[0] === "all" && counter.resolved.text.startsWith(CUSTOM_PREFIX),
+  };
+  for (const { problem } of listUnappliedFields(rule, shape)) warnOnce("ineffective-call", rule, problem);
+}
