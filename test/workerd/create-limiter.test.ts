@@ -32,6 +32,25 @@ async function countAllowed(
   return allowed;
 }
 
+it.each(["limit", "peek", "reserve"] as const)(
+  "%s reads a request as the middleware does",
+  async (method) => {
+    const limits = { by: "header:x-plan", pro: 5 } as const;
+    const limiter = createLimiter({
+      env: createEnv(),
+      rules: { api: { ...rule, key: ["header:x-api-key"], missing: "deny", limits } },
+    });
+    const call = (init: RequestInit) => limiter[method]("api", new Request("https://example.com/", init));
+    expect(await call({ headers: { "x-api-key": "k1", "x-plan": "pro" } })).toMatchObject({
+      success: true,
+      limit: 5,
+    });
+    expect(await call({})).toMatchObject({ success: false, reason: "denied" });
+    const preflight = { method: "OPTIONS", headers: { "Access-Control-Request-Method": "POST" } };
+    expect(await countAllowed(3, () => call(preflight))).toBe(3);
+  },
+);
+
 describe("at startup", () => {
   it.each([
     [{ rules: { api: { limit: 5, window: "1 hr" } } }, /"api", window/],
