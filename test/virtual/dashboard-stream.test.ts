@@ -4,7 +4,7 @@ import { GlobalView } from "../../plugins/dashboard/logic/global-view.ts";
 import { buildTableRows } from "../../plugins/dashboard/page/client-table.ts";
 import { listNetworkBanned } from "../../plugins/dashboard/page/denial-history.ts";
 import { buildModel } from "../../plugins/dashboard/page/model.ts";
-import { buildOverview } from "../../plugins/dashboard/page/overview.ts";
+import { buildOverview } from "../../plugins/dashboard/page/snapshot.ts";
 import { createState } from "../../plugins/dashboard/page/state.ts";
 import { applyMessage } from "../../plugins/dashboard/page/state-updates.ts";
 import { CODE_LIMITS_MAX } from "../../plugins/metrics/logic/code-limits.ts";

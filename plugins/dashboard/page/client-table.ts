@@ -5,8 +5,8 @@ import type { OutlierReason } from "../logic/limited-summary.ts";
 import { AnnouncedBans } from "./announced-bans.ts";
 import { hasUnblocked, listManualChanges, listNetworkBanned } from "./denial-history.ts";
 import type { ClientLine, GroupLine, LimitedLine } from "./limited-overview.ts";
-import type { ClientRow, Overview } from "./overview.ts";
 import type { SelectedClient } from "./selected-client.ts";
+import type { ClientRow, Overview } from "./snapshot.ts";
 import type { State } from "./state.ts";
 
 /** A busy deployment has thousands of clients, and rendering all of them would make the page slow. */

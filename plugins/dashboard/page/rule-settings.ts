@@ -2,7 +2,7 @@
 import type { CommandResult } from "../../../shared/protocol/command-result.ts";
 import type { RuleSettings } from "../../../shared/rules/rule-settings.ts";
 import { formatCount } from "./format.ts";
-import type { ClientRow } from "./overview.ts";
+import type { ClientRow } from "./snapshot.ts";
 
 /**
  * Formats the notable settings with their names in the configuration: `lease auto · strict 4`. Empty if there

@@ -11,7 +11,7 @@ import { ErrorText, handleSubmit, Icon, NoticeLine, Select } from "./common.tsx"
 import { type Dashboard, DashboardContext, useDashboard, useFocusOnMount } from "./context.ts";
 import { DemoView } from "./demo.tsx";
 import { GroupPanel } from "./group-panel.tsx";
-import { OverviewView } from "./overview.tsx";
+import { OverviewView } from "./overview-view.tsx";
 import { SearchForm, SearchResults, useSearch } from "./search.tsx";
 import { UsageView } from "./usage.tsx";
 

@@ -13,8 +13,8 @@ import {
 } from "../client-table.ts";
 import { formatCompact, formatCount, formatTimeLeft, pluralize } from "../format.ts";
 import { buildHeadline } from "../headline.ts";
-import { HASH } from "../overview.ts";
 import { formatCommonAttributes, formatList, formatTimeOfDay } from "../phrases.ts";
+import { HASH } from "../snapshot.ts";
 import { keepStableOrder } from "../stable-order.ts";
 import {
   Card,

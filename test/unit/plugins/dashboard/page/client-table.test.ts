@@ -1,7 +1,7 @@
 /** The rows of the dashboard's table of clients. */
 import { describe, expect, it } from "vitest";
 import { buildTableRows } from "../../../../../plugins/dashboard/page/client-table.ts";
-import { buildOverview } from "../../../../../plugins/dashboard/page/overview.ts";
+import { buildOverview } from "../../../../../plugins/dashboard/page/snapshot.ts";
 import { createState } from "../../../../../plugins/dashboard/page/state.ts";
 import { applyMessage } from "../../../../../plugins/dashboard/page/state-updates.ts";
 import { HOUR_MS } from "../../../../../plugins/dashboard/page/traffic.ts";

@@ -10,7 +10,7 @@ import {
   mergeHistory,
 } from "../../../../../plugins/dashboard/page/denial-history.ts";
 import { getCurrentOverview } from "../../../../../plugins/dashboard/page/limited-overview.ts";
-import { buildOverview } from "../../../../../plugins/dashboard/page/overview.ts";
+import { buildOverview } from "../../../../../plugins/dashboard/page/snapshot.ts";
 import { createState, type State } from "../../../../../plugins/dashboard/page/state.ts";
 import { applyMessage } from "../../../../../plugins/dashboard/page/state-updates.ts";
 import { LimitedClientSet } from "../../../../../plugins/metrics/logic/limited-client-set.ts";

@@ -1,8 +1,8 @@
 /** Applies the messages of the live stream to the dashboard's state. */
 import { describe, expect, it } from "vitest";
-import { buildOverview } from "../../../../../plugins/dashboard/page/overview.ts";
 import type { SelectedClient } from "../../../../../plugins/dashboard/page/selected-client.ts";
 import { SERIES_SECONDS } from "../../../../../plugins/dashboard/page/series.ts";
+import { buildOverview } from "../../../../../plugins/dashboard/page/snapshot.ts";
 import { createState, type State } from "../../../../../plugins/dashboard/page/state.ts";
 import { applyMessage } from "../../../../../plugins/dashboard/page/state-updates.ts";
 import type {
