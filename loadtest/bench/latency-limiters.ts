@@ -1,8 +1,8 @@
 /** The limiters whose latency is measured. */
 import { RateLimiterRedis } from "rate-limiter-flexible";
+import { DEFAULT_POPS, resolvePops } from "../../simulation/tools/pops.ts";
 import { startCluster } from "../cluster/cluster.ts";
 import { coreEntrypoint } from "../cluster/config.ts";
-import { DEFAULT_POPS, resolvePops } from "../cluster/pops.ts";
 import { HOST } from "../cluster/ports.ts";
 import { LIMIT, WINDOW_S } from "./addresses.ts";
 import { startDelayProxy } from "./delay-proxy.ts";

@@ -5,8 +5,8 @@
  */
 import { formatMs, formatNumber } from "../../cli/terminal/columns.ts";
 import { estimateRoundTripMs } from "../../shared/places/distance.ts";
+import { DEFAULT_POPS, resolvePops } from "../../simulation/tools/pops.ts";
 import { seededRandom } from "../../simulation/tools/random.ts";
-import { DEFAULT_POPS, resolvePops } from "../cluster/pops.ts";
 import type { Columns, Context, Outcome } from "./benchmark.ts";
 import { createOutcome, fixed, NOISE_COLUMNS, range, tabulate } from "./benchmark.ts";
 import {

@@ -2,7 +2,8 @@
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { stoppable } from "../tools/stop.ts";
+import { stoppable } from "../../simulation/tools/stop.ts";
+import { ClusterError } from "../cluster/error.ts";
 
 export interface Scope {
   /** Aborted on Ctrl-C. */
@@ -24,4 +25,4 @@ export const withScope = <T>(work: (scope: Scope) => Promise<T>): Promise<T> =>
           rm(folder, { recursive: true, force: true }),
         ),
     });
-  });
+  }, ClusterError);

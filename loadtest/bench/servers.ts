@@ -3,11 +3,12 @@
 import { mkdir, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { LATEST_FEATURES } from "../../cli/terminal/wrangler-version.ts";
+import { DEFAULT_WRANGLER_FILE } from "../../simulation/tools/default-config.ts";
 import { bundle } from "../cluster/bundle.ts";
 import { buildWorkerdConfig, NO_INTERNET, socket, storage, variables, worker } from "../cluster/config.ts";
 import { chooseFree, HOST } from "../cluster/ports.ts";
 import { startWorkerd } from "../cluster/workerd-process.ts";
-import { DEFAULT_WRANGLER_FILE, readWranglerFile } from "../cluster/wrangler-file.ts";
+import { readWranglerFile } from "../cluster/wrangler-file.ts";
 import { HttpClient } from "./http-client.ts";
 import type { Scope } from "./scope.ts";
 

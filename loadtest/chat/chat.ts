@@ -4,6 +4,7 @@ import { mkdir, mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { ENTRIES, ROOT } from "../../scripts/entries.ts";
+import { DEFAULT_POPS, resolvePops } from "../../simulation/tools/pops.ts";
 import { bundle } from "../cluster/bundle.ts";
 import {
   buildWorkerdConfig,
@@ -14,7 +15,6 @@ import {
   variables,
   worker,
 } from "../cluster/config.ts";
-import { DEFAULT_POPS, resolvePops } from "../cluster/pops.ts";
 import { chooseFree, HOST, requireFree } from "../cluster/ports.ts";
 import type { Pop } from "../cluster/types.ts";
 import { startWorkerd } from "../cluster/workerd-process.ts";

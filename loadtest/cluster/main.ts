@@ -1,8 +1,8 @@
 /** `npm start`: runs a cluster of POPs on this machine until it is interrupted. */
 import { fail, parseOptions, runCli } from "../../cli/terminal/run.ts";
+import { DEFAULT_POPS } from "../../simulation/tools/pops.ts";
 import { type Cluster, type ClusterOptions, startCluster } from "./cluster.ts";
 import { ClusterError } from "./error.ts";
-import { DEFAULT_POPS } from "./pops.ts";
 import { PORT_MAX } from "./ports.ts";
 
 const DEFAULT_PORT = 8787;

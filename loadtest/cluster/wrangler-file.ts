@@ -3,18 +3,11 @@
  * rules.
  */
 import { readFileSync } from "node:fs";
-import { fileURLToPath } from "node:url";
 import { type ParseError, parse as parseJsonc, printParseErrorCode } from "jsonc-parser";
 import { parse, TomlError } from "smol-toml";
 import { findRulesField } from "../../cli/check/source.ts";
 import { formatFileError } from "../../cli/terminal/run.ts";
-import { findWranglerConfig } from "../../cli/terminal/wrangler-files.ts";
 import { ClusterError } from "./error.ts";
-
-const ROOT = fileURLToPath(new URL("../..", import.meta.url));
-
-/** The repository's configuration, which a deploy also reads. */
-export const DEFAULT_WRANGLER_FILE = findWranglerConfig(ROOT) ?? `${ROOT}wrangler.toml`;
 
 export interface WranglerFile {
   /** `[vars]` as written; `RULES` is one of them. */

@@ -2,9 +2,10 @@
 
 import { fail, getErrorMessage, runCli } from "../../cli/terminal/run.ts";
 import { isRoutine } from "../../shared/log-events.ts";
+import { stoppable } from "../../simulation/tools/stop.ts";
 import { type Cluster, startCluster } from "../cluster/cluster.ts";
+import { ClusterError } from "../cluster/error.ts";
 import type { ClusterState } from "../cluster/types.ts";
-import { stoppable } from "../tools/stop.ts";
 import { type LoadOptions, readOptions } from "./options.ts";
 import type { ScriptName } from "./plans.ts";
 import { createReport, formatReport } from "./report.ts";
@@ -18,7 +19,7 @@ void runCli(async () => {
   const options = readOptions();
   const k6 = await chooseRunner(options);
   try {
-    return await stoppable((signal) => loadtest(options, k6, signal));
+    return await stoppable((signal) => loadtest(options, k6, signal), ClusterError);
   } catch (error) {
     if (error instanceof RunnerError) fail(error.message);
     throw error;

@@ -4,7 +4,7 @@ import { formatTable } from "../../cli/terminal/columns.ts";
 import { fail, parseOptions } from "../../cli/terminal/run.ts";
 import { parseIntegerOption, parseNumberOption } from "../../cli/terminal/values.ts";
 import { quote } from "../../shared/quote.ts";
-import { DEFAULT_POPS } from "../cluster/pops.ts";
+import { DEFAULT_POPS } from "../../simulation/tools/pops.ts";
 import { PLANS, type Plan, type ScriptName } from "./plans.ts";
 
 const RUNNERS = ["auto", "k6", "builtin"] as const;

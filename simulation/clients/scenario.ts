@@ -1,5 +1,5 @@
 /** How `npm run clients` runs a scenario, and helpers for the scenarios' tables. */
-import { DEFAULT_POPS } from "../../loadtest/cluster/pops.ts";
+import { DEFAULT_POPS } from "../tools/pops.ts";
 import type { OpenClientWorld } from "./world.ts";
 
 export interface Scenario {

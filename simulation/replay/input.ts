@@ -3,7 +3,7 @@ import { basename } from "node:path";
 import { fail } from "../../cli/terminal/run.ts";
 import type { LogEntry } from "../../cli/traffic/logs/entry.ts";
 import { type Deployment, findRules } from "../../cli/traffic/replay/rules.ts";
-import { DEFAULT_WRANGLER_FILE } from "../../loadtest/cluster/wrangler-file.ts";
+import { DEFAULT_WRANGLER_FILE } from "../tools/default-config.ts";
 import type { ReplayOptions } from "./options.ts";
 
 /** All requests are kept in memory, at about 300 bytes each. */

@@ -1,5 +1,5 @@
 import { runCli } from "../../cli/terminal/run.ts";
-import { stoppable } from "../../loadtest/tools/stop.ts";
+import { stoppable } from "../tools/stop.ts";
 import { runCommand } from "./command.ts";
 
 void runCli(async () => {

@@ -1,10 +1,9 @@
 /** The simulated POPs, and the locations of their owners. */
 
 import { fail } from "../../cli/terminal/run.ts";
-import { ClusterError } from "../../loadtest/cluster/error.ts";
-import { DEFAULT_POPS, resolvePops } from "../../loadtest/cluster/pops.ts";
 import { getRegion } from "../../shared/places/region.ts";
 import { builtInPlaces, ownerPlaces, type Place, withHosts } from "../simulator/places.ts";
+import { DEFAULT_POPS, resolvePops } from "../tools/pops.ts";
 
 export interface VirtualPops {
   /** The codes as the user gave them. */
@@ -49,14 +48,8 @@ interface NamedPlace {
 const nameByCode = (places: readonly Place[]): readonly NamedPlace[] =>
   places.map((place) => ({ name: place.code, place }));
 
-function resolveCodes(codes: readonly string[]): readonly NamedPlace[] {
-  try {
-    return resolvePops(codes).map(({ name, city }) => ({
-      name,
-      place: { ...city, region: getRegion(city.continent, city.longitude) },
-    }));
-  } catch (error) {
-    if (error instanceof ClusterError) return fail(error.message);
-    throw error;
-  }
-}
+const resolveCodes = (codes: readonly string[]): readonly NamedPlace[] =>
+  resolvePops(codes).map(({ name, city }) => ({
+    name,
+    place: { ...city, region: getRegion(city.continent, city.longitude) },
+  }));

@@ -4,8 +4,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { buildOnce } from "../../loadtest/cluster/build-cache.ts";
-import { DEFAULT_WRANGLER_FILE, readWranglerFile } from "../../loadtest/cluster/wrangler-file.ts";
+import { readWranglerFile } from "../../loadtest/cluster/wrangler-file.ts";
 import { buildPage } from "../../scripts/page.ts";
+import { DEFAULT_WRANGLER_FILE } from "../../simulation/tools/default-config.ts";
 import { runWorkers } from "../cluster/workers.ts";
 
 const WORKER = JSON.stringify(fileURLToPath(new URL("../../worker/index.ts", import.meta.url)));

@@ -1,10 +1,10 @@
 /** `HEADERS = "near"`: a client gets at least two responses with quota headers before its first rejection. */
 import { expect, it } from "vitest";
-import { DEFAULT_POPS, resolvePops } from "../../../loadtest/cluster/pops.ts";
 import { isNearLimit } from "../../../shared/headers.ts";
 import type { Decision } from "../../../shared/isolate/decision.ts";
 import { getRegion } from "../../../shared/places/region.ts";
 import { World } from "../../../simulation/simulator/world.ts";
+import { DEFAULT_POPS, resolvePops } from "../../../simulation/tools/pops.ts";
 import { seededRandom } from "../../../simulation/tools/random.ts";
 import { readRules } from "../../../simulation/tools/read-rules.ts";
 

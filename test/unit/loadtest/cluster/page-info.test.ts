@@ -1,7 +1,7 @@
 /** Selects the rule for the demo on the local cluster's dashboard. */
 import { expect, it } from "vitest";
 import { buildPageInfo } from "../../../../loadtest/cluster/page-info.ts";
-import { DEFAULT_POPS, resolvePops } from "../../../../loadtest/cluster/pops.ts";
+import { DEFAULT_POPS, resolvePops } from "../../../../simulation/tools/pops.ts";
 import { parseTestRules } from "../../shared/rules/rule-fixtures.ts";
 
 const pops = resolvePops(DEFAULT_POPS).map((pop) => ({ ...pop, url: "http://127.0.0.1:1" }));

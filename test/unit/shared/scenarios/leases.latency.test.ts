@@ -1,12 +1,12 @@
 /** The effect of leases on an API client with a limit of 5,000 per minute, at four POPs with realistic distances. */
 import { expect, test } from "vitest";
-import { DEFAULT_POPS } from "../../../../loadtest/cluster/pops.ts";
 import { REVOKE_TIMEOUT } from "../../../../shared/protocol/messages.ts";
 import type { Rule } from "../../../../shared/rules/rule.ts";
 import { durationMs } from "../../../../shared/time.ts";
 import { getPlace } from "../../../../simulation/clients/simulated-world.ts";
 import type { Isolate } from "../../../../simulation/simulator/isolate.ts";
 import { World } from "../../../../simulation/simulator/world.ts";
+import { DEFAULT_POPS } from "../../../../simulation/tools/pops.ts";
 import { drawBelow, seededRandom, seedFor } from "../../../../simulation/tools/random.ts";
 import { percentile } from "../../../../simulation/tools/statistics.ts";
 import { isFull } from "../../../length.ts";

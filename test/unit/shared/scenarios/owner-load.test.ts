@@ -1,10 +1,10 @@
 /** The load on an owner is limited by the round-trip time, whatever the request rate. */
 import { describe, expect, test } from "vitest";
-import { resolvePops } from "../../../../loadtest/cluster/pops.ts";
 import { BLOCK_TTL } from "../../../../shared/isolate/blocks.ts";
 import { WAITERS_MAX_ALL } from "../../../../shared/isolate/waiter-limit.ts";
 import { WAITERS_MAX, WANT_MAX } from "../../../../shared/isolate/waiter-queue.ts";
 import { estimateRoundTripMs } from "../../../../shared/places/distance.ts";
+import { resolvePops } from "../../../../simulation/tools/pops.ts";
 import { sum } from "../../../../simulation/tools/statistics.ts";
 import { isFull } from "../../../length.ts";
 import { type Load, type LoadResult, simulateLoad } from "./owner-load.ts";

@@ -3,13 +3,13 @@
  * isolate, and distances are realistic.
  */
 
-import { resolvePops } from "../../../../loadtest/cluster/pops.ts";
 import type { Decision } from "../../../../shared/isolate/decision.ts";
 import { getRegion } from "../../../../shared/places/region.ts";
 import type { Isolate } from "../../../../simulation/simulator/isolate.ts";
 import { Observer } from "../../../../simulation/simulator/observer.ts";
 import type { Request } from "../../../../simulation/simulator/request.ts";
 import { World } from "../../../../simulation/simulator/world.ts";
+import { resolvePops } from "../../../../simulation/tools/pops.ts";
 import { seededRandom } from "../../../../simulation/tools/random.ts";
 import { readRules } from "../../../../simulation/tools/read-rules.ts";
 

@@ -1,5 +1,5 @@
 /**
- * `node simulation/proposals/speed.ts LOG`: the replay's CPU time and peak memory, compared with an earlier release and
+ * `node loadtest/tools/replay-speed.ts LOG`: the replay's CPU time and peak memory, compared with an earlier release and
  * GoAccess.
  */
 import { execFile } from "node:child_process";
@@ -9,9 +9,9 @@ import { join, resolve } from "node:path";
 import { promisify } from "node:util";
 import { formatTable } from "../../cli/terminal/columns.ts";
 import { fail, parseOptions, runCli } from "../../cli/terminal/run.ts";
-import { NO_HISTORY, RELEASE, releasedSource } from "../../loadtest/tools/released.ts";
+import { NO_HISTORY, RELEASE, releasedSource } from "./released.ts";
 
-const HELP = `node simulation/proposals/speed.ts LOG
+const HELP = `node loadtest/tools/replay-speed.ts LOG
 
 Replays a log, such as that of loadtest/tools/make-log.ts, with today's code and with that of ${RELEASE}, which proposes no
 rules. If GoAccess is installed, it reads the log too, in the combined format. All run at the same time, so that a busy

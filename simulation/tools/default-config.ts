@@ -1,0 +1,7 @@
+import { fileURLToPath } from "node:url";
+import { findWranglerConfig } from "../../cli/terminal/wrangler-files.ts";
+
+const ROOT = fileURLToPath(new URL("../..", import.meta.url));
+
+/** The repository's configuration, which a deploy also reads. */
+export const DEFAULT_WRANGLER_FILE: string = findWranglerConfig(ROOT) ?? `${ROOT}wrangler.toml`;
