@@ -3,13 +3,15 @@
  * limits differ from those intended.
  */
 
+import { findPartTraits } from "../../shared/request/key-part-kinds.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import { isTable } from "../../shared/rules/rule-schema.ts";
 import type { CodeAnalysis } from "../source/analysis.ts";
 import type { Finding } from "./rule-warnings/finding.ts";
 
-/** Keys under which many customers are meant to share one counter. */
-const SHARED_KEYS: readonly string[] = ["all", "country", "asn"];
+/** True for a key part under which many customers are meant to share one counter. */
+const isSharedPart = (part: string): boolean =>
+  part !== "ip" && findPartTraits(part)?.source === "connection";
 
 /** @param raw the rule as configured */
 export function findCustomerWarnings(
@@ -25,8 +27,7 @@ export function findCustomerWarnings(
       "no module selects a plan, so every client gets the rule's default limit. Pass the option customerOf to the middleware";
     return [{ kind: "without-effect", at: ["limits", "by"], text }];
   }
-  if (customers !== "under-every-rule" || isByCode || !rule.key.every((part) => SHARED_KEYS.includes(part)))
-    return [];
+  if (customers !== "under-every-rule" || isByCode || !rule.key.every(isSharedPart)) return [];
   const text =
     "customerOf ignores the rule name, so each customer gets a separate counter under this rule too, and nothing limits the total. Return undefined for this rule";
   return [{ kind: "total-by-customer", at: ["key"], text }];

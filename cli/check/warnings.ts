@@ -2,6 +2,7 @@
  * Warns about rules that are valid but may be unintended. Each warning is one sentence that says what to do.
  */
 
+import { findPartKind, isNamedKind } from "../../shared/request/key-part-kinds.ts";
 import { isEnforced, type Rule } from "../../shared/rules/rule.ts";
 import type { ProblemPath } from "../../shared/rules/rule-problem.ts";
 import { formatFieldPath } from "../../shared/rules/rule-problem.ts";
@@ -19,12 +20,7 @@ import { sellsOnlyCredits } from "./rule-notes.ts";
 import { findAccessListWarnings } from "./rule-warnings/access-lists.ts";
 import type { Finding } from "./rule-warnings/finding.ts";
 import { findIneffectiveFields } from "./rule-warnings/ineffective-fields.ts";
-import {
-  CLIENT_CONTROLLED_PARTS,
-  coversRule,
-  getKeyPartKind,
-  hasTrustedKey,
-} from "./rule-warnings/overlaps.ts";
+import { coversRule, hasTrustedKey } from "./rule-warnings/overlaps.ts";
 import { findOverspendingWarnings } from "./rule-warnings/overspending.ts";
 import { isMadeRedundantBy } from "./rule-warnings/redundant-rules.ts";
 import { formatVariantName, type RuleWithPlans } from "./rule-warnings/rule-groups.ts";
@@ -193,9 +189,10 @@ function findHeaderWarnings({ plan, costBy, key }: Rule): readonly Finding[] {
  */
 const getClientControlledParts = ({ key, match }: Rule): readonly string[] =>
   key.filter((part) => {
-    if (!CLIENT_CONTROLLED_PARTS.includes(getKeyPartKind(part))) return false;
+    const kind = findPartKind(part);
+    if (kind === undefined || !isNamedKind(kind)) return false;
     const name = part.slice(part.indexOf(":") + 1);
-    const values = { header: match.headers, query: match.query }[getKeyPartKind(part)]?.[name];
+    const values = { header: match.headers, cookie: undefined, query: match.query }[kind]?.[name];
     return values === undefined || values.some((value) => value === "*" || isPattern(value));
   });
 

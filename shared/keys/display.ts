@@ -1,5 +1,6 @@
 /** Implements `KEY_DISPLAY`, which controls how much of a key operators can see. */
 import { escapeUnsafe } from "../quote.ts";
+import { findPartTraits } from "../request/key-part-kinds.ts";
 
 /** The longest readable key. A client may send a cookie of 100 KB. */
 export const LABEL_MAX = 128;
@@ -20,8 +21,8 @@ export const formatKey = (text: string): string =>
 
 /**
  * Masks a key: `ip=203.0.113.9` becomes `ip=203.0.113.*`, and `ip=2001:db8:1:2::/64` becomes `ip=2001:db8:*`.
- * Other values keep their first two characters, as in `header:x-api-key=se*`. A value of one or two
- * characters keeps none.
+ * A public part, such as a path or a country, is unchanged. Any other value keeps its first two characters, as in
+ * `header:x-api-key=se*`, even if its kind is unknown. A value of one or two characters keeps none.
  */
 export const maskKey = (text: string): string => text.split("&").map(maskPart).join("&");
 
@@ -30,6 +31,7 @@ function maskPart(text: string): string {
   if (v4 !== null) return `${v4[1]}.*${v4[2] ?? ""}`;
   const v6 = /^(ip=[0-9a-f]*:[0-9a-f]*):/.exec(text);
   if (v6 !== null) return `${v6[1]}:*`;
-  const named = /^((?:header|cookie|query):[^=]*|key)=(..(?=.))?./su.exec(text);
-  return named === null ? text : `${named[1]}=${named[2] ?? ""}*`;
+  const [, part, start = ""] = /^([^=]*)=(..(?=.))?./su.exec(text) ?? [];
+  // An `ip` that gets here is no IP address, as in `ip=unknown`.
+  return part === undefined || part === "ip" || findPartTraits(part)?.isPublic ? text : `${part}=${start}*`;
 }

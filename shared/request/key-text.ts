@@ -1,4 +1,5 @@
 /** Formats keys as readable text, and parses the keys that users type. */
+import { isNamedKind, KEY_PART_KINDS } from "./key-part-kinds.ts";
 import { type KeyPart, normalizePartValue } from "./key-parts.ts";
 
 /**
@@ -59,9 +60,12 @@ export function formatKeyPart(part: Exclude<KeyPart, { kind: "ip" }>, raw: strin
   return `${part.text}=${text}`;
 }
 
+const REQUEST_KEY_START: RegExp = new RegExp(
+  `^(?:${KEY_PART_KINDS.map((kind) => (isNamedKind(kind) ? `${kind}:[^=]+` : kind)).join("|")})=`,
+);
+
 /** True if a text begins like the readable key of a request, under any rule. */
-export const looksLikeRequestKey = (text: string): boolean =>
-  /^(?:ip|path|host|method|country|asn|all|(?:header|cookie|query):[^=]+)=/.test(text);
+export const looksLikeRequestKey = (text: string): boolean => REQUEST_KEY_START.test(text);
 
 /** True for a text that looks like an IP address or a CIDR range. */
 export const looksLikeIpAddress = (text: string): boolean =>

@@ -10,6 +10,7 @@ import type { RequestLimit } from "../protocol/limit.ts";
 import { ClientAddress } from "../request/address.ts";
 import type { RequestAttributes } from "../request/attributes.ts";
 import { type HiddenIpCause, readCaller } from "../request/caller.ts";
+import { KEY_PART_TRAITS } from "../request/key-part-kinds.ts";
 import { getPartValue, hasConflictingValues, type KeyPart, parseKeyPart } from "../request/key-parts.ts";
 import { escapeKeyValue } from "../request/key-text.ts";
 import { isBarePreflight, isPreflight } from "../request/preflight.ts";
@@ -142,7 +143,7 @@ export class KeyExtractor {
     const { plan, match, usage, algorithm } = rule;
     if (!isBarePreflight(attributes) || plan?.name === "OPTIONS" || match.methods?.join() === "OPTIONS")
       return false;
-    const headers = parts.filter(({ kind }) => kind === "header" || kind === "cookie");
+    const headers = parts.filter(({ kind }) => KEY_PART_TRAITS[kind].source === "header");
     if (headers.length > 0) return headers.some((part) => getPartValue(part, attributes) === undefined);
     if (isSetByCode || plan !== undefined || usage === true) return true;
     // Customers can buy quota in fixed windows. An IP address is no customer, unless all of its quota has to be bought.

@@ -22,6 +22,7 @@
 import { ALGORITHMS } from "../algorithms/table.ts";
 import { tryParseJson } from "../json.ts";
 import { quote } from "../quote.ts";
+import { findPartTraits } from "../request/key-part-kinds.ts";
 import { type EpochMs, epochMs } from "../time.ts";
 import { isTable } from "./rule-schema.ts";
 import type { Rule } from "./rule-types.ts";
@@ -104,7 +105,7 @@ const getSignature = (variants: readonly Rule[]): string => variants.map(({ vers
  * counter, the client's requests with one method, path or host would use up its limit for another.
  */
 export const variesPerRequest = (plansBy: string | undefined): boolean =>
-  plansBy === "method" || plansBy === "path" || plansBy === "host";
+  findPartTraits(plansBy ?? "")?.source === "target";
 
 function assignId(rule: Rule, id: string): Rule {
   const plan = getPlanKey(rule);

@@ -2,6 +2,12 @@
 
 import * as v from "valibot";
 import { CALENDAR_UNITS } from "../calendar.ts";
+import {
+  findPartTraits,
+  KEY_PART_KINDS,
+  KEY_PART_TRAITS,
+  type KeyPartKind,
+} from "../request/key-part-kinds.ts";
 import { parseKeyPart } from "../request/key-parts.ts";
 import { type DurationMs, durationMs, parseDuration, UNIT_MS } from "../time.ts";
 import { jsonSchema } from "./field.ts";
@@ -228,7 +234,13 @@ export const record = <N extends v.GenericSchema<unknown, string>, V extends v.G
     jsonSchema({ type: "object", propertyNames: name, additionalProperties: getValueSchema("") }),
   );
 
-const HEADER_PART = `header:${TOKEN_CHARACTER}{1,128}`;
+/** Returns the regular expression for the parts of one kind. */
+function getPartPattern(kind: KeyPartKind): string {
+  const { name } = KEY_PART_TRAITS[kind];
+  return name === undefined ? kind : `${kind}:${name === "token" ? TOKEN_CHARACTER : "."}{1,128}`;
+}
+
+const HEADER_PART = getPartPattern("header");
 
 /** A part of a key, in canonical form. */
 const keyPart = v.pipe(
@@ -238,9 +250,7 @@ const keyPart = v.pipe(
     const part = parseKeyPart(raw);
     return part === undefined ? raw : part.text;
   }),
-  jsonSchema({
-    pattern: `^(all|ip|path|host|method|country|asn|${HEADER_PART}|cookie:${TOKEN_CHARACTER}{1,128}|query:.{1,128})$`,
-  }),
+  jsonSchema({ pattern: `^(${KEY_PART_KINDS.map(getPartPattern).join("|")})$` }),
 );
 
 export const keySchema = v.pipe(
@@ -272,14 +282,16 @@ export const costPartSchema = v.union([
   ),
   v.pipe(v.string(), v.regex(RESPONSE_FIELD_PATTERN)),
 ]);
-const PLAN_PARTS = ["country", "asn", "host", "path", "method"];
+export const PLAN_KINDS: readonly KeyPartKind[] = KEY_PART_KINDS.filter(
+  (kind) => KEY_PART_TRAITS[kind].selectsPlans,
+);
 /** The part of a request that selects a plan. Clients must not be able to choose its value freely. */
 export const planPartSchema = v.union([
   v.literal("code"),
   v.pipe(
     keyPart,
-    v.check((part) => part.startsWith("header:") || PLAN_PARTS.includes(part)),
-    jsonSchema({ pattern: `^(${PLAN_PARTS.join("|")}|${HEADER_PART})$` }),
+    v.check((part) => findPartTraits(part)?.selectsPlans === true),
+    jsonSchema({ pattern: `^(${PLAN_KINDS.map(getPartPattern).join("|")})$` }),
   ),
 ]);
 

@@ -3,6 +3,7 @@ import { type KeyMessage, UNKNOWN_ADDRESS } from "../keys/key.ts";
 import { ClientAddress } from "../request/address.ts";
 import { resemblesAddress, unwrapAddress } from "../request/address-spelling.ts";
 import { isAlias } from "../request/caller.ts";
+import { KEY_PART_TRAITS } from "../request/key-part-kinds.ts";
 import { decodePartValue, type KeyPart } from "../request/key-parts.ts";
 import {
   escapeKeyValue,
@@ -67,20 +68,8 @@ export function resolveLookupKey(extractor: KeyExtractor, text: string): Resolve
   });
 }
 
-/** The values that a request can have for each kind of key part. Cookies and parameters can have any. */
-const PART_VALUES: Readonly<Partial<Record<KeyPart["kind"], RegExp>>> = {
-  path: /^\//,
-  host: /^(?:[^A-Z:/@\s]+|\[.+\])$/,
-  method: /^[A-Z-]+$/,
-  country: /^[A-Z][A-Z\d]$/,
-  asn: /^\d+$/,
-  all: /^1$/,
-  // The runtime removes blanks around a value. `Basic ` is the canonical form of credentials without a valid digit.
-  header: /^(?:Basic |[^ ](?:.*[^ \r\n])?)$/s,
-};
-
 const isPossibleValue = ({ kind }: KeyPart, value: string): boolean =>
-  PART_VALUES[kind]?.test(value) !== false;
+  KEY_PART_TRAITS[kind].values?.test(value) !== false;
 
 /** False if a text lists the parts of a key, and no request can have one of the values. */
 const hasPossibleValues = ({ parts }: KeyExtractor, text: string): boolean =>

@@ -1,12 +1,9 @@
 /** Warns about valid fields that have no effect because of another field of the same rule. */
 import { ALGORITHMS } from "../../../shared/algorithms/table.ts";
+import { findPartTraits } from "../../../shared/request/key-part-kinds.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
 import { isTable } from "../../../shared/rules/rule-schema.ts";
 import type { Finding } from "./finding.ts";
-import { getKeyPartKind } from "./overlaps.ts";
-
-/** Key parts that every request has. */
-const ALWAYS_PRESENT_PARTS = ["ip", "method", "all"];
 
 /** @param raw the rule as configured, because the parsed rule omits fields that have no effect */
 export function findIneffectiveFields(rule: Rule, raw: unknown): readonly Finding[] {
@@ -27,14 +24,13 @@ export function findIneffectiveFields(rule: Rule, raw: unknown): readonly Findin
     if (rule.action.kind === "deny" && action.content_type !== undefined && action.body === undefined)
       warn(["action", "content_type"], "has no effect without action.body; add a body, or remove it");
   }
-  const kinds = rule.key.map(getKeyPartKind);
-  if (has("missing") && kinds.every((kind) => ALWAYS_PRESENT_PARTS.includes(kind)))
+  if (has("missing") && rule.key.every((part) => findPartTraits(part)?.isAlwaysPresent))
     warn(
       ["missing"],
       `has no effect, because every request has all parts of the key (${rule.key.join(", ")}); remove it`,
     );
   for (const field of ["ipv4_prefix", "ipv6_prefix"])
-    if (has(field) && !kinds.includes("ip") && rule.missing !== "ip")
+    if (has(field) && !rule.key.includes("ip") && rule.missing !== "ip")
       warn([field], "has no effect, because the rule never counts by IP address; remove it");
   if (has("align") && ALGORITHMS[rule.algorithm].refillsEvenly)
     warn(["align"], "has no effect with a token bucket, which has no windows; remove it");

@@ -2,22 +2,15 @@
  * Checks whether one rule counts every request that another rule counts. When in doubt, the result is false.
  */
 
-import { parseKeyPart } from "../../../shared/request/key-parts.ts";
+import { findPartTraits } from "../../../shared/request/key-part-kinds.ts";
 import { listExceptions } from "../../../shared/rules/exceptions.ts";
 import { compilePathMatcher } from "../../../shared/rules/path-matcher.ts";
 import { expandPattern, isLiteral } from "../../../shared/rules/path-pattern.ts";
 import type { Conditions, Rule } from "../../../shared/rules/rule.ts";
 
-/** Key parts that a client can change with every request. */
-export const CLIENT_CONTROLLED_PARTS = ["header", "cookie", "query"];
-/** Key parts that do not depend on what a client sends. */
-const TRUSTED_PARTS = ["ip", "country", "asn", "all"];
-
-export const getKeyPartKind = (part: string): string => parseKeyPart(part)?.kind ?? "";
-
 /** True if clients cannot influence the key, so the limit holds whatever they send. */
 export const hasTrustedKey = ({ key }: Rule): boolean =>
-  key.every((part) => TRUSTED_PARTS.includes(getKeyPartKind(part)));
+  key.every((part) => findPartTraits(part)?.source === "connection");
 
 /**
  * True if `wide` covers all requests of `narrow`. Only these cases are recognised, and all others return

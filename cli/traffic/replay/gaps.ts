@@ -5,6 +5,7 @@
  */
 
 import { escapeUnsafe } from "../../../shared/quote.ts";
+import { findPartKind, type KeyPartKind } from "../../../shared/request/key-part-kinds.ts";
 import { listExceptions } from "../../../shared/rules/exceptions.ts";
 import { formatCostSource } from "../../../shared/rules/response-cost.ts";
 import type { Conditions, Rule } from "../../../shared/rules/rule.ts";
@@ -123,16 +124,27 @@ function dropMissingConditions(
 
 const describeHeader = (name: string): string => `the header ${name}`;
 
-/** Describes the data that a key part needs and the log lacks. Returns `undefined` if nothing is missing. */
+/**
+ * Describes the data that a key part needs and the log lacks. Returns `undefined` if nothing is missing.
+ * @param part a key part, or the value `code` of `limits.by`
+ */
 function findMissingPart(part: string, fields: AvailableFields): string | undefined {
-  const [kind = "", ...rest] = part.split(":");
-  const name = rest.join(":");
-  if (kind === "header") return fields.hasHeader(name.toLowerCase()) ? undefined : describeHeader(name);
-  if (kind === "cookie") return fields.hasHeader("cookie") ? undefined : `the cookie ${name}`;
-  if (kind === "country") return fields.country ? undefined : "countries";
-  if (kind === "code") return "the plans that your code selects";
-  if (kind === "host") return fields.host ? undefined : "hosts";
-  return kind === "asn" ? "networks (asn)" : undefined;
+  const kind = findPartKind(part);
+  if (kind === undefined) return "the plans that your code selects";
+  const name = part.slice(kind.length + 1);
+  const missing: Readonly<Record<KeyPartKind, string | false>> = {
+    all: false,
+    ip: false,
+    header: !fields.hasHeader(name.toLowerCase()) && describeHeader(name),
+    cookie: !fields.hasHeader("cookie") && `the cookie ${name}`,
+    query: false,
+    path: false,
+    host: !fields.host && "hosts",
+    method: false,
+    country: !fields.country && "countries",
+    asn: "networks (asn)",
+  };
+  return missing[kind] || undefined;
 }
 
 /** An item of an allow or deny list is an IP address or `header:NAME=VALUE`. */

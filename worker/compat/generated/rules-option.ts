@@ -317,7 +317,7 @@ export interface RuleOption {
      * parameters are not allowed, because clients could choose their own limit. Warning: clients can also
      * forge a header, unless a trusted proxy overwrites it.
      *
-     * Expects `"code"`, `"header:NAME"`, `"country"`, `"asn"`, `"host"`, `"path"` or `"method"`.
+     * Expects `"code"`, `"header:NAME"`, `"path"`, `"host"`, `"method"`, `"country"` or `"asn"`.
      *
      * Default: `"code"`.
      * @example

@@ -2,6 +2,7 @@
 import type { ComponentChildren, VNode } from "preact";
 import { useId, useState } from "preact/hooks";
 import { formatKey } from "../../../../shared/keys/display.ts";
+import { isNamedKind, KEY_PART_KINDS } from "../../../../shared/request/key-part-kinds.ts";
 import type { ActionDuration } from "../admin.ts";
 import { useDashboard } from "./context.ts";
 
@@ -71,10 +72,14 @@ export const Pill = ({
   readonly children: ComponentChildren;
 }): VNode => <span class={`pill ${tone}`}>{children}</span>;
 
+const KEY_SOURCE: RegExp = new RegExp(
+  `^((?:ip|key|(?:${KEY_PART_KINDS.filter(isNamedKind).join("|")}):[\\w-]+)=)?(.*)$`,
+  "s",
+);
+
 /** A client's key. The part that names its source, such as `ip=`, is dimmed. */
 export function Key({ text }: { readonly text: string }): VNode {
-  const [, source = "", value = ""] =
-    /^((?:ip|key|header:[\w-]+|cookie:[\w-]+|query:[\w-]+)=)?(.*)$/s.exec(formatKey(text)) ?? [];
+  const [, source = "", value = ""] = KEY_SOURCE.exec(formatKey(text)) ?? [];
   return (
     <span class="key">
       <span class="dim">{source}</span>

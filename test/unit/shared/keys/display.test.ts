@@ -20,6 +20,10 @@ describe("KEY_DISPLAY", () => {
     ["key=😀😀", "key=*"],
     ["key=421", "key=42*"],
     ["header:x-user=al&cookie:id=b&query:q=", "header:x-user=*&cookie:id=*&query:q="],
+    ["preflight&path=/a&host=example.com&country=DE", "preflight&path=/a&host=example.com&country=DE"],
+    ["jwt:sub=ann@example.com", "jwt:sub=an*"],
+    ["session=secret&method=GET", "session=se*&method=GET"],
+    ["query:a&b=secret", "query:a&b=se*"],
   ])("masks %s as %s", (key, masked) => {
     expect(maskKey(key)).toBe(masked);
   });
