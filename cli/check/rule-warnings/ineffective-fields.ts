@@ -34,5 +34,10 @@ export function findIneffectiveFields(rule: Rule, raw: unknown): readonly Findin
       warn([field], "has no effect, because the rule never counts by IP address; remove it");
   if (has("align") && ALGORITHMS[rule.algorithm].refillsEvenly)
     warn(["align"], "has no effect with a token bucket, which has no windows; remove it");
+  else if (rule.align === "clock" && !ALGORITHMS[rule.algorithm].hasFixedWindows)
+    warn(
+      ["align"],
+      'has no effect with a sliding window, so the quota does not reset on the clock. Set algorithm = "fixed-window", or remove align. Either edit resets the counters',
+    );
   return findings;
 }

@@ -680,8 +680,11 @@ export interface RuleOption {
   readonly deadline?: string | undefined;
   /**
    * When fixed windows start: at a different offset for each key (`"key"`), at the same clock time for all
-   * keys (`"clock"`), or with a key's first counted request (`"first-request"`). The last value requires the
-   * algorithm `"fixed-window"`, and makes the rule exact.
+   * keys (`"clock"`), or with a key's first counted request (`"first-request"`). The last value makes the
+   * rule exact.
+   *
+   * Set `algorithm` to `"fixed-window"` too. Otherwise `"clock"` has no effect, because the default window
+   * slides, and `"first-request"` is an error.
    *
    * Expects `"key"`, `"clock"` or `"first-request"`.
    *

@@ -94,6 +94,10 @@ describe("a field that has no effect because of another field gets a warning", (
     [{ key: ["header:x-a"], missing: "deny", ipv6_prefix: 48 }, ["ipv6_prefix"]],
     [{ key: ["header:x-a"], missing: "deny", ipv4_prefix: 24 }, ["ipv4_prefix"]],
     [{ algorithm: "token-bucket", align: "clock" }, ["align"]],
+    [{ align: "clock" }, ["align"]],
+    [{ algorithm: "sliding-window", align: "clock" }, ["align"]],
+    [{ algorithm: "fixed-window", align: "clock" }, []],
+    [{ window: "day", align: "clock", exact: true }, []],
   ])("%j", (fields, warnedFields) => {
     expect(listWarnings(fields).map((warning) => warning.split(":")[0])).toEqual(warnedFields);
   });
