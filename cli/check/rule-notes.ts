@@ -3,7 +3,7 @@ import { ALGORITHMS } from "../../shared/algorithms/table.ts";
 import { quote } from "../../shared/quote.ts";
 import { getLocalAllowance } from "../../shared/rules/bound.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
-import { formatDuration } from "../../shared/time.ts";
+import { durationMs, formatDuration } from "../../shared/time.ts";
 import { isOnAllTraffic } from "./assets.ts";
 import type { RuleWithPlans } from "./rule-warnings/rule-groups.ts";
 import { findUnlikelyConditions } from "./rule-warnings/unlikely-conditions.ts";
@@ -43,19 +43,21 @@ function describeSiteWideCount(rule: Rule): string | undefined {
   return "has count on all traffic. Each request reserves quota until its response is known, so the limit also caps a client's parallel requests. Narrow its match, or keep the limit above the number of requests that a page sends at once";
 }
 
-function describeShortBan({
-  blockFor,
-  blockAgain = [],
-  window,
-  limit,
-  cost,
-  algorithm,
-  atOnce,
-}: Rule): string | undefined {
-  if (blockFor === undefined || atOnce === true || limit === 0) return undefined;
-  const { refillsEvenly } = ALGORITHMS[algorithm];
-  const recoveryMs = refillsEvenly ? (window * cost) / limit : window;
-  if (blockFor >= recoveryMs || !blockAgain.some((length) => length > blockFor)) return undefined;
-  const period = refillsEvenly ? "the time to refill one request" : "its window";
-  return `has a first ban of ${formatDuration(blockFor)}, which is shorter than ${period}. A client that retries after that ban can still be over the limit, and then gets the next longer ban. Lengthen the first entry of block_for`;
+/** A ban does not reset the counter, so a client can be over its limit for longer than it is banned. */
+function describeShortBan(rule: Rule): string | undefined {
+  const { blockFor, blockAgain = [], window, limit, cost, algorithm, atOnce, action } = rule;
+  if (blockFor === undefined || atOnce === true || limit === 0 || action.kind === "tag") return undefined;
+  const { refillsEvenly, hasFixedWindows } = ALGORITHMS[algorithm];
+  const recoveryMs = refillsEvenly ? durationMs(Math.ceil((window * cost) / limit / 1_000) * 1_000) : window;
+  if (blockFor >= recoveryMs) return undefined;
+  const recovery = refillsEvenly
+    ? "one request has refilled"
+    : hasFixedWindows
+      ? "its window ends"
+      : "its oldest request has left the window";
+  const [ban, next] = blockAgain.some((length) => length > blockFor)
+    ? ["first ban", "the next longer ban"]
+    : ["ban", "another ban"];
+  const length = formatDuration(recoveryMs);
+  return `has a ${ban} of ${formatDuration(blockFor)}, but a ban does not reset the counter. The client is rejected for up to ${length}, until ${recovery}. A retry between the end of the ban and that time starts ${next}. Shorten the window, or ban for at least ${length} in block_for`;
 }
