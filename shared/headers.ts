@@ -5,6 +5,7 @@
  * Rule names are validated as tokens, so they need no escaping inside quotes.
  */
 import { type ClientCalendar, getCalendarAlignment } from "./calendar.ts";
+import { withLimit } from "./protocol/limit.ts";
 import { getCapacity } from "./rules/capacity.ts";
 import { isContentLengthCost } from "./rules/response-cost.ts";
 import type { Rule } from "./rules/rule-types.ts";
@@ -17,7 +18,8 @@ export const PROBLEM_TYPE = "application/problem+json";
 type Policy = Pick<
   Rule,
   "name" | "displayName" | "limit" | "window" | "atOnce" | "calendar" | "costBy" | "costAfter"
->;
+> &
+  Partial<Pick<Rule, "burst">>;
 
 /** Returns the policy name that clients see. Names are unique in a deployment, regardless of case. */
 export const getPolicyName = ({ name, displayName = name }: Pick<Rule, "name" | "displayName">): string =>
@@ -116,10 +118,19 @@ export function buildLegacyHeaders(quotas: readonly HeaderQuota[]): Record<strin
   const lowest = findBindingQuota(quotas);
   if (lowest === undefined) return {};
   return {
-    "X-RateLimit-Limit": `${lowest.limit}`,
+    "X-RateLimit-Limit": `${getReportedLimit(lowest)}`,
     "X-RateLimit-Remaining": formatRemaining(lowest),
     "X-RateLimit-Reset": `${Math.ceil(getReportedTime(lowest) / 1000)}`,
   };
+}
+
+/**
+ * Returns the limit for the formats that hold one quota. Clients subtract the remaining quota from it, so a token bucket
+ * reports its burst if that is above its rate.
+ */
+function getReportedLimit({ rule, limit }: ClientLimit): number {
+  const { burst = limit } = limit === rule.limit ? rule : withLimit(rule, limit, rule.window);
+  return limit === 0 ? 0 : Math.max(limit, burst);
 }
 
 /** Everything that the headers report about one rule. */
@@ -168,10 +179,10 @@ export function buildOlderDraftHeaders(
 ): Record<string, string> {
   const lowest = findBindingQuota(quotas.filter(({ rule }) => rule.atOnce !== true));
   if (lowest === undefined) return {};
-  const { rule, limit } = lowest;
+  const limit = getReportedLimit(lowest);
   const [remaining, reset] = [formatRemaining(lowest), `${secondsUntil(getReportedTime(lowest), now)}`];
   return {
-    "RateLimit-Policy": `${limit};w=${getWindowSeconds(rule, now)}`,
+    "RateLimit-Policy": `${lowest.limit};w=${getWindowSeconds(lowest.rule, now)}`,
     ...(isDraft6
       ? { "RateLimit-Limit": `${limit}`, "RateLimit-Remaining": remaining, "RateLimit-Reset": reset }
       : { RateLimit: `limit=${limit}, remaining=${remaining}, reset=${reset}` }),
