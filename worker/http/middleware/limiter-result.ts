@@ -6,6 +6,7 @@
 import type { ClientCalendar } from "../../../shared/calendar.ts";
 import { findLowestQuota } from "../../../shared/headers.ts";
 import type { Quota } from "../../../shared/isolate/decision.ts";
+import { deductReserved } from "../../../shared/isolate/quota-estimate.ts";
 import type { RequestLimit } from "../../../shared/protocol/limit.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
 import type { Limiter } from "../../engine/limiter.ts";
@@ -79,7 +80,10 @@ export class LimiterResult {
 
   /** The quota with the least remaining. */
   get tightestQuota(): Quota | undefined {
-    const own = findLowestQuota(this.requestContext.decision?.quotas ?? []);
+    const { quotas = [], reservedCharges } = this.requestContext.decision ?? {};
+    const own = findLowestQuota(
+      reservedCharges ? quotas.map((quota) => deductReserved(quota, reservedCharges)) : quotas,
+    );
     const previous = this.previous?.tightestQuota;
     return previous === undefined || (own !== undefined && own.remaining < previous.remaining)
       ? own
