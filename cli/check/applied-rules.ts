@@ -3,6 +3,7 @@ import { quote } from "../../shared/quote.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import type { ProblemPath } from "../../shared/rules/rule-problem.ts";
 import { findImplicitRule, getDefinition } from "../../shared/rules/rule-table.ts";
+import { listUnappliedFields } from "../../shared/rules/unapplied-fields.ts";
 import type { CodeLocation, RuleUse, SourceLimiter } from "../source/types.ts";
 import { findReach, formatRoutes } from "./middleware-reach.ts";
 import { findNearestWord } from "./nearest.ts";
@@ -48,6 +49,7 @@ const listWrittenRules = (ruleSet: ConfiguredRuleSet): readonly WrittenRule[] =>
 
 export class AppliedRules {
   readonly warnings: UsageWarning[] = [];
+  readonly notes: string[] = [];
   readonly #applications = new Map<string, Application[]>();
   /** The rules that a middleware applies, or may apply. */
   readonly #inMiddleware = new Set<string>();
@@ -66,10 +68,12 @@ export class AppliedRules {
       return;
     const all = ruleSets.flatMap(listWrittenRules);
     for (const { name } of all) this.#applications.set(name, []);
-    for (const limiter of limiters) {
+    const uses = limiters.flatMap((limiter) => {
       const rules = all.filter(({ ruleSet }) => ruleSet.limiters.includes(limiter));
-      for (const use of limiter.uses) this.#addUse(limiter, rules, use);
-    }
+      return limiter.uses.map((use) => ({ limiter, rules, use }));
+    });
+    for (const { limiter, rules, use } of uses) this.#addUse(limiter, rules, use);
+    for (const { rules, use } of uses) for (const written of rules) this.#checkCall(use, written);
     const isUnreached = ({ rule }: UsageWarning): boolean =>
       !this.find(rule)?.some(({ kind }) => kind === "middleware" || kind === "unknown");
     this.warnings.push(...this.#unreached.filter(isUnreached));
@@ -182,6 +186,16 @@ export class AppliedRules {
       costAfter,
       `costAfter has no effect, because the rule ${reason}. ${advice}`,
     );
+  }
+
+  /** Reports the fields that cannot apply to a call. Such a field may be meant for a middleware that has the rule too. */
+  #checkCall({ shapes, location }: RuleUse, { name, rule }: WrittenRule): void {
+    const shape = shapes?.get(name);
+    if (shape === undefined) return;
+    for (const { field, problem } of listUnappliedFields(rule, shape))
+      if (field === "key" || !this.#inMiddleware.has(name))
+        this.#warn("unapplied-field", name, location, problem);
+      else this.notes.push(`${formatPlace(location)}: rule ${quote(name)}: ${problem}`);
   }
 
   #checkApplied({ name, rule, fields, ruleSet, index }: WrittenRule, hasMiddleware: boolean): void {

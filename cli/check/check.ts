@@ -274,6 +274,7 @@ export function checkSource(source: Source, options: CheckOptions = {}): CheckRe
       ...new Set(parts.flatMap(({ served }) => getAssetNotes(served))),
       ...(scopes === undefined ? [] : getWebhookNotes(rules, scopes)),
       ...new Set(entries.flatMap(({ notes }) => notes)),
+      ...new Set([...applied.values()].flatMap(({ notes }) => notes)),
       ...related.notes,
       ...analytics.notes,
       ...getDeprecationNotes(parts, limiters),
