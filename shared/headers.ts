@@ -163,7 +163,11 @@ function findBindingQuota(quotas: readonly HeaderQuota[]): HeaderQuota | undefin
  * client's own limit.
  */
 export const isNearLimit = ({ rule, limit, remaining }: HeaderQuota & { readonly rule: Rule }): boolean =>
-  2 * remaining <= (limit === rule.limit ? getCapacity(rule) : limit);
+  2 * remaining <= getFullQuota(rule, limit);
+
+/** Returns the most that a client with this limit can have left. A token bucket's burst scales with the limit. */
+export const getFullQuota = (rule: Rule, limit: number): number =>
+  getCapacity(limit === rule.limit ? rule : withLimit(rule, limit, rule.window));
 
 const formatRemaining = ({ remaining }: RemainingQuota): string => `${Math.max(0, Math.floor(remaining))}`;
 
