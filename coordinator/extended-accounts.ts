@@ -86,7 +86,7 @@ export class ExtendedAccounts {
     if (account === undefined || !("result" in effects.reply)) return effects;
     const { pluginData } = account;
     const result = this.#extension.onCommand(account, command.action, effects.reply.result, now);
-    if (account.pluginData === pluginData) return effects;
+    if (account.pluginData === pluginData) return { ...effects, reply: { ...effects.reply, result } };
     const rows = new Map(effects.rows).set(name, encodeChanged(account, now));
     return { ...effects, rows, reply: { ...effects.reply, result } };
   }

@@ -186,7 +186,7 @@ export class OwnerCommands {
    * caller's wait time runs out, or until its ticket is settled.
    */
   async #handleSlotCommand(command: Command, action: QueueAction): Promise<CommandReply> {
-    if (action.kind === "acquire" && action.usage && !this.#store.extended)
+    if (action.kind === "acquire" && (action.usage ?? action.slotUsage) && !this.#store.extended)
       this.#plugins.reportMissing("usage");
     const execute = async (slotAction: QueueAction, now: EpochMs): Promise<CommandReply> => {
       this.#store.load([command]);

@@ -17,6 +17,7 @@ import {
   getRecordedCost,
   recordGrant,
   recordSettlement,
+  recordSlot,
   setBook,
 } from "./logic/account-usage.ts";
 import { type Book, confirmDelivery, prepareDelivery } from "./logic/book.ts";
@@ -86,6 +87,13 @@ export class UsageOwner implements OwnerExtension {
     if (action.kind === "acquire" && action.usage && (result.turn?.state === "held" || action.usage.shadow)) {
       const usage = this.#getOrCreate(account, action.usage.rule, action.usage.key);
       account.pluginData = usage && addReservation(usage, action);
+    }
+    if (action.kind === "acquire" && action.slotUsage) {
+      const { rule, key, shadow } = action.slotUsage;
+      const usage = this.#getOrCreate(account, rule, key);
+      if (usage === undefined || (result.turn?.state !== "held" && !shadow)) return result;
+      account.pluginData = recordSlot(usage, action, result.turn, now);
+      return { ...result, isRecorded: true };
     }
     const usage = getUsage(account);
     if (action.kind !== "settle" || usage === undefined) return result;

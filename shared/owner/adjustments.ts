@@ -17,15 +17,16 @@ import { type EpochMs, earlier, epochMs, later, NEVER } from "../time.ts";
 import type { Account } from "./account.ts";
 import { getAlgorithm, refundUsage, refundUsageAt } from "./algorithms.ts";
 import { clearAutoBan } from "./auto-ban.ts";
-import { chargeAccount } from "./charges.ts";
+import { chargeAccount, rechargeDebt } from "./charges.ts";
 import { type Balance, deposit, withdraw } from "./credits/balance.ts";
-import { acceptCounter, getBalance, getDebt, openCredits, refundCredits } from "./credits/credits.ts";
+import { acceptCounter, getBalance, openCredits, refundCredits } from "./credits/credits.ts";
 import { releaseLot } from "./credits/reservations.ts";
 import type { Credits } from "./credits/state.ts";
 import { updateTransferLog } from "./credits/transfer-log.ts";
+import { alignChargeTime } from "./first-request-window.ts";
 import { recordIdempotencyKey } from "./idempotency.ts";
 import { getLastUsableAt, type LeaseRecord } from "./leases.ts";
-import { countUsage, getPeriodEnd, getQuota } from "./quota.ts";
+import { countUsage, getPeriodEnd, getQuota, getUsedQuota } from "./quota.ts";
 
 export const isRefund = ({ type }: Adjustment): boolean => type.startsWith("refund");
 
@@ -53,6 +54,10 @@ export function validateAmount(
     ? "count-too-large"
     : undefined;
 }
+
+/** Returns what a refund or a removal of credits can change, so that two states can be compared. */
+export const describeHoldings = (account: Account, now: EpochMs): string =>
+  `${getUsedQuota(account, now).cost} ${account.credits === undefined ? 0 : getBalance(account.credits)}`;
 
 export function applyAdjustment(account: Account, adjustment: Adjustment, now: EpochMs): void {
   const { type, amount } = adjustment;
@@ -103,13 +108,7 @@ function adjustCredits(account: Account, adjustment: Adjustment, now: EpochMs): 
 }
 
 export function applyRaisedLimit(account: Account, now: EpochMs): void {
-  const { slots, policy } = account;
-  // Usage above the limit was carried over to later periods. Charge it again under the raised limit, so that
-  // the top-up covers it and only the rest is carried over.
-  const end = getPeriodEnd(policy, now);
-  const debt = getDebt(account, now);
-  account.slots = slots.filter(({ at }) => at < end);
-  if (debt > 0) chargeAccount(account, { at: now, cost: debt }, now, true);
+  rechargeDebt(account, now);
   clearAutoBan(account);
 }
 
@@ -141,7 +140,7 @@ export function clearUsage(account: Account, now: EpochMs): void {
 /** @param chargedAt when the cost was charged. Without it, the refund applies to the newest usage. */
 export function applyRefund(account: Account, cost: number, now: EpochMs, chargedAt?: EpochMs): void {
   const { policy } = account;
-  const at = earlier(chargedAt ?? now, now);
+  const at = alignChargeTime(account, earlier(chargedAt ?? now, now), now);
   const { hasFixedWindows } = ALGORITHMS[policy.algorithm];
   const isCurrent = getPeriodEnd(policy, at) > now;
   if (isCurrent || !hasFixedWindows) chargeUnreported(account, cost, now);

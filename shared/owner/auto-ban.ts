@@ -7,23 +7,24 @@
  *                                            ◀─1h no ban─   ◀─1h no ban─
  */
 
+import { getCapacity } from "../rules/capacity.ts";
 import { after, between, type DurationMs, durationMs, type EpochMs, earlier, later, NEVER } from "../time.ts";
 import type { Account, AutoBan } from "./account.ts";
-import { getRequestLimit } from "./quota.ts";
+import { findEarliestFit, getQuota, getRequestLimit } from "./quota.ts";
 
 /**
- * Returns the ban for a client that is being rejected. Returns `undefined` if the rule has no `block_for`,
- * the client is already banned, or its quota is not used up. A rule that a temporary change has put in shadow
- * mode or turned off bans no client, because the ban would outlast the change.
+ * Returns the ban for a client whose requests with these costs are being rejected. Returns `undefined` if the rule has no
+ * `block_for`, the client is already banned, or its own usage is not the cause. A rule that a temporary change has put in
+ * shadow mode or turned off bans no client, because the ban would outlast the change.
  */
 export function computeAutoBan(
-  { policy, override, bannedUntil, autoBan, change }: Account,
-  overLimitUntil: EpochMs,
+  account: Account,
+  costs: readonly number[],
   now: EpochMs,
 ): AutoBan | undefined {
-  const isNew =
-    (policy.blockForMs ?? change?.blockForMs) !== undefined && bannedUntil <= now && overLimitUntil !== NEVER;
-  if (!isNew || change?.mode !== undefined) return undefined;
+  const { policy, override, bannedUntil, autoBan, change } = account;
+  const isNew = (policy.blockForMs ?? change?.blockForMs) !== undefined && bannedUntil <= now;
+  if (!isNew || change?.mode !== undefined || !exceedsByUsage(account, costs, now)) return undefined;
   // If the rule has no `block_for`, the temporary change alone sets the duration.
   const { blockForMs = durationMs(1), blockAgainMs = [] } = policy;
   const lengths = [blockForMs, ...blockAgainMs];
@@ -41,6 +42,13 @@ export function computeAutoBan(
     ...(override === undefined && change?.limit !== undefined && { changedLimit: change.limit }),
     ...(policy.shadow === true && { shadow: true }),
   };
+}
+
+/** True if one of the costs would fit an unused quota, but does not fit even if all reservations are released. */
+function exceedsByUsage(account: Account, costs: readonly number[], now: EpochMs): boolean {
+  const capacity = getCapacity(getQuota(account));
+  const largest = costs.reduce((max, cost) => (cost <= capacity ? Math.max(max, cost) : max), 0);
+  return largest > 0 && findEarliestFit({ ...account, bannedUntil: NEVER }, largest, 0, now) > now;
 }
 
 /** True if the client's ban is automatic, not manual. */

@@ -6,12 +6,12 @@ import type { EpochMs } from "../time.ts";
 import { durationMs } from "../time.ts";
 import type { Account } from "./account.ts";
 import { getAlgorithm, splitIntoInstallments } from "./algorithms.ts";
-import { noteLateUsage } from "./credits/credits.ts";
+import { getDebt, noteLateUsage } from "./credits/credits.ts";
 import { getEarlierShares } from "./credits/holds.ts";
 import { settleHolds } from "./credits/reservations.ts";
 import { rememberExpiredSlots } from "./expired-slots.ts";
 import { advanceWindow, backdateWindow } from "./first-request-window.ts";
-import { expireTemporaryLimits, getOwnLimit, getQuota } from "./quota.ts";
+import { expireTemporaryLimits, getOwnLimit, getPeriodEnd, getQuota } from "./quota.ts";
 import type { EndedSlot, ExpiredSlot } from "./slot-queue.ts";
 
 /**
@@ -25,19 +25,36 @@ export function chargeAccount(account: Account, spending: Spending, now: EpochMs
   account.grantRun = undefined;
   const { slots } = account;
   const { add } = getAlgorithm(quota);
-  const carriesDebt = (carries && !ALGORITHMS[quota.algorithm].refillsEvenly) || quota.carries === true;
+  if ((carries || quota.keepsDebt) && ALGORITHMS[quota.algorithm].refillsEvenly) {
+    add(slots, { ...spending, isDebt: true }, quota, now);
+    return;
+  }
+  const carriesDebt = carries || quota.carries === true;
   // Under a limit of 0, no later window could pay a debt. The client owes credits instead.
   const isPrepaid = account.credits !== undefined && getOwnLimit(account) === 0;
   // The quota of an earlier period pays only for its own reservations.
   const shares = quota.credits === undefined ? 0 : getEarlierShares(account);
   const usable =
     shares === 0 ? quota : { ...quota, limit: quota.limit - shares, topUp: (quota.topUp ?? 0) - shares };
+  // Open reservations will be charged to this period too. Otherwise its end would forgive that much of the debt.
+  const isCurrent =
+    carriesDebt && ALGORITHMS[quota.algorithm].hasFixedWindows && getPeriodEnd(quota, spending.at) > now;
+  const reserved = isCurrent ? Math.max(0, account.leases.queue.reservedCost - shares) : 0;
   for (const part of carriesDebt && !isPrepaid
-    ? splitIntoInstallments(slots, spending, usable)
+    ? splitIntoInstallments(slots, spending, usable, reserved)
     : [spending]) {
     add(slots, part, quota, now);
     noteLateUsage(account, part);
   }
+}
+
+/** Charges a fixed window's debt again, so that the quota which has become free covers it, and only the rest is carried over. */
+export function rechargeDebt(account: Account, now: EpochMs): void {
+  const debt = getDebt(account, now);
+  if (debt === 0) return;
+  const end = getPeriodEnd(account.policy, now);
+  account.slots = account.slots.filter(({ at }) => at < end);
+  chargeAccount(account, { at: now, cost: debt }, now, true);
 }
 
 /** Charges the cost that queue slots have reserved, and returns the charges. */

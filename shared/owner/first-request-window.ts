@@ -7,8 +7,10 @@
  *
  * Invariant: a window never starts before the previous one has ended, so expired usage never counts again.
  */
+
+import { WAIT_MAX } from "../isolate/timeouts.ts";
 import type { RulePolicy } from "../protocol/policy.ts";
-import { after, durationMs, type EpochMs, later, NEVER } from "../time.ts";
+import { after, CLOCK_SKEW_MAX, durationMs, type EpochMs, later, NEVER } from "../time.ts";
 import type { Account } from "./account.ts";
 import { getPeriodEnd } from "./period-quota.ts";
 
@@ -50,4 +52,18 @@ export function backdateWindow(account: Account, at: EpochMs, now: EpochMs): voi
   const { policy, previousWindowEnd } = account;
   if (policy.startsOnRequest !== true || at < previousWindowEnd) return;
   if (getPeriodEnd(policy, at) <= now && after(at, policy.grid.lengthMs) > now) startWindow(account, at);
+}
+
+/**
+ * Returns the time of the charge that a refund means. A window starts when the owner grants its first request, which is
+ * after the time that the caller knows for that request.
+ */
+export function alignChargeTime(
+  { policy, previousWindowEnd }: Account,
+  chargedAt: EpochMs,
+  now: EpochMs,
+): EpochMs {
+  if (policy.startsOnRequest !== true || chargedAt < previousWindowEnd) return chargedAt;
+  const start = after(getPeriodEnd(policy, now), durationMs(-policy.grid.lengthMs));
+  return start - chargedAt <= WAIT_MAX + CLOCK_SKEW_MAX ? later(chargedAt, start) : chargedAt;
 }

@@ -2,6 +2,7 @@
  * The commands for queue slots: a caller requests a slot, polls for it with its ticket, or settles it. Each
  * command is idempotent, because a ticket has one slot and a slot is settled once.
  */
+import { ALGORITHMS } from "../algorithms/table.ts";
 import type { QueueSlotResult } from "../protocol/command-result.ts";
 import type { ActionByKind, CommandAction } from "../protocol/commands.ts";
 import { REVOKE_TIMEOUT, type StatedLimit } from "../protocol/messages.ts";
@@ -9,7 +10,7 @@ import { getCapacity } from "../rules/capacity.ts";
 import { LIMIT_MAX } from "../rules/rule-schema.ts";
 import { after, type DurationMs, durationMs, type EpochMs, earlier, later, NEVER } from "../time.ts";
 import type { Account } from "./account.ts";
-import { advanceAccount, chargeAccount, chargeSlots } from "./charges.ts";
+import { advanceAccount, chargeAccount, chargeSlots, rechargeDebt } from "./charges.ts";
 import { sumLots } from "./credits/balance.ts";
 import { chargeCredits, isSpendingCreditsEarly, refundCredits } from "./credits/credits.ts";
 import { contains } from "./credits/holds.ts";
@@ -87,7 +88,11 @@ export function acquireSlot(
     confirmSlot(account, slot, now);
     // Only a queued HTTP request has quota headers.
     const refill = cameAt !== undefined && { retryAt: findRefillTime(account, cost, now) };
-    return { step: { ...step, store: step.store || !wasNotified }, slotResult: { state: "held", ...refill } };
+    const repeat = action.slotUsage && { isRepeat: wasNotified };
+    return {
+      step: { ...step, store: step.store || !wasNotified },
+      slotResult: { state: "held", ...refill, ...repeat },
+    };
   }
   const probe = createQuotaProbe(account, now);
   // A caller that has been waiting keeps waiting, even if its slot was granted and expired before it could be
@@ -140,6 +145,7 @@ export function settleSlot(
   const held = Math.min(spent, slot?.cost ?? 0);
   if (isHeld) chargeSlots(account, [{ slot, at: getChargeTime(slot, now), cost: held }], now);
   if (spent > held) chargeAccount(account, { at: now, cost: spent - held }, now, true);
+  if (isHeld && spent < slot.cost && ALGORITHMS[policy.algorithm].hasFixedWindows) rechargeDebt(account, now);
   const isCorrected = slot === undefined && cost !== undefined && settleLate(account, ticket, cost, now);
   const step = servePending(account, now);
   return {

@@ -15,6 +15,8 @@ export interface QueueSlotResult {
    * more quota is available. Owners up to 0.5.0 omit that.
    */
   readonly retryAt?: EpochMs;
+  /** For a command with `slotUsage`: true if its ticket has held the slot before. Owners up to 0.6.0 omit it. */
+  readonly isRepeat?: boolean;
 }
 
 /** The status of a client's account. */
@@ -105,7 +107,7 @@ export interface CommandResult {
   /**
    * For a command that undoes something: whether there was anything to undo. That is a block, an automatic
    * ban or a used-up quota; for `reset` also a counter above 0; and for removing an override, the override.
-   * For `unban`, only a manual or automatic ban counts.
+   * For `unban`, only a manual or automatic ban counts. A refund or a removal of credits has it only if it changed nothing.
    * Owners of older releases omit `found` and `everywhereBy`.
    */
   readonly found?: boolean;
@@ -114,6 +116,8 @@ export interface CommandResult {
    * to a hub. It is in the past, unless a hub was not reached in time.
    */
   readonly everywhereBy?: EpochMs;
+  /** For `acquire` with `slotUsage`: true if the owner has recorded the slot, in this call or an earlier one. */
+  readonly isRecorded?: boolean;
   /** For `acquire` and `settle`: the state of the queue slot. */
   readonly turn?: QueueSlotResult;
 }

@@ -27,6 +27,8 @@ export const overrideSchema = v.object({
 });
 export type Override = Readonly<v.InferOutput<typeof overrideSchema>>;
 
+const usageTarget = v.object({ rule: v.string(), key: hex(16), shadow: v.boolean() });
+
 const actionSchema = v.union([
   /**
    * Returns the status and changes nothing. With a cost, it also returns the decision that a request of that
@@ -123,7 +125,12 @@ const actionSchema = v.union([
      * The owner records the settled cost in the usage records of this rule and key. With `shadow`, it does so
      * even if it grants no slot. Older owners ignore the field.
      */
-    usage: v.optional(v.object({ rule: v.string(), key: hex(16), shadow: v.boolean() })),
+    usage: v.optional(usageTarget),
+    /**
+     * Like `usage`, for a concurrency slot, which is recorded when its ticket first gets it. Owners up to version 0.6.0
+     * ignore the field.
+     */
+    slotUsage: v.optional(usageTarget),
   }),
   /** Settles a queue slot and charges `cost`, which defaults to the reserved cost. */
   v.object({

@@ -1,5 +1,6 @@
 /** Converts costs from code, headers and bodies to the whole numbers that are counted. */
 import { LIMIT_MAX } from "./rule-schema.ts";
+import type { Rule } from "./rule-types.ts";
 
 /**
  * Rounds a cost up, but ignores floating-point noise: `0.07 * 100` is 7.000000000000001, and must not cost 8.
@@ -13,6 +14,13 @@ export const ceilCost = (cost: number): number => Math.ceil(cost > 1 ? cost * (1
  * keeps such a cost a safe integer.
  */
 export const roundCost = (cost: number): number => Math.min(ceilCost(cost), LIMIT_MAX + 1);
+
+/**
+ * Converts a cost that code or a call passes to the units that are counted. A fixed `cost` multiplies it. If the rule
+ * reads its cost from the response, `rule.cost` is only the default reservation (`cost.hold`), and does not.
+ */
+export const toUnits = ({ cost: fixed, costAfter }: Rule, cost: number): number =>
+  roundCost(ceilCost(cost) * (costAfter === undefined || "code" in costAfter ? fixed : 1));
 
 /** Parses a number such as `25`, `24.5` or `2.5e3`, and rounds it up. Returns NaN for any other text. */
 export const parseCostText = (text = ""): number =>

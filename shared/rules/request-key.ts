@@ -16,7 +16,7 @@ import { escapeKeyValue } from "../request/key-text.ts";
 import { isBarePreflight, isPreflight } from "../request/preflight.ts";
 import { type AccessCheck, checkCallAccess, compileAccessCheck, type ScreenedCall } from "./allow-deny.ts";
 import { type Condition, compilePlanCondition } from "./conditions.ts";
-import { ceilCost, getHeaderCost, roundCost } from "./cost.ts";
+import { ceilCost, getHeaderCost, roundCost, toUnits } from "./cost.ts";
 import type { Rule } from "./rule.ts";
 
 /** The key and cost of a request, by rule index. */
@@ -33,6 +33,8 @@ export interface KeyAndCost {
    * Returns the client's network, if it is known. A client that uses many keys is recognised by its network.
    */
   getNetwork?(): KeyMessage;
+  /** Set while a request waits. If it returns true, the request is dropped instead of being allowed. */
+  isAbandoned?: (() => boolean) | undefined;
 }
 
 /** A request with everything needed to count and report it. */
@@ -207,6 +209,9 @@ export class KeyExtractor {
   }
 }
 
+/** The cost that a middleware's function has returned, for all rules or for each. `undefined` selects the rule's. */
+export type SuppliedCost = number | undefined | ((ruleIndex: number) => number | undefined);
+
 /** Returns true if this isolate knows that the client is over its limit. */
 export type OverLimitCheck = (ruleIndex: number, key: KeyMessage) => boolean;
 
@@ -221,7 +226,7 @@ export class ParsedRequest implements CountedRequest {
   readonly #extractors: readonly KeyExtractor[];
   readonly #isOverLimit: OverLimitCheck;
   #attributes: RequestAttributes | undefined;
-  #cost: number | ((ruleIndex: number) => number) = 1;
+  #cost: SuppliedCost;
   #getCustomKey: ((ruleIndex: number) => string | undefined) | undefined;
   #limits: ReadonlyMap<number, RequestLimit> | undefined;
   #calendars: ReadonlyMap<number, ClientCalendar> | undefined;
@@ -237,14 +242,13 @@ export class ParsedRequest implements CountedRequest {
   }
 
   /**
-   * @param cost the number of requests that this request counts as, under all rules or under each
    * @param getCustomKey supplies a key for a rule, in place of the rule's own `key`
    * @param limits the request's own limits, by rule index
    * @param calendars the calendars with the request's anchors, by rule index
    */
   read(
     attributes: RequestAttributes,
-    cost: number | ((ruleIndex: number) => number),
+    cost?: SuppliedCost,
     getCustomKey?: (ruleIndex: number) => string | undefined,
     limits?: ReadonlyMap<number, RequestLimit>,
     calendars?: ReadonlyMap<number, ClientCalendar>,
@@ -337,8 +341,11 @@ export class ParsedRequest implements CountedRequest {
 
   getCost(ruleIndex: number): number {
     const extractor = this.#extractors[ruleIndex] as KeyExtractor;
-    const factor = typeof this.#cost === "number" ? this.#cost : this.#cost(ruleIndex);
+    const supplied = typeof this.#cost === "function" ? this.#cost(ruleIndex) : this.#cost;
     const cost = extractor.cost ?? extractor.getCost(this.#attributes as RequestAttributes);
-    return factor === 1 ? cost : roundCost(cost * ceilCost(factor));
+    if (supplied === undefined) return cost;
+    return extractor.cost === undefined
+      ? roundCost(cost * ceilCost(supplied))
+      : toUnits(extractor.rule, supplied);
   }
 }

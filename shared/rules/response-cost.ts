@@ -19,7 +19,7 @@ export const RESPONSE_TIME_MAX: DurationMs = durationMs(120_000);
 
 /**
  * A response may cost up to this many times the limit. The cost above the limit is deducted from later
- * windows.
+ * windows, or from a token bucket's refills.
  */
 export const DEBT_FACTOR_MAX = 100;
 

@@ -38,7 +38,7 @@ export function createRuleMatcher({
   const hashers = rules.map((rule) => new KeyHasher(secret, rule.version));
   return (entry, sentAt) => {
     const attributes = toRequestAttributes(entry);
-    const { indexes, refusedBy } = match(attributes, request.read(attributes, 1).client);
+    const { indexes, refusedBy } = match(attributes, request.read(attributes).client);
     const charges = indexes.map((index) => {
       const [rule, hasher] = [rules[index] as Rule, hashers[index] as KeyHasher];
       hasher.tag(request.getKey(index));

@@ -13,16 +13,20 @@ import { epochMs } from "../../shared/time.ts";
 import { BadRequest } from "../engine/errors.ts";
 import type { CallDecision, OwnerQuestion } from "../engine/owners/owner-question.ts";
 import type { RuleVerdict } from "../engine/owners/verdict.ts";
+import type { PipelineRequest } from "../engine/pipeline.ts";
 import type { Scope } from "./call.ts";
 import type { Counter } from "./counter.ts";
 import { createUncountedVerdict } from "./outcome.ts";
 
 /** A call, in the form in which the pipeline reads a request. */
-class CallRequest implements CountedRequest {
+class CallRequest implements PipelineRequest {
   readonly #counters: readonly Counter[];
 
-  constructor(counters: readonly Counter[]) {
+  readonly isRetried: PipelineRequest["isRetried"];
+
+  constructor(counters: readonly Counter[], isRetried: PipelineRequest["isRetried"]) {
     this.#counters = counters;
+    this.isRetried = isRetried;
   }
 
   #find(ruleIndex: number): Counter {
@@ -75,6 +79,7 @@ export async function decide(
   { background, connection }: Scope,
   counters: readonly Counter[],
   question?: OwnerQuestion,
+  isRetried?: PipelineRequest["isRetried"],
 ): Promise<CallDecision | undefined> {
   const [first] = counters as [Counter];
   const { limiter } = first.handle;
@@ -91,7 +96,7 @@ export async function decide(
         addRule(set, handle.index, treatment, requester?.client, isBanned),
       limiter.noRules,
     );
-  const requested = new CallRequest(sorted);
+  const requested = new CallRequest(sorted, isRetried);
   const hubWait =
     limiter.hub.firstFrame.isPending &&
     limiter.waitForNetworks(match, requested, epochMs(Date.now()), background);

@@ -1,6 +1,6 @@
 /** The operations `reserve` and `settle`. */
 
-import { roundCost } from "../../shared/rules/cost.ts";
+import { toUnits } from "../../shared/rules/cost.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import { epochMs, formatDuration } from "../../shared/time.ts";
 import { type AcquireOptions, acquireSlot } from "../engine/owners/acquire.ts";
@@ -38,7 +38,13 @@ export async function reserve(scope: Scope, call: Call, options: QueueOptions): 
   const signal =
     keepsQueuePosition || (waitMs && !connection?.signal.aborted) ? connection?.signal : undefined;
   const candidates = others.filter((other) => other.rule.isCandidate);
-  const waiting = takeSlot(scope, request, candidates, { waitMs, holdMs, ticket, signal });
+  const waiting = takeSlot(
+    scope,
+    request,
+    candidates,
+    { waitMs, holdMs, ticket, signal },
+    options.ticket !== undefined,
+  );
   const release = (): Promise<unknown> =>
     sendToOwner(scope, request, { kind: "settle", ticket, cost: 0 }).catch(() => undefined);
   // The owner recognizes a repeat by its ticket, and the caller never learns a generated one.
@@ -49,8 +55,7 @@ export async function reserve(scope: Scope, call: Call, options: QueueOptions): 
         "the cost could be charged twice",
       ));
   if (verdict.ticket !== undefined && keepsQueuePosition) return buildOutcome(rule, verdict);
-  if (verdict.how === "owner" || verdict.how === "degraded")
-    recordReservation(request, verdict.admitted, background);
+  recordReservation(request, verdict, background);
   if (verdict.ticket === undefined) return buildOutcome(rule, verdict);
   // Otherwise the position would stay in the owner's row for a minute.
   await release();
@@ -100,6 +105,7 @@ async function takeSlot(
   request: Counter,
   candidates: readonly Counter[],
   options: QueueOptions & Pick<AcquireOptions, "signal">,
+  mayRepeat: boolean,
 ): Promise<RuleVerdict> {
   const { env, background } = scope;
   const { handle, rule, cost } = request;
@@ -117,7 +123,7 @@ async function takeSlot(
       cost,
       since,
       isOutdated,
-      usage: getReservationUsage(request),
+      usage: getReservationUsage(request, mayRepeat),
       ctx: background,
     });
   };
@@ -126,7 +132,8 @@ async function takeSlot(
   const verdict = decision?.verdict ?? toVerdict(rule, decision);
   if (decision?.admitted === false || verdict.receipt !== undefined) return verdict;
   // Nothing is reserved. If the owner would have rejected the call, the settlement still has to reach it as usage.
-  const ticket = !verdict.admitted && getReservationUsage(request) ? options.ticket : NO_RESERVATION_TICKET;
+  const ticket =
+    !verdict.admitted && getReservationUsage(request, mayRepeat) ? options.ticket : NO_RESERVATION_TICKET;
   return {
     ...verdict,
     admitted: true,
@@ -150,7 +157,7 @@ export async function settle(
     kind: "settle",
     ticket,
     sentAt: epochMs(Date.now()),
-    ...(cost !== undefined && { cost: roundCost(rule.cost * cost) }),
+    ...(cost !== undefined && { cost: toUnits(rule, cost) }),
   } as const;
   const { turn } = await sendCommand(env, rule, parseKeyHash(hash), action, background);
   return turn?.state === "settled";

@@ -137,7 +137,7 @@ function createCollector(
   const trackedByIndex = rules.map(({ name }) => trackedRules.get(name));
   return (entry, number) => {
     const attributes = toRequestAttributes(entry);
-    const keys = requested.read(attributes, 1);
+    const keys = requested.read(attributes);
     const { indexes, refusedBy } = match(attributes, keys.client);
     const denyListIndex = refusedBy === undefined ? -1 : rules.indexOf(refusedBy);
     const ruleIndexes =

@@ -67,7 +67,7 @@ export class ReplayIsolate extends VirtualRuntime {
 
   /** Handles a request. `done` is not called if no rule covers it. */
   request(attributes: RequestAttributes, response: ResponseAttributes, done: DecisionCallback): void {
-    const keys = this.#requested.read(attributes, 1);
+    const keys = this.#requested.read(attributes);
     const { match } = this.#environment;
     let set = match(attributes, keys.client);
     if (set.refusedBy === undefined && keys.isPreflight)

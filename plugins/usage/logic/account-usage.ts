@@ -3,6 +3,7 @@
  * reservations. Each function returns its input if the row need not change.
  */
 import { getCalendarWindow } from "../../../shared/calendar.ts";
+import type { QueueSlotResult } from "../../../shared/protocol/command-result.ts";
 import type { ActionByKind } from "../../../shared/protocol/commands.ts";
 import type { GrantReply, LeaseRequest } from "../../../shared/protocol/messages.ts";
 import type { RulePolicy } from "../../../shared/protocol/policy.ts";
@@ -144,10 +145,25 @@ export const addReservation = (
     ? usage
     : { ...usage, reservations: [...usage.reservations, [ticket, cost] as const].slice(-RESERVATIONS_MAX) };
 
+/**
+ * Records a concurrency slot once for its ticket. In shadow mode a caller also runs without a slot, so its ticket is
+ * remembered here until it is settled.
+ */
+export function recordSlot(
+  usage: AccountUsage,
+  action: ActionByKind<"acquire">,
+  slot: QueueSlotResult | undefined,
+  now: EpochMs,
+): AccountUsage {
+  if (slot?.isRepeat || usage.reservations.some(([ticket]) => ticket === action.ticket)) return usage;
+  const known = slot?.state === "held" ? usage : addReservation(usage, { ...action, cost: 0 });
+  return addUsage(known, usage.rule, toEpochHour(now), action.cost, now);
+}
+
 export function recordSettlement(
   usage: AccountUsage,
   { ticket, cost }: ActionByKind<"settle">,
-  { calendar }: RulePolicy,
+  { calendar, atOnce }: RulePolicy,
   now: EpochMs,
 ): AccountUsage {
   const reservation = usage.reservations.find(([other]) => other === ticket);
@@ -155,7 +171,7 @@ export function recordSettlement(
   const [, reservedCost] = reservation;
   const logs = isPeriodStartHour(calendar, now) ? [usage.rule, getPeriodStartLog(usage.rule)] : [usage.rule];
   return logs.reduce<AccountUsage>(
-    (next, log) => addUsage(next, log, toEpochHour(now), cost ?? reservedCost, now),
+    (next, log) => addUsage(next, log, toEpochHour(now), atOnce ? 0 : (cost ?? reservedCost), now),
     {
       ...usage,
       reservations: usage.reservations.filter((other) => other !== reservation),

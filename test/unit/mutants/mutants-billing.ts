@@ -78,7 +78,13 @@ export const BILLING_MUTANTS: readonly Mutant[] = [
   {
     name: "a top-up leaves an automatic ban in place",
     seed: 4,
-    edits: [edit("owner/adjustments.ts", "now, true);\n  clearAutoBan(account);", "now, true);")],
+    edits: [
+      edit(
+        "owner/adjustments.ts",
+        "rechargeDebt(account, now);\n  clearAutoBan(account);",
+        "rechargeDebt(account, now);",
+      ),
+    ],
     caughtBy: ["limit-no-false-rejections"],
     ...NO_FAULTS,
   },

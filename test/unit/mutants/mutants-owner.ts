@@ -138,8 +138,8 @@ export const OWNER_MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         "owner/algorithms.ts",
-        "sum = Math.max(0, sum - limit * Math.max(0, until - last));",
-        "sum = Math.max(0, sum - 4 * limit * Math.max(0, until - last));",
+        "refilled = limit * Math.max(0, until - last);",
+        "refilled = 4 * limit * Math.max(0, until - last);",
       ),
     ],
     caughtBy: ["grants-within-limit", "max-overshoot"],
@@ -147,7 +147,7 @@ export const OWNER_MUTANTS: readonly Mutant[] = [
   {
     name: "every rejection extends an automatic ban",
     seed: 34,
-    edits: [edit("owner/auto-ban.ts", "!== undefined && bannedUntil <= now &&", "!== undefined &&")],
+    edits: [edit("owner/auto-ban.ts", "!== undefined && bannedUntil <= now;", "!== undefined;")],
     caughtBy: ["bans-enforced"],
   },
   {

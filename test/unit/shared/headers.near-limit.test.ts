@@ -62,14 +62,9 @@ it.each([
   },
 );
 
-it("a client is near its limit at half of a token bucket's burst, or at half of its own limit", () => {
+it("a client is near its limit at half of a token bucket's burst, which grows with the client's own limit", () => {
   const [bucket] = readRules([{ limit: 100, window: "1m", algorithm: "token-bucket", burst: 10 }]);
   const near = (limit: number, remaining: number): boolean | undefined =>
     bucket && isNearLimit({ rule: bucket, limit, remaining, resetAt: 0 as never });
-  expect([near(100, 6), near(100, 5), near(1_000, 501), near(1_000, 500)]).toEqual([
-    false,
-    true,
-    false,
-    true,
-  ]);
+  expect([near(100, 6), near(100, 5), near(1_000, 51), near(1_000, 50)]).toEqual([false, true, false, true]);
 });

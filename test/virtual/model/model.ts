@@ -75,6 +75,8 @@ export interface Outcome {
   readonly account?: Account;
   readonly found?: boolean;
   readonly duplicate?: boolean;
+  /** True for a refund that changes nothing. */
+  readonly isIneffective?: boolean;
 }
 
 export const createClient = (now: number): Client => ({
@@ -223,8 +225,8 @@ export class Model {
     const { now, count, bannedUntil } = this.#client;
     const quota = this.#getQuota();
     if (cost <= quota.remaining) return undefined;
-    // A cost that only exceeds a lower override fits again when the override is removed.
-    const isTooLarge = cost > Math.max(quota.limit, this.#getLimit(Number.POSITIVE_INFINITY));
+    // A cost that only exceeds a temporary override fits again when the override ends.
+    const isTooLarge = cost > Math.max(quota.limit, this.#getLimit(FOREVER - 1));
     const fitsAt = this.#findFit(cost, count);
     const isHeld = fitsAt === now && this.#used + cost > quota.limit;
     const retryAt = Math.max(bannedUntil, isHeld ? now + HELD_RETRY_MS : fitsAt);
@@ -285,10 +287,11 @@ export class Model {
     const duplicate = idempotencyKey !== undefined && client.idempotencyKeys.includes(idempotencyKey);
     if (duplicate) return { decision: this.#allow(), duplicate };
     if (idempotencyKey !== undefined) client.idempotencyKeys.push(idempotencyKey);
+    const isIneffective = kind === "refund" && client.count === 0;
     if (kind === "topUp") client.topUp += amount;
     else if (kind === "setCount") setCount(client, amount);
     else client.count = Math.max(0, client.count - amount);
-    return { decision: this.#allow(), duplicate };
+    return { decision: this.#allow(), duplicate, isIneffective };
   }
 
   /** The result of a command describes the client's next request. */

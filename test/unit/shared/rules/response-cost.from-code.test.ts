@@ -35,8 +35,8 @@ describe("under a token bucket", () => {
     [0, 0],
     [10, 10],
     [700, 700],
-    // The debt is capped at what one window refills.
-    [1e12, 1_001],
+    // The debt is capped at what 100 windows refill.
+    [1e12, 1_100],
   ])("a reservation of 400 with a final cost of %i takes %i tokens", (cost, count) => {
     const world = createWorld(BUCKET);
     const request = world.requestAndDeliver(0, { cost: 400 });

@@ -1,0 +1,33 @@
+/** What a client is charged, with real Durable Objects. `virtual/charges.test.ts` has the cases that depend on time. */
+import { env } from "cloudflare:workers";
+import { expect, it } from "vitest";
+import { createLimiter, type RuleDefinition } from "../../presets/core.ts";
+
+const create = (rule: object) =>
+  createLimiter({
+    env: { ...env, RULES: undefined, KEY_SECRET: crypto.randomUUID() },
+    rules: { api: { limit: 10, window: "30d", exact: true, deadline: "10s", ...rule } as RuleDefinition },
+  });
+
+it("cost.hold multiplies no cost", async () => {
+  const limiter = create({ cost: { by: "response-header:x-tokens", hold: 5, max: 5 } });
+  await (await limiter.reserve("api", "ann")).settle(2);
+  expect((await limiter.limit("api", "ann", { cost: 3 })).remaining).toBe(5);
+});
+
+it("a cost that exceeds the remaining quota starts a ban, and one above a limit from code does not", async () => {
+  const limiter = create({ block_for: "1h" });
+  await limiter.limit("api", "ann", { cost: 9 });
+  expect((await limiter.limit("api", "ann", { cost: 3 })).reason).toBe("blocked");
+  expect((await limiter.limit("api", "bob", { cost: 3, limit: 2 })).reason).toBe("too-large");
+});
+
+it("a token bucket keeps the debt of a settlement", async () => {
+  const limiter = create({ algorithm: "token-bucket", window: "1d" });
+  await (await limiter.reserve("api", "ann")).settle(100);
+  expect((await limiter.peek("api", "ann")).retryAfter).toBeGreaterThan(8 * 86_400);
+});
+
+it("a refund that changes nothing says so", async () => {
+  expect((await create({}).refund("api", "ann")).warning).toMatch(/^nothing was refunded/);
+});
