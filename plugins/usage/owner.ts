@@ -91,9 +91,10 @@ export class UsageOwner implements OwnerExtension {
     if (action.kind === "acquire" && action.slotUsage) {
       const { rule, key, shadow } = action.slotUsage;
       const usage = this.#getOrCreate(account, rule, key);
-      if (usage === undefined || (result.turn?.state !== "held" && !shadow)) return result;
-      account.pluginData = recordSlot(usage, action, result.turn, now);
-      return { ...result, isRecorded: true };
+      const { turn } = result;
+      if (usage === undefined || turn === undefined || (turn.state !== "held" && !shadow)) return result;
+      account.pluginData = recordSlot(usage, action, turn, now);
+      return { ...result, turn: { ...turn, isRecorded: true } };
     }
     const usage = getUsage(account);
     if (action.kind !== "settle" || usage === undefined) return result;

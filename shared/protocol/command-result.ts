@@ -17,6 +17,8 @@ export interface QueueSlotResult {
   readonly retryAt?: EpochMs;
   /** For a command with `slotUsage`: true if its ticket has held the slot before. Owners up to 0.6.0 omit it. */
   readonly isRepeat?: boolean;
+  /** For such a command: true if the owner has recorded the slot as usage, in this call or an earlier one. */
+  readonly isRecorded?: boolean;
 }
 
 /** The status of a client's account. */
@@ -116,8 +118,6 @@ export interface CommandResult {
    * to a hub. It is in the past, unless a hub was not reached in time.
    */
   readonly everywhereBy?: EpochMs;
-  /** For `acquire` with `slotUsage`: true if the owner has recorded the slot, in this call or an earlier one. */
-  readonly isRecorded?: boolean;
   /** For `acquire` and `settle`: the state of the queue slot. */
   readonly turn?: QueueSlotResult;
 }

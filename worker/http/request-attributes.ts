@@ -133,7 +133,7 @@ function hideUnsentLength(request: Request): RequestLike {
     return request;
   const headers = new Headers(request.headers);
   headers.delete("Content-Length");
-  return { method, url: request.url, headers, cf: request.cf };
+  return { method, url: request.url, headers, cf: (request as RequestLike).cf };
 }
 
 export const readAttributes = (

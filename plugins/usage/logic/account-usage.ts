@@ -152,11 +152,11 @@ export const addReservation = (
 export function recordSlot(
   usage: AccountUsage,
   action: ActionByKind<"acquire">,
-  slot: QueueSlotResult | undefined,
+  slot: QueueSlotResult,
   now: EpochMs,
 ): AccountUsage {
-  if (slot?.isRepeat || usage.reservations.some(([ticket]) => ticket === action.ticket)) return usage;
-  const known = slot?.state === "held" ? usage : addReservation(usage, { ...action, cost: 0 });
+  if (slot.isRepeat || usage.reservations.some(([ticket]) => ticket === action.ticket)) return usage;
+  const known = slot.state === "held" ? usage : addReservation(usage, { ...action, cost: 0 });
   return addUsage(known, usage.rule, toEpochHour(now), action.cost, now);
 }
 
