@@ -24,7 +24,7 @@ export interface AccessLogResult {
 
 const LIMIT = 60;
 const WINDOW_MS = 60_000;
-const RULES = [{ ...WITH_LEASES, window: `${WINDOW_MS / 1_000}s`, limit: LIMIT, threshold: 4 }];
+const RULES = [{ ...WITH_LEASES, window: `${WINDOW_MS / 1_000}s`, limit: LIMIT }];
 
 export function replayAccessLog(
   open: OpenClientWorld,

@@ -20,7 +20,7 @@ export const STEADY_WINDOWS = 20;
 /** Returns the client, which has recorded the results. */
 export function runSteadyClient(open: OpenClientWorld, options: SteadyOptions): Client {
   const { limit, share, isolates, seed, windows = STEADY_WINDOWS } = options;
-  const rules = [{ ...WITH_LEASES, window: `${WINDOW_MS / 1_000}s`, align: "clock", limit, threshold: 4 }];
+  const rules = [{ ...WITH_LEASES, window: `${WINDOW_MS / 1_000}s`, align: "clock", limit }];
   const { world, random, drawIsolate, client } = setUpScenario(open, { rules, isolates, seed });
   const end = world.now + windows * WINDOW_MS;
   while (world.now < end) {

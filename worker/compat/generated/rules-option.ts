@@ -350,6 +350,8 @@ export interface RuleOption {
    *
    * Expects a duration such as `"1h"` (from `"1s"` to `"366d"`), or `"hour"`, `"day"`, `"week"`, `"month"` or
    * `"year"`.
+   *
+   * Default: required, except with `"concurrent"`.
    * @example
    * ```ts
    * { window: "1m" }
