@@ -167,7 +167,7 @@ export class BriefHubConnection extends HubConnection {
     if (now >= this.#longUntil)
       this.#isolate.clients.leasableSince =
         this.#getTiming(now) === LONG_WATCH ? NEVER : this.#calls.getLeasableSince();
-    if (this.schedule.isWanted(now)) this.ensure();
+    this.ensure();
   }
 
   #getTiming(now: EpochMs): WatchTiming {
@@ -227,7 +227,6 @@ export class BriefHubConnection extends HubConnection {
   }
 
   protected override onFrame(until: EpochMs): void {
-    super.onFrame(until);
     this.#isolate.context = this.#kinds.get(until) ?? "other";
   }
 

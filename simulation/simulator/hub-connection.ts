@@ -135,8 +135,7 @@ export class HubConnection {
   onRequest(): void {
     this.schedule.countRequest();
     this.#isolate.clients.leasableSince = NEVER;
-    const jitter = this.#isolate.world.random();
-    if (this.schedule.isWanted(this.#isolate.now())) this.open(jitter);
+    this.open(this.#isolate.world.random());
   }
 
   onLeaseRequest(request: LeaseRequest): void {
@@ -148,7 +147,7 @@ export class HubConnection {
     return this.schedule.holdsLease;
   }
 
-  /** Connects even if the isolate is quiet. */
+  /** Connects if a connection is due. */
   ensure(): void {
     if (this.schedule.isDue(this.#isolate.now())) this.open(this.#isolate.world.random());
   }
@@ -260,9 +259,7 @@ export class HubConnection {
   }
 
   /** Called for each frame that reaches the context that listens until `until`. */
-  protected onFrame(_until: EpochMs): void {
-    this.schedule.onFrame();
-  }
+  protected onFrame(_until: EpochMs): void {}
 
   #receive(frame: Frame, until: EpochMs, ended: (how: WatchEnd) => void): void {
     const isolate = this.#isolate;

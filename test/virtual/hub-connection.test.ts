@@ -1,6 +1,5 @@
 /** An isolate's connection to its hub: its lifetime, its failures, and the reports that it carries. */
 import { expect, it } from "vitest";
-import { QUIET_REQUESTS } from "../../shared/hub/watch-schedule.ts";
 import { HIGH_LOAD_PER_SECOND } from "../../shared/owner/load.ts";
 import { sum } from "../../simulation/tools/statistics.ts";
 import { MINUTE, SECOND } from "./support/deployment.ts";
@@ -103,7 +102,7 @@ it.each(["with", "without"])(
     const { site, isolate } = await deployRule(RULE);
     if (connection === "without") site.network.fail(CONNECT);
     for (const continent of ["OC", "AF", "SA"]) {
-      await getStatuses(isolate, QUIET_REQUESTS, {
+      await getStatuses(isolate, 5, {
         cf: { colo: undefined, longitude: undefined, continent },
       });
       await site.advance(MINUTE);
@@ -111,6 +110,6 @@ it.each(["with", "without"])(
     expect(new Set(site.network.calls({ from: isolate, to: "hub" }).map(({ to }) => to.name))).toEqual(
       new Set(["oc"]),
     );
-    expect(await countReported(isolate, "oc")).toBe(3 * QUIET_REQUESTS);
+    expect(await countReported(isolate, "oc")).toBe(15);
   },
 );

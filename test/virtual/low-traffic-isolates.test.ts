@@ -2,7 +2,14 @@
 import { describe, expect, it } from "vitest";
 import { REPORTS_PROMPT } from "../../plugins/metrics/logic/reporter.ts";
 import { type Deployment, MINUTE, SECOND } from "./support/deployment.ts";
-import { AS_ADMIN, CLIENT_IP, callApi, countReported, deployRule } from "./support/single-rule.ts";
+import {
+  AS_ADMIN,
+  CLIENT_IP,
+  callApi,
+  countReported,
+  deployRule,
+  getStatuses,
+} from "./support/single-rule.ts";
 
 /** The local allowance covers every request of these tests. */
 const HIGH_THRESHOLD = { limit: 1_000, threshold: 100 };
@@ -10,7 +17,6 @@ const HIGH_THRESHOLD = { limit: 1_000, threshold: 100 };
 /** Returns an isolate whose first connection has closed. */
 async function startQuietIsolate(rule: object) {
   const { site, isolate } = await deployRule(rule);
-  const connectedAt = site.now;
   await isolate.fetch();
   await isolate.drain();
   const send = async (): Promise<number> => {
@@ -18,7 +24,7 @@ async function startQuietIsolate(rule: object) {
     await site.advance(SECOND);
     return status;
   };
-  return { site, connectedAt, send };
+  return { site, send };
 }
 
 const ban = (site: Deployment) =>
@@ -26,34 +32,38 @@ const ban = (site: Deployment) =>
 const changeLimit = (site: Deployment, limit = 1) =>
   callApi(site.startIsolate("ORD"), "rules/api", { limit, seconds: 3_600, confirm: true });
 
-it("an isolate with a request every 30 s connects for every fourth", async () => {
-  const { site, isolate } = await deployRule({ limit: 1_000, exact: true });
-  for (let count = 0; count < 12; count += 1) {
-    await isolate.fetch("/", { ip: `192.0.2.${count}` });
-    await site.advance(30 * SECOND);
-  }
-  expect(site.network.calls({ method: "connect" })).toHaveLength(3);
-});
-
-describe.each([
+it.each([
   ["a ban", ban],
   ["a temporary rule change", changeLimit],
-])("%s reaches a disconnected isolate", (_, restrict) => {
-  it("after at most five requests", async () => {
+])("%s reaches a disconnected isolate with its next request", async (_, restrict) => {
+  for (const idleMs of [0, 2 * MINUTE]) {
     const { site, send } = await startQuietIsolate(HIGH_THRESHOLD);
     await restrict(site);
-    for (let count = 0; count < 5; count += 1) await send();
-    expect(await send()).toBe(429);
-  });
-
-  it("with its first request two minutes after it last connected, although the hub has hibernated", async () => {
-    const { site, connectedAt, send } = await startQuietIsolate(HIGH_THRESHOLD);
-    await restrict(site);
-    await site.advanceTo(connectedAt + 2 * MINUTE);
+    await site.advance(idleMs);
     await send();
     expect(await send()).toBe(429);
-  });
+  }
 });
+
+it.each([
+  [100, "1m"],
+  [40, "1h"],
+])(
+  "a client that is blocked at %i per %s gets at most one request from each quiet isolate",
+  async (limit, window) => {
+    const { site, isolate } = await deployRule({ limit, window });
+    const quiet = site.startIsolates(20);
+    for (const [index, { fetch }] of quiet.entries()) await fetch("/", { ip: `192.0.2.${index}` });
+    await site.advance(40 * SECOND);
+    expect((await getStatuses(isolate, limit + 1)).at(-1)).toBe(429);
+    let allowed = 0;
+    for (let round = 0; round < 5; round++) {
+      await site.advance(SECOND);
+      for (const { fetch } of quiet) allowed += Number((await fetch()).ok);
+    }
+    expect(allowed).toBeLessThanOrEqual(quiet.length);
+  },
+);
 
 it("a disconnected isolate rejects no request under a limit that has been raised", async () => {
   const { site, send } = await startQuietIsolate({ limit: 1 });

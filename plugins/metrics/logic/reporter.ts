@@ -10,7 +10,6 @@
  * `shared/hub/flush-scheduler.ts` decides when a report is sent.
  */
 
-import { OBSERVED_FOR } from "../../../shared/hub/watch-schedule.ts";
 import type { DurationMs } from "../../../shared/time.ts";
 import { between, durationMs, type EpochMs, later, NEVER } from "../../../shared/time.ts";
 import { encodeReport, type IsolateStatus, type Receipt, type ReceiptReply } from "./report.ts";
@@ -34,6 +33,9 @@ export const REPORT_INTERVAL_MAX: DurationMs = durationMs(28_000);
  */
 export const REPORT_INTERVAL_QUIET: DurationMs = durationMs(900_000);
 export const REPORTS_PROMPT = 3;
+
+/** An isolate reports promptly for this long after an operator has used the dashboard or the API. */
+const OBSERVED_FOR: DurationMs = durationMs(900_000);
 
 /** The maximum number of unacknowledged reports. After that, the last one is resent. */
 export const REPORTS_UNACKED_MAX = 64;
