@@ -3,11 +3,12 @@
 import type { Env } from "../platform/env.ts";
 import { getHub } from "../platform/hub.ts";
 import { withTimeout } from "../platform/timer.ts";
-import { REGIONS } from "../shared/places/region.ts";
+import { REGIONS, type Region } from "../shared/places/region.ts";
 import { encodeAnnouncements } from "../shared/protocol/announcements.ts";
 import type { Announcement } from "../shared/protocol/messages.ts";
 import { LEASE_SCHEMA } from "../shared/protocol/schema.ts";
-import { type DurationMs, durationMs } from "../shared/time.ts";
+import { type DurationMs, durationMs, epochMs } from "../shared/time.ts";
+import { RefusedAnnouncements } from "./refused-announcements.ts";
 
 /**
  * With the shortest window, an owner deletes an account 4 s after a command, and a hub ignores older
@@ -15,13 +16,18 @@ import { type DurationMs, durationMs } from "../shared/time.ts";
  */
 const CONFIRM_TIMEOUT: DurationMs = durationMs(3_000);
 
+const isOverloadError = (result: PromiseSettledResult<unknown> | undefined): boolean =>
+  result?.status === "rejected" && Object(result.reason).overloaded === true;
+
 export class Announcer {
   readonly #env: Env;
   /** The calls to the hubs that have not ended. Each ends after `CALL_TIMEOUT` at the latest. */
   readonly #inFlight = new Set<Promise<unknown>>();
+  readonly #refused: RefusedAnnouncements;
 
   constructor(env: Env) {
     this.#env = env;
+    this.#refused = new RefusedAnnouncements(env, (region, again) => this.#send([region], again));
   }
 
   /**
@@ -29,12 +35,24 @@ export class Announcer {
    * reduces accuracy, but never increases the maximum overshoot.
    */
   async announce(announcements: readonly Announcement[]): Promise<boolean> {
+    const onRefused = this.#refused.track(announcements, epochMs(Date.now()));
+    const results = await this.#send(REGIONS, announcements);
+    onRefused(REGIONS.filter((_, index) => isOverloadError(results[index])));
+    return results.every((result) => result.status === "fulfilled" && result.value >= LEASE_SCHEMA);
+  }
+
+  async #send(
+    regions: readonly Region[],
+    announcements: readonly Announcement[],
+  ): Promise<readonly PromiseSettledResult<number>[]> {
     const frame = encodeAnnouncements(announcements);
-    const calls = Promise.allSettled(REGIONS.map((region) => getHub(this.#env, region).announce(frame)));
+    const calls = Promise.allSettled(
+      regions.map(async (region) => getHub(this.#env, region).announce(frame)),
+    );
     this.#inFlight.add(calls);
     const results = await calls;
     this.#inFlight.delete(calls);
-    return results.every((result) => result.status === "fulfilled" && result.value >= LEASE_SCHEMA);
+    return results;
   }
 
   /**

@@ -28,6 +28,7 @@ function isMissing({ plugins }: ObjectRoles, name: ObjectPluginName): boolean {
 
 export const HUB_METHODS: MethodTable<RegionHubMethods> = {
   announce: (roles, frame) => roles.hub.announce(frame),
+  getSheddingMs: (roles, ruleVersions) => roles.hub.getSheddingMs(ruleVersions),
   listEntries: (roles, query) => roles.hub.listEntries(query),
   ruleChanges: (roles, changes) => roles.hub.ruleChanges(changes),
   commandNetworks: async (roles, ...args) => roles.hub.commandNetworks(...args),

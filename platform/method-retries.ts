@@ -26,6 +26,7 @@ export const IS_RETRIED: Readonly<Record<keyof KeyOwnerMethods | "fetch", boolea
   finalUsage: true,
   forget: true,
   getHeldUsage: true,
+  getSheddingMs: true,
   history: true,
   inspect: true,
   keySecrets: true,

@@ -51,6 +51,11 @@ export interface OwnerMethods {
 export interface HubCoreMethods {
   /** Receives an owner's announcements. Returns the newest schema that this hub can read. */
   announce(frame: Uint8Array): number;
+  /**
+   * Returns how much longer each of these rules sheds load.
+   * @internal because only owners call it, and existing stubs of the objects lack it
+   */
+  getSheddingMs(ruleVersions: readonly string[]): readonly number[];
   /** Returns a page of the manual bans or overrides. */
   listEntries(query: ListQuery): readonly StoredEntry[];
   /** Stores rule changes and sends them to the region's isolates. Returns all stored changes. */

@@ -6,9 +6,11 @@
  *                          ▲                    │
  *                          └───lost, refused────┘
  *
- * Messages have sequence numbers, so a duplicate counts only once.
+ * Messages have sequence numbers, so a duplicate counts only once. Messages to the hub also share its budget
+ * (`report-budget.ts`).
  */
 import { between, type DurationMs, durationMs, type EpochMs, NEVER } from "../time.ts";
+import { ReportTurns } from "./report-budget.ts";
 
 /** The interval between two checks for data to send. */
 export const POLL_INTERVAL: DurationMs = durationMs(1_000);
@@ -33,10 +35,18 @@ export interface OutboundTopic<Message extends OutboundMessage = OutboundMessage
   readonly method: string;
   /** True if the data is withheld while the isolate has never listened to a hub. */
   readonly needsHub?: boolean;
+  /**
+   * Set if the messages go to the hub. They either wait for the isolate's turn, or keep their own interval and postpone
+   * that turn.
+   */
+  readonly turn?: "waits" | "borrows";
   /** True if there is data that must not wait for the next request. */
   needsContext(now: EpochMs): boolean;
-  /** How long the data may be batched, or `undefined` if there is none. */
-  getInterval(now: EpochMs): DurationMs | undefined;
+  /**
+   * How long the data may be batched, or `undefined` if there is none.
+   * @param offsetMs shifts a schedule that all isolates have in common
+   */
+  getInterval(now: EpochMs, offsetMs: DurationMs): DurationMs | undefined;
   takeMessages(now: EpochMs): readonly Message[];
   /** Handles the outcome of a call. Returns the error, if the receiver could not decode the message. */
   onReply(message: Message, reply: CallReply, now: EpochMs): string | undefined;
@@ -52,9 +62,11 @@ export interface OutboundTopic<Message extends OutboundMessage = OutboundMessage
 }
 
 export class FlushScheduler {
+  readonly turns: ReportTurns = new ReportTurns();
   readonly #topics: readonly OutboundTopic[];
   #startedAt: EpochMs = NEVER;
   #endsAt: EpochMs = NEVER;
+  #polledAt: EpochMs = NEVER;
   /** When each topic was last sent, or last had nothing to send. */
   readonly #flushedAt = new Map<string, EpochMs>();
 
@@ -67,6 +79,7 @@ export class FlushScheduler {
     if (!this.#isPolling(now)) {
       // No context was polling. The gap does not count towards the batching intervals.
       this.#startedAt = now;
+      this.#polledAt = now;
       this.#flushedAt.clear();
     }
     this.#endsAt = endsAt;
@@ -95,22 +108,30 @@ export class FlushScheduler {
   }
 
   /**
-   * Returns the messages to send now. A context's final poll sends everything, because the next request may
-   * not arrive for a long time.
+   * Returns the messages to send now. A context's final poll sends everything, even out of turn, because the
+   * next request may never arrive.
    * @param hasHub false to withhold the topics with `needsHub`
    */
   takeDue(now: EpochMs, hasHub: boolean = true): readonly OutboundMessage[] {
-    return this.#topics.flatMap((topic) =>
-      (hasHub || topic.needsHub !== true) && this.#isDue(topic, now) ? topic.takeMessages(now) : [],
-    );
+    // The clock may have been set back.
+    const hasTurn = this.turns.advance(durationMs(Math.max(0, between(this.#polledAt, now))));
+    this.#polledAt = now;
+    return this.#topics.flatMap((topic) => {
+      if ((topic.needsHub === true && !hasHub) || !this.#isDue(topic, hasTurn, now)) return [];
+      const messages = topic.takeMessages(now);
+      if (topic.turn === "borrows" || (topic.turn === "waits" && !hasTurn))
+        this.turns.borrow(messages.length);
+      return messages;
+    });
   }
 
-  #isDue(topic: OutboundTopic, now: EpochMs): boolean {
-    const intervalMs = topic.getInterval(now);
+  #isDue(topic: OutboundTopic, hasTurn: boolean, now: EpochMs): boolean {
+    const intervalMs = topic.getInterval(now, this.turns.offsetMs);
     const flushedAt = this.#flushedAt.get(topic.method) ?? this.#startedAt;
     const isFinalPoll = now >= this.#endsAt;
     if (intervalMs !== undefined && between(flushedAt, now) < (isFinalPoll ? NO_DELAY : intervalMs))
       return false;
+    if (intervalMs !== undefined && topic.turn === "waits" && !hasTurn && !isFinalPoll) return false;
     this.#flushedAt.set(topic.method, now);
     return intervalMs !== undefined;
   }

@@ -1,5 +1,5 @@
 /** Describes the state of the dashboard's connection, and problems of the limiter itself. Pure. */
-import { SHEDDING_SHOWN_FOR } from "../../../shared/protocol/dashboard-stream.ts";
+import { OVERLOAD_SHOWN_FOR, SHEDDING_SHOWN_FOR } from "../../../shared/protocol/dashboard-stream.ts";
 import { mergeShedding } from "../../metrics/logic/shedding.ts";
 import { formatList, formatQuota, formatTimeOfDay } from "./phrases.ts";
 import type { State } from "./state.ts";
@@ -64,6 +64,21 @@ export function describeOutages(state: State, now: number): readonly string[] {
     };
     return `${outage} ${fallbackText[rule.onFailure ?? "local"]}`;
   });
+}
+
+/** Returns one message for all hubs that are overloaded, or have recently been. */
+export function describeOverloads({ limited }: State, now: number): readonly string[] {
+  const overloads = [...limited.values()].flatMap(({ region, overload }) =>
+    overload !== undefined && now - overload.until < OVERLOAD_SHOWN_FOR ? { region, ...overload } : [],
+  );
+  if (overloads.length === 0) return [];
+  const regions = formatList(overloads.map(({ region }) => region));
+  const since = formatTimeOfDay(Math.min(...overloads.map((overload) => overload.since)), now);
+  const until = formatTimeOfDay(Math.max(...overloads.map((overload) => overload.until)), now);
+  const subject = overloads.length === 1 ? `The hub of ${regions} was` : `The hubs of ${regions} were`;
+  return [
+    `${subject} overloaded ${since === until ? `at ${since}` : `from ${since} to ${until}`}. During an overload, bans can apply late, and clients under their limit can be rejected. Unless an attack had just begun, spread your traffic over Workers with separate Durable Objects.`,
+  ];
 }
 
 export interface SheddingNotice {

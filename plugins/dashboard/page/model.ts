@@ -2,7 +2,7 @@
 import type { AttributedRuleChange, LiveRule } from "../../../shared/protocol/dashboard-stream.ts";
 import type { ActiveManualChange } from "../logic/global-view.ts";
 import { type LimitedRow, listLimitedNow } from "./denial-history.ts";
-import { describeOutages, describeShedding, type SheddingNotice } from "./health.ts";
+import { describeOutages, describeOverloads, describeShedding, type SheddingNotice } from "./health.ts";
 import { getCurrentOverview, getPastOverview, type LimitedOverview } from "./limited-overview.ts";
 import { describeHubErrors } from "./refusals.ts";
 import type { SelectedClient } from "./selected-client.ts";
@@ -59,6 +59,6 @@ export function buildModel(state: State, { client, ruleFilter, past }: Selection
     snapshot: buildOverview(state, client, now, ruleFilter),
     activeChanges: state.everywhere.listActiveChanges(now),
     shedding: describeShedding(state, now),
-    problems: [...describeHubErrors(state), ...describeOutages(state, now)],
+    problems: [...describeHubErrors(state), ...describeOverloads(state, now), ...describeOutages(state, now)],
   };
 }

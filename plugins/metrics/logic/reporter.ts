@@ -201,7 +201,7 @@ export class Reporter {
     if (putAway) this.#startNewTally();
   }
 
-  /** Records that a dashboard is open until `until`. Until then, every poll may send a report. */
+  /** Records that a dashboard is open until `until`. Until then, the isolate reports at each of its turns. */
   markWatched(until: EpochMs, now: EpochMs): void {
     this.#isDirty ||= !this.#isWatched(now);
     this.#watchedUntil = later(this.#watchedUntil, until);

@@ -11,6 +11,7 @@ export const createReportTopic = (reporter: Reporter): OutboundTopic<ReportMessa
   method: "report",
   // The limiter for wrong admin tokens never connects to a hub, and hubs count only the application's requests.
   needsHub: true,
+  turn: "waits",
   // Decision counters can wait for the next request.
   needsContext: () => false,
   getInterval: (now) => reporter.getInterval(now),

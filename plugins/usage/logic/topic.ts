@@ -24,11 +24,16 @@ export interface UsageMessage extends OutboundMessage {
 
 export const createUsageTopic = (usage: PendingUsage): OutboundTopic<UsageMessage> => ({
   method: "usage",
+  // An evicted isolate loses its unsent usage, so usage is never delayed.
+  turn: "borrows",
   needsContext: () => usage.batchDelayMs !== undefined,
   // All isolates send new usage in the same second, so that their hub can sleep for the rest of the interval.
-  getInterval(now) {
+  // If they are too many for one second, the offset spreads them.
+  getInterval(now, offsetMs) {
     const delayMs = usage.batchDelayMs;
-    return delayMs === USAGE_INTERVAL && now % USAGE_INTERVAL < POLL_INTERVAL ? NO_DELAY : delayMs;
+    return delayMs === USAGE_INTERVAL && (now - offsetMs) % USAGE_INTERVAL < POLL_INTERVAL
+      ? NO_DELAY
+      : delayMs;
   },
   takeMessages: (now) => usage.getPendingMessages(now).map((body) => ({ method: "usage", body })),
   onReply: (_, reply) => void usage.onMessage(String(reply?.value)),

@@ -102,6 +102,12 @@ export class Outbox {
     return this.#channels.find(({ getSource }) => getSource !== undefined)?.getSource?.() ?? "";
   }
 
+  /** Sets the time between this isolate's turns to report. With 0, it may report at every poll. */
+  setReportInterval(intervalMs: DurationMs): void {
+    const { turns } = this.#scheduler;
+    if (intervalMs !== turns.intervalMs) turns.update(intervalMs, Math.random());
+  }
+
   /**
    * Starts a session in the context of a request that listens to the hub. It replaces the previous session.
    */
