@@ -23,10 +23,21 @@ const MEASURED_WINDOWS = 3;
 
 type Rules = Omit<Application, "api">;
 
-const CASES: Readonly<Record<string, Rules>> = {
-  "20 per minute": { rule: { limit: 20, window: "1m" } },
-  "60 per minute": { rule: { limit: 60, window: "1m" } },
-  "100 per minute": { rule: { limit: 100, window: "1m" } },
+interface Case {
+  readonly rules: Rules;
+  readonly scale?: number;
+  readonly isolatesPerUser?: number;
+}
+
+/** Within an hour or a day, a user reaches many isolates. */
+const LONG_WINDOW = { scale: 500, isolatesPerUser: 30 };
+
+const CASES: Readonly<Record<string, Case>> = {
+  "20 per minute": { rules: { rule: { limit: 20, window: "1m" } } },
+  "60 per minute": { rules: { rule: { limit: 60, window: "1m" } } },
+  "100 per minute": { rules: { rule: { limit: 100, window: "1m" } } },
+  "100 per hour": { rules: { rule: { limit: 100, window: "1h" } }, ...LONG_WINDOW },
+  "100 per 24 hours": { rules: { rule: { limit: 100, window: "24h" } }, ...LONG_WINDOW },
 };
 
 interface OrdinaryUsers extends Workload {
@@ -35,14 +46,18 @@ interface OrdinaryUsers extends Workload {
 }
 
 /** Each user sends at random times, at its own rate of 30 to 60 % of the first rule's limit. */
-export function buildOrdinaryUsers(rules: Rules, users: number): OrdinaryUsers {
+export function buildOrdinaryUsers(
+  rules: Rules,
+  users: number,
+  isolatesPerUser: number = ISOLATES_PER_USER,
+): OrdinaryUsers {
   const windowMs = WINDOWS[rules.rule.window ?? "1m"];
   return {
     ...rules,
     api: "limit",
     users,
     windowSeconds: windowMs / SECOND,
-    isolates: ISOLATES / SCALE,
+    isolates: Math.max(isolatesPerUser, ISOLATES / SCALE),
     warmUpMs: WARM_UP_WINDOWS * windowMs,
     traffic: (random, isolates) =>
       Array.from({ length: users }, (_, client) => {
@@ -50,13 +65,11 @@ export function buildOrdinaryUsers(rules: Rules, users: number): OrdinaryUsers {
         // Users that all started at once would be a flood of new clients.
         const start = random() * windowMs;
         const lengthMs = (WARM_UP_WINDOWS + MEASURED_WINDOWS) * windowMs - start;
-        return steady({ clients: 1, everyMs, lengthMs })(random, ISOLATES_PER_USER).map(
-          ({ at, isolate }) => ({
-            at: start + at,
-            client,
-            isolate: (client + isolate) % isolates,
-          }),
-        );
+        return steady({ clients: 1, everyMs, lengthMs })(random, isolatesPerUser).map(({ at, isolate }) => ({
+          at: start + at,
+          client,
+          isolate: (client + isolate) % isolates,
+        }));
       }).flat(),
   };
 }
@@ -73,8 +86,8 @@ const formatUsers = (multiple: number): string => formatNumber(Number((USERS * m
 export async function bench({ progress }: Context): Promise<Outcome> {
   const onecount = createOnecount(await buildBundle());
   const rows = [];
-  for (const [name, rules] of Object.entries(CASES)) {
-    const workload = buildOrdinaryUsers(rules, USERS / SCALE);
+  for (const [name, { rules, scale = SCALE, isolatesPerUser }] of Object.entries(CASES)) {
+    const workload = buildOrdinaryUsers(rules, USERS / scale, isolatesPerUser);
     const bill = await measureBill(onecount, workload);
     const { connections, messages } = bill.byRole.hub;
     const announcements = USERS * getAnnouncementRate(workload, bill);
@@ -82,10 +95,11 @@ export async function bench({ progress }: Context): Promise<Outcome> {
       name,
       bill,
       announcements,
-      // At worst, each announcement is a new claim of two windows, and all isolates are in one region.
-      claims: announcements * 2 * workload.windowSeconds,
+      // Short claims are too few to count. At worst, each announcement is a new one that lasts two windows.
+      claims: isolatesPerUser ? scale * bill.claims : announcements * 2 * workload.windowSeconds,
+      // At worst, all isolates are in one region.
       events:
-        announcements + (SCALE * (connections + messages)) / (MEASURED_WINDOWS * workload.windowSeconds),
+        announcements + (scale * (connections + messages)) / (MEASURED_WINDOWS * workload.windowSeconds),
     });
     progress(rows.length / Object.keys(CASES).length);
   }
@@ -93,7 +107,7 @@ export async function bench({ progress }: Context): Promise<Outcome> {
     limit: ({ name }) => name,
     "announcements/s": ({ announcements }) => announcements.toFixed(0),
     "events/s at a hub": ({ events }) => events.toFixed(0),
-    "claims, at most": ({ claims }) => formatNumber(Math.round(claims)),
+    claims: ({ claims }) => formatNumber(Math.round(claims)),
     "users before shedding": ({ announcements, claims }) =>
       formatUsers(Math.min(ANNOUNCEMENTS_PER_SECOND / announcements, CLAIMS_MAX / claims)),
     "users that saturate a hub": ({ events }) => formatUsers(HUB_CAPACITY / events),
@@ -102,7 +116,8 @@ export async function bench({ progress }: Context): Promise<Outcome> {
     "$/million": ({ bill }) => fixed(bill.usdPerMillion),
   });
   const title = `${formatNumber(USERS)} users at 30 to 60 % of their limit, each on ${ISOLATES_PER_USER} of ${formatNumber(ISOLATES)} isolates.
-One in ${SCALE} users and isolates runs. The hubs' load is multiplied back, as if they never shed announcements.`;
+One in ${SCALE} users and isolates runs. In the long windows, one in ${LONG_WINDOW.scale} users runs, on ${LONG_WINDOW.isolatesPerUser} isolates.
+The hubs' load is multiplied back, as if they never shed announcements.`;
   const goals = rows.map(({ name, events }) =>
     atMost(`${name}: at most ${HUB_CAPACITY} events per second at a hub`, events, HUB_CAPACITY),
   );

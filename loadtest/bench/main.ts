@@ -14,6 +14,7 @@ const BENCHMARKS: Readonly<Record<string, () => Promise<{ bench(context: Context
   service: () => import("./service.ts"),
   bill: () => import("./bill.ts"),
   "large-site": () => import("./large-site.ts"),
+  "crowded-hub": () => import("./crowded-hub.ts"),
   botnet: () => import("./botnet.ts"),
   latency: () => import("./latency.ts"),
   processes: () => import("./processes.ts"),

@@ -25,6 +25,7 @@ startup     the cost of a cold start in workerd
 service     the cost of a call through the service binding, and of starting the second Worker
 bill        what Cloudflare would charge, simulated in virtual time
 large-site  the load that 100,000 ordinary users put on the hubs, scaled down and in virtual time
+crowded-hub how many isolates one hub serves, with and without a dashboard, in virtual time
 botnet      what up to a million bots do to the hubs and to other clients, in virtual time
 latency     the latency that each limiter adds at four POPs
 processes   throughput and latency on one to three workerd processes, if SeaweedFS is installed
@@ -37,8 +38,8 @@ throughput  the CPU time per request in workerd, compared with other limiters an
                ${CASES.join(", ")}
 --starts LIST  the Workers that startup measures (default: all): some of
                ${STARTUP_WORKERS.join(", ")}
---workloads RE the workloads of bill and botnet whose names match this regular expression, such as "login|llm"
-               (default: all)
+--workloads RE the workloads of bill, crowded-hub and botnet whose names match this regular expression,
+               such as "login|llm" (default: all)
 --log FILE     the access log for the workloads of bill that replay one (default: examples/traffic/access.log)
 --beside ID    another commit for throughput and bill to measure, or "none" (default: ${RELEASE} for throughput,
                none for bill)

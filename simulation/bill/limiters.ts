@@ -12,6 +12,7 @@ export const WINDOWS = {
   "1m": MINUTE,
   "15m": 15 * MINUTE,
   "1h": HOUR,
+  "24h": DAY,
   day: DAY,
   month: 30 * DAY,
 } as const;
@@ -67,9 +68,11 @@ interface Package {
   };
 }
 
+const getAddress = (client: number): string =>
+  `10.${(client >> 16) & 255}.${(client >> 8) & 255}.${client & 255}`;
+
 function createRequest({ colo, continent, longitude }: Pop, client: number, id = 0): Request {
-  const address = `10.${(client >> 16) & 255}.${(client >> 8) & 255}.${client & 255}`;
-  const headers = { "cf-connecting-ip": address, "x-visit": String(id) };
+  const headers = { "cf-connecting-ip": getAddress(client), "x-visit": String(id) };
   const cf = { colo, continent, longitude: String(longitude), asn: 64_500 };
   return Object.assign(new Request("https://site.example/", { headers }), { cf });
 }
@@ -93,6 +96,7 @@ export const createOnecount = (bundle: Bundle): Limiter => ({
         return new Response(null, { status: visit?.status ?? 204, headers: { "x-tokens": tokens } });
       });
       return {
+        ban: (client) => limiter.block("main", getAddress(client), 60),
         async handle(visit, onDecided) {
           const id = ++lastId;
           running.set(id, [visit, onDecided]);

@@ -40,6 +40,8 @@ export interface Measurement {
   /** The price of 30 days with this traffic. */
   readonly usdPerMonth: number;
   readonly warnings: Readonly<Record<string, number>>;
+  /** The claims that a hub has stored, and that are in force when the measurement ends. */
+  readonly claims: number;
   /** Only for a workload with `hubScale`. */
   readonly hubs?: HubMeasurement;
 }
@@ -132,6 +134,12 @@ class Run {
     if (platform.errors.length > 0) throw platform.errors[0];
   }
 
+  countClaims(): number {
+    const { objects, clock } = this.platform;
+    const row = objects.find(isHub)?.storage.kv.get("claims") as ReadonlyMap<string, number> | undefined;
+    return [...(row?.values() ?? [])].filter((end) => end > clock.now).length;
+  }
+
   /** Bans a new client every 30 s. Its local allowance lets it pass any isolate that has not received the ban. */
   #scheduleBans(isolates: readonly Isolate[], from: number, until: number): void {
     const { clock, onError } = this.platform;
@@ -182,6 +190,7 @@ export async function measureBill(limiter: Limiter, workload: Workload, seed = 1
   await run.play();
   await run.wait(cleanupMs);
   const byRole = run.platform.takeMeter();
+  const claims = run.countClaims();
   // The last requests are still waiting for their handlers.
   await run.wait(MINUTE);
   const total = sumCounts(Object.values(byRole));
@@ -194,6 +203,7 @@ export async function measureBill(limiter: Limiter, workload: Workload, seed = 1
     usdPerMillion,
     usdPerMonth: (usdPerMillion * run.outcomes.requests * 30 * DAY) / (1e6 * lengthMs),
     warnings: run.platform.warnings,
+    claims,
     ...(hubScale !== undefined && {
       hubs: {
         peakPerSecond: hubScale * run.hubLoad.getPeakPerSecond(),

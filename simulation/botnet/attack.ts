@@ -1,16 +1,22 @@
 /** Runs a botnet against the package's bundle in virtual time, and observes the hubs and the other clients meanwhile. */
 
-import { type Application, createOnecount, type WorkerInstance } from "../bill/limiters.ts";
+import { type Application, createOnecount } from "../bill/limiters.ts";
 import { SECOND } from "../bill/traffic.ts";
 import type { Bundle } from "../virtual-platform/bundle.ts";
 import type { Actor } from "../virtual-platform/clock.ts";
 import type { VirtualObject } from "../virtual-platform/durable-object.ts";
 import type { Faults } from "../virtual-platform/faults.ts";
-import { POPS, type Pop } from "../virtual-platform/places.ts";
 import { Platform } from "../virtual-platform/platform.ts";
-
-/** The events per second that a Durable Object can handle. */
-export const CAPACITY = 500;
+import {
+  CAPACITY,
+  HUB,
+  type Isolate,
+  openDashboard,
+  PLACE,
+  readMetrics,
+  startCrowd,
+  WARM_UP_MS,
+} from "./crowd.ts";
 
 export interface Attack extends Pick<Application, "rule" | "secondRule"> {
   /** This many new bots start each second. */
@@ -25,6 +31,8 @@ export interface Attack extends Pick<Application, "rule" | "secondRule"> {
   readonly scale: number;
   /** How long after the attack quiet clients are expected to be decided locally again. */
   readonly recoveryMs: number;
+  /** A dashboard is open, and this many more isolates in the region report to it. */
+  readonly watchedIsolates?: number;
 }
 
 /** Rates and sizes are multiplied by the scale. */
@@ -40,12 +48,10 @@ export interface AttackResult {
   /** The requests over the limit that new isolates allow once the hubs have hibernated. */
   readonly allowedOverLimit: number;
   readonly waitingAfterRecovery: number;
+  /** How long a rule sheds after the last bot has started. */
+  readonly sheddingMs: number;
 }
 
-type Isolate = Actor & WorkerInstance & { hasEnded?: boolean };
-
-const PLACE = POPS[0] as Pop;
-const HUB = "weur";
 /** An isolate contacts at most 50 new owners per second. */
 const BOTS_PER_ISOLATE = 40;
 const BOT_GAP_MS = 200;
@@ -95,6 +101,15 @@ export async function runAttack(bundle: Bundle, attack: Attack): Promise<AttackR
     if (error !== undefined) throw error;
   }
 
+  if (attack.watchedIsolates !== undefined) {
+    startCrowd(platform, limiter, {
+      count: attack.watchedIsolates / scale,
+      lengthMs: (seconds + 3) * SECOND,
+    });
+    await wait(WARM_UP_MS);
+    openDashboard(platform);
+  }
+
   const botsPerSecond = attack.botsPerSecond / scale;
   const isolateCount = Math.ceil((botsPerSecond * isolatesPerBot * (secondRule ? 2 : 1)) / BOTS_PER_ISOLATE);
   const isolates = Array.from({ length: Math.max(4, isolateCount) }, start);
@@ -134,6 +149,7 @@ export async function runAttack(bundle: Bundle, attack: Attack): Promise<AttackR
     await wait(SECOND);
     eventRates.push(scale * hubEvents);
   }
+  const endedAt = clock.now;
   const getKb = (isolate: Isolate): number => (scale * (bytes.get(isolate) ?? 0)) / 1_000;
   const steadySeconds = seconds - onsetSeconds;
   const isolateKbPerSecond = getKb(pick(0)) / steadySeconds;
@@ -142,7 +158,8 @@ export async function runAttack(bundle: Bundle, attack: Attack): Promise<AttackR
   send(0, newIsolate, VISITORS - 1);
   await wait(100);
   const newIsolateKb = getKb(newIsolate);
-  await wait(requestsPerBot * BOT_GAP_MS + 5 * SECOND);
+  await wait(requestsPerBot * BOT_GAP_MS + 3 * SECOND);
+  const { shedding = [] } = await readMetrics(platform);
 
   for (const isolate of [...isolates, newIsolate]) isolate.hasEnded = true;
   await wait(15 * SECOND);
@@ -162,6 +179,7 @@ export async function runAttack(bundle: Bundle, attack: Attack): Promise<AttackR
     overloadedSeconds: eventRates.filter((rate) => rate > CAPACITY).length,
     isolateKbPerSecond,
     newIsolateKb,
+    sheddingMs: Math.max(0, ...shedding.map(({ until }) => until - endedAt)),
     ...counts,
   };
 }

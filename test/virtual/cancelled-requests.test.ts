@@ -9,9 +9,6 @@ import { deployRule, getStatuses } from "./support/single-rule.ts";
 
 it("the next request sends the usage that a cancelled one left behind", async () => {
   const { site, isolate } = await deployRule({ limit: 100, threshold: 50, usage: true });
-  // After its first connection, a low-traffic isolate sends usage without one.
-  await isolate.fetch();
-  await isolate.drain();
   await isolate.fetch("/", { ip: "192.0.2.2" });
   isolate.cancelInvocations();
   await site.advance(5 * SECOND);

@@ -53,8 +53,8 @@ it.each<[Case, number]>([
   [{ alone: 70, spread: 200, others: "new" }, 150],
   [{ alone: 70, spread: 200, others: "new", fromCode: true }, 220],
   [{ alone: 70, spread: 200, others: "new", fromCode: true, threshold: 4 }, LIMIT],
-  [{ alone: 70, spread: 300, others: "quiet" }, 300],
-  [{ alone: 101, spread: 300, others: "quiet" }, 300],
+  [{ alone: 70, spread: 300, others: "quiet" }, 200],
+  [{ alone: 101, spread: 300, others: "quiet" }, LIMIT + ISOLATES],
 ])(
   "a client that spreads out (%j) gets at most %i",
   async (traffic, most) => {

@@ -1,6 +1,12 @@
 /** Earlier versions and the current code keep the bound side by side, and through an upgrade and a rollback. */
 import { describe, expect, it } from "vitest";
-import { RELEASE_0_3, RELEASE_0_4, RELEASE_0_5, releasedSource } from "../../loadtest/tools/released.ts";
+import {
+  RELEASE_0_3,
+  RELEASE_0_4,
+  RELEASE_0_5,
+  RELEASE_0_6,
+  releasedSource,
+} from "../../loadtest/tools/released.ts";
 import { cases } from "../length.ts";
 import { type Case, type Exchange, getPop, type Rule } from "./plain-object/case.ts";
 import { checkUpperBound, judge } from "./plain-object/checks.ts";
@@ -30,7 +36,7 @@ const ROLLOUTS: Readonly<Record<string, readonly Stage[]>> = {
   ],
 };
 
-const RUNS = [RELEASE_0_3, RELEASE_0_4, RELEASE_0_5].flatMap((release) =>
+const RUNS = [RELEASE_0_3, RELEASE_0_4, RELEASE_0_5, RELEASE_0_6].flatMap((release) =>
   Object.entries(ROLLOUTS).map(([name, stages]) => ({ name, release, stages })),
 );
 

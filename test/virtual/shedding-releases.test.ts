@@ -1,16 +1,30 @@
-/** Claims and load shedding between version 0.5.0 and the current code. */
+/** Claims and load shedding between earlier versions and the current code. */
 import { describe, expect, it } from "vitest";
-import { RELEASE_0_5, releasedSource } from "../../loadtest/tools/released.ts";
+import { RELEASE_0_5, RELEASE_0_6, releasedSource } from "../../loadtest/tools/released.ts";
 import { MINUTE, SECOND } from "./support/deployment.ts";
 import { countAllowedElsewhere, flood, SMALL_HUBS, useUp } from "./support/flood.ts";
-import { deployRule, getStatuses } from "./support/single-rule.ts";
+import { countReported, deployRule, getStatuses } from "./support/single-rule.ts";
 
-const source = releasedSource(RELEASE_0_5);
-const OLD = { source, constants: undefined };
 const NEW = { source: undefined, constants: SMALL_HUBS };
 const RULE = { limit: 20, window: "1m" };
 
-describe.skipIf(source === undefined)("with version 0.5.0", () => {
+describe.skipIf(releasedSource(RELEASE_0_5) === undefined).each([
+  ["0.5.0", { source: releasedSource(RELEASE_0_5), constants: undefined }],
+  ["0.6.0", { source: releasedSource(RELEASE_0_6), constants: SMALL_HUBS }],
+])("with version %s", (_, OLD) => {
+  it.each(["redeployWorkers", "redeployObjects"] as const)(
+    "%s: the reports of many isolates add up",
+    async (method) => {
+      const { site, isolate } = await deployRule(RULE, NEW);
+      await site[method](OLD);
+      const isolates = [isolate, ...Array.from({ length: 23 }, () => site.startIsolate())];
+      for (const [index, { fetch }] of isolates.entries()) await fetch("/", { ip: `192.0.2.${index}` });
+      await site.advance(30 * SECOND);
+      expect(await countReported(isolate)).toBe(isolates.length);
+      expect(site.lines.filter(({ level }) => level === "error")).toEqual([]);
+    },
+  );
+
   it.each(["redeployWorkers", "redeployObjects"] as const)(
     "%s: a client keeps to its limit in a flood",
     async (method) => {

@@ -1,10 +1,18 @@
-/** What operators see of load shedding: the log, the metrics, the dashboard and the CLI. */
+/** What operators see of load shedding and of an overloaded hub: the log, the metrics, the dashboard and the CLI. */
 import { expect, it } from "vitest";
 import { buildModel, type Model } from "../../plugins/dashboard/page/model.ts";
 import { createState } from "../../plugins/dashboard/page/state.ts";
 import { applyMessage } from "../../plugins/dashboard/page/state-updates.ts";
 import { runCommand } from "./support/command.ts";
-import { DAY, type DefaultWorker, type Deployment, HOUR, MINUTE, SECOND } from "./support/deployment.ts";
+import {
+  createOverloadError,
+  DAY,
+  type DefaultWorker,
+  type Deployment,
+  HOUR,
+  MINUTE,
+  SECOND,
+} from "./support/deployment.ts";
 import { countAnnouncements, flood, SMALL_HUBS, useUp } from "./support/flood.ts";
 import { ADMIN_TOKEN, AS_ADMIN, CLIENT_IP, deployRule, fetchApi } from "./support/single-rule.ts";
 
@@ -120,4 +128,31 @@ it("reports a full list for as long as it is full, although no isolate connects"
   expect([readLog(site), await readGauges(site)]).toEqual([[START], ["api 1", "other 0"]]);
   await site.advance(HOUR / 2);
   expect(readLog(site)).toEqual([START, END]);
+});
+
+it("reports an overloaded hub once, even if it restarts, and forgets it afterwards", async () => {
+  const { site } = await deploySmall();
+  for (let round = 0; round < 3; round++) {
+    site.network.fail({ to: "weur", method: "connect", times: 1 }, createOverloadError());
+    await site.startIsolate().fetch();
+    await site.advance(MINUTE);
+    site.resetObjects("hub");
+  }
+  const advice = expect.stringContaining("Workers with separate Durable Objects");
+  expect(site.logs("hub-overloaded")).toMatchObject([{ region: "weur", message: advice }]);
+  const { problems } = await openDashboard(site);
+  expect(problems).toEqual([expect.stringMatching(/^The hub of weur was overloaded from/)]);
+  expect(problems).toEqual([advice]);
+  await site.advance(5 * MINUTE);
+  expect((await openDashboard(site)).problems).toEqual([]);
+  await site.advance(2 * DAY);
+  expect(site.objects("hub").filter(({ storage }) => storage.rows.has("overload"))).toEqual([]);
+});
+
+it("does not take another failure of a connection for an overload", async () => {
+  const { site, isolate } = await deploySmall();
+  site.network.fail({ method: "connect", times: 1 });
+  await isolate.fetch();
+  await isolate.drain();
+  expect(site.logs("hub-overloaded")).toEqual([]);
 });

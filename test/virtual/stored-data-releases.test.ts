@@ -1,6 +1,12 @@
 /** What a release has stored opens in the current code, and again after a rollback. */
 import { expect, it } from "vitest";
-import { RELEASE_0_3, RELEASE_0_4, RELEASE_0_5, releasedSource } from "../../loadtest/tools/released.ts";
+import {
+  RELEASE_0_3,
+  RELEASE_0_4,
+  RELEASE_0_5,
+  RELEASE_0_6,
+  releasedSource,
+} from "../../loadtest/tools/released.ts";
 import { deploy, MINUTE } from "./support/deployment.ts";
 
 const rules = {
@@ -9,7 +15,9 @@ const rules = {
   bucket: { limit: 10, window: "24h", algorithm: "token-bucket" },
 } as const;
 
-it.skipIf(releasedSource(RELEASE_0_3) === undefined).each([RELEASE_0_3, RELEASE_0_4, RELEASE_0_5])(
+it
+  .skipIf(releasedSource(RELEASE_0_3) === undefined)
+  .each([RELEASE_0_3, RELEASE_0_4, RELEASE_0_5, RELEASE_0_6])(
   "counters, credits, bans, overrides and usage of %s survive an upgrade and a rollback",
   async (release) => {
     const old = releasedSource(release);

@@ -10,6 +10,7 @@ import {
   parseReceipt,
   type Report,
 } from "../../plugins/metrics/logic/report.ts";
+import { REPORTS_PER_SECOND } from "../../shared/hub/report-budget.ts";
 import { parseTag } from "../../shared/keys/key.ts";
 import { REGIONS } from "../../shared/places/region.ts";
 import { encodeAnnouncements } from "../../shared/protocol/announcements.ts";
@@ -107,6 +108,18 @@ describe("a hub", () => {
     const closed = new Promise((resolve) => webSocket.addEventListener("close", ({ code }) => resolve(code)));
     webSocket.send("hello");
     expect(await closed).toBe(1008);
+  });
+
+  it("tells all isolates to take turns once they exceed its budget for reports", async () => {
+    const hub = createHub();
+    const open = () => connect(hub, "/watch?schema=3", decodeFeedFrame);
+    const first = await open();
+    expect((await first.next()).reportEveryMs).toBeUndefined();
+    const others = await Promise.all(Array.from({ length: 1.5 * REPORTS_PER_SECOND }, open));
+    expect((await first.next()).reportEveryMs).toBe(2_000);
+    const last = await open();
+    expect((await last.next()).reportEveryMs).toBe(2_000);
+    for (const { socket } of [first, last, ...others]) socket.close();
   });
 
   it("rejects a malformed report with an error in schema 1, which every release can read", async () => {

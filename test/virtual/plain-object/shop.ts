@@ -49,7 +49,7 @@ export function drawShopCase(seed: number): ShopCase {
       // Parallel requests cost what they reserve, so that their order cannot matter.
       cost: hasResponseCosts ? (count > 1 ? HOLD : pick([1, 2, HOLD])) : 1,
       count,
-      // A quiet isolate may apply a command a few requests late.
+      // A quiet isolate may apply a command one request late.
       pop: command !== undefined || random() < 0.3 ? drawBelow(random, 4) : undefined,
     };
   });

@@ -66,8 +66,7 @@ export function buildSpreadCase(spread: Spread, seed: number): Case {
   for (let index = 0; index < windows * load * rule.limit; index++) {
     const atMs = Math.floor(START_MS + (index + random()) * gapMs);
     let isolate = drawBelow(random, isolates);
-    // An isolate connects with every fifth request.
-    if (kind === "busy") for (let other = 0; other < 5; other++) addOther(atMs - 1_000, isolate);
+    if (kind === "busy") addOther(atMs - 1_000, isolate);
     if (kind === "short-lived") {
       const phase = isolate / isolates;
       const generation = Math.floor(atMs / lifetimeMs + phase);
