@@ -98,6 +98,26 @@ const llm: Workload = {
   traffic: steady({ clients: 50, everyMs: 2 * MINUTE, lengthMs: 50 * MINUTE, handlerMs: [2_000, 20_000] }),
 };
 
+/** A flood of bans makes the rule shed load for a day. Each later visitor sends one request, which is the most expensive case. */
+const shedding: Workload = {
+  api: "limit",
+  rule: { ...PER_MINUTE, block_for: "1d" },
+  isolates: 12,
+  warmUpMs: 10 * MINUTE,
+  cleanupMs: 10 * MINUTE,
+  traffic: (random, isolates) => [
+    ...crowd(1_500, 3 * SECOND)(random, isolates).flatMap((bot) => [
+      { ...bot, cost: PER_MINUTE.limit },
+      { ...bot, at: bot.at + 200 },
+    ]),
+    ...crowd(1_200, 10 * MINUTE)(random, isolates).map((visit) => ({
+      ...visit,
+      at: 10 * MINUTE + visit.at,
+      client: 1_500 + visit.client,
+    })),
+  ],
+};
+
 /** The whole site receives one request per minute. */
 const quietSite: Workload = {
   api: "limit",
@@ -286,6 +306,7 @@ export const getBillWorkloads = (log: readonly LogEntry[]): Readonly<Record<stri
   "leased-key-500-calls": leasedKey(50),
   "busy-clients-second-500-calls": { ...busyClients("sliding-window"), capacity: 500 },
   "busy-clients-second-bucket-500-calls": { ...busyClients("token-bucket"), capacity: 500 },
+  "shedding-one-time-visitors": shedding,
   "flood-one-client-minute": flood(PER_MINUTE, 4, steady({ clients: 1, everyMs: 1, lengthMs: 130 * SECOND })),
   "flood-one-client-login": flood(LOGIN, 4, steady({ clients: 1, everyMs: 1, lengthMs: MINUTE })),
   "flood-many-clients-minute": flood(PER_MINUTE, 30, crowd(100_000, 100 * SECOND)),

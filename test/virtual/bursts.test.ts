@@ -55,6 +55,14 @@ it.each([
   expect(await countAllowed(site, "/", ips)).toBe(0);
 });
 
+it("a hub that is faster than planned stores a larger burst", async () => {
+  const { site } = await deploySmall({ limit: 100, window: "24h" });
+  site.network.limitCapacity(500, "hub");
+  await exceed(site, "api", 100, listAddresses(100), SECOND);
+  await site.advance(6 * MINUTE);
+  expect([site.logs("shedding-start").length, await waits(site, "/")]).toEqual([1, false]);
+});
+
 it("a burst sheds for minutes even if the rule has many claims already", async () => {
   const { site } = await deploySmall({ limit: 100, window: "24h" });
   await exceed(site, "api", 100, listAddresses(250, 2), MINUTE);
