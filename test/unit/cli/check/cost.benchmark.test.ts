@@ -34,6 +34,8 @@ interface Case {
   readonly clients: number;
   /** The length of the warm-up, and of the measurement. */
   readonly minutes: number;
+  /** The measurements are the means of this many runs. */
+  readonly runs?: number;
 }
 
 test.each<Case>([
@@ -44,7 +46,8 @@ test.each<Case>([
   { rule: { limit: 300, window: "1m" }, everyMs: 400, clients: 1, minutes: 3 },
   { rule: { limit: 60, window: "1m" }, everyMs: 2 * SECOND, clients: 3, minutes: 3 },
   { rule: { limit: 1_000, window: "1m" }, everyMs: 6 * SECOND, clients: 6, minutes: 3 },
-  { rule: { limit: 60, window: "1m", exact: true }, everyMs: 2 * SECOND, clients: 3, minutes: 3 },
+  // At this pace, a quarter to three quarters of the requests wait, depending on the seed.
+  { rule: { limit: 60, window: "1m", exact: true }, everyMs: 2 * SECOND, clients: 3, minutes: 3, runs: 8 },
   {
     rule: { limit: 600, window: "1m", algorithm: "token-bucket", burst: 100 },
     everyMs: 200,
@@ -54,21 +57,27 @@ test.each<Case>([
   { rule: { limit: 40, window: "1m", lease: 0 }, everyMs: 3 * SECOND, clients: 3, minutes: 3 },
 ])(
   "the estimate covers $rule with a request every $everyMs ms",
-  async ({ rule, everyMs, clients, minutes }) => {
+  async ({ rule, everyMs, clients, minutes, runs = 1 }) => {
     const isolates = 3;
-    const { byRole, requests, waited } = await measureBill(onecount, {
+    const workload: Workload = {
       api: "limit",
       rule,
       isolates,
       warmUpMs: minutes * MINUTE,
       traffic: steady({ clients, everyMs, lengthMs: 2 * minutes * MINUTE }),
-    });
+    };
+    let [usd, waiting] = [0, 0];
+    for (let seed = 1; seed <= runs; seed++) {
+      const { byRole, requests, waited } = await measureBill(onecount, workload, seed);
+      const calls = byRole.owner.calls + (byRole.hub.callsByMethod.announce ?? 0);
+      usd += getUsdPerMillion({ ...byRole.owner, calls }, requests) / runs;
+      waiting += waited / requests / runs;
+    }
     const parsed = parseRule(rule);
     const pace = parsed.window / everyMs / rule.limit;
     const estimate = estimateRuleCost(parsed, { busy: 1, blocked: 0, isolates, pace });
-    const calls = byRole.owner.calls + (byRole.hub.callsByMethod.announce ?? 0);
-    expect(getUsdPerMillion({ ...byRole.owner, calls }, requests)).toBeLessThan(FACTOR_MAX * estimate.usd);
-    expect(waited / requests).toBeLessThan(estimate.asks / 1e6 + WAITING_ERROR);
+    expect(usd).toBeLessThan(FACTOR_MAX * estimate.usd);
+    expect(waiting).toBeLessThan(estimate.asks / 1e6 + WAITING_ERROR);
   },
   TIMEOUT,
 );

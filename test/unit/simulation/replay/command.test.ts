@@ -131,9 +131,9 @@ describe("a replay in virtual time", () => {
   );
 
   test("connects an isolate to its hub for requests that match no rule", async () => {
-    // An idle isolate reconnects after two minutes.
+    // The second request arrives while the first connection is open.
     const report = await run(requests([0, 19_000, 60_000, 130_000]), { limit: 3, match: { path: "/other" } });
-    expect(findDesign(report, "onecount")?.messages).toMatchObject({ calls: 0, connections: 2 });
+    expect(findDesign(report, "onecount")?.messages).toMatchObject({ calls: 0, connections: 3 });
   });
 
   test("creates a new account for a client that returns after its owner has deleted the old one", async () => {
