@@ -31,7 +31,8 @@ export const ATTACKS: Readonly<Record<string, Attack>> = {
   "calendar-day": {
     ...BASE,
     rule: { limit: 20, window: "day", exact: false },
-    recoveryMs: 2 * DAY + 4 * MINUTE,
+    // A calendar day can have 27 hours.
+    recoveryMs: 54 * HOUR + 4 * MINUTE,
   },
   "automatic-bans": {
     ...BASE,

@@ -97,20 +97,22 @@ export async function bench({ progress }: Context): Promise<Outcome> {
       announcements,
       // Short claims are too few to count. At worst, each announcement is a new one that lasts two windows.
       claims: isolatesPerUser ? scale * bill.claims : announcements * 2 * workload.windowSeconds,
-      // At worst, all isolates are in one region.
-      events:
-        announcements + (scale * (connections + messages)) / (MEASURED_WINDOWS * workload.windowSeconds),
+      // At worst, all isolates are in one region. The isolates of the long windows are not to scale.
+      events: isolatesPerUser
+        ? undefined
+        : announcements + (SCALE * (connections + messages)) / (MEASURED_WINDOWS * workload.windowSeconds),
     });
     progress(rows.length / Object.keys(CASES).length);
   }
   const table = tabulate(rows, {
     limit: ({ name }) => name,
     "announcements/s": ({ announcements }) => announcements.toFixed(0),
-    "events/s at a hub": ({ events }) => events.toFixed(0),
+    "events/s at a hub": ({ events }) => events?.toFixed(0) ?? "-",
     claims: ({ claims }) => formatNumber(Math.round(claims)),
     "users before shedding": ({ announcements, claims }) =>
       formatUsers(Math.min(ANNOUNCEMENTS_PER_SECOND / announcements, CLAIMS_MAX / claims)),
-    "users that saturate a hub": ({ events }) => formatUsers(HUB_CAPACITY / events),
+    "users that saturate a hub": ({ events }) =>
+      events === undefined ? "-" : formatUsers(HUB_CAPACITY / events),
     allowed: ({ bill }) => percent(bill.allowed / bill.requests),
     waiting: ({ bill }) => percent(bill.waited / bill.requests),
     "$/million": ({ bill }) => fixed(bill.usdPerMillion),
@@ -118,8 +120,10 @@ export async function bench({ progress }: Context): Promise<Outcome> {
   const title = `${formatNumber(USERS)} users at 30 to 60 % of their limit, each on ${ISOLATES_PER_USER} of ${formatNumber(ISOLATES)} isolates.
 One in ${SCALE} users and isolates runs. In the long windows, one in ${LONG_WINDOW.scale} users runs, on ${LONG_WINDOW.isolatesPerUser} isolates.
 The hubs' load is multiplied back, as if they never shed announcements.`;
-  const goals = rows.map(({ name, events }) =>
-    atMost(`${name}: at most ${HUB_CAPACITY} events per second at a hub`, events, HUB_CAPACITY),
+  const goals = rows.flatMap(({ name, events }) =>
+    events === undefined
+      ? []
+      : atMost(`${name}: at most ${HUB_CAPACITY} events per second at a hub`, events, HUB_CAPACITY),
   );
   return createOutcome([title, table], { rows }, goals);
 }
