@@ -59,13 +59,11 @@ it("a daily limit holds on one isolate that is replaced every ten minutes", () =
   }));
 
 it.runIf(isLarge).each(["1s", "10s"] as const)(
-  "a window of %s keeps the bound, and starves no client",
+  "a spread client gets its limit in a window of %s",
   async (window) => {
     for (const kind of ["new", "busy", "quiet"] as const)
-      for (const isolates of [30, 300]) {
-        const [multiple] = await compare({ rule: { algorithm, limit: 20, window }, load: 3, isolates, kind });
-        expect(multiple).toBeGreaterThanOrEqual(0.9);
-      }
+      for (const isolates of [30, 300])
+        await expectTheLimit({ rule: { algorithm, limit: 20, window }, load: 3, isolates, kind });
   },
 );
 
