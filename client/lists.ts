@@ -104,7 +104,11 @@ async function checkNetworks(
   send: (body: object) => Promise<Reply>,
 ): Promise<Failed | undefined> {
   if (blocks.length <= BATCH_ENTRIES_MAX) return undefined;
-  const ranges = blocks.filter((entry) => /\/\d+$/.test(Object(entry).key ?? Object(entry).network));
+  const ranges = blocks.filter((entry) => {
+    const { rule, key, network } = Object(entry);
+    // Every site-wide ban counts as a network.
+    return rule === "*" || /\/\d+$/.test(key ?? network);
+  });
   const added = new Set<string>();
   let free = 0;
   for (const [, batch] of splitIntoBatches(ranges, BATCH_ENTRIES_MAX)) {

@@ -10,6 +10,7 @@ import {
 } from "../shared/protocol/network-bans.ts";
 import { type Prefix, parseNetwork } from "../shared/rules/network.ts";
 import { buildTables, type TableEntry } from "../shared/rules/network-table.ts";
+import { isHashedSiteVersion, SITE_VERSION } from "../shared/rules/site-bans.ts";
 import type { EpochMs } from "../shared/time.ts";
 import type { Kv } from "./kv.ts";
 import { NetworkRows, type StoredBan } from "./network-rows.ts";
@@ -154,17 +155,18 @@ export class NetworkStore {
     return { id, bans: this.#listActive(now).map((ban) => [ban.ruleVersion, ban.network, ban.until]) };
   }
 
-  /** Merges the networks into a page of banned clients. A network does not depend on KEY_SECRET. */
+  /** Merges the networks into a page of banned clients. Only a hashed address depends on KEY_SECRET. */
   addToPage(
     page: readonly StoredEntry[],
     { hashIds, inactive, rule, cursor, limit }: ListQuery,
     now: EpochMs,
   ): readonly StoredEntry[] {
+    const isInactive = ({ ruleVersion, stamp }: StoredBan): boolean =>
+      isHashedSiteVersion(ruleVersion)
+        ? stamp?.hashId !== hashIds[SITE_VERSION]
+        : hashIds[ruleVersion] === undefined;
     const selected = this.#listActive(now).filter(
-      (ban) =>
-        getCursor(ban) > cursor &&
-        (hashIds[ban.ruleVersion] === undefined) === inactive &&
-        (rule ?? ban.rule) === ban.rule,
+      (ban) => getCursor(ban) > cursor && isInactive(ban) === inactive && (rule ?? ban.rule) === ban.rule,
     );
     return [...page, ...selected].sort((a, b) => (getCursor(a) < getCursor(b) ? -1 : 1)).slice(0, limit);
   }

@@ -1,10 +1,12 @@
 /** The command `usage`. */
+
 import * as v from "valibot";
 import { toCsv } from "../../plugins/api/usage-csv.ts";
 import { formatNumber } from "../terminal/columns.ts";
 import { parseOptions } from "../terminal/run.ts";
 import { readKey, refuseOthers, requireArgument } from "./arguments.ts";
 import { COMMON_OPTIONS, callAndPrint, formatCommonHelp, READ_TOKENS } from "./connection.ts";
+import { findKey } from "./find-client.ts";
 import { formatRows } from "./format.ts";
 
 const buildHelp = (
@@ -59,7 +61,7 @@ function formatReport({ from, to, differs, pending, usage }: Report): readonly s
   ];
 }
 
-export function reportUsage(args: string[], usage: string): Promise<void> {
+export async function reportUsage(args: string[], usage: string): Promise<void> {
   const text = { type: "string" } as const;
   const spec = {
     ...COMMON_OPTIONS,
@@ -78,7 +80,7 @@ export function reportUsage(args: string[], usage: string): Promise<void> {
     path: "/v1/usage",
     body: {
       rule: requireArgument(rule, "RULE"),
-      key: key === undefined ? undefined : readKey(key),
+      key: key === undefined ? undefined : (await findKey(values, rule as string, readKey(key))).key,
       from,
       to,
       by,

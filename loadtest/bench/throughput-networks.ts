@@ -1,4 +1,4 @@
-/** Compares the proxy Worker that has the maximum number of banned networks with one that has none. */
+/** Compares the proxy Worker that has the maximum number of banned networks or site-wide bans with one that has none. */
 import { fail } from "../../cli/terminal/run.ts";
 import { RateLimiterClient } from "../../client/index.ts";
 import { NETWORK_BANS_MAX } from "../../shared/protocol/network-bans.ts";
@@ -7,7 +7,7 @@ import type { HttpClient } from "./http-client.ts";
 import type { Scope } from "./scope.ts";
 import { createProxyService, SOURCE, serve } from "./servers.ts";
 import { Comparison, type RelativeResult, SERVER_COLUMNS } from "./throughput-comparison.ts";
-import { type Scenario, SITE } from "./throughput-scenarios.ts";
+import { type Scenario, SITE, SITE_BANS } from "./throughput-scenarios.ts";
 
 const ADMIN_TOKEN = "the-admin-token-of-a-benchmark";
 
@@ -16,6 +16,12 @@ const getNetwork = (index: number): string =>
   index % 5 === 4
     ? `2001:db8:${(4 * index).toString(16)}::/63`
     : `${1 + (index % 223)}.${Math.floor(index / 223)}.0.0/30`;
+
+/** Every second site-wide ban is that of an address, which is hashed. */
+const getEntry = (scenario: Scenario, index: number): { readonly rule: string; readonly key: string } =>
+  scenario === SITE_BANS
+    ? { rule: "*", key: index % 2 === 0 ? getNetwork(index) : (getNetwork(index).split("/")[0] as string) }
+    : { rule: SITE.name, key: getNetwork(index) };
 
 export async function compareNetworks(scope: Scope, scenario: Scenario, context: Context): Promise<Outcome> {
   const { name, text, vars, path } = scenario;
@@ -31,8 +37,7 @@ export async function compareNetworks(scope: Scope, scenario: Scenario, context:
       timeoutMs: 60_000,
     });
     const blocks = Array.from({ length: NETWORK_BANS_MAX }, (_, index) => ({
-      rule: SITE.name,
-      key: getNetwork(index),
+      ...getEntry(scenario, index),
       until,
     }));
     const result = await api.importEntries({ blocks });
@@ -41,13 +46,17 @@ export async function compareNetworks(scope: Scope, scenario: Scenario, context:
     return client;
   };
   const client = await add(text, "forever", NETWORK_BANS_MAX);
-  await add("no banned networks", "2020-01-01T00:00:00Z", 0);
+  await add("no bans", "2020-01-01T00:00:00Z", 0);
+  if (context.beside) {
+    const server = await serve(scope, [createProxyService(context.beside.source, { ...vars, ADMIN_TOKEN })]);
+    await comparison.add(`${context.beside.name}, no bans`, scenario, server);
+  }
   const { onecount, others } = await comparison.measure(context);
   if ((await client.get(path, "1.0.0.1")).status !== 429) fail(`${text}: a banned client was allowed`);
   const { result: without, ratio, spread, noise } = others[0] as RelativeResult;
   const title = `${text}: ${fixed(ratio)} of the throughput without them (${range(spread, fixed)}), noise ${percent(noise)}`;
   return createOutcome(
-    [`${title}\n${tabulate([onecount, without], SERVER_COLUMNS)}`],
+    [`${title}\n${tabulate([onecount, ...others.map(({ result }) => result)], SERVER_COLUMNS)}`],
     { name, text, without, with: onecount, ratio, spread, noise },
     [
       {

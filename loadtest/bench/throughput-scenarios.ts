@@ -71,6 +71,13 @@ const withNearHeaders = ({ text, vars, ...rest }: Scenario): Scenario => ({
 
 export const NETWORKS: Scenario = { ...QUIET, name: "networks", text: "the maximum of banned networks" };
 
+export const SITE_BANS: Scenario = {
+  ...QUIET,
+  name: "site-bans",
+  text: "the maximum of site-wide bans, for requests that match no rule",
+  vars: { RULES: [{ ...SITE, match: { path: "/other" } }] },
+};
+
 export const SCENARIOS: readonly Scenario[] = [
   QUIET,
   { ...withNearHeaders(QUIET), name: "near", minShare: 0.93, timesTrivial: 1.08 },
@@ -79,4 +86,5 @@ export const SCENARIOS: readonly Scenario[] = [
   RULES,
   { ...withNearHeaders(RULES), name: "rules-near", timesTrivial: 1 },
   NETWORKS,
+  SITE_BANS,
 ];

@@ -33,7 +33,7 @@ import {
 } from "./throughput-comparison.ts";
 import { compareSites } from "./throughput-middleware.ts";
 import { compareNetworks } from "./throughput-networks.ts";
-import { NETWORKS, SCENARIOS, type Scenario } from "./throughput-scenarios.ts";
+import { NETWORKS, SCENARIOS, type Scenario, SITE_BANS } from "./throughput-scenarios.ts";
 
 interface ScenarioFigures {
   readonly name: string;
@@ -59,7 +59,9 @@ export async function bench(context: Context): Promise<Outcome> {
     if (scenario === undefined) sites.push(await compareSites(name, own));
     else
       workers.push(
-        await withScope((scope) => (scenario === NETWORKS ? compareNetworks : compare)(scope, scenario, own)),
+        await withScope((scope) =>
+          (scenario === NETWORKS || scenario === SITE_BANS ? compareNetworks : compare)(scope, scenario, own),
+        ),
       );
   }
   const requestsPerMeasurement = SLICES * REQUESTS;

@@ -2,7 +2,7 @@
 
 /** The limits that `npm run bundle` enforces, just above the measured sizes. Lower them as the code shrinks. */
 export const GZIP_KIB_MAX = {
-  init: { minified: 180, default: 229 },
-  separate: { minified: 137, default: 173 },
-  proxy: 236,
+  init: { minified: 189, default: 240 },
+  separate: { minified: 145, default: 182 },
+  proxy: 246,
 } as const;

@@ -11,6 +11,15 @@ import { createAdmission, type Decision } from "./decision.ts";
 /** Scratch buffer for the IP address that is being looked up. */
 const address = new Uint32Array(4);
 
+export const createBanRejection = (rule: Rule, ban: FoundBan): Decision => ({
+  ...createAdmission(rule),
+  admitted: false,
+  how: "blocked",
+  ban: "manual",
+  bannedNetwork: ban,
+  retryAt: epochMs(ban.until),
+});
+
 export class BannedNetworks {
   list: { readonly id: string; readonly tables: NetworkTables } = { id: "", tables: {} };
   /** By rule name. A ban is stored under the rule for clients without a plan, and applies to all plans. */
@@ -36,13 +45,17 @@ export class BannedNetworks {
     return searchTables(this.list.tables, this.#versions.get(name) ?? "", range, now);
   }
 
+  findByAddress({ name }: Rule, client: ClientAddress, now: number): FoundBan[] {
+    return this.findByVersion(this.#versions.get(name) ?? "", client, now);
+  }
+
   /** Returns the bans that contain an IP address. A NAT64 client is also in the networks of its IPv4 address. */
-  findByAddress(rule: Rule, client: ClientAddress, now: number): FoundBan[] {
+  findByVersion(version: string, client: ClientAddress, now: number): FoundBan[] {
     if (this.isEmpty || !client.writeInto(address)) return [];
     const words = client.bytes === 4 ? [address[3] as number] : [...address];
-    const found = this.findByRange(rule, { words, bits: 128 }, now);
+    const found = searchTables(this.list.tables, version, { words, bits: 128 }, now);
     const ipv4 = client.unwrapNat64();
-    return ipv4 ? found.concat(this.findByAddress(rule, ipv4, now)) : found;
+    return ipv4 ? found.concat(this.findByVersion(version, ipv4, now)) : found;
   }
 
   /** Returns the rejection of a request, if its network is banned under one of these rules. */
@@ -55,16 +68,8 @@ export class BannedNetworks {
     let rejection: Decision | undefined;
     for (const rule of rules)
       for (const client of request.listAddresses(rule))
-        for (const { network, until } of this.findByAddress(rule, client, now))
-          if (until > (rejection?.retryAt ?? now))
-            rejection = {
-              ...createAdmission(rule),
-              admitted: false,
-              how: "blocked",
-              ban: "manual",
-              bannedNetwork: network,
-              retryAt: epochMs(until),
-            };
+        for (const ban of this.findByAddress(rule, client, now))
+          if (ban.until > (rejection?.retryAt ?? now)) rejection = createBanRejection(rule, ban);
     return rejection;
   }
 }

@@ -267,8 +267,9 @@ export function addRule(
   isBanned: NetworkCheck | undefined,
 ): RuleSet {
   if (treatment === "refused") return set.withRejection(index);
+  if (treatment === "exempt") return set.withAllowListed();
   // The ban of a network needs no key.
-  const applies = treatment === "skipped" ? client && isBanned?.(index, client) : treatment === "counted";
+  const applies = treatment === "counted" || (client && isBanned?.(index, client));
   return applies ? set.withRule(index) : set;
 }
 

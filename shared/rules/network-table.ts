@@ -17,6 +17,8 @@ export type TableEntry = readonly [ruleVersion: string, prefix: Prefix, until: n
 export interface FoundBan {
   readonly network: string;
   readonly until: number;
+  /** For a site-wide ban, `network` is its key (`site-bans.ts`). */
+  readonly isSiteWide?: true | undefined;
 }
 
 const getTableName = (ruleVersion: string, { words }: Prefix): string => `${ruleVersion}.${words.length}`;
@@ -87,4 +89,18 @@ export function searchTables(
     number = tail >>> 8;
   }
   return found;
+}
+
+/** Returns the different first halves of the addresses in an IPv6 table, each as two words. */
+export function listFirstHalves({ records }: NetworkTables[string]): readonly (readonly [number, number])[] {
+  const view = new DataView(records.buffer, records.byteOffset);
+  const halves: [number, number][] = [];
+  for (let at = 0, last = halves[0]; at < records.length; at += 16 + TAIL_BYTES) {
+    const high = view.getUint32(at);
+    const low = view.getUint32(at + 4);
+    if (last?.[0] === high && last[1] === low) continue;
+    last = [high, low];
+    halves.push(last);
+  }
+  return halves;
 }

@@ -43,6 +43,10 @@ export interface CountedRequest extends KeyAndCost {
   readonly attributes?: RequestAttributes | undefined;
   /** Returns the IP addresses to which a rule's network bans apply. */
   listAddresses(rule: Rule): readonly ClientAddress[];
+  /** The rules that a call names, including those that do not count it. */
+  readonly namedRules?: readonly Rule[];
+  /** True if the client is on the `allow` list of one of the request's rules. No site-wide ban applies then. */
+  readonly isAllowListed?: boolean;
   readonly isPreflight: boolean;
   /** True if this is a preflight that the rule does not count. */
   isFreePreflight(ruleIndex: number): boolean;
@@ -223,6 +227,8 @@ export class ParsedRequest implements CountedRequest {
   readonly client: ClientAddress = new ClientAddress();
   /** The zone setting that hides the client's IP address, if there is one. */
   hiddenIpCause: HiddenIpCause | undefined;
+  /** It is set once the request's rules are known. */
+  isAllowListed = false;
   readonly #extractors: readonly KeyExtractor[];
   readonly #isOverLimit: OverLimitCheck;
   #attributes: RequestAttributes | undefined;
@@ -269,6 +275,7 @@ export class ParsedRequest implements CountedRequest {
     if (this.#attributes !== undefined)
       copy.read(this.#attributes, this.#cost, this.#getCustomKey, this.#limits, this.#calendars);
     copy.#preflightKeys = this.#preflightKeys;
+    copy.isAllowListed = this.isAllowListed;
     return copy;
   }
 

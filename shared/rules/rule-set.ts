@@ -23,12 +23,21 @@ export class RuleSet {
   readonly enforced: readonly Rule[];
   /** The rule that rejects these requests regardless of any counter, or `undefined` if there is none. */
   readonly refusedBy: Rule | undefined;
+  /** True if a further rule covers these requests, and has their client on its `allow` list. */
+  readonly isAllowListed: boolean;
+  #allowListedSet: RuleSet | undefined;
   #rejectingSets: Map<number, RuleSet> | undefined;
   readonly #context: RuleSetContext;
   readonly #extendedSets = new Map<number, RuleSet>();
 
-  private constructor(context: RuleSetContext, indexes: readonly number[], refusedBy?: Rule) {
+  private constructor(
+    context: RuleSetContext,
+    indexes: readonly number[],
+    refusedBy?: Rule,
+    isAllowListed = false,
+  ) {
     this.refusedBy = refusedBy;
+    this.isAllowListed = isAllowListed;
     this.#context = context;
     this.indexes = indexes;
     this.enforced = indexes
@@ -50,7 +59,7 @@ export class RuleSet {
     const cached = this.#extendedSets.get(index);
     if (cached !== undefined) return cached;
     if (this.#context.modes[index] === "off") return this;
-    const extended = new RuleSet(this.#context, [...this.indexes, index], this.refusedBy);
+    const extended = new RuleSet(this.#context, [...this.indexes, index], this.refusedBy, this.isAllowListed);
     // The cache is bounded, because clients choose their paths and can thereby produce many different sets.
     if (this.#context.cachedCount < RULE_SETS_MAX) {
       this.#context.cachedCount += 1;
@@ -78,6 +87,12 @@ export class RuleSet {
     const rejecting = new RuleSet(this.#context, this.indexes, rule);
     this.#rejectingSets.set(index, rejecting);
     return rejecting;
+  }
+
+  withAllowListed(): RuleSet {
+    if (this.isAllowListed) return this;
+    this.#allowListedSet ??= new RuleSet(this.#context, this.indexes, this.refusedBy, true);
+    return this.#allowListedSet;
   }
 
   get isEmpty(): boolean {

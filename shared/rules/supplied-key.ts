@@ -68,6 +68,10 @@ export function resolveLookupKey(extractor: KeyExtractor, text: string): Resolve
   });
 }
 
+/** Resolves a key that lists the rule's parts, even if no request has its values. `limit` counts such a key. */
+export const resolveExplicitKey = (extractor: KeyExtractor, text: string): ResolvedKey | undefined =>
+  parseKeyText(extractor, text);
+
 const isPossibleValue = ({ kind }: KeyPart, value: string): boolean =>
   KEY_PART_TRAITS[kind].values?.test(value) !== false;
 
@@ -110,7 +114,8 @@ function normalizeList(text: string): string | undefined {
 }
 
 /**
- * Lists the counters that a text names if it is decoded, in the form of `resolveLookupKey`.
+ * Lists the counters that a text names if it is decoded, in the form of `resolveLookupKey`. They belong to other clients,
+ * so only a search may use them. Otherwise a user named `%61nn` could get ann banned.
  * @param known the keys to leave out, in that form
  */
 export function listDecodedKeys(
@@ -139,20 +144,6 @@ const hasOptionalPart = ({ parts }: KeyExtractor): boolean => parts.some((part) 
  * @param hasKeyFunction true if a middleware's function supplies keys for the rule
  */
 export function listAlternativeKeys(
-  extractor: KeyExtractor,
-  text: string,
-  isLookup: boolean,
-  hasKeyFunction: boolean,
-): readonly string[] {
-  const literal = listLiteralKeys(extractor, text, isLookup, hasKeyFunction);
-  // Code passes values that are already decoded. Decoding them again would let a user named `%61nn` get ann banned.
-  const own = isLookup ? resolveLookupKey(extractor, text)?.text : undefined;
-  // A displayed key is decoded too. A request's host is displayed in ASCII.
-  if (own === undefined || (own === text && !/(?:^|&)host=[^&]*[^ -~]/.test(text))) return literal;
-  return [...listDecodedKeys(extractor, text, [text, ...literal]), ...literal];
-}
-
-function listLiteralKeys(
   extractor: KeyExtractor,
   text: string,
   isLookup: boolean,

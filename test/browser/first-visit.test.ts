@@ -53,7 +53,7 @@ describeInBrowser("on a first visit", () => {
     await waitForText(page.locator("#client-status"), /of 100/);
     expect(await getFact(page, "Usage").textContent()).toContain("2 of 100");
     await act(page, "Ban");
-    await waitForText(page.locator("#notice"), /^Banned [\da-f]{32} under site/);
+    await waitForText(page.locator("#notice"), /^Banned [\da-f]{32} on the whole site\./);
     // The ban reaches the isolate by an announcement. These requests are too few to reach the limit.
     await expect.poll(send, { interval: 500, timeout: 20_000 }).toBe(429);
   });
@@ -67,15 +67,15 @@ describeInBrowser("on a first visit", () => {
     await page.route("**/v1/live*", (route) => opened.then(() => route.continue()));
     await logIn(page);
     await goTo(page, "Bans and overrides");
-    await page.getByRole("button", { name: "Ban a network" }).click();
+    await page.getByRole("button", { name: "Ban an address or network" }).click();
     await page.getByRole("form").or(page.getByText("Waiting for the rules")).waitFor();
     openStream();
     await page.waitForSelector('#status[data-kind="live"]');
-    await page.getByLabel("IP range").fill("198.51.100.0/24");
+    await page.getByLabel("IP address or range").fill("198.51.100.0/24");
     const response = page.waitForResponse(
       (sent) => sent.request().postData()?.includes("198.51.100.0") === true,
     );
-    await page.getByRole("button", { name: "Ban network" }).click();
+    await page.getByRole("button", { name: "Ban", exact: true }).click();
     expect((await response).status()).toBe(200);
   });
 });

@@ -135,10 +135,10 @@ describeInBrowser("an on-call engineer", CONCURRENT, () => {
     expect(await getLimitedRows(page).count()).toBe(2);
 
     await goTo(page, "Bans and overrides");
-    await page.getByRole("button", { name: "Ban a network" }).click();
-    const form = page.getByRole("form", { name: "Ban a network" });
-    await form.getByLabel("IP range").fill("198.50.0.0/15");
-    await form.locator("select").first().selectOption({ label: "site" });
+    await page.getByRole("button", { name: "Ban an address or network" }).click();
+    const form = page.getByRole("form", { name: "Ban an address or network" });
+    await form.getByLabel("IP address or range").fill("198.50.0.0/15");
+    await form.locator("select").first().selectOption({ label: "Only site" });
     expect(await form.locator('[type="checkbox"]:invalid').count()).toBe(1);
     await form.getByLabel("Ban it anyway").check();
     expect(await findAxeViolations(page)).toEqual([]);
@@ -208,14 +208,12 @@ describeInBrowser("an on-call engineer", CONCURRENT, () => {
       await waitForResult(page, /^Reset the counter of .* under site\./);
       expect(await send(cluster, EVERYWHERE, "/search", SCRAPER)).toEqual([200, 200, 200, 200]);
 
-      // Ban the other client under all rules.
+      // Ban the other client under its rule.
       await attackerRow.locator(".who").click();
-      await act(page, "Ban", (form) => form.getByLabel("Apply to").selectOption("All rules: login and site"));
-      await waitForResult(page, /^Banned .* under login and site\./);
+      await act(page, "Ban", (form) => form.getByLabel("Apply to").selectOption("Only login"));
+      await waitForResult(page, /^Banned .* under login\./);
       expect(await getCell(attackerRow, "Status").textContent()).toBe("Banned");
-      await test.expect
-        .poll(() => send(cluster, EVERYWHERE, "/", ATTACKER), { timeout: 60_000 })
-        .toEqual([429, 429, 429, 429]);
+      expect(await send(cluster, EVERYWHERE, "/", ATTACKER)).toEqual([200, 200, 200, 200]);
 
       await search(page, ORDINARY[6] ?? "", /^192\.0\.2\.7: allowed, 1 of 60 this hour\.$/);
       await search(page, "203.0.113.99", /^203\.0\.113\.99: no recent requests/);
@@ -269,6 +267,7 @@ describeInBrowser("an on-call engineer", CONCURRENT, () => {
     const { page, problems } = await openDashboard(test, cluster, PHONE);
     const scraperRow = getRow(page, "site", scraper);
     await scraperRow.waitFor();
+    expect(await getCell(scraperRow, "Rule").isVisible()).toBe(true);
     for (const part of await getLimitedRows(page).locator("td, button").all()) {
       const box = await part.boundingBox();
       expect(box === null || (box.x >= 0 && box.x + box.width <= 390)).toBe(true);
@@ -378,6 +377,7 @@ describeInBrowser("bans and overrides", CONCURRENT, () => {
     await waitForText(getFact(page, "Top-ups"), "+20 in this period");
     expect(await getFact(page, "Limit").textContent()).toBe("5 per 365d");
     await act(page, "Ban", async (form) => {
+      await form.getByLabel("Apply to").selectOption("Only api");
       await form.getByLabel("Duration").selectOption("Forever");
       await form.getByLabel("Your name").fill("Dana");
     });

@@ -77,9 +77,9 @@ async function tryBan(url: string, token: string, demo: string): Promise<void> {
       .filter({ hasText: /^1 client limited/ })
       .waitFor();
     await page.locator("nav a").filter({ hasText: "Bans and overrides" }).click();
-    await page.getByRole("button", { name: "Ban a network" }).click();
-    await page.getByLabel("IP range").fill("198.51.100.0/24");
-    await page.getByRole("button", { name: "Ban network" }).click();
+    await page.getByRole("button", { name: "Ban an address or network" }).click();
+    await page.getByLabel("IP address or range").fill("198.51.100.0/24");
+    await page.getByRole("button", { name: "Ban", exact: true }).click();
     await page.getByRole("row").filter({ hasText: "198.51.100.0/24" }).first().waitFor();
     assert.deepEqual([await isRejected("198.51.100.7"), await isRejected("203.0.113.7")], [true, false]);
   } finally {

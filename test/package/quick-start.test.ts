@@ -156,7 +156,6 @@ it("the pages for newcomers give the files that they show, a 429 and passing tes
     const goingLive = readRepositoryFile("docs/operations/going-live.md");
     const prepare = findSectionBlocks(goingLive, "1. Prepare");
     editRules(project, (rules) => delete rules.demo);
-    addRules(project, prepare);
     expect(await runScript(project, code(prepare.at(-1)))).toContain("/_onecount/live/");
     editRules(project, (rules) => {
       for (const rule of Object.values(rules)) rule.mode = "shadow";

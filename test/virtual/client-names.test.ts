@@ -62,6 +62,8 @@ async function readRow({ ends }: World) {
 
 const toName = (key: string): Name => ({ key, isWhole: !/[*…\\]|100%/.test(key) });
 
+const isEncoded = (key: string): boolean => /[%+"]|[^ -~]/.test(key);
+
 const commands = fc.record({
   command: fc.constantFrom(...COMMAND_NAMES),
   entry: fc.constantFrom(...ENTRY_POINTS),
@@ -114,7 +116,8 @@ it.each(CLIENTS)(
           command === "inspect"
             ? /"count":3,|"remaining":97,| 3 +100 /.test(result)
             : (await isAllowed()) === lifts;
-        const mustReach = isWhole && entry !== "code";
+        // Only the CLI decodes a value. A program passes it as the Worker has read it.
+        const mustReach = isWhole && (entry === "cli" || (entry !== "code" && (isShown || !isEncoded(key))));
         expect(hasEffect || (!mustReach && reportsMiss(result)), `${key}: ${result}`).toBe(true);
         if (mustReach) expect(result, key).not.toContain("no usage is known");
       },

@@ -1,5 +1,4 @@
 /** Keeps a CORS preflight from the rules that must not count it. For those rules, the isolate only stops floods. */
-import type { BannedNetworks } from "../../shared/isolate/banned-networks.ts";
 import type { Decision } from "../../shared/isolate/decision.ts";
 import { addUncountedRules, PreflightGuard } from "../../shared/isolate/preflights.ts";
 import type { CountedRequest } from "../../shared/rules/request-key.ts";
@@ -12,7 +11,7 @@ import type { PendingDecision } from "./pipeline.ts";
 interface PreflightHost {
   readonly rules: readonly Rule[];
   readonly noRules: RuleSet;
-  readonly networks: BannedNetworks;
+  findBan(set: RuleSet, requested: CountedRequest, now: EpochMs): Decision | undefined;
 }
 
 export class PreflightFilter {
@@ -35,9 +34,9 @@ export class PreflightFilter {
     decide: (counting: RuleSet) => PendingDecision,
     onFlood: ((decision: Decision) => void) | undefined,
   ): PendingDecision {
-    const { rules, noRules, networks } = this.#limiter;
+    const { rules, noRules } = this.#limiter;
     const counting = noRules.withRules(set.indexes.filter((index) => !requested.isFreePreflight(index)));
-    const isRejected = set.refusedBy ?? networks.decide(set.enforced, requested, now);
+    const isRejected = set.refusedBy ?? this.#limiter.findBan(set, requested, now);
     if (isRejected || counting.indexes.length === set.indexes.length) return decide(set);
     const uncounted = set.enforced.filter((enforced) => !counting.enforced.includes(enforced));
     const [rule] = uncounted;

@@ -57,6 +57,14 @@ class CallRequest implements PipelineRequest {
     return this.#counters.flatMap((counter) => (counter.rule === rule ? screenCall(counter).addresses : []));
   }
 
+  get namedRules(): readonly Rule[] {
+    return this.#counters.map(({ rule }) => rule);
+  }
+
+  get isAllowListed(): boolean {
+    return this.#counters.some(({ treatment }) => treatment === "exempt");
+  }
+
   get isPreflight(): boolean {
     return this.#counters.some(({ preflight }) => preflight !== undefined);
   }

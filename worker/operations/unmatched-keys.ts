@@ -7,6 +7,7 @@ import type { CommandResult } from "../../shared/protocol/command-result.ts";
 import { looksLikeIpAddress } from "../../shared/request/key-text.ts";
 import { CUSTOM_PREFIX } from "../../shared/rules/request-key.ts";
 import { describeKeyFormat, EMPTY_KEY, listDecodedKeys } from "../../shared/rules/supplied-key.ts";
+import { KEY_HASH_PATTERN } from "../engine/owners/named-key.ts";
 import { type Scope, sendToOwner } from "./call.ts";
 import { type Candidates, rankUse, warnIneffective } from "./candidates.ts";
 import type { AdjustmentType } from "./request-bounds.ts";
@@ -18,6 +19,8 @@ const ALTERED = /=.*(?:\*(?:&|$)|\u2026$|\\[\\u])/s;
 /** The hash of a counter, or the shorter one of a usage record. */
 const HASH = /^(?:[\da-f]{16}){1,2}$/;
 
+const setsEntry = (operation: Operation): boolean => operation === "block" || operation === "override";
+
 /** Returns advice if the rule and the key leave open whether requests use one of the candidates. */
 function findDoubt({ caller }: Scope, candidates: Candidates, operation: Operation): string | undefined {
   const [first] = candidates;
@@ -28,6 +31,9 @@ function findDoubt({ caller }: Scope, candidates: Candidates, operation: Operati
   if (byHash)
     return operation === "block" ? "A hash applies only under the rule that it was shown for" : undefined;
   if (ALTERED.test(key)) return "If it is masked or shortened, pass the whole key or the client's hash";
+  const { isOperator } = caller.frontEnd;
+  // `unmarked-hashes.ts` finds the client of a whole hash, without making a new entry wait for that.
+  if (isOperator && setsEntry(operation) && KEY_HASH_PATTERN.test(key)) return undefined;
   if (HASH.test(key) && operation !== "peek")
     return 'If it is a hash, pass all 32 digits with by: "hash", or --hash in the CLI';
   const expected = `The rule expects ${describeKeyFormat(extractor)}`;
@@ -39,8 +45,9 @@ function findDoubt({ caller }: Scope, candidates: Candidates, operation: Operati
 
   const counters = candidates.map((candidate) => candidate.resolved.text);
   const isAddress = looksLikeIpAddress(key) || counters.some((text) => /^ip=[^&]*$/.test(text));
-  // Quota is often granted before a client's first request, but an operator rarely bans a client that has sent none.
-  const needsUsage = caller.frontEnd.isOperator && (operation === "block" || key.startsWith("["));
+  // Quota is often granted before a client's first request, but an operator rarely bans a client that has sent none. A
+  // rule for calls takes any key, and a program's ban should not wait for that check.
+  const needsUsage = isOperator && (key.startsWith("[") || (operation === "block" && countsRequests));
   if (countsRequests && key === EMPTY_KEY)
     return "A request with an empty value is counted by its IP address";
   if (!countsRequests || handle.hasKeyFunction)
@@ -67,14 +74,15 @@ export async function warnIfUnmatched(
     rankUse(operation === "set-count" ? { ...account, count: 0, found: false } : account) > 0;
   const doubt = !accounts.some(isUsed) && findDoubt(scope, candidates, operation);
   if (!doubt || candidates.some((one) => one.hasCounted)) return undefined;
-  const setsEntry = operation === "block" || operation === "override";
-  // These two do not wait for the isolates' reports, so their replies lack the usage of a client below the threshold.
-  const surveys = (setsEntry ? candidates : []).map((candidate) =>
+  // A ban and an override do not wait for the isolates' reports, so their replies lack the usage of a client below the threshold.
+  const surveys = (setsEntry(operation) ? candidates : []).map((candidate) =>
     sendToOwner(scope, candidate, { kind: "peek" }).then(isUsed, () => false),
   );
   if ((await Promise.all(surveys)).includes(true)) return undefined;
   const warning = `no usage is known for this key. ${doubt}`;
   // An application may read or reset an unused counter at each login, which must not fill the log.
   const isChange = !["peek", "inspect", "refund"].includes(operation);
-  return setsEntry || (isChange && first.isMisleading) ? warnIneffective(first.rule, warning) : warning;
+  return setsEntry(operation) || (isChange && first.isMisleading)
+    ? warnIneffective(first.rule, warning)
+    : warning;
 }

@@ -1,6 +1,7 @@
 /** Executes an operator's actions, and shows their effect without waiting for the hubs to report it. */
 import { formatKey } from "../../../shared/keys/display.ts";
 import { BULK_CHANGE_MAX, type CommonAttributes } from "../../../shared/protocol/bulk-change.ts";
+import { buildNotice, DONE_TEXTS } from "./action-notice.ts";
 import {
   type ActionDuration,
   type ActionResult,
@@ -9,13 +10,9 @@ import {
   type OperatorAction,
 } from "./admin.ts";
 import { listNetworkBanned } from "./denial-history.ts";
-import { formatCount, formatTimeLeft, getErrorMessage, pluralize } from "./format.ts";
-import { formatList } from "./phrases.ts";
+import { formatCount, getErrorMessage, pluralize } from "./format.ts";
 import type { SelectedClient } from "./selected-client.ts";
 import type { Store } from "./store.ts";
-
-/** Clocks may differ by this much. */
-const CLOCK_SLACK_MS = 1_000;
 
 const getAuthor = ({ operator }: Store): { readonly who?: string } =>
   operator.trim() === "" ? {} : { who: operator.trim() };
@@ -25,15 +22,6 @@ const toChangeFields = <T extends { readonly seconds?: ActionDuration }>({ secon
   ...fields,
   ...(seconds === "forever" ? { forever: true as const } : seconds !== undefined && { seconds }),
 });
-
-const DONE_TEXTS = { block: "Banned", unban: "Lifted the ban of", unblock: "Reset the counter of" };
-
-function describeAction({ kind, limit }: OperatorAction, name: string): string {
-  if (kind !== "override") return `${DONE_TEXTS[kind]} ${name}`;
-  return limit == null
-    ? `Removed the override of ${name}`
-    : `Set the limit of ${name} to ${formatCount(limit)}`;
-}
 
 async function executeOne(
   store: Store,
@@ -55,11 +43,13 @@ async function executeOne(
 /**
  * Changes one client under one or more rules. Rejects with a message for the operator.
  * @param getActions returns the actions for a rule, in order. The last action describes the result.
+ * @param shownAs the client's name in the notice, if that is not its key
  */
 export async function changeClient(
   store: Store,
   [client, ...others]: readonly [SelectedClient, ...SelectedClient[]],
   getActions: (rule: string) => readonly [...OperatorAction[], OperatorAction],
+  shownAs?: string,
 ): Promise<void> {
   const clients = [client, ...others];
   const lastAction = getActions(client.rule).at(-1) as OperatorAction;
@@ -69,9 +59,10 @@ export async function changeClient(
       let result: ActionResult = { effectiveAt: 0, warning: undefined };
       for (const action of getActions(entry.rule)) result = await executeOne(store, entry, action);
       // The Worker cannot find the network of a client that is selected by its hash.
-      const network = inNetworks.find(({ rule, hash }) => rule === entry.rule && hash === entry.hash)
-        ?.networkBan?.network;
-      const stillBanned = network && `the client is still rejected, because its network ${network} is banned`;
+      const ban = inNetworks.find(({ rule, hash }) => rule === entry.rule && hash === entry.hash)?.networkBan;
+      const stillBanned =
+        ban &&
+        `the client is still rejected, because ${ban.isSiteWide ? "it is banned on the whole site" : `its network ${ban.network} is banned`}`;
       return { ...result, rule: entry.rule, warning: result.warning ?? stillBanned };
     }),
   );
@@ -84,29 +75,9 @@ export async function changeClient(
       `${succeeded > 0 ? `Done under ${succeeded} of ${results.length} rules. ` : ""}${failures.join("; ")}`,
     );
   const changes = results.flatMap((result) => (result.status === "fulfilled" ? result.value : []));
-  const effectiveAt = Math.max(...changes.map((change) => change.effectiveAt));
-  const warnings = changes
-    .map(({ rule, warning }) => (warning ? ` Warning for ${rule}: ${warning}.` : ""))
-    .join("");
-  const delay =
-    effectiveAt <= store.now + CLOCK_SLACK_MS
-      ? ""
-      : ` All locations apply the change within ${formatTimeLeft(effectiveAt, store.now)}.`;
   const shown = changes[0]?.key;
-  const name = formatKey(shown === `ip=${client.key}` ? shown : client.key);
-  const isInVain = lastAction.kind === "unban" && changes.every(({ found }) => found === false);
-  const isOnlyStored = warnings !== "" && lastAction.seconds !== undefined;
-  const summary = isInVain
-    ? `Found no ban of ${name}`
-    : isOnlyStored
-      ? `Stored ${lastAction.kind === "block" ? "a ban" : "an override"} for ${name}`
-      : describeAction(lastAction, name);
-  store.update({
-    notice: {
-      text: `${summary} under ${formatList(clients.map(({ rule }) => rule))}.${delay}${warnings}`,
-      isError: warnings !== "",
-    },
-  });
+  const name = formatKey(shownAs ?? (shown === `ip=${client.key}` ? shown : client.key));
+  store.update({ notice: buildNotice(lastAction, name, changes, store.now) });
 }
 
 export interface GroupAction {

@@ -1,6 +1,7 @@
 /** The dashboard's calls to the HTTP API. */
 
 import { findAlgorithm } from "../../../shared/algorithms/table.ts";
+import type { CommandResult } from "../../../shared/protocol/command-result.ts";
 import type {
   AttributedRuleChange,
   BulkChangeResult,
@@ -75,7 +76,9 @@ export interface OperatorAction {
 }
 
 interface OperatorActionResponse {
-  readonly accounts: readonly { readonly key?: string; readonly everywhereBy?: number }[];
+  readonly accounts: readonly Partial<
+    Pick<CommandResult, "key" | "everywhereBy" | "blockedUntil" | "override">
+  >[];
   readonly warning?: string;
   readonly found?: boolean;
 }
@@ -89,6 +92,10 @@ export interface ActionResult {
   readonly found?: boolean | undefined;
   /** The key as the Worker displays it. */
   readonly key?: string | undefined;
+  /** Until when the client is rejected after the change. */
+  readonly blockedUntil?: number | undefined;
+  /** The limit of the client's override after the change. */
+  readonly overrideLimit?: number | undefined;
 }
 
 /** Executes an action. Rejects with a message for the operator. */
@@ -104,6 +111,8 @@ export async function executeAction(
     warning,
     found,
     key: accounts[0]?.key,
+    blockedUntil: Math.max(0, ...accounts.map(({ blockedUntil }) => blockedUntil ?? 0)) || undefined,
+    overrideLimit: accounts[0]?.override?.limit,
   };
 }
 

@@ -1,4 +1,5 @@
 /** The current and past denial periods of clients, merged from the reports of all regions. Pure. */
+
 import type {
   DenialPeriodView,
   HistoryView,
@@ -7,6 +8,7 @@ import type {
   ManualChangeView,
 } from "../../../shared/protocol/dashboard-stream.ts";
 import { isNetworkHash } from "../../../shared/protocol/network-bans.ts";
+import { WHOLE_SITE } from "../../../shared/rules/site-bans.ts";
 import { getChangeEnd } from "../logic/global-view.ts";
 import type { SelectedClient } from "./selected-client.ts";
 import { type CachedHistory, getClaimId, type State } from "./state.ts";
@@ -35,6 +37,7 @@ export interface ClientDenialPeriod extends SelectedClient {
   readonly pops: readonly (readonly [pop: string, denied: number])[];
   readonly about: DenialPeriodView["about"];
   readonly networkBan?: DenialPeriodView["networkBan"];
+  readonly isAddress?: boolean | undefined;
 }
 
 /** A client that is limited now. */
@@ -223,6 +226,7 @@ function combineRegions(
     limit,
     retryAt,
     networkBan,
+    isAddress: reported.isAddress ?? known?.isAddress,
     since: known?.since ?? reported.since,
     last: Math.max(known?.last ?? 0, reported.last),
     denied: (known?.denied ?? 0) + reported.denied,
@@ -266,8 +270,9 @@ export const hasNetworkBan = (
   Math.min(networkBan.until, last + GAP_MS) > now &&
   !changes.some(
     (change) =>
-      change.rule === rule &&
-      change.key === `ip=${networkBan.network}` &&
+      (networkBan.isSiteWide
+        ? change.rule === WHOLE_SITE && change.key === networkBan.network
+        : change.rule === rule && change.key === `ip=${networkBan.network}`) &&
       isNetworkHash(change.hash) &&
       hasUnblocked(change, last, 0),
   );

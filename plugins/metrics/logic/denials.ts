@@ -53,6 +53,8 @@ export interface DeniedIdentity {
   readonly hash: KeyHash;
   /** The readable key, only where KEY_DISPLAY allows it. */
   readonly label: string | null;
+  /** True if the hash is that of an IP address, which a site-wide ban can match. Older releases omit it. */
+  readonly isAddress?: boolean | undefined;
   /** The same client under other rules that count by the same key: rule version and key hash. */
   readonly others: [version: string, hash: KeyHash][];
 }

@@ -48,8 +48,8 @@ function compileSelection(
   const match = compileMatcher(copies, true, clients.modes);
   // The limiter compares rules by identity, so the set is rebuilt from the originals.
   return (attributes, client, isBanned) => {
-    const { indexes, refusedBy } = match(attributes, client, isBanned);
-    const set = noRules.withRules(indexes);
+    const { indexes, refusedBy, isAllowListed } = match(attributes, client, isBanned);
+    const set = (isAllowListed ? noRules.withAllowListed() : noRules).withRules(indexes);
     return refusedBy === undefined ? set : set.withRejection(copies.indexOf(refusedBy));
   };
 }

@@ -1,15 +1,19 @@
 /** The manual bans and overrides in force, each with its author, its end and a button that removes it. */
+
 import type { VNode } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 import { isForever } from "../../../../shared/forever.ts";
 import { formatKey } from "../../../../shared/keys/display.ts";
 import type { ListName } from "../../../../shared/protocol/list-entries.ts";
 import { isNetworkHash } from "../../../../shared/protocol/network-bans.ts";
+import { WHOLE_SITE } from "../../../../shared/rules/site-bans.ts";
+import { describeRules } from "../action-notice.ts";
 import { changeClient, changeGroup } from "../actions.ts";
 import { isUnlimited } from "../admin.ts";
 import { addReadableKeys, type BanRow, buildBanRows, fetchList, type LoadedList } from "../ban-list.ts";
 import { formatCount, getErrorMessage, pluralize } from "../format.ts";
 import { formatAuthor, formatCommonAttributes, formatQuota, formatTimeOfDay } from "../phrases.ts";
+import { isOwnSiteBan } from "../site-ban.ts";
 import { Card, type Column, Empty, Key, Pill, sortRows, Table, useSorting } from "./common.tsx";
 import { useDashboard } from "./context.ts";
 import { NetworkForm } from "./network-form.tsx";
@@ -94,7 +98,11 @@ function ListCard({ name }: { readonly name: ListName }): VNode {
   };
   const columns: readonly Column<BanRow>[] = [
     { name: "Client", class: "grow", getSortValue: describeTarget, render: (row) => <Target row={row} /> },
-    { name: "Rule", getSortValue: ({ rule }) => rule, render: ({ rule }) => rule },
+    {
+      name: "Rule",
+      getSortValue: ({ rule }) => rule,
+      render: ({ rule }) => (rule === WHOLE_SITE ? "Whole site" : rule),
+    },
     ...(name === "overrides"
       ? [{ name: "Limit", getSortValue: ({ limit }: BanRow) => limit, render: formatLimit }]
       : []),
@@ -144,7 +152,7 @@ function ListCard({ name }: { readonly name: ListName }): VNode {
           {filterField}
           {name === "blocks" && state.mayChange && (
             <button type="button" onClick={() => setAdding(true)}>
-              Ban a network
+              Ban an address or network
             </button>
           )}
         </>
@@ -206,7 +214,9 @@ function Target({ row }: { readonly row: BanRow }): VNode {
     return (
       <span class="name-cell">
         <Key text={target.client.key} />
-        <Pill tone="neutral">Network</Pill>
+        <Pill tone="neutral">
+          {row.rule === WHOLE_SITE && isOwnSiteBan(target.client.key) ? "Address" : "Network"}
+        </Pill>
       </span>
     );
   if ("client" in target)
@@ -251,7 +261,7 @@ function RemoveButton({ row, name }: { readonly row: BanRow; readonly name: List
     <button
       type="button"
       class={step === "Confirm" ? "primary danger" : undefined}
-      aria-label={`${step}: ${TEXTS[name].noun} of ${describeTarget(row)} under ${rule}`}
+      aria-label={`${step}: ${TEXTS[name].noun} of ${describeTarget(row)} ${describeRules([rule])}`}
       onClick={onClick}
       onBlur={() => step === "Confirm" && setStep("Remove")}
     >

@@ -1,4 +1,5 @@
 /** The form for an action on one client: ban it, lift its ban, reset its counter or override its limit. */
+
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { LIMIT_MAX } from "../../../../shared/rules/rule-schema.ts";
@@ -9,6 +10,7 @@ import type { LimitedRow } from "../denial-history.ts";
 import { formatCount } from "../format.ts";
 import { formatList } from "../phrases.ts";
 import type { SelectedClient } from "../selected-client.ts";
+import { toSiteClient } from "../site-ban.ts";
 import { DURATIONS, ENTRY_DURATIONS, Select } from "./common.tsx";
 import { useDashboard, useTask } from "./context.ts";
 import { ActionForm } from "./panel.tsx";
@@ -24,7 +26,7 @@ const LABELS: Readonly<Record<OperatorActionKind, readonly [title: string, hint:
     "Gives the client its whole quota back, and lifts any ban.",
     "Reset the counter",
   ],
-  block: ["Ban this client", "Rejects every request, whatever the client’s usage.", "Ban client"],
+  block: ["Ban this client", "Rejects the client’s requests, whatever its usage.", "Ban client"],
   override: [
     "Override the limit",
     "Applies only to this client. Its usage so far still counts.",
@@ -39,11 +41,20 @@ interface ClientFormProps {
   readonly row: LimitedRow | undefined;
   /** The client's current limit. */
   readonly limit: number;
+  /** The key of the site-wide ban that the action can set or lift. */
+  readonly siteKey: string | undefined;
   /** Switches to another action, or closes the form. */
   setKind(kind: OperatorActionKind | undefined): void;
 }
 
-export function ClientForm({ kind, client, row, limit: currentLimit, setKind }: ClientFormProps): VNode {
+export function ClientForm({
+  kind,
+  client,
+  row,
+  limit: currentLimit,
+  siteKey,
+  setKind,
+}: ClientFormProps): VNode {
   const { store, model } = useDashboard();
   const task = useTask();
   // The demand changes every second, which must not move the form's buttons or change its numbers.
@@ -61,7 +72,11 @@ export function ClientForm({ kind, client, row, limit: currentLimit, setKind }: 
   const [limit, setLimit] = useState(String(suggested ?? Math.min(LIMIT_MAX, Math.max(1, 2 * currentLimit))));
   const isRelease = kind === "unban" || kind === "unblock";
   const [seconds, setSeconds] = useState<ActionDuration>(isRelease ? 0 : 3_600);
-  const [isAllRules, setAllRules] = useState(false);
+  // The demo shows how the ban of one rule spreads.
+  const defaultScope =
+    siteKey !== undefined && (kind === "unban" || store.ui.view !== "demo") ? "site" : "rule";
+  const [chosenScope, setScope] = useState<"site" | "rule" | "rules" | undefined>(undefined);
+  const scope = chosenScope ?? defaultScope;
   const others = (client.others ?? []).map(([rule, hash]) => ({ rule, hash, key: hash }));
   const getActions = (rule: string): readonly [...OperatorAction[], OperatorAction] => {
     if (kind === "block") return [{ kind, seconds }];
@@ -71,8 +86,20 @@ export function ClientForm({ kind, client, row, limit: currentLimit, setKind }: 
       seconds,
       limit: getMaxLimit(model.rules.get(rule)),
     };
-    return seconds !== 0 ? [exemption, { kind }] : [{ kind }];
+    return seconds !== 0 && scope !== "site" ? [exemption, { kind }] : [{ kind }];
   };
+  const submit = (): Promise<void> =>
+    scope === "site" && siteKey !== undefined
+      ? changeClient(store, [toSiteClient(siteKey)], getActions, client.key)
+      : changeClient(store, [client, ...(scope === "rules" ? others : [])], getActions);
+  const scopes = [
+    ...(siteKey === undefined ? [] : [["site", "The whole site"] as const]),
+    ["rule", `Only ${client.rule}`] as const,
+    // The site-wide ban covers these rules, in one entry.
+    ...(others.length === 0 || (kind === "block" && siteKey !== undefined)
+      ? []
+      : [["rules", `All rules: ${formatList([client, ...others].map(({ rule }) => rule))}`] as const]),
+  ];
   const [title, hint, submitLabel] = LABELS[kind];
   const releaseOptions = [
     [0, "Apply the normal limit"] as const,
@@ -80,9 +107,8 @@ export function ClientForm({ kind, client, row, limit: currentLimit, setKind }: 
   ];
   return (
     <ActionForm
-      {...{ title, hint, submitLabel, task }}
+      {...{ title, hint, submitLabel, task, submit }}
       isDangerous={kind === "block"}
-      submit={() => changeClient(store, [client, ...(isAllRules ? others : [])], getActions)}
       onClose={() => setKind(undefined)}
     >
       {forecast && (kind === "unblock" || kind === "override") && (
@@ -111,24 +137,16 @@ export function ClientForm({ kind, client, row, limit: currentLimit, setKind }: 
             />
           </label>
         )}
-        <Select
-          label={isRelease ? "Afterwards" : "Duration"}
-          value={seconds}
-          options={isRelease ? releaseOptions : ENTRY_DURATIONS}
-          onChange={setSeconds}
-        />
+        {!(isRelease && scope === "site") && (
+          <Select
+            label={isRelease ? "Afterwards" : "Duration"}
+            value={seconds}
+            options={isRelease ? releaseOptions : ENTRY_DURATIONS}
+            onChange={setSeconds}
+          />
+        )}
       </div>
-      {others.length > 0 && (
-        <Select
-          label="Apply to"
-          value={isAllRules}
-          options={[
-            [false, `Only ${client.rule}`],
-            [true, `All rules: ${formatList([client, ...others].map(({ rule }) => rule))}`],
-          ]}
-          onChange={setAllRules}
-        />
-      )}
+      {scopes.length > 1 && <Select label="Apply to" value={scope} options={scopes} onChange={setScope} />}
     </ActionForm>
   );
 }

@@ -1,4 +1,5 @@
 /** The side panel for one client: its state, the actions on it, its timeline and its counter. */
+
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { isForever } from "../../../../shared/forever.ts";
@@ -15,6 +16,7 @@ import { formatApproxDuration, formatClock, formatCount, formatTimeLeft } from "
 import { formatAuthor, formatList, formatQuota, formatTimeOfDay, formatUntil } from "../phrases.ts";
 import { formatSettings, getSettingFacts } from "../rule-settings.ts";
 import type { SelectedClient } from "../selected-client.ts";
+import { getSiteKey, isOwnSiteBan } from "../site-ban.ts";
 import { getBusiestAccount } from "../snapshot.ts";
 import { buildTimeline, describeEvent } from "../timeline.ts";
 import { ClientForm } from "./client-form.tsx";
@@ -66,6 +68,10 @@ export function ClientPanel({ selected }: { readonly selected: SelectedClient })
   const networkBan = listNetworkBanned(state, now).find(isClient)?.networkBan;
   // The account of a client that was selected by its key includes the ban of its network.
   const hasOwnBan = ban || ((account?.bannedUntil ?? 0) > now && account?.bannedUntil !== networkBan?.until);
+  const siteBans = state.client?.siteBans ?? (networkBan?.isSiteWide ? [networkBan.network] : []);
+  const ownSiteBan = siteBans.find(isOwnSiteBan);
+  const isAddress = listDenialPeriods(state, new Set([client.hash])).find(isClient)?.isAddress;
+  const siteKey = getSiteKey(client, isAddress, model.rules.get(client.rule));
   const status: ClientStatus =
     hasOwnBan || networkBan
       ? "banned"
@@ -97,7 +103,14 @@ export function ClientPanel({ selected }: { readonly selected: SelectedClient })
           tone={status === "allowed" ? "accent" : STATUS_LABELS[status][1]}
         />
       </div>
-      {networkBan && (
+      {siteBans.length > 0 && (
+        <p id="site-ban" class="callout">
+          {ownSiteBan === undefined
+            ? `The client's network ${siteBans[0]} is banned on the whole site. To let the client in, remove that ban under Bans and overrides.`
+            : "The client is banned on the whole site."}
+        </p>
+      )}
+      {networkBan && !networkBan.isSiteWide && (
         <p id="network-ban" class="callout">
           The client's network {networkBan.network} is banned {formatUntil(networkBan.until, now)}. To let the
           client in, remove that ban under Bans and overrides.
@@ -107,7 +120,7 @@ export function ClientPanel({ selected }: { readonly selected: SelectedClient })
       {state.client?.problem && (
         <p class="callout warning">The counter could not be read: {state.client.problem}</p>
       )}
-      {state.client?.warning && !networkBan && (
+      {state.client?.warning && !networkBan && siteBans.length === 0 && (
         <p class="callout warning">Warning: {state.client.warning}.</p>
       )}
       {override && <OverrideNote client={client} override={override} />}
@@ -119,7 +132,7 @@ export function ClientPanel({ selected }: { readonly selected: SelectedClient })
       ) : (
         state.mayChange && (
           <div class="actions">
-            {ACTIONS.filter(([kind]) => kind !== "unban" || hasOwnBan).map(([kind, label]) => (
+            {ACTIONS.filter(([kind]) => kind !== "unban" || hasOwnBan || ownSiteBan).map(([kind, label]) => (
               <button
                 key={kind}
                 type="button"
@@ -139,6 +152,7 @@ export function ClientPanel({ selected }: { readonly selected: SelectedClient })
           client={client}
           row={row}
           limit={baseLimit ?? 1}
+          siteKey={action === "block" ? siteKey : action === "unban" ? ownSiteBan : undefined}
           setKind={setAction}
         />
       )}

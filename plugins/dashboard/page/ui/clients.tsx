@@ -152,7 +152,7 @@ const buildColumns = ({ model: { now } }: Dashboard): readonly Column<TableRow>[
     getSortValue: ({ target }) => ("client" in target ? target.client.key : ""),
     render: (row) => <Name row={row} />,
   },
-  { name: "Rule", class: "wide", getSortValue: ({ rule }) => rule, render: ({ rule }) => rule },
+  { name: "Rule", getSortValue: ({ rule }) => rule, render: ({ rule }) => rule },
   {
     name: "Status",
     getSortValue: ({ status }) => -STATUSES.indexOf(status),

@@ -1,7 +1,10 @@
-/** The form that bans a network. */
+/** The form that bans an IP address or a network. */
+
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
+import { ClientAddress } from "../../../../shared/request/address.ts";
 import { describeWideNetwork, parseNetwork } from "../../../../shared/rules/network.ts";
+import { WHOLE_SITE } from "../../../../shared/rules/site-bans.ts";
 import { changeClient } from "../actions.ts";
 import type { ActionDuration } from "../admin.ts";
 import { ENTRY_DURATIONS, Select } from "./common.tsx";
@@ -13,26 +16,32 @@ export function NetworkForm({ onClose }: { onClose(): void }): VNode {
   const task = useTask();
   const names = [...model.rules.keys()];
   const [text, setText] = useState("");
-  const [rule, setRule] = useState(store.ui.ruleFilter ?? names[0] ?? "");
+  const [rule, setRule] = useState(store.ui.ruleFilter ?? WHOLE_SITE);
   const [seconds, setSeconds] = useState<ActionDuration>(3_600);
   const network = parseNetwork(text.trim());
   const submit = async (): Promise<void> => {
-    if (network === undefined) throw new Error("Enter a network such as 198.51.100.0/24 or 2001:db8::/48.");
-    await changeClient(store, [{ rule, key: network.text, hash: null }], () => [
-      { kind: "block", seconds, ...(network.isWide && { confirm: true }) },
+    const address = new ClientAddress().read(text.trim()).format(64);
+    // Under one rule, only the ban of a network applies whatever the rule counts by.
+    const asNetwork =
+      address && (address.includes("/") ? address : `${address}/${address.includes(":") ? 128 : 32}`);
+    const key = network?.text ?? (address && rule === WHOLE_SITE ? text.trim() : asNetwork);
+    if (key === undefined)
+      throw new Error("Enter an IP address, or a network such as 198.51.100.0/24 or 2001:db8::/48.");
+    await changeClient(store, [{ rule, key, hash: null }], () => [
+      { kind: "block", seconds, ...(network?.isWide && { confirm: true }) },
     ]);
   };
   return (
     <ActionForm
-      title="Ban a network"
-      hint="Rejects every request from the network that the rule covers. Calls from code must pass the request or its IP address."
-      submitLabel="Ban network"
+      title="Ban an address or network"
+      hint="Rejects its requests, whatever their key. Calls from code must pass the request or its IP address."
+      submitLabel="Ban"
       isDangerous
       {...{ task, submit, onClose }}
     >
       <div class="fields">
         <label class="field">
-          IP range
+          IP address or range
           <input
             type="text"
             required
@@ -43,9 +52,9 @@ export function NetworkForm({ onClose }: { onClose(): void }): VNode {
           />
         </label>
         <Select
-          label="Rule"
+          label="Apply to"
           value={rule}
-          options={names.map((name) => [name, name] as const)}
+          options={[[WHOLE_SITE, "The whole site"], ...names.map((name) => [name, `Only ${name}`] as const)]}
           onChange={setRule}
         />
         <Select label="Duration" value={seconds} options={ENTRY_DURATIONS} onChange={setSeconds} />

@@ -1,0 +1,69 @@
+/** An operator bans an abuser on the whole site, with the default settings. */
+import { afterEach, expect, it, onTestFinished } from "vitest";
+import { closePages, describeInBrowser, openPage, useBrowser } from "./browser.ts";
+import { act, goTo, waitForText } from "./dashboard.ts";
+import { startDeployedWorker } from "./deployed-worker.ts";
+
+const TOKEN = "correct horse battery staple";
+const ABUSER = "203.0.113.66";
+const RULES = {
+  login: { match: { path: "/login" }, limit: 3, window: "1h", deadline: "10s" },
+  users: { match: { path: "/api" }, key: ["header:x-user"], limit: 10_000, window: "1h" },
+};
+const PATHS = ["/api", "/unmatched"];
+
+useBrowser();
+afterEach(closePages);
+
+async function start() {
+  const worker = await startDeployedWorker(TOKEN, { RULES, KEY_DISPLAY: "hash" });
+  onTestFinished(() => worker.stop());
+  const send = async (path: string, ip = ABUSER): Promise<number> => {
+    const response = await fetch(worker.url + path, { headers: { "CF-Connecting-IP": ip, "x-user": "ann" } });
+    await response.text();
+    return response.status;
+  };
+  const expectStatus = (status: number, ip?: string) =>
+    expect
+      .poll(() => Promise.all(PATHS.map((path) => send(path, ip))), { interval: 300, timeout: 30_000 })
+      .toEqual([status, status]);
+  const { page, problems } = await openPage(`${worker.url}/_onecount/live/`);
+  await page.fill("#token", TOKEN);
+  await page.keyboard.press("Enter");
+  await page.waitForSelector('#status[data-kind="live"]');
+  return { page, problems, send, expectStatus };
+}
+
+describeInBrowser("a site-wide ban", () => {
+  it("is set and lifted from the abuser's row, which is a hash", async () => {
+    const { page, problems, send, expectStatus } = await start();
+    await goTo(page, "Clients");
+    for (let sent = 0; sent < 6; sent += 1) await send("/login");
+    await page.locator("#clients .is-over .who").first().click();
+    await act(page, "Ban");
+    await waitForText(page.locator("#notice"), /^Banned [\da-f]{32} on the whole site\.$/);
+    await expectStatus(429);
+    await expectStatus(200, "203.0.113.67");
+    await waitForText(page.locator("#site-ban"), "The client is banned on the whole site.");
+    await act(page, "Lift ban");
+    await waitForText(page.locator("#notice"), /^Lifted the ban of [\da-f]{32} on the whole site\.$/);
+    await expectStatus(200);
+    expect(await page.content()).not.toContain(ABUSER);
+    expect(problems).toEqual([]);
+  });
+
+  it("is set for an entered address, and lifted in the list", async () => {
+    const { page, problems, expectStatus } = await start();
+    await goTo(page, "Bans and overrides");
+    await page.getByRole("button", { name: "Ban an address or network" }).click();
+    await page.getByLabel("IP address or range").fill(ABUSER);
+    await page.getByRole("button", { name: "Ban", exact: true }).click();
+    const row = page.locator("#bans tbody tr").filter({ hasText: "Whole site" });
+    await row.waitFor();
+    await expectStatus(429);
+    for (const name of [/^Remove/, /^Confirm/]) await row.getByRole("button", { name }).click();
+    await row.waitFor({ state: "detached" });
+    await expectStatus(200);
+    expect(problems).toEqual([]);
+  });
+});

@@ -1,0 +1,30 @@
+/** A site-wide ban in the real runtime. `test/virtual/site-bans.test.ts` has the details. */
+import { expect, it } from "vitest";
+import { createRule, freshWorker } from "./fresh-worker.ts";
+
+const ADMIN_TOKEN = "the token of this test";
+const RULES = [createRule({ name: "users", key: ["header:x-user"], match: { path: "/api" }, limit: 1_000 })];
+
+it("rejects an address under a rule that counts by user, and on a path without a rule, until it is lifted", async () => {
+  const worker = await freshWorker({ RULES, ADMIN_TOKEN, ORIGIN: { fetch: async () => new Response("ok") } });
+  const command = async (route: string, fields = {}) => {
+    const response = await worker.fetch(`/_onecount/v1/${route}`, {
+      method: "POST",
+      headers: { Authorization: `Bearer ${ADMIN_TOKEN}` },
+      body: JSON.stringify({ rule: "*", key: "192.0.2.77", ...fields }),
+    });
+    return response.json();
+  };
+  const send = async (path: string, ip: string): Promise<number> => {
+    const response = await worker.fetch(path, { ip, headers: { "x-user": "ann" } });
+    await response.text();
+    return response.status;
+  };
+  const getStatuses = () =>
+    Promise.all([send("/api", "192.0.2.77"), send("/page", "192.0.2.77"), send("/page", "192.0.2.78")]);
+
+  await command("block", { seconds: 600 });
+  await expect.poll(getStatuses, { timeout: 20_000 }).toEqual([429, 429, 200]);
+  expect(await command("unban")).toMatchObject({ found: true });
+  await expect.poll(getStatuses, { timeout: 20_000 }).toEqual([200, 200, 200]);
+});

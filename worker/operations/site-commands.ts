@@ -1,0 +1,234 @@
+/** Sets, lifts or inspects a site-wide ban. `shared/rules/site-bans.ts` has the format. */
+import { getSiteRule } from "../../shared/isolate/site-bans.ts";
+import type { CommandAction } from "../../shared/protocol/commands.ts";
+import {
+  isNetworkHash,
+  NETWORK_HASH_SUFFIX,
+  type NetworkCommand,
+  type NetworkResult,
+} from "../../shared/protocol/network-bans.ts";
+import { quote } from "../../shared/quote.ts";
+import { ClientAddress } from "../../shared/request/address.ts";
+import { checkCallAccess } from "../../shared/rules/allow-deny.ts";
+import { describeWideNetwork, isWithinClient, parseNetwork } from "../../shared/rules/network.ts";
+import { IP_PREFIX } from "../../shared/rules/request-key.ts";
+import {
+  DEFAULT_HASHING,
+  formatHashedKey,
+  formatSiteKey,
+  parseSiteKey,
+  SITE_VERSION_PREFIX,
+  type SiteEntry,
+  WHOLE_SITE,
+} from "../../shared/rules/site-bans.ts";
+import { BadRequest } from "../engine/errors.ts";
+import type { Limiter } from "../engine/limiter.ts";
+import { KEY_HASH_PATTERN } from "../engine/owners/named-key.ts";
+import type { RuleHandle } from "../engine/rule-handle.ts";
+import { describeDuration, describeKeys, runAudited } from "./audit.ts";
+import { type Scope, sendToOwner } from "./call.ts";
+import { pickInUse, rankUse, warnIneffective } from "./candidates.ts";
+import type { ClientCall, ClientCommand, ClientOutcome } from "./command-results.ts";
+import { ANNOUNCEMENT_WAIT_MS, describeAccount, describeBans, toAction } from "./command-results.ts";
+import type { NetworkOption } from "./command-types.ts";
+import { Counter } from "./counter.ts";
+import {
+  commandNetworks,
+  describeMissed,
+  TOO_MANY_NETWORKS,
+  toNetworkAccount,
+  toNetworkCommand,
+} from "./network-commands.ts";
+
+/** One entry. Without `network`, only its hash is known. */
+export interface SiteTarget extends Partial<SiteEntry> {
+  readonly ruleVersion: string;
+  readonly hash: string;
+}
+
+/** A rule's name, and the hash of a client that it counts by IP address. */
+const CLIENT_HASH = /^(.+):([\da-f]{32})$/;
+
+const getHandle = ({ rules }: Pick<Scope, "rules">): RuleHandle => rules.handles[0] as RuleHandle;
+
+/** Returns the client that a key names, if it is one IP address. */
+function parseAddress(key: string): ClientAddress | undefined {
+  const client = new ClientAddress().read(key.replace(/^ip=/, ""));
+  return client.bytes > 0 ? client : undefined;
+}
+
+/** The hash has the end of the entry's rule version, so that a command by hash finds the entry. */
+const toTarget = ({ siteBans }: Limiter, entry: SiteEntry): SiteTarget => ({
+  ...entry,
+  hash:
+    siteBans.hasher.hash(formatSiteKey(entry)).slice(0, 12) +
+    entry.ruleVersion.slice(-4) +
+    NETWORK_HASH_SUFFIX,
+});
+
+/** An address is hashed unless `KEY_DISPLAY` shows it. A network is stored as it is written. */
+function toSiteKey({ siteBans, keyLabels }: Limiter, key: string): string {
+  const client = parseAddress(key);
+  if (client === undefined) return key;
+  const text = IP_PREFIX + client.format(DEFAULT_HASHING.ipv6Prefix);
+  if (keyLabels.formatLabel(text) !== text)
+    return formatHashedKey(DEFAULT_HASHING, siteBans.hasher.hash(client.toKey(DEFAULT_HASHING.ipv6Prefix)));
+  return text.includes("/") ? text : `${text}/${text.includes(":") ? 128 : 32}`;
+}
+
+/** Throws `BadRequest` for a key that is neither an address nor a network, and for a wide ban that is not confirmed. */
+export function resolveSiteTarget(
+  scope: Scope,
+  key: string,
+  { kind, confirm, network: isStated }: NetworkOption & { readonly kind: string },
+): SiteTarget {
+  if (KEY_HASH_PATTERN.test(key) && isNetworkHash(key))
+    return { ruleVersion: SITE_VERSION_PREFIX + key.slice(12, 16), hash: key };
+  const { limiter } = getHandle(scope);
+  const entry = parseSiteKey(toSiteKey(limiter, key));
+  if (entry === undefined)
+    throw new BadRequest(
+      `key: a site-wide ban expects an IP address, a network such as 198.51.100.0/24, or RULE:HASH for a client that a rule counts by IP address, got ${quote(key)}`,
+    );
+  const range = parseNetwork(key);
+  // Code may pass on a value that a client has chosen. That must not affect a whole network.
+  if (range && !isWithinClient(range, DEFAULT_HASHING) && kind !== "inspect")
+    if (!(isStated ?? (scope.caller.frontEnd.isOperator || confirm)))
+      throw new BadRequest(`key: ${range.text} is a network. To change its ban, pass network: true`);
+  if (kind === "block" && range?.isWide && !confirm)
+    throw new BadRequest(
+      `key: ${describeWideNetwork(range)}. To ban it, pass confirm: true, or --force in the CLI`,
+    );
+  return toTarget(limiter, entry);
+}
+
+/** Converts `RULE:HASH` to the key of its ban. If plans have their own counters, the hash belongs to the one in use. */
+async function resolveClientHash(scope: Scope, key: string): Promise<string> {
+  const [, name, hash] = CLIENT_HASH.exec(key) ?? [];
+  if (name === undefined || hash === undefined) return key;
+  const counters = scope.rules
+    .listCounters(name)
+    .map((handle) => new Counter(handle, { key: hash, byHash: true }));
+  const ranked = await Promise.all(
+    counters.map(async (counter) => ({
+      counter,
+      rank: counters.length > 1 ? rankUse(await sendToOwner(scope, counter, { kind: "peek" })) : 1,
+    })),
+  );
+  const { counter, rank } = pickInUse(ranked, (one) => one.rank);
+  if (rank === 0) throw new BadRequest(`key: no client of the rule ${quote(name)} is known by this hash`);
+  return formatHashedKey(counter.rule, hash);
+}
+
+export function toSiteCommand(
+  scope: Pick<Scope, "rules">,
+  { ruleVersion, hash, network }: SiteTarget,
+  action: CommandAction,
+): NetworkCommand {
+  const handle = getHandle(scope);
+  const { hashId } = handle.limiter.siteBans;
+  const stamped =
+    action.kind === "block" && action.stamp ? { ...action, stamp: { ...action.stamp, hashId } } : action;
+  return { ...toNetworkCommand({ handle, rule: getSiteRule(), hash, network }, stamped), ruleVersion };
+}
+
+/** Returns why a new ban does not reject all of the client's requests. It does not quote the key, because it is logged. */
+export function findSiteBypass(scope: Pick<Scope, "rules">, key: string): string | undefined {
+  if (!getHandle(scope).limiter.siteBans.isEnforced)
+    return "ENFORCE is false, so the ban rejects nothing yet";
+  const client = parseAddress(key.split("/")[0] as string);
+  const allowing = scope.rules.all.filter(
+    (rule) => client && checkCallAccess({ rule, key: "", requester: { client } }),
+  );
+  const names = [...new Set(allowing.map(({ name, baseRuleName }) => baseRuleName ?? name))];
+  return names.length > 0
+    ? `the address is on the allow list of ${names.join(" and ")}, so those requests still pass`
+    : undefined;
+}
+
+export async function commandSite(
+  scope: Scope,
+  call: ClientCall,
+  order: ClientCommand,
+): Promise<ClientOutcome> {
+  const { kind } = order;
+  if (kind === "reset" || kind === "override")
+    throw new BadRequest(`rule: ${quote(WHOLE_SITE)} has only bans, so ${kind} needs the name of a rule`);
+  const { background, caller } = scope;
+  const handle = getHandle(scope);
+  const { limiter } = handle;
+  const { siteBans } = limiter;
+  const { who } = call;
+  const key = await resolveClientHash(scope, call.key);
+  const own = resolveSiteTarget(scope, key, order);
+  const client = parseAddress(key);
+  if (kind !== "block") await limiter.catchUp(background);
+  const findBans = (entry: SiteEntry) =>
+    client ? siteBans.findByAddress(client, Date.now()) : siteBans.findByEntry(entry, Date.now());
+  // An address may also have been banned by its hash under a rule, or under another `KEY_DISPLAY`.
+  const others = (client && kind !== "block" ? siteBans.findByAddress(client, Date.now()) : [])
+    .filter(({ network }) =>
+      isWithinClient(parseNetwork(network) ?? { words: [], bits: 128 }, DEFAULT_HASHING),
+    )
+    .map(({ network }) => toTarget(limiter, parseSiteKey(network) as SiteEntry))
+    .filter(({ hash }) => hash !== own.hash);
+  const targets = [own, ...others];
+  const action = toAction(scope, order);
+  const stamp = "until" in action && { stamp: handle.createStamp(caller.by, who) };
+  const sent = commandNetworks(
+    scope,
+    targets.map((target) => toSiteCommand(scope, target, { ...action, ...stamp })),
+  ).then((reply) => {
+    if (kind === "block" && reply.results[0]?.ban === undefined)
+      throw new BadRequest(own.network ? TOO_MANY_NETWORKS : "key: no site-wide ban has this hash");
+    return reply;
+  });
+  const change = {
+    by: caller.by,
+    ...(who && { who }),
+    what: kind,
+    ...("seconds" in order && describeDuration(order.seconds)),
+    rule: WHOLE_SITE,
+  };
+  const keys = describeKeys(targets.map(({ hash }) => hash));
+  const reply = await (kind === "inspect" ? sent : runAudited({ ...change, ...keys }, sent, () => ({})));
+  const rule = getSiteRule();
+  const entries = targets.map((target, index) => {
+    const { ban, found } = reply.results[index] as NetworkResult;
+    const network = ban?.network ?? target.network;
+    const entry = network === undefined ? undefined : { ruleVersion: target.ruleVersion, network };
+    const { hash } = target;
+    const account = toNetworkAccount({ handle, rule, hash, network }, ban);
+    return { entry, found, hash, account: { ...account, key: entry ? formatSiteKey(entry) : hash } };
+  });
+  const { entry, account, hash, found } = pickInUse(
+    entries,
+    (one) => one.account.bannedUntil ?? Number(one.found),
+  );
+  const isOwn = (shown: string): boolean => entries.some((one) => one.account.key === shown);
+  if (kind !== "inspect") {
+    for (const one of entries) caller.publish?.({ ...change, key: one.hash }, one.account.key);
+    if (entry && caller.frontEnd.waitsForBan)
+      await limiter.waitForHub(
+        (now) =>
+          findBans(entry).some(({ network }) => network === account.key) === (account.bannedUntil ?? 0) > now,
+        Date.now() + ANNOUNCEMENT_WAIT_MS,
+        background,
+      );
+  }
+  const wider = entry ? findBans(entry).filter(({ network }) => !isOwn(network)) : [];
+  const isLift = kind !== "block" && kind !== "inspect";
+  const bypass = kind === "block" ? findSiteBypass(scope, key) : undefined;
+  const outcome = describeAccount(
+    rule,
+    { ...account, ...(isLift && { found }) },
+    hash,
+    !siteBans.isEnforced || undefined,
+    wider,
+  );
+  const warning =
+    describeMissed(reply) ??
+    (bypass && warnIneffective(rule, bypass)) ??
+    describeBans("client", wider, action);
+  return { ...outcome, warning, counters: [outcome], found: isLift ? found : undefined };
+}
