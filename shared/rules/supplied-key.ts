@@ -300,3 +300,13 @@ function resolveWithPreflightPrefix(
   const resolved = resolve(text.slice(prefix.length));
   return resolved && { key: prefix + resolved.text, text: prefix + resolved.text };
 }
+
+/**
+ * Returns the text of a key that a call passes. A list becomes JSON, so that no part can imitate two.
+ * @param formatOther converts a part that is neither a string nor a finite number
+ */
+export function formatKey(key: unknown, formatOther: (part: unknown) => string): string {
+  const formatPart = (part: unknown): string =>
+    typeof part === "string" ? part || EMPTY_KEY : Number.isFinite(part) ? String(part) : formatOther(part);
+  return Array.isArray(key) ? JSON.stringify(key.map(formatPart)) : formatPart(key);
+}

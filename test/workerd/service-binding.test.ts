@@ -225,7 +225,7 @@ describe("errors of the service binding", () => {
       () => untyped.limit({ rule: "login" }),
       "key: expected a string of 1 to 1024 characters, got nothing",
     ],
-    ["an empty key", () => untyped.limit({ rule: "login", key: "" }), 'characters, got ""'],
+    ["an empty key in a command", () => untyped.inspect("login", ""), 'characters, got ""'],
     [
       "a negative cost",
       () => untyped.peek({ rule: "login", key: "a", cost: -1 }),
@@ -240,7 +240,7 @@ describe("errors of the service binding", () => {
       'unexpected field "tier"',
     ],
     ["a batch", () => untyped.limit({ requests: [] }), "rule: expected the name of a rule"],
-    ["a key that is not a string", () => untyped.inspect("login", 5), "characters, got 5"],
+    ["a key that is a boolean", () => untyped.inspect("login", true), "characters, got true"],
     ["no rule to reset", () => untyped.reset(), "unknown rule nothing; the rules are"],
     [
       "a block without a duration",
