@@ -19,6 +19,8 @@ export interface TestHooks {
     /** Called with the key of a request whose IP address may be missing. An older copy of the package lacks it. */
     checkKey?(key: string, request: RequestAttributes): void;
   };
+  /** Set in a Node test. Returns a stand-in for the service binding of `connectLimiter`. */
+  getService?: () => Promise<object>;
   startTimer(callback: () => void, ms: number): unknown;
   stopTimer(timer: unknown): void;
   /** Registers a function that discards state when the limiters are next reset. */

@@ -1,7 +1,5 @@
+import { formatValue } from "./format-value.ts";
 import { createUnicodePattern, isPrintableAscii } from "./unicode.ts";
-
-/** The longest string that `quote` shows. It leaves space for an explanation on the same terminal line. */
-const QUOTED_MAX = 60;
 
 /**
  * Characters that can disguise a text or disturb its surroundings: control and format characters, separators,
@@ -29,16 +27,4 @@ export function escapeUnsafe(text: string): string {
 }
 
 /** Formats an untrusted value as short JSON on one line, safe for terminals and logs. Never throws. */
-export function quote(value: unknown): string {
-  // Nested values are described, not printed. That keeps messages short, and makes cycles and toJSON methods
-  // harmless.
-  if (Array.isArray(value)) return value.length === 0 ? "an empty list" : `a list of ${value.length}`;
-  if (value === undefined) return "nothing";
-  if (typeof value === "function") return "a function";
-  if (value instanceof Date) return `a date (${value.toJSON() ?? "invalid"})`;
-  if (typeof value === "object" && value !== null) return "an object";
-  if (typeof value === "bigint") return `${value}n`;
-  if (typeof value !== "string") return String(value);
-  const truncated = value.length > QUOTED_MAX ? `${value.slice(0, QUOTED_MAX)}…` : value;
-  return escapeUnsafe(JSON.stringify(truncated));
-}
+export const quote = (value: unknown): string => escapeUnsafe(formatValue(value));

@@ -9,11 +9,14 @@ import {
   type KeyPartKind,
 } from "../request/key-part-kinds.ts";
 import { parseKeyPart } from "../request/key-parts.ts";
+import { isTable } from "../table.ts";
 import { type DurationMs, durationMs, parseDuration, UNIT_MS } from "../time.ts";
 import { jsonSchema } from "./field.ts";
 import { parseIpRange } from "./ip-ranges.ts";
 import { findPatternError } from "./path-pattern.ts";
 import { isPattern, parseValuePattern } from "./value-pattern.ts";
+
+export { isTable };
 
 /** The maximum number of isolates that an owner tracks individually for one client. */
 export const SOURCES_MAX = 512;
@@ -107,10 +110,6 @@ export const BODY_MAX = 4_096;
 export const PLAN_SELECTOR_FIELD = "by";
 /** The field in `limits` for plans whose names are patterns. */
 export const PLAN_PATTERNS_FIELD = "like";
-
-/** True for a TOML table. */
-export const isTable = (value: unknown): value is Record<string, unknown> =>
-  typeof value === "object" && value !== null && !Array.isArray(value) && !(value instanceof Date);
 
 export const integer = (min: number, max: number) =>
   v.pipe(v.number(), v.safeInteger(), v.minValue(min), v.maxValue(max));

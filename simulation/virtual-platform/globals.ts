@@ -8,14 +8,19 @@ export const HTTP_GLOBALS = {
   Response,
   // A copy keeps `cf`. It also keeps the original, whose signal Node would otherwise stop forwarding after a collection.
   Request: new Proxy(Request, {
-    construct: (_, [original, init]) =>
-      Object.assign(
-        new Request(original, init?.body && !(init instanceof Request) ? { duplex: "half", ...init } : init),
-        {
-          cf: init?.cf ?? original.cf,
-          original,
-        },
-      ),
+    construct: (_, [original, init], target) =>
+      target.prototype !== Request.prototype
+        ? Reflect.construct(Request, [original, init], target)
+        : Object.assign(
+            new Request(
+              original,
+              init?.body && !(init instanceof Request) ? { duplex: "half", ...init } : init,
+            ),
+            {
+              cf: init?.cf ?? original.cf,
+              original,
+            },
+          ),
   }),
   FixedLengthStream: new Proxy(TransformStream, { construct: () => new TransformStream() }),
 };

@@ -25,6 +25,13 @@ export interface ObservationEvents {
  */
 export const CLIENT_KNOWN_FOR: DurationMs = durationMs(25_000);
 
+/**
+ * Code around the limiter may drop a response without reading or cancelling its body. If no reader has
+ * appeared after this time, the concurrency slot is released. Otherwise the client would be rejected until
+ * `hold_max` has passed.
+ */
+export const UNREAD_BODY_MAX: DurationMs = durationMs(1_000);
+
 /** Where nothing cancels such a request, as in a Durable Object, an endless body would be read forever. */
 const UNATTENDED_READ_MAX: DurationMs = durationMs(600_000);
 

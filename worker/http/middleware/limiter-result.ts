@@ -12,6 +12,7 @@ import type { Rule } from "../../../shared/rules/rule.ts";
 import type { Limiter } from "../../engine/limiter.ts";
 import type { SettlingRequest } from "../settle.ts";
 import type { RateLimitInfo } from "./rate-limit-info.ts";
+import { type AttachedResult, isRemote, type RemoteRequest } from "./remote-request.ts";
 
 /**
  * A request stores its latest result under this symbol. A property is visible through proxies of the request,
@@ -102,10 +103,11 @@ export const getLimiterResult = (request: object): LimiterResult | undefined =>
  * @param context the framework's own object for the request, which gets the result too
  */
 export function attachLimiterResult(
-  requestContext: MiddlewarePass,
+  requestContext: MiddlewarePass | RemoteRequest,
   request: object,
   context?: object,
-): LimiterResult | undefined {
+): AttachedResult | undefined {
+  if (isRemote(requestContext)) return requestContext.attachResult(request, context);
   const { decision, previous } = requestContext;
   const result = decision === undefined ? previous : new LimiterResult(requestContext, previous);
   if (result === undefined) return undefined;
@@ -118,7 +120,7 @@ export function attachLimiterResult(
 
 /** Returns the new value of a framework's `rateLimit` variable, unless the application stores its own value there. */
 export const getRateLimitUpdate = (
-  result: LimiterResult | undefined,
+  result: AttachedResult | undefined,
   current: unknown,
 ): RateLimitInfo | undefined =>
   current === undefined || current === result?.previous?.rateLimit ? result?.rateLimit : undefined;

@@ -1,5 +1,5 @@
 /** The options that all middlewares share. */
-import { quote } from "../../../shared/quote.ts";
+import { formatValue } from "../../../shared/format-value.ts";
 
 /**
  * Serves requests for the API and the dashboard, and returns `undefined` for all others. Use the `livePage`
@@ -17,4 +17,4 @@ export const getCallbackTimeout = ({ timeoutMs }: { readonly timeoutMs?: unknown
 export const findTimeoutProblems = (timeoutMs: unknown = TIMEOUT_MS): readonly string[] =>
   timeoutMs === getCallbackTimeout({ timeoutMs })
     ? []
-    : [`options, timeoutMs: expected a number from 1 to ${TIMEOUT_MS_MAX}, got ${quote(timeoutMs)}`];
+    : [`options, timeoutMs: expected a number from 1 to ${TIMEOUT_MS_MAX}, got ${formatValue(timeoutMs)}`];

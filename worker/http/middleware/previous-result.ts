@@ -4,6 +4,7 @@
  */
 import { parseTarget } from "../request-attributes.ts";
 import type { RequestContext } from "../request-context.ts";
+import { isFromRuntime } from "./gate.ts";
 import { getLimiterResult, type LimiterResult } from "./limiter-result.ts";
 
 const ORIGINAL: unique symbol = Symbol.for("onecount.original");
@@ -56,13 +57,3 @@ const isCopy = (request: Request, original: Request): boolean =>
   parseTarget(request)?.pathname === parseTarget(original)?.pathname &&
   isFromRuntime(original) &&
   !isFromRuntime(request);
-
-/** Only a request that the runtime has received has immutable headers. */
-function isFromRuntime({ headers }: Request): boolean {
-  try {
-    headers.delete("x-onecount-absent");
-    return false;
-  } catch {
-    return true;
-  }
-}

@@ -2,24 +2,21 @@
  * Lets a framework's adapter get a middleware from a limiter without importing `createLimiter`, which a
  * Worker may not use.
  */
-import { quote } from "../../../shared/quote.ts";
-import type { Middleware } from "./middleware.ts";
+import { formatValue } from "../../../shared/format-value.ts";
+import type { Gate } from "./gate.ts";
 
 export const CREATE_ROUTE: unique symbol = Symbol.for("onecount.route");
 
 export interface RouteFactory {
   /** @param args the rule names, the options, or both */
-  [CREATE_ROUTE]<Env, Context>(args: readonly unknown[]): Middleware<Env, Context>;
+  [CREATE_ROUTE]<Env, Context>(args: readonly unknown[]): Gate<Env, Context>;
 }
 
 export const isRouteFactory = (value: unknown): value is RouteFactory => CREATE_ROUTE in Object(value);
 
-export function createRoute<Env, Context>(
-  limiter: unknown,
-  args: readonly unknown[],
-): Middleware<Env, Context> {
+export function createRoute<Env, Context>(limiter: unknown, args: readonly unknown[]): Gate<Env, Context> {
   if (isRouteFactory(limiter)) return limiter[CREATE_ROUTE](args);
   throw new TypeError(
-    `rateLimit: expected a limiter from createLimiter as the first argument, got ${quote(limiter)}`,
+    `rateLimit: expected a limiter from createLimiter as the first argument, got ${formatValue(limiter)}`,
   );
 }

@@ -1,0 +1,53 @@
+/**
+ * What the adapters of routers and handlers need of a middleware, whose limiter may run in this Worker or in another.
+ * This file imports no code, so that an application with `connectLimiter` contains no engine.
+ */
+import type { RequestContext } from "../request-context.ts";
+import type { RouterHooks } from "./callback-runner.ts";
+import type { RemoteRequest } from "./remote-request.ts";
+
+/** A request stores the result of a limiter in another Worker under this symbol. */
+export const REMOTE_RESULT: unique symbol = Symbol.for("onecount.remote");
+
+export type AllowedRequest = RequestContext | RemoteRequest;
+
+/** `Middleware` implements it, and describes the members. */
+export interface Gate<Env, Context> {
+  router?: RouterHooks<Context> | undefined;
+  enter(
+    request: Request,
+    env: Env,
+    ctx: ExecutionContext | undefined,
+    context: Context,
+    dispatch?: object,
+  ): GateResult | Promise<GateResult>;
+  onResponse?(allowed: AllowedRequest): void;
+}
+
+export type GateResult = AllowedRequest | Response | undefined;
+
+/** `instanceof` would fail if the limiter and the router's adapter come from two copies of the package. */
+export const isAllowed = (result: object): result is AllowedRequest => "finishResponse" in result;
+
+/**
+ * Copies a request with other headers. The copy keeps `cf`, the signal, the redirect mode, and properties
+ * that code has added.
+ */
+export function copyRequest(request: Request, headers: Headers): Request {
+  // An earlier middleware may have read the body. Hono caches what was read.
+  const isBodyConsumed = request.bodyUsed || request.body?.locked === true;
+  const copy = new Request(request, isBodyConsumed ? { headers, body: null } : { headers });
+  for (const name of Reflect.ownKeys(request))
+    if (!(name in copy)) Reflect.set(copy, name, Reflect.get(request, name));
+  return copy;
+}
+
+/** Only a request that the runtime has received has immutable headers. */
+export function isFromRuntime({ headers }: Request): boolean {
+  try {
+    headers.delete("x-onecount-absent");
+    return false;
+  } catch {
+    return true;
+  }
+}

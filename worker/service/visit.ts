@@ -1,0 +1,194 @@
+/** One request in one of the application's middlewares. The limiter's Worker runs the real middleware for it. */
+import type { RouterHooks } from "../http/middleware/callback-runner.ts";
+import { attachLimiterResult, copyLimiterResult } from "../http/middleware/limiter-result.ts";
+import type { Middleware, MiddlewareResult } from "../http/middleware/middleware.ts";
+import type { ObservationEvents } from "../http/observe-body.ts";
+import { RequestContext } from "../http/request-context.ts";
+import { needsRateLimitHeaders } from "../http/response.ts";
+import { releaseSlots } from "../http/settle.ts";
+import { type BodyObserver, REFUSE, SMALL_BODY_MAX } from "../http/small-body.ts";
+import type { CallbackInfo } from "../library/middleware-types.ts";
+import { getLimitResult } from "../library/request-result.ts";
+import type { LimitResult } from "../operations/result-types.ts";
+import { AWAIT_BODY, dispose, type Entry, type Invoke, type Reply, type ResponseHead } from "./protocol.ts";
+import { FIRST_HOLD_MS, Session } from "./session.ts";
+import { createStandInResponse, listChangedHeaders, StandInRequest } from "./stand-ins.ts";
+
+/** The invocation of the limiter's Worker. */
+export interface Host {
+  readonly env: unknown;
+  readonly ctx: ExecutionContext;
+  /** @param depth the number of middlewares that the request has passed */
+  getMiddleware(route: string, depth: number): Middleware<unknown, Visit>;
+}
+
+/** Carries the default rejection out of the middleware, when `onDenied` has thrown an exception for the router. */
+class ThrownDenial {
+  readonly denial: Response;
+
+  constructor(denial: Response) {
+    this.denial = denial;
+  }
+}
+
+export class Visit {
+  /** Stands in for the application's router. */
+  static readonly router: RouterHooks<Visit> = {
+    // The limiter needs to know only when the body has arrived, and whether it is too large.
+    readCachedBody: async (visit) =>
+      new Response((await visit.#invoke?.(AWAIT_BODY))?.value ? "" : new Uint8Array(SMALL_BODY_MAX + 1)),
+    throwDenial(_exception, denial) {
+      throw new ThrownDenial(denial);
+    },
+    hasOwnCors: (visit) => visit.#entry.hasOwnCors === true,
+  };
+
+  readonly #host: Host;
+  readonly #entry: Entry;
+  /** The middlewares that the request has passed. */
+  readonly #earlier: readonly Visit[];
+  readonly #middleware: Middleware<unknown, Visit>;
+  readonly #dispatch: Visit;
+  readonly #session = new Session();
+  readonly #request: Request;
+  #invoke: Invoke | undefined;
+  /** The response of `onDenied`. */
+  #ownDenial: ResponseHead | undefined;
+  #context: RequestContext | undefined;
+  #body: { readonly observers: readonly BodyObserver[]; readonly events: ObservationEvents } | undefined;
+  #reading: Promise<void> | undefined;
+
+  constructor(host: Host, entry: Entry, earlier: readonly Visit[] = []) {
+    this.#host = host;
+    this.#entry = entry;
+    this.#earlier = earlier;
+    this.#invoke = entry.invoke;
+    this.#request = new StandInRequest(entry.head, this.#session);
+    // The limiter tells the middlewares of a request apart by their identity.
+    const same = earlier.find((visit) => visit.#entry.id === entry.id);
+    this.#middleware = same ? same.#middleware : host.getMiddleware(entry.route, earlier.length);
+    this.#dispatch = same ?? this;
+  }
+
+  async enter(): Promise<Reply> {
+    const { env, ctx } = this.#host;
+    const last = this.#earlier.at(-1);
+    if (last !== undefined) copyLimiterResult(last.#request, this.#request);
+    const result = this.#middleware.enter(this.#request, env, ctx, this, this.#dispatch);
+    const reply = result instanceof RequestContext ? this.#allow(result) : await this.#startWaiting(result);
+    const isNeeded =
+      reply.isPending || reply.needsResponse || (this.#entry.isStacked && reply.result !== undefined);
+    if (!isNeeded) return reply;
+    const next = this.#session.createNext(
+      {
+        enter: (entry) => new Visit(this.#host, entry, [...this.#earlier, this]).enter(),
+        abort: () => {
+          this.#session.abort();
+          // A copy of the body ends by itself, after its last bytes.
+          if (this.#reading === undefined) this.#endBody(false);
+        },
+        finish: (head) => this.#finish(head),
+        read: (content) => {
+          this.#reading = this.#read(content);
+          return this.#reading;
+        },
+        end: async (isComplete) => {
+          await this.#reading;
+          this.#endBody(isComplete);
+        },
+        release: () => releaseSlots(this.#context as RequestContext),
+        onClientUnknown: () => this.#body?.events.onClientUnknown(),
+        onUnreadable: (cause) => this.#body?.events.onUnreadable(cause),
+      },
+      () => this.#endBody(false),
+    );
+    return { ...reply, next };
+  }
+
+  #startWaiting(pending: MiddlewareResult | Promise<MiddlewareResult>): Promise<Reply> {
+    // The runtime disposes of a call's arguments when the call returns, which may be before the decision.
+    const kept = (this.#invoke as { dup?(): Invoke } | undefined)?.dup?.();
+    this.#invoke = kept ?? this.#invoke;
+    const decided = this.#awaitDecision(pending).finally(() => dispose(kept));
+    return this.#session.start(decided, FIRST_HOLD_MS);
+  }
+
+  /** Runs one of the application's functions, and returns or throws what that did. */
+  async invoke(index: number, argument: CallbackInfo | LimitResult): Promise<unknown> {
+    const { value, response, isRefused, error, isException, isTooLarge } = await (this.#invoke as Invoke)(
+      index,
+      "body" in argument ? argument.rule : argument,
+    );
+    // The read fails here as it did there, so that the middleware applies its guard against padded bodies.
+    if (isTooLarge && "body" in argument) await argument.body.text();
+    if (isException) throw Object.assign(new Error(error), { getResponse: undefined });
+    if (error !== undefined) throw error;
+    if (response === undefined) return isRefused ? REFUSE : value;
+    this.#ownDenial = response;
+    return createStandInResponse(response);
+  }
+
+  async #awaitDecision(pending: MiddlewareResult | Promise<MiddlewareResult>): Promise<Reply> {
+    let result: MiddlewareResult;
+    try {
+      result = await pending;
+    } catch (error) {
+      if (!(error instanceof ThrownDenial)) throw error;
+      return { ...(await toDenial(error.denial)), isException: true };
+    }
+    if (result === undefined) return {};
+    if (result instanceof RequestContext) return this.#allow(result);
+    return this.#ownDenial ? { headers: listChangedHeaders(result, this.#ownDenial) } : toDenial(result);
+  }
+
+  #allow(context: RequestContext): Reply {
+    this.#context = context;
+    const isReserved = context.onHandlerEnd !== undefined;
+    return {
+      taggedHeaders: context.taggedHeaders,
+      rateLimit: attachLimiterResult(context, this.#request)?.rateLimit,
+      result: getLimitResult(this.#request),
+      isReserved,
+      needsResponse: isReserved || context.countedEarlier !== undefined || needsRateLimitHeaders(context),
+    };
+  }
+
+  async #finish(head: ResponseHead | undefined): Promise<Reply> {
+    const context = this.#context as RequestContext;
+    if (head === undefined) {
+      context.onHandlerError();
+      return {};
+    }
+    context.observeBody = (response, _body, observers, _signal, events) => {
+      this.#body = { observers, events };
+      return response;
+    };
+    const finished = await context.finishResponse(createStandInResponse(head));
+    // Only the application knows whether the body has a reader.
+    finished.body?.getReader();
+    const needs = this.#body && (this.#body.observers.length > 0 ? "content" : "end");
+    return { headers: listChangedHeaders(finished, head), needs };
+  }
+
+  async #read(content: ReadableStream<Uint8Array>): Promise<void> {
+    try {
+      for await (const bytes of content)
+        for (const observer of this.#body?.observers ?? []) observer.read(bytes);
+    } catch {
+      // The application has died.
+      this.#endBody(false);
+    }
+  }
+
+  #endBody(isComplete: boolean): void {
+    const body = this.#body;
+    this.#body = undefined;
+    for (const observer of body?.observers ?? []) observer.end(isComplete);
+    body?.events.onEnd(isComplete);
+  }
+}
+
+async function toDenial(response: Response): Promise<Reply> {
+  const { status, statusText, headers, body } = response;
+  return { denial: [body && (await response.arrayBuffer()), { status, statusText, headers }] };
+}
