@@ -1,10 +1,12 @@
 /** Works out which middlewares and calls apply each rule of a deployment, and warns where that is not what was meant. */
+
 import { quote } from "../../shared/quote.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import type { ProblemPath } from "../../shared/rules/rule-problem.ts";
 import { findImplicitRule, getDefinition } from "../../shared/rules/rule-table.ts";
 import { listUnappliedFields } from "../../shared/rules/unapplied-fields.ts";
 import type { CodeLocation, RuleUse, SourceLimiter } from "../source/types.ts";
+import { SERVE_LIMITER } from "../source/uses.ts";
 import { findReach, formatRoutes } from "./middleware-reach.ts";
 import { findNearestWord } from "./nearest.ts";
 import type { ConfiguredRuleSet } from "./rule-sets.ts";
@@ -259,5 +261,6 @@ export function formatApplications(applications: readonly Application[]): string
 
 function explainUnknown({ name, isOrderUnknown }: Application): string {
   if (isOrderUnknown) return `routes may respond before ${name} runs`;
+  if (name === SERVE_LIMITER) return "the code that calls connectLimiter was not read";
   return name === "" ? "a limiter's use cannot be followed" : "a rule name is not a constant";
 }

@@ -1,5 +1,6 @@
 /** Checks the rules of a parsed file and returns the findings as data. */
 
+import { dirname } from "node:path";
 import { explainBound } from "../../shared/rules/guarantee.ts";
 import { getConfiguredName, type Rule } from "../../shared/rules/rule.ts";
 import type { ProblemPath, RuleProblem } from "../../shared/rules/rule-problem.ts";
@@ -9,7 +10,7 @@ import { findRuleOptions } from "../source/rule-options.ts";
 import { buildSnippets, type Snippet } from "./additions.ts";
 import { checkAnalytics } from "./analytics.ts";
 import { type Application, AppliedRules } from "./applied-rules.ts";
-import { getAssetNotes } from "./assets.ts";
+import { getAssetNotes, readServedAssets } from "./assets.ts";
 import { findBetterAuthWarnings } from "./better-auth.ts";
 import { type BindingProblem, canReachOwner } from "./bindings.ts";
 import { findCacheWarnings } from "./cache.ts";
@@ -42,8 +43,7 @@ import {
   findUnrunnableWarnings,
 } from "./unlimited.ts";
 import { findRuleWarnings, type Warning } from "./warnings.ts";
-import type { Scope } from "./worker-config.ts";
-import { readScopes } from "./worker-config.ts";
+import { readScopes, type Scope } from "./worker-config.ts";
 
 /**
  * The location of a finding. `file` is set only if it differs from the checked file, and `env` only inside an
@@ -96,6 +96,8 @@ export interface CheckReport {
 export interface CheckOptions extends RuleSetOptions {
   /** The traffic mix to estimate costs for. */
   readonly mix?: TrafficMix;
+  /** The application that receives the requests, if the limiter has its own Worker. */
+  readonly client?: Source | undefined;
 }
 
 /** A list of rules as configured in the file. */
@@ -128,7 +130,15 @@ export function getRuleLists(source: Source, options: CheckOptions): readonly Ru
 /** Checks the contents of a Wrangler configuration or a rules file. */
 export function checkSource(source: Source, options: CheckOptions = {}): CheckReport {
   const { mix = DEFAULT_TRAFFIC_MIX, code = { files: [] } } = options;
-  const { scopes, parts } = readRuleSets(source, options);
+  const { scopes, parts: ownParts } = readRuleSets(source, options);
+  const { client } = options;
+  const getReceiver = ({ scope }: ConfiguredRuleSet): Scope | undefined =>
+    client === undefined ? scope : readScopes(client.config).find(({ env }) => env === scope?.env);
+  const parts = ownParts.map((ruleSet) =>
+    client === undefined
+      ? ruleSet
+      : { ...ruleSet, served: readServedAssets(getReceiver(ruleSet)?.assets, dirname(client.file)) },
+  );
   /**
    * Adds a line and a column to a finding. The finding's path must be relative to the top level of `from`.
    */
@@ -242,8 +252,8 @@ export function checkSource(source: Source, options: CheckOptions = {}): CheckRe
           const baseRules = groupRuleVariants(ruleSet.rules);
           return [
             ...findRuleWarnings(baseRules, ruleSet.tables, ruleSet.served, code, ruleSet.limiters),
-            ...findSignalWarnings(baseRules, ruleSet.scope),
-            ...findRouteWarnings(baseRules, ruleSet.scope),
+            ...findSignalWarnings(baseRules, getReceiver(ruleSet), client?.file),
+            ...findRouteWarnings(baseRules, getReceiver(ruleSet)),
             ...findIdWarnings(ruleSet),
             ...plugins.findRuleWarnings(baseRules),
           ].map((warning) => locateInList(ruleSet, warning));

@@ -16,13 +16,15 @@ const hasSignal = ({ compatibilityDate: date, compatibilityFlags: flags }: Scope
 /**
  * The paths of the warnings are relative to the list of rules.
  * @param scope `undefined` for a standalone rules file
+ * @param file the configuration of `scope`, if it is not the one that has the rules
  */
 export function findSignalWarnings(
   rules: readonly RuleWithPlans[],
   scope: Scope | undefined,
+  file?: string,
 ): readonly Warning[] {
   if (scope === undefined || hasSignal(scope)) return [];
-  const text = `without the compatibility flag ${FLAG}, a queued request is still served after its client has disconnected, and delays the clients behind it. Add "${FLAG}" to compatibility_flags`;
+  const text = `without the compatibility flag ${FLAG}, a queued request is still served after its client has disconnected, and delays the clients behind it. Add "${FLAG}" to compatibility_flags${file === undefined ? "" : ` in ${file}`}`;
   return rules
     .filter(({ rules: [rule] }) => rule.waitMax !== undefined && isEnforced(rule))
     .map(({ name, at }) => ({

@@ -16,6 +16,14 @@ type Warnings = CheckReport["warnings"];
 export const exportsEntrypoint = (code: CodeAnalysis): boolean =>
   getModules(code).some((module) => /\bexport\s*\*|\bexport\b[^;]*\bRateLimiter\b/.test(module.code));
 
+export const servesClient = (code: CodeAnalysis): boolean =>
+  getModules(code).some((module) => /\bserveLimiter\b/.test(module.code));
+
+export const CLIENT_ADVICE =
+  "export serveLimiter(limiter) as RateLimiter, and use connectLimiter. See docs/guides/other-setups.md#the-limiter-in-its-own-worker";
+
+export const USES_CLIENT = /\bconnectLimiter\b/;
+
 /** From this compatibility date, an error keeps its own properties across RPC. */
 const ERROR_CODES_SINCE = "2026-04-21";
 
@@ -44,9 +52,11 @@ export function findServiceWarnings(
   ];
   // A framework loads modules that the main module does not import.
   const { graph = new ModuleGraph(dirname(site.file)) } = analyzeCode(site);
-  const callers = [...new Set([...graph.listBundled(), ...graph.listDeployable()])].filter(
-    ({ path, text }) => !path.endsWith(".d.ts") && !/\.config\.\w+$/.test(path) && text.includes(binding),
+  const modules = [...new Set([...graph.listBundled(), ...graph.listDeployable()])].filter(
+    ({ path }) => !path.endsWith(".d.ts") && !/\.config\.\w+$/.test(path),
   );
+  const callers = modules.filter(({ text }) => text.includes(binding));
+  const hasClient = modules.some((module) => USES_CLIENT.test(module.code));
   const knowsAllRules = report.ok && code.sourceRules?.unreadable.length === 0;
   const named = knowsAllRules ? callers.flatMap((module) => findRuleNames(module, binding)) : [];
   const readsErrorCodes = callers.some(({ text }) => ERROR_CODE.test(text));
@@ -93,13 +103,19 @@ export function findServiceWarnings(
       ? []
       : warn(
           source.file,
-          `the Worker does not export ${LIMITER_ENTRYPOINT}, so every call fails. Export it from "onecount"`,
+          `the Worker does not export ${LIMITER_ENTRYPOINT}, so every call fails. Export serveLimiter(limiter) under that name`,
         )),
-    ...(callers.length > 0
+    ...(hasClient && exportsEntrypoint(code) && !servesClient(code)
+      ? warn(
+          source.file,
+          `connectLimiter cannot use this Worker, so nothing is limited. Export serveLimiter(limiter) as ${LIMITER_ENTRYPOINT}`,
+        )
+      : []),
+    ...(callers.length > 0 || (hasClient && binding === "LIMITER")
       ? []
       : warn(
           site.file,
-          `no code uses the binding ${binding}, so nothing is limited. Call env.${binding}.limit({ rule, key })`,
+          `no code uses the binding ${binding}, so nothing is limited. Use connectLimiter(${binding === "LIMITER" ? "" : `{ binding: "${binding}" }`})`,
         )),
     ...scopes.filter((scope) => env === undefined || scope.env === env).flatMap(checkScope),
   ];

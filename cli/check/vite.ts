@@ -4,7 +4,7 @@ import { dirname, join, relative, resolve, sep } from "node:path";
 import { isFile, readManifest } from "../terminal/manifest.ts";
 import { listEntries } from "../terminal/project-files.ts";
 
-const VITE_PLUGIN = "@cloudflare/vite-plugin";
+export const VITE_PLUGIN = "@cloudflare/vite-plugin";
 
 const hasPluginInConfig = (folder: string, ...texts: string[]): boolean =>
   listEntries(folder).some(({ name }) => {

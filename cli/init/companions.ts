@@ -6,7 +6,7 @@
 import { basename, dirname, join } from "node:path";
 import { readSource, type Source } from "../check/source.ts";
 import { type Config, readScopes, type Scope } from "../check/worker-config.ts";
-import { findUp, isFile } from "../terminal/manifest.ts";
+import { isFile } from "../terminal/manifest.ts";
 import { listEntries } from "../terminal/project-files.ts";
 import type { WranglerFeatures } from "../terminal/wrangler-version.ts";
 import { applyConfigChange, type ConfigChange } from "./config-change.ts";
@@ -38,35 +38,30 @@ export const planProxy = (site: Source, features: WranglerFeatures): Companion =
     }),
   });
 
-const SERVICE_EXPORTS = 'export { KeyOwner, RateLimiter } from "onecount";\n';
-
 export const SERVICE_MODULE = `import { createLimiter } from "onecount";
+import { serveLimiter } from "onecount/service";
 
-${SERVICE_EXPORTS}
+export { KeyOwner } from "onecount";
+
 const limiter = createLimiter();
 
-// The application calls RateLimiter. This handler serves only plug-ins, such as the dashboard.
+// The application's connectLimiter calls this entrypoint.
+export const RateLimiter = serveLimiter(limiter);
+
+// This handler serves only plug-ins, such as the dashboard.
 export default limiter.protect({ fetch: () => new Response(null, { status: 404 }) }, []);
 `;
 
 /** The rules and the Durable Object class are not yet part of the returned configuration. */
-export function planServiceWorker(site: Source, features: WranglerFeatures): Companion {
-  const { source, changes } = planCompanion(site, PROXY_FOLDER, features, {
+export const planServiceWorker = (site: Source, features: WranglerFeatures): Companion =>
+  planCompanion(site, PROXY_FOLDER, features, {
     code: SERVICE_MODULE,
-    configure: () => ({ workers_dev: false }),
+    configure({ env }) {
+      // The limiter writes its log in its own Worker.
+      const { observability } = env === undefined ? site.config : Object(Object(site.config.env)[env]);
+      return { workers_dev: false, ...(observability !== undefined && { observability }) };
+    },
   });
-  if (source.text !== undefined) return { source, changes };
-  // A declaration file, unlike index.ts, may be outside the application's `rootDir` and `include`.
-  const types = join(dirname(source.file), "index.d.ts");
-  const needsTypes = findUp(dirname(site.file), "tsconfig.json") !== undefined && !isFile(types);
-  return {
-    source,
-    changes: [
-      ...changes,
-      ...(needsTypes ? [{ file: types, before: undefined, after: SERVICE_EXPORTS }] : []),
-    ],
-  };
-}
 
 /** Wrangler treats a module without a default export as a Service Worker, which cannot export classes. */
 const renderObjectsModule = (from: string): string => `export { KeyOwner } from "${from}";

@@ -30,6 +30,29 @@ export interface PackageUse {
   readonly classes: readonly string[];
   /** The entry to import from. */
   readonly from: string;
+  /** The service binding to the limiter, if that runs in another Worker. */
+  readonly binding?: string | undefined;
+}
+
+export const DEFAULT_BINDING = "LIMITER";
+
+export const useService = (binding: string): PackageUse => ({
+  classes: [],
+  from: "onecount/service",
+  binding,
+});
+
+/**
+ * Returns the function that a module imports, and the expression for its limiter.
+ * @param local the name under which the module imports that function
+ */
+export function renderLimiter(
+  { binding }: Pick<PackageUse, "binding">,
+  local?: string,
+): { readonly factory: string; readonly call: string } {
+  const factory = binding === undefined ? "createLimiter" : "connectLimiter";
+  const options = binding === undefined || binding === DEFAULT_BINDING ? "" : `{ binding: "${binding}" }`;
+  return { factory, call: `${local ?? factory}(${options})` };
 }
 
 const TYPESCRIPT_EXTENSION = /\.[cm]?tsx?$/;
@@ -69,15 +92,17 @@ export function generateEntry(
 /** @param needsExtensions whether TypeScript resolves imports as Node does */
 export function renderEntry(
   handler: HandlerSource,
-  { classes, from }: PackageUse,
+  use: PackageUse,
   isTypeScript = false,
   needsExtensions = false,
 ): string {
+  const { classes, from } = use;
+  const { factory, call } = renderLimiter(use);
   const header = [
-    `import { createLimiter } from "${from}";`,
+    `import { ${factory} } from "${from}";`,
     ...(classes.length === 0 ? [] : [`export { ${classes.join(", ")} } from "${from}";`]),
   ];
-  const limiter = ["", "const limiter = createLimiter();", ""];
+  const limiter = ["", `const limiter = ${call};`, ""];
   const wrapFunction = (fetch: string): string =>
     joinLines(...header, ...limiter, "export default limiter.protect({", `  fetch: ${fetch},`, "});");
   const wrapModule = (path: string, ...exports: string[]): string =>

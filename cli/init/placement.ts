@@ -14,7 +14,7 @@ import { listMainModules } from "./entries.ts";
 import { queryGit } from "./key-secret.ts";
 import { formatWorkerList } from "./locate.ts";
 import { hasAstroEntry } from "./new-project.ts";
-import { PROXY_ADVICE, refuse } from "./refusal.ts";
+import { INIT_COMMAND, PROXY_ADVICE, refuse } from "./refusal.ts";
 
 /** Refuses if a tool of the project would run the Worker on a runtime that is too old for the limiter. */
 export function requireWrangler(folder: string): void {
@@ -29,7 +29,7 @@ export function requireWrangler(folder: string): void {
 
 const PAGES_COMMAND = /\bwrangler\s+pages\b|\bnext-on-pages\b/;
 
-/** Refuses Pages projects, which cannot define Durable Objects, and which a service binding cannot reach. */
+/** Refuses Pages projects, which cannot define Durable Objects. */
 export function rejectPages(folder: string, config: Config = {}): void {
   const deploysPages = Object.values(readManifest(folder).scripts).some((script) =>
     PAGES_COMMAND.test(String(script)),
@@ -40,10 +40,12 @@ export function rejectPages(folder: string, config: Config = {}): void {
   refuse(
     "this is a Pages project, and Pages projects cannot define Durable Objects",
     [
-      "Migrate it to Workers, and run init again:",
-      "https://developers.cloudflare.com/workers/static-assets/migration-guides/migrate-from-pages/",
+      "Put the limiter in its own Worker, which the project calls through a service binding:",
       "",
-      "Or put a Worker on a route in front of it, as docs/guides/proxy.md describes.",
+      ...(config.pages_build_output_dir === undefined
+        ? ["  npx wrangler pages download config PROJECT_NAME"]
+        : []),
+      `  ${INIT_COMMAND} --service`,
       ...(workers.length === 0 ? [] : ["", formatWorkerList(workers)]),
     ].join("\n"),
   );
@@ -56,6 +58,9 @@ const SOURCE_EXTENSION = /\.(?:[cm]?[jt]s|[jt]sx)$/;
 /** Frameworks whose build supplies `main`, and ignores or overwrites the project's own. */
 const FRAMEWORK_PACKAGE =
   /^(?:nuxt|nitro|nitropack|@sveltejs\/adapter-cloudflare.*|@opennextjs\/cloudflare|@solidjs\/start|@analogjs\/platform|@astrojs\/cloudflare)$/;
+
+export const findFramework = (packages: object): string | undefined =>
+  Object.keys(packages).find((name) => FRAMEWORK_PACKAGE.test(name));
 
 /** Returns why the Worker's code must not be edited, as a clause, or `undefined` if it can be. */
 export function findProxyReason({ file, config }: Source): string | undefined {
@@ -84,8 +89,7 @@ const isInIgnoredFolder = (file: string): boolean =>
 
 function findReasonWithoutMain(file: string, config: Config): string | undefined {
   if (hasAstroEntry(dirname(file))) return undefined;
-  const { packages } = readManifest(dirname(file));
-  const framework = Object.keys(packages).find((name) => FRAMEWORK_PACKAGE.test(name));
+  const framework = findFramework(readManifest(dirname(file)).packages);
   if (framework !== undefined) return `${framework} generates the main module`;
   if (isTable(config.assets) && (config.assets.directory !== undefined || usesVitePlugin(dirname(file))))
     return undefined;

@@ -1,39 +1,52 @@
-/** `init --service`: plans the limiter's own Worker, and the application's service binding to it. */
+/** `init --service`: plans the limiter's own Worker, the application's service binding to it, and its client. */
 import { dirname, join, resolve } from "node:path";
 import { isTable } from "../../shared/rules/rule-schema.ts";
 import { findProxyConfig, findServiceSource, hasOwnLimiter } from "../check/related-workers.ts";
-import { exportsEntrypoint, losesErrorCodes } from "../check/service-binding.ts";
+import {
+  CLIENT_ADVICE,
+  exportsEntrypoint,
+  losesErrorCodes,
+  servesClient,
+  USES_CLIENT,
+} from "../check/service-binding.ts";
 import type { Source } from "../check/source.ts";
 import { LIMITER_ENTRYPOINT, readScopes } from "../check/worker-config.ts";
 import { analyzeCode, type CodeAnalysis, getModules } from "../source/analysis.ts";
+import { recognizeHandler } from "../source/default-export.ts";
 import { addSourceRules } from "../source/rules-in-code.ts";
-import { findUp, readManifest } from "../terminal/manifest.ts";
+import { isFile, readManifest } from "../terminal/manifest.ts";
 import { findWranglerConfig } from "../terminal/wrangler-files.ts";
 import { detectWranglerFeatures } from "../terminal/wrangler-version.ts";
 import { PROXY_FOLDER, planServiceWorker, renderConfig } from "./companions.ts";
 import type { ConfigChange } from "./config-change.ts";
-import { planDemoRouting, planRpcFlag, removeDuplicates } from "./config-plan.ts";
-import { buildWranglerDev, detectBuildTool, findBuildCommand } from "./dev.ts";
+import { planDemoRouting, planFlag, planRpcFlag, removeDuplicates } from "./config-plan.ts";
+import { buildWranglerDev, type DevServer, detectBuildTool, findBuildCommand } from "./dev.ts";
 import { editConfig } from "./edit-config.ts";
-import { type FileChange, readTextIfExists } from "./files.ts";
-import { LEAN_ENTRY } from "./new-entry.ts";
-import { ASTRO, hasAstroEntry, scaffoldProject } from "./new-project.ts";
+import { type EntryPlan, listMainModules, planEntries } from "./entries.ts";
+import type { FileChange } from "./files.ts";
+import { DEFAULT_BINDING, useService } from "./new-entry.ts";
+import { scaffoldProject } from "./new-project.ts";
+import { PAGES_DEV_PORT, planPagesMiddleware } from "./pages.ts";
 import { findProxyReason, readsVariable, rejectPages, requireWrangler } from "./placement.ts";
 import {
   formatConfigFlag,
+  getTypesNotes,
   type InitOptions,
   type InitPlan,
   planLimiter,
   planSecret,
   refuseEdit,
-  TYPES_FILE,
 } from "./project.ts";
 import { refuse } from "./refusal.ts";
-import { chooseDemoPath, DEMO_LIMIT } from "./starter-rule.ts";
+import { chooseDemoPath } from "./starter-rule.ts";
 import { getServiceTestSteps } from "./test-setup.ts";
+import { readViteConfig } from "./vite-edit.ts";
 
-const BINDING_NAMES: readonly string[] = ["LIMITER", "ONECOUNT"];
+const BINDING_NAMES: readonly string[] = [DEFAULT_BINDING, "ONECOUNT"];
 const LIMITER_PORT = 8788;
+const NO_EDITS: EntryPlan = { changes: [], config: [] };
+
+const isPages = ({ config }: Source): boolean => config.pages_build_output_dir !== undefined;
 
 /** Returns the limiter's Worker that an earlier run has created. */
 export function findOwnService(site: Source): Source | undefined {
@@ -43,7 +56,8 @@ export function findOwnService(site: Source): Source | undefined {
     : undefined;
 }
 
-export function planForService(site: Source, options: InitOptions): InitPlan {
+/** @param created the main module of a new project, which already has the client */
+export function planForService(site: Source, options: InitOptions, created?: FileChange): InitPlan {
   const folder = dirname(site.file);
   const existing = findOwnService(site);
   requireSuitableProject(site, existing, options);
@@ -55,81 +69,80 @@ export function planForService(site: Source, options: InitOptions): InitPlan {
   if (source.text !== undefined && !exportsEntrypoint(code))
     refuse(
       `the Worker of ${source.file} does not export ${LIMITER_ENTRYPOINT}`,
-      `Add this line to its main module, and run init again:\n\n  export { ${LIMITER_ENTRYPOINT} } from "onecount";`,
+      `Add these lines to its main module, and run init again:\n\n  import { serveLimiter } from "onecount/service";\n  export const ${LIMITER_ENTRYPOINT} = serveLimiter(limiter);`,
     );
-  const limiter = planLimiter(source, [], code, { ...options, service: true }, folder);
+  const isServed = source.text === undefined || servesClient(code);
+  if (!isServed && options.rules.length > 0)
+    refuse(`the Worker of ${source.file} applies no rule by its path`, `To change that, ${CLIENT_ADVICE}.`);
+  const binding = chooseBindingName(site, analyzeCode(site));
+  const client = created
+    ? { changes: [created], config: [] }
+    : isServed
+      ? planClient(site, binding)
+      : undefined;
+  const isWrapped = client !== undefined && !("reason" in client);
+  const entries = isWrapped ? client : NO_EDITS;
+  const scopes = readScopes(site.config);
+  // Without this flag, the errors of the entrypoint's own methods lose their code.
+  const flags = readScopes(source.config)
+    .filter((scope) => source.text === undefined && losesErrorCodes(scope))
+    .flatMap((scope) => planFlag(source.config, scope, "enhanced_error_serialization"));
+  const limiter = planLimiter(source, flags, code, options, folder, scopes.map(chooseDemoPath)[0]);
+  const demoPath = isWrapped ? limiter.demoPath : undefined;
   const flag = formatConfigFlag(folder, source.file);
-  const bothFlags = formatConfigFlag(folder, site.file) + flag;
   const isDefault = site.text === undefined || findWranglerConfig(folder) === resolve(site.file);
   const siteFlag = isDefault ? "" : formatConfigFlag(folder, site.file);
   const secret = planSecret(source, code, folder, flag, site);
-  const siteCode = analyzeCode(site);
-  const binding = chooseBindingName(site, siteCode);
-  const scopes = readScopes(site.config);
-  const hasDemo =
-    source.text === undefined || Object(readScopes(source.config)[0]?.vars.RULES).demo?.limit === DEMO_LIMIT;
-  const demoPath = hasDemo ? scopes.map(chooseDemoPath)[0] : undefined;
-  const types = planTypes(folder, binding, bothFlags, isDefault);
-  const buildTool = detectBuildTool(folder);
-  // With several configurations, `wrangler dev` gives only the first Worker a URL.
-  const runsApart = buildTool !== undefined || options.dashboard;
-  const dev =
-    buildTool ??
-    buildWranglerDev(
-      runsApart ? siteFlag : bothFlags,
-      isTable(site.config.dev) ? site.config.dev.port : undefined,
-    );
-  const build =
-    buildTool !== undefined || findProxyReason(site) !== undefined ? findBuildCommand(folder) : undefined;
-  const afterBuild = (command: string): string => (build === undefined ? command : `${build} && ${command}`);
-  const port = dev.port === LIMITER_PORT ? LIMITER_PORT + 1 : LIMITER_PORT;
-  const isCalled = existing !== undefined && readsVariable(siteCode, binding);
+  const dev = planDevelopment(site, source, siteFlag, options.dashboard, existing === undefined);
+  const siteChanges = planBinding(site, source, binding, demoPath, entries.config);
+  const [main] = [
+    ...entries.config.filter(({ at }) => at[0] === "main").map(({ value }) => value),
+    site.config.main,
+  ];
+  const deploy = isPages(site) ? "npx wrangler pages deploy" : `npx wrangler deploy${siteFlag}`;
   return {
     ...limiter,
     folder,
     changes: [
-      ...planBinding(site, source, binding, demoPath),
-      ...types.changes,
+      ...siteChanges,
+      ...entries.changes,
+      ...dev.changes,
       ...limiter.changes,
       ...changes,
       ...secret.changes,
     ],
+    reasons: entries.reasons,
     configs: [source.file],
+    client: entries.changes.length > 0 && !isPages(site) ? site.file : undefined,
     notes: [
       ...limiter.notes,
       ...(secret.note === undefined ? [] : [secret.note]),
-      ...[site, source]
-        .filter(({ config }) => readScopes(config).some(losesErrorCodes))
-        .map(
-          ({ file }) =>
-            `Before you pass a client's value as a key or a cost, set the compatibility flag enhanced_error_serialization in ${file}. Otherwise errors lose their code, and the printed call allows a request with an invalid value.`,
-        ),
-      ...(scopes.some(({ isPreview, limiterService }) => isPreview && limiterService === undefined)
-        ? [
-            `Previews got no binding ${binding}, because they would change production's counters. Calls fail there until you bind them to a second deployment of the limiter.`,
-          ]
-        : []),
+      ...(isServed ? [] : [`To get the middleware in your application, ${CLIENT_ADVICE}.`]),
+      ...dev.notes,
+      ...getPreviewNotes(site, binding),
+      ...(siteChanges.length > 0 ? getTypesNotes(folder, entries) : []),
     ],
-    dev: buildTool ?? { ...dev, command: afterBuild(dev.command) },
-    demoPath:
-      isCalled && !getModules(siteCode).some(({ text }) => text.includes(String(demoPath)))
-        ? undefined
-        : demoPath,
+    dev: dev.application,
+    demoPath,
     service: {
-      steps: isCalled
-        ? []
-        : [
-            ...(demoPath === undefined ? [] : [formatCall(siteCode, binding, demoPath)]),
-            ...types.steps,
-            ...getServiceTestSteps(site, source.file, binding),
-          ],
-      dev: runsApart ? buildWranglerDev(`${flag} --port ${port}`, port) : undefined,
+      isWrapped,
+      steps: [
+        ...(client !== undefined && "reason" in client
+          ? [
+              `init did not wrap your handler, because ${client.reason}. Use connectLimiter in your code, as\ndocs/guides/other-setups.md#${isPages(site) ? "cloudflare-pages" : "the-limiter-in-its-own-worker"} shows.${binding === DEFAULT_BINDING ? "" : ` Pass it { binding: "${binding}" }.`}`,
+            ]
+          : []),
+        ...(existing === undefined
+          ? getServiceTestSteps(site, source.file, binding, main as string | undefined)
+          : []),
+      ],
+      dev: dev.limiter,
     },
     deploySteps: [
       ...secret.steps,
       `Deploy the limiter first, and then your application${scopes.some(({ env }) => env !== undefined) ? ", each to the same environment" : ""}:
       npx wrangler deploy${flag}
-      ${isDefault && "deploy" in readManifest(folder).scripts ? "npm run deploy" : afterBuild(`npx wrangler deploy${siteFlag}`)}`,
+      ${isDefault && "deploy" in readManifest(folder).scripts ? "npm run deploy" : afterBuild(site, deploy)}`,
     ],
   };
 }
@@ -137,28 +150,101 @@ export function planForService(site: Source, options: InitOptions): InitPlan {
 /** Plans a new application in the current folder, and its limiter. */
 export function planForNewService(options: InitOptions): InitPlan {
   rejectPages(".");
-  const { file, config, entry } = scaffoldProject(
-    { classes: [], from: LEAN_ENTRY },
-    detectWranglerFeatures("."),
-  );
+  const { file, config, entry } = scaffoldProject(useService(DEFAULT_BINDING), detectWranglerFeatures("."));
   const site: Source = { file, format: "json", config, rulesIn: undefined, findPosition: () => undefined };
-  if (hasAstroEntry("."))
-    return planForService({ ...site, config: { ...config, main: ASTRO.entry } }, options);
-  const parameters = entry.file.endsWith(".ts") ? "request: Request, env: Env" : "request, env";
-  const after = `export default {\n  async fetch(${parameters}) {\n    return new Response("hello\\n");\n  },\n};\n`;
-  const plan = planForService(site, options);
-  return { ...plan, changes: [{ ...entry, after }, ...plan.changes] };
+  return planForService(site, options, entry);
+}
+
+/** Wraps the application's handler, or returns the reason why the user's code has to call the limiter. */
+function planClient(site: Source, binding: string): EntryPlan | { readonly reason: string } {
+  if (isPages(site)) return planPagesMiddleware(site, useService(binding));
+  const folder = dirname(site.file);
+  const reason = findProxyReason(site);
+  if (reason !== undefined) return { reason };
+  const code = analyzeCode(site);
+  if (code.usesPackage === true && !getModules(code).some(({ text }) => USES_CLIENT.test(text)))
+    return { reason: "your code already imports Onecount" };
+  const mains = listMainModules(site.config).map(({ main }) => join(folder, main));
+  return mains.length > 0 &&
+    mains.every((main) => isFile(main) && recognizeHandler(main, folder) === "no-fetch")
+    ? { reason: "the Worker has no fetch handler" }
+    : planEntries(site, true, useService(binding));
+}
+
+function afterBuild(site: Source, command: string): string {
+  const folder = dirname(site.file);
+  const needsBuild =
+    isPages(site) || detectBuildTool(folder) !== undefined || findProxyReason(site) !== undefined;
+  const build = needsBuild ? findBuildCommand(folder) : undefined;
+  return build === undefined ? command : `${build} && ${command}`;
+}
+
+interface DevelopmentPlan {
+  readonly application: DevServer;
+  /** How to start the limiter, unless the application's command starts both Workers. */
+  readonly limiter: DevServer | undefined;
+  readonly changes: readonly FileChange[];
+  readonly notes: readonly string[];
+}
+
+/** @param hasDashboard the limiter then needs a URL, which a development server gives only to its first Worker */
+function planDevelopment(
+  site: Source,
+  limiter: Source,
+  siteFlag: string,
+  hasDashboard: boolean,
+  isNew: boolean,
+): DevelopmentPlan {
+  const folder = dirname(site.file);
+  const flag = formatConfigFlag(folder, limiter.file);
+  const buildTool = isPages(site) ? undefined : detectBuildTool(folder);
+  const vite = buildTool && readViteConfig(folder, limiter.file);
+  const change = isNew && !hasDashboard && !vite?.startsLimiter ? vite?.change : undefined;
+  const runsApart = hasDashboard || (buildTool !== undefined && change === undefined && !vite?.startsLimiter);
+  const flags = runsApart ? siteFlag : formatConfigFlag(folder, site.file) + flag;
+  const port = isTable(site.config.dev) ? site.config.dev.port : undefined;
+  const wrangler = isPages(site)
+    ? { ...buildWranglerDev("", port ?? PAGES_DEV_PORT), command: `npx wrangler pages dev${flags}` }
+    : buildWranglerDev(flags, port);
+  const application = buildTool ?? { ...wrangler, command: afterBuild(site, wrangler.command) };
+  const ownPort = application.port === LIMITER_PORT ? LIMITER_PORT + 1 : LIMITER_PORT;
+  return {
+    application,
+    limiter: runsApart ? buildWranglerDev(`${flag} --port ${ownPort}`, ownPort) : undefined,
+    changes: change === undefined ? [] : [change],
+    notes:
+      hasDashboard && vite?.startsLimiter
+        ? [
+            `Remove the limiter from auxiliaryWorkers in ${vite.file}. Otherwise your application uses a second copy of it, which the local dashboard does not show.`,
+          ]
+        : [],
+  };
+}
+
+function getPreviewNotes(site: Source, binding: string): readonly string[] {
+  const scopes = readScopes(site.config);
+  if (isPages(site))
+    return scopes.some(({ env }) => env === "preview")
+      ? []
+      : [
+          `Preview deployments share production's counters. To separate them, add the environment "preview" to both configurations.`,
+        ];
+  return scopes.some(({ isPreview, limiterService }) => isPreview && limiterService === undefined)
+    ? [
+        `Previews got no binding ${binding}, because they would change production's counters. They are not limited until you bind them to a second deployment of the limiter.`,
+      ]
+    : [];
 }
 
 function requireSuitableProject(site: Source, existing: Source | undefined, options: InitOptions): void {
   const { file, config } = site;
-  rejectPages(dirname(file), config);
+  if (!isPages(site)) rejectPages(dirname(file), config);
   requireWrangler(dirname(file));
   if (existing !== undefined) {
-    if (options.rules.length > 0 || options.proxy || options.separateObjects)
+    if (options.proxy || options.separateObjects)
       refuse(
-        "this Worker calls its limiter through a service binding, so --path, logs, --proxy and --separate-objects do not apply",
-        `Add a rule to ${existing.file}, and name it in a call.`,
+        "this Worker calls its limiter through a service binding, so --proxy and --separate-objects do not apply",
+        "Run init again without these options.",
       );
     return;
   }
@@ -173,15 +259,6 @@ function requireSuitableProject(site: Source, existing: Source | undefined, opti
     refuse(
       `${file} already binds the limiter of the Worker "${bound.service}"`,
       "Run init in that Worker's folder.",
-    );
-  if (
-    findProxyReason(site) === undefined &&
-    !hasAstroEntry(dirname(file)) &&
-    !scopes.some(({ hasCode }) => hasCode)
-  )
-    refuse(
-      `${file} has only static assets, so no code could call the limiter`,
-      "Run init again without --service.",
     );
 }
 
@@ -206,13 +283,15 @@ function planBinding(
   limiter: Source,
   binding: string,
   demoPath: string | undefined,
+  entryEdits: readonly ConfigChange[],
 ): readonly FileChange[] {
   const { file, config, format, text: before } = site;
   const unbound = readScopes(config).filter(
     ({ isPreview, limiterService }) => !isPreview && limiterService === undefined,
   );
-  const edits = removeDuplicates(
-    unbound.flatMap((scope): readonly ConfigChange[] => {
+  const edits = removeDuplicates([
+    ...entryEdits,
+    ...unbound.flatMap((scope): readonly ConfigChange[] => {
       const service =
         readScopes(limiter.config).find(({ env }) => env === scope.env)?.workerName ??
         refuse(
@@ -223,70 +302,10 @@ function planBinding(
       return [
         ...planRpcFlag(config, scope),
         { at: [...scope.at.map(String), "services"], value, isItem: true },
-        ...(scope.hasCode ? planDemoRouting(scope, demoPath) : []),
+        ...planDemoRouting(scope, demoPath),
       ];
     }),
-  );
+  ]);
   const after = editConfig(before ?? renderConfig(config, format), format, edits) ?? refuseEdit(site, edits);
   return after === before ? [] : [{ file, before, after }];
-}
-
-/** Matches the command with its arguments, unless they name a configuration. */
-const TYPES_COMMAND = /\bwrangler types\b(?![^;&|]*\s(?:-c|--config)\b)(?: +[\w./=-]+(?=[\s;&|]|$))*/;
-
-/** `wrangler types` knows the binding's methods only if it gets both configurations, so the project's scripts must pass them. */
-function planTypes(
-  folder: string,
-  binding: string,
-  flags: string,
-  isDefault: boolean,
-): { readonly changes: readonly FileChange[]; readonly steps: readonly string[] } {
-  if (findUp(folder, "tsconfig.json") === undefined) return { changes: [], steps: [] };
-  const { scripts, packages } = readManifest(folder);
-  const generators = Object.entries(isDefault ? scripts : {})
-    .map(([name, script]) => ({
-      at: ["scripts", name],
-      value: String(script).replace(TYPES_COMMAND, (command) => command + flags),
-    }))
-    .filter(({ value }) => value.includes("wrangler types") && value.includes(flags));
-  const field = `${binding}: Service<import("onecount").${LIMITER_ENTRYPOINT}>`;
-  if (
-    generators.length === 0 &&
-    "@cloudflare/workers-types" in packages &&
-    readTextIfExists(join(folder, TYPES_FILE)) === undefined
-  )
-    return { changes: [], steps: [`Add the binding to the type of your env:\n  ${field}`] };
-  const file = join(folder, "package.json");
-  const before = readTextIfExists(file);
-  const after = before && editConfig(before, "json", generators);
-  const [command = `wrangler types${flags}`] = /wrangler types[^;&|]*/.exec(generators[0]?.value ?? "") ?? [];
-  return {
-    changes: after === undefined || after === before ? [] : [{ file, before, after }],
-    steps: [
-      `Generate the binding's type:\n  npx ${command.trim()}\nIf you write the type of env yourself, add: ${field}`,
-    ],
-  };
-}
-
-function formatCall(code: CodeAnalysis, binding: string, path: string): string {
-  const formatCheck = (env: string, rejection: string, invalid: string): string => `try {
-      const { success, retryAfter } = await ${env}.${binding}.limit({ rule: "demo", key: ip });
-      if (!success) return ${rejection};
-    } catch (error) {
-      console.error("The call to the rate limiter failed.", error);
-      // Reject an invalid key or cost, and otherwise fail open.
-      if (Object(error).code === "bad-request") return ${invalid};
-    }`;
-  if (getModules(code).some(({ text }) => /\bnew \w*Hono\b/.test(text)))
-    return `Add this call above the routes of your Hono app:
-  app.use("${path}", async (c, next) => {
-    const ip = c.req.header("CF-Connecting-IP") ?? "unknown";
-    ${formatCheck("c.env", 'c.text("Too many requests", 429, { "Retry-After": String(retryAfter) })', 'c.text("Bad request", 400)')}
-    return next();
-  });`;
-  return `Add this call at the start of your handler, async fetch(request, env), or of your framework's middleware:
-  if (new URL(request.url).pathname === "${path}") {
-    const ip = request.headers.get("CF-Connecting-IP") ?? "unknown";
-    ${formatCheck("env", 'new Response("Too many requests", { status: 429, headers: { "Retry-After": String(retryAfter) } })', 'new Response("Bad request", { status: 400 })')}
-  }`;
 }

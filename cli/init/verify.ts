@@ -19,7 +19,8 @@ import { PROXY_ADVICE, refuse } from "./refusal.ts";
 const TIMEOUT_MS = 120_000;
 
 /** Writes the changes, and undoes them if they break the build. Returns a sentence about the verification. */
-export function writeAndVerify({ folder, configs, changes }: InitPlan): string {
+export function writeAndVerify({ folder, configs: own, client, changes }: InitPlan): string {
+  const configs = client === undefined ? own : [...own, client];
   const installed = findInstalledPackage(folder, "wrangler");
   const wrangler = installed && join(installed, "bin/wrangler.js");
   if (wrangler === undefined || !isFile(wrangler) || configs.length === 0) {
@@ -35,19 +36,28 @@ export function writeAndVerify({ folder, configs, changes }: InitPlan): string {
     isFile(file) &&
     listMainModules(readSource(file).config).length > 0 &&
     bundleWorker(wrangler, file).length === 0;
-  const hasBaseline = configs.some(bundledBefore);
+  const [hasBaseline, hasClientBaseline] = [
+    own.some(bundledBefore),
+    client !== undefined && bundledBefore(client),
+  ];
   const undo = writeChanges(changes);
-  let after: readonly string[];
+  let errors: readonly (readonly string[])[];
   try {
-    after = configs.flatMap((file) => bundleWorker(wrangler, file));
+    errors = configs.map((file) => bundleWorker(wrangler, file));
   } catch (error) {
     undo();
     throw error;
   }
+  const after = errors.flat();
   if (after.length === 0) return "Verified: Wrangler bundles the Worker.";
   // Some projects need their own build, for example for virtual modules. Unless the Worker bundled before,
   // errors say nothing about the changes, except those that name this package.
-  const added = after.filter((error) => hasBaseline || /["/]onecount["/]/.test(summarize(error)));
+  const added = errors.flatMap((list, index) =>
+    list.filter(
+      (error) =>
+        (index < own.length ? hasBaseline : hasClientBaseline) || /["/]onecount["/]/.test(summarize(error)),
+    ),
+  );
   if (added.length === 0)
     return `The result was not verified, because Wrangler cannot bundle this project by itself (${summarize(after[0] ?? "")}). Run your own build.`;
   undo();

@@ -68,7 +68,7 @@ const RULES_PROPERTY = /[{,]\s*rules\s*[:,}]/;
  * Matches anything that applies limits: a middleware, the `RateLimiter` service, or the standalone Worker.
  */
 const USES_LIMITER =
-  /\b(?:createLimiter|withRateLimit|rateLimit|rateLimiter|messageLimiter|RateLimiter)\b|["']onecount\/worker["']/;
+  /\b(?:createLimiter|connectLimiter|withRateLimit|rateLimit|rateLimiter|messageLimiter|RateLimiter)\b|["']onecount\/worker["']/;
 
 const CHOOSES_KEYS =
   /\b(?:createLimiter|customerOf|keyOf|costOf|costAfter|messageLimiter)\b|\bRateLimiter\s*\./;

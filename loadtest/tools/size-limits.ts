@@ -4,5 +4,6 @@
 export const GZIP_KIB_MAX = {
   init: { minified: 189, default: 240 },
   separate: { minified: 145, default: 182 },
+  client: 6,
   proxy: 246,
 } as const;

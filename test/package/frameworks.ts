@@ -78,6 +78,15 @@ const PROJECTS: Readonly<Record<string, Project>> = {
     nextSteps: testViteDashboard,
     checks: ["npm run cf-typegen && npx --no-install tsc --noEmit", BUILD],
   },
+  "vite-client": {
+    template: "vite-spa",
+    flags: "--service",
+    checks: [
+      "npm run cf-typegen && npx --no-install tsc --noEmit",
+      BUILD,
+      `${WRANGLER} deploy --dry-run -c limiter/wrangler.jsonc`,
+    ],
+  },
   "vite-service": {
     template: "vite-spa",
     flags: "--service --dashboard",

@@ -29,12 +29,16 @@ app.get("/", (c) => c.text("Hello World!"));
 export default app;
 `;
 
-export const measureKiB = async (folder: string): Promise<number> =>
-  Number(/gzip: ([\d.]+) KiB/.exec(await runShell(folder, "npx wrangler deploy --dry-run"))?.[1]);
+const PAGES = {
+  "package.json": '{ "type": "module" }',
+  "wrangler.toml": 'name = "site"\npages_build_output_dir = "public"\ncompatibility_date = "2026-10-06"\n',
+  "public/index.html": "Hello",
+  "functions/contact.js": 'export const onRequest = () => new Response("Sent");\n',
+};
 
-export function createApplication(name: string, kind: "plain" | "hono"): string {
+export function createApplication(name: string, kind: "plain" | "hono" | "pages"): string {
   const folder = createProject(`flags/${name}`, {
-    ...HELLO,
+    ...(kind === "pages" ? PAGES : HELLO),
     ...(kind === "hono" && { "src/index.ts": HONO }),
   });
   mkdirSync(join(folder, "node_modules/.bin"), { recursive: true });
@@ -54,7 +58,7 @@ export async function followInit(folder: string, ...flags: string[]): Promise<st
 }
 
 export async function expectTypesAndTestsToPass(folder: string, output: string): Promise<void> {
-  await runShell(folder, findBlock(output, "Generate the binding's type") ?? "npx wrangler types");
+  await runShell(folder, "npx wrangler types");
   expect(tsc(folder)).toBe("");
   const worker = findBlock(output, "Create test/worker.ts");
   if (worker !== undefined) {

@@ -1,6 +1,6 @@
 /** Follows the instructions that `onecount init --service` and `--dashboard` print. */
 import assert from "node:assert/strict";
-import { readFileSync, writeFileSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { findChromium, NO_CHROMIUM, startChromium } from "../../loadtest/tools/chromium.ts";
 import { type DevServer, getStatuses, replaceInFile, run, startServer } from "./tools.ts";
@@ -17,14 +17,8 @@ export async function runShell(folder: string, line: string): Promise<string> {
   return stdout;
 }
 
-/** Makes the printed edits in a project whose code is in src/index.ts. */
+/** Makes the printed edit of the configuration. */
 export function pasteEdits(folder: string, output: string): void {
-  const main = join(folder, "src/index.ts");
-  const call = findBlock(output, "Add this call") ?? "";
-  writeFileSync(
-    main,
-    readFileSync(main, "utf8").replace(/(?:new Hono|async fetch).*\n/, (line) => line + call),
-  );
   const routing = findBlock(output, 'Add this to "assets"');
   if (routing !== undefined)
     replaceInFile(join(folder, "wrangler.jsonc"), '"assets": {', `"assets": {${routing},`);
@@ -45,13 +39,18 @@ export async function tryCommands(folder: string, output: string): Promise<void>
   try {
     for (const line of [findBlock(output, "Start the limiter") ?? [], start].flat()) {
       const [command = "", port = new URL(demo).port] = line.trim().split(" --port ");
-      const flags = command.includes("wrangler dev") ? " --port 0 --inspector-port 0 --ip 127.0.0.1" : "";
+      const flags = /wrangler (pages )?dev/.test(command)
+        ? " --port 0 --inspector-port 0 --ip 127.0.0.1"
+        : "";
       servers.set(port, await startServer(folder, "env", ...registry, "sh", "-c", command + flags));
     }
     const statuses = await runShell(folder, loop.replace(demo, locate(demo)));
     const printed = Array.from(servers.values(), (server) => server.printed()).join("\n");
     assert.match(statuses, /^(200|404)( \1){4} 429 429 $/, `${statuses}\n${printed}`);
-    assert.doesNotMatch(printed, /bad-config|missing-plugin|ineffective-call/);
+    assert.doesNotMatch(
+      printed,
+      /bad-config|missing-plugin|misplaced-limiter|service-unreachable|ineffective-call/,
+    );
     if (page === undefined) return;
     const [, token = ""] = /^ADMIN_TOKEN=(.+)/m.exec(readFileSync(join(folder, file), "utf8")) ?? [];
     await tryBan(locate(page), token, locate(demo));

@@ -1,6 +1,6 @@
 /** Runs the testing guide's setups for the service binding, and a setup that does not declare `KeyOwner`. */
 import { expect, it } from "vitest";
-import { findSectionBlocks, readRepositoryFile } from "./docs.ts";
+import { ADD_LIMITS, extractFiles, findSectionBlocks, readRepositoryFile } from "./docs.ts";
 import { bin, createProject, run } from "./tools.ts";
 
 const [nodeTest = "", testWorker = "", config = "", workerdTest = ""] = findSectionBlocks(
@@ -20,22 +20,26 @@ const APPLICATION = {
     ...COMMON,
     name: "app-limiter",
     vars: {
-      RULES: { demo: { match: false, limit: 5, window: "1h", deadline: "10s", on_failure: "closed" } },
+      RULES: {
+        demo: {
+          match: { path: "/onecount-demo" },
+          limit: 5,
+          window: "1h",
+          deadline: "10s",
+          on_failure: "closed",
+        },
+      },
     },
   }),
-  "src/index.ts": `export default {
-    async fetch(request, env) {
-      const { success } = await env.LIMITER.limit({ rule: "demo", key: request.headers.get("CF-Connecting-IP") });
-      return new Response(null, { status: success ? 200 : 429 });
-    },
-  };`,
+  "src/index.ts": `import { connectLimiter } from "onecount/service";
+    export default connectLimiter().protect({ fetch: () => new Response() });`,
 };
 
 const FURTHER_TEST = `
 import { endOutage, startOutage } from "onecount/testing";
 it("starts with new counters, and has outages", async () => {
   await startOutage();
-  expect(await getStatus()).toBe(429);
+  expect(await getStatus()).toBe(503);
   await endOutage();
   expect(await getStatus()).toBe(200);
   await resetLimiters();
@@ -62,11 +66,37 @@ it.each([
       ...tests,
     });
     expect(stdout + stderr).toContain("2 passed (2)");
-    expect(stdout + stderr).not.toMatch(/limiter-fault|bad-config|this is not Cloudflare/i);
+    expect(stdout + stderr).not.toMatch(
+      /limiter-fault|service-unreachable|bad-config|this is not Cloudflare/i,
+    );
     expect(code).toBe(0);
   },
   300_000,
 );
+
+it('the tests of "Add your limits" pass in Node with connectLimiter', async () => {
+  const { "src/index.ts": main = "", "vitest.config.ts": vitest = "", ...tests } = extractFiles(ADD_LIMITS);
+  const rules = ["1. Limit a route", "2. Limit a user"]
+    .flatMap((heading) => findSectionBlocks(ADD_LIMITS, heading))
+    .filter(({ language }) => language === "jsonc")
+    .map(({ code }) => JSON.parse(code).vars.RULES);
+  const { code, stdout, stderr } = await runTests("add-limits-client", {
+    ...APPLICATION,
+    ...tests,
+    "limiter/wrangler.jsonc": JSON.stringify({
+      ...COMMON,
+      name: "app-limiter",
+      vars: { RULES: Object.assign({}, ...rules) },
+    }),
+    "vitest.config.ts": vitest.replace("Config({})", 'Config({ config: "limiter/wrangler.jsonc" })'),
+    "src/index.ts": main
+      .replace(/^export \{ KeyOwner.*/m, "")
+      .replace("onecount/core", "onecount/service")
+      .replaceAll("createLimiter", "connectLimiter"),
+  });
+  expect(stdout + stderr).toContain("2 passed (2)");
+  expect(code).toBe(0);
+}, 300_000);
 
 it("a Vitest setup without KeyOwner is a configuration error, with and without onecount/testing", async () => {
   const test = `import { createLimiter } from "onecount/core";

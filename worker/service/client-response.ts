@@ -57,7 +57,10 @@ export async function relayResponse<Given>(
   const write = (bytes?: Uint8Array): void => {
     try {
       isCut ||= !!bytes && (copy?.desiredSize as number) <= 0;
-      if (bytes && !isCut) return copy?.enqueue(bytes.slice());
+      if (bytes && !isCut) {
+        copy?.enqueue(bytes.slice());
+        return;
+      }
       copy?.close();
       // A pending BYOB read has to be told that the stream has ended.
       copy?.byobRequest?.respond(0);

@@ -1,16 +1,14 @@
 import { existsSync, readFileSync, rmSync } from "node:fs";
-import { runInNewContext } from "node:vm";
-import { Hono } from "hono";
 import { beforeEach, expect, it } from "vitest";
 import { checkRules } from "../../../../cli/check/command.ts";
 import { readSource } from "../../../../cli/check/source.ts";
-import { readManifest } from "../../../../cli/terminal/manifest.ts";
 import { CommandOutput, enterProject, write } from "../../temp-project.ts";
 import { init } from "./run-init.ts";
 
 beforeEach(enterProject);
 
 const MAIN = 'export default { fetch: () => new Response("") };\n';
+const read = (file: string): string => readFileSync(file, "utf8");
 const bind = (service: string, binding = "LIMITER") => ({
   services: [{ binding, service, entrypoint: "RateLimiter" }],
 });
@@ -39,7 +37,7 @@ function check(flag = "--strict"): CommandOutput {
   }
 }
 
-it("binds each environment under a free name, and leaves the code and the previews alone", async () => {
+it("binds each environment under a free name, wraps the handler, and leaves the previews alone", async () => {
   writeWorker({
     compatibility_date: "2023-01-01",
     ratelimits: [{ name: "LIMITER" }],
@@ -53,68 +51,152 @@ it("binds each environment under a free name, and leaves the code and the previe
     env: { staging: bind("shop-limiter-staging", "ONECOUNT") },
   });
   expect((await init()).stdout).toContain("Nothing to change");
-  expect((await init("--path", "/login")).stderr).toContain("Add a rule to limiter/wrangler.json");
-  expect(readFileSync("index.ts", "utf8")).toBe(MAIN);
+  expect(read("index.ts")).toBe(`import { connectLimiter } from "onecount/service";
+
+const limiter = connectLimiter({ binding: "ONECOUNT" });
+
+export default limiter.protect({ fetch: () => new Response("") });
+`);
 });
 
-it.each([
-  ["a handler", MAIN],
-  ["Hono", 'import { Hono } from "hono";\nexport default new Hono();\n'],
-])("prints a call for %s that fails open, unless an argument is invalid", async (_, main) => {
+it("writes rules that match requests, and prints no code to paste", async () => {
   writeWorker();
-  write({ "index.ts": main });
-  const [, call] = /Add this call.*\n((?: {2}.*\n)+)/.exec((await init("--service")).stdout) ?? [];
-  const errors: unknown[] = [];
-  const send = async (env: object): Promise<number> => {
-    const handle = runInNewContext(
-      `async (request, env, app) => { ${call} return app.get("*", (c) => c.text("ok")).fetch(request, env); }`,
-      { URL, Response, console: { error: (error: unknown) => errors.push(error) } },
-    );
-    return (await handle(new Request("http://localhost/onecount-demo"), env, new Hono())).status;
-  };
-  expect(await send({ LIMITER: { limit: async () => ({ success: false, retryAfter: 1 }) } })).toBe(429);
-  expect(await send({ LIMITER: { limit: () => Promise.reject(new Error("down")) } })).toBe(200);
-  // A preview has no binding.
-  expect(await send({})).toBe(200);
-  const failWith = (code: string) => send({ LIMITER: { limit: () => Promise.reject({ code }) } });
-  expect([await failWith("invalid-config"), await failWith("bad-request")]).toEqual([200, 400]);
-  expect(errors).toHaveLength(4);
+  const { stdout } = await init("--service");
+  expect(stdout.split("Rate limiting is set up.")[1]).not.toMatch(/\.limit\(|Add this/);
+  await init("--path", "/login");
+  expect(readSource("limiter/wrangler.json").config.vars).toMatchObject({
+    RULES: { demo: { match: { path: "/onecount-demo" } }, login: { match: { path: "/login" } } },
+  });
+  expect(check()).toMatchObject({
+    status: 0,
+    stdout: expect.stringContaining("applied by protect (index.ts:"),
+  });
+});
+
+it("gives the limiter the application's observability, and the flag that an older Wrangler needs", async () => {
+  const observability = { enabled: true };
+  writeWorker({ observability, env: { staging: { observability: { enabled: false } } } });
+  write({ "node_modules/wrangler/package.json": JSON.stringify({ version: "4.60.0" }) });
+  expect((await init("--service", "--no-verify")).stderr).not.toContain("enhanced_error_serialization");
+  expect(readSource("limiter/wrangler.json").config).toMatchObject({
+    observability,
+    compatibility_flags: expect.arrayContaining(["enhanced_error_serialization"]),
+    env: { staging: { observability: { enabled: false } } },
+  });
 });
 
 it.each([
-  [{ compatibility_date: "2026-04-20" }, true],
-  [{ compatibility_date: "2026-04-21" }, false],
-  [{ compatibility_date: "2026-04-20", compatibility_flags: ["enhanced_error_serialization"] }, false],
-  [{ compatibility_flags: ["legacy_error_serialization"] }, true],
-])("with %j, warns that errors lose their code: %s", async (settings, warns) => {
-  writeWorker(settings);
-  expect((await init("--service")).stderr.includes("enhanced_error_serialization")).toBe(warns);
+  ["cloudflare()", 'cloudflare({ auxiliaryWorkers: [{ configPath: "limiter/wrangler.json" }] })'],
+  [
+    "cloudflare({ auxiliaryWorkers: [db] })",
+    'auxiliaryWorkers: [{ configPath: "limiter/wrangler.json" }, db]',
+  ],
+  ["cloudflare(options)", undefined],
+])("makes Vite start both Workers with %s, or prints a second command", async (plugin, edited) => {
+  writeWorker();
+  write({
+    "vite.config.ts": `import { cloudflare } from "@cloudflare/vite-plugin";\nexport default { plugins: [${plugin}] };\n`,
+  });
+  expect((await init("--service")).stdout.includes("Start the limiter")).toBe(edited === undefined);
+  expect(read("vite.config.ts")).toContain(edited ?? plugin);
+  expect((await init()).stdout).toContain("Nothing to change");
 });
 
-it("passes both configurations in the scripts that generate types, once", async () => {
-  writeWorker({}, { scripts: { types: "wrangler types env.d.ts && tsc" } });
-  write({ "tsconfig.json": "{}" });
-  await init("--service");
-  await init("--service");
-  expect(readManifest(".").scripts.types).toBe(
-    "wrangler types env.d.ts -c wrangler.json -c limiter/wrangler.json && tsc",
+it("sets up a Pages project", async () => {
+  writeWorker({ main: undefined, pages_build_output_dir: "public" });
+  expect((await init()).stderr).toContain("init --service");
+  expect((await init("--service")).stdout).toContain(
+    "wrangler pages dev -c wrangler.json -c limiter/wrangler.json",
   );
+  expect(read("functions/_middleware.js")).toContain("limiter.protect(");
+  expect(check().status).toBe(0);
+  expect((await init()).stdout).toContain("Nothing to change");
 });
 
-it.each(["--proxy", "--separate-objects", "--path=/login"])(
-  "refuses --service with and after %s",
-  async (flag) => {
-    writeWorker();
-    expect((await init("--service", flag)).stderr).toContain("cannot be combined");
-    expect(existsSync("limiter")).toBe(false);
-    await init(flag);
-    expect((await init("--service")).stderr).toContain("already has a limiter");
-  },
-);
+it("writes no secret that a Pages project would publish", async () => {
+  writeWorker({ main: undefined, pages_build_output_dir: "." });
+  await init("--service");
+  expect([existsSync("limiter/index.js"), existsSync("limiter/.dev.vars")]).toEqual([true, false]);
+});
+
+it.each([
+  ["a Pages middleware", { main: undefined, pages_build_output_dir: "public" }, "functions/_middleware.ts"],
+  ["a generated main module", { main: "dist/index.js" }, "dist/index.js"],
+])("does not edit %s, and says so", async (_, settings, file) => {
+  writeWorker(settings);
+  write({ [file]: MAIN });
+  const { stdout } = await init("--service");
+  expect(stdout).toContain("init did not wrap your handler");
+  expect(stdout).not.toContain("To see a 429");
+  expect(read(file)).toBe(MAIN);
+});
+
+it.each(["--proxy", "--separate-objects"])("refuses --service with and after %s", async (flag) => {
+  writeWorker();
+  expect((await init("--service", flag)).stderr).toContain("cannot be combined");
+  expect(existsSync("limiter")).toBe(false);
+  await init(flag);
+  expect((await init("--service")).stderr).toContain("already has a limiter");
+});
+
+it("leaves a project of 0.6.0 as it is, and points it to the client", async () => {
+  writeWorker(bind("shop-limiter"));
+  writeCall("demo");
+  write({
+    "limiter/index.js": `import { createLimiter } from "onecount";
+export { KeyOwner, RateLimiter } from "onecount";
+export default createLimiter().protect({ fetch: () => new Response(null, { status: 404 }) }, []);`,
+    "limiter/wrangler.json": JSON.stringify({
+      name: "shop-limiter",
+      main: "index.js",
+      compatibility_date: "2026-10-06",
+      exports: { KeyOwner: { type: "durable-object", storage: "sqlite" } },
+      vars: {
+        KEY_SECRET: "0123456789abcdef0123456789abcdef",
+        RULES: { demo: { match: false, limit: 5, window: "1m" } },
+      },
+    }),
+  });
+  expect(await init()).toMatchObject({
+    stdout: expect.stringContaining("Nothing to change"),
+    stderr: expect.stringContaining("connectLimiter"),
+  });
+  expect(check("--verbose")).toMatchObject({
+    status: 0,
+    stdout: expect.stringMatching(/note: .*connectLimiter/),
+  });
+  write({
+    "index.ts":
+      'import { connectLimiter } from "onecount/service";\nexport default connectLimiter().protect({});',
+  });
+  expect(check().stdout).toContain("connectLimiter cannot use this Worker");
+});
+
+it("check reads what the application does with the client", async () => {
+  writeWorker();
+  await init("--service");
+  const limiter = readSource("limiter/wrangler.json").config;
+  writeWorker({ ...bind("shop-limiter"), assets: { directory: "public" } });
+  write({ "public/demo": "a file" });
+  const RULES = { demo: { match: { path: "/demo" }, limit: 5, window: "1m", over: "wait", wait_max: "5s" } };
+  write({
+    "limiter/wrangler.json": JSON.stringify({ ...limiter, vars: { RULES } }),
+    "index.ts": `import { rateLimit } from "onecount/hono";
+import { connectLimiter } from "onecount/service";
+const limiter = connectLimiter();
+export default app.use(rateLimit(limiter, "dem"));`,
+  });
+  const { stdout } = check();
+  expect(stdout).toMatch(/index\.ts:4.*no such rule.*Did you mean "demo"/s);
+  expect(stdout).toContain("no middleware applies this rule");
+  expect(stdout).toContain("is served at /demo before the Worker runs");
+  expect(stdout).toContain("to compatibility_flags in wrangler.json");
+});
 
 it("check follows the binding, and compares the calls with the rules", async () => {
   writeWorker();
   await init("--service");
+  write({ "index.ts": MAIN });
   expect(check().stdout).toContain("no code uses the binding LIMITER");
   writeCall("demo");
   expect(check()).toMatchObject({ status: 0, stdout: expect.stringContaining("limiter/wrangler.json") });
