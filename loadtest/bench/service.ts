@@ -1,5 +1,5 @@
 /** What the service binding costs in workerd, compared with a limiter in the application's own Worker. */
-import { writeFile } from "node:fs/promises";
+import { readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { median } from "../../simulation/tools/statistics.ts";
 import { bundleProject, initProject, installPackage, readConfig } from "../tools/user-project.ts";
@@ -23,14 +23,23 @@ const limiter = createLimiter();
 ${createHandler('await limiter.limit("api", key, { request })')}`;
 
 const SERVICE = `import { createLimiter } from "onecount";
-export { KeyOwner, RateLimiter } from "onecount";
-export default createLimiter().protect({ fetch: () => new Response(null, { status: 404 }) }, []);`;
+import { serveLimiter } from "onecount/service";
+export { KeyOwner } from "onecount";
+const limiter = createLimiter();
+export const RateLimiter = serveLimiter(limiter);
+export default limiter.protect({ fetch: () => new Response(null, { status: 404 }) }, []);`;
 
 const EMPTY_SERVICE = `import { WorkerEntrypoint } from "cloudflare:workers";
 export class RateLimiter extends WorkerEntrypoint { limit() { return { success: true }; } }
 export default {};`;
 
 const CALLER = createHandler('await env.LIMITER.limit({ rule: "api", key, ip: key })');
+
+const CLIENT = `import { connectLimiter } from "onecount/service";
+export default connectLimiter().protect({ fetch: () => new Response("hello\\n") });`;
+
+/** `protect` through the client may cost this many times the CPU time of a bare call. */
+const CLIENT_RATIO_MAX = 1.3;
 
 export const bench = ({ rounds, progress }: Context): Promise<Outcome> =>
   withScope(async (scope) => {
@@ -40,7 +49,7 @@ export const bench = ({ rounds, progress }: Context): Promise<Outcome> =>
     const config = await readConfig(project);
     const vars = {
       ...config.vars,
-      RULES: { api: { match: false, limit: 100, window: "1m" } },
+      RULES: { api: { match: { path: "/**" }, limit: 100, window: "1m" } },
       KEY_SECRET: "the secret of a benchmark, of a usual length",
     };
     const write = async (name: string, code: string): Promise<string> => {
@@ -55,7 +64,12 @@ export const bench = ({ rounds, progress }: Context): Promise<Outcome> =>
     const workers = [
       { name: "no limiter", file: await write("empty.js", createHandler("{ success: true }")) },
       { name: "limiter.limit in the application", file: await bundle("in-worker", IN_WORKER) },
-      { name: "the service binding", file: service, caller: CALLER },
+      { name: "LIMITER.limit", file: service, caller: CALLER },
+      {
+        name: "protect from connectLimiter",
+        file: service,
+        caller: await readFile(await bundle("client", CLIENT), "utf8"),
+      },
       { name: "a binding to an empty method", file: await write("rpc.js", EMPTY_SERVICE), caller: CALLER },
     ].map((worker) => ({ ...worker, vars, objects: "shared" as const, samples: [] as StartupSample[] }));
     const setup = {
@@ -85,5 +99,11 @@ export const bench = ({ rounds, progress }: Context): Promise<Outcome> =>
       "loading and the first call": ({ startMs }) => format(startMs, 0),
     });
     const heading = `The service binding in workerd: ms of CPU time beyond an empty Worker, medians and ranges of ${rounds} rounds`;
-    return createOutcome([heading, table], { workers: figures }, []);
+    const getCallMs = (wanted: string): number =>
+      figures.find(({ name }) => name === wanted)?.callMs.median ?? Number.NaN;
+    const ratio = getCallMs("protect from connectLimiter") / getCallMs("LIMITER.limit");
+    const text = `protect from connectLimiter costs at most ${CLIENT_RATIO_MAX} times LIMITER.limit`;
+    return createOutcome([heading, table], { workers: figures }, [
+      { text, actual: ratio, met: ratio <= CLIENT_RATIO_MAX },
+    ]);
   });
