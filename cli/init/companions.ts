@@ -38,19 +38,21 @@ export const planProxy = (site: Source, features: WranglerFeatures): Companion =
     }),
   });
 
-export const SERVICE_MODULE = `import { createLimiter } from "onecount";
-import { serveLimiter } from "onecount/service";
-
-export { KeyOwner } from "onecount";
-
-const limiter = createLimiter();
-
-// The application's connectLimiter calls this entrypoint.
-export const RateLimiter = serveLimiter(limiter);
-
-// This handler serves only plug-ins, such as the dashboard.
-export default limiter.protect({ fetch: () => new Response(null, { status: 404 }) }, []);
-`;
+export const SERVICE_MODULE = [
+  'import { createLimiter } from "onecount";',
+  'import { serveLimiter } from "onecount/service";',
+  "",
+  'export { KeyOwner } from "onecount";',
+  "",
+  "const limiter = createLimiter();",
+  "",
+  "// The application's connectLimiter calls this entrypoint.",
+  "export const RateLimiter = serveLimiter(limiter);",
+  "",
+  "// This handler serves only plug-ins, such as the dashboard.",
+  "export default limiter.protect({ fetch: () => new Response(null, { status: 404 }) }, []);",
+  "",
+].join("\n");
 
 /** The rules and the Durable Object class are not yet part of the returned configuration. */
 export const planServiceWorker = (site: Source, features: WranglerFeatures): Companion =>
