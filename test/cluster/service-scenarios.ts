@@ -179,6 +179,11 @@ export const SCENARIOS: readonly Scenario[] = [
     ],
   },
   {
+    name: "a site-wide ban, on a path without a rule",
+    statuses: "200 429",
+    run: async ({ go, call }) => [await call("block", "*", "REQUEST", "forever"), await go("/other")],
+  },
+  {
     name: "a forged tag, and shadow mode",
     statuses: "200 200 200 200 200 200",
     run: async ({ go }) => [
