@@ -11,7 +11,7 @@
  */
 import { hex64 } from "../keys/hash.ts";
 import { getTagDigits } from "../keys/key.ts";
-import { formatPrefix, parseNetwork } from "./network.ts";
+import { formatPrefix, isWithinClient, parseNetwork } from "./network.ts";
 import { IP_PREFIX } from "./request-key.ts";
 import type { Rule } from "./rule.ts";
 
@@ -59,4 +59,10 @@ export function formatSiteKey({ ruleVersion, network }: SiteEntry): string {
   if (ruleVersion === SITE_VERSION) return IP_PREFIX + network;
   const [a = 0, b = 0, c = 0, d = 0] = parseNetwork(network)?.words ?? [];
   return `hash=${hex64(a, b)}${hex64(c, d)}${ruleVersion.slice(-4)}`;
+}
+
+/** False for the key of a network that covers several clients. */
+export function isOneClient(key: string): boolean {
+  const network = parseNetwork(key);
+  return network === undefined || isWithinClient(network, DEFAULT_HASHING);
 }

@@ -97,6 +97,14 @@ it("applies under a rule that is added later, and outlasts the rule whose hash i
   expect(await observe(IP, ["/later", "/web"])).toEqual([200, 200]);
 });
 
+it("warns if a hash may not be that of an address", async () => {
+  const { ends, getHash } = await start();
+  const ban = async (rule: string) =>
+    (await ends.code("block", "*", `${rule}:${await getHash(rule, IP)}`, "1h")).warning;
+  expect(await ban("calls")).toContain("counts this client by its IP address");
+  expect(await ban("web")).toBeUndefined();
+});
+
 it("bans the whole network that a rule has hashed as one client", async () => {
   const { ends, observe, getHash } = await start({}, { web: { ...RULES.web, ipv4_prefix: 24 } });
   await ends.http("block", { rule: "*", key: `web:${await getHash("web", IP)}`, seconds: 3_600 });
@@ -137,6 +145,7 @@ it("is lifted by the hash in the list", async () => {
   const { ends, observe } = await start();
   await ends.code("block", "*", IP, "1h");
   await ends.code("block", "*", "198.51.0.0/16", "1h", { network: true });
+  expect(await observe()).toEqual(BANNED);
   for (const { rule, hash } of (await ends.code("listBlocks")).blocks)
     expect(await ends.code("unban", rule, hash, { by: "hash" })).toMatchObject({ found: true });
   expect(await observe()).toEqual(ALLOWED);
@@ -190,6 +199,7 @@ it("follows the allow list of a rule that a route names, and calls onDenied on a
 it("leaves the API reachable from the banned address", async () => {
   const { ends } = await start();
   await ends.code("block", "*", IP, "1h");
+  expect((await ends.fetch("/", { ip: IP })).status).toBe(429);
   expect((await ends.api("rules", undefined, { ip: IP } as RequestInit)).status).toBe(200);
 });
 
@@ -217,7 +227,7 @@ it("rejects nobody by the outdated list of an idle isolate", async () => {
   const { site, ends } = await start();
   const pop = site.startIsolate("NRT");
   await ends.code("block", "*", IP, "1h");
-  await pop.fetch("/web", { ip: OTHER });
+  expect((await pop.fetch("/web", { ip: IP })).status).toBe(429);
   await site.advance(2 * MINUTE);
   await ends.code("unban", "*", IP);
   expect((await pop.fetch("/unmatched", { ip: IP })).status).toBe(200);

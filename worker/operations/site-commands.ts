@@ -10,12 +10,13 @@ import {
 import { quote } from "../../shared/quote.ts";
 import { ClientAddress } from "../../shared/request/address.ts";
 import { checkCallAccess } from "../../shared/rules/allow-deny.ts";
-import { describeWideNetwork, isWithinClient, parseNetwork } from "../../shared/rules/network.ts";
+import { describeWideNetwork, parseNetwork } from "../../shared/rules/network.ts";
 import { IP_PREFIX } from "../../shared/rules/request-key.ts";
 import {
   DEFAULT_HASHING,
   formatHashedKey,
   formatSiteKey,
+  isOneClient,
   parseSiteKey,
   SITE_VERSION_PREFIX,
   type SiteEntry,
@@ -92,9 +93,9 @@ export function resolveSiteTarget(
     );
   const range = parseNetwork(key);
   // Code may pass on a value that a client has chosen. That must not affect a whole network.
-  if (range && !isWithinClient(range, DEFAULT_HASHING) && kind !== "inspect")
-    if (!(isStated ?? (scope.caller.frontEnd.isOperator || confirm)))
-      throw new BadRequest(`key: ${range.text} is a network. To change its ban, pass network: true`);
+  const mayBeNetwork = kind === "inspect" || (isStated ?? (scope.caller.frontEnd.isOperator || confirm));
+  if (range && !isOneClient(key) && !mayBeNetwork)
+    throw new BadRequest(`key: ${range.text} is a network. To change its ban, pass network: true`);
   if (kind === "block" && range?.isWide && !confirm)
     throw new BadRequest(
       `key: ${describeWideNetwork(range)}. To ban it, pass confirm: true, or --force in the CLI`,
@@ -146,6 +147,23 @@ export function findSiteBypass(scope: Pick<Scope, "rules">, key: string): string
     : undefined;
 }
 
+/** Only an isolate that has rejected a client knows whether its hash is that of an address. The dashboard confirms that. */
+function findHashDoubt({ rules }: Scope, key: string): string | undefined {
+  const [, name] = CLIENT_HASH.exec(key) ?? [];
+  return name === undefined || rules.listByName(name)[0].countsAddresses
+    ? undefined
+    : `the ban has an effect only if the rule ${quote(name)} counts this client by its IP address`;
+}
+
+/** An address may also have been banned by its hash under a rule, or under another `KEY_DISPLAY`. */
+function listEntries(limiter: Limiter, client: ClientAddress, own: SiteTarget): readonly SiteTarget[] {
+  const others = limiter.siteBans
+    .findByAddress(client, Date.now())
+    .filter(({ network }) => isOneClient(network))
+    .map(({ network }) => toTarget(limiter, parseSiteKey(network) as SiteEntry));
+  return [own, ...others.filter(({ hash }) => hash !== own.hash)];
+}
+
 export async function commandSite(
   scope: Scope,
   call: ClientCall,
@@ -165,14 +183,7 @@ export async function commandSite(
   if (kind !== "block") await limiter.catchUp(background);
   const findBans = (entry: SiteEntry) =>
     client ? siteBans.findByAddress(client, Date.now()) : siteBans.findByEntry(entry, Date.now());
-  // An address may also have been banned by its hash under a rule, or under another `KEY_DISPLAY`.
-  const others = (client && kind !== "block" ? siteBans.findByAddress(client, Date.now()) : [])
-    .filter(({ network }) =>
-      isWithinClient(parseNetwork(network) ?? { words: [], bits: 128 }, DEFAULT_HASHING),
-    )
-    .map(({ network }) => toTarget(limiter, parseSiteKey(network) as SiteEntry))
-    .filter(({ hash }) => hash !== own.hash);
-  const targets = [own, ...others];
+  const targets = client && kind !== "block" ? listEntries(limiter, client, own) : [own];
   const action = toAction(scope, order);
   const stamp = "until" in action && { stamp: handle.createStamp(caller.by, who) };
   const sent = commandNetworks(
@@ -218,7 +229,10 @@ export async function commandSite(
   }
   const wider = entry ? findBans(entry).filter(({ network }) => !isOwn(network)) : [];
   const isLift = kind !== "block" && kind !== "inspect";
-  const bypass = kind === "block" ? findSiteBypass(scope, key) : undefined;
+  const bypass =
+    order.kind === "block"
+      ? (findSiteBypass(scope, key) ?? (order.confirm ? undefined : findHashDoubt(scope, call.key)))
+      : undefined;
   const outcome = describeAccount(
     rule,
     { ...account, ...(isLift && { found }) },

@@ -1,8 +1,8 @@
 /** What the dashboard knows about the site-wide ban of a selected client. Pure. */
 import type { LiveRule } from "../../../shared/protocol/dashboard-stream.ts";
 import { looksLikeIpAddress } from "../../../shared/request/key-text.ts";
-import { isWithinClient, parseNetwork } from "../../../shared/rules/network.ts";
-import { DEFAULT_HASHING, WHOLE_SITE } from "../../../shared/rules/site-bans.ts";
+import { parseNetwork } from "../../../shared/rules/network.ts";
+import { WHOLE_SITE } from "../../../shared/rules/site-bans.ts";
 import type { SelectedClient } from "./selected-client.ts";
 
 export const toSiteClient = (key: string): SelectedClient => ({ rule: WHOLE_SITE, key, hash: null });
@@ -24,10 +24,4 @@ export function getSiteKey(
     return address;
   const isHashedAddress = isAddress ?? (key === hash ? settings?.countsAddresses : address !== undefined);
   return hash !== null && isHashedAddress ? `${rule}:${hash}` : undefined;
-}
-
-/** False for the ban of a network, which covers other clients too. */
-export function isOwnSiteBan(key: string): boolean {
-  const network = parseNetwork(key);
-  return network === undefined || isWithinClient(network, DEFAULT_HASHING);
 }

@@ -6,14 +6,13 @@ import { isForever } from "../../../../shared/forever.ts";
 import { formatKey } from "../../../../shared/keys/display.ts";
 import type { ListName } from "../../../../shared/protocol/list-entries.ts";
 import { isNetworkHash } from "../../../../shared/protocol/network-bans.ts";
-import { WHOLE_SITE } from "../../../../shared/rules/site-bans.ts";
+import { isOneClient, WHOLE_SITE } from "../../../../shared/rules/site-bans.ts";
 import { describeRules } from "../action-notice.ts";
 import { changeClient, changeGroup } from "../actions.ts";
 import { isUnlimited } from "../admin.ts";
 import { addReadableKeys, type BanRow, buildBanRows, fetchList, type LoadedList } from "../ban-list.ts";
 import { formatCount, getErrorMessage, pluralize } from "../format.ts";
 import { formatAuthor, formatCommonAttributes, formatQuota, formatTimeOfDay } from "../phrases.ts";
-import { isOwnSiteBan } from "../site-ban.ts";
 import { Card, type Column, Empty, Key, Pill, sortRows, Table, useSorting } from "./common.tsx";
 import { useDashboard } from "./context.ts";
 import { NetworkForm } from "./network-form.tsx";
@@ -215,7 +214,7 @@ function Target({ row }: { readonly row: BanRow }): VNode {
       <span class="name-cell">
         <Key text={target.client.key} />
         <Pill tone="neutral">
-          {row.rule === WHOLE_SITE && isOwnSiteBan(target.client.key) ? "Address" : "Network"}
+          {row.rule === WHOLE_SITE && isOneClient(target.client.key) ? "Address" : "Network"}
         </Pill>
       </span>
     );

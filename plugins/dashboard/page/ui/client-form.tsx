@@ -79,7 +79,7 @@ export function ClientForm({
   const scope = chosenScope ?? defaultScope;
   const others = (client.others ?? []).map(([rule, hash]) => ({ rule, hash, key: hash }));
   const getActions = (rule: string): readonly [...OperatorAction[], OperatorAction] => {
-    if (kind === "block") return [{ kind, seconds }];
+    if (kind === "block") return [{ kind, seconds, ...(scope === "site" && { confirm: true }) }];
     if (kind === "override") return [{ kind, seconds, limit: Number(limit) }];
     const exemption: OperatorAction = {
       kind: "override",

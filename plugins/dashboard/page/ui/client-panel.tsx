@@ -4,6 +4,7 @@ import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { isForever } from "../../../../shared/forever.ts";
 import { formatKey } from "../../../../shared/keys/display.ts";
+import { isOneClient } from "../../../../shared/rules/site-bans.ts";
 import type { ActiveManualChange } from "../../logic/global-view.ts";
 import { changeClient } from "../actions.ts";
 import { canQueryOwner, isUnlimited, type OperatorActionKind } from "../admin.ts";
@@ -16,7 +17,7 @@ import { formatApproxDuration, formatClock, formatCount, formatTimeLeft } from "
 import { formatAuthor, formatList, formatQuota, formatTimeOfDay, formatUntil } from "../phrases.ts";
 import { formatSettings, getSettingFacts } from "../rule-settings.ts";
 import type { SelectedClient } from "../selected-client.ts";
-import { getSiteKey, isOwnSiteBan } from "../site-ban.ts";
+import { getSiteKey } from "../site-ban.ts";
 import { getBusiestAccount } from "../snapshot.ts";
 import { buildTimeline, describeEvent } from "../timeline.ts";
 import { ClientForm } from "./client-form.tsx";
@@ -69,7 +70,7 @@ export function ClientPanel({ selected }: { readonly selected: SelectedClient })
   // The account of a client that was selected by its key includes the ban of its network.
   const hasOwnBan = ban || ((account?.bannedUntil ?? 0) > now && account?.bannedUntil !== networkBan?.until);
   const siteBans = state.client?.siteBans ?? (networkBan?.isSiteWide ? [networkBan.network] : []);
-  const ownSiteBan = siteBans.find(isOwnSiteBan);
+  const ownSiteBan = siteBans.find(isOneClient);
   const isAddress = listDenialPeriods(state, new Set([client.hash])).find(isClient)?.isAddress;
   const siteKey = getSiteKey(client, isAddress, model.rules.get(client.rule));
   const status: ClientStatus =
