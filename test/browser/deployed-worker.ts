@@ -9,7 +9,19 @@ import { buildPage } from "../../scripts/page.ts";
 import { DEFAULT_WRANGLER_FILE } from "../../simulation/tools/default-config.ts";
 import { runWorkers } from "../cluster/workers.ts";
 
-const WORKER = JSON.stringify(fileURLToPath(new URL("../../worker/index.ts", import.meta.url)));
+const toSpecifier = (file: string): string =>
+  JSON.stringify(fileURLToPath(new URL(`../../${file}`, import.meta.url)));
+const WORKER = toSpecifier("worker/index.ts");
+const SERVICE = toSpecifier("presets/service.ts");
+
+const SERVED_LIMITER = `
+import { createLimiter } from ${toSpecifier("presets/library.ts")};
+import { serveLimiter } from ${SERVICE};
+export class RateLimiter extends serveLimiter(createLimiter()) {}`;
+
+const APPLICATION = `
+import { connectLimiter } from ${SERVICE};
+export default connectLimiter().protect({ fetch: () => new Response("ok") });`;
 
 /** Serves static assets as Cloudflare does. */
 const ASSETS = `
@@ -54,6 +66,8 @@ async function readPageFiles(): Promise<Record<string, string>> {
 export interface DeployedWorker {
   /** The Worker's URL, without a trailing slash. */
   readonly url: string;
+  /** The URL of an application that calls the Worker through `connectLimiter`, if there is one. */
+  readonly applicationUrl: string | undefined;
   stop(): Promise<void>;
 }
 
@@ -65,18 +79,22 @@ export async function startDeployedWorker(
   token: string,
   overrides: Readonly<Record<string, unknown>> = {},
   originCode = ORIGIN,
+  hasApplication = false,
 ): Promise<DeployedWorker> {
   const { vars, ...compatibility } = readWranglerFile(DEFAULT_WRANGLER_FILE);
   const { urls, stop } = await runWorkers({
     limiter: {
       ...compatibility,
-      code: `export * from ${WORKER};\nexport { default } from ${WORKER};\n`,
+      code: `export * from ${WORKER};\nexport { default } from ${WORKER};\n${hasApplication ? SERVED_LIMITER : ""}`,
       variables: { ...vars, ADMIN_TOKEN: token, ...overrides },
       origin: "site",
       assets: "assets",
     },
     assets: { code: ASSETS, variables: { FILES: await readPageFiles() }, classes: [] },
     site: { code: originCode, classes: [] },
+    ...(hasApplication && {
+      application: { ...compatibility, code: APPLICATION, limiter: "limiter", classes: [] },
+    }),
   });
-  return { url: urls.limiter ?? "", stop };
+  return { url: urls.limiter ?? "", applicationUrl: urls.application, stop };
 }

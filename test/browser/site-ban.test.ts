@@ -15,11 +15,13 @@ const PATHS = ["/api", "/unmatched"];
 useBrowser();
 afterEach(closePages);
 
-async function start() {
-  const worker = await startDeployedWorker(TOKEN, { RULES, KEY_DISPLAY: "hash" });
+async function start(hasApplication = false) {
+  const worker = await startDeployedWorker(TOKEN, { RULES, KEY_DISPLAY: "hash" }, undefined, hasApplication);
   onTestFinished(() => worker.stop());
   const send = async (path: string, ip = ABUSER): Promise<number> => {
-    const response = await fetch(worker.url + path, { headers: { "CF-Connecting-IP": ip, "x-user": "ann" } });
+    const response = await fetch((worker.applicationUrl ?? worker.url) + path, {
+      headers: { "CF-Connecting-IP": ip, "x-user": "ann" },
+    });
     await response.text();
     return response.status;
   };
@@ -35,22 +37,28 @@ async function start() {
 }
 
 describeInBrowser("a site-wide ban", () => {
-  it("is set and lifted from the abuser's row, which is a hash", async () => {
-    const { page, problems, send, expectStatus } = await start();
-    await goTo(page, "Clients");
-    for (let sent = 0; sent < 6; sent += 1) await send("/login");
-    await page.locator("#clients .is-over .who").first().click();
-    await act(page, "Ban");
-    await waitForText(page.locator("#notice"), /^Banned [\da-f]{32} on the whole site\.$/);
-    await expectStatus(429);
-    await expectStatus(200, "203.0.113.67");
-    await waitForText(page.locator("#site-ban"), "The client is banned on the whole site.");
-    await act(page, "Lift ban");
-    await waitForText(page.locator("#notice"), /^Lifted the ban of [\da-f]{32} on the whole site\.$/);
-    await expectStatus(200);
-    expect(await page.content()).not.toContain(ABUSER);
-    expect(problems).toEqual([]);
-  });
+  it.each([
+    ["in the same Worker", false],
+    ["in its own Worker", true],
+  ])(
+    "is set and lifted from the abuser's row, which is a hash, with the limiter %s",
+    async (_, hasApplication) => {
+      const { page, problems, send, expectStatus } = await start(hasApplication);
+      await goTo(page, "Clients");
+      for (let sent = 0; sent < 6; sent += 1) await send("/login");
+      await page.locator("#clients .is-over .who").first().click();
+      await act(page, "Ban");
+      await waitForText(page.locator("#notice"), /^Banned [\da-f]{32} on the whole site\.$/);
+      await expectStatus(429);
+      await expectStatus(200, "203.0.113.67");
+      await waitForText(page.locator("#site-ban"), "The client is banned on the whole site.");
+      await act(page, "Lift ban");
+      await waitForText(page.locator("#notice"), /^Lifted the ban of [\da-f]{32} on the whole site\.$/);
+      await expectStatus(200);
+      expect(await page.content()).not.toContain(ABUSER);
+      expect(problems).toEqual([]);
+    },
+  );
 
   it("is set for an entered address, and lifted in the list", async () => {
     const { page, problems, expectStatus } = await start();

@@ -143,3 +143,10 @@ it("the routers and the rule names have their types", async () => {
   // @ts-expect-error
   expect(() => itty(limiter, { costAfter: () => 1 })).toThrow("costAfter does not work");
 });
+
+it("bans a request's address on the whole site", async () => {
+  const { isolate, limiter } = await start();
+  await limiter.block("*", isolate.createRequest("/", { ip: "198.51.100.7" }), "1h");
+  const send = async (ip: string) => (await isolate.fetch("/unmatched", { ip })).status;
+  expect([await send("198.51.100.7"), await send("198.51.100.8")]).toEqual([429, 200]);
+});
