@@ -70,7 +70,11 @@ it("asks for the usage of a key from standard input, with its control characters
     response.end();
   });
   await run(`usage team - --url ${url}`, key);
-  expect(bodies).toEqual([{ rule: "team", key }]);
+  // The search for the client comes first.
+  expect(bodies).toEqual([
+    { rule: "team", key },
+    { rule: "team", key },
+  ]);
 });
 
 it("a failure of another server is reported as one escaped line", async () => {
