@@ -2,6 +2,7 @@
 
 import { mkdir, writeFile } from "node:fs/promises";
 import { join } from "node:path";
+import type { Plugin } from "esbuild";
 import { LATEST_FEATURES } from "../../cli/terminal/wrangler-version.ts";
 import { DEFAULT_WRANGLER_FILE } from "../../simulation/tools/default-config.ts";
 import { bundle } from "../cluster/bundle.ts";
@@ -17,6 +18,15 @@ import type { Scope } from "./scope.ts";
  * requests. A small heap spreads the same work evenly over the measurements.
  */
 const SMALL_HEAP = ["--max-heap-size=24"];
+
+/** The source of another commit lacks this file, because Git ignores it. */
+const GENERATED_FILES: Plugin = {
+  name: "generated files",
+  setup: ({ onResolve }) =>
+    onResolve({ filter: /\/openapi-text\.json$/ }, () => ({
+      path: join(import.meta.dirname, "../../plugins/api/openapi-text.json"),
+    })),
+};
 
 /** Maps the internal modules of Miniflare's Workers to names that any Worker can import. */
 const MINIFLARE = {
@@ -75,7 +85,12 @@ export async function serve(
   };
   const named = services.map((service, at) => ({ ...service, name: at === 0 ? "core" : `other-${at}` }));
   const entries = Object.fromEntries(named.map(({ name, entry }) => [name, entry]));
-  await bundle(entries, folder, { minify: file.minify, keepNames: file.keepNames, alias: MINIFLARE });
+  await bundle(entries, folder, {
+    minify: file.minify,
+    keepNames: file.keepNames,
+    alias: MINIFLARE,
+    plugins: [GENERATED_FILES],
+  });
   const workers = named.map(({ name, vars, objects = {}, bindings = [] }) => {
     const namespaces = Object.entries(objects).map(
       ([binding, type]) =>

@@ -25,7 +25,9 @@ const getEntry = (scenario: Scenario, index: number): { readonly rule: string; r
 
 export async function compareNetworks(scope: Scope, scenario: Scenario, context: Context): Promise<Outcome> {
   const { name, text, vars, path } = scenario;
-  const start = () => serve(scope, [createProxyService(SOURCE, { ...vars, ADMIN_TOKEN })]);
+  // All nine hubs share one process, and their copies of the list do not fit into the small heap.
+  const start = (source = SOURCE) =>
+    serve(scope, [createProxyService(source, { ...vars, ADMIN_TOKEN })], { hasDefaultHeap: true });
   const comparison = new Comparison(scope);
   // Both Workers run the import, so that they differ only in its result. The second one's entries have ended.
   const add = async (label: string, until: string, expected: number): Promise<HttpClient> => {
@@ -47,10 +49,8 @@ export async function compareNetworks(scope: Scope, scenario: Scenario, context:
   };
   const client = await add(text, "forever", NETWORK_BANS_MAX);
   await add("no bans", "2020-01-01T00:00:00Z", 0);
-  if (context.beside) {
-    const server = await serve(scope, [createProxyService(context.beside.source, { ...vars, ADMIN_TOKEN })]);
-    await comparison.add(`${context.beside.name}, no bans`, scenario, server);
-  }
+  if (context.beside)
+    await comparison.add(`${context.beside.name}, no bans`, scenario, await start(context.beside.source));
   const { onecount, others } = await comparison.measure(context);
   if ((await client.get(path, "1.0.0.1")).status !== 429) fail(`${text}: a banned client was allowed`);
   const { result: without, ratio, spread, noise } = others[0] as RelativeResult;
