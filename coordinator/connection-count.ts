@@ -6,7 +6,7 @@ import { between, type DurationMs, durationMs, type EpochMs, NEVER } from "../sh
 const RECOUNT_FRACTION = 1 / 32;
 const RECOUNT_MS = 5_000;
 
-/** Connected isolates are told of an interval that has grown by this factor. Otherwise they learn it when they reconnect. */
+/** The hub sends connected isolates an interval that has grown by this factor. They get any other when they reconnect. */
 const GROWTH_MAX = 1.25;
 
 export class ConnectionCount {
