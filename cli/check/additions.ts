@@ -2,9 +2,12 @@
  * Builds the snippets that a user must add to a Wrangler configuration. They are in the file's own format,
  * ready to paste.
  */
+
 import { parse, stringify } from "smol-toml";
 import type { ProblemPath } from "../../shared/rules/rule-problem.ts";
 import { isTable } from "../../shared/rules/rule-schema.ts";
+import { buildCfSnippets } from "../cf/format.ts";
+import { getValueAt } from "../init/config-change.ts";
 import type { Source } from "./source.ts";
 import type { Config } from "./worker-config.ts";
 
@@ -37,6 +40,7 @@ export interface Snippet {
 export function buildSnippets(source: Source, additions: readonly Addition[]): readonly Snippet[] {
   const distinct = [...new Map(additions.map((addition) => [JSON.stringify(addition), addition])).values()];
   if (distinct.length === 0) return [];
+  if (source.format === "cf") return buildCfSnippets(source.config, distinct);
   if (source.format === "toml") return buildTomlSnippets(source, distinct);
   const groups = new Map<string, Addition[]>();
   for (const addition of distinct.map((addition) => nestInExistingVars(source.config, addition))) {
@@ -45,9 +49,6 @@ export function buildSnippets(source: Source, additions: readonly Addition[]): r
   }
   return [...groups.values()].flatMap((group) => buildJsonSnippet(source.config, group));
 }
-
-const getValueAt = (config: unknown, path: ProblemPath): unknown =>
-  path.reduce<unknown>((value, key) => (isTable(value) ? value[key] : undefined), config);
 
 function nestInExistingVars(config: Config, { into, at, ...rest }: Addition): Addition {
   const [first = "", ...inner] = at;

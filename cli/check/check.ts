@@ -260,7 +260,7 @@ export function checkSource(source: Source, options: CheckOptions = {}): CheckRe
         }),
       ),
       ...[
-        ...findUnlimitedWarnings([...(scopes?.withoutRules ?? []), ...unboundPreviews]),
+        ...findUnlimitedWarnings(source, [...(scopes?.withoutRules ?? []), ...unboundPreviews]),
         ...findAssetsOnlyWarnings(scopes?.checked ?? []),
         ...findUnusedVariableWarnings(code.sourceRules, scopes?.checked ?? []),
         ...plugins.findProjectWarnings(scopes?.checked ?? []),

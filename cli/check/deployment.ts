@@ -3,6 +3,7 @@
 import { existsSync } from "node:fs";
 import { quote } from "../../shared/quote.ts";
 import { epochMs } from "../../shared/time.ts";
+import { adaptAdvice } from "../cf/settings.ts";
 import { type DeployedRules, fetchUnreachableHubs } from "../ids/deployed.ts";
 import { chooseProject, describeScope } from "../ids/project.ts";
 import { ResetFinder, type ResetFinding, type ResetFindings } from "../ids/resets.ts";
@@ -38,7 +39,7 @@ export async function checkDeployment(
         kind: "hub-unreachable",
         text: `the hub of the region ${region} is unreachable. Isolates there do not receive bans or rule changes from it`,
       })),
-    ],
+    ].map((warning) => ({ ...warning, text: adaptAdvice(options.file, warning.text) })),
     notes: [
       ...notes,
       ...rotation.notes,
@@ -65,7 +66,7 @@ function compareProject(deployed: DeployedRules, { file, isFileNamed, env }: Che
   });
   if (!isFileNamed && env === undefined && !existsSync(file))
     return skip("there is no Wrangler configuration here");
-  const source = findLimiterSource(readSource(file));
+  const source = findLimiterSource(readSource(file, env));
   if (source.rulesIn !== undefined)
     fail(`${file} has only rules. With --url, name the Worker's configuration`);
   const now = epochMs(Date.now());

@@ -2,22 +2,24 @@
  * Finds cases in which Wrangler deploys a different file from the one that was checked, or ignores a file
  * that has rules.
  */
+
 import { basename, dirname, relative, resolve } from "node:path";
 import type { CodeAnalysis } from "../source/analysis.ts";
 import { listSiblingConfigs } from "../terminal/project-files.ts";
-import { findCfConfig, findGeneratedConfig, findIgnoredConfigs } from "../terminal/wrangler-files.ts";
+import { findGeneratedConfig, findIgnoredConfigs, isCfConfig } from "../terminal/wrangler-files.ts";
 import type { CheckReport } from "./check.ts";
+import { findDeployDoubts } from "./deployed-config.ts";
 import { tryReadSource } from "./related-workers.ts";
-import { UNCHECKED, UNLIMITED } from "./unlimited.ts";
+import { UNLIMITED } from "./unlimited.ts";
 import { readScopes, type Scope } from "./worker-config.ts";
 
 type WarningsAndNotes = Pick<CheckReport, "warnings" | "notes">;
 
 /**
  * @param file a Worker's Wrangler configuration
- * @param isService whether the Worker is an application's limiter, which the application's build does not include
+ * @param client the application's configuration, if the Worker is its limiter. The application's build does not include that.
  */
-export function checkOtherConfigs(file: string, code?: CodeAnalysis, isService = false): WarningsAndNotes {
+export function checkOtherConfigs(file: string, code?: CodeAnalysis, client?: string): WarningsAndNotes {
   const { read, unread } = findIgnoredConfigs(file);
   const ignoredWithRules = unread.filter(hasRules);
   const others = unread.filter((other) => !ignoredWithRules.includes(other));
@@ -30,8 +32,8 @@ export function checkOtherConfigs(file: string, code?: CodeAnalysis, isService =
   });
   // Wrangler treats such a file as empty, without a warning.
   const hasUppercaseExtension = /\.(toml|jsonc?)$/i.test(file) && !/\.(toml|jsonc?)$/.test(file);
-  const program = findCfConfig(dirname(file));
-  const built = isService ? undefined : findGeneratedConfig(dirname(file));
+  const built = client !== undefined || isCfConfig(file) ? undefined : findGeneratedConfig(dirname(file));
+  const doubts = findDeployDoubts(client ?? file);
   const hasRulesInCode = code !== undefined && (code.files.length > 0 || code.ownRules !== undefined);
   const siblings = listSiblingConfigs(file).filter((other) => !hasLimiter(other, hasRulesInCode));
   const isDeployable = (other: string): boolean =>
@@ -63,11 +65,12 @@ export function checkOtherConfigs(file: string, code?: CodeAnalysis, isService =
           `these rules are not deployed. Wrangler reads ${read}, unless --config names this file`,
         ),
       ),
-      ...(program === undefined
-        ? []
-        : [warn(UNCHECKED, program, "this configuration is a program, so what it deploys was not checked")]),
+      ...doubts
+        .filter(({ isUnlimited }) => isUnlimited)
+        .map(({ text }) => warn(UNLIMITED, client ?? file, text)),
     ],
     notes: [
+      ...doubts.filter(({ isUnlimited }) => !isUnlimited).map(({ text }) => text),
       ...siblings.filter((other) => !isDeployable(other)).map((other) => `${other} has no rate limits`),
       ...others.map((other) => `Wrangler reads ${read}. It reads ${other} only if --config names it`),
       ...(built === undefined || built === resolve(file)

@@ -30,7 +30,9 @@ export const describeUnreadableRules = (
 const formatLimitEntry = (rule: string, format: Source["format"]): string =>
   format === "toml"
     ? `[env.staging.vars.RULES.${formatTomlKey(rule)}] with limit = 1000`
-    : `"vars": { "RULES": { ${JSON.stringify(rule)}: { "limit": 1000 } } }`;
+    : format === "cf"
+      ? `RULES: bindings.json({ ${JSON.stringify(rule)}: { limit: 1000 } })`
+      : `"vars": { "RULES": { ${JSON.stringify(rule)}: { "limit": 1000 } } }`;
 
 export function findUnusedVariableWarnings(
   rules: SourceRules | undefined,

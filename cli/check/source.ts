@@ -1,11 +1,14 @@
-/** Reads a file that has rules: either a Wrangler configuration or a standalone rules file. */
+/** Reads a file that has rules: the configuration of Wrangler or of `cf`, or a standalone rules file. */
+
 import { existsSync } from "node:fs";
 import { basename, dirname, extname, join } from "node:path";
 import type { ProblemPath } from "../../shared/rules/rule-problem.ts";
 import { isTable } from "../../shared/rules/rule-schema.ts";
 import { isRuleTable } from "../../shared/rules/rule-table.ts";
 import { extractRules } from "../../shared/rules/rules-text.ts";
+import { parseCfSource } from "../cf/read.ts";
 import { fail } from "../terminal/run.ts";
+import { isCfConfig } from "../terminal/wrangler-files.ts";
 import { readJson } from "./json.ts";
 import type { Position } from "./positions.ts";
 import { readUtf8 } from "./text.ts";
@@ -13,7 +16,7 @@ import { readToml } from "./toml.ts";
 
 export interface Source {
   readonly file: string;
-  readonly format: "toml" | "json";
+  readonly format: "toml" | "json" | "cf";
   /** The file's contents. Absent if the source was not read from a file. */
   readonly text?: string;
   readonly config: Readonly<Record<string, unknown>>;
@@ -22,13 +25,18 @@ export interface Source {
   findPosition(path: ProblemPath): Position | undefined;
 }
 
-/** Exits with a one-line error if the file cannot be read. */
-export const readSource = (file: string): Source => parseSource(file, readUtf8(file));
+/**
+ * Exits with a one-line error if the file cannot be read.
+ * @param env the environment that the user asks for. A configuration of `cf` may have modes that its text does not name.
+ */
+export const readSource = (file: string, env?: string): Source => parseSource(file, readUtf8(file), env);
 
-export function parseSource(file: string, text: string): Source {
+export function parseSource(file: string, text: string, env?: string): Source {
+  if (isCfConfig(file)) return parseCfSource(file, text, env);
   const extension = extname(file).toLowerCase();
   const isJson = extension === ".json" || extension === ".jsonc";
-  if (!isJson && extension !== ".toml") fail(`${file}: expected a .toml, .json or .jsonc file`);
+  if (!isJson && extension !== ".toml")
+    fail(`${file}: expected a .toml, .json or .jsonc file, or cloudflare.config.ts`);
   const { config: contents, places } = isJson ? readJson(file, text) : readToml(file, text);
   const isBare = isBareTable(file, contents);
   const config = isBare ? { rules: contents } : contents;

@@ -21,19 +21,21 @@ export const CALLS_ITSELF = "calls-itself";
 
 /** @param scopes the scopes that have no rules, or that cannot reach the owners */
 export function findUnlimitedWarnings(
+  { file, format }: Source,
   scopes: readonly Scope[],
 ): readonly (Warning & { readonly env?: string })[] {
   return scopes.flatMap((scope) => {
     const { env, isPreview, at, vars } = scope;
-    // If environments have rules, the top level needs none, and is often never deployed.
-    if (env === undefined && !isPreview) return [];
+    // If environments have rules, the top level needs none, and is often never deployed. With cf and Vite, it is production.
+    const isProduction = format === "cf" && usesVitePlugin(dirname(file));
+    if (env === undefined && !isPreview && !isProduction) return [];
     const needed = [
       ...(vars.RULES === undefined ? ["RULES"] : []),
       ...(canReachOwner(scope) ? [] : ["KEY_OWNER"]),
     ];
     const text = isPreview
       ? `previews are not rate limited. They inherit neither variables nor bindings, and need their own ${needed.join(", ")}`
-      : `the environment ${quote(env)} is not rate limited. It inherits neither variables nor bindings, and needs its own ${needed.join(", ")}`;
+      : `the environment ${quote(env ?? "production")} is not rate limited. It inherits neither variables nor bindings, and needs its own ${needed.join(", ")}`;
     return [{ kind: UNLIMITED, rule: "RULES", field: "", text, at, ...(env !== undefined && { env }) }];
   });
 }

@@ -12,7 +12,7 @@ import { removeJsonField, rewriteJsonList } from "./rewrite-json.ts";
 import { editTomlLiteral, removeTomlField, rewriteTomlList } from "./rewrite-toml.ts";
 import type { Conversion } from "./to-table.ts";
 
-type Format = Source["format"];
+export type Format = Exclude<Source["format"], "cf">;
 
 /** Returns `undefined` for invalid text. */
 function readValue(text: string, format: Format): unknown {

@@ -27,7 +27,7 @@ import { getModules } from "../source/analysis.ts";
 import type { SourceModule } from "../source/module.ts";
 import type { SourceLimiter } from "../source/types.ts";
 import { listSiblingConfigs } from "../terminal/project-files.ts";
-import { removeField, replaceList } from "./edit.ts";
+import { type Format, removeField, replaceList } from "./edit.ts";
 import { type Conversion, convertList, EVERY_REQUEST, findDifference, mayApplyByMatch } from "./to-table.ts";
 
 type List = Parameters<typeof convertList>[0];
@@ -122,9 +122,9 @@ class Planner {
   #edit(
     project: Project,
     source: Source,
-    edit: (text: string, format: Source["format"]) => string | undefined,
+    edit: (text: string, format: Format) => string | undefined,
   ): Source {
-    const text = edit(source.text ?? "", source.format);
+    const text = source.format === "cf" ? undefined : edit(source.text ?? "", source.format);
     return text === undefined
       ? this.#refuse(
           project,

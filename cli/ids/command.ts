@@ -3,7 +3,7 @@ import { escapeUnsafe } from "../../shared/quote.ts";
 import { epochMs } from "../../shared/time.ts";
 import type { Source } from "../check/source.ts";
 import { findIdsSizeProblems } from "../check/variable-size.ts";
-import { editConfig } from "../init/edit-config.ts";
+import { editSource } from "../init/edit-config.ts";
 import { writeChanges } from "../init/files.ts";
 import { formatDiff } from "../init/messages.ts";
 import { fail, parseOptions } from "../terminal/run.ts";
@@ -29,7 +29,7 @@ counts. The variable records the ids that the rules have now, so nothing is rese
 Without --url, the rules in the project must be the ones that are deployed. Run this before you edit them.
 
 Arguments:
-  FILE        A wrangler.json, wrangler.jsonc or wrangler.toml (default: the one that Wrangler reads in this folder)
+  FILE        A cloudflare.config.ts, wrangler.json, wrangler.jsonc or wrangler.toml (default: the first of these that exists)
 
 Options:
   --env NAME  Change only this environment (default: all environments that have rules)
@@ -57,7 +57,7 @@ export async function addRuleIds(args: string[], usage: string): Promise<number>
     console.log(`${file}: nothing to change. ${reason}.`);
     return 0;
   }
-  const change = { file, before: source.text, after: editSource(source, updates) };
+  const change = { file, before: source.text, after: addIds(source, updates) };
   console.log(formatDiff(change));
   for (const note of new Set(updates.flatMap(explainUpdate))) console.log(`note: ${escapeUnsafe(note)}`);
   if (values["dry-run"]) return 0;
@@ -72,7 +72,8 @@ export async function addRuleIds(args: string[], usage: string): Promise<number>
   return 0;
 }
 
-function editSource({ file, text = "", format }: Source, updates: readonly Update[]): string {
+function addIds(source: Source, updates: readonly Update[]): string {
+  const { file, format } = source;
   const changes = updates.flatMap((update) => {
     const [tooLarge] = findIdsSizeProblems(buildIdTable(update));
     if (tooLarge !== undefined) {
@@ -83,7 +84,7 @@ function editSource({ file, text = "", format }: Source, updates: readonly Updat
     }
     return listIdChanges(update);
   });
-  const edited = editConfig(text, format, changes);
+  const edited = editSource(source, changes);
   if (edited !== undefined) return edited;
   for (const update of updates) printEntries(update, format);
   return fail(

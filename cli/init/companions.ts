@@ -3,15 +3,18 @@
  * through a service binding. The limiter's own Worker answers the application's calls.
  * An objects Worker only exports the Durable Object class.
  */
+
 import { basename, dirname, join } from "node:path";
+import { planCfPackage } from "../cf/project.ts";
 import { readSource, type Source } from "../check/source.ts";
 import { type Config, readScopes, type Scope } from "../check/worker-config.ts";
 import { isFile } from "../terminal/manifest.ts";
 import { listEntries } from "../terminal/project-files.ts";
+import { formatGuardCommand, isUnguarded, isWorkerName } from "../terminal/workers-builds.ts";
 import type { WranglerFeatures } from "../terminal/wrangler-version.ts";
-import { applyConfigChange, type ConfigChange } from "./config-change.ts";
+import { type ConfigChange, getValueAt } from "./config-change.ts";
+import { planConfigFile } from "./config-file.ts";
 import { planClassDeclarations, planOwnerAccess, removeDuplicates } from "./config-plan.ts";
-import { editConfig } from "./edit-config.ts";
 import { type FileChange, readTextIfExists } from "./files.ts";
 import { MINIFY_SETTINGS } from "./minify.ts";
 import { LEAN_ENTRY, renderEntry } from "./new-entry.ts";
@@ -23,7 +26,7 @@ export const OBJECTS_FOLDER = "limiter-objects";
 export interface Companion {
   /** The companion's configuration. It has no `text` if the file does not exist yet. */
   readonly source: Source;
-  /** Its main module, if that does not exist yet. */
+  /** Its other files, if they do not exist yet. */
   readonly changes: readonly FileChange[];
 }
 
@@ -73,12 +76,8 @@ export default {
 };
 `;
 
-/** Returns all files of the objects Worker, and the path of its configuration. */
-export function planObjectsWorker(
-  site: Source,
-  from: string,
-  features: WranglerFeatures,
-): { readonly file: string; readonly changes: readonly FileChange[] } {
+/** Unlike for the other companions, the changes include the configuration. */
+export function planObjectsWorker(site: Source, from: string, features: WranglerFeatures): Companion {
   const { source, changes } = planCompanion(site, OBJECTS_FOLDER, features, {
     code: renderObjectsModule(from),
     configure: ({ vars: { JURISDICTION } }) => ({
@@ -86,25 +85,33 @@ export function planObjectsWorker(
       ...(JURISDICTION !== undefined && { vars: { JURISDICTION } }),
     }),
   });
-  const { file, config, format, text } = source;
-  if (text !== undefined) return { file, changes };
+  const { config, text } = source;
+  if (text !== undefined) return guardObjectsWorker(site, source);
   // The objects call each other, so this Worker must be able to reach them too.
   const access = readScopes(config).flatMap((scope) => planOwnerAccess(config, scope, features));
-  const complete = removeDuplicates([...planClassDeclarations(config, features), ...access]).reduce(
-    applyConfigChange,
-    config,
-  );
-  return { file, changes: [{ file, before: undefined, after: renderConfig(complete, format) }, ...changes] };
+  const edits = removeDuplicates([
+    ...planClassDeclarations(config, features),
+    ...access,
+    ...planBuildGuard(site, source),
+  ]);
+  return { source, changes: [...planConfigFile(source, edits), ...changes] };
 }
 
-/** Wrangler names an environment's Worker `<name>-<environment>`. */
-export const getObjectsWorkerName = (site: Source, env: string | undefined): string =>
-  [getCompanionName(site, OBJECTS_FOLDER), ...(env === undefined ? [] : [env])].join("-");
+export const guardObjectsWorker = (site: Source, source: Source): Companion => ({
+  source,
+  changes: planConfigFile(source, planBuildGuard(site, source)),
+});
 
-function getCompanionName({ file, config }: Source, suffix: string): string {
-  if (typeof config.name === "string") return `${config.name}-${suffix}`;
+export const getObjectsWorkerName = (site: Source, env: string | undefined): string =>
+  getCompanionName(site, OBJECTS_FOLDER, env);
+
+/** Wrangler names an environment's Worker `<name>-<environment>`. Several modes of `cf` can be one Worker. */
+export function getCompanionName({ file, format, config }: Source, suffix: string, env?: string): string {
+  const { name } = config;
+  const isMain = env === undefined || (format === "cf" && getValueAt(config, ["env", env, "name"]) === name);
+  if (isWorkerName(name)) return `${name}-${suffix}${isMain ? "" : `-${env}`}`;
   return refuse(
-    `${file} has no "name"`,
+    `${file} has no "name"${name === undefined ? "" : " that consists of letters, digits and dashes"}`,
     "A second Worker must refer to this one by name. Set it, and run init again.",
   );
 }
@@ -137,35 +144,46 @@ function planCompanion(
   if (isFile(file)) return { source: readSource(file), changes: [] };
   const [top, ...environments] = readScopes(site.config).filter(({ isPreview }) => !isPreview);
   const { account_id } = site.config;
+  const isCf = site.format === "cf";
+  // With this list, the plan declares the secrets, which is the only way to load them under Vite.
+  const secrets = isCf ? { secrets: { required: [] } } : {};
   const config = {
     name: getCompanionName(site, name),
     main: "index.js",
     compatibility_date: features.compatibilityDate,
-    ...MINIFY_SETTINGS,
+    ...(!isCf && MINIFY_SETTINGS),
+    ...secrets,
     ...(account_id !== undefined && { account_id }),
     ...(top && configure(top)),
     ...(environments.length > 0 && {
       env: Object.fromEntries(
         environments.map((scope) => [
           scope.env,
-          { ...(scope.accountId !== account_id && { account_id: scope.accountId }), ...configure(scope) },
+          {
+            ...(isCf && { name: getCompanionName(site, name, scope.env) }),
+            ...secrets,
+            ...(scope.accountId !== account_id && { account_id: scope.accountId }),
+            ...configure(scope),
+          },
         ]),
       ),
     }),
   };
   return {
     source: { file, format: site.format, config, rulesIn: undefined, findPosition: () => undefined },
-    changes: existingCode === undefined ? [{ file: main, before: undefined, after: code }] : [],
+    changes: [
+      ...(existingCode === undefined ? [{ file: main, before: undefined, after: code }] : []),
+      ...(isCf ? planCfPackage(dirname(site.file), folder) : []),
+    ],
   };
 }
 
-/** Formats a new configuration file. */
-export function renderConfig(config: Config, format: Source["format"]): string {
-  const changes: readonly ConfigChange[] = Object.entries(config).map(([key, value]) => ({
-    at: [key],
-    value,
-  }));
-  const text = editConfig(format === "json" ? "{}" : "", format, changes);
-  if (text === undefined) throw new Error("a new configuration could not be formatted");
-  return text.endsWith("\n") ? text : `${text}\n`;
+/** Makes the application's build refuse a second Worker, also one that an earlier release has created. */
+export function planBuildGuard(site: Source, companion: Source): readonly ConfigChange[] {
+  if (!isUnguarded(site, companion)) return [];
+  const { name, main, build } = companion.config;
+  const [guard, { command }] = [formatGuardCommand(String(name)), Object(build)];
+  if (command !== undefined) return [{ at: ["build", "command"], value: `${guard} && ${command}` }];
+  // With a build command, `wrangler dev` watches only these paths. The whole folder would include its own output.
+  return [{ at: ["build"], value: { command: guard, watch_dir: [main ?? [], "src"].flat() } }];
 }

@@ -32,3 +32,6 @@ export function applyConfigChange(config: Table, { at, value, isItem }: ConfigCh
 /** Wraps a value in one object per key: `["exports", "KeyOwner"]` gives `{ exports: { KeyOwner: … } }`. */
 export const nestUnderKeys = (keys: readonly string[], value: unknown): unknown =>
   keys.reduceRight((inner, key) => ({ [key]: inner }), value);
+
+export const getValueAt = (config: unknown, at: readonly (string | number)[]): unknown =>
+  at.reduce<unknown>((value, key) => (isTable(value) ? value[key] : undefined), config);

@@ -2,10 +2,15 @@
  * Edits the text of a configuration file, and verifies that the result contains the intended changes and no
  * others.
  */
+
 import { isDeepStrictEqual } from "node:util";
 import { getNodeValue, parseTree } from "jsonc-parser";
 import { parse, TomlError } from "smol-toml";
 import { ParseError } from "toml-eslint-parser";
+import { editCfConfig } from "../cf/edit.ts";
+import { renderCfConfig } from "../cf/format.ts";
+import type { Source } from "../check/source.ts";
+import { formatGuardStatement } from "../terminal/workers-builds.ts";
 import { applyConfigChange, type ConfigChange } from "./config-change.ts";
 import { editJson } from "./json-edit.ts";
 import { editToml } from "./toml-edit.ts";
@@ -22,6 +27,25 @@ const FORMATS = {
   },
   toml: { edit: editToml, read: (text: string): Table => parse(text) },
 } as const;
+
+/** Like `editConfig`, but also for a configuration of `cf`, and for a file that does not exist yet. */
+export function editSource(
+  { file, format, text, config }: Source,
+  changes: readonly ConfigChange[],
+): string | undefined {
+  if (format !== "cf") return editConfig(text ?? renderConfig(config, format), format, changes);
+  if (text !== undefined) return editCfConfig(file, text, changes);
+  // Only a second Worker gets a new configuration of this kind.
+  return renderCfConfig(changes.reduce(applyConfigChange, config), formatGuardStatement(String(config.name)));
+}
+
+/** Formats a new configuration file. */
+function renderConfig(config: Table, format: keyof typeof FORMATS): string {
+  const changes = Object.entries(config).map(([key, value]) => ({ at: [key], value }));
+  const text = editConfig(format === "json" ? "{}" : "", format, changes);
+  if (text === undefined) throw new Error("a new configuration could not be formatted");
+  return text.endsWith("\n") ? text : `${text}\n`;
+}
 
 /**
  * Returns the edited text, or `undefined` if the changes cannot be applied without affecting anything else.

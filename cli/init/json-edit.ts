@@ -7,7 +7,7 @@ import { applyEdits, detectLineEnding, getIndentAt, isFirstOnLine } from "./layo
 /** Longer lines are wrapped, as a formatter would do. */
 const LINE_WIDTH = 80;
 
-const FILLER = /[ \t]+|\/\/[^\r\n]*|\/\*[\s\S]*?\*\//y;
+export const FILLER: RegExp = /[ \t]+|\/\/[^\r\n]*|\/\*[\s\S]*?\*\//y;
 
 /** Returns the edited text, or `undefined` if the change does not fit the file's structure. */
 export function editJson(text: string, { at, value, isItem }: ConfigChange): string | undefined {

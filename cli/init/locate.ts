@@ -4,19 +4,18 @@ import { dirname, join, relative, resolve } from "node:path";
 import { escapeUnsafe } from "../../shared/quote.ts";
 import { readManifest } from "../terminal/manifest.ts";
 import { findOwnConfig, listConfigsBelow, listNamedConfigs } from "../terminal/project-files.ts";
-import { findCfConfig, findGeneratedConfig, findWranglerConfig } from "../terminal/wrangler-files.ts";
+import { findGeneratedConfig, findProjectConfig } from "../terminal/wrangler-files.ts";
 import { OBJECTS_FOLDER, PROXY_FOLDER } from "./companions.ts";
 import { readTextIfExists } from "./files.ts";
 import { ask, canAsk } from "./prompt.ts";
 import { INIT_COMMAND, refuse } from "./refusal.ts";
 
-/** Returns the path of a Wrangler configuration, or `undefined` if the current folder has no Worker. */
+/** Returns the path of a configuration, or `undefined` if the current folder has no Worker. */
 export async function locateConfig(mayAsk: boolean): Promise<string | undefined> {
   const own = findOwnConfig(".");
-  const found = findWranglerConfig(".");
+  const found = findProjectConfig(".");
   // Ignore a generated configuration: the next build would overwrite any change to it.
   const read = found === undefined || found === findGeneratedConfig(".") ? undefined : relative("", found);
-  if (own === undefined && findCfConfig(".") !== undefined) return undefined;
   const isRoot = isWorkspaceRoot();
   const below = own === undefined || isRoot ? listConfigsBelow(".").filter((file) => !isCompanion(file)) : [];
   if (below.length > 0) return chooseWorker([...(own === undefined ? [] : [own]), ...below], mayAsk);
@@ -38,6 +37,12 @@ export async function locateConfig(mayAsk: boolean): Promise<string | undefined>
     refuse(
       "this is the root of a monorepo, and none of its folders has a Worker",
       "Run init in the package that is to be the Worker.",
+    );
+  const { packages } = readManifest(".");
+  if ("cf" in packages && !("wrangler" in packages))
+    refuse(
+      "this project uses cf, but has no Worker yet",
+      "Create one with npx cf init, and run init again in its folder.",
     );
   return undefined;
 }

@@ -46,3 +46,5 @@ export const onRequest = (context) => handler.fetch(context.request, context.env
     ],
   };
 }
+
+export const isPages = ({ config }: Source): boolean => config.pages_build_output_dir !== undefined;

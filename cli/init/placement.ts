@@ -1,14 +1,16 @@
 /** Decides whether the limiter can go into a project's Worker, must run in front of it, or cannot be added. */
+
 import { dirname, join } from "node:path";
 import { isTable } from "../../shared/rules/rule-schema.ts";
 import { VARIABLE_TABLE } from "../../shared/rules/variable-table.ts";
 import type { Source } from "../check/source.ts";
-import { usesVitePlugin } from "../check/vite.ts";
+import { usesVitePlugin, VITE_PLUGIN } from "../check/vite.ts";
 import { type Config, readScopes } from "../check/worker-config.ts";
 import { type CodeAnalysis, getModules } from "../source/analysis.ts";
 import { recognizeHandler } from "../source/default-export.ts";
 import { isFile, readManifest } from "../terminal/manifest.ts";
 import { listConfigsBelow } from "../terminal/project-files.ts";
+import { findCfConfig, isCfConfig } from "../terminal/wrangler-files.ts";
 import { listWranglerCopies, MIN_WRANGLER } from "../terminal/wrangler-version.ts";
 import { listMainModules } from "./entries.ts";
 import { queryGit } from "./key-secret.ts";
@@ -21,9 +23,11 @@ export function requireWrangler(folder: string): void {
   const old = listWranglerCopies(folder).find(({ isTooOld }) => isTooOld);
   if (old === undefined) return;
   const owner = old.package === "wrangler" ? "this project" : old.package;
+  // Version 2 of the Vite plugin reads only the configuration of cf.
+  const version = old.package === VITE_PLUGIN && findCfConfig(folder) === undefined ? "1" : "latest";
   refuse(
     `Onecount needs Wrangler ${MIN_WRANGLER} or later, and ${owner} uses ${old.version}`,
-    `Upgrade it, and run init again:\n\n  npm install --save-dev ${old.package}@latest`,
+    `Upgrade it, and run init again:\n\n  npm install --save-dev ${old.package}@${version}`,
   );
 }
 
@@ -91,6 +95,7 @@ function findReasonWithoutMain(file: string, config: Config): string | undefined
   if (hasAstroEntry(dirname(file))) return undefined;
   const framework = findFramework(readManifest(dirname(file)).packages);
   if (framework !== undefined) return `${framework} generates the main module`;
+  if (isCfConfig(file) && usesVitePlugin(dirname(file))) return undefined;
   if (isTable(config.assets) && (config.assets.directory !== undefined || usesVitePlugin(dirname(file))))
     return undefined;
   return refuse(

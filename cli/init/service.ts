@@ -1,4 +1,5 @@
 /** `init --service`: plans the limiter's own Worker, the application's service binding to it, and its client. */
+
 import { dirname, join, resolve } from "node:path";
 import { isTable } from "../../shared/rules/rule-schema.ts";
 import { findProxyConfig, findServiceSource, hasOwnLimiter } from "../check/related-workers.ts";
@@ -14,30 +15,24 @@ import { LIMITER_ENTRYPOINT, readScopes } from "../check/worker-config.ts";
 import { analyzeCode, type CodeAnalysis, getModules } from "../source/analysis.ts";
 import { recognizeHandler } from "../source/default-export.ts";
 import { addSourceRules } from "../source/rules-in-code.ts";
-import { isFile, readManifest } from "../terminal/manifest.ts";
-import { findWranglerConfig } from "../terminal/wrangler-files.ts";
+import { isFile } from "../terminal/manifest.ts";
 import { detectWranglerFeatures } from "../terminal/wrangler-version.ts";
-import { PROXY_FOLDER, planServiceWorker, renderConfig } from "./companions.ts";
+import { formatConfigFlag, isDefaultConfig } from "./commands.ts";
+import { getCompanionName, PROXY_FOLDER, planBuildGuard, planServiceWorker } from "./companions.ts";
 import type { ConfigChange } from "./config-change.ts";
+import { planConfigFile } from "./config-file.ts";
 import { planDemoRouting, planFlag, planRpcFlag, removeDuplicates } from "./config-plan.ts";
-import { buildWranglerDev, type DevServer, detectBuildTool, findBuildCommand } from "./dev.ts";
-import { editConfig } from "./edit-config.ts";
+import { afterBuild, formatSiteDeploy } from "./deploy-steps.ts";
+import { buildDev, buildOwnDev, buildWranglerDev, type DevServer, detectBuildTool } from "./dev.ts";
 import { type EntryPlan, listMainModules, planEntries } from "./entries.ts";
 import type { FileChange } from "./files.ts";
 import { DEFAULT_BINDING, useService } from "./new-entry.ts";
 import { scaffoldProject } from "./new-project.ts";
-import { PAGES_DEV_PORT, planPagesMiddleware } from "./pages.ts";
+import { isPages, PAGES_DEV_PORT, planPagesMiddleware } from "./pages.ts";
 import { findProxyReason, readsVariable, rejectPages, requireWrangler } from "./placement.ts";
-import {
-  formatConfigFlag,
-  getTypesNotes,
-  type InitOptions,
-  type InitPlan,
-  planLimiter,
-  planSecret,
-  refuseEdit,
-} from "./project.ts";
+import { getCfPreviewNotes, getTypesNotes, type InitOptions, type InitPlan, planLimiter } from "./project.ts";
 import { refuse } from "./refusal.ts";
+import { planSecret } from "./secret-plan.ts";
 import { chooseDemoPath } from "./starter-rule.ts";
 import { getServiceTestSteps } from "./test-setup.ts";
 import { readViteConfig } from "./vite-edit.ts";
@@ -45,8 +40,6 @@ import { readViteConfig } from "./vite-edit.ts";
 const BINDING_NAMES: readonly string[] = [DEFAULT_BINDING, "ONECOUNT"];
 const LIMITER_PORT = 8788;
 const NO_EDITS: EntryPlan = { changes: [], config: [] };
-
-const isPages = ({ config }: Source): boolean => config.pages_build_output_dir !== undefined;
 
 /** Returns the limiter's Worker that an earlier run has created. */
 export function findOwnService(site: Source): Source | undefined {
@@ -87,19 +80,22 @@ export function planForService(site: Source, options: InitOptions, created?: Fil
   const flags = readScopes(source.config)
     .filter((scope) => source.text === undefined && losesErrorCodes(scope))
     .flatMap((scope) => planFlag(source.config, scope, "enhanced_error_serialization"));
-  const limiter = planLimiter(source, flags, code, options, folder, scopes.map(chooseDemoPath)[0]);
+  const limiter = planLimiter(
+    source,
+    [...flags, ...planBuildGuard(site, source)],
+    code,
+    options,
+    folder,
+    scopes.map(chooseDemoPath)[0],
+  );
   const demoPath = isWrapped ? limiter.demoPath : undefined;
-  const flag = formatConfigFlag(folder, source.file);
-  const isDefault = site.text === undefined || findWranglerConfig(folder) === resolve(site.file);
-  const siteFlag = isDefault ? "" : formatConfigFlag(folder, site.file);
-  const secret = planSecret(source, code, folder, flag, site);
-  const dev = planDevelopment(site, source, siteFlag, options.dashboard, existing === undefined);
+  const secret = planSecret(source, code, folder, site);
+  const dev = planDevelopment(site, source, options.dashboard, existing === undefined);
   const siteChanges = planBinding(site, source, binding, demoPath, entries.config);
   const [main] = [
     ...entries.config.filter(({ at }) => at[0] === "main").map(({ value }) => value),
     site.config.main,
   ];
-  const deploy = isPages(site) ? "npx wrangler pages deploy" : `npx wrangler deploy${siteFlag}`;
   return {
     ...limiter,
     folder,
@@ -120,7 +116,8 @@ export function planForService(site: Source, options: InitOptions, created?: Fil
       ...(isServed ? [] : [`To get the middleware in your application, ${CLIENT_ADVICE}.`]),
       ...dev.notes,
       ...getPreviewNotes(site, binding),
-      ...(siteChanges.length > 0 ? getTypesNotes(folder, entries) : []),
+      ...getCfPreviewNotes(site, binding),
+      ...(siteChanges.length > 0 ? getTypesNotes(site, entries) : []),
     ],
     dev: dev.application,
     demoPath,
@@ -136,14 +133,10 @@ export function planForService(site: Source, options: InitOptions, created?: Fil
           ? getServiceTestSteps(site, source.file, binding, main as string | undefined)
           : []),
       ],
-      dev: dev.limiter,
     },
-    deploySteps: [
-      ...secret.steps,
-      `Deploy the limiter first, and then your application${scopes.some(({ env }) => env !== undefined) ? ", each to the same environment" : ""}:
-      npx wrangler deploy${flag}
-      ${isDefault && "deploy" in readManifest(folder).scripts ? "npm run deploy" : afterBuild(site, deploy)}`,
-    ],
+    secondDev: dev.limiter,
+    deploySteps: [],
+    deploy: { ...secret.deploy, after: formatSiteDeploy(site) },
   };
 }
 
@@ -171,14 +164,6 @@ function planClient(site: Source, binding: string): EntryPlan | { readonly reaso
     : planEntries(site, true, useService(binding));
 }
 
-function afterBuild(site: Source, command: string): string {
-  const folder = dirname(site.file);
-  const needsBuild =
-    isPages(site) || detectBuildTool(folder) !== undefined || findProxyReason(site) !== undefined;
-  const build = needsBuild ? findBuildCommand(folder) : undefined;
-  return build === undefined ? command : `${build} && ${command}`;
-}
-
 interface DevelopmentPlan {
   readonly application: DevServer;
   /** How to start the limiter, unless the application's command starts both Workers. */
@@ -191,12 +176,26 @@ interface DevelopmentPlan {
 function planDevelopment(
   site: Source,
   limiter: Source,
-  siteFlag: string,
   hasDashboard: boolean,
   isNew: boolean,
 ): DevelopmentPlan {
   const folder = dirname(site.file);
+  if (limiter.format === "cf")
+    return { application: buildOwnDev(site), limiter: buildDev(folder, limiter), changes: [], notes: [] };
   const flag = formatConfigFlag(folder, limiter.file);
+  const startLimiter = (application: DevServer): DevServer => {
+    const port = application.port === LIMITER_PORT ? LIMITER_PORT + 1 : LIMITER_PORT;
+    return buildWranglerDev(`${flag} --port ${port}`, port);
+  };
+  // `cf migrate` converts only the application.
+  if (site.format === "cf")
+    return {
+      application: buildOwnDev(site),
+      limiter: startLimiter(buildOwnDev(site)),
+      changes: [],
+      notes: [],
+    };
+  const siteFlag = isDefaultConfig(folder, site.file) ? "" : formatConfigFlag(folder, site.file);
   const buildTool = isPages(site) ? undefined : detectBuildTool(folder);
   const vite = buildTool && readViteConfig(folder, limiter.file);
   const change = isNew && !hasDashboard && !vite?.startsLimiter ? vite?.change : undefined;
@@ -207,10 +206,9 @@ function planDevelopment(
     ? { ...buildWranglerDev("", port ?? PAGES_DEV_PORT), command: `npx wrangler pages dev${flags}` }
     : buildWranglerDev(flags, port);
   const application = buildTool ?? { ...wrangler, command: afterBuild(site, wrangler.command) };
-  const ownPort = application.port === LIMITER_PORT ? LIMITER_PORT + 1 : LIMITER_PORT;
   return {
     application,
-    limiter: runsApart ? buildWranglerDev(`${flag} --port ${ownPort}`, ownPort) : undefined,
+    limiter: runsApart ? startLimiter(application) : undefined,
     changes: change === undefined ? [] : [change],
     notes:
       hasDashboard && vite?.startsLimiter
@@ -253,8 +251,15 @@ function requireSuitableProject(site: Source, existing: Source | undefined, opti
       `the Worker of ${file} already has a limiter, and a new one would not have its counters and bans`,
       "To call the existing limiter from another Worker, see docs/reference/typescript-api.md#service-binding.",
     );
-  const scopes = readScopes(config);
-  const bound = scopes.find(({ limiterService }) => limiterService !== undefined)?.limiterService;
+  // If an earlier run could not edit the configuration, the user has added the binding to a Worker that init is to create.
+  const isPlanned = (service: string, env: string | undefined): boolean =>
+    site.format === "cf" &&
+    analyzeCode(site).usesPackage !== true &&
+    findServiceSource(site) === undefined &&
+    service === getCompanionName(site, PROXY_FOLDER, env);
+  const bound = readScopes(config).find(
+    ({ limiterService, env }) => limiterService !== undefined && !isPlanned(limiterService.service, env),
+  )?.limiterService;
   if (bound !== undefined)
     refuse(
       `${file} already binds the limiter of the Worker "${bound.service}"`,
@@ -285,7 +290,7 @@ function planBinding(
   demoPath: string | undefined,
   entryEdits: readonly ConfigChange[],
 ): readonly FileChange[] {
-  const { file, config, format, text: before } = site;
+  const { config } = site;
   const unbound = readScopes(config).filter(
     ({ isPreview, limiterService }) => !isPreview && limiterService === undefined,
   );
@@ -306,6 +311,5 @@ function planBinding(
       ];
     }),
   ]);
-  const after = editConfig(before ?? renderConfig(config, format), format, edits) ?? refuseEdit(site, edits);
-  return after === before ? [] : [{ file, before, after }];
+  return planConfigFile(site, edits);
 }

@@ -2,6 +2,7 @@
  * Bundles a Worker with the project's own Wrangler, before and after the changes. It uses a copy of the
  * configuration in a temporary folder, so it runs no build command and leaves no file in the project.
  */
+
 import { spawnSync } from "node:child_process";
 import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -11,6 +12,7 @@ import { isTable } from "../../shared/rules/rule-schema.ts";
 import { readSource } from "../check/source.ts";
 import type { Config } from "../check/worker-config.ts";
 import { findInstalledPackage, findUp, isFile } from "../terminal/manifest.ts";
+import { isCfConfig } from "../terminal/wrangler-files.ts";
 import { listMainModules } from "./entries.ts";
 import { writeChanges } from "./files.ts";
 import type { InitPlan } from "./project.ts";
@@ -23,15 +25,17 @@ export function writeAndVerify({ folder, configs: own, client, changes }: InitPl
   const configs = client === undefined ? own : [...own, client];
   const installed = findInstalledPackage(folder, "wrangler");
   const wrangler = installed && join(installed, "bin/wrangler.js");
-  if (wrangler === undefined || !isFile(wrangler) || configs.length === 0) {
+  // `cf build` would run the project's own build, and write into the project.
+  if (configs.some(isCfConfig)) {
+    if (findInstalledPackage(folder, "cf") !== undefined) requirePackage(folder);
     writeChanges(changes);
-    return `The result was not verified, because ${configs.length === 0 ? "the configuration is a program" : "Wrangler is not installed"}.`;
+    return "The configuration was evaluated and checked. To verify that the Worker still bundles, run: npx cf build";
   }
-  if (findInstalledPackage(folder, "onecount") === undefined)
-    refuse(
-      `the package onecount is not installed in ${resolve(folder)}, so the Worker could not import it`,
-      "Add it to that project's dependencies, and run init again.",
-    );
+  if (wrangler === undefined || !isFile(wrangler)) {
+    writeChanges(changes);
+    return "The result was not verified, because Wrangler is not installed.";
+  }
+  requirePackage(folder);
   const bundledBefore = (file: string): boolean =>
     isFile(file) &&
     listMainModules(readSource(file).config).length > 0 &&
@@ -65,6 +69,14 @@ export function writeAndVerify({ folder, configs: own, client, changes }: InitPl
     "the changes broke the build, so they were undone",
     `${added.join("\n\n")}\n\n${PROXY_ADVICE}`,
   );
+}
+
+function requirePackage(folder: string): void {
+  if (findInstalledPackage(folder, "onecount") === undefined)
+    refuse(
+      `the package onecount is not installed in ${resolve(folder)}, so the Worker could not import it`,
+      "Add it to that project's dependencies, and run init again.",
+    );
 }
 
 /** The rest of an error is a code excerpt. */

@@ -23,8 +23,14 @@ export interface ViteConfig {
   readonly change: FileChange | undefined;
 }
 
-/** @param folder the folder of the application's Worker */
-export function readViteConfig(folder: string, limiterFile: string): ViteConfig | undefined {
+interface PluginCalls {
+  readonly file: string;
+  readonly text: string;
+  readonly calls: readonly NodePath[];
+}
+
+/** Finds the calls of Cloudflare's plugin in the Vite configuration that builds the Worker in `folder`. */
+export function findPluginCalls(folder: string): PluginCalls | undefined {
   const path = findViteRoot(folder);
   if (path === undefined) return undefined;
   const root = join(folder, path);
@@ -32,9 +38,16 @@ export function readViteConfig(folder: string, limiterFile: string): ViteConfig 
   if (entry === undefined) return undefined;
   const file = join(root, entry.name);
   const module = new ModuleGraph(dirname(file)).get(file);
-  const before = module.text;
-  const configPath = relative(root, limiterFile).split(sep).join("/");
-  const [call, other] = module.listNodes().filter(isPluginCall);
+  return { file, text: module.text, calls: module.listNodes().filter(isPluginCall) };
+}
+
+/** @param folder the folder of the application's Worker */
+export function readViteConfig(folder: string, limiterFile: string): ViteConfig | undefined {
+  const found = findPluginCalls(folder);
+  if (found === undefined) return undefined;
+  const { file, text: before, calls } = found;
+  const configPath = relative(dirname(file), limiterFile).split(sep).join("/");
+  const [call, other] = calls;
   const item = `{ configPath: ${JSON.stringify(configPath)} }`;
   const edit =
     call && other === undefined ? planListOption(before, call, "auxiliaryWorkers", item) : undefined;

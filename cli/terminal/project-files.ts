@@ -2,7 +2,7 @@
 import { type Dirent, readdirSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { isFile } from "./manifest.ts";
-import { CONFIG_NAMES } from "./wrangler-files.ts";
+import { CONFIG_NAMES, findCfConfig } from "./wrangler-files.ts";
 
 /** Folders that hold dependencies, caches or build output. */
 const GENERATED_FOLDER = /^(?:\..*|node_modules|dist|build|out|target|coverage|vendor)$/;
@@ -32,7 +32,7 @@ export function listFolders(root: string, depthMax: number = DEPTH_MAX): readonl
 
 /** Returns the default configuration file of a folder, without looking in its parents. */
 export const findOwnConfig = (folder: string): string | undefined =>
-  CONFIG_NAMES.map((name) => join(folder, name)).find(isFile);
+  findCfConfig(folder) ?? CONFIG_NAMES.map((name) => join(folder, name)).find(isFile);
 
 /** Returns the configuration file of each subfolder that has one. */
 export const listConfigsBelow = (root: string, depthMax?: number): readonly string[] =>

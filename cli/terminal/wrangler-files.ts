@@ -1,10 +1,13 @@
 /**
- * Finds the configuration file that `wrangler` reads. Wrangler searches the folder and all its parents for
+ * Finds the configuration file that `cf` or `wrangler` reads. Wrangler searches the folder and all its parents for
  * one file name before it tries the next name.
  */
+
 import { readFileSync } from "node:fs";
 import { basename, dirname, join, relative, resolve } from "node:path";
+import { lacksWorker } from "../cf/syntax.ts";
 import { findUp, isFile } from "./manifest.ts";
+import { readText } from "./run.ts";
 
 export const CONFIG_NAMES: readonly string[] = ["wrangler.json", "wrangler.jsonc", "wrangler.toml"];
 
@@ -16,8 +19,18 @@ const REDIRECT_FILE = ".wrangler/deploy/config.json";
 
 /** Returns the configuration file for the current folder, as a relative path. */
 export function getDefaultConfigFile(): string {
-  const file = findWranglerConfig(".");
+  const file = findProjectConfig(".");
   return file === undefined ? "wrangler.toml" : relative("", file);
+}
+
+/** `cf migrate` leaves Wrangler's file in place, so the configuration of `cf` wins unless Wrangler's is nearer. */
+export function findProjectConfig(folder: string): string | undefined {
+  // The file is a program, so one outside the folder's package is not read.
+  const root = dirname(findUp(folder, "package.json") ?? resolve(folder, "package.json"));
+  const hasOwn = CONFIG_NAMES.some((name) => isFile(join(folder, name)));
+  return (
+    findCfConfig(resolve(folder)) ?? (hasOwn ? undefined : findCfConfig(root)) ?? findWranglerConfig(folder)
+  );
 }
 
 export function findWranglerConfig(folder: string): string | undefined {
@@ -37,13 +50,14 @@ export function findGeneratedConfig(folder: string): string | undefined {
   }
 }
 
-/**
- * Finds the configuration of `cf`, Wrangler's successor. That configuration is a program, so only `cf` can
- * evaluate it.
- */
+const CF_CONFIG = "cloudflare.config.ts";
+
+/** Whether a file is the configuration of `cf`, Wrangler's successor. */
+export const isCfConfig = (file: string): boolean => basename(file) === CF_CONFIG;
+
 export function findCfConfig(folder: string): string | undefined {
-  const file = join(folder, "cloudflare.config.ts");
-  return isFile(file) ? file : undefined;
+  const file = join(folder, CF_CONFIG);
+  return isFile(file) && !lacksWorker(readText(file)) ? file : undefined;
 }
 
 /**

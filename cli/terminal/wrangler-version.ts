@@ -1,5 +1,7 @@
 /** The versions of Wrangler that Onecount needs, and the versions that a project has. */
+import { VITE_PLUGIN } from "../check/vite.ts";
 import { findInstalledPackage, readManifest } from "./manifest.ts";
+import { findCfConfig } from "./wrangler-files.ts";
 
 /** The oldest version on which the limiter is known to run. It needs `getByName`, which older runtimes lack. */
 export const MIN_WRANGLER = "4.33";
@@ -9,6 +11,9 @@ export const EXPORTS_WRANGLER = "4.107";
 
 /** From this version on, local tools are known to provide a Worker's own Durable Objects without a binding. */
 const CTX_EXPORTS_WRANGLER = "4.86";
+
+/** The first version that has `deploy --secrets-file`. */
+const SECRETS_FILE_WRANGLER = "4.74";
 
 /** Versions of Wrangler, newest first, each with a recent compatibility date that its runtime supports. */
 const COMPATIBILITY_DATES = [
@@ -25,6 +30,8 @@ export interface WranglerFeatures {
   readonly exportsField: boolean;
   /** Reaching the Worker's own classes without a binding. */
   readonly ctxExports: boolean;
+  /** Uploading secrets together with the code. */
+  readonly secretsFile: boolean;
   /** The date for a new configuration. An older runtime cannot honor a newer date. */
   readonly compatibilityDate: string;
 }
@@ -32,15 +39,21 @@ export interface WranglerFeatures {
 export const LATEST_FEATURES: WranglerFeatures = {
   exportsField: true,
   ctxExports: true,
+  secretsFile: true,
   compatibilityDate: COMPATIBILITY_DATES[0][1],
 };
 
+/** The date is one that the runtime of every tested version of `cf` knows. */
+const CF_FEATURES: WranglerFeatures = { ...LATEST_FEATURES, compatibilityDate: COMPATIBILITY_DATES[1][1] };
+
 export function detectWranglerFeatures(folder: string): WranglerFeatures {
+  if (findCfConfig(folder) !== undefined) return CF_FEATURES;
   const copies = listWranglerCopies(folder);
   const allHave = (minimum: string): boolean => copies.every(({ version }) => isAtLeast(version, minimum));
   return {
     exportsField: allHave(EXPORTS_WRANGLER),
     ctxExports: allHave(CTX_EXPORTS_WRANGLER),
+    secretsFile: allHave(SECRETS_FILE_WRANGLER),
     compatibilityDate: COMPATIBILITY_DATES.find(([version]) => allHave(version))?.[1] ?? OLDEST_DATE,
   };
 }
@@ -60,11 +73,15 @@ export function readWranglerVersion(folder: string): string | undefined {
 }
 
 /** These packages read the configuration with their own copy of Wrangler. */
-const WRANGLER_USERS = [
-  "@cloudflare/vite-plugin",
-  "@cloudflare/vitest-pool-workers",
-  "@cloudflare/vitest-plugin",
-];
+const WRANGLER_USERS = [VITE_PLUGIN, "@cloudflare/vitest-pool-workers", "@cloudflare/vitest-plugin"];
+
+/** Returns the installed or the declared major version of Cloudflare's Vite plugin, if the project depends on it. */
+export function readVitePluginMajor(folder: string): number | undefined {
+  const range = readManifest(folder).packages[VITE_PLUGIN];
+  const installed = range === undefined ? undefined : findInstalledPackage(folder, VITE_PLUGIN);
+  const [copy] = parseRange(VITE_PLUGIN, installed === undefined ? range : readManifest(installed).version);
+  return copy && Number.parseInt(copy.version, 10);
+}
 
 export interface WranglerCopy {
   /** `wrangler`, or the package that brings its own copy. */

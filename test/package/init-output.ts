@@ -30,6 +30,7 @@ export async function tryCommands(folder: string, output: string): Promise<void>
   const [, page, file = ""] = /dashboard is at (http\S+)\n.* in (\S+)\.\n/.exec(output) ?? [];
   const [demo = ""] = /http:[^;]+/.exec(loop) ?? [];
   const servers = new Map<string, DevServer>();
+  const started: DevServer[] = [];
   const locate = (url: string): string =>
     new URL(new URL(url).pathname, servers.get(new URL(url).port)?.url).href;
   // Other tests have Workers of the same names.
@@ -37,25 +38,28 @@ export async function tryCommands(folder: string, output: string): Promise<void>
     (tool) => `${tool}_REGISTRY_PATH=${join(folder, ".wrangler/registry")}`,
   );
   try {
-    for (const line of [findBlock(output, "Start the limiter") ?? [], start].flat()) {
+    for (const line of [findBlock(output, "in a terminal of its own") ?? [], start].flat()) {
       const [command = "", port = new URL(demo).port] = line.trim().split(" --port ");
       const flags = /wrangler (pages )?dev/.test(command)
         ? " --port 0 --inspector-port 0 --ip 127.0.0.1"
         : "";
-      servers.set(port, await startServer(folder, "env", ...registry, "sh", "-c", command + flags));
+      const server = await startServer(folder, "env", ...registry, "sh", "-c", command + flags);
+      started.push(server);
+      // cf takes no flag for the port, so it must listen on the printed one.
+      servers.set(command.includes("cf dev") ? new URL(server.url).port : port, server);
     }
     const statuses = await runShell(folder, loop.replace(demo, locate(demo)));
-    const printed = Array.from(servers.values(), (server) => server.printed()).join("\n");
+    const printed = started.map((server) => server.printed()).join("\n");
     assert.match(statuses, /^(200|404)( \1){4} 429 429 $/, `${statuses}\n${printed}`);
     assert.doesNotMatch(
       printed,
-      /bad-config|missing-plugin|misplaced-limiter|service-unreachable|ineffective-call/,
+      /bad-config|KEY_SECRET is not set|owner-unreachable|missing-plugin|misplaced-limiter|service-unreachable|ineffective-call/,
     );
     if (page === undefined) return;
     const [, token = ""] = /^ADMIN_TOKEN=(.+)/m.exec(readFileSync(join(folder, file), "utf8")) ?? [];
     await tryBan(locate(page), token, locate(demo));
   } finally {
-    await Promise.all(Array.from(servers.values(), (server) => server.stop()));
+    await Promise.all(started.map((server) => server.stop()));
   }
 }
 

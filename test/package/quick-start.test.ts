@@ -161,7 +161,11 @@ it("the pages for newcomers give the files that they show, a 429 and passing tes
       for (const rule of Object.values(rules)) rule.mode = "shadow";
     });
     await runScript(project, "npx --no-install onecount check --strict");
-    await runScript(project, `${lines(findSectionBlocks(goingLive, "2. Deploy")[0]).at(-1)} --dry-run`);
+    const deploy = lines(findSectionBlocks(goingLive, "2. Deploy")[0]).filter(
+      (line) => !line.endsWith("login"),
+    );
+    const script = `${deploy.join("\n").replaceAll("~", parent)} --dry-run`;
+    expect(await runScript(project, script)).toMatch(/env\.KEY_SECRET.*env\.ADMIN_TOKEN/s);
     await runScript(project, "npx vitest run");
   }
 

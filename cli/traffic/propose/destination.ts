@@ -29,7 +29,8 @@ export const DEFAULT_DESTINATION: RulesDestination = {
 export function findRulesDestination(source: Source, list: RuleList | undefined): RulesDestination {
   const { file, format, rulesIn, config } = list?.source ?? source;
   const env = list?.env === undefined ? [] : ["env", list.env];
-  const at = rulesIn === undefined ? [...env, "vars", "RULES"] : [rulesIn];
+  const variables = format === "cf" ? ["worker", "env"] : [...env, "vars"];
+  const at = rulesIn === undefined ? [...variables, "RULES"] : [rulesIn];
   const isList = isListForm(rulesIn === undefined ? list?.vars.RULES : config[rulesIn]);
   return { file, format, at, isList, servesFiles: list?.served !== undefined };
 }
@@ -49,5 +50,6 @@ export function formatRulesSnippet(
     ? rules.map(formatInlineJson)
     : entries.map(([name, rule]) => `${JSON.stringify(name)}: ${formatInlineJson(rule)}`);
   const [open, close] = isList ? "[]" : "{}";
-  return `${JSON.stringify(at.at(-1))}: ${open}\n  ${items.join(",\n  ")}\n${close}`;
+  const value = `${open}\n  ${items.join(",\n  ")}\n${close}`;
+  return format === "cf" ? `RULES: bindings.json(${value})` : `${JSON.stringify(at.at(-1))}: ${value}`;
 }

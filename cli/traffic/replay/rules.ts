@@ -60,7 +60,7 @@ export function findRules(
       ...createDefaultDeployment(defaultLimit, "no configuration file was found"),
       proxies: getTrustedProxies(),
     };
-  const source = readSource(path);
+  const source = readSource(path, env);
   if (source.rulesIn !== undefined && env !== undefined)
     fail(`--env ${env}: a rules file has no environments`);
   const code = source.rulesIn === undefined ? addSourceRules(path, analyzeCode(source)) : undefined;

@@ -327,20 +327,6 @@ describe("the check reports that requests may be unlimited with", () => {
     rmSync("src", { recursive: true });
     expect(check({}).stdout).toContain("\nnote: on a Custom Domain this Worker is its own origin. ");
   });
-
-  it("a cloudflare.config.ts, which the check cannot evaluate", () => {
-    const program = "export default {};\n";
-    expect(check({ "cloudflare.config.ts": program })).toEqual({
-      status: 1,
-      stdout: "",
-      stderr: expect.stringMatching(
-        /^onecount: cloudflare\.config\.ts is a program, .* rules\.json, and check that file\n$/,
-      ),
-    });
-    expect(check({ "wrangler.jsonc": shop }).stdout).toContain(
-      "\ncloudflare.config.ts: warning: this configuration is a program, ",
-    );
-  });
 });
 
 it.each([

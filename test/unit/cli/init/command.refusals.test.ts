@@ -13,8 +13,7 @@ beforeEach(enterProject);
 
 const SHOP = { name: "shop", main: "index.js", compatibility_date: "2026-01-01" };
 const HELLO = 'export default { fetch: () => new Response("hello") };';
-const PROGRAM =
-  'import * as entry from "./index.js" with { type: "cf-worker" };\nexport default { KeyOwner };';
+const PROGRAM = 'export default { worker: { name: "shop", entrypoint: "index.js" } };';
 
 const withConfig = (settings: object): Files => ({ "wrangler.json": { ...SHOP, ...settings } });
 
@@ -109,7 +108,7 @@ it.each<[RegExp, Files]>([
   [/not a Worker yet/, { "package.json": {}, "lib/server.js": "" }],
   [/no package\.json here/, {}],
   [/does not recognize/, { "cloudflare.config.ts": PROGRAM, "index.js": "export default serve();" }],
-  [/cannot find the main module/, { "cloudflare.config.ts": PROGRAM }],
+  [/index.js, which does not exist/, { "cloudflare.config.ts": PROGRAM }],
 ])("refuses a folder without one clear Worker with %s", (message, files) => {
   write(files);
   return expectRefusal(message);

@@ -47,7 +47,7 @@ const CODE = `export default {
 } satisfies ExportedHandler<Env>;
 `;
 const SHOP = { name: "shop", main: "src/index.ts", compatibility_date: "2026-10-06" };
-const PROGRAM = 'import * as entrypoint from "./src/index.ts" with { type: "cf-worker" };\n';
+
 const readConfig = () => parse(read("wrangler.jsonc"));
 const readRules = () => readConfig().vars.RULES;
 const PLAIN = { "wrangler.jsonc": CONFIG, "src/index.ts": CODE };
@@ -91,7 +91,9 @@ export default limiter.protect({
     expect(read(".gitignore")).toBe("node_modules\n.wrangler\n.dev.vars*\n");
     expect(stdout).toContain("first Durable Object. Such a Worker has no Version URLs");
     expect(stdout).toMatch(/run `npx wrangler dev`, .*\n.*seq 7.* http:\/\/localhost:8787\/onecount-demo;/);
-    expect(stdout).toMatch(/Keep a copy.*\n +openssl rand -hex 32\n +npx wrangler secret put KEY_SECRET\n/);
+    expect(stdout).toMatch(
+      /Keep a copy.*echo KEY_SECRET=.*npx wrangler deploy --secrets-file ~\/shop.secrets\n/s,
+    );
 
     const before = readAllFiles();
     expect(await init()).toMatchObject({ status: 0, stdout: expect.stringMatching(/^Nothing to change/) });
@@ -102,7 +104,7 @@ export default limiter.protect({
     write(PLAIN);
     expect((await init()).stdout).not.toContain("do not set it again");
     for (const flags of [[], ["--path", "/login"]])
-      expect((await init(...flags)).stdout).toMatch(/do not set it again.*secret put KEY_SECRET/s);
+      expect((await init(...flags)).stdout).toMatch(/do not set it again.*echo KEY_SECRET=/s);
   });
 
   it("keeps its line endings, byte-order mark, missing final newline and permissions", async () => {
@@ -236,20 +238,6 @@ export default withRateLimit({}, { rules });
     expect(read("src/index.ts")).toBe(code);
     expect(readConfig()).toMatchObject({ main: "src/worker.ts", env: { live: { main: "src/worker.ts" } } });
   });
-
-  it("whose configuration is a program is wrapped once that declares the class", async () => {
-    write({ "cloudflare.config.ts": PROGRAM, "src/index.ts": CODE });
-    expect(await init()).toMatchObject({
-      status: 1,
-      stderr: expect.stringContaining("exports: { KeyOwner:"),
-    });
-    expect(read("src/index.ts")).toBe(CODE);
-    write({ "cloudflare.config.ts": `${PROGRAM}export default { worker: { exports: { KeyOwner: {} } } };` });
-    const warning = "if you have already set KEY_SECRET";
-    expect(await init()).toMatchObject({ status: 0, stdout: expect.not.stringContaining(warning) });
-    expect(read("src/index.ts")).toContain("export default limiter.protect({");
-    expect(await init()).toMatchObject({ status: 0, stdout: expect.stringContaining(warning) });
-  });
 });
 
 describe("writeChanges", () => {
@@ -295,7 +283,7 @@ describe("KEY_SECRET", () => {
     write({ ...PLAIN, "wrangler.jsonc": { ...SHOP, secrets_store_secrets: [secret] } });
     const { status, stdout } = await init();
     expect(status).toBe(0);
-    expect(stdout).not.toContain("secret put");
+    expect(stdout).not.toContain("openssl");
     expect(existsSync(".dev.vars")).toBe(false);
   });
 
@@ -303,7 +291,7 @@ describe("KEY_SECRET", () => {
     write({ ...PLAIN, "src/index.ts": "export default { fetch: (_, env) => sign(env.KEY_SECRET) };" });
     const { status, stdout } = await init();
     expect(status).toBe(0);
-    expect(stdout).not.toContain("secret put");
+    expect(stdout).not.toContain("openssl");
   });
 
   it("is not written into a folder of static assets", async () => {

@@ -139,7 +139,7 @@ it.each(["--proxy", "--separate-objects"])("refuses --service with and after %s"
   expect((await init("--service")).stderr).toContain("already has a limiter");
 });
 
-it("leaves a project of 0.6.0 as it is, and points it to the client", async () => {
+it("adds only the guard for Workers Builds to a project of 0.6.0, and points it to the client", async () => {
   writeWorker(bind("shop-limiter"));
   writeCall("demo");
   write({
@@ -157,6 +157,9 @@ export default createLimiter().protect({ fetch: () => new Response(null, { statu
       },
     }),
   });
+  expect(check().stdout).toContain("would upload limiter/wrangler.json over the application");
+  expect((await init()).stdout.match(/^\+\+\+ .*/gm)).toEqual(["+++ limiter/wrangler.json"]);
+  expect(check().stdout).not.toContain("Workers Builds");
   expect(await init()).toMatchObject({
     stdout: expect.stringContaining("Nothing to change"),
     stderr: expect.stringContaining("connectLimiter"),

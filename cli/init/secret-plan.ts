@@ -1,0 +1,47 @@
+/** Decides which secrets a project still needs, locally and in each deployment. */
+import { dirname, join, relative } from "node:path";
+import type { Source } from "../check/source.ts";
+import { type Config, readScopes } from "../check/worker-config.ts";
+import type { CodeAnalysis } from "../source/analysis.ts";
+import { hasSecret } from "./config-plan.ts";
+import type { DeployedSecret, DeployPlan } from "./deploy-steps.ts";
+import { planKeySecret, type SecretPlan } from "./key-secret.ts";
+import { readsVariable } from "./placement.ts";
+
+/** Lists the deployments whose configuration does not provide a secret itself. */
+export const listMissingSecrets = (config: Config, name: string): readonly DeployedSecret[] =>
+  readScopes(config)
+    .filter((scope) => !scope.isPreview && !hasSecret(scope, name))
+    .map(({ env, workerName }) => ({ name, env, workerName }));
+
+/** @param site the Worker whose static assets may include the secret's folder */
+export function planSecret(
+  { file, config }: Source,
+  code: CodeAnalysis,
+  root: string,
+  site?: Source,
+): SecretPlan & { readonly deploy: DeployPlan } {
+  const mayHaveSecret = code.usesPackage === true;
+  // Replacing a secret that the application reads would break it.
+  if (!mayHaveSecret && readsVariable(code, "KEY_SECRET"))
+    return {
+      changes: [],
+      deploy: { secrets: [], mayHaveSecret },
+      note: "Your Worker already reads KEY_SECRET. Onecount hashes client keys with it too.",
+    };
+  const deploy = { secrets: listMissingSecrets(config, "KEY_SECRET"), mayHaveSecret };
+  if (!deploy.secrets.some(({ env }) => env === undefined)) return { changes: [], deploy };
+  if (isPublished(dirname(file), root, site?.config ?? config))
+    return {
+      changes: [],
+      deploy,
+      note: "No .dev.vars was created, because a deploy would publish it as a static asset.",
+    };
+  return { ...planKeySecret(dirname(file), root), deploy };
+}
+
+/** Whether a folder is among the static assets of the Worker in `root`. */
+export const isPublished = (folder: string, root: string, config: Config): boolean =>
+  [config.pages_build_output_dir, ...readScopes(config).map(({ assets }) => assets?.directory)].some(
+    (directory) => typeof directory === "string" && !relative(join(root, directory), folder).startsWith(".."),
+  );

@@ -1,0 +1,36 @@
+/**
+ * Keeps a second Worker from replacing the application. In Workers Builds, Wrangler uploads every configuration under
+ * the name of the Worker that the build belongs to, and only warns about it.
+ */
+import { dirname, resolve } from "node:path";
+import type { Source } from "../check/source.ts";
+
+/** Workers Builds sets this variable to that name. */
+export const BUILD_NAME_VARIABLE = "WRANGLER_CI_OVERRIDE_NAME";
+
+export const isWorkerName = (name: unknown): name is string =>
+  typeof name === "string" && /^[\w-]+$/.test(name);
+
+/** Whether a Wrangler configuration in a subfolder of the application lacks the guard. */
+export const isUnguarded = (site: Source, { file, format, config }: Source): boolean =>
+  format !== "cf" &&
+  resolve(dirname(file), "..") === resolve(dirname(site.file)) &&
+  isWorkerName(config.name) &&
+  !String(Object(config.build).command).includes(BUILD_NAME_VARIABLE);
+
+const formatRefusal = (name: string): string =>
+  `Only a build of ${name} may upload this Worker. See Workers Builds in docs/operations/deployments.md of Onecount.`;
+
+/**
+ * Returns a `build.command` that fails in another Worker's build. The Workers of environments have the name as their
+ * prefix. The command names no file, because it runs in the user's working directory.
+ * @param name a valid name of a Worker, which no shell interprets
+ */
+export const formatGuardCommand = (name: string): string =>
+  `node -e "if (process.env.${BUILD_NAME_VARIABLE}?.startsWith('${name}') === false) throw '${formatRefusal(name)}'"`;
+
+/** Returns the same guard for a configuration that is a program. */
+export const formatGuardStatement = (name: string): string =>
+  `// In the application's build, this Worker must not be uploaded under the application's name.
+if (process.env.${BUILD_NAME_VARIABLE}?.startsWith("${name}") === false)
+\tthrow new Error("${formatRefusal(name)}");`;

@@ -1,0 +1,70 @@
+/** Follows the output of `onecount init` in projects that the real `cf init` and `cf migrate` have written. */
+import { symlinkSync } from "node:fs";
+import { join } from "node:path";
+import { beforeAll, describe, expect, inject, it } from "vitest";
+import { expectSafeDeployment } from "../package/cloudflare-api.ts";
+import { followInit } from "../package/init-flags.ts";
+import { runShell } from "../package/init-output.ts";
+import { bin, createProject, onecount } from "../package/tools.ts";
+
+/** docs/guides/other-setups.md names these versions. This cf cannot read the builds of the repository's newer Wrangler. */
+const TOOLS = {
+  cf: "1.0.0-beta.28",
+  "@cloudflare/vite-plugin": "2.0.0-beta.v.12",
+  vite: "8.4.6",
+  wrangler: "4.156.2",
+};
+
+const root = join(inject("projects"), "cf");
+
+async function createWithInit(name: string): Promise<string> {
+  await runShell(root, `npx cf init ${name} --no-install --package-manager npm`);
+  return join(root, name);
+}
+
+async function createWithMigrate(name: string): Promise<string> {
+  const folder = createProject(`cf/${name}`, {
+    "package.json": JSON.stringify({
+      type: "module",
+      devDependencies: { cf: TOOLS.cf, wrangler: TOOLS.wrangler },
+    }),
+    "wrangler.jsonc": JSON.stringify({
+      name,
+      main: "src/index.js",
+      compatibility_date: "2026-10-06",
+      dev: { port: 8799 },
+      env: { staging: { vars: { GREETING: "hi" } } },
+    }),
+    "src/index.js": "export default { fetch: (_request, env) => new Response(env.OWN_SECRET.trim()) };\n",
+    ".dev.vars": "OWN_SECRET=undeclared\n",
+  });
+  symlinkSync(join(root, "node_modules"), join(folder, "node_modules"));
+  await runShell(folder, "npx cf migrate --no-install --force");
+  return folder;
+}
+
+describe.runIf(inject("isInstalled"))("cf", () => {
+  beforeAll(async () => {
+    createProject("cf", { "package.json": JSON.stringify({ private: true, devDependencies: TOOLS }) });
+    await runShell(root, "npm install --ignore-scripts --no-audit --no-fund --prefer-offline");
+  }, 300_000);
+
+  it.each([
+    ["init", "--yes"],
+    ["init", "--dashboard"],
+    ["init", "--service --dashboard"],
+    ["init", "--proxy"],
+    ["init", "--separate-objects"],
+    ["migrate", "--dashboard"],
+    ["migrate", "--service"],
+  ])("%s, and then onecount init %s, lead to a 429 and to a deployment", async (command, flags) => {
+    const name = `${command}${flags.replace(/ ?--/g, "-")}`;
+    const folder = await (command === "init" ? createWithInit(name) : createWithMigrate(name));
+    const output = await followInit(folder, ...flags.split(" "));
+    expect(output).toContain("Rate limiting is set up");
+    expect(output).not.toContain("npx wrangler");
+    await expectSafeDeployment(folder, output, name);
+    if (command === "init") await runShell(folder, `npx cf workers types && ${bin("tsc")}`);
+    expect((await onecount(folder, "init", ...flags.split(" "))).stdout).toContain("Nothing to change");
+  });
+});
