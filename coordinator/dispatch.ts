@@ -57,21 +57,25 @@ type UsageInput = string | Parameters<KeyOwnerMethods["usage"]>[0];
 
 /** The methods that `KeyOwner` adds to `HUB_METHODS`, or replaces. */
 export const OWNER_METHODS: MethodTable<
-  Omit<KeyOwnerMethods, Exclude<keyof RegionHubMethods, "forget">> & { usage(input: UsageInput): unknown }
+  Omit<KeyOwnerMethods, Exclude<keyof RegionHubMethods, "forget">> & {
+    usage(input: UsageInput, objectName?: string): unknown;
+  }
 > = {
   ask: (roles, frame) => roles.owner.ask(frame),
   command: (roles, frame) => roles.owner.command(frame),
   inspect: (roles) => roles.owner.inspect(),
   linkCounter: (roles, ...args) => roles.owner.linkCounter(...args),
-  forget: (roles, names) => roles.forget(names),
+  forget: (roles, ...args) => roles.forget(...args),
   observe: async (roles, report) =>
     isMissing(roles, "accuracy") || getRole(roles, "accuracy").observe(report),
   accuracy: (roles) => getRole(roles, "accuracy").accuracy(),
-  used: async (roles, parts) => getRole(roles, "usage").used(parts),
+  used: async (roles, ...args) => getRole(roles, "usage").used(...args),
   usageSince: (roles, through) => getRole(roles, "usage").usageSince(through),
-  storeHeldUsage: async (roles, snapshots) => getRole(roles, "usage").storeHeldUsage(snapshots),
+  storeHeldUsage: async (roles, ...args) => getRole(roles, "usage").storeHeldUsage(...args),
   getHeldUsage: (roles, account, log) => getRole(roles, "usage").getHeldUsage(account, log),
   finalUsage: async (roles, ...args) => getRole(roles, "usage").finalUsage(...args),
-  usage: (roles, input) =>
-    typeof input === "string" ? HUB_METHODS.usage(roles, input) : getRole(roles, "usage").usage(input),
+  usage: (roles, input, objectName) =>
+    typeof input === "string"
+      ? HUB_METHODS.usage(roles, input)
+      : getRole(roles, "usage").usage(input, objectName),
 };

@@ -1,16 +1,18 @@
 /**
  * The name of a Durable Object, which determines its role. An object that is woken by an alarm or a WebSocket,
- * or is called by its id, may not be given its name.
+ * or is called by its id, may not be given its name. The runtime of older Wrangler versions, such as 4.60, never gives
+ * it. So callers send the name along if the method needs it and the object cannot derive it.
  */
 import { REGIONS } from "../shared/places/region.ts";
 import { NAME_ROW } from "./kv.ts";
 import type { ObjectHost } from "./plugin.ts";
 
-type NamedHost = Pick<ObjectHost, "ctx" | "env">;
+type NamedHost = Pick<ObjectHost, "ctx" | "env" | "name">;
 
 /** A hub recognizes its id among those of the regions. Other objects that need their name store it. */
-export const getObjectName = ({ ctx: { id, storage }, env }: NamedHost): string | undefined =>
+export const getObjectName = ({ ctx: { id, storage }, env, name }: NamedHost): string | undefined =>
   id.name ??
+  name ??
   storage.kv.get<string>(NAME_ROW) ??
   // The namespace is missing if JURISDICTION is invalid.
   REGIONS.find((region) => env.REGION_HUB?.idFromName(region).toString() === id.toString());

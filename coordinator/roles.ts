@@ -71,7 +71,8 @@ export class ObjectRoles {
   }
 
   /** Deletes all data about a client in this collector, auditor or hub. Returns the number of deleted entries. */
-  async forget(names: readonly string[]): Promise<number> {
+  async forget(names: readonly string[], objectName?: string): Promise<number> {
+    this.#host.name ??= objectName;
     const plugin = findRolePlugin(getObjectName(this.#host));
     if (plugin === undefined) return this.hub.forget(names);
     const role = this.findRole(plugin);

@@ -2,6 +2,8 @@
  * The RPC methods of the two Durable Object classes. Every object has all of them, whichever plug-ins it was
  * created with, because Workers and objects are deployed separately. `coordinator/missing-plugins.ts` defines
  * how an object replies if it lacks the plug-in for a method.
+ *
+ * `objectName` is the name of the object that is called, which older local runtimes do not tell it.
  */
 
 import type { ClaimView } from "../shared/hub/claim-view.ts";
@@ -81,7 +83,7 @@ export interface HubCoreMethods {
    * @param hashes the client's key hashes under all rules
    * @returns the number of deleted entries
    */
-  forget(hashes: readonly string[]): Promise<number>;
+  forget(hashes: readonly string[], objectName?: string): Promise<number>;
 }
 
 /** The methods of a hub that plug-ins implement. */
@@ -148,13 +150,13 @@ export interface AuditorMethods {
 /** The methods of a collector, which stores the usage of one rule. */
 export interface CollectorMethods {
   /** Stores usage parts that a hub relays. Returns the last stored sequence number of each source. */
-  used(parts: string): Promise<string>;
+  used(parts: string, objectName?: string): Promise<string>;
   /** Returns the parts that the other collector is missing. */
   usageSince(through: string): { readonly parts: string; readonly through: string };
   /** Returns usage, or `null` if the result would have more than `USAGE_RESULT_ROWS_MAX` rows. */
-  usage(query: UsageQuery): Promise<readonly UsageResultRow[] | null | UsageReply>;
+  usage(query: UsageQuery, objectName?: string): Promise<readonly UsageResultRow[] | null | UsageReply>;
   /** Stores the usage that owners hold. */
-  storeHeldUsage(snapshots: readonly HeldUsage[]): Promise<true>;
+  storeHeldUsage(snapshots: readonly HeldUsage[], objectName?: string): Promise<true>;
   /**
    * A collector calls this on an owner. Returns `null` if the account has no book for that collector.
    * @param log the name under which the collector stores usage
@@ -164,7 +166,12 @@ export interface CollectorMethods {
    * Returns a client's final usage of the ranges that end at one of these times.
    * @param proposed is stored first, unless its range is already final or a hub is unreachable
    */
-  finalUsage(key: string, ends: readonly number[], proposed?: FinalUsage): Promise<readonly FinalUsage[]>;
+  finalUsage(
+    key: string,
+    ends: readonly number[],
+    proposed?: FinalUsage,
+    objectName?: string,
+  ): Promise<readonly FinalUsage[]>;
 }
 
 export interface RegionHubMethods extends HubCoreMethods, HubPluginMethods {}
@@ -174,7 +181,7 @@ export interface KeyOwnerMethods extends OwnerMethods, RegionHubMethods, Auditor
   /** Hubs receive usage from isolates as text. */
   usage(text: string): Promise<string>;
   /** Collectors return usage, or `null` if the result would have more than `USAGE_RESULT_ROWS_MAX` rows. */
-  usage(query: UsageQuery): Promise<readonly UsageResultRow[] | null | UsageReply>;
+  usage(query: UsageQuery, objectName?: string): Promise<readonly UsageResultRow[] | null | UsageReply>;
 }
 
 export interface WindowNames {

@@ -1,5 +1,6 @@
 /** Calls to a rule's collectors. */
 import type { Env } from "../../platform/env.ts";
+import type { CollectorMethods } from "../../platform/object-methods.ts";
 import { withTimeout } from "../../platform/timer.ts";
 import { type DurationMs, durationMs } from "../../shared/time.ts";
 import { COLLECTOR_REGIONS, COLLECTORS, type CollectorId, getCollectorName } from "./logic/collectors.ts";
@@ -10,12 +11,19 @@ export const COLLECTOR_TIMEOUT: DurationMs = durationMs(5_000);
 
 type CollectorEnv = Pick<Env, "KEY_OWNER">;
 
-export const getCollector = (
-  { KEY_OWNER }: CollectorEnv,
-  log: string,
-  id: CollectorId,
-): ReturnType<Env["KEY_OWNER"]["getByName"]> =>
-  KEY_OWNER.getByName(getCollectorName(log, id), { locationHint: COLLECTOR_REGIONS[id] });
+type CollectorStub = Pick<CollectorMethods, "used" | "usage" | "storeHeldUsage" | "finalUsage">;
+
+/** Returns a stub that sends the collector's name with each call. */
+export function getCollector({ KEY_OWNER }: CollectorEnv, log: string, id: CollectorId): CollectorStub {
+  const name = getCollectorName(log, id);
+  const stub = KEY_OWNER.getByName(name, { locationHint: COLLECTOR_REGIONS[id] }) as object as CollectorStub;
+  return {
+    used: (parts) => stub.used(parts, name),
+    usage: (query) => stub.usage(query, name),
+    storeHeldUsage: (snapshots) => stub.storeHeldUsage(snapshots, name),
+    finalUsage: (key, ends, proposed) => stub.finalUsage(key, ends, proposed, name),
+  };
+}
 
 /**
  * Sends parts to both collectors. Returns the last sequence number that either has stored of each source,

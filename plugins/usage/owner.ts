@@ -3,8 +3,11 @@ import type { OwnerExtension, OwnerHost } from "../../coordinator/plugin.ts";
 import type { Account } from "../../shared/owner/account.ts";
 import type { CommandAction, CommandResult } from "../../shared/protocol/commands.ts";
 import type { GrantReply, LeaseRequest } from "../../shared/protocol/messages.ts";
+import type { KeyHash } from "../../shared/protocol/policy.ts";
 import type { HeldUsage } from "../../shared/protocol/usage-query.ts";
 import { getRedeliveryDelay } from "../../shared/retry-policy.ts";
+import { getOwnerName } from "../../shared/rules/owner-name.ts";
+import { OWNERS_MAX } from "../../shared/rules/rule-schema.ts";
 import { after, type EpochMs, epochMs, NEVER, soonest } from "../../shared/time.ts";
 import { getCollector } from "./collector-calls.ts";
 import {
@@ -58,9 +61,21 @@ export class UsageOwner implements OwnerExtension {
     this.#host = host;
   }
 
-  /** An object that was addressed by its id records nothing, because collectors could not call it. */
+  /** If the runtime does not tell the object its name, this compares its id with those of the account's possible owners. */
+  #findName({ policy: { version }, key }: Account): string | undefined {
+    const { ctx, env } = this.#host;
+    if (ctx.id.name !== undefined) return ctx.id.name;
+    for (let owners = 0; owners <= OWNERS_MAX; owners = Math.max(1, 2 * owners)) {
+      const name = getOwnerName({ version, owners }, key as KeyHash);
+      // The namespace is missing if JURISDICTION is invalid.
+      if (env.KEY_OWNER?.idFromName(name).toString() === ctx.id.toString()) return name;
+    }
+    return undefined;
+  }
+
+  /** An object without a name records nothing, because collectors could not call it. */
   #getOrCreate(account: Account, rule: string, key: string): AccountUsage | undefined {
-    const owner = this.#host.ctx.id.name;
+    const owner = this.#findName(account);
     return getUsage(account) ?? (owner === undefined ? undefined : createAccountUsage(rule, key, owner));
   }
 
