@@ -27,6 +27,8 @@ const APPLICATION = {
           window: "1h",
           deadline: "10s",
           on_failure: "closed",
+          // "Going live" promises that tests still pass in shadow mode.
+          mode: "shadow",
         },
       },
     },

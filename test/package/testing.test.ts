@@ -26,6 +26,8 @@ it.each([
     });
     // With a long window and a long deadline, a slow machine neither ends the window nor looks like an outage.
     replaceInFile(join(folder, "wrangler.jsonc"), '"window": "1m"', '"window": "1h", "deadline": "10s"');
+    // "Going live" puts new rules into shadow mode, and promises that the tests still pass.
+    replaceInFile(join(folder, "wrangler.jsonc"), '"window"', '"mode": "shadow", "window"');
     replaceInFile(join(folder, "test/limits.test.ts"), '"2m"', '"2h"');
     replaceInFile(join(folder, "test/outage.test.ts"), '"15m"', '"15m", deadline: "10s"');
     // The further tests need the plug-in for usage records.
