@@ -12,6 +12,7 @@ afterAll(() => rmSync(folder, { recursive: true, force: true }), TIMEOUT_MS);
 
 it("an existing suite passes with the line that init prints", { timeout: TIMEOUT_MS }, async () => {
   cpSync(join(ROOT, "test/package/templates/isolated-storage"), folder, { recursive: true });
+  cpSync(join(ROOT, "test/package/templates/test-api/past-date.js"), join(folder, "past-date.js"));
   const flags = ["--no-audit", "--ignore-scripts", "--prefer-offline"];
   expect(await run(folder, "npm", "install", ...flags, inject("tarball"))).toMatchObject({ code: 0 });
   const { stderr } = await onecount(folder, "init", "--no-verify");
@@ -23,5 +24,5 @@ it("an existing suite passes with the line that init prints", { timeout: TIMEOUT
   // With a long window and a long deadline, a slow machine neither ends the window nor looks like an outage.
   replaceInFile(join(folder, "wrangler.toml"), 'window = "1m"', 'window = "1h"\ndeadline = "10s"');
   const tested = await run(folder, join(folder, "node_modules/.bin/vitest"), "run");
-  expect(tested, tested.stderr).toMatchObject({ code: 0, stdout: expect.stringContaining("7 passed (7)") });
+  expect(tested, tested.stderr).toMatchObject({ code: 0, stdout: expect.stringContaining("9 passed (9)") });
 });
