@@ -14,6 +14,7 @@ import { getAssetNotes, readServedAssets } from "./assets.ts";
 import { findBetterAuthWarnings } from "./better-auth.ts";
 import { type BindingProblem, canReachOwner } from "./bindings.ts";
 import { findCacheWarnings } from "./cache.ts";
+import { findCorsWarnings } from "./cors.ts";
 import { buildCostReport, type CostReport, DEFAULT_TRAFFIC_MIX, type TrafficMix } from "./cost.ts";
 import { getDeprecationNotes } from "./deprecations.ts";
 import { getEnvironmentNotes } from "./environments.ts";
@@ -34,6 +35,7 @@ import { buildFormatSuffixNotes } from "./rule-warnings/formats.ts";
 import { groupRuleVariants } from "./rule-warnings/rule-groups.ts";
 import type { Source } from "./source.ts";
 import { findUnusedVariableWarnings } from "./source-rule-findings.ts";
+import { findSubrequestWarnings } from "./subrequests.ts";
 import {
   findAssetsOnlyWarnings,
   findCodeWarnings,
@@ -272,6 +274,8 @@ export function checkSource(source: Source, options: CheckOptions = {}): CheckRe
         ...analytics.warnings,
         ...findPreviewWarnings(scopes?.checked ?? [], readScopes(source.config)),
         ...findProxyWarnings(scopes?.checked ?? []),
+        ...findCorsWarnings(scopes?.checked ?? []),
+        ...removeRepeats(findSubrequestWarnings(scopes?.checked ?? [])),
         ...findCustomDomainWarnings(code, scopes?.checked ?? []),
         ...findCacheWarnings(scopes?.checked ?? [], code),
       ].map((warning) => locate({ env: undefined }, source, warning)),

@@ -73,6 +73,8 @@ describe("a rejection", () => {
 
   it.each([
     [APP, APP, "true"],
+    [`${APP},https://*.preview.example.com`, APP, "true"],
+    [[7, APP], APP, "true"],
     [[APP, "http://localhost:3000"], "http://localhost:3000", "true"],
     ["HTTPS://App.Example.com:443/, capacitor://localhost", APP, "true"],
     ["https://app.example.com capacitor://localhost", "capacitor://localhost", "true"],
@@ -90,6 +92,10 @@ describe("a rejection", () => {
     [APP, "http://app.example.com"],
     ["none", APP],
     [[], APP],
+    [`${APP},https://*.example.com`, "https://other.example.com"],
+    ["app.example.com", APP],
+    ["None", APP],
+    [false, APP],
   ])("with CORS_ORIGINS = %j cannot be read by %s", async (CORS_ORIGINS, origin) => {
     expect(readCors(await getRejection({ CORS_ORIGINS }, from(origin, "same-site")))).toMatchObject(
       NO_ACCESS,

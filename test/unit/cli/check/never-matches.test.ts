@@ -144,7 +144,6 @@ test("invalid values of variables are rejected with the allowed values", () => {
     ENFORCE: "ture",
     KEY_DISPLAY: "all",
     DEBUG_HEADERS: "On",
-    CORS_ORIGINS: "app.example.com",
     JURISDICTION: "EU",
   };
   const { ok, problems } = check({ vars });
@@ -159,7 +158,6 @@ test("invalid values of variables are rejected with the allowed values", () => {
     ["vars", "KEY_DISPLAY", '"all"', "one of hash, masked, plain"],
     ["vars", "JURISDICTION", '"EU"', 'one of eu, us, fedramp, fedramp-high. Did you mean "eu"?'],
     ["vars", "ENFORCE", '"ture"', 'one of true, false. Did you mean "true"?'],
-    ["vars", "CORS_ORIGINS", '"app.example.com"', expect.stringContaining("https://app.example.com")],
   ]);
 });
 

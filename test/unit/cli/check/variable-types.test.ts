@@ -61,7 +61,8 @@ describe.each(Object.keys(VARIABLE_TABLE))("%s", (field) => {
   it.each([[{ a: "private" }], [[{ a: "private" }]]])(
     "is reported once as %j, without its content",
     (value) => {
-      const { problems } = getReport({ vars: { RULES, [field]: value } });
+      const report = getReport({ vars: { RULES, [field]: value } });
+      const problems = field === "CORS_ORIGINS" ? report.warnings : report.problems;
       if (field === "RULES") expect(problems).not.toEqual([]);
       else expect(problems).toMatchObject([{ field }]);
       // An id is not a secret, so the message may quote it.

@@ -1,0 +1,25 @@
+/** Warns about invalid entries of `CORS_ORIGINS`. They are not errors, because the application may read the variable too. */
+import { quote } from "../../shared/quote.ts";
+import { parseCorsOrigins } from "../../worker/engine/cors-policy.ts";
+import { VARS } from "./variables.ts";
+import type { Warning } from "./warnings.ts";
+import type { Scope } from "./worker-config.ts";
+
+export const IGNORED_ORIGIN = "ignored-origin";
+
+const NAME = "CORS_ORIGINS";
+
+/** The paths of the warnings are relative to the top level of the configuration. */
+export const findCorsWarnings = (scopes: readonly Scope[]): readonly Warning[] =>
+  scopes.flatMap(({ vars, at }) => {
+    const { allowsAnyOrigin, origins, invalid } = parseCorsOrigins(vars[NAME]);
+    if (invalid.length === 0) return [];
+    const effect =
+      allowsAnyOrigin || origins.size > 0
+        ? "Only the other entries apply to its rejections"
+        : "No other origin can read its rejections";
+    const text =
+      `the limiter ignores ${invalid.map(quote).join(", ")}. ${effect}. List each origin in full, such as ` +
+      "https://app.example.com. If your own code needs these entries, move them to a variable with another name";
+    return [{ kind: IGNORED_ORIGIN, rule: VARS, field: NAME, text, at: [...at, VARS, NAME] }];
+  });
