@@ -1,7 +1,7 @@
 // @ts-check
 /**
  * A k6 script that tests one rate limit of your own Worker. It sends a burst as one client, compares the allowed requests
- * with the limit, and retries once at the time in `Retry-After`.
+ * with the limit, checks the window, and retries once at the time in `Retry-After`.
  *
  *   k6 run -e URL=http://127.0.0.1:8787/api/items -e LIMIT=100 -e WINDOW=1m rate-limit.js
  *
@@ -49,15 +49,30 @@ function readHeaders() {
   throw new Error('HEADERS: expected a JSON object of strings, such as {"x-api-key":"test"}');
 }
 
+/**
+ * k6 sends a text body without a type, which most handlers refuse. The default is JSON or, as with `curl -d`, a form.
+ * @type {(headers: Record<string, string>, body: string | undefined) => Record<string, string>}
+ */
+function addContentType(headers, body) {
+  if (body === undefined || Object.keys(headers).some((name) => /^content-type$/i.test(name))) return headers;
+  const type = /^\s*[[{]/.test(body) ? "application/json" : "application/x-www-form-urlencoded";
+  return { ...headers, "Content-Type": type };
+}
+
 const request = {
   url: readSetting("URL", /^https?:\/\/\S+$/, "a URL that starts with http:// or https://"),
   method: readSetting("METHOD", /^[a-z]+$/i, "an HTTP method", "GET").toUpperCase(),
   body: __ENV.BODY ?? null,
   // Following a redirect could count a request twice, or send the load to another host.
-  params: { headers: readHeaders(), redirects: 0, timeout: `${TIMEOUT_SECONDS}s` },
+  params: {
+    headers: addContentType(readHeaders(), __ENV.BODY),
+    redirects: 0,
+    timeout: `${TIMEOUT_SECONDS}s`,
+  },
 };
 const limit = readCount("LIMIT");
 const windowSeconds = readSeconds("WINDOW");
+const rejectionStatus = Number(readSetting("STATUS", /^[2-5]\d\d$/, "an HTTP status such as 402", "429"));
 const maximum = limit + Number(readSetting("OVERSHOOT", /^\d+$/, "an integer of 0 or more", "0"));
 const requests = readCount("REQUESTS", Math.min(2 * maximum, DEFAULT_REQUESTS_MAX));
 const concurrency = readCount("CONCURRENCY", 10);
@@ -84,7 +99,7 @@ export const options = {
   thresholds: { checks: ["rate==1"], rejected: ["count>0"] },
 };
 
-http.setResponseCallback(http.expectedStatuses({ min: 200, max: 499 }));
+http.setResponseCallback(http.expectedStatuses({ min: 200, max: 499 }, rejectionStatus));
 
 const metrics = {
   allowed: { count: new Counter("allowed"), latency: new Trend("allowed_latency", true) },
@@ -95,9 +110,30 @@ const metrics = {
  * A status such as 401 comes from the application, so the limiter has allowed the request. Status 0 is a network error.
  * @type {(response: Response) => "allowed" | "rejected" | "failed"}
  */
-function getOutcome({ status }) {
-  if (status === 0 || status >= 500) return "failed";
-  return status === 429 ? "rejected" : "allowed";
+function getOutcome({ status, headers }) {
+  // The application may use a status such as 403 or 503 too.
+  if (status === rejectionStatus && (status === 429 || headers["Retry-After"])) return "rejected";
+  return status === 0 || status >= 500 ? "failed" : "allowed";
+}
+
+/**
+ * Returns advice if one of these responses looks like a rejection with another status.
+ * @type {(responses: Response[]) => string | undefined}
+ */
+function suggestStatus(responses) {
+  const status = responses.find(({ headers }) => headers["Retry-After"])?.status;
+  if (status === undefined) return undefined;
+  return `A request got ${status} with Retry-After. If that is the rule's action.status, pass -e STATUS=${status}.`;
+}
+
+/** @type {(allowed: Response[]) => string} */
+function explainNoRejection(allowed) {
+  const status = Number(allowed.at(-1)?.status);
+  if (status === rejectionStatus) return `The responses with status ${status} have no Retry-After.`;
+  const advice = [400, 405, 415, 422].includes(status)
+    ? "The rule may not count requests that the handler refuses. Check METHOD, BODY and the Content-Type in HEADERS."
+    : "Check that an enforced rule matches, and counts that status.";
+  return `No request got ${rejectionStatus}, and the last got ${status}. ${advice}`;
 }
 
 /** @type {(response: Response) => number} */
@@ -128,6 +164,85 @@ function sendBurst() {
   return { ...responses, isLate: false };
 }
 
+/**
+ * Parses a header such as `"login";q=5;w=60, "api";q=100;w=1`.
+ * @type {(header: string | undefined) => { name: string, params: Record<string, string> }[]}
+ */
+const parseItems = (header = "") =>
+  header.split(",").map((item) => {
+    const [name = "", ...params] = item.split(";").map((part) => part.trim());
+    return { name, params: Object.fromEntries(params.map((param) => param.split("="))) };
+  });
+
+/**
+ * Lists the rules that a response's headers describe. Times are in seconds, and a missing value is NaN.
+ * @type {(response: Response) => { window: number, remaining: number, wait: number }[]}
+ */
+function listQuotas({ headers }) {
+  const items = parseItems(headers.Ratelimit);
+  // Drafts 6 and 7 describe one rule, and do not name it.
+  const { remaining = headers["Ratelimit-Remaining"], reset = headers["Ratelimit-Reset"] } =
+    Object.fromEntries(items.map(({ name }) => name.split("=")));
+  return parseItems(headers["Ratelimit-Policy"]).map(({ name, params }) => {
+    // Draft 12 renames the parameters r and t to a and w.
+    const { r, a, t, w } = items.find((item) => item.name === name)?.params ?? {};
+    return {
+      window: Number(params.w),
+      remaining: Number(r ?? a ?? remaining),
+      wait: Number(t ?? w ?? reset),
+    };
+  });
+}
+
+/**
+ * Returns the window of the rule that has rejected a request, or NaN if the headers do not describe that rule. A rule
+ * with some remaining quota can still reject a request with a higher cost.
+ * @type {(rejection: Response) => number}
+ */
+function getStatedWindow(rejection) {
+  const [quota] = listQuotas(rejection)
+    .filter(({ remaining, wait }) => remaining === 0 || wait === getRetrySeconds(rejection))
+    .sort((one, other) => one.remaining - other.remaining || other.wait - one.wait);
+  return Number(quota?.window);
+}
+
+/**
+ * Retry-After alone cannot show that a window is too short, because a fixed window may be about to end, and a token bucket
+ * refills gradually.
+ * @type {(rejection: Response, burstSeconds: number) => void}
+ */
+function checkWindow(rejection, burstSeconds) {
+  const stated = getStatedWindow(rejection);
+  const wait = getRetrySeconds(rejection);
+  const waitsForWindow = wait + burstSeconds >= 0.9 * windowSeconds;
+  // Calendar months have 28 to 31 days, and daylight saving time adds or removes an hour.
+  const days = windowSeconds / 86400;
+  const tolerance = (days >= 28 ? 3 * 86400 : 0) + (days >= 1 ? 3600 : 0);
+  const isEqual = Math.abs(stated - windowSeconds) <= tolerance;
+  if (Number.isNaN(stated)) {
+    if (waitsForWindow) return;
+    console.warn(
+      `WINDOW was not confirmed: Retry-After is ${rejection.headers["Retry-After"] ?? "missing"}, and no RateLimit-Policy header states the window. Unless the rule is a fixed window or a token bucket, its window may be shorter than ${windowSeconds} s.`,
+    );
+  } else if (!isEqual && waitsForWindow && wait > getLongestWait(stated)) {
+    console.warn(
+      `WINDOW was not confirmed: the rule's window is ${stated} s, and the client is banned for ${wait} s.`,
+    );
+  } else {
+    report(
+      isEqual,
+      `the window is ${windowSeconds} s: got ${stated} s`,
+      "Correct the rule's window, or WINDOW.",
+    );
+  }
+}
+
+/**
+ * A sliding window rounds up the time of a request, and the header rounds up the wait.
+ * @type {(window: number) => number}
+ */
+const getLongestWait = (window) => 1.1 * window + 1;
+
 /** @type {(rejected: Response[], isLate: boolean) => void} */
 function checkRetryAfter(rejected, isLate) {
   const waits = rejected.map(getRetrySeconds);
@@ -136,8 +251,7 @@ function checkRetryAfter(rejected, isLate) {
   // Any request of the last batch may have been decided last.
   const seconds = Math.max(...waits.slice(-concurrency));
   report(
-    // A sliding window rounds up the time of a request, and the header rounds up the wait.
-    seconds <= 1.1 * windowSeconds + 1,
+    seconds <= getLongestWait(windowSeconds),
     `Retry-After fits a window of ${windowSeconds} s: got ${seconds} s`,
     "The rule has a longer window, or has banned the client.",
   );
@@ -157,6 +271,7 @@ function checkRetryAfter(rejected, isLate) {
 }
 
 export default function () {
+  const startMs = Date.now();
   const burst = sendBurst();
   for (const outcome of /** @type {const} */ (["allowed", "rejected"])) {
     metrics[outcome].count.add(burst[outcome].length);
@@ -166,7 +281,8 @@ export default function () {
   const errors = new Set(failed.map(({ error, status }) => error || `status ${status}`));
   // k6 does not accept an IPv6 address in the name of a check, so the errors go to the log.
   for (const error of errors) console.error(`A request failed: ${error}`);
-  if (!report(failed.length === 0, "no network or server error", "See the errors above.")) return;
+  const failureAdvice = suggestStatus(failed) ?? "See the errors above.";
+  if (!report(failed.length === 0, "no network or server error", failureAdvice)) return;
   if (rejected.length === 0 && allowed.length <= maximum) {
     report(false, "the burst reaches the limit in time", "Raise CONCURRENCY.");
     return;
@@ -180,8 +296,11 @@ export default function () {
     allowed.length <= maximum,
     `at most ${maximum} allowed: got ${allowed.length}`,
     rejected.length === 0
-      ? `No request got 429, and the last got ${allowed.at(-1)?.status}. Check that an enforced rule matches.`
-      : "The limit is higher, a fixed window ended during the burst, or the rule needs OVERSHOOT.",
+      ? (suggestStatus(allowed) ?? explainNoRejection(allowed))
+      : "The limit is higher, a window ended during the burst, or the rule needs OVERSHOOT.",
   );
-  if (rejected.length > 0) checkRetryAfter(rejected, isLate);
+  const rejection = rejected.at(-1);
+  if (rejection === undefined) return;
+  checkWindow(rejection, (Date.now() - startMs) / 1000);
+  checkRetryAfter(rejected, isLate);
 }

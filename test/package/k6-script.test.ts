@@ -16,6 +16,24 @@ const RULE = {
   deadline: "10s",
 };
 
+const createRule = (name: string, fields: object) => ({
+  [name]: { ...RULE, match: { path: `/limited/${name}` }, ...fields },
+});
+
+const RULES = {
+  api: RULE,
+  ...createRule("bucket", { algorithm: "token-bucket" }),
+  ...createRule("ban", { block_for: "7d" }),
+  ...createRule("paid", { action: { kind: "deny", status: 402 } }),
+  ...createRule("busy", { action: { kind: "deny", status: 503 } }),
+  ...createRule("form", { count: { status: [401] } }),
+  ...createRule("json", { count: { status: [401] } }),
+  // The headers also list this rule, which rejects nothing.
+  weekly: { ...RULE, limit: 1_000, window: "7d" },
+};
+
+const FORM = { BODY: "email=ann@example.com&password=wrong", CONCURRENCY: "1" };
+
 // A real rule with a short Retry-After could expire during a slow burst, so the paths /retry/SECONDS count requests instead.
 // They allow one request, reject the next with `Retry-After: 1`, and then reject for SECONDS.
 const WORKER = `
@@ -23,7 +41,13 @@ const WORKER = `
   export { KeyOwner } from "onecount";
 
   const limited = createLimiter().protect({
-    fetch: async (request) => new Response(null, { status: (await request.text()) === "fail" ? 500 : 200 }),
+    async fetch(request) {
+      const types = { form: "application/x-www-form-urlencoded", json: "application/json" };
+      const type = types[request.url.split("/").at(-1)];
+      if ((await request.text()) === "fail") return new Response(null, { status: 500 });
+      if (type === undefined) return new Response();
+      return new Response(null, { status: request.headers.get("content-type") === type ? 401 : 400 });
+    },
   });
   const arrivals = {};
 
@@ -34,7 +58,8 @@ const WORKER = `
       if (route === "no-limiter") return new Response("ok");
       const times = (arrivals[seconds] ??= []);
       const isAllowed = times.push(Date.now()) === 1 || times[2] - times[1] >= 1000 * seconds;
-      return new Response(null, isAllowed ? {} : { status: 429, headers: { "Retry-After": "1" } });
+      const otherRule = { "RateLimit-Policy": '"other";q=9;w=60', RateLimit: '"other";r=7;t=60' };
+      return new Response(null, isAllowed ? {} : { status: 429, headers: { "Retry-After": "1", ...otherRule } });
     },
   };`;
 
@@ -45,7 +70,7 @@ describe.skipIf(typeof k6 === "string" && !process.env.K6)("the k6 script", () =
 
   beforeAll(async () => {
     const project = createProject("k6-script", {
-      "wrangler.jsonc": buildConfig("k6-script", { vars: { RULES: { api: RULE } } }),
+      "wrangler.jsonc": buildConfig("k6-script", { vars: { RULES } }),
       "src/index.ts": WORKER,
     });
     server = await startDevServer(project, bin("wrangler"), "dev");
@@ -82,11 +107,17 @@ describe.skipIf(typeof k6 === "string" && !process.env.K6)("the k6 script", () =
       expect(output).toMatch(new RegExp(`${outcome}_latency\\.+: med=\\d`));
     }
     expect(output).toContain("The retry at Retry-After was not tested");
+    expect(output).toContain("✓ the window is 86400 s");
   });
 
   it.each([
     ["an accepted overshoot", "/limited", { LIMIT: "19", OVERSHOOT: "1" }, "at most 20 allowed: got 20"],
     ["a Retry-After that holds", "/retry/1", { LIMIT: "1" }, "a retry after 1 s is allowed"],
+    ["a token bucket", "/limited/bucket", {}, "the window is 86400 s"],
+    ["a rejection with 402", "/limited/paid", { STATUS: "402" }, "at most 20 allowed: got 20"],
+    ["a rejection with 503", "/limited/busy", { STATUS: "503" }, "at most 20 allowed: got 20"],
+    ["a form body", "/limited/form", FORM, "at most 20 allowed: got 20"],
+    ["a JSON body", "/limited/json", { ...FORM, BODY: "{}" }, "at most 20 allowed: got 20"],
   ])("passes for %s", async (_, path, settings, check) => {
     expect(await runScript(path, settings)).toEqual({
       code: 0,
@@ -98,6 +129,8 @@ describe.skipIf(typeof k6 === "string" && !process.env.K6)("the k6 script", () =
     ["a limit that is too low", "/limited", { LIMIT: "19" }, "at most 19 allowed: got 20"],
     ["a limit that is too high", "/limited", { LIMIT: "21" }, "at least 21 allowed: got 20"],
     ["a window that is too short", "/limited", { WINDOW: "1h" }, "Retry-After fits a window of 3600 s"],
+    ["a window that is too long", "/limited", { WINDOW: "7d" }, "the window is 604800 s: got 86400 s"],
+    ["a bucket's window that is too short", "/limited/bucket", { WINDOW: "12h" }, "the window is 43200 s"],
     ["a handler without a limiter", "/no-limiter", {}, "at most 20 allowed: got 40. No request got 429"],
     ["an early Retry-After", "/retry/86400", { LIMIT: "1" }, "a retry after 1 s is allowed"],
     ["a server error", "/limited", { BODY: "fail" }, "no network or server error"],
@@ -109,6 +142,32 @@ describe.skipIf(typeof k6 === "string" && !process.env.K6)("the k6 script", () =
   });
 
   it.each([
+    ["a ban hides it", "/limited/ban", { WINDOW: "7d" }],
+    ["the headers describe only another rule", "/retry/0", { LIMIT: "1" }],
+  ])("warns of a shorter window if %s", async (_, path, settings) => {
+    expect(await runScript(path, settings)).toEqual({
+      code: 0,
+      output: expect.stringContaining("WINDOW was not confirmed"),
+    });
+  });
+
+  it.each([
+    ["-e STATUS=402", "/limited/paid", {}],
+    ["-e STATUS=503", "/limited/busy", {}],
+    [
+      "Content-Type",
+      "/limited/form",
+      { ...FORM, HEADERS: '{"x-api-key":"own","content-type":"text/plain"}' },
+    ],
+  ])("names the cause of a failure: %s", async (cause, path, settings) => {
+    const { code, output } = await runScript(path, settings);
+    expect(output).toContain(cause);
+    expect(output).not.toContain("enforced rule");
+    expect(code).toBe(THRESHOLDS_FAILED);
+  });
+
+  it.each([
+    [{ STATUS: "denied" }, "STATUS: expected an HTTP status"],
     [{ URL: undefined }, "URL is not set"],
     [{ WINDOW: "60" }, "WINDOW: expected a duration"],
     [{ HEADERS: "x-api-key: a" }, "HEADERS: expected a JSON object"],
