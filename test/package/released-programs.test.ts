@@ -13,6 +13,7 @@ import {
   RELEASE_0_1,
   RELEASE_0_4,
   RELEASE_0_5,
+  RELEASE_0_6,
   releasedSource,
 } from "../../loadtest/tools/released.ts";
 import { runWorkers } from "../cluster/workers.ts";
@@ -74,6 +75,12 @@ const SPECIAL = {
     "true 0 30d",
     "false 0 15d",
   ],
+  [RELEASE_0_6]: {
+    firstRequest: ["true 1 720h", "true 0 720h", "false 0 720h"],
+    byHash: [false, true, 6, 9],
+    binding: [[true, 7, 6], [true, 9, 7], false],
+    usage: [0, "complete"],
+  },
 };
 
 /** The headers of each request, and the response under a limit of 4. */
@@ -149,7 +156,9 @@ describe.each(Object.entries(SPECIAL))("the program for %s", (release, special) 
   });
 });
 
-it.skipIf(!isFull || SOURCE_0_2 === undefined).each([RELEASE_0_2, RELEASE_0_4, RELEASE_0_5] as const)(
+it
+  .skipIf(!isFull || SOURCE_0_2 === undefined)
+  .each([RELEASE_0_2, RELEASE_0_4, RELEASE_0_5, RELEASE_0_6] as const)(
   "the program for %s runs with its own release",
   (release) => {
     const code = readFileSync(join(ROOT, "test/package/programs", `${release}.ts`), "utf8");
