@@ -98,8 +98,9 @@ it("an isolate takes no lease if the successor of its closed connection hangs", 
 describe("an isolate with many leases that loses its hub", () => {
   const IPS = Array.from({ length: 150 }, (_, index) => `192.0.2.${index}`);
 
-  async function loseHub(constants?: Record<string, number>) {
+  async function loseHub(constants?: Record<string, number>, callsMax = 1_000) {
     const { site, isolate } = await deployRule(RULE, { constants });
+    site.network.callsPerInvocation = callsMax;
     await Promise.all(IPS.map((ip) => getStatuses(isolate, 4, { ip })));
     await site.advance(SECOND);
     const before = site.network.calls({ from: isolate, to: "owner" }).length;
@@ -113,7 +114,7 @@ describe("an isolate with many leases that loses its hub", () => {
       return results.filter(({ success }) => !success).length;
     }
     const calls = site.network.calls({ from: isolate, to: "owner" }).length - before;
-    return { site, isolate, calls, countRejected };
+    return { calls, countRejected };
   }
 
   it("returns all of them, so that no client loses quota", async () => {
@@ -121,12 +122,10 @@ describe("an isolate with many leases that loses its hub", () => {
     expect(await countRejected()).toBe(0);
   });
 
-  it("takes only a part of one request's calls, and leaves the rest to the next requests", async () => {
-    const { site, isolate, calls, countRejected } = await loseHub({ BACKGROUND_CALLS_MAX: 100 });
-    expect(calls).toBeGreaterThan(50);
-    expect(calls).toBeLessThanOrEqual(100);
-    for (let sent = 0; sent < 5; sent += 1) await isolate.fetch("/", { ip: `198.51.100.${sent}` });
-    await site.advance(SECOND);
+  it("takes only a part of one request's calls, and leaves the rest to other requests", async () => {
+    // The other 20 calls are for attempts to reach the hub.
+    const { calls, countRejected } = await loseHub({ BACKGROUND_CALLS_MAX: 100 }, 120);
+    expect(calls).toBe(IPS.length);
     expect(await countRejected()).toBe(0);
   });
 });
