@@ -76,6 +76,7 @@ const SPECIAL = {
     "false 0 15d",
   ],
   [RELEASE_0_6]: {
+    ownRules: 2,
     firstRequest: ["true 1 720h", "true 0 720h", "false 0 720h"],
     byHash: [false, true, 6, 9],
     binding: [[true, 7, 6], [true, 9, 7], false],

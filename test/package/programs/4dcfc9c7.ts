@@ -1,7 +1,7 @@
 /** A Worker written for commit 4dcfc9c7 (version 0.6.0). Do not adapt it to later releases. */
 import { Hono } from "hono";
 import { AutoRouter } from "itty-router";
-import { type CallbackInfo, createLimiter, type LimitResult, type RateLimiter } from "onecount";
+import { type CallbackInfo, createLimiter, type LimitResult, RateLimiter } from "onecount";
 import { rateLimit } from "onecount/hono";
 import { finishRateLimit, rateLimit as ittyRateLimit } from "onecount/itty";
 
@@ -74,7 +74,10 @@ async function callBinding(binding: Service<RateLimiter>): Promise<readonly unkn
 app.get("/special", async (c) => {
   const { exports } = c.executionCtx as unknown as { exports: { RateLimiter: Service<RateLimiter> } };
   const { allowed, incomplete = "complete" } = await limiter.usage("quota", "dan");
+  const RULES = { given: { ...exact, limit: 3 } };
+  const withOwnRules = new RateLimiter(c.executionCtx as ExecutionContext, { ...c.env, RULES } as never);
   return c.json({
+    ownRules: (await withOwnRules.limit({ rule: "given", key: "eve" })).remaining,
     firstRequest: await useFirstRequestWindow(),
     byHash: await changeByHash(),
     binding: await callBinding(exports.RateLimiter),
