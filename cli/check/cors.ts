@@ -8,14 +8,18 @@ import type { Scope } from "./worker-config.ts";
 export const IGNORED_ORIGIN = "ignored-origin";
 
 const NAME = "CORS_ORIGINS";
+/** A regular expression can be a valid URL, but no browser sends it as an origin. */
+const PATTERN_SYNTAX = /:\/\/.*[\\+(){}$]/;
 
 /** The paths of the warnings are relative to the top level of the configuration. */
 export const findCorsWarnings = (scopes: readonly Scope[]): readonly Warning[] =>
   scopes.flatMap(({ vars, at }) => {
-    const { allowsAnyOrigin, origins, invalid } = parseCorsOrigins(vars[NAME]);
+    const { allowsAnyOrigin, origins, invalid: unparsed } = parseCorsOrigins(vars[NAME]);
+    const patterns = [...origins].filter((origin) => PATTERN_SYNTAX.test(origin));
+    const invalid = [...unparsed, ...patterns];
     if (invalid.length === 0) return [];
     const effect =
-      allowsAnyOrigin || origins.size > 0
+      allowsAnyOrigin || origins.size > patterns.length
         ? "Only the other entries apply to its rejections"
         : "No other origin can read its rejections";
     const text =

@@ -12,6 +12,7 @@ it.each([
   [WITH_PATTERN, 'ignores "https://*.preview.example.net". Only the other entries apply'],
   ["app.example.net", 'ignores "app.example.net". No other origin can read'],
   [7, "ignores 7. No other origin can read"],
+  ["https://app\\.example\\.net", "No other origin can read"],
 ])("check warns about CORS_ORIGINS = %j", (CORS_ORIGINS, text) => {
   expect(findWarnings({ vars: { ...shop.vars, CORS_ORIGINS } })).toMatchObject([
     { kind: "ignored-origin", field: "CORS_ORIGINS", text: expect.stringContaining(text) },
