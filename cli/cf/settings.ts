@@ -134,10 +134,16 @@ export function toCfChange(change: ConfigChange, worker: Config): ConfigChange {
 const SETTING_NAME =
   /\b(?:run_worker_first|not_found_handling|workers_dev|preview_urls|compatibility_(?:date|flags)|no_bundle)\b/g;
 
+const SECRET_COMMAND = /(?:(openssl rand [\w -]+) \| )?\bwrangler secret put (\w+)/g;
+
 /** For a configuration of `cf`, rewrites advice with the names of its settings and commands. */
 export function adaptAdvice(file: string, text: string): string {
   if (!isCfConfig(file)) return text;
   return text
     .replace(SETTING_NAME, toCamelCase)
-    .replace(/\bwrangler secret put (\w+)/g, "cf workers secrets update $1 --worker NAME");
+    .replace(
+      SECRET_COMMAND,
+      (_match, generator: string | undefined, name: string) =>
+        `cf workers secrets update ${name} --worker NAME --type secret_text --text ${generator === undefined ? "VALUE" : `$(${generator})`}`,
+    );
 }
