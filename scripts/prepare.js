@@ -40,8 +40,7 @@ function buildInCopy() {
       env,
       stdio: "inherit",
     });
-    for (const folder of ["dist", "docs"])
-      cpSync(join(copy, folder), join(ROOT, folder), { recursive: true });
+    cpSync(join(copy, "dist"), join(ROOT, "dist"), { recursive: true });
   } finally {
     rmSync(copy, { recursive: true, force: true });
   }

@@ -5,16 +5,16 @@ import { ROOT } from "../entries.ts";
 import { buildDocument } from "./document.ts";
 import { buildReferencePage } from "./reference.ts";
 
-/** The only one of the files that is committed. Its diff shows how the API has changed. */
-const DOCUMENT = "schema/openapi.json";
+/** The only one of the files that is not committed. */
+const EMBEDDED_TEXT = "plugins/api/openapi-text.json";
 
 /** Returns the text of each file, by its path in the repository. */
 export function buildOpenApiFiles(): Readonly<Record<string, string>> {
   const document = buildDocument();
   return {
-    [DOCUMENT]: `${JSON.stringify(document, undefined, 2)}\n`,
+    "schema/openapi.json": `${JSON.stringify(document, undefined, 2)}\n`,
     // The Worker gets the document as one string. An object would be built at the start of every isolate.
-    "plugins/api/openapi-text.json": `${JSON.stringify(JSON.stringify(document))}\n`,
+    [EMBEDDED_TEXT]: `${JSON.stringify(JSON.stringify(document))}\n`,
     "docs/reference/http-routes.md": buildReferencePage(document),
   };
 }
@@ -22,5 +22,5 @@ export function buildOpenApiFiles(): Readonly<Record<string, string>> {
 /** Writes the files that Git ignores. `npm ci` and `npm run build` call this. */
 export function writeIgnoredFiles(): void {
   for (const [path, text] of Object.entries(buildOpenApiFiles()))
-    if (path !== DOCUMENT) writeFileSync(join(ROOT, path), text);
+    if (path === EMBEDDED_TEXT) writeFileSync(join(ROOT, path), text);
 }
