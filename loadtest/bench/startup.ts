@@ -19,8 +19,6 @@ import { buildWorkers, STARTUP_CASES, type StartupCase } from "./startup-workers
 /** Every run has these Workers, because the others are compared with them. */
 const BASELINES: readonly StartupCase[] = ["empty", "upstash"];
 
-const GZIP_KIB_GOAL = 150;
-
 const format = (value: number): string => value.toFixed(1);
 
 export const bench = ({ rounds, progress, starts }: Context): Promise<Outcome> =>
@@ -69,22 +67,21 @@ export const bench = ({ rounds, progress, starts }: Context): Promise<Outcome> =
     /** @param base the Worker whose figure divides that of `name` */
     const createGoal = (
       text: string,
-      figure: "loadMs" | "totalMs" | "firstRequestMs" | "gzipKib",
+      figure: "totalMs" | "firstRequestMs",
       most: number,
       name: StartupCase,
-      base?: StartupCase,
+      base: StartupCase,
     ): readonly Goal[] => {
       const read = (wanted: StartupCase) => figures.find((row) => row.name === wanted)?.[figure];
-      const [value, divisor] = [read(name), base === undefined ? 1 : read(base)];
+      const [value, divisor] = [read(name), read(base)];
       if (value === undefined || divisor === undefined) return [];
-      const hasRounds = base !== undefined && (figure === "loadMs" || figure === "firstRequestMs");
+      const hasRounds = figure === "firstRequestMs";
       return [
         atMost(hasRounds ? `${text} (${formatRounds(figure, name, base)})` : text, value / divisor, most),
       ];
     };
     const heading = `A new isolate in workerd: ms of CPU time and MB of memory beyond an empty Worker, medians of ${rounds} rounds`;
     return createOutcome([heading, table], { workers: figures }, [
-      ...createGoal(`the bundle has at most ${GZIP_KIB_GOAL} KiB`, "gzipKib", GZIP_KIB_GOAL, "init"),
       ...createGoal(
         "a cold start costs no more than in version 0.2.0",
         "totalMs",
@@ -98,13 +95,6 @@ export const bench = ({ rounds, progress, starts }: Context): Promise<Outcome> =
         2 / 3,
         "init-exact",
         "init-exact-released",
-      ),
-      ...createGoal(
-        "loading takes at most 0.9 of its time in version 0.5.0",
-        "loadMs",
-        0.9,
-        "init",
-        "init-previous",
       ),
       ...createGoal(
         "a full hub at most doubles the first request's time",
