@@ -85,11 +85,24 @@ it.each([
   expect(warnings).toMatchObject([{ limit: 200 }]);
 });
 
-it("the manual's showRemaining sample displays the remaining quota", async () => {
-  const page = readFileSync(join(ROOT, "docs/reference/rules.md"), "utf8");
-  const [code] = /export function showRemaining.*?^\}/ms.exec(page) ?? [""];
-  const site = await deploy({ rules, env });
-  const meter = {};
-  new Function(code.replace("export", "return"))()(await site.startIsolate().fetch(), meter);
-  expect(meter).toEqual({ max: "20", value: "19" });
-});
+it.each([
+  ["a window", {}, { max: 20, value: 19 }],
+  [
+    "a bucket whose burst exceeds its limit",
+    { algorithm: "token-bucket", burst: 50 },
+    { max: 49, value: 49 },
+  ],
+] as const)(
+  "the manual's showRemaining sample displays the remaining quota of %s",
+  async (_, fields, expected) => {
+    const page = readFileSync(join(ROOT, "docs/reference/rules.md"), "utf8");
+    const [code] = /export function showRemaining.*?^\}/ms.exec(page) ?? [""];
+    const site = await deploy({
+      rules: { api: { match: { path: "/" }, limit: 20, window: "1m", ...fields } },
+      env,
+    });
+    const meter = {};
+    new Function(code.replace("export", "return"))()(await site.startIsolate().fetch(), meter);
+    expect(meter).toEqual(expected);
+  },
+);
