@@ -1,6 +1,5 @@
 /** Replays an access log, and measures the effect on the requests that are within their limit. */
 import { Client, DRAIN_MS, setUpScenario } from "./client.ts";
-import { WITH_LEASES } from "./rule-cases.ts";
 import { assignPops, type Log, percent, type Row, type Scenario } from "./scenario.ts";
 import type { OpenClientWorld } from "./world.ts";
 
@@ -24,7 +23,7 @@ export interface AccessLogResult {
 
 const LIMIT = 60;
 const WINDOW_MS = 60_000;
-const RULES = [{ ...WITH_LEASES, window: `${WINDOW_MS / 1_000}s`, limit: LIMIT }];
+const RULES = [{ window: `${WINDOW_MS / 1_000}s`, limit: LIMIT }];
 
 export function replayAccessLog(
   open: OpenClientWorld,

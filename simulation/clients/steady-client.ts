@@ -1,6 +1,5 @@
 /** A client uses 80 or 95 % of its limit for many windows, with random gaps between its requests. */
 import { type Client, DRAIN_MS, setUpScenario } from "./client.ts";
-import { WITH_LEASES } from "./rule-cases.ts";
 import { assignPops, forSeeds, percent, type Row, type Scenario, sumBy } from "./scenario.ts";
 import type { OpenClientWorld } from "./world.ts";
 
@@ -20,7 +19,7 @@ export const STEADY_WINDOWS = 20;
 /** Returns the client, which has recorded the results. */
 export function runSteadyClient(open: OpenClientWorld, options: SteadyOptions): Client {
   const { limit, share, isolates, seed, windows = STEADY_WINDOWS } = options;
-  const rules = [{ ...WITH_LEASES, window: `${WINDOW_MS / 1_000}s`, align: "clock", limit }];
+  const rules = [{ window: `${WINDOW_MS / 1_000}s`, limit }];
   const { world, random, drawIsolate, client } = setUpScenario(open, { rules, isolates, seed });
   const end = world.now + windows * WINDOW_MS;
   while (world.now < end) {
