@@ -27,9 +27,9 @@ async function runScript(cwd: string, script: string): Promise<string> {
 
 it("the README's demo starts a cluster that responds as shown", async () => {
   const blocks = findSectionBlocks(README, "Run the demo");
-  expect(languages(blocks)).toEqual(["sh", "sh", "text"]);
-  const [start, loop, expected] = blocks;
-  expect(code(start)).toBe("npm ci && npm start\n");
+  expect(languages(blocks)).toEqual(["sh"]);
+  const [loop] = blocks;
+  const expected = findSectionBlocks(`\n## top\n${README}`, "top").find(({ language }) => language === "text");
   const [opening] = README.split("\n## ");
   expect(opening).toContain("```sh\nnpm ci && npm start\nnpm ci && npm test\n```");
 
