@@ -27,7 +27,8 @@ bill        what Cloudflare would charge, simulated in virtual time
 large-site  the load that 100,000 ordinary users put on the hubs, scaled down and in virtual time
 crowded-hub how many isolates one hub serves, with and without a dashboard, in virtual time
 botnet      what up to a million bots do to the hubs and to other clients, in virtual time
-latency     the latency that each limiter adds at four POPs
+waits       how long requests wait under the README's rules on sites of three sizes, in virtual time
+latency     the latency that each limiter adds at four POPs, in running isolates
 processes   throughput and latency on one to three workerd processes, if SeaweedFS is installed
 throughput  the CPU time per request in workerd, compared with other limiters and with an earlier commit
 
@@ -38,7 +39,7 @@ throughput  the CPU time per request in workerd, compared with other limiters an
                ${CASES.join(", ")}
 --starts LIST  the Workers that startup measures (default: all): some of
                ${STARTUP_WORKERS.join(", ")}
---workloads RE the workloads of bill, crowded-hub and botnet whose names match this regular expression,
+--workloads RE the workloads of bill, crowded-hub, botnet and waits whose names match this regular expression,
                such as "login|llm" (default: all)
 --log FILE     the access log for the workloads of bill that replay one (default: examples/traffic/access.log)
 --beside ID    another commit for throughput and bill to measure, or "none" (default: ${RELEASE} for throughput,

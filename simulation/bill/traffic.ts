@@ -64,6 +64,24 @@ export const logins =
       });
     }).flat();
 
+/**
+ * Half of the clients send one request, and the others 2 to 20 to one isolate. Three of four gaps are those of a loading
+ * page, 150 ms on average. The others are pauses of 30 s on average.
+ */
+export const browsing =
+  (clients: number, lengthMs: number): Traffic =>
+  (random, isolates) =>
+    Array.from({ length: clients }, (_, client) => {
+      const requests = random() < 0.5 ? 1 : 2 + drawBelow(random, 19);
+      const isolate = drawBelow(random, isolates);
+      let at = random() * lengthMs;
+      return Array.from({ length: requests }, () => {
+        const factor = -Math.log(1 - random());
+        at += random() < 0.75 ? 50 + 100 * factor : 30 * SECOND * factor;
+        return { at, client, isolate };
+      });
+    }).flat();
+
 /** Each client sends one request. */
 export const crowd =
   (clients: number, lengthMs: number): Traffic =>

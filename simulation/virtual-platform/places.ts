@@ -53,3 +53,8 @@ export function getOneWayMs(from: Place, to: Place): number {
     Math.cos(a) * Math.cos(b) * Math.cos(toRadians(from.longitude - to.longitude));
   return (5 + 0.016 * EARTH_RADIUS_KM * Math.acos(Math.min(1, cosine))) / 2;
 }
+
+export function findNearest(from: Place, places: readonly Place[]): Place | undefined {
+  const delays = places.map((place) => getOneWayMs(from, place));
+  return places[delays.indexOf(Math.min(...delays))];
+}

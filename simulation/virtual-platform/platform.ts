@@ -15,7 +15,7 @@ import {
 import { createConnectionError, type Faults, requireActor } from "./faults.ts";
 import { createCrypto, createTimeGlobals, HTTP_GLOBALS } from "./globals.ts";
 import { createMeter, type Meter } from "./meter.ts";
-import { getHintedPlace, POPS, type Pop } from "./places.ts";
+import { findNearest, getHintedPlace, type Place, POPS, type Pop } from "./places.ts";
 import { copy } from "./storage.ts";
 
 /** Early in a month, so that no workload crosses the end of a monthly window. */
@@ -45,6 +45,8 @@ export interface PlatformOptions {
   readonly faults?: Faults;
   /** Each start of an object, also after hibernation, draws its duration from this range. The default is 5 ms. */
   readonly objectStartMs?: StartTimes | undefined;
+  /** An object without a location hint is created at the nearest of these places. By default, every place hosts objects. */
+  readonly hosts?: readonly Place[];
 }
 
 type ObjectLoader = (globals: Globals, clock: Clock) => ObjectClass;
@@ -86,16 +88,18 @@ export class Platform implements ObjectHost {
   };
   readonly #objects = new Map<string, VirtualObject>();
   readonly #random: Random;
+  readonly #hosts: readonly Place[];
   #createObject!: (ctx: object) => object;
   #isLoading = false;
 
   constructor(
     seed: number,
     loadObjectClass: ObjectLoader,
-    { start = START, faults, objectStartMs: [minMs, maxMs] = [5, 5] }: PlatformOptions = {},
+    { start = START, faults, hosts = [], objectStartMs: [minMs, maxMs] = [5, 5] }: PlatformOptions = {},
   ) {
     this.clock = new Clock(start, { place: POPS[0] as Pop });
     this.faults = faults;
+    this.#hosts = hosts;
     this.#random = seededRandom(seed);
     const startRandom = seededRandom(seedFor(seed, "starts"));
     this.drawStartMs = () => minMs + startRandom() * (maxMs - minMs);
@@ -190,8 +194,14 @@ export class Platform implements ObjectHost {
   }
 
   #getObject(name: string, locationHint: string | undefined): VirtualObject {
-    const place = locationHint === undefined ? this.clock.current.place : getHintedPlace(locationHint);
-    const object = this.#objects.get(name) ?? new VirtualObject(name, place, this);
+    const known = this.#objects.get(name);
+    if (known !== undefined) return known;
+    const caller = this.clock.current.place;
+    const place =
+      locationHint === undefined
+        ? (findNearest(caller, this.#hosts) ?? caller)
+        : getHintedPlace(locationHint);
+    const object = new VirtualObject(name, place, this);
     this.#objects.set(name, object);
     return object;
   }

@@ -29,7 +29,9 @@ it("the README's demo starts a cluster that responds as shown", async () => {
   const blocks = findSectionBlocks(README, "Run the demo");
   expect(languages(blocks)).toEqual(["sh"]);
   const [loop] = blocks;
-  const expected = findSectionBlocks(`\n## top\n${README}`, "top").find(({ language }) => language === "text");
+  const expected = findSectionBlocks(`\n## top\n${README}`, "top").find(
+    ({ language }) => language === "text",
+  );
   const [opening] = README.split("\n## ");
   expect(opening).toContain("```sh\nnpm ci && npm start\nnpm ci && npm test\n```");
 
