@@ -13,7 +13,7 @@ const buildHelp = (
   usage: string,
 ): string => `Usage: ${usage} RULE [KEY] [--from DATE] [--to DATE] [--by PERIOD]
 
-Reports what clients have used under a rule with usage = true. Usage appears after about 20 seconds.
+Reports what clients have used under a rule with usage = true. The latest requests appear with a delay.
 
 KEY limits the report to one client. Pass - to read it from standard input.
 

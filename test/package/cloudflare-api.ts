@@ -54,7 +54,7 @@ async function startAccount(folder: string, home: string): Promise<Account> {
     response.end(JSON.stringify({ success: true, errors: [], messages: [], result: getResult(path, name) }));
   }).listen(0, "127.0.0.1");
   await once(server, "listening");
-  onTestFinished(() => void server.close());
+  onTestFinished(() => server.close().closeAllConnections());
   const variables = [
     `HOME=${home}`,
     `CLOUDFLARE_API_BASE_URL=http://127.0.0.1:${(server.address() as AddressInfo).port}/client/v4`,
