@@ -1,7 +1,6 @@
 /** Runs an `OwnerExtension` around the operations of `Accounts`, and adds its changes to their effects. */
 import type { Account } from "../shared/owner/account.ts";
 import {
-  type Accounts,
   getAccountName,
   type LeaseCall,
   type OwnerEffects,
@@ -11,18 +10,16 @@ import {
 import { decodeRow, encodeRow } from "../shared/owner/row.ts";
 import type { Command, CommandReply } from "../shared/protocol/commands.ts";
 import { after, type EpochMs, epochMs, later, NEVER, soonest } from "../shared/time.ts";
-import type { ObjectHost, OwnerExtension, OwnerHost } from "./plugin.ts";
+import type {
+  AccountStore,
+  AccountsWrapper,
+  NamedRows,
+  ObjectHost,
+  OwnerExtension,
+  OwnerHost,
+} from "./plugin.ts";
 
-type NamedRows = Iterable<readonly [name: string, row: unknown]>;
-
-/** The owner's accounts and their storage. */
-interface AccountStore {
-  readonly accounts: Accounts;
-  load(name: string): void;
-  write(name: string, row: Uint8Array): void;
-}
-
-export class ExtendedAccounts {
+export class ExtendedAccounts implements AccountsWrapper {
   readonly #host: ObjectHost;
   readonly #store: AccountStore;
   readonly #extension: OwnerExtension;

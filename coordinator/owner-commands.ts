@@ -25,9 +25,8 @@ import type { Alarm } from "./alarm.ts";
 import type { Announcer } from "./announcer.ts";
 import { Batcher } from "./batcher.ts";
 import { LINKS_PREFIX, readLinks } from "./counter-links.ts";
-import type { ExtendedAccounts } from "./extended-accounts.ts";
 import { addRetry } from "./list-retries.ts";
-import type { ObjectHost } from "./plugin.ts";
+import type { AccountsWrapper, ObjectHost } from "./plugin.ts";
 import type { ObjectPluginSet } from "./plugin-set.ts";
 import { WARNING_PREFIX } from "./warnings.ts";
 
@@ -80,7 +79,7 @@ type SlotEvent = "granted" | "settled";
 interface AccountStore {
   readonly accounts: Accounts;
   /** `undefined` without the usage plug-in. */
-  readonly extended: ExtendedAccounts | undefined;
+  readonly extended: AccountsWrapper | undefined;
   load(clients: readonly SurveyTarget[]): void;
   readRow(name: string): unknown;
   /** Writes the changed rows, and then sends the replies and announcements. */

@@ -32,11 +32,10 @@ import type { Alarm } from "./alarm.ts";
 import { Announcer } from "./announcer.ts";
 import { Batcher } from "./batcher.ts";
 import { addLink, deleteExpiredLinks } from "./counter-links.ts";
-import { ExtendedAccounts } from "./extended-accounts.ts";
 import { Journal } from "./journal.ts";
 import { runRetries } from "./list-retries.ts";
 import { OwnerCommands, type SurveyTarget } from "./owner-commands.ts";
-import type { ObjectHost, ObjectPluginName, OwnerObserver } from "./plugin.ts";
+import type { AccountsWrapper, ObjectHost, ObjectPluginName, OwnerObserver } from "./plugin.ts";
 import type { ObjectPluginSet } from "./plugin-set.ts";
 import { WarningSender } from "./warnings.ts";
 
@@ -72,7 +71,7 @@ export class OwnerRole implements OwnerMethods {
   readonly #plugins: ObjectPluginSet;
   readonly #observers: Partial<Record<ObjectPluginName, OwnerObserver | undefined>> = {};
   /** `undefined` without the usage plug-in. */
-  readonly #extended: ExtendedAccounts | undefined;
+  readonly #extended: AccountsWrapper | undefined;
   #unreadableReported = false;
 
   constructor({ ctx, env, alarm }: ObjectHost, plugins: ObjectPluginSet) {
@@ -82,14 +81,14 @@ export class OwnerRole implements OwnerMethods {
     this.#announcer = new Announcer(env);
     this.#warnings = new WarningSender(ctx, env);
     this.#plugins = plugins;
-    const extendOwner = plugins.get("usage")?.extendOwner;
-    this.#extended =
-      extendOwner &&
-      new ExtendedAccounts({ ctx, env, alarm }, extendOwner, {
+    this.#extended = plugins.get("usage")?.extendOwner?.(
+      { ctx, env, alarm },
+      {
         accounts: this.#accounts,
         load: (name) => this.#load(name),
         write: (name, row) => ctx.storage.kv.put(ROW_PREFIX + name, row),
-      });
+      },
+    );
     this.#commands = new OwnerCommands({ ctx, env, alarm }, plugins, this.#announcer, {
       accounts: this.#accounts,
       extended: this.#extended,
