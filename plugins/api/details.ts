@@ -3,6 +3,7 @@
 import { type Env, readSecret } from "../../platform/env.ts";
 import type { DeploymentDetails } from "../../shared/rules/counter-identity.ts";
 import type { ResolvedConfig } from "../../worker/engine/config.ts";
+import { listLimiters } from "../../worker/engine/rule-reader.ts";
 import { describeRotation } from "./secret-rotation.ts";
 
 export async function describeDeployment(env: Env, config: ResolvedConfig): Promise<DeploymentDetails> {
@@ -14,7 +15,7 @@ export async function describeDeployment(env: Env, config: ResolvedConfig): Prom
     if (result.status === "rejected") problems.add((result.reason as Error).message);
     else if (!result.value) missingSecrets.push(needed[index] as string);
   }
-  const limiters = config.listLimiters();
+  const limiters = listLimiters(config.bindings, config.settings);
   const ruleNames = limiters.flatMap(({ rules }) => rules.map(({ name }) => name));
   const rotation = await describeRotation(env, ruleNames).catch(
     ({ message }: Error) => void problems.add(message),
