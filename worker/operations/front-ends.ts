@@ -15,6 +15,7 @@
  * | Counting under another window | The option `window` | Not offered |
  * | A quota that the isolate can only estimate | Reported | `remaining` and its entry in `quotas` are absent |
  * | The dashboard's timeline (`Caller.publish`) | Omits changes | Shows commands |
+ * | A hash that is passed as a key (`Caller.unmarkedHashes`) | Treated as a key | Recognized in commands and adjustments |
  * | `admitted`, `how`, `resetAt`, `retryAfterSeconds` | Absent | Present, and deprecated |
  */
 

@@ -4,7 +4,7 @@
  */
 import type { CommandAction, CommandResult } from "../../shared/protocol/commands.ts";
 import { KEY_HASH_PATTERN } from "../engine/owners/named-key.ts";
-import { type Call, READ_STATE, type Scope, sendToOwner } from "./call.ts";
+import { type Call, READ_STATE, type Scope, sendToOwner, type UnmarkedHashes } from "./call.ts";
 import { listCandidates, rankUse } from "./candidates.ts";
 import { Counter } from "./counter.ts";
 
@@ -20,9 +20,8 @@ const listOwnCounters = (scope: Scope, call: Call): readonly Counter[] =>
 
 const isInUse = (account: CommandResult): boolean => rankUse(account) > 0;
 
-export const mayBeHash = (scope: Scope, call: Call): boolean =>
+const mayBeHash = (scope: Scope, call: Call): boolean =>
   !call.byHash &&
-  scope.caller.frontEnd.isOperator &&
   KEY_HASH_PATTERN.test(call.key) &&
   !listOwnCounters(scope, call).some(({ hasCounted }) => hasCounted);
 
@@ -44,8 +43,7 @@ async function isHash(scope: Scope, call: Call): Promise<boolean> {
   return !keyLookup.value && hashLookup;
 }
 
-/** For a read, and for a change that cannot be undone. */
-export const recognizeHash = async (scope: Scope, call: Call): Promise<Call> =>
+const recognizeHash = async (scope: Scope, call: Call): Promise<Call> =>
   mayBeHash(scope, call) && !(await isKnownKey(scope, call, READ_STATE)) && (await isHash(scope, call))
     ? { ...call, byHash: true }
     : call;
@@ -56,7 +54,7 @@ export const recognizeHash = async (scope: Scope, call: Call): Promise<Call> =>
  * @param sent the accounts of the key after the command
  * @param repeatLater repeats the command in the background, for the hash of a client that only the isolates know
  */
-export async function checkForHash(
+async function checkForHash(
   scope: Scope,
   call: Call,
   sent: Promise<readonly CommandResult[]>,
@@ -69,3 +67,5 @@ export async function checkForHash(
   scope.background.waitUntil(repeated.catch(() => {}));
   return false;
 }
+
+export const UNMARKED_HASHES: UnmarkedHashes = { mayBeHash, recognizeHash, checkForHash };
