@@ -40,6 +40,7 @@ interface AttachedPlugin {
 
 export class PluginRunner {
   readonly channels: readonly OutboxChannel[];
+  readonly clientNames: IsolateHooks["clientNames"];
   /** `undefined` without the usage plug-in, or if no rule records usage. */
   readonly usage: UsageRecorder | undefined;
   /** The part of `usage` that is called during a decision. It never throws. */
@@ -66,6 +67,7 @@ export class PluginRunner {
     this.usage = allHooks.find(({ usage }) => usage !== undefined)?.usage;
     this.meter = meter ?? (this.usage && this.#guardMeter(this.usage));
     this.retractDecision = allHooks.find((hooks) => hooks.retractDecision)?.retractDecision;
+    this.clientNames = allHooks.find((hooks) => hooks.clientNames)?.clientNames;
     this.audit = allHooks.find(({ audit }) => audit !== undefined)?.audit;
   }
 

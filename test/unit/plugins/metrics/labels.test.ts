@@ -1,6 +1,6 @@
 /** The readable keys of clients are dropped together with their clients. */
 import { describe, expect, it } from "vitest";
-import { LABELS_SWEEP_MIN, Labels } from "../../../../worker/engine/labels.ts";
+import { LABELS_SWEEP_MIN, Labels } from "../../../../plugins/metrics/labels.ts";
 
 describe("labels", () => {
   it("are dropped for evicted clients, and kept for current ones", () => {
