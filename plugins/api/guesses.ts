@@ -5,7 +5,6 @@
  */
 
 import { sleep } from "../../platform/timer.ts";
-import { describeFault } from "../../shared/fault.ts";
 import type { HostAndPath } from "../../shared/request/url.ts";
 import { parseRules, type Rule } from "../../shared/rules/rule.ts";
 import type { DurationMs } from "../../shared/time.ts";
@@ -13,7 +12,7 @@ import { after, between, durationMs, type EpochMs, epochMs, NEVER } from "../../
 import type { ResolvedConfig } from "../../worker/engine/config.ts";
 import type { Limiter } from "../../worker/engine/limiter.ts";
 import { getCurrentPop } from "../../worker/engine/location.ts";
-import { writeLog } from "../../worker/engine/log.ts";
+import { logFault, writeLog } from "../../worker/engine/log.ts";
 import type { WaitUntilContext } from "../../worker/engine/owners/wait-until.ts";
 import { WorkerRequestAttributes } from "../../worker/http/request-attributes.ts";
 
@@ -82,7 +81,7 @@ export class TokenGuessThrottle {
       );
       if (decision?.admitted === false) await this.#delay();
     } catch (error) {
-      writeLog("error", () => ({ event: "limiter-fault", ...describeFault(error) }));
+      logFault(error);
     }
   }
 

@@ -3,7 +3,7 @@ import { type Env, readSecret } from "../../platform/env.ts";
 import { describeWeakTokens } from "../../shared/keys/weak-secrets.ts";
 import { isSecretBinding } from "../../shared/rules/variable-kinds.ts";
 import { API_TOKEN_NAMES, type ApiTokenName } from "../../shared/rules/variable-table.ts";
-import { writeLog } from "../../worker/engine/log.ts";
+import { logConfigProblems, writeLog } from "../../worker/engine/log.ts";
 
 /** A rotated or deleted token works for this long. Without a cache, every wrong guess would be a call to the store. */
 const CACHE_MS = 10_000;
@@ -40,7 +40,7 @@ export class Tokens {
     const cached = this.#cache.get(name);
     if (cached !== undefined && Math.abs(readAt - cached.readAt) < CACHE_MS) return cached;
     const value = await readSecret(env, name).catch(({ message }: Error) => {
-      writeLog("error", () => ({ event: "bad-config", problems: [message] }));
+      logConfigProblems([message]);
       return undefined;
     });
     const result = { value, hasFailed: value === undefined, readAt };

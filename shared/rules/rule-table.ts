@@ -12,6 +12,7 @@
  */
 import { isConcurrencyLimit } from "../algorithms/table.ts";
 import { CALENDAR_UNITS } from "../calendar.ts";
+import { omitUndefined } from "../table.ts";
 import { isTable, PLAN_PATTERNS_FIELD, PLAN_SELECTOR_FIELD } from "./rule-schema.ts";
 
 /** Up to this limit a rule is exact by default. Otherwise five login attempts would become five in each isolate. */
@@ -102,6 +103,3 @@ function coverHead(conditions: unknown): unknown {
     ...(not !== undefined && { not: Array.isArray(not) ? not.map(coverHead) : coverHead(not) }),
   };
 }
-
-const omitUndefined = (fields: RawRule): RawRule =>
-  Object.fromEntries(Object.entries(fields).filter(([, value]) => value !== undefined));

@@ -3,7 +3,7 @@
 import { quote } from "../../shared/quote.ts";
 import { listExceptions } from "../../shared/rules/exceptions.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
-import { writeLog } from "./log.ts";
+import { logConfigProblems } from "./log.ts";
 
 /**
  * True if a request has passed through Cloudflare, but has no `cf`. A request that a test or a cron handler
@@ -21,5 +21,5 @@ export function reportLocationRules(rules: readonly Rule[]): void {
     (name) =>
       `rule ${quote(name)}: a condition on country or asn cannot match, because requests have no request.cf. Run the limiter in the Worker that receives them first`,
   );
-  if (problems.length > 0) writeLog("error", () => ({ event: "bad-config", problems }));
+  logConfigProblems(problems);
 }

@@ -1,6 +1,7 @@
 /** The isolate's log. `shared/log-events.ts` defines the events and limits their rate. */
 import { toIsoTime } from "../../platform/iso-time.ts";
 import { getTestHooks } from "../../platform/test-hooks.ts";
+import { describeFault } from "../../shared/fault.ts";
 import { EventLog, type LogEvent, MESSAGES_PAGE } from "../../shared/log-events.ts";
 import { escapeUnsafe } from "../../shared/quote.ts";
 import { epochMs } from "../../shared/time.ts";
@@ -22,4 +23,14 @@ export function writeLog(level: "warn" | "error", event: () => LogEvent): void {
   } catch {
     // A failure to log must not change the decision.
   }
+}
+
+/** Logs an internal error of the limiter. */
+export function logFault(error: unknown): void {
+  writeLog("error", () => ({ event: "limiter-fault", ...describeFault(error) }));
+}
+
+/** Logs the problems of a configuration, if there are any. */
+export function logConfigProblems(problems: readonly string[]): void {
+  if (problems.length > 0) writeLog("error", () => ({ event: "bad-config", problems }));
 }

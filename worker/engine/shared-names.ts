@@ -7,6 +7,7 @@
 import { quote } from "../../shared/quote.ts";
 import type { ParsedRules } from "../../shared/rules/rule.ts";
 import { createProblem } from "../../shared/rules/rule-problem.ts";
+import { addProblems } from "../../shared/rules/rule-sources.ts";
 import { hashVersion } from "../../shared/rules/rule-versions.ts";
 import { onReload } from "./reload.ts";
 
@@ -26,8 +27,5 @@ export function findSharedNames(parsed: ParsedRules): ParsedRules {
     const found = `${quote(rule.name)}, which is also the name of a different rule of another limiter, so both share one counter`;
     return createProblem(rule.name, "name", found, "a unique name");
   });
-  if (problems.length === 0) return parsed;
-  return parsed.ok
-    ? { ...parsed, ok: false, problems, skippedRules: [] }
-    : { ...parsed, problems: [...parsed.problems, ...problems] };
+  return addProblems(parsed, problems);
 }

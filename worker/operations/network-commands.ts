@@ -63,10 +63,7 @@ export function listNetworkTargets(
   // Code may pass on a value that a client has chosen, such as a user name. That must not affect other clients.
   if (!(isStated ?? (caller.frontEnd.isOperator || byHash || confirm))) return [];
   if (network && !isStated && isOneClient(first, key, network)) return [];
-  if (kind === "block" && network?.isWide && !confirm)
-    throw new BadRequest(
-      `key: ${describeWideNetwork(network)}. To ban it, pass confirm: true, or --force in the CLI`,
-    );
+  if (kind === "block" && !confirm) assertNotWide(network);
   if (!rules.all.some((other) => other.name === (rule.baseRuleName ?? name)))
     throw new BadRequest("window: the ban of a network applies to all windows, so leave this option out");
   return rules
@@ -167,4 +164,12 @@ export function toNetworkAccount(
     bannedUntil: until,
     override: null,
   };
+}
+
+/** Throws if a network is too wide to ban without confirmation. */
+export function assertNotWide(network: Network | undefined): void {
+  if (network?.isWide)
+    throw new BadRequest(
+      `key: ${describeWideNetwork(network)}. To ban it, pass confirm: true, or --force in the CLI`,
+    );
 }

@@ -10,7 +10,7 @@ import {
 import { quote } from "../../shared/quote.ts";
 import { ClientAddress } from "../../shared/request/address.ts";
 import { checkCallAccess } from "../../shared/rules/allow-deny.ts";
-import { describeWideNetwork, parseNetwork } from "../../shared/rules/network.ts";
+import { parseNetwork } from "../../shared/rules/network.ts";
 import { IP_PREFIX } from "../../shared/rules/request-key.ts";
 import {
   DEFAULT_HASHING,
@@ -34,6 +34,7 @@ import { ANNOUNCEMENT_WAIT_MS, describeAccount, describeBans, toAction } from ".
 import type { NetworkOption } from "./command-types.ts";
 import { Counter } from "./counter.ts";
 import {
+  assertNotWide,
   commandNetworks,
   describeMissed,
   TOO_MANY_NETWORKS,
@@ -96,10 +97,7 @@ export function resolveSiteTarget(
   const mayBeNetwork = kind === "inspect" || (isStated ?? (scope.caller.frontEnd.isOperator || confirm));
   if (range && !isOneClient(key) && !mayBeNetwork)
     throw new BadRequest(`key: ${range.text} is a network. To change its ban, pass network: true`);
-  if (kind === "block" && range?.isWide && !confirm)
-    throw new BadRequest(
-      `key: ${describeWideNetwork(range)}. To ban it, pass confirm: true, or --force in the CLI`,
-    );
+  if (kind === "block" && !confirm) assertNotWide(range);
   return toTarget(limiter, entry);
 }
 
