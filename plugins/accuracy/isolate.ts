@@ -4,6 +4,7 @@ import type { Rule } from "../../shared/rules/rule.ts";
 import type { OutboxChannel } from "../../worker/engine/hub/outbox.ts";
 import type { BuiltInPlugin } from "../../worker/engine/plugin.ts";
 import type { IsolateHooks, IsolateHost, PluginDefinition } from "../../worker/engine/plugin-hooks.ts";
+import { createSender } from "../common/channel-sender.ts";
 import { AuditSelection } from "./logic/audit-selection.ts";
 import { Observations } from "./logic/observations.ts";
 import { getAuditorName } from "./logic/report.ts";
@@ -13,6 +14,7 @@ function attach({ env, isolate, clients: { rules }, secrets }: IsolateHost): Iso
   const auditedKeys = new AuditSelection(secrets.audit);
   const observations = new Observations(isolate, rules);
   const channel: OutboxChannel<ObservationMessage> = {
+    createSender,
     topic: createObservationTopic(observations),
     call: ({ ruleIndex, body }) =>
       env.KEY_OWNER.getByName(getAuditorName((rules[ruleIndex] as Rule).version)).observe(body),

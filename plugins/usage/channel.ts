@@ -4,7 +4,8 @@ import type { Env } from "../../platform/env.ts";
 import { getHub } from "../../platform/hub.ts";
 import { withTimeout } from "../../platform/timer.ts";
 import { type DurationMs, durationMs } from "../../shared/time.ts";
-import { CALL_TIMEOUT, type OutboxChannel } from "../../worker/engine/hub/outbox.ts";
+import type { OutboxChannel } from "../../worker/engine/hub/outbox.ts";
+import { CALL_TIMEOUT, createSender } from "../common/channel-sender.ts";
 import { COLLECTOR_TIMEOUT, sendParts } from "./collector-calls.ts";
 import {
   parseRuleParts,
@@ -31,6 +32,7 @@ export async function sendToCollectors(env: Env, body: string): Promise<string> 
 }
 
 export const createUsageChannel = (env: Env, usage: PendingUsage): OutboxChannel<UsageMessage> => ({
+  createSender,
   topic: createUsageTopic(usage),
   usesSocket: true,
   timeoutMs: durationMs(HUB_TIMEOUT + COLLECTOR_TIMEOUT),

@@ -1,16 +1,14 @@
 /**
- * Sends the data that this isolate's plug-ins report.
- * `shared/hub/flush-scheduler.ts` decides what to send and when. A channel can use the WebSocket to the hub,
- * at a twentieth of the price of an RPC call. Without a connection its messages are sent by RPC, like all
- * others.
+ * Keeps one request context polling, so that this isolate's plug-ins can report their data.
+ * `shared/hub/flush-scheduler.ts` decides what to send and when, and `plugins/common/channel-sender.ts` sends it.
  *
  * An isolate changes its hub at most once, when it first learns its location. Its counters are cumulative, so
  * it starts new ones for the new hub.
  */
 
-import { sleep, withTimeout } from "../../../platform/timer.ts";
+import { sleep } from "../../../platform/timer.ts";
 import {
-  FlushScheduler,
+  type FlushScheduler,
   type OutboundMessage,
   type OutboundTopic,
   POLL_INTERVAL,
@@ -18,8 +16,7 @@ import {
 import { BRIEF_WATCH } from "../../../shared/hub/watch-schedule.ts";
 import type { Region } from "../../../shared/places/region.ts";
 import { after, type DurationMs, durationMs, type EpochMs, epochMs, NEVER } from "../../../shared/time.ts";
-import { writeLog } from "../log.ts";
-import { canCall, countCall } from "../owners/call-budget.ts";
+import { canCall } from "../owners/call-budget.ts";
 import { isBrief, type WaitUntilContext } from "../owners/wait-until.ts";
 
 /**
@@ -29,14 +26,10 @@ import { isBrief, type WaitUntilContext } from "../owners/wait-until.ts";
 export const FLUSH_SESSION_MAX: DurationMs = durationMs(27_000);
 
 /**
- * The same for a context that must end soon. Its last call then has BRIEF_CALL_TIMEOUT, so that it ends
+ * The same for a context that must end soon. Its last call then has a short timeout, so that it ends
  * within two seconds.
  */
 const BRIEF_SESSION_MAX: DurationMs = durationMs(BRIEF_WATCH.minMs + BRIEF_WATCH.finalPollMs);
-const BRIEF_CALL_TIMEOUT: DurationMs = durationMs(1_000);
-
-/** The timeout of a call. A distant hub needs a few hundred ms for a cold start. */
-export const CALL_TIMEOUT: DurationMs = durationMs(5_000);
 
 /**
  * A context whose timer has not fired for this long counts as cancelled. A false positive costs one extra
@@ -49,7 +42,7 @@ export interface OutboxChannel<Message extends OutboundMessage = OutboundMessage
   readonly topic: OutboundTopic<Message>;
   /** True if the hub also accepts the messages over its WebSocket. */
   readonly usesSocket?: boolean;
-  /** Set it if the receiver may delay its reply. The default is CALL_TIMEOUT. */
+  /** Set it if the receiver may delay its reply. The default is the sender's CALL_TIMEOUT. */
   readonly timeoutMs?: DurationMs;
   /** Returns the id under which the hub finds the last receipt, which it repeats on a new connection. */
   getSource?(): string;
@@ -58,6 +51,19 @@ export interface OutboxChannel<Message extends OutboundMessage = OutboundMessage
    * @param isUrgent true if the caller waits only a second for the reply
    */
   call(message: Message, region: Region, isUrgent: boolean): Promise<unknown>;
+  /**
+   * Creates the one sender that all channels of a limiter share. Every channel supplies the same function, so that a Worker
+   * without plug-ins does not contain it.
+   */
+  readonly createSender: (channels: readonly OutboxChannel[]) => OutboxSender;
+}
+
+export interface OutboxSender {
+  readonly scheduler: FlushScheduler;
+  /** @param hasHub false if the isolate has never listened to a hub */
+  sendDue(session: FlushSession, hasHub: boolean, now: EpochMs): void;
+  /** Handles a text message from the hub's WebSocket. */
+  onMessage(text: string): void;
 }
 
 /** A request context that sends the outbox's messages until it ends or another session starts. */
@@ -81,7 +87,8 @@ export const isCancelled = ({ aliveAt }: FlushSession, now: EpochMs): boolean =>
 
 export class Outbox {
   readonly #channels: readonly OutboxChannel[];
-  readonly #scheduler: FlushScheduler;
+  /** `undefined` without channels. Sessions still run then, because the hub's connection relies on their polls. */
+  readonly #sender: OutboxSender | undefined;
   /** The hub of this isolate, once it listens to one. */
   #hub: Region | undefined;
   #session: FlushSession | undefined;
@@ -94,7 +101,7 @@ export class Outbox {
   /** @param channels the channels of the plug-ins */
   constructor(channels: readonly OutboxChannel[]) {
     this.#channels = channels;
-    this.#scheduler = new FlushScheduler(this.#channels.map(({ topic }) => topic));
+    this.#sender = channels[0]?.createSender(channels);
   }
 
   /** The id by which the hub finds its last receipt. It is empty if no channel gets receipts. */
@@ -104,8 +111,8 @@ export class Outbox {
 
   /** Sets the time between this isolate's turns to report. With 0, it may report at every poll. */
   setReportInterval(intervalMs: DurationMs): void {
-    const { turns } = this.#scheduler;
-    if (intervalMs !== turns.intervalMs) turns.update(intervalMs, Math.random());
+    const turns = this.#sender?.scheduler.turns;
+    if (turns !== undefined && intervalMs !== turns.intervalMs) turns.update(intervalMs, Math.random());
   }
 
   /**
@@ -130,7 +137,7 @@ export class Outbox {
    */
   ensureFlushing(region: Region, now: EpochMs, ctx: WaitUntilContext): void {
     if (this.#session !== undefined && isCancelled(this.#session, now)) this.#abandon();
-    if (!this.#scheduler.needsContext(now) || !canCall(ctx, now)) return;
+    if (!this.#sender?.scheduler.needsContext(now) || !canCall(ctx, now)) return;
     const brief = isBrief(ctx);
     this.#startSession(
       this.#hub ?? region,
@@ -158,7 +165,7 @@ export class Outbox {
     };
     if (!brief || this.#session === undefined) this.#pollAt = after(now, POLL_INTERVAL);
     this.#session = session;
-    this.#scheduler.begin(now, endsAt);
+    this.#sender?.scheduler.begin(now, endsAt);
     ctx.waitUntil(this.#run(session));
     return session;
   }
@@ -171,8 +178,7 @@ export class Outbox {
       session.aliveAt = now;
       this.#pollAt = after(now, POLL_INTERVAL);
       if (session.socket === undefined && !canCall(session.background, now)) return this.#abandon();
-      for (const message of this.#scheduler.takeDue(now, this.#hub !== undefined))
-        this.#send(message, session);
+      this.#sender?.sendDue(session, this.#hub !== undefined, now);
       session.onPoll?.();
     }
     // Drop the reference, so that nothing of the request stays in memory after it ends.
@@ -182,48 +188,17 @@ export class Outbox {
   /** Lets the next request take over. Unacknowledged messages are sent again. */
   #abandon(): void {
     this.#session = undefined;
-    this.#scheduler.abandon();
-  }
-
-  #send(message: OutboundMessage, session: FlushSession): void {
-    const { socket, background: ctx } = session;
-    const channel = this.#channels.find(({ topic }) => topic.method === message.method) as OutboxChannel;
-    // A brief connection would close before a delayed reply.
-    const missesReply = session.isBrief && channel.timeoutMs !== undefined;
-    if (socket === undefined || channel.usesSocket !== true || missesReply)
-      ctx.waitUntil(this.#call(channel, message, session));
-    else
-      try {
-        socket.send(message.body);
-      } catch {
-        // The connection has just closed. Unacknowledged messages are sent again.
-      }
-  }
-
-  async #call(
-    channel: OutboxChannel,
-    message: OutboundMessage,
-    { hub, background: ctx, isBrief: brief }: FlushSession,
-  ): Promise<void> {
-    // A hub of an older release may lack the method, which counts as a failed call.
-    const call = async () => ({ value: await countCall(ctx, () => channel.call(message, hub, brief)) });
-    const timeoutMs = brief ? BRIEF_CALL_TIMEOUT : (channel.timeoutMs ?? CALL_TIMEOUT);
-    const reply = await withTimeout(call(), timeoutMs).catch(() => undefined);
-    this.#logRefusal(this.#scheduler.onReply(message, reply, epochMs(Date.now())));
+    this.#sender?.scheduler.abandon();
   }
 
   /** Handles a text message from the hub's WebSocket. */
   onMessage(text: string): void {
-    this.#logRefusal(this.#scheduler.onMessage(text));
-  }
-
-  #logRefusal(error: string | undefined): void {
-    if (error !== undefined) writeLog("error", () => ({ event: "report-refused", error }));
+    this.#sender?.onMessage(text);
   }
 
   /** Called when a session's connection has closed. */
   onDisconnect(session: FlushSession): void {
     session.socket = undefined;
-    if (session === this.#session) this.#scheduler.onDisconnect();
+    if (session === this.#session) this.#sender?.scheduler.onDisconnect();
   }
 }

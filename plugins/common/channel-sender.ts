@@ -1,0 +1,67 @@
+/**
+ * Sends the messages of the plug-ins' channels, in the sessions of the outbox. A channel can use the WebSocket to the hub,
+ * at a twentieth of the price of an RPC call. Without a connection its messages are sent by RPC, like all others.
+ */
+import { withTimeout } from "../../platform/timer.ts";
+import { FlushScheduler, type OutboundMessage } from "../../shared/hub/flush-scheduler.ts";
+import { type DurationMs, durationMs, type EpochMs, epochMs } from "../../shared/time.ts";
+import type { FlushSession, OutboxChannel, OutboxSender } from "../../worker/engine/hub/outbox.ts";
+import { writeLog } from "../../worker/engine/log.ts";
+import { countCall } from "../../worker/engine/owners/call-budget.ts";
+
+/** The timeout of a call. A distant hub needs a few hundred ms for a cold start. */
+export const CALL_TIMEOUT: DurationMs = durationMs(5_000);
+
+/** The timeout of a call in a brief session, whose context must end within two seconds. */
+const BRIEF_CALL_TIMEOUT: DurationMs = durationMs(1_000);
+
+export const createSender = (channels: readonly OutboxChannel[]): OutboxSender => new ChannelSender(channels);
+
+class ChannelSender implements OutboxSender {
+  readonly scheduler: FlushScheduler;
+  readonly #channels: readonly OutboxChannel[];
+
+  constructor(channels: readonly OutboxChannel[]) {
+    this.scheduler = new FlushScheduler(channels.map(({ topic }) => topic));
+    this.#channels = channels;
+  }
+
+  sendDue(session: FlushSession, hasHub: boolean, now: EpochMs): void {
+    for (const message of this.scheduler.takeDue(now, hasHub)) this.#send(message, session);
+  }
+
+  #send(message: OutboundMessage, session: FlushSession): void {
+    const { socket, background: ctx } = session;
+    const channel = this.#channels.find(({ topic }) => topic.method === message.method) as OutboxChannel;
+    // A brief connection would close before a delayed reply.
+    const missesReply = session.isBrief && channel.timeoutMs !== undefined;
+    if (socket === undefined || channel.usesSocket !== true || missesReply)
+      ctx.waitUntil(this.#call(channel, message, session));
+    else
+      try {
+        socket.send(message.body);
+      } catch {
+        // The connection has just closed. Unacknowledged messages are sent again.
+      }
+  }
+
+  async #call(
+    channel: OutboxChannel,
+    message: OutboundMessage,
+    { hub, background: ctx, isBrief: brief }: FlushSession,
+  ): Promise<void> {
+    // A hub of an older release may lack the method, which counts as a failed call.
+    const call = async () => ({ value: await countCall(ctx, () => channel.call(message, hub, brief)) });
+    const timeoutMs = brief ? BRIEF_CALL_TIMEOUT : (channel.timeoutMs ?? CALL_TIMEOUT);
+    const reply = await withTimeout(call(), timeoutMs).catch(() => undefined);
+    this.#logRefusal(this.scheduler.onReply(message, reply, epochMs(Date.now())));
+  }
+
+  onMessage(text: string): void {
+    this.#logRefusal(this.scheduler.onMessage(text));
+  }
+
+  #logRefusal(error: string | undefined): void {
+    if (error !== undefined) writeLog("error", () => ({ event: "report-refused", error }));
+  }
+}
