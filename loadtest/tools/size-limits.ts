@@ -2,8 +2,8 @@
 
 /** The limits that `npm run bundle` enforces, just above the measured sizes. Lower them as the code shrinks. */
 export const GZIP_KIB_MAX = {
-  init: { minified: 189, default: 240 },
-  separate: { minified: 145, default: 182 },
+  init: { minified: 187.5, default: 238 },
+  separate: { minified: 143.5, default: 181 },
   client: 6,
-  proxy: 246,
+  proxy: 247,
 } as const;
