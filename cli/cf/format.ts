@@ -1,7 +1,8 @@
 /** Formats settings as the TypeScript of a `cloudflare.config.ts`. */
+
+import type { ProblemPath } from "../../shared/rules/rule-problem.ts";
 import { isTable } from "../../shared/rules/rule-schema.ts";
-import type { Addition, Snippet } from "../check/additions.ts";
-import { type Config, readScopes } from "../check/worker-config.ts";
+import type { Config, Scope } from "../check/worker-config.ts";
 import { applyConfigChange, type ConfigChange } from "../init/config-change.ts";
 import { splitScope } from "./read.ts";
 import { toCamelCase, toCfChange } from "./settings.ts";
@@ -55,22 +56,22 @@ export function formatValue(value: unknown, at: readonly string[], style: Style,
 const applyToWorker = (worker: Config, change: ConfigChange): Config =>
   applyConfigChange(worker, toCfChange(change, worker));
 
-/** Formats the additions to each deployment as fields of its `worker`. They need no import. */
-export function buildCfSnippets(config: Config, additions: readonly Addition[]): readonly Snippet[] {
-  return readScopes(config).flatMap(({ env, isPreview, at: into, workerName }) => {
-    const { name: _name, ...fields } = additions
-      .map((addition) => ({ ...addition, ...splitScope([...addition.into, ...addition.at]) }))
-      .filter((change) => change.env === env && change.isPreview === isPreview)
-      .reduce<Config>(applyToWorker, { name: workerName });
-    const lines = Object.entries(fields).map(
-      ([key, value]) => `${key}: ${formatValue(value, ["worker", key], { step: "  ", helpers: [] }, "")},`,
-    );
-    return lines.length === 0 ? [] : [{ into, text: lines.join("\n"), replaces: [] }];
-  });
+/** Formats the changes that concern one deployment as fields of its `worker`. They need no import. */
+export function formatWorkerFields(
+  { env, isPreview, workerName }: Scope,
+  changes: readonly ConfigChange[],
+): string {
+  const { name: _name, ...fields } = changes
+    .map((change) => ({ ...change, ...splitScope(change.at) }))
+    .filter((change) => change.env === env && change.isPreview === isPreview)
+    .reduce<Config>(applyToWorker, { name: workerName });
+  return Object.entries(fields)
+    .map(([key, value]) => `${key}: ${formatValue(value, ["worker", key], { step: "  ", helpers: [] }, "")},`)
+    .join("\n");
 }
 
 /** Names the place of a snippet. */
-export function describeWorker(file: string, into: Snippet["into"]): string {
+export function describeWorker(file: string, into: ProblemPath): string {
   const { env, isPreview } = splitScope(into);
   const mode = env === undefined ? "" : ` in the mode ${JSON.stringify(env)}`;
   return `the \`worker\` of ${file}${isPreview ? " for previews" : ""}${mode}`;

@@ -3,7 +3,7 @@ import { dirname, isAbsolute, relative, resolve, sep } from "node:path";
 import { isDeepStrictEqual } from "node:util";
 import { quote } from "../../shared/quote.ts";
 import type { ProblemPath } from "../../shared/rules/rule-problem.ts";
-import type { Source } from "../check/source.ts";
+import type { PositionLookup } from "../check/positions.ts";
 import { usesVitePlugin } from "../check/vite.ts";
 import type { Config } from "../check/worker-config.ts";
 import { fail } from "../terminal/run.ts";
@@ -71,7 +71,11 @@ export function splitScope(path: ProblemPath): ScopedPath {
   return { env, isPreview, at: at.slice(Number(isPreview)) };
 }
 
-export function parseCfSource(file: string, text: string, mode?: string): Source {
+export function readCfConfig(
+  file: string,
+  text: string,
+  mode?: string,
+): { readonly config: Config; readonly findPosition: PositionLookup["find"] } {
   const deployments = listDeployments(file, text, mode);
   const usesVite = usesVitePlugin(dirname(file));
   const find = (env: string | undefined, isPreview: boolean): CfDeployment | undefined =>
@@ -90,11 +94,7 @@ export function parseCfSource(file: string, text: string, mode?: string): Source
   const env = Object.fromEntries(modes.map((name) => [name, { ...unset, ...convert(name) }]));
   const program = parseProgram(text);
   return {
-    file,
-    format: "cf",
-    text,
     config: { ...top, ...(modes.length > 0 && { env }) },
-    rulesIn: undefined,
     findPosition(path) {
       const { env, isPreview, at } = splitScope(path);
       const context = find(env, isPreview)?.context;

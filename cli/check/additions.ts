@@ -6,10 +6,10 @@
 import { parse, stringify } from "smol-toml";
 import type { ProblemPath } from "../../shared/rules/rule-problem.ts";
 import { isTable } from "../../shared/rules/rule-schema.ts";
-import { buildCfSnippets } from "../cf/format.ts";
+import { formatWorkerFields } from "../cf/format.ts";
 import { getValueAt } from "../init/config-change.ts";
 import type { Source } from "./source.ts";
-import type { Config } from "./worker-config.ts";
+import { type Config, readScopes } from "./worker-config.ts";
 
 export interface Addition {
   /** The path of the table to add to: the top level of the file, or an environment. */
@@ -48,6 +48,11 @@ export function buildSnippets(source: Source, additions: readonly Addition[]): r
     groups.set(key, [...(groups.get(key) ?? []), addition]);
   }
   return [...groups.values()].flatMap((group) => buildJsonSnippet(source.config, group));
+}
+
+function buildCfSnippets(config: Config, additions: readonly Addition[]): readonly Snippet[] {
+  const changes = additions.map(({ into, at, ...rest }) => ({ ...rest, at: [...into.map(String), ...at] }));
+  return readScopes(config).flatMap((scope) => toSnippets(scope.at, formatWorkerFields(scope, changes), []));
 }
 
 function nestInExistingVars(config: Config, { into, at, ...rest }: Addition): Addition {

@@ -6,7 +6,7 @@ import type { ProblemPath } from "../../shared/rules/rule-problem.ts";
 import { isTable } from "../../shared/rules/rule-schema.ts";
 import { isRuleTable } from "../../shared/rules/rule-table.ts";
 import { extractRules } from "../../shared/rules/rules-text.ts";
-import { parseCfSource } from "../cf/read.ts";
+import { readCfConfig } from "../cf/read.ts";
 import { fail } from "../terminal/run.ts";
 import { isCfConfig } from "../terminal/wrangler-files.ts";
 import { readJson } from "./json.ts";
@@ -32,7 +32,8 @@ export interface Source {
 export const readSource = (file: string, env?: string): Source => parseSource(file, readUtf8(file), env);
 
 export function parseSource(file: string, text: string, env?: string): Source {
-  if (isCfConfig(file)) return parseCfSource(file, text, env);
+  if (isCfConfig(file))
+    return { file, format: "cf", text, rulesIn: undefined, ...readCfConfig(file, text, env) };
   const extension = extname(file).toLowerCase();
   const isJson = extension === ".json" || extension === ".jsonc";
   if (!isJson && extension !== ".toml")

@@ -6,11 +6,12 @@
 
 import { basename, dirname, join } from "node:path";
 import { planCfPackage } from "../cf/project.ts";
+import { isUnguarded } from "../check/related-workers.ts";
 import { readSource, type Source } from "../check/source.ts";
 import { type Config, readScopes, type Scope } from "../check/worker-config.ts";
 import { isFile } from "../terminal/manifest.ts";
 import { listEntries } from "../terminal/project-files.ts";
-import { formatGuardCommand, isUnguarded, isWorkerName } from "../terminal/workers-builds.ts";
+import { formatGuardCommand, isWorkerName } from "../terminal/workers-builds.ts";
 import type { WranglerFeatures } from "../terminal/wrangler-version.ts";
 import { type ConfigChange, getValueAt } from "./config-change.ts";
 import { planConfigFile } from "./config-file.ts";

@@ -2,21 +2,12 @@
  * Keeps a second Worker from replacing the application. In Workers Builds, Wrangler uploads every configuration under
  * the name of the Worker that the build belongs to, and only warns about it.
  */
-import { dirname, resolve } from "node:path";
-import type { Source } from "../check/source.ts";
 
 /** Workers Builds sets this variable to that name. */
 export const BUILD_NAME_VARIABLE = "WRANGLER_CI_OVERRIDE_NAME";
 
 export const isWorkerName = (name: unknown): name is string =>
   typeof name === "string" && /^[\w-]+$/.test(name);
-
-/** Whether a Wrangler configuration in a subfolder of the application lacks the guard. */
-export const isUnguarded = (site: Source, { file, format, config }: Source): boolean =>
-  format !== "cf" &&
-  resolve(dirname(file), "..") === resolve(dirname(site.file)) &&
-  isWorkerName(config.name) &&
-  !String(Object(config.build).command).includes(BUILD_NAME_VARIABLE);
 
 const formatRefusal = (name: string): string =>
   `Only a build of ${name} may upload this Worker. See Workers Builds in docs/operations/deployments.md of Onecount.`;

@@ -231,6 +231,11 @@ describe("check", () => {
     });
   });
 
+  it("reads the limit on subrequests", () => {
+    const text = program(limited("5", "limits: { subrequests: 10 },"));
+    expect(check({ [FILE]: text }).stdout).toContain("#subrequest-limit");
+  });
+
   it("names the settings and the commands of cf", () => {
     const assets = 'assets: { notFoundHandling: "single-page-application", runWorkerFirst: ["/other"] },';
     const { stdout } = check({ [FILE]: program(limited("5", assets)) });
