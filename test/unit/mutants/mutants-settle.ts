@@ -68,6 +68,7 @@ export const SETTLE_MUTANTS: readonly Mutant[] = [
       ),
       edit("owner/queue-commands.ts", "if (isHeld) confirmSlot(", "if (isHeld && slot) confirmSlot("),
       edit("owner/queue-commands.ts", "if (isHeld) chargeSlots(", "if (isHeld && slot) chargeSlots("),
+      edit("owner/queue-commands.ts", "if (isHeld && spent <", "if (isHeld && slot && spent <"),
       edit("owner/queue-commands.ts", "(cost ?? slot.cost)", "(cost ?? 0)"),
     ],
     caughtBy,
