@@ -142,3 +142,17 @@ function readRuleNames(argument: NodePath): readonly NodePath[] {
     ...fields.flatMap((field) => getChildren(field, "value")),
   ].flatMap(readRuleNames);
 }
+
+/** For an application that binds a limiter, but creates another one in its code. Declaring a class there cannot be rolled back. */
+export function adviseOnUnusedBinding({ config }: Source): string | undefined {
+  const scopes = readScopes(config);
+  const [bound] = scopes.flatMap(({ limiterService }) => limiterService ?? []);
+  const hasOwnSetup = scopes.some(
+    ({ vars, declared, objects }) =>
+      vars.RULES !== undefined ||
+      declared.classes.has("KeyOwner") ||
+      objects.some(({ name }) => name === "KEY_OWNER"),
+  );
+  if (bound === undefined || hasOwnSetup) return undefined;
+  return `\nThis Worker binds the limiter of ${quote(bound.service)}. To use it, call connectLimiter from "onecount/service" instead of\ncreateLimiter, and remove the export of KeyOwner.`;
+}

@@ -251,3 +251,26 @@ it("check finds a binding that cannot work", async () => {
   rmSync("limiter", { recursive: true });
   expect(check().stderr).toContain('are in the Worker "shop-limiter"');
 });
+
+it("check points to connectLimiter if the application has pasted a sample with createLimiter", async () => {
+  writeWorker();
+  await init("--service");
+  write({
+    "index.ts":
+      'import { createLimiter } from "onecount";\nexport default createLimiter().protect({ fetch() {} });',
+  });
+  const { status, stderr } = check();
+  expect([status, stderr]).toEqual([1, expect.stringContaining("call connectLimiter")]);
+  expect(stderr).not.toContain("Add this");
+});
+
+it("--dashboard says how to start both Workers, also without the demo rule", async () => {
+  writeWorker();
+  await init("--service");
+  write({
+    "limiter/wrangler.json": read("limiter/wrangler.json")
+      .replace("/onecount-demo", "/api")
+      .replace('"demo"', '"api"'),
+  });
+  expect((await init("--dashboard")).stdout).toMatch(/--port 8788\n.*\n {2}npx wrangler dev\n/s);
+});
