@@ -65,7 +65,10 @@ it("both collectors erase a client's usage, and neither replication nor a late r
   const query = { from: now - 31, to: now + 1, by: "month" } as const;
   const listUsage = async (collector: typeof a): Promise<readonly string[]> => {
     const rows = (await collector.usage(query)) as unknown as readonly UsageResultRow[];
-    return rows.map(([key, , admitted, , label]) => `${key} ${admitted} ${label}`);
+    // At the start of a month, a client has two rows.
+    const sum = (client: string) =>
+      rows.reduce((total, [key, , admitted]) => total + (key === client ? admitted : 0), 0);
+    return rows.map(([key, , , , label]) => `${key} ${sum(key)} ${label}`);
   };
   expect(await a.forget(["ann"])).toBe(
     new Set([now - 30, now - 1].map((hour) => Math.floor(hour / 24))).size,
