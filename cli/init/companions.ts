@@ -10,7 +10,7 @@ import { isUnguarded } from "../check/related-workers.ts";
 import { readSource, type Source } from "../check/source.ts";
 import { type Config, readScopes, type Scope } from "../check/worker-config.ts";
 import { isFile } from "../terminal/manifest.ts";
-import { listEntries } from "../terminal/project-files.ts";
+import { listEntries, OBJECTS_FOLDER, PROXY_FOLDER } from "../terminal/project-files.ts";
 import { formatGuardCommand, isWorkerName } from "../terminal/workers-builds.ts";
 import type { WranglerFeatures } from "../terminal/wrangler-version.ts";
 import { type ConfigChange, getValueAt } from "./config-change.ts";
@@ -20,9 +20,6 @@ import { type FileChange, readTextIfExists } from "./files.ts";
 import { MINIFY_SETTINGS } from "./minify.ts";
 import { LEAN_ENTRY, renderEntry } from "./new-entry.ts";
 import { refuse } from "./refusal.ts";
-
-export const PROXY_FOLDER = "limiter";
-export const OBJECTS_FOLDER = "limiter-objects";
 
 export interface Companion {
   /** The companion's configuration. It has no `text` if the file does not exist yet. */

@@ -3,9 +3,14 @@ import { existsSync } from "node:fs";
 import { dirname, join, relative, resolve } from "node:path";
 import { escapeUnsafe } from "../../shared/quote.ts";
 import { readManifest } from "../terminal/manifest.ts";
-import { findOwnConfig, listConfigsBelow, listNamedConfigs } from "../terminal/project-files.ts";
+import {
+  findOwnConfig,
+  listConfigsBelow,
+  listNamedConfigs,
+  OBJECTS_FOLDER,
+  PROXY_FOLDER,
+} from "../terminal/project-files.ts";
 import { findGeneratedConfig, findProjectConfig } from "../terminal/wrangler-files.ts";
-import { OBJECTS_FOLDER, PROXY_FOLDER } from "./companions.ts";
 import { readTextIfExists } from "./files.ts";
 import { ask, canAsk } from "./prompt.ts";
 import { INIT_COMMAND, refuse } from "./refusal.ts";

@@ -16,9 +16,10 @@ import { analyzeCode, type CodeAnalysis, getModules } from "../source/analysis.t
 import { recognizeHandler } from "../source/default-export.ts";
 import { addSourceRules } from "../source/rules-in-code.ts";
 import { isFile } from "../terminal/manifest.ts";
+import { PROXY_FOLDER } from "../terminal/project-files.ts";
 import { detectWranglerFeatures } from "../terminal/wrangler-version.ts";
 import { formatConfigFlag, isDefaultConfig } from "./commands.ts";
-import { getCompanionName, PROXY_FOLDER, planBuildGuard, planServiceWorker } from "./companions.ts";
+import { getCompanionName, planBuildGuard, planServiceWorker } from "./companions.ts";
 import type { ConfigChange } from "./config-change.ts";
 import { planConfigFile } from "./config-file.ts";
 import { planDemoRouting, planFlag, planRpcFlag, removeDuplicates } from "./config-plan.ts";

@@ -4,6 +4,10 @@ import { basename, dirname, join } from "node:path";
 import { isFile } from "./manifest.ts";
 import { CONFIG_NAMES, findCfConfig } from "./wrangler-files.ts";
 
+/** The subfolders in which `init` creates a second Worker. */
+export const PROXY_FOLDER = "limiter";
+export const OBJECTS_FOLDER = "limiter-objects";
+
 /** Folders that hold dependencies, caches or build output. */
 const GENERATED_FOLDER = /^(?:\..*|node_modules|dist|build|out|target|coverage|vendor)$/;
 const DEPTH_MAX = 6;

@@ -1,4 +1,4 @@
-import { existsSync, readFileSync, rmSync } from "node:fs";
+import { existsSync, readFileSync, renameSync, rmSync } from "node:fs";
 import { beforeEach, expect, it } from "vitest";
 import { checkRules } from "../../../../cli/check/command.ts";
 import { readSource } from "../../../../cli/check/source.ts";
@@ -273,4 +273,14 @@ it("--dashboard says how to start both Workers, also without the demo rule", asy
       .replace('"demo"', '"api"'),
   });
   expect((await init("--dashboard")).stdout).toMatch(/--port 8788\n.*\n {2}npx wrangler dev\n/s);
+});
+
+it("check prints the guard for a limiter in a folder that init does not manage", async () => {
+  writeWorker();
+  await init("--service");
+  write({ "limiter/wrangler.json": { ...JSON.parse(read("limiter/wrangler.json")), build: undefined } });
+  renameSync("limiter", "limits");
+  const { stdout } = check();
+  expect(stdout).toContain("build.command: node -e");
+  expect(stdout).not.toContain("onecount init");
 });
