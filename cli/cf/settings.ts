@@ -9,7 +9,6 @@ import { filterTables } from "../check/classes.ts";
 import { SECRETS_STORE } from "../check/other-bindings.ts";
 import type { Config } from "../check/worker-config.ts";
 import { applyConfigChange, type ConfigChange, nestUnderKeys } from "../init/config-change.ts";
-import { isCfConfig } from "../terminal/wrangler-files.ts";
 import type { CfSettings } from "./evaluate.ts";
 
 const toSnakeCase = (name: string): string => name.replace(/[A-Z]/g, "_$&").toLowerCase();
@@ -129,21 +128,4 @@ export function toCfChange(change: ConfigChange, worker: Config): ConfigChange {
   if (variable in Object(worker.env)) return { ...change, at: ["env", variable, "value", ...rest] };
   const whole = nestUnderKeys(rest, isItem ? [value] : value);
   return bind(variable, { type: typeof whole === "string" ? "text" : "json", value: whole });
-}
-
-const SETTING_NAME =
-  /\b(?:run_worker_first|not_found_handling|workers_dev|preview_urls|compatibility_(?:date|flags)|no_bundle)\b/g;
-
-const SECRET_COMMAND = /(?:(openssl rand [\w -]+) \| )?\bwrangler secret put (\w+)/g;
-
-/** For a configuration of `cf`, rewrites advice with the names of its settings and commands. */
-export function adaptAdvice(file: string, text: string): string {
-  if (!isCfConfig(file)) return text;
-  return text
-    .replace(SETTING_NAME, toCamelCase)
-    .replace(
-      SECRET_COMMAND,
-      (_match, generator: string | undefined, name: string) =>
-        `cf workers secrets update ${name} --worker NAME --type secret_text --text ${generator === undefined ? "VALUE" : `$(${generator})`}`,
-    );
 }

@@ -5,6 +5,7 @@
 import { quote } from "../../shared/quote.ts";
 import type { ProblemPath } from "../../shared/rules/rule-problem.ts";
 import type { CodeAnalysis } from "../source/analysis.ts";
+import type { Tool } from "../terminal/tool.ts";
 import { EXPORTS_WRANGLER, isAtLeast } from "../terminal/wrangler-version.ts";
 import type { Addition } from "./additions.ts";
 import { isCompatibilityDate, type ObjectBinding, type Scope } from "./worker-config.ts";
@@ -36,6 +37,7 @@ export const canReachOwner = ({ hasExports, objects }: Scope): boolean =>
 const SQLITE = { type: "durable-object", storage: "sqlite" };
 
 interface BindingContext extends Pick<CodeAnalysis, "unexported"> {
+  readonly tool?: Tool;
   /** The installed version of Wrangler. */
   readonly wrangler?: string | undefined;
   /** Whether a file that declares no class yet should get `migrations` instead of `exports`. */
@@ -44,7 +46,7 @@ interface BindingContext extends Pick<CodeAnalysis, "unexported"> {
 
 export function findBindingProblems(
   scope: Scope,
-  { unexported, wrangler, prefersMigrations = false }: BindingContext,
+  { unexported, tool, wrangler, prefersMigrations = false }: BindingContext,
 ): readonly BindingProblem[] {
   const bound = Object.entries(BINDINGS).flatMap(([name, wanted]) => {
     const binding = scope.objects.find((object) => object.name === name);
@@ -61,7 +63,7 @@ export function findBindingProblems(
   if (isOldWrangler && needed.size > 0 && scope.declared.by.join() === "exports")
     return [buildOldWranglerProblem(scope, wrangler)];
   return [
-    ...findDateProblems(scope),
+    ...(tool === undefined ? [] : findDateProblems(scope, tool)),
     ...findMigrationProblems(scope),
     ...own.flatMap(({ binding, name, wanted }) => findClassProblems(binding, name, wanted)),
     ...findDeclarationProblems(scope, [...needed], needsMigrations),
@@ -71,13 +73,13 @@ export function findBindingProblems(
 }
 
 /** The compatibility date decides whether the Worker needs a binding. */
-function findDateProblems({
-  compatibilityDate: date,
-  compatibilityDateAt: at,
-}: Scope): readonly BindingProblem[] {
+function findDateProblems(
+  { compatibilityDate: date, compatibilityDateAt: at }: Scope,
+  tool: Tool,
+): readonly BindingProblem[] {
   if (date === undefined || isCompatibilityDate(date)) return [];
   const found = date instanceof Date ? "a date without quotes" : quote(date);
-  const message = `compatibility_date: expected an existing date in the form "YYYY-MM-DD", got ${found}`;
+  const message = `${tool.setting("compatibility_date")}: expected an existing date in the form "YYYY-MM-DD", got ${found}`;
   return [{ binding: "compatibility_date", message, at, additions: [] }];
 }
 

@@ -1,6 +1,5 @@
 /** Checks the rules of a parsed file and returns the findings as data. */
 
-import { dirname } from "node:path";
 import { explainBound } from "../../shared/rules/guarantee.ts";
 import { getConfiguredName, type Rule } from "../../shared/rules/rule.ts";
 import type { ProblemPath, RuleProblem } from "../../shared/rules/rule-problem.ts";
@@ -33,6 +32,7 @@ import { type ConfiguredRuleSet, type RuleSetOptions, readRuleSets } from "./rul
 import { explainRuleOptions } from "./rule-warnings/explain-options.ts";
 import { buildFormatSuffixNotes } from "./rule-warnings/formats.ts";
 import { groupRuleVariants } from "./rule-warnings/rule-groups.ts";
+import { type Deployment, listDeployments } from "./scopes.ts";
 import type { Source } from "./source.ts";
 import { findUnusedVariableWarnings } from "./source-rule-findings.ts";
 import { findSubrequestWarnings } from "./subrequests.ts";
@@ -133,13 +133,14 @@ export function getRuleLists(source: Source, options: CheckOptions): readonly Ru
 export function checkSource(source: Source, options: CheckOptions = {}): CheckReport {
   const { mix = DEFAULT_TRAFFIC_MIX, code = { files: [] } } = options;
   const { scopes, parts: ownParts } = readRuleSets(source, options);
+  const checked = scopes?.checked ?? [];
   const { client } = options;
-  const getReceiver = ({ scope }: ConfiguredRuleSet): Scope | undefined =>
-    client === undefined ? scope : readScopes(client.config).find(({ env }) => env === scope?.env);
+  const getReceiver = ({ scope }: ConfiguredRuleSet): Deployment | undefined =>
+    client === undefined ? scope : listDeployments(client).find(({ env }) => env === scope?.env);
   const parts = ownParts.map((ruleSet) =>
     client === undefined
       ? ruleSet
-      : { ...ruleSet, served: readServedAssets(getReceiver(ruleSet)?.assets, dirname(client.file)) },
+      : { ...ruleSet, served: readServedAssets(getReceiver(ruleSet)?.assets, client.file) },
   );
   /**
    * Adds a line and a column to a finding. The finding's path must be relative to the top level of `from`.
@@ -214,7 +215,7 @@ export function checkSource(source: Source, options: CheckOptions = {}): CheckRe
     ),
   );
   const unboundPreviews = scopes?.checked.filter((scope) => scope.isPreview && !canReachOwner(scope)) ?? [];
-  const entries = (scopes?.checked ?? [])
+  const entries = checked
     .filter(({ vars }) => vars.RULE_IDS !== undefined)
     .map((scope) => {
       const scopeRuleSets = parts.filter((ruleSet) => ruleSet.scope === scope);
@@ -230,8 +231,8 @@ export function checkSource(source: Source, options: CheckOptions = {}): CheckRe
         }),
       };
     });
-  const analytics = checkAnalytics(plugins.mayHaveMetrics ? (scopes?.checked ?? []) : [], code);
-  const related = checkRelatedWorkers(source, scopes?.checked ?? []);
+  const analytics = checkAnalytics(plugins.mayHaveMetrics ? checked : [], code);
+  const related = checkRelatedWorkers(source, checked);
   return {
     ok: problems.length === 0 && bindings.length === 0,
     rules,
@@ -263,21 +264,21 @@ export function checkSource(source: Source, options: CheckOptions = {}): CheckRe
       ),
       ...[
         ...findUnlimitedWarnings(source, [...(scopes?.withoutRules ?? []), ...unboundPreviews]),
-        ...findAssetsOnlyWarnings(scopes?.checked ?? []),
-        ...findUnusedVariableWarnings(code.sourceRules, scopes?.checked ?? []),
-        ...plugins.findProjectWarnings(scopes?.checked ?? []),
-        ...findUnrunnableWarnings(source, scopes?.checked ?? [], code),
+        ...findAssetsOnlyWarnings(checked),
+        ...findUnusedVariableWarnings(code.sourceRules, checked),
+        ...plugins.findProjectWarnings(checked),
+        ...findUnrunnableWarnings(source, checked, code),
         ...(scopes === undefined ? [] : findOldWranglerWarnings(options.wrangler)),
-        ...removeRepeats(findHiddenRouteWarnings(scopes?.checked ?? [], code)),
+        ...removeRepeats(findHiddenRouteWarnings(checked, code)),
         ...findBetterAuthWarnings(code),
         ...related.warnings,
         ...analytics.warnings,
-        ...findPreviewWarnings(scopes?.checked ?? [], readScopes(source.config)),
-        ...findProxyWarnings(scopes?.checked ?? []),
-        ...findCorsWarnings(scopes?.checked ?? []),
-        ...removeRepeats(findSubrequestWarnings(scopes?.checked ?? [])),
-        ...findCustomDomainWarnings(code, scopes?.checked ?? []),
-        ...findCacheWarnings(scopes?.checked ?? [], code),
+        ...findPreviewWarnings(checked, readScopes(source.config)),
+        ...findProxyWarnings(checked),
+        ...findCorsWarnings(checked),
+        ...removeRepeats(findSubrequestWarnings(checked)),
+        ...findCustomDomainWarnings(code, checked),
+        ...findCacheWarnings(checked, code),
       ].map((warning) => locate({ env: undefined }, source, warning)),
       ...entries.flatMap(({ scope, warnings }) => warnings.map((warning) => locate(scope, source, warning))),
       ...(scopes === undefined ? [] : findCodeWarnings(code, source.format)),
@@ -292,7 +293,7 @@ export function checkSource(source: Source, options: CheckOptions = {}): CheckRe
       ...related.notes,
       ...analytics.notes,
       ...getDeprecationNotes(parts, limiters),
-      ...new Set(getHiddenDashboardNotes(scopes?.checked ?? [], code)),
+      ...new Set(getHiddenDashboardNotes(checked, code)),
       ...new Set(
         parts
           .flatMap((ruleSet) => groupRuleVariants(ruleSet.rules))
@@ -301,6 +302,23 @@ export function checkSource(source: Source, options: CheckOptions = {}): CheckRe
       ...getFreePlanNotes(rules),
       ...buildFormatSuffixNotes(rules.filter(({ match }) => !match.paths[0]?.endsWith(DEMO_PATH))),
     ],
+    cost: buildCostReport(rules, mix),
+  };
+}
+
+/** Combines the reports on the main modules of one configuration. */
+export function mergeReports(reports: readonly CheckReport[], mix = DEFAULT_TRAFFIC_MIX): CheckReport {
+  const merge = <T>(pick: (report: CheckReport) => readonly T[]): readonly T[] =>
+    removeRepeats(reports.flatMap(pick));
+  const rules = merge((report) => report.rules);
+  return {
+    ok: reports.every(({ ok }) => ok),
+    rules,
+    problems: merge(({ problems }) => problems),
+    bindings: merge(({ bindings }) => bindings),
+    add: merge(({ add }) => add),
+    warnings: merge(({ warnings }) => warnings),
+    notes: merge(({ notes }) => notes),
     cost: buildCostReport(rules, mix),
   };
 }

@@ -3,7 +3,6 @@
 import { existsSync } from "node:fs";
 import { quote } from "../../shared/quote.ts";
 import { epochMs } from "../../shared/time.ts";
-import { adaptAdvice } from "../cf/settings.ts";
 import { type DeployedRules, fetchUnreachableHubs } from "../ids/deployed.ts";
 import { chooseProject, describeScope } from "../ids/project.ts";
 import { ResetFinder, type ResetFinding, type ResetFindings } from "../ids/resets.ts";
@@ -12,7 +11,8 @@ import { fail } from "../terminal/run.ts";
 import type { CheckArgs } from "./options.ts";
 import { findLimiterSource } from "./related-workers.ts";
 import { reportRotation } from "./rotation.ts";
-import { readSource } from "./source.ts";
+import { adviseSecret, type Deployment, listDeployments } from "./scopes.ts";
+import { readSource, type Source } from "./source.ts";
 
 export interface DeploymentReport extends ResetFindings {
   /** The file and environment that were compared with the Worker; `undefined` if there is no project here. */
@@ -24,22 +24,30 @@ export async function checkDeployment(
   deployed: DeployedRules,
   options: CheckArgs,
 ): Promise<DeploymentReport> {
-  const { compared, warnings, notes } = compareProject(deployed, options);
+  const { file, isFileNamed, env } = options;
+  const hasProject = isFileNamed || env !== undefined || existsSync(file);
+  const source = hasProject ? findLimiterSource(readSource(file, env)) : undefined;
+  const { compared, warnings, notes } = compareProject(deployed, source, options);
+  // A URL does not tell its environment. A command for another one would replace that Worker's secret.
+  const candidates = (source ? listDeployments(source) : []).filter(
+    (each) => !each.isPreview && (env === undefined || each.env === env),
+  );
+  const targets = candidates.length === 1 ? candidates : [];
   const hubs = await fetchUnreachableHubs(url);
   const { details } = deployed;
-  const rotation = reportRotation(details?.rotation, Date.now());
+  const rotation = reportRotation(details?.rotation, Date.now(), targets);
   return {
     compared,
     warnings: [
       ...warnings,
       ...(details?.problems ?? []).map((text) => ({ kind: "bad-config", text })),
-      ...(details?.missingSecrets ?? []).map(buildSecretWarning),
+      ...(details?.missingSecrets ?? []).map((name) => buildSecretWarning(name, targets)),
       ...rotation.warnings,
       ...hubs.map((region) => ({
         kind: "hub-unreachable",
         text: `the hub of the region ${region} is unreachable. Isolates there do not receive bans or rule changes from it`,
       })),
-    ].map((warning) => ({ ...warning, text: adaptAdvice(options.file, warning.text) })),
+    ],
     notes: [
       ...notes,
       ...rotation.notes,
@@ -53,20 +61,22 @@ const CONSEQUENCES: Readonly<Record<string, string>> = {
   WARN_SECRET: "Nothing is sent to WARN_URL",
 };
 
-const buildSecretWarning = (name: string): ResetFinding => ({
+const buildSecretWarning = (name: string, targets: readonly Deployment[]): ResetFinding => ({
   kind: "missing-secret",
-  text: `the deployed Worker has no ${name}. ${CONSEQUENCES[name] ?? "It needs one"}. Run: npx wrangler secret put ${name}`,
+  text: `the deployed Worker has no ${name}. ${CONSEQUENCES[name] ?? "It needs one"}. Set it${adviseSecret(targets, name)}`,
 });
 
-function compareProject(deployed: DeployedRules, { file, isFileNamed, env }: CheckArgs): DeploymentReport {
+function compareProject(
+  deployed: DeployedRules,
+  source: Source | undefined,
+  { file, env }: CheckArgs,
+): DeploymentReport {
   const skip = (reason: string): DeploymentReport => ({
     compared: undefined,
     warnings: [],
     notes: [`${reason}, so it was not checked whether a deploy would reset counters`],
   });
-  if (!isFileNamed && env === undefined && !existsSync(file))
-    return skip("there is no Wrangler configuration here");
-  const source = findLimiterSource(readSource(file, env));
+  if (source === undefined) return skip("there is no Wrangler configuration here");
   if (source.rulesIn !== undefined)
     fail(`${file} has only rules. With --url, name the Worker's configuration`);
   const now = epochMs(Date.now());

@@ -9,7 +9,7 @@ import type { CodeAnalysis } from "../source/analysis.ts";
 import { formatNumber } from "../terminal/columns.ts";
 import { isOnAllTraffic } from "./assets.ts";
 import { FREE_PLAN } from "./prices.ts";
-import type { Scopes } from "./scopes.ts";
+import { adviseSecret, type Deployment, type Scopes } from "./scopes.ts";
 import { callsItself } from "./unlimited.ts";
 import { isInSecretsStore } from "./variable-types.ts";
 
@@ -17,33 +17,31 @@ export const getDeployNotes = (
   { checked, withoutRules }: Scopes,
   { forwards }: CodeAnalysis,
 ): readonly string[] => [
-  ...(checked.every((scope) => isInSecretsStore(scope, "KEY_SECRET"))
-    ? []
-    : [formatKeySecretNote(checked.some(({ vars }) => vars.KEY_SECRET !== undefined))]),
+  ...getKeySecretNotes(checked.filter((scope) => !isInSecretsStore(scope, "KEY_SECRET"))),
   ...new Set(
-    checked.flatMap(({ vars }) => [
+    checked.flatMap((scope) => [
       // A secret is not visible here, so the Worker checks its value at run time.
-      ...describeShortSecret(vars.KEY_SECRET, "KEY_SECRET"),
-      ...API_TOKEN_NAMES.filter((name) => vars[name] !== undefined).map(formatPlainTokenNote),
-      ...describeWeakTokens(vars),
-      ...(vars.WARN_SECRET === undefined ? [] : [WARN_SECRET_NOTE]),
-      ...(parseTrustedProxies(vars.TRUSTED_PROXIES).proxies?.secrets.length ? [PROXY_SECRET_NOTE] : []),
+      ...describeShortSecret(scope.vars.KEY_SECRET, "KEY_SECRET"),
+      ...[...API_TOKEN_NAMES, "WARN_SECRET"].flatMap((name) => getPlainSecretNotes(checked, name)),
+      ...describeWeakTokens(scope.vars),
+      ...(parseTrustedProxies(scope.vars.TRUSTED_PROXIES).proxies?.secrets.length
+        ? [formatProxySecretNote(scope)]
+        : []),
     ]),
   ),
   ...checked.flatMap(({ env, vars }) =>
     parseBoolean(vars.ENFORCE) === false ? [formatEnforceOffNote(env)] : [],
   ),
-  ...withoutRules.flatMap(({ env, isPreview }) =>
-    env === undefined && !isPreview ? [TOP_WITHOUT_RULES] : [],
+  ...withoutRules.flatMap(({ env, isPreview, tool }) =>
+    env === undefined && !isPreview
+      ? [`the top level has no RULES, so a deploy without ${tool.environmentFlag} is not rate limited`]
+      : [],
   ),
   ...(forwards === undefined && checked.some(callsItself) ? [CUSTOM_DOMAIN_NOTE] : []),
 ];
 
-const WARN_SECRET_NOTE =
-  "WARN_SECRET is in the file as plain text. Make it a secret (wrangler secret put WARN_SECRET)";
-
-const PROXY_SECRET_NOTE =
-  "TRUSTED_PROXIES contains a secret as plain text. Make the variable a secret (wrangler secret put TRUSTED_PROXIES)";
+const formatProxySecretNote = (scope: Deployment): string =>
+  `TRUSTED_PROXIES contains a secret as plain text. Make the variable a secret${adviseSecret([scope], "TRUSTED_PROXIES")}`;
 
 /**
  * These are notes rather than warnings. The destination may be set by a secret or a queue, or the user may
@@ -58,16 +56,11 @@ export function getWebhookNotes(rules: readonly Rule[], { checked }: Scopes): re
     return [
       `the rule ${quote(ruleWithWarnAt.name)} has warn_at, but WARN_URL is not set here. Without WARN_URL or the queue WARN_QUEUE, only the header x-near-limit reports the warning`,
     ];
-  return hooks.some(
+  const unsigned = hooks.filter(
     (scope) => scope.vars.WARN_SECRET === undefined && !isInSecretsStore(scope, "WARN_SECRET"),
-  )
-    ? [
-        "WARN_SECRET is a secret, so it cannot be checked here. Make sure that it is set. Without it, nothing is sent to WARN_URL (openssl rand -base64 32 | wrangler secret put WARN_SECRET)",
-      ]
-    : [];
+  );
+  return getHiddenSecretNotes(unsigned, "WARN_SECRET", "nothing is sent to WARN_URL");
 }
-
-const TOP_WITHOUT_RULES = "the top level has no RULES, so a deploy without --env is not rate limited";
 
 const CUSTOM_DOMAIN_NOTE =
   "on a Custom Domain this Worker is its own origin. If it forwards requests, as onecount/worker does, bind your application as the service ORIGIN";
@@ -75,13 +68,24 @@ const CUSTOM_DOMAIN_NOTE =
 const formatEnforceOffNote = (env: string | undefined): string =>
   `ENFORCE is off${env === undefined ? "" : ` in the environment ${quote(env)}`}, so requests are counted but never rejected`;
 
-const formatKeySecretNote = (isInFile: boolean): string =>
-  isInFile
-    ? "KEY_SECRET is in the file as plain text. Make it a secret (wrangler secret put KEY_SECRET)"
-    : "KEY_SECRET is a secret, so it cannot be checked here. Make sure that it is set. Without it, client keys are hashed with a public default (wrangler secret put KEY_SECRET)";
+function getKeySecretNotes(scopes: readonly Deployment[]): readonly string[] {
+  const plain = getPlainSecretNotes(scopes, "KEY_SECRET");
+  return plain.length > 0
+    ? plain
+    : getHiddenSecretNotes(scopes, "KEY_SECRET", "client keys are hashed with a public default");
+}
 
-const formatPlainTokenNote = (name: string): string =>
-  `${name} is in the file as plain text. Make it a secret (wrangler secret put ${name})`;
+function getHiddenSecretNotes(scopes: readonly Deployment[], name: string, harm: string): readonly string[] {
+  const text = `${name} is a secret, so it cannot be checked here. Make sure that it is set. Without it, ${harm}`;
+  return scopes.length === 0 ? [] : [text + adviseSecret(scopes, name)];
+}
+
+function getPlainSecretNotes(scopes: readonly Deployment[], name: string): readonly string[] {
+  const plain = scopes.filter(({ vars }) => vars[name] !== undefined);
+  return plain.length === 0
+    ? []
+    : [`${name} is in the file as plain text. Make it a secret${adviseSecret(plain, name)}`];
+}
 
 /**
  * With a threshold of 1, every request calls a Durable Object, even for a client with little traffic.

@@ -2,6 +2,7 @@
 
 import { isEnforced } from "../../shared/rules/rule.ts";
 import type { RuleWithPlans } from "./rule-warnings/rule-groups.ts";
+import type { Deployment } from "./scopes.ts";
 import type { Warning } from "./warnings.ts";
 import type { Scope } from "./worker-config.ts";
 
@@ -20,11 +21,11 @@ const hasSignal = ({ compatibilityDate: date, compatibilityFlags: flags }: Scope
  */
 export function findSignalWarnings(
   rules: readonly RuleWithPlans[],
-  scope: Scope | undefined,
+  scope: Deployment | undefined,
   file?: string,
 ): readonly Warning[] {
   if (scope === undefined || hasSignal(scope)) return [];
-  const text = `without the compatibility flag ${FLAG}, a queued request is still served after its client has disconnected, and delays the clients behind it. Add "${FLAG}" to compatibility_flags${file === undefined ? "" : ` in ${file}`}`;
+  const text = `without the compatibility flag ${FLAG}, a queued request is still served after its client has disconnected, and delays the clients behind it. Add "${FLAG}" to ${scope.tool.setting("compatibility_flags")}${file === undefined ? "" : ` in ${file}`}`;
   return rules
     .filter(({ rules: [rule] }) => rule.waitMax !== undefined && isEnforced(rule))
     .map(({ name, at }) => ({

@@ -1,8 +1,3 @@
-/**
- * Splits a file into rule sets. A rule set is one table or list of rules, the deployment that uses it, and the
- * problems of both.
- */
-import { dirname } from "node:path";
 import { type ParsedRules, parseRules, parseRuleTable, type Rule } from "../../shared/rules/rule.ts";
 import { parseRuleIds, RuleIds } from "../../shared/rules/rule-ids.ts";
 import type { ProblemPath, RuleProblem } from "../../shared/rules/rule-problem.ts";
@@ -19,16 +14,18 @@ import { type BindingProblem, findBindingProblems } from "./bindings.ts";
 import { withHint } from "./hints.ts";
 import { findHubExportProblems } from "./hub-export.ts";
 import { getCodeRules, type LimiterTable, listLimiterTables } from "./limiter-tables.ts";
+import type { Deployment } from "./scopes.ts";
 import { type ScopeSelection, type Scopes, selectScopes } from "./scopes.ts";
 import type { Source } from "./source.ts";
 import { findNameConflicts } from "./source-rule-findings.ts";
 import { VARIABLE_BYTES_MAX } from "./variable-size.ts";
 import { findScopeVariableProblems } from "./variables.ts";
-import type { Scope } from "./worker-config.ts";
 
 export interface RuleSetOptions extends ScopeSelection {
   /** The result of scanning the Worker's source. */
   readonly code?: CodeAnalysis | undefined;
+  /** Selects the deployments that have `code` as their source. The default is all. */
+  readonly runsCode?: (deployment: Deployment) => boolean;
   /** A rules file that is next to the configuration but is not imported. */
   readonly unread?: string | undefined;
   /** The version of Wrangler that deploys the Worker, if known. */
@@ -38,17 +35,21 @@ export interface RuleSetOptions extends ScopeSelection {
 /** Returns the file's scopes, and one rule set (in `parts`) for each list of rules. */
 export function readRuleSets(
   source: Source,
-  { code = { files: [] }, unread, wrangler, ...choice }: RuleSetOptions,
+  { code = { files: [] }, unread, wrangler, runsCode = () => true, ...choice }: RuleSetOptions,
 ): { readonly scopes: Scopes | undefined; readonly parts: readonly ConfiguredRuleSet[] } {
   // An empty list still counts if it is passed as the `rules` option. An empty fallback file, which the
   // Worker in this repository may have, is ignored.
   const rulesFiles = code.files.filter(
     (bundled) => bundled.isOption || Object.keys(Object(getFileRules(bundled.source))).length > 0,
   );
-  const scopes =
+  const selected =
     source.rulesIn === undefined
-      ? selectScopes(source.config, choice, rulesFiles.length > 0 || hasSourceRules(code))
+      ? selectScopes(source, choice, rulesFiles.length > 0 || hasSourceRules(code))
       : undefined;
+  const scopes = selected && {
+    checked: selected.checked.filter(runsCode),
+    withoutRules: selected.withoutRules.filter(runsCode),
+  };
   const parts = scopes?.checked.flatMap((scope) =>
     readScopeRuleSets(scope, source, { ...code, files: rulesFiles }, { unread, wrangler }),
   ) ?? [{ ...readFileRules(source), env: undefined }];
@@ -83,7 +84,7 @@ export interface ConfiguredRuleSet {
   /** Whether the variable ENFORCE is off. */
   readonly isOff?: boolean;
   /** The deployment that uses these rules. Absent for a standalone rules file. */
-  readonly scope?: Scope;
+  readonly scope?: Deployment;
 }
 
 const hasSourceRules = ({ sourceRules }: CodeAnalysis): boolean =>
@@ -168,7 +169,7 @@ function readLimiterRules(
 
 /** Reads a Worker's rules, from its code, the bundled files and the RULES variable. */
 function readScopeRuleSets(
-  scope: Scope,
+  scope: Deployment,
   source: Source,
   code: CodeAnalysis,
   { unread, wrangler }: Pick<RuleSetOptions, "unread" | "wrangler">,
@@ -227,9 +228,12 @@ function readScopeRuleSets(
     // Missing bindings in previews must not block a deploy.
     bindings: isPreview
       ? []
-      : [...findBindingProblems(scope, { ...code, wrangler }), ...findHubExportProblems(scope, code)],
+      : [
+          ...findBindingProblems(scope, { ...code, wrangler, tool: scope.tool }),
+          ...findHubExportProblems(scope, code),
+        ],
   };
-  const served = scope.hasCode ? readServedAssets(assets, dirname(source.file)) : undefined;
+  const served = scope.hasCode ? readServedAssets(assets, source.file) : undefined;
   const isOff = parseBoolean(vars.ENFORCE) === false;
   return [withScopeProblems, ...others].map((set) => ({ ...set, env, scope, isPreview, served, isOff }));
 }

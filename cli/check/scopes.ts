@@ -2,12 +2,31 @@
 
 import { quote } from "../../shared/quote.ts";
 import { fail } from "../terminal/run.ts";
-import { type Config, readScopes, type Scope } from "./worker-config.ts";
+import { getTool, type Tool } from "../terminal/tool.ts";
+import type { Source } from "./source.ts";
+import { readScopes, type Scope } from "./worker-config.ts";
+
+/** A scope that knows its file and its tool, so that advice about it can name the right Worker. */
+export interface Deployment extends Scope {
+  readonly file: string;
+  readonly tool: Tool;
+}
+
+export const listDeployments = ({ file, config }: Source): readonly Deployment[] =>
+  readScopes(config).map((scope) => ({ ...scope, file, tool: getTool(file) }));
+
+/** Returns the commands that set a secret, in parentheses. Previews get none, because it would reach production. */
+export function adviseSecret(deployments: readonly Deployment[], name: string): string {
+  const commands = deployments
+    .filter(({ isPreview }) => !isPreview)
+    .map((each) => each.tool.putSecret(".", each, name));
+  return commands.length === 0 ? "" : ` (${commands.join(", and ")})`;
+}
 
 /** The scopes to check, and the scopes that are deployed without rules. */
 export interface Scopes {
-  readonly checked: readonly Scope[];
-  readonly withoutRules: readonly Scope[];
+  readonly checked: readonly Deployment[];
+  readonly withoutRules: readonly Deployment[];
 }
 
 export interface ScopeSelection {
@@ -24,12 +43,12 @@ export interface ScopeSelection {
  * @param bundled whether a bundled file supplies the rules for every scope
  */
 export function selectScopes(
-  config: Config,
+  source: Source,
   { env, previews = false }: ScopeSelection,
   bundled: boolean,
 ): Scopes {
   const hasRules = ({ vars }: Scope): boolean => bundled || vars.RULES !== undefined;
-  const all = readScopes(config);
+  const all = listDeployments(source);
   const deployed = all.filter(({ isPreview }) => !isPreview);
   const selected = env === undefined ? all : all.filter((scope) => scope.env === env);
   const previewScopes = previews ? dedupePreviews(selected.filter(({ isPreview }) => isPreview)) : [];
@@ -56,6 +75,6 @@ export function selectScopes(
 }
 
 /** Environments inherit the top-level previews, which appear in the file only once. */
-const dedupePreviews = (previews: readonly Scope[]): readonly Scope[] => [
+const dedupePreviews = (previews: readonly Deployment[]): readonly Deployment[] => [
   ...new Map(previews.map((scope) => [JSON.stringify(scope.at), scope])).values(),
 ];

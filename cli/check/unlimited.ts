@@ -6,12 +6,12 @@ import { dirname } from "node:path";
 import { quote } from "../../shared/quote.ts";
 import { type CodeAnalysis, getModules } from "../source/analysis.ts";
 import { recognizeHandler } from "../source/default-export.ts";
+import { getTool } from "../terminal/tool.ts";
 import { isAtLeast, MIN_WRANGLER } from "../terminal/wrangler-version.ts";
 import { canReachOwner } from "./bindings.ts";
 import type { Source } from "./source.ts";
 import { describeUnreadableRules } from "./source-rule-findings.ts";
 import { usesVitePlugin } from "./vite.ts";
-
 import type { Warning } from "./warnings.ts";
 import type { Scope } from "./worker-config.ts";
 
@@ -110,10 +110,11 @@ export function findUnrunnableWarnings(
           "no module of this Worker imports Onecount, so nothing is rate limited unless a dependency applies the rules",
         )
       : [];
+  const noBundle = getTool(file).setting("no_bundle");
   if (scopes.some(({ isBundled }) => !isBundled) && !usesVitePlugin(folder))
     return warn(
       "no_bundle",
-      "with no_bundle the Worker cannot import Onecount, and fails to start. Remove no_bundle",
+      `with ${noBundle} the Worker cannot import Onecount, and fails to start. Remove ${noBundle}`,
     );
   // A scheduled job or a queue consumer may use rules by name.
   const wrapsHandler = /(?:\bwithRateLimit|\.protect)\s*[(<]/.test(main.text);

@@ -11,7 +11,7 @@ import type { EpochMs } from "../../shared/time.ts";
 import { listLimiterTables } from "../check/limiter-tables.ts";
 import { getFileRules } from "../check/rule-sets.ts";
 import type { Source } from "../check/source.ts";
-import { type Config, readScopes, type Scope } from "../check/worker-config.ts";
+import { readScopes, type Scope } from "../check/worker-config.ts";
 import { analyzeCode } from "../source/analysis.ts";
 import { findRuleOptions } from "../source/rule-options.ts";
 import { addSourceRules } from "../source/rules-in-code.ts";
@@ -45,8 +45,7 @@ export interface Project {
 }
 
 /** Reads the code that an environment deploys. */
-export function readCode(source: Source, { env }: Scope): ReturnType<typeof addSourceRules> {
-  const main = getEnvironment(source.config, env).main ?? source.config.main;
+export function readCode(source: Source, { main }: Scope): ReturnType<typeof addSourceRules> {
   return addSourceRules(source.file, analyzeCode({ ...source, config: { main } }));
 }
 
@@ -155,9 +154,6 @@ function findRescaledPlans(list: unknown): readonly string[] {
       : `rule ${quote(name)}, plan ${quote(plan?.name)}: the burst changes from ${old} to ${burst}`;
   });
 }
-
-const getEnvironment = ({ env }: Config, name: string | undefined): Config =>
-  (name === undefined ? undefined : (env as Record<string, Config> | undefined)?.[name]) ?? {};
 
 /** `the top level`, `environment "live"`, or the previews of either. */
 export function describeScope({ env, isPreview }: Scope): string {

@@ -5,9 +5,8 @@ import { quote } from "../../shared/quote.ts";
 import type { Source } from "../check/source.ts";
 import type { Scope } from "../check/worker-config.ts";
 import { readManifest } from "../terminal/manifest.ts";
-import { isCfConfig } from "../terminal/wrangler-files.ts";
+import { formatCommand, getTool, isDefaultConfig } from "../terminal/tool.ts";
 import { detectWranglerFeatures } from "../terminal/wrangler-version.ts";
-import { formatCommand, isDefaultConfig } from "./commands.ts";
 import { detectBuildTool, findBuildCommand } from "./dev.ts";
 import { isPages } from "./pages.ts";
 import { findProxyReason } from "./placement.ts";
@@ -60,7 +59,7 @@ export function formatDeploySteps(root: string, file: string, plan: DeployPlan):
     [...flags].flatMap(([env, flag]) =>
       flag === flags.get(undefined)
         ? []
-        : `For the ${isCfConfig(file) ? "mode" : "environment"} ${quote(env)}, use${flag}`,
+        : `For the ${getTool(file).environmentNoun} ${quote(env)}, use${flag}`,
     ),
     commands.length > 1
       ? "In Workers Builds, each Worker needs its own build. See docs/operations/deployments.md#workers-builds."
@@ -78,17 +77,15 @@ function formatSecretStep(
   if (usesFile) return formatStep(`Create the secrets. ${advice}`, [...new Set(secrets.map(formatCreation))]);
   return formatStep(
     `Print each secret, and paste it when Wrangler asks. If Wrangler offers to create the Worker, accept.\n    ${advice}`,
-    secrets.flatMap(({ name, env }) => [
+    secrets.flatMap((secret) => [
       "openssl rand -hex 32",
-      formatCommand(root, file, `secret put ${name}`, env === undefined ? "" : ` --env ${env}`),
+      getTool(file).putSecret(root, { ...secret, file }, secret.name),
     ]),
   );
 }
 
-function formatSecretWarning(root: string, file: string, { workerName }: DeployedSecret): string {
-  const command = isCfConfig(file)
-    ? `npx cf workers secrets list --worker ${workerName}`
-    : formatCommand(root, file, "secret list");
+function formatSecretWarning(root: string, file: string, secret: DeployedSecret): string {
+  const command = getTool(file).listSecrets(root, { ...secret, file });
   return `Warning: if you have already set KEY_SECRET, do not set it again: skip its command below. A new value resets all
     counters, bans and overrides. To see whether it is set, run: ${command}`;
 }

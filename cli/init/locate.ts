@@ -10,6 +10,7 @@ import {
   OBJECTS_FOLDER,
   PROXY_FOLDER,
 } from "../terminal/project-files.ts";
+import { quoteForShell } from "../terminal/tool.ts";
 import { findGeneratedConfig, findProjectConfig } from "../terminal/wrangler-files.ts";
 import { readTextIfExists } from "./files.ts";
 import { ask, canAsk } from "./prompt.ts";
@@ -79,6 +80,3 @@ export const formatWorkerList = (files: readonly string[]): string =>
 
 const formatCommands = (files: readonly string[]): string =>
   files.map((file) => `  ${INIT_COMMAND} --config ${quoteForShell(file)}`).join("\n");
-
-export const quoteForShell = (path: string): string =>
-  /^[\w./@:\\-]+$/.test(path) ? path : `'${escapeUnsafe(path).replaceAll("'", "'\\''")}'`;

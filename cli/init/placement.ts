@@ -10,6 +10,7 @@ import { type CodeAnalysis, getModules } from "../source/analysis.ts";
 import { recognizeHandler } from "../source/default-export.ts";
 import { isFile, readManifest } from "../terminal/manifest.ts";
 import { listConfigsBelow } from "../terminal/project-files.ts";
+import { getTool } from "../terminal/tool.ts";
 import { findCfConfig, isCfConfig } from "../terminal/wrangler-files.ts";
 import { listWranglerCopies, MIN_WRANGLER } from "../terminal/wrangler-version.ts";
 import { listMainModules } from "./entries.ts";
@@ -84,7 +85,9 @@ export function findProxyReason({ file, config }: Source): string | undefined {
   const skipsBundling = readScopes(config).some(({ isBundled }) => !isBundled) && !usesVitePlugin(folder);
   const hasRequests = (): boolean =>
     mains.every((main) => recognizeHandler(join(folder, main), folder) !== "no-fetch");
-  return skipsBundling && hasRequests() ? "with no_bundle the Worker cannot import packages" : undefined;
+  return skipsBundling && hasRequests()
+    ? `with ${getTool(file).setting("no_bundle")} the Worker cannot import packages`
+    : undefined;
 }
 
 /** A whole project may be ignored by a repository around it. That says nothing about its main module. */

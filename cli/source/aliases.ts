@@ -27,8 +27,9 @@ export function readAliases(folder: string): readonly Alias[] {
   for (const file of configs) {
     if (!isFile(file)) continue;
     const { compilerOptions, extends: bases } = Object(parse(readFileSync(file, "utf8")));
-    const { paths, baseUrl = "." } = Object(compilerOptions);
-    aliases.push(...toAliases(paths, resolve(dirname(file), String(baseUrl))));
+    const { paths, baseUrl } = Object(compilerOptions);
+    const patterns = { ...(baseUrl !== undefined && { "*": "*" }), ...paths };
+    aliases.push(...toAliases(patterns, resolve(dirname(file), String(baseUrl ?? "."))));
     for (const base of listStrings(bases))
       configs.add(resolve(dirname(file), base.replace(/(?:\.json)?$/, ".json")));
   }
