@@ -6,10 +6,10 @@
 import { parse, stringify } from "smol-toml";
 import type { ProblemPath } from "../../shared/rules/rule-problem.ts";
 import { isTable } from "../../shared/rules/rule-schema.ts";
-import { formatWorkerFields } from "../cf/format.ts";
-import { getValueAt } from "../init/config-change.ts";
-import type { Source } from "./source.ts";
-import { type Config, readScopes } from "./worker-config.ts";
+import { formatWorkerFields } from "../config/cf/format.ts";
+import type { Source } from "../config/config-file.ts";
+import { getValueAt } from "../config/edit/config-change.ts";
+import { type Config, readScopes } from "../config/worker-config.ts";
 
 export interface Addition {
   /** The path of the table to add to: the top level of the file, or an environment. */

@@ -4,38 +4,28 @@ import { explainBound } from "../../shared/rules/guarantee.ts";
 import { getConfiguredName, type Rule } from "../../shared/rules/rule.ts";
 import type { ProblemPath, RuleProblem } from "../../shared/rules/rule-problem.ts";
 import { epochMs } from "../../shared/time.ts";
-import { DEMO_PATH } from "../init/starter-rule.ts";
+import type { Source } from "../config/config-file.ts";
+import { type Deployment, listDeployments } from "../config/deployments.ts";
+import type { Position } from "../config/positions.ts";
+import { DEMO_PATH } from "../config/rule-forms.ts";
+import { readScopes, type Scope } from "../config/worker-config.ts";
+import { buildCostReport, type CostReport, DEFAULT_TRAFFIC_MIX, type TrafficMix } from "../cost/cost.ts";
 import { findRuleOptions } from "../source/rule-options.ts";
 import { buildSnippets, type Snippet } from "./additions.ts";
-import { checkAnalytics } from "./analytics.ts";
-import { type Application, AppliedRules } from "./applied-rules.ts";
-import { getAssetNotes, readServedAssets } from "./assets.ts";
-import { findBetterAuthWarnings } from "./better-auth.ts";
-import { type BindingProblem, canReachOwner } from "./bindings.ts";
-import { findCacheWarnings } from "./cache.ts";
-import { findCorsWarnings } from "./cors.ts";
-import { buildCostReport, type CostReport, DEFAULT_TRAFFIC_MIX, type TrafficMix } from "./cost.ts";
-import { getDeprecationNotes } from "./deprecations.ts";
-import { getEnvironmentNotes } from "./environments.ts";
-import { findHiddenRouteWarnings, getHiddenDashboardNotes } from "./fallback-page.ts";
-import { getDeployNotes, getFreePlanNotes, getWebhookNotes } from "./notes.ts";
-import { PluginImports } from "./plugins.ts";
-import type { Position } from "./positions.ts";
-import { findPreviewWarnings } from "./previews.ts";
-import { findProxyWarnings } from "./proxies.ts";
-import { checkRelatedWorkers } from "./related-workers.ts";
-import { findSignalWarnings } from "./request-signal.ts";
-import { findRouteWarnings } from "./routes.ts";
-import { checkEntries, findIdWarnings } from "./rule-ids.ts";
-import { getRuleNotes } from "./rule-notes.ts";
-import { type ConfiguredRuleSet, type RuleSetOptions, readRuleSets } from "./rule-sets.ts";
-import { explainRuleOptions } from "./rule-warnings/explain-options.ts";
-import { buildFormatSuffixNotes } from "./rule-warnings/formats.ts";
-import { groupRuleVariants } from "./rule-warnings/rule-groups.ts";
-import { type Deployment, listDeployments } from "./scopes.ts";
-import type { Source } from "./source.ts";
-import { findUnusedVariableWarnings } from "./source-rule-findings.ts";
-import { findSubrequestWarnings } from "./subrequests.ts";
+import { checkAnalytics } from "./config-warnings/analytics.ts";
+import { getAssetNotes, readServedAssets } from "./config-warnings/assets.ts";
+import { findBetterAuthWarnings } from "./config-warnings/better-auth.ts";
+import { type BindingProblem, canReachOwner } from "./config-warnings/bindings.ts";
+import { findCacheWarnings } from "./config-warnings/cache.ts";
+import { findCorsWarnings } from "./config-warnings/cors.ts";
+import { getEnvironmentNotes } from "./config-warnings/environments.ts";
+import { findHiddenRouteWarnings, getHiddenDashboardNotes } from "./config-warnings/fallback-page.ts";
+import { getDeployNotes, getFreePlanNotes, getWebhookNotes } from "./config-warnings/notes.ts";
+import { PluginImports } from "./config-warnings/plugins.ts";
+import { findPreviewWarnings } from "./config-warnings/previews.ts";
+import { findProxyWarnings } from "./config-warnings/proxies.ts";
+import { checkRelatedWorkers } from "./config-warnings/related-workers.ts";
+import { findSubrequestWarnings } from "./config-warnings/subrequests.ts";
 import {
   findAssetsOnlyWarnings,
   findCodeWarnings,
@@ -43,9 +33,19 @@ import {
   findOldWranglerWarnings,
   findUnlimitedWarnings,
   findUnrunnableWarnings,
-} from "./unlimited.ts";
+} from "./config-warnings/unlimited.ts";
+import { getDeprecationNotes } from "./deprecations.ts";
+import { type ConfiguredRuleSet, type RuleSetOptions, readRuleSets } from "./rule-sets.ts";
+import { type Application, AppliedRules } from "./rule-warnings/applied-rules.ts";
+import { explainRuleOptions } from "./rule-warnings/explain-options.ts";
+import { buildFormatSuffixNotes } from "./rule-warnings/formats.ts";
+import { findSignalWarnings } from "./rule-warnings/request-signal.ts";
+import { findRouteWarnings } from "./rule-warnings/routes.ts";
+import { groupRuleVariants } from "./rule-warnings/rule-groups.ts";
+import { checkEntries, findIdWarnings } from "./rule-warnings/rule-ids.ts";
+import { getRuleNotes } from "./rule-warnings/rule-notes.ts";
+import { findUnusedVariableWarnings } from "./source-rule-findings.ts";
 import { findRuleWarnings, type Warning } from "./warnings.ts";
-import { readScopes, type Scope } from "./worker-config.ts";
 
 /**
  * The location of a finding. `file` is set only if it differs from the checked file, and `env` only inside an

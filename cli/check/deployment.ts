@@ -3,16 +3,16 @@
 import { existsSync } from "node:fs";
 import { quote } from "../../shared/quote.ts";
 import { epochMs } from "../../shared/time.ts";
-import { type DeployedRules, fetchUnreachableHubs } from "../ids/deployed.ts";
-import { chooseProject, describeScope } from "../ids/project.ts";
+import { readSource, type Source } from "../config/config-file.ts";
+import { adviseSecret, type Deployment, listDeployments } from "../config/deployments.ts";
 import { ResetFinder, type ResetFinding, type ResetFindings } from "../ids/resets.ts";
 import { listStoredRules } from "../ids/stored.ts";
+import { chooseProject, describeScope } from "../project/rules.ts";
+import { findLimiterSource } from "../project/workers.ts";
+import { type DeployedRules, fetchUnreachableHubs } from "../remote/deployed.ts";
 import { fail } from "../terminal/run.ts";
 import type { CheckArgs } from "./options.ts";
-import { findLimiterSource } from "./related-workers.ts";
 import { reportRotation } from "./rotation.ts";
-import { adviseSecret, type Deployment, listDeployments } from "./scopes.ts";
-import { readSource, type Source } from "./source.ts";
 
 export interface DeploymentReport extends ResetFindings {
   /** The file and environment that were compared with the Worker; `undefined` if there is no project here. */

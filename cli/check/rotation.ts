@@ -1,7 +1,7 @@
 /** For `check --url`: reports a rotation of KEY_SECRET. */
 import type { SecretRotation } from "../../shared/rules/counter-identity.ts";
+import { adviseSecret, type Deployment } from "../config/deployments.ts";
 import type { ResetFindings } from "../ids/resets.ts";
-import { adviseSecret, type Deployment } from "./scopes.ts";
 
 const DAY_MS = 86_400_000;
 

@@ -6,20 +6,21 @@ import { getDefinition, isRuleTable, type RuleTable, toRawRules } from "../../sh
 import { extractRules } from "../../shared/rules/rules-text.ts";
 import { parseBoolean } from "../../shared/rules/variables.ts";
 import { epochMs } from "../../shared/time.ts";
+import type { Source } from "../config/config-file.ts";
+import { getFileRules } from "../config/config-file.ts";
+import type { Deployment } from "../config/deployments.ts";
+import { type ScopeSelection, type Scopes, selectScopes } from "../config/deployments.ts";
+import { VARIABLE_BYTES_MAX } from "../config/variable-size.ts";
+import { getCodeRules, type LimiterTable, listLimiterTables } from "../project/limiter-tables.ts";
 import type { CodeAnalysis } from "../source/analysis.ts";
 import type { SourceLimiter } from "../source/types.ts";
 import type { Addition } from "./additions.ts";
-import { readServedAssets, type ServedAssets } from "./assets.ts";
-import { type BindingProblem, findBindingProblems } from "./bindings.ts";
+import { readServedAssets, type ServedAssets } from "./config-warnings/assets.ts";
+import { type BindingProblem, findBindingProblems } from "./config-warnings/bindings.ts";
+import { findHubExportProblems } from "./config-warnings/hub-export.ts";
+import { findScopeVariableProblems } from "./config-warnings/variables.ts";
 import { withHint } from "./hints.ts";
-import { findHubExportProblems } from "./hub-export.ts";
-import { getCodeRules, type LimiterTable, listLimiterTables } from "./limiter-tables.ts";
-import type { Deployment } from "./scopes.ts";
-import { type ScopeSelection, type Scopes, selectScopes } from "./scopes.ts";
-import type { Source } from "./source.ts";
 import { findNameConflicts } from "./source-rule-findings.ts";
-import { VARIABLE_BYTES_MAX } from "./variable-size.ts";
-import { findScopeVariableProblems } from "./variables.ts";
 
 export interface RuleSetOptions extends ScopeSelection {
   /** The result of scanning the Worker's source. */
@@ -89,8 +90,6 @@ export interface ConfiguredRuleSet {
 
 const hasSourceRules = ({ sourceRules }: CodeAnalysis): boolean =>
   sourceRules !== undefined && sourceRules.lists.length + sourceRules.unreadable.length > 0;
-
-export const getFileRules = ({ config, rulesIn = "rules" }: Source): unknown => config[rulesIn];
 
 /** Replaces the index at the start of a path with the rule's name, if the rules are a table. */
 export function toConfiguredPath(rules: unknown, at: ProblemPath): ProblemPath {

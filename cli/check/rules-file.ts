@@ -6,10 +6,10 @@ import { writeFileSync } from "node:fs";
 import { formatProblem, parseRules } from "../../shared/rules/rule.ts";
 import type { ProblemPath } from "../../shared/rules/rule-problem.ts";
 import { extractRules } from "../../shared/rules/rules-text.ts";
+import { readSource, type Source } from "../config/config-file.ts";
 import { formatCount } from "../terminal/columns.ts";
 import { fail, formatFileError, parseOptions, runCli } from "../terminal/run.ts";
 import { toConfiguredPath } from "./rule-sets.ts";
-import { readSource, type Source } from "./source.ts";
 
 const HELP = `Usage: npm run rules -- [FILE.toml] [FILE.json]
 

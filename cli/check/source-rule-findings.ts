@@ -2,13 +2,13 @@
 import { quote } from "../../shared/quote.ts";
 import { createProblem, type RuleProblem } from "../../shared/rules/rule-problem.ts";
 import { isTable } from "../../shared/rules/rule-schema.ts";
-import { formatTomlKey } from "../init/toml-text.ts";
+import type { Source } from "../config/config-file.ts";
+import { formatTomlKey } from "../config/edit/toml-text.ts";
+import type { Position } from "../config/positions.ts";
+import type { Scope } from "../config/worker-config.ts";
 import type { CodeAnalysis } from "../source/analysis.ts";
 import type { SourceRuleList, SourceRules } from "../source/types.ts";
-import type { Position } from "./positions.ts";
-import type { Source } from "./source.ts";
 import type { Warning } from "./warnings.ts";
-import type { Scope } from "./worker-config.ts";
 
 /** Returns the text and the position of a warning for each value that is not a constant. */
 export const describeUnreadableRules = (

@@ -11,19 +11,19 @@ import { EXACT_LIMIT_MAX } from "../../shared/rules/rule-table.ts";
 import { isPattern } from "../../shared/rules/value-pattern.ts";
 import type { CodeAnalysis } from "../source/analysis.ts";
 import type { SourceLimiter } from "../source/types.ts";
-import { findAssetWarnings, type ServedAssets } from "./assets.ts";
-import { findCustomerWarnings } from "./customers.ts";
-import { findHeadWarnings } from "./head-requests.ts";
-import { findNeverMatchesWarnings } from "./never-matches.ts";
-import { findOverLimitWarnings } from "./over-limit.ts";
-import { sellsOnlyCredits } from "./rule-notes.ts";
+import { findAssetWarnings, type ServedAssets } from "./config-warnings/assets.ts";
 import { findAccessListWarnings } from "./rule-warnings/access-lists.ts";
+import { findCustomerWarnings } from "./rule-warnings/customers.ts";
 import type { Finding } from "./rule-warnings/finding.ts";
+import { findHeadWarnings } from "./rule-warnings/head-requests.ts";
 import { findIneffectiveFields } from "./rule-warnings/ineffective-fields.ts";
+import { findNeverMatchesWarnings } from "./rule-warnings/never-matches.ts";
+import { findOverLimitWarnings } from "./rule-warnings/over-limit.ts";
 import { coversRule, hasTrustedKey } from "./rule-warnings/overlaps.ts";
 import { findOverspendingWarnings } from "./rule-warnings/overspending.ts";
 import { isMadeRedundantBy } from "./rule-warnings/redundant-rules.ts";
 import { formatVariantName, type RuleWithPlans } from "./rule-warnings/rule-groups.ts";
+import { sellsOnlyCredits } from "./rule-warnings/rule-notes.ts";
 import { findUnreachableLimit, findUnreachableLimitInCode } from "./rule-warnings/unreachable-limits.ts";
 
 export interface Warning {

@@ -1,10 +1,10 @@
 /** `npx --no-install onecount convert`: rewrites the list form of a project's rules as tables, and resets nothing. */
 import { escapeUnsafe } from "../../shared/quote.ts";
 import { epochMs } from "../../shared/time.ts";
-import { fetchDeployed } from "../ids/deployed.ts";
+import { formatDiff } from "../config/edit/diff.ts";
+import { writeChanges } from "../config/edit/files.ts";
 import { readConfig, readProjects } from "../ids/update.ts";
-import { writeChanges } from "../init/files.ts";
-import { formatDiff } from "../init/messages.ts";
+import { fetchDeployed } from "../remote/deployed.ts";
 import { parseOptions } from "../terminal/run.ts";
 import { planConversion } from "./plan.ts";
 

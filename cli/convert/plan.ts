@@ -5,14 +5,13 @@ import { quote } from "../../shared/quote.ts";
 import { findImplicitRule } from "../../shared/rules/rule-table.ts";
 import { extractRules } from "../../shared/rules/rules-text.ts";
 import type { EpochMs } from "../../shared/time.ts";
-import { getCodeRules } from "../check/limiter-tables.ts";
-import { tryReadSource } from "../check/related-workers.ts";
-import { findSizeProblems, getFileRules } from "../check/rule-sets.ts";
-import { parseSource, type Source } from "../check/source.ts";
-import { findIdsSizeProblems } from "../check/variable-size.ts";
-import type { Scope } from "../check/worker-config.ts";
-import type { DeployedRules } from "../ids/deployed.ts";
-import { describeScope, type Project, readCode, readProject } from "../ids/project.ts";
+import { findSizeProblems } from "../check/rule-sets.ts";
+import { getFileRules, parseSource, type Source } from "../config/config-file.ts";
+import { editConfig } from "../config/edit/edit-config.ts";
+import type { FileChange } from "../config/edit/files.ts";
+import { listSiblingConfigs } from "../config/project-files.ts";
+import { findIdsSizeProblems } from "../config/variable-size.ts";
+import type { Scope } from "../config/worker-config.ts";
 import {
   buildIdTable,
   explainPlans,
@@ -21,12 +20,13 @@ import {
   planUpdate,
   refuseScope,
 } from "../ids/update.ts";
-import { editConfig } from "../init/edit-config.ts";
-import type { FileChange } from "../init/files.ts";
+import { getCodeRules } from "../project/limiter-tables.ts";
+import { describeScope, type Project, readCode, readProject } from "../project/rules.ts";
+import { tryReadSource } from "../project/workers.ts";
+import type { DeployedRules } from "../remote/deployed.ts";
 import { getModules } from "../source/analysis.ts";
 import type { SourceModule } from "../source/module.ts";
 import type { SourceLimiter } from "../source/types.ts";
-import { listSiblingConfigs } from "../terminal/project-files.ts";
 import { type Format, removeField, replaceList } from "./edit.ts";
 import { type Conversion, convertList, EVERY_REQUEST, findDifference, mayApplyByMatch } from "./to-table.ts";
 

@@ -1,5 +1,5 @@
 /** Removes a piece of a configuration's text. */
-import { getIndentAt, isFirstOnLine, type TextEdit } from "../init/layout.ts";
+import { getIndentAt, isFirstOnLine, type TextEdit } from "../config/edit/layout.ts";
 
 /** Also removes the spaces after the range, and its line if nothing else is on it. */
 export function removeRange(text: string, start: number, end: number): TextEdit {

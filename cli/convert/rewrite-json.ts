@@ -1,6 +1,6 @@
 /** Rewrites a list of rules in JSON text as an object, and preserves comments and formatting. */
 import { createScanner, findNodeAtLocation, type Node, parseTree } from "jsonc-parser";
-import { applyEdits, type TextEdit } from "../init/layout.ts";
+import { applyEdits, type TextEdit } from "../config/edit/layout.ts";
 import { removeRange } from "./remove-range.ts";
 import type { RuleEdit } from "./to-table.ts";
 

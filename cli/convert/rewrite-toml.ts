@@ -1,7 +1,7 @@
 /** Rewrites a list of rules in TOML as a table, and preserves comments and formatting. */
 import { type AST, getStaticTOMLValue, parseTOML } from "toml-eslint-parser";
-import { applyEdits, detectLineEnding, getIndentAt, type TextEdit } from "../init/layout.ts";
-import { formatTomlKey, formatTomlValue } from "../init/toml-text.ts";
+import { applyEdits, detectLineEnding, getIndentAt, type TextEdit } from "../config/edit/layout.ts";
+import { formatTomlKey, formatTomlValue } from "../config/edit/toml-text.ts";
 import { removeRange } from "./remove-range.ts";
 import type { RuleEdit } from "./to-table.ts";
 

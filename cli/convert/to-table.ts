@@ -7,7 +7,7 @@ import { EVERY_PATH } from "../../shared/rules/path-pattern.ts";
 import { parseRules, parseRuleTable, type Rule } from "../../shared/rules/rule.ts";
 import { RuleIds } from "../../shared/rules/rule-ids.ts";
 import type { RuleTable } from "../../shared/rules/rule-table.ts";
-import { applyConfigChange, type ConfigChange } from "../init/config-change.ts";
+import { applyConfigChange, type ConfigChange } from "../config/edit/config-change.ts";
 import type { SourceLimiter } from "../source/types.ts";
 
 type Fields = Readonly<Record<string, unknown>>;

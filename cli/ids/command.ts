@@ -1,15 +1,15 @@
 /** `npx --no-install onecount ids`: gives the rules of an existing project stable ids, and keeps their counters. */
 import { escapeUnsafe } from "../../shared/quote.ts";
 import { epochMs } from "../../shared/time.ts";
-import type { Source } from "../check/source.ts";
-import { findIdsSizeProblems } from "../check/variable-size.ts";
-import { editSource } from "../init/edit-config.ts";
-import { writeChanges } from "../init/files.ts";
-import { formatDiff } from "../init/messages.ts";
+import type { Source } from "../config/config-file.ts";
+import { formatDiff } from "../config/edit/diff.ts";
+import { editSource } from "../config/edit/edit-config.ts";
+import { writeChanges } from "../config/edit/files.ts";
+import { findIdsSizeProblems } from "../config/variable-size.ts";
+import { describeScope } from "../project/rules.ts";
+import { fetchDeployed } from "../remote/deployed.ts";
 import { fail, parseOptions } from "../terminal/run.ts";
-import { fetchDeployed } from "./deployed.ts";
 import { formatEntryLine } from "./entry.ts";
-import { describeScope } from "./project.ts";
 import {
   buildIdTable,
   explainPlans,

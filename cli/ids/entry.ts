@@ -3,8 +3,8 @@ import { getCalendarWindow } from "../../shared/calendar.ts";
 import type { CounterIdentity } from "../../shared/rules/counter-identity.ts";
 import { hashShape, type RuleIdEntry, variesPerRequest } from "../../shared/rules/rule-ids.ts";
 import type { EpochMs } from "../../shared/time.ts";
-import type { Source } from "../check/source.ts";
-import { formatTomlKey, formatTomlValue } from "../init/toml-text.ts";
+import type { Source } from "../config/config-file.ts";
+import { formatTomlKey, formatTomlValue } from "../config/edit/toml-text.ts";
 
 /** Formats a time such as `2027-01-01T00:00:00Z`. */
 export const formatTime = (time: number): string => new Date(time).toISOString().replace(/\.\d+/, "");

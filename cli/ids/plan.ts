@@ -6,10 +6,10 @@ import { quote } from "../../shared/quote.ts";
 import type { CounterIdentity, DeploymentDetails } from "../../shared/rules/counter-identity.ts";
 import { type RuleIdEntry, RuleIds } from "../../shared/rules/rule-ids.ts";
 import type { EpochMs } from "../../shared/time.ts";
+import type { Project } from "../project/rules.ts";
+import type { DeployedRules } from "../remote/deployed.ts";
 import { formatCount } from "../terminal/columns.ts";
-import type { DeployedRules } from "./deployed.ts";
 import { buildEntry } from "./entry.ts";
-import type { Project } from "./project.ts";
 import { isSameContent, listStoredRules, type StoredRule } from "./stored.ts";
 
 export type IdPlan =

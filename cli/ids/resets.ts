@@ -11,9 +11,9 @@ import {
 } from "../../shared/rules/rule-ids.ts";
 import { IPV4_PREFIX_MAX } from "../../shared/rules/rule-schema.ts";
 import type { EpochMs } from "../../shared/time.ts";
-import type { Source } from "../check/source.ts";
+import type { Source } from "../config/config-file.ts";
+import type { Project } from "../project/rules.ts";
 import { buildEntry, formatEntryLine, formatTime } from "./entry.ts";
-import type { Project } from "./project.ts";
 import { isSameContent, type StoredRule } from "./stored.ts";
 
 export interface ResetFinding {

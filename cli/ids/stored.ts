@@ -4,8 +4,8 @@ import type { LiveRule } from "../../shared/protocol/dashboard-stream.ts";
 import type { CounterIdentity } from "../../shared/rules/counter-identity.ts";
 import type { CounterShape } from "../../shared/rules/rule-ids.ts";
 import { hashVersion } from "../../shared/rules/rule-versions.ts";
-import type { DeployedRules } from "./deployed.ts";
-import type { Project } from "./project.ts";
+import type { Project } from "../project/rules.ts";
+import type { DeployedRules } from "../remote/deployed.ts";
 
 export interface StoredRule extends Omit<CounterIdentity, "shape"> {
   readonly shape: CounterShape | undefined;

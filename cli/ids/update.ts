@@ -3,16 +3,16 @@ import { resolve } from "node:path";
 import { escapeUnsafe, quote } from "../../shared/quote.ts";
 import type { RuleIdEntry } from "../../shared/rules/rule-ids.ts";
 import type { EpochMs } from "../../shared/time.ts";
-import { findLimiterSource } from "../check/related-workers.ts";
-import { readSource, type Source } from "../check/source.ts";
-import { readScopes, type Scope } from "../check/worker-config.ts";
-import type { ConfigChange } from "../init/config-change.ts";
+import { readSource, type Source } from "../config/config-file.ts";
+import type { ConfigChange } from "../config/edit/config-change.ts";
+import { readScopes, type Scope } from "../config/worker-config.ts";
+import { findGeneratedConfig, getDefaultConfigFile } from "../config/wrangler-files.ts";
+import { chooseProject, describeScope, type Project, readProject } from "../project/rules.ts";
+import { findLimiterSource } from "../project/workers.ts";
+import type { DeployedRules } from "../remote/deployed.ts";
 import { fail } from "../terminal/run.ts";
-import { findGeneratedConfig, getDefaultConfigFile } from "../terminal/wrangler-files.ts";
-import type { DeployedRules } from "./deployed.ts";
 import { formatEntry, formatTime } from "./entry.ts";
 import { isInEffect, planFromDeployed, planFromFiles } from "./plan.ts";
-import { chooseProject, describeScope, type Project, readProject } from "./project.ts";
 
 /** The changes to one environment. */
 export interface Update {

@@ -5,18 +5,18 @@
  */
 
 import { basename, dirname, join } from "node:path";
-import { planCfPackage } from "../cf/project.ts";
-import { isUnguarded } from "../check/related-workers.ts";
-import { readSource, type Source } from "../check/source.ts";
-import { type Config, readScopes, type Scope } from "../check/worker-config.ts";
-import { isFile } from "../terminal/manifest.ts";
-import { listEntries, OBJECTS_FOLDER, PROXY_FOLDER } from "../terminal/project-files.ts";
-import { formatGuardCommand, isWorkerName } from "../terminal/workers-builds.ts";
-import type { WranglerFeatures } from "../terminal/wrangler-version.ts";
-import { type ConfigChange, getValueAt } from "./config-change.ts";
+import { isUnguarded } from "../check/config-warnings/related-workers.ts";
+import { planCfPackage } from "../config/cf/project.ts";
+import { readSource, type Source } from "../config/config-file.ts";
+import { type ConfigChange, getValueAt } from "../config/edit/config-change.ts";
+import { type FileChange, readTextIfExists } from "../config/edit/files.ts";
+import { isFile } from "../config/manifest.ts";
+import { listEntries, OBJECTS_FOLDER, PROXY_FOLDER } from "../config/project-files.ts";
+import { type Config, readScopes, type Scope } from "../config/worker-config.ts";
+import { formatGuardCommand, isWorkerName } from "../config/workers-builds.ts";
+import type { WranglerFeatures } from "../config/wrangler-version.ts";
 import { planConfigFile } from "./config-file.ts";
 import { planClassDeclarations, planOwnerAccess, removeDuplicates } from "./config-plan.ts";
-import { type FileChange, readTextIfExists } from "./files.ts";
 import { MINIFY_SETTINGS } from "./minify.ts";
 import { LEAN_ENTRY, renderEntry } from "./new-entry.ts";
 import { refuse } from "./refusal.ts";

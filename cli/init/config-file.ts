@@ -1,10 +1,11 @@
 /** Plans the edit of a configuration file. If `init` cannot make the edit, it prints it and stops. */
-import { describeWorker } from "../cf/format.ts";
+
 import { buildSnippets } from "../check/additions.ts";
-import type { Source } from "../check/source.ts";
-import type { ConfigChange } from "./config-change.ts";
-import { editSource } from "./edit-config.ts";
-import type { FileChange } from "./files.ts";
+import { describeWorker } from "../config/cf/format.ts";
+import type { Source } from "../config/config-file.ts";
+import type { ConfigChange } from "../config/edit/config-change.ts";
+import { editSource } from "../config/edit/edit-config.ts";
+import type { FileChange } from "../config/edit/files.ts";
 import { refuse } from "./refusal.ts";
 
 export function planConfigFile(source: Source, edits: readonly ConfigChange[]): readonly FileChange[] {

@@ -2,11 +2,11 @@
 
 import { dirname } from "node:path";
 import { quote } from "../../shared/quote.ts";
-import type { Source } from "../check/source.ts";
-import type { Scope } from "../check/worker-config.ts";
-import { readManifest } from "../terminal/manifest.ts";
-import { formatCommand, getTool, isDefaultConfig } from "../terminal/tool.ts";
-import { detectWranglerFeatures } from "../terminal/wrangler-version.ts";
+import type { Source } from "../config/config-file.ts";
+import { readManifest } from "../config/manifest.ts";
+import { formatCommand, getTool, isDefaultConfig } from "../config/tool.ts";
+import type { Scope } from "../config/worker-config.ts";
+import { detectWranglerFeatures } from "../config/wrangler-version.ts";
 import { detectBuildTool, findBuildCommand } from "./dev.ts";
 import { isPages } from "./pages.ts";
 import { findProxyReason } from "./placement.ts";

@@ -1,5 +1,5 @@
 import { relative, resolve } from "node:path";
-import { type FileChange, readTextIfExists } from "./files.ts";
+import { type FileChange, readTextIfExists } from "../config/edit/files.ts";
 
 /** The project's files as they will be after the planned changes. It keeps one change for each file. */
 export class Draft {

@@ -1,15 +1,15 @@
 /** `onecount init LOG`: proposes rules from access logs. */
 
 import { getRuleLists } from "../check/check.ts";
-import { readSource } from "../check/source.ts";
-import { readScopes } from "../check/worker-config.ts";
+import { readSource } from "../config/config-file.ts";
+import { isFile } from "../config/manifest.ts";
+import type { RuleTable } from "../config/rule-table.ts";
+import { readScopes } from "../config/worker-config.ts";
 import { analyzeCode } from "../source/analysis.ts";
-import { isFile } from "../terminal/manifest.ts";
 import type { FieldOptions } from "../traffic/logs/field-options.ts";
 import { DEFAULT_DESTINATION, findRulesDestination } from "../traffic/propose/destination.ts";
 import { formatProposalReasons } from "../traffic/propose/format.ts";
 import { proposeFromLogs } from "../traffic/propose/logs.ts";
-import type { RuleTable } from "../traffic/replay/rule-table.ts";
 import { getTrustedProxies } from "../traffic/replay/rules.ts";
 import { refuse } from "./refusal.ts";
 

@@ -2,18 +2,18 @@
 import { existsSync } from "node:fs";
 import { dirname, join, relative, resolve } from "node:path";
 import { escapeUnsafe } from "../../shared/quote.ts";
-import { readManifest } from "../terminal/manifest.ts";
+import { readTextIfExists } from "../config/edit/files.ts";
+import { readManifest } from "../config/manifest.ts";
 import {
   findOwnConfig,
   listConfigsBelow,
   listNamedConfigs,
   OBJECTS_FOLDER,
   PROXY_FOLDER,
-} from "../terminal/project-files.ts";
-import { quoteForShell } from "../terminal/tool.ts";
-import { findGeneratedConfig, findProjectConfig } from "../terminal/wrangler-files.ts";
-import { readTextIfExists } from "./files.ts";
-import { ask, canAsk } from "./prompt.ts";
+} from "../config/project-files.ts";
+import { quoteForShell } from "../config/tool.ts";
+import { findGeneratedConfig, findProjectConfig } from "../config/wrangler-files.ts";
+import { ask, canAsk } from "../terminal/prompt.ts";
 import { INIT_COMMAND, refuse } from "./refusal.ts";
 
 /** Returns the path of a configuration, or `undefined` if the current folder has no Worker. */

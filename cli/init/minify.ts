@@ -1,5 +1,5 @@
 /** The Wrangler settings that make a Worker smaller, and its cold start faster. */
-import type { Config } from "../check/worker-config.ts";
+import type { Config } from "../config/worker-config.ts";
 
 /** `init` writes these into the configurations that it creates. It only suggests them for an existing one. */
 export const MINIFY_SETTINGS = { minify: true, keep_names: false } as const;

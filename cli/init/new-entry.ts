@@ -1,7 +1,7 @@
 /** Generates a main module for a project that has none, or whose main module is not edited in place. */
 import { existsSync } from "node:fs";
 import { basename, join } from "node:path";
-import { readTextIfExists } from "./files.ts";
+import { readTextIfExists } from "../config/edit/files.ts";
 import { refuse } from "./refusal.ts";
 
 /** The entry without plugins, which adds the least code to a Worker. */

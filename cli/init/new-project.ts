@@ -1,10 +1,10 @@
 /** Creates a minimal Worker in a directory that has none. */
 import { existsSync } from "node:fs";
 import { basename, resolve } from "node:path";
-import { readManifest } from "../terminal/manifest.ts";
-import { listEntries, listFolders } from "../terminal/project-files.ts";
-import type { WranglerFeatures } from "../terminal/wrangler-version.ts";
-import type { FileChange } from "./files.ts";
+import type { FileChange } from "../config/edit/files.ts";
+import { readManifest } from "../config/manifest.ts";
+import { listEntries, listFolders } from "../config/project-files.ts";
+import type { WranglerFeatures } from "../config/wrangler-version.ts";
 import { MINIFY_SETTINGS } from "./minify.ts";
 import { generateEntry, type PackageUse } from "./new-entry.ts";
 import { refuse } from "./refusal.ts";

@@ -1,10 +1,10 @@
 /** `init --service` in a Pages project, whose Functions reach the limiter through the service binding. */
 import { dirname, join } from "node:path";
-import type { Source } from "../check/source.ts";
-import { isFile, readManifest } from "../terminal/manifest.ts";
-import { listEntries } from "../terminal/project-files.ts";
+import type { Source } from "../config/config-file.ts";
+import { readTextIfExists } from "../config/edit/files.ts";
+import { isFile, readManifest } from "../config/manifest.ts";
+import { listEntries } from "../config/project-files.ts";
 import type { EntryPlan } from "./entries.ts";
-import { readTextIfExists } from "./files.ts";
 import { type PackageUse, renderLimiter } from "./new-entry.ts";
 import { findFramework } from "./placement.ts";
 

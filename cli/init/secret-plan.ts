@@ -1,7 +1,7 @@
 /** Decides which secrets a project still needs, locally and in each deployment. */
 import { dirname, join, relative } from "node:path";
-import type { Source } from "../check/source.ts";
-import { type Config, readScopes } from "../check/worker-config.ts";
+import type { Source } from "../config/config-file.ts";
+import { type Config, readScopes } from "../config/worker-config.ts";
 import type { CodeAnalysis } from "../source/analysis.ts";
 import { hasSecret } from "./config-plan.ts";
 import type { DeployedSecret, DeployPlan } from "./deploy-steps.ts";

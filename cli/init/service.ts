@@ -2,31 +2,31 @@
 
 import { dirname, join, resolve } from "node:path";
 import { isTable } from "../../shared/rules/rule-schema.ts";
-import { findProxyConfig, findServiceSource, hasOwnLimiter } from "../check/related-workers.ts";
 import {
   CLIENT_ADVICE,
   exportsEntrypoint,
   losesErrorCodes,
   servesClient,
   USES_CLIENT,
-} from "../check/service-binding.ts";
-import type { Source } from "../check/source.ts";
-import { LIMITER_ENTRYPOINT, readScopes } from "../check/worker-config.ts";
+} from "../check/config-warnings/service-binding.ts";
+import type { Source } from "../config/config-file.ts";
+import type { ConfigChange } from "../config/edit/config-change.ts";
+import type { FileChange } from "../config/edit/files.ts";
+import { isFile } from "../config/manifest.ts";
+import { PROXY_FOLDER } from "../config/project-files.ts";
+import { formatConfigFlag, isDefaultConfig } from "../config/tool.ts";
+import { LIMITER_ENTRYPOINT, readScopes } from "../config/worker-config.ts";
+import { detectWranglerFeatures } from "../config/wrangler-version.ts";
+import { findProxyConfig, findServiceSource, hasOwnLimiter } from "../project/workers.ts";
 import { analyzeCode, type CodeAnalysis, getModules } from "../source/analysis.ts";
 import { recognizeHandler } from "../source/default-export.ts";
 import { addSourceRules } from "../source/rules-in-code.ts";
-import { isFile } from "../terminal/manifest.ts";
-import { PROXY_FOLDER } from "../terminal/project-files.ts";
-import { formatConfigFlag, isDefaultConfig } from "../terminal/tool.ts";
-import { detectWranglerFeatures } from "../terminal/wrangler-version.ts";
 import { getCompanionName, planBuildGuard, planServiceWorker } from "./companions.ts";
-import type { ConfigChange } from "./config-change.ts";
 import { planConfigFile } from "./config-file.ts";
 import { planDemoRouting, planFlag, planRpcFlag, removeDuplicates } from "./config-plan.ts";
 import { afterBuild, formatSiteDeploy } from "./deploy-steps.ts";
 import { buildDev, buildOwnDev, buildWranglerDev, type DevServer, detectBuildTool } from "./dev.ts";
 import { type EntryPlan, listMainModules, planEntries } from "./entries.ts";
-import type { FileChange } from "./files.ts";
 import { DEFAULT_BINDING, useService } from "./new-entry.ts";
 import { scaffoldProject } from "./new-project.ts";
 import { isPages, PAGES_DEV_PORT, planPagesMiddleware } from "./pages.ts";

@@ -4,13 +4,11 @@
  */
 import { parseRules } from "../../shared/rules/rule.ts";
 import { isTable } from "../../shared/rules/rule-schema.ts";
-import { isHiddenByFallback } from "../check/assets.ts";
-import { isRouted } from "../check/routes.ts";
-import type { Scope } from "../check/worker-config.ts";
-import type { RuleTable } from "../traffic/replay/rule-table.ts";
-
-const DEMO_SEGMENT = "onecount-demo";
-export const DEMO_PATH = `/${DEMO_SEGMENT}`;
+import { isHiddenByFallback } from "../check/config-warnings/assets.ts";
+import { isRouted } from "../check/rule-warnings/routes.ts";
+import { DEMO_PATH } from "../config/rule-forms.ts";
+import type { RuleTable } from "../config/rule-table.ts";
+import type { Scope } from "../config/worker-config.ts";
 
 /** Low enough to reach with manual requests. */
 export const DEMO_LIMIT = 5;

@@ -9,12 +9,12 @@ import { tmpdir } from "node:os";
 import { dirname, join, resolve } from "node:path";
 import { stripVTControlCharacters } from "node:util";
 import { isTable } from "../../shared/rules/rule-schema.ts";
-import { readSource } from "../check/source.ts";
-import type { Config } from "../check/worker-config.ts";
-import { findInstalledPackage, findUp, isFile } from "../terminal/manifest.ts";
-import { isCfConfig } from "../terminal/wrangler-files.ts";
+import { readSource } from "../config/config-file.ts";
+import { writeChanges } from "../config/edit/files.ts";
+import { findInstalledPackage, findUp, isFile } from "../config/manifest.ts";
+import type { Config } from "../config/worker-config.ts";
+import { isCfConfig } from "../config/wrangler-files.ts";
 import { listMainModules } from "./entries.ts";
-import { writeChanges } from "./files.ts";
 import type { InitPlan } from "./project.ts";
 import { PROXY_ADVICE, refuse } from "./refusal.ts";
 

@@ -3,11 +3,6 @@ import * as v from "valibot";
 import { buildListPath, type ListRequest } from "../../client/lists.ts";
 import type { ListName } from "../../shared/protocol/list-entries.ts";
 import { PAGE_SIZE_MAX } from "../../shared/protocol/list-entries.ts";
-import { formatNumber } from "../terminal/columns.ts";
-import { formatJson } from "../terminal/json.ts";
-import { withProgress } from "../terminal/progress.ts";
-import { parseOptions } from "../terminal/run.ts";
-import { requireArgument } from "./arguments.ts";
 import {
   COMMON_OPTIONS,
   type CommonValues,
@@ -21,7 +16,12 @@ import {
   sendToApi,
   WHO_HELP,
   WHO_OPTION,
-} from "./connection.ts";
+} from "../remote/connection.ts";
+import { formatNumber } from "../terminal/columns.ts";
+import { formatJson } from "../terminal/json.ts";
+import { withProgress } from "../terminal/progress.ts";
+import { parseOptions } from "../terminal/run.ts";
+import { requireArgument } from "./arguments.ts";
 import { formatRows, formatTime, timeSchema } from "./format.ts";
 import { buildListNotes } from "./list-notes.ts";
 

@@ -4,7 +4,7 @@ import { escapeUnsafe } from "../../shared/quote.ts";
 import { looksLikeIpAddress } from "../../shared/request/key-text.ts";
 import { parseNetwork } from "../../shared/rules/network.ts";
 import { WHOLE_SITE } from "../../shared/rules/site-bans.ts";
-import { type CommonValues, sendToApi } from "./connection.ts";
+import { type CommonValues, sendToApi } from "../remote/connection.ts";
 
 const searchSchema = v.object({
   found: v.array(

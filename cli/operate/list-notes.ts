@@ -1,6 +1,6 @@
 /** The notes below the tables of `list`. */
 import { quote } from "../../shared/quote.ts";
-import type { CommonValues } from "./connection.ts";
+import type { CommonValues } from "../remote/connection.ts";
 import { fetchRules, findChanges, type RuleSelector } from "./rules.ts";
 
 const HASHED_KEYS_NOTE: readonly string[] = [

@@ -2,10 +2,10 @@
 
 import * as v from "valibot";
 import { toCsv } from "../../plugins/api/usage-csv.ts";
+import { COMMON_OPTIONS, callAndPrint, formatCommonHelp, READ_TOKENS } from "../remote/connection.ts";
 import { formatNumber } from "../terminal/columns.ts";
 import { parseOptions } from "../terminal/run.ts";
 import { readKey, refuseOthers, requireArgument } from "./arguments.ts";
-import { COMMON_OPTIONS, callAndPrint, formatCommonHelp, READ_TOKENS } from "./connection.ts";
 import { findKey } from "./find-client.ts";
 import { formatRows } from "./format.ts";
 

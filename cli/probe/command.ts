@@ -1,7 +1,7 @@
 /** `check --url URL --probe RULE`: tests a deployed rule from outside, with keys that no client has. */
 import { quote } from "../../shared/quote.ts";
-import type { DeployedRules } from "../ids/deployed.ts";
-import { failCall, print, sendToApi } from "../operate/connection.ts";
+import { failCall, print, sendToApi } from "../remote/connection.ts";
+import type { DeployedRules } from "../remote/deployed.ts";
 import { formatCount } from "../terminal/columns.ts";
 import { fail } from "../terminal/run.ts";
 import { countRequests, createPlan, needsOverride, type Plan } from "./plan.ts";

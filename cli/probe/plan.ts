@@ -3,7 +3,7 @@ import { randomBytes } from "node:crypto";
 import { DEADLINE_FIRST_CONTACT } from "../../shared/isolate/latency.ts";
 import type { LiveRule } from "../../shared/protocol/dashboard-stream.ts";
 import { escapeUnsafe, quote } from "../../shared/quote.ts";
-import type { DeployedRules } from "../ids/deployed.ts";
+import type { DeployedRules } from "../remote/deployed.ts";
 import { fail } from "../terminal/run.ts";
 
 /** With these maximums, a probe makes fewer than 300 calls. */

@@ -2,8 +2,8 @@
 import { dirname } from "node:path";
 import { fileURLToPath } from "node:url";
 import { durationMs, formatDuration } from "../../shared/time.ts";
+import { findUp, readManifest } from "../config/manifest.ts";
 import { formatCount, formatMs, formatNumber, formatTable } from "../terminal/columns.ts";
-import { findUp, readManifest } from "../terminal/manifest.ts";
 import { type Finding, getLocalAllowance, judge } from "./findings.ts";
 import { type Call, type ClientHistory, formatHistory, isFallback } from "./history.ts";
 import { countRequests, needsOverride, type Plan } from "./plan.ts";

@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import * as v from "valibot";
 import { RateLimiterClient } from "../../client/index.ts";
-import { failCall, sendToApi } from "../operate/connection.ts";
+import { failCall, sendToApi } from "../remote/connection.ts";
 import { type Ban, type Call, isAllowed } from "./history.ts";
 import { listClients, needsOverride, type Plan, type PlannedClient } from "./plan.ts";
 import { callLimit, recordCall } from "./record.ts";

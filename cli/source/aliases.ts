@@ -2,8 +2,8 @@
 import { readFileSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import { parse } from "jsonc-parser";
-import { findUp, isFile, readManifest } from "../terminal/manifest.ts";
-import { listEntries } from "../terminal/project-files.ts";
+import { findUp, isFile, readManifest } from "../config/manifest.ts";
+import { listEntries } from "../config/project-files.ts";
 
 export interface Alias {
   /** A specifier, with at most one `*`. */

@@ -2,9 +2,9 @@
 import { KEY_PART_KINDS } from "../../shared/request/key-part-kinds.ts";
 import { looksLikeRequestKey } from "../../shared/request/key-text.ts";
 import type { CallShape } from "../../shared/rules/unapplied-fields.ts";
+import { getChild, getChildren, getName, type NodePath } from "../syntax/syntax.ts";
 import type { ConstantReader } from "./constants.ts";
 import { ifConstant } from "./resolver.ts";
-import { getChild, getChildren, getName, type NodePath } from "./syntax.ts";
 
 /** A `text` is a string that may be a request's key, such as `all=1`. An `unknown` key may also be a `Request`. */
 type KeyForm = "custom" | "text" | "unknown";

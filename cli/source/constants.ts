@@ -4,8 +4,7 @@
  * Besides the names that `Resolver` follows, it reads JSON files, property access, destructuring, spreads and arithmetic.
  * Anything else throws `NotConstant`, and so does a constant that its module modifies.
  */
-import type { SourceModule } from "./module.ts";
-import { fail, Resolver, requireChild } from "./resolver.ts";
+
 import {
   findDeclaration,
   getChild,
@@ -14,7 +13,9 @@ import {
   type NodePath,
   type SyntaxNode,
   unwrap,
-} from "./syntax.ts";
+} from "../syntax/syntax.ts";
+import type { SourceModule } from "./module.ts";
+import { fail, Resolver, requireChild } from "./resolver.ts";
 
 const MUTATING_METHODS = /^(?:push|pop|shift|unshift|splice|fill|sort|reverse|copyWithin)$/;
 

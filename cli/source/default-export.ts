@@ -3,12 +3,19 @@
  * imports. Anything that is not recognized is `unknown`, and is never wrapped.
  */
 
-import { isFile } from "../terminal/manifest.ts";
+import { isFile } from "../config/manifest.ts";
+import { isDefaultExport, type Statement } from "../syntax/parse.ts";
+import {
+  getChild,
+  getChildren,
+  getImportedName,
+  getName,
+  type NodePath,
+  type SyntaxNode,
+} from "../syntax/syntax.ts";
 import type { SourceModule } from "./module.ts";
 import { ModuleGraph } from "./module-graph.ts";
-import { isDefaultExport, type Statement } from "./parse.ts";
 import { fail, ifConstant, Resolver, requireChild } from "./resolver.ts";
-import { getChild, getChildren, getImportedName, getName, type NodePath, type SyntaxNode } from "./syntax.ts";
 
 export type HandlerKind =
   /** An object with a `fetch` member. */

@@ -3,8 +3,8 @@
  * they are also found in Astro, Svelte and Vue files, and in modules with a syntax error.
  */
 import { dirname, join, relative, resolve, sep } from "node:path";
-import { isFile } from "../terminal/manifest.ts";
-import { findOwnConfig, listEntries, listFolders } from "../terminal/project-files.ts";
+import { isFile } from "../config/manifest.ts";
+import { findOwnConfig, listEntries, listFolders } from "../config/project-files.ts";
 import { type Alias, expandAlias, readAliases } from "./aliases.ts";
 import { SourceModule } from "./module.ts";
 

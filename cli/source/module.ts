@@ -1,7 +1,7 @@
 /** One file of a project. It is read and parsed at most once, and only when that is needed. */
 import { readFileSync } from "node:fs";
-import { parseModule, type SyntaxTree } from "./parse.ts";
-import { getSpecifier, listNodes, type NodePath, type SyntaxNode } from "./syntax.ts";
+import { parseModule, type SyntaxTree } from "../syntax/parse.ts";
+import { getSpecifier, listNodes, type NodePath, type SyntaxNode } from "../syntax/syntax.ts";
 
 /**
  * Matches comments and template literals, which are stripped because they may contain text that looks like

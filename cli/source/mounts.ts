@@ -1,9 +1,9 @@
 /** Finds where Hono's `mount` removes a prefix from the path before a middleware sees the request. */
 
+import { getChild, getChildren, getName, includeWrappers, type NodePath, unwrap } from "../syntax/syntax.ts";
 import type { ConstantReader } from "./constants.ts";
 import { getMemberName } from "./references.ts";
 import { ifConstant } from "./resolver.ts";
-import { getChild, getChildren, getName, includeWrappers, type NodePath, unwrap } from "./syntax.ts";
 
 export interface MountContext {
   readonly reader: ConstantReader;

@@ -1,6 +1,7 @@
 /** Reads from a module's syntax tree what it imports from the package. */
+
+import { getChild, getChildren, getName, getSpecifier, type NodePath } from "../syntax/syntax.ts";
 import type { SourceModule } from "./module.ts";
-import { getChild, getChildren, getName, getSpecifier, type NodePath } from "./syntax.ts";
 
 /** A value that a module imports or re-exports. */
 export interface PackageImport {

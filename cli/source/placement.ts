@@ -2,10 +2,18 @@
  * Finds where a middleware stands among the routes of Hono or itty-router. Both run handlers in the order in which they
  * were added, and stop at the first response.
  */
+
+import {
+  getChild,
+  getChildren,
+  getName,
+  includeWrappers,
+  listNodes,
+  type NodePath,
+} from "../syntax/syntax.ts";
 import type { MountContext } from "./mounts.ts";
 import { getMemberName, isReference } from "./references.ts";
 import { fail, ifConstant } from "./resolver.ts";
-import { getChild, getChildren, getName, includeWrappers, listNodes, type NodePath } from "./syntax.ts";
 import type { Placement, Route } from "./types.ts";
 
 const ROUTE_METHODS = /^(?:get|head|post|put|patch|delete|options|query|all|on)$/;

@@ -3,8 +3,6 @@
  * modules. It throws `NotConstant` if the definition is known only at run time.
  */
 
-import type { SourceModule } from "./module.ts";
-import type { ModuleGraph } from "./module-graph.ts";
 import {
   findDeclaration,
   findInStatements,
@@ -14,7 +12,9 @@ import {
   getName,
   type NodePath,
   unwrap,
-} from "./syntax.ts";
+} from "../syntax/syntax.ts";
+import type { SourceModule } from "./module.ts";
+import type { ModuleGraph } from "./module-graph.ts";
 
 /** An expression whose value is known only at run time. */
 export class NotConstant extends Error {

@@ -1,7 +1,7 @@
 /** Finds the places where a Worker's code passes the option `rules`, and whether the rules there can be read from a JSON file. */
 import { basename, relative } from "node:path";
+import { getChild, getChildren, getName, type NodePath } from "../syntax/syntax.ts";
 import { type CodeAnalysis, getModules } from "./analysis.ts";
-import { getChild, getChildren, getName, type NodePath } from "./syntax.ts";
 
 export interface RulesOptionUse {
   readonly module: string;

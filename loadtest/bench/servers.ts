@@ -3,7 +3,7 @@
 import { mkdir, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import type { Plugin } from "esbuild";
-import { LATEST_FEATURES } from "../../cli/terminal/wrangler-version.ts";
+import { LATEST_FEATURES } from "../../cli/config/wrangler-version.ts";
 import { DEFAULT_WRANGLER_FILE } from "../../simulation/tools/default-config.ts";
 import { bundle } from "../cluster/bundle.ts";
 import { buildWorkerdConfig, NO_INTERNET, socket, storage, variables, worker } from "../cluster/config.ts";

@@ -5,7 +5,7 @@
 import { readFileSync } from "node:fs";
 import { type ParseError, parse as parseJsonc, printParseErrorCode } from "jsonc-parser";
 import { parse, TomlError } from "smol-toml";
-import { findRulesField } from "../../cli/check/source.ts";
+import { findRulesField } from "../../cli/config/config-file.ts";
 import { formatFileError } from "../../cli/terminal/run.ts";
 import { ClusterError } from "./error.ts";
 

@@ -7,7 +7,7 @@ import { addRuleIds } from "../../cli/ids/command.ts";
 import { init } from "../../cli/init/command.ts";
 import { KEY_HELP } from "../../cli/operate/clients.ts";
 import { OPERATOR_COMMANDS } from "../../cli/operate/commands.ts";
-import { formatCommonHelp, READ_TOKENS } from "../../cli/operate/connection.ts";
+import { formatCommonHelp, READ_TOKENS } from "../../cli/remote/connection.ts";
 import { replayLogs } from "../../cli/traffic/replay/command.ts";
 import { ROOT } from "../entries.ts";
 

@@ -1,5 +1,5 @@
 /** The workloads of the bill, and what each may cost. In a name, `x4` means four isolates. */
-import { FREE_PLAN } from "../../cli/check/prices.ts";
+import { FREE_PLAN } from "../../cli/cost/prices.ts";
 import type { LogEntry } from "../../cli/traffic/logs/entry.ts";
 import { RESERVED_TOKENS, type RuleOptions } from "./limiters.ts";
 import type { Workload } from "./measure.ts";

@@ -2,8 +2,8 @@
  * Evaluates three designs on the same requests: Onecount, one Durable Object call per request, and a separate counter
  * in each POP.
  */
-import type { Bill } from "../../cli/check/prices.ts";
-import { estimateBillPerMillion, type MessageCounts, NO_MESSAGES } from "../../cli/check/usage.ts";
+import type { Bill } from "../../cli/cost/prices.ts";
+import { estimateBillPerMillion, type MessageCounts, NO_MESSAGES } from "../../cli/cost/usage.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import type { ChargedRequest } from "./charges.ts";
 import { ExactCounter, getWindowIndex } from "./exact-counter.ts";

@@ -1,5 +1,5 @@
 /** Formats the report as plain text: the sections of `onecount replay`, followed by the measurements. */
-import { PRICES } from "../../cli/check/prices.ts";
+import { PRICES } from "../../cli/cost/prices.ts";
 import {
   formatDollars,
   formatMs,

@@ -1,6 +1,6 @@
 /** Formats a sweep as a Markdown table. */
 
-import { PRICES } from "../../cli/check/prices.ts";
+import { PRICES } from "../../cli/cost/prices.ts";
 import { formatCount, formatDollars, formatNumber, formatRate } from "../../cli/terminal/columns.ts";
 import { formatPeak } from "./format.ts";
 import type { Sweep, SweepRow } from "./sweep.ts";

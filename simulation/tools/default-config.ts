@@ -1,5 +1,5 @@
 import { fileURLToPath } from "node:url";
-import { findWranglerConfig } from "../../cli/terminal/wrangler-files.ts";
+import { findWranglerConfig } from "../../cli/config/wrangler-files.ts";
 
 const ROOT = fileURLToPath(new URL("../..", import.meta.url));
 

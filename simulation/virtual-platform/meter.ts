@@ -1,5 +1,5 @@
 /** What Cloudflare bills for Durable Objects, counted for each kind of object. */
-import { estimateBill } from "../../cli/check/prices.ts";
+import { estimateBill } from "../../cli/cost/prices.ts";
 import { REGIONS } from "../../shared/places/region.ts";
 
 export const ROLES = ["owner", "hub", "collector", "auditor"] as const;

@@ -8,7 +8,7 @@ import { fileURLToPath } from "node:url";
 import type { Plugin } from "esbuild";
 import { convertV4MiniflareOptions, Miniflare, Response as WorkerResponse } from "miniflare";
 import { afterAll, describe, expect, it, vi } from "vitest";
-import { LATEST_FEATURES } from "../../cli/terminal/wrangler-version.ts";
+import { LATEST_FEATURES } from "../../cli/config/wrangler-version.ts";
 import { bundle } from "../../loadtest/cluster/bundle.ts";
 
 const source = (path: string): string =>

@@ -1,10 +1,10 @@
 /** The file, format and key path that proposed rules are written to. */
 import type { RuleList } from "../../check/check.ts";
-import type { Source } from "../../check/source.ts";
-import { formatInlineJson } from "../../init/json-edit.ts";
-import { isListForm, toRulesByName } from "../../init/rule-forms.ts";
-import { formatTomlBlock } from "../../init/toml-text.ts";
-import type { RuleTable } from "../replay/rule-table.ts";
+import type { Source } from "../../config/config-file.ts";
+import { formatInlineJson } from "../../config/edit/json-edit.ts";
+import { formatTomlBlock } from "../../config/edit/toml-text.ts";
+import { isListForm, toRulesByName } from "../../config/rule-forms.ts";
+import type { RuleTable } from "../../config/rule-table.ts";
 
 export interface RulesDestination {
   readonly file: string;

@@ -6,10 +6,10 @@ import { APP_PEAK, type LimitPolicy, USUAL_HEADROOM } from "../../../shared/prop
 import { ClientAddress } from "../../../shared/request/address.ts";
 import { compileMatcher } from "../../../shared/rules/match.ts";
 import { parseRules } from "../../../shared/rules/rule.ts";
+import type { RuleTable } from "../../config/rule-table.ts";
 import { ASSET_EXTENSIONS } from "../logs/asset-extension.ts";
 import { getEntryPath, type LogEntry } from "../logs/entry.ts";
 import { toRequestAttributes } from "../replay/attributes.ts";
-import type { RuleTable } from "../replay/rule-table.ts";
 import { type Endpoint, findEndpoints, getEndpointId, isProbePath } from "./endpoints.ts";
 import type { Window } from "./peak-rates.ts";
 import { AUTH_FAILURE_STATUSES, memoizeByRequest, type SiteProfile, WRITE_METHODS } from "./site-profile.ts";

@@ -13,15 +13,15 @@ import {
 import { parseBoolean } from "../../../shared/rules/variables.ts";
 import { checkSource, getRuleLists, type RuleList } from "../../check/check.ts";
 import { formatProblems } from "../../check/format.ts";
-import { findAdjacentRulesFile, readSource } from "../../check/source.ts";
+import { findAdjacentRulesFile, readSource } from "../../config/config-file.ts";
+import type { RuleTable } from "../../config/rule-table.ts";
+import { getDefaultConfigFile } from "../../config/wrangler-files.ts";
 import { analyzeCode } from "../../source/analysis.ts";
 import { addSourceRules } from "../../source/rules-in-code.ts";
 import { formatCount } from "../../terminal/columns.ts";
 import { fail } from "../../terminal/run.ts";
-import { getDefaultConfigFile } from "../../terminal/wrangler-files.ts";
 import { DEFAULT_DESTINATION, findRulesDestination, type RulesDestination } from "../propose/destination.ts";
 import type { TrialLimit } from "./quota.ts";
-import type { RuleTable } from "./rule-table.ts";
 
 export interface Deployment {
   /** Where the rules come from, for display. */

@@ -1,6 +1,6 @@
 /** The workerd tests read wrangler.toml, and should run as a new project does. */
 import { expect, it } from "vitest";
-import { LATEST_FEATURES } from "../../../cli/terminal/wrangler-version.ts";
+import { LATEST_FEATURES } from "../../../cli/config/wrangler-version.ts";
 import { readWranglerFile } from "../../../loadtest/cluster/wrangler-file.ts";
 import { DEFAULT_WRANGLER_FILE } from "../../../simulation/tools/default-config.ts";
 

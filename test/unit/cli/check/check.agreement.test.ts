@@ -8,7 +8,7 @@ import fc from "fast-check";
 import { stringify } from "smol-toml";
 import { expect, test } from "vitest";
 import { checkSource } from "../../../../cli/check/check.ts";
-import { readSource } from "../../../../cli/check/source.ts";
+import { readSource } from "../../../../cli/config/config-file.ts";
 import { formatProblem, parseRules } from "../../../../shared/rules/rule.ts";
 import { extractRules } from "../../../../shared/rules/rules-text.ts";
 import { cases } from "../../../length.ts";

@@ -2,8 +2,8 @@
 import { readFileSync } from "node:fs";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import type { CheckReport } from "../../../../cli/check/check.ts";
-import { readSource } from "../../../../cli/check/source.ts";
-import { readScopes } from "../../../../cli/check/worker-config.ts";
+import { readSource } from "../../../../cli/config/config-file.ts";
+import { readScopes } from "../../../../cli/config/worker-config.ts";
 import { addRuleIds } from "../../../../cli/ids/command.ts";
 import { planConfigChanges } from "../../../../cli/init/config-plan.ts";
 import { CommandOutput, enterProject, type Files, write } from "../../temp-project.ts";

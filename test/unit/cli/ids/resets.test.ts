@@ -1,8 +1,8 @@
 /** `check --url` compares the rules of `createLimiter` in the source with those of the deployed Worker. */
 import { beforeEach, expect, it } from "vitest";
-import { readSource } from "../../../../cli/check/source.ts";
-import { chooseProject } from "../../../../cli/ids/project.ts";
+import { readSource } from "../../../../cli/config/config-file.ts";
 import { ResetFinder, type ResetFindings } from "../../../../cli/ids/resets.ts";
+import { chooseProject } from "../../../../cli/project/rules.ts";
 import { identifyCounters } from "../../../../shared/rules/counter-identity.ts";
 import { parseRuleTable } from "../../../../shared/rules/rule.ts";
 import { epochMs } from "../../../../shared/time.ts";

@@ -1,8 +1,8 @@
 /** `init`, `check` and `ids` in projects of cf. test/integrations/cf.test.ts runs the real tool. */
 import { existsSync, readFileSync } from "node:fs";
 import { beforeEach, describe, expect, it } from "vitest";
-import { readSource } from "../../../../cli/check/source.ts";
-import { readScopes } from "../../../../cli/check/worker-config.ts";
+import { readSource } from "../../../../cli/config/config-file.ts";
+import { readScopes } from "../../../../cli/config/worker-config.ts";
 import { addRuleIds } from "../../../../cli/ids/command.ts";
 import { CommandOutput, enterProject, write } from "../../temp-project.ts";
 import { check } from "../check/run-check.ts";

@@ -3,7 +3,7 @@ import { spawnSync } from "node:child_process";
 import { existsSync, readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { beforeEach, describe, expect, it } from "vitest";
-import { readSource } from "../../../../cli/check/source.ts";
+import { readSource } from "../../../../cli/config/config-file.ts";
 import { enterProject, type Files, write } from "../../temp-project.ts";
 import { check } from "../check/run-check.ts";
 import { init } from "./run-init.ts";

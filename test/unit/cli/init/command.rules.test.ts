@@ -1,8 +1,8 @@
 /** The rules and the limiter that `onecount init` writes. */
 import { readFileSync } from "node:fs";
 import { beforeEach, describe, expect, it } from "vitest";
-import { readSource } from "../../../../cli/check/source.ts";
-import { readScopes } from "../../../../cli/check/worker-config.ts";
+import { readSource } from "../../../../cli/config/config-file.ts";
+import { readScopes } from "../../../../cli/config/worker-config.ts";
 import { parseRules } from "../../../../shared/rules/rule.ts";
 import { enterProject, write } from "../../temp-project.ts";
 import { check } from "../check/run-check.ts";

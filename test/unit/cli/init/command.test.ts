@@ -15,13 +15,13 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { parse } from "jsonc-parser";
 import { beforeEach, describe, expect, it, onTestFinished } from "vitest";
-import { writeChanges } from "../../../../cli/init/files.ts";
+import { writeChanges } from "../../../../cli/config/edit/files.ts";
 import { isFull } from "../../../length.ts";
 import { enterProject, write } from "../../temp-project.ts";
 import { init } from "./run-init.ts";
 
 const COMMAND = fileURLToPath(new URL("../../../../cli/main.ts", import.meta.url));
-const FILES_MODULE = new URL("../../../../cli/init/files.ts", import.meta.url).href;
+const FILES_MODULE = new URL("../../../../cli/config/edit/files.ts", import.meta.url).href;
 
 beforeEach(enterProject);
 

@@ -1,6 +1,6 @@
 import { readFileSync } from "node:fs";
 import { beforeEach, expect, it } from "vitest";
-import { readSource } from "../../../../cli/check/source.ts";
+import { readSource } from "../../../../cli/config/config-file.ts";
 import { enterProject, write } from "../../temp-project.ts";
 import { init } from "./run-init.ts";
 

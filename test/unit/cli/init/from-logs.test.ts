@@ -2,7 +2,7 @@
 import { readFileSync } from "node:fs";
 import { beforeEach, expect, it } from "vitest";
 import { checkSource } from "../../../../cli/check/check.ts";
-import { readSource } from "../../../../cli/check/source.ts";
+import { readSource } from "../../../../cli/config/config-file.ts";
 import { enterProject, write } from "../../temp-project.ts";
 import { line, times } from "../traffic/propose/log-lines.ts";
 import { init as run } from "./run-init.ts";

@@ -1,7 +1,7 @@
 /** `onecount init` turns on minifying in the configurations that it creates, and only suggests it for others. */
 import { readFileSync } from "node:fs";
 import { beforeEach, describe, expect, it } from "vitest";
-import { readSource } from "../../../../cli/check/source.ts";
+import { readSource } from "../../../../cli/config/config-file.ts";
 import { enterProject, write } from "../../temp-project.ts";
 import { init } from "./run-init.ts";
 

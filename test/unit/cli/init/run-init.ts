@@ -1,7 +1,7 @@
 import childProcess, { type SpawnSyncOptions } from "node:child_process";
 import { syncBuiltinESMExports } from "node:module";
+import { findUp } from "../../../../cli/config/manifest.ts";
 import { init as command } from "../../../../cli/init/command.ts";
-import { findUp } from "../../../../cli/terminal/manifest.ts";
 import { CommandOutput } from "../../temp-project.ts";
 
 const { spawnSync } = childProcess;

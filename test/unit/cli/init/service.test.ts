@@ -1,7 +1,7 @@
 import { existsSync, readFileSync, renameSync, rmSync } from "node:fs";
 import { beforeEach, expect, it } from "vitest";
 import { checkRules } from "../../../../cli/check/command.ts";
-import { readSource } from "../../../../cli/check/source.ts";
+import { readSource } from "../../../../cli/config/config-file.ts";
 import { CommandOutput, enterProject, write } from "../../temp-project.ts";
 import { init } from "./run-init.ts";
 

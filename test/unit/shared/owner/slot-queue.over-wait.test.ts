@@ -1,6 +1,6 @@
 /** `over = "wait"`: the owner's queue, and the defaults of such a rule. */
 import { describe, expect, it } from "vitest";
-import { findOverLimitWarnings } from "../../../../cli/check/over-limit.ts";
+import { findOverLimitWarnings } from "../../../../cli/check/rule-warnings/over-limit.ts";
 import { parseRules } from "../../../../shared/rules/rule.ts";
 import { durationMs, NEVER } from "../../../../shared/time.ts";
 import { MINUTE, TestOwner } from "../../support/test-owner.ts";

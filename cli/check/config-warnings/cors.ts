@@ -1,0 +1,29 @@
+/** Warns about invalid entries of `CORS_ORIGINS`. They are not errors, because the application may read the variable too. */
+import { quote } from "../../../shared/quote.ts";
+import { parseCorsOrigins } from "../../../worker/engine/cors-policy.ts";
+import type { Scope } from "../../config/worker-config.ts";
+import type { Warning } from "../warnings.ts";
+import { VARS } from "./variables.ts";
+
+export const IGNORED_ORIGIN = "ignored-origin";
+
+const NAME = "CORS_ORIGINS";
+/** A regular expression can be a valid URL, but no browser sends it as an origin. */
+const PATTERN_SYNTAX = /:\/\/.*[\\+(){}$]/;
+
+/** The paths of the warnings are relative to the top level of the configuration. */
+export const findCorsWarnings = (scopes: readonly Scope[]): readonly Warning[] =>
+  scopes.flatMap(({ vars, at }) => {
+    const { allowsAnyOrigin, origins, invalid: unparsed } = parseCorsOrigins(vars[NAME]);
+    const patterns = [...origins].filter((origin) => PATTERN_SYNTAX.test(origin));
+    const invalid = [...unparsed, ...patterns];
+    if (invalid.length === 0) return [];
+    const effect =
+      allowsAnyOrigin || origins.size > patterns.length
+        ? "Only the other entries apply to its rejections"
+        : "No other origin can read its rejections";
+    const text =
+      `the limiter ignores ${invalid.map(quote).join(", ")}. ${effect}. List each origin in full, such as ` +
+      "https://app.example.com. If your own code needs these entries, move them to a variable with another name";
+    return [{ kind: IGNORED_ORIGIN, rule: VARS, field: NAME, text, at: [...at, VARS, NAME] }];
+  });

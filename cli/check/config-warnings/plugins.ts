@@ -1,0 +1,150 @@
+/**
+ * Warns about rules, variables and plug-ins that need a plug-in which the project does not import. These are
+ * not errors, because the check does not follow imports into other packages, which may supply the plug-in.
+ */
+
+import type { Scope } from "../../config/worker-config.ts";
+import { type CodeAnalysis, getModules } from "../../source/analysis.ts";
+import { listPackageImports, type PackageImport } from "../../source/package-imports.ts";
+import type { RuleWithPlans } from "../rule-warnings/rule-groups.ts";
+import type { Warning } from "../warnings.ts";
+import { isIgnoredBinding } from "./analytics.ts";
+
+const MISSING_PLUGIN = "missing-plugin";
+
+const PLUGINS = ["metrics", "accuracy", "usage", "api", "dashboard"] as const;
+type PluginName = (typeof PLUGINS)[number];
+
+/** The other plug-ins that supply a plug-in's part in the Worker, and its part in the Durable Objects. */
+const INCLUDED_IN: Readonly<
+  Record<"worker" | "objects", Partial<Record<PluginName, readonly PluginName[]>>>
+> = {
+  worker: { api: ["dashboard"] },
+  objects: { api: ["dashboard"], metrics: ["api", "dashboard"] },
+};
+
+/** The variables and bindings that only a plug-in reads. */
+const VARIABLES: Readonly<Record<string, PluginName>> = {
+  ADMIN_TOKEN: "api",
+  VIEW_TOKEN: "api",
+  COUNT_TOKEN: "api",
+  COUNT_TOKEN_RULES: "api",
+  API_PREFIX: "api",
+  ANALYTICS: "metrics",
+  DENIED_DETAILS: "metrics",
+};
+
+const CORE = /^onecount\/core(?:$|\/)/;
+/** The entries that are neither the core nor a preset. */
+const OTHER = new RegExp(`^onecount/(?:client|live-page|${PLUGINS.join("|")})$`);
+const LIMITERS =
+  /^(?:\*|default|createLimiter|withRateLimit|rateLimit|rateLimiter|messageLimiter|RateLimiter)$/;
+const OWNERS = /^(?:\*|KeyOwner|createKeyOwner)$/;
+
+/** What a project imports from the package. */
+export class PluginImports {
+  readonly #texts: readonly string[];
+  readonly #imports: readonly PackageImport[];
+
+  constructor(code: CodeAnalysis) {
+    const files = code.usesPackage === true ? getModules(code) : [];
+    this.#texts = files.map(({ text }) => text);
+    this.#imports = files.flatMap(listPackageImports);
+  }
+
+  /** False if the project is known to lack the metrics plug-in, both in the Worker and in its own Durable Objects. */
+  get mayHaveMetrics(): boolean {
+    const hasObjects = this.#imports.some(({ name }) => OWNERS.test(name));
+    return (
+      this.#adviseWorker("metrics").length === 0 ||
+      (hasObjects && this.#adviseObjects("metrics").length === 0)
+    );
+  }
+
+  /** Warns about rules that record usage. The paths are relative to the list of rules. */
+  findRuleWarnings(configured: readonly RuleWithPlans[]): readonly Warning[] {
+    const advice = [...this.#adviseWorker("usage"), ...this.#adviseObjects("usage")];
+    if (advice.length === 0) return [];
+    const text = `no usage is recorded without the usage plug-in. ${advice.join(". ")}`;
+    return configured
+      .filter(({ rules }) => rules.some(({ usage }) => usage === true))
+      .map(({ name, at }) => ({
+        kind: MISSING_PLUGIN,
+        rule: name,
+        field: "usage",
+        text,
+        at: [at, "usage"],
+      }));
+  }
+
+  /** Warns about variables that nothing reads, and about plug-ins that lack a part. The paths are relative to the file. */
+  findProjectWarnings(scopes: readonly Scope[]): readonly Warning[] {
+    if (scopes.length === 0) return [];
+    return [...scopes.flatMap((scope) => this.#findVariableWarnings(scope)), ...this.#findMissingParts()];
+  }
+
+  #findVariableWarnings({ vars, bindings, at }: Scope): readonly Warning[] {
+    return Object.entries(VARIABLES).flatMap(([field, plugin]) => {
+      const path =
+        vars[field] === undefined ? bindings.find(({ name }) => name === field)?.at : [...at, "vars", field];
+      // The application may use the same name for its own purposes.
+      if (
+        path === undefined ||
+        isIgnoredBinding(field, vars) ||
+        this.#texts.some((text) => text.includes(field))
+      )
+        return [];
+      return this.#adviseWorker(plugin).map((advice) => {
+        const text = `has no effect without the ${plugin} plug-in. ${advice}`;
+        return { kind: MISSING_PLUGIN, rule: "vars", field, text, at: path };
+      });
+    });
+  }
+
+  #findMissingParts(): readonly Warning[] {
+    // The usage plug-in does nothing unless a rule records usage, and such a rule has its own warning.
+    return PLUGINS.filter((plugin) => plugin !== "usage" && this.#hasImport(plugin, plugin)).flatMap(
+      (plugin) =>
+        [
+          ...(plugin === "dashboard" ? this.#adviseWorker("metrics") : []),
+          ...this.#adviseObjects(plugin),
+        ].map((advice) => {
+          const text = `the ${plugin} plug-in is incomplete. ${advice}`;
+          return { kind: MISSING_PLUGIN, rule: "", field: "", text, at: ["main"] };
+        }),
+    );
+  }
+
+  /** Returns what to import for a plug-in's part in the Worker. Returns nothing if that part is not missing. */
+  #adviseWorker(plugin: PluginName): readonly string[] {
+    const hasLivePage = this.#imports.some(({ entry }) => entry === "onecount/live-page");
+    const isImported =
+      [plugin, ...(INCLUDED_IN.worker[plugin] ?? [])].some((name) => this.#hasImport(name, name)) ||
+      (plugin === "api" && hasLivePage);
+    return isImported || !this.#isOnlyFromCore(LIMITERS)
+      ? []
+      : [`Import { ${plugin} } from "onecount/${plugin}", and add it to the option plugins`];
+  }
+
+  /** Like `#adviseWorker`, for the part in the Durable Objects. */
+  #adviseObjects(plugin: PluginName): readonly string[] {
+    const isImported = [plugin, ...(INCLUDED_IN.objects[plugin] ?? [])].some((name) =>
+      this.#hasImport(name, `${name}Objects`),
+    );
+    return isImported || !this.#isOnlyFromCore(OWNERS)
+      ? []
+      : [`Import { ${plugin}Objects } from "onecount/${plugin}", and pass it to createKeyOwner`];
+  }
+
+  #hasImport(plugin: PluginName, exported: string): boolean {
+    return this.#imports.some(
+      ({ entry, name }) => entry === `onecount/${plugin}` && [exported, "*"].includes(name),
+    );
+  }
+
+  /** True if the project imports one of these names from the core, and none of them from a preset. */
+  #isOnlyFromCore(names: RegExp): boolean {
+    const imports = this.#imports.filter(({ entry, name }) => names.test(name) && !OTHER.test(entry));
+    return imports.length > 0 && imports.every(({ entry }) => CORE.test(entry));
+  }
+}

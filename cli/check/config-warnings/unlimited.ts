@@ -1,0 +1,145 @@
+/**
+ * Warns about deployments that limit nothing, or that use rules which the check cannot read. All checked
+ * rules may be valid, so nothing else would report these cases.
+ */
+import { dirname } from "node:path";
+import { quote } from "../../../shared/quote.ts";
+import type { Source } from "../../config/config-file.ts";
+import { getTool } from "../../config/tool.ts";
+import { usesVitePlugin } from "../../config/vite.ts";
+import type { Scope } from "../../config/worker-config.ts";
+import { isAtLeast, MIN_WRANGLER } from "../../config/wrangler-version.ts";
+import { type CodeAnalysis, getModules } from "../../source/analysis.ts";
+import { recognizeHandler } from "../../source/default-export.ts";
+import { describeUnreadableRules } from "../source-rule-findings.ts";
+import type { Warning } from "../warnings.ts";
+import { canReachOwner } from "./bindings.ts";
+
+export const UNLIMITED = "unlimited";
+export const UNCHECKED = "unchecked";
+export const CALLS_ITSELF = "calls-itself";
+
+/** @param scopes the scopes that have no rules, or that cannot reach the owners */
+export function findUnlimitedWarnings(
+  { file, format }: Source,
+  scopes: readonly Scope[],
+): readonly (Warning & { readonly env?: string })[] {
+  return scopes.flatMap((scope) => {
+    const { env, isPreview, at, vars } = scope;
+    // If environments have rules, the top level needs none, and is often never deployed. With cf and Vite, it is production.
+    const isProduction = format === "cf" && usesVitePlugin(dirname(file));
+    if (env === undefined && !isPreview && !isProduction) return [];
+    const needed = [
+      ...(vars.RULES === undefined ? ["RULES"] : []),
+      ...(canReachOwner(scope) ? [] : ["KEY_OWNER"]),
+    ];
+    const text = isPreview
+      ? `previews are not rate limited. They inherit neither variables nor bindings, and need their own ${needed.join(", ")}`
+      : `the environment ${quote(env ?? "production")} is not rate limited. It inherits neither variables nor bindings, and needs its own ${needed.join(", ")}`;
+    return [{ kind: UNLIMITED, rule: "RULES", field: "", text, at, ...(env !== undefined && { env }) }];
+  });
+}
+
+/** Warns about rules in code that cannot be read, and about code that never calls a limiter. */
+export function findCodeWarnings(
+  code: CodeAnalysis,
+  format: Source["format"],
+): readonly (Omit<Warning, "at"> & { readonly file: string })[] {
+  const warn = (kind: string, file: string | undefined, text: string) =>
+    file === undefined ? [] : [{ kind, rule: "RULES", field: "", text, file }];
+  return [
+    ...describeUnreadableRules(code, format).map((warning) => ({
+      kind: UNCHECKED,
+      rule: "RULES",
+      field: "",
+      ...warning,
+    })),
+    ...warn(
+      UNLIMITED,
+      code.uncalled,
+      "nothing is rate limited. The code imports Onecount, but no module calls createLimiter",
+    ),
+  ];
+}
+
+/** Warns about rules in a Worker that consists only of static assets. */
+export const findAssetsOnlyWarnings = (scopes: readonly Scope[]): readonly Warning[] =>
+  scopes
+    .filter(({ hasCode }) => !hasCode)
+    .map(({ assets }) => ({
+      kind: UNLIMITED,
+      rule: "RULES",
+      field: "",
+      text: 'nothing is rate limited. Without "main", only static assets are deployed and no code runs',
+      at: assets?.at ?? [],
+    }));
+
+/** A deployed Worker runs on Cloudflare's runtime, so only local development and tests are affected. */
+export function findOldWranglerWarnings(wrangler: string | undefined): readonly Warning[] {
+  if (wrangler === undefined || isAtLeast(wrangler, MIN_WRANGLER)) return [];
+  const text = `Onecount needs Wrangler ${MIN_WRANGLER} or later, and ${wrangler} is installed. Its local runtime may be unable to reach the Durable Objects`;
+  return [{ kind: UNLIMITED, rule: "RULES", field: "", text, at: [] }];
+}
+
+/** Warns about projects in which the limiter cannot start, or never receives a request. */
+export function findUnrunnableWarnings(
+  { file, config }: Source,
+  scopes: readonly Scope[],
+  code: CodeAnalysis,
+): readonly Warning[] {
+  const warn = (field: string, text: string): readonly Warning[] => [
+    { kind: UNLIMITED, rule: "RULES", field: "", text, at: [field] },
+  ];
+  const { usesPackage, forwards } = code;
+  const [main] = getModules(code);
+  const folder = dirname(file);
+  if (config.pages_build_output_dir !== undefined && scopes.some(({ declared }) => declared.classes.size > 0))
+    return warn(
+      "pages_build_output_dir",
+      "nothing is rate limited, because a Pages project cannot define Durable Objects",
+    );
+  if (main === undefined) return [];
+  // A Worker that has the class itself gets an error for not exporting it.
+  const hasOtherObjects = scopes.some(({ objects }) =>
+    objects.some(({ name, scriptName }) => name === "KEY_OWNER" && scriptName !== undefined),
+  );
+  if (usesPackage !== true)
+    return hasOtherObjects && forwards !== true
+      ? warn(
+          "main",
+          "no module of this Worker imports Onecount, so nothing is rate limited unless a dependency applies the rules",
+        )
+      : [];
+  const noBundle = getTool(file).setting("no_bundle");
+  if (scopes.some(({ isBundled }) => !isBundled) && !usesVitePlugin(folder))
+    return warn(
+      "no_bundle",
+      `with ${noBundle} the Worker cannot import Onecount, and fails to start. Remove ${noBundle}`,
+    );
+  // A scheduled job or a queue consumer may use rules by name.
+  const wrapsHandler = /(?:\bwithRateLimit|\.protect)\s*[(<]/.test(main.text);
+  return wrapsHandler && recognizeHandler(main.path, folder) === "no-fetch"
+    ? warn("main", "the Worker has no fetch handler, so the middleware has no requests to limit")
+    : [];
+}
+
+/**
+ * On a Custom Domain, a Worker that forwards allowed requests is its own origin. It then needs an ORIGIN
+ * binding to forward to.
+ */
+export function findCustomDomainWarnings(
+  { forwards }: CodeAnalysis,
+  scopes: readonly Scope[],
+): readonly Warning[] {
+  if (forwards !== true) return [];
+  return scopes.filter(callsItself).map(({ customDomains, at }) => ({
+    kind: CALLS_ITSELF,
+    rule: "RULES",
+    field: "",
+    text: `${customDomains.join(", ")} is a Custom Domain, so this Worker is its own origin, and allowed requests loop back and fail with 508. Bind your application as the service ORIGIN, or use a route with a zone_name`,
+    at: [...at, "routes"],
+  }));
+}
+
+export const callsItself = ({ customDomains, services }: Scope): boolean =>
+  customDomains.length > 0 && !services.includes("ORIGIN");

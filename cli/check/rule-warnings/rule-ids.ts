@@ -1,0 +1,120 @@
+/** Checks the variable RULE_IDS, and warns about rules whose state an edit would reset. */
+
+import { getCalendarWindow } from "../../../shared/calendar.ts";
+import { quote } from "../../../shared/quote.ts";
+import { type CounterIdentity, identifyCounters } from "../../../shared/rules/counter-identity.ts";
+import type { Rule } from "../../../shared/rules/rule.ts";
+import {
+  hashShape,
+  parseRuleIds,
+  type RuleIdEntry,
+  variesPerRequest,
+} from "../../../shared/rules/rule-ids.ts";
+import { type EpochMs, formatDuration } from "../../../shared/time.ts";
+import type { Source } from "../../config/config-file.ts";
+import type { Scope } from "../../config/worker-config.ts";
+import { formatEntryLine, formatTime } from "../../ids/entry.ts";
+import type { ConfiguredRuleSet } from "../rule-sets.ts";
+import type { Warning } from "../warnings.ts";
+import { groupRuleVariants } from "./rule-groups.ts";
+
+/** If a rule with a window up to this length is reset, its counters are correct again within an hour. */
+const SHORT_WINDOW_MAX_MS = 3_600_000;
+
+/**
+ * The paths of the warnings are relative to the list of rules. A standalone rules file has no variables, so
+ * it gets no warnings.
+ */
+export function findIdWarnings({ scope, rules, source }: ConfiguredRuleSet): readonly Warning[] {
+  if (scope === undefined) return [];
+  return groupRuleVariants(rules).flatMap(({ name, at, rules: [rule] }): readonly Warning[] => {
+    const state = rule.stableId === true || scope.isPreview ? undefined : describeLastingState(rule);
+    if (state === undefined) return [];
+    const text = `it has ${state} but no stable id, so almost any edit of the rule resets its counters, bans and overrides. Before you edit it, run: npx --no-install onecount ${source.text === undefined ? "ids" : "convert"}`;
+    return [{ kind: "no-stable-id", rule: name, field: "", text, at: [at] }];
+  });
+}
+
+function describeLastingState({ window, calendar, blockFor, usage, atOnce }: Rule): string | undefined {
+  if (window > SHORT_WINDOW_MAX_MS && atOnce !== true)
+    return `a long window (${calendar?.unit ?? formatDuration(window)})`;
+  if (blockFor !== undefined) return "bans (block_for)";
+  return usage === true ? "usage records" : undefined;
+}
+
+export interface EntryFindings {
+  /** Their paths are relative to the top level of the configuration. */
+  readonly warnings: readonly Warning[];
+  readonly notes: readonly string[];
+}
+
+/**
+ * Checks the entries of one deployment against its rules.
+ * @param isComplete false if the Worker may have rules that the check cannot read
+ */
+export function checkEntries(
+  scope: Scope,
+  ruleSets: readonly ConfiguredRuleSet[],
+  { isComplete, format, now }: { isComplete: boolean; format: Source["format"]; now: EpochMs },
+): EntryFindings {
+  const { ids } = parseRuleIds(scope.vars.RULE_IDS, now);
+  if (ids === undefined || ruleSets.some(({ problems }) => problems.length > 0))
+    return { warnings: [], notes: [] };
+  const rules = ruleSets.flatMap(({ tables, rules }) => identifyCounters(tables, rules));
+  const warnings: Warning[] = [];
+  const notes = scope.objects.some(({ scriptName }) => scriptName !== undefined) ? [SHARED_OBJECTS_NOTE] : [];
+  for (const [name, entry] of ids.entries) {
+    if (entry === undefined) continue;
+    const warn = (kind: string, text: string) =>
+      warnings.push({
+        kind,
+        rule: "vars",
+        field: "RULE_IDS",
+        text,
+        at: [...scope.at, "vars", "RULE_IDS", name],
+      });
+    const rule = rules.find((other) => other.name === name);
+    if (rule === undefined) {
+      const renamed = rules
+        .filter((other) => !ids.entries.has(other.name) && hashShape(other.shape) === entry.shape)
+        .map(
+          (other) =>
+            `If it was renamed to ${quote(other.name)}, this entry keeps its counters: ${formatEntryLine(other.name, entry, format)}. `,
+        );
+      if (isComplete)
+        warn(
+          "unused-id",
+          `no rule is named ${quote(name)}. ${renamed.join("")}If the rule was removed, delete its entry`,
+        );
+    } else if (hashShape(rule.shape) !== entry.shape) {
+      warn(
+        "outdated-id",
+        `the rule ${quote(name)} counts differently than when its entry was written (key, ipv4_prefix, ipv6_prefix, window, hold_max, time_zone, algorithm, align or owners). Deploying that change resets its counters, bans and overrides. If that is intended, delete the entry`,
+      );
+    } else if (entry.plans.size > 0)
+      notes.push(`RULE_IDS, rule ${quote(name)}: ${explainPlans(rule, entry, now)}`);
+  }
+  return { warnings, notes };
+}
+
+const SHARED_OBJECTS_NOTE =
+  "this Worker uses another Worker's objects. Rules of both share counters if their names, their way of counting and their entries in RULE_IDS are equal";
+
+function explainPlans(rule: CounterIdentity, { mergeAt }: RuleIdEntry, now: EpochMs): string {
+  const { calendar } = rule.shape;
+  if (mergeAt !== undefined && mergeAt > now)
+    return `its plans share one counter from ${formatTime(mergeAt)} on. Deploy before then`;
+  if (mergeAt !== undefined) {
+    const next =
+      calendar === undefined ? "a later time" : `"${formatTime(getCalendarWindow(calendar, now).end)}"`;
+    return `merge_at (${formatTime(mergeAt)}) has passed. If the entry was deployed before then, you can delete "plans" and "merge_at". If not, a deploy resets the counters of its plans, so set merge_at to ${next}`;
+  }
+  if (variesPerRequest(rule.plansBy))
+    return `its plans keep their counters. Plans by ${rule.plansBy} never share one, so deleting "plans" from the entry would only reset them`;
+  const lost = rule.hasBans ? "counters and automatic bans" : "counters";
+  const harmless =
+    calendar === undefined
+      ? `if they may use their limit twice within one ${formatDuration(rule.shape.window)}`
+      : `at the start of a ${calendar.unit}`;
+  return `its plans keep separate counters, so a client that changes plans starts from 0. Deleting "plans" from the entry ends that, and resets the ${lost} of clients with a plan once. That is harmless ${harmless}${rule.hasBans ? ", provided that none of them is banned" : ""}`;
+}

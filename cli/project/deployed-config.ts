@@ -1,0 +1,115 @@
+/** Finds out whether the project's own scripts and build deploy something other than the configuration that was read. */
+import { dirname, join, relative, resolve } from "node:path";
+import { isFile, readManifest } from "../config/manifest.ts";
+import { VITE_PLUGIN } from "../config/vite.ts";
+import { readScopes } from "../config/worker-config.ts";
+import { findCfConfig, findWranglerConfig, isCfConfig } from "../config/wrangler-files.ts";
+import { readVitePluginMajor } from "../config/wrangler-version.ts";
+import { findPluginCalls } from "../source/vite-plugin.ts";
+import { getChild, getChildren, getName, unwrap } from "../syntax/syntax.ts";
+import { tryReadSource } from "./workers.ts";
+
+interface Deployer {
+  /** Such as `npm run deploy`. */
+  readonly name: string;
+  readonly config: string;
+}
+
+export interface DeployDoubt {
+  /** False if the deployed configuration is only unknown. */
+  readonly isUnlimited: boolean;
+  readonly text: string;
+}
+
+/** @param file the application's configuration */
+export function findDeployDoubts(file: string): readonly DeployDoubt[] {
+  const folder = dirname(file);
+  const vite = readViteOptions(folder);
+  const cfConfig = findCfConfig(folder);
+  const scripts = listScriptDeployers(folder, vite.config);
+  const isThisFile = ({ config }: Deployer): boolean => resolve(config) === resolve(file);
+  const deployers = [
+    // A project that deploys this file may have further Workers, which need no limits.
+    ...(scripts.some(isThisFile) ? [] : scripts),
+    ...(cfConfig === undefined ? [] : [{ name: "cf deploy", config: cfConfig }]),
+    ...(vite.config === undefined ? [] : [{ name: "vite build", config: vite.config }]),
+  ];
+  const unlimited = deployers
+    .filter((deployer) => !isThisFile(deployer) && isUnlimitedCopy(deployer.config, file))
+    .map(({ name, config }) => {
+      const other = relative("", config);
+      const advice = isCfConfig(file)
+        ? "Change the scripts in package.json to cf dev and cf deploy"
+        : `Run: npx --no-install onecount init --config ${other}`;
+      return `\`${name}\` uses ${other}, which has no rate limits. ${advice}`;
+    });
+  if (cfConfig === undefined && (readVitePluginMajor(folder) ?? 1) > 1)
+    unlimited.push(
+      `version 2 of ${VITE_PLUGIN} does not read ${file}. Run npx cf migrate, or install ${VITE_PLUGIN}@1`,
+    );
+  return [
+    ...unlimited.map((text) => ({ isUnlimited: true, text })),
+    ...vite.unknown.map((text) => ({ isUnlimited: false, text })),
+  ];
+}
+
+/** Whether another configuration deploys the same application without a limiter. */
+function isUnlimitedCopy(other: string, file: string): boolean {
+  const config = isFile(other) ? tryReadSource(other)?.config : undefined;
+  if (config === undefined) return false;
+  const own = tryReadSource(file)?.config ?? {};
+  const [main, ownMain] = [
+    resolve(dirname(other), String(config.main)),
+    resolve(dirname(file), String(own.main)),
+  ];
+  return (
+    // A build's output has the application's name too, but it is in another folder, and has another main module.
+    (main === ownMain || (config.name === own.name && relative(dirname(other), dirname(file)) === "")) &&
+    !readScopes(config).some(
+      ({ declared, objects, limiterService }) =>
+        declared.classes.has("KeyOwner") ||
+        objects.some(({ name }) => name === "KEY_OWNER") ||
+        limiterService !== undefined,
+    )
+  );
+}
+
+const DEPLOY_COMMAND = /\bwrangler(?:@\S+)?\s+(?:deploy|versions\s+upload)\b([^&|;]*)/g;
+const CONFIG_FLAG = /\s(?:-c|--config)[\s=]+(?:"([^"]+)"|'([^']+)'|(\S+))/;
+
+/** @param built the configuration that the build reads, and to whose output it redirects Wrangler */
+const listScriptDeployers = (folder: string, built: string | undefined): readonly Deployer[] =>
+  Object.entries(readManifest(folder).scripts).flatMap(([name, script]) =>
+    [...String(script).matchAll(DEPLOY_COMMAND)].flatMap(([, flags = ""]) => {
+      if (/--dry-run|-new-config\b/.test(flags)) return [];
+      const named = CONFIG_FLAG.exec(flags)?.slice(1).find(Boolean);
+      const config = named === undefined ? (built ?? findWranglerConfig(folder)) : resolve(folder, named);
+      return config === undefined ? [] : [{ name: `npm run ${name}`, config }];
+    }),
+  );
+
+interface ViteOptions {
+  /** The file that the option `configPath` names. */
+  readonly config: string | undefined;
+  /** The reasons why the build's configuration is not known. */
+  readonly unknown: readonly string[];
+}
+
+function readViteOptions(folder: string): ViteOptions {
+  const { file = "", calls = [] } = findPluginCalls(folder) ?? {};
+  const options = new Map(
+    calls
+      .flatMap((call) => getChildren(call, "arguments"))
+      .flatMap((argument) => getChildren(unwrap(argument), "properties"))
+      .map((property) => [getName(getChild(property, "key")), getChild(property, "value")]),
+  );
+  const path = options.get("configPath");
+  const config = path?.node.type === "StringLiteral" ? join(dirname(file), getName(path)) : undefined;
+  const unknown = ["config", ...(config === undefined ? ["configPath"] : [])]
+    .filter((name) => options.has(name))
+    .map(
+      (name) =>
+        `the option ${name} in ${file} decides what is deployed. Make sure that the configuration in your build's output has the limiter's settings`,
+    );
+  return { config, unknown };
+}
