@@ -7,7 +7,7 @@ import { parse, stringify } from "smol-toml";
 import type { ProblemPath } from "../../shared/rules/rule-problem.ts";
 import { isTable } from "../../shared/rules/rule-schema.ts";
 import { formatWorkerFields } from "../config/cf/format.ts";
-import type { Source } from "../config/config-file.ts";
+import type { ConfigFile } from "../config/config-file.ts";
 import { getValueAt } from "../config/edit/config-change.ts";
 import { type Config, readScopes } from "../config/worker-config.ts";
 
@@ -37,7 +37,7 @@ export interface Snippet {
  * Returns one snippet per target table. If a JSON file already has `vars`, new variables get a separate
  * snippet. Existing variables may be secrets, so a snippet never repeats them.
  */
-export function buildSnippets(source: Source, additions: readonly Addition[]): readonly Snippet[] {
+export function buildSnippets(source: ConfigFile, additions: readonly Addition[]): readonly Snippet[] {
   const distinct = [...new Map(additions.map((addition) => [JSON.stringify(addition), addition])).values()];
   if (distinct.length === 0) return [];
   if (source.format === "cf") return buildCfSnippets(source.config, distinct);
@@ -75,7 +75,7 @@ function buildJsonSnippet(config: Config, group: readonly Addition[]): readonly 
  * TOML tables and arrays of tables can be extended at the end of the file, unless they are written inline.
  */
 function buildTomlSnippets(
-  { config, text = "" }: Source,
+  { config, text = "" }: ConfigFile,
   additions: readonly Addition[],
 ): readonly Snippet[] {
   const inFile = additions.map(({ into, at, ...rest }) => ({

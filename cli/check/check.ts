@@ -4,7 +4,7 @@ import { explainBound } from "../../shared/rules/guarantee.ts";
 import { getConfiguredName, type Rule } from "../../shared/rules/rule.ts";
 import type { ProblemPath, RuleProblem } from "../../shared/rules/rule-problem.ts";
 import { epochMs } from "../../shared/time.ts";
-import type { Source } from "../config/config-file.ts";
+import type { ConfigFile } from "../config/config-file.ts";
 import { type Deployment, listDeployments } from "../config/deployments.ts";
 import type { Position } from "../config/positions.ts";
 import { DEMO_PATH } from "../config/rule-forms.ts";
@@ -99,7 +99,7 @@ export interface CheckOptions extends RuleSetOptions {
   /** The traffic mix to estimate costs for. */
   readonly mix?: TrafficMix;
   /** The application that receives the requests, if the limiter has its own Worker. */
-  readonly client?: Source | undefined;
+  readonly client?: ConfigFile | undefined;
 }
 
 /** A list of rules as configured in the file. */
@@ -112,11 +112,11 @@ export interface RuleList {
   /** The variables of the Worker that uses the list. Empty for a standalone rules file. */
   readonly vars: Scope["vars"];
   /** The file that contains the list. */
-  readonly source: Source;
+  readonly source: ConfigFile;
   readonly served: ConfiguredRuleSet["served"];
 }
 
-export function getRuleLists(source: Source, options: CheckOptions): readonly RuleList[] {
+export function getRuleLists(source: ConfigFile, options: CheckOptions): readonly RuleList[] {
   const { scopes, parts } = readRuleSets(source, options);
   const getVars = (env: string | undefined) => scopes?.checked.find((scope) => scope.env === env)?.vars ?? {};
   return parts.map(({ env, table, tables, source, served }) => ({
@@ -130,7 +130,7 @@ export function getRuleLists(source: Source, options: CheckOptions): readonly Ru
 }
 
 /** Checks the contents of a Wrangler configuration or a rules file. */
-export function checkSource(source: Source, options: CheckOptions = {}): CheckReport {
+export function checkConfigFile(source: ConfigFile, options: CheckOptions = {}): CheckReport {
   const { mix = DEFAULT_TRAFFIC_MIX, code = { files: [] } } = options;
   const { scopes, parts: ownParts } = readRuleSets(source, options);
   const checked = scopes?.checked ?? [];
@@ -147,7 +147,7 @@ export function checkSource(source: Source, options: CheckOptions = {}): CheckRe
    */
   const locate = <T extends { readonly at: ProblemPath }>(
     ruleSet: Pick<ConfiguredRuleSet, "env" | "isPreview">,
-    from: Source,
+    from: ConfigFile,
     { at, ...rest }: T,
   ): Located<T> => ({
     ...rest,

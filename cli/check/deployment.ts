@@ -3,12 +3,12 @@
 import { existsSync } from "node:fs";
 import { quote } from "../../shared/quote.ts";
 import { epochMs } from "../../shared/time.ts";
-import { readSource, type Source } from "../config/config-file.ts";
+import { type ConfigFile, readConfigFile } from "../config/config-file.ts";
 import { adviseSecret, type Deployment, listDeployments } from "../config/deployments.ts";
 import { ResetFinder, type ResetFinding, type ResetFindings } from "../ids/resets.ts";
 import { listStoredRules } from "../ids/stored.ts";
 import { chooseProject, describeScope } from "../project/rules.ts";
-import { findLimiterSource } from "../project/workers.ts";
+import { findLimiterConfig } from "../project/workers.ts";
 import { type DeployedRules, fetchUnreachableHubs } from "../remote/deployed.ts";
 import { fail } from "../terminal/run.ts";
 import type { CheckArgs } from "./options.ts";
@@ -26,7 +26,7 @@ export async function checkDeployment(
 ): Promise<DeploymentReport> {
   const { file, isFileNamed, env } = options;
   const hasProject = isFileNamed || env !== undefined || existsSync(file);
-  const source = hasProject ? findLimiterSource(readSource(file, env)) : undefined;
+  const source = hasProject ? findLimiterConfig(readConfigFile(file, env)) : undefined;
   const { compared, warnings, notes } = compareProject(deployed, source, options);
   // A URL does not tell its environment. A command for another one would replace that Worker's secret.
   const candidates = (source ? listDeployments(source) : []).filter(
@@ -68,7 +68,7 @@ const buildSecretWarning = (name: string, targets: readonly Deployment[]): Reset
 
 function compareProject(
   deployed: DeployedRules,
-  source: Source | undefined,
+  source: ConfigFile | undefined,
   { file, env }: CheckArgs,
 ): DeploymentReport {
   const skip = (reason: string): DeploymentReport => ({

@@ -6,7 +6,7 @@ import { getDefinition, isRuleTable, type RuleTable, toRawRules } from "../../sh
 import { extractRules } from "../../shared/rules/rules-text.ts";
 import { parseBoolean } from "../../shared/rules/variables.ts";
 import { epochMs } from "../../shared/time.ts";
-import type { Source } from "../config/config-file.ts";
+import type { ConfigFile } from "../config/config-file.ts";
 import { getFileRules } from "../config/config-file.ts";
 import type { Deployment } from "../config/deployments.ts";
 import { type ScopeSelection, type Scopes, selectScopes } from "../config/deployments.ts";
@@ -35,7 +35,7 @@ export interface RuleSetOptions extends ScopeSelection {
 
 /** Returns the file's scopes, and one rule set (in `parts`) for each list of rules. */
 export function readRuleSets(
-  source: Source,
+  source: ConfigFile,
   { code = { files: [] }, unread, wrangler, runsCode = () => true, ...choice }: RuleSetOptions,
 ): { readonly scopes: Scopes | undefined; readonly parts: readonly ConfiguredRuleSet[] } {
   // An empty list still counts if it is passed as the `rules` option. An empty fallback file, which the
@@ -62,9 +62,9 @@ export interface ConfiguredRuleSet {
   readonly env: string | undefined;
   readonly isPreview?: boolean;
   /** The file that contains the rules. */
-  readonly source: Source;
+  readonly source: ConfigFile;
   /** Returns the file and the path of a finding whose path starts with a rule's index. */
-  findOrigin(at: ProblemPath): { readonly source: Source; readonly at: ProblemPath };
+  findOrigin(at: ProblemPath): { readonly source: ConfigFile; readonly at: ProblemPath };
   readonly rules: readonly Rule[];
   /** The rules as they are written, with the changes from RULES. `undefined` for the list form. */
   readonly table: RuleTable | undefined;
@@ -110,7 +110,7 @@ const NO_FINDINGS = { variables: [], bindings: [], additions: [] } as const;
 
 /** @param path where `rules` is in `source` */
 function readRules(
-  source: Source,
+  source: ConfigFile,
   path: ProblemPath,
   rules: unknown,
   { listIds, tableIds }: Ids,
@@ -128,7 +128,7 @@ function readRules(
 }
 
 /** Reads a standalone rules file, or the option `rules`. */
-const readFileRules = (source: Source, ids: Ids = {}): CheckedRules =>
+const readFileRules = (source: ConfigFile, ids: Ids = {}): CheckedRules =>
   readRules(source, [source.rulesIn ?? "rules"], getFileRules(source), ids);
 
 /**
@@ -137,7 +137,7 @@ const readFileRules = (source: Source, ids: Ids = {}): CheckedRules =>
  */
 function readLimiterRules(
   { limiter, code, entries, table, problems }: LimiterTable,
-  config: Source,
+  config: ConfigFile,
   path: ProblemPath,
   { tableIds }: Ids,
 ): CheckedRules {
@@ -169,7 +169,7 @@ function readLimiterRules(
 /** Reads a Worker's rules, from its code, the bundled files and the RULES variable. */
 function readScopeRuleSets(
   scope: Deployment,
-  source: Source,
+  source: ConfigFile,
   code: CodeAnalysis,
   { unread, wrangler }: Pick<RuleSetOptions, "unread" | "wrangler">,
 ): readonly ConfiguredRuleSet[] {

@@ -6,7 +6,7 @@ import { writeFileSync } from "node:fs";
 import { formatProblem, parseRules } from "../../shared/rules/rule.ts";
 import type { ProblemPath } from "../../shared/rules/rule-problem.ts";
 import { extractRules } from "../../shared/rules/rules-text.ts";
-import { readSource, type Source } from "../config/config-file.ts";
+import { type ConfigFile, readConfigFile } from "../config/config-file.ts";
 import { formatCount } from "../terminal/columns.ts";
 import { fail, formatFileError, parseOptions, runCli } from "../terminal/run.ts";
 import { toConfiguredPath } from "./rule-sets.ts";
@@ -25,7 +25,7 @@ Options:
 Exit code: 0 if the file was written, otherwise 1.`;
 
 /** Formats the `FILE:LINE:COLUMN: ` prefix of a problem. */
-function formatLocationPrefix(source: Source, rules: unknown, at: ProblemPath): string {
+function formatLocationPrefix(source: ConfigFile, rules: unknown, at: ProblemPath): string {
   const position = source.findPosition([source.rulesIn ?? "rules", ...toConfiguredPath(rules, at)]);
   return position === undefined ? `${source.file}: ` : `${source.file}:${position.line}:${position.column}: `;
 }
@@ -33,7 +33,7 @@ function formatLocationPrefix(source: Source, rules: unknown, at: ProblemPath): 
 await runCli(() => {
   const { positionals } = parseOptions({}, HELP, 2);
   const [from = "rules.toml", to = "rules.json"] = positionals;
-  const source = readSource(from);
+  const source = readConfigFile(from);
   const rules = extractRules(source.config);
   const parsed = parseRules(rules);
   if (!parsed.ok) {

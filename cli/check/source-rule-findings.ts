@@ -2,7 +2,7 @@
 import { quote } from "../../shared/quote.ts";
 import { createProblem, type RuleProblem } from "../../shared/rules/rule-problem.ts";
 import { isTable } from "../../shared/rules/rule-schema.ts";
-import type { Source } from "../config/config-file.ts";
+import type { ConfigFile } from "../config/config-file.ts";
 import { formatTomlKey } from "../config/edit/toml-text.ts";
 import type { Position } from "../config/positions.ts";
 import type { Scope } from "../config/worker-config.ts";
@@ -13,7 +13,7 @@ import type { Warning } from "./warnings.ts";
 /** Returns the text and the position of a warning for each value that is not a constant. */
 export const describeUnreadableRules = (
   { sourceRules }: CodeAnalysis,
-  format: Source["format"],
+  format: ConfigFile["format"],
 ): readonly (Partial<Position> & { readonly file: string; readonly text: string })[] =>
   (sourceRules?.unreadable ?? []).map(({ rule, ...position }) => {
     const subject = rule === undefined ? "rules in this code were" : `the rule ${quote(rule)} was`;
@@ -27,7 +27,7 @@ export const describeUnreadableRules = (
     };
   });
 
-const formatLimitEntry = (rule: string, format: Source["format"]): string =>
+const formatLimitEntry = (rule: string, format: ConfigFile["format"]): string =>
   format === "toml"
     ? `[env.staging.vars.RULES.${formatTomlKey(rule)}] with limit = 1000`
     : format === "cf"

@@ -14,7 +14,7 @@ import { readUtf8 } from "./text.ts";
 import { readToml } from "./toml.ts";
 import { isCfConfig } from "./wrangler-files.ts";
 
-export interface Source {
+export interface ConfigFile {
   readonly file: string;
   readonly format: "toml" | "json" | "cf";
   /** The file's contents. Absent if the source was not read from a file. */
@@ -29,9 +29,10 @@ export interface Source {
  * Exits with a one-line error if the file cannot be read.
  * @param env the environment that the user asks for. A configuration of `cf` may have modes that its text does not name.
  */
-export const readSource = (file: string, env?: string): Source => parseSource(file, readUtf8(file), env);
+export const readConfigFile = (file: string, env?: string): ConfigFile =>
+  parseConfigFile(file, readUtf8(file), env);
 
-export function parseSource(file: string, text: string, env?: string): Source {
+export function parseConfigFile(file: string, text: string, env?: string): ConfigFile {
   if (isCfConfig(file))
     return { file, format: "cf", text, rulesIn: undefined, ...readCfConfig(file, text, env) };
   const extension = extname(file).toLowerCase();
@@ -73,7 +74,10 @@ function isBareTable(file: string, contents: Readonly<Record<string, unknown>>):
  * Returns the field that holds the rules if this is a standalone rules file. A Wrangler configuration may
  * also have a `rules` field, but that one controls how modules are bundled.
  */
-export function findRulesField(file: string, config: Readonly<Record<string, unknown>>): Source["rulesIn"] {
+export function findRulesField(
+  file: string,
+  config: Readonly<Record<string, unknown>>,
+): ConfigFile["rulesIn"] {
   const name = basename(file).toLowerCase();
   if (isWranglerConfig(name, config)) return undefined;
   if ("rules" in config && "RULES" in config)
@@ -92,4 +96,4 @@ export function findAdjacentRulesFile(file: string): string | undefined {
   return existsSync(path) ? path : undefined;
 }
 
-export const getFileRules = ({ config, rulesIn = "rules" }: Source): unknown => config[rulesIn];
+export const getFileRules = ({ config, rulesIn = "rules" }: ConfigFile): unknown => config[rulesIn];

@@ -2,7 +2,7 @@
 
 import { quote } from "../../shared/quote.ts";
 import { fail } from "../terminal/run.ts";
-import type { Source } from "./config-file.ts";
+import type { ConfigFile } from "./config-file.ts";
 import { getTool, type Tool } from "./tool.ts";
 import { readScopes, type Scope } from "./worker-config.ts";
 
@@ -12,7 +12,7 @@ export interface Deployment extends Scope {
   readonly tool: Tool;
 }
 
-export const listDeployments = ({ file, config }: Source): readonly Deployment[] =>
+export const listDeployments = ({ file, config }: ConfigFile): readonly Deployment[] =>
   readScopes(config).map((scope) => ({ ...scope, file, tool: getTool(file) }));
 
 /** Returns the commands that set a secret, in parentheses. Previews get none, because it would reach production. */
@@ -43,7 +43,7 @@ export interface ScopeSelection {
  * @param bundled whether a bundled file supplies the rules for every scope
  */
 export function selectScopes(
-  source: Source,
+  source: ConfigFile,
   { env, previews = false }: ScopeSelection,
   bundled: boolean,
 ): Scopes {

@@ -1,18 +1,18 @@
 /** Converts the rules that `init` and the replay propose into the form that a project writes its rules in. */
 import { EVERY_PATH } from "../../shared/rules/path-pattern.ts";
 import { isTable } from "../../shared/rules/rule-schema.ts";
+import type { RawRule } from "../../shared/rules/rule-table.ts";
 import { toRawRules } from "../../shared/rules/rule-table.ts";
 import { extractRules } from "../../shared/rules/rules-text.ts";
-import type { RuleTable } from "./rule-table.ts";
 
 /** Converts a list of rules to a table by name. Without `match`, a rule in a table would cover no requests. */
-export const toRulesByName = (rules: readonly RuleTable[]): Readonly<Record<string, RuleTable>> =>
+export const toRulesByName = (rules: readonly RawRule[]): Readonly<Record<string, RawRule>> =>
   Object.fromEntries(
     rules.map(({ name, ...fields }) => [name, replaceThreshold({ match: { path: EVERY_PATH }, ...fields })]),
   );
 
 /** A threshold of 1 is left out where it is the default, so that a copy with a higher limit does not inherit it. */
-function replaceThreshold(rule: RuleTable): RuleTable {
+function replaceThreshold(rule: RawRule): RawRule {
   const { threshold, ...fields } = rule;
   if (threshold !== 1) return rule;
   const [withDefaults] = toRawRules({ rule: fields });
@@ -30,7 +30,7 @@ export function listRuleNames(rules: unknown): readonly unknown[] {
 }
 
 /** Returns the rules whose names are not in use, so that an existing rule is never replaced. */
-export function findMissingRules(existing: unknown, rules: readonly RuleTable[]): readonly RuleTable[] {
+export function findMissingRules(existing: unknown, rules: readonly RawRule[]): readonly RawRule[] {
   const names = listRuleNames(existing);
   return rules.filter(({ name }) => !names.includes(name));
 }

@@ -4,7 +4,7 @@ import { type ParseError as JsonError, parse as parseJson } from "jsonc-parser";
 import { parse as parseToml, TomlError } from "smol-toml";
 import { ParseError } from "toml-eslint-parser";
 import { getWrapperPath } from "../check/rule-sets.ts";
-import type { Source } from "../config/config-file.ts";
+import type { ConfigFile } from "../config/config-file.ts";
 import { applyConfigChange } from "../config/edit/config-change.ts";
 import { editConfig } from "../config/edit/edit-config.ts";
 import type { Config } from "../config/worker-config.ts";
@@ -12,7 +12,7 @@ import { removeJsonField, rewriteJsonList } from "./rewrite-json.ts";
 import { editTomlLiteral, removeTomlField, rewriteTomlList } from "./rewrite-toml.ts";
 import type { Conversion } from "./to-table.ts";
 
-export type Format = Exclude<Source["format"], "cf">;
+export type Format = Exclude<ConfigFile["format"], "cf">;
 
 /** Returns `undefined` for invalid text. */
 function readValue(text: string, format: Format): unknown {

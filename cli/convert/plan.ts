@@ -6,7 +6,7 @@ import { findImplicitRule } from "../../shared/rules/rule-table.ts";
 import { extractRules } from "../../shared/rules/rules-text.ts";
 import type { EpochMs } from "../../shared/time.ts";
 import { findSizeProblems } from "../check/rule-sets.ts";
-import { getFileRules, parseSource, type Source } from "../config/config-file.ts";
+import { type ConfigFile, getFileRules, parseConfigFile } from "../config/config-file.ts";
 import { editConfig } from "../config/edit/edit-config.ts";
 import type { FileChange } from "../config/edit/files.ts";
 import { listSiblingConfigs } from "../config/project-files.ts";
@@ -22,7 +22,7 @@ import {
 } from "../ids/update.ts";
 import { getCodeRules } from "../project/limiter-tables.ts";
 import { describeScope, type Project, readCode, readProject } from "../project/rules.ts";
-import { tryReadSource } from "../project/workers.ts";
+import { tryReadConfigFile } from "../project/workers.ts";
 import type { DeployedRules } from "../remote/deployed.ts";
 import { getModules } from "../source/analysis.ts";
 import type { SourceModule } from "../source/module.ts";
@@ -42,11 +42,11 @@ const asList = (rules: unknown): List | undefined =>
 
 const getVariablePath = ({ at }: Scope, name: string): readonly string[] => [...at.map(String), "vars", name];
 
-const findScope = (source: Source, { at }: Scope): Scope =>
+const findScope = (source: ConfigFile, { at }: Scope): Scope =>
   listDistinctScopes(source).find((scope) => isDeepStrictEqual(scope.at, at)) as Scope;
 
 /** Returns the rules files in the list form that a deployment uses. */
-const listFiles = (code: Project["code"], { vars }: Scope): readonly Source[] =>
+const listFiles = (code: Project["code"], { vars }: Scope): readonly ConfigFile[] =>
   code.files
     .filter(({ isOption, source }) => (isOption || vars.RULES === undefined) && asList(getFileRules(source)))
     .map(({ source }) => source);
@@ -60,7 +60,7 @@ const listCodeNames = (limiter: SourceLimiter): readonly string[] => [
 ];
 
 export function planConversion(
-  source: Source,
+  source: ConfigFile,
   projects: readonly Project[],
   deployed: DeployedRules | undefined,
   now: EpochMs,
@@ -96,14 +96,14 @@ export function planConversion(
 
 class Planner {
   /** The configuration with the edits so far. */
-  source: Source;
+  source: ConfigFile;
   readonly notes: string[] = [];
-  readonly #original: Source;
+  readonly #original: ConfigFile;
   readonly #now: EpochMs;
   /** The converted rules files, by their paths. */
-  readonly #files = new Map<string, { readonly before: Source; readonly after: Source }>();
+  readonly #files = new Map<string, { readonly before: ConfigFile; readonly after: ConfigFile }>();
 
-  constructor(source: Source, now: EpochMs) {
+  constructor(source: ConfigFile, now: EpochMs) {
     this.source = source;
     this.#original = source;
     this.#now = now;
@@ -121,16 +121,16 @@ class Planner {
 
   #edit(
     project: Project,
-    source: Source,
+    source: ConfigFile,
     edit: (text: string, format: Format) => string | undefined,
-  ): Source {
+  ): ConfigFile {
     const text = source.format === "cf" ? undefined : edit(source.text ?? "", source.format);
     return text === undefined
       ? this.#refuse(
           project,
           `${source.file} cannot be edited safely. Run onecount ids, and then rewrite the list yourself`,
         )
-      : parseSource(source.file, text);
+      : parseConfigFile(source.file, text);
   }
 
   /** Refuses the names of RULES that would mean something else in one table with the rules in code. */
@@ -284,8 +284,8 @@ class Planner {
   }
 
   /** Finds a deployment whose rules in this file would be reset, because it lacks RULE_IDS. */
-  #findUnpinnedUser({ file }: Source): string | undefined {
-    const siblings = listSiblingConfigs(this.source.file).flatMap((other) => tryReadSource(other) ?? []);
+  #findUnpinnedUser({ file }: ConfigFile): string | undefined {
+    const siblings = listSiblingConfigs(this.source.file).flatMap((other) => tryReadConfigFile(other) ?? []);
     for (const config of [this.source, ...siblings])
       for (const scope of listDistinctScopes(config))
         if (

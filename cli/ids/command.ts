@@ -1,9 +1,9 @@
 /** `npx --no-install onecount ids`: gives the rules of an existing project stable ids, and keeps their counters. */
 import { escapeUnsafe } from "../../shared/quote.ts";
 import { epochMs } from "../../shared/time.ts";
-import type { Source } from "../config/config-file.ts";
+import type { ConfigFile } from "../config/config-file.ts";
 import { formatDiff } from "../config/edit/diff.ts";
-import { editSource } from "../config/edit/edit-config.ts";
+import { editConfigFile } from "../config/edit/edit-config.ts";
 import { writeChanges } from "../config/edit/files.ts";
 import { findIdsSizeProblems } from "../config/variable-size.ts";
 import { describeScope } from "../project/rules.ts";
@@ -72,7 +72,7 @@ export async function addRuleIds(args: string[], usage: string): Promise<number>
   return 0;
 }
 
-function addIds(source: Source, updates: readonly Update[]): string {
+function addIds(source: ConfigFile, updates: readonly Update[]): string {
   const { file, format } = source;
   const changes = updates.flatMap((update) => {
     const [tooLarge] = findIdsSizeProblems(buildIdTable(update));
@@ -84,7 +84,7 @@ function addIds(source: Source, updates: readonly Update[]): string {
     }
     return listIdChanges(update);
   });
-  const edited = editSource(source, changes);
+  const edited = editConfigFile(source, changes);
   if (edited !== undefined) return edited;
   for (const update of updates) printEntries(update, format);
   return fail(
@@ -92,7 +92,7 @@ function addIds(source: Source, updates: readonly Update[]): string {
   );
 }
 
-function printEntries({ project, entries }: Update, format: Source["format"]): void {
+function printEntries({ project, entries }: Update, format: ConfigFile["format"]): void {
   console.error(`RULE_IDS for ${describeScope(project.scope)}:`);
   for (const [name, entry] of entries)
     console.error(`  ${escapeUnsafe(formatEntryLine(name, entry, format))}`);

@@ -3,7 +3,7 @@ import { getCalendarWindow } from "../../shared/calendar.ts";
 import type { CounterIdentity } from "../../shared/rules/counter-identity.ts";
 import { hashShape, type RuleIdEntry, variesPerRequest } from "../../shared/rules/rule-ids.ts";
 import type { EpochMs } from "../../shared/time.ts";
-import type { Source } from "../config/config-file.ts";
+import type { ConfigFile } from "../config/config-file.ts";
 import { formatTomlKey, formatTomlValue } from "../config/edit/toml-text.ts";
 
 /** Formats a time such as `2027-01-01T00:00:00Z`. */
@@ -21,7 +21,7 @@ export function formatEntry({ version, shape, plans, mergeAt }: RuleIdEntry): un
 }
 
 /** The entry as a line to paste into a configuration. */
-export const formatEntryLine = (name: string, entry: RuleIdEntry, format: Source["format"]): string =>
+export const formatEntryLine = (name: string, entry: RuleIdEntry, format: ConfigFile["format"]): string =>
   format === "toml"
     ? `${formatTomlKey(name)} = ${formatTomlValue(formatEntry(entry))}`
     : `${JSON.stringify(name)}: ${JSON.stringify(formatEntry(entry))}`;

@@ -11,7 +11,7 @@ import {
 } from "../../shared/rules/rule-ids.ts";
 import { IPV4_PREFIX_MAX } from "../../shared/rules/rule-schema.ts";
 import type { EpochMs } from "../../shared/time.ts";
-import type { Source } from "../config/config-file.ts";
+import type { ConfigFile } from "../config/config-file.ts";
 import type { Project } from "../project/rules.ts";
 import { buildEntry, formatEntryLine, formatTime } from "./entry.ts";
 import { isSameContent, type StoredRule } from "./stored.ts";
@@ -58,10 +58,10 @@ export function findShapeChanges(
 export class ResetFinder {
   readonly #project: Project;
   readonly #stored: readonly StoredRule[];
-  readonly #format: Source["format"];
+  readonly #format: ConfigFile["format"];
   readonly #now: EpochMs;
 
-  constructor(project: Project, stored: readonly StoredRule[], format: Source["format"], now: EpochMs) {
+  constructor(project: Project, stored: readonly StoredRule[], format: ConfigFile["format"], now: EpochMs) {
     this.#project = project;
     // A candidate never rejects a request, so resetting its counters does no harm.
     this.#stored = stored.filter(({ isCandidate }) => !isCandidate);

@@ -7,7 +7,7 @@
 import { basename, dirname, join } from "node:path";
 import { isUnguarded } from "../check/config-warnings/related-workers.ts";
 import { planCfPackage } from "../config/cf/project.ts";
-import { readSource, type Source } from "../config/config-file.ts";
+import { type ConfigFile, readConfigFile } from "../config/config-file.ts";
 import { type ConfigChange, getValueAt } from "../config/edit/config-change.ts";
 import { type FileChange, readTextIfExists } from "../config/edit/files.ts";
 import { isFile } from "../config/manifest.ts";
@@ -23,13 +23,13 @@ import { refuse } from "./refusal.ts";
 
 export interface Companion {
   /** The companion's configuration. It has no `text` if the file does not exist yet. */
-  readonly source: Source;
+  readonly source: ConfigFile;
   /** Its other files, if they do not exist yet. */
   readonly changes: readonly FileChange[];
 }
 
 /** The limiter is not yet part of the returned configuration. */
-export const planProxy = (site: Source, features: WranglerFeatures): Companion =>
+export const planProxy = (site: ConfigFile, features: WranglerFeatures): Companion =>
   planCompanion(site, PROXY_FOLDER, features, {
     code: renderEntry({ binding: "ORIGIN" }, { classes: ["KeyOwner"], from: LEAN_ENTRY }),
     configure: ({ workerName, hasWorkersDev }) => ({
@@ -56,7 +56,7 @@ export const SERVICE_MODULE = [
 ].join("\n");
 
 /** The rules and the Durable Object class are not yet part of the returned configuration. */
-export const planServiceWorker = (site: Source, features: WranglerFeatures): Companion =>
+export const planServiceWorker = (site: ConfigFile, features: WranglerFeatures): Companion =>
   planCompanion(site, PROXY_FOLDER, features, {
     code: SERVICE_MODULE,
     configure({ env }) {
@@ -75,7 +75,7 @@ export default {
 `;
 
 /** Unlike for the other companions, the changes include the configuration. */
-export function planObjectsWorker(site: Source, from: string, features: WranglerFeatures): Companion {
+export function planObjectsWorker(site: ConfigFile, from: string, features: WranglerFeatures): Companion {
   const { source, changes } = planCompanion(site, OBJECTS_FOLDER, features, {
     code: renderObjectsModule(from),
     configure: ({ vars: { JURISDICTION } }) => ({
@@ -95,16 +95,16 @@ export function planObjectsWorker(site: Source, from: string, features: Wrangler
   return { source, changes: [...planConfigFile(source, edits), ...changes] };
 }
 
-export const guardObjectsWorker = (site: Source, source: Source): Companion => ({
+export const guardObjectsWorker = (site: ConfigFile, source: ConfigFile): Companion => ({
   source,
   changes: planConfigFile(source, planBuildGuard(site, source)),
 });
 
-export const getObjectsWorkerName = (site: Source, env: string | undefined): string =>
+export const getObjectsWorkerName = (site: ConfigFile, env: string | undefined): string =>
   getCompanionName(site, OBJECTS_FOLDER, env);
 
 /** Wrangler names an environment's Worker `<name>-<environment>`. Several modes of `cf` can be one Worker. */
-export function getCompanionName({ file, format, config }: Source, suffix: string, env?: string): string {
+export function getCompanionName({ file, format, config }: ConfigFile, suffix: string, env?: string): string {
   const { name } = config;
   const isMain = env === undefined || (format === "cf" && getValueAt(config, ["env", env, "name"]) === name);
   if (isWorkerName(name)) return `${name}-${suffix}${isMain ? "" : `-${env}`}`;
@@ -121,7 +121,7 @@ interface Template {
 }
 
 function planCompanion(
-  site: Source,
+  site: ConfigFile,
   name: string,
   features: WranglerFeatures,
   { code, configure }: Template,
@@ -139,7 +139,7 @@ function planCompanion(
       "Rename that folder, and run init again.",
     );
   // Do not overwrite an existing companion: the user may have edited it.
-  if (isFile(file)) return { source: readSource(file), changes: [] };
+  if (isFile(file)) return { source: readConfigFile(file), changes: [] };
   const [top, ...environments] = readScopes(site.config).filter(({ isPreview }) => !isPreview);
   const { account_id } = site.config;
   const isCf = site.format === "cf";
@@ -177,7 +177,7 @@ function planCompanion(
 }
 
 /** Makes the application's build refuse a second Worker, also one that an earlier release has created. */
-export function planBuildGuard(site: Source, companion: Source): readonly ConfigChange[] {
+export function planBuildGuard(site: ConfigFile, companion: ConfigFile): readonly ConfigChange[] {
   if (!isUnguarded(site, companion)) return [];
   const { name, main, build } = companion.config;
   const [guard, { command }] = [formatGuardCommand(String(name)), Object(build)];

@@ -2,19 +2,19 @@
 
 import { buildSnippets } from "../check/additions.ts";
 import { describeWorker } from "../config/cf/format.ts";
-import type { Source } from "../config/config-file.ts";
+import type { ConfigFile } from "../config/config-file.ts";
 import type { ConfigChange } from "../config/edit/config-change.ts";
-import { editSource } from "../config/edit/edit-config.ts";
+import { editConfigFile } from "../config/edit/edit-config.ts";
 import type { FileChange } from "../config/edit/files.ts";
 import { refuse } from "./refusal.ts";
 
-export function planConfigFile(source: Source, edits: readonly ConfigChange[]): readonly FileChange[] {
+export function planConfigFile(source: ConfigFile, edits: readonly ConfigChange[]): readonly FileChange[] {
   const { file, text: before } = source;
-  const after = editSource(source, edits) ?? refuseEdit(source, edits);
+  const after = editConfigFile(source, edits) ?? refuseEdit(source, edits);
   return after === before ? [] : [{ file, before, after }];
 }
 
-function refuseEdit(source: Source, edits: readonly ConfigChange[]): never {
+function refuseEdit(source: ConfigFile, edits: readonly ConfigChange[]): never {
   const { file, format } = source;
   // A new main module does not exist until `init` has succeeded.
   const snippets = buildSnippets(

@@ -2,7 +2,7 @@
 
 import { dirname } from "node:path";
 import { quote } from "../../shared/quote.ts";
-import type { Source } from "../config/config-file.ts";
+import type { ConfigFile } from "../config/config-file.ts";
 import { readManifest } from "../config/manifest.ts";
 import { formatCommand, getTool, isDefaultConfig } from "../config/tool.ts";
 import type { Scope } from "../config/worker-config.ts";
@@ -91,7 +91,7 @@ function formatSecretWarning(root: string, file: string, secret: DeployedSecret)
 }
 
 /** Returns the command that deploys an application whose limiter is in another Worker. */
-export function formatSiteDeploy(site: Source): string {
+export function formatSiteDeploy(site: ConfigFile): string {
   const folder = dirname(site.file);
   // After `cf migrate`, the script may still run Wrangler.
   if (site.format !== "cf" && isDefaultConfig(folder, site.file) && "deploy" in readManifest(folder).scripts)
@@ -103,7 +103,7 @@ export function formatSiteDeploy(site: Source): string {
 }
 
 /** Puts the application's build before a command of Wrangler, if it needs one. */
-export function afterBuild(site: Source, command: string): string {
+export function afterBuild(site: ConfigFile, command: string): string {
   const folder = dirname(site.file);
   if (site.format === "cf") return command;
   const needsBuild =

@@ -1,9 +1,9 @@
 /** `onecount init LOG`: proposes rules from access logs. */
 
+import type { RawRule } from "../../shared/rules/rule-table.ts";
 import { getRuleLists } from "../check/check.ts";
-import { readSource } from "../config/config-file.ts";
+import { readConfigFile } from "../config/config-file.ts";
 import { isFile } from "../config/manifest.ts";
-import type { RuleTable } from "../config/rule-table.ts";
 import { readScopes } from "../config/worker-config.ts";
 import { analyzeCode } from "../source/analysis.ts";
 import type { FieldOptions } from "../traffic/logs/field-options.ts";
@@ -21,8 +21,8 @@ export async function proposeRules(
   logs: readonly string[],
   fieldOptions: FieldOptions,
   file: string | undefined,
-): Promise<readonly RuleTable[]> {
-  const source = file !== undefined && isFile(file) ? readSource(file) : undefined;
+): Promise<readonly RawRule[]> {
+  const source = file !== undefined && isFile(file) ? readConfigFile(file) : undefined;
   const [list] = source === undefined ? [] : getRuleLists(source, { code: analyzeCode(source) });
   const target = source === undefined ? DEFAULT_DESTINATION : findRulesDestination(source, list);
   const vars = source && readScopes(source.config)[0]?.vars;

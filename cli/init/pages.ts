@@ -1,6 +1,6 @@
 /** `init --service` in a Pages project, whose Functions reach the limiter through the service binding. */
 import { dirname, join } from "node:path";
-import type { Source } from "../config/config-file.ts";
+import type { ConfigFile } from "../config/config-file.ts";
 import { readTextIfExists } from "../config/edit/files.ts";
 import { isFile, readManifest } from "../config/manifest.ts";
 import { listEntries } from "../config/project-files.ts";
@@ -12,7 +12,7 @@ export const PAGES_DEV_PORT = 8788;
 
 /** Returns the middleware that runs before all Functions, or the reason why `init` cannot add it. */
 export function planPagesMiddleware(
-  { file, config }: Source,
+  { file, config }: ConfigFile,
   use: PackageUse,
 ): EntryPlan | { readonly reason: string } {
   const folder = dirname(file);
@@ -47,4 +47,4 @@ export const onRequest = (context) => handler.fetch(context.request, context.env
   };
 }
 
-export const isPages = ({ config }: Source): boolean => config.pages_build_output_dir !== undefined;
+export const isPages = ({ config }: ConfigFile): boolean => config.pages_build_output_dir !== undefined;

@@ -3,7 +3,7 @@
 import { dirname, join } from "node:path";
 import { isTable } from "../../shared/rules/rule-schema.ts";
 import { VARIABLE_TABLE } from "../../shared/rules/variable-table.ts";
-import type { Source } from "../config/config-file.ts";
+import type { ConfigFile } from "../config/config-file.ts";
 import { isFile, readManifest } from "../config/manifest.ts";
 import { listConfigsBelow } from "../config/project-files.ts";
 import { getTool } from "../config/tool.ts";
@@ -68,7 +68,7 @@ export const findFramework = (packages: object): string | undefined =>
   Object.keys(packages).find((name) => FRAMEWORK_PACKAGE.test(name));
 
 /** Returns why the Worker's code must not be edited, as a clause, or `undefined` if it can be. */
-export function findProxyReason({ file, config }: Source): string | undefined {
+export function findProxyReason({ file, config }: ConfigFile): string | undefined {
   const folder = dirname(file);
   const mains = listMainModules(config).map(({ main }) => main);
   if (mains.length === 0) return findReasonWithoutMain(file, config);
@@ -108,7 +108,7 @@ function findReasonWithoutMain(file: string, config: Config): string | undefined
 }
 
 /** Refuses if Wrangler could not deploy one more class with this configuration. */
-export function requireDeclaredClasses({ file, config }: Source): void {
+export function requireDeclaredClasses({ file, config }: ConfigFile): void {
   for (const { declared, objects } of readScopes(config)) {
     if (declared.by.length > 1)
       refuse(
@@ -139,7 +139,7 @@ export const readsVariable = (code: CodeAnalysis, name: string): boolean =>
   getModules(code).some(({ text }) => new RegExp(`\\benv\\??\\.${name}\\b`).test(text));
 
 /** Refuses if a Worker that does not use Onecount yet has its own variable under a name that Onecount uses. */
-export function rejectNameClashes({ file, config }: Source, code: CodeAnalysis): void {
+export function rejectNameClashes({ file, config }: ConfigFile, code: CodeAnalysis): void {
   if (code.usesPackage === true) return;
   const scopes = readScopes(config);
   const isPrepared = scopes.some(({ vars }) => vars.RULES !== undefined);

@@ -1,6 +1,6 @@
 /** Decides which secrets a project still needs, locally and in each deployment. */
 import { dirname, join, relative } from "node:path";
-import type { Source } from "../config/config-file.ts";
+import type { ConfigFile } from "../config/config-file.ts";
 import { type Config, readScopes } from "../config/worker-config.ts";
 import type { CodeAnalysis } from "../source/analysis.ts";
 import { hasSecret } from "./config-plan.ts";
@@ -16,10 +16,10 @@ export const listMissingSecrets = (config: Config, name: string): readonly Deplo
 
 /** @param site the Worker whose static assets may include the secret's folder */
 export function planSecret(
-  { file, config }: Source,
+  { file, config }: ConfigFile,
   code: CodeAnalysis,
   root: string,
-  site?: Source,
+  site?: ConfigFile,
 ): SecretPlan & { readonly deploy: DeployPlan } {
   const mayHaveSecret = code.usesPackage === true;
   // Replacing a secret that the application reads would break it.

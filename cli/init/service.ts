@@ -9,7 +9,7 @@ import {
   servesClient,
   USES_CLIENT,
 } from "../check/config-warnings/service-binding.ts";
-import type { Source } from "../config/config-file.ts";
+import type { ConfigFile } from "../config/config-file.ts";
 import type { ConfigChange } from "../config/edit/config-change.ts";
 import type { FileChange } from "../config/edit/files.ts";
 import { isFile } from "../config/manifest.ts";
@@ -17,7 +17,7 @@ import { PROXY_FOLDER } from "../config/project-files.ts";
 import { formatConfigFlag, isDefaultConfig } from "../config/tool.ts";
 import { LIMITER_ENTRYPOINT, readScopes } from "../config/worker-config.ts";
 import { detectWranglerFeatures } from "../config/wrangler-version.ts";
-import { findProxyConfig, findServiceSource, hasOwnLimiter } from "../project/workers.ts";
+import { findProxyConfig, findServiceConfig, hasOwnLimiter } from "../project/workers.ts";
 import { analyzeCode, type CodeAnalysis, getModules } from "../source/analysis.ts";
 import { recognizeHandler } from "../source/default-export.ts";
 import { addSourceRules } from "../source/rules-in-code.ts";
@@ -43,15 +43,15 @@ const LIMITER_PORT = 8788;
 const NO_EDITS: EntryPlan = { changes: [], config: [] };
 
 /** Returns the limiter's Worker that an earlier run has created. */
-export function findOwnService(site: Source): Source | undefined {
-  const service = findServiceSource(site);
+export function findOwnService(site: ConfigFile): ConfigFile | undefined {
+  const service = findServiceConfig(site);
   return service && resolve(dirname(service.file)) === resolve(dirname(site.file), PROXY_FOLDER)
     ? service
     : undefined;
 }
 
 /** @param created the main module of a new project, which already has the client */
-export function planForService(site: Source, options: InitOptions, created?: FileChange): InitPlan {
+export function planForService(site: ConfigFile, options: InitOptions, created?: FileChange): InitPlan {
   const folder = dirname(site.file);
   const existing = findOwnService(site);
   requireSuitableProject(site, existing, options);
@@ -145,12 +145,18 @@ export function planForService(site: Source, options: InitOptions, created?: Fil
 export function planForNewService(options: InitOptions): InitPlan {
   rejectPages(".");
   const { file, config, entry } = scaffoldProject(useService(DEFAULT_BINDING), detectWranglerFeatures("."));
-  const site: Source = { file, format: "json", config, rulesIn: undefined, findPosition: () => undefined };
+  const site: ConfigFile = {
+    file,
+    format: "json",
+    config,
+    rulesIn: undefined,
+    findPosition: () => undefined,
+  };
   return planForService(site, options, entry);
 }
 
 /** Wraps the application's handler, or returns the reason why the user's code has to call the limiter. */
-function planClient(site: Source, binding: string): EntryPlan | { readonly reason: string } {
+function planClient(site: ConfigFile, binding: string): EntryPlan | { readonly reason: string } {
   if (isPages(site)) return planPagesMiddleware(site, useService(binding));
   const folder = dirname(site.file);
   const reason = findProxyReason(site);
@@ -175,8 +181,8 @@ interface DevelopmentPlan {
 
 /** @param hasDashboard the limiter then needs a URL, which a development server gives only to its first Worker */
 function planDevelopment(
-  site: Source,
-  limiter: Source,
+  site: ConfigFile,
+  limiter: ConfigFile,
   hasDashboard: boolean,
   isNew: boolean,
 ): DevelopmentPlan {
@@ -220,7 +226,7 @@ function planDevelopment(
   };
 }
 
-function getPreviewNotes(site: Source, binding: string): readonly string[] {
+function getPreviewNotes(site: ConfigFile, binding: string): readonly string[] {
   const scopes = readScopes(site.config);
   if (isPages(site))
     return scopes.some(({ env }) => env === "preview")
@@ -235,7 +241,11 @@ function getPreviewNotes(site: Source, binding: string): readonly string[] {
     : [];
 }
 
-function requireSuitableProject(site: Source, existing: Source | undefined, options: InitOptions): void {
+function requireSuitableProject(
+  site: ConfigFile,
+  existing: ConfigFile | undefined,
+  options: InitOptions,
+): void {
   const { file, config } = site;
   if (!isPages(site)) rejectPages(dirname(file), config);
   requireWrangler(dirname(file));
@@ -256,7 +266,7 @@ function requireSuitableProject(site: Source, existing: Source | undefined, opti
   const isPlanned = (service: string, env: string | undefined): boolean =>
     site.format === "cf" &&
     analyzeCode(site).usesPackage !== true &&
-    findServiceSource(site) === undefined &&
+    findServiceConfig(site) === undefined &&
     service === getCompanionName(site, PROXY_FOLDER, env);
   const bound = readScopes(config).find(
     ({ limiterService, env }) => limiterService !== undefined && !isPlanned(limiterService.service, env),
@@ -268,7 +278,7 @@ function requireSuitableProject(site: Source, existing: Source | undefined, opti
     );
 }
 
-function chooseBindingName({ file, config }: Source, code: CodeAnalysis): string {
+function chooseBindingName({ file, config }: ConfigFile, code: CodeAnalysis): string {
   const scopes = readScopes(config);
   const isFree = (name: string): boolean =>
     !readsVariable(code, name) &&
@@ -285,8 +295,8 @@ function chooseBindingName({ file, config }: Source, code: CodeAnalysis): string
 
 /** Binds each environment of the application to the same environment of the limiter. */
 function planBinding(
-  site: Source,
-  limiter: Source,
+  site: ConfigFile,
+  limiter: ConfigFile,
   binding: string,
   demoPath: string | undefined,
   entryEdits: readonly ConfigChange[],

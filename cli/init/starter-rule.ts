@@ -4,16 +4,16 @@
  */
 import { parseRules } from "../../shared/rules/rule.ts";
 import { isTable } from "../../shared/rules/rule-schema.ts";
+import type { RawRule } from "../../shared/rules/rule-table.ts";
 import { isHiddenByFallback } from "../check/config-warnings/assets.ts";
 import { isRouted } from "../check/rule-warnings/routes.ts";
 import { DEMO_PATH } from "../config/rule-forms.ts";
-import type { RuleTable } from "../config/rule-table.ts";
 import type { Scope } from "../config/worker-config.ts";
 
 /** Low enough to reach with manual requests. */
 export const DEMO_LIMIT = 5;
 
-export const buildDemoRule = (path: string = DEMO_PATH): RuleTable => ({
+export const buildDemoRule = (path: string = DEMO_PATH): RawRule => ({
   name: "demo",
   match: { path },
   limit: DEMO_LIMIT,
@@ -42,14 +42,14 @@ export function findDemoPath(rules: unknown): string | undefined {
 }
 
 /** The rule for `--path`. The user is expected to adjust its limit. */
-export const buildPathRule = (path: string): RuleTable => ({
+export const buildPathRule = (path: string): RawRule => ({
   name: toRuleName(path),
   match: { path },
   limit: 100,
   window: "1m",
 });
 
-export const toShadowRule = (rule: RuleTable): RuleTable => ({ ...rule, mode: "shadow" });
+export const toShadowRule = (rule: RawRule): RawRule => ({ ...rule, mode: "shadow" });
 
 /** Derives a rule name that is a valid header token: `/api/orders/:id` gives `api-orders`. */
 function toRuleName(path: string): string {

@@ -9,7 +9,7 @@ import { tmpdir } from "node:os";
 import { dirname, join, resolve } from "node:path";
 import { stripVTControlCharacters } from "node:util";
 import { isTable } from "../../shared/rules/rule-schema.ts";
-import { readSource } from "../config/config-file.ts";
+import { readConfigFile } from "../config/config-file.ts";
 import { writeChanges } from "../config/edit/files.ts";
 import { findInstalledPackage, findUp, isFile } from "../config/manifest.ts";
 import type { Config } from "../config/worker-config.ts";
@@ -38,7 +38,7 @@ export function writeAndVerify({ folder, configs: own, client, changes }: InitPl
   requirePackage(folder);
   const bundledBefore = (file: string): boolean =>
     isFile(file) &&
-    listMainModules(readSource(file).config).length > 0 &&
+    listMainModules(readConfigFile(file).config).length > 0 &&
     bundleWorker(wrangler, file).length === 0;
   const [hasBaseline, hasClientBaseline] = [
     own.some(bundledBefore),
@@ -84,7 +84,7 @@ const summarize = (error: string): string => error.split("\n", 1)[0] ?? "";
 
 /** Bundles each main module of a configuration. Returns Wrangler's errors. */
 function bundleWorker(wrangler: string, file: string): readonly string[] {
-  const { config } = readSource(file);
+  const { config } = readConfigFile(file);
   const scratch = mkdtempSync(join(tmpdir(), "onecount-verify-"));
   try {
     mkdirSync(join(scratch, "assets"));

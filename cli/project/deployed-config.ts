@@ -7,7 +7,7 @@ import { findCfConfig, findWranglerConfig, isCfConfig } from "../config/wrangler
 import { readVitePluginMajor } from "../config/wrangler-version.ts";
 import { findPluginCalls } from "../source/vite-plugin.ts";
 import { getChild, getChildren, getName, unwrap } from "../syntax/syntax.ts";
-import { tryReadSource } from "./workers.ts";
+import { tryReadConfigFile } from "./workers.ts";
 
 interface Deployer {
   /** Such as `npm run deploy`. */
@@ -55,9 +55,9 @@ export function findDeployDoubts(file: string): readonly DeployDoubt[] {
 
 /** Whether another configuration deploys the same application without a limiter. */
 function isUnlimitedCopy(other: string, file: string): boolean {
-  const config = isFile(other) ? tryReadSource(other)?.config : undefined;
+  const config = isFile(other) ? tryReadConfigFile(other)?.config : undefined;
   if (config === undefined) return false;
-  const own = tryReadSource(file)?.config ?? {};
+  const own = tryReadConfigFile(file)?.config ?? {};
   const [main, ownMain] = [
     resolve(dirname(other), String(config.main)),
     resolve(dirname(file), String(own.main)),

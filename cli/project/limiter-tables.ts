@@ -3,7 +3,7 @@ import { isTable } from "../../shared/rules/rule-schema.ts";
 import { type MergedTable, mergeRuleTables } from "../../shared/rules/rule-sources.ts";
 import { isRuleTable, type RuleTable } from "../../shared/rules/rule-table.ts";
 import { extractRules } from "../../shared/rules/rules-text.ts";
-import type { Source } from "../config/config-file.ts";
+import type { ConfigFile } from "../config/config-file.ts";
 import type { CodeAnalysis } from "../source/analysis.ts";
 import type { SourceLimiter } from "../source/types.ts";
 
@@ -12,7 +12,7 @@ export interface LimiterTable extends MergedTable {
   /** `undefined` if the code seems to have rules, but the limiter was not found. */
   readonly limiter: SourceLimiter | undefined;
   /** The rules in code. `undefined` if the limiter has none that are constants. */
-  readonly code: Source | undefined;
+  readonly code: ConfigFile | undefined;
   /** The entries of RULES that `table` includes. */
   readonly entries: RuleTable;
 }

@@ -8,7 +8,7 @@ import { createVersionResolver } from "../../shared/rules/rule-versions.ts";
 import { extractRules } from "../../shared/rules/rules-text.ts";
 import { formatVariableProblem } from "../../shared/rules/variables.ts";
 import type { EpochMs } from "../../shared/time.ts";
-import type { Source } from "../config/config-file.ts";
+import type { ConfigFile } from "../config/config-file.ts";
 import { getFileRules } from "../config/config-file.ts";
 import { readScopes, type Scope } from "../config/worker-config.ts";
 import { analyzeCode } from "../source/analysis.ts";
@@ -45,12 +45,12 @@ export interface Project {
 }
 
 /** Reads the code that an environment deploys. */
-export function readCode(source: Source, { main }: Scope): ReturnType<typeof addSourceRules> {
+export function readCode(source: ConfigFile, { main }: Scope): ReturnType<typeof addSourceRules> {
   return addSourceRules(source.file, analyzeCode({ ...source, config: { main } }));
 }
 
 export function readProject(
-  source: Source,
+  source: ConfigFile,
   scope: Scope,
   now: EpochMs,
   code: ReturnType<typeof readCode> = readCode(source, scope),
@@ -131,7 +131,7 @@ export function readProject(
  * Reads the environment `env`. Without `env`, reads the top level if it has rules, and otherwise the only
  * environment that has rules.
  */
-export function chooseProject(source: Source, env: string | undefined, now: EpochMs): Project {
+export function chooseProject(source: ConfigFile, env: string | undefined, now: EpochMs): Project {
   const scopes = readScopes(source.config).filter(({ isPreview }) => !isPreview);
   const selectedScope = scopes.find((scope) => scope.env === env);
   if (selectedScope === undefined) return fail(`there is no environment ${quote(env)} in ${source.file}`);

@@ -18,7 +18,8 @@ import { isTable, PLAN_PATTERNS_FIELD, PLAN_SELECTOR_FIELD } from "./rule-schema
 /** Up to this limit a rule is exact by default. Otherwise five login attempts would become five in each isolate. */
 export const EXACT_LIMIT_MAX = 10;
 
-type RawRule = Readonly<Record<string, unknown>>;
+/** One rule as it is configured, by field name. */
+export type RawRule = Readonly<Record<string, unknown>>;
 
 /** Unvalidated rules by name. */
 export type RuleTable = Readonly<Record<string, unknown>>;

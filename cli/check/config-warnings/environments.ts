@@ -2,11 +2,11 @@
 import { quote } from "../../../shared/quote.ts";
 import { isTable } from "../../../shared/rules/rule-schema.ts";
 import { isRuleTable } from "../../../shared/rules/rule-table.ts";
-import type { Source } from "../../config/config-file.ts";
+import type { ConfigFile } from "../../config/config-file.ts";
 import type { ConfiguredRuleSet } from "../rule-sets.ts";
 
 export function getEnvironmentNotes(
-  { config }: Source,
+  { config }: ConfigFile,
   ruleSets: readonly ConfiguredRuleSet[],
 ): readonly string[] {
   const topLevel = isTable(config.vars) ? config.vars.RULES : undefined;

@@ -8,7 +8,7 @@ import { listSiblingConfigs } from "../../config/project-files.ts";
 import { readScopes, type Scope } from "../../config/worker-config.ts";
 import { findGeneratedConfig, findIgnoredConfigs, isCfConfig } from "../../config/wrangler-files.ts";
 import { findDeployDoubts } from "../../project/deployed-config.ts";
-import { tryReadSource } from "../../project/workers.ts";
+import { tryReadConfigFile } from "../../project/workers.ts";
 import type { CodeAnalysis } from "../../source/analysis.ts";
 import type { CheckReport } from "../check.ts";
 import { UNLIMITED } from "./unlimited.ts";
@@ -85,13 +85,13 @@ export function checkOtherConfigs(file: string, code?: CodeAnalysis, client?: st
 /** A file that cannot be parsed has no effective rules, so it counts as having none. */
 const hasRules = (file: string): boolean => readFileScopes(file).some(({ vars }) => vars.RULES !== undefined);
 
-const readFileScopes = (file: string): readonly Scope[] => readScopes(tryReadSource(file)?.config ?? {});
+const readFileScopes = (file: string): readonly Scope[] => readScopes(tryReadConfigFile(file)?.config ?? {});
 
 /** Matches the names of examples, and of configurations for tests or local development. */
 const NOT_DEPLOYED = /[._-](?:example|sample|template|tests?|e2e|mock|dev|local)[._-]/;
 
 const hasSameMain = (file: string, other: string): boolean => {
-  const [main, otherMain] = [file, other].map((path) => tryReadSource(path)?.config.main);
+  const [main, otherMain] = [file, other].map((path) => tryReadConfigFile(path)?.config.main);
   return typeof main === "string" && typeof otherMain === "string" && resolve(main) === resolve(otherMain);
 };
 

@@ -1,6 +1,6 @@
 import { basename, dirname, resolve } from "node:path";
 import { quote } from "../../../shared/quote.ts";
-import { readSource, type Source } from "../../config/config-file.ts";
+import { type ConfigFile, readConfigFile } from "../../config/config-file.ts";
 import { OBJECTS_FOLDER, PROXY_FOLDER } from "../../config/project-files.ts";
 import { getTool } from "../../config/tool.ts";
 import { readScopes, type Scope } from "../../config/worker-config.ts";
@@ -10,16 +10,16 @@ import type { Warning } from "../warnings.ts";
 import { UNLIMITED } from "./unlimited.ts";
 
 /** Whether a Wrangler configuration in a subfolder of the application lacks the guard for Workers Builds. */
-export const isUnguarded = (site: Source, { file, format, config }: Source): boolean =>
+export const isUnguarded = (site: ConfigFile, { file, format, config }: ConfigFile): boolean =>
   format !== "cf" &&
   resolve(dirname(file), "..") === resolve(dirname(site.file)) &&
   isWorkerName(config.name) &&
   !String(Object(config.build).command).includes(BUILD_NAME_VARIABLE);
 
 /** @param limiter the Worker that has the application's rules, which may be the application itself */
-export function getUnguardedNotes(site: Source, limiter: Source): readonly string[] {
+export function getUnguardedNotes(site: ConfigFile, limiter: ConfigFile): readonly string[] {
   const objects = findObjectsConfig(limiter);
-  return [limiter, ...(objects === undefined ? [] : [readSource(objects)])]
+  return [limiter, ...(objects === undefined ? [] : [readConfigFile(objects)])]
     .filter((other) => isUnguarded(site, other))
     .map(({ file, config }) => {
       const advice = [PROXY_FOLDER, OBJECTS_FOLDER].includes(basename(dirname(file)))
@@ -35,7 +35,7 @@ export interface RelatedFindings {
 }
 
 /** The paths of the warnings are relative to the top level of the configuration. */
-export function checkRelatedWorkers(source: Source, scopes: readonly Scope[]): RelatedFindings {
+export function checkRelatedWorkers(source: ConfigFile, scopes: readonly Scope[]): RelatedFindings {
   const linked = scopes.filter((scope) => (getOrigin(scope) ?? getObjectsWorker(scope)) !== undefined);
   const neighbors = linked.length === 0 ? [] : readNeighbors(source.file);
   const warnings: Warning[] = [];

@@ -2,7 +2,7 @@
 import { dirname, relative } from "node:path";
 import { quote } from "../../../shared/quote.ts";
 import { getConfiguredName } from "../../../shared/rules/rule.ts";
-import type { Source } from "../../config/config-file.ts";
+import type { ConfigFile } from "../../config/config-file.ts";
 import { LIMITER_ENTRYPOINT, readScopes, type Scope } from "../../config/worker-config.ts";
 import { analyzeCode, type CodeAnalysis, getModules } from "../../source/analysis.ts";
 import type { SourceModule } from "../../source/module.ts";
@@ -34,14 +34,14 @@ export const losesErrorCodes = ({ compatibilityDate: date, compatibilityFlags: f
   (typeof date === "string" && date < ERROR_CODES_SINCE && !flags.includes("enhanced_error_serialization"));
 
 export interface CheckedLimiter {
-  readonly source: Source;
+  readonly source: ConfigFile;
   readonly code: CodeAnalysis;
   readonly report: CheckReport;
 }
 
 /** @param env the only environment to check */
 export function findServiceWarnings(
-  site: Source,
+  site: ConfigFile,
   { source, code, report }: CheckedLimiter,
   env: string | undefined,
 ): Warnings {
@@ -144,7 +144,7 @@ function readRuleNames(argument: NodePath): readonly NodePath[] {
 }
 
 /** For an application that binds a limiter, but creates another one in its code. Declaring a class there cannot be rolled back. */
-export function adviseOnUnusedBinding({ config }: Source): string | undefined {
+export function adviseOnUnusedBinding({ config }: ConfigFile): string | undefined {
   const scopes = readScopes(config);
   const [bound] = scopes.flatMap(({ limiterService }) => limiterService ?? []);
   const hasOwnSetup = scopes.some(

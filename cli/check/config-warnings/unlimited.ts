@@ -4,7 +4,7 @@
  */
 import { dirname } from "node:path";
 import { quote } from "../../../shared/quote.ts";
-import type { Source } from "../../config/config-file.ts";
+import type { ConfigFile } from "../../config/config-file.ts";
 import { getTool } from "../../config/tool.ts";
 import { usesVitePlugin } from "../../config/vite.ts";
 import type { Scope } from "../../config/worker-config.ts";
@@ -21,7 +21,7 @@ export const CALLS_ITSELF = "calls-itself";
 
 /** @param scopes the scopes that have no rules, or that cannot reach the owners */
 export function findUnlimitedWarnings(
-  { file, format }: Source,
+  { file, format }: ConfigFile,
   scopes: readonly Scope[],
 ): readonly (Warning & { readonly env?: string })[] {
   return scopes.flatMap((scope) => {
@@ -43,7 +43,7 @@ export function findUnlimitedWarnings(
 /** Warns about rules in code that cannot be read, and about code that never calls a limiter. */
 export function findCodeWarnings(
   code: CodeAnalysis,
-  format: Source["format"],
+  format: ConfigFile["format"],
 ): readonly (Omit<Warning, "at"> & { readonly file: string })[] {
   const warn = (kind: string, file: string | undefined, text: string) =>
     file === undefined ? [] : [{ kind, rule: "RULES", field: "", text, file }];
@@ -83,7 +83,7 @@ export function findOldWranglerWarnings(wrangler: string | undefined): readonly 
 
 /** Warns about projects in which the limiter cannot start, or never receives a request. */
 export function findUnrunnableWarnings(
-  { file, config }: Source,
+  { file, config }: ConfigFile,
   scopes: readonly Scope[],
   code: CodeAnalysis,
 ): readonly Warning[] {

@@ -1,11 +1,11 @@
 /** Warns about quotas and budgets that a client can exceed by far more than their author expects. */
+
 import { getLocalAllowance } from "../../../shared/rules/bound.ts";
 import { isEnforced, type Rule } from "../../../shared/rules/rule.ts";
 import { isTable } from "../../../shared/rules/rule-schema.ts";
+import type { RawRule } from "../../../shared/rules/rule-table.ts";
 import { hasDefaultAccuracy } from "../../../shared/rules/rule-table.ts";
 import type { Finding } from "./finding.ts";
-
-type RawRule = Readonly<Record<string, unknown>>;
 
 /** A window of a week or more is a quota, and even a quiet client reaches many isolates in that time. */
 const LONG_WINDOW_MS = 7 * 86_400_000;

@@ -11,7 +11,7 @@ import {
   variesPerRequest,
 } from "../../../shared/rules/rule-ids.ts";
 import { type EpochMs, formatDuration } from "../../../shared/time.ts";
-import type { Source } from "../../config/config-file.ts";
+import type { ConfigFile } from "../../config/config-file.ts";
 import type { Scope } from "../../config/worker-config.ts";
 import { formatEntryLine, formatTime } from "../../ids/entry.ts";
 import type { ConfiguredRuleSet } from "../rule-sets.ts";
@@ -55,7 +55,7 @@ export interface EntryFindings {
 export function checkEntries(
   scope: Scope,
   ruleSets: readonly ConfiguredRuleSet[],
-  { isComplete, format, now }: { isComplete: boolean; format: Source["format"]; now: EpochMs },
+  { isComplete, format, now }: { isComplete: boolean; format: ConfigFile["format"]; now: EpochMs },
 ): EntryFindings {
   const { ids } = parseRuleIds(scope.vars.RULE_IDS, now);
   if (ids === undefined || ruleSets.some(({ problems }) => problems.length > 0))

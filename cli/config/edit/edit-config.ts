@@ -9,7 +9,7 @@ import { parse, TomlError } from "smol-toml";
 import { ParseError } from "toml-eslint-parser";
 import { editCfConfig } from "../cf/edit.ts";
 import { renderCfConfig } from "../cf/format.ts";
-import type { Source } from "../config-file.ts";
+import type { ConfigFile } from "../config-file.ts";
 import { formatGuardStatement } from "../workers-builds.ts";
 import { applyConfigChange, type ConfigChange } from "./config-change.ts";
 import { editJson } from "./json-edit.ts";
@@ -29,8 +29,8 @@ const FORMATS = {
 } as const;
 
 /** Like `editConfig`, but also for a configuration of `cf`, and for a file that does not exist yet. */
-export function editSource(
-  { file, format, text, config }: Source,
+export function editConfigFile(
+  { file, format, text, config }: ConfigFile,
   changes: readonly ConfigChange[],
 ): string | undefined {
   if (format !== "cf") return editConfig(text ?? renderConfig(config, format), format, changes);

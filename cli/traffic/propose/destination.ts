@@ -1,14 +1,15 @@
 /** The file, format and key path that proposed rules are written to. */
+
+import type { RawRule } from "../../../shared/rules/rule-table.ts";
 import type { RuleList } from "../../check/check.ts";
-import type { Source } from "../../config/config-file.ts";
+import type { ConfigFile } from "../../config/config-file.ts";
 import { formatInlineJson } from "../../config/edit/json-edit.ts";
 import { formatTomlBlock } from "../../config/edit/toml-text.ts";
 import { isListForm, toRulesByName } from "../../config/rule-forms.ts";
-import type { RuleTable } from "../../config/rule-table.ts";
 
 export interface RulesDestination {
   readonly file: string;
-  readonly format: Source["format"];
+  readonly format: ConfigFile["format"];
   /** The key path of the rules. */
   readonly at: readonly string[];
   /** Whether the rules there are in the deprecated list form, to which a table cannot be added. */
@@ -26,7 +27,7 @@ export const DEFAULT_DESTINATION: RulesDestination = {
   servesFiles: false,
 };
 
-export function findRulesDestination(source: Source, list: RuleList | undefined): RulesDestination {
+export function findRulesDestination(source: ConfigFile, list: RuleList | undefined): RulesDestination {
   const { file, format, rulesIn, config } = list?.source ?? source;
   const env = list?.env === undefined ? [] : ["env", list.env];
   const variables = format === "cf" ? ["worker", "env"] : [...env, "vars"];
@@ -38,7 +39,7 @@ export function findRulesDestination(source: Source, list: RuleList | undefined)
 /** Formats the rules for pasting: as tables to append to a TOML file, or as a property of a JSON file. */
 export function formatRulesSnippet(
   { format, at, isList }: RulesDestination,
-  rules: readonly RuleTable[],
+  rules: readonly RawRule[],
 ): string {
   if (rules.length === 0) return "";
   const entries = Object.entries(toRulesByName(rules));

@@ -6,7 +6,7 @@ import { APP_PEAK, type LimitPolicy, USUAL_HEADROOM } from "../../../shared/prop
 import { ClientAddress } from "../../../shared/request/address.ts";
 import { compileMatcher } from "../../../shared/rules/match.ts";
 import { parseRules } from "../../../shared/rules/rule.ts";
-import type { RuleTable } from "../../config/rule-table.ts";
+import type { RawRule } from "../../../shared/rules/rule-table.ts";
 import { ASSET_EXTENSIONS } from "../logs/asset-extension.ts";
 import { getEntryPath, type LogEntry } from "../logs/entry.ts";
 import { toRequestAttributes } from "../replay/attributes.ts";
@@ -116,30 +116,30 @@ const SCRIPT_PATTERN = "/*.js";
 const toOneOrList = (values: readonly string[]): unknown => (values.length === 1 ? values[0] : values);
 
 /** Builds a condition on the most used parameter. A rule's query conditions must all be met. */
-function buildQueryCondition(patterns: readonly string[]): RuleTable {
+function buildQueryCondition(patterns: readonly string[]): RawRule {
   const pairs = patterns.map((pattern) => pattern.split("="));
   const name = pairs[0]?.[0] ?? "";
   return { [name]: toOneOrList(pairs.flatMap(([other, value = ""]) => (other === name ? value : []))) };
 }
 
 /** Returns the `match` of each group that occurs in the site's traffic. */
-export function buildGroupMatches(profile: SiteProfile): ReadonlyMap<RequestGroup, RuleTable> {
+export function buildGroupMatches(profile: SiteProfile): ReadonlyMap<RequestGroup, RawRule> {
   const getPatterns = (wanted: Endpoint["kind"]): readonly string[] =>
     profile.endpoints.flatMap(({ kind, pattern }) => (kind === wanted ? pattern : [])).slice(0, PATTERNS_MAX);
   const logins = getPatterns("login");
   const queries = getPatterns("login-query");
   const joomla = getPatterns("login-joomla");
   const apis = getPatterns("api");
-  const only = (paths: readonly string[]): RuleTable => ({ path: toOneOrList(paths) });
-  const except = (paths: readonly string[]): RuleTable => (paths.length === 0 ? {} : { not: only(paths) });
+  const only = (paths: readonly string[]): RawRule => ({ path: toOneOrList(paths) });
+  const except = (paths: readonly string[]): RawRule => (paths.length === 0 ? {} : { not: only(paths) });
   const methods = ["POST"];
   // Where the response status identifies failed logins, only those are limited, so that successful logins are free.
-  const matchLogins = (hasStatus: boolean): RuleTable | false => {
+  const matchLogins = (hasStatus: boolean): RawRule | false => {
     const paths = logins.filter((path) => showsFailedLogins(profile, path) === hasStatus);
     return paths.length > 0 && { ...only(paths), methods };
   };
   const pages = except([...apis, ...FILE_PATTERNS]);
-  const matchByGroup: Readonly<Record<RequestGroup, RuleTable | false>> = {
+  const matchByGroup: Readonly<Record<RequestGroup, RawRule | false>> = {
     login: matchLogins(false),
     "login-with-status": matchLogins(true),
     "wrong-login": matchLogins(true),

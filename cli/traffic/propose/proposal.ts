@@ -1,7 +1,7 @@
 /** The rules proposed for a log, with their reasons. This is part of the replay's result. */
 
 import type { LimitBasis } from "../../../shared/proposals/distribution.ts";
-import type { RuleTable } from "../../config/rule-table.ts";
+import type { RawRule } from "../../../shared/rules/rule-table.ts";
 import type { SuspicionReason } from "./suspicion.ts";
 
 export interface ProposedRule {
@@ -24,7 +24,7 @@ export interface ProposedRule {
   /** Reasons why the log is insufficient evidence. If there are any, the rule is proposed in shadow mode. */
   readonly doubts: readonly string[];
   /** The rule with its name, as an item of the list form. `Proposal.text` has the form for the project. */
-  readonly rule: RuleTable;
+  readonly rule: RawRule;
 }
 
 /** A client that exceeds a proposed limit, although there is too little evidence to call it a suspect. */

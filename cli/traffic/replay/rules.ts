@@ -5,16 +5,12 @@ import { parseTrustedProxies, type TrustedProxies } from "../../../shared/reques
 import { EVERY_PATH } from "../../../shared/rules/path-pattern.ts";
 import { parseRules } from "../../../shared/rules/rule.ts";
 import { isTable } from "../../../shared/rules/rule-schema.ts";
-import {
-  findImplicitRule,
-  type RuleTable as RulesByName,
-  toRawRules,
-} from "../../../shared/rules/rule-table.ts";
+import type { RawRule } from "../../../shared/rules/rule-table.ts";
+import { findImplicitRule, type RuleTable, toRawRules } from "../../../shared/rules/rule-table.ts";
 import { parseBoolean } from "../../../shared/rules/variables.ts";
-import { checkSource, getRuleLists, type RuleList } from "../../check/check.ts";
+import { checkConfigFile, getRuleLists, type RuleList } from "../../check/check.ts";
 import { formatProblems } from "../../check/format.ts";
-import { findAdjacentRulesFile, readSource } from "../../config/config-file.ts";
-import type { RuleTable } from "../../config/rule-table.ts";
+import { findAdjacentRulesFile, readConfigFile } from "../../config/config-file.ts";
 import { getDefaultConfigFile } from "../../config/wrangler-files.ts";
 import { analyzeCode } from "../../source/analysis.ts";
 import { addSourceRules } from "../../source/rules-in-code.ts";
@@ -27,9 +23,9 @@ export interface Deployment {
   /** Where the rules come from, for display. */
   readonly from: string;
   /** All rules in the list form, so the defaults of rules by name are explicit. */
-  readonly tables: readonly RuleTable[];
+  readonly tables: readonly RawRule[];
   /** Those of the rules that are written by name, as they are written. */
-  readonly byName?: RulesByName;
+  readonly byName?: RuleTable;
   /** False if the variable ENFORCE puts every rule into shadow mode. */
   readonly enforce: boolean;
   readonly secret: string | undefined;
@@ -60,7 +56,7 @@ export function findRules(
       ...createDefaultDeployment(defaultLimit, "no configuration file was found"),
       proxies: getTrustedProxies(),
     };
-  const source = readSource(path, env);
+  const source = readConfigFile(path, env);
   if (source.rulesIn !== undefined && env !== undefined)
     fail(`--env ${env}: a rules file has no environments`);
   const code = source.rulesIn === undefined ? addSourceRules(path, analyzeCode(source)) : undefined;
@@ -73,7 +69,7 @@ export function findRules(
   const isNew = lists.every(({ tables, vars }) => tables.length === 0 && vars.RULES === undefined);
   if (file === undefined && isNew && source.rulesIn === undefined && code?.ownRules === undefined)
     return { ...createDefaultDeployment(defaultLimit, `${path} has no rules`), proxies, home };
-  const { problems, ...report } = checkSource(source, options);
+  const { problems, ...report } = checkConfigFile(source, options);
   const envProblems = problems.filter((problem) => problem.env === lists[0]?.env);
   if (envProblems.length > 0) {
     console.error(formatProblems(path, { ...report, problems: envProblems, bindings: [], warnings: [] }));
@@ -101,7 +97,7 @@ export function findRules(
 }
 
 /** A middleware applies a table's only rule to every request if that rule has no `match`. */
-function matchImplicitRule(table: RulesByName): RulesByName {
+function matchImplicitRule(table: RuleTable): RuleTable {
   const name = findImplicitRule(table);
   return name === undefined ? table : { [name]: { ...Object(table[name]), match: { path: EVERY_PATH } } };
 }

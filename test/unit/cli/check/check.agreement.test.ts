@@ -7,8 +7,8 @@ import { Ajv } from "ajv";
 import fc from "fast-check";
 import { stringify } from "smol-toml";
 import { expect, test } from "vitest";
-import { checkSource } from "../../../../cli/check/check.ts";
-import { readSource } from "../../../../cli/config/config-file.ts";
+import { checkConfigFile } from "../../../../cli/check/check.ts";
+import { readConfigFile } from "../../../../cli/config/config-file.ts";
 import { formatProblem, parseRules } from "../../../../shared/rules/rule.ts";
 import { extractRules } from "../../../../shared/rules/rules-text.ts";
 import { cases } from "../../../length.ts";
@@ -170,10 +170,10 @@ test("the check, the JSON Schema and the Worker agree on whether random lists of
         const valid: Table[] = generated.map((rule, at) => ({ name: `rule-${at}`, ...rule }));
         const at = (broken?.[0] ?? 0) % valid.length;
         const rules = valid.map((rule, index) => (index === at && broken ? broken[1].make(rule) : rule));
-        const source = readSource(
+        const source = readConfigFile(
           file(`rules.${format}`, format === "toml" ? stringify({ rules }) : { rules }),
         );
-        const check = checkSource(source);
+        const check = checkConfigFile(source);
         const worker = parseRules(extractRules(JSON.stringify(source.config)));
         const problems = worker.ok ? [] : worker.problems.map(formatProblem);
         const isValid = broken === null;

@@ -1,12 +1,12 @@
-/** `checkSource` validates the bindings, migrations, variable sizes and environments of a Wrangler configuration. */
+/** `checkConfigFile` validates the bindings, migrations, variable sizes and environments of a Wrangler configuration. */
 
 import { describe, expect, test } from "vitest";
-import { checkSource } from "../../../../cli/check/check.ts";
+import { checkConfigFile } from "../../../../cli/check/check.ts";
 import { BINDINGS as bindings, MIGRATIONS } from "./run-check.ts";
 
-describe("checkSource with a Wrangler configuration", () => {
+describe("checkConfigFile with a Wrangler configuration", () => {
   const checkConfig = (config: Record<string, unknown>, env?: string) =>
-    checkSource(
+    checkConfigFile(
       { file: "x", format: "toml", config, rulesIn: undefined, findPosition: () => undefined },
       { env },
     );

@@ -1,8 +1,8 @@
-/** `readSource` reads files in the encodings and line endings that editors produce, or rejects them and names the cause. */
+/** `readConfigFile` reads files in the encodings and line endings that editors produce, or rejects them and names the cause. */
 
 import { beforeEach, describe, expect, test } from "vitest";
-import { checkSource } from "../../../../cli/check/check.ts";
-import { readSource } from "../../../../cli/config/config-file.ts";
+import { checkConfigFile } from "../../../../cli/check/check.ts";
+import { readConfigFile } from "../../../../cli/config/config-file.ts";
 import { cases } from "../../../length.ts";
 import { enterProject, write } from "../../temp-project.ts";
 import { BINDINGS, MIGRATIONS, OBJECTS_TOML } from "../check/run-check.ts";
@@ -13,7 +13,7 @@ beforeEach(enterProject);
 function checkFile(file: string, content: string | Uint8Array): unknown {
   write({ [file]: content });
   try {
-    const { rules, problems, bindings, warnings } = checkSource(readSource(file));
+    const { rules, problems, bindings, warnings } = checkConfigFile(readConfigFile(file));
     return { rules, problems, bindings, warnings };
   } catch (error) {
     return String(error).replace(`Error: ${file}`, "");

@@ -1,13 +1,13 @@
 import { describe, expect, test } from "vitest";
-import { checkSource } from "../../../../cli/check/check.ts";
-import { readSource } from "../../../../cli/config/config-file.ts";
+import { checkConfigFile } from "../../../../cli/check/check.ts";
+import { readConfigFile } from "../../../../cli/config/config-file.ts";
 import { createTempFolder } from "../../temp-project.ts";
 
 const { file: write } = createTempFolder();
 
 /** Lists each rule problem as `line:column field`, and each binding problem as `line:column binding`. */
 function locateProblems(name: string, text: string, env?: string): string[] {
-  const { problems, bindings } = checkSource(readSource(write(name, text)), { env });
+  const { problems, bindings } = checkConfigFile(readConfigFile(write(name, text)), { env });
   return [
     ...problems.map(({ line, column, field }) => `${line}:${column} ${field}`),
     ...bindings.map(({ line, column, binding }) => `${line}:${column} ${binding}`),
@@ -120,11 +120,13 @@ describe("the line and column of a problem in JSONC", () => {
   });
 
   test("are given for a syntax error, and a top level that is not an object is rejected", () => {
-    expect(() => readSource(write("rules.json", '{\n  "rules": [,]\n}'))).toThrow(
+    expect(() => readConfigFile(write("rules.json", '{\n  "rules": [,]\n}'))).toThrow(
       /rules\.json, line 2, column 13: value expected$/,
     );
-    expect(() => readSource(write("rules.json", ""))).toThrow(/line 1, column 1: value expected$/);
-    expect(() => readSource(write("rules.json", "5"))).toThrow(/: expected an object, such as \{ "rules"/);
+    expect(() => readConfigFile(write("rules.json", ""))).toThrow(/line 1, column 1: value expected$/);
+    expect(() => readConfigFile(write("rules.json", "5"))).toThrow(
+      /: expected an object, such as \{ "rules"/,
+    );
   });
 });
 
@@ -144,7 +146,7 @@ describe("a standalone rules file", () => {
       many.map(({ name, limit }) => `[[rules]]\nname="${name}"\nlimit=${limit}\nwindow="1m"\n`).join(""),
     ],
   ])("may be longer than a variable, and needs no bindings: %s", (name, text) => {
-    const report = checkSource(readSource(write(name, text)));
+    const report = checkConfigFile(readConfigFile(write(name, text)));
     expect(report).toMatchObject({
       ok: true,
       problems: [],
@@ -155,22 +157,22 @@ describe("a standalone rules file", () => {
   });
 
   test("is distinguished from a Wrangler configuration, where `rules` configures modules", () => {
-    expect(readSource(write("x.json", '{ "main": "x.ts", "rules": [] }')).rulesIn).toBeUndefined();
-    expect(readSource(write("wrangler.json", '{ "rules": [] }')).rulesIn).toBeUndefined();
-    expect(readSource(write("x.toml", "rules = []")).rulesIn).toBe("rules");
-    expect(readSource(write("rules.toml", "")).rulesIn).toBe("rules");
+    expect(readConfigFile(write("x.json", '{ "main": "x.ts", "rules": [] }')).rulesIn).toBeUndefined();
+    expect(readConfigFile(write("wrangler.json", '{ "rules": [] }')).rulesIn).toBeUndefined();
+    expect(readConfigFile(write("x.toml", "rules = []")).rulesIn).toBe("rules");
+    expect(readConfigFile(write("rules.toml", "")).rulesIn).toBe("rules");
   });
 
   test("applies to a Worker without RULES, and its problems are reported with its file name", () => {
     const file = write("wrangler.toml", '[env.x.vars]\nRULES = [{ name = "a", limit = 5, window = "1m" }]\n');
     const rulesFile = write("rules.json", '{ "rules": [{ "name": "a", "limit": -1, "window": "1m" }] }');
-    const bundled = { source: readSource(rulesFile), isOption: false };
-    const { problems, warnings } = checkSource(readSource(file), { code: { files: [bundled] } });
+    const bundled = { source: readConfigFile(rulesFile), isOption: false };
+    const { problems, warnings } = checkConfigFile(readConfigFile(file), { code: { files: [bundled] } });
     expect(problems).toMatchObject([{ field: "limit", file: rulesFile, line: 1, column: 28 }]);
     expect(warnings).toMatchObject([{ kind: "threshold-high", env: "x" }]);
     write("rules.json", '{ "rules": [] }');
-    const code = { files: [{ source: readSource(rulesFile), isOption: false }] };
-    const empty = checkSource(readSource(file), { code });
+    const code = { files: [{ source: readConfigFile(rulesFile), isOption: false }] };
+    const empty = checkConfigFile(readConfigFile(file), { code });
     expect(empty.problems).toEqual([]);
     expect(empty.notes).toContainEqual(expect.stringMatching(/^the top level has no RULES/));
   });

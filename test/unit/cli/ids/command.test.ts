@@ -2,7 +2,7 @@
 import { readFileSync } from "node:fs";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import type { CheckReport } from "../../../../cli/check/check.ts";
-import { readSource } from "../../../../cli/config/config-file.ts";
+import { readConfigFile } from "../../../../cli/config/config-file.ts";
 import { readScopes } from "../../../../cli/config/worker-config.ts";
 import { addRuleIds } from "../../../../cli/ids/command.ts";
 import { planConfigChanges } from "../../../../cli/init/config-plan.ts";
@@ -38,7 +38,7 @@ const getReport = (files: Files = {}): CheckReport => JSON.parse(check(files, "-
 const listVersions = (): readonly string[] =>
   getReport().rules.map(({ env, name, version }) => `${env} ${name} ${version}`);
 const readIds = (file = "wrangler.json") =>
-  readScopes(readSource(file).config).map(({ vars }) => vars.RULE_IDS);
+  readScopes(readConfigFile(file).config).map(({ vars }) => vars.RULE_IDS);
 
 describe("onecount ids", () => {
   const TOML = `main = "src/index.ts" # The entry.

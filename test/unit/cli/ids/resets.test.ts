@@ -1,6 +1,6 @@
 /** `check --url` compares the rules of `createLimiter` in the source with those of the deployed Worker. */
 import { beforeEach, expect, it } from "vitest";
-import { readSource } from "../../../../cli/config/config-file.ts";
+import { readConfigFile } from "../../../../cli/config/config-file.ts";
 import { ResetFinder, type ResetFindings } from "../../../../cli/ids/resets.ts";
 import { chooseProject } from "../../../../cli/project/rules.ts";
 import { identifyCounters } from "../../../../shared/rules/counter-identity.ts";
@@ -18,7 +18,7 @@ function compare(rules: string, deployed: Record<string, unknown> = DEPLOYED): R
     "wrangler.json": { main: "index.ts" },
     "index.ts": `import { createLimiter } from "onecount"; createLimiter({ rules: ${rules} });`,
   });
-  const project = chooseProject(readSource("wrangler.json"), undefined, NOW);
+  const project = chooseProject(readConfigFile("wrangler.json"), undefined, NOW);
   const stored = identifyCounters(deployed, parseRuleTable(deployed).rules).map((rule) => ({
     ...rule,
     reported: rule.shape,

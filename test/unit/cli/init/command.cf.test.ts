@@ -1,7 +1,7 @@
 /** `init`, `check` and `ids` in projects of cf. test/integrations/cf.test.ts runs the real tool. */
 import { existsSync, readFileSync } from "node:fs";
 import { beforeEach, describe, expect, it } from "vitest";
-import { readSource } from "../../../../cli/config/config-file.ts";
+import { readConfigFile } from "../../../../cli/config/config-file.ts";
 import { readScopes } from "../../../../cli/config/worker-config.ts";
 import { addRuleIds } from "../../../../cli/ids/command.ts";
 import { CommandOutput, enterProject, write } from "../../temp-project.ts";
@@ -41,7 +41,7 @@ const MODES = program(`(ctx) => {
 }`);
 
 const read = (name: string) => readFileSync(name, "utf8");
-const listScopes = (file = FILE) => readScopes(readSource(file).config);
+const listScopes = (file = FILE) => readScopes(readConfigFile(file).config);
 
 beforeEach(() => {
   enterProject();
@@ -108,7 +108,7 @@ describe("init", () => {
   it("gives a static site a Worker", async () => {
     write({ ...VITE, [FILE]: program('{ worker: { name: "shop", compatibilityDate: "2026-10-06" } }') });
     expect((await init()).status).toBe(0);
-    expect(readSource(FILE).config).toMatchObject({
+    expect(readConfigFile(FILE).config).toMatchObject({
       main: expect.any(String),
       assets: { binding: "ASSETS" },
     });

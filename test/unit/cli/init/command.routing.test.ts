@@ -3,7 +3,7 @@ import { spawnSync } from "node:child_process";
 import { existsSync, readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { beforeEach, describe, expect, it } from "vitest";
-import { readSource } from "../../../../cli/config/config-file.ts";
+import { readConfigFile } from "../../../../cli/config/config-file.ts";
 import { enterProject, type Files, write } from "../../temp-project.ts";
 import { check } from "../check/run-check.ts";
 import { init } from "./run-init.ts";
@@ -18,7 +18,7 @@ const VITE = {
 };
 const SPA = { directory: "public", not_found_handling: "single-page-application" };
 
-const readConfig = (file = "wrangler.json") => readSource(file).config;
+const readConfig = (file = "wrangler.json") => readConfigFile(file).config;
 
 async function adopt(settings: object, files: Files = {}, ...args: string[]) {
   write({ "wrangler.json": { ...SHOP, ...settings }, "index.js": HELLO, ...files });

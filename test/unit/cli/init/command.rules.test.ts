@@ -1,7 +1,7 @@
 /** The rules and the limiter that `onecount init` writes. */
 import { readFileSync } from "node:fs";
 import { beforeEach, describe, expect, it } from "vitest";
-import { readSource } from "../../../../cli/config/config-file.ts";
+import { readConfigFile } from "../../../../cli/config/config-file.ts";
 import { readScopes } from "../../../../cli/config/worker-config.ts";
 import { parseRules } from "../../../../shared/rules/rule.ts";
 import { enterProject, write } from "../../temp-project.ts";
@@ -23,7 +23,7 @@ const DEMO = { match: { path: "/onecount-demo" }, limit: 5, window: "1m" };
 const LOGIN = { match: { path: "/login" }, limit: 100, window: "1m" };
 
 const read = (file: string): string => readFileSync(file, "utf8");
-const readVars = (file = "wrangler.json") => readScopes(readSource(file).config).map(({ vars }) => vars);
+const readVars = (file = "wrangler.json") => readScopes(readConfigFile(file).config).map(({ vars }) => vars);
 
 it("accepts an entry of RULES that changes one field of a rule in code", async () => {
   const code = `import { createLimiter } from "onecount/core";

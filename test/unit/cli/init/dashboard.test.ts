@@ -1,6 +1,6 @@
 import { readFileSync } from "node:fs";
 import { beforeEach, expect, it } from "vitest";
-import { readSource } from "../../../../cli/config/config-file.ts";
+import { readConfigFile } from "../../../../cli/config/config-file.ts";
 import { enterProject, write } from "../../temp-project.ts";
 import { init } from "./run-init.ts";
 
@@ -79,7 +79,7 @@ it("extends the lists of required secrets and of the Worker's paths", async () =
   const assets = { not_found_handling: "single-page-application", run_worker_first: ["/api/*"] };
   writeWorker({ assets, secrets: { required: [] }, vars: { API_PREFIX: "/ops" } });
   await init("--dashboard");
-  expect(readSource("wrangler.json").config).toMatchObject({
+  expect(readConfigFile("wrangler.json").config).toMatchObject({
     assets: { run_worker_first: ["/api/*", "/ops/*"] },
     secrets: { required: ["KEY_SECRET", "ADMIN_TOKEN"] },
   });
@@ -96,7 +96,7 @@ it("gives the limiter no workers.dev URL if the application has none", async () 
   expect((await init("--service", "--dashboard")).stdout).toContain(
     "Add a route for /_onecount/* to limiter/",
   );
-  expect(readSource("limiter/wrangler.json").config.workers_dev).toBe(false);
+  expect(readConfigFile("limiter/wrangler.json").config.workers_dev).toBe(false);
 });
 
 it("does not replace the application's own ADMIN_TOKEN", async () => {

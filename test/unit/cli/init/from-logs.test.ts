@@ -1,8 +1,8 @@
 /** `onecount init LOG` writes the proposed rules into the project's configuration, where they pass `onecount check`. */
 import { readFileSync } from "node:fs";
 import { beforeEach, expect, it } from "vitest";
-import { checkSource } from "../../../../cli/check/check.ts";
-import { readSource } from "../../../../cli/config/config-file.ts";
+import { checkConfigFile } from "../../../../cli/check/check.ts";
+import { readConfigFile } from "../../../../cli/config/config-file.ts";
 import { enterProject, write } from "../../temp-project.ts";
 import { line, times } from "../traffic/propose/log-lines.ts";
 import { init as run } from "./run-init.ts";
@@ -23,7 +23,7 @@ function createProject(files: Readonly<Record<string, string>>) {
     init: (...args: string[]) => run("access.log", ...args),
     text: () => readFileSync(file, "utf8"),
     check() {
-      const { ok, warnings, rules } = checkSource(readSource(file));
+      const { ok, warnings, rules } = checkConfigFile(readConfigFile(file));
       return {
         ok,
         warnings,

@@ -1,7 +1,7 @@
 /** `onecount init` turns on minifying in the configurations that it creates, and only suggests it for others. */
 import { readFileSync } from "node:fs";
 import { beforeEach, describe, expect, it } from "vitest";
-import { readSource } from "../../../../cli/config/config-file.ts";
+import { readConfigFile } from "../../../../cli/config/config-file.ts";
 import { enterProject, write } from "../../temp-project.ts";
 import { init } from "./run-init.ts";
 
@@ -10,7 +10,7 @@ beforeEach(enterProject);
 const MINIFIED = { minify: true, keep_names: false };
 
 function readSettings(file: string) {
-  const { minify, keep_names } = readSource(file).config;
+  const { minify, keep_names } = readConfigFile(file).config;
   return { minify, keep_names };
 }
 

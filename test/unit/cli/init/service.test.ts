@@ -1,7 +1,7 @@
 import { existsSync, readFileSync, renameSync, rmSync } from "node:fs";
 import { beforeEach, expect, it } from "vitest";
 import { checkRules } from "../../../../cli/check/command.ts";
-import { readSource } from "../../../../cli/config/config-file.ts";
+import { readConfigFile } from "../../../../cli/config/config-file.ts";
 import { CommandOutput, enterProject, write } from "../../temp-project.ts";
 import { init } from "./run-init.ts";
 
@@ -45,7 +45,7 @@ it("binds each environment under a free name, wraps the handler, and leaves the 
     previews: {},
   });
   expect((await init("--service")).stderr).toContain("Previews got no binding");
-  expect(readSource("wrangler.json").config).toMatchObject({
+  expect(readConfigFile("wrangler.json").config).toMatchObject({
     compatibility_flags: ["rpc"],
     ...bind("shop-limiter", "ONECOUNT"),
     env: { staging: bind("shop-limiter-staging", "ONECOUNT") },
@@ -64,7 +64,7 @@ it("writes rules that match requests, and prints no code to paste", async () => 
   const { stdout } = await init("--service");
   expect(stdout.split("Rate limiting is set up.")[1]).not.toMatch(/\.limit\(|Add this/);
   await init("--path", "/login");
-  expect(readSource("limiter/wrangler.json").config.vars).toMatchObject({
+  expect(readConfigFile("limiter/wrangler.json").config.vars).toMatchObject({
     RULES: { demo: { match: { path: "/onecount-demo" } }, login: { match: { path: "/login" } } },
   });
   expect(check()).toMatchObject({
@@ -78,7 +78,7 @@ it("gives the limiter the application's observability, and the flag that an olde
   writeWorker({ observability, env: { staging: { observability: { enabled: false } } } });
   write({ "node_modules/wrangler/package.json": JSON.stringify({ version: "4.60.0" }) });
   expect((await init("--service", "--no-verify")).stderr).not.toContain("enhanced_error_serialization");
-  expect(readSource("limiter/wrangler.json").config).toMatchObject({
+  expect(readConfigFile("limiter/wrangler.json").config).toMatchObject({
     observability,
     compatibility_flags: expect.arrayContaining(["enhanced_error_serialization"]),
     env: { staging: { observability: { enabled: false } } },
@@ -178,7 +178,7 @@ export default createLimiter().protect({ fetch: () => new Response(null, { statu
 it("check reads what the application does with the client", async () => {
   writeWorker();
   await init("--service");
-  const limiter = readSource("limiter/wrangler.json").config;
+  const limiter = readConfigFile("limiter/wrangler.json").config;
   writeWorker({ ...bind("shop-limiter"), assets: { directory: "public" } });
   write({ "public/demo": "a file" });
   const RULES = { demo: { match: { path: "/demo" }, limit: 5, window: "1m", over: "wait", wait_max: "5s" } };
@@ -226,7 +226,7 @@ it("check reports each Worker that drops an error code which the call reads", as
   expect(listReported(legacy, readsCode)).toEqual(["wrangler.json"]);
   expect(listReported(legacy, "() => true")).toEqual([]);
 
-  const limiter = readSource("limiter/wrangler.json").config;
+  const limiter = readConfigFile("limiter/wrangler.json").config;
   write({
     "limiter/wrangler.json": JSON.stringify({
       ...limiter,

@@ -1,13 +1,13 @@
 /** `onecount check` reports rules that look correct but never match, have ineffective fields, or contain typos. */
 import { describe, expect, test } from "vitest";
-import { checkSource } from "../../../../../cli/check/check.ts";
+import { checkConfigFile } from "../../../../../cli/check/check.ts";
 import { formatRules } from "../../../../../cli/check/format.ts";
 
 const LOGIN = { name: "login", limit: 20, window: "1m" };
 
 const check = (config: Record<string, unknown>) => {
   const rulesIn = "rules" in config ? "rules" : undefined;
-  return checkSource({ file: "x", format: "json", config, rulesIn, findPosition: () => undefined });
+  return checkConfigFile({ file: "x", format: "json", config, rulesIn, findPosition: () => undefined });
 };
 
 /** Each warning as `field: text`. */
