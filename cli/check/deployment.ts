@@ -40,11 +40,11 @@ export async function checkDeployment(
     compared,
     warnings: [
       ...warnings,
-      ...(details?.problems ?? []).map((text) => ({ kind: "bad-config", text })),
+      ...(details?.problems ?? []).map((text) => ({ kind: "bad-config" as const, text })),
       ...(details?.missingSecrets ?? []).map((name) => buildSecretWarning(name, targets)),
       ...rotation.warnings,
       ...hubs.map((region) => ({
-        kind: "hub-unreachable",
+        kind: "hub-unreachable" as const,
         text: `the hub of the region ${region} is unreachable. Isolates there do not receive bans or rule changes from it`,
       })),
     ],
@@ -96,7 +96,7 @@ function compareProject(
   const stored = listStoredRules(deployed, project);
   const { warnings, notes } = new ResetFinder(project, stored, source.format, now).find();
   const [before, after] = [deployed.details?.jurisdiction, scope.vars.JURISDICTION];
-  const moved = {
+  const moved: ResetFinding = {
     kind: "reset",
     text: `a deploy would reset the state of all rules, because JURISDICTION changes from ${quote(before)} to ${quote(after)}`,
   };

@@ -9,6 +9,7 @@ import { formatFieldPath } from "../../shared/rules/rule-problem.ts";
 import { THRESHOLD_DEFAULT } from "../../shared/rules/rule-schema.ts";
 import { EXACT_LIMIT_MAX } from "../../shared/rules/rule-table.ts";
 import { isPattern } from "../../shared/rules/value-pattern.ts";
+import type { WarningCode } from "../project/warning-codes.ts";
 import type { CodeAnalysis } from "../source/analysis.ts";
 import type { SourceLimiter } from "../source/types.ts";
 import { findAssetWarnings, type ServedAssets } from "./config-warnings/assets.ts";
@@ -28,7 +29,7 @@ import { findUnreachableLimit, findUnreachableLimitInCode } from "./rule-warning
 
 export interface Warning {
   /** A machine-readable identifier for the type of warning. */
-  readonly kind: string;
+  readonly kind: WarningCode;
   readonly rule: string;
   /** Dotted path; empty when it is about the rule as a whole. */
   readonly field: string;

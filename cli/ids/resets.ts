@@ -13,12 +13,13 @@ import { IPV4_PREFIX_MAX } from "../../shared/rules/rule-schema.ts";
 import type { EpochMs } from "../../shared/time.ts";
 import type { ConfigFile } from "../config/config-file.ts";
 import type { Project } from "../project/rules.ts";
+import type { WarningCode } from "../project/warning-codes.ts";
 import { buildEntry, formatEntryLine, formatTime } from "./entry.ts";
 import { isSameContent, type StoredRule } from "./stored.ts";
 
 export interface ResetFinding {
   /** A machine-readable code for the finding. */
-  readonly kind: string;
+  readonly kind: WarningCode;
   readonly rule?: string;
   readonly text: string;
 }

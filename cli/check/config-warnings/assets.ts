@@ -16,8 +16,6 @@ import type { Assets } from "../../config/worker-config.ts";
 import { formatCount } from "../../terminal/columns.ts";
 import type { Finding } from "../rule-warnings/finding.ts";
 
-export const SERVED_BY_ASSETS = "answered-by-files";
-
 /** A Worker's static assets, and the paths for which the Worker still runs first. */
 export interface ServedAssets {
   readonly tool: Tool;
@@ -116,7 +114,7 @@ export function findAssetWarnings(rule: Rule, served: ServedAssets | undefined):
   const patterns = rule.match.paths.map((path) => ({ path, alternatives: expandPattern(path) }));
   const tests = patterns.flatMap(({ alternatives }) => alternatives.map(compilePathMatcher));
   const warn = (text: string): readonly Finding[] => [
-    { kind: SERVED_BY_ASSETS, at: ["match", "path"], text },
+    { kind: "answered-by-files", at: ["match", "path"], text },
   ];
   const matchingFiles = Array.from(files ?? []).filter(
     ([path]) =>

@@ -4,8 +4,6 @@ import type { Scope } from "../../config/worker-config.ts";
 import type { CodeAnalysis } from "../../source/analysis.ts";
 import type { Warning } from "../warnings.ts";
 
-export const CACHED = "cached";
-
 /**
  * The paths of the warnings are relative to the top level of the configuration. A setting that several
  * environments inherit is reported once.
@@ -29,6 +27,6 @@ function findInScope({ cache }: Scope, { entrypoints }: CodeAnalysis): readonly 
       `Workers Cache is enabled for ${entrypoint}. Cache hits skip the limiter, and a response without Cache-Control is ` +
       `cached with one client's quota headers. Set exports.${name} to { type = "worker", cache = { enabled = false } }, and ` +
       "cache in a second entrypoint that your handler calls through ctx.exports";
-    return [{ kind: CACHED, rule: "RULES", field: "", text, at: setting.at }];
+    return [{ kind: "cached", rule: "RULES", field: "", text, at: setting.at }];
   });
 }

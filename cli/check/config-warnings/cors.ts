@@ -5,8 +5,6 @@ import type { Scope } from "../../config/worker-config.ts";
 import type { Warning } from "../warnings.ts";
 import { VARS } from "./variables.ts";
 
-export const IGNORED_ORIGIN = "ignored-origin";
-
 const NAME = "CORS_ORIGINS";
 /** A regular expression can be a valid URL, but no browser sends it as an origin. */
 const PATTERN_SYNTAX = /:\/\/.*[\\+(){}$]/;
@@ -25,5 +23,5 @@ export const findCorsWarnings = (scopes: readonly Scope[]): readonly Warning[] =
     const text =
       `the limiter ignores ${invalid.map(quote).join(", ")}. ${effect}. List each origin in full, such as ` +
       "https://app.example.com. If your own code needs these entries, move them to a variable with another name";
-    return [{ kind: IGNORED_ORIGIN, rule: VARS, field: NAME, text, at: [...at, VARS, NAME] }];
+    return [{ kind: "ignored-origin", rule: VARS, field: NAME, text, at: [...at, VARS, NAME] }];
   });

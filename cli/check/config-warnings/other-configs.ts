@@ -8,10 +8,10 @@ import { listSiblingConfigs } from "../../config/project-files.ts";
 import { readScopes, type Scope } from "../../config/worker-config.ts";
 import { findGeneratedConfig, findIgnoredConfigs, isCfConfig } from "../../config/wrangler-files.ts";
 import { findDeployDoubts } from "../../project/deployed-config.ts";
+import type { WarningCode } from "../../project/warning-codes.ts";
 import { tryReadConfigFile } from "../../project/workers.ts";
 import type { CodeAnalysis } from "../../source/analysis.ts";
 import type { CheckReport } from "../check.ts";
-import { UNLIMITED } from "./unlimited.ts";
 
 type WarningsAndNotes = Pick<CheckReport, "warnings" | "notes">;
 
@@ -23,7 +23,7 @@ export function checkOtherConfigs(file: string, code?: CodeAnalysis, client?: st
   const { read, unread } = findIgnoredConfigs(file);
   const ignoredWithRules = unread.filter(hasRules);
   const others = unread.filter((other) => !ignoredWithRules.includes(other));
-  const warn = (kind: string, subject: string, text: string): WarningsAndNotes["warnings"][number] => ({
+  const warn = (kind: WarningCode, subject: string, text: string): WarningsAndNotes["warnings"][number] => ({
     kind,
     rule: "RULES",
     field: "",
@@ -44,7 +44,7 @@ export function checkOtherConfigs(file: string, code?: CodeAnalysis, client?: st
         .filter(isDeployable)
         .map((other) =>
           warn(
-            UNLIMITED,
+            "unlimited",
             other,
             `a deploy with this file is not rate limited. Run: npx --no-install onecount init --config ${other}`,
           ),
@@ -52,7 +52,7 @@ export function checkOtherConfigs(file: string, code?: CodeAnalysis, client?: st
       ...(hasUppercaseExtension
         ? [
             warn(
-              UNLIMITED,
+              "unlimited",
               file,
               "Wrangler treats this file as empty, because its extension is not in lower case. Rename it",
             ),
@@ -60,14 +60,14 @@ export function checkOtherConfigs(file: string, code?: CodeAnalysis, client?: st
         : []),
       ...ignoredWithRules.map((other) =>
         warn(
-          UNLIMITED,
+          "unlimited",
           other,
           `these rules are not deployed. Wrangler reads ${read}, unless --config names this file`,
         ),
       ),
       ...doubts
         .filter(({ isUnlimited }) => isUnlimited)
-        .map(({ text }) => warn(UNLIMITED, client ?? file, text)),
+        .map(({ text }) => warn("unlimited", client ?? file, text)),
     ],
     notes: [
       ...doubts.filter(({ isUnlimited }) => !isUnlimited).map(({ text }) => text),

@@ -10,8 +10,6 @@ import type { RuleWithPlans } from "../rule-warnings/rule-groups.ts";
 import type { Warning } from "../warnings.ts";
 import { isIgnoredBinding } from "./analytics.ts";
 
-const MISSING_PLUGIN = "missing-plugin";
-
 const PLUGINS = ["metrics", "accuracy", "usage", "api", "dashboard"] as const;
 type PluginName = (typeof PLUGINS)[number];
 
@@ -69,7 +67,7 @@ export class PluginImports {
     return configured
       .filter(({ rules }) => rules.some(({ usage }) => usage === true))
       .map(({ name, at }) => ({
-        kind: MISSING_PLUGIN,
+        kind: "missing-plugin",
         rule: name,
         field: "usage",
         text,
@@ -96,7 +94,7 @@ export class PluginImports {
         return [];
       return this.#adviseWorker(plugin).map((advice) => {
         const text = `has no effect without the ${plugin} plug-in. ${advice}`;
-        return { kind: MISSING_PLUGIN, rule: "vars", field, text, at: path };
+        return { kind: "missing-plugin", rule: "vars", field, text, at: path };
       });
     });
   }
@@ -110,7 +108,7 @@ export class PluginImports {
           ...this.#adviseObjects(plugin),
         ].map((advice) => {
           const text = `the ${plugin} plug-in is incomplete. ${advice}`;
-          return { kind: MISSING_PLUGIN, rule: "", field: "", text, at: ["main"] };
+          return { kind: "missing-plugin", rule: "", field: "", text, at: ["main"] };
         }),
     );
   }

@@ -1,11 +1,9 @@
 /** Checks Previews whose Durable Objects are in another Worker. Cloudflare isolates only a Worker's own objects. */
 import { quote } from "../../../shared/quote.ts";
 import type { Scope } from "../../config/worker-config.ts";
+import type { WarningCode } from "../../project/warning-codes.ts";
 import { getObjectsWorker } from "../../project/workers.ts";
 import type { Warning } from "../warnings.ts";
-import { UNLIMITED } from "./unlimited.ts";
-
-export const SHARED_OBJECTS = "shared-objects";
 
 const ADVICE = "Bind their KEY_OWNER to a Worker that only previews use";
 
@@ -18,17 +16,17 @@ export function findPreviewWarnings(selected: readonly Scope[], all: readonly Sc
   return selected
     .filter(({ isPreview }) => isPreview)
     .flatMap((preview) => {
-      const warn = (kind: string, problem: string): readonly Warning[] => [
+      const warn = (kind: WarningCode, problem: string): readonly Warning[] => [
         { kind, rule: "KEY_OWNER", field: "", text: `${problem}. ${ADVICE}`, at: preview.at },
       ];
       const worker = getObjectsWorker(preview);
       if (worker === undefined)
         return deployed.some(getObjectsWorker) && !preview.declared.classes.has("KeyOwner")
-          ? warn(UNLIMITED, "previews have no Durable Objects, because they inherit no bindings")
+          ? warn("unlimited", "previews have no Durable Objects, because they inherit no bindings")
           : [];
       return deployed.some((scope) => (getObjectsWorker(scope) ?? scope.workerName) === worker)
         ? warn(
-            SHARED_OBJECTS,
+            "shared-objects",
             `previews share the Durable Objects of ${quote(worker)} with the deployed Worker, so a preview can turn off its rules`,
           )
         : [];

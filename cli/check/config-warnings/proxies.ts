@@ -1,6 +1,7 @@
 /** Warns if `TRUSTED_PROXIES` trusts every IP address, or is misspelled and therefore has no effect. */
 import { parseTrustedProxies } from "../../../shared/request/proxies.ts";
 import type { Scope } from "../../config/worker-config.ts";
+import type { WarningCode } from "../../project/warning-codes.ts";
 import type { Warning } from "../warnings.ts";
 import { VARS } from "./variables.ts";
 
@@ -10,7 +11,7 @@ const SIMILAR_NAME = /^trust(?:ed)?_?prox(?:y|ys|ies)$/i;
 
 export const findProxyWarnings = (scopes: readonly Scope[]): readonly Warning[] =>
   scopes.flatMap(({ vars, at }) => {
-    const warn = (kind: string, field: string, text: string): readonly Warning[] => [
+    const warn = (kind: WarningCode, field: string, text: string): readonly Warning[] => [
       { kind, rule: VARS, field, text, at: [...at, VARS, field] },
     ];
     const value = vars[NAME];

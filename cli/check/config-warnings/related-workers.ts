@@ -7,7 +7,6 @@ import { readScopes, type Scope } from "../../config/worker-config.ts";
 import { BUILD_NAME_VARIABLE, formatGuardCommand, isWorkerName } from "../../config/workers-builds.ts";
 import { findObjectsConfig, getObjectsWorker, getOrigin, readNeighbors } from "../../project/workers.ts";
 import type { Warning } from "../warnings.ts";
-import { UNLIMITED } from "./unlimited.ts";
 
 /** Whether a Wrangler configuration in a subfolder of the application lacks the guard for Workers Builds. */
 export const isUnguarded = (site: ConfigFile, { file, format, config }: ConfigFile): boolean =>
@@ -42,7 +41,7 @@ export function checkRelatedWorkers(source: ConfigFile, scopes: readonly Scope[]
   const notes: string[] = [];
   for (const scope of linked) {
     const warn = (text: string): number =>
-      warnings.push({ kind: UNLIMITED, rule: "RULES", field: "", text, at: scope.at });
+      warnings.push({ kind: "unlimited", rule: "RULES", field: "", text, at: scope.at });
     for (const { file, config } of neighbors)
       for (const other of readScopes(config)) {
         const { workerName, isPreview, routes, hasWorkersDev, enablesPreviewUrls, declared, vars } = other;

@@ -9,7 +9,6 @@ import type { SourceModule } from "../../source/module.ts";
 import { ModuleGraph } from "../../source/module-graph.ts";
 import { getChild, getChildren, getName, type NodePath, unwrap } from "../../syntax/syntax.ts";
 import type { CheckReport } from "../check.ts";
-import { UNLIMITED } from "./unlimited.ts";
 
 type Warnings = CheckReport["warnings"];
 
@@ -48,7 +47,7 @@ export function findServiceWarnings(
   const scopes = readScopes(site.config);
   const [binding = ""] = scopes.flatMap(({ limiterService }) => limiterService?.binding ?? []);
   const warn = (file: string, text: string): Warnings => [
-    { kind: UNLIMITED, rule: "RULES", field: "", text, file },
+    { kind: "unlimited", rule: "RULES", field: "", text, file },
   ];
   // A framework loads modules that the main module does not import.
   const { graph = new ModuleGraph(dirname(site.file)) } = analyzeCode(site);

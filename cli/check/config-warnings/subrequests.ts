@@ -3,8 +3,6 @@ import { BACKGROUND_CALLS_MAX, SUBREQUESTS_MIN } from "../../../worker/engine/hu
 import type { Scope } from "../../config/worker-config.ts";
 import type { Warning } from "../warnings.ts";
 
-export const SUBREQUEST_LIMIT = "subrequest-limit";
-
 /** The paths of the warnings are relative to the top level of the configuration. */
 export const findSubrequestWarnings = (scopes: readonly Scope[]): readonly Warning[] =>
   scopes.flatMap(({ subrequests: { value, at } }) => {
@@ -13,5 +11,5 @@ export const findSubrequestWarnings = (scopes: readonly Scope[]): readonly Warni
       `${at.join(".")} is ${value}, but in a busy isolate one request makes up to ${BACKGROUND_CALLS_MAX} calls to Durable Objects ` +
       "for other clients. Beyond the limit, your handler's own calls fail too, and clients can be rejected under their limit. " +
       `Set it to at least ${SUBREQUESTS_MIN}`;
-    return [{ kind: SUBREQUEST_LIMIT, rule: "", field: "", text, at }];
+    return [{ kind: "subrequest-limit", rule: "", field: "", text, at }];
   });

@@ -9,15 +9,12 @@ import { getTool } from "../../config/tool.ts";
 import { usesVitePlugin } from "../../config/vite.ts";
 import type { Scope } from "../../config/worker-config.ts";
 import { isAtLeast, MIN_WRANGLER } from "../../config/wrangler-version.ts";
+import type { WarningCode } from "../../project/warning-codes.ts";
 import { type CodeAnalysis, getModules } from "../../source/analysis.ts";
 import { recognizeHandler } from "../../source/default-export.ts";
 import { describeUnreadableRules } from "../source-rule-findings.ts";
 import type { Warning } from "../warnings.ts";
 import { canReachOwner } from "./bindings.ts";
-
-export const UNLIMITED = "unlimited";
-export const UNCHECKED = "unchecked";
-export const CALLS_ITSELF = "calls-itself";
 
 /** @param scopes the scopes that have no rules, or that cannot reach the owners */
 export function findUnlimitedWarnings(
@@ -36,7 +33,7 @@ export function findUnlimitedWarnings(
     const text = isPreview
       ? `previews are not rate limited. They inherit neither variables nor bindings, and need their own ${needed.join(", ")}`
       : `the environment ${quote(env ?? "production")} is not rate limited. It inherits neither variables nor bindings, and needs its own ${needed.join(", ")}`;
-    return [{ kind: UNLIMITED, rule: "RULES", field: "", text, at, ...(env !== undefined && { env }) }];
+    return [{ kind: "unlimited", rule: "RULES", field: "", text, at, ...(env !== undefined && { env }) }];
   });
 }
 
@@ -45,17 +42,17 @@ export function findCodeWarnings(
   code: CodeAnalysis,
   format: ConfigFile["format"],
 ): readonly (Omit<Warning, "at"> & { readonly file: string })[] {
-  const warn = (kind: string, file: string | undefined, text: string) =>
+  const warn = (kind: WarningCode, file: string | undefined, text: string) =>
     file === undefined ? [] : [{ kind, rule: "RULES", field: "", text, file }];
   return [
     ...describeUnreadableRules(code, format).map((warning) => ({
-      kind: UNCHECKED,
+      kind: "unchecked" as const,
       rule: "RULES",
       field: "",
       ...warning,
     })),
     ...warn(
-      UNLIMITED,
+      "unlimited",
       code.uncalled,
       "nothing is rate limited. The code imports Onecount, but no module calls createLimiter",
     ),
@@ -67,7 +64,7 @@ export const findAssetsOnlyWarnings = (scopes: readonly Scope[]): readonly Warni
   scopes
     .filter(({ hasCode }) => !hasCode)
     .map(({ assets }) => ({
-      kind: UNLIMITED,
+      kind: "unlimited",
       rule: "RULES",
       field: "",
       text: 'nothing is rate limited. Without "main", only static assets are deployed and no code runs',
@@ -78,7 +75,7 @@ export const findAssetsOnlyWarnings = (scopes: readonly Scope[]): readonly Warni
 export function findOldWranglerWarnings(wrangler: string | undefined): readonly Warning[] {
   if (wrangler === undefined || isAtLeast(wrangler, MIN_WRANGLER)) return [];
   const text = `Onecount needs Wrangler ${MIN_WRANGLER} or later, and ${wrangler} is installed. Its local runtime may be unable to reach the Durable Objects`;
-  return [{ kind: UNLIMITED, rule: "RULES", field: "", text, at: [] }];
+  return [{ kind: "unlimited", rule: "RULES", field: "", text, at: [] }];
 }
 
 /** Warns about projects in which the limiter cannot start, or never receives a request. */
@@ -88,7 +85,7 @@ export function findUnrunnableWarnings(
   code: CodeAnalysis,
 ): readonly Warning[] {
   const warn = (field: string, text: string): readonly Warning[] => [
-    { kind: UNLIMITED, rule: "RULES", field: "", text, at: [field] },
+    { kind: "unlimited", rule: "RULES", field: "", text, at: [field] },
   ];
   const { usesPackage, forwards } = code;
   const [main] = getModules(code);
@@ -133,7 +130,7 @@ export function findCustomDomainWarnings(
 ): readonly Warning[] {
   if (forwards !== true) return [];
   return scopes.filter(callsItself).map(({ customDomains, at }) => ({
-    kind: CALLS_ITSELF,
+    kind: "calls-itself",
     rule: "RULES",
     field: "",
     text: `${customDomains.join(", ")} is a Custom Domain, so this Worker is its own origin, and allowed requests loop back and fail with 508. Bind your application as the service ORIGIN, or use a route with a zone_name`,

@@ -5,6 +5,7 @@ import type { Rule } from "../../../shared/rules/rule.ts";
 import type { ProblemPath } from "../../../shared/rules/rule-problem.ts";
 import { findImplicitRule, getDefinition } from "../../../shared/rules/rule-table.ts";
 import { listUnappliedFields } from "../../../shared/rules/unapplied-fields.ts";
+import type { WarningCode } from "../../project/warning-codes.ts";
 import type { CodeLocation, RuleUse, SourceLimiter } from "../../source/types.ts";
 import { SERVE_LIMITER } from "../../source/uses.ts";
 import { findNearestWord } from "../nearest.ts";
@@ -144,7 +145,7 @@ export class AppliedRules {
     this.#warn("match-mounted", name, location, text);
   }
 
-  #warn(kind: string, rule: string, location: CodeLocation, text: string): void {
+  #warn(kind: WarningCode, rule: string, location: CodeLocation, text: string): void {
     this.warnings.push({ kind, rule, field: "", text, location });
   }
 
@@ -202,7 +203,7 @@ export class AppliedRules {
 
   #checkApplied({ name, rule, fields, ruleSet, index }: WrittenRule, hasMiddleware: boolean): void {
     if (fields.match === false || this.#inMiddleware.has(name)) return;
-    const warn = (kind: string, field: string, advice: string): void => {
+    const warn = (kind: WarningCode, field: string, advice: string): void => {
       const text = rule.stableId
         ? advice
         : `${advice}. Run onecount convert first, because the edit would reset the rule`;

@@ -1,8 +1,9 @@
 import type { ProblemPath } from "../../../shared/rules/rule-problem.ts";
+import type { WarningCode } from "../../project/warning-codes.ts";
 
 /** A finding about one rule, before the rule's name is added. */
 export interface Finding {
-  readonly kind: string;
+  readonly kind: WarningCode;
   readonly at: ProblemPath;
   readonly text: string;
 }

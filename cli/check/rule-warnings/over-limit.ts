@@ -3,6 +3,7 @@ import { ALGORITHMS } from "../../../shared/algorithms/table.ts";
 import { isEnforced, type Rule } from "../../../shared/rules/rule.ts";
 import { isTable } from "../../../shared/rules/rule-schema.ts";
 import { formatDuration } from "../../../shared/time.ts";
+import type { WarningCode } from "../../project/warning-codes.ts";
 import type { Finding } from "./finding.ts";
 
 /** @param raw the rule as configured */
@@ -30,7 +31,7 @@ function findWarnAtWarnings({ warnAt, limit, threshold }: Rule): readonly Findin
 
 function findWaitWarnings(rule: Rule, raw: unknown): readonly Finding[] {
   const { waitMax, window, threshold, lease, algorithm } = rule;
-  const warn = (kind: string, field: string, text: string): readonly Finding[] => [
+  const warn = (kind: WarningCode, field: string, text: string): readonly Finding[] => [
     { kind, at: [field], text },
   ];
   if (waitMax === undefined)

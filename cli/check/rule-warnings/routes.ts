@@ -4,8 +4,6 @@ import type { Scope } from "../../config/worker-config.ts";
 import type { Warning } from "../warnings.ts";
 import type { RuleWithPlans } from "./rule-groups.ts";
 
-export const NOT_ROUTED = "not-routed";
-
 /** Routes restrict a Worker only if it has some, and has no workers.dev URL. */
 const isRestricted = ({ routes, hasWorkersDev }: Scope): boolean => routes.length > 0 && !hasWorkersDev;
 
@@ -58,6 +56,6 @@ export function findRouteWarnings(
     );
     if (isReached || match.paths.length === 0) return [];
     const text = `none of the Worker's routes (${scope.routes.join(", ")}) matches these requests, so only calls through a service binding can reach the rule. Add a route, or correct the rule`;
-    return [{ kind: NOT_ROUTED, rule: name, field: "match", text, at: [at, "match"] }];
+    return [{ kind: "not-routed", rule: name, field: "match", text, at: [at, "match"] }];
   });
 }

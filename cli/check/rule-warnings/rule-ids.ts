@@ -14,6 +14,7 @@ import { type EpochMs, formatDuration } from "../../../shared/time.ts";
 import type { ConfigFile } from "../../config/config-file.ts";
 import type { Scope } from "../../config/worker-config.ts";
 import { formatEntryLine, formatTime } from "../../ids/entry.ts";
+import type { WarningCode } from "../../project/warning-codes.ts";
 import type { ConfiguredRuleSet } from "../rule-sets.ts";
 import type { Warning } from "../warnings.ts";
 import { groupRuleVariants } from "./rule-groups.ts";
@@ -65,7 +66,7 @@ export function checkEntries(
   const notes = scope.objects.some(({ scriptName }) => scriptName !== undefined) ? [SHARED_OBJECTS_NOTE] : [];
   for (const [name, entry] of ids.entries) {
     if (entry === undefined) continue;
-    const warn = (kind: string, text: string) =>
+    const warn = (kind: WarningCode, text: string) =>
       warnings.push({
         kind,
         rule: "vars",

@@ -2,6 +2,7 @@
 import { globSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it } from "vitest";
+import { WARNING_CODES } from "../../../cli/project/warning-codes.ts";
 import { MESSAGES_PAGE } from "../../../shared/log-events.ts";
 
 const ROOT = new URL("../../..", import.meta.url).pathname;
@@ -15,16 +16,15 @@ function findCodes(glob: string, prefix: RegExp): string[] {
     .flatMap(([, literals = ""]) => literals.match(/[a-z-]+/g) ?? []);
 }
 
-/** These only look like codes: a data point, the ways in which a rule is applied, and fields of Wrangler. */
-const NOT_CODES = ["denial", "middleware", "call", "unknown", "unreachable", "reached", "main", "vars"];
+/** A data point of Analytics Engine also has the field `event`. */
+const DATA_POINT = "denial";
 
 it("each log event and each warning of check has one heading on the page that the messages name", () => {
   const events = findCodes(
     "{shared,worker,coordinator,platform,plugins,presets,testing}/**/*.ts",
     /\bevent:|#log(?:Once)?\(|type AccountEventName =/,
   );
-  const warnings = findCodes("cli/{check,ids}/**/*.ts", /\bkind:|\bwarn\(|const [A-Z_]+ =/);
-  const codes = [...new Set([...events, ...warnings])].filter((code) => !NOT_CODES.includes(code));
+  const codes = [...new Set([...events, ...WARNING_CODES])].filter((code) => code !== DATA_POINT);
   const page = read(MESSAGES_PAGE.replace("onecount/", ""));
   const headings = Array.from(page.matchAll(/^#### `(.+)`$/gm), ([, code]) => code);
   expect(headings.sort()).toEqual(codes.sort());
