@@ -76,6 +76,16 @@ export function encodeText(text: string): Message {
   return { words, bytes: 2 * text.length };
 }
 
+const DIGEST_CHUNK = 8_192;
+
+/** Hashes a text of any length to 16 hex digits, in constant memory and without a secret. */
+export function digestText(text: string): string {
+  const state = new Int32Array(2);
+  for (let at = 0; at < text.length; at += DIGEST_CHUNK)
+    halfSipHash64(state[0] ?? 0, state[1] ?? 0, encodeText(text.slice(at, at + DIGEST_CHUNK)), state);
+  return hex64(state[0] ?? 0, state[1] ?? 0);
+}
+
 /** A 32-bit number as 8 hex digits. */
 export const hex32 = (word: number): string => (word >>> 0).toString(16).padStart(8, "0");
 

@@ -1,16 +1,51 @@
 /** Formats keys as readable text, and parses the keys that users type. */
+import { digestText } from "../keys/hash.ts";
 import { isNamedKind, KEY_PART_KINDS } from "./key-part-kinds.ts";
 import { type KeyPart, normalizePartValue } from "./key-parts.ts";
+
+/** Cloudflare's limit on a request's headers. Only a large body can supply a longer value. */
+const VALUE_MAX = 128 * 1024;
+/** The digest has no secret. This much of the value stays, so that nobody can forge a collision without knowing it. */
+const KEPT_LENGTH = 256;
+
+/** Replaces the end of a huge value with a digest, because a decision escapes and hashes its key several times. */
+export const shortenKeyValue = (value: string): string =>
+  value.length > VALUE_MAX ? `${value.slice(0, KEPT_LENGTH)}...${digestText(value)}` : value;
+
+const PERCENT = 0x25;
+const AMPERSAND = 0x26;
+const HEX_DIGITS = "0123456789abcdef";
+const ARGUMENTS_MAX = 1_024;
+const MAY_NEED_ESCAPE = /[%&]|[^ -~]/;
+
+const needsEscape = (code: number): boolean =>
+  code < 0x7f
+    ? code < 0x20 || code === PERCENT || code === AMPERSAND
+    : code < 0xa0 || (code >= 0xd800 && code < 0xe000);
 
 /**
  * Escapes `%`, `&`, control characters and lone surrogates. An `&` could make a value look like the next
  * part, and control characters could move a terminal's cursor.
  */
-export const escapeKeyValue = (value: string): string =>
-  value.replace(
-    /[%&]|[^ -~\xa0-\ud7ff\ue000-\u{10ffff}]/gu,
-    (character) => `%${character.charCodeAt(0).toString(16).padStart(2, "0")}`,
-  );
+export function escapeKeyValue(whole: string): string {
+  const value = shortenKeyValue(whole);
+  if (!MAY_NEED_ESCAPE.test(value)) return value;
+  // `replace` with a function is far slower if a client sends nothing but such characters.
+  let text = "";
+  const codes: number[] = [];
+  for (let at = 0; at < value.length; at++) {
+    const code = value.codePointAt(at) as number;
+    if (code > 0xffff) codes.push(value.charCodeAt(at), value.charCodeAt(++at));
+    else if (!needsEscape(code)) codes.push(code);
+    else {
+      codes.push(PERCENT);
+      for (let shift = code > 0xff ? 12 : 4; shift >= 0; shift -= 4)
+        codes.push(HEX_DIGITS.charCodeAt((code >> shift) & 0xf));
+    }
+    if (codes.length >= ARGUMENTS_MAX) text += String.fromCharCode(...codes.splice(0));
+  }
+  return text + String.fromCharCode(...codes);
+}
 
 /** The escapes that `escapeKeyValue` writes. */
 const ESCAPES = /%(?:2[56]|[01][\da-f]|7f|[89][\da-f]|d[89a-f][\da-f]{2})/g;
