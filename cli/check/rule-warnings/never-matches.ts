@@ -37,6 +37,7 @@ export function findNeverMatchesWarnings(rule: Rule, plans: readonly Rule[]): re
         ...(coversConditions(not, match) ? [createFinding(at, text)] : []),
       ];
     }),
+    ...checkCount(rule.count),
     ...key.flatMap((part, index) => checkLiteralAsterisk(part, ["key", index], SINGLE_NAME_ADVICE)),
     ...checkLiteralAsterisk(by ?? "", ["limits", "by"], SINGLE_NAME_ADVICE),
     ...checkLiteralAsterisk(costBy?.header ?? "", ["cost", "by"], SINGLE_NAME_ADVICE),
@@ -49,6 +50,21 @@ export function findNeverMatchesWarnings(rule: Rule, plans: readonly Rule[]): re
 const SINGLE_NAME_ADVICE = "Use an exact name";
 
 const createFinding = (at: ProblemPath, text: string): Finding => ({ kind: "never-matches", at, text });
+
+const COUNT_ADVICE = 'List the exact values, or have your handler set a header such as "x-login: failed"';
+
+const checkCount = ({ headers = {} }: Rule["count"] = {}): readonly Finding[] =>
+  Object.entries(headers).flatMap(([name, values]) => {
+    const at = ["count", "headers", name];
+    return [
+      ...checkLiteralAsterisk(name, at, SINGLE_NAME_ADVICE),
+      ...values.flatMap((value) =>
+        value === "*"
+          ? []
+          : [...checkLiteralAsterisk(value, at, COUNT_ADVICE), ...checkWhitespace(value, at)],
+      ),
+    ];
+  });
 
 function checkConditions(
   { methods, hosts, headers, query, country }: Conditions,

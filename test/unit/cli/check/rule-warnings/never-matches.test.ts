@@ -39,6 +39,12 @@ describe("a condition that no request can meet gets a warning with a suggestion"
       { limits: { by: "method", PSOT: 5 } },
       'limits.PSOT: "PSOT" is not a known HTTP method.* mean "POST"\\?',
     ],
+    [
+      { count: { headers: { location: "/login?error=*" } } },
+      "count.headers.location: .* is matched literally",
+    ],
+    [{ count: { headers: { "x-*": "*" } } }, 'count.headers."x-\\*": .* is matched literally'],
+    [{ count: { headers: { "x-login": "failed " } } }, 'count.headers.x-login: "failed " '],
     [{ match: { headers: { wild: "foo*" } } }, 'match.headers.wild: "foo\\*" is matched literally'],
     [{ match: { headers: { "x-*": "a" } } }, 'match.headers."x-\\*": "x-\\*" is matched literally'],
     [{ match: { query: { q: ["a", "b*"] } } }, 'match.query.q: "b\\*" is matched literally'],
