@@ -1,7 +1,9 @@
 /** Runs each file of examples/recipes unchanged, in front of an origin. */
+
+import { createHash } from "node:crypto";
 import { once } from "node:events";
 import { readdirSync } from "node:fs";
-import { createServer } from "node:http";
+import { createServer, get } from "node:http";
 import type { AddressInfo } from "node:net";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
@@ -27,6 +29,15 @@ const external = createServer(async (request, response) => {
   response.statusCode = Number(searchParams.get("status") ?? 200);
   response.end(JSON.stringify(pathname.endsWith("siteverify") ? { success } : { usage, sent }));
 }).listen(0, "127.0.0.1");
+external.on("upgrade", ({ headers }, socket) => {
+  const accept = createHash("sha1")
+    .update(`${headers["sec-websocket-key"]}258EAFA5-E914-47DA-95CA-C5AB0DC85B11`)
+    .digest("base64");
+  socket.on("error", () => {});
+  socket.end(
+    `HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Accept: ${accept}\r\n\r\n`,
+  );
+});
 await once(external, "listening");
 afterAll(() => void external.close());
 
@@ -170,6 +181,37 @@ it.each(STREAMS)("the recipes charge what a stream reports: $name", async ({ nam
   expect((await send(`streams/?stream=${name}`, { headers })).body).toBe(events.join(""));
   const getRemaining = async () => (await send("streams/quota", { headers })).body;
   await expect.poll(getRemaining, { timeout: 20_000 }).toBe(`${100_000 - usage.totalTokens}`);
+});
+
+it("the stream recipe has one budget for all spellings of an API key", async () => {
+  await send("streams/", { headers: { Authorization: "Bearer spelled" } });
+  const getQuota = (Authorization: string) => send("streams/quota", { headers: { Authorization } });
+  await expect.poll(() => getQuota("Bearer spelled"), { timeout: 20_000 }).toMatchObject({ body: "40000" });
+  for (const spelling of ["bearer spelled", "BEARER   spelled"])
+    expect((await getQuota(spelling)).body).toBe("40000");
+  for (const invalid of ["spelled", "Bearer spelled x", "Bearer spelled,x"])
+    expect((await getQuota(invalid)).status).toBe(401);
+});
+
+it.each([
+  ["streams", 12],
+  ["dollars", 20],
+])("the recipe %s charges a WebSocket its reservation", async (name, budget) => {
+  const headers = {
+    Authorization: "Bearer socket",
+    Connection: "Upgrade",
+    Upgrade: "websocket",
+    "Sec-WebSocket-Version": "13",
+    "Sec-WebSocket-Key": `${"A".repeat(22)}==`,
+  };
+  const statuses: unknown[] = [];
+  while (statuses.length <= budget) {
+    const outgoing = get(`${urls[name]}/`, { headers, agent: false });
+    const [response] = await Promise.race([once(outgoing, "upgrade"), once(outgoing, "response")]);
+    statuses.push(response.statusCode);
+    response.socket.destroy();
+  }
+  expect(statuses).toEqual([...Array(budget).fill(101), 429]);
 });
 
 it("a browser over the limit solves a challenge, and then gets its own quota", async () => {

@@ -15,8 +15,10 @@ const limiter = createLimiter({ rules: { tokens: { limit: 100_000, window: "day"
 
 export default {
   async fetch(request, _env, ctx) {
-    const apiKey = request.headers.get("Authorization");
-    if (apiKey === null) return new Response("Missing API key", { status: 401 });
+    // Origins accept several spellings of this header. Each would get its own budget if the raw header were the key.
+    const token = request.headers.get("Authorization")?.match(/^Bearer +([\w.~+/=-]+)$/i)?.[1];
+    if (token === undefined) return new Response("Missing API key", { status: 401 });
+    const apiKey = `Bearer ${token}`;
     if (new URL(request.url).pathname === "/quota")
       return Response.json((await limiter.peek("tokens", apiKey)).remaining);
 
@@ -24,8 +26,10 @@ export default {
     if (!reservation.success) return new Response("Token budget exceeded", { status: 429 });
 
     const upstream = await fetch(request).catch(() => new Response("Bad gateway", { status: 502 }));
-    if (!upstream.ok) {
-      ctx.waitUntil(reservation.cancel());
+    // Status 101 is not `ok`, but a WebSocket uses tokens too.
+    if (upstream.status >= 300) {
+      // A disconnect can cause the failure after the model has started.
+      ctx.waitUntil(request.signal.aborted ? reservation.settle() : reservation.cancel());
       return upstream;
     }
     const { response, usage } = await trackTokenUsage(upstream);
