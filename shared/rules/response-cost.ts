@@ -120,11 +120,12 @@ export const isContentLengthCost = (cost: ResponseCost): boolean =>
 /** Without a cost from code, the reserved cost is charged. */
 function getCostFromCode(
   cost: ResponseCost,
-  { ownCost, isEmpty, isComplete }: Partial<ResponseEnd>,
+  { ownCost, isEmpty, isComplete, hasMissedBody }: Partial<ResponseEnd>,
   reserved: number,
   onUnreadCost: UnreadCostHandler,
 ): number {
-  if (ownCost !== undefined) return parseCost(cost, ownCost, onUnreadCost);
+  if (ownCost !== undefined)
+    return Math.max(hasMissedBody ? reserved : 0, parseCost(cost, ownCost, onUnreadCost));
   if (isEmpty !== true) onUnreadCost(undefined, isComplete === false ? "cut-short" : "no-cost");
   return reserved;
 }
@@ -135,6 +136,8 @@ export interface ResponseEnd {
   readonly isComplete: boolean;
   /** See `ResponseAttributes.isEmpty`. */
   readonly isEmpty?: boolean;
+  /** True if the application's code needed a body that was cut off. Its cost then cannot be below the reserved one. */
+  readonly hasMissedBody?: boolean;
   /** Returns true if the body is a stream that reports an error, and has no output. */
   hasFailed?(): boolean;
   /** Returns the raw text of a field's last value in the body. */
@@ -158,20 +161,6 @@ export function getCostAtEnd(
   if (last === undefined) onUnreadCost(undefined, "cut-short");
   // The rest of the response will never come, so at least the reserved cost is charged.
   return Math.max(reserved, last === undefined ? 0 : parseCost(costAfter, last, onUnreadCost));
-}
-
-/**
- * Returns the cost if the client disconnected before the response. A disconnect counts as a failed request.
- * Otherwise an attacker could brute-force passwords for free by not waiting for the response. If the cost
- * comes from the response, the reserved cost is charged, because the work may already be done.
- */
-export function getCostOnDisconnect(
-  { count, costAfter, atOnce }: ResponseCharging,
-  reserved: number,
-): number {
-  const countsOnlySuccesses =
-    count?.status?.every((code) => Math.floor(code < 10 ? code : code / 100) < 4) === true;
-  return atOnce === true || (costAfter === undefined && countsOnlySuccesses) ? 0 : reserved;
 }
 
 function parseCost(

@@ -249,7 +249,9 @@ export const SCENARIOS: readonly Scenario[] = [
     statuses: "200",
     needsSignal: true,
     async run({ go, hold }) {
-      (await hold("/queue/b")).disconnect();
+      const abandoned = await hold("/queue/b");
+      abandoned.disconnect();
+      abandoned.finish();
       const held = await hold("/queue/b");
       await held.startBody();
       held.disconnect();

@@ -81,22 +81,13 @@ it("releases the slot if an itty route returns a value that is formatted later",
   expect([(await app.fetch()).status, (await app.fetch()).status]).toEqual([200, 200]);
 });
 
-it("releases the slot of a client that disconnected before the handler started", async () => {
-  const hang = (request: Request) =>
-    request.signal.aborted ? new Promise<Response>(() => {}) : respond(request);
-  let started = (): void => {};
-  const hasStarted = new Promise<void>((resolve) => {
-    started = resolve;
-  });
-  const app = freshApp(
-    getFetch(
-      withRateLimit((request) => {
-        started();
-        return hang(request);
-      }, ONE_SLOT),
-    ),
-  );
-  void app.fetch("/", { signal: AbortSignal.abort() });
-  await hasStarted;
-  expect((await app.fetch()).status).toBe(200);
+it.each([
+  ["an endless body", () => new Response(new ReadableStream())],
+  ["a WebSocket", () => new Response(null, { status: 101, webSocket: new WebSocketPair()[0] })],
+])("releases the slot of a disconnected client when the handler returns %s", async (_, respondLate) => {
+  const handle = (request: Request) => (request.signal.aborted ? respondLate() : respond(request));
+  const limited = getFetch(withRateLimit(handle, ONE_SLOT));
+  const app = freshApp(async (...args) => Response.json((await limited(...args)).status));
+  await app.fetch("/", { signal: AbortSignal.abort() });
+  expect(await (await app.fetch()).json()).toBe(200);
 });

@@ -61,7 +61,7 @@ export function observeBody(
       events.onEnd(isComplete);
     },
   };
-  if (!canCopy(response)) {
+  if (signal.aborted || !canCopy(response)) {
     combined.end(false);
     return response;
   }

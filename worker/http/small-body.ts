@@ -155,9 +155,12 @@ export class ResponseBodyCapture {
   });
   /** True if the callback has requested the body or may still do so. Otherwise nothing is buffered. */
   isWanted = false;
+  /** True if the callback has requested the whole body. */
+  wasRequested = false;
   readonly body: SmallBody = Object.assign(
     createSmallBody(() => {
       this.isWanted = true;
+      this.wasRequested = true;
       return this.#bytes;
     }),
     { [CAPTURE]: this },

@@ -139,10 +139,13 @@ export function createClientMiddleware(
         return reply.isException ? router?.throwDenial(own as HttpException, response, context) : response;
       }
       if (!next) release();
-      if (isReserved) onAbort(request.signal, abort);
+      // The limiter expects a disconnect to cancel the handler soon, but a Durable Object keeps running.
+      const isInObject = isReserved && "storage" in Object(ctx);
+      if (isReserved && !isInObject) onAbort(request.signal, abort);
       const passed: Passed = { gate, dispatch, previous, result, rateLimit, connection, next };
       const finish = <Given>(response: Given, step?: "release"): Given | Promise<Given | Response> => {
         passed.hasEnded = true;
+        if (isInObject) onAbort(request.signal, abort);
         if (!needsResponse) {
           close();
           return response;

@@ -5,7 +5,7 @@ import type { Middleware, MiddlewareResult } from "../http/middleware/middleware
 import type { ObservationEvents } from "../http/observe-body.ts";
 import { RequestContext } from "../http/request-context.ts";
 import { needsRateLimitHeaders } from "../http/response.ts";
-import { releaseSlots } from "../http/settle.ts";
+import { releaseSlots, settleUnknownOutcome } from "../http/settle.ts";
 import { type BodyObserver, REFUSE, SMALL_BODY_MAX } from "../http/small-body.ts";
 import type { CallbackInfo } from "../library/middleware-types.ts";
 import { getLimitResult } from "../library/request-result.ts";
@@ -57,6 +57,7 @@ export class Visit {
   #context: RequestContext | undefined;
   #body: { readonly observers: readonly BodyObserver[]; readonly events: ObservationEvents } | undefined;
   #reading: Promise<void> | undefined;
+  #isDisposed = false;
 
   constructor(host: Host, entry: Entry, earlier: readonly Visit[] = []) {
     this.#host = host;
@@ -100,7 +101,7 @@ export class Visit {
         onClientUnknown: () => this.#body?.events.onClientUnknown(),
         onUnreadable: (cause) => this.#body?.events.onUnreadable(cause),
       },
-      () => this.#endBody(false),
+      () => this.#dispose(),
     );
     return { ...reply, next };
   }
@@ -143,6 +144,7 @@ export class Visit {
 
   #allow(context: RequestContext): Reply {
     this.#context = context;
+    if (this.#isDisposed) settleUnknownOutcome(context);
     const isReserved = context.onHandlerEnd !== undefined;
     return {
       taggedHeaders: context.taggedHeaders,
@@ -166,6 +168,7 @@ export class Visit {
     const finished = await context.finishResponse(createStandInResponse(head));
     // Only the application knows whether the body has a reader.
     finished.body?.getReader();
+    if (this.#body && this.#session.signal.aborted) this.#endBody(false);
     const needs = this.#body && (this.#body.observers.length > 0 ? "content" : "end");
     return { headers: listChangedHeaders(finished, head), needs };
   }
@@ -178,6 +181,13 @@ export class Visit {
       // The application has died.
       this.#endBody(false);
     }
+  }
+
+  /** The application sends no further step, because it has finished, died or stopped waiting. */
+  #dispose(): void {
+    this.#isDisposed = true;
+    if (this.#context) settleUnknownOutcome(this.#context);
+    this.#endBody(false);
   }
 
   #endBody(isComplete: boolean): void {

@@ -7,6 +7,7 @@ const isIncoming = (request: Request): boolean =>
 
 export class Background implements WaitUntilContext {
   readonly request: Request | undefined;
+  readonly outlivesClient: boolean;
   readonly #ctx: WaitUntilContext;
   #kind: ContextKind;
   /** Set until `kind` is first read. Most calls have no background work, and never read it. */
@@ -15,6 +16,7 @@ export class Background implements WaitUntilContext {
   /** @param kind the kind of the context, provided that `request` is an incoming one */
   constructor(ctx: WaitUntilContext, kind: ContextKind, request: Request | undefined) {
     this.request = request;
+    this.outlivesClient = kind === "other";
     this.#ctx = ctx;
     this.#kind = request === undefined ? "other" : kind;
     this.#uncheckedRequest = request;

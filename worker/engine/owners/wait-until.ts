@@ -3,6 +3,8 @@ export interface WaitUntilContext {
   waitUntil(work: Promise<unknown>): void;
   /** What is known of the event that this context belongs to. The default is "request". */
   readonly kind?: ContextKind;
+  /** True if a disconnect does not cancel the work, as in a Durable Object. */
+  readonly outlivesClient?: boolean;
   /** The HTTP request that is being handled, if the caller has passed it. */
   readonly request?: Request | undefined;
 }
