@@ -59,6 +59,8 @@ export interface SettledPart {
   readonly cause?: FailureCause;
   /** See `Decision.deferredPart`. */
   readonly isDeferred?: true;
+  /** True if the request is rejected as unavailable, whatever the rule's `on_failure` is. */
+  readonly failsClosed?: true;
   /**
    * Set if the request holds a queue slot, which the owner charges. The value is the quota that the owner
    * reported.

@@ -23,6 +23,8 @@ export class RuleSet {
   readonly enforced: readonly Rule[];
   /** The rule that rejects these requests regardless of any counter, or `undefined` if there is none. */
   readonly refusedBy: Rule | undefined;
+  /** True if `refusedBy` rejects these requests only because it cannot count them, and fails closed. */
+  readonly failsClosed: boolean;
   /** True if a further rule covers these requests, and has their client on its `allow` list. */
   readonly isAllowListed: boolean;
   #allowListedSet: RuleSet | undefined;
@@ -35,7 +37,9 @@ export class RuleSet {
     indexes: readonly number[],
     refusedBy?: Rule,
     isAllowListed = false,
+    failsClosed = false,
   ) {
+    this.failsClosed = failsClosed;
     this.refusedBy = refusedBy;
     this.isAllowListed = isAllowListed;
     this.#context = context;
@@ -87,6 +91,14 @@ export class RuleSet {
     const rejecting = new RuleSet(this.#context, this.indexes, rule);
     this.#rejectingSets.set(index, rejecting);
     return rejecting;
+  }
+
+  /** Like `withRejection`, for a request whose cost is unknown. Only a rule that fails closed rejects it. */
+  withUnknownCost(index: number): RuleSet {
+    const rule = this.#context.rules[index] as Rule;
+    return rule.onFailure === "closed" && this.withRejection(index) !== this
+      ? new RuleSet(this.#context, this.indexes, rule, false, true)
+      : this;
   }
 
   withAllowListed(): RuleSet {

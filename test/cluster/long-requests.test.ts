@@ -86,19 +86,20 @@ it("an isolate reconnects to its hub after the request that held the connection 
   await until("the second connection", async () => (await getHub(`${urls.cancelled}/`)).opened === 2);
 });
 
-it("a connection without calls left is limited locally, and does not disturb other connections", async () => {
+it("a connection without calls left is rejected, and does not disturb other connections", async () => {
   const send = await connect(`${urls.exhausted}/socket`);
   // The host's own code uses up the calls before the limiter has connected to its hub.
   const first = await send({ ownCalls: 1_000, rule: "small", key: "ann" });
-  expect(first).toMatchObject({ admitted: true, how: "degraded", reconnect: true });
+  expect(first).toMatchObject({ admitted: false, how: "degraded", reconnect: true });
   await vi.waitFor(() => expect(takeViolations()).toEqual([expect.stringContaining("call-limit")]), 20_000);
   const replies = [first];
   while (replies.length < 30) replies.push(await send({ rule: "small", key: "ann" }));
-  expect(replies.filter(({ admitted }) => admitted)).toHaveLength(5);
+  expect(replies.filter(({ admitted }) => admitted)).toHaveLength(0);
   expect(replies.every(({ reconnect }) => reconnect)).toBe(true);
   expect(output.filter((line) => line.includes('"event":"call-limit"'))).toHaveLength(1);
 
   const sendOnNew = await connect(`${urls.exhausted}/socket`);
+  expect(await sendOnNew({ rule: "small", key: "ann" })).toMatchObject({ admitted: true, how: "owner" });
   expect(await sendOnNew({ rule: "patient", key: "bob" })).toMatchObject({ admitted: true, how: "owner" });
   await vi.waitUntil(async () => (await getHub(`${urls.exhausted}/hub`)).opened === 1, 15_000);
 });

@@ -12,7 +12,11 @@ import {
   settleAll,
 } from "../http/middleware/callback-runner.ts";
 import type { MiddlewareCallbacks } from "../http/middleware/middleware.ts";
-import { type CallbackOverride, createRuleOverrides } from "../http/middleware/rule-overrides.ts";
+import {
+  addSharedCost,
+  type CallbackOverride,
+  createRuleOverrides,
+} from "../http/middleware/rule-overrides.ts";
 import type { RequestContext } from "../http/request-context.ts";
 import type { AppCallbacks, CostFunction } from "../http/settle.ts";
 import { type CustomKey, REFUSE, type SmallBody } from "../http/small-body.ts";
@@ -98,7 +102,7 @@ export class Callbacks<Env, Context> implements MiddlewareCallbacks<Env, Context
       (keyOf ?? customerOf) !== undefined || isPerRule(costOf) || isPerRule(skip)
         ? createRuleOverrides(limiter, (rule) => this.#resolveOverride(args, requestContext, rule))
         : undefined;
-    return andThen(costResult, (cost) => ({ ...ruleOverrides, ...(cost !== undefined && { cost }) }));
+    return andThen(costResult, (cost) => addSharedCost(ruleOverrides, cost));
   }
 
   #resolveOverride(

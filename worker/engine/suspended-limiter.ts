@@ -1,7 +1,9 @@
 /** Stands in for the limiter of a new isolate that cannot read its secrets from the Secrets Store. */
-import { createAdmission, type Decision } from "../../shared/isolate/decision.ts";
+
+import type { Decision } from "../../shared/isolate/decision.ts";
+import { createUnavailable } from "../../shared/isolate/request-decider.ts";
 import type { RuleSet } from "../../shared/rules/rule-set.ts";
-import { after, durationMs, type EpochMs } from "../../shared/time.ts";
+import type { EpochMs } from "../../shared/time.ts";
 import { Limiter } from "./limiter.ts";
 
 /**
@@ -17,8 +19,6 @@ export class SuspendedLimiter extends Limiter {
     now: EpochMs,
   ): Decision | undefined {
     const rule = enforced.find(({ onFailure }) => onFailure === "closed");
-    if (rule === undefined) return undefined;
-    const retryAt = after(now, durationMs(1_000));
-    return { ...createAdmission(rule), admitted: false, how: "degraded", unavailable: true, retryAt };
+    return rule && createUnavailable(rule, now);
   }
 }

@@ -6,6 +6,7 @@
 
 import { HubLeaseClient } from "../../../coordinator/lease-client.ts";
 import type { Env } from "../../../platform/env.ts";
+import { isCallLimitReached } from "../../../platform/errors.ts";
 import { sleep, withTimeout } from "../../../platform/timer.ts";
 import { LeaseBatcher, type LeaseBatchItem } from "../../../shared/isolate/lease-batcher.ts";
 import {
@@ -138,7 +139,7 @@ export class OwnerTransport {
       );
       return replies?.map((reply, index) => toOutcome(calls[index] as SentLeaseRequest, reply)) ?? [];
     } catch (error) {
-      const kind = classifyFailure(error);
+      const kind = isCallLimitReached(error) ? "not-sent" : classifyFailure(error);
       return calls.map(() => ({ kind: kind === "permanent" ? "failed" : kind, error: String(error) }));
     }
   }
