@@ -33,7 +33,7 @@ export const METRICS = [
   {
     name: "onecount_faults",
     type: "counter",
-    help: "Requests that were allowed because of an internal error.",
+    help: "Requests that were not counted because of an internal error.",
   },
   {
     name: "onecount_unread_costs",
