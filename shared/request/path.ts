@@ -35,10 +35,13 @@ function isNormalized(path: string): boolean {
 }
 
 /**
- * Escapes non-ASCII characters in UTF-8, as `URL` does. Lone surrogates become U+FFFD, so this never throws.
+ * Escapes non-ASCII characters in UTF-8, as `URL` does. Lone surrogates become U+FFFD, and a match is too short
+ * to overflow the stack, so this never throws.
  */
 export const escapeNonAscii = (path: string): string =>
-  path.replace(/\P{ASCII}+/gu, (text) => encodeURIComponent(text.replace(/[\ud800-\udfff]/gu, "\ufffd")));
+  path.replace(/\P{ASCII}{1,1024}/gu, (text) =>
+    encodeURIComponent(text.replace(/[\ud800-\udfff]/gu, "\ufffd")),
+  );
 
 /** A character of two, three or four bytes. Only valid UTF-8 matches, so decoding it cannot throw. */
 const ESCAPED_CHARACTER =

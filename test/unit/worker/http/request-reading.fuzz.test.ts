@@ -2,6 +2,7 @@
 import fc from "fast-check";
 import { expect, it } from "vitest";
 import { formatKey, maskKey } from "../../../../shared/keys/display.ts";
+import { escapeNonAscii } from "../../../../shared/request/path.ts";
 import { parseTrustedProxies } from "../../../../shared/request/proxies.ts";
 import { screenCall } from "../../../../shared/rules/allow-deny.ts";
 import { compileMatcher } from "../../../../shared/rules/match.ts";
@@ -13,7 +14,7 @@ import {
   resolveSuppliedKey,
 } from "../../../../shared/rules/supplied-key.ts";
 import { parseTarget, readAttributes } from "../../../../worker/http/request-attributes.ts";
-import { cases } from "../../../length.ts";
+import { cases, isFull } from "../../../length.ts";
 
 const base = { match: { path: "/**" }, limit: 100, window: "1m" };
 const pattern = { like: "é*0" };
@@ -109,4 +110,9 @@ it("reads values that repeat one pattern up to the platform's limit", { timeout 
     }),
     { numRuns: Math.ceil(numRuns / 100) },
   );
+});
+
+// A regular expression that repeats a group overflows its stack. Another Worker can send a request of this size.
+it.runIf(isFull)("reads values of millions of characters", { timeout }, () => {
+  expect(escapeNonAscii("ő".repeat(9e6)).length).toBe(54e6);
 });
