@@ -10,6 +10,7 @@ const HELP = `Usage: npx --no-install onecount COMMAND [options]
 Commands:
   init [LOG...]   Add rate limiting to the Worker in this folder
   check [FILE]    Validate the rules and the Wrangler configuration
+  secrets NAME... Generate the secrets that the deployed Worker does not have yet
   convert [FILE]  Rewrite the deprecated list form of RULES as a table, without resetting anything
   ids [FILE]      Give the rules of a list in code stable ids, so that edits keep their counters
   replay LOG...   Replay access logs, report which clients the rules would reject, and propose rules
@@ -49,6 +50,9 @@ if (command === "init") {
 } else if (command === "check") {
   const { check } = await import("./check/command.ts");
   await runCli(() => check(rest, "npx --no-install onecount check"));
+} else if (command === "secrets") {
+  const { createSecrets } = await import("./secrets/command.ts");
+  await runCli(() => createSecrets(rest, "npx --no-install onecount secrets"));
 } else if (command === "convert") {
   const { convert } = await import("./convert/command.ts");
   await runCli(() => convert(rest, "npx --no-install onecount convert"));

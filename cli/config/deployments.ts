@@ -3,6 +3,7 @@
 import { quote } from "../../shared/quote.ts";
 import { fail } from "../terminal/run.ts";
 import type { ConfigFile } from "./config-file.ts";
+import { formatSecretsCommand } from "./secret-files.ts";
 import { getTool, type Tool } from "./tool.ts";
 import { readScopes, type Scope } from "./worker-config.ts";
 
@@ -19,7 +20,12 @@ export const listDeployments = ({ file, config }: ConfigFile): readonly Deployme
 export function adviseSecret(deployments: readonly Deployment[], name: string): string {
   const commands = deployments
     .filter(({ isPreview }) => !isPreview)
-    .map((each) => each.tool.putSecret(".", each, name));
+    // `secret put` would replace an existing KEY_SECRET. Only a value that is in the file must be entered again.
+    .map((each) =>
+      name === "KEY_SECRET" && each.vars[name] === undefined
+        ? formatSecretsCommand(".", each, [name])
+        : each.tool.putSecret(".", each, name),
+    );
   return commands.length === 0 ? "" : ` (${commands.join(", and ")})`;
 }
 

@@ -1,5 +1,5 @@
 /** How the project's tool, which is Wrangler or `cf`, names its settings and its commands. All advice gets them here. */
-import { basename, dirname, relative, resolve } from "node:path";
+import { basename, dirname, relative, resolve, sep } from "node:path";
 import { escapeUnsafe } from "../../shared/quote.ts";
 import { toCamelCase } from "./cf/settings.ts";
 import { isFile } from "./manifest.ts";
@@ -13,20 +13,31 @@ export interface Target {
   readonly workerName: string | undefined;
 }
 
-/** Commands are run in the folder `root`. */
+/** Commands are run in the folder `root`, and must work in Bash, zsh and PowerShell 7. */
 export interface Tool {
+  readonly name: "wrangler" | "cf";
+  /** The path of the program in the tool's package. */
+  readonly executable: string;
+  readonly login: string;
   readonly environmentNoun: string;
   readonly environmentFlag: string;
   /** @param name Wrangler's name of the setting */
   setting(name: string): string;
   command(root: string, file: string, command: string, flags: string): string;
   putSecret(root: string, target: Target, name: string): string;
-  listSecrets(root: string, target: Target): string;
+  /** @param path a JSON file, quoted for the shell */
+  uploadSecrets(root: string, target: Target, path: string): string;
+  /** Returns the arguments with which the tool prints a Worker's secrets as JSON. */
+  listSecretsArgs(target: Target): readonly string[];
 }
 
-const formatEnvFlag = ({ env }: Target): string => (env === undefined ? "" : ` --env ${quoteForShell(env)}`);
+const formatEnvFlag = ({ file, env }: Target): string =>
+  env === undefined ? "" : ` ${getTool(file).environmentFlag} ${quoteForShell(env)}`;
 
 const WRANGLER: Tool = {
+  name: "wrangler",
+  executable: "bin/wrangler.js",
+  login: "npx wrangler login",
   environmentNoun: "environment",
   environmentFlag: "--env",
   setting: (name) => name,
@@ -34,10 +45,21 @@ const WRANGLER: Tool = {
     `npx wrangler ${command}${isDefaultConfig(root, file) ? "" : formatConfigFlag(root, file)}${flags}`,
   putSecret: (root, target, name) =>
     WRANGLER.command(root, target.file, `secret put ${name}`, formatEnvFlag(target)),
-  listSecrets: (root, target) => WRANGLER.command(root, target.file, "secret list", formatEnvFlag(target)),
+  uploadSecrets: (root, target, path) =>
+    WRANGLER.command(root, target.file, `secret bulk ${path}`, formatEnvFlag(target)),
+  listSecretsArgs: ({ file, env }) => [
+    "secret",
+    "list",
+    "--config",
+    file,
+    ...(env === undefined ? [] : ["--env", env]),
+  ],
 };
 
 const CF: Tool = {
+  name: "cf",
+  executable: "bin/cf",
+  login: "npx cf auth login",
   environmentNoun: "mode",
   environmentFlag: "--mode",
   setting: toCamelCase,
@@ -45,12 +67,21 @@ const CF: Tool = {
     if (isDefaultConfig(root, file)) return `npx cf ${command}${flags}`;
     // cf finds Vite in a parent folder, but looks for Wrangler only in the Worker's own package.
     const install = usesVitePlugin(root) ? "" : "npm install && ";
-    return `(cd ${quoteForShell(relative(root, dirname(file)))} && ${install}npx cf ${command}${flags})`;
+    // In PowerShell, parentheses would not restore the working directory.
+    const [there, back] = [relative(root, dirname(file)), relative(dirname(file), root)].map(quotePath);
+    return `cd ${there} && ${install}npx cf ${command}${flags} && cd ${back}`;
   },
   // A shell refuses the placeholder, so that pasting the command cannot replace a secret.
   putSecret: (_root, { workerName }, name) =>
     `npx cf workers secrets update ${name} --worker ${workerName} --type secret_text --text <value>`,
-  listSecrets: (_root, { workerName }) => `npx cf workers secrets list --worker ${workerName}`,
+  uploadSecrets: (root, target, path) => formatDeploy(root, target, ` --secrets-file ${path}`),
+  listSecretsArgs: ({ workerName, env }) => [
+    "workers",
+    "secrets",
+    "list",
+    `--worker=${workerName}`,
+    ...(env === undefined ? [] : ["--mode", env]),
+  ],
 };
 
 export const getTool = (file: string): Tool => (isCfConfig(file) ? CF : WRANGLER);
@@ -62,8 +93,11 @@ export const getTool = (file: string): Tool => (isCfConfig(file) ? CF : WRANGLER
 export const formatCommand = (root: string, file: string, command: string, flags = ""): string =>
   getTool(file).command(root, file, command, flags);
 
+export const formatDeploy = (root: string, target: Target, flags = ""): string =>
+  formatCommand(root, target.file, "deploy", formatEnvFlag(target) + flags);
+
 export const formatConfigFlag = (root: string, file: string): string =>
-  ` -c ${quoteForShell(relative(root, file))}`;
+  ` -c ${quotePath(relative(root, file))}`;
 
 /** Whether the tool reads this configuration, or will once it is written, without being told to. */
 export function isDefaultConfig(root: string, file: string): boolean {
@@ -72,5 +106,16 @@ export function isDefaultConfig(root: string, file: string): boolean {
   return isFile(file) ? findWranglerConfig(root) === resolve(file) : CONFIG_NAMES.includes(basename(file));
 }
 
-export const quoteForShell = (path: string): string =>
-  /^[\w./@:\\-]+$/.test(path) ? path : `'${escapeUnsafe(path).replaceAll("'", "'\\''")}'`;
+export function quoteForShell(text: string): string {
+  if (/^[\w./][\w./@:-]*$/.test(text)) return text;
+  const safe = escapeUnsafe(text);
+  // The shells escape an apostrophe differently, but agree on double quotes around text without special characters.
+  return /["$`!\\]/.test(safe) ? `'${safe.replaceAll("'", `'"'"'`)}'` : `"${safe}"`;
+}
+
+/** Git Bash removes backslashes, and Windows accepts slashes. */
+export const quotePath = (path: string): string => quoteForShell(path.replaceAll(sep, "/"));
+
+/** Returns a string literal for a script in `node -e "…"`, without any character that a shell would interpret. */
+export const quoteForScript = (text: string): string =>
+  `'${text.replace(/[^\w ./:%-]/gu, (character) => `\\u{${character.codePointAt(0)?.toString(16)}}`)}'`;

@@ -285,3 +285,7 @@ const readCustomDomains = (routes: unknown): readonly string[] =>
   filterTables(routes).flatMap(({ pattern, custom_domain: isCustom }) =>
     isCustom === true ? [String(pattern)] : [],
   );
+
+/** Whether the configuration itself provides a secret, from a Secrets Store or as a variable. */
+export const hasSecret = ({ vars, bindings }: Scope, secret: string): boolean =>
+  vars[secret] !== undefined || bindings.some(({ name }) => name === secret);

@@ -1,115 +1,175 @@
-/** Tells the user how to create the secrets, and how to deploy each Worker. */
+/** Tells the user how to deploy each environment: the first time with its secrets, and later without. */
 
 import { dirname } from "node:path";
 import { quote } from "../../shared/quote.ts";
-import type { ConfigFile } from "../config/config-file.ts";
+import { type ConfigFile, readConfigFile } from "../config/config-file.ts";
+import { type Deployment, listDeployments } from "../config/deployments.ts";
 import { readManifest } from "../config/manifest.ts";
-import { formatCommand, getTool, isDefaultConfig } from "../config/tool.ts";
+import { formatSecretsCommand, formatUploadPath } from "../config/secret-files.ts";
+import { formatDeploy, isDefaultConfig, quoteForScript } from "../config/tool.ts";
 import type { Scope } from "../config/worker-config.ts";
 import { detectWranglerFeatures } from "../config/wrangler-version.ts";
+import { getObjectsWorker } from "../project/workers.ts";
 import { detectBuildTool, findBuildCommand } from "./dev.ts";
 import { isPages } from "./pages.ts";
 import { findProxyReason } from "./placement.ts";
 
 /** A secret that one deployment of the limiter's Worker needs. */
-export interface DeployedSecret extends Pick<Scope, "env" | "workerName"> {
+export interface DeployedSecret extends Pick<Scope, "env"> {
   readonly name: string;
 }
 
 export interface DeployPlan {
   readonly secrets: readonly DeployedSecret[];
-  /** True if the project had a limiter before. Its files do not show which secrets the deployed Worker has. */
-  readonly mayHaveSecret: boolean;
-  /** The commands to run before and after the deployment of the Worker that runs the limiter. */
-  readonly before?: string | undefined;
-  readonly after?: string | undefined;
-  /** The command that builds that Worker. */
+  /** The command that builds the limiter's Worker. */
   readonly build?: string | undefined;
+  /** The configuration of the Worker that has the limiter's Durable Objects. */
+  readonly objects?: string | undefined;
+  /** The configuration of the application behind the limiter's proxy. */
+  readonly origin?: string;
+  /** The configuration of the application that calls the limiter through a service binding. */
+  readonly client?: string;
 }
 
-/** The file is outside the project, so that it is neither committed nor published as a static asset. */
-const getSecretsFile = ({ workerName, env }: DeployedSecret): string =>
-  `~/${(workerName ?? env ?? "worker").replace(/[^\w-]/g, "-")}.secrets`;
+/** What one environment deploys. A Worker comes after the Workers that it binds. */
+interface Rollout {
+  readonly environment: Deployment | undefined;
+  readonly before: readonly string[];
+  readonly limiters: readonly Deployment[];
+  readonly after: readonly string[];
+}
 
-/** Running the command again keeps the value, because a new KEY_SECRET would reset all counters. */
-const formatCreation = (secret: DeployedSecret): string =>
-  `grep -qs "^${secret.name}=" ${getSecretsFile(secret)} || (umask 077; echo ${secret.name}=$(openssl rand -hex 32) >> ${getSecretsFile(secret)})`;
-
-const formatStep = (text: string, commands: readonly string[]): string =>
-  [text, ...commands].join("\n      ");
-
-/** @param file the configuration of the Worker that runs the limiter */
+/** @param file the configuration of the Worker that runs the limiter, which must be written already */
 export function formatDeploySteps(root: string, file: string, plan: DeployPlan): readonly string[] {
-  const { secrets, before, after, build } = plan;
-  // Unlike `secret put`, a file also works for a Worker whose latest version is not deployed.
-  const usesFile = detectWranglerFeatures(root).secretsFile;
-  const flags = new Map(
-    usesFile ? secrets.map((each) => [each.env, ` --secrets-file ${getSecretsFile(each)}`]) : [],
+  const steps = listRollouts(root, file, plan).flatMap(({ environment, before, limiters, after }) => {
+    // Bash, zsh and PowerShell all continue a line that ends in `&&`, and stop at the first failure.
+    const formatCommands = (secrets: readonly DeployedSecret[]): string =>
+      [
+        ...before,
+        ...limiters.flatMap((each) => listLimiterCommands(root, each, { ...plan, secrets })),
+        ...after,
+      ]
+        .map((command) => `\n      ${command}`)
+        .join(" &&");
+    const [first, later] = [formatCommands(plan.secrets), formatCommands([])];
+    const scope =
+      environment?.env === undefined
+        ? ""
+        : ` of the ${environment.tool.environmentNoun} ${quote(environment.env)}`;
+    return first === later
+      ? `Every deployment${scope}:${later}`
+      : [
+          `The first deployment${scope} adds the missing secrets, and keeps existing ones:${first}`,
+          `Later deployments${scope}:${later}`,
+        ];
+  });
+  return (plan.objects ?? plan.origin ?? plan.client) === undefined
+    ? steps
+    : [
+        ...steps,
+        "In Workers Builds, each Worker needs its own build. See docs/operations/deployments.md#workers-builds.",
+      ];
+}
+
+const listDeployed = (config: ConfigFile | undefined): readonly Deployment[] =>
+  config === undefined ? [] : listDeployments(config).filter(({ isPreview }) => !isPreview);
+
+/** Workers are paired by their bindings, because their environments may have different names. */
+function listRollouts(root: string, file: string, plan: DeployPlan): readonly Rollout[] {
+  const limiters = listDeployed(readConfigFile(file));
+  if (plan.client !== undefined) return listServiceRollouts(readConfigFile(plan.client), limiters);
+  const [objects, origin] = [plan.objects, plan.origin].map((each) =>
+    each === undefined ? undefined : readConfigFile(each),
   );
-  const deploy = formatCommand(root, file, "deploy", flags.get(undefined));
-  const commands = [before ?? [], build === undefined ? deploy : `${build} && ${deploy}`, after ?? []].flat();
-  const keySecret = plan.mayHaveSecret ? secrets.find(({ name }) => name === "KEY_SECRET") : undefined;
+  return limiters.map((limiter) => {
+    const owner = findWorker(listDeployed(objects), getObjectsWorker(limiter), limiter);
+    const site = findWorker(listDeployed(origin), limiter.origin, limiter);
+    const before = [
+      owner ? formatDeploy(root, owner) : [],
+      origin && site ? listSiteCommands(origin, site) : [],
+    ];
+    return { environment: limiter, before: before.flat(), limiters: [limiter], after: [] };
+  });
+}
+
+function listServiceRollouts(site: ConfigFile, limiters: readonly Deployment[]): readonly Rollout[] {
+  const findLimiter = (client: Deployment): Deployment | readonly never[] =>
+    findWorker(limiters, client.limiterService?.service, client) ?? [];
+  const clients = listDeployed(site);
+  // Pages chooses the environment by the Git branch, so the limiters of all environments must exist.
+  if (isPages(site)) {
+    const after = [findDeployScript(site) ?? afterBuild(site, "npx wrangler pages deploy")];
+    return [
+      { environment: undefined, before: [], limiters: [...new Set(clients.flatMap(findLimiter))], after },
+    ];
+  }
+  return clients.map((client) => ({
+    environment: client,
+    before: [],
+    limiters: [findLimiter(client)].flat(),
+    after: listSiteCommands(site, client),
+  }));
+}
+
+/** If several environments deploy the Worker `name`, the caller's own environment wins. */
+function findWorker(workers: readonly Deployment[], name: unknown, caller: Scope): Deployment | undefined {
+  const named = workers.filter(({ workerName }) => workerName === name);
+  return named.find(({ env }) => env === caller.env) ?? named[0];
+}
+
+function listLimiterCommands(root: string, limiter: Deployment, plan: DeployPlan): readonly string[] {
+  const build = listBuildCommands(plan.build, limiter);
+  const names = plan.secrets.filter(({ env }) => env === limiter.env).map(({ name }) => name);
+  if (names.length === 0) return [...build, formatDeploy(root, limiter)];
+  const path = formatUploadPath(limiter);
   return [
-    keySecret === undefined ? [] : formatSecretWarning(root, file, keySecret),
-    secrets.length === 0 ? [] : formatSecretStep(root, file, secrets, usesFile),
-    formatStep(
-      commands.length > 1 ? "Deploy both Workers in this order, to the same environment:" : "Deploy:",
-      commands,
-    ),
-    [...flags].flatMap(([env, flag]) =>
-      flag === flags.get(undefined)
-        ? []
-        : `For the ${getTool(file).environmentNoun} ${quote(env)}, use${flag}`,
-    ),
-    commands.length > 1
-      ? "In Workers Builds, each Worker needs its own build. See docs/operations/deployments.md#workers-builds."
-      : [],
-  ].flat();
+    // The build comes first, so that `secrets` can check which Worker it is for.
+    ...build,
+    formatSecretsCommand(root, limiter, names),
+    // Unlike a separate upload, the flag also works for a Worker whose latest version is not deployed.
+    ...(detectWranglerFeatures(root).secretsFile
+      ? [formatDeploy(root, limiter, ` --secrets-file ${path}`)]
+      : [limiter.tool.uploadSecrets(root, limiter, path), formatDeploy(root, limiter)]),
+  ];
 }
 
-function formatSecretStep(
-  root: string,
-  file: string,
-  secrets: readonly DeployedSecret[],
-  usesFile: boolean,
-): string {
-  const advice = "Keep a copy, because Cloudflare never shows a secret again.";
-  if (usesFile) return formatStep(`Create the secrets. ${advice}`, [...new Set(secrets.map(formatCreation))]);
-  return formatStep(
-    `Print each secret, and paste it when Wrangler asks. If Wrangler offers to create the Worker, accept.\n    ${advice}`,
-    secrets.flatMap((secret) => [
-      "openssl rand -hex 32",
-      getTool(file).putSecret(root, { ...secret, file }, secret.name),
-    ]),
-  );
+/**
+ * Cloudflare's Vite plugin chooses the environment during the build. After a build without one, Wrangler ignores
+ * `--env`, and deploys the top level. Node sets the variable, because the shells share no syntax for that.
+ */
+function listBuildCommands(build: string | undefined, { file, env }: Deployment): readonly string[] {
+  if (build === undefined) return [];
+  if (env === undefined || detectBuildTool(dirname(file)) === undefined) return [build];
+  return [
+    `node -e "process.env.CLOUDFLARE_ENV = ${quoteForScript(env)}; child_process.execSync(${quoteForScript(build)}, { stdio: 'inherit' })"`,
+  ];
 }
 
-function formatSecretWarning(root: string, file: string, secret: DeployedSecret): string {
-  const command = getTool(file).listSecrets(root, { ...secret, file });
-  return `Warning: if you have already set KEY_SECRET, do not set it again: skip its command below. A new value resets all
-    counters, bans and overrides. To see whether it is set, run: ${command}`;
+/** Lists the commands that deploy an application whose limiter is in another Worker. */
+function listSiteCommands(site: ConfigFile, deployment: Deployment): readonly string[] {
+  // With several environments, the script may deploy any of them.
+  const script = listDeployed(site).length === 1 ? findDeployScript(site) : undefined;
+  return script === undefined
+    ? [...listBuildCommands(findSiteBuild(site), deployment), formatDeploy(dirname(site.file), deployment)]
+    : [script];
 }
 
-/** Returns the command that deploys an application whose limiter is in another Worker. */
-export function formatSiteDeploy(site: ConfigFile): string {
+/** After `cf migrate`, the script may still run Wrangler. */
+const findDeployScript = ({ file, format }: ConfigFile): string | undefined =>
+  format !== "cf" && isDefaultConfig(dirname(file), file) && "deploy" in readManifest(dirname(file)).scripts
+    ? "npm run deploy"
+    : undefined;
+
+function findSiteBuild(site: ConfigFile): string | undefined {
   const folder = dirname(site.file);
-  // After `cf migrate`, the script may still run Wrangler.
-  if (site.format !== "cf" && isDefaultConfig(folder, site.file) && "deploy" in readManifest(folder).scripts)
-    return "npm run deploy";
-  return afterBuild(
-    site,
-    isPages(site) ? "npx wrangler pages deploy" : formatCommand(folder, site.file, "deploy"),
-  );
-}
-
-/** Puts the application's build before a command of Wrangler, if it needs one. */
-export function afterBuild(site: ConfigFile, command: string): string {
-  const folder = dirname(site.file);
-  if (site.format === "cf") return command;
+  if (site.format === "cf") return undefined;
   const needsBuild =
     site.config.main === undefined ||
     detectBuildTool(folder) !== undefined ||
     findProxyReason(site) !== undefined;
-  const build = needsBuild ? findBuildCommand(folder) : undefined;
-  return build === undefined ? command : `${build} && ${command}`;
+  return needsBuild ? findBuildCommand(folder) : undefined;
 }
+
+/** Puts the application's build before a command of Wrangler, if it needs one. */
+export const afterBuild = (site: ConfigFile, command: string): string =>
+  [findSiteBuild(site) ?? [], command].flat().join(" && ");

@@ -11,7 +11,7 @@ import {
   OBJECTS_FOLDER,
   PROXY_FOLDER,
 } from "../config/project-files.ts";
-import { quoteForShell } from "../config/tool.ts";
+import { quotePath } from "../config/tool.ts";
 import { findGeneratedConfig, findProjectConfig } from "../config/wrangler-files.ts";
 import { ask, canAsk } from "../terminal/prompt.ts";
 import { INIT_COMMAND, refuse } from "./refusal.ts";
@@ -79,4 +79,4 @@ export const formatWorkerList = (files: readonly string[]): string =>
   `To limit one of the Workers in this repository, run its command:\n\n${formatCommands(files)}`;
 
 const formatCommands = (files: readonly string[]): string =>
-  files.map((file) => `  ${INIT_COMMAND} --config ${quoteForShell(file)}`).join("\n");
+  files.map((file) => `  ${INIT_COMMAND} --config ${quotePath(file)}`).join("\n");

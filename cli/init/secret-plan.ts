@@ -1,9 +1,8 @@
 /** Decides which secrets a project still needs, locally and in each deployment. */
 import { dirname, join, relative } from "node:path";
 import type { ConfigFile } from "../config/config-file.ts";
-import { type Config, readScopes } from "../config/worker-config.ts";
+import { type Config, hasSecret, readScopes } from "../config/worker-config.ts";
 import type { CodeAnalysis } from "../source/analysis.ts";
-import { hasSecret } from "./config-plan.ts";
 import type { DeployedSecret, DeployPlan } from "./deploy-steps.ts";
 import { planKeySecret, type SecretPlan } from "./key-secret.ts";
 import { readsVariable } from "./placement.ts";
@@ -12,7 +11,7 @@ import { readsVariable } from "./placement.ts";
 export const listMissingSecrets = (config: Config, name: string): readonly DeployedSecret[] =>
   readScopes(config)
     .filter((scope) => !scope.isPreview && !hasSecret(scope, name))
-    .map(({ env, workerName }) => ({ name, env, workerName }));
+    .map(({ env }) => ({ name, env }));
 
 /** @param site the Worker whose static assets may include the secret's folder */
 export function planSecret(
@@ -21,15 +20,14 @@ export function planSecret(
   root: string,
   site?: ConfigFile,
 ): SecretPlan & { readonly deploy: DeployPlan } {
-  const mayHaveSecret = code.usesPackage === true;
   // Replacing a secret that the application reads would break it.
-  if (!mayHaveSecret && readsVariable(code, "KEY_SECRET"))
+  if (code.usesPackage !== true && readsVariable(code, "KEY_SECRET"))
     return {
       changes: [],
-      deploy: { secrets: [], mayHaveSecret },
+      deploy: { secrets: [] },
       note: "Your Worker already reads KEY_SECRET. Onecount hashes client keys with it too.",
     };
-  const deploy = { secrets: listMissingSecrets(config, "KEY_SECRET"), mayHaveSecret };
+  const deploy = { secrets: listMissingSecrets(config, "KEY_SECRET") };
   if (!deploy.secrets.some(({ env }) => env === undefined)) return { changes: [], deploy };
   if (isPublished(dirname(file), root, site?.config ?? config))
     return {

@@ -24,7 +24,7 @@ import { addSourceRules } from "../source/rules-in-code.ts";
 import { getCompanionName, planBuildGuard, planServiceWorker } from "./companions.ts";
 import { planConfigFile } from "./config-file.ts";
 import { planDemoRouting, planFlag, planRpcFlag, removeDuplicates } from "./config-plan.ts";
-import { afterBuild, formatSiteDeploy } from "./deploy-steps.ts";
+import { afterBuild } from "./deploy-steps.ts";
 import { buildDev, buildOwnDev, buildWranglerDev, type DevServer, detectBuildTool } from "./dev.ts";
 import { type EntryPlan, listMainModules, planEntries } from "./entries.ts";
 import { DEFAULT_BINDING, useService } from "./new-entry.ts";
@@ -137,7 +137,7 @@ export function planForService(site: ConfigFile, options: InitOptions, created?:
     },
     secondDev: dev.limiter,
     deploySteps: [],
-    deploy: { ...secret.deploy, after: formatSiteDeploy(site) },
+    deploy: { ...secret.deploy, client: site.file },
   };
 }
 

@@ -8,6 +8,7 @@ import { init } from "../../cli/init/command.ts";
 import { KEY_HELP } from "../../cli/operate/clients.ts";
 import { OPERATOR_COMMANDS } from "../../cli/operate/commands.ts";
 import { formatCommonHelp, READ_TOKENS } from "../../cli/remote/connection.ts";
+import { createSecrets } from "../../cli/secrets/command.ts";
 import { replayLogs } from "../../cli/traffic/replay/command.ts";
 import { ROOT } from "../entries.ts";
 
@@ -16,6 +17,7 @@ type Command = (args: string[], usage: string) => unknown;
 const PROJECT_COMMANDS: Readonly<Record<string, Command>> = {
   init,
   check,
+  secrets: createSecrets,
   replay: replayLogs,
   convert,
   ids: addRuleIds,

@@ -5,7 +5,7 @@ import { API_TOKEN_NAMES, type ApiTokenName } from "../rules/variable-table.ts";
 const SECRET_LENGTH_MIN = 16;
 
 export const NO_KEY_SECRET =
-  "KEY_SECRET is not set: client keys are hashed with a public default. Run: wrangler secret put KEY_SECRET";
+  "KEY_SECRET is not set: client keys are hashed with a public default. For the command that sets it, run: npx --no-install onecount check";
 
 /** Returns an empty string for a secret that is not set, or whose value is in the Secrets Store. */
 const toText = (secret: unknown): string =>
@@ -17,7 +17,7 @@ export function describeShortSecret(secret: unknown, name: ApiTokenName | "KEY_S
   if (length === 0 || length >= SECRET_LENGTH_MIN) return [];
   const caveat = name === "KEY_SECRET" ? " (a new value resets all counters)" : "";
   return [
-    `${name} has fewer than ${SECRET_LENGTH_MIN} characters and can be guessed. Generate a new one${caveat} with: openssl rand -hex 32`,
+    `${name} has fewer than ${SECRET_LENGTH_MIN} characters and can be guessed. Use 32 random bytes${caveat}`,
   ];
 }
 

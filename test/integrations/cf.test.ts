@@ -2,9 +2,14 @@
 import { symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { beforeAll, describe, expect, inject, it } from "vitest";
-import { expectSafeDeployment } from "../package/cloudflare-api.ts";
+import { startAccount } from "../package/cloudflare-api.ts";
 import { followInit } from "../package/init-flags.ts";
 import { runShell } from "../package/init-output.ts";
+import {
+  describeSetup,
+  expectPrintedDeployments,
+  expectSafeDeployment,
+} from "../package/printed-deployment.ts";
 import { bin, createProject, onecount } from "../package/tools.ts";
 
 /** docs/guides/other-setups.md names these versions. This cf cannot read the builds of the repository's newer Wrangler. */
@@ -63,6 +68,12 @@ describe.runIf(inject("isInstalled"))("cf", () => {
     const output = await followInit(folder, ...flags.split(" "));
     expect(output).toContain("Rate limiting is set up");
     expect(output).not.toContain("npx wrangler");
+    const modes = command === "init" ? [undefined] : [undefined, "staging"];
+    await expectPrintedDeployments(
+      await startAccount(folder),
+      output,
+      modes.map((mode) => describeSetup(name, flags, mode)),
+    );
     await expectSafeDeployment(folder, output, name);
     if (command === "init") await runShell(folder, `npx cf workers types && ${bin("tsc")}`);
     expect((await onecount(folder, "init", ...flags.split(" "))).stdout).toContain("Nothing to change");

@@ -1,64 +1,148 @@
-/** A mock of Cloudflare's API on loopback, and the deployment of a project with the commands that `init` prints. */
+/** A mock of Cloudflare's API on loopback, which remembers each Worker's code and secrets. */
 import { once } from "node:events";
-import { mkdirSync, readFileSync } from "node:fs";
+import { mkdirSync } from "node:fs";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
-import { join } from "node:path";
 import { buffer } from "node:stream/consumers";
-import { expect, onTestFinished } from "vitest";
+import { onTestFinished } from "vitest";
+import { bash, type Shell } from "./shells.ts";
 import { type CommandResult, run } from "./tools.ts";
 
-interface Upload {
+interface Binding {
   readonly name: string;
-  readonly exports?: object;
-  readonly bindings: readonly { readonly name: string; readonly text?: string }[];
+  readonly type: string;
+  readonly text?: string;
+  readonly service?: string;
+  readonly script_name?: string;
 }
 
-interface Account {
+export interface Upload {
+  readonly name: string;
+  readonly code: string;
+  readonly exports?: object;
+  readonly bindings: readonly Binding[];
+  /** The bound Workers that had no code at the time of the upload. */
+  readonly missingWorkers: readonly string[];
+}
+
+interface RunOptions {
+  readonly shell?: Shell;
+  /** Each user has a home folder of their own. */
+  readonly user?: string;
+  /** The Worker in whose build of Workers Builds the command runs. */
+  readonly build?: string | undefined;
+}
+
+interface AccountState {
   readonly uploads: Upload[];
-  /** @param build the Worker in whose build of Workers Builds the command runs */
-  run(command: string, build?: string): Promise<CommandResult>;
+  /** The secrets of each Worker that exists. */
+  readonly secrets: Map<string, Record<string, string>>;
+}
+
+export interface Account extends AccountState {
+  getHome(user?: string): string;
+  run(script: string, options?: RunOptions): Promise<CommandResult>;
 }
 
 const ID = "0".repeat(32);
+const TOKEN = "made-up";
+const SUBDOMAIN = { enabled: true, previews_enabled: false };
 
-/** Every Worker exists in this account. */
-function getResult(path: string, name: string): unknown {
-  const subdomain = { enabled: true, previews_enabled: false };
+const succeed = (result: unknown): Response =>
+  Response.json({ success: true, errors: [], messages: [], result });
+const refuse = (status: number, code: number, message: string): Response =>
+  Response.json({ success: false, errors: [{ code, message }] }, { status });
+
+async function recordUpload({ uploads, secrets }: AccountState, name: string, form: FormData): Promise<void> {
+  const read = (part: ReturnType<FormData["get"]>): Promise<string> => new Response(part).text();
+  const metadata = JSON.parse(await read(form.get("metadata")));
+  const bindings: readonly Binding[] = metadata.bindings ?? [];
+  const missingWorkers = bindings
+    .flatMap((binding) => binding.service ?? binding.script_name ?? [])
+    .filter((bound) => !uploads.some((upload) => upload.name === bound));
+  const code = await read(form.get(metadata.main_module));
+  uploads.push({ name, code, exports: metadata.exports, bindings, missingWorkers });
+  const added = bindings.filter(({ type }) => type === "secret_text").map((each) => [each.name, each.text]);
+  const kept = metadata.keep_bindings?.includes("secret_text") ? secrets.get(name) : {};
+  secrets.set(name, { ...kept, ...Object.fromEntries(added) });
+}
+
+async function respondForWorkers(state: AccountState, path: string, request: Request): Promise<Response> {
+  const [, name] = /\/workers\/(?:scripts|services|workers)\/([^/]+)/.exec(path) ?? [];
+  if (name === undefined) return succeed(path.endsWith("/subdomain") ? { subdomain: "example" } : []);
+  if (request.headers.get("content-type")?.startsWith("multipart/"))
+    await recordUpload(state, name, await request.formData());
+  const secrets = state.secrets.get(name);
+  if (secrets === undefined) return refuse(404, 10007, "This Worker does not exist on your account.");
+  if (path.endsWith("/secrets-bulk")) {
+    const body = (await request.json()) as { secrets: Record<string, { text: string }> };
+    for (const [secret, { text }] of Object.entries(body.secrets)) secrets[secret] = text;
+  }
+  if (path.endsWith("/secrets"))
+    return request.method === "GET"
+      ? succeed(Object.keys(secrets).map((secret) => ({ name: secret, type: "secret_text" })))
+      : refuse(405, 10405, "`secret put` could replace a secret, so no printed step may use it.");
   if (path.includes("/workers/services/"))
-    return { default_environment: { script: { tag: `tag-${name}`, last_deployed_from: "wrangler" } } };
-  if (/\/(?:secrets|scripts|namespaces)$/.test(path)) return [];
-  return {
-    ...subdomain,
+    return succeed({
+      default_environment: { script: { tag: `tag-${name}`, last_deployed_from: "wrangler" } },
+    });
+  return succeed({
+    ...SUBDOMAIN,
     id: ID,
     deployment_id: ID,
-    subdomain: path.includes("/workers/workers/") ? subdomain : "example",
+    subdomain: SUBDOMAIN,
     deployments: [],
     bindings: [],
     metadata: {},
     resources: { script: {} },
-  };
+  });
 }
 
-async function startAccount(folder: string, home: string): Promise<Account> {
-  const uploads: Upload[] = [];
-  const server = createServer(async (request, response) => {
-    const [path = ""] = String(request.url).split("?");
-    const [, name = ""] = /\/workers\/\w+\/([^/]+)/.exec(path) ?? [];
-    const headers = { "content-type": request.headers["content-type"] ?? "" };
-    const body = new Response(new Uint8Array(await buffer(request)), { headers });
-    const metadata =
-      headers["content-type"].startsWith("multipart/") && (await body.formData()).get("metadata");
-    if (metadata) uploads.push({ ...JSON.parse(await new Response(metadata).text()), name });
-    response.writeHead(200, { "content-type": "application/json" });
-    response.end(JSON.stringify({ success: true, errors: [], messages: [], result: getResult(path, name) }));
+/** Every Pages project exists, and has all static files already. */
+async function respondForPages(state: AccountState, path: string, request: Request): Promise<Response> {
+  const [, name] = /\/pages\/projects\/([^/]+)/.exec(path) ?? [];
+  if (name === undefined) return succeed([]);
+  if (request.method === "POST") {
+    // The Functions are a Worker's upload inside the deployment's form.
+    const bundle = await new Response((await request.formData()).get("_worker.bundle")).text();
+    const headers = { "content-type": `multipart/form-data; boundary=${/^--(.+)/.exec(bundle)?.[1]}` };
+    await recordUpload(state, name, await new Response(bundle, { headers }).formData());
+  }
+  return succeed({
+    id: ID,
+    name,
+    url: "https://pages.example",
+    jwt: `header.${btoa("{}")}.signature`,
+    production_branch: "main",
+    deployment_configs: { production: {}, preview: {} },
+    latest_stage: { name: "deploy", status: "success" },
+  });
+}
+
+/** Starts an account without Workers. Its commands run in `folder`. */
+export async function startAccount(folder: string): Promise<Account> {
+  const state: AccountState = { uploads: [], secrets: new Map() };
+  const server = createServer(async (incoming, outgoing) => {
+    const { method = "GET", headers } = incoming;
+    const url = new URL(String(incoming.url), "http://127.0.0.1");
+    const body = method === "GET" ? null : new Uint8Array(await buffer(incoming));
+    const request = new Request(url, {
+      method,
+      body,
+      headers: { "content-type": headers["content-type"] ?? "" },
+    });
+    const response = url.pathname.includes("/pages/")
+      ? await respondForPages(state, url.pathname, request)
+      : headers.authorization === `Bearer ${TOKEN}`
+        ? await respondForWorkers(state, url.pathname, request)
+        : refuse(403, 9109, "Invalid access token");
+    outgoing.writeHead(response.status, { "content-type": "application/json" }).end(await response.text());
   }).listen(0, "127.0.0.1");
   await once(server, "listening");
   onTestFinished(() => server.close().closeAllConnections());
   const variables = [
-    `HOME=${home}`,
     `CLOUDFLARE_API_BASE_URL=http://127.0.0.1:${(server.address() as AddressInfo).port}/client/v4`,
-    "CLOUDFLARE_API_TOKEN=made-up",
+    `CLOUDFLARE_API_TOKEN=${TOKEN}`,
     `CLOUDFLARE_ACCOUNT_ID=${ID}`,
     // These prevent checks for updates, and any download.
     "WRANGLER_HIDE_BANNER=true",
@@ -69,46 +153,23 @@ async function startAccount(folder: string, home: string): Promise<Account> {
     `WRANGLER_CI_OVERRIDE_NAME=${name}`,
     `WRANGLER_CI_MATCH_TAG=tag-${name}`,
   ];
-  return {
-    uploads,
-    run: (command, build) =>
-      run(folder, "env", ...variables, ...(build ? listBuildVariables(build) : []), "sh", "-ec", command),
-  };
-}
-
-/**
- * Runs the printed commands that create secrets and deploy. Each Worker is deployed in a build of its own. A second
- * Worker is also deployed in the application's build, which must fail.
- * @param name the name of the application's Worker
- */
-export async function expectSafeDeployment(folder: string, output: string, name: string): Promise<void> {
-  const home = `${folder}-home`;
-  mkdirSync(home);
-  const account = await startAccount(folder, home);
-  const commands = output.slice(output.lastIndexOf("deploy:\n  - ")).match(/(?<=^ {6})\S.*/gm) ?? [];
-  const creation = commands.filter((command) => command.includes("openssl")).join("\n");
-  expect(await account.run(`${creation}\n${creation}`)).toMatchObject({ code: 0 });
-  const expected: string[] = [];
-  for (const command of commands.filter((each) => /\bdeploy\b/.test(each))) {
-    const [, suffix] = /(?:-c|cd) (limiter[\w-]*)/.exec(command) ?? [];
-    if (suffix !== undefined) {
-      const { code, stdout, stderr } = await account.run(command, name);
-      expect(account.uploads.map((upload) => upload.name)).toEqual(expected);
-      expect([code, stdout + stderr]).toEqual([1, expect.stringContaining("Workers Builds")]);
-    }
-    expected.push(suffix === undefined ? name : `${name}-${suffix}`);
-    const { code, stdout, stderr } = await account.run(command, expected.at(-1));
-    expect(code, stdout + stderr).toBe(0);
+  // The name has spaces, as many home folders on Windows do.
+  function getHome(user = "ann"): string {
+    const home = `${folder} home of ${user}`;
+    mkdirSync(home, { recursive: true });
+    return home;
   }
-  const { uploads } = account;
-  expect(uploads.map((upload) => upload.name)).toEqual(expected);
-  expect(
-    uploads.filter((upload) => "KeyOwner" in Object(upload.exports)).map((upload) => upload.name),
-  ).toEqual([expected.find((each) => each !== name) ?? name]);
-  const limiter = uploads.find(({ bindings }) => bindings.some((binding) => binding.name === "RULES"));
-  const secret = limiter?.bindings.find((binding) => binding.name === "KEY_SECRET")?.text;
-  expect(secret).toMatch(/^\w{64}$/);
-  expect(readFileSync(join(home, `${limiter?.name}.secrets`), "utf8").match(/(?<=^KEY_SECRET=).*/gm)).toEqual(
-    [secret],
-  );
+  return {
+    ...state,
+    getHome,
+    run: (script, { shell = bash, user, build } = {}) =>
+      run(
+        folder,
+        "env",
+        `HOME=${getHome(user)}`,
+        ...variables,
+        ...(build ? listBuildVariables(build) : []),
+        ...shell(script),
+      ),
+  };
 }

@@ -28,7 +28,7 @@ export function pasteEdits(folder: string, output: string): void {
 export async function tryCommands(folder: string, output: string): Promise<void> {
   const [, start = "", loop = ""] = /run `(.+?)`, and in another terminal:\n(.+)/.exec(output) ?? [];
   const [, page, file = ""] = /dashboard is at (http\S+)\n.* in (\S+)\.\n/.exec(output) ?? [];
-  const [demo = ""] = /http:[^;]+/.exec(loop) ?? [];
+  const [demo = ""] = /http:[^']+/.exec(loop) ?? [];
   const servers = new Map<string, DevServer>();
   const started: DevServer[] = [];
   const locate = (url: string): string =>
@@ -50,7 +50,7 @@ export async function tryCommands(folder: string, output: string): Promise<void>
     }
     const statuses = await runShell(folder, loop.replace(demo, locate(demo)));
     const printed = started.map((server) => server.printed()).join("\n");
-    assert.match(statuses, /^(200|404)( \1){4} 429 429 $/, `${statuses}\n${printed}`);
+    assert.match(statuses, /^(200|404)(\n\1){4}\n429\n429\n$/, `${statuses}\n${printed}`);
     assert.doesNotMatch(
       printed,
       /bad-config|KEY_SECRET is not set|degraded-start|missing-plugin|misplaced-limiter|service-unreachable|ineffective-call/,

@@ -2,7 +2,7 @@
 import { mkdirSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it } from "vitest";
-import { expectSafeDeployment } from "./cloudflare-api.ts";
+import { expectSafeDeployment } from "./printed-deployment.ts";
 import { bin, createProject, onecount } from "./tools.ts";
 
 const CONFIGS = {

@@ -13,6 +13,7 @@ import { basename, dirname, join } from "node:path";
 import { parse } from "jsonc-parser";
 import { afterAll, beforeAll, expect, inject, it, onTestFinished } from "vitest";
 import { isFull } from "../length.ts";
+import { startAccount } from "./cloudflare-api.ts";
 import {
   ADD_LIMITS,
   type Block,
@@ -22,14 +23,16 @@ import {
   README,
   readRepositoryFile,
 } from "./docs.ts";
-import { bin, copyRepository, ROOT, run, startDevServer } from "./tools.ts";
+import { runStep } from "./printed-deployment.ts";
+import { bash, SHELLS, type Shell } from "./shells.ts";
+import { bin, copyRepository, ROOT, run, startServer } from "./tools.ts";
 
 const code = (block: Block | undefined): string => block?.code ?? "";
 const lines = (block: Block | undefined): string[] => code(block).trim().split("\n");
 
 /** Runs a shell script that must succeed, and returns its output. */
-async function runScript(cwd: string, script: string): Promise<string> {
-  const result = await run(cwd, "sh", "-ec", script);
+async function runScript(cwd: string, script: string, shell: Shell = bash): Promise<string> {
+  const result = await run(cwd, ...shell(script));
   expect(result).toMatchObject({ code: 0 });
   return result.stdout.trim();
 }
@@ -70,12 +73,12 @@ function linkTools(project: string, command = ""): void {
 }
 
 /** Creates a new project as the quick start does, and returns its folder. */
-async function install(): Promise<string> {
+async function install(shell: Shell = bash): Promise<string> {
   const project = join(cwd, "hello");
   onTestFinished(() => rmSync(project, { recursive: true, force: true }));
   const commands = lines(createProject);
   const installTools = commands.pop();
-  await runScript(cwd, `export npm_config_offline=true\n${commands.join("\n")}`);
+  await runScript(cwd, commands.join("\n"), (script) => ["env", "npm_config_offline=true", ...shell(script)]);
   linkTools(project, installTools);
   return project;
 }
@@ -95,20 +98,24 @@ function addRules(project: string, blocks: readonly Block[]): void {
 }
 
 /** Makes the edits of "Add your limits", and runs its tests and checks. */
-async function addLimits(project: string): Promise<void> {
+async function addLimits(project: string, shell: Shell): Promise<void> {
   for (const heading of ["1. Limit a route", "2. Limit a user"])
     addRules(project, findSectionBlocks(ADD_LIMITS, heading));
   writeFiles(project, extractFiles(ADD_LIMITS));
   const [installTools, ...commands] = lines(findSectionBlocks(ADD_LIMITS, "3. Test the limits").at(-1));
   linkTools(project, installTools);
-  expect(await runScript(project, commands.join("\n"))).toMatch(/Tests +2 passed/);
+  expect(await runScript(project, commands.join("\n"), shell)).toMatch(/Tests +2 passed/);
 }
 
 /** Runs a section's first block, whose last line starts a Worker, and compares the output of its second with its third. */
-async function tryWorker(project: string, [start, loop, expected]: readonly Block[]): Promise<string> {
+async function tryWorker(
+  project: string,
+  [start, loop, expected]: readonly Block[],
+  shell: Shell = bash,
+): Promise<string> {
   const commands = lines(start);
-  const [command = "", ...args] = (commands.pop() ?? "").split(" ");
-  for (const line of commands) await runScript(project, line);
+  const command = `${commands.pop()} --port 0 --inspector-port 0 --ip 127.0.0.1`;
+  for (const line of commands) await runScript(project, line, shell);
   // Readers have these features of Wrangler turned on, and no preloaded script.
   const features = [
     "X_LOCAL_EXPLORER=true",
@@ -116,9 +123,9 @@ async function tryWorker(project: string, [start, loop, expected]: readonly Bloc
     "WRANGLER_HIDE_BANNER=false",
     "NODE_OPTIONS=",
   ];
-  const { url, stop } = await startDevServer(project, "env", ...features, command, ...args);
+  const { url, stop } = await startServer(project, "env", ...features, ...shell(command));
   onTestFinished(stop);
-  expect(await runScript(project, code(loop).replace("http://localhost:8787", url))).toBe(
+  expect(await runScript(project, code(loop).replace("http://localhost:8787", url), shell)).toBe(
     code(expected).trim(),
   );
   return url;
@@ -139,41 +146,47 @@ it("the README's installation adds a limiter to a Worker beside the clone", asyn
   );
 }, 600_000);
 
-it("the pages for newcomers give the files that they show, a 429 and passing tests", async () => {
-  const project = await install();
-  const { "tsconfig.json": tsconfig = "", ...shown } = extractFiles(QUICK_START);
-  writeFiles(project, { "tsconfig.json": tsconfig });
-  await runScript(project, code(findSectionBlocks(QUICK_START, "2. Run `init`")[0]));
-  expect(Object.keys(shown)).toEqual(["src/index.ts", "wrangler.jsonc"]);
-  for (const [file, text] of Object.entries(shown))
-    expect(readFileSync(join(project, file), "utf8")).toBe(text);
+it.for(SHELLS)(
+  "in $name, the pages for newcomers give the files that they show, a 429 and passing tests",
+  { timeout: 600_000 },
+  async ({ shell, isInstalled }, { skip }) => {
+    skip(!isInstalled, "this shell is not installed");
+    const project = await install(shell);
+    const { "tsconfig.json": tsconfig = "", ...shown } = extractFiles(QUICK_START);
+    writeFiles(project, { "tsconfig.json": tsconfig });
+    await runScript(project, code(findSectionBlocks(QUICK_START, "2. Run `init`")[0]), shell);
+    expect(Object.keys(shown)).toEqual(["src/index.ts", "wrangler.jsonc"]);
+    for (const [file, text] of Object.entries(shown))
+      expect(readFileSync(join(project, file), "utf8")).toBe(text);
 
-  await tryWorker(project, findSectionBlocks(QUICK_START, "3. See a 429"));
+    await tryWorker(project, findSectionBlocks(QUICK_START, "3. See a 429"), shell);
 
-  await addLimits(project);
+    await addLimits(project, shell);
 
-  if (isFull) {
-    const goingLive = readRepositoryFile("docs/operations/going-live.md");
-    const prepare = findSectionBlocks(goingLive, "1. Prepare");
-    editRules(project, (rules) => delete rules.demo);
-    expect(await runScript(project, code(prepare.at(-1)))).toContain("/_onecount/live/");
-    editRules(project, (rules) => {
-      for (const rule of Object.values(rules)) rule.mode = "shadow";
-    });
-    await runScript(project, "npx --no-install onecount check --strict");
-    const deploy = lines(findSectionBlocks(goingLive, "2. Deploy")[0]).filter(
-      (line) => !line.endsWith("login"),
-    );
-    const script = `${deploy.join("\n").replaceAll("~", parent)} --dry-run`;
-    expect(await runScript(project, script)).toMatch(/env\.KEY_SECRET.*env\.ADMIN_TOKEN/s);
-    await runScript(project, "npx vitest run");
-  }
+    if (isFull) {
+      const goingLive = readRepositoryFile("docs/operations/going-live.md");
+      const prepare = findSectionBlocks(goingLive, "1. Prepare");
+      editRules(project, (rules) => delete rules.demo);
+      expect(await runScript(project, code(prepare.at(-1)), shell)).toContain("/_onecount/live/");
+      editRules(project, (rules) => {
+        for (const rule of Object.values(rules)) rule.mode = "shadow";
+      });
+      await runScript(project, "npx --no-install onecount check --strict");
+      const deploy = lines(findSectionBlocks(goingLive, "2. Deploy")[0]).filter(
+        (line) => !line.endsWith("login"),
+      );
+      const account = await startAccount(project);
+      await runStep(account, deploy.join("\n"), { shell });
+      expect(Object.keys(account.secrets.get("hello") ?? {})).toEqual(["KEY_SECRET", "ADMIN_TOKEN"]);
+      await runScript(project, "npx vitest run");
+    }
 
-  // With rules in code, a misspelled rule name is a type error.
-  const [inCode] = findSectionBlocks(readRepositoryFile("docs/guides/other-setups.md"), "Rules in code");
-  writeFiles(project, { "src/emails.ts": code(inCode).replace('limit("emails"', 'limit("emials"') });
-  expect((await run(project, bin("tsc"))).stdout).toContain('"emials"');
-}, 600_000);
+    // With rules in code, a misspelled rule name is a type error.
+    const [inCode] = findSectionBlocks(readRepositoryFile("docs/guides/other-setups.md"), "Rules in code");
+    writeFiles(project, { "src/emails.ts": code(inCode).replace('limit("emails"', 'limit("emials"') });
+    expect((await run(project, bin("tsc"))).stdout).toContain('"emials"');
+  },
+);
 
 it("the proxy guide's Worker rejects requests as shown, and serves the dashboard", async () => {
   const project = await install();

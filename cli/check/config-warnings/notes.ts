@@ -84,7 +84,9 @@ function getPlainSecretNotes(scopes: readonly Deployment[], name: string): reado
   const plain = scopes.filter(({ vars }) => vars[name] !== undefined);
   return plain.length === 0
     ? []
-    : [`${name} is in the file as plain text. Make it a secret${adviseSecret(plain, name)}`];
+    : [
+        `${name} is in the file as plain text. Make it a secret with the same value${adviseSecret(plain, name)}`,
+      ];
 }
 
 /**

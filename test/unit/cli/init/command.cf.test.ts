@@ -278,7 +278,9 @@ it("advises version 1 of the Vite plugin for a Wrangler project", async () => {
   expect((await init()).stderr).toContain("npm install --save-dev @cloudflare/vite-plugin@1\n");
 });
 
-it("prints secret put for a Wrangler without --secrets-file", async () => {
+it("prints secret bulk for a Wrangler without --secrets-file", async () => {
   write({ "wrangler.jsonc": WRANGLER, "package.json": { devDependencies: { wrangler: "4.60.0" } } });
-  expect((await init()).stdout).toMatch(/npx wrangler secret put KEY_SECRET\n.*npx wrangler deploy\n/s);
+  expect((await init()).stdout).toMatch(
+    /secrets KEY_SECRET &&\n +npx wrangler secret bulk \S+ &&\n +npx wrangler deploy\n/,
+  );
 });

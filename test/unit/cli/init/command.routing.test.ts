@@ -50,7 +50,7 @@ describe("static assets", () => {
   ])("keep their routing: %j", async (assets, path) => {
     const { stdout, stderr } = await adopt({ assets }, { ...VITE, "public/robots.txt": "" }, "--path", "/");
     expect(readConfig().assets).toEqual(assets);
-    expect(stdout).toContain(`http://localhost:5173${path};`);
+    expect(stdout).toContain(`http://localhost:5173${path}'`);
     expect(stderr).toContain("index.html is served at / before the Worker runs");
   });
 

@@ -90,9 +90,9 @@ export default limiter.protect({
     expect(stdout).not.toContain(secret);
     expect(read(".gitignore")).toBe("node_modules\n.wrangler\n.dev.vars*\n");
     expect(stdout).toContain("first Durable Object. Such a Worker has no Version URLs");
-    expect(stdout).toMatch(/run `npx wrangler dev`, .*\n.*seq 7.* http:\/\/localhost:8787\/onecount-demo;/);
+    expect(stdout).toMatch(/run `npx wrangler dev`, .*\n.*i < 7.*'http:\/\/localhost:8787\/onecount-demo'/);
     expect(stdout).toMatch(
-      /Keep a copy.*echo KEY_SECRET=.*npx wrangler deploy --secrets-file ~\/shop.secrets\n/s,
+      /onecount secrets KEY_SECRET &&\n +npx wrangler deploy --secrets-file "\$HOME\/shop.new-secrets.json"\n/,
     );
 
     const before = readAllFiles();
@@ -100,11 +100,11 @@ export default limiter.protect({
     expect(readAllFiles()).toEqual(before);
   });
 
-  it("gets a warning against replacing KEY_SECRET from each later run", async () => {
+  it("gets a deployment without secrets from each later run", async () => {
     write(PLAIN);
-    expect((await init()).stdout).not.toContain("do not set it again");
+    await init();
     for (const flags of [[], ["--path", "/login"]])
-      expect((await init(...flags)).stdout).toMatch(/do not set it again.*echo KEY_SECRET=/s);
+      expect((await init(...flags)).stdout).toMatch(/Later deployments:\n +npx wrangler deploy\n/);
   });
 
   it("keeps its line endings, byte-order mark, missing final newline and permissions", async () => {
@@ -283,7 +283,7 @@ describe("KEY_SECRET", () => {
     write({ ...PLAIN, "wrangler.jsonc": { ...SHOP, secrets_store_secrets: [secret] } });
     const { status, stdout } = await init();
     expect(status).toBe(0);
-    expect(stdout).not.toContain("openssl");
+    expect(stdout).not.toContain("onecount secrets");
     expect(existsSync(".dev.vars")).toBe(false);
   });
 
@@ -291,7 +291,7 @@ describe("KEY_SECRET", () => {
     write({ ...PLAIN, "src/index.ts": "export default { fetch: (_, env) => sign(env.KEY_SECRET) };" });
     const { status, stdout } = await init();
     expect(status).toBe(0);
-    expect(stdout).not.toContain("openssl");
+    expect(stdout).not.toContain("onecount secrets");
   });
 
   it("is not written into a folder of static assets", async () => {

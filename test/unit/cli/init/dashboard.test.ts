@@ -38,11 +38,10 @@ it.each(
   expect(read(`${worker}/index.js`) + read(`${objects}/index.js`)).not.toContain("onecount/core");
   expect(read(`${worker}/.dev.vars`)).toMatch(/^KEY_SECRET=\w{64}\nADMIN_TOKEN=\w{64}\n$/);
   expect(stdout).not.toMatch(/\w{64}/);
-  expect(stdout).toContain("echo ADMIN_TOKEN=");
+  expect(stdout).toContain("onecount secrets KEY_SECRET ADMIN_TOKEN");
   expect(stdout).toContain(
     `wrangler deploy${worker === "." ? "" : " -c limiter/wrangler.json"} --secrets-file`,
   );
-  expect(stdout.includes("do not set it again")).toBe(when === "after");
   expect(stdout).toContain("on the workers.dev URL");
   expect((await init("--dashboard")).stdout).toContain("Nothing to change");
 });
