@@ -81,7 +81,9 @@ it.each([
 
 describe("a batch that has used up its request's calls", () => {
   async function start(fields: Partial<RuleDefinition>) {
-    const site = await deploy({ rules: { filler: RULE, mail: { ...RULE, limit: 5, ...fields } } });
+    const site = await deploy({
+      rules: { filler: RULE, mail: { ...RULE, limit: 5, ...fields } as RuleDefinition },
+    });
     site.network.callsPerInvocation = 20;
     await site.startIsolate("CDG").limiter.limit("mail", "ann", { cost: 5 });
     const isolate = site.startIsolate();
