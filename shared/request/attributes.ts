@@ -8,6 +8,8 @@ export interface RequestAttributes {
   readonly hostname: string;
   /** In the form of `URL.pathname`. */
   readonly pathname: string;
+  /** The path as it has arrived, up to the query. It is `undefined` if it equals `pathname`. */
+  readonly rawPath?: string | undefined;
   /** The client's IP address from the platform; `null` if it is unknown. */
   readonly client: string | null;
   /** Two upper-case letters (ISO 3166-1); `undefined` if the platform does not know it. */
@@ -18,6 +20,10 @@ export interface RequestAttributes {
   readonly networkLocation?: string | undefined;
   /** The number of bytes in the body: 0 without a body, and `Infinity` if it is not known in advance. */
   readonly bodyLength?: number;
+  /** The names of all headers, in lower case. */
+  readonly headerNames?: readonly string[];
+  /** Set once a rule or a key function has identified the client by a header that no CORS preflight has. */
+  hasCredentials?: boolean;
   /**
    * A header's value; `undefined` if it is missing. Several lines are joined by `, `.
    * @param name in lower case

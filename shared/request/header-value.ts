@@ -45,9 +45,7 @@ const LIST_HEADERS = new Set(
  * some origins use the first line and some the last. Counting the joined string would give each forgery a new
  * quota, and so would counting either line.
  *
- * Lines that differ therefore count as no value, as with cookies and query parameters. The request is then
- * counted by its IP address, where forged values do not help and no other client's key is charged. With
- * `missing = "deny"` it is rejected.
+ * The request therefore counts under each line, as with cookies and query parameters.
  */
 export function parseHeaderValues(name: string, value: string): readonly string[] {
   if (!BLANK.test(value)) return value === "" ? [] : [normalizeSignedToken(value)];
@@ -75,17 +73,16 @@ function splitHeaderLines(text: string, isList: boolean, isAuthorization: boolea
 
 /**
  * Returns the canonical credentials in a line. `Bearer mine forged` counts as two values, because many
- * origins use only the first word after the scheme, and others use all of it.
+ * origins use only the first word after the scheme, and others the last.
  */
 function parseCredentials(line: string): readonly string[] {
   const scheme = parseScheme(line, true);
   if (scheme === undefined) return [line];
   const credentials = line.slice(scheme.length);
-  const end = credentials.search(BLANK);
-  const tokens =
-    end > 0 && WORD.test(credentials.slice(0, end))
-      ? [credentials.slice(0, end), credentials.slice(end).trim()]
-      : [credentials];
+  const words = credentials.split(/[ \t]+/);
+  const tokens = scheme.name === "Bearer" || WORD.test(words[0] as string) ? words : [credentials];
+  // Base64 decoders skip blanks.
+  if (scheme.name === "Basic" && tokens.length > 1) tokens.push(credentials);
   return tokens.map((token) => `${scheme.name} ${normalizeCredentials(scheme.name, token)}`);
 }
 

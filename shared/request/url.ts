@@ -17,7 +17,7 @@ const SEGMENT = "/(?!\\.)[\\w.~!$&'()*+,;=:@-]*";
  * unchanged.
  */
 const START = new RegExp(`^https?://([a-z\\d.-]*)(?::(?:${PORT}))?/`);
-const PATH = new RegExp(`(?:${SEGMENT})+(?=[?#]|$)`, "y");
+const PATH = new RegExp(`(?:${SEGMENT})+(?=[?]|$)`, "y");
 
 /**
  * The last origin that passed the checks, and its host. Most Workers serve one origin, so nearly all requests
@@ -51,6 +51,9 @@ function isPlainHost(host: string): boolean {
   if (code >= 0x30 && code <= 0x39) return isDottedIPv4(host);
   return host !== "" && !host.includes("xn--") && !host.endsWith(".");
 }
+
+/** Returns the path of a URL as it is written. Routers such as Hono resolve neither dot segments nor backslashes. */
+export const readRawPath = (url: string): string | undefined => /^[^/]*\/\/[^/?]*(\/[^?]*)/.exec(url)?.[1];
 
 /** Removes the dot after a fully qualified name: `example.com.` */
 export const stripTrailingDot = (host: string): string => (host.endsWith(".") ? host.slice(0, -1) : host);

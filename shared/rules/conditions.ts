@@ -3,14 +3,7 @@
 import type { ClientAddress } from "../request/address.ts";
 import type { RequestAttributes } from "../request/attributes.ts";
 import { parseHeaderValues } from "../request/header-value.ts";
-import {
-  createHeaderPart,
-  getPartValue,
-  getPartValues,
-  normalizePartValue,
-  parseKeyPart,
-} from "../request/key-parts.ts";
-import { listMethodOverrides } from "../request/method-override.ts";
+import { createHeaderPart, getPartValues, normalizePartValue, parseKeyPart } from "../request/key-parts.ts";
 import { stripTrailingDot } from "../request/url.ts";
 import { type IpRange, IpRanges, parseIpRange } from "./ip-ranges.ts";
 import type { Conditions, Rule } from "./rule.ts";
@@ -107,12 +100,26 @@ export function compilePlanCondition({ plan }: Rule): Condition | undefined {
   if (plan === undefined) return undefined;
   const part = parseKeyPart(plan.by);
   const matchesPlan = compilePlanMatcher(plan);
-  // Each method's plan has its own counter, so a request can count under several.
-  if (part?.kind === "method")
-    return (attributes) =>
-      matchesPlan(getPartValue(part, attributes)) || listMethodOverrides(attributes).some(matchesPlan);
-  return (attributes) =>
-    matchesPlan(part === undefined || part.kind === "ip" ? undefined : getPartValue(part, attributes));
+  // A request with several values is in the plan of each.
+  return (attributes) => {
+    const values = part === undefined || part.kind === "ip" ? [] : getPartValues(part, attributes);
+    return values.length === 0 ? matchesPlan(undefined) : values.some(matchesPlan);
+  };
+}
+
+/** A repeated header can name several plans. Only the lowest applies, because they share the client's counter. */
+export function compileLowestPlanCondition(rule: Rule, rules: readonly Rule[]): readonly Condition[] {
+  const part = parseKeyPart(rule.plan?.by ?? "");
+  if (part?.kind !== "header") return [];
+  const plans = rules.filter(({ version }) => version === rule.version).sort((a, b) => a.limit - b.limit);
+  let lower: readonly (Condition | undefined)[] | undefined;
+  return [
+    (attributes) => {
+      if (getPartValues(part, attributes).length < 2) return true;
+      lower ??= plans.slice(0, plans.indexOf(rule)).map(compilePlanCondition);
+      return !lower.some((isInPlan) => isInPlan?.(attributes));
+    },
+  ];
 }
 
 /**

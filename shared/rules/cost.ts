@@ -26,8 +26,12 @@ export const toUnits = ({ cost: fixed, costAfter }: Rule, cost: number): number 
 export const parseCostText = (text = ""): number =>
   /^\d+(\.\d+)?(e[+-]?\d+)?$/i.test(text) ? ceilCost(Number(text)) : Number.NaN;
 
+/** The application may read any line of a repeated header. */
+const parseHighestCost = (text = ""): number =>
+  text.split(",").reduce((highest, line) => Math.max(highest, parseCostText(line.trim()) || 0), 0);
+
 /**
- * Returns the cost that a request states in a header. Returns 0 or NaN if the value is not a positive number.
+ * Returns the cost that a request states in a header. Returns 0 if the value is not a positive number.
  * The rule's default applies then, so that a client cannot pay less by sending an invalid header.
  *
  * An upload without `Content-Length` costs the length of its body. If that is unknown, the upload could have
@@ -38,7 +42,7 @@ export function getHeaderCost(
   attributes: { header(name: string): string | undefined; readonly bodyLength?: number },
 ): number {
   const text = attributes.header(header);
-  if (text !== undefined || header !== "content-length") return Math.min(max, parseCostText(text));
+  if (text !== undefined || header !== "content-length") return Math.min(max, parseHighestCost(text));
   const { bodyLength = 0 } = attributes;
   return Number.isFinite(bodyLength) ? Math.min(max, bodyLength) : LIMIT_MAX + 1;
 }

@@ -19,7 +19,7 @@ import {
   normalizePathStrict,
 } from "../request/path.ts";
 import { isPrintableAscii } from "../unicode.ts";
-import { type Condition, compileConditions } from "./conditions.ts";
+import { type Condition, compileConditions, compileLowestPlanCondition } from "./conditions.ts";
 import { listExceptions } from "./exceptions.ts";
 import { compilePathMatcher, type PathMatcher } from "./path-matcher.ts";
 import { expandPattern, GLOBSTAR, isLiteral, isOneSegment } from "./path-pattern.ts";
@@ -214,8 +214,8 @@ interface CompiledRule {
   readonly isUnconditional: boolean;
 }
 
-function compileRule(rule: Rule): CompiledRule {
-  const conditions = compileConditions(rule.match);
+function compileRule(rule: Rule, _index: number, rules: readonly Rule[]): CompiledRule {
+  const conditions = [...compileConditions(rule.match), ...compileLowestPlanCondition(rule, rules)];
   const exceptions = listExceptions(rule.match).map(compileException);
   const except: CompiledRule["except"] =
     exceptions.length > 1
@@ -343,11 +343,18 @@ export function compileMatcher(rules: readonly Rule[], enforce = true, modes?: C
     if (escaped !== path) return [strict, normalize(escaped)].flatMap(getPathVariants);
     return isAmbiguousPath(strict) ? getPathVariants(strict) : undefined;
   };
+  /** Some routers end the path at `#`, and others do not. */
+  const listRawReadings = (path: string, raw: string): readonly string[] =>
+    [...new Set([path, raw, ...raw.split("#", 1)])].flatMap((spelling) => {
+      const strict = normalize(spelling);
+      return listReadings(spelling, strict) ?? strict;
+    });
   return (attributes, client, isBanned) => {
     // If all rules cover every path, the path is not read at all.
     const path = needsPath ? attributes.pathname : "/";
     const strict = normalize(path);
-    const readings = needsPath ? listReadings(path, strict) : undefined;
+    const raw = needsPath ? attributes.rawPath : undefined;
+    const readings = raw === undefined ? listReadings(path, strict) : listRawReadings(path, raw);
     let found = none;
     /** A rule with several paths can occur several times in a row. */
     let previousIndex = -1;

@@ -7,16 +7,15 @@ import { ALGORITHMS } from "../algorithms/table.ts";
 import type { ClientCalendar } from "../calendar.ts";
 import { type KeyMessage, UNKNOWN_ADDRESS } from "../keys/key.ts";
 import type { RequestLimit } from "../protocol/limit.ts";
-import { ClientAddress } from "../request/address.ts";
+import type { ClientAddress } from "../request/address.ts";
 import type { RequestAttributes } from "../request/attributes.ts";
-import { type HiddenIpCause, readCaller } from "../request/caller.ts";
 import { KEY_PART_TRAITS } from "../request/key-part-kinds.ts";
-import { getPartValue, hasConflictingValues, type KeyPart, parseKeyPart } from "../request/key-parts.ts";
+import { getPartValue, getPartValues, type KeyPart, parseKeyPart } from "../request/key-parts.ts";
 import { escapeKeyValue } from "../request/key-text.ts";
-import { isBarePreflight, isPreflight } from "../request/preflight.ts";
+import { isKnownHeader, isPreflight } from "../request/preflight.ts";
 import { type AccessCheck, checkCallAccess, compileAccessCheck, type ScreenedCall } from "./allow-deny.ts";
 import { type Condition, compilePlanCondition } from "./conditions.ts";
-import { ceilCost, getHeaderCost, roundCost, toUnits } from "./cost.ts";
+import { getHeaderCost } from "./cost.ts";
 import type { Rule } from "./rule.ts";
 
 /** The key and cost of a request, by rule index. */
@@ -50,6 +49,12 @@ export interface CountedRequest extends KeyAndCost {
   readonly isPreflight: boolean;
   /** True if this is a preflight that the rule does not count. */
   isFreePreflight(ruleIndex: number): boolean;
+  /** Returns the client of the request that follows a preflight, if the preflight shows it. */
+  getPreflightClient(ruleIndex: number): PreflightClient | undefined;
+  /** See `KeyExtractor.listReadings`. */
+  listReadings(ruleIndex: number): readonly string[] | undefined;
+  /** Returns a copy that has one of those keys, by rule index. */
+  withKeys(keys: ReadonlyMap<number, string>): CountedRequest;
   /** True if the request lacks its key, and the rule has `missing = "skip"`. */
   isSkipped(ruleIndex: number): boolean;
   /** Returns the key in readable form. */
@@ -57,6 +62,15 @@ export interface CountedRequest extends KeyAndCost {
   /** A copy that stays valid after the request. */
   copy(): CountedRequest;
 }
+
+export interface PreflightClient {
+  readonly key: KeyMessage;
+  /** True if the key is in the URL, where it may be a credential. */
+  readonly isInUrl: boolean;
+}
+
+/** A request that can be read as more clients of one rule is rejected. */
+export const KEY_READINGS_MAX = 8;
 
 /**
  * What a rule does with a request. It leaves an `exempt` one alone. It does not count a `skipped` one either, but
@@ -87,6 +101,9 @@ export const getPreflightPrefix = (isOverLimit: boolean): string =>
  * Returns the readable form of a custom key. It never collides with a key that is extracted from a request.
  */
 export const formatCustomKey = (key: string): string => CUSTOM_PREFIX + escapeKeyValue(key);
+
+const appendPart = (key: string, part: KeyPart, value: string): string =>
+  `${key}${key === "" ? "" : "&"}${part.text}=${escapeKeyValue(value)}`;
 
 /** Reads requests for one rule. Each method reads only what it needs, because most requests need no more than a key. */
 export class KeyExtractor {
@@ -136,7 +153,7 @@ export class KeyExtractor {
     // A CORS preflight carries no credentials, so it is counted by IP address instead of being rejected for a
     // missing key part.
     if (missing === "deny") return isPreflight(keySource) ? "counted" : "refused";
-    return this.isSkipped(keySource) ? "skipped" : "counted";
+    return "skipped";
   }
 
   /**
@@ -147,8 +164,7 @@ export class KeyExtractor {
   isFreePreflight(attributes: RequestAttributes, isSetByCode: boolean): boolean {
     const { parts, rule } = this;
     const { plan, match, usage, algorithm } = rule;
-    if (!isBarePreflight(attributes) || plan?.name === "OPTIONS" || match.methods?.join() === "OPTIONS")
-      return false;
+    if (plan?.name === "OPTIONS" || match.methods?.join() === "OPTIONS") return false;
     const headers = parts.filter(({ kind }) => KEY_PART_TRAITS[kind].source === "header");
     if (headers.length > 0) return headers.some((part) => getPartValue(part, attributes) === undefined);
     if (isSetByCode || plan !== undefined || usage === true) return true;
@@ -158,40 +174,67 @@ export class KeyExtractor {
     );
   }
 
+  /** Notes in `attributes` if the request has a header of the key that no preflight has. */
+  detectCredentials(attributes: RequestAttributes): void {
+    attributes.hasCredentials ||= this.parts.some(
+      (part) => part.kind === "header" && !isKnownHeader(part.name) && attributes.header(part.name),
+    );
+  }
+
+  /** @param key the preflight's key under this rule, without a prefix */
+  getPreflightClient(attributes: RequestAttributes, key: KeyMessage): PreflightClient | undefined {
+    if (this.isMissingPart(attributes)) return undefined;
+    const has = (wanted: KeyPart["kind"]): boolean => this.parts.some(({ kind }) => kind === wanted);
+    return { key, isInUrl: has("query") || (!has("ip") && (has("path") || has("host"))) };
+  }
+
   /**
    * True if the request lacks a part of the key. The IP address never counts as missing, because clients
    * without one share a counter.
    */
   isMissingPart(attributes: RequestAttributes): boolean {
-    return this.parts.some((part) => part.kind !== "ip" && getPartValue(part, attributes) === undefined);
+    return this.parts.some((part) => part.kind !== "ip" && getPartValues(part, attributes).length === 0);
   }
 
-  /**
-   * True if a key part is unusable because it has several different values. A client can cause that on
-   * purpose.
-   */
-  hasConflictingValues(attributes: RequestAttributes): boolean {
-    return this.parts.some((part) => hasConflictingValues(part, attributes));
-  }
-
-  /** True if `missing = "skip"` applies. A client must not bypass the rule by sending two values for a key part. */
+  /** True if `missing = "skip"` applies. */
   isSkipped(attributes: RequestAttributes): boolean {
-    return (
-      this.rule.missing === "skip" && this.isMissingPart(attributes) && !this.hasConflictingValues(attributes)
-    );
+    return this.rule.missing === "skip" && this.isMissingPart(attributes);
   }
 
+  /** True if a part of the key has no value, or several. */
+  #lacksSingleKey(attributes: RequestAttributes): boolean {
+    return this.parts.some((part) => part.kind !== "ip" && getPartValues(part, attributes).length !== 1);
+  }
+
+  /** Returns the IP address for a request that has no key, or several. */
   getKey(attributes: RequestAttributes, client: ClientAddress): KeyMessage {
-    return this.isPlain || this.isMissingPart(attributes)
+    return this.isPlain || this.#lacksSingleKey(attributes)
       ? client.toKey(this.rule.ipv6Prefix, this.rule.ipv4Prefix)
       : this.#buildKeyText(attributes, client);
   }
 
   /** The readable key: `ip=203.0.113.9`, `header:x-api-key=k1&path=/a`. */
   getKeyText(attributes: RequestAttributes, client: ClientAddress): string {
-    return this.isPlain || this.isMissingPart(attributes)
+    return this.isPlain || this.#lacksSingleKey(attributes)
       ? IP_PREFIX + this.formatAddress(client)
       : this.#buildKeyText(attributes, client);
+  }
+
+  /**
+   * Lists the readable keys of a request that has several values for a part, up to one more than `KEY_READINGS_MAX`.
+   * Returns `undefined` for any other request.
+   */
+  listReadings(attributes: RequestAttributes, client: ClientAddress): readonly string[] | undefined {
+    if (this.isPlain || !this.#lacksSingleKey(attributes) || this.isMissingPart(attributes)) return undefined;
+    let keys = [""];
+    for (const part of this.parts) {
+      const values = part.kind === "ip" ? [this.formatAddress(client)] : getPartValues(part, attributes);
+      keys = values
+        .slice(0, KEY_READINGS_MAX + 1)
+        .flatMap((value) => keys.map((key) => appendPart(key, part, value)))
+        .slice(0, KEY_READINGS_MAX + 1);
+    }
+    return keys;
   }
 
   getCost(attributes: RequestAttributes): number {
@@ -203,156 +246,12 @@ export class KeyExtractor {
     let text = "";
     for (const part of this.parts) {
       const value = part.kind === "ip" ? this.formatAddress(client) : (getPartValue(part, attributes) ?? "");
-      text += `${text === "" ? "" : "&"}${part.text}=${escapeKeyValue(value)}`;
+      text = appendPart(text, part, value);
     }
     return text;
   }
 
   formatAddress(client: ClientAddress): string {
     return client.format(this.rule.ipv6Prefix, this.rule.ipv4Prefix) ?? UNKNOWN_ADDRESS;
-  }
-}
-
-/** The cost that a middleware's function has returned, for all rules or for each. `undefined` selects the rule's. */
-export type SuppliedCost = number | undefined | ((ruleIndex: number) => number | undefined);
-
-/** Returns true if this isolate knows that the client is over its limit. */
-export type OverLimitCheck = (ruleIndex: number, key: KeyMessage) => boolean;
-
-/**
- * A request whose key and cost are extracted on demand. One instance is reused for all requests that are
- * decided synchronously.
- */
-export class ParsedRequest implements CountedRequest {
-  readonly client: ClientAddress = new ClientAddress();
-  /** The zone setting that hides the client's IP address, if there is one. */
-  hiddenIpCause: HiddenIpCause | undefined;
-  /** It is set once the request's rules are known. */
-  isAllowListed = false;
-  readonly #extractors: readonly KeyExtractor[];
-  readonly #isOverLimit: OverLimitCheck;
-  #attributes: RequestAttributes | undefined;
-  #cost: SuppliedCost;
-  #getCustomKey: ((ruleIndex: number) => string | undefined) | undefined;
-  #limits: ReadonlyMap<number, RequestLimit> | undefined;
-  #calendars: ReadonlyMap<number, ClientCalendar> | undefined;
-  /**
-   * The keys of a preflight, by rule index. They are cached because they must not change while the request
-   * waits.
-   */
-  #preflightKeys: Map<number, string> | undefined;
-
-  constructor(extractors: readonly KeyExtractor[], isOverLimit: OverLimitCheck = () => false) {
-    this.#extractors = extractors;
-    this.#isOverLimit = isOverLimit;
-  }
-
-  /**
-   * @param getCustomKey supplies a key for a rule, in place of the rule's own `key`
-   * @param limits the request's own limits, by rule index
-   * @param calendars the calendars with the request's anchors, by rule index
-   */
-  read(
-    attributes: RequestAttributes,
-    cost?: SuppliedCost,
-    getCustomKey?: (ruleIndex: number) => string | undefined,
-    limits?: ReadonlyMap<number, RequestLimit>,
-    calendars?: ReadonlyMap<number, ClientCalendar>,
-  ): this {
-    this.#calendars = calendars;
-    this.#limits = limits;
-    this.#attributes = attributes;
-    this.#cost = cost;
-    this.#getCustomKey = getCustomKey;
-    this.hiddenIpCause = readCaller(this.client, attributes);
-    this.#preflightKeys = isPreflight(attributes) ? new Map() : undefined;
-    return this;
-  }
-
-  /** A copy that stays valid when this object reads the next request. */
-  copy(): ParsedRequest {
-    const copy = new ParsedRequest(this.#extractors, this.#isOverLimit);
-    if (this.#attributes !== undefined)
-      copy.read(this.#attributes, this.#cost, this.#getCustomKey, this.#limits, this.#calendars);
-    copy.#preflightKeys = this.#preflightKeys;
-    copy.isAllowListed = this.isAllowListed;
-    return copy;
-  }
-
-  get attributes(): RequestAttributes | undefined {
-    return this.#attributes;
-  }
-
-  getKey(ruleIndex: number): KeyMessage {
-    return this.#preflightKeys === undefined ? this.#getBaseKey(ruleIndex) : this.getKeyText(ruleIndex);
-  }
-
-  getKeyText(ruleIndex: number): string {
-    const cached = this.#preflightKeys?.get(ruleIndex);
-    if (cached !== undefined) return cached;
-    const customKey = this.#getCustomKey?.(ruleIndex);
-    const text =
-      customKey === undefined
-        ? (this.#extractors[ruleIndex] as KeyExtractor).getKeyText(
-            this.#attributes as RequestAttributes,
-            this.client,
-          )
-        : formatCustomKey(customKey);
-    if (this.#preflightKeys === undefined) return text;
-    const isOverLimit = this.#isOverLimit(ruleIndex, this.#getBaseKey(ruleIndex));
-    const prefixed = getPreflightPrefix(isOverLimit) + text;
-    this.#preflightKeys.set(ruleIndex, prefixed);
-    return prefixed;
-  }
-
-  #getBaseKey(ruleIndex: number): KeyMessage {
-    const customKey = this.#getCustomKey?.(ruleIndex);
-    if (customKey !== undefined) return formatCustomKey(customKey);
-    return (this.#extractors[ruleIndex] as KeyExtractor).getKey(
-      this.#attributes as RequestAttributes,
-      this.client,
-    );
-  }
-
-  get isPreflight(): boolean {
-    return this.#preflightKeys !== undefined;
-  }
-
-  isFreePreflight(ruleIndex: number): boolean {
-    // A preflight has an entry in `#limits` if a function supplies the key or the limit of the actual request.
-    return (this.#extractors[ruleIndex] as KeyExtractor).isFreePreflight(
-      this.#attributes as RequestAttributes,
-      this.#limits?.has(ruleIndex) === true,
-    );
-  }
-
-  isSkipped(ruleIndex: number): boolean {
-    return (this.#extractors[ruleIndex] as KeyExtractor).isSkipped(this.#attributes as RequestAttributes);
-  }
-
-  getLimit(ruleIndex: number): RequestLimit {
-    return this.#limits?.get(ruleIndex) ?? "rule";
-  }
-
-  getCalendar(ruleIndex: number): ClientCalendar | undefined {
-    return this.#calendars?.get(ruleIndex);
-  }
-
-  listAddresses(): readonly ClientAddress[] {
-    return [this.client];
-  }
-
-  getNetwork(): KeyMessage {
-    return this.client.toKey(NETWORK_PREFIX_BITS);
-  }
-
-  getCost(ruleIndex: number): number {
-    const extractor = this.#extractors[ruleIndex] as KeyExtractor;
-    const supplied = typeof this.#cost === "function" ? this.#cost(ruleIndex) : this.#cost;
-    const cost = extractor.cost ?? extractor.getCost(this.#attributes as RequestAttributes);
-    if (supplied === undefined) return cost;
-    return extractor.cost === undefined
-      ? roundCost(cost * ceilCost(supplied))
-      : toUnits(extractor.rule, supplied);
   }
 }

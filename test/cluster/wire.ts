@@ -9,6 +9,8 @@ import { afterAll } from "vitest";
 
 export interface WireRequest {
   readonly method?: string;
+  /** Replaces the path of the URL, and is sent as it is. */
+  readonly path?: string;
   readonly headers?: OutgoingHttpHeaders;
   readonly body?: string | undefined;
   /** By default, the request gets a connection of its own. */

@@ -1,60 +1,114 @@
-/** Keeps a CORS preflight from the rules that must not count it. For those rules, the isolate only stops floods. */
-import type { Decision } from "../../shared/isolate/decision.ts";
+/**
+ * Keeps a CORS preflight from the rules that must not count it. For those rules, the isolate only stops floods.
+ *
+ * A preflight also must not let a rejected client authenticate. If its URL has a banned key, it is rejected. If its IP
+ * address is banned or over the limit, the handler does not get its unknown headers, one of which could be a credential.
+ */
+import type { Env } from "../../platform/env.ts";
+import type { ClientStore } from "../../shared/isolate/clients.ts";
+import { createAdmission, type Decision } from "../../shared/isolate/decision.ts";
 import { addUncountedRules, PreflightGuard } from "../../shared/isolate/preflights.ts";
+import type { KeyHasher, KeyMessage } from "../../shared/keys/key.ts";
+import { hasUnknownHeader } from "../../shared/request/preflight.ts";
+import type { OverLimitCheck } from "../../shared/rules/parsed-request.ts";
 import type { CountedRequest } from "../../shared/rules/request-key.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import type { RuleSet } from "../../shared/rules/rule-set.ts";
-import type { EpochMs } from "../../shared/time.ts";
+import { type EpochMs, epochMs } from "../../shared/time.ts";
+import type { HubConnection } from "./hub/connection.ts";
+import { READ_STATE, sendCommand } from "./owners/command.ts";
+import { parseKeyHash } from "./owners/named-key.ts";
+import type { WaitUntilContext } from "./owners/wait-until.ts";
 import type { PendingDecision } from "./pipeline.ts";
 
 /** The part of a limiter that the filter uses. */
 interface PreflightHost {
   readonly rules: readonly Rule[];
   readonly noRules: RuleSet;
+  readonly clients: ClientStore;
+  readonly hub: HubConnection;
+  readonly isOverLimit: OverLimitCheck;
   findBan(set: RuleSet, requested: CountedRequest, now: EpochMs): Decision | undefined;
 }
 
 export class PreflightFilter {
+  readonly #env: Env;
   readonly #limiter: PreflightHost;
   readonly #guard: PreflightGuard;
 
-  constructor(limiter: PreflightHost) {
+  constructor(env: Env, limiter: PreflightHost) {
+    this.#env = env;
     this.#limiter = limiter;
     this.#guard = new PreflightGuard(limiter.rules);
   }
 
   /**
+   * @param requested must stay valid while the request waits
    * @param decide decides the preflight under the rules that count it
-   * @param onFlood reports a rejection. Without it, the preflight does not count towards a flood.
+   * @param onRejection reports a rejection. Without it, the preflight does not count towards a flood.
    */
-  decide(
+  async decide(
     set: RuleSet,
     requested: CountedRequest,
     now: EpochMs,
+    ctx: WaitUntilContext,
     decide: (counting: RuleSet) => PendingDecision,
-    onFlood: ((decision: Decision) => void) | undefined,
-  ): PendingDecision {
-    const { rules, noRules } = this.#limiter;
+    onRejection: ((decision: Decision) => void) | undefined,
+  ): Promise<Decision | undefined> {
+    const { rules, noRules, isOverLimit } = this.#limiter;
+    if (set.refusedBy ?? this.#limiter.findBan(set, requested, now)) return decide(set);
     const counting = noRules.withRules(set.indexes.filter((index) => !requested.isFreePreflight(index)));
-    const isRejected = set.refusedBy ?? this.#limiter.findBan(set, requested, now);
-    if (isRejected || counting.indexes.length === set.indexes.length) return decide(set);
     const uncounted = set.enforced.filter((enforced) => !counting.enforced.includes(enforced));
-    const [rule] = uncounted;
-    if (rule !== undefined && onFlood !== undefined) {
-      const flood = this.#guard.count(
-        rule,
-        requested.listAddresses(rule)[0]?.format(rule.ipv6Prefix) ?? "",
-        now,
-      );
+    const [first] = uncounted;
+    if (first !== undefined && onRejection !== undefined) {
+      const address = requested.listAddresses(first)[0]?.format(first.ipv6Prefix) ?? "";
+      const flood = this.#guard.count(first, address, now);
       if (flood !== undefined) {
-        onFlood({ ...flood, rule });
+        onRejection({ ...flood, rule: first });
         return flood;
       }
     }
-    const first = rule ?? (rules[set.indexes[0] as number] as Rule);
-    const complete = (decision: Decision | undefined): Decision =>
-      addUncountedRules(decision, first, uncounted, now);
-    const pending = decide(counting);
-    return pending instanceof Promise ? pending.then(complete) : complete(pending);
+    const mayAuthenticate = requested.attributes !== undefined && hasUnknownHeader(requested.attributes);
+    let hidesUnknownHeaders = false;
+    for (const rule of set.enforced) {
+      const index = rules.indexOf(rule);
+      const client = requested.getPreflightClient(index);
+      if (client === undefined || !(client.isInUrl || mayAuthenticate)) continue;
+      const isLimited = isOverLimit(index, client.key);
+      const ban = await this.#findClientBan(rule, index, client.key, ctx);
+      if (!client.isInUrl) hidesUnknownHeaders ||= isLimited || ban !== undefined;
+      else if (ban !== undefined) {
+        onRejection?.(ban);
+        return ban;
+      }
+    }
+    const decision =
+      counting.indexes.length === set.indexes.length
+        ? await decide(set)
+        : addUncountedRules(await decide(counting), first ?? (set.rules[0] as Rule), uncounted, now);
+    return decision && hidesUnknownHeaders ? { ...decision, hidesUnknownHeaders } : decision;
+  }
+
+  /** Asks the owner only about a client that the hub lists, or whose known ban may have been lifted. */
+  async #findClientBan(
+    rule: Rule,
+    index: number,
+    key: KeyMessage,
+    ctx: WaitUntilContext,
+  ): Promise<Decision | undefined> {
+    const { clients, hub } = this.#limiter;
+    const hash = (clients.hashers[index] as KeyHasher).hash(key);
+    if (clients.listed.isOutdated)
+      await hub.waitForFirstFrame(hub.firstFrame.join([rule], epochMs(Date.now())), ctx);
+    const [blocks, now] = [clients.findRecord(hash)?.lease.blocks, epochMs(Date.now())];
+    let retryAt = blocks?.isBanned(now) ? blocks.bannedUntil : undefined;
+    if (retryAt ? !blocks?.isFresh(now) : clients.listed.has(hash)) {
+      const asked = sendCommand(this.#env, rule, parseKeyHash(hash), READ_STATE, ctx);
+      retryAt = (await asked.catch(() => undefined))?.bannedUntil ?? undefined;
+    }
+    if (retryAt === undefined) return undefined;
+    const quotas = [{ rule, limit: rule.limit, remaining: 0, resetAt: retryAt }];
+    const ban = blocks?.isAutoBan ? "automatic" : "manual";
+    return { ...createAdmission(rule, quotas), admitted: false, how: "blocked", ban, retryAt };
   }
 }

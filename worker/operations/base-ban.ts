@@ -2,7 +2,8 @@
 
 import { epochMs } from "../../shared/time.ts";
 import { Unavailable } from "../engine/errors.ts";
-import { type Call, READ_STATE, resolveCall, type Scope, sendToOwner } from "./call.ts";
+import { READ_STATE } from "../engine/owners/command.ts";
+import { type Call, resolveCall, type Scope, sendToOwner } from "./call.ts";
 import { loadUngroupedEntry } from "./ungrouped-keys.ts";
 
 /**

@@ -8,11 +8,11 @@ import { createId, forbidRepeat, sendCommand } from "../engine/owners/command.ts
 import { parseKeyHash } from "../engine/owners/named-key.ts";
 import type { RuleVerdict } from "../engine/owners/verdict.ts";
 import type { WaitUntilContext } from "../engine/owners/wait-until.ts";
-import { type Call, resolveRequest, type Scope, sendToOwner } from "./call.ts";
+import { type Call, resolveRequest, type Scope, sendToOwner, splitReadings } from "./call.ts";
 import { warnOnce } from "./call-warnings.ts";
 import type { Counter } from "./counter.ts";
 import { decide, toVerdict } from "./decide.ts";
-import { buildOutcome, type Outcome } from "./outcome.ts";
+import { buildOutcome, combineOutcomes, type Outcome } from "./outcome.ts";
 import { getReservationUsage, recordReservation } from "./reservation-usage.ts";
 import { reportUnappliedFields } from "./unapplied-fields.ts";
 import { loadUngroupedEntry } from "./ungrouped-keys.ts";
@@ -20,10 +20,15 @@ import { loadUngroupedEntry } from "./ungrouped-keys.ts";
 /** The ticket in a receipt for which nothing was reserved, because the rule does not count the key. */
 const NO_RESERVATION_TICKET = "0".repeat(16);
 
+/** Joins the receipts of a request that has several keys. */
+export const RECEIPT_SEPARATOR = "+";
+
 type QueueOptions = Pick<AcquireOptions, "waitMs" | "holdMs" | "ticket">;
 
 /** Waits in the queue for quota, and reserves it until `settle`. */
 export async function reserve(scope: Scope, call: Call, options: QueueOptions): Promise<Outcome> {
+  const readings = splitReadings(call);
+  if (readings.length > 1) return reserveEach(scope, readings, options);
   // A reservation has one counter. Of several plans, that is the one with the lowest limit.
   const [request, ...others] = resolveRequest(scope, call);
   const { rule } = request;
@@ -60,6 +65,26 @@ export async function reserve(scope: Scope, call: Call, options: QueueOptions): 
   // Otherwise the position would stay in the owner's row for a minute.
   await release();
   return buildOutcome(rule, { ...verdict, ticket: undefined });
+}
+
+/** Reserves for all keys of a request, or for none. */
+async function reserveEach(scope: Scope, calls: readonly Call[], options: QueueOptions): Promise<Outcome> {
+  const outcomes: Outcome[] = [];
+  try {
+    // In a common order, two requests cannot each hold what the other waits for.
+    for (const call of calls.toSorted((a, b) => (a.key < b.key ? -1 : 1))) {
+      const outcome = await reserve(scope, call, options);
+      if (outcome.receipt === undefined) return outcome;
+      outcomes.push(outcome);
+    }
+  } finally {
+    if (outcomes.length < calls.length)
+      await Promise.allSettled(outcomes.map(({ receipt }) => settle(scope, receipt as string, 0)));
+  }
+  return {
+    ...combineOutcomes(outcomes),
+    receipt: outcomes.map(({ receipt }) => receipt).join(RECEIPT_SEPARATOR),
+  };
 }
 
 /** A concurrency limit stores `hold_max` as its window. */

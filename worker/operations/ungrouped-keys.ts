@@ -3,7 +3,8 @@
 import { withTimeout } from "../../platform/timer.ts";
 import { findUngroupedKey } from "../../shared/rules/supplied-key.ts";
 import { epochMs } from "../../shared/time.ts";
-import { READ_STATE, type Scope, sendToOwner } from "./call.ts";
+import { READ_STATE } from "../engine/owners/command.ts";
+import { type Scope, sendToOwner } from "./call.ts";
 import type { Counter } from "./counter.ts";
 
 /** A command is retried for 5 s, which is too long for a decision to wait in an outage. */

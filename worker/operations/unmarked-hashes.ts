@@ -2,9 +2,11 @@
  * The HTTP API and the service binding accept a client's hash without `by: "hash"`, as released. A key can have 32 hex
  * digits too, and it takes precedence. So a text is a hash only if no client has it as its key, and one has it as its hash.
  */
+
 import type { CommandAction, CommandResult } from "../../shared/protocol/commands.ts";
+import { READ_STATE } from "../engine/owners/command.ts";
 import { KEY_HASH_PATTERN } from "../engine/owners/named-key.ts";
-import { type Call, READ_STATE, type Scope, sendToOwner, type UnmarkedHashes } from "./call.ts";
+import { type Call, type Scope, sendToOwner, type UnmarkedHashes } from "./call.ts";
 import { listCandidates, rankUse } from "./candidates.ts";
 import { Counter } from "./counter.ts";
 

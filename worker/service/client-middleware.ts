@@ -68,7 +68,7 @@ export function createClientMiddleware(
       const body = hasFunctions ? peekRequestBody(request, undefined, router, context) : undefined;
       const invoke: Invoke | undefined =
         body &&
-        (async (index, rule) => {
+        (async (index, rule, reduced) => {
           if (index === AWAIT_BODY) return { value: !request.bodyUsed && (await body.text()) !== undefined };
           let isTooLarge = false;
           const watched = body.watch(() => {
@@ -77,9 +77,17 @@ export function createClientMiddleware(
           const isDenial = typeof rule !== "string";
           let value: unknown;
           try {
+            if (reduced && !functions[index]?.length) return {};
+            const other =
+              reduced &&
+              new Request(reduced.url, {
+                method: request.method,
+                headers: reduced.headers,
+                cf: request.cf,
+              } as RequestInit);
             value = await functions[index]?.(
-              context,
-              isDenial ? rule : { rule, request, env, ctx, body: watched },
+              other ? (router?.createContext?.(other, context) ?? other) : context,
+              isDenial ? rule : { rule, request: other ?? request, env, ctx, body: watched },
             );
             if (!(isDenial && value instanceof Response))
               return { value: encode(value), isRefused: value === REFUSE, isTooLarge };

@@ -53,8 +53,15 @@ export interface FunctionResult {
 /** The index that runs no function, but waits for the request's body. The value is true if the body can be read. */
 export const AWAIT_BODY = -1;
 
-/** @param argument the rule's name, or the result for `onDenied` */
-export type Invoke = (index: number, argument?: string | LimitResult) => Promise<FunctionResult>;
+/**
+ * @param argument the rule's name, or the result for `onDenied`
+ * @param reduced the request that the function gets instead of the real one (`preflight-key.ts`)
+ */
+export type Invoke = (
+  index: number,
+  argument?: string | LimitResult,
+  reduced?: Pick<RequestHead, "url" | "headers">,
+) => Promise<FunctionResult>;
 
 export interface Entry {
   readonly head: RequestHead;

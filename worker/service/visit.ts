@@ -40,6 +40,7 @@ export class Visit {
     throwDenial(_exception, denial) {
       throw new ThrownDenial(denial);
     },
+    createContext: (_request, visit) => visit,
     hasOwnCors: (visit) => visit.#entry.hasOwnCors === true,
   };
 
@@ -116,9 +117,11 @@ export class Visit {
 
   /** Runs one of the application's functions, and returns or throws what that did. */
   async invoke(index: number, argument: CallbackInfo | LimitResult): Promise<unknown> {
+    const request = "body" in argument ? argument.request : this.#request;
     const { value, response, isRefused, error, isException, isTooLarge } = await (this.#invoke as Invoke)(
       index,
       "body" in argument ? argument.rule : argument,
+      request === this.#request ? undefined : { url: request.url, headers: request.headers },
     );
     // The read fails here as it did there, so that the middleware applies its guard against padded bodies.
     if (isTooLarge && "body" in argument) await argument.body.text();

@@ -35,6 +35,10 @@ class LoggedAttributes implements RequestAttributes {
     return this.#parse().pathname;
   }
 
+  get rawPath(): string | undefined {
+    return this.#parse().rawPath;
+  }
+
   header(name: string): string | undefined {
     return getLoggedHeader(this.#entry, name) ?? undefined;
   }

@@ -4,7 +4,8 @@
  */
 
 import { compileMatcher } from "../../../shared/rules/match.ts";
-import { KeyExtractor, ParsedRequest } from "../../../shared/rules/request-key.ts";
+import { ParsedRequest } from "../../../shared/rules/parsed-request.ts";
+import { KeyExtractor } from "../../../shared/rules/request-key.ts";
 import { isCounted } from "../../../shared/rules/response-cost.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
 import type { DurationMs, EpochMs } from "../../../shared/time.ts";

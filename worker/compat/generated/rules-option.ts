@@ -229,9 +229,9 @@ export interface RuleOption {
   /**
    * The parts of a request that identify a client. Each combination of values has its own counter.
    *
-   * `"all"` gives all clients one shared counter. A part that has two different values, such as a cookie sent
-   * twice, counts as missing. Headers that normally contain commas, such as User-Agent, are one value. To
-   * count by a user id, pass the id as the key in your code.
+   * `"all"` gives all clients one shared counter. If a part has several values, such as a cookie sent twice,
+   * each is counted. Headers that normally contain commas, such as User-Agent, are one value. To count by a
+   * user id, pass the id as the key in your code.
    *
    * Expects a list of 1 to 8 unique parts (`"ip"`, `"header:NAME"`, `"cookie:NAME"`, `"query:NAME"`,
    * `"path"`, `"host"`, `"method"`, `"country"` or `"asn"`), or `["all"]`.

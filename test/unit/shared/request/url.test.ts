@@ -15,7 +15,7 @@ describe("parseHostAndPath", () => {
     // The previous URL's origin is cached, and is a prefix of this one.
     "https://example.com.example/",
     "http://localhost:8787/login?x=/y",
-    "https://a-b.example.workers.dev:443/api/v1/users@me/a.b~c;d=e,f!$&'()*+:g#h",
+    "https://a-b.example.workers.dev:443/api/v1/users@me/a.b~c;d=e,f!$&'()*+:g?#h",
     "https://example.com//a//b/",
     "http://127.0.0.1:8787/",
     "https://example.com:65535/",

@@ -203,7 +203,7 @@ describe("a plan", () => {
       [50],
       [10],
       [10],
-      [10],
+      [5, 50],
     ]);
     expect(getLimits({})).toEqual([10]);
   });
@@ -241,11 +241,15 @@ describe("a plan", () => {
     ["host", "a.example", { hostname: "a.example." }, 99],
     ["path", "/A/", { pathname: "/a" }, 99],
     ["path", "/Small", { pathname: "/small/" }, 99],
-    ["path", "/a", { pathname: "/a;%5c.." }, 10],
     ["method", "POST", { method: "POST" }, 99],
   ])("selected by %s with the name %s gives the request %j the limit %i", (by, name, request, limit) => {
     const rules = parseRule({ limits: { by, [name]: 99 } });
     expect(createTestMatcher(rules)(request).rules.map((rule) => rule.limit)).toEqual([limit]);
+  });
+
+  test("applies to each reading of a path", () => {
+    const match = createTestMatcher(parseRule({ limits: { by: "path", "/a": 99 } }));
+    expect(match({ pathname: "/a;%5c.." }).rules.map((rule) => rule.limit)).toEqual([10, 99]);
   });
 });
 

@@ -14,6 +14,12 @@ const getKeyText = (rule: Rule, request: TestRequest): string => {
   return new KeyExtractor(rule).getKeyText(attributes, new ClientAddress().read(attributes.client));
 };
 
+const listReadings = (part: string, request: TestRequest) =>
+  new KeyExtractor(parseTestRule({ key: [part] })).listReadings(
+    createAttributes(request),
+    new ClientAddress(),
+  );
+
 describe("all spellings of a value give the same key", () => {
   it.each<[string, string, TestRequest[]]>([
     [
@@ -89,18 +95,17 @@ describe("credentials in a key header", () => {
   });
 
   it.each([
-    ["x-api-key", "tok1, invented"],
-    ["x-api-key", "tok1, an invented text"],
-    ["x-access-token", "Bearer tok1, any text"],
-    ["authorization", "Bearer tok1, Bearer invented"],
-    ["authorization", 'Digest username="x", Bearer tok1'],
-    ["authorization", "Basic dXNl cjpwYQ=="],
-  ])("%s: %s has two values, so the IP address is the key", (name, value) => {
-    expect(getHeaderKey(name, value)).toBe("ip=203.0.113.9");
+    ["x-api-key", "tok1, invented", "tok1"],
+    ["x-api-key", "tok1, an invented text", "tok1"],
+    ["x-access-token", "Bearer tok1, any text", "Bearer tok1"],
+    ["authorization", "Bearer tok1, Bearer invented", "Bearer tok1"],
+    ["authorization", 'Digest username="x", Bearer tok1', "Bearer tok1"],
+    ["authorization", "Basic dXNl cjpwYQ==", "Basic dXNlcjpwYQ=="],
+  ])("%s: %s also counts as %s", (name, value, own) => {
     const request = { headers: { [name]: value } };
+    expect(listReadings(`header:${name}`, request)).toContain(`header:${name}=${own}`);
     const rules = ["skip", "deny"].map((missing) => parseTestRule({ key: [`header:${name}`], missing }));
-    expect(rules.map((rule) => createTestMatcher([rule])(request).indexes)).toEqual([[0], []]);
-    expect(createTestMatcher(rules.slice(1))(request).refusedBy).toBe(rules[1]);
+    expect(rules.map((rule) => createTestMatcher([rule])(request).indexes)).toEqual([[0], [0]]);
   });
 });
 
@@ -154,38 +159,25 @@ it("each part of a request is read once for all rules, because a client can make
 });
 
 describe("a key part with two different values, either of which the origin might use", () => {
-  const ambiguous: TestRequest[] = [{ query: "k=a&k=b" }, { query: "k=&k=b" }];
-
-  it('is replaced by the IP address if `missing` is "ip" or "skip", and rejected if it is "deny"', () => {
-    for (const request of ambiguous) {
-      for (const missing of ["ip", "skip"]) {
-        const rule = parseTestRule({ key: ["query:k"], missing });
-        expect(createTestMatcher([rule])(request).indexes).toEqual([0]);
-        expect(getKeyText(rule, request)).toBe("ip=203.0.113.9");
-      }
-      const strict = parseTestRule({ key: ["query:k"], missing: "deny" });
-      expect(createTestMatcher([strict])(request).refusedBy).toBe(strict);
-    }
+  it.each(["ip", "skip", "deny"])("is counted if `missing` is %s", (missing) => {
+    const match = createTestMatcher([parseTestRule({ key: ["query:k"], missing })]);
+    for (const query of ["k=a&k=b", "k=&k=b"]) expect(match({ query }).indexes).toEqual([0]);
   });
 
-  it("is replaced by the IP address if it is a cookie", () => {
-    const rule = parseTestRule({ key: ["cookie:sid"], missing: "skip" });
-    const request = { cookies: { sid: ["a", "b"] } };
-    expect([createTestMatcher([rule])(request).indexes, getKeyText(rule, request)]).toEqual([
-      [0],
-      "ip=203.0.113.9",
+  it("has a key for each value that is not empty", () => {
+    expect(listReadings("cookie:sid", { cookies: { sid: ["a", "", "b"] } })).toEqual([
+      "cookie:sid=a",
+      "cookie:sid=b",
     ]);
-    expect(createTestMatcher([rule])({}).isEmpty).toBe(true);
   });
 });
 
 it.each([
-  ["/login;%5c..", "/, or as /login if ; starts parameters and \\ is literal"],
-  ["/login;%5c../x7", "a different key for each x"],
-  ["/api%2f..;", "/, or as a path below /api if ; is literal"],
-])("the path %s, which can be read as %s, is replaced by the IP address in the key", (pathname) => {
-  const rule = parseTestRule({ key: ["path"] });
-  expect(getKeyText(rule, { pathname })).toBe("ip=203.0.113.9");
+  ["/login;%5c..", "/login"],
+  ["/login;%5c../x7", "/login/x7"],
+  ["/api%2f..;", "/api/..;"],
+])("the path %s also counts as %s", (pathname, reading) => {
+  expect(listReadings("path", { pathname })).toContain(`path=${reading}`);
   expect(
     createTestMatcher([parseTestRule({ key: ["path"], missing: "skip" })])({ pathname }).indexes,
   ).toEqual([0]);

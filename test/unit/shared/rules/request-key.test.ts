@@ -2,7 +2,8 @@
 
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { formatCustomKey, KeyExtractor, ParsedRequest } from "../../../../shared/rules/request-key.ts";
+import { ParsedRequest } from "../../../../shared/rules/parsed-request.ts";
+import { formatCustomKey, KeyExtractor } from "../../../../shared/rules/request-key.ts";
 import { resolveLookupKey } from "../../../../shared/rules/supplied-key.ts";
 import { cases } from "../../../length.ts";
 import { codePoint } from "../../support/code-point.ts";
@@ -179,7 +180,7 @@ describe("the cost of a request", () => {
     ["0.25e1", 3],
     ["0", 1],
     ["0x7", 1],
-    ["7, 1", 1],
+    ["7, 1", 7],
     ["٧", 1],
     ["seven", 1],
   ])("with %j in the cost header is %i", (header, expected) => {

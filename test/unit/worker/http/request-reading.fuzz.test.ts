@@ -6,7 +6,8 @@ import { escapeNonAscii } from "../../../../shared/request/path.ts";
 import { parseTrustedProxies } from "../../../../shared/request/proxies.ts";
 import { screenCall } from "../../../../shared/rules/allow-deny.ts";
 import { compileMatcher } from "../../../../shared/rules/match.ts";
-import { KeyExtractor, ParsedRequest } from "../../../../shared/rules/request-key.ts";
+import { ParsedRequest } from "../../../../shared/rules/parsed-request.ts";
+import { KeyExtractor } from "../../../../shared/rules/request-key.ts";
 import { parseRuleTable } from "../../../../shared/rules/rule.ts";
 import {
   isMisleadingKey,
