@@ -11,7 +11,7 @@ import { DEMO_PATH } from "../config/rule-forms.ts";
 import { readScopes, type Scope } from "../config/worker-config.ts";
 import { buildCostReport, type CostReport, DEFAULT_TRAFFIC_MIX, type TrafficMix } from "../cost/cost.ts";
 import { findRuleOptions } from "../source/rule-options.ts";
-import { buildSnippets, type Snippet } from "./additions.ts";
+import { type Addition, buildSnippets, type Snippet } from "./additions.ts";
 import { checkAnalytics } from "./config-warnings/analytics.ts";
 import { getAssetNotes, readServedAssets } from "./config-warnings/assets.ts";
 import { findBetterAuthWarnings } from "./config-warnings/better-auth.ts";
@@ -31,6 +31,7 @@ import {
   findCodeWarnings,
   findCustomDomainWarnings,
   findOldWranglerWarnings,
+  findRpcWarnings,
   findUnlimitedWarnings,
   findUnrunnableWarnings,
 } from "./config-warnings/unlimited.ts";
@@ -88,6 +89,8 @@ export interface CheckReport {
   readonly bindings: readonly LocatedBindingProblem[];
   /** Everything that must be added to the file, ready to paste. */
   readonly add: readonly Located<Snippet & { readonly at: ProblemPath }>[];
+  /** The values of `add`. They are not part of the output. */
+  readonly additions: readonly Addition[];
   /** Settings that are valid but may be unintended. */
   readonly warnings: readonly Located<Warning>[];
   /** Information that is useful before a deploy. */
@@ -238,9 +241,8 @@ export function checkConfigFile(source: ConfigFile, options: CheckOptions = {}):
     rules,
     problems,
     bindings,
-    add: buildSnippets(source, additions).map((block) =>
-      locate({ env: undefined }, source, { ...block, at: block.into }),
-    ),
+    add: locateSnippets(source, additions),
+    additions,
     warnings: [
       // A mistake in code is reported for the first environment that has it.
       ...removeRepeats(usageWarnings, ({ kind, rule, file, line, column }) => [
@@ -264,6 +266,7 @@ export function checkConfigFile(source: ConfigFile, options: CheckOptions = {}):
       ),
       ...[
         ...findUnlimitedWarnings(source, [...(scopes?.withoutRules ?? []), ...unboundPreviews]),
+        ...removeRepeats(checked.flatMap(findRpcWarnings)),
         ...findAssetsOnlyWarnings(checked),
         ...findUnusedVariableWarnings(code.sourceRules, checked),
         ...plugins.findProjectWarnings(checked),
@@ -307,16 +310,26 @@ export function checkConfigFile(source: ConfigFile, options: CheckOptions = {}):
 }
 
 /** Combines the reports on the main modules of one configuration. */
-export function mergeReports(reports: readonly CheckReport[], mix = DEFAULT_TRAFFIC_MIX): CheckReport {
+export function mergeReports(
+  source: ConfigFile,
+  reports: readonly CheckReport[],
+  mix = DEFAULT_TRAFFIC_MIX,
+): CheckReport {
   const merge = <T>(pick: (report: CheckReport) => readonly T[]): readonly T[] =>
     removeRepeats(reports.flatMap(pick));
-  const rules = merge((report) => report.rules);
+  // A script may run a deployment's rules with a second main module.
+  const rules = removeRepeats(
+    reports.flatMap((report) => report.rules),
+    ({ appliedBy: _, ...rule }) => rule,
+  );
+  const additions = merge((report) => report.additions);
   return {
     ok: reports.every(({ ok }) => ok),
     rules,
     problems: merge(({ problems }) => problems),
     bindings: merge(({ bindings }) => bindings),
-    add: merge(({ add }) => add),
+    add: locateSnippets(source, additions),
+    additions,
     warnings: merge(({ warnings }) => warnings),
     notes: merge(({ notes }) => notes),
     cost: buildCostReport(rules, mix),
@@ -331,6 +344,9 @@ function removeRepeats<T>(
   const keys = items.map((item) => JSON.stringify(identify(item)));
   return items.filter((_, index) => keys.indexOf(keys[index] as string) === index);
 }
+
+const locateSnippets = (source: ConfigFile, additions: readonly Addition[]): CheckReport["add"] =>
+  buildSnippets(source, additions).map((snippet) => ({ ...snippet, ...source.findPosition(snippet.into) }));
 
 const joinSnippets = (blocks: readonly Snippet[]): string => blocks.map(({ text }) => text).join("\n\n");
 

@@ -61,3 +61,6 @@ export const listSiblingConfigs = (file: string): readonly string[] =>
   listNamedConfigs(dirname(file)).filter(
     (other) => basename(other) !== basename(file) && /\.(?:toml|jsonc?)$/.test(other),
   );
+
+/** Matches the usual output directories of builds, and installed packages. */
+export const GENERATED_PATH: RegExp = /(?:^|\/)(?:\.[\w-]+|dist|build|out|target|node_modules)\//;

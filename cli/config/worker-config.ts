@@ -245,6 +245,12 @@ const readObjectBindings = (list: unknown, at: ProblemPath): readonly ObjectBind
 export const isCompatibilityDate = (value: unknown): value is string =>
   typeof value === "string" && new Date(value).toJSON()?.slice(0, 10) === value;
 
+/** From this compatibility date, a Worker can call Durable Objects and other Workers by RPC without a flag. */
+const RPC_SINCE = "2024-04-03";
+
+export const needsRpcFlag = ({ compatibilityDate: date, compatibilityFlags: flags }: Scope): boolean =>
+  isCompatibilityDate(date) && date < RPC_SINCE && !flags.includes("rpc");
+
 /** `ctx.exports` is enabled from this compatibility date, unless a flag overrides it. */
 const EXPORTS_SINCE = "2025-11-17";
 

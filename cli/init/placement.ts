@@ -5,7 +5,7 @@ import { isTable } from "../../shared/rules/rule-schema.ts";
 import { VARIABLE_TABLE } from "../../shared/rules/variable-table.ts";
 import type { ConfigFile } from "../config/config-file.ts";
 import { isFile, readManifest } from "../config/manifest.ts";
-import { listConfigsBelow } from "../config/project-files.ts";
+import { GENERATED_PATH, listConfigsBelow } from "../config/project-files.ts";
 import { getTool } from "../config/tool.ts";
 import { usesVitePlugin, VITE_PLUGIN } from "../config/vite.ts";
 import { type Config, readScopes } from "../config/worker-config.ts";
@@ -56,8 +56,6 @@ export function rejectPages(folder: string, config: Config = {}): void {
   );
 }
 
-/** Matches the usual output directories of builds, and installed packages. */
-const GENERATED_PATH = /(?:^|\/)(?:\.[\w-]+|dist|build|out|target|node_modules)\//;
 const SOURCE_EXTENSION = /\.(?:[cm]?[jt]s|[jt]sx)$/;
 
 /** Frameworks whose build supplies `main`, and ignores or overwrites the project's own. */

@@ -1,12 +1,15 @@
 /** Finds out whether the project's own scripts and build deploy something other than the configuration that was read. */
-import { dirname, join, relative, resolve } from "node:path";
+import { dirname, join, posix, relative, resolve } from "node:path";
+import type { ConfigFile } from "../config/config-file.ts";
 import { isFile, readManifest } from "../config/manifest.ts";
+import { listScriptCommands } from "../config/scripts.ts";
 import { VITE_PLUGIN } from "../config/vite.ts";
 import { readScopes } from "../config/worker-config.ts";
 import { findCfConfig, findWranglerConfig, isCfConfig } from "../config/wrangler-files.ts";
 import { readVitePluginMajor } from "../config/wrangler-version.ts";
 import { findPluginCalls } from "../source/vite-plugin.ts";
 import { getChild, getChildren, getName, unwrap } from "../syntax/syntax.ts";
+import { listScriptMains } from "./main-modules.ts";
 import { tryReadConfigFile } from "./workers.ts";
 
 interface Deployer {
@@ -47,7 +50,9 @@ export function findDeployDoubts(file: string): readonly DeployDoubt[] {
     unlimited.push(
       `version 2 of ${VITE_PLUGIN} does not read ${file}. Run npx cf migrate, or install ${VITE_PLUGIN}@1`,
     );
+  const source = isCfConfig(file) ? undefined : tryReadConfigFile(file);
   return [
+    ...(source === undefined ? [] : findScriptDoubts(source)),
     ...unlimited.map((text) => ({ isUnlimited: true, text })),
     ...vite.unknown.map((text) => ({ isUnlimited: false, text })),
   ];
@@ -74,19 +79,28 @@ function isUnlimitedCopy(other: string, file: string): boolean {
   );
 }
 
-const DEPLOY_COMMAND = /\bwrangler(?:@\S+)?\s+(?:deploy|versions\s+upload)\b([^&|;]*)/g;
-const CONFIG_FLAG = /\s(?:-c|--config)[\s=]+(?:"([^"]+)"|'([^']+)'|(\S+))/;
+function findScriptDoubts(source: ConfigFile): readonly DeployDoubt[] {
+  const scripts = Object.values(readManifest(dirname(source.file)).scripts).join("\n");
+  return listScriptMains(source).flatMap(({ command: { script }, scope, main, hasLimiter }) => {
+    const subject = `\`npm run ${script}\` runs ${main}`;
+    const advice =
+      scope.main === undefined ? "" : `. Remove it from the script, so that Wrangler uses ${scope.main}`;
+    if (hasLimiter === false) return { isUnlimited: true, text: `${subject}, which has no limiter${advice}` };
+    if (hasLimiter === true || typeof scope.main !== "string") return [];
+    // A script that names the configuration's module probably builds this one from it.
+    return {
+      isUnlimited: !scripts.includes(posix.normalize(scope.main)),
+      text: `${subject}, which is limited only if a script builds it from ${scope.main}`,
+    };
+  });
+}
 
 /** @param built the configuration that the build reads, and to whose output it redirects Wrangler */
 const listScriptDeployers = (folder: string, built: string | undefined): readonly Deployer[] =>
-  Object.entries(readManifest(folder).scripts).flatMap(([name, script]) =>
-    [...String(script).matchAll(DEPLOY_COMMAND)].flatMap(([, flags = ""]) => {
-      if (/--dry-run|-new-config\b/.test(flags)) return [];
-      const named = CONFIG_FLAG.exec(flags)?.slice(1).find(Boolean);
-      const config = named === undefined ? (built ?? findWranglerConfig(folder)) : resolve(folder, named);
-      return config === undefined ? [] : [{ name: `npm run ${name}`, config }];
-    }),
-  );
+  listScriptCommands(folder).flatMap(({ script, action, configs, cwd }) => {
+    const config = configs[0] ?? built ?? findWranglerConfig(cwd);
+    return action !== "deploy" || config === undefined ? [] : [{ name: `npm run ${script}`, config }];
+  });
 
 interface ViteOptions {
   /** The file that the option `configPath` names. */

@@ -46,7 +46,7 @@ export interface Project {
 
 /** Reads the code that an environment deploys. */
 export function readCode(source: ConfigFile, { main }: Scope): ReturnType<typeof addSourceRules> {
-  return addSourceRules(source.file, analyzeCode({ ...source, config: { main } }));
+  return addSourceRules(source.file, analyzeCode(source, main));
 }
 
 export function readProject(

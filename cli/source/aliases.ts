@@ -1,4 +1,4 @@
-/** Reads a project's import aliases: `imports` in package.json, and `paths` in its TypeScript configurations. */
+/** Reads a project's import aliases: `imports` in package.json, and `paths` and `baseUrl` in its TypeScript configurations. */
 import { readFileSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import { parse } from "jsonc-parser";
@@ -23,18 +23,30 @@ export function readAliases(folder: string): readonly Alias[] {
     ),
   );
   const aliases = toAliases(readManifest(root).imports, root);
-  // Iterating over a Set also visits the entries that are added during the loop.
-  for (const file of configs) {
-    if (!isFile(file)) continue;
-    const { compilerOptions, extends: bases } = Object(parse(readFileSync(file, "utf8")));
-    const { paths, baseUrl } = Object(compilerOptions);
-    const patterns = { ...(baseUrl !== undefined && { "*": "*" }), ...paths };
-    aliases.push(...toAliases(patterns, resolve(dirname(file), String(baseUrl ?? "."))));
-    for (const base of listStrings(bases))
-      configs.add(resolve(dirname(file), base.replace(/(?:\.json)?$/, ".json")));
-  }
+  for (const file of configs) aliases.push(...readPaths(file));
   const getPrefixLength = ({ pattern }: Alias): number => `${pattern}*`.indexOf("*");
   return aliases.sort((a, b) => getPrefixLength(b) - getPrefixLength(a));
+}
+
+/** `paths` are relative to `baseUrl`, which another file of the `extends` chain may set. */
+function readPaths(config: string): readonly Alias[] {
+  const files = new Set([config]);
+  const tables: { readonly paths: unknown; readonly folder: string }[] = [];
+  let root: string | undefined;
+  // Iterating over a Set also visits the entries that are added during the loop.
+  for (const file of files) {
+    if (!isFile(file)) continue;
+    const folder = dirname(file);
+    const { compilerOptions, extends: bases } = Object(parse(readFileSync(file, "utf8")));
+    const { paths, baseUrl } = Object(compilerOptions);
+    if (typeof baseUrl === "string") root ??= resolve(folder, baseUrl);
+    tables.push({ paths, folder });
+    for (const base of listStrings(bases)) files.add(resolve(folder, base.replace(/(?:\.json)?$/, ".json")));
+  }
+  return [
+    ...tables.flatMap(({ paths, folder }) => toAliases(paths, root ?? folder)),
+    ...(root === undefined ? [] : toAliases({ "*": "*" }, root)),
+  ];
 }
 
 /** An alias for an installed package names none of the project's own modules. */

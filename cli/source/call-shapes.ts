@@ -67,6 +67,17 @@ export class CallShapeReader {
     }
   }
 
+  /** Returns the shape of a request to the service binding, such as `{ rule, key }`. Its key is never a `Request`. */
+  readBindingRequest(name: string, request: NodePath): CallShape | undefined {
+    const has = this.#readOptions(request);
+    const isRefund = Number(this.#readCost(request)) < 0;
+    if (!["limit", "peek", "acquire"].includes(name) || isRefund) return undefined;
+    const key = this.#readKey(ifConstant(() => this.#reader.getProperty(request, "key")));
+    const countingMethod = name === "acquire" || has("holdMs") ? "reserve" : "limit";
+    const method = name === "peek" || this.#isFree(request) ? "peek" : countingMethod;
+    return buildShape(method, key === "unknown" ? "text" : key, has);
+  }
+
   /** Reads one rule's entry in `limitAll`, which is a key, an object with the key and options, or `undefined`. */
   #readEntry(entry: NodePath | undefined, hasShared: HasOption): CallShape | undefined {
     if (entry === undefined || getName(this.#resolve(entry)) === "undefined") return undefined;
@@ -88,8 +99,12 @@ export class CallShapeReader {
 
   /** True if the options have a cost of 0, with which `limit` works like `peek`. */
   #isFree(options: NodePath | undefined): boolean {
+    return this.#readCost(options) === 0;
+  }
+
+  #readCost(options: NodePath | undefined): unknown {
     const cost = options && ifConstant(() => this.#reader.getProperty(options, "cost"));
-    return cost !== undefined && ifConstant(() => this.#reader.evaluate(cost)) === 0;
+    return cost && ifConstant(() => this.#reader.evaluate(cost));
   }
 
   #readKey(expression: NodePath | undefined): KeyForm {

@@ -1,6 +1,6 @@
 /** Parses a module and inspects its imports, exports and top-level declarations. */
 import { type ParseResult, type ParserPlugin, parse } from "@babel/parser";
-import { getName, listNodes, type SyntaxNode } from "./syntax.ts";
+import { getName, listBoundNames, listNodes, type NodePath, type SyntaxNode } from "./syntax.ts";
 
 export type SyntaxTree = ParseResult;
 export type Statement = SyntaxTree["program"]["body"][number];
@@ -21,6 +21,8 @@ export const parseModule = (file: string, text: string): SyntaxTree =>
     ],
   });
 
+const toPath = (node: object): NodePath => ({ node: node as SyntaxNode, parent: undefined, module: "" });
+
 const isOnecountImport = (specifier: string): boolean => /^onecount(?:$|\/(?!client$))/.test(specifier);
 
 /**
@@ -32,13 +34,18 @@ export const getExportNames = ({ program }: SyntaxTree): readonly string[] =>
     if (statement.type === "ExportDefaultDeclaration") return ["default"];
     // The classes that this package exports are known without reading it.
     if (statement.type === "ExportAllDeclaration")
-      return isOnecountImport(statement.source.value) ? ["KeyOwner", "RegionHub"] : [];
+      return statement.exportKind !== "type" && isOnecountImport(statement.source.value)
+        ? ["KeyOwner", "RegionHub"]
+        : [];
     if (statement.type !== "ExportNamedDeclaration" || statement.exportKind === "type") return [];
     const { declaration } = statement;
     if (declaration?.type === "VariableDeclaration")
-      return declaration.declarations.flatMap(({ id }) => (id.type === "Identifier" ? id.name : []));
+      return declaration.declarations.flatMap(({ id }) => listBoundNames(toPath(id)));
     const declared = declaration?.type === "ClassDeclaration" ? [declaration.id?.name ?? ""] : [];
-    return [...declared, ...statement.specifiers.map((specifier) => getSpecifierName(specifier.exported))];
+    const values = statement.specifiers.filter(
+      (each) => each.type !== "ExportSpecifier" || each.exportKind !== "type",
+    );
+    return [...declared, ...values.map((specifier) => getSpecifierName(specifier.exported))];
   });
 
 export const getSpecifierName = (name: {
@@ -68,6 +75,6 @@ export const isDefaultExport = (statement: Statement): boolean =>
 
 /** Returns the names that a module declares or refers to in any scope. A new variable of another name shadows nothing. */
 export function listIdentifiers({ program }: SyntaxTree): ReadonlySet<string> {
-  const nodes = listNodes({ node: program as object as SyntaxNode, parent: undefined, module: "" });
+  const nodes = listNodes(toPath(program));
   return new Set(nodes.flatMap((path) => (path.node.type === "Identifier" ? getName(path) : [])));
 }

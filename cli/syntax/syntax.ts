@@ -57,7 +57,7 @@ export const includeWrappers = (path: NodePath): NodePath =>
   path.parent !== undefined && WRAPPER.test(path.parent.node.type) ? includeWrappers(path.parent) : path;
 
 /** Returns the names that a parameter or a destructuring pattern declares. */
-function listBoundNames(pattern: NodePath): readonly string[] {
+export function listBoundNames(pattern: NodePath): readonly string[] {
   if (pattern.node.type === "Identifier") return [getName(pattern)];
   return ["properties", "elements", "value", "left", "argument", "parameter"]
     .flatMap((field) => getChildren(pattern, field))

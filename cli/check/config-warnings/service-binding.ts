@@ -1,19 +1,31 @@
 /** Checks an application against the limiter that it calls through a service binding. */
-import { dirname, relative } from "node:path";
+import { dirname, resolve } from "node:path";
 import { quote } from "../../../shared/quote.ts";
 import { getConfiguredName } from "../../../shared/rules/rule.ts";
+import { listUnappliedFields } from "../../../shared/rules/unapplied-fields.ts";
 import type { ConfigFile } from "../../config/config-file.ts";
+import { listOwnCommands, listScriptCommands } from "../../config/scripts.ts";
+import { formatCommand } from "../../config/tool.ts";
 import { LIMITER_ENTRYPOINT, readScopes, type Scope } from "../../config/worker-config.ts";
+import { usesLimiter } from "../../project/main-modules.ts";
 import { analyzeCode, type CodeAnalysis, getModules } from "../../source/analysis.ts";
-import type { SourceModule } from "../../source/module.ts";
+import { type BindingCall, findBindingCalls } from "../../source/binding-calls.ts";
+import { hasExport } from "../../source/exports.ts";
 import { ModuleGraph } from "../../source/module-graph.ts";
-import { getChild, getChildren, getName, type NodePath, unwrap } from "../../syntax/syntax.ts";
 import type { CheckReport } from "../check.ts";
+import { findRpcWarnings } from "./unlimited.ts";
 
 type Warnings = CheckReport["warnings"];
+type Findings = Pick<CheckReport, "warnings" | "notes">;
 
-export const exportsEntrypoint = (code: CodeAnalysis): boolean =>
-  getModules(code).some((module) => /\bexport\s*\*|\bexport\b[^;]*\bRateLimiter\b/.test(module.code));
+export function exportsEntrypoint(code: CodeAnalysis): boolean {
+  const [main] = getModules(code);
+  return (
+    code.graph !== undefined &&
+    main !== undefined &&
+    hasExport(code.graph, main, LIMITER_ENTRYPOINT) !== false
+  );
+}
 
 export const servesClient = (code: CodeAnalysis): boolean =>
   getModules(code).some((module) => /\bserveLimiter\b/.test(module.code));
@@ -36,28 +48,31 @@ export interface CheckedLimiter {
   readonly source: ConfigFile;
   readonly code: CodeAnalysis;
   readonly report: CheckReport;
+  /** The main module of the application whose calls the report covers. */
+  readonly clientMain: unknown;
 }
 
 /** @param env the only environment to check */
-export function findServiceWarnings(
+export function checkService(
   site: ConfigFile,
-  { source, code, report }: CheckedLimiter,
+  { source, code, report, clientMain }: CheckedLimiter,
   env: string | undefined,
-): Warnings {
+): Findings {
   const scopes = readScopes(site.config);
   const [binding = ""] = scopes.flatMap(({ limiterService }) => limiterService?.binding ?? []);
   const warn = (file: string, text: string): Warnings => [
     { kind: "unlimited", rule: "RULES", field: "", text, file },
   ];
   // A framework loads modules that the main module does not import.
-  const { graph = new ModuleGraph(dirname(site.file)) } = analyzeCode(site);
+  const { graph = new ModuleGraph(dirname(site.file)) } = analyzeCode(site, clientMain);
   const modules = [...new Set([...graph.listBundled(), ...graph.listDeployable()])].filter(
     ({ path }) => !path.endsWith(".d.ts") && !/\.config\.\w+$/.test(path),
   );
   const callers = modules.filter(({ text }) => text.includes(binding));
   const hasClient = modules.some((module) => USES_CLIENT.test(module.code));
   const knowsAllRules = report.ok && code.sourceRules?.unreadable.length === 0;
-  const named = knowsAllRules ? callers.flatMap((module) => findRuleNames(module, binding)) : [];
+  const calls = callers.flatMap((module) => findBindingCalls(graph, module, binding));
+  const notes = [...getDevScriptNotes(site, source)];
   const readsErrorCodes = callers.some(({ text }) => ERROR_CODE.test(text));
   const checkErrorCodes = (file: string, scope: Scope, subject: string): Warnings =>
     readsErrorCodes && losesErrorCodes(scope)
@@ -78,26 +93,31 @@ export function findServiceWarnings(
     const target = readScopes(source.config).find(({ workerName }) => workerName === service);
     if (target === undefined)
       return warn(site.file, `${source.file} does not deploy ${quote(service)}, which ${subject} binds`);
-    const names = report.rules
-      .filter((rule) => rule.env === target.env && rule.previews !== true)
-      .map(getConfiguredName);
-    const unknownRules: Warnings = named
-      .filter((name) => names.length > 0 && !names.includes(getName(name)))
-      .map((name) => ({
-        kind: "unknown-rule",
-        rule: getName(name),
-        field: "",
-        text: `${quote(service)} has no such rule, so this call fails. It has ${[...new Set(names)].map(quote).join(", ")}`,
-        file: relative("", name.module),
-        ...(name.node.loc && { line: name.node.loc.start.line, column: name.node.loc.start.column + 1 }),
-      }));
+    const rules = report.rules.filter((rule) => rule.env === target.env && rule.previews !== true);
+    const isKnown = ({ rule }: BindingCall): boolean =>
+      rules.some((each) => getConfiguredName(each) === rule);
+    const findings = calls
+      .filter((call) => isKnown(call) || (knowsAllRules && rules.length > 0))
+      .map((call) => checkCall(call, service, rules, hasClient));
+    notes.push(...findings.flatMap((each) => each.notes));
+    // If no main module uses the limiter, a framework may load the modules that do.
+    const isBypassed =
+      scopes.some((other) => other.main !== scope.main && usesLimiter(site, other, other.main)) &&
+      usesLimiter(site, scope, scope.main) === false;
     return [
-      ...unknownRules,
+      ...findings.flatMap((each) => each.warnings),
+      ...(isBypassed
+        ? warn(
+            site.file,
+            `${subject} runs ${scope.main}, which does not use the limiter. Use connectLimiter there too`,
+          )
+        : []),
+      ...findRpcWarnings(scope).flatMap(({ text }) => warn(site.file, text)),
       ...checkErrorCodes(site.file, scope, subject),
       ...checkErrorCodes(source.file, target, quote(service)),
     ];
   };
-  return [
+  const warnings = [
     ...(exportsEntrypoint(code)
       ? []
       : warn(
@@ -118,28 +138,52 @@ export function findServiceWarnings(
         )),
     ...scopes.filter((scope) => env === undefined || scope.env === env).flatMap(checkScope),
   ];
+  return { warnings, notes };
 }
 
-/** Finds the rule names that are literals in calls such as `env.LIMITER.limit({ rule: "api", key })`. */
-const findRuleNames = (module: SourceModule, binding: string): readonly NodePath[] =>
-  module.listNodes().flatMap((call) => {
-    const [receiver] = getChildren(call, "callee")
-      .flatMap((callee) => getChildren(callee, "object"))
-      .map(unwrap);
-    if (receiver === undefined || getName(getChild(receiver, "property") ?? receiver) !== binding) return [];
-    return getChildren(call, "arguments").slice(0, 1).flatMap(readRuleNames);
-  });
-
-function readRuleNames(argument: NodePath): readonly NodePath[] {
-  const value = unwrap(argument);
-  if (value.node.type === "StringLiteral") return [value];
-  const fields = getChildren(value, "properties").filter((field) =>
-    /^(?:rule|all)$/.test(getName(getChild(field, "key"))),
+/**
+ * Reports an unknown rule, and the fields of a rule that cannot apply to the call.
+ * @param hasClient whether the application can have a middleware, for which such a field may be meant
+ */
+function checkCall(
+  { rule: name, location, shape }: BindingCall,
+  service: string,
+  rules: CheckReport["rules"],
+  hasClient: boolean,
+): Findings {
+  const subject = { rule: name, field: "", ...location };
+  const rule = rules.find((each) => getConfiguredName(each) === name);
+  if (rule === undefined) {
+    const names = [...new Set(rules.map(getConfiguredName))].map(quote).join(", ");
+    const text = `${quote(service)} has no such rule, so this call fails. It has ${names}`;
+    return { warnings: [{ kind: "unknown-rule", ...subject, text }], notes: [] };
+  }
+  const fields = shape === undefined ? [] : listUnappliedFields(rule, shape);
+  const inMiddleware = rule.appliedBy?.some(
+    ({ kind }) => kind === "middleware" || (kind === "unknown" && hasClient),
   );
+  const intended = fields.filter(({ field }) => inMiddleware && field !== "key");
+  return {
+    warnings: fields
+      .filter((field) => !intended.includes(field))
+      .map(({ problem }) => ({ kind: "unapplied-field", ...subject, text: problem })),
+    notes: intended.map(
+      ({ problem }) => `${location.file}:${location.line}: rule ${quote(name)}: ${problem}`,
+    ),
+  };
+}
+
+/** The limiter may run in another terminal, so this is only a note. */
+function getDevScriptNotes(site: ConfigFile, limiter: ConfigFile): readonly string[] {
+  const dev = listOwnCommands(site.file).find(({ action }) => action === "dev");
+  const isStarted = listScriptCommands(dirname(site.file)).some(
+    ({ action, configs, cwd }) =>
+      action === "dev" && (configs.includes(resolve(limiter.file)) || cwd === resolve(dirname(limiter.file))),
+  );
+  if (dev === undefined || isStarted) return [];
   return [
-    ...getChildren(value, "elements"),
-    ...fields.flatMap((field) => getChildren(field, "value")),
-  ].flatMap(readRuleNames);
+    `\`npm run ${dev.script}\` does not start ${limiter.file}. To limit local requests, also run: ${formatCommand(".", limiter.file, "dev")}`,
+  ];
 }
 
 /** For an application that binds a limiter, but creates another one in its code. Declaring a class there cannot be rolled back. */

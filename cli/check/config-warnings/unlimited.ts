@@ -5,9 +5,10 @@
 import { dirname } from "node:path";
 import { quote } from "../../../shared/quote.ts";
 import type { ConfigFile } from "../../config/config-file.ts";
+import { listOwnCommands } from "../../config/scripts.ts";
 import { getTool } from "../../config/tool.ts";
 import { usesVitePlugin } from "../../config/vite.ts";
-import type { Scope } from "../../config/worker-config.ts";
+import { needsRpcFlag, type Scope } from "../../config/worker-config.ts";
 import { isAtLeast, MIN_WRANGLER } from "../../config/wrangler-version.ts";
 import type { WarningCode } from "../../project/warning-codes.ts";
 import { type CodeAnalysis, getModules } from "../../source/analysis.ts";
@@ -25,7 +26,7 @@ export function findUnlimitedWarnings(
     const { env, isPreview, at, vars } = scope;
     // If environments have rules, the top level needs none, and is often never deployed. With cf and Vite, it is production.
     const isProduction = format === "cf" && usesVitePlugin(dirname(file));
-    if (env === undefined && !isPreview && !isProduction) return [];
+    if (env === undefined && !isPreview && !isProduction) return findTopLevelDeploys(file);
     const needed = [
       ...(vars.RULES === undefined ? ["RULES"] : []),
       ...(canReachOwner(scope) ? [] : ["KEY_OWNER"]),
@@ -35,6 +36,26 @@ export function findUnlimitedWarnings(
       : `the environment ${quote(env ?? "production")} is not rate limited. It inherits neither variables nor bindings, and needs its own ${needed.join(", ")}`;
     return [{ kind: "unlimited", rule: "RULES", field: "", text, at, ...(env !== undefined && { env }) }];
   });
+}
+
+/** Warns about scripts that deploy a top level without rules. With Vite, the build selects the environment instead. */
+const findTopLevelDeploys = (file: string): readonly Warning[] =>
+  (usesVitePlugin(dirname(file)) ? [] : listOwnCommands(file))
+    .filter(({ action, env }) => action === "deploy" && env === undefined)
+    .map(({ script }) => ({
+      kind: "unlimited",
+      rule: "RULES",
+      field: "",
+      text: `\`npm run ${script}\` deploys the top level, which has no rules. Add --env to the script, or add RULES to the top level`,
+      at: [],
+    }));
+
+/** Without RPC, a Worker can call neither the Durable Objects nor a limiter in another Worker. */
+export function findRpcWarnings(scope: Scope): readonly Warning[] {
+  const isDisabled = scope.compatibilityFlags.includes("no_rpc");
+  if (!isDisabled && !needsRpcFlag(scope)) return [];
+  const text = `the limiter needs RPC, which is off in ${scope.env === undefined ? "this Worker" : `the environment ${quote(scope.env)}`}. ${isDisabled ? "Remove the compatibility flag no_rpc" : "Add the compatibility flag rpc"}`;
+  return [{ kind: "unlimited", rule: "RULES", field: "", text, at: scope.compatibilityDateAt }];
 }
 
 /** Warns about rules in code that cannot be read, and about code that never calls a limiter. */

@@ -11,6 +11,7 @@ import { parseBoolean } from "../../../shared/rules/variables.ts";
 import { checkConfigFile, getRuleLists, type RuleList } from "../../check/check.ts";
 import { formatProblems } from "../../check/format.ts";
 import { findAdjacentRulesFile, readConfigFile } from "../../config/config-file.ts";
+import { readScopes } from "../../config/worker-config.ts";
 import { getDefaultConfigFile } from "../../config/wrangler-files.ts";
 import { analyzeCode } from "../../source/analysis.ts";
 import { addSourceRules } from "../../source/rules-in-code.ts";
@@ -59,7 +60,8 @@ export function findRules(
   const source = readConfigFile(path, env);
   if (source.rulesIn !== undefined && env !== undefined)
     fail(`--env ${env}: a rules file has no environments`);
-  const code = source.rulesIn === undefined ? addSourceRules(path, analyzeCode(source)) : undefined;
+  const main = readScopes(source.config).find((scope) => scope.env === env)?.main;
+  const code = source.rulesIn === undefined ? addSourceRules(path, analyzeCode(source, main)) : undefined;
   const unread = code?.files.length === 0 ? findAdjacentRulesFile(path) : undefined;
   const options = { env, code, unread };
   const lists = selectDeployedLists(getRuleLists(source, options), path);
