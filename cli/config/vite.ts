@@ -6,6 +6,9 @@ import { listEntries } from "./project-files.ts";
 
 export const VITE_PLUGIN = "@cloudflare/vite-plugin";
 
+/** The first version of the plugin that can leave an auxiliary Worker out of the build. */
+export const DEV_ONLY_SINCE = "1.39";
+
 const hasPluginInConfig = (folder: string, ...texts: string[]): boolean =>
   listEntries(folder).some(({ name }) => {
     const file = join(folder, name);

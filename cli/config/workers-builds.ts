@@ -12,13 +12,23 @@ export const isWorkerName = (name: unknown): name is string =>
 const formatRefusal = (name: string): string =>
   `Only a build of ${name} may upload this Worker. See Workers Builds in docs/operations/deployments.md of Onecount.`;
 
+/** Wrangler runs `build.command` for these commands too. An older version does not say which one runs. */
+const MAY_UPLOAD = "!['dev', 'types'].includes(process.env.WRANGLER_COMMAND) && ";
+
 /**
- * Returns a `build.command` that fails in another Worker's build. The Workers of environments have the name as their
- * prefix. The command names no file, because it runs in the user's working directory.
+ * Returns a `build.command` that stops an upload in another Worker's build. The Workers of environments have the
+ * name as their prefix. The command names no file, because it runs in the user's working directory.
  * @param name a valid name of a Worker, which no shell interprets
  */
 export const formatGuardCommand = (name: string): string =>
-  `node -e "if (process.env.${BUILD_NAME_VARIABLE}?.startsWith('${name}') === false) throw '${formatRefusal(name)}'"`;
+  `node -e "if (${MAY_UPLOAD}process.env.${BUILD_NAME_VARIABLE}?.startsWith('${name}') === false) throw '${formatRefusal(name)}'"`;
+
+/** Replaces the guard of 0.7.0, which stops every command. */
+export const updateGuardCommand = (command: string): string =>
+  command.replace(
+    `node -e "if (process.env.${BUILD_NAME_VARIABLE}`,
+    `node -e "if (${MAY_UPLOAD}process.env.${BUILD_NAME_VARIABLE}`,
+  );
 
 /** Returns the same guard for a configuration that is a program. */
 export const formatGuardStatement = (name: string): string =>

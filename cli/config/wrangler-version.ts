@@ -76,12 +76,12 @@ export function readWranglerVersion(folder: string): string | undefined {
 /** These packages read the configuration with their own copy of Wrangler. */
 const WRANGLER_USERS = [VITE_PLUGIN, "@cloudflare/vitest-pool-workers", "@cloudflare/vitest-plugin"];
 
-/** Returns the installed or the declared major version of Cloudflare's Vite plugin, if the project depends on it. */
-export function readVitePluginMajor(folder: string): number | undefined {
+/** Returns the installed or the declared version of Cloudflare's Vite plugin, if the project depends on it. */
+export function readVitePluginVersion(folder: string): string | undefined {
   const range = readManifest(folder).packages[VITE_PLUGIN];
   const installed = range === undefined ? undefined : findInstalledPackage(folder, VITE_PLUGIN);
   const [copy] = parseRange(VITE_PLUGIN, installed === undefined ? range : readManifest(installed).version);
-  return copy && Number.parseInt(copy.version, 10);
+  return copy?.version;
 }
 
 export interface WranglerCopy {

@@ -2,6 +2,8 @@
 import { dirname, relative, sep } from "node:path";
 import type { FileChange } from "../config/edit/files.ts";
 import { applyEdits } from "../config/edit/layout.ts";
+import { DEV_ONLY_SINCE } from "../config/vite.ts";
+import { isAtLeast, readVitePluginVersion } from "../config/wrangler-version.ts";
 import { findPluginCalls } from "../source/vite-plugin.ts";
 import { planListOption } from "./dashboard-edit.ts";
 
@@ -20,9 +22,13 @@ export function readViteConfig(folder: string, limiterFile: string): ViteConfig 
   const { file, text: before, calls } = found;
   const configPath = relative(dirname(file), limiterFile).split(sep).join("/");
   const [call, other] = calls;
-  const item = `{ configPath: ${JSON.stringify(configPath)} }`;
+  // Vite's build of the limiter would lack the guard for Workers Builds.
+  const item = `{ configPath: ${JSON.stringify(configPath)}, devOnly: true }`;
+  const hasDevOnly = isAtLeast(readVitePluginVersion(dirname(file)) ?? DEV_ONLY_SINCE, DEV_ONLY_SINCE);
   const edit =
-    call && other === undefined ? planListOption(before, call, "auxiliaryWorkers", item) : undefined;
+    call && other === undefined && hasDevOnly
+      ? planListOption(before, call, "auxiliaryWorkers", item)
+      : undefined;
   return {
     file,
     startsLimiter: before.includes(configPath),

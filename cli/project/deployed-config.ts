@@ -6,7 +6,7 @@ import { listScriptCommands } from "../config/scripts.ts";
 import { VITE_PLUGIN } from "../config/vite.ts";
 import { readScopes } from "../config/worker-config.ts";
 import { findCfConfig, findWranglerConfig, isCfConfig } from "../config/wrangler-files.ts";
-import { readVitePluginMajor } from "../config/wrangler-version.ts";
+import { isAtLeast, readVitePluginVersion } from "../config/wrangler-version.ts";
 import { findPluginCalls } from "../source/vite-plugin.ts";
 import { getChild, getChildren, getName, unwrap } from "../syntax/syntax.ts";
 import { listScriptMains } from "./main-modules.ts";
@@ -46,7 +46,7 @@ export function findDeployDoubts(file: string): readonly DeployDoubt[] {
         : `Run: npx --no-install onecount init --config ${other}`;
       return `\`${name}\` uses ${other}, which has no rate limits. ${advice}`;
     });
-  if (cfConfig === undefined && (readVitePluginMajor(folder) ?? 1) > 1)
+  if (cfConfig === undefined && isAtLeast(readVitePluginVersion(folder) ?? "1", "2"))
     unlimited.push(
       `version 2 of ${VITE_PLUGIN} does not read ${file}. Run npx cf migrate, or install ${VITE_PLUGIN}@1`,
     );

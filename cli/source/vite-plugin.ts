@@ -1,14 +1,16 @@
 /** Reads a Vite configuration's syntax tree. */
 
-import { dirname, join } from "node:path";
+import { dirname, join, resolve } from "node:path";
 import { listEntries } from "../config/project-files.ts";
 import { findViteRoot, VITE_PLUGIN } from "../config/vite.ts";
 import {
   findDeclaration,
   getChild,
+  getChildren,
   getImportedName,
   getName,
   getSpecifier,
+  listNodes,
   type NodePath,
 } from "../syntax/syntax.ts";
 import { ModuleGraph } from "./module-graph.ts";
@@ -29,6 +31,23 @@ export function findPluginCalls(folder: string): PluginCalls | undefined {
   const file = join(root, entry.name);
   const module = new ModuleGraph(dirname(file)).get(file);
   return { file, text: module.text, calls: module.listNodes().filter(isPluginCall) };
+}
+
+/** Returns the Vite configuration of the application in `folder`, if it also builds the Worker of `config`. */
+export function findAuxiliaryBuild(folder: string, config: string): string | undefined {
+  const { file = "", calls = [] } = findPluginCalls(folder) ?? {};
+  const getField = (object: NodePath, name: string): NodePath | undefined => {
+    const field = getChildren(object, "properties").find((each) => getName(getChild(each, "key")) === name);
+    return field && getChild(field, "value");
+  };
+  const isBuilt = (entry: NodePath): boolean => {
+    const devOnly = getField(entry, "devOnly");
+    return (
+      resolve(dirname(file), getName(getField(entry, "configPath"))) === resolve(config) &&
+      (devOnly === undefined || devOnly.node.value === false)
+    );
+  };
+  return calls.flatMap(listNodes).some(isBuilt) ? file : undefined;
 }
 
 function isPluginCall(call: NodePath): boolean {

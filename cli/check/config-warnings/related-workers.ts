@@ -3,9 +3,11 @@ import { quote } from "../../../shared/quote.ts";
 import { type ConfigFile, readConfigFile } from "../../config/config-file.ts";
 import { OBJECTS_FOLDER, PROXY_FOLDER } from "../../config/project-files.ts";
 import { getTool } from "../../config/tool.ts";
+import { DEV_ONLY_SINCE, VITE_PLUGIN } from "../../config/vite.ts";
 import { readScopes, type Scope } from "../../config/worker-config.ts";
 import { BUILD_NAME_VARIABLE, formatGuardCommand, isWorkerName } from "../../config/workers-builds.ts";
 import { findObjectsConfig, getObjectsWorker, getOrigin, readNeighbors } from "../../project/workers.ts";
+import { findAuxiliaryBuild } from "../../source/vite-plugin.ts";
 import type { Warning } from "../warnings.ts";
 
 /** Whether a Wrangler configuration in a subfolder of the application lacks the guard for Workers Builds. */
@@ -18,7 +20,14 @@ export const isUnguarded = (site: ConfigFile, { file, format, config }: ConfigFi
 /** @param limiter the Worker that has the application's rules, which may be the application itself */
 export function getUnguardedNotes(site: ConfigFile, limiter: ConfigFile): readonly string[] {
   const objects = findObjectsConfig(limiter);
-  return [limiter, ...(objects === undefined ? [] : [readConfigFile(objects)])]
+  const workers = [limiter, ...(objects === undefined ? [] : [readConfigFile(objects)])];
+  const viteNotes = workers.flatMap(({ file }) => {
+    const vite = file === site.file ? undefined : findAuxiliaryBuild(dirname(site.file), file);
+    return vite === undefined
+      ? []
+      : `Vite's build of ${file} has no guard, so Workers Builds could upload it over the application. Add devOnly: true to its entry in ${vite}, which needs ${VITE_PLUGIN} ${DEV_ONLY_SINCE} or later`;
+  });
+  const configNotes = workers
     .filter((other) => isUnguarded(site, other))
     .map(({ file, config }) => {
       const advice = [PROXY_FOLDER, OBJECTS_FOLDER].includes(basename(dirname(file)))
@@ -26,6 +35,7 @@ export function getUnguardedNotes(site: ConfigFile, limiter: ConfigFile): readon
         : `add this to its build.command: ${formatGuardCommand(String(config.name))}`;
       return `in Workers Builds, your application's build would upload ${file} over the application. To make such a build fail instead, ${advice}`;
     });
+  return [...configNotes, ...viteNotes];
 }
 
 export interface RelatedFindings {

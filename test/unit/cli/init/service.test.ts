@@ -86,10 +86,13 @@ it("gives the limiter the application's observability, and the flag that an olde
 });
 
 it.each([
-  ["cloudflare()", 'cloudflare({ auxiliaryWorkers: [{ configPath: "limiter/wrangler.json" }] })'],
+  [
+    "cloudflare()",
+    'cloudflare({ auxiliaryWorkers: [{ configPath: "limiter/wrangler.json", devOnly: true }] })',
+  ],
   [
     "cloudflare({ auxiliaryWorkers: [db] })",
-    'auxiliaryWorkers: [{ configPath: "limiter/wrangler.json" }, db]',
+    'auxiliaryWorkers: [{ configPath: "limiter/wrangler.json", devOnly: true }, db]',
   ],
   ["cloudflare(options)", undefined],
 ])("makes Vite start both Workers with %s, or prints a second command", async (plugin, edited) => {
