@@ -18,8 +18,8 @@ export const formatReplayHelp = (
 
 ${description}
 
-LOG              Access logs of any server or CDN, plain or compressed. Several files are merged by time.
-                 Use "-" for standard input.
+LOG              Access logs in one of the formats of docs/reference/access-logs.md, plain or compressed.
+                 Several files are merged by time. Use "-" for standard input.
 
 Options:
   --rules FILE   A Wrangler configuration or a rules file. The default is the configuration in this directory.

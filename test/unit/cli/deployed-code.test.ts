@@ -36,10 +36,10 @@ describe("a script that names a main module", () => {
         dev: `concurrently "wrangler dev ${main}" "tailwind --watch src/index.js"`,
         upload: `eslint src/index.js && npx wrangler@4 -c wrangler.json versions upload '${main}'`,
         twice: `wrangler deploy --dry-run --outfile out.js ${main}; wrangler deploy --script=${main}`,
-        nested: `(cd docs && wrangler deploy src/index.js) && wrangler deploy ${main}`,
+        nested: `(cd blog && wrangler deploy src/index.js) && wrangler deploy ${main}`,
         other: "wrangler deploy -c other.json src/index.js",
       });
-      write({ "docs/wrangler.json": { ...SHOP, name: "docs" } });
+      write({ "blog/wrangler.json": { ...SHOP, name: "blog" } });
       writeScripts(buildScripts("src/index.js"));
       expect((await init(...flags)).stdout).toContain("Rate limiting is set up");
       const { main } = readJson("wrangler.json");
