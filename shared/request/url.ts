@@ -17,7 +17,8 @@ const SEGMENT = "/(?!\\.)[\\w.~!$&'()*+,;=:@-]*";
  * unchanged.
  */
 const START = new RegExp(`^https?://([a-z\\d.-]*)(?::(?:${PORT}))?/`);
-const PATH = new RegExp(`(?:${SEGMENT})+(?=[?]|$)`, "y");
+/** The number of segments is bounded, because millions of them would overflow the stack. */
+const PATH = new RegExp(`(?:${SEGMENT}){1,1024}(?=[?]|$)`, "y");
 
 /**
  * The last origin that passed the checks, and its host. Most Workers serve one origin, so nearly all requests

@@ -116,4 +116,7 @@ it("reads values that repeat one pattern up to the platform's limit", { timeout 
 // A regular expression that repeats a group overflows its stack. Another Worker can send a request of this size.
 it.runIf(isFull)("reads values of millions of characters", { timeout }, () => {
   expect(escapeNonAscii("ő".repeat(9e6)).length).toBe(54e6);
+  expect(parseTarget({ url: `https://example.com${"/".repeat(9e6)}` } as Request)?.hostname).toBe(
+    "example.com",
+  );
 });
