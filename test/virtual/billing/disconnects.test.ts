@@ -9,6 +9,7 @@ const rules: Rules = {
   tokens: {
     match: { path: "/tokens" },
     limit: 100,
+    usage: true,
     window: "month",
     cost: { by: "response-header:x-tokens", hold: 10, max: 50 },
   },
@@ -88,12 +89,14 @@ describe.each(["createLimiter", "connectLimiter"])("with %s", (setup) => {
 
   it.each([
     ["the cost that its response reports", 5, 70],
+    ["the cost of a response just before the cancellation", 27, 70],
     ["the reserved cost if it is cancelled", 900, 90],
   ])("a request is charged %s", async (_, seconds, remaining) => {
     const { site, abandon, limiter } = await start(createWorker);
     await abandon(`/tokens?seconds=${seconds}`);
     await site.advance(5 * MINUTE);
     expect((await limiter.peek("tokens", IP)).remaining).toBe(remaining);
+    expect(await limiter.usage("tokens", IP)).toMatchObject({ allowed: 100 - remaining });
   });
 });
 

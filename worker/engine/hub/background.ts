@@ -28,6 +28,10 @@ export class Background implements WaitUntilContext {
     return this.#kind;
   }
 
+  makeBrief(): void {
+    this.#kind = "other";
+  }
+
   waitUntil(work: Promise<unknown>): void {
     this.#ctx.waitUntil(work);
   }
