@@ -47,7 +47,7 @@ const urls = await startWorkers({
 describe.each(["embedded", "client"] as const)("%s", (setup) => {
   const send = async (method: string, path: string, headers = {}): Promise<number> =>
     (
-      await sendOnWire(urls[setup], {
+      await sendOnWire(urls[setup] as string, {
         method,
         path,
         headers: { "CF-Connecting-IP": "192.0.2.1", ...headers },
