@@ -113,3 +113,12 @@ describe.each([
     expect(await post(create({ cost, costAfter: () => 1 }))).toEqual([200, 200, 429]);
   });
 });
+
+it("a body that breaks off is refused if the key function reads it", async () => {
+  const app = createWithLimiter({ key: async (body) => (await readPayload(body))?.account });
+  const body = new ReadableStream({
+    start: (controller) => controller.enqueue(new TextEncoder().encode('{"account":"ann"}')),
+    pull: (controller) => controller.error(new Error("The client has disconnected.")),
+  });
+  expect((await app.fetch("/", { method: "POST", body })).status).toBe(403);
+});

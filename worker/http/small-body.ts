@@ -54,7 +54,8 @@ function createSmallBody(getBytes: () => BodyBytes, getType?: () => string | nul
 
 export interface RequestBody extends SmallBody {
   /**
-   * Returns a view of the same body, which calls `onTooLarge` whenever one of its own reads fails because of the size.
+   * Returns a view of the same body, which calls `onTooLarge` whenever one of its own reads fails because of the size,
+   * or because the body breaks off.
    */
   watch(onTooLarge: () => void): SmallBody;
 }
@@ -76,7 +77,8 @@ export function peekRequestBody<Context>(
     if (cached !== undefined) source = await cached;
     else if (request.bodyUsed || request.body?.locked) return void onGone?.();
     if (Number(request.headers.get("Content-Length")) > SMALL_BODY_MAX) return TOO_LARGE;
-    return readBytes(source.body && (cached ? source : request.clone()).body);
+    // If a body breaks off, the runtime fails only this copy, and the handler can still read what has arrived.
+    return readBytes(source.body && (cached ? source : request.clone()).body).catch(() => TOO_LARGE);
   };
   const getType = (): string | null => source.headers.get("Content-Type");
   const watch = (onTooLarge?: () => void): SmallBody =>

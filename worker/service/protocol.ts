@@ -46,7 +46,7 @@ export interface FunctionResult {
   readonly error?: string;
   /** The error is an `HttpException` for the router's error handler. */
   readonly isException?: boolean;
-  /** The function tried to read a body above 64 KiB. */
+  /** The function tried to read a body above 64 KiB, or an incomplete one. */
   readonly isTooLarge?: boolean;
 }
 
