@@ -3,7 +3,7 @@
  * them to each isolate one by one, which takes a third of an isolate's startup time.
  */
 import { globSync } from "node:fs";
-import { join } from "node:path";
+import { join, normalize } from "node:path";
 import { build } from "esbuild";
 import type { Plugin } from "vitest/config";
 import { ROOT } from "../scripts/entries.ts";
@@ -54,7 +54,8 @@ export function bundled(mapsChunks: boolean): Plugin {
   const getFile = async (path: string): Promise<string | undefined> => {
     if (isWatching) return undefined;
     files ??= bundle();
-    return (await files).get(path);
+    // Vite's ids have slashes on Windows too.
+    return (await files).get(normalize(path));
   };
   return {
     name: "bundled",

@@ -32,3 +32,24 @@ jobs:
             package-lock.json
             website/package-lock.json
       - run: .ci/run
+
+  other-systems:
+    # Releases are tested on Linux only, as the README says.
+    if: github.ref_type != 'tag'
+    strategy:
+      fail-fast: false
+      matrix:
+        os: [windows-latest, macos-latest]
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v6
+        with:
+          node-version: 24
+          cache: npm
+      - run: npm ci
+      - run: npm start -- --help
+      - run: npm test

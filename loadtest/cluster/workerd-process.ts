@@ -52,7 +52,9 @@ export async function startWorkerd(options: WorkerdOptions): Promise<WorkerdProc
     stdio: ["ignore", "pipe", "pipe", "pipe"],
     env: options.env,
     // In its own process group, workerd does not receive Ctrl-C. The launcher does, and then stops workerd.
-    detached: true,
+    // Windows ends a child process with its parent, unless it is detached.
+    detached: process.platform !== "win32",
+    windowsHide: true,
   });
   const lastLines = captureOutput(child, options.onOutput);
   const ended = waitForExit(child, lastLines);
@@ -147,6 +149,8 @@ function rejectOnAbort(signal: AbortSignal, message: () => string): Promise<neve
  * waits on a pipe from this process, which the operating system then closes.
  */
 export function startGuard(pid: number, folder: string): { dismiss(): Promise<void> } {
+  // Windows needs no guard, and Git's shell there has other process ids.
+  if (process.platform === "win32") return { dismiss: () => Promise.resolve() };
   const script = 'read -r word || { kill -9 "$1"; rm -rf -- "$2"; }';
   const guard = spawn("sh", ["-c", script, "sh", String(pid), folder], {
     stdio: ["pipe", "ignore", "ignore"],

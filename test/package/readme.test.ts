@@ -7,10 +7,11 @@ import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
 import { isFull } from "../length.ts";
 import { findFreePorts } from "../ports.ts";
 import { type Block, findSectionBlocks, README } from "./docs.ts";
+import { bash, SHELLS, type Shell } from "./shells.ts";
 import { copyInstalledRepository, getStatuses, ROOT, run, startDevServer, startServer } from "./tools.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "onecount-readme-"));
-const repository = join(folder, "onecount");
+const repository = join(folder, "clone with spaces");
 beforeAll(() => copyInstalledRepository(repository));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
@@ -19,13 +20,14 @@ const lines = (block: Block | undefined): readonly string[] => code(block).trim(
 const languages = (blocks: readonly Block[]): readonly string[] => blocks.map(({ language }) => language);
 
 /** Runs a shell script that must succeed, and returns its output. */
-async function runScript(cwd: string, script: string): Promise<string> {
-  const result = await run(cwd, "sh", "-ec", script);
+async function runScript(cwd: string, script: string, shell: Shell = bash): Promise<string> {
+  const result = await run(cwd, ...shell(script));
   expect(result).toMatchObject({ code: 0 });
   return result.stdout.trim();
 }
 
-it("the README's demo starts a cluster that responds as shown", async () => {
+it.for(SHELLS)("in $name, the README's demo responds as shown", async ({ shell, isInstalled }, { skip }) => {
+  skip(!isInstalled, "this shell is not installed");
   const blocks = findSectionBlocks(README, "Run the demo");
   expect(languages(blocks)).toEqual(["sh"]);
   const [loop] = blocks;
@@ -36,12 +38,12 @@ it("the README's demo starts a cluster that responds as shown", async () => {
   expect(opening).toContain("```sh\nnpm ci && npm start\nnpm ci && npm test\n```");
 
   const port = await findFreePorts(5);
-  const cluster = await startServer(repository, "npm", "start", "--", "--port", `${port}`);
+  const cluster = await startServer(repository, ...shell(`npm start -- --port ${port}`));
   onTestFinished(cluster.stop);
   const script = code(loop)
     .replace(":8788/", `:${port + 1}/`)
     .replace(":8791/", `:${port + 4}/`);
-  expect((await runScript(folder, script)).replace(" \n", "\n")).toBe(code(expected).trim());
+  expect((await runScript(folder, script, shell)).replace(" \n", "\n")).toBe(code(expected).trim());
 });
 
 it.runIf(isFull)("`npm test` runs in a copy without history or builds", async () => {

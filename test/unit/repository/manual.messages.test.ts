@@ -1,11 +1,13 @@
 /** Checks that the page of log events and warnings has a heading for each code in the source, and no others. */
+
 import { globSync, readFileSync } from "node:fs";
 import { join } from "node:path";
+import { fileURLToPath } from "node:url";
 import { expect, it } from "vitest";
 import { WARNING_CODES } from "../../../cli/project/warning-codes.ts";
 import { MESSAGES_PAGE } from "../../../shared/log-events.ts";
 
-const ROOT = new URL("../../..", import.meta.url).pathname;
+const ROOT = fileURLToPath(new URL("../../..", import.meta.url));
 const read = (file: string): string => readFileSync(join(ROOT, file), "utf8");
 
 /** Finds the string literals, and the unions of them, that directly follow `prefix`. */

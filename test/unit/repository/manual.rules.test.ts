@@ -1,6 +1,8 @@
 /** Readers copy the documentation's rules and configuration as they are, so each block has to be valid and safe. */
+
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
+import { fileURLToPath } from "node:url";
 import { parse as parseScript } from "@babel/parser";
 import { Ajv } from "ajv";
 import { type ParseError, parse as parseJsonc } from "jsonc-parser";
@@ -12,7 +14,7 @@ import { findCodeBlocks, listPages } from "../../../scripts/markdown.ts";
 import { parseRules } from "../../../shared/rules/rule.ts";
 import { parseLimiterRules } from "../../../shared/rules/rule-sources.ts";
 
-const ROOT = new URL("../../..", import.meta.url).pathname;
+const ROOT = fileURLToPath(new URL("../../..", import.meta.url));
 const read = (file: string): string => readFileSync(join(ROOT, file), "utf8");
 
 const BLOCKS = listPages(ROOT).flatMap((page) =>

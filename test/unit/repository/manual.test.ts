@@ -1,14 +1,16 @@
 /** Checks that the links, paths and commands in the documentation exist, and that its samples are safe to copy. */
+
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
+import { fileURLToPath } from "node:url";
 import { describe, expect, it } from "vitest";
 import { findDeadLinks, listPages, removeCodeBlocks } from "../../../scripts/markdown.ts";
 
-const ROOT = new URL("../../..", import.meta.url).pathname;
+const ROOT = fileURLToPath(new URL("../../..", import.meta.url));
 const listFiles = (folder: string, extension: string): string[] =>
   readdirSync(join(ROOT, folder), { recursive: true, encoding: "utf8" })
     .filter((file) => file.endsWith(extension) && !/node_modules|\.wrangler/.test(file))
-    .map((file) => join(folder, file));
+    .map((file) => join(folder, file).replaceAll("\\", "/"));
 const read = (file: string): string => readFileSync(join(ROOT, file), "utf8");
 
 const MANUAL = ["README.md", ...listFiles("docs", ".md")];

@@ -1,10 +1,12 @@
 /** `npm run rules` converts rules.toml into the rules.json that the Worker bundles. It writes nothing if a rule is invalid. */
+
 import { execFileSync, spawnSync } from "node:child_process";
 import { existsSync, readFileSync } from "node:fs";
+import { fileURLToPath } from "node:url";
 import { beforeEach, expect, it } from "vitest";
 import { enterProject, write } from "../../temp-project.ts";
 
-const SCRIPT = new URL("../../../../cli/check/rules-file.ts", import.meta.url).pathname;
+const SCRIPT = fileURLToPath(new URL("../../../../cli/check/rules-file.ts", import.meta.url));
 beforeEach(enterProject);
 
 it("writes the rules of rules.toml to rules.json", () => {

@@ -143,7 +143,7 @@ describe("another configuration", () => {
 
   it.runIf(process.platform === "linux")("in a monorepo is chosen on a terminal", () => {
     write(MONOREPO);
-    const command = `${process.execPath} ${fileURLToPath(new URL("../../../../cli/main.ts", import.meta.url))} init --dry-run`;
+    const command = `"${process.execPath}" "${fileURLToPath(new URL("../../../../cli/main.ts", import.meta.url))}" init --dry-run`;
     const env = { ...process.env, CI: "" };
     const { stdout } = spawnSync("script", ["-qec", command, "/dev/null"], {
       input: "2\n",

@@ -139,7 +139,7 @@ export default limiter.protect({
     "is changed on a terminal only if the user confirms: the answer is %j",
     async (answer, message, isWritten) => {
       write(PLAIN);
-      const command = `${process.execPath} ${COMMAND} init`;
+      const command = `"${process.execPath}" "${COMMAND}" init`;
       const env = { ...process.env, CI: "" };
       const prompt = "Write these changes? [Y/n]";
       const terminal = spawn("script", ["-qec", command, "/dev/null"], { env, timeout: 100_000 });

@@ -1,6 +1,8 @@
 /** Fuzzes the line reader, which must never throw, and never invent a client or a time. */
+
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
+import { fileURLToPath } from "node:url";
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import type { LogEntry } from "../../../../../cli/traffic/logs/entry.ts";
@@ -9,7 +11,7 @@ import { splitRow } from "../../../../../cli/traffic/logs/table.ts";
 import { cases } from "../../../../length.ts";
 import { codePoint } from "../../../support/code-point.ts";
 
-const FOLDER = new URL("samples", import.meta.url).pathname;
+const FOLDER = fileURLToPath(new URL("samples", import.meta.url));
 const LINES = readdirSync(FOLDER).flatMap((name) =>
   readFileSync(join(FOLDER, name), "utf8").trimEnd().split("\n"),
 );

@@ -1,12 +1,14 @@
 /** A sample log of each format. Every sample contains the same three requests. */
+
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
+import { fileURLToPath } from "node:url";
 import { gzipSync } from "node:zlib";
 import { describe, expect, test } from "vitest";
 import type { LogEntry } from "../../../../../cli/traffic/logs/entry.ts";
 import { readText } from "./read-text.ts";
 
-const FOLDER = new URL("samples", import.meta.url).pathname;
+const FOLDER = fileURLToPath(new URL("samples", import.meta.url));
 const FILES = readdirSync(FOLDER);
 const readSample = (name: string) => readFileSync(join(FOLDER, name));
 
