@@ -2,6 +2,7 @@
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { NO_HISTORY, RELEASE, RELEASE_0_1, releasedSource } from "../../loadtest/tools/released.ts";
+import { countAllowed } from "../count-allowed.ts";
 import {
   BASE_RULE,
   cleanUpAfterAll,
@@ -29,15 +30,8 @@ const [BANNED, LOWERED, RAISED, COUNTED, IMPORTED] = [1, 2, 3, 4, 5].map((host) 
   ...[string, string, string, string, string],
 ];
 
-async function countAllowed(isolate: Isolate, ip: string, count: number): Promise<number> {
-  let allowed = 0;
-  for (let sent = 0; sent < count; sent += 1) {
-    const { status } = await isolate.visit("/api", ip);
-    expect([200, 429]).toContain(status);
-    allowed += Number(status === 200);
-  }
-  return allowed;
-}
+const countAllowedAt = (isolate: Isolate, ip: string, count: number): Promise<number> =>
+  countAllowed(count, () => isolate.visit("/api", ip));
 
 const waitForKeys = (deployment: Deployment, list: "blocks" | "overrides", ips: readonly string[]) =>
   until(`the ${list} of ${ips}`, async () => {
@@ -67,7 +61,7 @@ describe.skipIf(!hasHistory)("bans and overrides", () => {
       for (const ip of [BANNED, LOWERED])
         expect((await upgraded.runCli(["inspect", "api", ip])).code).toBe(0);
       // A client that reaches its owner needs no `inspect`.
-      expect(await countAllowed(await upgraded.takeConnectedIsolate(), COUNTED, 6)).toBe(
+      expect(await countAllowedAt(await upgraded.takeConnectedIsolate(), COUNTED, 6)).toBe(
         release === RELEASE ? 4 : 0,
       );
       await waitForKeys(upgraded, "blocks", [BANNED, COUNTED]);
@@ -79,9 +73,9 @@ describe.skipIf(!hasHistory)("bans and overrides", () => {
 
       const restarted = await deploy({ ...options, isolates: 1 });
       const isolate = await restarted.takeConnectedIsolate();
-      expect(await Promise.all([BANNED, COUNTED, LOWERED].map((ip) => countAllowed(isolate, ip, 4)))).toEqual(
-        [0, 0, 1],
-      );
+      expect(
+        await Promise.all([BANNED, COUNTED, LOWERED].map((ip) => countAllowedAt(isolate, ip, 4))),
+      ).toEqual([0, 0, 1]);
       await stop(restarted);
     },
   );
@@ -94,9 +88,9 @@ describe.skipIf(!hasHistory)("bans and overrides", () => {
     await mixed.client.override("api", RAISED, 12, "forever");
     await mixed.client.importEntries({ blocks: [{ rule: "api", key: IMPORTED, until: "forever" }] });
     const oldWorker = await mixed.takeConnectedIsolate();
-    expect(await countAllowed(oldWorker, BANNED, 3)).toBe(0);
-    expect(await countAllowed(oldWorker, RAISED, 10)).toBe(10);
-    expect(await countAllowed(oldWorker, COUNTED, 9)).toBe(8);
+    expect(await countAllowedAt(oldWorker, BANNED, 3)).toBe(0);
+    expect(await countAllowedAt(oldWorker, RAISED, 10)).toBe(10);
+    expect(await countAllowedAt(oldWorker, COUNTED, 9)).toBe(8);
     expect((await oldWorker.api("block", { rule: "api", key: LOWERED, seconds: 3_600 })).status).toBe(200);
     await waitForKeys(mixed, "blocks", [BANNED, LOWERED, IMPORTED]);
     await stop(mixed);
@@ -108,10 +102,10 @@ describe.skipIf(!hasHistory)("bans and overrides", () => {
     expect(await inspect(RAISED)).toMatchObject({ count: 10, limit: 12 });
     expect(await inspect(COUNTED)).toMatchObject({ count: 8 });
     expect(new Date((await inspect(IMPORTED)).blockedUntil).getUTCFullYear()).toBe(9999);
-    expect(await countAllowed(newWorker, BANNED, 3)).toBe(0);
+    expect(await countAllowedAt(newWorker, BANNED, 3)).toBe(0);
     for (const ip of [BANNED, IMPORTED]) {
-      await countAllowed(rolledBack, ip, 5);
-      expect(await countAllowed(rolledBack, ip, 3)).toBe(0);
+      await countAllowedAt(rolledBack, ip, 5);
+      expect(await countAllowedAt(rolledBack, ip, 3)).toBe(0);
     }
     // Today's Worker tells the operator to wait for the objects' upgrade.
     expect((await newWorker.api("block", { rule: "api", key: COUNTED, seconds: "forever" })).status).toBe(
@@ -128,9 +122,9 @@ describe.skipIf(!hasHistory)("bans and overrides", () => {
     await upgraded.api("inspect", { rule: "api", key: BANNED });
     await waitForKeys(upgraded, "blocks", [LOWERED, IMPORTED]);
     const isolate = await upgraded.takeConnectedIsolate();
-    expect(await Promise.all([BANNED, RAISED, IMPORTED].map((ip) => countAllowed(isolate, ip, 3)))).toEqual([
-      3, 2, 0,
-    ]);
+    expect(await Promise.all([BANNED, RAISED, IMPORTED].map((ip) => countAllowedAt(isolate, ip, 3)))).toEqual(
+      [3, 2, 0],
+    );
     await stop(upgraded);
   });
 });

@@ -3,6 +3,7 @@ import { join } from "node:path";
 import type { Plugin } from "esbuild";
 import { describe, expect, it, vi } from "vitest";
 import { ENTRIES, ROOT } from "../../scripts/entries.ts";
+import { countAllowed } from "../count-allowed.ts";
 import { POPS } from "./clusters.ts";
 import { startWorkers } from "./workers.ts";
 
@@ -84,26 +85,22 @@ const urls = await startWorkers(Object.fromEntries(POPS.map((pop) => [pop, worke
 });
 
 /** Sends requests to the POPs in turn, and counts the allowed ones. */
-async function countAllowed(
+const countAllowedOn = (
   path: string,
   requests: number,
   getHeaders: (index: number) => NonNullable<RequestInit["headers"]>,
-): Promise<number> {
-  const statuses: number[] = [];
-  for (let index = 0; index < requests; index += 1) {
+): Promise<number> =>
+  countAllowed(requests, async (index) => {
     const response = await fetch(`${urls[POPS[index % POPS.length] ?? ""]}/${path}`, {
       headers: getHeaders(index),
     });
     await response.arrayBuffer();
-    statuses.push(response.status);
-  }
-  expect(statuses.filter((status) => status !== 200 && status !== 429)).toEqual([]);
-  return statuses.filter((status) => status === 200).length;
-}
+    return response;
+  });
 
 describe.each(["hono", "itty"])("%s at four POPs", (framework) => {
   const asUser = (order: string, plan: string | number) =>
-    countAllowed(`${framework}-${order}`, plan === "free" ? 8 : 54, () => ({
+    countAllowedOn(`${framework}-${order}`, plan === "free" ? 8 : 54, () => ({
       Authorization: JSON.stringify({ id: `user ${plan}`, plan }),
       "CF-Connecting-IP": order === "forgotten" && plan === "free" ? "192.0.2.2" : "192.0.2.1",
     }));
@@ -140,7 +137,7 @@ it("a limit from code takes precedence over a temporary rule change, even if it 
       const { headers } = await fetch(`${url}/changed`, { method: "HEAD", headers: as(crypto.randomUUID()) });
       expect(headers.get("RateLimit-Policy")).toContain(";q=2;");
     }, 20_000);
-  expect(await countAllowed("changed", 8, () => as("ann", 5))).toBe(5);
+  expect(await countAllowedOn("changed", 8, () => as("ann", 5))).toBe(5);
 });
 
 describe("behind trusted proxies", () => {
@@ -160,7 +157,7 @@ describe("behind trusted proxies", () => {
   it("an untrusted client gets no new quota from six formats of X-Forwarded-For", async () => {
     const getHeaders = (index: number) =>
       buildHeaders("192.0.2.9", FORMATS[index % FORMATS.length]?.(`203.0.113.${index}`) ?? []);
-    expect(await countAllowed("proxied", 18, getHeaders)).toBe(5);
+    expect(await countAllowedOn("proxied", 18, getHeaders)).toBe(5);
   });
 
   it.each([
@@ -170,7 +167,7 @@ describe("behind trusted proxies", () => {
     "each client behind %s has its own quota, whatever it prepends to X-Forwarded-For",
     async (proxy, first) => {
       const visits = FORMATS.map((format, visitor) =>
-        countAllowed("proxied", 7, (index) =>
+        countAllowedOn("proxied", 7, (index) =>
           buildHeaders(proxy, [`192.0.2.${index}`, ...format(`203.0.113.${first + visitor}`)]),
         ),
       );

@@ -13,6 +13,7 @@ import { NO_HISTORY, RELEASE, RELEASE_0_1, releasedSource } from "../../loadtest
 import { getListTag } from "../../shared/protocol/manual-state.ts";
 import { SCHEMA } from "../../shared/protocol/schema.ts";
 import { getWindowBound } from "../../shared/rules/bound.ts";
+import { countAllowed } from "../count-allowed.ts";
 import { isFull } from "../length.ts";
 import { callApi, fetchMetrics, keyPath, waitForAllPops } from "./api-client.ts";
 import { getOwnerState, newAddress, send, until } from "./client.ts";
@@ -49,15 +50,8 @@ const RULES = [
 let cluster: Cluster;
 
 /** Sends `count` sequential requests to the POPs in turn. Returns how many were allowed. */
-async function countAllowed(path: string, ip: string, count: number): Promise<number> {
-  let allowed = 0;
-  for (let sent = 0; sent < count; sent += 1) {
-    const { status } = await send(cluster, POPS[sent % 4] ?? "", path, ip);
-    expect([200, 429]).toContain(status);
-    if (status === 200) allowed += 1;
-  }
-  return allowed;
-}
+const countAllowedOn = (path: string, ip: string, count: number): Promise<number> =>
+  countAllowed(count, (index) => send(cluster, POPS[index % 4] ?? "", path, ip));
 
 /** These tests run in parallel, because each has its own client and mostly waits. */
 const CONCURRENT = { concurrent: true };
@@ -77,16 +71,16 @@ function testCounting(): void {
     ["/quiet", 0],
     ["/leased", 2],
   ])("%s: local decisions stay within the maximum overshoot", CONCURRENT, async (path, grace) => {
-    const allowed = await countAllowed(path, newAddress(), 2 * LIMIT);
+    const allowed = await countAllowedOn(path, newAddress(), 2 * LIMIT);
     expect(allowed).toBeLessThanOrEqual(getWindowBound({ limit: LIMIT, threshold: 4, grace, sources: 4 }));
     expect(allowed).toBeGreaterThanOrEqual(LIMIT - grace);
   });
 
   it("an owner that crashes keeps its grants, and its block reaches every POP", CONCURRENT, async () => {
     const ip = newAddress();
-    expect(await countAllowed("/exact", ip, 12)).toBe(12);
+    expect(await countAllowedOn("/exact", ip, 12)).toBe(12);
     await cluster.fault({ kill: "owner", rule: "exact", key: `ip=${ip}` });
-    expect(await countAllowed("/exact", ip, 12)).toBe(LIMIT - 12);
+    expect(await countAllowedOn("/exact", ip, 12)).toBe(LIMIT - 12);
     await waitForAllPops(cluster, ip, "block");
   });
 }
@@ -109,10 +103,10 @@ async function createClients(): Promise<KnownClient[]> {
   const override = await callApi(cluster, "PUT", keyPath("overrides", "exact", raised), limit);
   expect([block.status, override.status]).toEqual([200, 200]);
   const allowed = [
-    countAllowed("/exact", full, LIMIT + 1),
-    countAllowed("/exact", halfway, 12),
-    countAllowed("/exact", raised, LIMIT),
-    countAllowed("/banning", penalized, LIMIT + 1),
+    countAllowedOn("/exact", full, LIMIT + 1),
+    countAllowedOn("/exact", halfway, 12),
+    countAllowedOn("/exact", raised, LIMIT),
+    countAllowedOn("/banning", penalized, LIMIT + 1),
   ];
   expect(await Promise.all(allowed)).toEqual([LIMIT, 12, LIMIT, LIMIT]);
   return [
@@ -145,19 +139,19 @@ async function runCommands(pop: string): Promise<void> {
   const done = (account: object) => ({ status: 200, body: { accounts: [account] } });
   const block = keyPath("blocks", "exact", ip);
   // A request that was granted within REVOKE_TIMEOUT still counts after `unblock`, so these come first.
-  expect([await countAllowed("/exact", ip, 4), await countAllowed("/exact", reset, 4)]).toEqual([4, 4]);
+  expect([await countAllowedOn("/exact", ip, 4), await countAllowedOn("/exact", reset, 4)]).toEqual([4, 4]);
   const decision = { admitted: true, remaining: LIMIT - 4 };
   const peek = await call("POST", "/v1/peek", { rule: "exact", key: ip });
   expect(peek).toMatchObject({ status: 200, body: { decision } });
   expect(await call("PUT", block, { seconds: HOUR_S })).toMatchObject(done({ count: 4 }));
-  expect(await countAllowed("/exact", ip, 4)).toBe(0);
+  expect(await countAllowedOn("/exact", ip, 4)).toBe(0);
   // If both the Worker and the owner run the earlier release, the counter is kept.
   const isNew = !OLDER.includes(pop);
   expect(await call("DELETE", block)).toMatchObject(done({ blockedUntil: null, ...(isNew && { count: 0 }) }));
-  await until("the client to be allowed again", async () => (await countAllowed("/exact", ip, 4)) === 4);
+  await until("the client to be allowed again", async () => (await countAllowedOn("/exact", ip, 4)) === 4);
   // By now, the isolates have reported all requests of this client.
   expect(await call("DELETE", keyPath("keys", "exact", reset))).toMatchObject(done({ count: 0 }));
-  expect(await countAllowed("/exact", reset, LIMIT + 2)).toBe(LIMIT);
+  expect(await countAllowedOn("/exact", reset, LIMIT + 2)).toBe(LIMIT);
 }
 
 for (const commit of RELEASES)
@@ -232,7 +226,7 @@ function testRelease(commit: string): void {
       if (objects === undefined) for (const ip of storedBans) await waitForStoredBan(ip);
       const actual = known.map(async (item) => ({
         ...item,
-        remaining: await countAllowed(item.path, item.ip, item.remaining + 2),
+        remaining: await countAllowedOn(item.path, item.ip, item.remaining + 2),
       }));
       expect(await Promise.all(actual)).toEqual(known);
       const created = await createClients();
@@ -247,7 +241,7 @@ function testRelease(commit: string): void {
       const ip = newAddress();
       // Hubs keep their metrics through every deploy.
       reportedTotal += 4;
-      expect(await countAllowed("/reported", ip, 4)).toBe(4);
+      expect(await countAllowedOn("/reported", ip, 4)).toBe(4);
       // No single POP has reached the threshold, so only the reports can create an owner.
       await until("its owner", async () => (await getOwnerState(cluster, ip))?.count === 4);
       const sum = (all: readonly number[]) => all.reduce((item, other) => item + other, 0);

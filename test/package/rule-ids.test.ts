@@ -4,6 +4,7 @@ import { join } from "node:path";
 import { afterEach, describe, expect, inject, it, vi } from "vitest";
 import { formatTime } from "../../cli/ids/entry.ts";
 import { RELEASE_0_1, releasedSource } from "../../loadtest/tools/released.ts";
+import { countAllowed } from "../count-allowed.ts";
 import { ADMIN_TOKEN, callAdminApi, DAY_MS, KEY_SECRET, send, TIME_ZONE, WEEK_SECONDS } from "./admin-api.ts";
 import {
   buildConfig,
@@ -291,25 +292,23 @@ describe("a new project", { timeout: 120_000 }, () => {
   });
 
   /** Sends requests one after the other, and returns how many were allowed. */
-  async function countAllowed(requests: number, ip: string, plan = ""): Promise<number> {
-    let allowed = 0;
-    for (let sent = 0; sent < requests; sent++)
-      if ((await send(`${worker?.url}/api`, ip, { "x-plan": plan })).ok) allowed += 1;
-    return allowed;
-  }
+  const countAllowedFrom = (requests: number, ip: string, plan = ""): Promise<number> =>
+    countAllowed(requests, () => send(`${worker?.url}/api`, ip, { "x-plan": plan }));
 
   it("keeps a customer's counter when the plan changes, and applies a ban to a plan that is added later", async () => {
     const rule = { ...API, limit: 5, limits: { by: "code", pro: 10 } };
     const project = new Project("plans", { RULES: [rule], RULE_IDS: {} });
     await project.deploy("packed");
-    expect([await countAllowed(7, ATTACKER), await countAllowed(7, ATTACKER, "pro")]).toEqual([5, 5]);
+    expect([await countAllowedFrom(7, ATTACKER), await countAllowedFrom(7, ATTACKER, "pro")]).toEqual([5, 5]);
     await callAdminApi(`${worker?.url}`, "block", { rule: "api", key: BANNED, seconds: WEEK_SECONDS });
     project.edit((vars) =>
       Object.assign(vars, { RULES: [{ ...rule, limits: { ...rule.limits, max: 20 } }] }),
     );
     expect(await project.findWarnings()).toEqual([]);
     await project.deploy("packed");
-    expect([await countAllowed(12, ATTACKER, "max"), await countAllowed(1, BANNED, "max")]).toEqual([10, 0]);
+    expect([await countAllowedFrom(12, ATTACKER, "max"), await countAllowedFrom(1, BANNED, "max")]).toEqual([
+      10, 0,
+    ]);
   });
 
   it("keeps the tokens in a bucket while the limit of the rule, or of the client's plan, is 0", async () => {
@@ -325,15 +324,17 @@ describe("a new project", { timeout: 120_000 }, () => {
     };
     const project = new Project("bucket", { RULES: [bucket], RULE_IDS: {} });
     await project.deploy("packed");
-    expect([await countAllowed(4, ATTACKER), await countAllowed(1, ATTACKER, "suspended")]).toEqual([4, 0]);
-    expect(await countAllowed(14, OVERRIDDEN, "pro")).toBe(12);
+    expect([await countAllowedFrom(4, ATTACKER), await countAllowedFrom(1, ATTACKER, "suspended")]).toEqual([
+      4, 0,
+    ]);
+    expect(await countAllowedFrom(14, OVERRIDDEN, "pro")).toBe(12);
     for (const [limit, allowed] of [
       [0, 0],
       [2, 2],
     ]) {
       project.edit((vars) => Object.assign(vars, { RULES: [{ ...bucket, limit }] }));
       await project.deploy("packed");
-      expect([limit, await countAllowed(4, ATTACKER)]).toEqual([limit, allowed]);
+      expect([limit, await countAllowedFrom(4, ATTACKER)]).toEqual([limit, allowed]);
     }
   });
 

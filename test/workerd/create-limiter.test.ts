@@ -7,6 +7,7 @@ import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { createLimiter, type DecisionEvent, type Limiter, LimiterError } from "../../presets/core.ts";
 import { rateLimit } from "../../presets/core-hono.ts";
 import { rateLimit as ittyRateLimit } from "../../presets/core-itty.ts";
+import { countAllowed } from "../count-allowed.ts";
 import { FRAMEWORKS, freshApp, getFetch } from "./fresh-app.ts";
 
 const rule = { limit: 2, window: "30d", deadline: "10s" } as const;
@@ -19,18 +20,6 @@ const createEnv = (variables: object = {}) => ({
   KEY_SECRET: crypto.randomUUID(),
   ...variables,
 });
-
-async function countAllowed(
-  count: number,
-  call: () => Promise<{ success: boolean } | Response>,
-): Promise<number> {
-  let allowed = 0;
-  for (let index = 0; index < count; index += 1) {
-    const result = await call();
-    allowed += Number(result instanceof Response ? result.ok : result.success);
-  }
-  return allowed;
-}
 
 it.each(["limit", "peek", "reserve"] as const)(
   "%s reads a request as the middleware does",
