@@ -5,6 +5,7 @@ import { quote } from "../../shared/quote.ts";
 import { type ConfigFile, readConfigFile } from "../config/config-file.ts";
 import { type Deployment, listDeployments } from "../config/deployments.ts";
 import { readManifest } from "../config/manifest.ts";
+import { listOwnCommands } from "../config/scripts.ts";
 import { formatSecretsCommand, formatUploadPath } from "../config/secret-files.ts";
 import { formatDeploy, isDefaultConfig, quoteForScript } from "../config/tool.ts";
 import type { Scope } from "../config/worker-config.ts";
@@ -147,11 +148,18 @@ function listBuildCommands(build: string | undefined, { file, env }: Deployment)
 
 /** Lists the commands that deploy an application whose limiter is in another Worker. */
 function listSiteCommands(site: ConfigFile, deployment: Deployment): readonly string[] {
-  // With several environments, the script may deploy any of them.
-  const script = listDeployed(site).length === 1 ? findDeployScript(site) : undefined;
+  const script = isDeployedByScript(site, deployment) ? findDeployScript(site) : undefined;
   return script === undefined
     ? [...listBuildCommands(findSiteBuild(site), deployment), formatDeploy(dirname(site.file), deployment)]
     : [script];
+}
+
+function isDeployedByScript(site: ConfigFile, { env }: Deployment): boolean {
+  if (listDeployed(site).length === 1) return true;
+  // A build tool can choose the environment outside the script.
+  if (detectBuildTool(dirname(site.file)) !== undefined) return false;
+  const commands = listOwnCommands(site.file).filter(({ script }) => script === "deploy");
+  return commands.length > 0 && commands.every((command) => command.env === env);
 }
 
 /** After `cf migrate`, the script may still run Wrangler. */

@@ -8,6 +8,7 @@ import { API_TOKEN_NAMES } from "../../shared/rules/variable-table.ts";
 import { readConfigFile } from "../config/config-file.ts";
 import { type Deployment, listDeployments } from "../config/deployments.ts";
 import { isFile } from "../config/manifest.ts";
+import { listOwnCommands } from "../config/scripts.ts";
 import { formatUploadPath, getBackupName, getUploadName } from "../config/secret-files.ts";
 import { readUtf8 } from "../config/text.ts";
 import { isDefaultConfig } from "../config/tool.ts";
@@ -93,6 +94,13 @@ function requireSameWorker({ file, env, workerName, tool }: Deployment): void {
   if (tool.name === "cf") return;
   if (CLOUDFLARE_ENV && env === undefined)
     fail(`CLOUDFLARE_ENV selects the environment ${quote(CLOUDFLARE_ENV)}. Unset it, or pass --env`);
+  const renamed = listOwnCommands(file).find(
+    (each) => each.script === "deploy" && each.env === env,
+  )?.workerName;
+  if (renamed !== undefined && renamed !== workerName)
+    fail(
+      `\`npm run deploy\` deploys to ${quote(renamed)}, not to ${quote(workerName)}. Set that name in ${file}`,
+    );
   const generated = isDefaultConfig(".", file) ? findGeneratedConfig(dirname(file)) : undefined;
   const built = generated && tryReadConfigFile(generated)?.config.name;
   if (built !== undefined && built !== workerName)

@@ -49,6 +49,10 @@ it.each<[string, () => unknown]>([
   ["cannot list the secrets", () => installWrangler("[]", 1)],
   ["cannot list the secrets", () => installWrangler("Secret Name: KEY_SECRET")],
   ["cannot list the secrets", () => installWrangler('["KEY_SECRET"]')],
+  [
+    'deploys to "other"',
+    () => write({ "package.json": { scripts: { deploy: "wrangler deploy --name other" } } }),
+  ],
   ["CLOUDFLARE_ENV selects", () => vi.stubEnv("CLOUDFLARE_ENV", "live")],
   ["Workers Builds deploys to", () => vi.stubEnv("WRANGLER_CI_OVERRIDE_NAME", "other")],
   [
