@@ -3,6 +3,7 @@ import { dirname, join, posix, relative, resolve } from "node:path";
 import type { ConfigFile } from "../config/config-file.ts";
 import { isFile, readManifest } from "../config/manifest.ts";
 import { listScriptCommands } from "../config/scripts.ts";
+import { quotePath } from "../config/tool.ts";
 import { VITE_PLUGIN } from "../config/vite.ts";
 import { readScopes } from "../config/worker-config.ts";
 import { findCfConfig, findWranglerConfig, isCfConfig } from "../config/wrangler-files.ts";
@@ -43,7 +44,7 @@ export function findDeployDoubts(file: string): readonly DeployDoubt[] {
       const other = relative("", config);
       const advice = isCfConfig(file)
         ? "Change the scripts in package.json to cf dev and cf deploy"
-        : `Run: npx --no-install onecount init --config ${other}`;
+        : `Run: npx --no-install onecount init --config ${quotePath(other)}`;
       return `\`${name}\` uses ${other}, which has no rate limits. ${advice}`;
     });
   if (cfConfig === undefined && isAtLeast(readVitePluginVersion(folder) ?? "1", "2"))

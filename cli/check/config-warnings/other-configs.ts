@@ -5,6 +5,7 @@
 
 import { basename, dirname, relative, resolve } from "node:path";
 import { listSiblingConfigs } from "../../config/project-files.ts";
+import { quotePath } from "../../config/tool.ts";
 import { readScopes, type Scope } from "../../config/worker-config.ts";
 import { findGeneratedConfig, findIgnoredConfigs, isCfConfig } from "../../config/wrangler-files.ts";
 import { findDeployDoubts } from "../../project/deployed-config.ts";
@@ -46,7 +47,7 @@ export function checkOtherConfigs(file: string, code?: CodeAnalysis, client?: st
           warn(
             "unlimited",
             other,
-            `a deploy with this file is not rate limited. Run: npx --no-install onecount init --config ${other}`,
+            `a deploy with this file is not rate limited. Run: npx --no-install onecount init --config ${quotePath(other)}`,
           ),
         ),
       ...(hasUppercaseExtension

@@ -5,6 +5,7 @@
 import { createReadStream } from "node:fs";
 import { pipeline } from "node:stream";
 import { createGunzip } from "node:zlib";
+import { quotePath } from "../../config/tool.ts";
 import { fail, formatFileError } from "../../terminal/run.ts";
 import { decompressZstd } from "./zstd.ts";
 
@@ -83,7 +84,7 @@ function rejectCompression(path: string, { name, since, command }: Compression):
     since === undefined
       ? "Decompress it first"
       : `Use Node ${since} or later (this is ${process.versions.node}), or decompress it first`;
-  const file = path === STDIN ? "FILE" : path;
+  const file = path === STDIN ? "FILE" : quotePath(path);
   return fail(
     `${formatLogName(path)} is compressed with ${name}. ${advice}: ${command} ${file} | npx --no-install onecount replay -`,
   );
@@ -92,7 +93,7 @@ function rejectCompression(path: string, { name, since, command }: Compression):
 /** Exits for binary formats, which would otherwise produce an error for every line. */
 function rejectBinaryFormats(path: string, head: Buffer, layers: readonly Compression[]): void {
   if (head.toString("latin1", 257, 262) === "ustar") {
-    const file = path === STDIN ? "FILE" : path;
+    const file = path === STDIN ? "FILE" : quotePath(path);
     // tar cannot detect the compression of a pipe, and not every tar has a flag for zstd.
     const steps = layers.map(({ command }, index) => (index === 0 ? `${command} ${file}` : command));
     const extract = [...steps, `tar -xOf ${steps.length === 0 ? file : "-"}`].join(" | ");
