@@ -81,6 +81,9 @@ function parseCredentials(line: string): readonly string[] {
   const credentials = line.slice(scheme.length);
   const words = credentials.split(/[ \t]+/);
   const tokens = scheme.name === "Bearer" || WORD.test(words[0] as string) ? words : [credentials];
+  // A bearer token has no comma or semicolon (RFC 6750 §2.1), so some origins stop reading there.
+  const prefix = scheme.name === "Bearer" && /^[\w.~+/-]+=*(?=[,;])/.exec(credentials);
+  if (prefix) tokens.push(prefix[0]);
   // Base64 decoders skip blanks.
   if (scheme.name === "Basic" && tokens.length > 1) tokens.push(credentials);
   return tokens.map((token) => `${scheme.name} ${normalizeCredentials(scheme.name, token)}`);

@@ -99,6 +99,8 @@ describe("credentials in a key header", () => {
     ["x-api-key", "tok1, an invented text", "tok1"],
     ["x-access-token", "Bearer tok1, any text", "Bearer tok1"],
     ["authorization", "Bearer tok1, Bearer invented", "Bearer tok1"],
+    ["authorization", "Bearer tok1,invented", "Bearer tok1"],
+    ["authorization", "Bearer tok1;invented", "Bearer tok1"],
     ["authorization", 'Digest username="x", Bearer tok1', "Bearer tok1"],
     ["authorization", "Basic dXNl cjpwYQ==", "Basic dXNlcjpwYQ=="],
   ])("%s: %s also counts as %s", (name, value, own) => {
