@@ -1,0 +1,362 @@
+/** The cases for the manual's samples and the examples, under the names that `findPrograms` gives them. */
+import { parse as parseJson } from "jsonc-parser";
+import { parse as parseToml } from "smol-toml";
+import { findCodeBlocks } from "../../../scripts/markdown.ts";
+import { readRepositoryFile } from "../docs.ts";
+import { byUser, type Case, type PlainRequest } from "./case.ts";
+import { WEBSOCKET_HEADERS } from "./raw-request.ts";
+
+/** Returns all rules of a `wrangler.toml`, or of the Wrangler configurations on a page. */
+function readRules(file: string): Record<string, object> {
+  const text = readRepositoryFile(file);
+  const blocks = file.endsWith(".toml") ? [{ language: "toml", code: text }] : findCodeBlocks(text);
+  const configs = blocks
+    .filter(({ language }) => language === "toml" || language === "jsonc")
+    .map(({ language, code }) => (language === "toml" ? parseToml(code) : parseJson(code)));
+  return Object.assign({}, ...configs.map((config) => config.vars?.RULES));
+}
+
+const hasPath = (pattern: RegExp): string => `probe.listPaths().some((path) => ${pattern}.test(path))`;
+const bearer = (token: string): PlainRequest => ({ headers: { Authorization: `Bearer ${token}` } });
+const logIn = (field: string, account: string): PlainRequest => ({
+  target: "/login",
+  headers: { "Content-Type": "application/x-www-form-urlencoded" },
+  body: `${field}=${account}&password=wrong`,
+});
+
+/** Handlers without authentication, which serve every method. */
+const PROXY = { servesPreflights: true };
+const HELLO = { servesPreflights: true, work: 'new Response("Hello")' };
+
+/** The quick start's rule. Samples that show no rules of their own use it too. */
+const DEMO: Case = {
+  rule: "demo",
+  rules: readRules("docs/quick-start.md"),
+  allowed: 5,
+  request: { target: "/onecount-demo" },
+  work: 'new Response("hello\\n")',
+  when: hasPath(/^\/onecount-demo$/),
+  servesPreflights: true,
+};
+
+const signIn = (target: string): Partial<Case> => ({
+  ...byUser((user) => ({ target, headers: { "X-Customer": user } })),
+  edits: { 'userId = "ann"': 'userId = probe.getHeader("X-Customer")' },
+  when: 'userId === "ann"',
+});
+
+const createLoginCases = (fields: Partial<Case>, account: string): Case[] => [
+  { ...fields, rule: "login-ip", allowed: 5, request: logIn("email", "ann") },
+  {
+    ...fields,
+    rule: "login-account",
+    allowed: 10,
+    ...byUser((user) => logIn("email", user)),
+    when: `${account} === "ann"`,
+  },
+];
+
+const createRouterCase = (work: string, account: string): Case => ({
+  rule: "site",
+  allowed: 5,
+  key: "bob",
+  request: { target: "/hello/you", ...bearer("bob-secret") },
+  bystander: bearer("ann-secret"),
+  work,
+  when: `${account}?.id === "bob"`,
+});
+
+const BY_TOKEN = { ...byUser(bearer), key: "Bearer ann", when: 'probe.getBearerToken() === "ann"' };
+const USES_COST_AFTER = "connectLimiter has no costAfter";
+const CHAT_KEY = "a".repeat(64);
+
+const MANUAL: Readonly<Record<string, Case | Case[]>> = {
+  "README.md: Onecount": {
+    ...HELLO,
+    rule: "api",
+    rules: readRules("README.md"),
+    allowed: 100,
+    request: { target: "/api/reports/7" },
+    when: hasPath(/^\/api\//),
+  },
+  "docs/quick-start.md: 2. Run `init`": DEMO,
+  "docs/add-limits.md: 2. Limit a user": {
+    ...signIn("/send-email"),
+    rule: "emails",
+    rules: readRules("docs/add-limits.md"),
+    allowed: 3,
+    work: 'new Response("Sent")',
+  },
+  "docs/guides/frameworks.md: Hono": [
+    { rule: "api", allowed: 100, request: { target: "/api/items" }, work: "c.json([])" },
+    { rule: "signup", allowed: 3, request: { target: "/signup", body: "{}" }, work: 'c.text("Welcome")' },
+  ],
+  "docs/guides/frameworks.md: itty-router": {
+    rule: "api",
+    allowed: 100,
+    request: { target: "/api/items" },
+    work: "[]",
+  },
+  "docs/guides/frameworks.md: Call the limiter in a route": {
+    ...signIn("/report"),
+    rule: "reports",
+    allowed: 5,
+    work: 'new Response("Your report")',
+    handler: "{ fetch: sample.POST }",
+  },
+  "docs/guides/frameworks.md: Class Workers": {
+    ...HELLO,
+    rule: "api",
+    allowed: 100,
+    work: "new Response(request.url)",
+  },
+  "docs/guides/llm-budgets.md: Give each user a daily budget": {
+    // Nine such prompts leave too little for an empty one.
+    ...byUser((user) => ({ target: "/chat", body: "x".repeat(9_900), ...bearer(user) })),
+    rule: "tokens",
+    allowed: 9,
+    when: BY_TOKEN.when,
+    edits: { 'authorization === "Bearer demo" ? "ann" : undefined': "probe.getBearerToken()" },
+    bindings: '{ MODEL_URL: "http://model.example" }',
+    embeddedOnly: USES_COST_AFTER,
+  },
+  "docs/guides/login.md: Limit failed logins": createLoginCases(
+    { work: "verifyPassword(await readAccount(c), password)" },
+    "(await readAccount(c))",
+  ),
+  "docs/guides/login.md: Without Hono": createLoginCases(
+    {
+      work: "new Response(null, { status: 401 })",
+      edits: {
+        "declare function handleRequest(request: Request): Promise<Response>;": `async function handleRequest(request) {
+          if (request.method !== "POST" || new URL(request.url).pathname !== "/login") return new Response();
+          const account = readAccount(await request.formData().catch(() => undefined));
+          return new Response(null, { status: 401 });
+        }`,
+      },
+    },
+    "account",
+  ),
+  "docs/guides/migrating.md: From your own limiter on KV, D1 or a Durable Object": {
+    ...HELLO,
+    rule: "api",
+    allowed: 60,
+  },
+  "docs/guides/migrating.md: From express-rate-limit": { ...PROXY, rule: "site", allowed: 5 },
+  "docs/guides/migrating.md: From hono-rate-limiter": { rule: "site", allowed: 5, work: "getLimitResult(c)" },
+  "docs/guides/migrating.md: From Upstash": {
+    ...byUser((user) => ({ headers: { "X-User": user } })),
+    rule: "user",
+    allowed: 3,
+    work: "200",
+    when: 'id === "ann"',
+  },
+  "docs/guides/other-setups.md: The limiter in its own Worker": DEMO,
+  "docs/guides/other-setups.md: Cloudflare Pages": {
+    ...DEMO,
+    work: "(context as object as Context).next(request)",
+    handler: `{
+      fetch: (request, env, ctx) =>
+        sample.onRequest({ request, env, waitUntil: ctx.waitUntil.bind(ctx), next: async () => new Response() }),
+    }`,
+  },
+  "docs/guides/plans-and-quotas.md: Set a monthly quota for each plan": {
+    rule: "api",
+    allowed: 1_000,
+    key: "ann",
+    request: { target: "/api/hello", ...bearer("free-demo") },
+    bystander: bearer("pro-demo"),
+    work: 'c.json({ hello: "world" })',
+  },
+  "docs/guides/proxy.md: Try it locally": {
+    ...PROXY,
+    rule: "search",
+    rules: readRules("docs/guides/proxy.md"),
+    allowed: 10,
+    request: { target: "/search" },
+    when: hasPath(/^\/search$/),
+    embeddedOnly: "the proxy is a finished Worker",
+    withoutBan: "the proxy exports no limiter",
+  },
+  "docs/guides/recipes.md: Replace Cloudflare's binding": {
+    ...byUser((user) => ({ target: `/${user}` })),
+    key: "/ann",
+    rule: "api",
+    allowed: 100,
+    work: HELLO.work,
+    when: 'new URL(request.url).pathname === "/ann"',
+  },
+  "docs/guides/testing.md: Test your limits": { ...DEMO, work: "new Response(request.url)" },
+  "docs/reference/configuration.md: Add a plug-in": { ...HELLO, rule: "requests", allowed: 100 },
+  "docs/reference/dashboard.md: Without `init`": { ...DEMO, ...HELLO },
+  "docs/reference/rules.md: Where a rule applies": {
+    rule: "invites",
+    allowed: 5,
+    request: { body: "{}" },
+    work: "202",
+  },
+  "docs/reference/rules.md: Limit open WebSockets": {
+    rule: "sockets",
+    allowed: 3,
+    request: { headers: WEBSOCKET_HEADERS },
+    work: "server.accept()",
+    // Each rejection would take that long.
+    edits: { 'wait: "5s"': "" },
+  },
+  "docs/reference/typescript-api.md: TypeScript API": { ...HELLO, rule: "login", allowed: 5 },
+  "docs/reference/typescript-api.md: Middleware options": {
+    ...byUser((user) => ({ target: "/chat", body: "{}", ...bearer(user) })),
+    rule: "requests",
+    allowed: 10,
+    work: 'c.text("Hello", 200, { "x-tokens": "12" })',
+    when: BY_TOKEN.when,
+    edits: { 'c.get("userId")': "probe.getBearerToken()" },
+    embeddedOnly: USES_COST_AFTER,
+  },
+  "docs/reference/typescript-api.md: Observers": { ...HELLO, rule: "requests", allowed: 100 },
+  "docs/upgrading/deprecated.md: Switch to `createLimiter`": {
+    ...HELLO,
+    rule: "requests",
+    allowed: 100,
+    embeddedOnly: "withRateLimit creates its own limiter",
+    withoutBan: "withRateLimit has no methods",
+  },
+  "docs/upgrading/deprecated.md: Switch to `createLimiter` (2)": { ...HELLO, rule: "requests", allowed: 100 },
+};
+
+const EXAMPLES: Readonly<Record<string, Case | Case[]>> = {
+  "examples/chat/src/index.ts": {
+    rule: "sending",
+    rules: readRules("examples/chat/wrangler.toml"),
+    allowed: 10,
+    key: CHAT_KEY,
+    request: {
+      target: "/ann/to/bob",
+      headers: { Cookie: `key=${CHAT_KEY}` },
+      body: '{"window":"w","number":1,"text":"Hi"}',
+    },
+    bystander: { headers: { Cookie: `key=${"b".repeat(64)}` } },
+    work: "deliver(name, { ...fields, addressee }, env)",
+    when: `readKey(request) === "${CHAT_KEY}"`,
+    bindings:
+      "{ PERSON: { getByName: () => ({ knows: async () => true, receive: async () => undefined }) } }",
+  },
+  "examples/hono/src/index.ts": createRouterCase('c.req.param("name")', 'c.get("account")'),
+  "examples/itty/src/index.ts": createRouterCase("({ hello: name })", "probe.getRequest().account"),
+  "examples/login/src/index.ts": {
+    ...byUser((user) => logIn("account", user)),
+    key: "ann from 192.0.2.1",
+    keepsIp: true,
+    rule: "guesses",
+    allowed: 5,
+    work: "verifyPassword(account, password)",
+    when: 'account === "ann"',
+  },
+  "examples/model-gateway/src/index.ts": {
+    ...byUser((user) => ({ target: "/v1/chat/completions", body: '{"max_tokens":4993}', ...bearer(user) })),
+    rule: "tokens",
+    allowed: 2,
+    bindings: '{ PROVIDER_URL: "http://provider.example", CLIENT_KEYS: "ann bob" }',
+    origin: { body: '{"usage":{"total_tokens":5000}}' },
+  },
+  "examples/paid-api/src/index.ts": {
+    ...byUser((user) => ({
+      target: "/v1/slugs",
+      body: JSON.stringify({ titles: Array(250).fill("a") }),
+      ...bearer(user),
+    })),
+    rule: "credits",
+    allowed: 4,
+    work: 'c.get("titles").map(toSlug)',
+    when: 'c.get("account").id === "ann"',
+    bindings: `{
+      DB: { prepare: () => ({ bind: () => ({ first: async () => ({ id: probe.getBearerToken(), plan: "free", anchor: Date.UTC(2026, 0, 7) }) }) }) },
+    }`,
+  },
+  "examples/plain/src/index.ts": {
+    ...HELLO,
+    rule: "site",
+    rules: readRules("examples/plain/wrangler.toml"),
+    allowed: 5,
+    work: "new URL(request.url).pathname",
+  },
+  "examples/recipes/src/accounts.ts": {
+    rule: "accounts",
+    allowed: 5,
+    request: { target: "/login", headers: { "X-Account": "ann" } },
+    // The first five requests use five accounts, and all later ones a sixth.
+    edits: {
+      "export default": "let sent = 0; export default",
+      "getAccount(request)": "getAccount(request) + Math.min(++sent, 6)",
+    },
+    withoutBan: "the rule does not apply to an account that the client has used",
+    when: 'probe.getHeader("X-Account")',
+  },
+  "examples/recipes/src/batches.ts": {
+    ...PROXY,
+    rule: "calls",
+    allowed: 4,
+    request: { target: "/graphql", body: JSON.stringify(Array(25).fill({})) },
+    when: hasPath(/^\/graphql$/),
+  },
+  "examples/recipes/src/challenge.ts": {
+    ...PROXY,
+    rule: "pages",
+    allowed: 20,
+    bindings: '{ PASS_SECRET: "secret" }',
+  },
+  "examples/recipes/src/crawlers.ts": { ...PROXY, rule: "pages", allowed: 30 },
+  "examples/recipes/src/dollars.ts": {
+    ...BY_TOKEN,
+    rule: "budget",
+    allowed: 20,
+    embeddedOnly: USES_COST_AFTER,
+  },
+  "examples/recipes/src/health.ts": {
+    ...PROXY,
+    rule: "site",
+    allowed: 20,
+    request: { target: "/reports" },
+    when: hasPath(/^\/reports/),
+  },
+  "examples/recipes/src/observer.ts": {
+    ...PROXY,
+    rule: "site",
+    allowed: 20,
+    bindings: "{ DECISIONS: { writeDataPoint() {} } }",
+  },
+  "examples/recipes/src/provider.ts": { rule: "provider", allowed: 600, key: "all", bystander: false },
+  "examples/recipes/src/reserve.ts": { ...PROXY, rule: "client", allowed: 10 },
+  "examples/recipes/src/reset.ts": {
+    ...byUser((user) => ({ target: "/login", headers: { "X-Account": user }, body: "password=wrong" })),
+    rule: "account",
+    allowed: 5,
+    work: "fetch(request)",
+    when: 'account === "ann"',
+    origin: { status: 401 },
+  },
+  "examples/recipes/src/streams.ts": { ...BY_TOKEN, rule: "tokens", allowed: 12 },
+  "examples/recipes/src/teams.ts": {
+    ...byUser((user) => ({ headers: { "X-User": user, "X-Organization": `${user}-inc` } })),
+    rule: "user",
+    allowed: 20,
+    work: "fetch(request)",
+    when: 'user.id === "ann"',
+  },
+  "examples/recipes/src/tests.ts": { ...PROXY, rule: "site", allowed: 20 },
+};
+
+export const SAMPLE_CASES = { ...MANUAL, ...EXAMPLES };
+
+/** The programs that limit no work for a client's HTTP request, each with the reason. */
+export const WITHOUT_CLIENTS: Readonly<Record<string, string>> = {
+  "docs/guides/call-an-api.md: Wait for quota before each call": "a queue consumer",
+  "docs/guides/call-an-api.md: Queue consumers": "a queue consumer",
+  "docs/guides/other-setups.md: The limiter in its own Worker (2)": "the limiter's Worker",
+  "docs/guides/testing.md: Test through the service binding":
+    "it adds the limiter's Worker to another sample",
+  "docs/operations/removing.md: 2. Remove the code": "it has no limiter",
+  "docs/reference/http-api.md: Enable the API": "it applies no rule to its handler",
+  "docs/reference/typescript-api.md: connectLimiter": "the limiter's Worker",
+  "examples/nightly-job/src/index.ts": "a queue consumer",
+};
