@@ -48,7 +48,7 @@ async function createWithMigrate(name: string): Promise<string> {
   return folder;
 }
 
-describe.runIf(inject("isInstalled"))("cf", () => {
+describe.runIf(inject("isInstalled"))("cf", { timeout: 600_000 }, () => {
   beforeAll(async () => {
     createProject("cf", { "package.json": JSON.stringify({ private: true, devDependencies: TOOLS }) });
     await runShell(root, "npm install --ignore-scripts --no-audit --no-fund --prefer-offline");

@@ -55,16 +55,18 @@ const refuse = (status: number, code: number, message: string): Response =>
 
 async function recordUpload({ uploads, secrets }: AccountState, name: string, form: FormData): Promise<void> {
   const read = (part: ReturnType<FormData["get"]>): Promise<string> => new Response(part).text();
-  const metadata = JSON.parse(await read(form.get("metadata")));
+  const metadata = JSON.parse(await read(form.get("metadata") ?? form.get("settings")));
   const bindings: readonly Binding[] = metadata.bindings ?? [];
   const missingWorkers = bindings
     .flatMap((binding) => binding.service ?? binding.script_name ?? [])
     .filter((bound) => !uploads.some((upload) => upload.name === bound));
   const code = await read(form.get(metadata.main_module));
-  uploads.push({ name, code, exports: metadata.exports, bindings, missingWorkers });
+  // `secret bulk` creates a missing Worker with a placeholder. In older versions, it then sends settings without code.
+  if (code !== "" && code !== "export default { fetch() {} }")
+    uploads.push({ name, code, exports: metadata.exports, bindings, missingWorkers });
   const added = bindings.filter(({ type }) => type === "secret_text").map((each) => [each.name, each.text]);
-  const kept = metadata.keep_bindings?.includes("secret_text") ? secrets.get(name) : {};
-  secrets.set(name, { ...kept, ...Object.fromEntries(added) });
+  // A deployment never deletes a secret.
+  secrets.set(name, { ...secrets.get(name), ...Object.fromEntries(added) });
 }
 
 async function respondForWorkers(state: AccountState, path: string, request: Request): Promise<Response> {
