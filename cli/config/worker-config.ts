@@ -97,6 +97,8 @@ export interface Scope {
   readonly limiterService: { readonly binding: string; readonly service: string } | undefined;
   /** False with `no_bundle`. */
   readonly isBundled: boolean;
+  /** `build.command`, which Wrangler runs before it bundles the Worker. */
+  readonly buildCommand: Field;
 }
 
 const asTable = (value: unknown): Config => (isTable(value) ? value : {});
@@ -135,6 +137,7 @@ function readTableScopes(
   const exported = getInherited("exports");
   const migrations = getInherited("migrations");
   const previews = getInherited("previews");
+  const build = getInherited("build");
   const [own = config] = tables;
   const routeTable = tables.find((table) => (table.routes ?? table.route) !== undefined);
   const routes = readRoutes(routeTable?.routes ?? routeTable?.route);
@@ -147,6 +150,7 @@ function readTableScopes(
     workerName: typeof own.name === "string" ? own.name : defaultName,
     accountId: getInherited("account_id").value,
     isBundled: getInherited("no_bundle").value !== true,
+    buildCommand: { value: asTable(build.value).command, at: [...build.at, "command"] },
     declared: readClassDeclarations(exported.value, migrations.value),
     exportsAt: exported.at,
     migrationsAt: migrations.at,

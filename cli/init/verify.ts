@@ -21,7 +21,7 @@ import { PROXY_ADVICE, refuse } from "./refusal.ts";
 const TIMEOUT_MS = 120_000;
 
 /** Writes the changes, and undoes them if they break the build. Returns a sentence about the verification. */
-export function writeAndVerify({ folder, configs: own, client, changes }: InitPlan): string {
+export function writeAndVerify({ folder, configs: own, client, changes, wrapsBuild }: InitPlan): string {
   const configs = client === undefined ? own : [...own, client];
   const installed = findInstalledPackage(folder, "wrangler");
   const wrangler = installed && join(installed, "bin/wrangler.js");
@@ -36,6 +36,10 @@ export function writeAndVerify({ folder, configs: own, client, changes }: InitPl
     return "The result was not verified, because Wrangler is not installed.";
   }
   requirePackage(folder);
+  if (wrapsBuild) {
+    writeChanges(changes);
+    return "The configuration was checked. The Worker was not bundled, because that needs your framework's build.";
+  }
   const bundledBefore = (file: string): boolean =>
     isFile(file) &&
     listMainModules(readConfigFile(file).config).length > 0 &&

@@ -1,6 +1,8 @@
 /** Finds out whether the project's own scripts and build deploy something other than the configuration that was read. */
+
 import { dirname, join, posix, relative, resolve } from "node:path";
 import type { ConfigFile } from "../config/config-file.ts";
+import { hasWrapCommand, hasWrapFile, WRAP_COMMAND } from "../config/full-stack.ts";
 import { isFile, readManifest } from "../config/manifest.ts";
 import { listScriptCommands } from "../config/scripts.ts";
 import { quotePath } from "../config/tool.ts";
@@ -53,7 +55,7 @@ export function findDeployDoubts(file: string): readonly DeployDoubt[] {
     );
   const source = isCfConfig(file) ? undefined : tryReadConfigFile(file);
   return [
-    ...(source === undefined ? [] : findScriptDoubts(source)),
+    ...(source === undefined ? [] : [...findScriptDoubts(source), ...findUnwrappedBuilds(source)]),
     ...unlimited.map((text) => ({ isUnlimited: true, text })),
     ...vite.unknown.map((text) => ({ isUnlimited: false, text })),
   ];
@@ -79,6 +81,14 @@ function isUnlimitedCopy(other: string, file: string): boolean {
     )
   );
 }
+
+const findUnwrappedBuilds = ({ file, config }: ConfigFile): readonly DeployDoubt[] =>
+  readScopes(config)
+    .filter((scope) => !scope.isPreview && hasWrapFile(dirname(file), scope.main) && !hasWrapCommand(scope))
+    .map(({ buildCommand, main }) => ({
+      isUnlimited: true,
+      text: `${main} has no limiter, because ${buildCommand.at.join(".")} does not run \`${WRAP_COMMAND}\`. Run: npx --no-install onecount init --config ${quotePath(file)}`,
+    }));
 
 function findScriptDoubts(source: ConfigFile): readonly DeployDoubt[] {
   const scripts = Object.values(readManifest(dirname(source.file)).scripts).join("\n");

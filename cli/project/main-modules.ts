@@ -1,6 +1,8 @@
 /** Finds the main modules that a Worker runs. A module on Wrangler's command line overrides the configuration's. */
+
 import { dirname, relative, resolve, sep } from "node:path";
 import type { ConfigFile } from "../config/config-file.ts";
+import { resolveMain } from "../config/full-stack.ts";
 import { isFile } from "../config/manifest.ts";
 import { GENERATED_PATH } from "../config/project-files.ts";
 import { listOwnCommands, type ScriptCommand } from "../config/scripts.ts";
@@ -22,8 +24,9 @@ export function usesLimiter(
   { limiterService }: Scope,
   main: unknown,
 ): boolean | undefined {
-  if (typeof main !== "string" || GENERATED_PATH.test(main) || !isFile(resolve(dirname(source.file), main)))
-    return undefined;
+  if (typeof main !== "string") return undefined;
+  const module = resolveMain(source, main);
+  if (GENERATED_PATH.test(module) || !isFile(resolve(dirname(source.file), module))) return undefined;
   const code = analyzeCode(source, main);
   return (
     (code.usesPackage === true && code.uncalled === undefined) ||

@@ -129,7 +129,7 @@ export class ModuleGraph {
     if (specifier.startsWith(".")) return [resolve(dirname(importer), specifier)];
     // An alias for Onecount itself must not hide that a module imports the package.
     if (/^onecount(?:$|\/)/.test(specifier)) return [];
-    const [, path] = /^(?:[@~$#]\/|#)(.+)/.exec(specifier) ?? [];
+    const [, path] = /^(?:(?:[@~$#]|~~|@@)\/|#|\$(?=lib\b))(.+)/.exec(specifier) ?? [];
     this.#aliases ??= readAliases(this.#folder);
     return [
       ...this.#aliases.flatMap((alias) => expandAlias(alias, specifier)),

@@ -15,7 +15,11 @@ const TEMPLATES = {
   "react-router": ["React Router", "`workers/app.ts`", ["workers/app.ts", "wrangler.jsonc"]],
   "tanstack-start": ["TanStack Start", "`src/worker.ts`", ["src/worker.ts", "wrangler.jsonc"]],
   astro: ["Astro with", "`src/worker.ts`, and the `wrangler.jsonc`", ["src/worker.ts", "wrangler.jsonc"]],
-  sveltekit: ["SvelteKit, Nuxt", "`limiter/`", ["limiter/index.js", "limiter/wrangler.jsonc"]],
+  sveltekit: [
+    "SvelteKit, Nuxt",
+    "`worker.js`",
+    ["package.json", "src/lib/server/limiter.ts", "worker.js", "wrangler.jsonc", "wrap-worker.mjs"],
+  ],
 } as const;
 
 const readIfExists = (file: string): string | undefined =>

@@ -150,12 +150,12 @@ describe("a script that imports the main module through an alias", () => {
   });
 });
 
-it("prints OpenNext's build command for Next.js, and the secret before the first deploy", async () => {
+it("prints OpenNext's build command for a proxy, and the secret before the first deploy", async () => {
   write({
     "package.json": { scripts: { build: "next build" }, dependencies: { "@opennextjs/cloudflare": "*" } },
     "wrangler.json": { name: "app", main: ".open-next/worker.js", compatibility_date: "2026-12-01" },
   });
-  const { stdout } = await init();
+  const { stdout } = await init("--proxy");
   expect(stdout).toContain(
     "run `npx --no-install opennextjs-cloudflare build && npx wrangler dev -c limiter/",
   );

@@ -1,0 +1,64 @@
+/** Describes the builds of Next.js, SvelteKit and Nuxt, and the files with which `init` wraps their output. */
+import { dirname, join, posix } from "node:path";
+import type { ConfigFile } from "./config-file.ts";
+import { isFile, readManifest } from "./manifest.ts";
+import { readScopes, type Scope } from "./worker-config.ts";
+
+/** The module that applies the limiter to the framework's Worker. */
+export const WRAPPER = "worker.js";
+/** The script in package.json that puts the wrapper in place of the generated main module. */
+export const WRAP_SCRIPT = "wrap-worker";
+export const WRAP_FILE = "wrap-worker.mjs";
+/** npm finds the project from any subfolder, such as the one in Nuxt's `wrangler --cwd .output deploy`. */
+export const WRAP_COMMAND: string = `npm run ${WRAP_SCRIPT}`;
+
+export interface Framework {
+  readonly name: string;
+  readonly package: string;
+  /** The main module that the build generates. */
+  readonly output: string;
+  /**
+   * Set if the build overwrites or ignores another `main`. The output's relative imports still resolve from this
+   * path, and it is outside the public assets.
+   */
+  readonly movedOutput?: string;
+  /** The usual folder for server code that several routes share. */
+  readonly sharedFolder: string;
+}
+
+const FRAMEWORKS: readonly Framework[] = [
+  { name: "Next.js", package: "@opennextjs/cloudflare", output: ".open-next/worker.js", sharedFolder: "lib" },
+  {
+    name: "SvelteKit",
+    package: "@sveltejs/adapter-cloudflare",
+    output: ".svelte-kit/cloudflare/_worker.js",
+    movedOutput: ".svelte-kit/cloudflare-tmp/site.js",
+    sharedFolder: "src/lib/server",
+  },
+  {
+    name: "Nuxt",
+    package: "nuxt",
+    output: ".output/server/index.mjs",
+    movedOutput: ".output/server/site.mjs",
+    sharedFolder: "server/utils",
+  },
+];
+
+/** Returns the project's framework whose build generates this main module. */
+export const findGenerator = (folder: string, main: unknown): Framework | undefined =>
+  FRAMEWORKS.find(
+    (each) => each.output === posix.normalize(String(main)) && each.package in readManifest(folder).packages,
+  );
+
+export const hasWrapCommand = ({ buildCommand }: Scope): boolean =>
+  String(buildCommand.value).includes(WRAP_SCRIPT);
+
+/** Whether the project has a script that replaces this main module with the wrapper. */
+export const hasWrapFile = (folder: string, main: unknown): boolean =>
+  findGenerator(folder, main)?.movedOutput !== undefined && isFile(join(folder, WRAP_FILE));
+
+/** Returns the wrapper if Wrangler's build command puts it in place of `main`, and otherwise `main`. */
+export const resolveMain = ({ file, config }: ConfigFile, main: string): string =>
+  findGenerator(dirname(file), main)?.movedOutput !== undefined && readScopes(config).some(hasWrapCommand)
+    ? WRAPPER
+    : main;

@@ -1,0 +1,168 @@
+/** `onecount init` and `onecount check` in projects of Next.js, SvelteKit and Nuxt. */
+import { execFileSync } from "node:child_process";
+import { existsSync, readdirSync, readFileSync } from "node:fs";
+import { beforeEach, describe, expect, it } from "vitest";
+import { enterProject, type Files, write } from "../../temp-project.ts";
+import { check } from "../check/run-check.ts";
+import { init } from "./run-init.ts";
+
+beforeEach(enterProject);
+
+const SVELTEKIT = {
+  package: "@sveltejs/adapter-cloudflare",
+  main: ".svelte-kit/cloudflare/_worker.js",
+  limiter: "src/lib/server/limiter.js",
+  alias: "$lib/server/limiter",
+  build: "npm run build",
+};
+const NUXT = {
+  package: "nuxt",
+  main: "./.output/server/index.mjs",
+  limiter: "server/utils/limiter.js",
+  alias: "~~/server/utils/limiter",
+  build: "npm run build",
+};
+const NEXT = {
+  package: "@opennextjs/cloudflare",
+  main: ".open-next/worker.js",
+  limiter: "lib/limiter.js",
+  alias: "@/lib/limiter",
+  build: "npx --no-install opennextjs-cloudflare build",
+};
+
+const WITH_RULE = `import { createLimiter } from "onecount/core";
+export const limiter = createLimiter({ rules: { reports: { match: false, limit: 5, window: "1h" } } });`;
+const ROUTE = 'export const POST = () => limiter.limit("reports", "ann");';
+
+const read = (file: string): string => readFileSync(file, "utf8");
+const readConfig = (): Record<string, unknown> => JSON.parse(read("wrangler.json"));
+
+function createSite(framework: typeof NEXT, settings: object = {}, files: Files = {}): void {
+  write({
+    "package.json": { scripts: { build: "build-site" }, dependencies: { [framework.package]: "*" } },
+    "wrangler.json": { name: "site", main: framework.main, compatibility_date: "2026-12-01", ...settings },
+    ...files,
+  });
+}
+
+describe.each([SVELTEKIT, NUXT, NEXT])("with $package", (framework) => {
+  beforeEach(() => createSite(framework));
+
+  it("init sets up one Worker, and a second run changes nothing", async () => {
+    const outputs = [(await init()).stdout, (await init()).stdout];
+    expect(existsSync("limiter")).toBe(false);
+    expect(read("worker.js")).toContain(`import { limiter } from "./${framework.limiter}";`);
+    expect(outputs[1]).toContain("Nothing to change.");
+    for (const output of outputs) {
+      expect(output).toContain(`run \`${framework.build} && npx wrangler dev\``);
+      expect(output).toContain(`${framework.build} &&\n      npx wrangler deploy`);
+    }
+    expect(check({}, "--strict")).toMatchObject({ status: 0 });
+  });
+
+  it("check finds the route that uses the shared limiter, and ignores an old build", async () => {
+    await init();
+    write({
+      [framework.main]: WITH_RULE.replace("reports", "outdated"),
+      [framework.limiter]: WITH_RULE,
+      "routes/report.js": `import { limiter } from "${framework.alias}";\n${ROUTE}`,
+    });
+    const result = check({}, "--strict");
+    expect(result).toMatchObject({ status: 0, stdout: expect.stringContaining("routes/report.js") });
+    expect(result.stdout).not.toContain("outdated");
+  });
+
+  it("--dashboard adds the plug-in to the new limiter", async () => {
+    await init("--dashboard");
+    expect(read(framework.limiter)).toContain("plugins: [dashboard]");
+    expect(read("worker.js")).toContain('export { KeyOwner } from "onecount";');
+  });
+
+  it("a route's own limiter causes no warning, and does not stop --dashboard", async () => {
+    await init("--path", "/api/*");
+    write({ "routes/report.js": `${WITH_RULE}\n${ROUTE}` });
+    expect(check({}, "--strict")).toMatchObject({ status: 0 });
+    await init("--dashboard");
+    expect(read(framework.limiter)).toContain("plugins: [dashboard]");
+  });
+
+  it.each(["--proxy", "--service"])("%s creates a second Worker, which later runs keep", async (flag) => {
+    await init(flag);
+    await init("--path", "/search");
+    expect(read("limiter/wrangler.json")).toContain("/search");
+    expect(existsSync("worker.js")).toBe(false);
+  });
+
+  it("--separate-objects leaves the class out of the wrapper", async () => {
+    await init("--separate-objects");
+    expect(read("worker.js")).not.toContain("KeyOwner");
+    expect(check({}, "--strict")).toMatchObject({ status: 0 });
+  });
+
+  it("init keeps the project's own limiter module", async () => {
+    write({ [framework.limiter]: "// mine" });
+    await init();
+    expect(read(framework.limiter)).toBe("// mine");
+    expect(read("worker.js")).toContain('/onecount.js";');
+  });
+});
+
+it("check does not warn about a limiter that Nuxt imports automatically", async () => {
+  createSite(NUXT);
+  await init();
+  write({ [NUXT.limiter]: WITH_RULE, "server/api/report.js": ROUTE });
+  const result = check({}, "--strict");
+  expect(result).toMatchObject({ status: 0 });
+  expect(result.stdout).not.toContain("not applied");
+});
+
+it("init uses the src folder and the language of a Next.js project", async () => {
+  createSite(NEXT, {}, { "tsconfig.json": {}, "src/app/page.tsx": "" });
+  await init();
+  expect(read("src/lib/limiter.ts")).toContain("export const limiter");
+  expect(readConfig().main).toBe("worker.js");
+});
+
+it.each(["worker.js", "worker.ts", "wrap-worker.mjs"])("init refuses if %s is taken", async (file) => {
+  createSite(SVELTEKIT, {}, { [file]: "// mine" });
+  expect(await init()).toMatchObject({ status: 1, stderr: expect.stringContaining(file) });
+  expect(read(file)).toBe("// mine");
+});
+
+describe("Wrangler's build command", () => {
+  it("wraps each build once, and adds no server code to the public assets", async () => {
+    createSite(SVELTEKIT);
+    await init();
+    const wrap = (): unknown => execFileSync(process.execPath, ["wrap-worker.mjs"]);
+    wrap();
+    expect(existsSync(SVELTEKIT.main)).toBe(false);
+    for (const build of ["// first", "// second"]) {
+      write({ [SVELTEKIT.main]: build });
+      wrap();
+      wrap();
+      expect(read(".svelte-kit/cloudflare-tmp/site.js")).toBe(build);
+      expect(read(SVELTEKIT.main)).toContain('export { default } from "../../worker.js"');
+    }
+    expect(readdirSync(".svelte-kit/cloudflare")).toEqual(["_worker.js"]);
+  });
+
+  it("follows an environment's own command", async () => {
+    createSite(SVELTEKIT, { env: { staging: { build: { command: "vite build" } }, production: {} } });
+    await init();
+    expect(readConfig()).toMatchObject({
+      build: { command: "npm run wrap-worker" },
+      env: { staging: { build: { command: "vite build && npm run wrap-worker" } } },
+    });
+  });
+
+  it("is reported by check if it was removed, and init restores it", async () => {
+    createSite(SVELTEKIT);
+    await init();
+    write({ "wrangler.json": { ...readConfig(), build: undefined } });
+    const { status, stdout, stderr } = check({}, "--strict");
+    expect(status).toBe(1);
+    expect((stdout + stderr).replace(/\s+/g, " ")).toContain("does not run `npm run wrap-worker`");
+    await init();
+    expect(check({}, "--strict")).toMatchObject({ status: 0 });
+  });
+});
