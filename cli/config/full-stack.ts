@@ -1,6 +1,8 @@
 /** Describes the builds of Next.js, SvelteKit and Nuxt, and the files with which `init` wraps their output. */
+
 import { dirname, join, posix } from "node:path";
 import type { ConfigFile } from "./config-file.ts";
+import { readTextIfExists } from "./edit/files.ts";
 import { isFile, readManifest } from "./manifest.ts";
 import { readScopes, type Scope } from "./worker-config.ts";
 
@@ -26,6 +28,8 @@ export interface Framework {
   readonly sharedFolder: string;
 }
 
+const NUXT_OUTPUT = ".output/server/index.mjs";
+
 const FRAMEWORKS: readonly Framework[] = [
   { name: "Next.js", package: "@opennextjs/cloudflare", output: ".open-next/worker.js", sharedFolder: "lib" },
   {
@@ -38,11 +42,22 @@ const FRAMEWORKS: readonly Framework[] = [
   {
     name: "Nuxt",
     package: "nuxt",
-    output: ".output/server/index.mjs",
+    output: NUXT_OUTPUT,
     movedOutput: ".output/server/site.mjs",
     sharedFolder: "server/utils",
   },
 ];
+
+/** Returns the main module that Nuxt adds to a configuration that has none. */
+export function findImplicitMain(folder: string): string | undefined {
+  const text = ["ts", "js", "mjs"]
+    .map((ending) => readTextIfExists(join(folder, `nuxt.config.${ending}`)))
+    .join("\n");
+  const isStatic = /\bnux[ti] generate\b/.test(String(readManifest(folder).scripts.build));
+  return !isStatic && /\bpreset:\s*["']cloudflare[-_](?:module|durable)["']/.test(text)
+    ? NUXT_OUTPUT
+    : undefined;
+}
 
 /** Returns the project's framework whose build generates this main module. */
 export const findGenerator = (folder: string, main: unknown): Framework | undefined =>

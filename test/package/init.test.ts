@@ -170,6 +170,18 @@ it.runIf(isFull)(
   },
 );
 
+it.runIf(isFull)("Wrangler adds the limiter to a SvelteKit build that ran no step of ours", async () => {
+  const built = ".svelte-kit/cloudflare";
+  const folder = createProject("init/kit-wrapped", {
+    "package.json": '{ "devDependencies": { "@sveltejs/adapter-cloudflare": "7" } }',
+    "wrangler.jsonc": buildShopConfig({ main: `${built}/_worker.js`, assets: { directory: built } }),
+    [`${built}/_worker.js`]: 'export default { fetch: () => new Response("hello from the site") };',
+    [`${built}/.assetsignore`]: "_worker.js\n",
+  });
+  expect(await onecount(folder, "init")).toMatchObject({ code: 0 });
+  await expectLimit(join(folder, "wrangler.jsonc"), 200);
+});
+
 const HANDLER = "export default { fetch: (request: Request) => new Response(request.url) };\n";
 
 /** Projects for which `init` creates a new main file, and the path of that file. */

@@ -20,6 +20,21 @@ const buildVite = (env: string | undefined): Files => ({
 const buildPages = (env: string | undefined): Files =>
   buildWrangler(env, { pages_build_output_dir: "public" });
 
+const buildFramework =
+  (name: string, main: string, build: string) =>
+  (env: string | undefined): Files => ({
+    ...buildWrangler(env, { main }),
+    "package.json": `${JSON.stringify({ scripts: { build }, dependencies: { [name]: "*" } }, undefined, 2)}\n`,
+  });
+
+const buildSvelteKit = buildFramework(
+  "@sveltejs/adapter-cloudflare",
+  ".svelte-kit/cloudflare/_worker.js",
+  "vite build",
+);
+const buildNext = buildFramework("@opennextjs/cloudflare", ".open-next/worker.js", "next build");
+const buildNuxt = buildFramework("nuxt", ".output/server/index.mjs", "nuxt build");
+
 function buildCf(mode: string | undefined): Files {
   const formatWorker = (name: string): string =>
     `{ worker: { name: "${name}", compatibilityDate: "2026-10-06", entrypoint: "index.js" } }`;
@@ -43,6 +58,9 @@ describe.each([
   { tool: "vite", build: buildVite, setups: SETUPS, environment: "staging" },
   { tool: "cf", build: buildCf, setups: SETUPS, environment: "staging" },
   { tool: "pages", build: buildPages, setups: ["service"], environment: "preview" },
+  { tool: "sveltekit", build: buildSvelteKit, setups: ["plain"], environment: "staging" },
+  { tool: "next", build: buildNext, setups: ["plain"], environment: "staging" },
+  { tool: "nuxt", build: buildNuxt, setups: ["plain"], environment: "staging" },
 ])("with $tool", ({ tool, build, setups, environment }) => {
   describe.each([undefined, environment])("and the environment %s", (env) => {
     it.each(setups)("the setup %s", async (setup) => {

@@ -116,6 +116,15 @@ it("check does not warn about a limiter that Nuxt imports automatically", async 
   expect(result.stdout).not.toContain("not applied");
 });
 
+it("init and check find the main module that Nuxt's preset supplies", async () => {
+  const files = { "nuxt.config.ts": 'export default { nitro: { preset: "cloudflare_module" } };' };
+  createSite(NUXT, { main: undefined }, files);
+  await init();
+  expect(readConfig().main).toBe(".output/server/index.mjs");
+  write({ [NUXT.limiter]: WITH_RULE, "wrangler.json": { ...readConfig(), main: undefined } });
+  expect(check().stdout).toContain("reports");
+});
+
 it("init uses the src folder and the language of a Next.js project", async () => {
   createSite(NEXT, {}, { "tsconfig.json": {}, "src/app/page.tsx": "" });
   await init();
