@@ -33,6 +33,34 @@ describe("in Node", () => {
     expect([code, stdout]).toEqual([0, expect.stringContaining("true true false true 1\n")]);
     expect(stderr.match(/the counters are in the memory of this process/g)).toHaveLength(1);
   });
+
+  /** SvelteKit 3 resolves packages as for workerd, and replaces the platform's module with one like this. */
+  const runAsSvelteKit = (mode: string, script: string) =>
+    run(
+      createProject(`runtimes-sveltekit-${mode}`, {
+        "main.mjs": script,
+        "workers.mjs": `export const env = {}, waitUntil = () => {};
+          export const exports = new Proxy({}, { get() { throw new Error("not available"); } });`,
+        "hooks.mjs": `import { registerHooks } from "node:module";
+          const url = import.meta.resolve("./workers.mjs");
+          registerHooks({ resolve: (name, context, next) => next(name === "cloudflare:workers" ? url : name, context) });`,
+      }),
+      process.execPath,
+      ...["--import=./hooks.mjs", "--conditions=workerd", `--conditions=${mode}`, "main.mjs"],
+    );
+
+  it("the package loads during a build of SvelteKit 3", async () => {
+    expect(await runAsSvelteKit("production", LIMITER)).toEqual({ code: 0, stdout: "", stderr: "" });
+  });
+
+  it("a limiter counts in the development server of SvelteKit 3", async () => {
+    const script = `${LIMITER}
+      const limit = async () => (await limiter.limit("api", "ann")).success;
+      console.log(await limit(), await limit(), await limit());`;
+    expect(await runAsSvelteKit("development", script)).toMatchObject({
+      stdout: expect.stringContaining("true true false"),
+    });
+  });
 });
 
 describe("in workerd", () => {
@@ -96,6 +124,48 @@ describe("in workerd", () => {
     expect(await callWorker({ code, compatibilityFlags: ["nodejs_compat"] })).toEqual(
       [true, true, false].map((success) => JSON.stringify([success, false, 0, "61", "read"])),
     );
+  });
+
+  it("calls accept an incoming request after OpenNext replaces the class Request", async () => {
+    const source = `${LIMITER}
+      globalThis.Request = class extends Request {};
+      const calls = [
+        (request) => limiter.limit("api", request),
+        (request) => limiter.limitAll({ api: request }),
+        (request) => limiter.limit("api", request, { request }),
+      ];
+      export default { fetch: async (request) => Response.json((await calls.shift()(request)).success) };`;
+    expect(await callWorker({ code: await bundle(source, "browser") })).toEqual(["true", "true", "false"]);
+  });
+
+  const CAPTURE_EVENTS = "const events = []; console.warn = (line) => events.push(JSON.parse(line).event);";
+
+  it("a call logs once that the site's own request has no IP address", async () => {
+    const source = `${LIMITER} ${CAPTURE_EVENTS}
+      const headers = [{ "CF-Connecting-IP": "192.0.2.1" }, {}, {}];
+      export default {
+        async fetch(request) {
+          await limiter.limit("api", new Request(request.url, { headers: headers.shift() }));
+          return Response.json(events.filter((event) => event === "hidden-address").length);
+        },
+      };`;
+    expect(await callWorker({ code: await bundle(source, "browser") })).toEqual(["0", "1", "1"]);
+  });
+
+  it.each([
+    ["limiter.protect(site)", "false"],
+    ["site", "true"],
+  ])("a route's copy of the package knows whether %s applies the path rules", async (handler, isWarned) => {
+    const limiter = `import { createLimiter } from "onecount";
+      const rule = { limit: 9, window: "1h" };
+      const limiter = createLimiter({ rules: { api: { ...rule, match: { path: "/api" } }, login: { ...rule, match: false } } });`;
+    const route = `${limiter} ${CAPTURE_EVENTS}
+      export default limiter.protect(() => Response.json(events.includes("misplaced-limiter")), "login");`;
+    const folder = createProject("runtimes-copies", { "site.js": await bundle(route, "browser") });
+    const wrapper = `${limiter} import site from ${JSON.stringify(`${folder}/site.js`)};
+      export { KeyOwner } from "onecount";
+      export default ${handler};`;
+    expect(await callWorker({ code: await bundle(wrapper, "browser") })).toEqual(Array(3).fill(isWarned));
   });
 
   it("a bundle for Node throws an explanatory error if it cannot import cloudflare:workers", async () => {

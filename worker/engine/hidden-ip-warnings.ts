@@ -4,7 +4,7 @@ import { writeLog } from "./log.ts";
 const PROBLEMS: Readonly<Record<HiddenIpCause, string>> = {
   removed:
     "requests have no CF-Connecting-IP header, so all clients in one network and location share a counter. Turn off the zone's " +
-    'managed transform "Remove visitor IP headers", or forward the header if your own Worker sends the requests',
+    'managed transform "Remove visitor IP headers", or forward the header if your own Worker or server rendering sends the requests',
   "pseudo-ipv4":
     "CF-Connecting-IP has pseudo IPv4 addresses for IPv6 clients, so CF-Connecting-IPv6 is used where it is present. Set " +
     'the zone\'s "Pseudo IPv4" to "Add header" or off',
