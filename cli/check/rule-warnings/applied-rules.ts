@@ -4,6 +4,7 @@ import { quote } from "../../../shared/quote.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
 import type { ProblemPath } from "../../../shared/rules/rule-problem.ts";
 import { findImplicitRule, getDefinition } from "../../../shared/rules/rule-table.ts";
+import { WHOLE_SITE } from "../../../shared/rules/site-bans.ts";
 import { listUnappliedFields } from "../../../shared/rules/unapplied-fields.ts";
 import type { WarningCode } from "../../project/warning-codes.ts";
 import type { CodeLocation, RuleUse, SourceLimiter } from "../../source/types.ts";
@@ -155,6 +156,7 @@ export class AppliedRules {
     const candidates = rules.flatMap(({ ruleSet }) => ruleSet.rules.map(({ name }) => name));
     for (const name of use.rules ?? []) {
       if (names.includes(name) || candidates.includes(name)) continue;
+      if (name === WHOLE_SITE && ["block", "unban", "listBlocks"].includes(use.name)) continue;
       const nearest = findNearestWord(name, names);
       const effect = use.kind === "middleware" ? "does not apply it" : "fails";
       const advice =

@@ -206,6 +206,16 @@ describe.each<[string, (rules: object, code: string) => readonly string[]]>([
     expect(check().stdout).toContain('Did you mean "login"?');
   });
 
+  it.each([
+    ["block", []],
+    ["unban", []],
+    ["limit", ["unknown-rule *"]],
+  ])('know whether %s accepts the rule "*"', (method, warnings) => {
+    expect(warn({ login: LOGIN }, `handler = limiter.protect(app); limiter.${method}("*", key);`)).toEqual(
+      warnings,
+    );
+  });
+
   it("warn about costAfter where it cannot work", () => {
     const rules = {
       slots: { limit: 2, algorithm: "concurrent", hold_max: "1m" },
