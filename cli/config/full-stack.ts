@@ -1,6 +1,6 @@
 /** Describes the builds of Next.js, SvelteKit and Nuxt, and the files with which `init` wraps their output. */
 
-import { dirname, join, posix } from "node:path";
+import { dirname, join, posix, resolve } from "node:path";
 import type { ConfigFile } from "./config-file.ts";
 import { readTextIfExists } from "./edit/files.ts";
 import { isFile, readManifest } from "./manifest.ts";
@@ -8,11 +8,8 @@ import { readScopes, type Scope } from "./worker-config.ts";
 
 /** The module that applies the limiter to the framework's Worker. */
 export const WRAPPER = "worker.js";
-/** The script in package.json that puts the wrapper in place of the generated main module. */
-export const WRAP_SCRIPT = "wrap-worker";
+/** The script that puts the wrapper in place of the generated main module. */
 export const WRAP_FILE = "wrap-worker.mjs";
-/** npm finds the project from any subfolder, such as the one in Nuxt's `wrangler --cwd .output deploy`. */
-export const WRAP_COMMAND: string = `npm run ${WRAP_SCRIPT}`;
 
 export interface Framework {
   readonly name: string;
@@ -24,6 +21,8 @@ export interface Framework {
    * path, and it is outside the public assets.
    */
   readonly movedOutput?: string;
+  /** The command that runs the script, if Wrangler may start it in another folder. */
+  readonly wrapCommand?: string;
   /** The usual folder for server code that several routes share. */
   readonly sharedFolder: string;
 }
@@ -44,6 +43,8 @@ const FRAMEWORKS: readonly Framework[] = [
     package: "nuxt",
     output: NUXT_OUTPUT,
     movedOutput: ".output/server/site.mjs",
+    // Nuxt previews and deploys with `wrangler --cwd .output`.
+    wrapCommand: `node -e "import(fs.existsSync('nitro.json') ? '../${WRAP_FILE}' : './${WRAP_FILE}')"`,
     sharedFolder: "server/utils",
   },
 ];
@@ -66,14 +67,22 @@ export const findGenerator = (folder: string, main: unknown): Framework | undefi
   );
 
 export const hasWrapCommand = ({ buildCommand }: Scope): boolean =>
-  String(buildCommand.value).includes(WRAP_SCRIPT);
+  String(buildCommand.value).includes(WRAP_FILE);
 
 /** Whether the project has a script that replaces this main module with the wrapper. */
 export const hasWrapFile = (folder: string, main: unknown): boolean =>
   findGenerator(folder, main)?.movedOutput !== undefined && isFile(join(folder, WRAP_FILE));
 
-/** Returns the wrapper if Wrangler's build command puts it in place of `main`, and otherwise `main`. */
-export const resolveMain = ({ file, config }: ConfigFile, main: string): string =>
-  findGenerator(dirname(file), main)?.movedOutput !== undefined && readScopes(config).some(hasWrapCommand)
-    ? WRAPPER
-    : main;
+/** Returns the wrapper's path relative to the configuration, if the build command puts it in place of `main`. */
+export function findWrapper({ file, config }: ConfigFile, main: string): string | undefined {
+  const path = resolve(dirname(file), main);
+  // Nuxt copies the configuration into .output/server.
+  const root = [".", "../.."].find((each) =>
+    FRAMEWORKS.some(
+      ({ output, movedOutput }) => movedOutput !== undefined && resolve(dirname(file), each, output) === path,
+    ),
+  );
+  return root !== undefined && readScopes(config).some(hasWrapCommand)
+    ? posix.join(root, WRAPPER)
+    : undefined;
+}

@@ -2,7 +2,7 @@
 
 import { dirname, join, posix, relative, resolve } from "node:path";
 import type { ConfigFile } from "../config/config-file.ts";
-import { hasWrapCommand, hasWrapFile, WRAP_COMMAND } from "../config/full-stack.ts";
+import { hasWrapCommand, hasWrapFile, WRAP_FILE } from "../config/full-stack.ts";
 import { isFile, readManifest } from "../config/manifest.ts";
 import { listScriptCommands } from "../config/scripts.ts";
 import { quotePath } from "../config/tool.ts";
@@ -87,7 +87,7 @@ const findUnwrappedBuilds = ({ file, config }: ConfigFile): readonly DeployDoubt
     .filter((scope) => !scope.isPreview && hasWrapFile(dirname(file), scope.main) && !hasWrapCommand(scope))
     .map(({ buildCommand, main }) => ({
       isUnlimited: true,
-      text: `${main} has no limiter, because ${buildCommand.at.join(".")} does not run \`${WRAP_COMMAND}\`. Run: npx --no-install onecount init --config ${quotePath(file)}`,
+      text: `${main} has no limiter, because ${buildCommand.at.join(".")} does not run ${WRAP_FILE}. Run: npx --no-install onecount init --config ${quotePath(file)}`,
     }));
 
 function findScriptDoubts(source: ConfigFile): readonly DeployDoubt[] {

@@ -2,7 +2,7 @@
 
 import { dirname, relative, resolve, sep } from "node:path";
 import type { ConfigFile } from "../config/config-file.ts";
-import { resolveMain } from "../config/full-stack.ts";
+import { findWrapper } from "../config/full-stack.ts";
 import { isFile } from "../config/manifest.ts";
 import { GENERATED_PATH } from "../config/project-files.ts";
 import { listOwnCommands, type ScriptCommand } from "../config/scripts.ts";
@@ -25,7 +25,7 @@ export function usesLimiter(
   main: unknown,
 ): boolean | undefined {
   if (typeof main !== "string") return undefined;
-  const module = resolveMain(source, main);
+  const module = findWrapper(source, main) ?? main;
   if (GENERATED_PATH.test(module) || !isFile(resolve(dirname(source.file), module))) return undefined;
   const code = analyzeCode(source, main);
   return (

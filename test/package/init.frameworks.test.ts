@@ -18,7 +18,7 @@ const TEMPLATES = {
   sveltekit: [
     "SvelteKit, Nuxt",
     "`worker.js`",
-    ["package.json", "src/lib/server/limiter.ts", "worker.js", "wrangler.jsonc", "wrap-worker.mjs"],
+    ["src/lib/server/limiter.ts", "worker.js", "wrangler.jsonc", "wrap-worker.mjs"],
   ],
 } as const;
 

@@ -1,5 +1,5 @@
 /** `onecount init` and `onecount check` in projects of Next.js, SvelteKit and Nuxt. */
-import { execFileSync } from "node:child_process";
+import { execFileSync, execSync } from "node:child_process";
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { beforeEach, describe, expect, it } from "vitest";
 import { enterProject, type Files, write } from "../../temp-project.ts";
@@ -155,12 +155,36 @@ describe("Wrangler's build command", () => {
     expect(readdirSync(".svelte-kit/cloudflare")).toEqual(["_worker.js"]);
   });
 
+  it.each([".", ".output"])("wraps Nuxt's build if Wrangler runs in %s", async (cwd) => {
+    createSite(NUXT);
+    await init();
+    write({ [NUXT.main]: "// built", ".output/nitro.json": {}, ".output/package.json": {} });
+    execSync(Object(readConfig().build).command, { cwd });
+    expect(read(".output/server/site.mjs")).toBe("// built");
+  });
+
+  it("is also followed by check in the configuration that Nuxt generates", async () => {
+    createSite(NUXT);
+    await init();
+    const generated = ".output/server/wrangler.json";
+    write({ [NUXT.main]: "export default {};", [generated]: { ...readConfig(), main: "index.mjs" } });
+    expect(check({}, generated, "--strict")).toMatchObject({
+      status: 0,
+      stdout: expect.stringContaining("applied by protect"),
+    });
+  });
+
+  it("is not extended if it runs in another folder", async () => {
+    createSite(SVELTEKIT, { build: { command: "turbo build", cwd: "../.." } });
+    expect(await init()).toMatchObject({ status: 1, stderr: expect.stringContaining("build.cwd") });
+  });
+
   it("follows an environment's own command", async () => {
     createSite(SVELTEKIT, { env: { staging: { build: { command: "vite build" } }, production: {} } });
     await init();
     expect(readConfig()).toMatchObject({
-      build: { command: "npm run wrap-worker" },
-      env: { staging: { build: { command: "vite build && npm run wrap-worker" } } },
+      build: { command: "node wrap-worker.mjs" },
+      env: { staging: { build: { command: "vite build && node wrap-worker.mjs" } } },
     });
   });
 
@@ -170,7 +194,7 @@ describe("Wrangler's build command", () => {
     write({ "wrangler.json": { ...readConfig(), build: undefined } });
     const { status, stdout, stderr } = check({}, "--strict");
     expect(status).toBe(1);
-    expect((stdout + stderr).replace(/\s+/g, " ")).toContain("does not run `npm run wrap-worker`");
+    expect((stdout + stderr).replace(/\s+/g, " ")).toContain("does not run wrap-worker.mjs");
     await init();
     expect(check({}, "--strict")).toMatchObject({ status: 0 });
   });
