@@ -52,6 +52,13 @@ finish() {
   [ "$status" = 0 ] || echo "FAILED: $current_step" >&2
 }
 
+# Installed projects go into memory if there is enough space, because deleting their files from a disk takes minutes.
+in_memory() {
+  local free
+  free=$(df --output=avail /dev/shm 2>/dev/null | tail -n 1) || free=0
+  if [ "$free" -gt 4000000 ]; then TMPDIR=/dev/shm "$@"; else "$@"; fi
+}
+
 # Builds and packs the package, and exports the tarball's path for .ci/check-package and the package tests.
 pack_package() {
   local folder="$PWD/node_modules/.cache/onecount-packed"

@@ -8,9 +8,9 @@ import { tmpdir } from "node:os";
 import { basename, dirname, join } from "node:path";
 import { fail, getErrorMessage, parseOptions, runCli } from "../../cli/terminal/run.ts";
 import { quote } from "../../shared/quote.ts";
-import { extractFiles, readRepositoryFile } from "./docs.ts";
+import { copyTemplates, LOGIN_PROJECTS, type LoginProject, testLogin } from "./framework-logins.ts";
 import { pasteEdits, runShell, tryCommands } from "./init-output.ts";
-import { getStatuses, ROOT, replaceInFile, run, startDevServer } from "./tools.ts";
+import { ROOT, replaceInFile, run } from "./tools.ts";
 import { testViteDashboard } from "./vite-dashboard.ts";
 
 interface Project {
@@ -18,8 +18,8 @@ interface Project {
   readonly generator?: { readonly packageSpec: string; readonly command: string };
   /** Whether the project has its own `node_modules`, for example because its generator installs the packages. */
   readonly isInstalled?: true;
-  /** Set if the project calls the limiter in a route instead of running `init`: the route's file, and the build's Worker. */
-  readonly route?: { readonly file: string; readonly worker: string };
+  /** Set if the project tests the manual's login recipe. */
+  readonly login?: LoginProject;
   /** The flags of `init`. */
   readonly flags?: string;
   /** The folder in `templates/`, if it has another name than the project. */
@@ -66,10 +66,7 @@ const PROJECTS: Readonly<Record<string, Project>> = {
     // The generator writes today's date, which the installed runtime may not support yet.
     manualEdits: [["wrangler.jsonc", new Date().toISOString().slice(0, 10), "2026-10-06"]],
     build: "npm run gen && npm run build",
-    checks: [
-      `${WRANGLER} deploy --dry-run`,
-      `test ! -d limiter || ${WRANGLER} deploy --dry-run -c limiter/wrangler.jsonc`,
-    ],
+    checks: [`${WRANGLER} deploy --dry-run`],
   },
   "react-router": { checks: ["npm run typecheck", BUILD] },
   astro: { checks: [TYPES, BUILD] },
@@ -96,18 +93,9 @@ const PROJECTS: Readonly<Record<string, Project>> = {
       `${WRANGLER} deploy --dry-run -c limiter/wrangler.jsonc`,
     ],
   },
-  "sveltekit-route": {
-    route: { file: "src/routes/report/+server.js", worker: ".svelte-kit/cloudflare/_worker.js" },
-    build: "npx --no-install vite build",
-    checks: [],
-  },
-  // Its versions are exact, because a release of Next.js often needs a newer OpenNext.
-  "next-route": {
-    isInstalled: true,
-    route: { file: "app/report/route.js", worker: ".open-next/worker.js" },
-    build: "NEXT_TELEMETRY_DISABLED=1 npx --no-install opennextjs-cloudflare build",
-    checks: [],
-  },
+  ...Object.fromEntries(
+    Object.entries(LOGIN_PROJECTS).map(([name, login]) => [name, { login, isInstalled: true, checks: [] }]),
+  ),
 };
 
 /** Runs a command that depends on third-party packages. If it fails, reports the project as skipped and returns false. */
@@ -121,8 +109,12 @@ async function runOrSkip(what: string, cwd: string, line: string): Promise<boole
 async function generateProject(
   folder: string,
   name: string,
-  { generator, template }: Project,
+  { generator, template, login }: Project,
 ): Promise<boolean> {
+  if (login !== undefined) {
+    copyTemplates(join(folder, name), login);
+    return true;
+  }
   if (generator === undefined) {
     cpSync(join(ROOT, "test/package/templates", template ?? name), join(folder, name), { recursive: true });
     if (template !== undefined) replaceInFile(join(folder, name, "package.json"), template, name);
@@ -148,6 +140,8 @@ async function testInit(
   if (build !== undefined) await runShell(created, build);
   const output = await runShell(created, `npx --no-install onecount init ${flags}`);
   if (flags !== "") pasteEdits(created, output);
+  // SvelteKit's build fails if the generated types are out of date.
+  if (build !== undefined) await runShell(created, `${WRANGLER} types`);
   // Otherwise Vite creates this folder, which makes a running `wrangler dev` restart.
   mkdirSync(join(created, "node_modules"), { recursive: true });
   await tryCommands(created, output);
@@ -155,31 +149,6 @@ async function testInit(
   console.log(`${name}: ${manualEdits.length} manual edits, ${seconds} s to the first 429`);
   await nextSteps?.(created);
   for (const line of checks) await runShell(created, line);
-}
-
-/** Adds the route that docs/guides/frameworks.md shows, and checks that its Durable Object leads to a 429. */
-async function testRoute(created: string, name: string, { route, build = "true" }: Project): Promise<void> {
-  const { file = "", worker = "" } = route ?? {};
-  const shown = extractFiles(readRepositoryFile("docs/guides/frameworks.md"));
-  mkdirSync(dirname(join(created, file)), { recursive: true });
-  writeFileSync(join(created, file), shown["app/report/route.js"] ?? "");
-  writeFileSync(join(created, "worker.ts"), shown["worker.ts"] ?? "");
-  replaceInFile(join(created, "worker.ts"), ".open-next/worker.js", worker);
-  // With the long deadline, a slow machine does not look like an outage. Failing closed shows a real one.
-  replaceInFile(join(created, file), "limit: 5,", 'limit: 5, deadline: "10s", on_failure: "closed",');
-  const check = "npx --no-install onecount check --strict";
-  await runShell(created, `${check} && ${build} && ${check}`);
-  const server = await startDevServer(created, "npx", "--no-install", "wrangler", "dev");
-  try {
-    const statuses = (await getStatuses(7, new URL("/report", server.url).href, { method: "POST" })).join(
-      " ",
-    );
-    if (statuses !== "200 200 200 200 200 429 429" || server.printed().includes("memory of this process"))
-      throw new Error(`${statuses}\n${server.printed()}`);
-    console.log(`${name}: the route responds with ${statuses}`);
-  } finally {
-    await server.stop();
-  }
 }
 
 /** Copies a project, and links its installed packages into the copy. */
@@ -200,7 +169,8 @@ type Outcome = "passed" | "failed" | "skipped";
 async function testProject(folder: string, name: string, project: Project): Promise<Outcome> {
   const before = copyProject(folder, name);
   try {
-    await (project.route === undefined ? testInit : testRoute)(join(folder, name), name, project);
+    if (project.login === undefined) await testInit(join(folder, name), name, project);
+    else await testLogin(join(folder, name), name, project.login);
     return "passed";
   } catch (error) {
     try {
@@ -250,9 +220,15 @@ async function testProjects(
   return outcomes;
 }
 
+async function pack(folder: string): Promise<string> {
+  const output = await runShell(ROOT, `npm pack --silent --pack-destination ${folder}`);
+  return join(folder, output.trim().split("\n").at(-1) ?? "");
+}
+
 const HELP = `npm run frameworks -- [PROJECT...]
 
 Adds the limiter to a new project of each framework, or only to the named projects, and tests it. It needs a package registry.
+A named project that has to be skipped is an error.
 `;
 
 await runCli(async () => {
@@ -262,8 +238,7 @@ await runCli(async () => {
   if (unknown !== undefined) fail(`unknown project ${quote(unknown)}; expected one of ${names.join(", ")}`);
   const folder = mkdtempSync(join(tmpdir(), "onecount-frameworks-"));
   try {
-    const packed = await runShell(ROOT, `npm pack --silent --pack-destination ${folder}`);
-    const tarball = join(folder, packed.trim().split("\n").at(-1) ?? "");
+    const tarball = process.env.TEST_TARBALL ?? (await pack(folder));
     const all = Object.entries(PROJECTS).filter(
       ([name]) => positionals.length === 0 || positionals.includes(name),
     );
@@ -279,7 +254,7 @@ await runCli(async () => {
     const outcomes = (await Promise.all(runs)).flat();
     const count = (of: Outcome): number => outcomes.filter((outcome) => outcome === of).length;
     console.log(`${count("passed")} passed, ${count("failed")} failed, ${count("skipped")} skipped`);
-    return count("failed") > 0 ? 1 : 0;
+    return count("failed") > 0 || (positionals.length > 0 && count("skipped") > 0) ? 1 : 0;
   } finally {
     rmSync(folder, { recursive: true, force: true });
   }

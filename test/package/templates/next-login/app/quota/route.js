@@ -1,0 +1,4 @@
+import { limiter } from "../../lib/limiter";
+
+export const dynamic = "force-dynamic";
+export const GET = async (request) => Response.json(await limiter.peek("login-ip", request));

@@ -1,0 +1,1 @@
+export default defineEventHandler((event) => limiter.peek("login-ip", toWebRequest(event)));

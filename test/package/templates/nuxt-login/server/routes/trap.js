@@ -1,0 +1,1 @@
+export default defineEventHandler((event) => limiter.block("*", toWebRequest(event), "1h"));

@@ -1,0 +1,3 @@
+import { limiter } from "../../lib/server/limiter";
+
+export const GET = async ({ request }) => Response.json(await limiter.block("*", request, "1h"));
