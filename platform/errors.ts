@@ -18,6 +18,10 @@ export const isUnsupportedLocally = (error: unknown): boolean => matches(error, 
 export const isCallLimitReached = (error: unknown): boolean =>
   matches(error, /too many (?:api requests|subrequests)/i);
 
+/** The request has invoked as many Workers as Cloudflare allows. */
+export const isInvocationLimitReached = (error: unknown): boolean =>
+  matches(error, /subrequest depth limit/i);
+
 /**
  * Matches "Exceeded allowed volume of requests in Durable Objects free tier." and the similar messages about rows and
  * duration.

@@ -1,5 +1,4 @@
 import type { OnecountLimiter } from "../worker/library/types.ts";
-import type { Reply } from "../worker/service/protocol.ts";
 import { Server } from "../worker/service/server.ts";
 import { RateLimiter } from "./service-binding.ts";
 
@@ -14,7 +13,7 @@ import { RateLimiter } from "./service-binding.ts";
 export function serveLimiter(limiter: Pick<OnecountLimiter, "settle">): typeof RateLimiter {
   const server = new Server(limiter);
   return class extends RateLimiter {
-    exchange(version: number, step: string, input: unknown): Promise<Reply> {
+    exchange(version: number, step: string, input: unknown): Promise<object> {
       return server.exchange(this.env, this.ctx, version, step, input);
     }
   };

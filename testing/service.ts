@@ -4,9 +4,14 @@ import type { Env } from "../platform/env.ts";
 import { loadWorkers } from "../platform/workers.ts";
 import { createLimiter } from "../presets/create-limiter.ts";
 import { serveLimiter } from "../presets/serve-limiter.ts";
+import type { LimiterService } from "../worker/service/protocol.ts";
 
 const Service = serveLimiter(createLimiter());
 
 /** The limiter reads its rules from the variable RULES, as an embedded one does. */
-export const createService = async (): Promise<object> =>
-  new Service({} as ExecutionContext, (await loadWorkers())?.env as Env);
+export const service: LimiterService = {
+  async exchange(...args) {
+    const entrypoint: object = new Service({} as ExecutionContext, (await loadWorkers())?.env as Env);
+    return (entrypoint as LimiterService).exchange(...args);
+  },
+};

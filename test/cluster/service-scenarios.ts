@@ -264,7 +264,7 @@ export const SCENARIOS: readonly Scenario[] = [
     needsSignal: true,
     async run({ go, open }) {
       const first = await go("/paced?body=x");
-      const queued = await open("/paced?body=x");
+      const queued = await open("/paced?body=x", { headers: { "x-keep-alive": "1" } });
       queued.disconnect();
       await queued.ended;
       return [first, await go("/runs/paced")];

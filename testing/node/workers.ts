@@ -26,6 +26,7 @@ export const DurableObject: unknown = workers?.DurableObject ?? Entrypoint;
 export const WorkerEntrypoint: unknown = workers?.WorkerEntrypoint ?? Entrypoint;
 export const RpcStub: unknown = workers?.RpcStub;
 export const exports: object | undefined = workers?.exports;
+export const getNativeWorkers = (): WorkersModule | undefined => workers;
 export const getHotContext = (): undefined => undefined;
 
 export async function loadWorkers(): Promise<WorkersModule | undefined> {

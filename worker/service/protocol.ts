@@ -4,64 +4,42 @@
  *
  *    enter ─┬─▶ a rejection, or permission to run the handler. Most requests end here.
  *    call ──┤
- *           └─▶ `next` ─▶ poll … ─▶ finish ─▶ read ─▶ end         Each step only if the limiter asks for it.
+ *           └─▶ `next` ─▶ poll, resolve … ─▶ finish ─▶ read ─▶ end         Each step only if the limiter asks for it.
+ *    open ────▶ `next` ─▶ any number of `enter` and `call`
  *
- * Only `enter` and `call` invoke the limiter's Worker. The other steps use the function `next`, which belongs to that
+ * Only a call on the binding invokes the limiter's Worker. The other steps use the function `next`, which belongs to that
  * invocation. The two Workers are deployed separately, so never rename a step or a field. If an older server would
- * misread a change, raise PROTOCOL_VERSION, and keep serving the earlier version.
+ * misread a change, raise PROTOCOL_VERSION, and keep serving the earlier version, as `version-1.ts` does.
  */
 import type { RateLimitInfo } from "../http/middleware/rate-limit-info.ts";
 import type { LimiterError } from "../library/error.ts";
 import type { LimitResult } from "../operations/result-types.ts";
 
-export const PROTOCOL_VERSION = 1;
+export const PROTOCOL_VERSION = 2;
+
+/** RPC refuses a `Headers` object with more than 1,024 values, so headers travel as a list. */
+export type HeaderList = [name: string, value: string][];
 
 export interface RequestHead {
   readonly url: string;
   readonly method: string;
-  /** The client converts any other `Headers` to a plain object, so that no value can pose as a request. */
-  readonly headers: Headers;
+  readonly headers: HeaderList;
   readonly cf: unknown;
   readonly bodyUsed: boolean;
   /** The length of the body, or `undefined` if it is not known in advance. */
   readonly length: number | undefined;
 }
 
+/** A request among a method's arguments. The client converts any other `Map`, so that no value can pose as a request. */
+export type RequestArgument = Map<"request", RequestHead>;
+
 export interface ResponseHead {
   readonly status: number;
-  readonly headers: Headers;
+  readonly headers: HeaderList;
   readonly hasBody: boolean;
   readonly length: number | undefined;
   readonly isSocket: boolean;
 }
-
-/** The result of one of the application's functions. */
-export interface FunctionResult {
-  readonly value?: unknown;
-  /** Set if `onDenied` returned a response, which stays in the application. */
-  readonly response?: ResponseHead;
-  /** The function returned `REFUSE`. A symbol cannot be sent. */
-  readonly isRefused?: boolean;
-  /** The text of the error that the function threw. */
-  readonly error?: string;
-  /** The error is an `HttpException` for the router's error handler. */
-  readonly isException?: boolean;
-  /** The function tried to read a body above 64 KiB, or an incomplete one. */
-  readonly isTooLarge?: boolean;
-}
-
-/** The index that runs no function, but waits for the request's body. The value is true if the body can be read. */
-export const AWAIT_BODY = -1;
-
-/**
- * @param argument the rule's name, or the result for `onDenied`
- * @param reduced the request that the function gets instead of the real one (`preflight-key.ts`)
- */
-export type Invoke = (
-  index: number,
-  argument?: string | LimitResult,
-  reduced?: Pick<RequestHead, "url" | "headers">,
-) => Promise<FunctionResult>;
 
 export interface Entry {
   readonly head: RequestHead;
@@ -69,7 +47,6 @@ export interface Entry {
   readonly id: number;
   /** The middleware's arguments as JSON. Each function is replaced by `{ $: its index }`. */
   readonly route: string;
-  readonly invoke: Invoke | undefined;
   readonly hasOwnCors: boolean | undefined;
   /** True if another middleware may follow, which must know what this one has counted. */
   readonly isStacked: boolean;
@@ -84,48 +61,125 @@ export interface MethodCall {
   readonly adapter: { readonly kind: string; readonly address?: string | undefined } | undefined;
 }
 
-export interface Reply {
-  /** Takes the further steps. Only the reply to `enter` or `call` has it. The client must dispose of it. */
-  readonly next?: Send;
-  /** The work goes on, and `poll` returns its result. */
-  readonly isPending?: true;
+/** Runs a function such as `key` or `cost`. */
+export interface FunctionTask {
+  readonly kind: "function";
+  readonly index: number;
+  readonly rule: string;
+  /** The request that the function gets instead of the real one (`preflight-key.ts`). */
+  readonly reduced: Pick<RequestHead, "url" | "headers"> | undefined;
+}
 
-  /** The result of a method. */
+export interface OnDeniedTask {
+  readonly kind: "onDenied";
+  readonly index: number;
+  readonly result: LimitResult;
+}
+
+/** Waits for the request's body. The value is true if the body can be read. */
+export interface BodyTask {
+  readonly kind: "body";
+}
+
+/** A function's timeout. It runs in the application, where it cannot fire while the function computes. */
+export interface TimerTask {
+  readonly kind: "timer";
+  readonly ms: number;
+}
+
+/**
+ * Work for the application. It is part of a reply, because an RPC callback would run without the request's
+ * `AsyncLocalStorage`, and cannot pass `getPlatformProxy`.
+ */
+export type Task = FunctionTask | OnDeniedTask | BodyTask | TimerTask;
+
+export interface TaskResult {
   readonly value?: unknown;
-  /** Errors travel as values, because older compatibility dates drop an error's `code`. */
-  readonly error?: readonly [code: LimiterError["code"], message: string];
-
-  /** The request must not reach the handler. */
-  readonly denial?: readonly [body: ArrayBuffer | null, init: ResponseInit];
-  /** The router must get the exception from `onDenied`, together with `denial`. */
+  /** Set if `onDenied` returned a response, which stays in the application. */
+  readonly response?: ResponseHead;
+  /** The function returned `REFUSE`. A symbol cannot be sent. */
+  readonly isRefused?: boolean;
+  /** The text of the error that the function threw. */
+  readonly error?: string;
+  /** The error is an `HttpException` for the router's error handler. */
   readonly isException?: boolean;
+  /** The function tried to read a body above 64 KiB, or an incomplete one. */
+  readonly isTooLarge?: boolean;
+}
+
+export type RunTask = (task: Task) => Promise<TaskResult>;
+
+/** The work goes on, and `poll` returns its result. */
+export interface Pending {
+  readonly kind: "pending";
+  readonly tasks: readonly (readonly [id: number, task: Task])[];
+}
+
+export interface Allowed {
+  readonly kind: "allowed";
   /** The request headers for the handler, if they have changed. */
-  readonly taggedHeaders?: Headers | undefined;
+  readonly taggedHeaders?: HeaderList | undefined;
   readonly result?: LimitResult | undefined;
   readonly rateLimit?: RateLimitInfo | undefined;
   /** The limiter needs the handler's response. */
-  readonly needsResponse?: boolean;
+  readonly needsResponse: boolean;
   /** A rule holds a reservation until it gets that response. */
-  readonly isReserved?: boolean;
+  readonly isReserved: boolean;
+}
 
-  /** The headers to set on the response of the handler, or of `onDenied`. */
-  readonly headers?: readonly (readonly [string, string])[];
+export interface Denied {
+  readonly kind: "denied";
+  readonly denial: readonly [body: ArrayBuffer | null, init: ResponseInit];
+  /** The router must get the exception from `onDenied`, together with `denial`. */
+  readonly isException?: boolean;
+}
+
+/** The client gets the response of `onDenied`, with these headers. */
+export interface DeniedByApplication {
+  readonly kind: "denied-by-application";
+  readonly headers: HeaderList;
+}
+
+/** The limiter cannot create the middleware, for example because it has no such rule. */
+export interface Misconfigured {
+  readonly kind: "misconfigured";
+  readonly problem: string;
+}
+
+export type Verdict = Allowed | Denied | DeniedByApplication | Misconfigured;
+
+/** The reply for a request that no limiter has decided. */
+export const UNCOUNTED: Allowed = { kind: "allowed", needsResponse: false, isReserved: false };
+
+/** Errors travel as values, because older compatibility dates drop an error's `code`. */
+export type MethodResult =
+  | { readonly kind: "returned"; readonly value: unknown }
+  | { readonly kind: "threw"; readonly error: readonly [code: LimiterError["code"], message: string] };
+
+/** A pending reply always has `next`. The client must dispose of it. */
+export type FirstReply<Result> = (Result | Pending) & { readonly next?: Send };
+
+export interface FinishReply {
+  /** The headers to set on the handler's response. */
+  readonly headers: HeaderList;
   /** What the limiter still needs of the response's body. */
   readonly needs?: "end" | "content" | undefined;
 }
 
 export interface Steps {
-  enter(entry: Entry): Promise<Reply>;
-  call(call: MethodCall): Promise<Reply>;
+  enter(entry: Entry): Promise<FirstReply<Verdict>>;
+  call(call: MethodCall): Promise<FirstReply<MethodResult>>;
+  open(): Promise<{ readonly next: Send }>;
   /**
-   * Waits up to `holdMs` for the result of `enter` or `call`.
+   * Waits up to `holdMs` for the result of `enter` or `call`, or for new tasks.
    * @param waitForEnd settles when nobody waits for the result any more. An `AbortSignal` cannot be sent.
    */
-  poll(holdMs: number, waitForEnd: () => Promise<void>): Promise<Reply>;
+  poll(holdMs: number, waitForEnd?: () => Promise<void>): Promise<Verdict | MethodResult | Pending>;
+  resolve(taskId: number, result: TaskResult): void;
   /** The client has disconnected. */
   abort(): void;
   /** @param head `undefined` if the handler produced no response */
-  finish(head?: ResponseHead): Promise<Reply>;
+  finish(head?: ResponseHead): Promise<FinishReply>;
   /** Passes a copy of the whole body, so that the number of calls does not depend on its length. */
   read(content: ReadableStream<Uint8Array>): Promise<void>;
   end(isComplete: boolean): Promise<void>;
@@ -136,14 +190,17 @@ export interface Steps {
   onUnreadable(cause: string): void;
 }
 
-/** A step's name, followed by its arguments. */
-export type Message = { [Step in keyof Steps]: [Step, ...Parameters<Steps[Step]>] }[keyof Steps];
+export type Reply<Step extends keyof Steps> = Awaited<ReturnType<Steps[Step]>>;
 
-export type Send = (...message: Message) => Promise<Reply>;
+/** Through `getPlatformProxy`, a call returns its reply or throws at once. Only `await` handles both cases. */
+export type Send = <Step extends keyof Steps>(
+  step: Step,
+  ...args: Parameters<Steps[Step]>
+) => Reply<Step> | PromiseLike<Reply<Step>>;
 
 /** The service binding, as the client uses it. */
 export interface LimiterService {
-  exchange(version: number, ...message: Message): Promise<Reply>;
+  exchange(version: number, step: string, ...args: unknown[]): unknown;
 }
 
 /** `Symbol.dispose`, which the project's `lib` setting lacks. */

@@ -1,6 +1,15 @@
 /** One `enter` or `call` in the limiter's Worker, with its further steps. */
 import { withTimeout } from "../../platform/timer.ts";
-import { DISPOSE, type Reply, type Send, type Steps } from "./protocol.ts";
+import {
+  DISPOSE,
+  type MethodResult,
+  type Pending,
+  type Send,
+  type Steps,
+  type Task,
+  type TaskResult,
+  type Verdict,
+} from "./protocol.ts";
 
 /**
  * How long the first reply waits for the result. Most owners reply sooner, which saves a poll. A disconnect is noticed
@@ -8,9 +17,20 @@ import { DISPOSE, type Reply, type Send, type Steps } from "./protocol.ts";
  */
 export const FIRST_HOLD_MS = 100;
 
-export class Session {
+/** Returns the function through which the application takes these steps. */
+export function createSend(steps: Partial<Steps>, onDispose: () => void = () => {}): Send {
+  const send = async (step: keyof Steps, ...args: unknown[]): Promise<unknown> =>
+    Reflect.apply(steps[step] as Steps[typeof step], undefined, args);
+  return Object.assign(send, { [DISPOSE]: onDispose }) as Send;
+}
+
+export class Session<Result extends Verdict | MethodResult> {
   #controller: AbortController | undefined;
-  #work: Promise<Reply> | undefined;
+  #work: Promise<Result> | undefined;
+  readonly #unsentTasks: [id: number, task: Task][] = [];
+  /** By the task's id. */
+  readonly #resolvers: ((result: TaskResult) => void)[] = [];
+  #endWait: ((result: undefined) => void) | undefined;
 
   /** Aborted when the application's client disconnects, or the application stops waiting. Most requests never need it. */
   get signal(): AbortSignal {
@@ -23,14 +43,28 @@ export class Session {
     this.#controller.abort();
   }
 
-  /** Returns the result of the work, unless that takes longer than `holdMs`. */
-  async start(work: Promise<Reply>, holdMs: number): Promise<Reply> {
+  /** Has the application run a task, which it gets with the next reply. */
+  runTask(task: Task): Promise<TaskResult> {
+    return new Promise((resolve) => {
+      this.#unsentTasks.push([this.#resolvers.push(resolve) - 1, task]);
+      this.#endWait?.(undefined);
+    });
+  }
+
+  /** Returns the result of the work, unless that takes longer than `holdMs` or needs the application. */
+  start(work: Promise<Result>, holdMs: number): Promise<Result | Pending> {
     this.#work = work;
     return this.#wait(holdMs);
   }
 
-  async #wait(holdMs: number): Promise<Reply> {
-    return (await withTimeout(this.#work as Promise<Reply>, holdMs)) ?? { isPending: true };
+  async #wait(holdMs: number): Promise<Result | Pending> {
+    const progress = new Promise<Result | undefined>((resolve, reject) => {
+      this.#endWait = resolve;
+      this.#work?.then(resolve, reject);
+      if (this.#unsentTasks.length > 0) resolve(undefined);
+    });
+    const result = await withTimeout(progress, holdMs);
+    return result ?? { kind: "pending", tasks: this.#unsentTasks.splice(0) };
   }
 
   /**
@@ -39,12 +73,14 @@ export class Session {
    */
   createNext(own: Partial<Steps> = {}, onDispose?: () => void): Send {
     const steps: Partial<Steps> = {
+      abort: () => this.abort(),
       ...own,
+      resolve: (id, result) => this.#resolvers[id]?.(result),
       poll: async (holdMs, waitForEnd) => {
         let isHeld = true;
         // The call fails if the runtime cancels the application, which it does without notice.
         const onEnd = (): void => (isHeld ? this.abort() : undefined);
-        waitForEnd().then(onEnd, onEnd);
+        waitForEnd?.().then(onEnd, onEnd);
         try {
           return await this.#wait(holdMs);
         } finally {
@@ -52,13 +88,9 @@ export class Session {
         }
       },
     };
-    const next = async (step: keyof Steps, ...args: unknown[]): Promise<Reply> =>
-      Reflect.apply(steps[step] as Steps[typeof step], undefined, args);
-    return Object.assign(next, {
-      [DISPOSE]: () => {
-        this.abort();
-        onDispose?.();
-      },
-    }) as Send;
+    return createSend(steps, () => {
+      this.abort();
+      onDispose?.();
+    });
   }
 }

@@ -10,7 +10,18 @@ import { type BodyObserver, REFUSE, SMALL_BODY_MAX } from "../http/small-body.ts
 import type { CallbackInfo } from "../library/middleware-types.ts";
 import { getLimitResult } from "../library/request-result.ts";
 import type { LimitResult } from "../operations/result-types.ts";
-import { AWAIT_BODY, dispose, type Entry, type Invoke, type Reply, type ResponseHead } from "./protocol.ts";
+import {
+  type Allowed,
+  type Denied,
+  type Entry,
+  type FinishReply,
+  type FirstReply,
+  type ResponseHead,
+  type Send,
+  type Task,
+  UNCOUNTED,
+  type Verdict,
+} from "./protocol.ts";
 import { FIRST_HOLD_MS, Session } from "./session.ts";
 import { createStandInResponse, listChangedHeaders, StandInRequest } from "./stand-ins.ts";
 
@@ -36,10 +47,14 @@ export class Visit {
   static readonly router: RouterHooks<Visit> = {
     // The limiter needs to know only when the body has arrived, and whether it is too large.
     readCachedBody: async (visit) =>
-      new Response((await visit.#invoke?.(AWAIT_BODY))?.value ? "" : new Uint8Array(SMALL_BODY_MAX + 1)),
+      new Response(
+        (await visit.#session.runTask({ kind: "body" })).value ? "" : new Uint8Array(SMALL_BODY_MAX + 1),
+      ),
     throwDenial(_exception, denial) {
       throw new ThrownDenial(denial);
     },
+    withTimeout: (result, ms, visit) =>
+      Promise.race([result, visit.#session.runTask({ kind: "timer", ms }).then(() => undefined)]),
     createContext: (_request, visit) => visit,
     hasOwnCors: (visit) => visit.#entry.hasOwnCors === true,
   };
@@ -49,10 +64,8 @@ export class Visit {
   /** The middlewares that the request has passed. */
   readonly #earlier: readonly Visit[];
   readonly #middleware: Middleware<unknown, Visit>;
-  readonly #dispatch: Visit;
-  readonly #session = new Session();
+  readonly #session = new Session<Verdict>();
   readonly #request: Request;
-  #invoke: Invoke | undefined;
   /** The response of `onDenied`. */
   #ownDenial: ResponseHead | undefined;
   #context: RequestContext | undefined;
@@ -60,30 +73,59 @@ export class Visit {
   #reading: Promise<void> | undefined;
   #isDisposed = false;
 
-  constructor(host: Host, entry: Entry, earlier: readonly Visit[] = []) {
+  /** @param earlier the middlewares that the request has passed */
+  static async enter(host: Host, entry: Entry, earlier: readonly Visit[] = []): Promise<FirstReply<Verdict>> {
+    // The limiter tells the middlewares of a request apart by their identity.
+    const same = earlier.find((visit) => visit.#entry.id === entry.id);
+    let middleware: Middleware<unknown, Visit>;
+    try {
+      middleware = same ? same.#middleware : host.getMiddleware(entry.route, earlier.length);
+    } catch (error) {
+      return { kind: "misconfigured", problem: String(error) };
+    }
+    let visit: Visit;
+    try {
+      visit = new Visit(host, entry, earlier, middleware);
+    } catch {
+      // `Headers` refuses something that the client has sent.
+      return { kind: "denied", denial: [null, { status: 400 }] };
+    }
+    return visit.#decide(same ?? visit);
+  }
+
+  private constructor(
+    host: Host,
+    entry: Entry,
+    earlier: readonly Visit[],
+    middleware: Middleware<unknown, Visit>,
+  ) {
     this.#host = host;
     this.#entry = entry;
     this.#earlier = earlier;
-    this.#invoke = entry.invoke;
+    this.#middleware = middleware;
     this.#request = new StandInRequest(entry.head, this.#session);
-    // The limiter tells the middlewares of a request apart by their identity.
-    const same = earlier.find((visit) => visit.#entry.id === entry.id);
-    this.#middleware = same ? same.#middleware : host.getMiddleware(entry.route, earlier.length);
-    this.#dispatch = same ?? this;
   }
 
-  async enter(): Promise<Reply> {
+  async #decide(dispatch: Visit): Promise<FirstReply<Verdict>> {
     const { env, ctx } = this.#host;
     const last = this.#earlier.at(-1);
     if (last !== undefined) copyLimiterResult(last.#request, this.#request);
-    const result = this.#middleware.enter(this.#request, env, ctx, this, this.#dispatch);
-    const reply = result instanceof RequestContext ? this.#allow(result) : await this.#startWaiting(result);
-    const isNeeded =
-      reply.isPending || reply.needsResponse || (this.#entry.isStacked && reply.result !== undefined);
-    if (!isNeeded) return reply;
-    const next = this.#session.createNext(
+    const result = this.#middleware.enter(this.#request, env, ctx, this, dispatch);
+    const reply =
+      result instanceof RequestContext
+        ? this.#allow(result)
+        : await this.#session.start(this.#awaitDecision(result), FIRST_HOLD_MS);
+    const hasFurtherSteps =
+      reply.kind === "allowed"
+        ? reply.needsResponse || (this.#entry.isStacked && reply.result !== undefined)
+        : reply.kind === "pending";
+    return hasFurtherSteps ? { ...reply, next: this.#createNext() } : reply;
+  }
+
+  #createNext(): Send {
+    return this.#session.createNext(
       {
-        enter: (entry) => new Visit(this.#host, entry, [...this.#earlier, this]).enter(),
+        enter: (entry) => Visit.enter(this.#host, entry, [...this.#earlier, this]),
         abort: () => {
           this.#session.abort();
           // A copy of the body ends by itself, after its last bytes.
@@ -104,25 +146,20 @@ export class Visit {
       },
       () => this.#dispose(),
     );
-    return { ...reply, next };
   }
 
-  #startWaiting(pending: MiddlewareResult | Promise<MiddlewareResult>): Promise<Reply> {
-    // The runtime disposes of a call's arguments when the call returns, which may be before the decision.
-    const kept = (this.#invoke as { dup?(): Invoke } | undefined)?.dup?.();
-    this.#invoke = kept ?? this.#invoke;
-    const decided = this.#awaitDecision(pending).finally(() => dispose(kept));
-    return this.#session.start(decided, FIRST_HOLD_MS);
+  #buildTask(index: number, argument: CallbackInfo | LimitResult): Task {
+    if (!("body" in argument)) return { kind: "onDenied", index, result: argument };
+    const { request, rule } = argument;
+    const reduced =
+      request === this.#request ? undefined : { url: request.url, headers: [...request.headers] };
+    return { kind: "function", index, rule, reduced };
   }
 
   /** Runs one of the application's functions, and returns or throws what that did. */
   async invoke(index: number, argument: CallbackInfo | LimitResult): Promise<unknown> {
-    const request = "body" in argument ? argument.request : this.#request;
-    const { value, response, isRefused, error, isException, isTooLarge } = await (this.#invoke as Invoke)(
-      index,
-      "body" in argument ? argument.rule : argument,
-      request === this.#request ? undefined : { url: request.url, headers: request.headers },
-    );
+    const task = this.#buildTask(index, argument);
+    const { value, response, isRefused, error, isException, isTooLarge } = await this.#session.runTask(task);
     // The read fails here as it did there, so that the middleware applies its guard against padded bodies.
     if (isTooLarge && "body" in argument) await argument.body.text();
     if (isException) throw Object.assign(new Error(error), { getResponse: undefined });
@@ -132,7 +169,7 @@ export class Visit {
     return createStandInResponse(response);
   }
 
-  async #awaitDecision(pending: MiddlewareResult | Promise<MiddlewareResult>): Promise<Reply> {
+  async #awaitDecision(pending: MiddlewareResult | Promise<MiddlewareResult>): Promise<Verdict> {
     let result: MiddlewareResult;
     try {
       result = await pending;
@@ -140,17 +177,21 @@ export class Visit {
       if (!(error instanceof ThrownDenial)) throw error;
       return { ...(await toDenial(error.denial)), isException: true };
     }
-    if (result === undefined) return {};
+    if (result === undefined) return UNCOUNTED;
     if (result instanceof RequestContext) return this.#allow(result);
-    return this.#ownDenial ? { headers: listChangedHeaders(result, this.#ownDenial) } : toDenial(result);
+    return this.#ownDenial
+      ? { kind: "denied-by-application", headers: listChangedHeaders(result, this.#ownDenial) }
+      : toDenial(result);
   }
 
-  #allow(context: RequestContext): Reply {
+  #allow(context: RequestContext): Allowed {
     this.#context = context;
     if (this.#isDisposed) settleUnknownOutcome(context);
     const isReserved = context.onHandlerEnd !== undefined;
+    const { taggedHeaders } = context;
     return {
-      taggedHeaders: context.taggedHeaders,
+      kind: "allowed",
+      taggedHeaders: taggedHeaders && [...taggedHeaders],
       rateLimit: attachLimiterResult(context, this.#request)?.rateLimit,
       result: getLimitResult(this.#request),
       isReserved,
@@ -158,11 +199,11 @@ export class Visit {
     };
   }
 
-  async #finish(head: ResponseHead | undefined): Promise<Reply> {
+  async #finish(head: ResponseHead | undefined): Promise<FinishReply> {
     const context = this.#context as RequestContext;
     if (head === undefined) {
       context.onHandlerError();
-      return {};
+      return { headers: [] };
     }
     context.observeBody = (response, _body, observers, _signal, events) => {
       this.#body = { observers, events };
@@ -201,7 +242,10 @@ export class Visit {
   }
 }
 
-async function toDenial(response: Response): Promise<Reply> {
+async function toDenial(response: Response): Promise<Denied> {
   const { status, statusText, headers, body } = response;
-  return { denial: [body && (await response.arrayBuffer()), { status, statusText, headers }] };
+  return {
+    kind: "denied",
+    denial: [body && (await response.arrayBuffer()), { status, statusText, headers: [...headers] }],
+  };
 }

@@ -109,6 +109,9 @@ const HEADERS: Variation[] = [
   rewriteHeaders((header) => [[header[0], "other"], header]),
   rewriteHeaders((header) => [header, [header[0], ""]]),
   rewriteHeaders(() => []),
+  // Very many headers. RPC refuses a `Headers` object with more than 1,024 values.
+  addHeaders(Object.fromEntries(Array.from({ length: 1_030 }, (_, index) => [`x-${index}`, "1"]))),
+  ({ headers }) => ({ headers: [...headers, ...Array<Header>(1_030).fill(["x-same", "1"])] }),
   addHeaders({
     "X-Forwarded-For": "203.0.113.7",
     "X-Real-IP": "203.0.113.7",

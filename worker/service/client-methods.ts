@@ -1,0 +1,116 @@
+/** The limiter's methods in the application. */
+import { ADAPTER_HOOKS } from "../library/adapter-hooks.ts";
+import { LimiterError } from "../library/error.ts";
+import type { OnecountLimiter } from "../library/types.ts";
+import type { LimitResult } from "../operations/result-types.ts";
+import { runMethodCall } from "./call-group.ts";
+import { type Connection, RETRY_SECONDS } from "./connection.ts";
+import { encode } from "./encode.ts";
+import { TooLargeError } from "./failures.ts";
+import { keepAlive } from "./lifetime.ts";
+import { dispose, type MethodCall, type MethodResult } from "./protocol.ts";
+import { awaitReply, awaitResult } from "./replies.ts";
+
+const METHODS = [
+  "limit",
+  "limitAll",
+  "peek",
+  "reserve",
+  "settle",
+  "reset",
+  "refund",
+  "topUp",
+  "setCount",
+  "block",
+  "unban",
+  "override",
+  "removeOverride",
+  "listBlocks",
+  "listOverrides",
+  "usage",
+] as const satisfies readonly (keyof OnecountLimiter)[];
+
+type Method = (typeof METHODS)[number];
+
+interface EncodedCall {
+  readonly message: MethodCall;
+  readonly request: Request | undefined;
+}
+
+export const createMethods = (connection: Connection): object =>
+  Object.fromEntries(
+    METHODS.map((method) => [method, (...args: unknown[]) => call(connection, method, args)]),
+  );
+
+async function call(connection: Connection, method: Method, args: unknown[]): Promise<unknown> {
+  const encoded = encodeCall(connection, method, args);
+  // A reservation must not outlive its request, which could no longer settle it.
+  const release = method === "reserve" ? undefined : keepAlive();
+  let result: MethodResult;
+  try {
+    result = await sendCall(connection, encoded);
+  } catch (error) {
+    const isAllowed = connection.decideAfterFailure(error);
+    if (method === "limit" || method === "limitAll") return createFallbackResult(isAllowed, args[0]);
+    throw new LimiterError("unavailable", String(error));
+  } finally {
+    release?.();
+  }
+  if (result.kind === "threw") throw new LimiterError(...result.error);
+  return method === "reserve" ? addSettlement(connection, result.value as object) : result.value;
+}
+
+/** Throws if the arguments cannot be sent. */
+function encodeCall({ routes }: Connection, method: Method, args: unknown[]): EncodedCall {
+  const options = Object(args[method === "limitAll" ? 1 : 2]);
+  if (options.connection !== undefined)
+    throw new LimiterError("invalid-argument", "connection does not work with connectLimiter");
+  let request: Request | undefined;
+  try {
+    const encoded = encode(args, (found) => {
+      // The option `request` comes after the key, and takes precedence.
+      request = found;
+    }) as unknown[];
+    const adapter = encode(options[ADAPTER_HOOKS]) as MethodCall["adapter"];
+    return { message: { method, args: encoded, routes: [...routes], adapter }, request };
+  } catch (error) {
+    throw error instanceof TooLargeError
+      ? new LimiterError("invalid-argument", `${method}: ${error.message}`)
+      : error;
+  }
+}
+
+async function sendCall(connection: Connection, { message, request }: EncodedCall): Promise<MethodResult> {
+  // Code that calls a method after its client has disconnected is background work, which goes on.
+  const connected = request?.signal.aborted ? undefined : request;
+  return runMethodCall(await connection.findService(), request, async (send) => {
+    const first = await awaitReply(() => send("call", message));
+    const result = await awaitResult<MethodResult>(first, connected);
+    dispose(first.next);
+    return result;
+  });
+}
+
+function addSettlement(connection: Connection, reservation: { readonly receipt?: string }): object {
+  const { receipt } = reservation;
+  const settle = async (...cost: unknown[]): Promise<unknown> =>
+    receipt !== undefined && call(connection, "settle", [receipt, ...cost]);
+  // Workflows and Durable Object storage can serialize an object only if no enumerable property is a function.
+  return Object.defineProperties(reservation, {
+    settle: { value: settle },
+    cancel: { value: () => settle(0) },
+  });
+}
+
+/** Only the limiter's Worker knows the limits, so the result has none. */
+const createFallbackResult = (success: boolean, rules: unknown): LimitResult => ({
+  success,
+  rule: (typeof rules === "string" ? rules : Object.keys(Object(rules))[0]) as string,
+  limit: 0,
+  remaining: 0,
+  reset: Date.now(),
+  retryAfter: success ? 0 : RETRY_SECONDS,
+  reason: success ? undefined : "unavailable",
+  source: "fallback",
+  quotas: [],
+});

@@ -1,0 +1,35 @@
+/** Why the limiter's Worker has not decided a request. `onFailure` applies only to causes that no client controls. */
+import { isCallLimitReached, isInvocationLimitReached, isMissingMethod } from "../../platform/errors.ts";
+
+/** The request, or a value from it, exceeds the bound of a message. */
+export class TooLargeError extends Error {}
+
+/** Its message says what to correct. */
+export class SetupError extends Error {}
+
+/** The fields of a log line. */
+export interface Failure {
+  readonly event: "service-unreachable" | "service-call-limit";
+  readonly error: string;
+  /** What to correct. An outage has none. */
+  readonly fix?: string;
+}
+
+export function describeFailure(cause: unknown): Failure {
+  const error = String(cause);
+  if (cause instanceof SetupError)
+    return { event: "service-unreachable", error: "the setup is wrong", fix: cause.message };
+  if (isInvocationLimitReached(error) || isCallLimitReached(error))
+    return {
+      event: "service-call-limit",
+      error,
+      fix: "Pass request to each call, or start the calls together",
+    };
+  if (isMissingMethod(error))
+    return {
+      event: "service-unreachable",
+      error,
+      fix: "Bind the entrypoint that serveLimiter(limiter) returns",
+    };
+  return { event: "service-unreachable", error };
+}
