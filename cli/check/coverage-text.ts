@@ -1,7 +1,8 @@
 /** Describes in one complete line which requests a rule matches and how it identifies clients. */
+
+import { IPV6_PREFIX_DEFAULT } from "../../shared/request/address.ts";
 import { listExceptions } from "../../shared/rules/exceptions.ts";
 import type { Conditions, Rule } from "../../shared/rules/rule.ts";
-import { IPV6_PREFIX_DEFAULT } from "../../shared/rules/rule-schema.ts";
 import { formatValuePattern, isPattern } from "../../shared/rules/value-pattern.ts";
 import { formatCount } from "../terminal/columns.ts";
 

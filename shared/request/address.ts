@@ -8,6 +8,11 @@ import type { Message } from "../keys/hash.ts";
 import type { KeyMessage } from "../keys/key.ts";
 import { isIPv4Mapped, readIPv6 } from "./ipv6.ts";
 
+/** The prefix of a readable key that is an IP address. */
+export const IP_PREFIX = "ip=";
+/** The usual prefix length for a home or a server. */
+export const IPV6_PREFIX_DEFAULT = 64;
+
 /** The longest possible header: 45 characters of IPv6 with a dotted tail, a zone ID and some whitespace. */
 const ADDRESS_TEXT_MAX = 128;
 const DOT = 0x2e;

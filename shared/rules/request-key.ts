@@ -8,6 +8,7 @@ import type { ClientCalendar } from "../calendar.ts";
 import { type KeyMessage, UNKNOWN_ADDRESS } from "../keys/key.ts";
 import type { RequestLimit } from "../protocol/limit.ts";
 import type { ClientAddress } from "../request/address.ts";
+import { IP_PREFIX } from "../request/address.ts";
 import type { RequestAttributes } from "../request/attributes.ts";
 import { KEY_PART_TRAITS } from "../request/key-part-kinds.ts";
 import { getPartValue, getPartValues, type KeyPart, parseKeyPart } from "../request/key-parts.ts";
@@ -80,8 +81,6 @@ export type Treatment = "counted" | "exempt" | "skipped" | "refused";
 
 /** The largest IPv6 network that one customer usually gets. */
 export const NETWORK_PREFIX_BITS = 48;
-/** The prefix of a readable key that is an IP address. */
-export const IP_PREFIX = "ip=";
 /** The prefix of a readable key that the application's code or an API call supplied. */
 export const CUSTOM_PREFIX = "key=";
 /** The prefix of the key under which CORS preflights are counted. No key part has this name. */

@@ -1,9 +1,9 @@
 /** Decides which fields of a rule make up its version. A change here resets the counters of existing rules. */
 
 import { ALGORITHMS } from "../algorithms/table.ts";
+import { IPV6_PREFIX_DEFAULT } from "../request/address.ts";
 import { listExceptions } from "./exceptions.ts";
 import { canonicalizePattern, EVERY_PATH } from "./path-pattern.ts";
-import { IPV6_PREFIX_DEFAULT } from "./rule-schema.ts";
 import type { Rule } from "./rule-types.ts";
 import { hashVersion } from "./rule-versions.ts";
 

@@ -96,8 +96,6 @@ export const VARIANTS_MAX = 256;
  */
 export const IPV6_PREFIX_MIN = 32;
 export const IPV6_PREFIX_MAX = 128;
-/** The usual prefix length for a home or a server. */
-export const IPV6_PREFIX_DEFAULT = 64;
 /** No provider has a larger IPv4 network. */
 export const IPV4_PREFIX_MIN = 8;
 /** A whole IPv4 address, which is also the default. */

@@ -11,8 +11,8 @@
  */
 import { hex64 } from "../keys/hash.ts";
 import { getTagDigits } from "../keys/key.ts";
+import { IP_PREFIX } from "../request/address.ts";
 import { formatPrefix, isWithinClient, parseNetwork } from "./network.ts";
-import { IP_PREFIX } from "./request-key.ts";
 import type { Rule } from "./rule.ts";
 
 /** The rule name of a site-wide ban. No rule can have it. */

@@ -1,6 +1,6 @@
 /** Resolves the keys that code, API calls and operators supply as text. */
 import { type KeyMessage, UNKNOWN_ADDRESS } from "../keys/key.ts";
-import { ClientAddress } from "../request/address.ts";
+import { ClientAddress, IP_PREFIX } from "../request/address.ts";
 import { resemblesAddress, unwrapAddress } from "../request/address-spelling.ts";
 import { isAlias } from "../request/caller.ts";
 import { KEY_PART_TRAITS } from "../request/key-part-kinds.ts";
@@ -13,13 +13,7 @@ import {
   parseKeyValues,
   unescapeKeyValue,
 } from "../request/key-text.ts";
-import {
-  CUSTOM_PREFIX,
-  formatCustomKey,
-  IP_PREFIX,
-  type KeyExtractor,
-  PREFLIGHT_PREFIXES,
-} from "./request-key.ts";
+import { CUSTOM_PREFIX, formatCustomKey, type KeyExtractor, PREFLIGHT_PREFIXES } from "./request-key.ts";
 
 /** Stands for the key "", so that clients without a header or an id share one counter. */
 export const EMPTY_KEY = "(empty)";

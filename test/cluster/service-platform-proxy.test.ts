@@ -13,7 +13,7 @@ import { ROOT } from "../../scripts/entries.ts";
 const exact = { match: false, window: "300d", deadline: "10s", exact: true };
 const RULES = {
   api: { ...exact, limit: 5 },
-  tokens: { ...exact, limit: 100, cost: { by: "response-json:total", hold: 10 } },
+  tokens: { ...exact, limit: 100, cost: { by: "response-json:total", hold: 10, max: 60 } },
 };
 
 const path = (file: string): string => JSON.stringify(join(ROOT, file));
@@ -36,7 +36,10 @@ await build({
   plugins: [
     {
       name: "the package's #workers in Node",
-      setup: ({ onResolve }) => onResolve({ filter: /^cloudflare:workers$|platform\/workers\.ts$/ }, () => ({ path: join(ROOT, "testing/node/workers.ts") })),
+      setup: ({ onResolve }) =>
+        onResolve({ filter: /^cloudflare:workers$|platform\/workers\.ts$/ }, () => ({
+          path: join(ROOT, "testing/node/workers.ts"),
+        })),
     },
   ],
   external: ["./runtime.ts"],
@@ -47,7 +50,12 @@ const miniflare = new Miniflare(
   convertV4MiniflareOptions({
     cf: false,
     workers: [
-      { ...common, name: "application", script: "", serviceBindings: { LIMITER: { name: "limiter", entrypoint: "RateLimiter" } } },
+      {
+        ...common,
+        name: "application",
+        script: "",
+        serviceBindings: { LIMITER: { name: "limiter", entrypoint: "RateLimiter" } },
+      },
       {
         ...common,
         name: "limiter",
@@ -66,12 +74,14 @@ afterAll(async () => {
 
 const { connectLimiter } = await import(pathToFileURL(join(folder, "client.mjs")).href);
 const limiter = connectLimiter({ env: await miniflare.getBindings() });
-const createRequest = (): Request => new Request("https://site.example/", { headers: { "cf-connecting-ip": "192.0.2.1" } });
+const createRequest = (): Request =>
+  new Request("https://site.example/", { headers: { "cf-connecting-ip": "192.0.2.1" } });
 
 describe("through the proxy", { timeout: 60_000 }, () => {
   it("limit allows 5 of 7 calls", async () => {
     const results: boolean[] = [];
-    while (results.length < 7) results.push((await limiter.limit("api", "ann", { request: createRequest() })).success);
+    while (results.length < 7)
+      results.push((await limiter.limit("api", "ann", { request: createRequest() })).success);
     expect(results).toEqual([true, true, true, true, true, false, false]);
   });
 
@@ -82,12 +92,17 @@ describe("through the proxy", { timeout: 60_000 }, () => {
 
   it("a middleware runs its functions", async () => {
     const { fetch } = limiter.protect(() => new Response(), "api", { key: () => "cy", cost: async () => 3 });
-    expect([(await fetch(createRequest())).status, (await fetch(createRequest())).status]).toEqual([200, 429]);
+    expect([(await fetch(createRequest())).status, (await fetch(createRequest())).status]).toEqual([
+      200, 429,
+    ]);
   });
 
   it("a middleware charges the cost in a response's body", async () => {
     const { fetch } = limiter.protect(() => Response.json({ total: 40 }), "tokens");
     expect(await (await fetch(createRequest())).json()).toEqual({ total: 40 });
-    await vi.waitFor(async () => expect((await limiter.peek("tokens", createRequest())).remaining).toBe(60), 10_000);
+    await vi.waitFor(
+      async () => expect((await limiter.peek("tokens", createRequest())).remaining).toBe(60),
+      10_000,
+    );
   });
 });

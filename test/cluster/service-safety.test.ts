@@ -52,7 +52,7 @@ const urls = await startWorkers(
     connected: describeClient("createProgram(connectLimiter)"),
     distant: describeClient("createProgram(connectLimiter)", limiter),
     misspelled: describeClient(
-      'connectLimiter({ onFailure: "closed" }).protect(() => new Response(), "logni")',
+      'connectLimiter({ binding: "LIMTER", onFailure: "closed" }).protect(() => new Response())',
     ),
     oversized: describeClient(
       'connectLimiter().protect(() => new Response(), "paid", { plan: () => "p".repeat(5e6) })',
@@ -167,7 +167,7 @@ describe("connectLimiter", { timeout: 60_000 }, () => {
 
   it("applies onFailure to a wrong setup, and logs what to correct", async () => {
     expect(await createClient("misspelled")("/")).toBe(503);
-    await expectLogged(/"fix":.*logni/);
+    await expectLogged(/"fix":"Add the service binding LIMTER/);
   });
 
   it.runIf(released)("says why it cannot use a limiter of 0.7.0", async () => {

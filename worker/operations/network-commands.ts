@@ -13,13 +13,13 @@ import {
   type NetworkResult,
 } from "../../shared/protocol/network-bans.ts";
 import { quote } from "../../shared/quote.ts";
+import { IP_PREFIX } from "../../shared/request/address.ts";
 import {
   describeWideNetwork,
   isWithinClient,
   type Network,
   parseNetwork,
 } from "../../shared/rules/network.ts";
-import { IP_PREFIX } from "../../shared/rules/request-key.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import { epochMs } from "../../shared/time.ts";
 import { BadRequest, Unavailable } from "../engine/errors.ts";

@@ -8,10 +8,9 @@ import {
   type NetworkResult,
 } from "../../shared/protocol/network-bans.ts";
 import { quote } from "../../shared/quote.ts";
-import { ClientAddress } from "../../shared/request/address.ts";
+import { ClientAddress, IP_PREFIX } from "../../shared/request/address.ts";
 import { checkCallAccess } from "../../shared/rules/allow-deny.ts";
 import { parseNetwork } from "../../shared/rules/network.ts";
-import { IP_PREFIX } from "../../shared/rules/request-key.ts";
 import {
   DEFAULT_HASHING,
   formatHashedKey,

@@ -39,13 +39,41 @@ interface EncodedCall {
 
 export const createMethods = (connection: Connection): object =>
   Object.fromEntries(
-    METHODS.map((method) => [method, (...args: unknown[]) => call(connection, method, args)]),
+    METHODS.map((method) => [
+      method,
+      (...args: unknown[]) =>
+        method === "reserve" ? reserve(connection, args) : call(connection, method, args),
+    ]),
   );
 
 async function call(connection: Connection, method: Method, args: unknown[]): Promise<unknown> {
-  const encoded = encodeCall(connection, method, args);
-  // A reservation must not outlive its request, which could no longer settle it.
-  const release = method === "reserve" ? undefined : keepAlive();
+  return getValue(connection, encodeCall(connection, method, args)).finally(keepAlive());
+}
+
+/** A reservation must not outlive its request, which could no longer settle it. Only its cancellation is kept alive. */
+async function reserve(connection: Connection, args: unknown[]): Promise<object> {
+  const encoded = encodeCall(connection, "reserve", args);
+  const signal = encoded.request?.signal;
+  let release: (() => void) | undefined;
+  const onDisconnect = (): void => {
+    release = keepAlive();
+  };
+  signal?.addEventListener("abort", onDisconnect);
+  try {
+    const granted = (await getValue(connection, encoded)) as { readonly receipt?: string };
+    const { receipt, ...result } = granted;
+    if (release === undefined || receipt === undefined) return addSettlement(connection, granted);
+    // The limiter has granted the reservation before it heard of the disconnect.
+    await call(connection, "settle", [receipt, 0]);
+    return addSettlement(connection, { ...result, success: false, reason: "limit" } as object);
+  } finally {
+    signal?.removeEventListener("abort", onDisconnect);
+    release?.();
+  }
+}
+
+async function getValue(connection: Connection, encoded: EncodedCall): Promise<unknown> {
+  const { method, args } = encoded.message;
   let result: MethodResult;
   try {
     result = await sendCall(connection, encoded);
@@ -53,11 +81,9 @@ async function call(connection: Connection, method: Method, args: unknown[]): Pr
     const isAllowed = connection.decideAfterFailure(error);
     if (method === "limit" || method === "limitAll") return createFallbackResult(isAllowed, args[0]);
     throw new LimiterError("unavailable", String(error));
-  } finally {
-    release?.();
   }
   if (result.kind === "threw") throw new LimiterError(...result.error);
-  return method === "reserve" ? addSettlement(connection, result.value as object) : result.value;
+  return result.value;
 }
 
 /** Throws if the arguments cannot be sent. */

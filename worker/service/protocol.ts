@@ -140,7 +140,7 @@ export interface DeniedByApplication {
   readonly headers: HeaderList;
 }
 
-/** The limiter cannot create the middleware, for example because it has no such rule. */
+/** The limiter cannot create the middleware, for example because it would apply no rule. */
 export interface Misconfigured {
   readonly kind: "misconfigured";
   readonly problem: string;
