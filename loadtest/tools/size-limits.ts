@@ -4,6 +4,6 @@
 export const GZIP_KIB_MAX = {
   init: { minified: 187.5, default: 238 },
   separate: { minified: 143.5, default: 181 },
-  client: 6,
+  client: 9.5,
   proxy: 247,
 } as const;

@@ -1,6 +1,7 @@
 /** What RPC could change: each test has the same expectation for an embedded limiter and for `connectLimiter`. */
 import { once } from "node:events";
 import { join } from "node:path";
+import { build } from "esbuild";
 import { describe, expect, it, vi } from "vitest";
 import { RELEASE_0_7, releasedSource } from "../../loadtest/tools/released.ts";
 import { ROOT } from "../../scripts/entries.ts";
@@ -168,6 +169,18 @@ describe("connectLimiter", { timeout: 60_000 }, () => {
   it("applies onFailure to a wrong setup, and logs what to correct", async () => {
     expect(await createClient("misspelled")("/")).toBe(503);
     await expectLogged(/"fix":"Add the service binding LIMTER/);
+  });
+
+  it("the Better Auth adapter adds no engine code", async () => {
+    const { outputFiles } = await build({
+      entryPoints: [join(ROOT, "worker/adapters/better-auth.ts")],
+      bundle: true,
+      minify: true,
+      write: false,
+      external: ["cloudflare:workers"],
+      format: "esm",
+    });
+    expect(outputFiles[0]?.contents.length).toBeLessThan(8_000);
   });
 
   it.runIf(released)("says why it cannot use a limiter of 0.7.0", async () => {

@@ -1,6 +1,6 @@
 /** Runs the application's functions for one request, when the limiter asks for them. */
 import { startTimer, stopTimer } from "../../platform/timer.ts";
-import { shortenKeyValue } from "../../shared/request/key-text.ts";
+import { shortenKeyValue } from "../../shared/request/shorten-key.ts";
 import type { HttpException, RouterHooks } from "../http/middleware/callback-runner.ts";
 import { peekRequestBody, REFUSE, type RequestBody, type SmallBody } from "../http/small-body.ts";
 import { encode, toHeaders, toResponseHead } from "./encode.ts";

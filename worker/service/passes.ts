@@ -1,6 +1,5 @@
 /** Finds the middlewares that a request has already passed, as `previous-result.ts` does for an embedded limiter. */
 import { isFromRuntime, REMOTE_RESULT } from "../http/middleware/gate.ts";
-import { isCopy } from "../http/middleware/previous-result.ts";
 import type { RateLimitInfo } from "../http/middleware/rate-limit-info.ts";
 import type { LimitResult } from "../operations/result-types.ts";
 import type { LimiterService, Send } from "./protocol.ts";
@@ -73,6 +72,12 @@ export function listPasses(arrival: Arrival): readonly Pass[] {
 /** Code can send one `Request` object many times, as tests do. Each time is another request. */
 const isSentAgain = (earlier: Arrival, { gate, dispatch }: Arrival): boolean =>
   earlier.gate === gate && !(dispatch && earlier.dispatch === dispatch) && !isFromRuntime(earlier.request);
+
+const getPath = ({ url }: Request): string => (URL.canParse(url) ? new URL(url).pathname : url);
+
+/** Middlewares such as Hono's `bodyLimit` continue an incoming request with a new `Request` for the same path. */
+const isCopy = (request: Request, original: Request): boolean =>
+  getPath(request) === getPath(original) && isFromRuntime(original) && !isFromRuntime(request);
 
 function continueOriginal(arrival: Arrival): Pass | undefined {
   const holder: WithOriginal = getOwnContext(arrival) ?? {};

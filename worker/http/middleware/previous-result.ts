@@ -53,7 +53,7 @@ export function recordOriginal(latest: RequestContext, ctx: object | undefined):
 }
 
 /** Middlewares such as Hono's `methodOverride` continue an incoming request with a new `Request` for the same path. */
-export const isCopy = (request: Request, original: Request): boolean =>
+const isCopy = (request: Request, original: Request): boolean =>
   parseTarget(request)?.pathname === parseTarget(original)?.pathname &&
   isFromRuntime(original) &&
   !isFromRuntime(request);
