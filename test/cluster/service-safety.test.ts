@@ -149,8 +149,8 @@ describe.each(["embedded", "connected"])("%s", { timeout: 60_000 }, (setup) => {
     const worker = setup === "connected" ? "distant" : setup;
     const send = createClient(worker);
     expect([await send("/stuck"), await send("/tokens")]).toEqual(["ok", "ok"]);
-    await expectRemaining("tokens/bob", 9_999, worker);
     await expectRemaining("tokens/ann", 5_000, worker);
+    await expectRemaining("tokens/bob", 9_999, worker);
   });
 
   it("counts a huge key from a function across IP addresses", async () => {
