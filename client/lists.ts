@@ -110,7 +110,7 @@ async function checkNetworks(
     return rule === "*" || /\/\d+$/.test(key ?? network);
   });
   const added = new Set<string>();
-  let free = 0;
+  let free = Number.POSITIVE_INFINITY;
   for (const [, batch] of splitIntoBatches(ranges, BATCH_ENTRIES_MAX)) {
     const reply = await send({ blocks: batch, checkOnly: true });
     // A Worker up to version 0.4.0 refuses the field. Any other bad request fails again in the import.
@@ -118,7 +118,7 @@ async function checkNetworks(
     const { networks }: Partial<ImportResult> = Object(reply.json);
     if (!Array.isArray(networks?.added)) return undefined;
     for (const hash of networks.added) added.add(hash);
-    free = networks.free;
+    free = Math.min(free, networks.free);
   }
   if (added.size <= free) return undefined;
   return createFailure(

@@ -2,27 +2,27 @@
 
 import { startTimer } from "../platform/timer.ts";
 
-export class Batcher<Item> {
-  readonly #processBatch: (items: readonly Item[]) => Promise<void>;
+export class Batcher<Item, Result = void> {
+  readonly #processBatch: (items: readonly Item[]) => Promise<Result>;
   readonly #minIntervalMs: number;
   #lastStartedAt = 0;
   #items: Item[] = [];
-  #pending: Promise<void> | undefined;
+  #pending: Promise<Result> | undefined;
 
   /** @param minIntervalMs the minimum time between the starts of two batches */
-  constructor(processBatch: (items: readonly Item[]) => Promise<void>, minIntervalMs = 0) {
+  constructor(processBatch: (items: readonly Item[]) => Promise<Result>, minIntervalMs = 0) {
     this.#processBatch = processBatch;
     this.#minIntervalMs = minIntervalMs;
   }
 
   /** Adds items to the next batch. Resolves once that batch is processed, and rejects if it fails. */
-  add(items: readonly Item[]): Promise<void> {
+  add(items: readonly Item[]): Promise<Result> {
     this.#items.push(...items);
     this.#pending ??= this.#runBatch();
     return this.#pending;
   }
 
-  async #runBatch(): Promise<void> {
+  async #runBatch(): Promise<Result> {
     // The platform runs timers after all calls that have arrived.
     const delayMs = this.#minIntervalMs - Math.abs(Date.now() - this.#lastStartedAt);
     await new Promise<void>((resolve) => startTimer(resolve, delayMs));
@@ -30,6 +30,6 @@ export class Batcher<Item> {
     const items = this.#items;
     this.#items = [];
     this.#pending = undefined;
-    await this.#processBatch(items);
+    return this.#processBatch(items);
   }
 }

@@ -12,6 +12,7 @@ import type {
 } from "../shared/protocol/network-bans.ts";
 import { getRedeliveryDelay } from "../shared/retry-policy.ts";
 import { after, type EpochMs, epochMs } from "../shared/time.ts";
+import { Batcher } from "./batcher.ts";
 import type { NetworkStore } from "./network-store.ts";
 import type { HubHost } from "./plugin.ts";
 import { sendFrames } from "./sockets.ts";
@@ -19,18 +20,31 @@ import { sendFrames } from "./sockets.ts";
 /** Leaves time to reply before the caller's own timeout. */
 const PEER_TIMEOUT_MS = 3_000;
 
-/** The WebSocket tags for the two formats of a `NetworkList`. */
+/** Changes within this time share one write and one frame. A ban passes two hubs, and has to apply within a second. */
+const COMMIT_INTERVAL_MS = 250;
+
+/** The WebSocket tags for the formats of a `NetworkList`. Isolates up to version 0.7.0 need whole lists. */
+const PARTIAL_TAG = "network-changes";
 const TABLES_TAG = "network-tables";
 const TEXT_TAG = "network-text";
 
 /** Returns the tag of a connecting isolate. One of version 0.3.0 knows no networks, and gets none. */
 export const getNetworkTags = (query: URLSearchParams): readonly string[] =>
-  query.has("networks") ? [query.has("tables") ? TABLES_TAG : TEXT_TAG] : [];
+  query.has("networks")
+    ? [query.get("tables") ? PARTIAL_TAG : query.has("tables") ? TABLES_TAG : TEXT_TAG]
+    : [];
 
 export class NetworkDelivery {
   readonly #host: HubHost;
   readonly #store: NetworkStore;
   readonly #onStored: (now: EpochMs) => void;
+  /** Each item is the id of the list before a change. */
+  readonly #commits = new Batcher<string>(
+    async ([id = ""]) => this.#commit(id, epochMs(Date.now())),
+    COMMIT_INTERVAL_MS,
+  );
+  /** The commands of one commit share one call to each hub. */
+  readonly #copies = new Batcher<NetworkBan, readonly string[]>((bans) => this.#sendToHubs(bans));
 
   constructor(host: HubHost, store: NetworkStore, onStored: (now: EpochMs) => void) {
     this.#host = host;
@@ -41,20 +55,28 @@ export class NetworkDelivery {
   /** Returns the list for a connecting isolate, unless the isolate already has it. */
   getMissedList(query: URLSearchParams, now: EpochMs): NetworkList | undefined {
     const [tag] = getNetworkTags(query);
-    return tag && query.get("networks") !== this.#store.getList(now).id ? this.#getList(tag, now) : undefined;
+    const known = query.get("networks") ?? "";
+    return tag && known !== this.#store.getList(now).id ? this.#getList(tag, known, now) : undefined;
   }
 
-  #getList(tag: string, now: EpochMs): NetworkList {
+  #getList(tag: string, known: string, now: EpochMs): NetworkList {
+    if (tag === PARTIAL_TAG) return this.#store.getChanges(known, now);
     return tag === TABLES_TAG ? this.#store.getList(now) : this.#store.getTextList(now);
   }
 
   async execute(commands: readonly NetworkCommand[], callId: string): Promise<NetworkReply> {
     const now = epochMs(Date.now());
     const { id } = this.#store.getList(now);
-    const results = this.#store.execute(commands, callId, now);
+    const { results, evicted, free } = this.#store.execute(commands, callId, now);
     const changed = results.flatMap(({ ban }, index) => (ban && commands[index]?.kind !== "read" ? ban : []));
-    if (changed.length > 0) this.#commit(id, now);
-    return { results, free: this.#store.countFree(now), missed: await this.#sendToHubs(changed) };
+    if (changed.length === 0) return { results, free, missed: [] };
+    await this.#commits.add([id]);
+    return {
+      results,
+      free,
+      evicted: evicted.length,
+      missed: await this.#copies.add([...evicted, ...changed]),
+    };
   }
 
   /** Receives copies from another hub, or the changes of a Worker of version 0.4.0. Only the latter have results. */
@@ -66,8 +88,8 @@ export class NetworkDelivery {
       if (change.revision !== undefined) this.#store.addCopy(change as NetworkBan, now);
       else
         commands.push({ ...change, kind: change.until > 0 ? "ban" : change.keepsLonger ? "read" : "lift" });
-    this.#commit(id, now);
-    return (await this.execute(commands, crypto.randomUUID())).results;
+    await this.#commits.add([id]);
+    return commands.length > 0 ? (await this.execute(commands, crypto.randomUUID())).results : [];
   }
 
   /** Repeats the changes that a hub has missed. */
@@ -75,16 +97,18 @@ export class NetworkDelivery {
     await this.#sendToHubs(this.#store.listUnsent());
   }
 
-  /** Stores the bans, and sends the list to the isolates if it has changed. */
+  /** Stores the bans, and sends the changes to the isolates. */
   #commit(previousId: string, now: EpochMs): void {
     const { ctx, feed } = this.#host;
+    const evicted = this.#store.evictSurplus(now);
     if (this.#store.save(now)) this.#onStored(now);
+    ctx.waitUntil(this.#sendToHubs(evicted));
     if (this.#store.getList(now).id === previousId) return;
     this.#host.notifyChange();
-    for (const tag of [TABLES_TAG, TEXT_TAG]) {
+    for (const tag of [PARTIAL_TAG, TABLES_TAG, TEXT_TAG]) {
       const sockets = ctx.getWebSockets(tag);
       if (sockets.length > 0)
-        sendFrames(sockets, [{ ...feed.emptyFrame, networks: this.#getList(tag, now) }]);
+        sendFrames(sockets, [{ ...feed.emptyFrame, networks: this.#getList(tag, previousId, now) }]);
     }
   }
 
@@ -109,7 +133,7 @@ export class NetworkDelivery {
       await alarm.advanceTo(after(now, getRedeliveryDelay(now - newest)));
     } else {
       this.#store.markSent(bans);
-      this.#store.save(now);
+      this.#host.ctx.waitUntil(this.#commits.add([this.#store.getList(now).id]));
     }
     return missed;
   }

@@ -27,9 +27,19 @@ interface Row {
   readonly list?: NetworkList;
 }
 
+/** Leaves each ban in its stored place, and fills the gaps with the others. Closing a gap would rewrite all later rows. */
+function keepPlaces(bans: readonly StoredBan[], stored: readonly StoredBan[]): readonly StoredBan[] {
+  const unplaced = new Set<StoredBan | undefined>(bans);
+  const kept = bans.map((_, at) => unplaced.delete(stored[at]) && stored[at]);
+  const others = unplaced.values();
+  return kept.map((ban) => ban || (others.next().value as StoredBan));
+}
+
 export class NetworkRows {
   readonly #kv: Kv;
   #rows = new Map<string, Row>();
+  /** The list in the first row. */
+  #list: NetworkList | undefined;
 
   constructor(kv: Kv) {
     this.#kv = kv;
@@ -38,7 +48,8 @@ export class NetworkRows {
   /** Reads one row. Returns `undefined` if the list has to be rebuilt from the bans. */
   readList(): NetworkList | undefined {
     const [first] = this.#kv.list<Row>({ prefix: PREFIX, limit: 1 });
-    return first ? first[1].list : { id: "", bans: [] };
+    this.#list = first ? first[1].list : { id: "", bans: [] };
+    return this.#list;
   }
 
   readBans(): readonly StoredBan[] {
@@ -47,7 +58,9 @@ export class NetworkRows {
   }
 
   /** Writes the rows that have changed since `readBans`. */
-  write(all: readonly StoredBan[], list: NetworkList): void {
+  write(active: readonly StoredBan[], ended: readonly StoredBan[], list: NetworkList): void {
+    const before = [...this.#rows.values()].flatMap(({ bans }) => bans);
+    const all = [...keepPlaces(active, before), ...keepPlaces(ended, before.slice(active.length))];
     const rows = new Map<string, Row>();
     for (let start = 0; start < all.length; start += BANS_PER_ROW) {
       const name = start === 0 ? PREFIX : `${PREFIX}:${rows.size.toString(36)}`;
@@ -55,10 +68,11 @@ export class NetworkRows {
       const row: Row = { id: list.id && `${list.id}-row`, bans, ...(start === 0 && { list }) };
       const stored = this.#rows.get(name);
       const isSame = stored?.bans.length === bans.length && bans.every((ban, at) => ban === stored.bans[at]);
-      if (!isSame || stored.list?.id !== row.list?.id) this.#kv.put(name, row);
+      if (!isSame || (start === 0 && list !== this.#list)) this.#kv.put(name, row);
       rows.set(name, row);
     }
     for (const name of this.#rows.keys()) if (!rows.has(name)) this.#kv.delete(name);
     this.#rows = rows;
+    this.#list = list;
   }
 }

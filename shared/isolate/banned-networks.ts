@@ -1,8 +1,8 @@
 /** An isolate's copy of the banned networks. See `shared/protocol/network-bans.ts`. */
-import type { NetworkList, NetworkTables } from "../protocol/network-bans.ts";
+import { countChanges, type NetworkList, type NetworkTables } from "../protocol/network-bans.ts";
 import type { ClientAddress } from "../request/address.ts";
-import { type Prefix, parseNetwork } from "../rules/network.ts";
-import { buildTables, type FoundBan, searchTables } from "../rules/network-table.ts";
+import type { Prefix } from "../rules/network.ts";
+import { applyBans, type FoundBan, searchTables } from "../rules/network-table.ts";
 import type { CountedRequest } from "../rules/request-key.ts";
 import type { Rule } from "../rules/rule.ts";
 import { type EpochMs, epochMs } from "../time.ts";
@@ -21,7 +21,10 @@ export const createBanRejection = (rule: Rule, ban: FoundBan): Decision => ({
 });
 
 export class BannedNetworks {
-  list: { readonly id: string; readonly tables: NetworkTables } = { id: "", tables: {} };
+  #list: { readonly id: string; readonly tables: NetworkTables } = { id: "", tables: {} };
+  /** The changes that the tables lack. An isolate without requests spends no time on them. */
+  #unmerged: NetworkList["bans"] = [];
+  #receivedAt = 0;
   /** By rule name. A ban is stored under the rule for clients without a plan, and applies to all plans. */
   readonly #versions: ReadonlyMap<string, string>;
 
@@ -33,11 +36,23 @@ export class BannedNetworks {
     return this.list.id === "";
   }
 
-  replace({ id, bans, tables }: NetworkList): void {
-    tables ??= buildTables(
-      bans.map(([version, network, until]) => [version, parseNetwork(network) as Prefix, until]),
-    );
-    this.list = { id, tables };
+  get list(): { readonly id: string; readonly tables: NetworkTables } {
+    if (this.#unmerged.length > 0) {
+      this.#list = { ...this.#list, tables: applyBans(this.#unmerged, this.#list.tables, this.#receivedAt) };
+      this.#unmerged = [];
+    }
+    return this.#list;
+  }
+
+  /** Returns false if earlier changes are missing. Overlapping connections deliver each change twice. */
+  receive({ id, bans, tables = {}, isPartial }: NetworkList, now: EpochMs): boolean {
+    const missing = countChanges(this.#list.id, id);
+    if (missing <= 0) return true;
+    if (isPartial && !(missing <= bans.length)) return false;
+    this.#list = { id, tables: isPartial ? this.#list.tables : tables };
+    this.#unmerged = isPartial ? [...this.#unmerged, ...bans.slice(-missing)] : bans;
+    this.#receivedAt = now;
+    return true;
   }
 
   /** Returns the bans that contain a whole range, widest first. */

@@ -6,8 +6,21 @@
  */
 import type { Stamp, StoredEntry } from "./list-entries.ts";
 
-/** The maximum number of banned networks under all rules together. Every new isolate receives them. */
+/**
+ * The maximum number of banned networks under all rules together. Every new isolate receives them. It applies once to
+ * operators and once to code, because clients can trigger the bans from code.
+ */
 export const NETWORK_BANS_MAX = 10_000;
+
+/** Operators can exceed the maximum by this many bans, so that an imported list never keeps them from banning. */
+export const NETWORK_BANS_RESERVE = 1_000;
+
+/** An imported list belongs to the operators, even if it arrives through the service binding. */
+export const isFromCode = ({
+  stamp,
+  isImported,
+}: Pick<StoredEntry, "stamp"> & Pick<NetworkCommand, "isImported">): boolean =>
+  !isImported && (stamp?.by === "code" || stamp?.by === "service-binding");
 
 /** The hash of a network ends with these digits, so that a command by hash can tell it from that of a client. */
 export const NETWORK_HASH_SUFFIX = "6e6574776f726b73";
@@ -19,6 +32,8 @@ export interface NetworkBan extends StoredEntry {
   readonly network: string;
   /** Orders the changes of one ban, so that all hubs keep the same one. It is about the time of the change. */
   readonly revision: number;
+  /** In a ban from code: the end of an operator's ban of the same network. Until then it counts as the operator's. */
+  readonly operatorUntil?: number;
 }
 
 /** A network under one rule. Without `network`, the hash in `key` selects its ban. */
@@ -34,15 +49,21 @@ export type NetworkAction =
       readonly stamp?: Stamp | undefined;
     };
 
-export type NetworkCommand = NetworkSelector & NetworkAction;
+export type NetworkCommand = NetworkSelector &
+  NetworkAction & {
+    /** Set for the entries of a list that is no export. The call cannot use `NETWORK_BANS_RESERVE`. */
+    readonly isImported?: boolean;
+  };
 
 export interface NetworkReply {
   /** One for each command. */
   readonly results: readonly NetworkResult[];
   /** The regions that have not confirmed the changes yet. */
   readonly missed: readonly string[];
-  /** How many more networks can be banned. A hub of version 0.4.0 does not report it. */
+  /** How many more networks an operator can ban with such commands. A hub of version 0.4.0 does not report it. */
   readonly free?: number;
+  /** How many bans from code were evicted for the new ones. Hubs up to version 0.7.0 evict none. */
+  readonly evicted?: number;
 }
 
 /** With `revision`, a copy of a ban that another hub has decided. Without it, a command in the format of version 0.4.0. */
@@ -62,9 +83,17 @@ export interface NetworkResult {
 /** All bans in force, as isolates receive them. An empty list has the id "". */
 export interface NetworkList {
   readonly id: string;
-  /** The format of version 0.4.0. It is empty if `tables` is set. */
+  /** The changes, or the whole list for version 0.4.0. It is empty if `tables` is set. */
   readonly bans: readonly (readonly [ruleVersion: string, network: string, until: number])[];
   readonly tables?: NetworkTables | undefined;
+  /** If set, `bans` has only the latest changes. The last of them led to `id`. */
+  readonly isPartial?: boolean | undefined;
+}
+
+/** An id is a random name, and the number of changes under that name. Returns NaN for ids with different names. */
+export function countChanges(from: string, to: string): number {
+  const [[name, start = 0], [other, end = 0]] = [from.split("."), to.split(".")];
+  return name === other ? Number(end) - Number(start) : Number.NaN;
 }
 
 /** The bans by rule version and address family. `shared/rules/network-table.ts` has the format. */

@@ -7,8 +7,9 @@
  * contains this one. Two CIDR ranges are either disjoint or nested. So every range that contains an address is the last
  * record that starts at or before that address, or one of its ancestors.
  */
-import type { NetworkTables } from "../protocol/network-bans.ts";
-import { containsPrefix, formatPrefix, type Prefix } from "./network.ts";
+import type { NetworkList, NetworkTables } from "../protocol/network-bans.ts";
+import { buildMask } from "./ip-ranges.ts";
+import { containsPrefix, formatPrefix, type Prefix, parseNetwork } from "./network.ts";
 
 const TAIL_BYTES = 6;
 
@@ -28,34 +29,96 @@ function compareEntries([, a]: TableEntry, [, b]: TableEntry): number {
   return at < 0 ? a.bits - b.bits : (a.words[at] as number) - (b.words[at] as number);
 }
 
-export function buildTables(entries: readonly TableEntry[]): NetworkTables {
+/**
+ * Merges entries into tables, in linear time. A network's last entry counts. A table that changes loses the bans that
+ * have ended by `now`.
+ */
+export function buildTables(
+  entries: readonly TableEntry[],
+  base: NetworkTables = {},
+  now = 0,
+): NetworkTables {
   const groups: Record<string, TableEntry[]> = {};
   for (const entry of entries) {
     const name = getTableName(entry[0], entry[1]);
     groups[name] ??= [];
     groups[name].push(entry);
   }
-  return Object.fromEntries(
-    Object.entries(groups).map(([name, group]) => [name, buildTable(group.sort(compareEntries))]),
-  );
+  const tables = { ...base };
+  for (const [name, group] of Object.entries(groups)) {
+    const table = mergeTable(
+      base[name] ?? { records: new Uint8Array(), ends: [] },
+      group.sort(compareEntries),
+      now,
+    );
+    if (table.records.length > 0) tables[name] = table;
+    else delete tables[name];
+  }
+  return tables;
 }
 
-function buildTable(sorted: readonly TableEntry[]): NetworkTables[string] {
-  const getPrefix = (number: number): Prefix => (sorted[number - 1] as TableEntry)[1];
-  const size = 4 * getPrefix(1).words.length + TAIL_BYTES;
-  const view = new DataView(new ArrayBuffer(size * sorted.length));
-  const ends = new Map<number, number>();
-  for (const [index, [, prefix, until]] of sorted.entries()) {
-    let parent = index;
-    while (parent > 0 && !containsPrefix(getPrefix(parent), prefix))
-      parent = view.getUint32(parent * size - TAIL_BYTES) >>> 8;
-    if (!ends.has(until)) ends.set(until, ends.size);
-    for (const [at, word] of [...prefix.words, (parent << 8) | prefix.bits].entries())
-      view.setUint32(index * size + 4 * at, word);
-    view.setUint16((index + 1) * size - 2, ends.get(until) as number);
+type Table = NetworkTables[string];
+
+function mergeTable(base: Table, sorted: readonly TableEntry[], now: number): Table {
+  const words = [...(sorted[0] as TableEntry)[1].words];
+  const size = 4 * words.length + TAIL_BYTES;
+  const oldBytes = base.records.length;
+  const old = new DataView(base.records.buffer, base.records.byteOffset);
+  const view = new DataView(new ArrayBuffer(oldBytes + size * sorted.length));
+  const ends: number[] = [];
+  let count = 0;
+  const append = (address: readonly number[], bits: number, until: number): void => {
+    if (until <= now) return;
+    let parent = count;
+    while (parent > 0) {
+      const tail = view.getUint32(parent * size - TAIL_BYTES);
+      let differs = (tail & 0xff) >= bits;
+      for (let at = 0; at < address.length && !differs; at++) {
+        const word = view.getUint32((parent - 1) * size + 4 * at) ^ (address[at] as number);
+        differs = (word & buildMask((tail & 0xff) - 32 * at)) !== 0;
+      }
+      if (!differs) break;
+      parent = tail >>> 8;
+    }
+    for (let at = 0; at < address.length; at++) view.setUint32(count * size + 4 * at, address[at] as number);
+    count += 1;
+    view.setUint32(count * size - TAIL_BYTES, (parent << 8) | bits);
+    // Neighbors from one import share their end.
+    if (count === 1 || ends[ends.length - 1] !== until) ends.push(until);
+    view.setUint16(count * size - 2, ends.length - 1);
+  };
+  let start = 0;
+  /** Copies the old records that sort before a range, and skips the range's own. */
+  const copyBefore = (range?: Prefix): void => {
+    for (; start < oldBytes; start += size) {
+      const bits = old.getUint8(start + size - 3);
+      let order = range ? 0 : -1;
+      for (let at = 0; at < words.length; at++) {
+        words[at] = old.getUint32(start + 4 * at);
+        order ||= (words[at] as number) - (range?.words[at] as number);
+      }
+      order ||= bits - (range?.bits as number);
+      if (order > 0) return;
+      if (order < 0) append(words, bits, base.ends[old.getUint16(start + size - 2)] as number);
+    }
+  };
+  for (const [index, entry] of sorted.entries()) {
+    const next = sorted[index + 1];
+    if (next && compareEntries(entry, next) === 0) continue;
+    copyBefore(entry[1]);
+    append(entry[1].words, entry[1].bits, entry[2]);
   }
-  return { records: new Uint8Array(view.buffer), ends: [...ends.keys()] };
+  copyBefore();
+  return { records: new Uint8Array(view.buffer.slice(0, count * size)), ends };
 }
+
+/** Applies bans and lifts in the text form. */
+export const applyBans = (bans: NetworkList["bans"], base?: NetworkTables, now?: number): NetworkTables =>
+  buildTables(
+    bans.map(([version, network, until]) => [version, parseNetwork(network) as Prefix, until]),
+    base,
+    now,
+  );
 
 /** Returns the bans in force that contain a range, widest first. */
 export function searchTables(

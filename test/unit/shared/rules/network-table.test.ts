@@ -22,13 +22,15 @@ it("finds the same bans as a scan of the list", () => {
         return network ? [["rule", network, until] as const] : [];
       });
       const client = new ClientAddress().read(ip);
-      const expected = entries
+      const expected = [...new Map(entries.map((entry) => [entry[1].text, entry])).values()]
         .filter(
           ([, { text }, until]) => until > 2 && new IpRanges([parseIpRange(text) as IpRange]).has(client),
         )
         .sort(([, a], [, b]) => a.bits - b.bits)
         .map(([, { text }, until]) => ({ network: text, until }));
       const prefix = parseNetwork(`${ip}/${getLength(ip)}`) as Network;
+      const merged = buildTables(entries.slice(20), buildTables(entries.slice(0, 20)), 2);
+      expect(searchTables(merged, "rule", prefix, 2)).toEqual(expected);
       expect(searchTables(buildTables(entries), "rule", prefix, 2)).toEqual(expected);
     }),
   );

@@ -1,0 +1,41 @@
+/** The work that the entries of an import are turned into. */
+
+import type { CommandAction } from "../../../shared/protocol/commands.ts";
+import type { ImportFailure } from "../../../shared/protocol/list-entries.ts";
+import type { NetworkCommand } from "../../../shared/protocol/network-bans.ts";
+import type { Rule } from "../../../shared/rules/rule.ts";
+import type { NamedKey } from "../../../worker/engine/owners/named-key.ts";
+import type { Call, Scope } from "../../../worker/operations/call.ts";
+import type { ListSource } from "../../../worker/operations/lists.ts";
+import type { CallAccount } from "./credit-accounts.ts";
+import type { ExportedBalance } from "./credit-import.ts";
+
+export type Position = Pick<ImportFailure, "list" | "index">;
+
+/**
+ * One command to one owner. An entry has several if its key is ambiguous, or if its rule's plans have
+ * separate counters.
+ */
+export interface Job {
+  readonly position: Position;
+  readonly rule: Rule;
+  readonly key: NamedKey;
+  readonly action: CommandAction;
+  readonly note: string | undefined;
+}
+
+export interface NetworkJob {
+  readonly position: Position;
+  readonly command: NetworkCommand;
+  readonly note: string | undefined;
+}
+
+export type BalanceJob = ExportedBalance & { readonly position: Position; readonly client: Call };
+
+export interface Importer extends Omit<ListSource, "counters" | "hasSiteBans">, Scope {
+  readonly call: CallAccount;
+  /** The author of entries that name none. */
+  readonly by: string;
+}
+
+export type AddFailure = (position: Position, error: unknown) => void;

@@ -1,0 +1,66 @@
+/** Finds the counters that an imported entry names. */
+
+import type * as v from "valibot";
+import { quote } from "../../../shared/quote.ts";
+import { checkCallAccess } from "../../../shared/rules/allow-deny.ts";
+import { BadRequest } from "../../../worker/engine/errors.ts";
+import { type NamedKey, parseKeyHash } from "../../../worker/engine/owners/named-key.ts";
+import type { RuleHandle } from "../../../worker/engine/rule-handle.ts";
+import { createKeyError } from "../../../worker/operations/candidates.ts";
+import { Counter, lookUp } from "../../../worker/operations/counter.ts";
+import { ON_ALLOW_LIST } from "../../../worker/operations/ineffective-commands.ts";
+import type { Importer } from "./import-jobs.ts";
+import type { blockEntrySchema } from "./list-schemas.ts";
+
+export type Entry = v.InferOutput<typeof blockEntrySchema> & { readonly limit?: number };
+
+/**
+ * Returns the counters that an entry applies to, and its key under each. An entry from this deployment names
+ * one counter in `hashId`. Any other entry applies to all counters of its rule, like a ban from
+ * `POST /v1/block`.
+ */
+export function findTargets(
+  { rules }: Importer,
+  entry: Omit<Entry, "until">,
+  ignoresAllowList = false,
+): readonly (readonly [RuleHandle, NamedKey])[] {
+  const { key, hash, hashId, label } = entry;
+  const counters = rules.listCounters(entry.rule);
+  const named = counters.find((counter) => counter.hashId === hashId);
+  if (key)
+    return (named ? [named] : counters).flatMap((counter) => {
+      const alternatives = counter.listAlternatives(key, true);
+      // A single command only warns about such a key. In a long list it would go unnoticed. An exported key
+      // is taken as it is.
+      if (!hash && alternatives.length === 0 && new Counter(counter, { key, isLookup: true }).isMisleading)
+        throw createKeyError(counter, key);
+      return [key, ...alternatives].map((candidate) => {
+        const found = lookUp(counter, candidate)?.named;
+        if (found === undefined) throw createKeyError(counter, key);
+        if (!hash) assertVisible(key);
+        if (!hash && !ignoresAllowList && checkCallAccess({ rule: counter.rule, key: candidate }))
+          throw new BadRequest(`key: ${ON_ALLOW_LIST}`);
+        return [counter, found] as const;
+      });
+    });
+  if (!hash || !hashId)
+    throw new BadRequest('expected "key", or the "hash" and "hashId" of an exported entry');
+  if (named === undefined)
+    throw new BadRequest(
+      `the entry has no "key", and its hash was computed with another KEY_SECRET or another id of the rule ${quote(entry.rule)}`,
+    );
+  const shown = label ? named.limiter.keyLabels.formatLabel(label) : undefined;
+  return [[named, { ...parseKeyHash(hash), label: shown, change: named.change }]];
+}
+
+/** Text that was copied from a web page or a spreadsheet often has these characters. */
+const INVISIBLE = /[\u00a0\u00ad\u2000-\u200b\u200e\u200f\u2028-\u202f\u205f-\u2069\ufeff]/;
+
+/** A key with an invisible character looks right in every list, but belongs to no client. */
+function assertVisible(key: string): void {
+  const code = INVISIBLE.exec(key)?.[0].charCodeAt(0).toString(16).toUpperCase().padStart(4, "0");
+  if (code !== undefined)
+    throw new BadRequest(
+      `key: ${quote(key)} has ${code === "00A0" ? "a no-break space" : "an invisible character"} (U+${code}). Remove it, or use block or override if the client's key really has it`,
+    );
+}
