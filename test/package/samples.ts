@@ -21,7 +21,7 @@ export interface Sample {
 export const SCRIPT_LANGUAGES: readonly string[] = ["ts", "js"];
 
 const COMMENT_BEFORE = /<!-- sample\b((?:(?!-->).)*)-->\s*$/s;
-const NAME_BEFORE = /\n`([\w./-]+\.[jt]s)`:\s*$/;
+const NAME_BEFORE = /\n`([\w./-]+\.m?[jt]s)`:\s*$/;
 const PLACEHOLDER = /^ *\/\/ \.\.\.$/m;
 
 function createSample(page: string, block: CodeBlock, takenFiles: Set<string>): Sample {
@@ -62,7 +62,8 @@ export function explainNotRunnable(sample: Sample): string | undefined {
   const { code, source } = sample;
   if (needsOwnProject(sample)) return `it needs the project of ${source}`;
   if (/^(export )?declare (const|let|function|class)\b/m.test(code)) return "it declares values without code";
-  if (/ from "(vitest|cloudflare:test|node:)/.test(code)) return "it runs in Vitest or Node";
+  if (/ from "(vitest|wrangler|cloudflare:test|node:|\.+\/rules\.mjs)/.test(code))
+    return "it runs in Vitest or Node";
   if (/@ts-(ignore|expect-error).*\nimport /.test(code))
     return "it imports the output of a framework's build";
   return undefined;

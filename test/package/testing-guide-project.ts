@@ -26,6 +26,7 @@ export const createTestingGuideProject = (
   createProject(name, {
     "wrangler.jsonc": extractFiles(QUICK_START)["wrangler.jsonc"] ?? "",
     ...extractFiles(GUIDE),
+    "vitest.config.ts": findSectionBlocks(GUIDE, "Test your limits")[2]?.code ?? "",
     "vitest.workerd.config.ts": findSectionBlocks(GUIDE, "Run in the Workers runtime")[0]?.code ?? "",
     "package.json": '{ "type": "module" }',
     "tsconfig.json": JSON.stringify(TSCONFIG),

@@ -3,13 +3,18 @@ import { expect, it } from "vitest";
 import { ADD_LIMITS, extractFiles, findSectionBlocks, readRepositoryFile } from "./docs.ts";
 import { bin, createProject, run } from "./tools.ts";
 
-const [nodeTest = "", testWorker = "", config = "", workerdTest = ""] = findSectionBlocks(
-  readRepositoryFile("docs/guides/testing.md"),
-  "Test through the service binding",
-).map(({ code }) => code.replace('"2m"', '"2h"'));
+const GUIDE = readRepositoryFile("docs/guides/testing.md");
+const readBlocks = (heading: string): string[] => findSectionBlocks(GUIDE, heading).map(({ code }) => code);
+const [nodeEnv = "", testWorker = "", options = ""] = readBlocks("Test through the service binding");
+const { "rules.mjs": testRules = "", "test/limits.test.ts": guideTest = "" } = extractFiles(GUIDE);
+const limitsTest = guideTest.replace('"2m"', '"2h"').replace("ip: string", 'ip = "203.0.113.1"');
+const nodeTest = `${nodeEnv}\n${limitsTest.replace("fetch(request)", "fetch(request, env)")}`;
+const workerdTest = `import { exports } from "cloudflare:workers";\n${limitsTest.replace("worker.fetch", "exports.default.fetch")}`;
+const config = `${options}\n${readBlocks("Run in the Workers runtime")[0]?.replace(/cloudflareTest\(.*\)/, "cloudflareTest(options)")}`;
 
 const COMMON = { main: "src/index.ts", compatibility_date: "2026-12-01" };
 const APPLICATION = {
+  "rules.mjs": testRules.replace("Config({})", 'Config({ config: "limiter/wrangler.jsonc" })'),
   "wrangler.jsonc": JSON.stringify({
     ...COMMON,
     name: "app",
