@@ -84,11 +84,13 @@ export class NetworkDelivery {
     const now = epochMs(Date.now());
     const { id } = this.#store.getList(now);
     const commands: NetworkCommand[] = [];
+    const merged: (NetworkBan | undefined)[] = [];
     for (const change of changes)
-      if (change.revision !== undefined) this.#store.addCopy(change as NetworkBan, now);
+      if (change.revision !== undefined) merged.push(this.#store.addCopy(change as NetworkBan, now));
       else
         commands.push({ ...change, kind: change.until > 0 ? "ban" : change.keepsLonger ? "read" : "lift" });
     await this.#commits.add([id]);
+    this.#host.ctx.waitUntil(this.#sendToHubs(merged.filter((ban) => ban !== undefined)));
     return commands.length > 0 ? (await this.execute(commands, crypto.randomUUID())).results : [];
   }
 

@@ -1,5 +1,12 @@
 /** A hub's banned networks (`shared/protocol/network-bans.ts`), and the commands that change them. */
-import { countFree, getOperatorEnd, selectEvicted } from "../shared/hub/ban-capacity.ts";
+import { isForever } from "../shared/forever.ts";
+import {
+  countFree,
+  getBaseRevision,
+  getOperatorEnd,
+  mergeConcurrent,
+  selectEvicted,
+} from "../shared/hub/ban-capacity.ts";
 import type { ListQuery, StoredEntry } from "../shared/protocol/list-entries.ts";
 import {
   countChanges,
@@ -123,16 +130,21 @@ export class NetworkStore {
     if (known?.command?.[0] === id) return { found: known.command[1], ban: known };
     const { until = 0, keepsLonger, stamp } = command.kind === "ban" ? command : {};
     const revision = Math.max(now, (known?.revision ?? 0) + 1);
+    const base = isFromCode(command) && !isForever(until) && { basedOn: getBaseRevision(known) };
     // A ban that stays is sent again too, so that repeating a command repairs the other hubs' lists.
     const ban: StoredBan =
       known && keepsLonger && until <= known.until
         ? known
-        : { ruleVersion, rule, key, network, until, stamp, revision, command: [id, found] };
+        : { ruleVersion, rule, key, network, until, stamp, revision, ...base, command: [id, found] };
     const operatorUntil = Math.max(known ? getOperatorEnd(known) : 0, isFromCode(command) ? 0 : until);
     const isShared = isFromCode(ban) && operatorUntil > getOperatorEnd(ban);
     return {
       found,
-      ban: this.#set({ ...ban, ...(isShared && { operatorUntil, revision }), isUnsent: true }),
+      ban: this.#set({
+        ...ban,
+        ...(isShared && { operatorUntil, revision, basedOn: revision, ...base }),
+        isUnsent: true,
+      }),
     };
   }
 
@@ -150,12 +162,18 @@ export class NetworkStore {
     return this.#evict(selectEvicted(this.#listActive(now), 2 * NETWORK_BANS_MAX, now) ?? [], now);
   }
 
-  /** A copy is never refused. Otherwise simultaneous bans in two regions could leave the hubs with different lists. */
-  addCopy(ban: NetworkBan, now: EpochMs): void {
+  /**
+   * A copy is never refused. Otherwise simultaneous bans in two regions could leave the hubs with different lists.
+   * Returns a ban that the other hubs need.
+   */
+  addCopy(ban: NetworkBan, now: EpochMs): NetworkBan | undefined {
     const known = this.find(ban);
     const order = compareChanges(ban, known);
+    const merged = known && (order > 0 ? mergeConcurrent(ban, known, now) : mergeConcurrent(known, ban, now));
+    if (merged) return this.#set({ ...merged, isUnsent: true });
     if (order > 0) this.#set({ ...ban, isUnsent: false, receivedAt: now });
     else if (known && !known.isUnsent && known.until <= now) this.#set({ ...known, receivedAt: now });
+    return undefined;
   }
 
   /** A ban that has changed since it was sent stays unsent. */

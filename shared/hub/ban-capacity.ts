@@ -41,3 +41,22 @@ export function selectEvicted(
     ? undefined
     : candidates.sort((a, b) => a.until - b.until).slice(0, excess);
 }
+
+export const getBaseRevision = (ban: NetworkBan | undefined): number => ban?.basedOn ?? ban?.revision ?? 0;
+
+/**
+ * A ban from code must not replace an operator's or a permanent ban that its hub had not received yet. Returns the
+ * combination of two such bans. Its revision exceeds that of an eviction, but not that of a later command.
+ */
+export function mergeConcurrent(newer: NetworkBan, older: NetworkBan, now: number): NetworkBan | undefined {
+  const operatorUntil = Math.max(getOperatorEnd(older), getOperatorEnd(newer));
+  const basedOn = getBaseRevision(older);
+  if (getBaseRevision(newer) >= basedOn || !(getOperatorEnd(older) > now || isForever(older.until)))
+    return undefined;
+  return {
+    ...(older.until < newer.until ? newer : older),
+    operatorUntil,
+    basedOn,
+    revision: newer.revision + 0.75,
+  };
+}

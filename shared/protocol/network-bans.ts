@@ -34,6 +34,8 @@ export interface NetworkBan extends StoredEntry {
   readonly revision: number;
   /** In a ban from code: the end of an operator's ban of the same network. Until then it counts as the operator's. */
   readonly operatorUntil?: number;
+  /** In a temporary ban from code: the revision of the last other kind of change that its hub knew, or 0. */
+  readonly basedOn?: number;
 }
 
 /** A network under one rule. Without `network`, the hash in `key` selects its ban. */

@@ -1,9 +1,14 @@
 /** Lists, banned networks and linked counters, with real RPC, WebSockets and storage. */
+
 import { env } from "cloudflare:workers";
 import { expect, it } from "vitest";
 import { RateLimiterClient } from "../../client/index.ts";
 import { createBetterAuthStorage } from "../../presets/adapters.ts";
 import { createLimiter } from "../../presets/core.ts";
+import type { NetworkList } from "../../shared/protocol/network-bans.ts";
+import { LEASE_SCHEMA } from "../../shared/protocol/schema.ts";
+import { SITE_VERSION } from "../../shared/rules/site-bans.ts";
+import { connect, decodeFeedFrame } from "./black-box.ts";
 import { createRule, freshWorker } from "./fresh-worker.ts";
 
 const ADMIN_TOKEN = "the token of this test";
@@ -78,4 +83,34 @@ it("imports more networks than one row holds, and undoes the import", { timeout:
   await expect.poll(visit, PATIENT).toBe(429);
   expect(await client.importEntries({ blocks, undo: true })).toMatchObject({ imported: 1_001, notFound: 0 });
   await expect.poll(visit, PATIENT).toBe(200);
+});
+
+it("sends only the changes to an isolate that has the list, in another region too", async () => {
+  const limiter = create();
+  const watch = (query: string) =>
+    connect(env.REGION_HUB.getByName("oc"), `/watch?schema=${LEASE_SCHEMA}&${query}`, decodeFeedFrame);
+  async function readList(socket: Awaited<ReturnType<typeof watch>>): Promise<NetworkList> {
+    return (await socket.next()).networks ?? readList(socket);
+  }
+  await limiter.block("*", "172.16.0.0/24", "1h", { network: true });
+  const [current, released] = [await watch("networks&tables=partial"), await watch("networks&tables")];
+  const whole = await readList(current);
+  expect(await readList(released)).toEqual(whole);
+
+  await limiter.block("*", "172.16.1.0/24", "1h", { network: true });
+  await limiter.unban("*", "172.16.0.0/24", { network: true });
+  const ban = [SITE_VERSION, "172.16.1.0/24", expect.any(Number)];
+  const lift = [SITE_VERSION, "172.16.0.0/24", 0];
+  const partial = { id: expect.any(String), isPartial: true };
+  expect(await readList(current)).toEqual({ ...partial, bans: [ban] });
+  expect(await readList(current)).toEqual({ ...partial, bans: [lift] });
+  expect(await readList(released)).toMatchObject({ bans: [], tables: expect.any(Object) });
+  expect(await readList(await watch(`networks=${whole.id}&tables=partial`))).toEqual({
+    ...partial,
+    bans: [ban, lift],
+  });
+  const isAllowed = async (ip: string) => (await limiter.peek("networks", from(ip))).success;
+  await expect
+    .poll(() => Promise.all(["172.16.0.7", "172.16.1.7"].map(isAllowed)), PATIENT)
+    .toEqual([true, false]);
 });

@@ -186,6 +186,7 @@ const MANUAL: Readonly<Record<string, Case | Case[]>> = {
     work: HELLO.work,
     when: 'new URL(request.url).pathname === "/ann"',
   },
+  "docs/guides/recipes.md: Ban scanners with a trap": { ...HELLO, rule: "site", allowed: 100 },
   "docs/guides/testing.md: Test your limits": { ...DEMO, work: "new Response(request.url)" },
   "docs/reference/configuration.md: Add a plug-in": { ...HELLO, rule: "requests", allowed: 100 },
   "docs/reference/dashboard.md: Without `init`": { ...DEMO, ...HELLO },

@@ -98,3 +98,17 @@ it("catches up with the changes after a broken connection", async () => {
   await site.advance(SECOND);
   expect(await visit(other, "/", 0, 1, 2, 3)).toEqual([429, 429, 429, 200]);
 });
+
+it.each([3_600, 7 * 86_400])(
+  "keeps an operator's ban of %i s if the client falls into the trap elsewhere",
+  async (seconds) => {
+    const { site, pop } = await start();
+    const heal = site.network.fail({ from: "hub", to: "weur" });
+    await callApi(site.startIsolate("NRT"), "/v1/block", { rule: "*", key: getAddress(0), seconds });
+    expect(await visit(pop, "/trap", ...range(0, 7))).toEqual(Array(7).fill(403));
+    heal();
+    await site.advance((seconds - 60) * SECOND);
+    expect(await listBanned(site, [0, 1])).toEqual([0]);
+    expect(await visit(site.startIsolate(), "/api/items", 0, 1)).toEqual([429, 200]);
+  },
+);

@@ -19,7 +19,7 @@ function createWorker({ createLimiter, load, rules }: Scope): DefaultWorker {
     await limiter.block("*", request, "1d");
     return new Response(null, { status: 403 });
   });
-  return { limiter, fetch };
+  return { limiter, fetch } as DefaultWorker;
 }
 
 export const deployTrap = (options: Version<DefaultWorker> = {}): Promise<Deployment> =>
