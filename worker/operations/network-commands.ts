@@ -7,6 +7,7 @@ import type { CommandAction, CommandResult } from "../../shared/protocol/command
 import {
   isNetworkHash,
   NETWORK_BANS_MAX,
+  NETWORK_BANS_RESERVE,
   NETWORK_HASH_SUFFIX,
   type NetworkCommand,
   type NetworkReply,
@@ -30,7 +31,7 @@ import type { Scope } from "./call.ts";
 import type { NetworkOption } from "./command-types.ts";
 import { Counter } from "./counter.ts";
 
-export const TOO_MANY_NETWORKS: string = `at most ${NETWORK_BANS_MAX} networks can be banned at a time. Lift a ban, or move some to the rule's deny list`;
+export const TOO_MANY_NETWORKS: string = `at most ${NETWORK_BANS_MAX} networks and addresses can be banned at a time, plus ${NETWORK_BANS_RESERVE} by single commands of operators. Lift a ban, or move some to the rule's deny list`;
 
 /** A network under one rule. Without `network`, only its hash is known. */
 export interface NetworkTarget {

@@ -36,7 +36,6 @@ it("costs what the manual says", async () => {
   const { calls, connections, alarmsFired, rowsWritten } = sumCounts(
     Object.values(site.platform.takeMeter()),
   );
-  console.log("COST", calls, connections, alarmsFired, rowsWritten);
   expect((calls + connections + alarmsFired) / 10).toBeLessThanOrEqual(15);
   expect(rowsWritten / 10).toBeLessThanOrEqual(15);
 });
