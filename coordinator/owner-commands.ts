@@ -10,6 +10,7 @@ import {
   isQueueAction,
   type QueueAction,
 } from "../shared/owner/queue-commands.ts";
+import { POLL_GRACE } from "../shared/owner/slot-queue.ts";
 import { decodeCommand } from "../shared/protocol/command-schema.ts";
 import type { Command, CommandReply } from "../shared/protocol/commands.ts";
 import {
@@ -214,7 +215,10 @@ export class OwnerCommands {
     // Asking again would queue the ticket for a caller that has left, and its slot would be charged.
     if (event === "settled") return reply;
     const now = epochMs(Date.now());
-    return execute(buildFinalPoll(action, between(since, now)), now);
+    const poll = buildFinalPoll(action, between(since, now));
+    // At the end of its wait, the caller would not poll again.
+    if (event === "granted" && action.confirms && (poll.remainingMs ?? 0) > POLL_GRACE) return reply;
+    return execute(poll, now);
   }
 
   /**

@@ -18,9 +18,10 @@ import {
   getBook,
   getNextDeliveryAt,
   getRecordedCost,
+  getSlotExpiry,
+  recordExpiredSlots,
   recordGrant,
   recordSettlement,
-  recordSlot,
   setBook,
 } from "./logic/account-usage.ts";
 import { type Book, confirmDelivery, prepareDelivery } from "./logic/book.ts";
@@ -31,6 +32,11 @@ const BATCH_MAX = 500;
 
 const getUsage = ({ pluginData }: Account): AccountUsage | undefined =>
   pluginData as AccountUsage | undefined;
+
+function expireSlots(account: Account, now: EpochMs): void {
+  const usage = getUsage(account);
+  if (usage !== undefined) account.pluginData = recordExpiredSlots(usage, now);
+}
 
 /** Returns the snapshot of an account's book, or `null` if it has none. */
 export function takeSnapshot(name: string, account: Account, log: string, now: EpochMs): HeldUsage | null {
@@ -99,17 +105,17 @@ export class UsageOwner implements OwnerExtension {
 
   onCommand(account: Account, action: CommandAction, result: CommandResult, now: EpochMs): CommandResult {
     if (action.kind === "reset" && action.forget) account.pluginData = undefined;
-    if (action.kind === "acquire" && action.usage && (result.turn?.state === "held" || action.usage.shadow)) {
-      const usage = this.#getOrCreate(account, action.usage.rule, action.usage.key);
-      account.pluginData = usage && addReservation(usage, action);
-    }
-    if (action.kind === "acquire" && action.slotUsage) {
-      const { rule, key, shadow } = action.slotUsage;
-      const usage = this.#getOrCreate(account, rule, key);
+    expireSlots(account, now);
+    if (action.kind === "acquire") {
+      const target = action.usage ?? action.slotUsage;
       const { turn } = result;
-      if (usage === undefined || turn === undefined || (turn.state !== "held" && !shadow)) return result;
-      account.pluginData = recordSlot(usage, action, turn, now);
-      return { ...result, turn: { ...turn, isRecorded: true } };
+      if (target === undefined || (turn?.state !== "held" && !target.shadow)) return result;
+      const usage = this.#getOrCreate(account, target.rule, target.key);
+      // In shadow mode a caller also runs without a slot.
+      const slot = turn?.state === "held" ? account.leases.queue.find(action.ticket) : undefined;
+      const expiresAt = action.slotUsage && after(slot?.heldAt ?? now, (slot ?? action).holdMs);
+      account.pluginData = usage && addReservation(usage, action, now, expiresAt);
+      return usage && turn && action.slotUsage ? { ...result, turn: { ...turn, isRecorded: true } } : result;
     }
     const usage = getUsage(account);
     if (action.kind !== "settle" || usage === undefined) return result;
@@ -118,7 +124,9 @@ export class UsageOwner implements OwnerExtension {
   }
 
   getDueAt(account: Account): EpochMs {
-    return Object.values(getUsage(account)?.books ?? {}).reduce((at, { dueAt }) => soonest(at, dueAt), NEVER);
+    const usage = getUsage(account);
+    if (usage === undefined) return NEVER;
+    return Object.values(usage.books).reduce((at, { dueAt }) => soonest(at, dueAt), getSlotExpiry(usage));
   }
 
   getNextDueAt(account: Account, now: EpochMs): EpochMs {
@@ -130,6 +138,7 @@ export class UsageOwner implements OwnerExtension {
     const deliveries = new Map<string, Delivery[]>();
     for (const name of names)
       this.#host.update(name, (account) => {
+        expireSlots(account, now);
         for (const [log, stored] of Object.entries(getUsage(account)?.books ?? {})) {
           if (stored.dueAt > now) continue;
           const book = prepareDelivery(stored, now);

@@ -48,6 +48,7 @@ const CONFIG: ConversionConfig = {
   overrideSchema({ valibotSchema: { type }, jsonSchema }) {
     const { anyOf, const: literal, propertyNames: _, required, ...rest } = jsonSchema;
     if (type === "union") return { ...rest, oneOf: anyOf ?? [] };
+    if (typeof literal === "boolean") return { ...rest, type: "boolean" };
     if (type === "literal") return { ...rest, type: "string", enum: [String(literal)] };
     if (type === "record" || required?.length === 0) return rest;
     // Without a format, generated clients may use 32 bits.

@@ -88,10 +88,9 @@ export function acquireSlot(
     confirmSlot(account, slot, now);
     // Only a queued HTTP request has quota headers.
     const refill = cameAt !== undefined && { retryAt: findRefillTime(account, cost, now) };
-    const repeat = action.slotUsage && { isRepeat: wasNotified };
     return {
       step: { ...step, store: step.store || !wasNotified },
-      slotResult: { state: "held", ...refill, ...repeat },
+      slotResult: { state: "held", ...refill },
     };
   }
   const probe = createQuotaProbe(account, now);

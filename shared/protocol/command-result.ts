@@ -15,9 +15,7 @@ export interface QueueSlotResult {
    * more quota is available. Owners up to 0.5.0 omit that.
    */
   readonly retryAt?: EpochMs;
-  /** For a command with `slotUsage`: true if its ticket has held the slot before. Owners up to 0.6.0 omit it. */
-  readonly isRepeat?: boolean;
-  /** For such a command: true if the owner has recorded the slot as usage, in this call or an earlier one. */
+  /** For a command with `slotUsage`: true if the owner records the slot as usage. Owners up to 0.6.0 omit it. */
   readonly isRecorded?: boolean;
 }
 

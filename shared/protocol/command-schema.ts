@@ -127,10 +127,15 @@ const actionSchema = v.union([
      */
     usage: v.optional(usageTarget),
     /**
-     * Like `usage`, for a concurrency slot, which is recorded when its ticket first gets it. Owners up to version 0.6.0
-     * ignore the field.
+     * Like `usage`, for a concurrency slot. Owners up to version 0.6.0 ignore the field, and those of 0.7.0 record the
+     * slot when they grant it.
      */
     slotUsage: v.optional(usageTarget),
+    /**
+     * A grant only ends this poll, and the next poll collects the slot. The slot of a caller that has been cancelled thus
+     * expires after POLL_GRACE. Owners up to version 0.7.0 ignore the field.
+     */
+    confirms: flag,
   }),
   /** Settles a queue slot and charges `cost`, which defaults to the reserved cost. */
   v.object({

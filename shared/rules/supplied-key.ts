@@ -143,6 +143,21 @@ export function listAlternativeKeys(
   isLookup: boolean,
   hasKeyFunction: boolean,
 ): readonly string[] {
+  const keys = listRequestKeys(extractor, text, isLookup, hasKeyFunction);
+  const list = normalizeList(text) ?? text;
+  // Only the exact JSON of a list names it. A call counts its numbers and its empty items in another form.
+  const isList = list !== text && JSON.stringify(JSON.parse(text).filter(isKeyItem)) === text;
+  return isList ? [...keys, formatCustomKey(groupAddresses(extractor, list))] : keys;
+}
+
+const isKeyItem = (item: unknown): boolean => typeof item === "string" || Number.isFinite(item);
+
+function listRequestKeys(
+  extractor: KeyExtractor,
+  text: string,
+  isLookup: boolean,
+  hasKeyFunction: boolean,
+): readonly string[] {
   // A function's key, and the value of a header, are counted as they are written.
   const isGrouped = groupAddresses(extractor, text) !== text;
   if (isGrouped && hasKeyFunction) return [formatCustomKey(text)];

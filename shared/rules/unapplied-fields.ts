@@ -7,7 +7,7 @@ import type { Rule } from "./rule-types.ts";
 /** What a call passes. If `check` cannot tell, it chooses the value that causes no finding. */
 export interface CallShape {
   /** The adapters and `limitAll` count as `limit`, and `acquire` as `reserve`. */
-  readonly method: "limit" | "peek" | "reserve";
+  readonly method: "limit" | "peek" | "reserve" | "refund";
   /** True if the call passes `plan` or `limit`, or a request or a key from which the plan can be read. */
   readonly hasPlan: boolean;
   readonly hasCost: boolean;
@@ -40,8 +40,8 @@ export function listUnappliedFields(rule: Rule, call: CallShape): readonly Unapp
       "cost",
       `it has no request to read header:${costBy.header} from, so it costs 1. Pass cost or request`,
     );
-  // A peek also looks at the shared counter, and it charges and rejects nothing.
-  if (method === "peek") return fields;
+  // A peek and a refund also look at the shared counter, and they charge and reject nothing.
+  if (method === "peek" || method === "refund") return fields;
   if (key[0] === "all" && call.hasCustomKey)
     add(
       "key",

@@ -31,6 +31,7 @@ it.each([
   { rule: "short", options: {}, takenAt: 0.2, freeAt: 1.1 },
   { rule: "long", options: {}, takenAt: 10, freeAt: 21 },
   { rule: "long", options: { hold: "5m" }, takenAt: 3, freeAt: 6 },
+  { rule: "short", options: { hold: "10m" }, takenAt: 9, freeAt: 11 },
   { rule: "longest", options: {}, takenAt: 120, freeAt: 1_441 },
 ])(
   "$rule with $options: the slot is taken after $takenAt minutes, and free after $freeAt",

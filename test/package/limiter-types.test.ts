@@ -91,6 +91,9 @@ const declared = { limit: 2, limits: { by: "asn", 13335: 9, like: { "1*": 3 } },
 const annotated: RuleDefinition = { limit: 2, algorithm: "token-bucket", burst: 9, window: "1 minute" };
 const more = createLimiter({ rules: { declared, annotated, slots: { limit: 3, algorithm: "concurrent", hold_max: "2m" } } });
 await more.limit("annotated", user.id, { plan: "any" });
+await limiter.refund("api", user.id, { request: new Request("https://site.example") });
+export const wholeSite: Parameters<typeof limiter.block>[0] = "*";
+export const check = (rule: import("onecount/core").RuleName<typeof limiter>) => [limiter.block(rule, 7, "1h"), limiter.limit(rule, 7)];
 `;
 
 /** Returns the compiler's messages by line. Indented lines belong to the message before them. */

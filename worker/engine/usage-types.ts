@@ -36,7 +36,8 @@ export interface UsageResult {
   readonly end: number;
   /**
    * The total cost of the allowed requests. A reservation counts with the cost that you settle it with, and not at
-   * all if you leave it unsettled.
+   * all if you leave it unsettled. A reserved concurrency slot counts with its reserved cost when it is settled or
+   * expires, and not at all if you cancel it before.
    */
   readonly allowed: number;
   /** The total cost of the rejected requests. */

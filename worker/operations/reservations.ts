@@ -2,14 +2,13 @@
 
 import { toUnits } from "../../shared/rules/cost.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
-import { epochMs, formatDuration } from "../../shared/time.ts";
+import { epochMs } from "../../shared/time.ts";
 import { type AcquireOptions, acquireSlot } from "../engine/owners/acquire.ts";
 import { createId, forbidRepeat, sendCommand } from "../engine/owners/command.ts";
 import { parseKeyHash } from "../engine/owners/named-key.ts";
 import type { RuleVerdict } from "../engine/owners/verdict.ts";
 import type { WaitUntilContext } from "../engine/owners/wait-until.ts";
 import { type Call, resolveRequest, type Scope, sendToOwner, splitReadings } from "./call.ts";
-import { warnOnce } from "./call-warnings.ts";
 import type { Counter } from "./counter.ts";
 import { decide, toVerdict } from "./decide.ts";
 import { buildOutcome, combineOutcomes, type Outcome } from "./outcome.ts";
@@ -36,20 +35,18 @@ export async function reserve(scope: Scope, call: Call, options: QueueOptions): 
   const loading = loadUngroupedEntry(scope, request);
   if (loading !== undefined) await loading;
   const { waitMs, ticket = createId() } = options;
-  const holdMs = getHoldMs(rule, options.holdMs);
+  // A concurrency limit stores `hold_max` as its window.
+  const holdMs = options.holdMs ?? (rule.atOnce && rule.window);
   const { keepsQueuePosition } = scope.caller.frontEnd;
   const { background, connection } = scope;
   // Code that calls the limiter's method after its client has disconnected is background work, which goes on.
   const signal =
     keepsQueuePosition || (waitMs && !connection?.signal.aborted) ? connection?.signal : undefined;
   const candidates = others.filter((other) => other.rule.isCandidate);
-  const waiting = takeSlot(
-    scope,
-    request,
-    candidates,
-    { waitMs, holdMs, ticket, signal },
-    options.ticket !== undefined,
-  );
+  // Without a signal or a ticket, only another call to the owner shows that the caller is still there.
+  const confirms =
+    rule.atOnce === true && !signal && !options.ticket && scope.caller.by === "service-binding";
+  const waiting = takeSlot(scope, request, candidates, { waitMs, holdMs, ticket, signal, confirms });
   const release = (): Promise<unknown> =>
     sendToOwner(scope, request, { kind: "settle", ticket, cost: 0 }).catch(() => undefined);
   // The owner recognizes a repeat by its ticket, and the caller never learns a generated one.
@@ -87,18 +84,6 @@ async function reserveEach(scope: Scope, calls: readonly Call[], options: QueueO
   };
 }
 
-/** A concurrency limit stores `hold_max` as its window. */
-function getHoldMs(rule: Rule, requestedMs: number | undefined): number | undefined {
-  if (rule.atOnce !== true || (requestedMs !== undefined && requestedMs <= rule.window)) return requestedMs;
-  if (requestedMs !== undefined)
-    warnOnce(
-      "ineffective-call",
-      rule,
-      `a reservation asks to be held for longer than hold_max, so its slot is released after ${formatDuration(rule.window)}. Raise hold_max`,
-    );
-  return rule.window;
-}
-
 /** Releases a slot whose receipt cannot reach the caller, because the wait fails or the caller disconnects. */
 async function releaseIfAbandoned(
   rule: Rule,
@@ -129,8 +114,7 @@ async function takeSlot(
   scope: Scope,
   request: Counter,
   candidates: readonly Counter[],
-  options: QueueOptions & Pick<AcquireOptions, "signal">,
-  mayRepeat: boolean,
+  options: QueueOptions & Pick<AcquireOptions, "signal" | "confirms">,
 ): Promise<RuleVerdict> {
   const { env, background } = scope;
   const { handle, rule, cost } = request;
@@ -148,7 +132,7 @@ async function takeSlot(
       cost,
       since,
       isOutdated,
-      usage: getReservationUsage(request, mayRepeat),
+      usage: getReservationUsage(request),
       ctx: background,
     });
   };
@@ -157,8 +141,7 @@ async function takeSlot(
   const verdict = decision?.verdict ?? toVerdict(rule, decision);
   if (decision?.admitted === false || verdict.receipt !== undefined) return verdict;
   // Nothing is reserved. If the owner would have rejected the call, the settlement still has to reach it as usage.
-  const ticket =
-    !verdict.admitted && getReservationUsage(request, mayRepeat) ? options.ticket : NO_RESERVATION_TICKET;
+  const ticket = !verdict.admitted && getReservationUsage(request) ? options.ticket : NO_RESERVATION_TICKET;
   return {
     ...verdict,
     admitted: true,

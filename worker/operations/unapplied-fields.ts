@@ -6,7 +6,12 @@ import type { Call } from "./call.ts";
 import { warnOnce } from "./call-warnings.ts";
 import type { Counter } from "./counter.ts";
 
-export function reportUnappliedFields(method: CallShape["method"], call: Call, counter: Counter): void {
+/** Returns the first problem. */
+export function reportUnappliedFields(
+  method: CallShape["method"],
+  call: Call,
+  counter: Counter,
+): string | undefined {
   const { rule } = counter;
   const shape = {
     method,
@@ -15,5 +20,7 @@ export function reportUnappliedFields(method: CallShape["method"], call: Call, c
     hasRequest: call.requester?.attributes !== undefined,
     hasCustomKey: rule.key[0] === "all" && counter.resolved.text.startsWith(CUSTOM_PREFIX),
   };
-  for (const { problem } of listUnappliedFields(rule, shape)) warnOnce("ineffective-call", rule, problem);
+  const fields = listUnappliedFields(rule, shape);
+  for (const { problem } of fields) warnOnce("ineffective-call", rule, problem);
+  return fields[0]?.problem;
 }

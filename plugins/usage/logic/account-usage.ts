@@ -3,11 +3,18 @@
  * reservations. Each function returns its input if the row need not change.
  */
 import { getCalendarWindow } from "../../../shared/calendar.ts";
-import type { QueueSlotResult } from "../../../shared/protocol/command-result.ts";
 import type { ActionByKind } from "../../../shared/protocol/commands.ts";
 import type { GrantReply, LeaseRequest } from "../../../shared/protocol/messages.ts";
 import type { RulePolicy } from "../../../shared/protocol/policy.ts";
-import { after, type DurationMs, durationMs, type EpochMs, epochMs } from "../../../shared/time.ts";
+import {
+  after,
+  type DurationMs,
+  durationMs,
+  type EpochMs,
+  epochMs,
+  NEVER,
+  soonest,
+} from "../../../shared/time.ts";
 import { addToBook, type Book, openBook } from "./book.ts";
 import { getPeriodStartLog, isPeriodStartHour } from "./collectors.ts";
 import { HOUR_MS, toEpochHour } from "./parts.ts";
@@ -33,7 +40,8 @@ const RESERVATIONS_MAX = 4_096;
 
 /** An isolate's last recorded grant. */
 type RecordedGrant = readonly [source: string, seq: number, cost: number, hour: number];
-type OpenReservation = readonly [ticket: string, cost: number];
+/** Only a concurrency slot has `expiresAt`. It is recorded then, unless it has been settled. */
+type OpenReservation = readonly [ticket: string, cost: number, expiresAt?: EpochMs];
 
 export interface AccountUsage {
   /** The names of the rule and of the client in usage records. */
@@ -137,27 +145,34 @@ function countOffer(usage: AccountUsage, now: EpochMs): AccountUsage {
 }
 
 /** Remembers a reservation, so that its settlement is recorded once. */
-export const addReservation = (
+export function addReservation(
   usage: AccountUsage,
   { ticket, cost }: ActionByKind<"acquire">,
-): AccountUsage =>
-  usage.reservations.some(([other]) => other === ticket)
-    ? usage
-    : { ...usage, reservations: [...usage.reservations, [ticket, cost] as const].slice(-RESERVATIONS_MAX) };
-
-/**
- * Records a concurrency slot once for its ticket. In shadow mode a caller also runs without a slot, so its ticket is
- * remembered here until it is settled.
- */
-export function recordSlot(
-  usage: AccountUsage,
-  action: ActionByKind<"acquire">,
-  slot: QueueSlotResult,
   now: EpochMs,
+  expiresAt?: EpochMs,
 ): AccountUsage {
-  if (slot.isRepeat || usage.reservations.some(([ticket]) => ticket === action.ticket)) return usage;
-  const known = slot.state === "held" ? usage : addReservation(usage, { ...action, cost: 0 });
-  return addUsage(known, usage.rule, toEpochHour(now), action.cost, now);
+  if (usage.reservations.some(([other]) => other === ticket)) return usage;
+  const added: OpenReservation = expiresAt === undefined ? [ticket, cost] : [ticket, cost, expiresAt];
+  const [, oldestCost = 0, oldestExpiry] = usage.reservations.at(-RESERVATIONS_MAX) ?? [];
+  return {
+    ...addUsage(usage, usage.rule, toEpochHour(now), oldestExpiry === undefined ? 0 : oldestCost, now),
+    reservations: [...usage.reservations, added].slice(-RESERVATIONS_MAX),
+  };
+}
+
+/** Returns when the next concurrency slot expires, or NEVER. */
+export const getSlotExpiry = ({ reservations }: AccountUsage): EpochMs =>
+  reservations.reduce((at, [, , expiresAt = NEVER]) => soonest(at, expiresAt), NEVER);
+
+/** A slot is recorded when it ends. Otherwise its cancellation could change a period that is already final. */
+export function recordExpiredSlots(usage: AccountUsage, now: EpochMs): AccountUsage {
+  const isExpired = ([, , expiresAt]: OpenReservation): boolean =>
+    expiresAt !== undefined && expiresAt <= now;
+  const expired = usage.reservations.filter(isExpired);
+  if (expired.length === 0) return usage;
+  const total = expired.reduce((sum, [, cost]) => sum + cost, 0);
+  const reservations = usage.reservations.filter((reservation) => !isExpired(reservation));
+  return addUsage({ ...usage, reservations }, usage.rule, toEpochHour(now), total, now);
 }
 
 export function recordSettlement(
@@ -169,14 +184,12 @@ export function recordSettlement(
   const reservation = usage.reservations.find(([other]) => other === ticket);
   if (reservation === undefined) return usage;
   const [, reservedCost] = reservation;
+  const finalCost = atOnce && cost !== 0 ? reservedCost : (cost ?? reservedCost);
   const logs = isPeriodStartHour(calendar, now) ? [usage.rule, getPeriodStartLog(usage.rule)] : [usage.rule];
-  return logs.reduce<AccountUsage>(
-    (next, log) => addUsage(next, log, toEpochHour(now), atOnce ? 0 : (cost ?? reservedCost), now),
-    {
-      ...usage,
-      reservations: usage.reservations.filter((other) => other !== reservation),
-    },
-  );
+  return logs.reduce<AccountUsage>((next, log) => addUsage(next, log, toEpochHour(now), finalCost, now), {
+    ...usage,
+    reservations: usage.reservations.filter((other) => other !== reservation),
+  });
 }
 
 /** Returns when to deliver next: shortly after midnight UTC, or after the hour in which the client's period ends. */

@@ -471,7 +471,8 @@ export interface RuleOption {
    */
   readonly algorithm?: string | undefined;
   /**
-   * The longest time that a request holds its slot under a concurrency limit.
+   * The longest time that a request holds its slot under a concurrency limit. A reservation's own `hold`
+   * takes precedence.
    *
    * Expects a duration such as `"30s"` (from `"1s"` to `"366d"`).
    *

@@ -5,6 +5,8 @@ export interface WaitUntilContext {
   readonly kind?: ContextKind;
   /** True if a disconnect does not cancel the work, as in a Durable Object. */
   readonly outlivesClient?: boolean;
+  /** True if a hub connection closes after its first frame, because an open socket would keep the context alive. */
+  readonly readsOneFrame?: boolean;
   /** Changes `kind` to "other", because the runtime will soon cancel this context. */
   makeBrief?(): void;
   /** The HTTP request that is being handled, if the caller has passed it. */

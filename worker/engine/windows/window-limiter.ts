@@ -36,7 +36,7 @@ export class WindowLimiter extends Limiter {
       env,
       hasHub ? rules : rules.map(removeLocalQuota),
       secrets,
-      { ...plugins, builtIn, meter: forwardUsage(base, baseIndex) },
+      { ...plugins, builtIn, meter: forwardUsage(base, baseIndex, rules) },
       hasHub ? SMALL_TABLE : MINIMAL_TABLE,
     );
     this.#base = base;
@@ -79,10 +79,14 @@ const removeLocalQuota = ({ excessMax: _, ...rule }: Rule): Rule => ({
   lease: 0,
 });
 
-function forwardUsage({ meter, clients }: Limiter, index: number): Meter | undefined {
-  const limits = clients.localLimits[index];
-  if (meter === undefined || limits === undefined) return undefined;
+function forwardUsage(base: Limiter, baseIndex: number, rules: readonly Rule[]): Meter | undefined {
+  const { meter, clients } = base;
+  if (meter === undefined) return undefined;
+  // A candidate has its own records. It follows its rule's plans in both limiters.
+  const toBaseIndex = (index: number): number => baseIndex + (rules[index]?.isCandidate ? index : 0);
   const toBase = (keyAndCost: KeyAndCost, part: RulePart): [KeyAndCost, RulePart] => {
+    const index = toBaseIndex(part.index);
+    const limits = clients.localLimits[index] as RulePart["limits"];
     const request = keyAndCost as CountedRequest;
     const key = {
       ...request,
@@ -94,6 +98,6 @@ function forwardUsage({ meter, clients }: Limiter, index: number): Meter | undef
   return {
     count: (request, part, isAdmitted, now) => meter.count(...toBase(request, part), isAdmitted, now),
     getUser: (request, part) => meter.getUser(...toBase(request, part)),
-    add: (_, user, cost, now) => meter.add(index, user, cost, now),
+    add: (index, user, cost, now) => meter.add(toBaseIndex(index), user, cost, now),
   };
 }

@@ -25,9 +25,11 @@ export class Ledger {
   used = 0;
   purchased = 0;
   readonly open = new Set<Reservation>();
-  readonly usage = { allowed: 0, rejected: 0 };
+  readonly usage: { allowed: number; rejected: number };
 
-  constructor(terms: Terms) {
+  /** @param usage the records of the rule, if this is the ledger of another window */
+  constructor(terms: Terms, usage = { allowed: 0, rejected: 0 }) {
+    this.usage = usage;
     this.terms = terms;
   }
 
@@ -62,16 +64,15 @@ export class Ledger {
   start(units: number): Reservation {
     const reservation = { units, isCounted: units <= this.remaining };
     this.open.add(reservation);
-    // A concurrency slot is billed when it is granted, and is given back when the work ends.
-    if (this.terms.isConcurrent) this.usage.allowed += units;
     return reservation;
   }
 
   /** Does nothing if the reservation has ended before. */
   end(reservation: Reservation, units: number = reservation.units): void {
-    if (!this.open.delete(reservation) || this.terms.isConcurrent) return;
-    this.usage.allowed += units;
-    if (reservation.isCounted) this.used += units;
+    if (!this.open.delete(reservation)) return;
+    this.usage.allowed += this.terms.isConcurrent && units > 0 ? reservation.units : units;
+    // A concurrency slot is given back when the work ends.
+    if (reservation.isCounted && !this.terms.isConcurrent) this.used += units;
   }
 
   /** Usage records keep what was refunded. Returns false if there is nothing to refund. */
