@@ -174,10 +174,12 @@ export class OwnerCommands {
       this.#announceCommand(announcements, setsEntry || liftsBan ? command.value : undefined);
     const isDelivered =
       !sent || action.kind === "block" || isCreditMark(action) || (await waitForDelivery(sent));
-    if ("error" in reply || !liftsBan) return encodeCommandReply(reply, command.schema);
+    if ("error" in reply || !(liftsBan || isInspection(action)))
+      return encodeCommandReply(reply, command.schema);
+    const links = readLinks(this.#ctx.storage.kv, command.value.key, now);
+    if (!liftsBan) return encodeCommandReply({ ...reply, links }, command.schema);
     // An isolate that missed the announcement stops trusting its cached block after this time.
     const everywhereBy = isDelivered ? epochMs(Date.now()) : after(now, BLOCK_TTL);
-    const links = readLinks(this.#ctx.storage.kv, command.value.key, now);
     return encodeCommandReply({ result: { ...reply.result, everywhereBy }, links }, command.schema);
   }
 

@@ -100,7 +100,7 @@ export async function listEntries(list: ListName, values: ListValues): Promise<v
           AUTHOR: ({ who, by }) => who ?? by ?? undefined,
           SINCE: ({ at }) => (at === null ? undefined : formatTime(at)),
           // The commands that remove an entry need the whole key or the hash.
-          HASH: ({ key, hash }) => (key === null ? hash : undefined),
+          HASH: ({ key, label, hash }) => (key === null || key !== label ? hash : undefined),
         }).concat(notes),
   );
 }

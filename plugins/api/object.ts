@@ -7,8 +7,10 @@ import type { ClaimView } from "../../shared/hub/claim-view.ts";
 import { POLL_INTERVAL } from "../../shared/hub/flush-scheduler.ts";
 import { getTagDigits } from "../../shared/keys/key.ts";
 import type { RetainedAnnouncement } from "../../shared/protocol/announcements.ts";
+import type { FoundBan } from "../../shared/rules/network-table.ts";
 import { type DurationMs, durationMs, type EpochMs, epochMs, later } from "../../shared/time.ts";
 import type { HubHistory } from "../metrics/hub-history.ts";
+import { findCurrentBan } from "../metrics/logic/period-bans.ts";
 import { createMetricsHub } from "../metrics/metrics-hub.ts";
 import { metricsObjects } from "../metrics/object.ts";
 import { Timelines } from "./logic/timelines.ts";
@@ -41,10 +43,17 @@ function createApiHub(hub: HubHost): HubExtension {
         .listClaims(ruleVersions, limit, now)
         .map((announcement) => toClaimView(announcement, now));
       const keys = new Set(announced.map(({ key }) => key));
-      const rejected = listRejected(metrics.hubHistory, now).filter(
+      const bans = new Map<string, FoundBan>();
+      for (const period of metrics.hubHistory.denialPeriods.serializeOpen()) {
+        const ban = findCurrentBan(hub, period, now);
+        if (ban && ban.until > now) bans.set(period.hash, ban);
+      }
+      const rejected = listRejected(metrics.hubHistory, bans, now).filter(
         ({ key, ruleVersion }) => !keys.has(key) && ruleVersions.includes(ruleVersion),
       );
-      return [...announced, ...rejected].slice(0, limit);
+      return [...announced, ...rejected]
+        .slice(0, limit)
+        .map((view) => (bans.has(view.key) ? { ...view, networkBan: bans.get(view.key) } : view));
     },
     async busiest() {
       if (hub.getWatchNotice() === undefined) {
@@ -69,11 +78,15 @@ function createApiHub(hub: HubHost): HubExtension {
 }
 
 /** Returns the clients that the dashboard shows as limited, newest first. Unlike the feed, they survive hibernation. */
-function listRejected({ denialPeriods, limitedClients }: HubHistory, now: EpochMs): readonly ClaimView[] {
+function listRejected(
+  { denialPeriods, limitedClients }: HubHistory,
+  bans: ReadonlyMap<string, FoundBan>,
+  now: EpochMs,
+): readonly ClaimView[] {
   const limited = new Set(limitedClients.listLimited(now).map(({ hash }) => hash));
   return denialPeriods
     .serializeOpen()
-    .filter(({ hash }) => limited.has(hash))
+    .filter(({ hash }) => limited.has(hash) || bans.has(hash))
     .map(({ hash, rule, label, last }) => ({
       key: hash,
       ruleVersion: rule,

@@ -1,4 +1,5 @@
 import type { KeyHash } from "../keys/hash.ts";
+import type { FoundBan } from "../rules/network-table.ts";
 import type { EpochMs } from "../time.ts";
 
 /**
@@ -14,6 +15,8 @@ export interface ClaimView {
   readonly fullUntil?: EpochMs | undefined;
   /** The end of an automatic or manual ban. */
   readonly penaltyUntil?: EpochMs | undefined;
+  /** The site-wide ban or the banned network of a client that was recently rejected in the hub's region. */
+  readonly networkBan?: FoundBan | undefined;
   /** The last rejection in the hub's region. It is set only if the hub has no announcement about the client. */
   readonly rejectedAt?: EpochMs | undefined;
 }

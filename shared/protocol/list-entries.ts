@@ -86,6 +86,8 @@ export type ExportedList = ListName | "credits";
 
 /** Who set a ban or an override, and what is needed to find its owner after the rule or the secret has changed. */
 export interface Stamp {
+  /** `RULE:HASH`, for a site-wide ban that was set by that name. */
+  readonly label?: string;
   readonly by: string;
   readonly who?: string | undefined;
   readonly at: number;

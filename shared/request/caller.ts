@@ -2,11 +2,12 @@
  * Identifies clients whose IP address is shared or hidden. The headers used here are trusted only if the IP
  * address shows that the platform has set them.
  */
-import { ClientAddress } from "./address.ts";
+import { ClientAddress, IP_PREFIX } from "./address.ts";
 import type { RequestAttributes } from "./attributes.ts";
 
 /** The IP address that all requests from Workers in other zones share. */
-const WORKERS_IP = new ClientAddress().read("2a06:98c0:3600::103");
+const WORKERS_IP_TEXT = "2a06:98c0:3600::103";
+const WORKERS_IP = new ClientAddress().read(WORKERS_IP_TEXT);
 /**
  * A zone's name. If a client adds a header of its own, the joined value contains a comma and does not match.
  */
@@ -46,3 +47,12 @@ export function readCaller(client: ClientAddress, connection: Connection): Hidde
 /** True if the text is an alias that `readCaller` uses in place of an IP address. */
 export const isAlias = (text: string): boolean =>
   text.startsWith("worker:") ? ZONE.test(text.slice("worker:".length)) : /^as\d+@[\d.,-]*$/.test(text);
+
+/** Returns the client that a key such as `ip=worker:example.com` names. */
+export function parseWorkerKey(key: string): ClientAddress | undefined {
+  const alias = key.slice(IP_PREFIX.length);
+  if (!key.startsWith("ip=worker:") || !isAlias(alias)) return undefined;
+  const client = new ClientAddress().read(WORKERS_IP_TEXT);
+  client.alias = alias.toLowerCase();
+  return client;
+}

@@ -4,6 +4,7 @@
  */
 import { ClientAddress } from "../request/address.ts";
 import type { RequestAttributes } from "../request/attributes.ts";
+import { parseWorkerKey } from "../request/caller.ts";
 import { type KeyPart, normalizePartValue, parseKeyPart } from "../request/key-parts.ts";
 import { parseKeyValues, unescapeKeyValue } from "../request/key-text.ts";
 import { AccessList } from "./conditions.ts";
@@ -36,6 +37,8 @@ export interface Requester {
   readonly attributes?: RequestAttributes;
   /** True if the call's key, or an item of it, is read from `attributes`. */
   readonly suppliesKey?: boolean;
+  /** True if an adapter has built the key from this IP address. */
+  readonly isInKey?: boolean;
 }
 
 /** A call under one rule. */
@@ -65,7 +68,10 @@ export function screenCall({ rule, key, requester }: ScreenedCall): Screening {
   const stated = items.map((item) => buildAttributesFromKey(rule, item).client);
   const clients = isKnown
     ? [requester.client]
-    : items.map((item, at) => new ClientAddress().read(stated[at] ?? (item.split("/")[0] as string)));
+    : items.map(
+        (item, at) =>
+          parseWorkerKey(item) ?? new ClientAddress().read(stated[at] ?? (item.split("/")[0] as string)),
+      );
   const addresses = clients.filter(({ bytes }) => bytes > 0);
   const checkAccess = compileAccessCheck(rule);
   if (checkAccess === undefined) return { isAllowed: undefined, addresses };

@@ -47,6 +47,8 @@ export interface CountedRequest extends KeyAndCost {
   readonly namedRules?: readonly Rule[];
   /** True if the client is on the `allow` list of one of the request's rules. No site-wide ban applies then. */
   readonly isAllowListed?: boolean;
+  /** See `Requester.isInKey`. */
+  readonly hasAddressInKey?: boolean | undefined;
   readonly isPreflight: boolean;
   /** True if this is a preflight that the rule does not count. */
   isFreePreflight(ruleIndex: number): boolean;

@@ -9,7 +9,7 @@ import { buildPage } from "../../scripts/page.ts";
 import { DEFAULT_WRANGLER_FILE } from "../../simulation/tools/default-config.ts";
 import { runWorkers } from "../cluster/workers.ts";
 
-const toSpecifier = (file: string): string =>
+export const toSpecifier = (file: string): string =>
   JSON.stringify(fileURLToPath(new URL(`../../${file}`, import.meta.url)));
 const WORKER = toSpecifier("worker/index.ts");
 const SERVICE = toSpecifier("presets/service.ts");
@@ -74,18 +74,20 @@ export interface DeployedWorker {
 /**
  * @param overrides variables that replace those of wrangler.toml
  * @param originCode the source of the origin's module
+ * @param code the source of the Worker's module
  */
 export async function startDeployedWorker(
   token: string,
   overrides: Readonly<Record<string, unknown>> = {},
   originCode = ORIGIN,
   hasApplication = false,
+  code = `export * from ${WORKER};\nexport { default } from ${WORKER};\n${hasApplication ? SERVED_LIMITER : ""}`,
 ): Promise<DeployedWorker> {
   const { vars, ...compatibility } = readWranglerFile(DEFAULT_WRANGLER_FILE);
   const { urls, stop } = await runWorkers({
     limiter: {
       ...compatibility,
-      code: `export * from ${WORKER};\nexport { default } from ${WORKER};\n${hasApplication ? SERVED_LIMITER : ""}`,
+      code,
       variables: { ...vars, ADMIN_TOKEN: token, ...overrides },
       origin: "site",
       assets: "assets",

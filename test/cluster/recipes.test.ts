@@ -45,9 +45,12 @@ const FOLDER = join(ROOT, "examples/recipes/src");
 /** Only Cloudflare can set `request.cf`. Here a header does. */
 const buildProgram = (file: string): string => `
   import recipe from ${JSON.stringify(join(FOLDER, file))};
+  import { createLimiter } from "onecount";
   export { KeyOwner } from "onecount";
   export default {
     async fetch(request, env, ctx) {
+      if (request.headers.has("x-ban"))
+        return Response.json(await createLimiter({ rules: { ban: { limit: 1, window: "1m" } } }).block("*", request, "1h"));
       const located = new Request(request, { cf: JSON.parse(request.headers.get("x-cf") ?? "{}") });
       if (!request.headers.has("x-await-background")) return recipe.fetch(located, env, ctx);
       const tasks = [];
@@ -295,6 +298,14 @@ it("an IP address gets five distinct accounts, and can keep using them", async (
     const headers = { "x-account": "a", "CF-Connecting-IP": `2001:db8::${host}` };
     expect((await send("accounts/", { headers })).status).toBe(200);
   }
+});
+
+it("an IP address with a site-wide ban gets no account", async () => {
+  const use = async (account: number): Promise<number> =>
+    (await send("accounts/", { from: 9, headers: { "x-account": String(account) } })).status;
+  await send("accounts/", { from: 9, headers: { "x-ban": "yes" } });
+  await expect.poll(() => use(0), { timeout: 10_000 }).toBe(429);
+  for (let account = 1; account <= 30; account += 1) expect(await use(account)).toBe(429);
 });
 
 it("a provider's Retry-After of 1 s does not cut short one of 30 s", async () => {

@@ -41,7 +41,7 @@ export interface CounterOutcome extends Outcome {
 
 /** The outcome under the rule's own counter. */
 export interface ClientOutcome extends CounterOutcome {
-  /** That outcome, followed by one for each plan that has its own counter. */
+  /** That outcome, followed by one for each plan that has its own counter, and for other counters that reject the client. */
   readonly counters: readonly CounterOutcome[];
   /** For a command that undoes something: whether any counter had something to undo. */
   readonly found: boolean | undefined;

@@ -65,6 +65,10 @@ class CallRequest implements PipelineRequest {
     return this.#counters.some(({ treatment }) => treatment === "exempt");
   }
 
+  get hasAddressInKey(): boolean | undefined {
+    return this.#counters[0]?.requester?.isInKey;
+  }
+
   get isPreflight(): boolean {
     return this.#counters.some(({ preflight }) => preflight !== undefined);
   }

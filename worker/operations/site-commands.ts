@@ -9,6 +9,7 @@ import {
 } from "../../shared/protocol/network-bans.ts";
 import { quote } from "../../shared/quote.ts";
 import { ClientAddress, IP_PREFIX } from "../../shared/request/address.ts";
+import { isWorkersIp, parseWorkerKey } from "../../shared/request/caller.ts";
 import { checkCallAccess } from "../../shared/rules/allow-deny.ts";
 import { parseNetwork } from "../../shared/rules/network.ts";
 import {
@@ -52,10 +53,24 @@ const CLIENT_HASH = /^(.+):([\da-f]{32})$/;
 
 const getHandle = ({ rules }: Pick<Scope, "rules">): RuleHandle => rules.handles[0] as RuleHandle;
 
-/** Returns the client that a key names, if it is one IP address. */
+/** Returns the client that a key names, if it is one IP address or the zone of a Worker. */
 function parseAddress(key: string): ClientAddress | undefined {
-  const client = new ClientAddress().read(key.replace(/^ip=/, ""));
-  return client.bytes > 0 ? client : undefined;
+  const text = key.replace(/^ip=/, "");
+  const client = new ClientAddress().read(text);
+  return client.bytes > 0 ? client : parseWorkerKey(IP_PREFIX + text);
+}
+
+/** Like `parseAddress`, but it also accepts a range within one client, such as a /64. */
+const parseClient = (key: string): ClientAddress | undefined =>
+  isOneClient(key) ? parseAddress(key.split("/")[0] as string) : undefined;
+
+/** Returns how each rule names the client or the network of a site-wide command. A hash belongs to one rule at most. */
+export function listRuleCalls({ rules }: Scope, key: string): readonly ClientCall[] {
+  const [, rule, hash] = CLIENT_HASH.exec(key) ?? [];
+  if (rule && hash) return [{ rule, key: hash, byHash: true }];
+  const text = parseClient(key)?.format(128) ?? parseNetwork(key)?.text;
+  const names = new Set(rules.all.map(({ name, baseRuleName }) => baseRuleName ?? name));
+  return text ? [...names].map((name) => ({ rule: name, key: IP_PREFIX + text })) : [];
 }
 
 /** The hash has the end of the entry's rule version, so that a command by hash finds the entry. */
@@ -67,12 +82,12 @@ const toTarget = ({ siteBans }: Limiter, entry: SiteEntry): SiteTarget => ({
     NETWORK_HASH_SUFFIX,
 });
 
-/** An address is hashed unless `KEY_DISPLAY` shows it. A network is stored as it is written. */
+/** An address is hashed unless `KEY_DISPLAY` shows it, and a zone always is. A network is stored as it is written. */
 function toSiteKey({ siteBans, keyLabels }: Limiter, key: string): string {
   const client = parseAddress(key);
   if (client === undefined) return key;
   const text = IP_PREFIX + client.format(DEFAULT_HASHING.ipv6Prefix);
-  if (keyLabels.formatLabel(text) !== text)
+  if (client.alias || keyLabels.formatLabel(text) !== text)
     return formatHashedKey(DEFAULT_HASHING, siteBans.hasher.hash(client.toKey(DEFAULT_HASHING.ipv6Prefix)));
   return text.includes("/") ? text : `${text}/${text.includes(":") ? 128 : 32}`;
 }
@@ -89,7 +104,7 @@ export function resolveSiteTarget(
   const entry = parseSiteKey(toSiteKey(limiter, key));
   if (entry === undefined)
     throw new BadRequest(
-      `key: a site-wide ban expects an IP address, a network such as 198.51.100.0/24, or RULE:HASH for a client that a rule counts by IP address, got ${quote(key)}`,
+      `key: a site-wide ban expects an IP address, a network such as 198.51.100.0/24, worker:ZONE, or RULE:HASH for a client that a rule counts by IP address, got ${quote(key)}`,
     );
   const range = parseNetwork(key);
   // Code may pass on a value that a client has chosen. That must not affect a whole network.
@@ -110,7 +125,11 @@ async function resolveClientHash(scope: Scope, key: string): Promise<string> {
   const ranked = await Promise.all(
     counters.map(async (counter) => ({
       counter,
-      rank: counters.length > 1 ? rankUse(await sendToOwner(scope, counter, { kind: "peek" })) : 1,
+      rank:
+        counters.length > 1
+          ? (await counter.findNetworkBans(scope.background)).length +
+            rankUse(await sendToOwner(scope, counter, { kind: "peek" }))
+          : 1,
     })),
   );
   const { counter, rank } = pickInUse(ranked, (one) => one.rank);
@@ -135,12 +154,14 @@ export function findSiteBypass(scope: Pick<Scope, "rules">, key: string): string
   if (!getHandle(scope).limiter.siteBans.isEnforced)
     return "ENFORCE is false, so the ban rejects nothing yet";
   const client = parseAddress(key.split("/")[0] as string);
+  if (client && !client.alias && isWorkersIp(client) && !key.includes("/"))
+    return "the Workers of all other zones share this address. Ban one as worker:ZONE, or all by adding /128";
   const allowing = scope.rules.all.filter(
     (rule) => client && checkCallAccess({ rule, key: "", requester: { client } }),
   );
   const names = [...new Set(allowing.map(({ name, baseRuleName }) => baseRuleName ?? name))];
   return names.length > 0
-    ? `the address is on the allow list of ${names.join(" and ")}, so those requests still pass`
+    ? `the address is on the allow list of ${names.join(" and ")}, so a request passes if its first middleware applies that list`
     : undefined;
 }
 
@@ -156,7 +177,8 @@ function findHashDoubt({ rules }: Scope, key: string): string | undefined {
 function listEntries(limiter: Limiter, client: ClientAddress, own: SiteTarget): readonly SiteTarget[] {
   const others = limiter.siteBans
     .findByAddress(client, Date.now())
-    .filter(({ network }) => isOneClient(network))
+    // A zone shares its address with other zones.
+    .filter(({ network }) => (client.alias ? !parseNetwork(network) : isOneClient(network)))
     .map(({ network }) => toTarget(limiter, parseSiteKey(network) as SiteEntry));
   return [own, ...others.filter(({ hash }) => hash !== own.hash)];
 }
@@ -174,15 +196,19 @@ export async function commandSite(
   const { limiter } = handle;
   const { siteBans } = limiter;
   const { who } = call;
+  if (kind !== "block") await limiter.catchUp(background);
   const key = await resolveClientHash(scope, call.key);
+  const label = key === call.key ? undefined : call.key;
   const own = resolveSiteTarget(scope, key, order);
   const client = parseAddress(key);
-  if (kind !== "block") await limiter.catchUp(background);
+  const member = parseClient(key);
   const findBans = (entry: SiteEntry) =>
-    client ? siteBans.findByAddress(client, Date.now()) : siteBans.findByEntry(entry, Date.now());
+    member ? siteBans.findByAddress(member, Date.now()) : siteBans.findByEntry(entry, Date.now());
   const targets = client && kind !== "block" ? listEntries(limiter, client, own) : [own];
   const action = toAction(scope, order);
-  const stamp = "until" in action && { stamp: handle.createStamp(caller.by, who) };
+  const stamp = "until" in action && {
+    stamp: { ...handle.createStamp(caller.by, who), ...(label && { label }) },
+  };
   const sent = commandNetworks(
     scope,
     targets.map((target) => toSiteCommand(scope, target, { ...action, ...stamp })),
@@ -214,25 +240,25 @@ export async function commandSite(
     (one) => one.account.bannedUntil ?? Number(one.found),
   );
   const isOwn = (shown: string): boolean => entries.some((one) => one.account.key === shown);
+  const isLift = kind !== "block" && kind !== "inspect";
   if (kind !== "inspect") {
     for (const one of entries) caller.publish?.({ ...change, key: one.hash }, one.account.key);
-    if (entry && caller.frontEnd.waitsForBan)
+    // What remains after a lift is read from this isolate's list.
+    if (entry && (isLift || caller.frontEnd.waitsForBan))
       await limiter.waitForHub(
-        (now) =>
-          findBans(entry).some(({ network }) => network === account.key) === (account.bannedUntil ?? 0) > now,
+        (now) => findBans(entry).some(({ network }) => isOwn(network)) === (account.bannedUntil ?? 0) > now,
         Date.now() + ANNOUNCEMENT_WAIT_MS,
         background,
       );
   }
   const wider = entry ? findBans(entry).filter(({ network }) => !isOwn(network)) : [];
-  const isLift = kind !== "block" && kind !== "inspect";
   const bypass =
     order.kind === "block"
       ? (findSiteBypass(scope, key) ?? (order.confirm ? undefined : findHashDoubt(scope, call.key)))
       : undefined;
   const outcome = describeAccount(
     rule,
-    { ...account, ...(isLift && { found }) },
+    { ...account, key: label ?? account.key, ...(isLift && { found }) },
     hash,
     !siteBans.isEnforced || undefined,
     wider,

@@ -117,7 +117,7 @@ export class Visit {
         : await this.#session.start(this.#awaitDecision(result), FIRST_HOLD_MS);
     const hasFurtherSteps =
       reply.kind === "allowed"
-        ? reply.needsResponse || (this.#entry.isStacked && reply.result !== undefined)
+        ? reply.needsResponse || (this.#entry.isStacked && this.#context?.result !== undefined)
         : reply.kind === "pending";
     return hasFurtherSteps ? { ...reply, next: this.#createNext() } : reply;
   }

@@ -13,7 +13,9 @@ const limiter = createLimiter({
 
 async function mayUseAccount(request: Request, account: string): Promise<boolean> {
   const pair = [request, account] as const;
-  if ((await limiter.peek("seen", pair)).remaining === 0) return true;
+  const { success, reason } = await limiter.peek("seen", pair);
+  // A banned IP address has no quota either, so check the reason.
+  if (!success) return reason === "limit";
   if (!(await limiter.limit("accounts", request)).success) return false;
   // If a parallel request has added the same account, count it only once.
   if (!(await limiter.limit("seen", pair)).success) await limiter.refund("accounts", request);

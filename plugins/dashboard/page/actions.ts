@@ -1,6 +1,7 @@
 /** Executes an operator's actions, and shows their effect without waiting for the hubs to report it. */
 import { formatKey } from "../../../shared/keys/display.ts";
 import { BULK_CHANGE_MAX, type CommonAttributes } from "../../../shared/protocol/bulk-change.ts";
+import { isOneClient } from "../../../shared/rules/site-bans.ts";
 import { buildNotice, DONE_TEXTS } from "./action-notice.ts";
 import {
   type ActionDuration,
@@ -9,6 +10,7 @@ import {
   executeAction,
   type OperatorAction,
 } from "./admin.ts";
+import { AnnouncedBans } from "./announced-bans.ts";
 import { listNetworkBanned } from "./denial-history.ts";
 import { formatCount, getErrorMessage, pluralize } from "./format.ts";
 import type { SelectedClient } from "./selected-client.ts";
@@ -40,30 +42,50 @@ async function executeOne(
   return result;
 }
 
+/** Names a remaining ban that the stream has reported. The Worker cannot find every ban from a hash. */
+function describeKnownBan(
+  { state, now }: Store,
+  client: SelectedClient,
+  isSiteLift: boolean,
+): string | undefined {
+  const ban = listNetworkBanned(state, now).find(
+    ({ rule, hash }) => rule === client.rule && hash === client.hash,
+  )?.networkBan;
+  const describe = (reason: string): string => `the client is still rejected, because ${reason}`;
+  if (ban && !(ban.isSiteWide && isOneClient(ban.network)))
+    return describe(`its network ${ban.network} is banned`);
+  if (!isSiteLift) return ban && describe("it is banned on the whole site");
+  return new AnnouncedBans(state, now).getEnd(client)
+    ? describe(`it is banned under ${client.rule}`)
+    : undefined;
+}
+
 /**
  * Changes one client under one or more rules. Rejects with a message for the operator.
  * @param getActions returns the actions for a rule, in order. The last action describes the result.
- * @param shownAs the client's name in the notice, if that is not its key
+ * @param shownAs the client that a site-wide change is for
  */
 export async function changeClient(
   store: Store,
   [client, ...others]: readonly [SelectedClient, ...SelectedClient[]],
   getActions: (rule: string) => readonly [...OperatorAction[], OperatorAction],
-  shownAs?: string,
+  shownAs?: SelectedClient,
 ): Promise<void> {
   const clients = [client, ...others];
   const lastAction = getActions(client.rule).at(-1) as OperatorAction;
-  const inNetworks = lastAction.kind === "block" ? [] : listNetworkBanned(store.state, store.now);
   const results = await Promise.allSettled(
     clients.map(async (entry) => {
       let result: ActionResult = { effectiveAt: 0, warning: undefined };
       for (const action of getActions(entry.rule)) result = await executeOne(store, entry, action);
-      // The Worker cannot find the network of a client that is selected by its hash.
-      const ban = inNetworks.find(({ rule, hash }) => rule === entry.rule && hash === entry.hash)?.networkBan;
-      const stillBanned =
-        ban &&
-        `the client is still rejected, because ${ban.isSiteWide ? "it is banned on the whole site" : `its network ${ban.network} is banned`}`;
-      return { ...result, rule: entry.rule, warning: result.warning ?? stillBanned };
+      const remaining =
+        lastAction.kind === "block"
+          ? undefined
+          : describeKnownBan(store, shownAs ?? entry, shownAs !== undefined);
+      return {
+        ...result,
+        rule: entry.rule,
+        warning: shownAs ? (remaining ?? result.warning) : (result.warning ?? remaining),
+      };
     }),
   );
   const failures = results.flatMap((result, index) =>
@@ -76,7 +98,7 @@ export async function changeClient(
     );
   const changes = results.flatMap((result) => (result.status === "fulfilled" ? result.value : []));
   const shown = changes[0]?.key;
-  const name = formatKey(shownAs ?? (shown === `ip=${client.key}` ? shown : client.key));
+  const name = formatKey(shownAs?.key ?? (shown === `ip=${client.key}` ? shown : client.key));
   store.update({ notice: buildNotice(lastAction, name, changes, store.now) });
 }
 

@@ -3,10 +3,12 @@
 import { FOREVER } from "../../../shared/forever.ts";
 import type { CommonAttributes } from "../../../shared/protocol/bulk-change.ts";
 import { type BlockEntry, type ListName, PAGE_SIZE_MAX } from "../../../shared/protocol/list-entries.ts";
+import { WHOLE_SITE } from "../../../shared/rules/site-bans.ts";
 import type { ActiveManualChange } from "../logic/global-view.ts";
 import { type ApiAccess, fetchRoute } from "./admin.ts";
 import { listDenialPeriods } from "./denial-history.ts";
 import type { SelectedClient } from "./selected-client.ts";
+import { parseClientName } from "./site-ban.ts";
 import type { State } from "./state.ts";
 
 const PAGES_MAX = 10;
@@ -17,6 +19,8 @@ export interface BanRow {
   readonly target:
     | { readonly client: SelectedClient }
     | { readonly common: CommonAttributes; readonly hashes: readonly string[] };
+  /** For a site-wide ban of a hash: the client as it is shown under Clients. */
+  readonly shownAs?: SelectedClient | undefined;
   /** Only for an override. */
   readonly limit: number | undefined;
   readonly until: number;
@@ -57,10 +61,11 @@ export async function fetchList(
   return { rows: [...rows.values()], isComplete: cursor === null };
 }
 
-const fromEntry = ({ rule, label, hash, until, by, who, at, limit }: ListEntry): BanRow => ({
+const fromEntry = ({ rule, key, label, hash, until, by, who, at, limit }: ListEntry): BanRow => ({
   id: `${rule} ${hash}`,
   rule,
-  target: { client: { rule, hash, key: label ?? hash } },
+  target: { client: { rule, hash, key: key ?? label ?? hash } },
+  shownAs: rule === WHOLE_SITE ? parseClientName(label ?? "") : undefined,
   limit,
   until: until === "forever" ? FOREVER : until,
   at: at ?? undefined,
@@ -109,7 +114,14 @@ export function addReadableKeys(state: State, rows: readonly BanRow[]): readonly
     "client" in target && target.client.key === target.client.hash ? target.client : undefined;
   const hashes = new Set(rows.flatMap((row) => getUnreadable(row)?.hash ?? []));
   const keys = new Map(listDenialPeriods(state, hashes).map(({ hash, key }) => [hash, key]));
+  const periods = rows.some(({ rule }) => rule === WHOLE_SITE) ? listDenialPeriods(state) : [];
+  // The oldest period comes last, so a client keeps the name under which it was first rejected.
+  const bySiteKey = new Map(
+    periods.flatMap((period) => period.siteKeys?.slice(0, 2).map((key) => [key, period] as const) ?? []),
+  );
   return rows.map((row) => {
+    if (row.rule === WHOLE_SITE && "client" in row.target)
+      return { ...row, shownAs: bySiteKey.get(row.target.client.key) ?? row.shownAs };
     const client = getUnreadable(row);
     return client
       ? { ...row, target: { client: { ...client, key: keys.get(client.hash) ?? client.key } } }

@@ -46,6 +46,8 @@ export function describeClientStatus(
     account?.retryAt ?? 0,
   );
   const isBanned =
+    (row?.networkBan?.until ?? 0) > now ||
+    accounts.some(({ bannedUntil }) => (bannedUntil ?? 0) > now) ||
     (account?.bannedUntil ?? new AnnouncedBans({ rules, claims }, now).getEnd(client) ?? 0) > now;
   const by =
     row?.blocked !== undefined ? `, banned by ${formatAuthor(row.blocked)}` : isBanned ? ", now banned" : "";

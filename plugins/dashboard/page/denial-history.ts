@@ -9,6 +9,7 @@ import type {
 } from "../../../shared/protocol/dashboard-stream.ts";
 import { isNetworkHash } from "../../../shared/protocol/network-bans.ts";
 import { WHOLE_SITE } from "../../../shared/rules/site-bans.ts";
+import { listSiteKeys } from "../../metrics/logic/period-bans.ts";
 import { getChangeEnd } from "../logic/global-view.ts";
 import type { SelectedClient } from "./selected-client.ts";
 import { type CachedHistory, getClaimId, type State } from "./state.ts";
@@ -38,6 +39,8 @@ export interface ClientDenialPeriod extends SelectedClient {
   readonly about: DenialPeriodView["about"];
   readonly networkBan?: DenialPeriodView["networkBan"];
   readonly isAddress?: boolean | undefined;
+  /** The keys that a site-wide ban of the client can have. The first is that of its IP address. */
+  readonly siteKeys?: readonly string[] | undefined;
 }
 
 /** A client that is limited now. */
@@ -91,12 +94,19 @@ export function mergeHistory(
   evictOldPeriods(history);
 }
 
-/** Adds a denial period, and merges it with earlier reports of the same period. */
-function addPeriod({ episodes: periods }: CachedHistory, period: DenialPeriodView): void {
+/**
+ * Adds a denial period, and merges it with earlier reports of the same period.
+ * @param isLive true if the report has the client's current ban, instead of that of its last rejection
+ */
+function addPeriod({ episodes: periods }: CachedHistory, period: DenialPeriodView, isLive = false): void {
   const known = periods.get(getClientId(period)) ?? [];
   const others = known.filter((entry) => !isSamePeriod(entry, period));
   const same = known.filter((entry) => isSamePeriod(entry, period));
-  periods.set(getClientId(period), [...others, same.reduce(mergeReports, period)]);
+  const merged = same.reduce(mergeReports, period);
+  periods.set(getClientId(period), [
+    ...others,
+    isLive ? { ...merged, networkBan: period.networkBan } : merged,
+  ]);
 }
 
 /**
@@ -160,7 +170,7 @@ export function applyLimitedMessage(state: State, message: LimitedClients): void
   }
   // Evicting first ensures that all current clients are retained.
   evictOldPeriods(history);
-  for (const period of message.clients) addPeriod(history, period);
+  for (const period of message.clients) addPeriod(history, period, true);
 }
 
 const listReportedPeriods = ({ memory: history }: State): readonly DenialPeriodView[] =>
@@ -227,6 +237,7 @@ function combineRegions(
     retryAt,
     networkBan,
     isAddress: reported.isAddress ?? known?.isAddress,
+    siteKeys: reported.siteKey ? listSiteKeys(reported) : known?.siteKeys,
     since: known?.since ?? reported.since,
     last: Math.max(known?.last ?? 0, reported.last),
     denied: (known?.denied ?? 0) + reported.denied,
@@ -268,13 +279,15 @@ export const hasNetworkBan = (
 ): boolean =>
   networkBan !== undefined &&
   Math.min(networkBan.until, last + GAP_MS) > now &&
-  !changes.some(
-    (change) =>
-      (networkBan.isSiteWide
-        ? change.rule === WHOLE_SITE && change.key === networkBan.network
-        : change.rule === rule && change.key === `ip=${networkBan.network}`) &&
-      isNetworkHash(change.hash) &&
-      hasUnblocked(change, last, 0),
+  !hasUnblocked(
+    changes.find(
+      (change) =>
+        (networkBan.isSiteWide
+          ? change.rule === WHOLE_SITE && change.key === networkBan.network
+          : change.rule === rule && change.key === `ip=${networkBan.network}`) && isNetworkHash(change.hash),
+    ),
+    last,
+    0,
   );
 
 /** Returns the clients whose latest rejection was for a network that is still banned. */
@@ -333,7 +346,13 @@ export function listLimitedNow(state: State, now: number): readonly LimitedRow[]
       ? !hasNetworkBan(period, changes, now) && until === 0 && asActiveBan(change) === undefined
       : hasUnblocked(change, last, until);
     if (hasEnded) return [];
-    if (last + RECENT_MS <= now && until === 0 && asActiveBan(change) === undefined) return [];
+    if (
+      last + RECENT_MS <= now &&
+      until === 0 &&
+      !period.networkBan?.isSiteWide &&
+      asActiveBan(change) === undefined
+    )
+      return [];
     // The id must not change when the start of the period moves back.
     return [
       { ...period, id: `${rule} ${hash}`, quota: getQuota(period), until, blocked: asActiveBan(change) },
@@ -347,6 +366,7 @@ export function listLimitedNow(state: State, now: number): readonly LimitedRow[]
   });
   for (const change of changes) {
     const { rule, hash, key, at } = change;
+    if (rule === WHOLE_SITE && rows.some(({ siteKeys }) => siteKeys?.includes(key))) continue;
     if (known.has(`${rule} ${hash}`) || asActiveBan(findLastChange(rule, hash)) !== change) continue;
     known.add(`${rule} ${hash}`);
     const noDenials = { denied: 0, perSecond: 0, pops: [], about: null, others: [] };

@@ -25,3 +25,15 @@ export function getSiteKey(
   const isHashedAddress = isAddress ?? (key === hash ? settings?.countsAddresses : address !== undefined);
   return hash !== null && isHashedAddress ? `${rule}:${hash}` : undefined;
 }
+
+/** Parses the name `RULE:HASH` of a site-wide ban. */
+export function parseClientName(name: string): SelectedClient | undefined {
+  const [, rule, hash] = /^(.+):([\da-f]{32})$/.exec(name) ?? [];
+  return rule && hash ? { rule, key: hash, hash } : undefined;
+}
+
+/** True if this key of a site-wide ban was derived from the client's hash or from its readable IP address. */
+export function isSiteKeyOf({ key, hash }: SelectedClient, siteKey: string): boolean {
+  const tag = /^hash=.{16}(.{16})/.exec(siteKey)?.[1];
+  return tag === undefined ? [key, `${key}/32`].includes(siteKey) : hash?.startsWith(tag) === true;
+}

@@ -2,11 +2,14 @@
 import { isForever } from "../../../shared/forever.ts";
 import { formatKey } from "../../../shared/keys/display.ts";
 import type { ManualChangeView, TimelineEvent } from "../../../shared/protocol/dashboard-stream.ts";
+import { WHOLE_SITE } from "../../../shared/rules/site-bans.ts";
+import { describeRules } from "./action-notice.ts";
 import { isUnlimited } from "./admin.ts";
 import { listDenialPeriods, listManualChanges } from "./denial-history.ts";
 import { formatApproxDuration, formatCount, formatTimeLeft } from "./format.ts";
 import { formatAuthor, formatList, formatTimeOfDay, formatTimes } from "./phrases.ts";
 import type { SelectedClient } from "./selected-client.ts";
+import { isSiteKeyOf } from "./site-ban.ts";
 import type { State } from "./state.ts";
 
 const POPS_NAMED_MAX = 6;
@@ -23,24 +26,25 @@ export interface TimelineLine {
 export function buildTimeline(state: State, client: SelectedClient, now: number): readonly TimelineLine[] {
   const hashes = new Set([client.hash, ...(client.others ?? []).map(([, hash]) => hash)]);
   const rules = new Map(state.deployed.map((rule) => [rule.name, rule]));
-  const rejections = listDenialPeriods(state, hashes).map(
-    ({ id, rule, since, last, denied, pops }): TimelineLine => {
-      const [from, to] = [formatTimeOfDay(since, now), formatTimeOfDay(last, now)];
-      const where = formatList(
-        pops.map(([pop]) => pop),
-        POPS_NAMED_MAX,
-      );
-      return {
-        id,
-        at: since,
-        kind: "blocked",
-        when: from === to ? from : `${from} to ${to}`,
-        text: `Rejected by ${rule} ${formatTimes(denied)} at ${where}`,
-      };
-    },
-  );
+  const periods = listDenialPeriods(state, hashes);
+  const isOwnSiteKey = (key: string): boolean =>
+    isSiteKeyOf(client, key) || periods.some(({ siteKeys }) => siteKeys?.includes(key));
+  const rejections = periods.map(({ id, rule, since, last, denied, pops }): TimelineLine => {
+    const [from, to] = [formatTimeOfDay(since, now), formatTimeOfDay(last, now)];
+    const where = formatList(
+      pops.map(([pop]) => pop),
+      POPS_NAMED_MAX,
+    );
+    return {
+      id,
+      at: since,
+      kind: "blocked",
+      when: from === to ? from : `${from} to ${to}`,
+      text: `Rejected by ${rule} ${formatTimes(denied)} at ${where}`,
+    };
+  });
   const changes = listManualChanges(state)
-    .filter(({ hash }) => hashes.has(hash))
+    .filter(({ hash, rule, key }) => hashes.has(hash) || (rule === WHOLE_SITE && isOwnSiteKey(key)))
     .map(
       (change): TimelineLine => ({
         id: `${change.at} ${change.what} ${change.rule}`,
@@ -71,7 +75,7 @@ function describeChange(
     block: `Banned${duration}`,
     override: limit == null ? "Override removed" : `${override}${duration}`,
   };
-  return `${descriptions[what] ?? what} under ${rule} by ${author}`;
+  return `${descriptions[what] ?? what} ${describeRules([rule])} by ${author}`;
 }
 
 export function describeEvent({ what, pop, epoch, until, at }: TimelineEvent): string {

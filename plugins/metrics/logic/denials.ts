@@ -55,6 +55,8 @@ export interface DeniedIdentity {
   readonly label: string | null;
   /** True if the hash is that of an IP address, which a site-wide ban can match. Older releases omit it. */
   readonly isAddress?: boolean | undefined;
+  /** The key of a site-wide ban of the client's IP address, if the client is counted by that address. */
+  readonly siteKey?: string | undefined;
   /** The same client under other rules that count by the same key: rule version and key hash. */
   readonly others: [version: string, hash: KeyHash][];
 }

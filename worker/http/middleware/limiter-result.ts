@@ -42,6 +42,7 @@ export interface MiddlewarePass extends SettlingRequest {
   result: LimiterResult | undefined;
   readonly counted: CountedRule[];
   isRetracted: true | undefined;
+  readonly isAllowListed?: true | undefined;
   readonly hasEnded: boolean;
   readonly estimateQuotas: ((includesUnenforced: boolean) => readonly Quota[]) | undefined;
 }
@@ -97,8 +98,8 @@ export const getLimiterResult = (request: object): LimiterResult | undefined =>
   (request as WithLimiterResult)[LIMITER_RESULT];
 
 /**
- * Stores a limiter's result where the application can find it. A middleware that has counted nothing passes on the
- * previous result.
+ * Stores a limiter's result where the application can find it. A middleware that has neither counted nor exempted the
+ * request passes on the previous result.
  * @param request the request that the handler receives, which may be a copy
  * @param context the framework's own object for the request, which gets the result too
  */
@@ -108,8 +109,8 @@ export function attachLimiterResult(
   context?: object,
 ): AttachedResult | undefined {
   if (isRemote(requestContext)) return requestContext.attachResult(request, context);
-  const { decision, previous } = requestContext;
-  const result = decision === undefined ? previous : new LimiterResult(requestContext, previous);
+  const { decision, previous, isAllowListed } = requestContext;
+  const result = decision || isAllowListed ? new LimiterResult(requestContext, previous) : previous;
   if (result === undefined) return undefined;
   requestContext.result = result;
   // `Reflect.set` takes ten times as long.

@@ -51,8 +51,10 @@ export const BansView = (): VNode => {
   );
 };
 
-const describeTarget = ({ target }: BanRow): string =>
-  "client" in target ? formatKey(target.client.key) : pluralize(target.hashes.length, "similar client");
+const describeTarget = ({ target, shownAs }: BanRow): string =>
+  "client" in target
+    ? formatKey((shownAs ?? target.client).key)
+    : pluralize(target.hashes.length, "similar client");
 
 /** Loads a list, and loads it again after a change. Code can ban clients constantly, so loads never overlap. */
 function useList(name: ListName): { readonly list?: LoadedList; readonly error?: string } {
@@ -207,7 +209,7 @@ function ListCard({ name }: { readonly name: ListName }): VNode {
 
 function Target({ row }: { readonly row: BanRow }): VNode {
   const { store } = useDashboard();
-  const { target } = row;
+  const target = row.shownAs ? { client: row.shownAs } : row.target;
   // A network has no counter or timeline to open.
   if ("client" in target && isNetworkHash(target.client.hash ?? ""))
     return (
@@ -242,9 +244,12 @@ function RemoveButton({ row, name }: { readonly row: BanRow; readonly name: List
   const { rule, target } = row;
   const remove = (): Promise<void> =>
     "client" in target
-      ? changeClient(store, [target.client], () => [
-          name === "blocks" ? { kind: "unban" } : { kind: "override", limit: null },
-        ])
+      ? changeClient(
+          store,
+          [target.client],
+          () => [name === "blocks" ? { kind: "unban" } : { kind: "override", limit: null }],
+          row.shownAs,
+        )
       : changeGroup(store, { what: "unban", rule, common: target.common }, target.hashes, () => undefined);
   const onClick = (): void => {
     if (step === "Removing…") return;

@@ -90,7 +90,7 @@ export function ClientForm({
   };
   const submit = (): Promise<void> =>
     scope === "site" && siteKey !== undefined
-      ? changeClient(store, [toSiteClient(siteKey)], getActions, client.key)
+      ? changeClient(store, [toSiteClient(siteKey)], getActions, client)
       : changeClient(store, [client, ...(scope === "rules" ? others : [])], getActions);
   const scopes = [
     ...(siteKey === undefined ? [] : [["site", "The whole site"] as const]),

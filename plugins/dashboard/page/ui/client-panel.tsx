@@ -71,10 +71,13 @@ export function ClientPanel({ selected }: { readonly selected: SelectedClient })
   const hasOwnBan = ban || ((account?.bannedUntil ?? 0) > now && account?.bannedUntil !== networkBan?.until);
   const siteBans = state.client?.siteBans ?? (networkBan?.isSiteWide ? [networkBan.network] : []);
   const ownSiteBan = siteBans.find(isOneClient);
-  const isAddress = listDenialPeriods(state, new Set([client.hash])).find(isClient)?.isAddress;
-  const siteKey = getSiteKey(client, isAddress, model.rules.get(client.rule));
+  const period = listDenialPeriods(state, new Set([client.hash])).find(isClient);
+  const siteKey =
+    getSiteKey(client, period?.isAddress, model.rules.get(client.rule)) ?? period?.siteKeys?.[0];
+  // With the name by which it has found the ban, the Worker also finds what remains after the lift.
+  const liftKey = ownSiteBan && state.client?.siteBans ? (siteKey ?? ownSiteBan) : ownSiteBan;
   const status: ClientStatus =
-    hasOwnBan || networkBan
+    hasOwnBan || networkBan || siteBans.length > 0
       ? "banned"
       : row
         ? "over"
@@ -153,7 +156,7 @@ export function ClientPanel({ selected }: { readonly selected: SelectedClient })
           client={client}
           row={row}
           limit={baseLimit ?? 1}
-          siteKey={action === "block" ? siteKey : action === "unban" ? ownSiteBan : undefined}
+          siteKey={action === "block" ? siteKey : action === "unban" ? liftKey : undefined}
           setKind={setAction}
         />
       )}

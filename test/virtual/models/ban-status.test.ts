@@ -1,0 +1,146 @@
+/**
+ * Draws bans of every kind, lifts, hub restarts and lost messages. The next request, the result of each command and
+ * every view must agree with a naive list. `SEED=7` replays one case.
+ */
+import { expect, it } from "vitest";
+import { seededRandom } from "../../../simulation/tools/random.ts";
+import { cases } from "../../length.ts";
+import { deploy, SECOND } from "../support/deployment.ts";
+import { ADMIN_TOKEN, createFrontEnds } from "../support/front-ends.ts";
+import { listSeeds } from "./plain-object/draw.ts";
+
+const RULES = {
+  web: { match: { path: "/web" }, limit: 1_000, window: "1m" },
+  api: { match: { path: "/api" }, key: ["header:x-user"], limit: 1_000, window: "1m" },
+} as const;
+const NAMES = Object.keys(RULES);
+const CLIENTS = [
+  { address: "198.51.100.7", range: "198.51.100.7/32", network: "198.51.100.0/24" },
+  { address: "198.51.100.8", range: "198.51.100.8/32", network: "198.51.100.0/24" },
+  { address: "2001:db8:1:2::7", range: "2001:db8:1:2::/64", network: "2001:db8:1::/48" },
+] as const;
+type Client = (typeof CLIENTS)[number];
+
+interface Status {
+  readonly rule: string;
+  readonly key: string;
+  readonly bannedUntil: number | null;
+}
+
+it.each(listSeeds(cases(20)))("a client has one status, with SEED=%i", async (seed) => {
+  const random = seededRandom(seed);
+  const pick = <Item>(items: readonly Item[]): Item => items[Math.floor(random() * items.length)] as Item;
+  const site = await deploy({ seed, rules: RULES, env: { ADMIN_TOKEN } });
+  const [operator, pop] = [site.startIsolate("LHR"), site.startIsolate("NRT")];
+  const { http, code } = createFrontEnds(() => operator);
+  /** `RULE KEY` of each ban. The key of a ban by hash is `#ADDRESS`. */
+  const bans = new Set<string>();
+  const steps: string[] = [];
+  const isBanned = (rule: string, client: Client): boolean =>
+    [...Object.values(client), `#${client.address}`].some(
+      (key) => bans.has(`* ${key}`) || bans.has(`${rule} ${key}`),
+    );
+  const check = (view: string, isShownBanned: unknown, expected: boolean): void =>
+    expect(Boolean(isShownBanned), `${view} after:\n${steps.join("\n")}\n`).toBe(expected);
+  const showsBan = (accounts: readonly Status[]): boolean => accounts.some(({ bannedUntil }) => bannedUntil);
+  const getHash = async (rule: string, { address }: Client): Promise<string> =>
+    (await http("inspect", { rule, key: `ip=${address}` })).accounts[0].key;
+
+  async function change(client: Client): Promise<void> {
+    const kinds = [
+      "* address",
+      "* hash",
+      "* range",
+      "* network",
+      "web address",
+      "web network",
+      "api address",
+      "api range",
+    ];
+    const entries = kinds.map((text) => {
+      const [rule, kind] = text.split(" ") as [string, keyof Client | "hash"];
+      return { rule, kind, id: `${rule} ${kind === "hash" ? `#${client.address}` : client[kind]}` };
+    });
+    const active = entries.filter(({ id }) => bans.has(id));
+    const isLift = active.length > 0 && random() < 0.65;
+    const { rule, kind, id } = pick(isLift && random() < 0.8 ? active : entries);
+    const key =
+      kind === "hash"
+        ? `web:${await getHash("web", client)}`
+        : (kind === "address" ? "ip=" : "") + client[kind];
+    const way = isLift ? "unban" : pick(kind === "hash" ? ["block", "code"] : ["block", "code", "import"]);
+    steps.push(`${way} ${id}`);
+    if (!isLift) {
+      bans.add(id);
+      if (way === "import")
+        check(way, (await http(way, { blocks: [{ rule, key, until: "forever" }] })).imported, true);
+      else if (way === "block")
+        check(way, showsBan((await http(way, { rule, key, seconds: 86_400 })).accounts), true);
+      else check(way, (await code("block", rule, key, "2d", { network: key.includes("/") })).reason, true);
+      return;
+    }
+    bans.delete(id);
+    if (rule === "*" && kind === "address")
+      for (const own of [client.range, `#${client.address}`]) bans.delete(`* ${own}`);
+    if (rule === "api" && kind === "range") bans.delete(`api ${client.address}`);
+    const { accounts, warning } = await http("unban", { rule, key });
+    const remains = (rule === "*" ? NAMES : [rule]).some((name) => isBanned(name, client));
+    if (kind === "hash") {
+      if (remains) check("the warning of unban", warning, true);
+    } else if (kind !== "network") check("unban", showsBan(accounts), remains);
+  }
+
+  async function compare(client: Client): Promise<void> {
+    const { found } = await http("find", { key: client.address });
+    const { accounts } = await http("inspect", { rule: "*", key: client.address });
+    check(
+      "inspect *",
+      showsBan(accounts),
+      NAMES.some((rule) => isBanned(rule, client)),
+    );
+    for (const rule of NAMES) {
+      const expected = isBanned(rule, client);
+      check(
+        `the search under ${rule}`,
+        showsBan(found.find((one: Status) => one.rule === rule).accounts),
+        expected,
+      );
+      for (const isolate of [pop, site.startIsolate("ORD")])
+        check(`/${rule}`, (await isolate.fetch(`/${rule}`, { ip: client.address })).status === 429, expected);
+    }
+    await wait(40);
+    const { claims } = await http("claims");
+    for (const rule of NAMES) {
+      const [hash, expected] = [await getHash(rule, client), isBanned(rule, client)];
+      const inspected = await http("inspect", { rule, key: hash, by: "hash" });
+      check(`inspect ${rule} by hash`, showsBan(inspected.accounts), expected);
+      check(`the list of ${rule}`, showsBan(claims.filter(({ key }: Status) => key === hash)), expected);
+    }
+  }
+
+  /** Another client keeps the isolate connected, and must never be rejected. */
+  async function wait(seconds: number): Promise<void> {
+    for (let waited = 0; waited < seconds; waited += 10) {
+      await site.advance(9 * SECOND);
+      check("a bystander", (await pop.fetch("/web", { ip: "192.0.2.1" })).status !== 200, false);
+      await site.advance(SECOND);
+    }
+  }
+
+  const FAULTS = {
+    none: () => undefined,
+    restart: () => site.resetObjects("hub"),
+    "lost calls": () => site.network.fail({ to: "apac" }),
+    "lost replies": () => site.network.loseReplies({ from: "hub", to: "hub" }),
+  };
+  for (let step = 0; step < 14; step += 1) {
+    const client = pick(CLIENTS);
+    const [name, inject] = pick(Object.entries(FAULTS));
+    steps.push(`fault: ${name}`);
+    const heal = inject();
+    await change(client);
+    if (heal) heal();
+    await wait(name === "none" ? 10 : 70);
+    await compare(client);
+  }
+});
