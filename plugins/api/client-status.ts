@@ -7,8 +7,9 @@ import { isNetworkHash } from "../../shared/protocol/network-bans.ts";
 import { parseNetwork } from "../../shared/rules/network.ts";
 import type { FoundBan } from "../../shared/rules/network-table.ts";
 import { isHashedSiteVersion, WHOLE_SITE } from "../../shared/rules/site-bans.ts";
+import { READ_STATE } from "../../worker/engine/owners/command.ts";
 import type { RuleHandle } from "../../worker/engine/rule-handle.ts";
-import type { Scope } from "../../worker/operations/call.ts";
+import { type Scope, sendToOwner } from "../../worker/operations/call.ts";
 import {
   type ClientCall,
   type ClientOutcome,
@@ -19,6 +20,22 @@ import { Counter, lookUp } from "../../worker/operations/counter.ts";
 import { listRuleCalls } from "../../worker/operations/site-commands.ts";
 import type { Claim } from "../../worker/remote/results.ts";
 import type { HubsApi } from "./hubs-api.ts";
+
+/** Bounds the calls of one list. A further client is shown with its last rejection. */
+const OWNER_READS_MAX = 100;
+
+/** Hubs do not retain the announcement of every manual ban, such as an imported one. Returns their ends by hash. */
+async function fetchManualBans(
+  scope: Scope,
+  counters: readonly Counter[],
+): Promise<ReadonlyMap<string, number>> {
+  const listed = counters.filter(({ handle, hash }) => handle.limiter.clients.listed.has(hash));
+  const read = async (counter: Counter): Promise<[string, number]> => {
+    const account = await sendToOwner(scope, counter, READ_STATE).catch(() => undefined);
+    return [counter.hash, account?.bannedUntil ?? 0];
+  };
+  return new Map(await Promise.all(listed.slice(0, OWNER_READS_MAX).map(read)));
+}
 
 async function findBans(
   { background }: Scope,
@@ -44,13 +61,23 @@ export async function listClaims(
   const views = await hubs.fetchClaims(handles.map(({ rule }) => rule));
   const limiters = new Set(views.map(({ ruleVersion }) => byVersion.get(ruleVersion)?.limiter));
   await Promise.all(Array.from(limiters, (limiter) => limiter?.catchUp(scope.background)));
+  const manualBans = await fetchManualBans(
+    scope,
+    views.flatMap(({ key, ruleVersion, penaltyUntil }) => {
+      const handle = byVersion.get(ruleVersion);
+      return handle && !penaltyUntil ? new Counter(handle, { key, byHash: true }) : [];
+    }),
+  );
   const claims: Claim[] = [];
   for (const view of views) {
     const handle = byVersion.get(view.ruleVersion);
     if (handle === undefined) continue;
     const { name, plan } = handle.rule;
     const bans = await findBans(scope, handle, view);
-    const bannedUntil = Math.max(view.penaltyUntil ?? 0, ...bans.map(({ until }) => until));
+    const bannedUntil = Math.max(
+      view.penaltyUntil ?? manualBans.get(view.key) ?? 0,
+      ...bans.map(({ until }) => until),
+    );
     claims.push({
       rule: name,
       ...(plan?.name !== undefined && { plan: plan.name }),
