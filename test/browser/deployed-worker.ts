@@ -3,6 +3,7 @@ import { mkdtemp, readdir, readFile, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
+import type { Plugin } from "esbuild";
 import { buildOnce } from "../../loadtest/cluster/build-cache.ts";
 import { readWranglerFile } from "../../loadtest/cluster/wrangler-file.ts";
 import { buildPage } from "../../scripts/page.ts";
@@ -63,6 +64,18 @@ async function readPageFiles(): Promise<Record<string, string>> {
   return files;
 }
 
+/** Embeds the files for the plug-in `dashboard`, as the package's build does. */
+const embedPage = (files: Record<string, string>): Plugin => ({
+  name: "page",
+  setup({ onResolve, onLoad }) {
+    onResolve({ filter: /^onecount:page$/ }, ({ path }) => ({ path, namespace: "page" }));
+    onLoad({ filter: /./, namespace: "page" }, () => ({
+      contents: JSON.stringify({ FILES: files, VERSION: "1" }),
+      loader: "json",
+    }));
+  },
+});
+
 export interface DeployedWorker {
   /** The Worker's URL, without a trailing slash. */
   readonly url: string;
@@ -84,19 +97,23 @@ export async function startDeployedWorker(
   code = `export * from ${WORKER};\nexport { default } from ${WORKER};\n${hasApplication ? SERVED_LIMITER : ""}`,
 ): Promise<DeployedWorker> {
   const { vars, ...compatibility } = readWranglerFile(DEFAULT_WRANGLER_FILE);
-  const { urls, stop } = await runWorkers({
-    limiter: {
-      ...compatibility,
-      code,
-      variables: { ...vars, ADMIN_TOKEN: token, ...overrides },
-      origin: "site",
-      assets: "assets",
+  const files = await readPageFiles();
+  const { urls, stop } = await runWorkers(
+    {
+      limiter: {
+        ...compatibility,
+        code,
+        variables: { ...vars, ADMIN_TOKEN: token, ...overrides },
+        origin: "site",
+        assets: "assets",
+      },
+      assets: { code: ASSETS, variables: { FILES: files }, classes: [] },
+      site: { code: originCode, classes: [] },
+      ...(hasApplication && {
+        application: { ...compatibility, code: APPLICATION, limiter: "limiter", classes: [] },
+      }),
     },
-    assets: { code: ASSETS, variables: { FILES: await readPageFiles() }, classes: [] },
-    site: { code: originCode, classes: [] },
-    ...(hasApplication && {
-      application: { ...compatibility, code: APPLICATION, limiter: "limiter", classes: [] },
-    }),
-  });
+    { plugins: [embedPage(files)] },
+  );
   return { url: urls.limiter ?? "", applicationUrl: urls.application, stop };
 }

@@ -16,8 +16,9 @@ const PATHS = ["/api", "/unmatched"];
 const BETTER_AUTH = `
 import { createBetterAuthStorage } from ${toSpecifier("presets/adapters.ts")};
 import { createLimiter } from ${toSpecifier("presets/library.ts")};
+import { dashboard } from ${toSpecifier("plugins/dashboard/index.ts")};
 export { KeyOwner, RegionHub } from ${toSpecifier("presets/library.ts")};
-const limiter = createLimiter({ rules: { auth: { match: false, limit: 100, window: "10s" } } });
+const limiter = createLimiter({ rules: { auth: { match: false, limit: 100, window: "10s" } }, plugins: [dashboard] });
 export default limiter.protect({
   async fetch(request) {
     const { pathname } = new URL(request.url);

@@ -9,6 +9,7 @@ import type {
   LiveRule,
 } from "../../../shared/protocol/dashboard-stream.ts";
 import { LIMIT_MAX, LIMIT_TIMES_WINDOW_MAX } from "../../../shared/rules/rule-schema.ts";
+import { WHOLE_SITE } from "../../../shared/rules/site-bans.ts";
 import type { SelectedClient } from "./selected-client.ts";
 
 /** The base URL and the token of the API. */
@@ -119,6 +120,15 @@ export async function executeAction(
 /** Finds a client by its original key. */
 export const findClient = async (access: ApiAccess, key: string): Promise<readonly FoundClient[]> =>
   ((await postJson(access, "find", { key })) as { readonly found: readonly FoundClient[] }).found;
+
+/** Returns the end of the site-wide ban with this key, or 0. */
+export async function fetchSiteBanEnd(access: ApiAccess, key: string): Promise<number> {
+  const { accounts } = (await postJson(access, "inspect", {
+    rule: WHOLE_SITE,
+    key,
+  })) as OperatorActionResponse;
+  return accounts[0]?.blockedUntil ?? 0;
+}
 
 /** Changes several clients at once. */
 export const changeInBulk = async (access: ApiAccess, body: object): Promise<BulkChangeResult> =>

@@ -29,6 +29,7 @@ const matchesClient =
  * `allowed, 12 of 300 this minute`. The word "allowed" is used only if at least one request was allowed.
  * @param limited the clients that are limited now
  * @param accounts the owners' replies; empty if the owners are unreachable
+ * @param siteBanEnd the end of a site-wide ban that the accounts may lack
  */
 export function describeClientStatus(
   { rules, claims, everywhere: globalView }: Pick<State, "rules" | "claims" | "everywhere">,
@@ -36,17 +37,19 @@ export function describeClientStatus(
   client: SelectedClient,
   accounts: LiveClient["accounts"],
   now: number,
+  siteBanEnd = 0,
 ): string {
   const row = limited.find(matchesClient(client));
   const account = accounts.toSorted((a, b) => b.count - a.count || b.epoch - a.epoch)[0];
   const until = Math.max(
+    siteBanEnd,
     row?.until ?? 0,
     row?.networkBan?.until ?? 0,
     account?.blockedUntil ?? 0,
     account?.retryAt ?? 0,
   );
   const isBanned =
-    (row?.networkBan?.until ?? 0) > now ||
+    Math.max(siteBanEnd, row?.networkBan?.until ?? 0) > now ||
     accounts.some(({ bannedUntil }) => (bannedUntil ?? 0) > now) ||
     (account?.bannedUntil ?? new AnnouncedBans({ rules, claims }, now).getEnd(client) ?? 0) > now;
   const by =

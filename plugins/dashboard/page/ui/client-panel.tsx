@@ -1,18 +1,23 @@
 /** The side panel for one client: its state, the actions on it, its timeline and its counter. */
 
 import type { VNode } from "preact";
-import { useState } from "preact/hooks";
+import { useEffect, useState } from "preact/hooks";
 import { isForever } from "../../../../shared/forever.ts";
 import { formatKey } from "../../../../shared/keys/display.ts";
 import { isOneClient } from "../../../../shared/rules/site-bans.ts";
 import type { ActiveManualChange } from "../../logic/global-view.ts";
 import { changeClient } from "../actions.ts";
-import { canQueryOwner, isUnlimited, type OperatorActionKind } from "../admin.ts";
+import { canQueryOwner, fetchSiteBanEnd, isUnlimited, type OperatorActionKind } from "../admin.ts";
 import { describeClientStatus } from "../client-status.ts";
 import { type ClientStatus, getUsageStatus, getUsedFraction } from "../client-table.ts";
 import { describeCredits } from "../credits.ts";
 import { describeDemand } from "../demand.ts";
-import { createQuotaLookup, listDenialPeriods, listNetworkBanned } from "../denial-history.ts";
+import {
+  createQuotaLookup,
+  listDenialPeriods,
+  listManualChanges,
+  listNetworkBanned,
+} from "../denial-history.ts";
 import { formatApproxDuration, formatClock, formatCount, formatTimeLeft } from "../format.ts";
 import { formatAuthor, formatList, formatQuota, formatTimeOfDay, formatUntil } from "../phrases.ts";
 import { formatSettings, getSettingFacts } from "../rule-settings.ts";
@@ -28,6 +33,8 @@ import { Panel } from "./panel.tsx";
 
 const POPS_NAMED_MAX = 6;
 const EVENTS_MAX = 50;
+/** The stream does not report the bans and lifts that code makes. */
+const BAN_POLL_INTERVAL_MS = 30_000;
 
 const ACTIONS: readonly (readonly [OperatorActionKind, string])[] = [
   ["unban", "Lift ban"],
@@ -43,6 +50,30 @@ function resolveClient({ store: { state }, model }: Dashboard, client: SelectedC
   const readable = known?.key ?? model.snapshot.chosen?.key ?? state.client?.accounts[0]?.key;
   const key = client.key === client.hash ? (readable ?? client.key) : client.key;
   return { ...client, key, others: client.others ?? known?.others ?? [] };
+}
+
+/**
+ * Loads the site-wide ban of a hashed client's IP address. The Worker cannot find it from the client's hash, and the stream
+ * reports it only for a few minutes after a rejection.
+ */
+function useAddressBan(
+  key: string | undefined,
+): { readonly key: string; readonly until: number } | undefined {
+  const { store, model } = useDashboard();
+  const [ban, setBan] = useState({ key: "", until: 0 });
+  const lastChangeAt = listManualChanges(store.state)[0]?.at;
+  useEffect(() => {
+    let isLatest = true;
+    if (key !== undefined)
+      fetchSiteBanEnd(store.requireAccess(), key).then(
+        (until) => isLatest && setBan({ key, until }),
+        () => undefined,
+      );
+    return () => {
+      isLatest = false;
+    };
+  }, [key, lastChangeAt, Math.floor(model.now / BAN_POLL_INTERVAL_MS)]);
+  return ban.key === key && ban.until > model.now ? ban : undefined;
 }
 
 export function ClientPanel({ selected }: { readonly selected: SelectedClient }): VNode {
@@ -69,9 +100,13 @@ export function ClientPanel({ selected }: { readonly selected: SelectedClient })
   const networkBan = listNetworkBanned(state, now).find(isClient)?.networkBan;
   // The account of a client that was selected by its key includes the ban of its network.
   const hasOwnBan = ban || ((account?.bannedUntil ?? 0) > now && account?.bannedUntil !== networkBan?.until);
-  const siteBans = state.client?.siteBans ?? (networkBan?.isSiteWide ? [networkBan.network] : []);
-  const ownSiteBan = siteBans.find(isOneClient);
   const period = listDenialPeriods(state, new Set([client.hash])).find(isClient);
+  const addressBan = useAddressBan(period?.siteKeys?.[0]);
+  const siteBans = state.client?.siteBans ?? [
+    ...(addressBan ? [addressBan.key] : []),
+    ...(networkBan?.isSiteWide ? [networkBan.network] : []),
+  ];
+  const ownSiteBan = siteBans.find(isOneClient);
   const siteKey =
     getSiteKey(client, period?.isAddress, model.rules.get(client.rule)) ?? period?.siteKeys?.[0];
   // With the name by which it has found the ban, the Worker also finds what remains after the lift.
@@ -83,7 +118,14 @@ export function ClientPanel({ selected }: { readonly selected: SelectedClient })
         ? "over"
         : getUsageStatus({ used, limit }, (account?.blockedUntil ?? 0) > now);
   const isLoading = state.client === null && row === undefined && canQueryOwner(client);
-  const sentence = describeClientStatus(state, model.limited, client, state.client?.accounts ?? [], now);
+  const sentence = describeClientStatus(
+    state,
+    model.limited,
+    client,
+    state.client?.accounts ?? [],
+    now,
+    addressBan?.until,
+  );
   const line = model.current.lines.find((entry) => entry.kind === "client" && isClient(entry.row));
   const reason = line?.kind === "client" && line.why ? REASONS[line.why] : undefined;
   const pops = row?.pops.map(([pop, denied]) =>
