@@ -22,7 +22,7 @@ import { formatApproxDuration, formatClock, formatCount, formatTimeLeft } from "
 import { formatAuthor, formatList, formatQuota, formatTimeOfDay, formatUntil } from "../phrases.ts";
 import { formatSettings, getSettingFacts } from "../rule-settings.ts";
 import type { SelectedClient } from "../selected-client.ts";
-import { getSiteKey } from "../site-ban.ts";
+import { getSiteKey, isSiteKeyOf } from "../site-ban.ts";
 import { getBusiestAccount } from "../snapshot.ts";
 import { buildTimeline, describeEvent } from "../timeline.ts";
 import { ClientForm } from "./client-form.tsx";
@@ -110,7 +110,10 @@ export function ClientPanel({ selected }: { readonly selected: SelectedClient })
   const siteKey =
     getSiteKey(client, period?.isAddress, model.rules.get(client.rule)) ?? period?.siteKeys?.[0];
   // With the name by which it has found the ban, the Worker also finds what remains after the lift.
-  const liftKey = ownSiteBan && state.client?.siteBans ? (siteKey ?? ownSiteBan) : ownSiteBan;
+  const liftKey =
+    ownSiteBan && (state.client?.siteBans || isSiteKeyOf(client, ownSiteBan))
+      ? (siteKey ?? ownSiteBan)
+      : ownSiteBan;
   const status: ClientStatus =
     hasOwnBan || networkBan || siteBans.length > 0
       ? "banned"
