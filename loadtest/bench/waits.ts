@@ -1,6 +1,7 @@
-/** Measures in virtual time how long requests wait under the README's rules, on sites of three sizes. */
+/** Measures in virtual time how long requests wait under the README's rules and the login guide's sample, on sites of three sizes. */
 import { formatNumber } from "../../cli/terminal/columns.ts";
 import { type Application, createOnecount, PLAIN } from "../../simulation/bill/limiters.ts";
+import { loadLoginGuide } from "../../simulation/bill/login-guide.ts";
 import { measureWaits, type Site, WARM_UP_MS, type Wait } from "../../simulation/bill/site.ts";
 import {
   browsing,
@@ -64,6 +65,9 @@ function buildSite(usage: Usage, { everyMs, measuredMs }: Size, objectStartMs?: 
 
 const ONE_TIME_VISITORS: Usage = { ...PER_MINUTE, createTraffic: crowd, requestsPerClient: 1 };
 
+/** On this site, Onecount runs the guide's sample with its two rules. The plain object still has one. */
+const LOGIN_GUIDE = "login-guide-small";
+
 export const SITES: Readonly<Record<string, Site>> = {
   ...Object.fromEntries(
     Object.entries(USAGES).flatMap(([rule, usage]) =>
@@ -73,6 +77,7 @@ export const SITES: Readonly<Record<string, Site>> = {
   "minute-small-one-time-visitors": buildSite(ONE_TIME_VISITORS, SIZES.small),
   "minute-small-slow-starts": buildSite(PER_MINUTE, SIZES.small, SLOW_STARTS),
   "login-small-slow-starts": buildSite(USAGES.login as Usage, SIZES.small, SLOW_STARTS),
+  [LOGIN_GUIDE]: buildSite(USAGES.login as Usage, SIZES.small),
 };
 
 interface Summary {
@@ -98,10 +103,11 @@ export async function bench({ progress, workloads }: Context): Promise<Outcome> 
   const sites = Object.entries(SITES).filter(([name]) => workloads?.test(name) ?? true);
   const rows = [];
   for (const [name, site] of sites) {
+    const limiter = name === LOGIN_GUIDE ? await loadLoginGuide() : onecount;
     const waits: Wait[] = [];
     const plainWaits: Wait[] = [];
     for (let seed = 1; seed <= SEEDS; seed++) {
-      waits.push(...(await measureWaits(onecount, site, seed)));
+      waits.push(...(await measureWaits(limiter, site, seed)));
       // The plain object waits for one call. It could refund a successful login in the background.
       plainWaits.push(...(await measureWaits(PLAIN, { ...site, api: "limit" }, seed)));
       progress((rows.length + seed / SEEDS) / sites.length);

@@ -5,6 +5,8 @@
  * The request therefore gives up its early grants if it still waits for an earlier rule after EARLY_HOLD_MAX,
  * and goes on in order. Other requests wait longer than that for reserved quota (RESERVATION_WAIT_MAX), so
  * none is rejected because of them.
+ *
+ * A new isolate's hub counts as a rule before the first: the owners are asked while the request waits for its frame.
  */
 import { after, type DurationMs, durationMs, type EpochMs, later, NEVER, soonest } from "../time.ts";
 import type { Client } from "./client.ts";
@@ -34,6 +36,17 @@ export function chooseEarlyParts(
   // Each early grant would then only have to be returned.
   const isLikelyRejected = parts[position]?.client?.lease.blocks.wasBlocked(now) === true;
   return hasSideEffects || isLikelyRejected ? [] : others;
+}
+
+/** Returns the parts whose owners to ask while the request waits for the hub. That is all that need their owner, or none. */
+export function choosePartsBeforeHub(parts: readonly RulePart[], now: EpochMs): readonly RulePart[] {
+  if (parts.some(({ verdict, cost, limits }) => verdict === "denied" || cost > limits.capacity)) return [];
+  const chosen = chooseEarlyParts(parts, -1, now);
+  // An owner may send a quota warning or record usage as soon as it grants.
+  const hasLastingEffects = chosen.some(
+    ({ limits: { rule } }) => rule.warnAt !== undefined || rule.usage === true,
+  );
+  return hasLastingEffects ? [] : chosen;
 }
 
 /** After the clock was set back, the age of a grant is unknown, so the hold ends at once. */

@@ -37,6 +37,8 @@ export interface RulePart {
   settled: SettledPart | undefined;
   /** Set if the owner was asked while the request waited for an earlier rule (`early-requests.ts`). */
   early: OwnerWait | undefined;
+  /** Set if the owner was asked while the request waited for the hub. */
+  isAskedBeforeHub?: true;
 }
 
 /** A part's place in the queue for its owner. */

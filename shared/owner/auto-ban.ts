@@ -7,6 +7,7 @@
  *                                            ◀─1h no ban─   ◀─1h no ban─
  */
 
+import type { LeaseRequest } from "../protocol/messages.ts";
 import { getCapacity } from "../rules/capacity.ts";
 import { after, between, type DurationMs, durationMs, type EpochMs, earlier, later, NEVER } from "../time.ts";
 import type { Account, AutoBan } from "./account.ts";
@@ -43,6 +44,13 @@ export function computeAutoBan(
     ...(policy.shadow === true && { shadow: true }),
   };
 }
+
+/**
+ * True if the request may have been sent before the hub's first frame (`isolate/early-requests.ts`). It could then come from a
+ * banned network, so a temporary `block_for` must not apply to it. Otherwise the isolate asks again once it has the change.
+ */
+export const mayPrecedeHub = ({ rule, change, mayRelease, wantOpen }: LeaseRequest): boolean =>
+  (rule.blockForMs ?? change?.blockForMs) === undefined && (mayRelease ?? wantOpen) !== undefined;
 
 /** True if one of the costs would fit an unused quota, but does not fit even if all reservations are released. */
 function exceedsByUsage(account: Account, costs: readonly number[], now: EpochMs): boolean {

@@ -71,10 +71,19 @@ interface Package {
 const getAddress = (client: number): string =>
   `10.${(client >> 16) & 255}.${(client >> 8) & 255}.${client & 255}`;
 
-function createRequest({ colo, continent, longitude }: Pop, client: number, id = 0): Request {
+/** @param form the fields to post to `/login`. Without them, the request gets `/`. */
+export function createRequest(
+  { colo, continent, longitude }: Pop,
+  client: number,
+  id = 0,
+  form?: URLSearchParams,
+): Request {
   const headers = { "cf-connecting-ip": getAddress(client), "x-visit": String(id) };
   const cf = { colo, continent, longitude: String(longitude), asn: 64_500 };
-  return Object.assign(new Request("https://site.example/", { headers }), { cf });
+  const request = form
+    ? new Request("https://site.example/login", { method: "POST", headers, body: form })
+    : new Request("https://site.example/", { headers });
+  return Object.assign(request, { cf });
 }
 
 export const createOnecount = (bundle: Bundle): Limiter => ({

@@ -6,6 +6,7 @@ import { applySampleReply } from "../../shared/isolate/announcements.ts";
 import type { Client } from "../../shared/isolate/client.ts";
 import type { ClientStoreOptions } from "../../shared/isolate/clients.ts";
 import type { Decision } from "../../shared/isolate/decision.ts";
+import { EARLY_HOLD_MAX, expireEarlyGrants } from "../../shared/isolate/early-requests.ts";
 import type { WaitingRequest } from "../../shared/isolate/request-decider.ts";
 import type { AttemptOutcome, SentLeaseRequest } from "../../shared/isolate/sender.ts";
 import type { Region } from "../../shared/places/region.ts";
@@ -14,7 +15,7 @@ import type { Announcement, LeaseReply, LeaseRequest } from "../../shared/protoc
 import { getOwnerName } from "../../shared/rules/owner-name.ts";
 import type { KeyAndCost } from "../../shared/rules/request-key.ts";
 import { RuleSet } from "../../shared/rules/rule-set.ts";
-import { type EpochMs, NEVER } from "../../shared/time.ts";
+import { after, between, type EpochMs, earlier, NEVER } from "../../shared/time.ts";
 import type { Arrival, ArrivedRequest } from "./arrival.ts";
 import { BriefHubConnection, BriefSender, type ContextKind } from "./brief-contexts.ts";
 import type { Clock } from "./clock.ts";
@@ -156,13 +157,41 @@ export class Isolate extends VirtualRuntime implements Caller, Subscriber, Queue
   #decideAfterFirstFrame(request: Request, set: RuleSet, keyAndCost: KeyAndCost, until: EpochMs): void {
     request.waited = true;
     this.waiting.add(request);
-    this.#watch.waitForFirstFrame(until, () => {
-      if (this.alive) this.#decide(request, set, keyAndCost);
+    const { firstFrame } = this.#watch;
+    const mayAsk = (index: number): boolean =>
+      firstFrame.tryAsk(this.clients.getOwnerName(index, keyAndCost));
+    const early = this.requests.askEarly(set, keyAndCost, mayAsk, this.now());
+    const flushEarly = (): void => {
+      this.context = request.context;
+      for (const client of early?.due ?? []) this.flush(client);
+    };
+    const decide = (): void => {
+      if (!this.alive) return;
+      const outcome = early && this.requests.decideEarly(early, set, this.now());
+      if (early !== undefined && outcome === undefined) {
+        this.requests.releaseEarly(early, this.now());
+        flushEarly();
+      }
+      this.#decide(request, set, keyAndCost, undefined, outcome);
+    };
+    flushEarly();
+    const holdEnd = early === undefined ? until : earlier(until, after(this.now(), EARLY_HOLD_MAX));
+    this.#watch.waitForFirstFrame(holdEnd, () => {
+      if (!this.alive || !firstFrame.isPending || holdEnd === until) return decide();
+      expireEarlyGrants(early?.parts ?? [], this.now());
+      flushEarly();
+      this.#watch.waitForFirstFrame(after(this.now(), between(holdEnd, until)), decide);
     });
   }
 
   /** Decides a request, and lets it wait for its owner or in a queue, as `Pipeline` does. */
-  #decide(request: Request, set: RuleSet, keyAndCost: KeyAndCost, slots?: readonly QueueExit[]): void {
+  #decide(
+    request: Request,
+    set: RuleSet,
+    keyAndCost: KeyAndCost,
+    slots?: readonly QueueExit[],
+    attempt?: Decision | WaitingRequest,
+  ): void {
     const proceed = (outcome: Decision | WaitingRequest): void => {
       this.context = request.context;
       if (outcome.kind === "waiting") {
@@ -184,7 +213,7 @@ export class Isolate extends VirtualRuntime implements Caller, Subscriber, Queue
       for (const client of outcome.due) this.flush(client);
     };
     const slotQuotas = slots?.flatMap(({ turn }) => turn ?? []);
-    proceed(this.requests.decide(set, keyAndCost, this.now(), slotQuotas));
+    proceed(attempt ?? this.requests.decide(set, keyAndCost, this.now(), slotQuotas));
   }
 
   #finish(request: Request, outcome: Decision): void {

@@ -11,6 +11,15 @@ const KEEP_BLOCKS = edit(
 
 export const CHANGE_MUTANTS: readonly Mutant[] = [
   {
+    name: "a new isolate does not release an early grant that its hub's first frame has voided",
+    trace: "an unused early grant is released",
+    edits: [
+      edit("isolate/request-decider.ts", "return this.#recorder.drop(request, now);", "return { due: [] };"),
+    ],
+    caughtBy: ["no-false-rejections", "retry-after"],
+    ...WITH_CHANGES,
+  },
+  {
     name: "a rule change reaches an isolate only with its next hub connection",
     edits: [
       {
