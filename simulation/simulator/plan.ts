@@ -34,6 +34,8 @@ export interface PlanSettings {
   readonly lift: LiftKind;
   /** True if an operator makes temporary rule changes. */
   readonly hasChanges: boolean;
+  /** The number of extra requests that each start an isolate, and so arrive before its hub's first frame. */
+  readonly firstRequests?: number;
 }
 
 /** The maximum duration of a trial's traffic. */
@@ -63,7 +65,7 @@ export interface PlanOptions {
   readonly auto?: "drawn";
   /** Whether rules may have calendar windows. By default they do not. */
   readonly calendar?: "drawn";
-  /** Whether rules may claim late, and hubs may have limits so low that they shed load. By default, neither occurs. */
+  /** Whether rules may claim late, hubs may shed load, and requests may start an isolate. By default, none of this occurs. */
   readonly claims?: "drawn";
   /** Whether an operator makes temporary rule changes: in a quarter of the trials, or in all. The default is `none`. */
   readonly changes?: "drawn" | "all" | "none";

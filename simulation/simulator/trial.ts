@@ -58,6 +58,10 @@ const LISTS_EVERY = 4;
 /** Every twentieth seed also runs its hot-key world. None of them has a list world. */
 const HOT_KEY_EVERY = 20;
 
+/** In the main world of every third seed, six requests start an isolate. */
+const FIRST_REQUESTS_EVERY = 3;
+const FIRST_REQUESTS = 6;
+
 /** The share of trials in which rules are changed. */
 const CHANGING = { none: 0, drawn: 1 / 4, all: 1 } as const;
 
@@ -81,6 +85,8 @@ export function drawMainPlan(options: TrialOptions): Plan & PlanSettings {
     leaseAfter: drawLeaseAfter(getStream("pace")),
     lift: getLiftKind(seed),
     hasChanges: getStream("changes")() < CHANGING[options.changes ?? "none"],
+    ...(options.claims !== undefined &&
+      seed % FIRST_REQUESTS_EVERY === 0 && { firstRequests: FIRST_REQUESTS }),
   };
 }
 
@@ -158,7 +164,7 @@ function runMainTrial(options: TrialOptions): TrialResult {
  */
 function runPhases(
   seed: number,
-  plan: Plan,
+  plan: Plan & PlanSettings,
   world: World,
   checks: Checks,
   scheduleOperator: (from: number) => void,
@@ -179,6 +185,7 @@ function runPhases(
   const idleAt = rest + getIdleMs(plan.rules);
   heartbeat(world, rest);
   scheduleRequests(world, plan, random);
+  scheduleFirstRequests(world, plan, injector, seededRandom(seedFor(seed, "first requests")));
   scheduleOperator(world.scheduler.now + LEAD_MS);
   if (!runUntil(end)) return;
   injector.clearFaults();
@@ -215,6 +222,22 @@ function scheduleRequests(world: World, plan: Plan, random: Random): void {
     }
     left -= burst;
   }
+}
+
+/** Each of these requests starts an isolate, which asks its hub and the owners at once. */
+function scheduleFirstRequests(
+  world: World,
+  plan: Plan & PlanSettings,
+  injector: FaultInjector,
+  random: Random,
+): void {
+  const rules = plan.rules.map((_, index) => index);
+  for (let count = 0; count < (plan.firstRequests ?? 0); count += 1)
+    world.scheduler.after(LEAD_MS + random() * plan.lengthMs, () => {
+      const client = plan.clients[drawBelow(random, plan.clients.length)] ?? "";
+      const isolate = injector.createIsolate(drawBelow(random, plan.places.length));
+      isolate.request({ client, cost: 1 + drawBelow(random, 3), rules }, () => {});
+    });
 }
 
 /**

@@ -107,11 +107,12 @@ it("the token budget does not charge a failed request", async () => {
 it("the token budget works together with a limit on requests", async () => {
   const page = readRepositoryFile("docs/guides/llm-budgets.md");
   const rule = /`(requests: .*?)`/.exec(page)?.[1];
-  const middleware = /`(rateLimit\(limiter, "requests".*?)`/.exec(page)?.[1];
+  const names = /`(\["requests".*?)`/.exec(page)?.[1];
   const worker = await startGuide("llm-budgets", "requests", await startModel(), (code) =>
     code
       .replace("tokens: { match", `${rule}, $&`)
-      .replace('rateLimit(limiter, "tokens"', `${middleware}, $&`),
+      .replace('rateLimit(limiter, "tokens"', `rateLimit(limiter, ${names}`)
+      .replace(/cost: \(c\).*?totalTokens;\s+\},/s, "rules: { tokens: { $& } },"),
   );
   expect(await chat(worker, 12, 10)).toEqual([...repeat(10, 200), 429, 429]);
   await expectBudget(worker, 100_000 - 10 * MODEL_TOKENS);

@@ -59,7 +59,7 @@ describe.each([
   });
 });
 
-it("a reset clears the failed logins that the middlewares have counted", async () => {
+it("a reset clears the failed logins that the middleware has counted", async () => {
   const resetRoute = `app.post("/reset", async (c) => {
     await Promise.all([limiter.reset("login-ip", "203.0.113.9"), limiter.reset("login-account", "ann")]);
     return c.text("Done");

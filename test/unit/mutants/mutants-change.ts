@@ -12,10 +12,12 @@ const KEEP_BLOCKS = edit(
 export const CHANGE_MUTANTS: readonly Mutant[] = [
   {
     name: "a new isolate does not release an early grant that its hub's first frame has voided",
+    seed: 3,
     trace: "an unused early grant is released",
     edits: [
       edit("isolate/request-decider.ts", "return this.#recorder.drop(request, now);", "return { due: [] };"),
     ],
+    claims: "drawn",
     caughtBy: ["no-false-rejections", "retry-after"],
     ...WITH_CHANGES,
   },
