@@ -37,6 +37,7 @@ export function computeAutoBan(
     change?.blockForMs === undefined ? NEVER : earlier(after(now, change.blockForMs), change.until);
   const until = later(after(now, lengths[step] as DurationMs), changedUntil);
   return {
+    at: now,
     until,
     forgottenAt: after(until, durationMs(Math.min(step + 1, blockAgainMs.length) * decayMs)),
     limit: getRequestLimit({ policy, override }),

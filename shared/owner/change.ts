@@ -4,7 +4,7 @@
  */
 import { type ChangeTerms, getChangeTime } from "../protocol/change.ts";
 import { getCapacity } from "../rules/capacity.ts";
-import { type EpochMs, earlier } from "../time.ts";
+import { type EpochMs, earlier, NEVER } from "../time.ts";
 import type { Account } from "./account.ts";
 import { clearAutoBan, exceedsPenalty } from "./auto-ban.ts";
 import { expireTemporaryLimits, getLimitValue, getQuota, recordFormerLimit } from "./quota.ts";
@@ -26,5 +26,8 @@ export function adoptRuleChange(account: Account, change: ChangeTerms | undefine
   const isRaised =
     getCapacity(getQuota(account)) > before.capacity && exceedsPenalty(account, getLimitValue(account).limit);
   if (isRaised || (account.change.blockForMs ?? 0) < before.blockForMs) clearAutoBan(account);
+  // An isolate that had missed the change has caused a ban while the rule was not enforced.
+  const bannedAt = account.autoBan?.at ?? NEVER;
+  if (change.mode !== undefined && bannedAt > since && bannedAt < change.until) clearAutoBan(account);
   return true;
 }
