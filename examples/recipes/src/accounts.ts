@@ -27,7 +27,7 @@ const getAccount = ({ headers }: Request): string => (headers.get("x-account") ?
 
 export default {
   async fetch(request: Request): Promise<Response> {
-    // A CORS preflight uses none of the IP address's quota, so it must not add an account to the set.
+    // A CORS preflight names no account, so it must not add one to the set.
     if (request.method === "OPTIONS") return new Response(null, { status: 204 });
     if (await mayUseAccount(request, getAccount(request))) return fetch(request);
     return new Response("Too many accounts from this IP address", { status: 429 });

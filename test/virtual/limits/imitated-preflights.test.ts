@@ -117,3 +117,14 @@ it("the handler sees a proxy's header in the preflight of a client under its lim
   );
   expect(await count("OPTIONS", PROXY)).toBe(10);
 });
+
+// Copies of the recipe accounts.ts up to 0.7.0 count a list only together with the IP address.
+it("a preflight that is part of a key list also counts in the later calls", async () => {
+  const { count } = await start({}, (limiter, work) => ({
+    async fetch(request: Request) {
+      await limiter.peek("api", [request, "ann"]);
+      return call((own) => own)(limiter, work).fetch(request);
+    },
+  }));
+  expect([await count("OPTIONS", {}), await count("POST", {})]).toEqual([3, 0]);
+});
