@@ -96,7 +96,8 @@ it("accepts at most ten messages from one sender, even with varied cookie format
     statuses.push((await post("/mal/to/mal", { window: "w", number, text: "hello" }, headers)).status);
   }
   expect(statuses.filter((status) => status === 200).length).toBeLessThanOrEqual(10);
-  expect(new Set(statuses)).toEqual(new Set([200, 401]));
+  // A request with a second cookie counts under the sender's key too.
+  expect(new Set(statuses)).toEqual(new Set([200, 401, 429]));
 });
 
 it("allows ten sign-ups from one IP address, and rejects further ones", async () => {
