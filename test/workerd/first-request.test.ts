@@ -8,7 +8,10 @@ it("gets its owner's grant while the hub's call is pending, and responds after b
   vi.useFakeTimers({ toFake: ["Date"] });
   onTestFinished(() => void vi.useRealTimers());
   const events: string[] = [];
-  const ownerReply = Promise.withResolvers<void>();
+  let onOwnerReply = (): void => {};
+  const ownerReply = new Promise<void>((resolve) => {
+    onOwnerReply = resolve;
+  });
   const worker = await freshWorker({
     RULES: [createRule({ threshold: 1 })],
     KEY_OWNER: {
@@ -16,7 +19,7 @@ it("gets its owner's grant while the hub's call is pending, and responds after b
         async ask(frame: Uint8Array) {
           const reply = await env.KEY_OWNER.getByName(name).ask(frame);
           events.push(frame.length > 0 ? "owner replied" : "owner woken");
-          ownerReply.resolve();
+          onOwnerReply();
           return reply;
         },
       }),
@@ -25,7 +28,7 @@ it("gets its owner's grant while the hub's call is pending, and responds after b
       getByName: (name: string) => ({
         async fetch(url: string, init: RequestInit) {
           events.push("hub called");
-          await ownerReply.promise;
+          await ownerReply;
           const response = await env.REGION_HUB.getByName(name).fetch(url, init);
           events.push("hub replied");
           return response;
