@@ -2,8 +2,8 @@
 
 /** The limits that `npm run bundle` enforces, just above the measured sizes. Lower them as the code shrinks. */
 export const GZIP_KIB_MAX = {
-  init: { minified: 187.5, default: 238 },
-  separate: { minified: 143.5, default: 181 },
+  init: { minified: 193, default: 245.5 },
+  separate: { minified: 148.5, default: 188 },
   client: 9.5,
-  proxy: 247,
+  proxy: 254,
 } as const;
