@@ -34,9 +34,10 @@ export function findDeployDoubts(file: string): readonly DeployDoubt[] {
   const cfConfig = findCfConfig(folder);
   const scripts = listScriptDeployers(folder, vite.config);
   const isThisFile = ({ config }: Deployer): boolean => resolve(config) === resolve(file);
+  const own = scripts.filter(isThisFile).map(({ name }) => name);
   const deployers = [
-    // A project that deploys this file may have further Workers, which need no limits.
-    ...(scripts.some(isThisFile) ? [] : scripts),
+    // A project that deploys this file may have further Workers, which need no limits. Its main script must deploy it.
+    ...scripts.filter(({ name }) => own.length === 0 || (name === "npm run deploy" && !own.includes(name))),
     ...(cfConfig === undefined ? [] : [{ name: "cf deploy", config: cfConfig }]),
     ...(vite.config === undefined ? [] : [{ name: "vite build", config: vite.config }]),
   ];

@@ -117,6 +117,20 @@ it.each([
   expect(check({}, "--strict").status).toBe(status);
 });
 
+it.each([
+  [{ deploy: "wrangler deploy -c config/live.json", "deploy:test": "wrangler deploy" }, 1],
+  [{ deploy: "wrangler deploy && wrangler deploy -c config/live.json" }, 0],
+  [{ deploy: "wrangler deploy", "deploy:internal": "wrangler deploy -c config/live.json" }, 0],
+])("with a copy that has no limits, the scripts %j make check --strict exit with %i", (scripts, status) => {
+  write({
+    "package.json": { scripts },
+    "wrangler.json": { ...WITH_OWNER, vars },
+    "config/live.json": { ...SHOP, name: "live", main: "../src/index.js" },
+    "src/index.js": OWNER + protect(),
+  });
+  expect(check({}, "--strict").status).toBe(status);
+});
+
 it("check notes a dev script that does not start the limiter's Worker", async () => {
   write({
     "package.json": { scripts: { dev: "wrangler dev" } },
