@@ -15,6 +15,8 @@ export const getBackupName = (target: Target): string => `${getBaseName(target)}
 /** This file has only the secrets that the deployed Worker lacks. */
 export const getUploadName = (target: Target): string => `${getBaseName(target)}.new-secrets.json`;
 
+export const isSecretFile = (path: string): boolean => /[\w-]\.(?:secrets|new-secrets\.json)$/.test(path);
+
 /** PowerShell on Windows passes `~` on unexpanded, but every supported shell expands `$HOME`. */
 export const formatUploadPath = (target: Target): string => `"$HOME/${getUploadName(target)}"`;
 

@@ -4,13 +4,12 @@ import { dirname } from "node:path";
 import { quote } from "../../shared/quote.ts";
 import { type ConfigFile, readConfigFile } from "../config/config-file.ts";
 import { type Deployment, listDeployments } from "../config/deployments.ts";
-import { readManifest } from "../config/manifest.ts";
-import { listOwnCommands } from "../config/scripts.ts";
 import { formatSecretsCommand, formatUploadPath } from "../config/secret-files.ts";
-import { formatDeploy, isDefaultConfig, quoteForScript } from "../config/tool.ts";
+import { formatDeploy, quoteForScript } from "../config/tool.ts";
 import type { Scope } from "../config/worker-config.ts";
 import { detectWranglerFeatures } from "../config/wrangler-version.ts";
 import { getObjectsWorker } from "../project/workers.ts";
+import { findDeployScript, findScriptWithSettings, findSiteScript } from "./deploy-scripts.ts";
 import { detectBuildTool, findBuildCommand } from "./dev.ts";
 import { isPages } from "./pages.ts";
 import { findProxyReason } from "./placement.ts";
@@ -121,16 +120,18 @@ function findWorker(workers: readonly Deployment[], name: unknown, caller: Scope
 function listLimiterCommands(root: string, limiter: Deployment, plan: DeployPlan): readonly string[] {
   const build = listBuildCommands(plan.build, limiter);
   const names = plan.secrets.filter(({ env }) => env === limiter.env).map(({ name }) => name);
-  if (names.length === 0) return [...build, formatDeploy(root, limiter)];
+  const script = findScriptWithSettings(root, limiter);
+  const deploy = script ?? formatDeploy(root, limiter);
+  if (names.length === 0) return [...build, deploy];
   const path = formatUploadPath(limiter);
   return [
     // The build comes first, so that `secrets` can check which Worker it is for.
     ...build,
     formatSecretsCommand(root, limiter, names),
     // Unlike a separate upload, the flag also works for a Worker whose latest version is not deployed.
-    ...(detectWranglerFeatures(root).secretsFile
+    ...(script === undefined && detectWranglerFeatures(root).secretsFile
       ? [formatDeploy(root, limiter, ` --secrets-file ${path}`)]
-      : [limiter.tool.uploadSecrets(root, limiter, path), formatDeploy(root, limiter)]),
+      : [limiter.tool.uploadSecrets(root, limiter, path), deploy]),
   ];
 }
 
@@ -148,25 +149,15 @@ function listBuildCommands(build: string | undefined, { file, env }: Deployment)
 
 /** Lists the commands that deploy an application whose limiter is in another Worker. */
 function listSiteCommands(site: ConfigFile, deployment: Deployment): readonly string[] {
-  const script = isDeployedByScript(site, deployment) ? findDeployScript(site) : undefined;
+  const script = findSiteScript(site, deployment);
   return script === undefined
-    ? [...listBuildCommands(findSiteBuild(site), deployment), formatDeploy(dirname(site.file), deployment)]
+    ? [
+        ...listBuildCommands(findSiteBuild(site), deployment),
+        findScriptWithSettings(dirname(site.file), deployment) ??
+          formatDeploy(dirname(site.file), deployment),
+      ]
     : [script];
 }
-
-function isDeployedByScript(site: ConfigFile, { env }: Deployment): boolean {
-  if (listDeployed(site).length === 1) return true;
-  // A build tool can choose the environment outside the script.
-  if (detectBuildTool(dirname(site.file)) !== undefined) return false;
-  const commands = listOwnCommands(site.file).filter(({ script }) => script === "deploy");
-  return commands.length > 0 && commands.every((command) => command.env === env);
-}
-
-/** After `cf migrate`, the script may still run Wrangler. */
-const findDeployScript = ({ file, format }: ConfigFile): string | undefined =>
-  format !== "cf" && isDefaultConfig(dirname(file), file) && "deploy" in readManifest(dirname(file)).scripts
-    ? "npm run deploy"
-    : undefined;
 
 function findSiteBuild(site: ConfigFile): string | undefined {
   const folder = dirname(site.file);

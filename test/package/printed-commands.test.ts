@@ -16,9 +16,9 @@ import { bin, createProject, onecount } from "./tools.ts";
 
 const WORKER = { main: "index.js", env: { staging: {} } };
 
-async function setUp(name: string, settings: object, flags: string) {
+async function setUp(name: string, settings: object, flags: string, scripts: object = {}) {
   const folder = createProject(`printed commands/${name}`, {
-    "package.json": '{ "type": "module" }',
+    "package.json": JSON.stringify({ type: "module", scripts }),
     "wrangler.json": JSON.stringify({ name: "shop", compatibility_date: "2026-10-06", ...settings }),
     "index.js": 'export default { fetch: () => new Response("hello") };\n',
     "public/index.html": "hello",
@@ -70,6 +70,14 @@ it("a Pages project is deployed after the limiters of all its environments", asy
   const { output, account } = await setUp("pages", pages, "--service");
   const limiters = ["shop-limiter", "shop-limiter-production", "shop-limiter-preview"];
   await expectPrintedDeployments(account, output, [{ workers: [...limiters, "shop"], limiters }]);
+}, 600_000);
+
+it("every deployment has the settings that the project's script passes to Wrangler", async () => {
+  const scripts = { deploy: "wrangler deploy --var STAGE:live" };
+  const { output, account } = await setUp("script", { main: "index.js" }, "--yes", scripts);
+  await expectPrintedDeployments(account, output, [describeSetup("shop", "")]);
+  for (const { bindings } of account.uploads)
+    expect(bindings).toContainEqual(expect.objectContaining({ name: "STAGE", text: "live" }));
 }, 600_000);
 
 it("an upgrade keeps a secret from `secret put`, whatever the saved file has, and adds a new token", async () => {
