@@ -1,8 +1,10 @@
 /** Follows the output of `onecount init` in projects that the real `cf init` and `cf migrate` have written. */
-import { symlinkSync } from "node:fs";
+import { readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { parse } from "jsonc-parser";
 import { beforeAll, describe, expect, inject, it } from "vitest";
 import { startAccount } from "../package/cloudflare-api.ts";
+import { ADD_LIMITS, extractFiles, findSectionBlocks } from "../package/docs.ts";
 import { followInit } from "../package/init-flags.ts";
 import { runShell } from "../package/init-output.ts";
 import {
@@ -10,7 +12,7 @@ import {
   expectPrintedDeployments,
   expectSafeDeployment,
 } from "../package/printed-deployment.ts";
-import { bin, createProject, onecount } from "../package/tools.ts";
+import { bin, createProject, onecount, ROOT } from "../package/tools.ts";
 
 /** docs/guides/other-setups.md names these versions. This cf cannot read the builds of the repository's newer Wrangler. */
 const TOOLS = {
@@ -77,5 +79,36 @@ describe.runIf(inject("isInstalled"))("cf", { timeout: 600_000 }, () => {
     await expectSafeDeployment(folder, output, name);
     if (command === "init") await runShell(folder, `npx cf workers types && ${bin("tsc")}`);
     expect((await onecount(folder, "init", ...flags.split(" "))).stdout).toContain("Nothing to change");
+  });
+
+  it('the test of "Add your limits" passes after its steps for cf', async () => {
+    const folder = await createWithInit("add-limits");
+    expect(await onecount(folder, "init", "--yes")).toMatchObject({ code: 0 });
+    const rules = ["1. Limit a route", "2. Limit a user"]
+      .flatMap((heading) => findSectionBlocks(ADD_LIMITS, heading))
+      .filter(({ language }) => language === "jsonc")
+      .flatMap(({ code }) => Object.entries(parse(code).vars.RULES));
+    createProject("cf/add-limits", {
+      ...extractFiles(ADD_LIMITS),
+      "rules.json": JSON.stringify(Object.fromEntries(rules)),
+    });
+    const importRules = /`(import rules from .+?)`/.exec(ADD_LIMITS)?.[1];
+    const edit = (file: string, change: (text: string) => string): void =>
+      writeFileSync(
+        join(folder, file),
+        `${importRules}\n${change(readFileSync(join(folder, file), "utf8"))}`,
+      );
+    edit("cloudflare.config.ts", (text) => text.replace(/bindings\.json\([^)]+\)/, "bindings.json(rules)"));
+    edit("vitest.config.ts", (text) =>
+      text.replace(/.*from "wrangler";\n/, "").replace("unstable_readConfig({}).vars.RULES", "rules"),
+    );
+    symlinkSync(join(ROOT, "node_modules/vitest"), join(root, "node_modules/vitest"));
+
+    expect(await runShell(folder, `${bin("vitest")} run`)).toMatch(/2 passed/);
+    expect(await onecount(folder, "check", "--strict")).toMatchObject({
+      code: 0,
+      stdout: expect.stringContaining("3 rules"),
+    });
+    await runShell(folder, `npx cf workers types && ${bin("tsc")}`);
   });
 });
