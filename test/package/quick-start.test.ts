@@ -176,7 +176,7 @@ it.for(SHELLS)(
         (line) => !line.endsWith("login"),
       );
       const account = await startAccount(project);
-      await runStep(account, deploy.join("\n"), { shell });
+      await runStep(account, deploy.join("\n").replace("WORKER", "hello"), { shell });
       expect(Object.keys(account.secrets.get("hello") ?? {})).toEqual(["KEY_SECRET", "ADMIN_TOKEN"]);
       await runScript(project, "npx vitest run");
     }
