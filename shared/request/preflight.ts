@@ -12,6 +12,7 @@ const KNOWN_HEADER = new RegExp(
     "accept(?:-encoding|-language)?|access-control-request-.+|sec-(?:fetch-.+|ch-.+|gpc)|origin|referer|user-agent",
     "host|connection|content-length|cache-control|pragma|priority|dnt|te",
     "cf-(?:connecting-.+|ip.+|pseudo-ipv4|ray|visitor|worker|ew-via)|cdn-loop|true-client-ip",
+    "cf-(?:region(?:-code)?|metro-code|postal-code|timezone)",
     "forwarded|via|x-forwarded-(?:for|host|port|proto)|x-real-ip|x-request-id|traceparent|tracestate",
   ].join("|")})$`,
 );

@@ -12,13 +12,22 @@ const RULES = {
   search: { ...ONE, match: { path: "/search", methods: ["GET"] } },
   session: { ...ONE, match: { path: "/session" }, key: ["cookie:session"] },
   account: { ...ONE, match: false },
+  tenant: { ...ONE, match: false },
 };
 const APPLICATION = `import { Hono } from ${path("node_modules/hono/dist/index.js")};
   import { rateLimit } from ${path("presets/hono.ts")};
+  import { AutoRouter } from ${path("node_modules/itty-router/index.mjs")};
+  import { rateLimit as limitItty } from ${path("presets/itty.ts")};
+  const itty = AutoRouter()
+    .all("/itty/params/:id", limitItty(limiter, "tenant", { key: (request) => request.params.id }), () => "served")
+    .all("/itty/with-params/:id", limitItty(limiter, "tenant", { key: ({ id }) => id }), () => "served")
+    .all("/itty/query", limitItty(limiter, "tenant", { key: (request) => request.query.id }), () => "served");
   const serve = (c) => c.text("served");
   const authenticate = (c, next) => (c.set("account", c.req.header("X-Customer") && "ann"), next());
   export default limiter.protect(new Hono()
     .all("/account", authenticate, rateLimit(limiter, "account", { key: (c) => c.get("account") ?? "guest" }), serve)
+    .all("/hono/:id", rateLimit(limiter, "tenant", { key: (c) => c.req.param("id") }), serve)
+    .all("/itty/*", (c) => itty.fetch(c.req.raw, c.env, c.executionCtx))
     .on(["GET", "POST"], ["/api/reports/:id", "/api/graphql/*", "/users/:id/invite", "/search", "/session"], serve));`;
 const ENGINE = `import { createLimiter } from ${path("presets/library.ts")};
   export { KeyOwner } from ${path("presets/library.ts")};
@@ -83,4 +92,15 @@ describe.each(["embedded", "client"] as const)("%s", (setup) => {
       expect(await send("OPTIONS", "/account", { ...preflight, "X-Edge-Node": "fra7" })).toBe(200);
     }
   });
+
+  it.each(["/hono/a", "/itty/params/b", "/itty/with-params/c", "/itty/query?id=d"])(
+    "a proxy's header does not make a preflight count if the router supplies the key: %s",
+    async (target) => {
+      const preflight = { "Access-Control-Request-Method": "POST", "X-Edge-Node": "fra7" };
+      for (const status of [200, 429]) {
+        expect(await send("OPTIONS", target, preflight)).toBe(200);
+        expect(await send("POST", target)).toBe(status);
+      }
+    },
+  );
 });

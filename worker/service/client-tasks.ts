@@ -2,6 +2,7 @@
 import { startTimer, stopTimer } from "../../platform/timer.ts";
 import { shortenKeyValue } from "../../shared/request/shorten-key.ts";
 import type { HttpException, RouterHooks } from "../http/middleware/callback-runner.ts";
+import { createReducedContext } from "../http/middleware/reduced-context.ts";
 import { peekRequestBody, REFUSE, type RequestBody, type SmallBody } from "../http/small-body.ts";
 import { encode, toHeaders, toResponseHead } from "./encode.ts";
 import { TooLargeError } from "./failures.ts";
@@ -81,7 +82,7 @@ export class TaskRunner {
     if (reduced === undefined) return [context, { rule, request, env, ctx, body }];
     const init = { method: request.method, headers: toHeaders(reduced.headers), cf: request.cf };
     const other = new Request(reduced.url, init as RequestInit);
-    return [this.#router?.createContext?.(other, context) ?? other, { rule, request: other, env, ctx, body }];
+    return [createReducedContext(other, context, this.#router), { rule, request: other, env, ctx, body }];
   }
 
   async #runOnDenied(task: OnDeniedTask): Promise<TaskResult> {

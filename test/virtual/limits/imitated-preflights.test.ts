@@ -109,6 +109,15 @@ describe.each([
   });
 });
 
+it("Cloudflare's location headers are no credentials", async () => {
+  const { count } = await start(
+    { limit: 0 },
+    protect(() => "guest"),
+  );
+  const names = ["IPCity", "Region", "Region-Code", "Metro-Code", "Postal-Code", "Timezone"];
+  expect(await count("OPTIONS", Object.fromEntries(names.map((name) => [`CF-${name}`, "1"])))).toBe(10);
+});
+
 it("the handler sees a proxy's header in the preflight of a client under its limit", async () => {
   const { count } = await start({ limit: 20 }, (limiter, work) =>
     limiter.protect((request: Request) =>

@@ -4,6 +4,7 @@
  */
 import { isKnownHeader } from "../../../shared/request/preflight.ts";
 import type { CallbackArgs, RouterHooks } from "./callback-runner.ts";
+import { createReducedContext } from "./reduced-context.ts";
 
 export type KeySource = "header" | "url" | undefined;
 
@@ -22,7 +23,7 @@ export async function findKeySource<Env, Context>(
     try {
       const init = { method, headers: omitUnknownHeaders(headers), cf } as RequestInit;
       const request = new Request(new URL(target, url), init);
-      const context = (router?.createContext?.(request, args.context) ?? request) as Context;
+      const context = createReducedContext(request, args.context, router) as Context;
       return `${await getKey({ ...args, request, context })}` === key;
     } catch {
       // The function needs something that was left out, such as the result of the authentication.
