@@ -79,7 +79,9 @@ function compileQueryCondition(name: string, values: readonly string[], requireA
   const isAccepted = (value: string): boolean => values.includes(ANY) || matches(value);
   return (attributes) => {
     const actual = attributes.query(name);
-    return actual.some(isAccepted) && (!requireAll || actual.every(isAccepted));
+    if (!requireAll || actual.length < 2) return actual.some(isAccepted);
+    // An empty value beside others may stand for a parameter that the application does not see.
+    return actual.every((value) => value !== "" && isAccepted(value));
   };
 }
 

@@ -1,8 +1,8 @@
 /**
  * Finds the rules that cover a request: first by path and method, then by the other conditions.
  *
- * Paths are URLPattern patterns; see path-pattern.ts. Methods match exactly, so a rule for GET does not cover
- * HEAD. A request with a method override is covered by the rules for either method.
+ * Paths are URLPattern patterns; see path-pattern.ts. Methods match exactly; rule-table.ts adds HEAD to a rule
+ * for GET. A request with a method override is covered by the rules for either method.
  *
  * Paths are normalised before they are compared, and a rule matches if any reading of an ambiguous path
  * matches. Otherwise a client could bypass a rule by spelling the path differently. See `path.ts`.

@@ -3,7 +3,7 @@
 import type { ClientCalendar } from "../calendar.ts";
 import type { KeyMessage } from "../keys/key.ts";
 import type { RequestLimit } from "../protocol/limit.ts";
-import { ClientAddress } from "../request/address.ts";
+import { ClientAddress, IP_PREFIX } from "../request/address.ts";
 import type { RequestAttributes } from "../request/attributes.ts";
 import { type HiddenIpCause, readCaller } from "../request/caller.ts";
 import { isPreflight } from "../request/preflight.ts";
@@ -132,7 +132,10 @@ export class ParsedRequest implements CountedRequest {
 
   #getSuppliedKey(ruleIndex: number): string | undefined {
     const customKey = this.#getCustomKey?.(ruleIndex);
-    return customKey === undefined ? this.#chosenKeys?.get(ruleIndex) : formatCustomKey(customKey);
+    if (customKey !== undefined) return formatCustomKey(customKey);
+    const chosen = this.#chosenKeys?.get(ruleIndex);
+    // An IP address alone is counted in binary form, which the extractor returns for a request with several keys.
+    return chosen?.startsWith(IP_PREFIX) && !chosen.includes("&") ? undefined : chosen;
   }
 
   #getBaseKey(ruleIndex: number): KeyMessage {

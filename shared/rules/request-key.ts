@@ -222,20 +222,25 @@ export class KeyExtractor {
   }
 
   /**
-   * Lists the readable keys of a request that has several values for a part, up to one more than `KEY_READINGS_MAX`.
-   * Returns `undefined` for any other request.
+   * Lists the readable keys of a request that has several values for a part, and stops soon after `KEY_READINGS_MAX`.
+   * Returns `undefined` for any other request. An application that reads an empty value sees a request without a key.
    */
   listReadings(attributes: RequestAttributes, client: ClientAddress): readonly string[] | undefined {
     if (this.isPlain || !this.#lacksSingleKey(attributes) || this.isMissingPart(attributes)) return undefined;
     let keys = [""];
+    let hasEmptyValue = false;
     for (const part of this.parts) {
       const values = part.kind === "ip" ? [this.formatAddress(client)] : getPartValues(part, attributes);
+      hasEmptyValue ||= values.includes("");
       keys = values
+        .filter(Boolean)
         .slice(0, KEY_READINGS_MAX + 1)
         .flatMap((value) => keys.map((key) => appendPart(key, part, value)))
         .slice(0, KEY_READINGS_MAX + 1);
     }
-    return keys;
+    return hasEmptyValue && this.rule.missing === "ip"
+      ? [this.getKeyText(attributes, client), ...keys]
+      : keys;
   }
 
   getCost(attributes: RequestAttributes): number {

@@ -35,7 +35,7 @@ export async function decideReadings(
     const keys = requested.listReadings(index) ?? [];
     if (keys.length > KEY_READINGS_MAX) allRules = allRules.withRejection(index);
     else
-      for (const [round, key] of sortRejectedFirst(limiter, index, keys).entries())
+      for (const [round, key] of sortRejectedFirst(limiter, requested, index, keys).entries())
         rounds[round] = (rounds[round] ?? new Map()).set(index, key);
   }
   const [first = new Map(), ...others] = rounds;
@@ -54,10 +54,17 @@ export async function decideReadings(
 }
 
 /** A key that will probably reject the request comes first, so that the other keys do not pay for a rejected request. */
-function sortRejectedFirst(limiter: ReadingsHost, index: number, keys: readonly string[]): readonly string[] {
+function sortRejectedFirst(
+  limiter: ReadingsHost,
+  requested: CountedRequest,
+  index: number,
+  keys: readonly string[],
+): readonly string[] {
   const { hashers, listed } = limiter.clients;
-  const rank = (key: string): number =>
-    limiter.isOverLimit(index, key) ? 2 : Number(listed.has((hashers[index] as KeyHasher).hash(key)));
+  const rank = (text: string): number => {
+    const key = requested.withKeys(new Map([[index, text]])).getKey(index);
+    return limiter.isOverLimit(index, key) ? 2 : Number(listed.has((hashers[index] as KeyHasher).hash(key)));
+  };
   return keys.toSorted((a, b) => rank(b) - rank(a));
 }
 

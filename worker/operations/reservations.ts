@@ -27,7 +27,7 @@ type QueueOptions = Pick<AcquireOptions, "waitMs" | "holdMs" | "ticket">;
 /** Waits in the queue for quota, and reserves it until `settle`. */
 export async function reserve(scope: Scope, call: Call, options: QueueOptions): Promise<Outcome> {
   const readings = splitReadings(call);
-  if (readings.length > 1) return reserveEach(scope, readings, options);
+  if (readings[0] !== call) return reserveEach(scope, readings, options);
   // A reservation has one counter. Of several plans, that is the one with the lowest limit.
   const [request, ...others] = resolveRequest(scope, call);
   const { rule } = request;

@@ -87,12 +87,15 @@ const TARGETS: Variation[] = [
       ({ target }) => ({ target: rewrite(target) }),
   ),
   ({ target }) => ({ target: `${target}${target.includes("?") ? "&" : "?"}_method=OPTIONS` }),
+  ({ target }) => ({ target: target.replace("?", "?a#&") }),
   () => ({ host: "SITE.example.:8443" }),
 ];
 
 const VALUES: Rewrite[] = [
   (value) => value.replace(/^\w+/, (word) => word.toLowerCase()),
   (value) => value.replace(/^\w+/, (word) => word.toUpperCase()),
+  (value) => value.replace(/^\w+ /, "Other "),
+  (value) => value.replace(/^\w+ /, ""),
   (value) => value.replace(" ", "   "),
   (value) => value.replace(" ", "\t"),
   (value) => `${value} other`,

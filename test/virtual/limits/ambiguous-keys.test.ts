@@ -40,6 +40,9 @@ describe.each(WAYS)("through %s", (way) => {
     ["cookie:session", "/", { cookie: "session=x; session=k1" }],
     ["query:key", "/?key=k1&key", {}],
     ["query:key", "/?key=x&key=k1&key=y", {}],
+    // Older versions of Hono read on after a "#".
+    ["query:key", "/?a#&key=k1", {}],
+    ["query:key", "/#?key=k1", {}],
     ["header:authorization", "/", { authorization: "Bearer k1 x" }],
     ["header:authorization", "/", { authorization: "Bearer x y k1" }],
     ["header:x-api-key", "/", { "x-api-key": "x, k1" }],
@@ -56,6 +59,23 @@ describe.each(WAYS)("through %s", (way) => {
     expect([await count("/?key=k1"), await count("/?key=k2")]).toEqual([1, 1]);
     await site.advance(2 * MINUTE);
     expect((await limiter.usage("api", "k1")).allowed).toBe(3);
+  });
+
+  it.each([
+    ["query:key", "/?key=&key=new", {}],
+    ["query:key", "/?key=new&key", {}],
+    ["query:key", "/#?key=new", {}],
+    ["cookie:session", "/", { cookie: "session=; session=new" }],
+  ])("an empty value under %s counts by IP address too: %s %j", async (part, path, headers) => {
+    const { count } = await start({ key: [part] }, way);
+    for (let sent = 0; sent < 3; sent += 1) expect(await count("/", {}, 1)).toBe(1);
+    // Only the first IP address is at its limit. The value pays for the others.
+    expect([await count(path, headers, 1), await count(path, headers)]).toEqual([0, 3]);
+  });
+
+  it.each(["skip", "deny"])("an empty value is no client under missing = %s", async (missing) => {
+    const { count } = await start({ missing }, way);
+    for (const key of ["k1", "k2", "k3", "k4"]) expect(await count(`/?key=&key=${key}`)).toBe(3);
   });
 
   it("a rejected request costs its other value nothing", async () => {
@@ -86,6 +106,12 @@ it.each([
   expect(await count("/?key=k1&key=k2")).toBe(served);
 });
 
+it("peek reads the value beside an empty one", async () => {
+  const { limiter, count } = await start({ missing: "deny" });
+  await count("/?key=k1");
+  expect((await limiter.peek("api", new Request("https://example.com/?key=&key=k1"))).success).toBe(false);
+});
+
 it("peek, refund and block apply to both values, and reset to neither", async () => {
   const { limiter, count } = await start({});
   const request = new Request("https://example.com/?key=k1&key=k2");
@@ -96,6 +122,14 @@ it("peek, refund and block apply to both values, and reset to neither", async ()
   expect((await limiter.peek("api", request)).success).toBe(true);
   await limiter.block("api", request, "1h");
   expect([await count("/?key=k1"), await count("/?key=k2")]).toEqual([0, 0]);
+});
+
+it.each([
+  [{ query: { send: "1" } }, "/?a#&send=1"],
+  [{ not: { query: { preview: "*" } } }, "/?a#&preview=1"],
+])("a parameter after # does not escape the match %j", async (match, path) => {
+  const { count } = await start({ match: { path: "/*", ...match }, key: ["all"] });
+  expect(await count(path)).toBe(3);
 });
 
 it("a repeated cost header costs its highest value", async () => {

@@ -166,8 +166,9 @@ describe("a key part with two different values, either of which the origin might
     for (const query of ["k=a&k=b", "k=&k=b"]) expect(match({ query }).indexes).toEqual([0]);
   });
 
-  it("has a key for each value that is not empty", () => {
+  it("has a key for each value, and the IP address for an empty one", () => {
     expect(listReadings("cookie:sid", { cookies: { sid: ["a", "", "b"] } })).toEqual([
+      "ip=unknown",
       "cookie:sid=a",
       "cookie:sid=b",
     ]);
