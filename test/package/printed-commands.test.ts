@@ -3,7 +3,7 @@ import { mkdirSync, readdirSync, statSync, symlinkSync, writeFileSync } from "no
 import { join } from "node:path";
 import { expect, it } from "vitest";
 import { type Account, startAccount } from "./cloudflare-api.ts";
-import { findSectionBlocks, readRepositoryFile } from "./docs.ts";
+import { readRepositoryFile } from "./docs.ts";
 import {
   describeSetup,
   expectPrintedDeployments,
@@ -95,16 +95,15 @@ it("an upgrade keeps a secret from `secret put`, whatever the saved file has, an
 });
 
 it.each([
-  ["docs/operations/going-live.md", "2. Deploy", "hello"],
-  ["examples/README.md", "Deploy an example", "onecount-example-plain"],
-])("the commands of %s, pasted into another project, keep its secret", async (page, heading, earlier) => {
+  ["docs/operations/going-live.md", "hello"],
+  ["docs/guides/proxy.md", "proxy"],
+  ["examples/README.md", "onecount-example-plain"],
+  ["examples/paid-api/README.md", "onecount-example-paid-api"],
+])("the commands of %s, pasted into another project, keep its secret", async (page, earlier) => {
   const { account } = await setUp(earlier, WORKER, "--yes");
   account.secrets.set("shop", { KEY_SECRET: "in use" });
   writeFileSync(join(account.getHome(), `${earlier}.new-secrets.json`), '{ "KEY_SECRET": "another" }');
-  const script = String(findSectionBlocks(readRepositoryFile(page), heading)[0]?.code).replace(
-    /.* login\n/,
-    "",
-  );
+  const [script = ""] = /npx --no-install onecount secrets .* &&\n.*/.exec(readRepositoryFile(page)) ?? [];
   const { stdout } = await account.run(script);
   expect(stdout).toContain("shop already has KEY_SECRET");
   expect(account.secrets.get("shop")).toEqual({ KEY_SECRET: "in use" });
