@@ -4,85 +4,39 @@
  * An RPC stub belongs to the request that has received it. Calls are known to come from one request if they name the same
  * `Request` or execution context, or if only microtasks run between them.
  */
-import { startTimer, stopTimer } from "../../platform/timer.ts";
+import { RefusedError } from "./failures.ts";
 import { keepAlive } from "./lifetime.ts";
-import { dispose, type LimiterService, PROTOCOL_VERSION, type Send } from "./protocol.ts";
-import { awaitReply, isProxied } from "./replies.ts";
+import { type LimiterService, PROTOCOL_VERSION, type Reply, type Send } from "./protocol.ts";
+import { awaitReply } from "./replies.ts";
+import { SharedInvocation, type Work } from "./shared-invocation.ts";
 
 /** Opening an invocation takes a further message, which most requests would not make up for. */
 const DIRECT_CALLS = 2;
 
-/** An invocation has its own limit of 1,000 calls to Durable Objects, and a call can need several. */
-const CALLS_PER_INVOCATION = 250;
+/** The first idle time of an invocation, and the first pause after a failure. Each doubles whenever it has run out. */
+const FIRST_WAIT_MS = 1_000;
+const WAIT_MAX_MS = 15 * 60_000;
 
-/** An invocation without calls is closed after this time. */
-const IDLE_MS = 1_000;
+/**
+ * True if Cloudflare may refuse the next invocation of a request that has opened this many. Direct calls, middlewares and
+ * other bindings use up an unknown part of the 31. Beyond that the limit evidently does not apply, as in a Durable Object.
+ */
+const isNearLimit = (invocations: number): boolean => invocations >= 20 && invocations + DIRECT_CALLS <= 31;
 
 /** Long enough for a loop to get from one call's result to its next call. */
 const ADJACENT_MICROTASKS = 32;
 
-type Work<Result> = (send: Send) => Promise<Result>;
-
-class SharedInvocation {
-  #callsLeft = CALLS_PER_INVOCATION;
-  #running = 0;
-  #idleTimer: ReturnType<typeof startTimer> | undefined;
-  #next: Send | undefined;
-  readonly #opened: Promise<void>;
-
-  constructor(direct: Send) {
-    const release = keepAlive();
-    this.#opened = awaitReply(() => direct("open"))
-      .then(({ next }) => {
-        this.#next = next;
-      })
-      .finally(release);
-  }
-
-  get isAvailable(): boolean {
-    return this.#callsLeft > 0 && !this.#isForeign();
-  }
-
-  async run<Result>(work: Work<Result>, direct: Send): Promise<Result> {
-    this.#callsLeft -= 1;
-    this.#running += 1;
-    if (this.#idleTimer !== undefined) stopTimer(this.#idleTimer);
-    try {
-      // The timeout of the first call may have ended together with another request.
-      if (this.#next === undefined) await awaitReply(() => this.#opened);
-      return await work(this.#isForeign() ? direct : (this.#next as Send));
-    } catch (error) {
-      this.#callsLeft = 0;
-      throw error;
-    } finally {
-      this.#running -= 1;
-      // If the request ends first, the runtime disposes of the stub.
-      if (this.#running === 0 && !this.#isForeign())
-        this.#idleTimer = startTimer(() => this.#close(), IDLE_MS);
-    }
-  }
-
-  /** Code can use one `Request` object in several requests. The runtime refuses to copy another request's stub. */
-  #isForeign(): boolean {
-    try {
-      if (this.#next && !isProxied(this.#next)) dispose(Object(this.#next).dup?.());
-      return false;
-    } catch {
-      return true;
-    }
-  }
-
-  #close(): void {
-    this.#callsLeft = 0;
-    dispose(this.#next);
-  }
-}
+const doubleWait = (ms: number): number => Math.min(2 * ms, WAIT_MAX_MS);
 
 /** The calls of one request to one binding. */
 class CallGroup {
   readonly #direct: Send;
   #calls = 0;
+  #invocations = 0;
+  #idleMs = FIRST_WAIT_MS;
   #shared: SharedInvocation | undefined;
+  /** A failed invocation counts too. Without a pause, an outage would end in refusals, which `onFailure` cannot allow. */
+  #pause: { readonly error: unknown; readonly ms: number; readonly until: number } | undefined;
 
   constructor(service: LimiterService) {
     this.#direct = ((step, ...args) => service.exchange(PROTOCOL_VERSION, step, ...args)) as Send;
@@ -91,8 +45,40 @@ class CallGroup {
   run<Result>(work: Work<Result>): Promise<Result> {
     this.#calls += 1;
     if (this.#calls <= DIRECT_CALLS) return work(this.#direct);
-    if (!this.#shared?.isAvailable) this.#shared = new SharedInvocation(this.#direct);
+    if (this.#pause && Date.now() < this.#pause.until) return Promise.reject(this.#pause.error);
+    if (!this.#shared?.isAvailable) this.#shared = this.#replaceInvocation();
     return this.#shared.run(work, this.#direct);
+  }
+
+  #replaceInvocation(): SharedInvocation {
+    if (this.#shared?.isForeign) this.#invocations = 0;
+    // Otherwise each pause between a WebSocket's messages would use up an invocation.
+    if (this.#shared?.hasExpired) this.#idleMs = doubleWait(this.#idleMs);
+    return new SharedInvocation(this.#openOrPause(), this.#idleMs);
+  }
+
+  async #openOrPause(): Promise<Send> {
+    const release = keepAlive();
+    try {
+      const { next } = await awaitReply(() => this.#open());
+      this.#invocations += 1;
+      this.#pause = undefined;
+      return next;
+    } catch (error) {
+      const ms = this.#pause ? doubleWait(this.#pause.ms) : FIRST_WAIT_MS;
+      this.#pause = { error, ms, until: Date.now() + ms };
+      throw error;
+    } finally {
+      release();
+    }
+  }
+
+  async #open(): Promise<Reply<"open">> {
+    try {
+      return await this.#direct("open");
+    } catch (error) {
+      throw isNearLimit(this.#invocations) ? new RefusedError(String(error)) : error;
+    }
   }
 }
 

@@ -4,6 +4,9 @@ import { isCallLimitReached, isInvocationLimitReached, isMissingMethod } from ".
 /** The request, or a value from it, exceeds the bound of a message. */
 export class TooLargeError extends Error {}
 
+/** Cloudflare has refused an invocation of a request that was known to be near its limit. */
+export class RefusedError extends Error {}
+
 /** Its message says what to correct. */
 export class SetupError extends Error {}
 
@@ -19,7 +22,8 @@ export function describeFailure(cause: unknown): Failure {
   const error = String(cause);
   if (cause instanceof SetupError)
     return { event: "service-unreachable", error: "the setup is wrong", fix: cause.message };
-  if (isInvocationLimitReached(error) || isCallLimitReached(error))
+  // If calls are not known to come from one request, only the text distinguishes a refusal from an outage.
+  if (cause instanceof RefusedError || isInvocationLimitReached(error) || isCallLimitReached(error))
     return {
       event: "service-call-limit",
       error,
