@@ -58,6 +58,7 @@ export const RULES = {
   plain: on("/plain/*"),
   leased: { match: { path: "/leased" }, limit: 100_000, window: "1h", deadline: "10s" },
   login: on("/login", { count: { status: [401, 502] } }),
+  orders: on("/orders", { count: { status: [200] } }),
   cors: on("/cors"),
   keyed: on("/keyed", { key: ["header:x-api-key"], missing: "deny" }),
   listed: on("/listed", { deny: ["198.51.100.0/24"], allow: ["203.0.113.7"] }),
@@ -140,6 +141,11 @@ export const SCENARIOS: readonly Scenario[] = [
     name: "a handler that throws",
     statuses: "502 502 429",
     run: ({ go }) => repeat(3, () => go("/login?throw", POST)),
+  },
+  {
+    name: "an error is not counted as a success",
+    statuses: "502 200",
+    run: async ({ go, awaitRemaining }) => [await go("/orders?throw"), await awaitRemaining("orders", 2)],
   },
   {
     name: "preflights, and a 429 for another origin",
