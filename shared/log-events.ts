@@ -126,7 +126,7 @@ export interface FaultEvent extends Partial<FaultDetails> {
   readonly error: string;
 }
 
-/** Cloudflare refuses further calls of one request or WebSocket, so `on_failure` decides for it. */
+/** Cloudflare refuses further calls of one request or WebSocket, so its decisions that need an owner are rejections. */
 export interface CallLimitEvent {
   readonly event: "call-limit";
   readonly error: string;
