@@ -107,6 +107,27 @@ describe.each([SVELTEKIT, NUXT, NEXT])("with $package", (framework) => {
   });
 });
 
+describe("the advice for a login", () => {
+  const expectAdvice = ({ stdout }: { stdout: string }): void => {
+    expect(stdout).toContain("A path does not protect a login action.");
+    expect(stdout).not.toContain("--path /login");
+  };
+
+  it.each(["@react-router/dev", "@tanstack/react-start", "@astrojs/cloudflare", "vinext"])(
+    "names the password check in a project with %s",
+    async (name) => {
+      const files = { "app.js": 'export default { fetch: () => new Response("") };' };
+      createSite({ ...NEXT, package: name, main: "app.js" }, {}, files);
+      expectAdvice(await init());
+    },
+  );
+
+  it.each(["--proxy", "--service"])("names the password check with %s", async (flag) => {
+    createSite(SVELTEKIT);
+    expectAdvice(await init(flag));
+  });
+});
+
 it("check does not warn about a limiter that Nuxt imports automatically", async () => {
   createSite(NUXT);
   await init();
