@@ -52,7 +52,14 @@ export const LOGIN_PROJECTS: Readonly<Record<string, LoginProject>> = {
 
 const GUIDE = "docs/guides/frameworks.md";
 
-const PAGES_COMMANDS = ["npx wrangler dev -c limiter/wrangler.jsonc", "npx wrangler pages dev"];
+const START_LIMITER = "npx wrangler dev -c limiter/wrangler.jsonc";
+
+/** The limiter's module for the development server on Pages. Each call connects with its request's bindings. */
+const PLATFORM_CLIENT = `import { getRequestEvent } from "$app/server";
+import { connectLimiter } from "onecount/service";
+const connect = () => connectLimiter({ env: getRequestEvent().platform.env });
+export const limiter = new Proxy({}, { get: (_target, name) => connect()[name] });
+`;
 
 const VERIFY_PASSWORD = `
 async function verifyPassword(email, password) {
@@ -108,26 +115,20 @@ function pasteRecipe(folder: string, { modules, main, isPages }: LoginProject): 
   } else replaceInFile(module, "createLimiter();", call);
 }
 
-/** Runs commands of Wrangler with empty counters, and passes the last one's URL to `check`. Returns their output. */
-async function withWorkers(
+/** Starts servers with empty counters, and passes the last one's URL to `check`. Returns their output. */
+async function withServers(
   folder: string,
   commands: readonly string[],
   check: (url: string) => Promise<void>,
 ): Promise<string> {
   mkdirSync(join(folder, ".wrangler"), { recursive: true });
   const state = mkdtempSync(join(folder, ".wrangler/state-"));
-  const lines = commands.map(
-    (command, index) =>
-      `WRANGLER_REGISTRY_PATH=${state}/registry ${command} --persist-to ${state}/${index} --port 0 --inspector-port 0 --ip 127.0.0.1`,
-  );
-  return withServers(folder, lines, check);
-}
-
-async function withServers(
-  folder: string,
-  lines: readonly string[],
-  check: (url: string) => Promise<void>,
-): Promise<string> {
+  const lines = commands.map((command, index) => {
+    const flags = command.startsWith("npx wrangler ")
+      ? `--persist-to ${state}/${index} --inspector-port 0 --ip 127.0.0.1`
+      : "";
+    return `WRANGLER_REGISTRY_PATH=${state}/registry ${command} --port 0 ${flags}`;
+  });
   const servers: DevServer[] = [];
   const getOutput = (): string => servers.map((server) => server.printed()).join("\n");
   try {
@@ -159,7 +160,7 @@ export async function buildLogin(folder: string, project: LoginProject): Promise
   const [, build = "npm run build", start = "npx wrangler dev"] =
     /`(?:([^`\n]+) && )?(npx wrangler dev[^`]*)`/.exec(output) ?? [];
   await runShell(folder, build);
-  return isPages ? PAGES_COMMANDS : [start];
+  return isPages ? [START_LIMITER, "npx wrangler pages dev"] : [start];
 }
 
 export async function checkBuiltLogin(
@@ -168,7 +169,7 @@ export async function checkBuiltLogin(
   commands: readonly string[],
 ): Promise<void> {
   const site = new LoginSite();
-  const output = await withWorkers(folder, commands, async (url) => {
+  const output = await withServers(folder, commands, async (url) => {
     await site.checkForm(url);
     await site.checkLimits();
     if (check !== undefined) await site[check]();
@@ -176,14 +177,19 @@ export async function checkBuiltLogin(
     if (!isPages) await site.checkPathRules();
   });
   assert.doesNotMatch(output, MISTAKES);
-  await withWorkers(folder, commands.with(0, `${commands[0]} --var OUTAGE:yes`), (url) =>
+  await withServers(folder, commands.with(0, `${commands[0]} --var OUTAGE:yes`), (url) =>
     site.checkOutage(url),
   );
 }
 
-export async function checkDevLogin(folder: string, { hostFlag = "--host" }: LoginProject): Promise<void> {
+export async function checkDevLogin(
+  folder: string,
+  { hostFlag = "--host", isPages, modules }: LoginProject,
+): Promise<void> {
+  if (isPages) writeFileSync(join(folder, modules, "limiter.js"), PLATFORM_CLIENT);
   const site = new LoginSite();
-  await withServers(folder, [`npm run dev -- --port 0 ${hostFlag} 127.0.0.1`], async (url) => {
+  const commands = [...(isPages ? [START_LIMITER] : []), `npm run dev -- ${hostFlag} 127.0.0.1`];
+  await withServers(folder, commands, async (url) => {
     await site.checkForm(url);
     await site.checkLimits();
   });
@@ -192,10 +198,11 @@ export async function checkDevLogin(folder: string, { hostFlag = "--host" }: Log
 export async function testLogin(folder: string, name: string, project: LoginProject): Promise<void> {
   await checkBuiltLogin(folder, project, await buildLogin(folder, project));
   console.log(`${name}: the login is limited in workerd`);
-  if (project.isPages) return;
-  const [size] =
-    /Total Upload.*/.exec(await runShell(folder, "npx --no-install wrangler deploy --dry-run")) ?? [];
-  console.log(`${name}: ${size}`);
+  if (!project.isPages) {
+    const [size] =
+      /Total Upload.*/.exec(await runShell(folder, "npx --no-install wrangler deploy --dry-run")) ?? [];
+    console.log(`${name}: ${size}`);
+  }
   await checkDevLogin(folder, project);
   console.log(`${name}: the login is limited under npm run dev`);
 }

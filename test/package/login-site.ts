@@ -134,7 +134,7 @@ export class LoginSite {
 
   /** @param url the same build, with Durable Objects that fail */
   async checkOutage(url: string): Promise<void> {
-    this.#origin = new URL(url).origin;
+    await this.checkForm(url);
     await this.#checkOneClient();
     const { status, text } = await this.#get("/quota", 6);
     assert(status === 500 || text.includes('"fallback"'), `the Durable Object still works: ${text}`);
