@@ -1,4 +1,4 @@
-/** Describes the builds of Next.js, SvelteKit and Nuxt, and the files with which `init` wraps their output. */
+/** Recognizes full-stack frameworks, and describes how `init` wraps the output of Next.js, SvelteKit and Nuxt. */
 
 import { dirname, join, posix, resolve } from "node:path";
 import type { ConfigFile } from "./config-file.ts";
@@ -48,6 +48,22 @@ const FRAMEWORKS: readonly Framework[] = [
     sharedFolder: "server/utils",
   },
 ];
+
+/** Frameworks whose build supplies `main`, and ignores or overwrites the project's own. */
+const FRAMEWORK_PACKAGE =
+  /^(?:nuxt|nitro|nitropack|@sveltejs\/adapter-cloudflare.*|@opennextjs\/cloudflare|@solidjs\/start|@analogjs\/platform|@astrojs\/cloudflare)$/;
+
+export const findFramework = (packages: object): string | undefined =>
+  Object.keys(packages).find((name) => FRAMEWORK_PACKAGE.test(name));
+
+/** Full-stack frameworks whose projects choose the main module. */
+const VITE_FRAMEWORK = /^(?:@react-router\/dev|@remix-run\/dev|@tanstack\/\w+-start|vinext)$/;
+
+/** Whether a framework loads the project's routes, which the main module then does not import. */
+export const isFullStack = (folder: string): boolean =>
+  Object.keys(readManifest(folder).packages).some(
+    (name) => FRAMEWORK_PACKAGE.test(name) || VITE_FRAMEWORK.test(name),
+  );
 
 /** Returns the main module that Nuxt adds to a configuration that has none. */
 export function findImplicitMain(folder: string): string | undefined {

@@ -2,11 +2,11 @@
 import { dirname, join } from "node:path";
 import type { ConfigFile } from "../config/config-file.ts";
 import { readTextIfExists } from "../config/edit/files.ts";
+import { findFramework } from "../config/full-stack.ts";
 import { isFile, readManifest } from "../config/manifest.ts";
 import { listEntries } from "../config/project-files.ts";
 import type { EntryPlan } from "./entries.ts";
 import { type PackageUse, renderLimiter } from "./new-entry.ts";
-import { findFramework } from "./placement.ts";
 
 export const PAGES_DEV_PORT = 8788;
 

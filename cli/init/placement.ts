@@ -4,6 +4,7 @@ import { dirname, join } from "node:path";
 import { isTable } from "../../shared/rules/rule-schema.ts";
 import { VARIABLE_TABLE } from "../../shared/rules/variable-table.ts";
 import type { ConfigFile } from "../config/config-file.ts";
+import { findFramework } from "../config/full-stack.ts";
 import { isFile, readManifest } from "../config/manifest.ts";
 import { GENERATED_PATH, listConfigsBelow } from "../config/project-files.ts";
 import { getTool } from "../config/tool.ts";
@@ -11,7 +12,7 @@ import { usesVitePlugin, VITE_PLUGIN } from "../config/vite.ts";
 import { type Config, readScopes } from "../config/worker-config.ts";
 import { findCfConfig, isCfConfig } from "../config/wrangler-files.ts";
 import { listWranglerCopies, MIN_WRANGLER } from "../config/wrangler-version.ts";
-import { type CodeAnalysis, getModules } from "../source/analysis.ts";
+import { type CodeAnalysis, listApplicationModules } from "../source/analysis.ts";
 import { recognizeHandler } from "../source/default-export.ts";
 import { listMainModules } from "./entries.ts";
 import { queryGit } from "./key-secret.ts";
@@ -57,13 +58,6 @@ export function rejectPages(folder: string, config: Config = {}): void {
 }
 
 const SOURCE_EXTENSION = /\.(?:[cm]?[jt]s|[jt]sx)$/;
-
-/** Frameworks whose build supplies `main`, and ignores or overwrites the project's own. */
-const FRAMEWORK_PACKAGE =
-  /^(?:nuxt|nitro|nitropack|@sveltejs\/adapter-cloudflare.*|@opennextjs\/cloudflare|@solidjs\/start|@analogjs\/platform|@astrojs\/cloudflare)$/;
-
-export const findFramework = (packages: object): string | undefined =>
-  Object.keys(packages).find((name) => FRAMEWORK_PACKAGE.test(name));
 
 /** Returns why the Worker's code must not be edited, as a clause, or `undefined` if it can be. */
 export function findProxyReason({ file, config }: ConfigFile): string | undefined {
@@ -134,7 +128,7 @@ const RESERVED_VARIABLES: readonly string[] = ["RULES", "RULE_IDS", "HEADERS", "
 
 /** Whether the Worker's code reads a variable of this name. */
 export const readsVariable = (code: CodeAnalysis, name: string): boolean =>
-  getModules(code).some(({ text }) => new RegExp(`\\benv\\??\\.${name}\\b`).test(text));
+  listApplicationModules(code).some(({ text }) => new RegExp(`\\benv\\??\\.${name}\\b`).test(text));
 
 /** Refuses if a Worker that does not use Onecount yet has its own variable under a name that Onecount uses. */
 export function rejectNameClashes({ file, config }: ConfigFile, code: CodeAnalysis): void {

@@ -2,7 +2,7 @@
 import { parseBoolean } from "../../../shared/rules/variables.ts";
 import type { Binding } from "../../config/other-bindings.ts";
 import type { Scope } from "../../config/worker-config.ts";
-import { type CodeAnalysis, getModules } from "../../source/analysis.ts";
+import { type CodeAnalysis, listApplicationModules } from "../../source/analysis.ts";
 import type { Warning } from "../warnings.ts";
 
 export const ANALYTICS_ADVICE =
@@ -31,7 +31,7 @@ export function checkAnalytics(
   const datasets = listUndecidedDatasets(scopes);
   if (datasets.length === 0) return { warnings: [], notes: [] };
   // Another package may still use the binding.
-  if (!getModules(code).some(({ text }) => USE.test(text)))
+  if (!listApplicationModules(code).some(({ text }) => USE.test(text)))
     return { warnings: [], notes: [`Onecount ${WRITES}. ${ANALYTICS_ADVICE}.`] };
   const text = `Onecount ${WRITES}, and your code uses that binding too. ${ANALYTICS_ADVICE}. To share the dataset, set it to "true"`;
   return {

@@ -4,7 +4,7 @@
  */
 
 import type { Scope } from "../../config/worker-config.ts";
-import { type CodeAnalysis, getModules } from "../../source/analysis.ts";
+import { type CodeAnalysis, getModules, listApplicationModules } from "../../source/analysis.ts";
 import { listPackageImports, type PackageImport } from "../../source/package-imports.ts";
 import type { RuleWithPlans } from "../rule-warnings/rule-groups.ts";
 import type { Warning } from "../warnings.ts";
@@ -41,12 +41,12 @@ const OWNERS = /^(?:\*|KeyOwner|createKeyOwner)$/;
 
 /** What a project imports from the package. */
 export class PluginImports {
-  readonly #texts: readonly string[];
+  readonly #code: CodeAnalysis;
   readonly #imports: readonly PackageImport[];
 
   constructor(code: CodeAnalysis) {
     const files = code.usesPackage === true ? getModules(code) : [];
-    this.#texts = files.map(({ text }) => text);
+    this.#code = code;
     this.#imports = files.flatMap(listPackageImports);
   }
 
@@ -89,7 +89,7 @@ export class PluginImports {
       if (
         path === undefined ||
         isIgnoredBinding(field, vars) ||
-        this.#texts.some((text) => text.includes(field))
+        listApplicationModules(this.#code).some(({ text }) => text.includes(field))
       )
         return [];
       return this.#adviseWorker(plugin).map((advice) => {

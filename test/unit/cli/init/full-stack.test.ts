@@ -107,6 +107,40 @@ describe.each([SVELTEKIT, NUXT, NEXT])("with $package", (framework) => {
   });
 });
 
+describe.each([SVELTEKIT, { ...NEXT, package: "@react-router/dev", main: "app.js" }])(
+  "a variable that only a route of $package reads",
+  (framework) => {
+    const createReader = (name: string, settings: object = {}): void =>
+      createSite(framework, settings, {
+        "app.js": 'export default { fetch: () => new Response("") };',
+        "routes/admin.js": `export const GET = ({ platform }) => platform.env.${name};`,
+      });
+
+    it("stops init if Onecount reads the same name", async () => {
+      createReader("HEADERS");
+      expect(await init()).toMatchObject({
+        status: 1,
+        stderr: expect.stringContaining("own variable HEADERS"),
+      });
+    });
+
+    it("is not generated as the dashboard's token", async () => {
+      createReader("ADMIN_TOKEN");
+      expect((await init("--dashboard")).stderr).toContain("your Worker already reads ADMIN_TOKEN");
+      expect(read(".dev.vars")).not.toContain("ADMIN_TOKEN");
+    });
+
+    it("is not taken for Onecount's dataset", async () => {
+      createReader("ANALYTICS", { analytics_engine_datasets: [{ binding: "ANALYTICS" }] });
+      await init();
+      expect(check({}, "--strict")).toMatchObject({ status: 0 });
+      await init("--dashboard");
+      const { stdout, stderr } = check();
+      expect((stdout + stderr).replace(/\s+/g, " ")).toContain("your code uses that binding too");
+    });
+  },
+);
+
 describe("the advice for a login", () => {
   const expectAdvice = ({ stdout }: { stdout: string }): void => {
     expect(stdout).toContain("A path does not protect a login action.");
