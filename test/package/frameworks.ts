@@ -98,35 +98,39 @@ const PROJECTS: Readonly<Record<string, Project>> = {
   ),
 };
 
-/** Runs a command that depends on third-party packages. If it fails, reports the project as skipped and returns false. */
-async function runOrSkip(what: string, cwd: string, line: string): Promise<boolean> {
-  const { code, stdout, stderr } = await run(cwd, "sh", "-ec", line);
-  if (code !== 0) console.log(`SKIPPED: ${what} (its packages are unavailable)\n${line}\n${stdout}${stderr}`);
-  return code === 0;
+type Outcome = "passed" | "failed" | "skipped";
+
+/** Runs a command that depends on third-party packages. Its error skips the project. A timeout says nothing about them, and fails it. */
+async function runOrSkip(what: string, cwd: string, line: string): Promise<Outcome> {
+  const { code, stdout, stderr, isKilled } = await run(cwd, "sh", "-ec", line);
+  if (code === 0) return "passed";
+  const summary = isKilled
+    ? `FAILED: ${what} (timed out)`
+    : `SKIPPED: ${what} (its packages are unavailable)`;
+  console.log(`${summary}\n${line}\n${stdout}${stderr}`);
+  return isKilled ? "failed" : "skipped";
 }
 
-/** Creates a project in a folder. Returns false if its generator is unavailable. */
+/** Creates a project in a folder. */
 async function generateProject(
   folder: string,
   name: string,
   { generator, template, login }: Project,
-): Promise<boolean> {
+): Promise<Outcome> {
   if (login !== undefined) {
     copyTemplates(join(folder, name), login);
-    return true;
+    return "passed";
   }
   if (generator === undefined) {
     cpSync(join(ROOT, "test/package/templates", template ?? name), join(folder, name), { recursive: true });
     if (template !== undefined) replaceInFile(join(folder, name, "package.json"), template, name);
-    return true;
+    return "passed";
   }
   const { packageSpec, command } = generator;
   const tools = mkdtempSync(join(dirname(folder), "generator-"));
   const install = `npm install --prefix ${tools} --ignore-scripts ${packageSpec}`;
-  return (
-    (await runOrSkip(name, tools, install)) &&
-    (await runOrSkip(name, folder, join(tools, "node_modules/.bin", command)))
-  );
+  const outcome = await runOrSkip(name, tools, install);
+  return outcome === "passed" ? runOrSkip(name, folder, join(tools, "node_modules/.bin", command)) : outcome;
 }
 
 /** Runs `onecount init`, follows its instructions, and prints the time to the first 429. */
@@ -163,8 +167,6 @@ function copyProject(folder: string, name: string): string {
   return copy;
 }
 
-type Outcome = "passed" | "failed" | "skipped";
-
 /** Adds the limiter to a project and tests it. Skips the project if it also fails without the limiter. */
 async function testProject(folder: string, name: string, project: Project): Promise<Outcome> {
   const before = copyProject(folder, name);
@@ -194,10 +196,14 @@ async function testProjects(
 ): Promise<Outcome[]> {
   mkdirSync(folder);
   const created: NamedProject[] = [];
-  for (const [name, project] of projects)
-    if (await generateProject(folder, name, project)) created.push([name, project]);
+  const outcomes: Outcome[] = [];
+  for (const [name, project] of projects) {
+    const outcome = await generateProject(folder, name, project);
+    if (outcome === "passed") created.push([name, project]);
+    else outcomes.push(outcome);
+  }
   const [first] = created;
-  if (first === undefined) return projects.map(() => "skipped");
+  if (first === undefined) return outcomes;
   const [name, { isInstalled }] = first;
   let installFolder = join(folder, name);
   let install = `npm install --no-audit --no-fund --prefer-offline ${tarball}`;
@@ -207,9 +213,8 @@ async function testProjects(
     installFolder = folder;
     install += " --workspaces";
   }
-  if (!(await runOrSkip(created.map(([name]) => name).join(", "), installFolder, install)))
-    return projects.map(() => "skipped");
-  const outcomes: Outcome[] = projects.slice(created.length).map(() => "skipped");
+  const installed = await runOrSkip(created.map(([name]) => name).join(", "), installFolder, install);
+  if (installed !== "passed") return [...outcomes, ...created.map(() => installed)];
   // Each test spends much of its time waiting, so two run concurrently.
   const testRemaining = async (): Promise<void> => {
     for (let next = created.shift(); next !== undefined; next = created.shift()) {

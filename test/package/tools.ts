@@ -33,6 +33,8 @@ export interface CommandResult {
   readonly code: number;
   readonly stdout: string;
   readonly stderr: string;
+  /** Set if the command was stopped before it exited. */
+  readonly isKilled?: true;
 }
 
 /** Runs a command until it exits, with a timeout of five minutes. */
@@ -41,7 +43,7 @@ export const run = (cwd: string, command: string, ...args: string[]): Promise<Co
     const options = { cwd, env: ENVIRONMENT, timeout: 300_000 };
     execFile(command, args, options, (error, stdout, stderr) => {
       const code = error === null ? 0 : typeof error.code === "number" ? error.code : 1;
-      resolve({ code, stdout, stderr });
+      resolve({ code, stdout, stderr, ...(error?.killed && { isKilled: true }) });
     });
   });
 
