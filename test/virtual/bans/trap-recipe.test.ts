@@ -25,6 +25,13 @@ it.each([
   expect((await site.startIsolate("NRT").fetch("/")).status).toBe(status);
 });
 
+it("lets one client use only one of the day's bans", async () => {
+  const site = await deploy({ program });
+  const pops = site.startIsolates(2);
+  await Promise.all(pops.flatMap((pop) => range(0, 20).map(() => pop.fetch(TRAP, { method: "POST" }))));
+  expect(site.network.calls({ method: "commandNetworks" })).toHaveLength(1);
+});
+
 it("costs what the manual says", async () => {
   const site = await deploy({ program });
   const pop = site.startIsolate();
