@@ -82,12 +82,15 @@ const toTarget = ({ siteBans }: Limiter, entry: SiteEntry): SiteTarget => ({
     NETWORK_HASH_SUFFIX,
 });
 
-/** An address is hashed unless `KEY_DISPLAY` shows it, and a zone always is. A network is stored as it is written. */
+/**
+ * An address is hashed unless `KEY_DISPLAY` shows it. The Workers' address always is, because as a network it would
+ * contain all zones. A network is stored as it is written.
+ */
 function toSiteKey({ siteBans, keyLabels }: Limiter, key: string): string {
   const client = parseAddress(key);
   if (client === undefined) return key;
   const text = IP_PREFIX + client.format(DEFAULT_HASHING.ipv6Prefix);
-  if (client.alias || keyLabels.formatLabel(text) !== text)
+  if (isWorkersIp(client) || keyLabels.formatLabel(text) !== text)
     return formatHashedKey(DEFAULT_HASHING, siteBans.hasher.hash(client.toKey(DEFAULT_HASHING.ipv6Prefix)));
   return text.includes("/") ? text : `${text}/${text.includes(":") ? 128 : 32}`;
 }

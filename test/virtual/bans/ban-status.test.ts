@@ -117,6 +117,8 @@ it.each(["hash", "plain"])(
     await run("unban --all-rules worker:bad.example");
     expect(await visit("bad.example")).toBe(200);
     expect((await code("block", "*", WORKERS_IP, "1h")).warning).toContain("worker:ZONE");
+    // A zone that hides its name must not get the other zones banned.
+    expect([await visit("bad.example, forged"), await visit("good.example")]).toEqual([429, 200]);
     await run(`block --all-rules ${WORKERS_IP}/128 --for 1h`);
     expect(await run("unban --all-rules worker:bad.example")).toContain("it is still banned");
     expect(await visit("good.example")).toBe(429);
