@@ -1,5 +1,5 @@
 /**
- * Draws bans of every kind, lifts, hub restarts and lost messages. The next request, the result of each command and
+ * Draws bans of every kind, lifts, hub restarts, and lost calls, replies and frames. The next request, the result of each command and
  * every view must agree with a naive list. `SEED=7` replays one case.
  */
 import { expect, it } from "vitest";
@@ -113,6 +113,8 @@ it.each(listSeeds(cases(12)))("a client has one status, with SEED=%i", async (se
       for (const isolate of [pop, site.startIsolate("ORD")])
         check(`/${rule}`, (await isolate.fetch(`/${rule}`, { ip: client.address })).status === 429, expected);
     }
+    const { blocks } = await http("blocks");
+    check("the list of bans", blocks.length, bans.size > 0);
     await wait(40);
     const { claims } = await http("claims");
     for (const rule of NAMES) {
@@ -135,6 +137,15 @@ it.each(listSeeds(cases(12)))("a client has one status, with SEED=%i", async (se
   const FAULTS = {
     none: () => undefined,
     restart: () => void site.resetObjects("hub"),
+    "restart during the change": () => {
+      let isRestarted = false;
+      return site.network.inject({ from: "hub", method: "changeNetworks" }, ({ to }) => {
+        if (!isRestarted) site.resetObjects(to);
+        isRestarted = true;
+        return undefined;
+      });
+    },
+    "lost frames": () => site.network.fail({ from: pop, method: "frame-out" }),
     "lost calls": () => site.network.fail({ to: "apac" }),
     "lost replies": () => site.network.loseReplies({ from: "hub", to: "hub" }),
   };
