@@ -58,6 +58,10 @@ export async function listClaims(
   handles: readonly RuleHandle[],
 ): Promise<readonly Claim[]> {
   const byVersion = new Map(handles.map((handle) => [handle.rule.version, handle]));
+  const first = handles[0]?.limiter;
+  await first?.catchUp(scope.background);
+  // Only the isolates know the clients that a banned network or a site-wide ban rejects.
+  if (first?.networks.isEmpty === false) await hubs.collectReports();
   const views = await hubs.fetchClaims(handles.map(({ rule }) => rule));
   const limiters = new Set(views.map(({ ruleVersion }) => byVersion.get(ruleVersion)?.limiter));
   await Promise.all(Array.from(limiters, (limiter) => limiter?.catchUp(scope.background)));

@@ -44,16 +44,20 @@ function createApiHub(hub: HubHost): HubExtension {
         .map((announcement) => toClaimView(announcement, now));
       const keys = new Set(announced.map(({ key }) => key));
       const bans = new Map<string, FoundBan>();
+      const siteKeys = new Map<string, string>();
       for (const period of metrics.hubHistory.denialPeriods.serializeOpen()) {
+        if (period.siteKey && !period.isAddress) siteKeys.set(period.hash, period.siteKey);
         const ban = findCurrentBan(hub, period, now);
         if (ban && ban.until > now) bans.set(period.hash, ban);
       }
       const rejected = listRejected(metrics.hubHistory, bans, now).filter(
         ({ key, ruleVersion }) => !keys.has(key) && ruleVersions.includes(ruleVersion),
       );
-      return [...announced, ...rejected]
-        .slice(0, limit)
-        .map((view) => (bans.has(view.key) ? { ...view, networkBan: bans.get(view.key) } : view));
+      return [...announced, ...rejected].slice(0, limit).map((view) => ({
+        ...view,
+        ...(bans.has(view.key) && { networkBan: bans.get(view.key) }),
+        ...(siteKeys.has(view.key) && { siteKey: siteKeys.get(view.key) }),
+      }));
     },
     async busiest() {
       if (hub.getWatchNotice() === undefined) {

@@ -17,6 +17,8 @@ export interface ClaimView {
   readonly penaltyUntil?: EpochMs | undefined;
   /** The site-wide ban or the banned network of a client that was recently rejected in the hub's region. */
   readonly networkBan?: FoundBan | undefined;
+  /** For a counter whose key only contains an IP address: the key of that address's site-wide ban. */
+  readonly siteKey?: string | undefined;
   /** The last rejection in the hub's region. It is set only if the hub has no announcement about the client. */
   readonly rejectedAt?: EpochMs | undefined;
 }

@@ -97,6 +97,17 @@ it.each(["hash", "address", "network"] as const)(
   },
 );
 
+it.each([12, 16, 20])(
+  "lists a banned client after %i s, when an idle hub has lost its claim",
+  async (seconds) => {
+    const { run, send, exceed } = await start();
+    const hash = await exceed();
+    await run(`block --all-rules web:${hash} --for 1h`);
+    for (let sent = 0; sent < seconds; sent += 1) await send("/web");
+    expect(await run("list")).toMatch(new RegExp(`${hash} .*banned until`));
+  },
+);
+
 it("warns of banned networks when it lifts the ban of a hash", async () => {
   const { run, exceed } = await start();
   const key = `web:${await exceed()}`;
