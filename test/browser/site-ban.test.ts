@@ -30,6 +30,14 @@ export default limiter.protect({
   },
 });`;
 
+const TWO_RULES = `
+import { createLimiter } from ${toSpecifier("presets/library.ts")};
+import { dashboard } from ${toSpecifier("plugins/dashboard/index.ts")};
+export { KeyOwner, RegionHub } from ${toSpecifier("presets/library.ts")};
+const rule = { match: false, limit: 10, window: "1h" };
+const limiter = createLimiter({ rules: { visitors: rule, users: rule }, plugins: [dashboard] });
+export default limiter.protect(() => new Response());`;
+
 useBrowser();
 afterEach(closePages);
 
@@ -121,6 +129,17 @@ describeInBrowser("a site-wide ban", () => {
     await waitForText(page.locator("#timeline .banned"), /on the whole site by/);
     await act(page, "Lift ban");
     await waitForText(notice, /^Lifted the ban of .* Warning: .*network/);
+    expect(problems).toEqual([]);
+  });
+
+  it("names a network's ban under another rule after a lift under all rules", async () => {
+    const { page, problems, ban } = await start(false, TWO_RULES);
+    await ban("visitors", ABUSER);
+    await ban("users", `${ABUSER}/32`);
+    await goTo(page, "Clients");
+    await search(page, ABUSER, /banned/);
+    await act(page, "Lift ban", (form) => form.getByLabel("Apply to").selectOption({ index: 1 }));
+    await waitForText(page.locator("#notice"), /Warning for users: .*banned network 203\.0\.113\.66\/32/);
     expect(problems).toEqual([]);
   });
 

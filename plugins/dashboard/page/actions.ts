@@ -8,6 +8,7 @@ import {
   type ActionResult,
   changeInBulk,
   executeAction,
+  fetchBanWarning,
   type OperatorAction,
 } from "./admin.ts";
 import { AnnouncedBans } from "./announced-bans.ts";
@@ -73,6 +74,11 @@ export async function changeClient(
 ): Promise<void> {
   const clients = [client, ...others];
   const lastAction = getActions(client.rule).at(-1) as OperatorAction;
+  // Under the other rules the client is named by its hash, which does not show its network.
+  const findBanByKey = async ({ rule }: SelectedClient): Promise<string | undefined> =>
+    rule === client.rule
+      ? undefined
+      : fetchBanWarning(store.requireAccess(), { ...client, rule }).catch(() => undefined);
   const results = await Promise.allSettled(
     clients.map(async (entry) => {
       let result: ActionResult = { effectiveAt: 0, warning: undefined };
@@ -80,7 +86,7 @@ export async function changeClient(
       const remaining =
         lastAction.kind === "block"
           ? undefined
-          : describeKnownBan(store, shownAs ?? entry, shownAs !== undefined);
+          : (describeKnownBan(store, shownAs ?? entry, shownAs !== undefined) ?? (await findBanByKey(entry)));
       return {
         ...result,
         rule: entry.rule,

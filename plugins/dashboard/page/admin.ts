@@ -82,6 +82,8 @@ interface OperatorActionResponse {
   >[];
   readonly warning?: string;
   readonly found?: boolean;
+  readonly bannedNetworks?: readonly string[];
+  readonly siteBans?: readonly string[];
 }
 
 export interface ActionResult {
@@ -128,6 +130,16 @@ export async function fetchSiteBanEnd(access: ApiAccess, key: string): Promise<n
     key,
   })) as OperatorActionResponse;
   return accounts[0]?.blockedUntil ?? 0;
+}
+
+/** Returns the warning about the banned networks and site-wide bans that reject a client with a readable key. */
+export async function fetchBanWarning(
+  access: ApiAccess,
+  client: SelectedClient,
+): Promise<string | undefined> {
+  if (isByHash(client)) return undefined;
+  const response = (await postJson(access, "inspect", toApiClient(client))) as OperatorActionResponse;
+  return response.bannedNetworks || response.siteBans ? response.warning : undefined;
 }
 
 /** Changes several clients at once. */
