@@ -24,17 +24,30 @@ import type { HubsApi } from "./hubs-api.ts";
 /** Bounds the calls of one list. A further client is shown with its last rejection. */
 const OWNER_READS_MAX = 100;
 
-/** Hubs do not retain the announcement of every manual ban, such as an imported one. Returns their ends by hash. */
-async function fetchManualBans(
+/**
+ * Hubs do not retain the announcement of every ban. An imported ban has none, and an idle hub loses that of an automatic ban.
+ * Asks the owners of the clients that may have such a ban, and returns the ends by hash.
+ */
+async function fetchOwnersBans(
   scope: Scope,
-  counters: readonly Counter[],
+  views: readonly ClaimView[],
+  byVersion: ReadonlyMap<string, RuleHandle>,
 ): Promise<ReadonlyMap<string, number>> {
-  const listed = counters.filter(({ handle, hash }) => handle.limiter.clients.listed.has(hash));
+  const listed: Counter[] = [];
+  const rejected: Counter[] = [];
+  for (const { key, ruleVersion, penaltyUntil, rejectedAt } of views) {
+    const handle = byVersion.get(ruleVersion);
+    if (handle === undefined || penaltyUntil) continue;
+    const counter = new Counter(handle, { key, byHash: true });
+    const bansAutomatically = (handle.rule.blockFor ?? handle.change?.blockForMs) !== undefined;
+    if (handle.limiter.clients.listed.has(key)) listed.push(counter);
+    else if (bansAutomatically && rejectedAt !== undefined) rejected.push(counter);
+  }
   const read = async (counter: Counter): Promise<[string, number]> => {
     const account = await sendToOwner(scope, counter, READ_STATE).catch(() => undefined);
     return [counter.hash, account?.bannedUntil ?? 0];
   };
-  return new Map(await Promise.all(listed.slice(0, OWNER_READS_MAX).map(read)));
+  return new Map(await Promise.all([...listed, ...rejected].slice(0, OWNER_READS_MAX).map(read)));
 }
 
 async function findBans(
@@ -65,13 +78,7 @@ export async function listClaims(
   const views = await hubs.fetchClaims(handles.map(({ rule }) => rule));
   const limiters = new Set(views.map(({ ruleVersion }) => byVersion.get(ruleVersion)?.limiter));
   await Promise.all(Array.from(limiters, (limiter) => limiter?.catchUp(scope.background)));
-  const manualBans = await fetchManualBans(
-    scope,
-    views.flatMap(({ key, ruleVersion, penaltyUntil }) => {
-      const handle = byVersion.get(ruleVersion);
-      return handle && !penaltyUntil ? new Counter(handle, { key, byHash: true }) : [];
-    }),
-  );
+  const ownersBans = await fetchOwnersBans(scope, views, byVersion);
   const claims: Claim[] = [];
   for (const view of views) {
     const handle = byVersion.get(view.ruleVersion);
@@ -79,7 +86,7 @@ export async function listClaims(
     const { name, plan } = handle.rule;
     const bans = await findBans(scope, handle, view);
     const bannedUntil = Math.max(
-      view.penaltyUntil ?? manualBans.get(view.key) ?? 0,
+      view.penaltyUntil ?? ownersBans.get(view.key) ?? 0,
       ...bans.map(({ until }) => until),
     );
     claims.push({

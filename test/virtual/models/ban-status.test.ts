@@ -1,25 +1,36 @@
 /**
- * Draws bans of every kind, lifts, hub restarts, and lost calls, replies and frames. The next request, the result of each command and
+ * Draws bans of every kind, lifts, expiry, hub restarts, and lost calls, replies and frames. The next request, the result of each command and
  * every view must agree with a naive list. `SEED=7` replays one case.
  */
 import { expect, it } from "vitest";
 import { seededRandom } from "../../../simulation/tools/random.ts";
 import { cases } from "../../length.ts";
-import { deploy, SECOND } from "../support/deployment.ts";
+import { deploy, HOUR, SECOND } from "../support/deployment.ts";
 import { ADMIN_TOKEN, createFrontEnds } from "../support/front-ends.ts";
 import { listSeeds } from "./plain-object/draw.ts";
 
 const RULES = {
   web: { match: { path: "/web" }, limit: 1_000, window: "1m" },
   api: { match: { path: "/api" }, key: ["header:x-user"], limit: 1_000, window: "1m" },
+  login: { match: { path: "/login" }, limit: 4, window: "2s", block_for: "2h" },
 } as const;
 const NAMES = Object.keys(RULES);
-const CLIENTS = [
+/** A visitor, or another zone's Worker, which is in no network. */
+interface Client {
+  readonly address: string;
+  readonly range?: string;
+  readonly network?: string;
+}
+const CLIENTS: readonly Client[] = [
   { address: "198.51.100.7", range: "198.51.100.7/32", network: "198.51.100.0/24" },
   { address: "198.51.100.8", range: "198.51.100.8/32", network: "198.51.100.0/24" },
   { address: "2001:db8:1:2::7", range: "2001:db8:1:2::/64", network: "2001:db8:1::/48" },
-] as const;
-type Client = (typeof CLIENTS)[number];
+  { address: "worker:other.example" },
+];
+const buildRequest = ({ address, range }: Client) =>
+  range === undefined
+    ? { ip: "2a06:98c0:3600::103", headers: { "cf-worker": address.replace("worker:", "") } }
+    : { ip: address };
 
 interface Status {
   readonly rule: string;
@@ -35,6 +46,9 @@ it.each(listSeeds(cases(12)))("a client has one status, with SEED=%i", async (se
   const { http, code } = createFrontEnds(() => operator);
   /** `RULE KEY` of each ban. The key of a ban by hash is `#ADDRESS`. */
   const bans = new Set<string>();
+  /** The bans that end after two hours. The others outlast the test. */
+  const shortBans = new Set<string>();
+  const automaticBans = new Set<string>();
   const steps: string[] = [];
   const isBanned = (rule: string, client: Client): boolean =>
     [...Object.values(client), `#${client.address}`].some(
@@ -56,9 +70,11 @@ it.each(listSeeds(cases(12)))("a client has one status, with SEED=%i", async (se
       "web network",
       "api address",
       "api range",
+      "login address",
     ];
-    const entries = kinds.map((text) => {
+    const entries = kinds.flatMap((text) => {
       const [rule, kind] = text.split(" ") as [string, keyof Client | "hash"];
+      if (kind !== "hash" && client[kind] === undefined) return [];
       return { rule, kind, id: `${rule} ${kind === "hash" ? `#${client.address}` : client[kind]}` };
     });
     const active = entries.filter(({ id }) => bans.has(id));
@@ -68,10 +84,17 @@ it.each(listSeeds(cases(12)))("a client has one status, with SEED=%i", async (se
       kind === "hash"
         ? `web:${await getHash("web", client)}`
         : (kind === "address" ? "ip=" : "") + client[kind];
-    const way = isLift ? "unban" : pick(kind === "hash" ? ["block", "code"] : ["block", "code", "import"]);
-    steps.push(`${way} ${id}`);
+    const ways = kind === "hash" ? ["block", "code"] : ["block", "code", "import"];
+    const isAutomatic = rule === "login" && !isBanned(rule, client);
+    const way = isLift ? "unban" : isAutomatic ? "exceed" : pick(ways);
+    const isShort = way === "exceed" || (way !== "import" && !bans.has(id) && random() < 0.4);
+    steps.push(`${way} ${id}${isShort && !isLift ? " for 2h" : ""}`);
+    shortBans.delete(id);
+    automaticBans.delete(id);
     if (!isLift) {
       bans.add(id);
+      if (isShort) shortBans.add(id);
+      const hours = isShort ? 2 : 7 * 24;
       if (way === "import") {
         const send = () => http(way, { blocks: [{ rule, key, until: "forever" }] });
         if ((await send()).imported === 1) return;
@@ -79,9 +102,19 @@ it.each(listSeeds(cases(12)))("a client has one status, with SEED=%i", async (se
         check("a failed import", heal, true);
         heal?.();
         check(way, (await send()).imported, true);
+      } else if (way === "exceed") {
+        // Only a reachable owner bans a client.
+        heal?.();
+        automaticBans.add(id);
+        for (let sent = 0; sent < 12; sent += 1) await operator.fetch("/login", buildRequest(client));
       } else if (way === "block")
-        check(way, showsBan((await http(way, { rule, key, seconds: 86_400 })).accounts), true);
-      else check(way, (await code("block", rule, key, "2d", { network: key.includes("/") })).reason, true);
+        check(way, showsBan((await http(way, { rule, key, seconds: hours * 3_600 })).accounts), true);
+      else
+        check(
+          way,
+          (await code("block", rule, key, `${hours}h`, { network: key.includes("/") })).reason,
+          true,
+        );
       return;
     }
     bans.delete(id);
@@ -111,10 +144,14 @@ it.each(listSeeds(cases(12)))("a client has one status, with SEED=%i", async (se
         expected,
       );
       for (const isolate of [pop, site.startIsolate("ORD")])
-        check(`/${rule}`, (await isolate.fetch(`/${rule}`, { ip: client.address })).status === 429, expected);
+        check(`/${rule}`, (await isolate.fetch(`/${rule}`, buildRequest(client))).status === 429, expected);
     }
     const { blocks } = await http("blocks");
-    check("the list of bans", blocks.length, bans.size > 0);
+    check(
+      "the list of manual bans",
+      blocks.length,
+      [...bans].some((id) => !automaticBans.has(id)),
+    );
     await wait(40);
     const { claims } = await http("claims");
     for (const rule of NAMES) {
@@ -132,6 +169,13 @@ it.each(listSeeds(cases(12)))("a client has one status, with SEED=%i", async (se
       check("a bystander", (await pop.fetch("/web", { ip: "192.0.2.1" })).status !== 200, false);
       await site.advance(SECOND);
     }
+  }
+
+  async function expire(): Promise<void> {
+    steps.push("three hours pass");
+    await site.advance(3 * HOUR);
+    for (const id of shortBans) bans.delete(id);
+    shortBans.clear();
   }
 
   const FAULTS = {
@@ -156,6 +200,7 @@ it.each(listSeeds(cases(12)))("a client has one status, with SEED=%i", async (se
     const heal = inject();
     await change(client, heal);
     heal?.();
+    if (random() < 0.15) await expire();
     await wait(name === "none" ? 10 : 70);
     await compare(client);
   }
