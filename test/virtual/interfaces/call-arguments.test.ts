@@ -124,6 +124,28 @@ describe.each(CODE_WAYS)("%s", (way) => {
     expect(await code("reserve", "api", "bob", options)).toMatchObject({ remaining });
   });
 
+  it.each([{}, { cost: 2 }])("a refund with %j returns nothing for an allow-listed request", async (cost) => {
+    const { isolate, code } = await start(way, { ...DAILY, allow: ["192.0.2.1"] });
+    const options = { ...cost, request: isolate.createRequest("/", { ip: "192.0.2.1" }) };
+    await code("limit", "api", "ann", { cost: 10 });
+    await code("limit", "api", "ann", options);
+    await code("refund", "api", "ann", options);
+    expect(await code("peek", "api", "ann")).toMatchObject({ remaining: 90 });
+  });
+
+  it.each([{}, { idempotencyKey: "job-1" }])(
+    "a refund with %j reaches each plan that a method override was counted under",
+    async (options) => {
+      const { isolate, code } = await start(way, { ...DAILY, limits: { by: "method", POST: 20, DELETE: 5 } });
+      const headers = { "X-HTTP-Method-Override": "DELETE" };
+      const request = isolate.createRequest("/", { method: "POST", headers });
+      await code("limit", "api", "ann", { request });
+      await code("refund", "api", "ann", { ...options, request });
+      expect(await code("peek", "api", "ann", { plan: "POST" })).toMatchObject({ remaining: 20 });
+      expect(await code("peek", "api", "ann", { plan: "DELETE" })).toMatchObject({ remaining: 5 });
+    },
+  );
+
   it("a call with a window is billed once under a rule with a candidate", async () => {
     const candidate = { limit: 50, window: "1h" };
     const { code, getUsage } = await start(way, { ...DAILY, usage: true, candidate });
