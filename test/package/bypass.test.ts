@@ -46,9 +46,8 @@ async function checkSite(site: Site, testCase: Case, state: State, seed: number)
   }
 
   // A banned client has quota left, so that only the ban stops it.
-  if (state === "banned") await site.call("reset", CLIENT_IP);
   const served = [await send(ordinary)];
-  if (state === "banned") await site.call("block", CLIENT_IP, "1h");
+  if (state === "banned") await site.ban(CLIENT_IP);
   else {
     // A disconnect must not return the quota of work that has begun. A closed WebSocket rightly frees its slot.
     if (served[0]?.status !== 101) served.push(await send({ ...ordinary, disconnects: "during-work" }));
@@ -90,21 +89,22 @@ function describeCase(title: string, program: Program, testCase: Case): void {
   const setups: Setup[] = testCase.embeddedOnly ? ["embedded"] : ["embedded", "connectLimiter"];
   const states: State[] = testCase.withoutBan ? ["limited"] : ["limited", "banned"];
 
-  describe(title, () => {
-    let deployment: Deployment;
-    beforeAll(async () => {
-      deployment = await deploy(program, testCase);
-    });
-    afterAll(() => deployment?.stop());
+  // Each state gets new counters, because the variations can use up a sample's other rules.
+  for (const state of states)
+    describe(title, () => {
+      let deployment: Deployment;
+      beforeAll(async () => {
+        deployment = await deploy(program, testCase);
+      });
+      afterAll(() => deployment?.stop());
 
-    for (const setup of setups)
-      for (const state of states)
+      for (const setup of setups)
         it(`does no work for a ${state} client (${setup})`, async ({ onTestFailed }) => {
           onTestFailed(() => console.log(deployment.logs.slice(-10).join("\n")));
           await checkSite(deployment.getSite(setup), testCase, state, seedFor(SEED, title + setup + state));
           expect(deployment.logs.filter((line) => /limiter-fault|bad-config/.test(line))).toEqual([]);
         });
-  });
+    });
 }
 
 it("every complete sample and example has a case in bypass/sample-cases.ts", () => {

@@ -23,8 +23,8 @@ export interface Exchange {
 
 export interface Site {
   send(request: RawRequest, ip: string): Promise<Exchange>;
-  /** Calls the limiter for the case's rule and key, or for this IP address if the case has no key. */
-  call(method: "reset" | "block", ip: string, ...args: unknown[]): Promise<void>;
+  /** Bans the case's key under its rule, or this IP address if the case has no key. */
+  ban(ip: string): Promise<void>;
   /** Waits until all earlier output of the Worker has arrived. */
   flush(): Promise<void>;
 }
@@ -169,7 +169,7 @@ function connectSite(port: number, probe: EventEmitter, { rule, key }: Case): Si
   }
   return {
     send,
-    call: (method, ip, ...args) => runCommand({ method, rule, key, args }, ip),
+    ban: (ip) => runCommand({ rule, key }, ip),
     async flush() {
       const echo = randomUUID();
       await Promise.all([once(probe, echo), runCommand({ echo })]);
