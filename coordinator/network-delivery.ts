@@ -2,13 +2,14 @@
 import { getHub } from "../platform/hub.ts";
 import { withTimeout } from "../platform/timer.ts";
 import { REGIONS } from "../shared/places/region.ts";
-import type {
-  NetworkBan,
-  NetworkChange,
-  NetworkCommand,
-  NetworkList,
-  NetworkReply,
-  NetworkResult,
+import {
+  listChangedBans,
+  type NetworkBan,
+  type NetworkChange,
+  type NetworkCommand,
+  type NetworkList,
+  type NetworkReply,
+  type NetworkResult,
 } from "../shared/protocol/network-bans.ts";
 import { getRedeliveryDelay } from "../shared/retry-policy.ts";
 import { after, type EpochMs, epochMs } from "../shared/time.ts";
@@ -68,7 +69,7 @@ export class NetworkDelivery {
     const now = epochMs(Date.now());
     const { id } = this.#store.getList(now);
     const { results, evicted, free } = this.#store.execute(commands, callId, now);
-    const changed = results.flatMap(({ ban }, index) => (ban && commands[index]?.kind !== "read" ? ban : []));
+    const changed = listChangedBans(commands, results);
     if (changed.length === 0) return { results, free, missed: [] };
     await this.#commits.add([id]);
     return {

@@ -2,7 +2,7 @@
 
 /** The limits that `npm run bundle` enforces, just above the measured sizes. Lower them as the code shrinks. */
 export const GZIP_KIB_MAX = {
-  init: { minified: 193, default: 245.5 },
+  init: { minified: 192, default: 245 },
   separate: { minified: 148.5, default: 188 },
   client: 9.5,
   proxy: 254,

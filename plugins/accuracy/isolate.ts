@@ -5,6 +5,7 @@ import type { OutboxChannel } from "../../worker/engine/hub/outbox.ts";
 import type { BuiltInPlugin } from "../../worker/engine/plugin.ts";
 import type { IsolateHooks, IsolateHost, PluginDefinition } from "../../worker/engine/plugin-hooks.ts";
 import { createSender } from "../common/channel-sender.ts";
+import { buildAuditEvent } from "./logic/audit-event.ts";
 import { AuditSelection } from "./logic/audit-selection.ts";
 import { Observations } from "./logic/observations.ts";
 import { getAuditorName } from "./logic/report.ts";
@@ -22,7 +23,8 @@ function attach({ env, isolate, clients: { rules }, secrets }: IsolateHost): Iso
   return {
     channel,
     audit: {
-      isAudited: (hi, lo) => auditedKeys.has(hi, lo),
+      getEvent: (part, isDenied, now) =>
+        auditedKeys.has(part.hi, part.lo) ? buildAuditEvent(part, isDenied, now) : undefined,
       record: (event) => observations.record(event),
     },
   };

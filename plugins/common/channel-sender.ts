@@ -26,6 +26,19 @@ class ChannelSender implements OutboxSender {
     this.#channels = channels;
   }
 
+  getSource(): string | undefined {
+    return this.#channels.find(({ getSource }) => getSource !== undefined)?.getSource?.();
+  }
+
+  setReportInterval(intervalMs: DurationMs): void {
+    const { turns } = this.scheduler;
+    if (intervalMs !== turns.intervalMs) turns.update(intervalMs, Math.random());
+  }
+
+  onHubChange(): void {
+    for (const { topic } of this.#channels) topic.onHubChange?.();
+  }
+
   sendDue(session: FlushSession, hasHub: boolean, now: EpochMs): void {
     for (const message of this.scheduler.takeDue(now, hasHub)) this.#send(message, session);
   }

@@ -6,6 +6,7 @@
 import * as v from "valibot";
 import { isTable } from "../../shared/rules/rule-schema.ts";
 import { FIELDS, type FieldDoc } from "./fields.ts";
+import { findKeywords, type Keywords, type Validator } from "./keywords.ts";
 
 /** A JSON Schema. Only the keywords that the generators read have a type. */
 export interface Schema {
@@ -33,17 +34,22 @@ export const flattenAlternatives = (schema: Schema): readonly Schema[] =>
   schema.anyOf?.flatMap(flattenAlternatives) ?? [schema];
 
 /** A valibot schema or action. Which of the properties it has depends on its `type`. */
-interface Step {
-  readonly kind: "schema" | "validation" | "transformation" | "metadata";
+interface Step extends Validator {
+  readonly kind: "schema" | "validation" | "transformation";
   readonly type: string;
   readonly pipe?: readonly Step[];
   readonly wrapped: Step;
   readonly item: Step;
   readonly entries: Readonly<Record<string, Step>>;
   readonly options: readonly Step[];
+  readonly getter: (input: unknown) => Step;
   readonly literal: unknown;
   readonly requirement: unknown;
-  readonly metadata: Schema;
+}
+
+interface KeywordStep {
+  readonly kind: "keywords";
+  readonly keywords: Keywords;
 }
 
 const DOCS = new Map<unknown, FieldDoc>(FIELDS.map((doc) => [doc.definition, doc]));
@@ -58,10 +64,10 @@ function convert(schema: Step, parent?: FieldDoc): Schema {
   let isTransformed = false;
   for (const step of flattenPipe(schema)) {
     if (step.kind === "transformation") isTransformed = true;
-    else if (step.kind === "metadata")
+    else if (step.kind === "keywords")
       result = {
-        ...(step.metadata.anyOf === undefined && result),
-        ...(convertNested(step.metadata) as Schema),
+        ...(step.keywords.anyOf === undefined && result),
+        ...(convertNested(step.keywords) as Schema),
       };
     else if (!isTransformed)
       result = {
@@ -72,9 +78,14 @@ function convert(schema: Step, parent?: FieldDoc): Schema {
   return { ...describe(doc), ...result };
 }
 
-const flattenPipe = (step: Step): readonly Step[] => step.pipe?.flatMap(flattenPipe) ?? [step];
+/** Lists the steps in order. The keywords of a validator follow its own steps. */
+function flattenPipe(step: Step): readonly (Step | KeywordStep)[] {
+  const steps = step.pipe?.flatMap(flattenPipe) ?? [step];
+  const keywords = findKeywords(step);
+  return keywords === undefined ? steps : [...steps, { kind: "keywords", keywords }];
+}
 
-/** Converts the validators inside the keywords given to `jsonSchema`. */
+/** Converts the validators inside the keywords of keywords.ts. */
 function convertNested(value: unknown): unknown {
   if (Array.isArray(value)) return value.map(convertNested);
   if (!isTable(value)) return value;
@@ -117,8 +128,12 @@ function convertType(schema: Step, field: FieldDoc | undefined): Schema {
       return { type: "array", items: convert(schema.item) };
     case "union":
       return { anyOf: schema.options.map((option) => convert(option, field)) };
-    case "variant":
-      return { anyOf: schema.options.map((option) => convertVariant(option, field)) };
+    // A table whose fields depend on its `kind`.
+    case "lazy": {
+      const kinds = (field?.definition.fields?.kind as Step | undefined)?.options;
+      if (kinds === undefined) throw new Error('convertType needs the field "kind" to translate "lazy"');
+      return { anyOf: kinds.map((kind) => convertVariant(schema.getter({ kind }), field)) };
+    }
     case "object":
     case "strict_object": {
       const { entries } = schema;
@@ -167,7 +182,7 @@ function convertValidation({ type, requirement }: Step, earlier: Schema): Schema
         throw new Error(`${requirement}: a JSON Schema has only one pattern for each value, without flags`);
       return { pattern: source };
     }
-    // Only a `jsonSchema` step beside it translates a check.
+    // Only an entry in keywords.ts translates a check.
     case "check":
       return {};
     default:

@@ -3,7 +3,7 @@
  * credits. The data is usage that has not been billed, and it survives a rollback to version 0.2.0 this way.
  */
 import { after, type DurationMs, durationMs, type EpochMs, later, NEVER } from "../time.ts";
-import type { Account, IdempotencyRecord } from "./account.ts";
+import { type Account, type IdempotencyRecord, takeRecord } from "./account.ts";
 
 const RECORD_ID = "plugin";
 
@@ -23,12 +23,10 @@ export function appendPluginRecord(
 
 /** Moves the data from a decoded account's records to its field `pluginData`. */
 export function extractPluginRecord(account: Account): void {
-  const { idempotency = [] } = account;
-  const record = idempotency.find(([id]) => id === RECORD_ID);
+  const record = takeRecord(account, RECORD_ID);
   if (record === undefined) return;
-  account.idempotency = idempotency.length > 1 ? idempotency.filter((other) => other !== record) : undefined;
   try {
-    account.pluginData = JSON.parse(record[1]);
+    account.pluginData = JSON.parse(record);
   } catch {
     // The counter is still valid. Collectors log the missing usage.
   }

@@ -82,6 +82,13 @@ export interface NetworkResult {
   readonly found: boolean;
 }
 
+/** Returns the bans that the commands have changed. */
+export const listChangedBans = (
+  commands: readonly NetworkCommand[],
+  results: readonly NetworkResult[],
+): readonly NetworkBan[] =>
+  results.flatMap(({ ban }, index) => (ban && commands[index]?.kind !== "read" ? ban : []));
+
 /** All bans in force, as isolates receive them. An empty list has the id "". */
 export interface NetworkList {
   readonly id: string;

@@ -14,9 +14,12 @@ const SCHEMES = new Map(
     "SCRAM-SHA-1 SCRAM-SHA-256 SharedKey SSWS Token vapid",
   ).map((scheme) => [scheme.toLowerCase(), scheme]),
 );
+/** A character of a token (RFC 9110 §5.6.2). Tokens need no escapes in a string of RFC 9651. */
+export const TOKEN_CHARACTER = "[!#$%&'*+\\-.^_`|~0-9A-Za-z]";
+export const TOKEN = new RegExp(`^${TOKEN_CHARACTER}+$`);
 const BLANK = /[ \t]/;
 /** A scheme with the whitespace after it (RFC 9110 §11.4). */
-const SCHEME = /^([!#$%&'*+\-.^_`|~0-9A-Za-z]+)[ \t]+(?=[^ \t])/;
+const SCHEME = new RegExp(`^(${TOKEN_CHARACTER}+)[ \\t]+(?=[^ \\t])`);
 /** `Authorization`, `Proxy-Authorization`, and the names that proxies use instead. */
 const AUTHORIZATION = /(?:^|-)authorization$/;
 /** A signed token in three parts (RFC 7515 §7.1). The first part is JSON and begins with `{"`. */

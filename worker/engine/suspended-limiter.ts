@@ -1,7 +1,7 @@
 /** Stands in for the limiter of a new isolate that cannot read its secrets from the Secrets Store. */
 
 import type { Decision } from "../../shared/isolate/decision.ts";
-import { createUnavailable } from "../../shared/isolate/request-decider.ts";
+import { rejectIfFailsClosed } from "../../shared/isolate/request-decider.ts";
 import type { RuleSet } from "../../shared/rules/rule-set.ts";
 import type { EpochMs } from "../../shared/time.ts";
 import { Limiter } from "./limiter.ts";
@@ -13,12 +13,7 @@ import { Limiter } from "./limiter.ts";
 export class SuspendedLimiter extends Limiter {
   override keepHubConnected(): void {}
 
-  protected override runPipeline(
-    { enforced }: RuleSet,
-    _requested: unknown,
-    now: EpochMs,
-  ): Decision | undefined {
-    const rule = enforced.find(({ onFailure }) => onFailure === "closed");
-    return rule && createUnavailable(rule, now);
+  protected override runPipeline(set: RuleSet, _requested: unknown, now: EpochMs): Decision | undefined {
+    return rejectIfFailsClosed(set, now);
   }
 }

@@ -6,6 +6,7 @@ import { REGIONS, type Region } from "../../shared/places/region.ts";
 import type { CommandAction, CommandResult } from "../../shared/protocol/commands.ts";
 import {
   isNetworkHash,
+  listChangedBans,
   NETWORK_BANS_MAX,
   NETWORK_BANS_RESERVE,
   NETWORK_HASH_SUFFIX,
@@ -132,7 +133,7 @@ async function commandOlderHubs(
   const results: readonly NetworkResult[] = await getHub(env, region).changeNetworks(
     commands.map(({ kind, ...fields }) => ({ until: 0, keepsLonger: kind === "read", ...fields })),
   );
-  const copies = results.flatMap(({ ban }, index) => (ban && commands[index]?.kind !== "read" ? ban : []));
+  const copies = listChangedBans(commands, results);
   if (copies.length > 0) await Promise.all(REGIONS.map((other) => getHub(env, other).changeNetworks(copies)));
   return { results, missed: [] };
 }

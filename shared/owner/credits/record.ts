@@ -9,7 +9,7 @@ import { tryParseJson } from "../../json.ts";
 import { lotsSchema } from "../../protocol/credits.ts";
 import { count } from "../../protocol/fields.ts";
 import { later, NEVER } from "../../time.ts";
-import { type Account, getIdempotencyExpiry, type IdempotencyRecord } from "../account.ts";
+import { type Account, getIdempotencyExpiry, type IdempotencyRecord, takeRecord } from "../account.ts";
 import { deposit } from "./balance.ts";
 import { acceptCounter, getCreditsExpiry } from "./credits.ts";
 import { addHeldCredits } from "./holds.ts";
@@ -71,13 +71,11 @@ export function appendCreditRecord(
  *   costs no credits.
  */
 export function extractCreditRecord(account: Account, isCharged: boolean): boolean {
-  const { idempotency = [] } = account;
-  const record = idempotency.find(([id]) => id === RECORD_ID);
+  const record = takeRecord(account, RECORD_ID);
   if (record === undefined) return true;
-  const parsed = v.safeParse(recordSchema, tryParseJson(record[1]));
+  const parsed = v.safeParse(recordSchema, tryParseJson(record));
   if (!parsed.success) return false;
   restoreCredits(account, parsed.output);
-  account.idempotency = idempotency.length > 1 ? idempotency.filter((other) => other !== record) : undefined;
   if (!isCharged) acceptCounter(account, false);
   return true;
 }

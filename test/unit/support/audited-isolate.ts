@@ -1,6 +1,7 @@
 /** An isolate in the simulator's world that returns the audit and spread samples of each request. */
 
 import { once } from "../../../cli/traffic/replay/scheduler.ts";
+import { buildAuditEvent } from "../../../plugins/accuracy/logic/audit-event.ts";
 import type { Decision } from "../../../shared/isolate/decision.ts";
 import {
   RequestDecider,
@@ -28,7 +29,10 @@ export class AuditedIsolate {
   constructor(
     world: World,
     place = 0,
-    options: Partial<RequestDeciderOptions> = {},
+    {
+      isAudited = () => true,
+      ...options
+    }: Partial<RequestDeciderOptions> & { isAudited?: (hi: number) => boolean } = {},
     isolateOptions: Partial<IsolateOptions> = {},
   ) {
     this.#world = world;
@@ -36,7 +40,7 @@ export class AuditedIsolate {
     this.isolate.listen();
     this.#requests = new RequestDecider(this.isolate.clients, {
       enforce: true,
-      isAudited: () => true,
+      getAuditEvent: (part, ...rest) => (isAudited(part.hi) ? buildAuditEvent(part, ...rest) : undefined),
       ...options,
     });
   }

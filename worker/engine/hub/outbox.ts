@@ -60,6 +60,9 @@ export interface OutboxChannel<Message extends OutboundMessage = OutboundMessage
 
 export interface OutboxSender {
   readonly scheduler: FlushScheduler;
+  getSource(): string | undefined;
+  setReportInterval(intervalMs: DurationMs): void;
+  onHubChange(): void;
   /** @param hasHub false if the isolate has never listened to a hub */
   sendDue(session: FlushSession, hasHub: boolean, now: EpochMs): void;
   /** Handles a text message from the hub's WebSocket. */
@@ -86,7 +89,6 @@ export const isCancelled = ({ aliveAt }: FlushSession, now: EpochMs): boolean =>
   now - aliveAt > LIVENESS_TIMEOUT;
 
 export class Outbox {
-  readonly #channels: readonly OutboxChannel[];
   /** `undefined` without channels. Sessions still run then, because the hub's connection relies on their polls. */
   readonly #sender: OutboxSender | undefined;
   /** The hub of this isolate, once it listens to one. */
@@ -100,19 +102,17 @@ export class Outbox {
 
   /** @param channels the channels of the plug-ins */
   constructor(channels: readonly OutboxChannel[]) {
-    this.#channels = channels;
     this.#sender = channels[0]?.createSender(channels);
   }
 
   /** The id by which the hub finds its last receipt. It is empty if no channel gets receipts. */
   get source(): string {
-    return this.#channels.find(({ getSource }) => getSource !== undefined)?.getSource?.() ?? "";
+    return this.#sender?.getSource() ?? "";
   }
 
   /** Sets the time between this isolate's turns to report. With 0, it may report at every poll. */
   setReportInterval(intervalMs: DurationMs): void {
-    const turns = this.#sender?.scheduler.turns;
-    if (turns !== undefined && intervalMs !== turns.intervalMs) turns.update(intervalMs, Math.random());
+    this.#sender?.setReportInterval(intervalMs);
   }
 
   /**
@@ -125,8 +125,7 @@ export class Outbox {
     ctx: WaitUntilContext,
     brief: boolean = false,
   ): FlushSession {
-    if (this.#hub !== undefined && this.#hub !== hub)
-      for (const { topic } of this.#channels) topic.onHubChange?.();
+    if (this.#hub !== undefined && this.#hub !== hub) this.#sender?.onHubChange();
     this.#hub = hub;
     return this.#startSession(hub, endsAt, now, ctx, brief);
   }

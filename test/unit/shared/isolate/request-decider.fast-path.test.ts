@@ -2,8 +2,10 @@
  * Unclaimed clients have only an entry in the client table, and take a fast path. Other clients also have a
  * full record. Both paths must produce the same decisions and quotas under every rule.
  */
+
 import fc from "fast-check";
 import { expect, it } from "vitest";
+import { buildAuditEvent } from "../../../../plugins/accuracy/logic/audit-event.ts";
 import type { Decision, Quota } from "../../../../shared/isolate/decision.ts";
 import { type Meter, RequestDecider } from "../../../../shared/isolate/request-decider.ts";
 import { getTagAt, listClientStates } from "../../../../shared/isolate/view.ts";
@@ -153,7 +155,7 @@ it("the fast path produces the same decisions, usage and spread samples as the a
     const meter: Meter = { count, getUser: () => ({}), add: () => undefined };
     const requests = new RequestDecider(world.node(0).clients, {
       enforce: true,
-      isAudited: () => isAudited,
+      getAuditEvent: isAudited ? buildAuditEvent : () => undefined,
       meter,
     });
     const decisions = Array.from({ length: 500 }, (_, n) =>

@@ -1,5 +1,7 @@
 /** Rules that depend on the response: a request reserves its cost, and the response determines the charge. */
+
 import { describe, expect, it } from "vitest";
+import { buildAuditEvent } from "../../../../plugins/accuracy/logic/audit-event.ts";
 import type { Decision } from "../../../../shared/isolate/decision.ts";
 import { type Meter, RequestDecider } from "../../../../shared/isolate/request-decider.ts";
 import { RESPONSE_TIME_MAX } from "../../../../shared/rules/response-cost.ts";
@@ -254,7 +256,10 @@ it.each([
   "produces audit events only if the response does not matter: a rule that charges requests %s",
   (_, fields, samples) => {
     const world = new ManualWorld({ rules: createRules({ limit: 5, threshold: 6, ...fields }) });
-    const requests = new RequestDecider(world.node(0).clients, { enforce: true, isAudited: () => true });
+    const requests = new RequestDecider(world.node(0).clients, {
+      enforce: true,
+      getAuditEvent: buildAuditEvent,
+    });
     const set = RuleSet.empty(world.rules).withRule(0);
     const charged = { getKey: () => "ip=c", getCost: () => 1 };
     for (let times = 0; times < 6; times += 1) {
