@@ -67,7 +67,7 @@ const inNode = { experimental: { viteModuleRunner: false, nodeLoader: false } };
 /** Collects garbage less often. Each core already runs a test process, so the collector's own threads would only compete. */
 const GC_FLAGS = ["--min-semi-space-size=64", "--initial-old-space-size=512", "--single-threaded-gc"];
 
-/** These only stop tests that hang. In CI, the full run gets only the CPU time that other tests leave. */
+/** These only stop tests that hang. A full run has ten times as many cases. */
 const cpuBoundTimeouts = isFull ? { testTimeout: 900_000, hookTimeout: 900_000 } : { testTimeout: 120_000 };
 
 /** Options for tests over HTTP. Their files share a process and its connections. */

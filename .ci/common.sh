@@ -22,32 +22,8 @@ step() {
 }
 durations=
 
-# Runs a command at a low priority. It gets its own process group, so that `finish` can end all of it.
-start_in_background() {
-  background_log=$(mktemp)
-  set -m
-  nice -n 10 "$@" </dev/null >"$background_log" 2>&1 &
-  background_pid=$!
-  set +m
-}
-background_pid=
-
-# Prints the background command's output, and returns its status.
-wait_for_background() {
-  local status=0
-  wait "$background_pid" || status=$?
-  background_pid=
-  cat "$background_log"
-  rm "$background_log"
-  return "$status"
-}
-
 finish() {
   local status=$?
-  if [ -n "$background_pid" ]; then
-    kill -- "-$background_pid" 2>/dev/null || true
-    rm -f "$background_log"
-  fi
   printf '\n%s%5d s  in total\n' "$durations" "$SECONDS"
   [ "$status" = 0 ] || echo "FAILED: $current_step" >&2
 }

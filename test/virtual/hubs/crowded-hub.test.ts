@@ -8,11 +8,7 @@ it.each<CrowdCase>([
   { isolates: 3_000, scale: 25 },
   { isolates: 1_000, scale: 25, hasDashboard: true, recordsUsage: true },
   { isolates: 7_000, scale: 50, isTooLarge: true },
-])(
-  "a hub serves its isolates, or logs that it cannot: %j",
-  async (crowd) => {
-    const result = await measureCrowd(crowd);
-    expect(listGoals("", crowd, result).filter(({ met }) => !met)).toEqual([]);
-  },
-  120_000,
-);
+])("a hub serves its isolates, or logs that it cannot: %j", async (crowd) => {
+  const result = await measureCrowd(crowd);
+  expect(listGoals("", crowd, result).filter(({ met }) => !met)).toEqual([]);
+});

@@ -14,17 +14,13 @@ it.each<[Omit<Application, "api">, number]>([
   [{ rule: { limit: 60, window: "1m" } }, 0.75],
   [{ rule: { limit: 100, window: "15m" } }, 1.1],
   [{ rule: { limit: 60, window: "1m" }, secondRule: { limit: 100, window: "1m" } }, 1.1],
-])(
-  "the hubs serve 100,000 users of %j, at up to %d times the plain object's bill",
-  async (rules, ratio) => {
-    const workload = buildOrdinaryUsers(rules, 20);
-    const bill = await measureBill(onecount, workload);
-    expect(bill.allowed).toBe(bill.requests);
-    expect(100_000 * getAnnouncementRate(workload, bill)).toBeLessThan(500);
-    expect(bill.usdPerMillion / (await measureBill(PLAIN, workload)).usdPerMillion).toBeLessThan(ratio);
-  },
-  120_000,
-);
+])("the hubs serve 100,000 users of %j, at up to %d times the plain object's bill", async (rules, ratio) => {
+  const workload = buildOrdinaryUsers(rules, 20);
+  const bill = await measureBill(onecount, workload);
+  expect(bill.allowed).toBe(bill.requests);
+  expect(100_000 * getAnnouncementRate(workload, bill)).toBeLessThan(500);
+  expect(bill.usdPerMillion / (await measureBill(PLAIN, workload)).usdPerMillion).toBeLessThan(ratio);
+});
 
 it.each([
   [100, "24h", cases(11)],
@@ -49,5 +45,4 @@ it.each([
     }
     expect(allowed).toBe(limit);
   },
-  120_000,
 );

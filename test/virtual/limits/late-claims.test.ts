@@ -55,14 +55,10 @@ it.each<[Case, number]>([
   [{ alone: 70, spread: 200, others: "new", fromCode: true, threshold: 4 }, LIMIT],
   [{ alone: 70, spread: 300, others: "quiet" }, 200],
   [{ alone: 101, spread: 300, others: "quiet" }, LIMIT + ISOLATES],
-])(
-  "a client that spreads out (%j) gets at most %i",
-  async (traffic, most) => {
-    const allowed = [];
-    for (const seed of listSeeds(1)) allowed.push(await countAllowed(traffic, seed));
-    console.log(`${JSON.stringify(traffic)}: ${allowed.toSorted((a, b) => a - b).join(", ")} allowed`);
-    expect(Math.min(...allowed)).toBeGreaterThanOrEqual(LIMIT);
-    expect(Math.max(...allowed)).toBeLessThanOrEqual(most);
-  },
-  120_000,
-);
+])("a client that spreads out (%j) gets at most %i", async (traffic, most) => {
+  const allowed = [];
+  for (const seed of listSeeds(1)) allowed.push(await countAllowed(traffic, seed));
+  console.log(`${JSON.stringify(traffic)}: ${allowed.toSorted((a, b) => a - b).join(", ")} allowed`);
+  expect(Math.min(...allowed)).toBeGreaterThanOrEqual(LIMIT);
+  expect(Math.max(...allowed)).toBeLessThanOrEqual(most);
+});

@@ -128,7 +128,6 @@ it.each(CLIENTS)(
       endOnFailure: true,
     });
   },
-  120_000,
 );
 
 it.each([

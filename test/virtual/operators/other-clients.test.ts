@@ -87,7 +87,6 @@ it.each([...COMMAND_NAMES, ...Object.keys(OTHER_COMMANDS), "usage"])(
     );
     await fc.assert(property, { seed: command.length, numRuns: cases(12), endOnFailure: true });
   },
-  120_000,
 );
 
 /** An MD5 digest, or a UUID without hyphens. */
