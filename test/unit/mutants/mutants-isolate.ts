@@ -57,7 +57,7 @@ export const ISOLATE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "a deadline starts when the request arrives",
-    seed: 3,
+    seed: 16,
     trace: "a deadline starts when the lease request is sent",
     edits: [
       edit(

@@ -38,7 +38,7 @@ export const PERIOD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "a request with an anchor uses the local allowance",
-    seed: 4,
+    seed: 80,
     edits: [
       edit("isolate/local-limits.ts", "this.anchored !== undefined || ", ""),
       edit("isolate/lease-balance.ts", "this.#blocks.calendar?.anchor !== undefined", "false"),

@@ -13,7 +13,7 @@ export const SHEDDING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "a hub forgets the claims that are withheld under another hub's cutoff",
-    seed: 48,
+    seed: 62,
     edits: [edit(CLAIM_STORE, "this.#coverCutoff(item.ruleVersion, item.cutoff, now);", "")],
     ...SMALL_HUBS,
   },
