@@ -29,7 +29,28 @@ export interface Tool {
   uploadSecrets(root: string, target: Target, path: string): string;
   /** Returns the arguments with which the tool prints a Worker's secrets as JSON. */
   listSecretsArgs(target: Target): readonly string[];
+  /** The same for the list of its versions. */
+  listVersionsArgs(target: Target): readonly string[];
+  /** The same for its latest version. `lastId` is the id of the last entry in that list. */
+  latestVersionArgs(target: Target, lastId: string): readonly string[];
 }
+
+const listEnvArgs = ({ file, env }: Target): readonly string[] =>
+  env === undefined ? [] : [getTool(file).environmentFlag, env];
+
+const listConfigArgs = (target: Target): readonly string[] => [
+  "--config",
+  target.file,
+  ...listEnvArgs(target),
+];
+
+const listCfVersionArgs = (target: Target, ...command: string[]): readonly string[] => [
+  "workers",
+  "versions",
+  ...command,
+  `--worker-id=${target.workerName}`,
+  ...listEnvArgs(target),
+];
 
 const formatEnvFlag = ({ file, env }: Target): string =>
   env === undefined ? "" : ` ${getTool(file).environmentFlag} ${quoteForShell(env)}`;
@@ -47,13 +68,9 @@ const WRANGLER: Tool = {
     WRANGLER.command(root, target.file, `secret put ${name}`, formatEnvFlag(target)),
   uploadSecrets: (root, target, path) =>
     WRANGLER.command(root, target.file, `secret bulk ${path}`, formatEnvFlag(target)),
-  listSecretsArgs: ({ file, env }) => [
-    "secret",
-    "list",
-    "--config",
-    file,
-    ...(env === undefined ? [] : ["--env", env]),
-  ],
+  listSecretsArgs: (target) => ["secret", "list", ...listConfigArgs(target)],
+  listVersionsArgs: (target) => ["versions", "list", "--json", ...listConfigArgs(target)],
+  latestVersionArgs: (target, lastId) => ["versions", "view", lastId, "--json", ...listConfigArgs(target)],
 };
 
 const CF: Tool = {
@@ -75,13 +92,15 @@ const CF: Tool = {
   putSecret: (_root, { workerName }, name) =>
     `npx cf workers secrets update ${name} --worker ${workerName} --type secret_text --text <value>`,
   uploadSecrets: (root, target, path) => formatDeploy(root, target, ` --secrets-file ${path}`),
-  listSecretsArgs: ({ workerName, env }) => [
+  listSecretsArgs: (target) => [
     "workers",
     "secrets",
     "list",
-    `--worker=${workerName}`,
-    ...(env === undefined ? [] : ["--mode", env]),
+    `--worker=${target.workerName}`,
+    ...listEnvArgs(target),
   ],
+  listVersionsArgs: (target) => listCfVersionArgs(target, "list"),
+  latestVersionArgs: (target) => listCfVersionArgs(target, "get", "latest"),
 };
 
 export const getTool = (file: string): Tool => (isCfConfig(file) ? CF : WRANGLER);

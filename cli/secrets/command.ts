@@ -16,7 +16,7 @@ import { hasSecret } from "../config/worker-config.ts";
 import { findGeneratedConfig, getDefaultConfigFile } from "../config/wrangler-files.ts";
 import { findLimiterConfig, listLimiterServices, tryReadConfigFile } from "../project/workers.ts";
 import { fail, getErrorMessage, parseOptions } from "../terminal/run.ts";
-import { listDeployedSecrets } from "./deployed.ts";
+import { listDeployedSecrets, listDeployedVariables } from "./deployed.ts";
 
 const NAMES: readonly string[] = ["KEY_SECRET", ...API_TOKEN_NAMES];
 
@@ -55,9 +55,11 @@ export function createSecrets(args: string[], usage: string): number {
   requireSameWorker(deployment);
 
   const deployed = listDeployedSecrets(deployment);
+  const needed = names.filter((name) => !deployed?.includes(name) && !hasSecret(deployment, name));
+  if (deployed !== undefined && needed.length > 0) requireUnusedNames(deployment, needed);
   const missing: Record<string, string> = {};
   for (const name of new Set(names)) {
-    if (deployed?.includes(name) || hasSecret(deployment, name)) {
+    if (!needed.includes(name)) {
       console.log(`${workerName} already has ${name}, and keeps it.`);
       continue;
     }
@@ -106,6 +108,15 @@ function requireSameWorker({ file, env, workerName, tool }: Deployment): void {
   if (built !== undefined && built !== workerName)
     fail(
       `the last build deploys to ${quote(built)}, not to ${quote(workerName)}. Pass that build's environment as --env, or build again with the right CLOUDFLARE_ENV`,
+    );
+}
+
+/** Ends the command if a new secret would replace a plain variable, which the list of secrets does not show. */
+function requireUnusedNames(deployment: Deployment, names: readonly string[]): void {
+  const used = listDeployedVariables(deployment).find((name) => names.includes(name));
+  if (used !== undefined)
+    fail(
+      `${deployment.workerName} has ${used} as a variable or binding that is not in ${deployment.file}, and a new secret would replace it. In Cloudflare's dashboard, make it a secret with the same value. Then run this command again`,
     );
 }
 

@@ -11,6 +11,7 @@ import {
   describeSetup,
   expectPrintedDeployments,
   expectSafeDeployment,
+  expectVariableKept,
 } from "../package/printed-deployment.ts";
 import { bin, createProject, onecount, ROOT } from "../package/tools.ts";
 
@@ -79,6 +80,12 @@ describe.runIf(inject("isInstalled"))("cf", { timeout: 600_000 }, () => {
     await expectSafeDeployment(folder, output, name);
     if (command === "init") await runShell(folder, `npx cf workers types && ${bin("tsc")}`);
     expect((await onecount(folder, "init", ...flags.split(" "))).stdout).toContain("Nothing to change");
+  });
+
+  it("a KEY_SECRET that is deployed as a plain variable is not replaced", async () => {
+    const folder = await createWithInit("variable");
+    const { stdout } = await onecount(folder, "init", "--yes");
+    await expectVariableKept(folder, stdout, "variable");
   });
 
   it('the test of "Add your limits" passes after its steps for cf', async () => {

@@ -2,7 +2,11 @@
 import { describe, expect, inject, it } from "vitest";
 import { startAccount } from "../package/cloudflare-api.ts";
 import { runShell } from "../package/init-output.ts";
-import { describeSetup, expectPrintedDeployments } from "../package/printed-deployment.ts";
+import {
+  describeSetup,
+  expectPrintedDeployments,
+  expectVariableKept,
+} from "../package/printed-deployment.ts";
 import { createProject, onecount } from "../package/tools.ts";
 
 const VITE = {
@@ -38,5 +42,6 @@ describe.runIf(inject("isInstalled"))("the printed deployments", { timeout: 600_
     expect(code, stderr).toBe(0);
     const expected = [undefined, "staging"].map((env) => describeSetup("shop", "", env));
     await expectPrintedDeployments(await startAccount(folder), stdout, expected);
+    await expectVariableKept(folder, stdout, "shop-staging");
   });
 });

@@ -37,6 +37,8 @@ interface AccountState {
   readonly uploads: Upload[];
   /** The secrets of each Worker that exists. */
   readonly secrets: Map<string, Record<string, string>>;
+  /** The plain variables that were set in Cloudflare's dashboard, which creates a new version. */
+  readonly variables: Map<string, Record<string, string>>;
 }
 
 export interface Account extends AccountState {
@@ -69,6 +71,20 @@ async function recordUpload({ uploads, secrets }: AccountState, name: string, fo
   secrets.set(name, { ...secrets.get(name), ...Object.fromEntries(added) });
 }
 
+/** Each Worker has two versions. Wrangler reads them under `/scripts/`, and cf under `/workers/`, in another format. */
+function respondForVersions(path: string, variables: Record<string, string> = {}): Response {
+  const isScript = path.includes("/scripts/");
+  const versions = [
+    { id: "newer", metadata: { created_on: "2026-10-02T00:00:00Z" } },
+    { id: "older", metadata: { created_on: "2026-10-01T00:00:00Z" } },
+  ];
+  if (path.endsWith("/versions")) return succeed(isScript ? { items: versions } : versions);
+  const bindings = path.endsWith("/older")
+    ? []
+    : Object.entries(variables).map(([name, text]) => ({ name, type: "plain_text", text }));
+  return succeed(isScript ? { resources: { bindings } } : { bindings });
+}
+
 async function respondForWorkers(state: AccountState, path: string, request: Request): Promise<Response> {
   const [, name] = /\/workers\/(?:scripts|services|workers)\/([^/]+)/.exec(path) ?? [];
   if (name === undefined) return succeed(path.endsWith("/subdomain") ? { subdomain: "example" } : []);
@@ -84,6 +100,8 @@ async function respondForWorkers(state: AccountState, path: string, request: Req
     return request.method === "GET"
       ? succeed(Object.keys(secrets).map((secret) => ({ name: secret, type: "secret_text" })))
       : refuse(405, 10405, "`secret put` could replace a secret, so no printed step may use it.");
+  if (request.method === "GET" && path.includes("/versions"))
+    return respondForVersions(path, state.variables.get(name));
   if (path.includes("/workers/services/"))
     return succeed({
       default_environment: { script: { tag: `tag-${name}`, last_deployed_from: "wrangler" } },
@@ -123,7 +141,7 @@ async function respondForPages(state: AccountState, path: string, request: Reque
 
 /** Starts an account without Workers. Its commands run in `folder`. */
 export async function startAccount(folder: string): Promise<Account> {
-  const state: AccountState = { uploads: [], secrets: new Map() };
+  const state: AccountState = { uploads: [], secrets: new Map(), variables: new Map() };
   const server = createServer(async (incoming, outgoing) => {
     const { method = "GET", headers } = incoming;
     const url = new URL(String(incoming.url), "http://127.0.0.1");

@@ -7,6 +7,7 @@ import { readRepositoryFile } from "./docs.ts";
 import {
   describeSetup,
   expectPrintedDeployments,
+  expectVariableKept,
   listPrintedDeployments,
   type PrintedDeployment,
   readSavedSecret,
@@ -93,6 +94,11 @@ it("an upgrade keeps a secret from `secret put`, whatever the saved file has, an
     ADMIN_TOKEN: expect.stringMatching(/^\w{64}$/),
   });
 });
+
+it("a KEY_SECRET that is a plain variable in Cloudflare's dashboard is not replaced", async () => {
+  const { folder, output } = await setUp("variable", { ...WORKER, keep_vars: true }, "--yes");
+  await expectVariableKept(folder, output, "shop-staging");
+}, 600_000);
 
 it.each([
   ["docs/operations/going-live.md", "hello"],

@@ -85,6 +85,23 @@ export async function expectPrintedDeployments(
   }
 }
 
+/** The last environment's first deployment must stop while its Worker has KEY_SECRET as a plain variable. */
+export async function expectVariableKept(folder: string, output: string, worker: string): Promise<void> {
+  const account = await startAccount(folder);
+  const { first } = listPrintedDeployments(output).at(-1) as PrintedDeployment;
+  account.secrets.set(worker, {});
+  account.variables.set(worker, { KEY_SECRET: "value in use" });
+  const { code, stdout, stderr } = await account.run(first);
+  expect(account.secrets.get(worker)).toEqual({});
+  expect(account.uploads).toEqual([]);
+  expect([code, stderr]).toEqual([1, expect.stringContaining(`${worker} has KEY_SECRET as a variable`)]);
+  expect(stdout + stderr).not.toContain("value in use");
+
+  account.variables.set(worker, { STAGE: "live" });
+  await runStep(account, first);
+  expect(account.secrets.get(worker)).toEqual({ KEY_SECRET: readSavedSecret(account, worker) });
+}
+
 export function readSavedSecret(account: Account, worker: string): string | undefined {
   const saved = readFileSync(join(account.getHome(), `${worker}.secrets`), "utf8").match(
     /(?<=^KEY_SECRET=).+/gm,

@@ -7,11 +7,20 @@ import { CommandOutput, enterProject, write } from "../../temp-project.ts";
 const UPLOAD = "shop.new-secrets.json";
 const CONFIG = { name: "shop", main: "index.js" };
 
-const installWrangler = (output: string, exitCode = 0): void =>
+/** Without `version`, the Worker has no versions. */
+function installWrangler(output: string, exitCode = 0, version?: string): void {
+  const outputs = {
+    "secret list": output,
+    "versions list": version === undefined ? "[]" : '[{ "id": "1" }]',
+    "versions view": version,
+  };
   write({
     "node_modules/wrangler/package.json": {},
-    "node_modules/wrangler/bin/wrangler.js": `console.log(${JSON.stringify(output)}); process.exitCode = ${exitCode};`,
+    "node_modules/wrangler/bin/wrangler.js": `
+      console.log(${JSON.stringify(outputs)}[process.argv.slice(2, 4).join(" ")]);
+      process.exitCode = ${exitCode};`,
   });
+}
 
 function secrets(...args: string[]): CommandOutput {
   const output = new CommandOutput();
@@ -43,6 +52,21 @@ it("leaves out a secret that the configuration provides", () => {
   write({ "wrangler.json": { ...CONFIG, vars: { KEY_SECRET: "plain" } } });
   secrets("KEY_SECRET");
   expect(readUpload()).toEqual({});
+});
+
+it.each([
+  [
+    "has ADMIN_TOKEN as a variable",
+    '{ "resources": { "bindings": [{ "name": "ADMIN_TOKEN", "text": "value in use" }] } }',
+  ],
+  ["cannot list the variables", '{ "resources": { "bindings": { "ADMIN_TOKEN": "value in use" } } }'],
+  ["cannot list the variables", "ADMIN_TOKEN: value in use"],
+])("creates no secret that could replace a variable, and prints no value: %s", (message, version) => {
+  installWrangler("[]", 0, version);
+  const { status, stdout, stderr } = secrets("KEY_SECRET", "ADMIN_TOKEN");
+  expect([status, stderr]).toEqual([1, expect.stringContaining(message)]);
+  expect(stdout + stderr).not.toContain("value in use");
+  expect([UPLOAD, "shop.secrets"].filter(existsSync)).toEqual([]);
 });
 
 it.each<[string, () => unknown]>([
