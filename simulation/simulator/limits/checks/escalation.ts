@@ -7,7 +7,7 @@ import type { GrantReply, LeaseReply, LeaseRequest } from "../../../../shared/pr
 import { isEnforced, type Rule } from "../../../../shared/rules/rule.ts";
 import type { Report } from "../../checks/checker.ts";
 import type { Owner } from "../../owner.ts";
-import { type History, listWaiting } from "../history.ts";
+import { type History, listWaiting, type SentRequest } from "../history.ts";
 import type { Entry, Ledger } from "../ledger.ts";
 import type { Bans } from "./bans.ts";
 import { LimitChecker } from "./checker.ts";
@@ -27,10 +27,21 @@ interface Earned {
   readonly forgottenAt: readonly number[];
 }
 
+/** A reply that rejects a request during a penalty. */
+interface Rejection {
+  readonly sent: SentRequest;
+  readonly reply: GrantReply;
+  readonly penalty: Penalty;
+  /** True if the penalty has the limit and the mode of a request that waited for this reply. */
+  readonly isOwn: boolean;
+}
+
 export class Escalation extends LimitChecker {
   readonly name = "escalation";
   readonly #bans: Bans;
   readonly #last = new Map<Ledger, Earned>();
+  /** Those of the current step. */
+  readonly #rejections: Rejection[] = [];
 
   constructor(history: History, report: Report, bans: Bans) {
     super(history, report);
@@ -41,8 +52,27 @@ export class Escalation extends LimitChecker {
     const { history } = this;
     const sent = history.findSentRequest(leaseRequest);
     if (sent === undefined || reply.kind !== "granted" || reply.seq !== leaseRequest.seq) return;
-    const { penalty, barredMs = 0, retryMs, quota, overrideMs } = reply;
+    const { penalty, retryMs } = reply;
     if (penalty === undefined || !retryMs.some((ms) => ms > 0)) return;
+    const isOwn = listWaiting(sent).some(
+      (one) =>
+        history.oracle.getStatedLimits(sent.ledger, one).includes(penalty.limit) &&
+        (penalty.shadow === true) !== isEnforced(one.rule),
+    );
+    this.#rejections.push({ sent, reply, penalty, isOwn });
+  }
+
+  /** All replies that leave together report a new penalty, so the request that earned it need not get the first one. */
+  override onStep(): void {
+    const rejections = this.#rejections.splice(0);
+    for (const rejection of rejections)
+      if (rejection.isOwn || !rejections.some((other) => other.isOwn && isSamePenalty(rejection, other)))
+        this.#checkRejection(rejection);
+  }
+
+  #checkRejection({ sent, reply, penalty, isOwn }: Rejection): void {
+    const { history } = this;
+    const { barredMs = 0, quota, overrideMs } = reply;
     const { ledger, isolate } = sent;
     const { now } = history;
     const waiting = listWaiting(sent);
@@ -74,7 +104,7 @@ export class Escalation extends LimitChecker {
       [now - SAME_MS, now + SAME_MS].map((at) => getStep(lengths, time - at)),
     );
     const problem =
-      this.#checkEarner(ledger, waiting, penalty) ??
+      this.#checkEarner(ledger, waiting, isOwn) ??
       (!mayBeFirst && last.until > now + SAME_MS ? "during another one" : undefined) ??
       (possibleSteps.includes(step)
         ? undefined
@@ -86,7 +116,7 @@ export class Escalation extends LimitChecker {
   }
 
   /** @param waiting the requests of which one earned the penalty */
-  #checkEarner(ledger: Ledger, waiting: readonly Entry[], penalty: Penalty): string | undefined {
+  #checkEarner(ledger: Ledger, waiting: readonly Entry[], isOwn: boolean): string | undefined {
     const { history } = this;
     const { oracle, now, network } = history;
     const since = now - network.propagationMs;
@@ -95,12 +125,14 @@ export class Escalation extends LimitChecker {
     );
     // The rejected request is among the undecided ones, which count.
     if (!wasFull(history, ledger, limits, 0, since)) return "but was under its limit";
-    const isOwn = (one: Entry): boolean =>
-      oracle.getStatedLimits(ledger, one).includes(penalty.limit) &&
-      (penalty.shadow === true) !== isEnforced(one.rule);
-    return waiting.some(isOwn) ? undefined : "which is not the request's limit or mode";
+    return isOwn ? undefined : "which is not the request's limit or mode";
   }
 }
+
+const isSamePenalty = (a: Rejection, b: Rejection): boolean =>
+  a.sent.ledger === b.sent.ledger &&
+  a.reply.barredMs === b.reply.barredMs &&
+  isDeepStrictEqual(a.penalty, b.penalty);
 
 const getLengths = (rule: Rule | undefined): readonly number[] =>
   rule?.blockFor === undefined ? [] : [rule.blockFor, ...(rule.blockAgain ?? [])];

@@ -6,6 +6,7 @@
 import type { Decision } from "../../../../shared/isolate/decision.ts";
 import type {
   Announcement,
+  GrantReply,
   LeaseReply,
   LeaseRequest,
   LimitStatus,
@@ -32,7 +33,19 @@ export class Fallback extends LimitChecker {
     if (reply.kind !== "granted") return;
     const { quota, topUp, remaining, resetMs } = reply;
     this.#add(isolate, key, (quota?.capacity ?? 0) + (topUp?.amount ?? 0) - remaining, resetMs);
+    this.#addDebt(isolate, key, reply);
     this.#addBlock(isolate, key, reply);
+  }
+
+  /**
+   * A bucket can lack more tokens than its capacity. `remaining` stops at 0, but the time to refill shows them all.
+   * They count only up to the cost that was really allowed.
+   */
+  #addDebt(isolate: Isolate, key: string, { quota, remaining, resetMs }: GrantReply): void {
+    const { algorithm, window } = this.history.shape;
+    if (algorithm !== "token-bucket" || quota === undefined || remaining > 0) return;
+    const allowed = sumCharged(this.history.findLedger(key)?.allowed ?? []);
+    this.#add(isolate, key, Math.min(allowed, (resetMs * quota.limit) / window), resetMs);
   }
 
   override onAnnouncementReceived(isolate: Isolate, announcement: Announcement): void {

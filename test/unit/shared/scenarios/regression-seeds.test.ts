@@ -105,6 +105,8 @@ const LIMIT_WORLDS = [
   [161_690_105, "the local fallback knows that a bucket refilled faster until its override ended"],
   [45_846_221, "a late copy of a replaced lease request does not refill a bucket at its higher limit"],
   [45_847_052, "a late copy of a replaced lease request does not make room for queued requests"],
+  [169_539_394, "of two requests that are rejected together, the one whose rule has block_for earns the ban"],
+  [169_539_939, "the local fallback counts a bucket's debt after the client moves to a higher plan"],
 ] as const;
 
 const BILLING_WORLDS = [
