@@ -210,6 +210,9 @@ export class OwnerCommands {
     const { ticket } = action;
     const nextEvent = new Promise<SlotEvent>((resolve) => this.#slotWaiters.set(ticket, resolve));
     const waiter = this.#slotWaiters.get(ticket);
+    // Another call may have granted the slot while this one awaited its effects.
+    const slot = this.#store.accounts.get(getAccountName(command))?.leases.queue.find(ticket);
+    if (slot !== undefined && slot.heldAt !== NEVER) this.onSlotGranted(ticket);
     const event = await withTimeout(nextEvent, getCallWait(action, reply.result.turn, since));
     // The caller has repeated its call, so the end of this one does not mean that it leaves.
     if (this.#slotWaiters.get(ticket) !== waiter) return reply;

@@ -208,3 +208,25 @@ it("does not queue a ticket again that was settled while its call was waiting fo
   expect((await waiting).turn?.state).toBe("waits");
   expect(await applyCommand(owner, { kind: "peek" })).toMatchObject({ count: 0 });
 });
+
+it("a caller gets a slot that is granted just as it starts to wait", async () => {
+  const [holder, waiter] = ["00000000000000aa", "00000000000000bb"];
+  const minute = durationMs(MINUTE_MS);
+  const acquire = {
+    kind: "acquire",
+    cost: policy.limit,
+    waitedMs: durationMs(0),
+    waitMs: minute,
+    holdMs: minute,
+  } as const;
+  await runInDurableObject(newOwner(), async (instance: KeyOwner, { storage }) => {
+    const send = (action: CommandAction) => instance.command(encodeAction(action));
+    await send({ ...acquire, ticket: holder });
+    const reply = send({ ...acquire, ticket: waiter });
+    await send({ kind: "settle", ticket: holder, cost: 0 });
+    await storage.sync();
+    // This ends the call if it has missed its grant.
+    await send({ kind: "settle", ticket: waiter, cost: 0 });
+    expect(decodeCommandReply(await reply)).toMatchObject({ value: { result: { turn: { state: "held" } } } });
+  });
+});
