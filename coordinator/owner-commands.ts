@@ -76,6 +76,12 @@ export type SurveyTarget = Pick<Command, "rule" | "key"> & Partial<Pick<Command,
 /** What ends a call's wait for a slot before its time runs out. */
 type SlotEvent = "granted" | "settled";
 
+interface SlotDecision {
+  readonly reply: CommandReply;
+  /** Resolves to the reply once the decision's effects have been applied. */
+  readonly applied: Promise<CommandReply>;
+}
+
 /** The owner's accounts, and its access to their rows. */
 interface AccountStore {
   readonly accounts: Accounts;
@@ -190,40 +196,46 @@ export class OwnerCommands {
   async #handleSlotCommand(command: Command, action: QueueAction): Promise<CommandReply> {
     if (action.kind === "acquire" && (action.usage ?? action.slotUsage) && !this.#store.extended)
       this.#plugins.reportMissing("usage");
-    const execute = async (slotAction: QueueAction, now: EpochMs): Promise<CommandReply> => {
+    const execute = (slotAction: QueueAction, now: EpochMs): SlotDecision => {
       this.#store.load([command]);
       const { reply, ...effects } = (this.#store.extended ?? this.#store.accounts).executeCommand(
         { ...command, action: slotAction },
         now,
       );
-      await this.#store.apply(effects, now);
-      return reply;
+      return { reply, applied: this.#store.apply(effects, now).then(() => reply) };
     };
     if (action.kind === "settle" && action.cost !== 0 && command.rule.atOnce !== true)
       await waitForClock(action.sentAt);
     if (action.kind === "settle") this.#slotWaiters.get(action.ticket)?.("settled");
     // `getCallWait` needs the exact time of the decision. In local workerd, the clock may advance between two reads.
     const since = epochMs(Date.now());
-    const reply = await execute(action, since);
+    const { reply, applied } = execute(action, since);
     if (action.kind !== "acquire" || !("result" in reply) || reply.result.turn?.state !== "waits")
-      return reply;
-    const { ticket } = action;
-    const nextEvent = new Promise<SlotEvent>((resolve) => this.#slotWaiters.set(ticket, resolve));
-    const waiter = this.#slotWaiters.get(ticket);
-    // Another call may have granted the slot while this one awaited its effects.
-    const slot = this.#store.accounts.get(getAccountName(command))?.leases.queue.find(ticket);
-    if (slot !== undefined && slot.heldAt !== NEVER) this.onSlotGranted(ticket);
-    const event = await withTimeout(nextEvent, getCallWait(action, reply.result.turn, since));
-    // The caller has repeated its call, so the end of this one does not mean that it leaves.
-    if (this.#slotWaiters.get(ticket) !== waiter) return reply;
-    this.#slotWaiters.delete(ticket);
+      return applied;
+    // The wait must start before any `await`, during which another call could grant or settle the slot.
+    const [event] = await Promise.all([
+      this.#waitForSlot(action.ticket, getCallWait(action, reply.result.turn, since)),
+      applied,
+    ]);
+    // The end of a call that its caller has repeated does not mean that the caller leaves.
+    if (event === "repeated") return reply;
     // Asking again would queue the ticket for a caller that has left, and its slot would be charged.
     if (event === "settled") return reply;
     const now = epochMs(Date.now());
     const poll = buildFinalPoll(action, between(since, now));
     // At the end of its wait, the caller would not poll again.
     if (event === "granted" && action.confirms && (poll.remainingMs ?? 0) > POLL_GRACE) return reply;
-    return execute(poll, now);
+    return execute(poll, now).applied;
+  }
+
+  /** Resolves to "repeated" if a later call has waited for the same ticket, and otherwise to `undefined` on a timeout. */
+  async #waitForSlot(ticket: string, waitMs: DurationMs): Promise<SlotEvent | "repeated" | undefined> {
+    const nextEvent = new Promise<SlotEvent>((resolve) => this.#slotWaiters.set(ticket, resolve));
+    const waiter = this.#slotWaiters.get(ticket);
+    const event = await withTimeout(nextEvent, waitMs);
+    if (this.#slotWaiters.get(ticket) !== waiter) return "repeated";
+    this.#slotWaiters.delete(ticket);
+    return event;
   }
 
   /**

@@ -209,7 +209,7 @@ it("does not queue a ticket again that was settled while its call was waiting fo
   expect(await applyCommand(owner, { kind: "peek" })).toMatchObject({ count: 0 });
 });
 
-it("a caller gets a slot that is granted just as it starts to wait", async () => {
+describe("just as a caller starts to wait for a slot", () => {
   const [holder, waiter] = ["00000000000000aa", "00000000000000bb"];
   const minute = durationMs(MINUTE_MS);
   const acquire = {
@@ -219,14 +219,35 @@ it("a caller gets a slot that is granted just as it starts to wait", async () =>
     waitMs: minute,
     holdMs: minute,
   } as const;
-  await runInDurableObject(newOwner(), async (instance: KeyOwner, { storage }) => {
-    const send = (action: CommandAction) => instance.command(encodeAction(action));
-    await send({ ...acquire, ticket: holder });
-    const reply = send({ ...acquire, ticket: waiter });
-    await send({ kind: "settle", ticket: holder, cost: 0 });
-    await storage.sync();
-    // This ends the call if it has missed its grant.
-    await send({ kind: "settle", ticket: waiter, cost: 0 });
-    expect(decodeCommandReply(await reply)).toMatchObject({ value: { result: { turn: { state: "held" } } } });
+
+  it("a grant reaches the caller", async () => {
+    await runInDurableObject(newOwner(), async (instance: KeyOwner, { storage }) => {
+      const send = (action: CommandAction) => instance.command(encodeAction(action));
+      await send({ ...acquire, ticket: holder });
+      const reply = send({ ...acquire, ticket: waiter });
+      await send({ kind: "settle", ticket: holder, cost: 0 });
+      await storage.sync();
+      // This ends the call if it has missed its grant.
+      await send({ kind: "settle", ticket: waiter, cost: 0 });
+      expect(decodeCommandReply(await reply)).toMatchObject({
+        value: { result: { turn: { state: "held" } } },
+      });
+    });
+  });
+
+  it("a ticket that is settled takes no slot", async () => {
+    await runInDurableObject(newOwner(), async (instance: KeyOwner) => {
+      const send = (action: CommandAction) => instance.command(encodeAction(action));
+      await send({ ...acquire, ticket: holder });
+      const reply = send({ ...acquire, ticket: waiter, waitMs: durationMs(1_000) });
+      await send({ kind: "settle", ticket: waiter, cost: 0 });
+      await send({ kind: "settle", ticket: holder, cost: 0 });
+      expect(decodeCommandReply(await reply)).toMatchObject({
+        value: { result: { turn: { state: "waits" } } },
+      });
+      expect(decodeCommandReply(await send({ kind: "peek" }))).toMatchObject({
+        value: { result: { count: 0 } },
+      });
+    });
   });
 });
