@@ -3,7 +3,7 @@
  *
  * A request takes effect at an unknown moment between its start and its response, and a request without a response may
  * or may not have counted. Each check resolves that doubt in the limiter's favor. A slow machine can therefore hide a
- * violation, but it cannot cause one.
+ * violation. It can also cause a real false rejection, if an isolate returns a revoked lease too late.
  */
 import {
   type Call,
