@@ -24,6 +24,12 @@ const HANDOVER_MS = 100;
 /** Shorter than HANDOVER_MS, so that helpers see every waiting client. */
 const HELPER_POLL_MS = 80;
 
+/**
+ * The platform cancels a request 30 s after its response. A call must start a second earlier, or its reply may be lost,
+ * together with the quota that it grants.
+ */
+const SEND_MAX_MS = 29_000;
+
 /** Pending clients are counted so rarely that it takes at most this many records for each request. */
 const SCANNED_PER_REQUEST = 50;
 
@@ -32,6 +38,8 @@ interface Share {
   /** Unlike `getCallCount`, it includes delayed calls, and the clients of the request's other contexts. */
   calls: number;
   max: number;
+  /** When the request last took on this work. It had not responded by then. */
+  since: number;
   /** The limiters that rely on the remaining calls. */
   readonly users: Set<BackgroundCalls>;
 }
@@ -41,7 +49,7 @@ const shares = new WeakMap<object, Share>();
 function getShare(ctx: WaitUntilContext): Share {
   const request = ctx.request ?? ctx;
   const max = ctx.kind === "other" ? SMALL_SHARE : BACKGROUND_CALLS_MAX;
-  const share = shares.get(request) ?? { calls: 0, max, users: new Set() };
+  const share = shares.get(request) ?? { calls: 0, max, since: Date.now(), users: new Set() };
   shares.set(request, share);
   share.calls = Math.max(share.calls, getCallCount(ctx));
   return share;
@@ -70,6 +78,7 @@ export class BackgroundCalls {
   /** Called when a request opens a connection. */
   onConnecting(ctx: WaitUntilContext): void {
     this.#connected = getShare(ctx);
+    this.#connected.since = Date.now();
     this.#connected.max = BACKGROUND_CALLS_MAX;
     this.#connected.users.add(this);
     this.#requestsUntilScan = 0;
@@ -112,6 +121,7 @@ export class BackgroundCalls {
     if (share === this.#connected || this.#helpers.has(share)) return;
     const stayMs = minMs + overlapMs;
     const endsAt = since + stayMs;
+    share.since = since;
     share.users.add(this);
     this.#helpers.set(share, { replaceAt: since + stayMs / 2, endsAt });
     // The polls are counted, because the clock may be set back.
@@ -162,6 +172,9 @@ export class BackgroundCalls {
   }
 
   #send(client: Client, ctx: WaitUntilContext): void {
-    if (canCall(ctx, epochMs(Date.now())) && this.#waiting.delete(client)) this.#owners.flush(client, ctx);
+    const now = epochMs(Date.now());
+    // Even a late request makes one call, because there may be no other request.
+    const maxMs = Math.max(HANDOVER_MS, getShare(ctx).since + SEND_MAX_MS - now);
+    if (canCall(ctx, now) && this.#waiting.delete(client)) this.#owners.flush(client, ctx, maxMs);
   }
 }

@@ -17,7 +17,7 @@ import {
 import { GRANT_TTL, type LeaseReply } from "../../../shared/protocol/messages.ts";
 import type { SpreadSample } from "../../../shared/protocol/spread-sample.ts";
 import { classifyFailure } from "../../../shared/retry-policy.ts";
-import { between, type DurationMs, durationMs, epochMs } from "../../../shared/time.ts";
+import { between, type DurationMs, durationMs, type EpochMs, epochMs } from "../../../shared/time.ts";
 import { canCall, countCall } from "./call-budget.ts";
 import { isBrief, type WaitUntilContext } from "./wait-until.ts";
 
@@ -80,30 +80,23 @@ export class OwnerTransport {
   /**
    * Sends a lease request to a shared owner, batched with other pending ones. Another request may send the
    * batch and call `deliver` in its own context, so `deliver` may only record the outcome.
+   * @param since the request sends further batches until CONTEXT_MAX after this time
    */
-  sendShared(name: string, pending: LeaseBatchItem, ctx: WaitUntilContext): void {
+  async sendShared(
+    name: string,
+    pending: LeaseBatchItem,
+    ctx: WaitUntilContext,
+    since: EpochMs,
+  ): Promise<void> {
     const route = this.#routes.get(name) ?? new LeaseBatcher();
     this.#routes.set(name, route);
-    const now = epochMs(Date.now());
-    ctx.waitUntil(this.#sendBatches(name, route, pending, between(now, route.enqueue(pending, now)), ctx));
-  }
-
-  /**
-   * Sends the lease request together with all other pending ones, unless another request has done so within
-   * `delayMs`.
-   */
-  async #sendBatches(
-    name: string,
-    route: LeaseBatcher,
-    pending: LeaseBatchItem,
-    delayMs: DurationMs,
-    ctx: WaitUntilContext,
-  ): Promise<void> {
+    let now = epochMs(Date.now());
+    const delayMs = between(now, route.enqueue(pending, now));
     // Yield even without a delay, so that lease requests from the same event join the batch.
     await (delayMs > 0 ? sleep(delayMs) : undefined);
     if (!route.has(pending)) return;
-    const since = epochMs(Date.now());
-    let batch = route.takeBatch(since, since);
+    now = epochMs(Date.now());
+    let batch = route.takeBatch(now, now);
     while (batch !== undefined) {
       const { items, ticket } = batch;
       const outcomes = await this.#call(
@@ -112,7 +105,7 @@ export class OwnerTransport {
         ctx,
       );
       for (const [index, { deliver }] of items.entries()) deliver(outcomes[index] ?? FAILED);
-      const now = epochMs(Date.now());
+      now = epochMs(Date.now());
       // If this request can make no more calls, another takes over: the sender of each pending lease request
       // has its own timer.
       batch = canCall(ctx, now) ? route.takeBatch(since, now, ticket) : undefined;
