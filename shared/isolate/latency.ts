@@ -7,11 +7,11 @@ import type { Rule } from "../rules/rule.ts";
 import { type DurationMs, durationMs } from "../time.ts";
 
 /**
- * The bounds of the automatic deadline. Below 200 ms, a slow write would look like an outage. Above
+ * The bounds of the automatic deadline. Below 260 ms, a slow write would look like an outage. Above
  * 1 s, users notice the delay. The upper bound applies while the round trip is unknown, and also caps
  * round-trip samples.
  */
-export const DEADLINE_AUTO_MIN: DurationMs = durationMs(200);
+export const DEADLINE_AUTO_MIN: DurationMs = durationMs(260);
 export const DEADLINE_AUTO_MAX: DurationMs = durationMs(1_000);
 
 /** The automatic deadline of a client's first call. Cloudflare may have to look up the owner's name worldwide, and create it. */
@@ -25,18 +25,18 @@ export const OWNER_IDLE_MIN: DurationMs = durationMs(8_000);
 
 /**
  * The automatic deadline is 2 × the smoothed round trip plus this slack, which leaves time for a write and
- * one retry.
+ * one retry. It must exceed `REPLY_MARGIN`, so that an owner has more than one round trip to revoke leases.
  */
-const DEADLINE_AUTO_SLACK: DurationMs = durationMs(100);
+const DEADLINE_AUTO_SLACK: DurationMs = durationMs(160);
 
 /** The weight of a new sample in the smoothed round trip: 1/8, as in TCP (RFC 6298). */
 const ROUND_TRIP_WEIGHT: number = 1 / 8;
 
 /**
- * An owner may delay its reply by the deadline minus one round trip, minus this margin for a write and a slower
- * trip. Otherwise ordinary jitter would make a healthy owner look unreachable.
+ * An owner may delay its reply by the deadline minus one round trip, minus this margin for a write and for
+ * jitter in both directions. Otherwise a healthy owner would look unreachable.
  */
-const REPLY_MARGIN: DurationMs = durationMs(70);
+const REPLY_MARGIN: DurationMs = durationMs(130);
 
 /**
  * Returns the smoothed round trip after a reply. An owner that was given time to revoke leases (`patienceMs`)

@@ -279,11 +279,11 @@ describe("a sender", () => {
 });
 
 describe("the deadline for an owner's reply", () => {
-  it("auto: is 2 × the smoothed round trip + 100 ms, between 200 ms and 1 s, and 2 s before the first reply", () => {
+  it("auto: is 2 × the smoothed round trip + 160 ms, between 260 ms and 1 s, and 2 s before the first reply", () => {
     expect(createSender(AUTO).deadline).toBe(2_000);
     expect(createMeasuredSender(AUTO, 5).deadline).toBe(DEADLINE_AUTO_MIN);
-    expect(createMeasuredSender(AUTO, 150).deadline).toBe(400);
-    expect(createMeasuredSender(AUTO, 150, 310).deadline).toBe(440);
+    expect(createMeasuredSender(AUTO, 150).deadline).toBe(460);
+    expect(createMeasuredSender(AUTO, 150, 310).deadline).toBe(500);
     expect(createMeasuredSender(AUTO, 900).deadline).toBe(DEADLINE_AUTO_MAX);
     expect(createMeasuredSender({}, 900).deadline).toBe(200);
   });
@@ -316,11 +316,11 @@ describe("the deadline for an owner's reply", () => {
   it("postpones the retry if the owner was given time to revoke leases", () => {
     const sender = createMeasuredSender(AUTO, 160);
     sender.startCall(T0);
-    expect(sender.getNextActionAt(T0)).toBe(at(420 / 2));
+    expect(sender.getNextActionAt(T0)).toBe(at(480 / 2));
     receiveReply(sender, sender.startCall(T0), 160);
     enqueue(sender, 1, T0);
     const { request } = send(sender, 0);
-    expect(sender.getNextActionAt(at(20))).toBe(at((420 + request.patienceMs) / 2));
+    expect(sender.getNextActionAt(at(20))).toBe(at((480 + request.patienceMs) / 2));
   });
 
   it("gives a shared owner no time to revoke leases, because that would delay other clients", () => {
@@ -336,16 +336,16 @@ describe("the deadline for an owner's reply", () => {
       receiveReply(sender, send(sender, 0), tookMs);
       return sender.deadline;
     };
-    expect([deadlineAfter(400), deadlineAfter(160)]).toEqual([420, 420]);
-    expect(deadlineAfter(80)).toBe(2 * (160 - 80 / 8) + 100);
+    expect([deadlineAfter(400), deadlineAfter(160)]).toEqual([480, 480]);
+    expect(deadlineAfter(80)).toBe(2 * (160 - 80 / 8) + 160);
   });
 
   it("is measured again after a lost lease request, because the latency may have grown", () => {
     const sender = createMeasuredSender(AUTO, 160);
-    sender.markUnreachable("deadline", at(420), 0);
+    sender.markUnreachable("deadline", at(480), 0);
     expect(sender.deadline).toBe(DEADLINE_AUTO_MAX);
     receiveReply(sender, sender.startCall(T0), 400);
-    expect(sender.deadline).toBe(900);
+    expect(sender.deadline).toBe(960);
   });
 });
 

@@ -78,9 +78,9 @@ describe("one client under its limit", () => {
 });
 
 describe("an owner whose latency increases", () => {
-  /** After 5 s, every round trip takes 260 ms longer, which exceeds the initial timeout of 200 ms. */
+  /** After 5 s, every round trip takes 320 ms longer, which exceeds the initial timeout of 260 ms. */
   const simulateDelay = (warmUpMs: number, rate: number): LoadResult =>
-    simulate({ pops: ["LHR"], rate, warmUpMs, measuredMs: 3_000, addedDelay: { atMs: 5_000, ms: 260 } });
+    simulate({ pops: ["LHR"], rate, warmUpMs, measuredMs: 3_000, addedDelay: { atMs: 5_000, ms: 320 } });
 
   test("decides every request again within two seconds, because the timeout adapts", () => {
     expect(simulateDelay(7_000, 100)).toMatchObject({ requests: 300, owner: 300, timedOut: 0 });
@@ -88,7 +88,7 @@ describe("an owner whose latency increases", () => {
 
   test("receives no duplicate lease requests once the round-trip estimate has adapted", () => {
     // At this rate, the requests are too far apart to be treated as one burst.
-    expect(simulateDelay(12_000, 20).asks).toBeLessThanOrEqual(getMaxLeaseRequests([265], 3));
+    expect(simulateDelay(12_000, 20).asks).toBeLessThanOrEqual(getMaxLeaseRequests([325], 3));
   });
 });
 

@@ -61,6 +61,7 @@ const MAIN_WORLDS = [
   [731_090_465, "a distant owner that holds a slow lease request replies before the deadline"],
   [8_664_599, "a rejection that ends while the request waits for another rule does not apply"],
   [8_664_919, "usage from a lease is not dated to a later grant in the next window"],
+  [134_311_361, "an owner that waits for revoked leases replies in time, although both trips are slow"],
 ] as const;
 
 const LIMIT_WORLDS = [
