@@ -198,7 +198,7 @@ export class Isolate extends VirtualRuntime implements Caller, Subscriber, Queue
         request.waited = true;
         this.waiting.add(request);
         this.wait(outcome, proceed);
-        if (this.#watch.holdsLease || outcome.waiter.isOpen) this.ensureWatch();
+        this.ensureWatch();
         return;
       }
       const retry = (exit: QueueExit): void =>

@@ -77,10 +77,11 @@ export class BackgroundCalls {
 
   /** Called when a request opens a connection. */
   onConnecting(ctx: WaitUntilContext): void {
-    this.#connected = getShare(ctx);
-    this.#connected.since = Date.now();
-    this.#connected.max = BACKGROUND_CALLS_MAX;
-    this.#connected.users.add(this);
+    const share = getShare(ctx);
+    share.since = Date.now();
+    share.max = BACKGROUND_CALLS_MAX;
+    share.users.add(this);
+    this.#connected = share;
     this.#requestsUntilScan = 0;
   }
 
