@@ -75,6 +75,7 @@ export interface Version<W> extends WorkerOptions<W>, Code {
 export interface DeploymentOptions<W> extends Version<W>, Pick<PlatformOptions, "objectStartMs"> {
   /** An ISO date, or Unix time in milliseconds. The default is 2027-01-05. */
   readonly start?: string | number;
+  /** Selects the latencies and random numbers. The default is the variable `SEED`, or 1. */
   readonly seed?: number;
 }
 
@@ -111,7 +112,10 @@ export class Deployment<W = DefaultWorker> {
   #bundle: Bundle;
 
   /** A test calls `deploy`. Code outside a test passes the result of `getBundle`, and calls `close` at the end. */
-  constructor({ seed = 1, start, objectStartMs, ...version }: DeploymentOptions<W>, bundle: Bundle) {
+  constructor(
+    { seed = Number(process.env.SEED ?? 1), start, objectStartMs, ...version }: DeploymentOptions<W>,
+    bundle: Bundle,
+  ) {
     this.network = new Network(
       () => this.now,
       (error) => this.platform.onError(error),
