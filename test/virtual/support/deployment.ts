@@ -25,6 +25,7 @@ import { Driver } from "./driver.ts";
 import { Isolate, type LoadedWorker } from "./isolate.ts";
 import { isSelected, Network, type Selector } from "./network.ts";
 import { type Code, getBundle, type Package } from "./package.ts";
+import { SEED } from "./seed.ts";
 
 export { DAY, HOUR, MINUTE, SECOND } from "../../../simulation/bill/traffic.ts";
 export {
@@ -112,10 +113,7 @@ export class Deployment<W = DefaultWorker> {
   #bundle: Bundle;
 
   /** A test calls `deploy`. Code outside a test passes the result of `getBundle`, and calls `close` at the end. */
-  constructor(
-    { seed = Number(process.env.SEED ?? 1), start, objectStartMs, ...version }: DeploymentOptions<W>,
-    bundle: Bundle,
-  ) {
+  constructor({ seed = SEED, start, objectStartMs, ...version }: DeploymentOptions<W>, bundle: Bundle) {
     this.network = new Network(
       () => this.now,
       (error) => this.platform.onError(error),
