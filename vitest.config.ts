@@ -5,7 +5,6 @@ import { configDefaults, defineConfig } from "vitest/config";
 import { parseCLI } from "vitest/node";
 import { bundled } from "./test/bundle-plugin.ts";
 import { CI_FILES, isFull, RELEASE_FILES } from "./test/length.ts";
-import { SlowFirstSequencer } from "./test/sequencer.ts";
 import { keepFilesInMemory } from "./test/tmpfs.ts";
 
 const { filter, options } = parseCLI(["vitest", ...process.argv.slice(2)], { allowUnknownOptions: true });
@@ -91,7 +90,6 @@ export default defineConfig({
     // Print the logs of failed tests only.
     silent: "passed-only",
     ...(isPlainRun && { reporters: [...configDefaults.reporters, skippedFilesReporter] }),
-    sequence: { sequencer: SlowFirstSequencer },
     slowTestThreshold: Number.POSITIVE_INFINITY,
     // Cluster tests spend most of their time waiting, so it takes six files at a time to saturate two cores. The full
     // run has long tests in real time, which need spare CPU. In a plain run, each worker starts another workerd.

@@ -22,6 +22,8 @@ export interface Recorded {
   /** A decimal string, because JSON has no big integers. */
   readonly orders: string;
   readonly fingerprint: string;
+  /** See `hashInputs`. A world without it counts as changed. */
+  readonly inputs?: string;
 }
 
 /** By the name of the world. */

@@ -32,6 +32,9 @@ const world = (
   more: Partial<WorldSpec> = {},
 ): WorldSpec => ({ name, about, isolates, requests, pauses, rules, faults: {}, ...more });
 
+/** This world takes longer than all others together. */
+export const SLOWEST_WORLD = "slow-two-rules";
+
 export const WORLDS: readonly WorldSpec[] = [
   world(
     "return",
@@ -123,7 +126,7 @@ export const WORLDS: readonly WorldSpec[] = [
     { under: [[0, 1], [0], [1]] },
   ),
   world(
-    "slow-two-rules",
+    SLOWEST_WORLD,
     "Two rules with exact limit 1, whose owners are asked at once, for a client that is too slow for leases",
     [2, 2, 0],
     [[exact(1), exact(1, { window: "20s" })]],
