@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { parse } from "smol-toml";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { BASIC_EXAMPLES, expectLimits } from "./basic-examples.ts";
+import { readRepositoryFile } from "./docs.ts";
 import { linkPackages } from "./setup.ts";
 import { copyExample, copyRepository, run } from "./tools.ts";
 
@@ -24,6 +25,8 @@ beforeAll(async () => {
   expect(await git("commit", "--quiet", "--message", "as it is")).toMatchObject({ code: 0 });
   mkdirSync(projects);
   writeFileSync(join(projects, "package.json"), '{ "private": true }\n');
+  const setting = /`(allow-git=\w+)`/.exec(readRepositoryFile("docs/guides/other-setups.md"))?.[1];
+  writeFileSync(join(projects, ".npmrc"), `${setting}\n`);
   const installed = await run(projects, "npm", "install", "--prefer-offline", `git+file://${repository}`);
   expect(installed).toMatchObject({ code: 0 });
   linkPackages(projects);

@@ -2,23 +2,12 @@
 import { extractFiles, findSectionBlocks, QUICK_START, readRepositoryFile } from "./docs.ts";
 import { createProject } from "./tools.ts";
 
-const TSCONFIG = {
-  compilerOptions: {
-    target: "es2022",
-    module: "esnext",
-    moduleResolution: "bundler",
-    lib: ["esnext"],
-    types: ["@cloudflare/vitest-plugin/types"],
-    strict: true,
-    noEmit: true,
-    allowJs: true,
-  },
-  include: ["src", "test", "worker-configuration.d.ts"],
-};
+const { compilerOptions } = JSON.parse(extractFiles(QUICK_START)["tsconfig.json"] ?? "");
+const TSCONFIG = { compilerOptions: { ...compilerOptions, types: ["@cloudflare/vitest-plugin/types"] } };
 
 const GUIDE = readRepositoryFile("docs/guides/testing.md");
 
-/** Creates the project, with the Wrangler configuration of the quick start and any further files. */
+/** Creates the project, with the configuration of the quick start and any further files. */
 export const createTestingGuideProject = (
   name: string,
   files: Readonly<Record<string, string>> = {},
