@@ -15,6 +15,7 @@ import {
   RELEASE_0_5,
   RELEASE_0_6,
   RELEASE_0_7,
+  RELEASE_0_8,
   releasedSource,
 } from "../../loadtest/tools/released.ts";
 import { runWorkers } from "../cluster/workers.ts";
@@ -84,6 +85,7 @@ const SPECIAL = {
     usage: [0, "complete"],
   },
   [RELEASE_0_7]: { call: [9, 6], siteWide: ["blocked", 1, true, true], client: ["ok", "denied by remote"] },
+  [RELEASE_0_8]: { refund: [6, 9], textCost: 6, batch: 4 },
 };
 
 /** The headers of each request, and the response under a limit of 4. */
@@ -161,7 +163,7 @@ describe.each(Object.entries(SPECIAL))("the program for %s", (release, special) 
 
 it
   .skipIf(!isFull || SOURCE_0_2 === undefined)
-  .each([RELEASE_0_2, RELEASE_0_4, RELEASE_0_5, RELEASE_0_6, RELEASE_0_7] as const)(
+  .each([RELEASE_0_2, RELEASE_0_4, RELEASE_0_5, RELEASE_0_6, RELEASE_0_7, RELEASE_0_8] as const)(
   "the program for %s runs with its own release",
   (release) => {
     const code = readFileSync(join(ROOT, "test/package/programs", `${release}.ts`), "utf8");
