@@ -29,11 +29,8 @@ async function runScript(cwd: string, script: string, shell: Shell = bash): Prom
 it.for(SHELLS)("in $name, the README's demo responds as shown", async ({ shell, isInstalled }, { skip }) => {
   skip(!isInstalled, "this shell is not installed");
   const blocks = findSectionBlocks(README, "Run the demo");
-  expect(languages(blocks)).toEqual(["sh"]);
-  const [loop] = blocks;
-  const expected = findSectionBlocks(`\n## top\n${README}`, "top").find(
-    ({ language }) => language === "text",
-  );
+  expect(languages(blocks)).toEqual(["sh", "text"]);
+  const [loop, expected] = blocks;
   const [opening] = README.split("\n## ");
   expect(opening).toContain("```sh\nnpm ci && npm start\nnpm ci && npm test\n```");
 
