@@ -19,9 +19,6 @@ export interface ScriptCommand {
   readonly configs: readonly string[];
   readonly env: string | undefined;
   readonly workerName: string | undefined;
-  readonly secretsFile: string | undefined;
-  /** Whether this is `wrangler deploy` with a flag that can change the Worker, such as `--keep-vars` or `--var`. */
-  readonly hasSettings: boolean;
   /** The argument that overrides the configuration's `main`. */
   readonly main: (Word & { readonly path: string }) | undefined;
 }
@@ -31,8 +28,6 @@ const SEPARATOR = /^[&|;()]$/;
 const WRANGLER = /(?:^|\/)wrangler(?:@\S+)?$/;
 /** The flags whose value could be mistaken for a subcommand or a module. */
 const VALUE_FLAG = /^(?:-[ce]|--(?:config|env|env-file|cwd|profile|name|outfile|message|tag))$/;
-/** A deployment behaves in the same way without these flags, once it has the same configuration and environment. */
-const NEUTRAL_FLAG = /^(?:-[ce]|--(?:config|env|cwd|minify|outdir|outfile))$/;
 /** The values of `--var`, `--define` and `--alias` have a colon. */
 const MODULE = /^[^:]+\.[cm]?[jt]sx?$/;
 
@@ -93,9 +88,6 @@ function parseCommand(script: string, words: readonly Word[], folder: string): S
     configs: getValues("-c", "--config").map((file) => resolve(cwd, file)),
     env: (getValues("-e", "--env")[0] ?? variable?.text.split("=")[1]) || undefined,
     workerName: getValues("--name")[0],
-    secretsFile: getValues("--secrets-file")[0],
-    hasSettings:
-      first === "deploy" && args.some(({ text }) => text.startsWith("-") && !NEUTRAL_FLAG.test(text)),
     main: main && { ...main, path: resolve(cwd, main.text) },
   };
 }

@@ -15,10 +15,9 @@ export const getBackupName = (target: Target): string => `${getBaseName(target)}
 /** This file has only the secrets that the deployed Worker lacks. */
 export const getUploadName = (target: Target): string => `${getBaseName(target)}.new-secrets.json`;
 
-export const isSecretFile = (path: string): boolean => /[\w-]\.(?:secrets|new-secrets\.json)$/.test(path);
-
 /** PowerShell on Windows passes `~` on unexpanded, but every supported shell expands `$HOME`. */
-export const formatUploadPath = (target: Target): string => `"$HOME/${getUploadName(target)}"`;
+export const formatSecretsFileFlag = (target: Target): string =>
+  `--secrets-file "$HOME/${getUploadName(target)}"`;
 
 /** Returns the command that writes both files, to be run in the folder `root`. */
 export function formatSecretsCommand(root: string, { file, env }: Target, names: readonly string[]): string {
@@ -30,3 +29,7 @@ export function formatSecretsCommand(root: string, { file, env }: Target, names:
     ...(env === undefined ? [] : ["--env", quoteForShell(env)]),
   ].join(" ");
 }
+
+/** Returns the command that adds the missing secrets to the deployed Worker. */
+export const formatUploadCommand = (root: string, target: Target, names: readonly string[]): string =>
+  `${formatSecretsCommand(root, target, names)} --upload`;

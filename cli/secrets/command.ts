@@ -1,35 +1,37 @@
-/** `onecount secrets`: writes the secrets that a deployed Worker lacks to a file, for the next deployment. */
-import { randomBytes } from "node:crypto";
-import { appendFileSync, rmSync } from "node:fs";
+/** `onecount secrets`: generates the secrets that a deployed Worker lacks, and uploads them or writes them to a file. */
+import { rmSync } from "node:fs";
 import { homedir } from "node:os";
 import { dirname, join } from "node:path";
 import { quote } from "../../shared/quote.ts";
 import { API_TOKEN_NAMES } from "../../shared/rules/variable-table.ts";
-import { readConfigFile } from "../config/config-file.ts";
+import { type ConfigFile, readConfigFile } from "../config/config-file.ts";
 import { type Deployment, listDeployments } from "../config/deployments.ts";
-import { isFile } from "../config/manifest.ts";
-import { listOwnCommands } from "../config/scripts.ts";
-import { formatUploadPath, getBackupName, getUploadName } from "../config/secret-files.ts";
-import { readUtf8 } from "../config/text.ts";
+import { getValueAt } from "../config/edit/config-change.ts";
+import { isFile, readManifest } from "../config/manifest.ts";
+import { findScriptsFolder, listOwnCommands } from "../config/scripts.ts";
+import { formatSecretsFileFlag, getBackupName, getUploadName } from "../config/secret-files.ts";
 import { isDefaultConfig } from "../config/tool.ts";
 import { hasSecret } from "../config/worker-config.ts";
 import { findGeneratedConfig, getDefaultConfigFile } from "../config/wrangler-files.ts";
 import { findLimiterConfig, listLimiterServices, tryReadConfigFile } from "../project/workers.ts";
-import { fail, getErrorMessage, parseOptions } from "../terminal/run.ts";
-import { listDeployedSecrets, listDeployedVariables } from "./deployed.ts";
+import { fail, parseOptions } from "../terminal/run.ts";
+import { listDeployedSecrets, listDeployedVariables, uploadSecrets } from "./deployed.ts";
+import { appendPrivately, readOrGenerate } from "./saved.ts";
 
 const NAMES: readonly string[] = ["KEY_SECRET", ...API_TOKEN_NAMES];
+const ACCOUNT_CHOICE = /CLOUDFLARE_ACCOUNT_ID|--env-file|--profile/;
 
 const formatHelp = (usage: string): string => `Usage: ${usage} NAME... [options]
 
 Generates the secrets that the limiter's deployed Worker does not have yet. NAME is KEY_SECRET, or an
 API token such as ADMIN_TOKEN. The command asks Wrangler or cf for the Worker's secrets, so log in first.
-It uploads nothing, and writes two files in your home folder:
+It never replaces a secret. It writes these files in your home folder:
 
-  WORKER.new-secrets.json  The missing secrets, for deploy --secrets-file. Each run rewrites this file
   WORKER.secrets           Your copy of the values. A value in this file is reused, and never changed
+  WORKER.new-secrets.json  The missing secrets, for deploy --secrets-file. Each run without --upload rewrites it
 
 Options:
+  --upload       Add the missing secrets to the deployed Worker, and change nothing else
   --config FILE  The Worker's configuration (default: the one in this folder)
   --env NAME     The environment, or the mode of cf (default: the top level)
   --help         Show this help
@@ -38,7 +40,7 @@ Options:
 /** Call it only inside `runCli`. */
 export function createSecrets(args: string[], usage: string): number {
   const { values, positionals: names } = parseOptions(
-    { config: { type: "string" }, env: { type: "string" } },
+    { config: { type: "string" }, env: { type: "string" }, upload: { type: "boolean" } },
     formatHelp(usage),
     NAMES.length,
     args,
@@ -46,39 +48,87 @@ export function createSecrets(args: string[], usage: string): number {
   if (names.length === 0) fail("missing the name of a secret, such as KEY_SECRET (see --help)");
   for (const name of names)
     if (!NAMES.includes(name)) fail(`expected one of ${NAMES.join(", ")}, got ${quote(name)}`);
-  const deployment = findDeployment(values.config ?? getDefaultConfigFile(), values.env);
-  const { workerName, tool } = deployment;
-  const upload = join(homedir(), getUploadName(deployment));
-  const backup = join(homedir(), getBackupName(deployment));
-  // If this run fails, a deployment must not find the file of an earlier run.
-  if (isFile(upload)) rmSync(upload);
-  requireSameWorker(deployment);
-
-  const deployed = listDeployedSecrets(deployment);
-  const needed = names.filter((name) => !deployed?.includes(name) && !hasSecret(deployment, name));
-  if (deployed !== undefined && needed.length > 0) requireUnusedNames(deployment, needed);
-  const missing: Record<string, string> = {};
-  for (const name of new Set(names)) {
-    if (!needed.includes(name)) {
-      console.log(`${workerName} already has ${name}, and keeps it.`);
-      continue;
-    }
-    missing[name] = readOrGenerate(backup, name);
-    console.log(`${workerName} has no ${name} yet. Its value is in ${backup}.`);
-  }
-  appendPrivately(upload, `${JSON.stringify(missing, undefined, 2)}\n`);
-  if (Object.keys(missing).length === 0) return 0;
-  console.log("Keep that file, because Cloudflare never shows a secret again.");
-  if (deployed !== undefined && "KEY_SECRET" in missing)
-    console.log("If that Worker already runs Onecount, adding KEY_SECRET resets its counters and bans once.");
-  console.log(
-    `Unless your next command uploads the secrets, run: ${tool.uploadSecrets(".", deployment, formatUploadPath(deployment))}`,
-  );
+  const limiter = findLimiterConfig(readConfigFile(values.config ?? getDefaultConfigFile(), values.env));
+  const deployment = findDeployment(limiter, values.env);
+  if (values.upload) addToWorker(limiter, deployment, names);
+  else writeSecretsFile(deployment, names);
   return 0;
 }
 
-function findDeployment(file: string, env: string | undefined): Deployment {
-  const limiter = findLimiterConfig(readConfigFile(file, env));
+function writeSecretsFile(deployment: Deployment, names: readonly string[]): void {
+  const file = join(homedir(), getUploadName(deployment));
+  // If this run fails, a deployment must not find the file of an earlier run.
+  if (isFile(file)) rmSync(file);
+  requireSameWorker(deployment);
+  requireSameBuild(deployment);
+  const missing = generateMissing(deployment, names, listDeployedSecrets(deployment));
+  appendPrivately(file, `${JSON.stringify(missing, undefined, 2)}\n`);
+  if (Object.keys(missing).length > 0)
+    console.log(
+      `Nothing is uploaded until you deploy with ${formatSecretsFileFlag(deployment)}, or run this command with --upload.`,
+    );
+}
+
+function addToWorker(limiter: ConfigFile, deployment: Deployment, names: readonly string[]): void {
+  const { workerName, tool, env } = deployment;
+  requireSameWorker(deployment);
+  requireChosenAccount(deployment);
+  // With an empty --env, Wrangler uses the top level even if a `.env` file sets CLOUDFLARE_ENV.
+  const target = tool.name === "wrangler" ? { ...deployment, env: env ?? "" } : deployment;
+  const advice = adviseDeployingFirst(limiter, deployment, names);
+  const deployed = listDeployedSecrets(target);
+  if (deployed === undefined)
+    fail(
+      `the Worker ${quote(workerName)} was not found, so nothing was uploaded.
+If you deploy to another account or ${tool.environmentNoun}, set CLOUDFLARE_ACCOUNT_ID or pass --env.
+If the Worker is new, ${advice}`,
+    );
+  const missing = generateMissing(target, names, deployed);
+  if (Object.keys(missing).length === 0) return;
+  if (uploadSecrets(target, missing) === "version-not-deployed")
+    fail(
+      `the latest version of ${quote(workerName)} is not deployed, so Cloudflare refuses new secrets.\nTo add them, ${advice}`,
+    );
+  console.log(`Added ${Object.keys(missing).join(" and ")} to ${workerName}.`);
+}
+
+/** A deployment fails without a secret that its configuration requires. */
+function adviseDeployingFirst(
+  { config }: ConfigFile,
+  deployment: Deployment,
+  names: readonly string[],
+): string {
+  const required = getValueAt(config, [...deployment.at.map(String), "secrets", "required"]);
+  if (Array.isArray(required) && names.some((name) => required.includes(name)))
+    return `run this command without --upload. Then deploy as usual, and this once add: ${formatSecretsFileFlag(deployment)}`;
+  const effect = names.includes("KEY_SECRET") ? " Adding KEY_SECRET then resets the counters." : "";
+  return `deploy as usual first, and run this command again right away.${effect}`;
+}
+
+/** @param deployed the names of the Worker's secrets, or `undefined` if it does not exist */
+function generateMissing(
+  deployment: Deployment,
+  names: readonly string[],
+  deployed: readonly string[] | undefined,
+): Readonly<Record<string, string>> {
+  const { workerName } = deployment;
+  const backup = join(homedir(), getBackupName(deployment));
+  const needed = names.filter((name) => !deployed?.includes(name) && !hasSecret(deployment, name));
+  if (deployed !== undefined && needed.length > 0) requireUnusedNames(deployment, needed);
+  const missing = Object.fromEntries(needed.map((name) => [name, readOrGenerate(backup, name)]));
+  for (const name of new Set(names))
+    console.log(
+      name in missing
+        ? `${workerName} has no ${name} yet. Its value is in ${backup}.`
+        : `${workerName} already has ${name}, and keeps it.`,
+    );
+  if (needed.length > 0) console.log("Keep that file, because Cloudflare never shows a secret again.");
+  if (deployed !== undefined && "KEY_SECRET" in missing)
+    console.log("If that Worker already runs Onecount, adding KEY_SECRET resets its counters and bans once.");
+  return missing;
+}
+
+function findDeployment(limiter: ConfigFile, env: string | undefined): Deployment {
   const [service] = listLimiterServices(limiter);
   if (service !== undefined)
     fail(`the limiter runs in the Worker ${quote(service)}. Name that Worker's configuration with --config`);
@@ -88,7 +138,7 @@ function findDeployment(file: string, env: string | undefined): Deployment {
   return deployment;
 }
 
-/** Ends the command if a deployment would upload the file to another Worker, whose secret it could replace. */
+/** Ends the command if the project is known to deploy to another Worker. */
 function requireSameWorker({ file, env, workerName, tool }: Deployment): void {
   const { CLOUDFLARE_ENV, WRANGLER_CI_OVERRIDE_NAME } = process.env;
   if (WRANGLER_CI_OVERRIDE_NAME && WRANGLER_CI_OVERRIDE_NAME !== workerName)
@@ -103,12 +153,27 @@ function requireSameWorker({ file, env, workerName, tool }: Deployment): void {
     fail(
       `\`npm run deploy\` deploys to ${quote(renamed)}, not to ${quote(workerName)}. Set that name in ${file}`,
     );
+}
+
+/** Ends the command if a deployment would upload the file to another Worker, whose secret it could replace. */
+function requireSameBuild({ file, workerName, tool }: Deployment): void {
+  if (tool.name === "cf") return;
   const generated = isDefaultConfig(".", file) ? findGeneratedConfig(dirname(file)) : undefined;
   const built = generated && tryReadConfigFile(generated)?.config.name;
   if (built !== undefined && built !== workerName)
     fail(
       `the last build deploys to ${quote(built)}, not to ${quote(workerName)}. Pass that build's environment as --env, or build again with the right CLOUDFLARE_ENV`,
     );
+}
+
+/** The default account may have another Worker of the same name, so finding the Worker does not prove the account. */
+function requireChosenAccount({ file, accountId }: Deployment): void {
+  if (accountId !== undefined || process.env.CLOUDFLARE_ACCOUNT_ID) return;
+  for (const [name, text] of Object.entries(readManifest(findScriptsFolder(file)).scripts))
+    if (/\bdeploy\b/.test(`${name} ${text}`) && ACCOUNT_CHOICE.test(String(text)))
+      fail(
+        `the script ${quote(name)} may choose its own account. Set CLOUDFLARE_ACCOUNT_ID to that account, and run this command again`,
+      );
 }
 
 /** Ends the command if a new secret would replace a plain variable, which the list of secrets does not show. */
@@ -118,22 +183,4 @@ function requireUnusedNames(deployment: Deployment, names: readonly string[]): v
     fail(
       `${deployment.workerName} has ${used} as a variable or binding that is not in ${deployment.file}, and a new secret would replace it. In Cloudflare's dashboard, make it a secret with the same value. Then run this command again`,
     );
-}
-
-/** An empty value counts as missing. Of several lines for one name, the last applies, as in Wrangler. */
-function readOrGenerate(backup: string, name: string): string {
-  const text = isFile(backup) ? readUtf8(backup) : "";
-  const saved = [...text.matchAll(new RegExp(`^${name}=(["']?)(.*)\\1$`, "gm"))].at(-1)?.[2]?.trim();
-  if (saved) return saved;
-  const value = randomBytes(32).toString("hex");
-  appendPrivately(backup, `${text === "" || text.endsWith("\n") ? "" : "\n"}${name}=${value}\n`);
-  return value;
-}
-
-function appendPrivately(file: string, text: string): void {
-  try {
-    appendFileSync(file, text, { mode: 0o600 });
-  } catch (error) {
-    fail(`cannot write ${file}: ${getErrorMessage(error)}`);
-  }
 }

@@ -1,5 +1,7 @@
-/** Asks the project's own Wrangler or `cf` which secrets and variables a deployed Worker has. */
+/** Lists a deployed Worker's secrets and variables, and adds secrets, with the project's own Wrangler or `cf`. */
 import { spawnSync } from "node:child_process";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { stripVTControlCharacters } from "node:util";
 import * as v from "valibot";
@@ -11,6 +13,7 @@ const TIMEOUT_MS = 120_000;
 
 /** `cf` and older versions of Wrangler print the API's error code. Newer ones print a sentence instead. */
 const WORKER_NOT_FOUND = /\[(?:code: )?10007\]|Worker "[^"]+"(?: \(env: .+\))? not found/;
+const VERSION_NOT_DEPLOYED = /\[(?:code: )?1021[45]\]|latest version of your Worker isn't currently deployed/;
 
 const namesSchema = v.pipe(
   v.array(v.object({ name: v.string() })),
@@ -39,6 +42,29 @@ export function listDeployedVariables(deployment: Deployment): readonly string[]
   return (version?.resources ?? version)?.bindings ?? [];
 }
 
+/** The Worker must exist. Otherwise Wrangler creates a placeholder. */
+export function uploadSecrets(
+  deployment: Deployment,
+  secrets: Readonly<Record<string, string>>,
+): "uploaded" | "version-not-deployed" {
+  const { tool, workerName } = deployment;
+  const entries = Object.entries(secrets).map(([name, text]) => [name, tool.encodeSecret(name, text)]);
+  // Other users of the machine can read a process's arguments, but not this folder.
+  const folder = mkdtempSync(join(tmpdir(), "onecount-"));
+  try {
+    const path = join(folder, "secrets.json");
+    writeFileSync(path, JSON.stringify(Object.fromEntries(entries)));
+    const { status, output } = runTool(deployment, tool.uploadSecretsArgs(deployment, path));
+    if (status === 0) return "uploaded";
+    // Wrangler's output advises deploying that version, which may be a branch's, or one that was rolled back.
+    if (VERSION_NOT_DEPLOYED.test(output)) return "version-not-deployed";
+    console.error(output.trim());
+    return fail(`cannot add the secrets to ${workerName}. Fix the error above, and run this command again`);
+  } finally {
+    rmSync(folder, { recursive: true });
+  }
+}
+
 /** Returns `undefined` if the Worker does not exist. Ends the command after any other failure. */
 function queryWorker<Result>(
   deployment: Deployment,
@@ -46,7 +72,26 @@ function queryWorker<Result>(
   args: readonly string[],
   schema: v.GenericSchema<unknown, Result>,
 ): Result | undefined {
-  const { file, tool, workerName } = deployment;
+  const { tool, workerName } = deployment;
+  const { status, stdout, output } = runTool(deployment, args);
+  if (status !== 0 && WORKER_NOT_FOUND.test(output)) return undefined;
+  const result = status === 0 ? v.safeParse(schema, parseJson(stdout)) : undefined;
+  if (result?.success) return result.output;
+  // The output of a successful run can contain the values of variables.
+  console.error(status === 0 ? `Cannot read the output of: ${tool.name} ${args.join(" ")}` : output.trim());
+  return fail(
+    `cannot list the ${subject} of ${workerName}, so no secret was created. If you are not logged in, run: ${tool.login}`,
+  );
+}
+
+interface ToolResult {
+  readonly status: number | null;
+  readonly stdout: string;
+  /** Both output streams, or the reason why the tool did not finish. */
+  readonly output: string;
+}
+
+function runTool({ file, tool }: Deployment, args: readonly string[]): ToolResult {
   const installed = findInstalledPackage(dirname(file), tool.name);
   if (installed === undefined)
     fail(`${tool.name} is needed to list the Worker's secrets. Run: npm install --save-dev ${tool.name}`);
@@ -63,14 +108,7 @@ function queryWorker<Result>(
     },
   );
   const output = stripVTControlCharacters(error?.message ?? stdout + stderr);
-  if (status !== 0 && WORKER_NOT_FOUND.test(output)) return undefined;
-  const result = status === 0 ? v.safeParse(schema, parseJson(stripVTControlCharacters(stdout))) : undefined;
-  if (result?.success) return result.output;
-  // The output of a successful run can contain the values of variables.
-  console.error(status === 0 ? `Cannot read the output of: ${tool.name} ${args.join(" ")}` : output.trim());
-  return fail(
-    `cannot list the ${subject} of ${workerName}, so no secret was created. If you are not logged in, run: ${tool.login}`,
-  );
+  return { status, stdout: stripVTControlCharacters(stdout ?? ""), output };
 }
 
 /** The tool may print notices around the JSON. */

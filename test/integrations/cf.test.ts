@@ -11,7 +11,7 @@ import {
   describeSetup,
   expectPrintedDeployments,
   expectSafeDeployment,
-  expectVariableKept,
+  expectSafeUpload,
 } from "../package/printed-deployment.ts";
 import { bin, createProject, onecount, ROOT } from "../package/tools.ts";
 
@@ -22,6 +22,8 @@ const TOOLS = {
   vite: "8.4.6",
   wrangler: "4.156.2",
 };
+
+const deploy = (mode?: string): string => `npx cf deploy${mode ? ` --mode ${mode}` : ""}`;
 
 const root = join(inject("projects"), "cf");
 
@@ -76,16 +78,17 @@ describe.runIf(inject("isInstalled"))("cf", { timeout: 600_000 }, () => {
       await startAccount(folder),
       output,
       modes.map((mode) => describeSetup(name, flags, mode)),
+      { deploy },
     );
-    await expectSafeDeployment(folder, output, name);
+    await expectSafeDeployment(folder, output, name, deploy);
     if (command === "init") await runShell(folder, `npx cf workers types && ${bin("tsc")}`);
     expect((await onecount(folder, "init", ...flags.split(" "))).stdout).toContain("Nothing to change");
   });
 
-  it("a KEY_SECRET that is deployed as a plain variable is not replaced", async () => {
+  it("the step for the secret stops at a missing Worker, a plain variable and an undeployed version", async () => {
     const folder = await createWithInit("variable");
     const { stdout } = await onecount(folder, "init", "--yes");
-    await expectVariableKept(folder, stdout, "variable");
+    await expectSafeUpload(folder, stdout, "variable");
   });
 
   it('the test of "Add your limits" passes after its steps for cf', async () => {

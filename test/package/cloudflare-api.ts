@@ -39,14 +39,19 @@ interface AccountState {
   readonly secrets: Map<string, Record<string, string>>;
   /** The plain variables that were set in Cloudflare's dashboard, which creates a new version. */
   readonly variables: Map<string, Record<string, string>>;
+  /** The Workers whose latest version is not the deployed one, as after a rollback. */
+  readonly undeployed: Set<string>;
 }
 
 export interface Account extends AccountState {
+  /** The account `SECOND_ID`, for which the token is valid too. */
+  readonly second: AccountState;
   getHome(user?: string): string;
   run(script: string, options?: RunOptions): Promise<CommandResult>;
 }
 
-const ID = "0".repeat(32);
+export const ID = "0".repeat(32);
+export const SECOND_ID = "2".repeat(32);
 const TOKEN = "made-up";
 const SUBDOMAIN = { enabled: true, previews_enabled: false };
 
@@ -55,7 +60,11 @@ const succeed = (result: unknown): Response =>
 const refuse = (status: number, code: number, message: string): Response =>
   Response.json({ success: false, errors: [{ code, message }] }, { status });
 
-async function recordUpload({ uploads, secrets }: AccountState, name: string, form: FormData): Promise<void> {
+async function recordUpload(
+  { uploads, secrets, variables, undeployed }: AccountState,
+  name: string,
+  form: FormData,
+): Promise<void> {
   const read = (part: ReturnType<FormData["get"]>): Promise<string> => new Response(part).text();
   const metadata = JSON.parse(await read(form.get("metadata") ?? form.get("settings")));
   const bindings: readonly Binding[] = metadata.bindings ?? [];
@@ -64,8 +73,11 @@ async function recordUpload({ uploads, secrets }: AccountState, name: string, fo
     .filter((bound) => !uploads.some((upload) => upload.name === bound));
   const code = await read(form.get(metadata.main_module));
   // `secret bulk` creates a missing Worker with a placeholder. In older versions, it then sends settings without code.
-  if (code !== "" && code !== "export default { fetch() {} }")
+  if (code !== "" && code !== "export default { fetch() {} }") {
     uploads.push({ name, code, exports: metadata.exports, bindings, missingWorkers });
+    undeployed.delete(name);
+    if (!metadata.keep_bindings?.includes("plain_text")) variables.delete(name);
+  }
   const added = bindings.filter(({ type }) => type === "secret_text").map((each) => [each.name, each.text]);
   // A deployment never deletes a secret.
   secrets.set(name, { ...secrets.get(name), ...Object.fromEntries(added) });
@@ -88,6 +100,8 @@ function respondForVersions(path: string, variables: Record<string, string> = {}
 async function respondForWorkers(state: AccountState, path: string, request: Request): Promise<Response> {
   const [, name] = /\/workers\/(?:scripts|services|workers)\/([^/]+)/.exec(path) ?? [];
   if (name === undefined) return succeed(path.endsWith("/subdomain") ? { subdomain: "example" } : []);
+  if (request.method === "PATCH" && /\/(?:secrets-bulk|settings)$/.test(path) && state.undeployed.has(name))
+    return refuse(400, path.endsWith("/settings") ? 10214 : 10215, "Deploy the latest version first.");
   if (request.headers.get("content-type")?.startsWith("multipart/"))
     await recordUpload(state, name, await request.formData());
   const secrets = state.secrets.get(name);
@@ -139,9 +153,16 @@ async function respondForPages(state: AccountState, path: string, request: Reque
   });
 }
 
+const createState = (): AccountState => ({
+  uploads: [],
+  secrets: new Map(),
+  variables: new Map(),
+  undeployed: new Set(),
+});
+
 /** Starts an account without Workers. Its commands run in `folder`. */
 export async function startAccount(folder: string): Promise<Account> {
-  const state: AccountState = { uploads: [], secrets: new Map(), variables: new Map() };
+  const [state, second] = [createState(), createState()];
   const server = createServer(async (incoming, outgoing) => {
     const { method = "GET", headers } = incoming;
     const url = new URL(String(incoming.url), "http://127.0.0.1");
@@ -154,7 +175,7 @@ export async function startAccount(folder: string): Promise<Account> {
     const response = url.pathname.includes("/pages/")
       ? await respondForPages(state, url.pathname, request)
       : headers.authorization === `Bearer ${TOKEN}`
-        ? await respondForWorkers(state, url.pathname, request)
+        ? await respondForWorkers(url.pathname.includes(SECOND_ID) ? second : state, url.pathname, request)
         : refuse(403, 9109, "Invalid access token");
     outgoing.writeHead(response.status, { "content-type": "application/json" }).end(await response.text());
   }).listen(0, "127.0.0.1");
@@ -181,6 +202,7 @@ export async function startAccount(folder: string): Promise<Account> {
   }
   return {
     ...state,
+    second,
     getHome,
     run: (script, { shell = bash, user, build } = {}) =>
       run(
@@ -191,5 +213,18 @@ export async function startAccount(folder: string): Promise<Account> {
         ...(build ? listBuildVariables(build) : []),
         ...shell(script),
       ),
+  };
+}
+
+/** Returns all bindings of a deployed Worker by name, including its secrets and the dashboard's variables. */
+export function getBindings(
+  { uploads, variables, secrets }: AccountState,
+  worker: string,
+): Record<string, unknown> {
+  const bindings = uploads.filter(({ name }) => name === worker).at(-1)?.bindings ?? [];
+  return {
+    ...Object.fromEntries(bindings.map((each) => [each.name, each])),
+    ...variables.get(worker),
+    ...secrets.get(worker),
   };
 }

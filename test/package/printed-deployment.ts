@@ -5,18 +5,43 @@ import { expect } from "vitest";
 import { type Account, startAccount } from "./cloudflare-api.ts";
 import { bash, type Shell } from "./shells.ts";
 
-export interface PrintedDeployment {
-  readonly env: string | undefined;
-  readonly first: string;
-  readonly later: string;
+interface PrintedStep {
+  readonly title: string;
+  readonly script: string;
 }
 
-/** Returns the commands for each environment. Fails if the output has any other command for deploying. */
-export function listPrintedDeployments(output: string): readonly PrintedDeployment[] {
-  const steps = output.slice(output.lastIndexOf("To deploy:\n"));
-  const pattern = /The first deployment(?: of the \w+ "(.+)")?.*\n((?: {6}.*\n)+).*Later.*\n((?: {6}.*\n)+)/g;
-  expect(steps.replace(pattern, "")).not.toMatch(/\bnp[mx] /);
-  return [...steps.matchAll(pattern)].map(([, env, first = "", later = ""]) => ({ env, first, later }));
+/** Returns the project's own command for deploying an environment. */
+export type OwnDeploy = (env?: string) => string;
+
+const deployWithWrangler: OwnDeploy = (env) => `npx wrangler deploy${env ? ` --env ${env}` : ""}`;
+
+const AS_USUAL = /^Deploy your application as usual/;
+const LATER = /later deployments/i;
+
+/** Returns the steps that run something, with the command `own` for "as usual". Fails if a command is not in a block. */
+export function listPrintedSteps(output: string, own: string): readonly PrintedStep[] {
+  const text = output.slice(output.lastIndexOf("To deploy:\n"));
+  expect(text.replace(/^ {6}.*/gm, "")).not.toMatch(/\bnp[mx] /);
+  return [...text.matchAll(/^ {2}- (.*)\n((?: {6}.*\n)*)/gm)]
+    .map(([, title = "", script = ""]) => ({ title, script: AS_USUAL.test(title) ? own : script.trim() }))
+    .filter(({ script }) => script !== "");
+}
+
+const joinSteps = (steps: readonly PrintedStep[]): string => steps.map(({ script }) => script).join(" &&\n");
+
+/** Returns one script with the first deployment of all environments. */
+export const joinFirstSteps = (output: string, own: string): string =>
+  joinSteps(listPrintedSteps(output, own).filter(({ title }) => !LATER.test(title)));
+
+/** Returns the scripts for one environment's first deployment, and for its later ones. */
+function findDeployment(output: string, deploy: OwnDeploy, env?: string): Record<"first" | "later", string> {
+  const steps = listPrintedSteps(output, deploy(env)).filter(
+    ({ title, script }) => AS_USUAL.test(title) || /--(?:env|mode) (\w+)/.exec(script)?.[1] === env,
+  );
+  return {
+    first: joinSteps(steps.filter(({ title }) => !LATER.test(title))),
+    later: joinSteps(steps.filter(({ script }) => !script.includes("onecount secrets"))),
+  };
 }
 
 export async function runStep(account: Account, ...args: Parameters<Account["run"]>): Promise<string> {
@@ -27,6 +52,8 @@ export async function runStep(account: Account, ...args: Parameters<Account["run
 
 export interface ExpectedDeployment {
   readonly env?: string | undefined;
+  /** The application's Worker, which exists before `init` runs. */
+  readonly site: string;
   /** The Workers that get code, in order. */
   readonly workers: readonly string[];
   /** Those of them that run the limiter, and therefore get KEY_SECRET. */
@@ -37,9 +64,14 @@ export interface ExpectedDeployment {
 export function describeSetup(name: string, flags: string, env?: string): ExpectedDeployment {
   const getName = (suffix: string): string => `${name}${suffix}${env === undefined ? "" : `-${env}`}`;
   const [site, limiter, objects] = [getName(""), getName("-limiter"), getName("-limiter-objects")];
-  if (flags.includes("--service")) return { env, workers: [limiter, site], limiters: [limiter] };
-  if (flags.includes("--proxy")) return { env, workers: [site, limiter], limiters: [limiter] };
-  return { env, workers: flags.includes("--separate-objects") ? [objects, site] : [site], limiters: [site] };
+  if (flags.includes("--service")) return { env, site, workers: [limiter, site], limiters: [limiter] };
+  if (flags.includes("--proxy")) return { env, site, workers: [site, limiter], limiters: [limiter] };
+  return {
+    env,
+    site,
+    workers: flags.includes("--separate-objects") ? [objects, site] : [site],
+    limiters: [site],
+  };
 }
 
 /** Texts that only the limiter's engine, and the client of its service, put into a bundle. */
@@ -53,13 +85,12 @@ export async function expectPrintedDeployments(
   account: Account,
   output: string,
   expected: readonly ExpectedDeployment[],
-  shell: Shell = bash,
+  { shell = bash, deploy = deployWithWrangler }: { shell?: Shell; deploy?: OwnDeploy } = {},
 ): Promise<void> {
-  const printed = listPrintedDeployments(output);
-  expect(printed.map(({ env }) => env)).toEqual(expected.map(({ env }) => env));
   const secrets = new Map<string, string | undefined>();
-  for (const [index, { workers, limiters }] of expected.entries()) {
-    const { first, later } = printed[index] as PrintedDeployment;
+  for (const { env, site, workers, limiters } of expected) {
+    const { first, later } = findDeployment(output, deploy, env);
+    account.secrets.set(site, {});
     for (const [script, user] of [
       [first, "ann"],
       [later, "bob"],
@@ -85,20 +116,33 @@ export async function expectPrintedDeployments(
   }
 }
 
-/** The last environment's first deployment must stop while its Worker has KEY_SECRET as a plain variable. */
-export async function expectVariableKept(folder: string, output: string, worker: string): Promise<void> {
+/** The last environment's step for the secret must stop, and change nothing, until its Worker can take KEY_SECRET. */
+export async function expectSafeUpload(folder: string, output: string, worker: string): Promise<void> {
   const account = await startAccount(folder);
-  const { first } = listPrintedDeployments(output).at(-1) as PrintedDeployment;
+  const { script } = listPrintedSteps(output, "").at(-1) as PrintedStep;
+  expect(await account.run(script)).toMatchObject({
+    code: 1,
+    stderr: expect.stringContaining(`"${worker}" was not found`),
+  });
+  expect(account.secrets.size).toBe(0);
+
   account.secrets.set(worker, {});
   account.variables.set(worker, { KEY_SECRET: "value in use" });
-  const { code, stdout, stderr } = await account.run(first);
+  const { code, stdout, stderr } = await account.run(script);
   expect(account.secrets.get(worker)).toEqual({});
-  expect(account.uploads).toEqual([]);
   expect([code, stderr]).toEqual([1, expect.stringContaining(`${worker} has KEY_SECRET as a variable`)]);
   expect(stdout + stderr).not.toContain("value in use");
 
   account.variables.set(worker, { STAGE: "live" });
-  await runStep(account, first);
+  account.undeployed.add(worker);
+  expect(await account.run(script)).toMatchObject({
+    code: 1,
+    stderr: expect.stringContaining(`"${worker}" is not deployed`),
+  });
+
+  account.undeployed.clear();
+  expect(await runStep(account, script)).toContain(`Added KEY_SECRET to ${worker}.`);
+  expect(account.uploads).toEqual([]);
   expect(account.secrets.get(worker)).toEqual({ KEY_SECRET: readSavedSecret(account, worker) });
 }
 
@@ -114,11 +158,16 @@ export function readSavedSecret(account: Account, worker: string): string | unde
  * Deploys each Worker in a build of its own. A second Worker is also deployed in the application's build, which must fail.
  * @param name the name of the application's Worker
  */
-export async function expectSafeDeployment(folder: string, output: string, name: string): Promise<void> {
+export async function expectSafeDeployment(
+  folder: string,
+  output: string,
+  name: string,
+  deploy: OwnDeploy = deployWithWrangler,
+): Promise<void> {
   const account = await startAccount(folder);
   const { uploads, secrets } = account;
   for (const suffix of ["", "-limiter", "-limiter-objects"]) secrets.set(name + suffix, {});
-  const { later } = listPrintedDeployments(output)[0] as PrintedDeployment;
+  const { later } = findDeployment(output, deploy);
   const expected: string[] = [];
   for (const command of later.split(" &&\n")) {
     const [, suffix] = /(?:-c|cd) (limiter[\w-]*)/.exec(command) ?? [];

@@ -172,11 +172,10 @@ it.for(SHELLS)(
         for (const rule of Object.values(rules)) rule.mode = "shadow";
       });
       await runScript(project, "npx --no-install onecount check --strict");
-      const deploy = lines(findSectionBlocks(goingLive, "2. Deploy")[0]).filter(
-        (line) => !line.endsWith("login"),
-      );
+      const [upload, deploy] = findSectionBlocks(goingLive, "2. Deploy");
       const account = await startAccount(project);
-      await runStep(account, deploy.join("\n").replace("WORKER", "hello"), { shell });
+      await runStep(account, code(deploy).replace("WORKER", "hello"), { shell });
+      expect(await runStep(account, code(upload), { shell })).toContain("hello already has ADMIN_TOKEN");
       expect(Object.keys(account.secrets.get("hello") ?? {})).toEqual(["KEY_SECRET", "ADMIN_TOKEN"]);
       await runScript(project, "npx vitest run");
     }

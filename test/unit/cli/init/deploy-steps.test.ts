@@ -1,64 +1,56 @@
-import { beforeEach, describe, expect, it } from "vitest";
+/** `test/package/printed-commands.test.ts` runs the steps. */
+import { beforeEach, expect, it } from "vitest";
 import { enterProject, write } from "../../temp-project.ts";
 import { init } from "./run-init.ts";
 
+const SHOP = {
+  "wrangler.json": { name: "shop", main: "index.js", compatibility_date: "2026-10-06" },
+  "index.js": 'export default { fetch: () => new Response("hello") };\n',
+};
+
+const printSteps = async (...flags: string[]): Promise<string> =>
+  (await init("--no-verify", ...flags)).stdout.split("To deploy:")[1] ?? "";
+
 beforeEach(() => {
   enterProject();
-  write({
-    "wrangler.json": { name: "shop", main: "index.js", compatibility_date: "2026-10-06", env: { live: {} } },
-    "index.js": 'export default { fetch: () => new Response("hello") };\n',
-  });
 });
 
-it("uses the script deploy only for the environment that it deploys", async () => {
-  write({ "package.json": { scripts: { deploy: "npm run migrate && wrangler deploy --env live" } } });
-  const { stdout } = await init("--service");
-  expect(stdout).toMatch(/Later deployments:\n.*limiter\/wrangler.json &&\n +npx wrangler deploy\n/);
-  expect(stdout).toMatch(/Later deployments of .*"live":\n.*--env live &&\n +npm run deploy\n/);
+it.each(["--yes", "--service", "--proxy", "--separate-objects"])(
+  "init %s prints no command that builds or deploys an existing Worker",
+  async (flag) => {
+    write({ ...SHOP, "package.json": { scripts: { build: "x", deploy: "wrangler deploy --keep-vars" } } });
+    for (const steps of [await printSteps(flag), await printSteps(flag)]) {
+      expect(steps).toContain("Deploy your application as usual.");
+      expect(steps).not.toMatch(/npm run|wrangler deploy(?! -c limiter)/);
+      expect(steps.includes("cannot be a `versions upload`")).toBe(flag === "--yes");
+    }
+  },
+);
+
+it("prints the deployment of a new Worker only in the run that creates it", async () => {
+  write({ "package.json": { name: "hello" } });
+  const steps = await printSteps();
+  expect(steps).toMatch(
+    /KEY_SECRET &&\n +npx wrangler deploy --secrets-file "\$HOME\/hello.new-secrets.json"\n/,
+  );
+  expect(steps).not.toContain("as usual");
+  expect(await printSteps()).not.toContain("wrangler deploy");
 });
 
-it("builds a Vite project for its environment before it creates the secrets", async () => {
-  write({
-    "package.json": {
-      scripts: { build: "vite build" },
-      devDependencies: { "@cloudflare/vite-plugin": "^1.72.0" },
-    },
-  });
-  expect((await init()).stdout).toMatch(
-    /CLOUDFLARE_ENV = 'live'.*npm run build.* &&\n.*secrets KEY_SECRET --env live/,
+it("treats an Astro site without a configuration as an existing Worker", async () => {
+  write({ "package.json": { name: "blog", dependencies: { "@astrojs/cloudflare": "^13.0.0" } } });
+  expect(await printSteps()).toMatch(/KEY_SECRET --upload\n.*as usual/);
+});
+
+it("leaves a second Worker to the project once it is deployed", async () => {
+  write(SHOP);
+  await printSteps("--service");
+  expect(await printSteps()).toMatch(
+    /has never been deployed:\n.*\n.*--secrets-file.*\n.*Otherwise.*as usual:\n.*--upload\n/,
   );
 });
 
-describe.each([[[]], [["--service"]]])("with init %j", (flags) => {
-  const listLastCommands = async (scripts: object): Promise<string[]> => {
-    write({ "package.json": { scripts } });
-    const { stdout } = await init(...flags);
-    return [...stdout.matchAll(/Later deployments.*\n(?:.* &&\n)* +(.*)/g)].map(([, last]) => String(last));
-  };
-
-  // Without --keep-vars, a deployment deletes the variables that were set in Cloudflare's dashboard.
-  it("deploys through a script that passes settings to Wrangler", async () => {
-    expect(
-      await listLastCommands({
-        "deploy:debug": "wrangler deploy --var DEBUG:1",
-        deploy: "wrangler deploy --keep-vars",
-        "deploy:live": "wrangler deploy -e live --var=STAGE:live",
-      }),
-    ).toEqual(["npm run deploy", "npm run deploy:live"]);
-  });
-
-  it.each([
-    "wrangler deploy --name other -e live",
-    "wrangler versions upload -e live --tag next",
-    "wrangler deploy -e live --keep-vars && wrangler deploy",
-  ])("does not use the script `%s` for an environment", async (script) => {
-    expect((await listLastCommands({ "deploy:live": script }))[1]).toBe("npx wrangler deploy --env live");
-  });
-
-  it.each([
-    "wrangler deploy --keep-vars --secrets-file ~/shop.secrets",
-    "wrangler deploy -c limiter/wrangler.json --secrets-file ~/shop-limiter.secrets && wrangler deploy",
-  ])("does not use the script `%s`, which can replace KEY_SECRET", async (deploy) => {
-    expect((await listLastCommands({ deploy }))[0]).toBe("npx wrangler deploy");
-  });
+it("uploads a new Worker's secrets after its code, if Wrangler has no --secrets-file", async () => {
+  write({ "package.json": { devDependencies: { wrangler: "4.60.0" } } });
+  expect(await printSteps()).toMatch(/npx wrangler deploy &&\n.*secrets KEY_SECRET --upload\n/);
 });

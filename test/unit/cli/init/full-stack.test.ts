@@ -55,7 +55,7 @@ describe.each([SVELTEKIT, NUXT, NEXT])("with $package", (framework) => {
     expect(outputs[1]).toContain("Nothing to change.");
     for (const output of outputs) {
       expect(output).toContain(`run \`${framework.build} && npx wrangler dev\``);
-      expect(output).toContain(`${framework.build} &&\n      npx wrangler deploy`);
+      expect(output).toContain("Deploy your application as usual.");
     }
     expect(check({}, "--strict")).toMatchObject({ status: 0 });
   });
