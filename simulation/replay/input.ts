@@ -2,7 +2,7 @@
 import { basename } from "node:path";
 import { fail } from "../../cli/terminal/run.ts";
 import type { LogEntry } from "../../cli/traffic/logs/entry.ts";
-import { type Deployment, findRules } from "../../cli/traffic/replay/rules.ts";
+import { findRules, type ReplaySetup } from "../../cli/traffic/replay/rules.ts";
 import { DEFAULT_WRANGLER_FILE } from "../tools/default-config.ts";
 import type { ReplayOptions } from "./options.ts";
 
@@ -10,7 +10,7 @@ import type { ReplayOptions } from "./options.ts";
 const REQUESTS_MAX = 1_000_000;
 
 /** The default rules are those of this repository. */
-export const loadRules = ({ rules, env }: ReplayOptions): Deployment =>
+export const loadRules = ({ rules, env }: ReplayOptions): ReplaySetup =>
   rules === undefined
     ? { ...findRules(DEFAULT_WRANGLER_FILE, env), from: basename(DEFAULT_WRANGLER_FILE) }
     : findRules(rules, env);

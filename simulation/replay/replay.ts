@@ -17,11 +17,11 @@ import { checkSpread, resolveVirtualPops } from "./virtual-pops.ts";
 
 export async function replay(options: ReplayOptions, signal: AbortSignal): Promise<Report> {
   const { spread, seed } = options;
-  const deployment = loadRules(options);
+  const setup = loadRules(options);
   const pops = resolveVirtualPops(options.pops);
   checkSpread(spread, pops);
   let measurements: Measurements | undefined;
-  const result = await runReplay(deployment, options, {
+  const result = await runReplay(setup, options, {
     async decide(log, live, tally) {
       const entries = collectEntries(log);
       const start = entries[0]?.at ?? 0;
@@ -47,7 +47,7 @@ export async function replay(options: ReplayOptions, signal: AbortSignal): Promi
       return withPops;
     },
   });
-  return createReport(deployment, options, result, measurements as Measurements);
+  return createReport(setup, options, result, measurements as Measurements);
 }
 
 function addToTally(tally: TrialTally, request: DecidedRequest): void {

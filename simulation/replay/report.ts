@@ -2,7 +2,7 @@
 import { buildReport } from "../../cli/traffic/replay/build-report.ts";
 import { getMaxAllowedRequests } from "../../cli/traffic/replay/max-requests.ts";
 import type { DecisionRow, ReplayReport } from "../../cli/traffic/replay/report.ts";
-import type { Deployment } from "../../cli/traffic/replay/rules.ts";
+import type { ReplaySetup } from "../../cli/traffic/replay/rules.ts";
 import type { ReplayResult } from "../../cli/traffic/replay/run.ts";
 import { percentile } from "../tools/statistics.ts";
 import type { DesignResult } from "./comparisons.ts";
@@ -26,12 +26,12 @@ export interface Measurements extends Pick<Report, "compared"> {
 }
 
 export function createReport(
-  deployment: Deployment,
+  setup: ReplaySetup,
   options: ReplayOptions,
   result: ReplayResult,
   { start, pops, requests, accuracy, compared }: Measurements,
 ): Report {
-  const report = buildReport(deployment, options, result, start);
+  const report = buildReport(setup, options, result, start);
   const { spread, seed } = options;
   const statuses: Record<string, number> = {};
   for (const { status } of requests) statuses[status] = (statuses[status] ?? 0) + 1;

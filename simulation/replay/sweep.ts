@@ -4,7 +4,7 @@ import { withProgress } from "../../cli/terminal/progress.ts";
 import type { LogEntry } from "../../cli/traffic/logs/entry.ts";
 import { buildReport } from "../../cli/traffic/replay/build-report.ts";
 import { getMaxAllowedRequests } from "../../cli/traffic/replay/max-requests.ts";
-import type { Deployment } from "../../cli/traffic/replay/rules.ts";
+import type { ReplaySetup } from "../../cli/traffic/replay/rules.ts";
 import { type LiveRules, runReplay } from "../../cli/traffic/replay/run.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import { EXCESS_DEFAULT } from "../../shared/rules/rule-schema.ts";
@@ -121,7 +121,7 @@ export async function runSweep(
 }
 
 /** Returns the rule with another threshold. It keeps its version, which determines where each key's windows start. */
-function withThreshold({ tables }: Deployment, rule: Rule, threshold: SweptThreshold): Rule {
+function withThreshold({ tables }: ReplaySetup, rule: Rule, threshold: SweptThreshold): Rule {
   const { excessMax = EXCESS_DEFAULT, ...fixed } = rule;
   const { algorithm, limit } = rule;
   // A candidate's grace is configured in its parent rule.

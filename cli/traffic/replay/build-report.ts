@@ -16,7 +16,7 @@ import type {
   RequestCount,
   RuleReport,
 } from "./report.ts";
-import type { Deployment } from "./rules.ts";
+import type { ReplaySetup } from "./rules.ts";
 import type { ReplayResult, ReplayRunOptions } from "./run.ts";
 import { TOP_CLIENTS_MAX } from "./selected.ts";
 import type { RuleTally } from "./tally.ts";
@@ -30,7 +30,7 @@ const AGENTS_SHOWN = 3;
 const LINES_SHOWN = 5;
 
 export function buildReport(
-  deployment: Deployment,
+  setup: ReplaySetup,
   options: ReplayRunOptions,
   outcome: ReplayResult,
   startedAt: number,
@@ -71,7 +71,7 @@ export function buildReport(
     run: {
       startedAt: new Date(startedAt).toISOString(),
       tookMs: Date.now() - startedAt,
-      rules: deployment.from,
+      rules: setup.from,
       speed: 1,
       spread: 1,
       seed: 1,

@@ -22,8 +22,8 @@ export async function replayLogs(args: string[], usage: string): Promise<string>
   (globalThis as { crypto?: unknown }).crypto ??= webcrypto;
   const options = parseReplayArgs(args, usage);
   return emitReport(options, formatReport, async () => {
-    const deployment = findRules(options.rules, options.env, options.quotas[0]);
-    return buildReport(deployment, options, await runReplay(deployment, options), startedAt);
+    const setup = findRules(options.rules, options.env, options.quotas[0]);
+    return buildReport(setup, options, await runReplay(setup, options), startedAt);
   });
 }
 

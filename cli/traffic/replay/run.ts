@@ -24,7 +24,7 @@ import { toRequestAttributes, toResponseAttributes } from "./attributes.ts";
 import { HistoryCollector } from "./client-history.ts";
 import { LogProfile } from "./log-profile.ts";
 import type { TrialLimit } from "./quota.ts";
-import type { Deployment } from "./rules.ts";
+import type { ReplaySetup } from "./rules.ts";
 import { type ClientSelection, selectClients } from "./selected.ts";
 import { ReplaySimulation } from "./simulation.ts";
 import { SortedLog } from "./sorted.ts";
@@ -79,7 +79,7 @@ const ISOLATES_MAX = 16;
 const YIELD_EVERY = 4_096;
 
 export async function runReplay(
-  deployment: Deployment,
+  setup: ReplaySetup,
   options: ReplayRunOptions,
   live?: LiveBackend,
 ): Promise<ReplayResult> {
@@ -93,18 +93,18 @@ export async function runReplay(
       (progress) =>
         readLogs(
           options.logs,
-          { ...options.fields, proxies: deployment.proxies },
+          { ...options.fields, proxies: setup.proxies },
           createEntryHandler(options, log, seen, survey, range),
           progress,
         ),
     );
     if (log.count === 0) fail(`no requests in that time range: the log covers ${formatRange(range)}`);
-    const trials = planTrials(deployment, seen, options.quotas, options.rule, live !== undefined);
+    const trials = planTrials(setup, seen, options.quotas, options.rule, live !== undefined);
     const axis = createTimeAxis(seen.first, seen.last);
     const all = [...trials.deployed, ...trials.others];
     const rules = all.reduce((sum, { tried }) => sum + tried.length, 0);
     const tallies = all.map((trial) => new TrialTally(trial, axis, 1 / rules));
-    const secret = await deriveSecret("keys", deployment.secret);
+    const secret = await deriveSecret("keys", setup.secret);
     const [first] = trials.deployed;
     const [tally] = tallies;
     const isLive = live !== undefined && first !== undefined && tally !== undefined;
@@ -114,7 +114,7 @@ export async function runReplay(
     const selected = selectClients(trials, tallies, seen, axis);
     const proposer = survey && new Proposer(survey, seen.busiest);
     await collectDetails({ entries, count: log.count }, trials, selected, proposer);
-    const proposal = proposer?.buildProposal(deployment.home, summary);
+    const proposal = proposer?.buildProposal(setup.home, summary);
     return { summary, seen, trials, axis, tallies, selected, requests: log.count, proposal };
   } finally {
     log.close();
