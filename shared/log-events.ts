@@ -74,6 +74,14 @@ export interface HiddenAddressEvent {
   readonly problem: string;
 }
 
+/** A request has several values for its key, and is counted by its IP address. */
+export interface AmbiguousKeyEvent {
+  readonly event: "ambiguous-key";
+  readonly rule: string;
+  /** Names the part of the key, and the fix. */
+  readonly problem: string;
+}
+
 /** A request had a wrong admin token. */
 export interface WrongTokenEvent {
   readonly event: "wrong-token";
@@ -147,6 +155,7 @@ export type LogEvent =
   | DeniesAllEvent
   | WeakSecretEvent
   | HiddenAddressEvent
+  | AmbiguousKeyEvent
   | MisplacedLimiterEvent
   | WrongTokenEvent
   | UnreadCostEvent

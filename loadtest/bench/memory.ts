@@ -61,11 +61,15 @@ function createIsolate(): (client: number) => void {
   const hashers = rules.map(({ version }) => new KeyHasher(secret, version));
   const clients = new ClientStore({ isolate: "0123456789abcdef", seed: 1, pop: "LHR", rules, hashers });
   const decider = new RequestDecider(clients, { enforce: true });
-  const request = new ParsedRequest(rules.map((rule) => new KeyExtractor(rule)));
+  const extractors = rules.map((rule) => new KeyExtractor(rule));
   const matching = RuleSet.empty(rules).withRule(0);
   const now = epochMs(Date.now());
   return (client) =>
-    decider.decide(matching, request.read({ client: getClientAddress(client), ...REQUEST }, 1), now);
+    decider.decide(
+      matching,
+      new ParsedRequest(extractors, { client: getClientAddress(client), ...REQUEST }),
+      now,
+    );
 }
 
 async function readMegabytes(): Promise<number> {

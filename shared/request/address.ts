@@ -81,8 +81,8 @@ const isOctet = (value: number, digits: number): boolean =>
   digits === 1 || (digits === 2 && value >= 10) || (digits === 3 && value >= 100 && value < 256);
 
 /**
- * A client's IP address, as the few bytes that identify the client. One object is reused for all requests and
- * reads the header's characters directly, so an address in its usual form causes no allocation.
+ * A client's IP address, as the few bytes that identify the client. It reads the header's characters
+ * directly, so parsing an address in its usual form causes no allocation.
  */
 export class ClientAddress implements Message {
   readonly words: Int32Array<ArrayBuffer> = new Int32Array(4);

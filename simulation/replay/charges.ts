@@ -3,6 +3,7 @@ import type { LogEntry } from "../../cli/traffic/logs/entry.ts";
 import { toRequestAttributes } from "../../cli/traffic/replay/attributes.ts";
 import type { LiveRules } from "../../cli/traffic/replay/run.ts";
 import { KeyHasher } from "../../shared/keys/key.ts";
+import { refuseAmbiguousKeys } from "../../shared/rules/ambiguous-keys.ts";
 import { compileMatcher } from "../../shared/rules/match.ts";
 import { ParsedRequest } from "../../shared/rules/parsed-request.ts";
 import { type CountedRequest, KeyExtractor } from "../../shared/rules/request-key.ts";
@@ -35,17 +36,18 @@ export function createRuleMatcher({
   secret,
 }: LiveRules): (entry: LogEntry, sentAt: EpochMs) => RuleMatch {
   const match = compileMatcher(rules);
-  const request = new ParsedRequest(rules.map((rule) => new KeyExtractor(rule)));
+  const extractors = rules.map((rule) => new KeyExtractor(rule));
   const hashers = rules.map((rule) => new KeyHasher(secret, rule.version));
   return (entry, sentAt) => {
     const attributes = toRequestAttributes(entry);
-    const { indexes, refusedBy } = match(attributes, request.read(attributes).client);
+    const request = new ParsedRequest(extractors, attributes);
+    const { indexes, refusedBy } = refuseAmbiguousKeys(match(attributes, request.client), request);
     const charges = indexes.map((index) => {
       const [rule, hasher] = [rules[index] as Rule, hashers[index] as KeyHasher];
       hasher.tag(request.getKey(index));
       return { rule, key: request.getKeyText(index), grid: getWindowAlignment(rule, hasher.lo, sentAt) };
     });
-    return { charges, indexes, keys: request.copy(), refusedBy };
+    return { charges, indexes, keys: request, refusedBy };
   };
 }
 

@@ -11,7 +11,10 @@ const RULES = {
   paths: { ...ONE, match: { path: ["/api/*", "/users/:id/invite"] } },
   search: { ...ONE, match: { path: "/search", methods: ["GET"] } },
   session: { ...ONE, match: { path: "/session" }, key: ["cookie:session"] },
-  account: { ...ONE, match: false },
+  project: { ...ONE, match: { path: "/project" }, key: ["query:id"] },
+  streamed: { ...ONE, match: false, usage: true },
+  priced: { ...ONE, match: false, on_failure: "closed" },
+  account: { ...ONE, match: false, key: ["header:x-customer"] },
   tenant: { ...ONE, match: false },
 };
 const APPLICATION = `import { Hono } from ${path("node_modules/hono/dist/index.js")};
@@ -24,11 +27,14 @@ const APPLICATION = `import { Hono } from ${path("node_modules/hono/dist/index.j
     .all("/itty/query", limitItty(limiter, "tenant", { key: (request) => request.query.id }), () => "served");
   const serve = (c) => c.text("served");
   const authenticate = (c, next) => (c.set("account", c.req.header("X-Customer") && "ann"), next());
+  const addStream = (c, next) => (c.req.raw = new Request(c.req.raw, { body: ReadableStream.from([]) }), next());
   export default limiter.protect(new Hono()
+    .all("/streamed", addStream, rateLimit(limiter, "streamed"), serve)
+    .all("/priced", rateLimit(limiter, "priced", { cost: (c) => JSON.parse(c.req.query("order")).price }), serve)
     .all("/account", authenticate, rateLimit(limiter, "account", { key: (c) => c.get("account") ?? "guest" }), serve)
     .all("/hono/:id", rateLimit(limiter, "tenant", { key: (c) => c.req.param("id") }), serve)
     .all("/itty/*", (c) => itty.fetch(c.req.raw, c.env, c.executionCtx))
-    .on(["GET", "POST"], ["/api/reports/:id", "/api/graphql/*", "/users/:id/invite", "/search", "/session"], serve));`;
+    .on(["GET", "POST"], ["/api/reports/:id", "/api/graphql/*", "/users/:id/invite", "/search", "/session", "/project"], serve));`;
 const ENGINE = `import { createLimiter } from ${path("presets/library.ts")};
   export { KeyOwner } from ${path("presets/library.ts")};
   const limiter = createLimiter();`;
@@ -79,13 +85,32 @@ describe.each(["embedded", "client"] as const)("%s", (setup) => {
     expect(await send("POST", "/search", { Upgrade: "websocket" })).toBe(429);
   });
 
-  it("a cookie that is sent twice counts under both values", async () => {
+  it("a cookie that is sent twice counts by IP address, and a parameter is refused", async () => {
     expect(await send("GET", "/session", { Cookie: "session=a; session=b" })).toBe(200);
-    for (const Cookie of ["session=a", "session=b", "session=c; session=a"])
-      expect(await send("GET", "/session", { Cookie })).toBe(429);
+    expect(await send("GET", "/session", { Cookie: "session=c; session=d" })).toBe(429);
+    expect(await send("GET", "/project?id=a&id=b")).toBe(403);
+    for (const value of ["a", "b"]) {
+      expect(await send("GET", "/session", { Cookie: `session=${value}` })).toBe(200);
+      expect(await send("GET", `/project?id=${value}`)).toBe(200);
+    }
   });
 
-  it("a preflight counts if the authentication reads its header, and not if a proxy has added one", async () => {
+  it("a framework's empty stream is no body, but an announced one is", async () => {
+    const preflight = { "Access-Control-Request-Method": "POST" };
+    for (const status of [200, 429]) {
+      expect(await send("OPTIONS", "/streamed", preflight)).toBe(200);
+      expect(await send("OPTIONS", "/streamed", { ...preflight, "Transfer-Encoding": "chunked" })).toBe(
+        status,
+      );
+    }
+  });
+
+  it("a rule that fails closed charges its own cost for a request without a price", async () => {
+    expect(await send("GET", "/priced?order={")).toBe(503);
+    for (const status of [200, 429]) expect(await send("GET", "/priced?order={}")).toBe(status);
+  });
+
+  it("a preflight counts if it has the rule's header, and not if a proxy has added one", async () => {
     const preflight = { Origin: "https://app.example", "Access-Control-Request-Method": "POST" };
     for (const status of [200, 429]) {
       expect(await send("OPTIONS", "/account", { ...preflight, "X-Customer": "k1" })).toBe(status);

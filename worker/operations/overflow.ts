@@ -62,7 +62,7 @@ export async function decideOrDrain(
     const decision = await decide(scope, [request, ...others], undefined, isRetried);
     if (decision === undefined || !isRetried(decision)) return decision;
   }
-  if (request.cost > 1 && request.treatment === "counted") await drain(scope, request).catch(ignoreOutage);
+  if (request.cost > 1 && request.isCounted) await drain(scope, request).catch(ignoreOutage);
   return decide(scope, [request, ...others]);
 }
 

@@ -134,11 +134,11 @@ function createCollector(
   trackedRules: ReadonlyMap<string, TrackedRule>,
 ): (entry: LogEntry, number: number) => void {
   const match = compileMatcher(rules);
-  const requested = new ParsedRequest(rules.map((rule) => new KeyExtractor(rule)));
+  const extractors = rules.map((rule) => new KeyExtractor(rule));
   const trackedByIndex = rules.map(({ name }) => trackedRules.get(name));
   return (entry, number) => {
     const attributes = toRequestAttributes(entry);
-    const keys = requested.read(attributes);
+    const keys = new ParsedRequest(extractors, attributes);
     const { indexes, refusedBy } = match(attributes, keys.client);
     const denyListIndex = refusedBy === undefined ? -1 : rules.indexOf(refusedBy);
     const ruleIndexes =

@@ -13,8 +13,9 @@ import { isQuotaExhausted } from "../../../shared/isolate/view.ts";
 import type { KeyHasher } from "../../../shared/keys/key.ts";
 import type { SpreadSample } from "../../../shared/protocol/spread-sample.ts";
 import type { RequestAttributes } from "../../../shared/request/attributes.ts";
+import { refuseAmbiguousKeys } from "../../../shared/rules/ambiguous-keys.ts";
 import type { Matcher } from "../../../shared/rules/match.ts";
-import { ParsedRequest } from "../../../shared/rules/parsed-request.ts";
+import { type OverLimitCheck, ParsedRequest } from "../../../shared/rules/parsed-request.ts";
 import type { CountedRequest, KeyExtractor } from "../../../shared/rules/request-key.ts";
 import { getCostAtHeaders, type ResponseAttributes } from "../../../shared/rules/response-cost.ts";
 import { RuleSet } from "../../../shared/rules/rule-set.ts";
@@ -34,9 +35,7 @@ export interface IsolateEnvironment {
   readonly onSpreadSample: (sample: SpreadSample) => void;
 }
 
-/**
- * Receives the decision for a request that a rule covers. `keys` is only valid until the callback returns.
- */
+/** Receives the decision for a request that a rule covers. */
 export type DecisionCallback = (
   decision: Decision,
   ruleIndexes: readonly number[],
@@ -53,24 +52,24 @@ interface InFlightRequest {
 
 export class ReplayIsolate extends VirtualRuntime {
   readonly #environment: IsolateEnvironment;
-  readonly #requested: ParsedRequest;
 
   constructor(environment: IsolateEnvironment, options: ClientStoreOptions) {
     super(environment.scheduler, options);
     this.#environment = environment;
-    this.#requested = new ParsedRequest(environment.countings, (ruleIndex, key) => {
-      const hasher = environment.hashers[ruleIndex] as KeyHasher;
-      hasher.tag(key);
-      const slot = this.clients.table.lookup(hasher.hi, hasher.lo);
-      return slot >= 0 && isQuotaExhausted(this.clients, slot, this.now());
-    });
   }
+
+  readonly #isOverLimit: OverLimitCheck = (ruleIndex, key) => {
+    const hasher = this.#environment.hashers[ruleIndex] as KeyHasher;
+    hasher.tag(key);
+    const slot = this.clients.table.lookup(hasher.hi, hasher.lo);
+    return slot >= 0 && isQuotaExhausted(this.clients, slot, this.now());
+  };
 
   /** Handles a request. `done` is not called if no rule covers it. */
   request(attributes: RequestAttributes, response: ResponseAttributes, done: DecisionCallback): void {
-    const keys = this.#requested.read(attributes);
-    const { match } = this.#environment;
-    let set = match(attributes, keys.client);
+    const { match, countings } = this.#environment;
+    const keys = new ParsedRequest(countings, attributes, this.#isOverLimit);
+    let set = refuseAmbiguousKeys(match(attributes, keys.client), keys);
     if (set.refusedBy === undefined && keys.isPreflight)
       set = RuleSet.empty(this.clients.rules, true).withRules(
         set.indexes.filter((index) => !keys.isFreePreflight(index)),
@@ -93,10 +92,7 @@ export class ReplayIsolate extends VirtualRuntime {
   #proceed(outcome: Decision | WaitingRequest, pending: InFlightRequest): void {
     const { answer: response, keys, ruleIndexes, done } = pending;
     if (outcome.kind === "waiting") {
-      // The next request overwrites the parsed keys, so a waiting request needs a copy.
-      const retained = keys === this.#requested ? { ...pending, keys: this.#requested.copy() } : pending;
-      outcome.keyAndCost = retained.keys;
-      this.wait(outcome, (next) => this.#proceed(next, retained));
+      this.wait(outcome, (next) => this.#proceed(next, pending));
       return;
     }
     const decided =

@@ -58,10 +58,7 @@ export const hashKey = (text: string, key: KeyMessage): HashedKey => ({ text, ha
 
 /** Returns the key of a request under a rule with these fields. */
 export function getRequestKey(fields: object, request: TestRequest): HashedKey {
-  const parsed = new ParsedRequest([new KeyExtractor(parseTestRule(fields))]).read(
-    createAttributes(request),
-    1,
-  );
+  const parsed = new ParsedRequest([new KeyExtractor(parseTestRule(fields))], createAttributes(request));
   return hashKey(parsed.getKeyText(0), parsed.getKey(0));
 }
 

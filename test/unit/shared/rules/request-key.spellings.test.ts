@@ -14,11 +14,16 @@ const getKeyText = (rule: Rule, request: TestRequest): string => {
   return new KeyExtractor(rule).getKeyText(attributes, new ClientAddress().read(attributes.client));
 };
 
-const listReadings = (part: string, request: TestRequest) =>
-  new KeyExtractor(parseTestRule({ key: [part] })).listReadings(
-    createAttributes(request),
-    new ClientAddress(),
-  );
+const BY_ADDRESS = "ip=203.0.113.9";
+
+/** Returns the request's key, or "refused", under each value of `missing`. */
+const listOutcomes = (part: string, request: TestRequest): string[] =>
+  ["ip", "skip", "deny"].map((missing) => {
+    const rule = parseTestRule({ key: [part], missing });
+    expect(createTestMatcher([rule])(request).indexes).toEqual([0]);
+    const ambiguity = new KeyExtractor(rule).findAmbiguity(createAttributes(request));
+    return ambiguity?.isRefused ? "refused" : getKeyText(rule, request);
+  });
 
 describe("all spellings of a value give the same key", () => {
   it.each<[string, string, TestRequest[]]>([
@@ -95,19 +100,22 @@ describe("credentials in a key header", () => {
   });
 
   it.each([
-    ["x-api-key", "tok1, invented", "tok1"],
-    ["x-api-key", "tok1, an invented text", "tok1"],
-    ["x-access-token", "Bearer tok1, any text", "Bearer tok1"],
-    ["authorization", "Bearer tok1, Bearer invented", "Bearer tok1"],
-    ["authorization", "Bearer tok1,invented", "Bearer tok1"],
-    ["authorization", "Bearer tok1;invented", "Bearer tok1"],
-    ["authorization", 'Digest username="x", Bearer tok1', "Bearer tok1"],
-    ["authorization", "Basic dXNl cjpwYQ==", "Basic dXNlcjpwYQ=="],
-  ])("%s: %s also counts as %s", (name, value, own) => {
-    const request = { headers: { [name]: value } };
-    expect(listReadings(`header:${name}`, request)).toContain(`header:${name}=${own}`);
-    const rules = ["skip", "deny"].map((missing) => parseTestRule({ key: [`header:${name}`], missing }));
-    expect(rules.map((rule) => createTestMatcher([rule])(request).indexes)).toEqual([[0], [0]]);
+    ["x-api-key", "tok1, invented", "refused"],
+    ["x-api-key", "tok1, an invented text", "refused"],
+    ["x-access-token", "Bearer tok1, any text", "refused"],
+    ["authorization", "Bearer tok1, Bearer invented", "header:authorization=Bearer tok1"],
+    ["authorization", "Bearer 7|tok1 invented", "header:authorization=Bearer 7|tok1"],
+    ["authorization", "Bearer bearer tok1", BY_ADDRESS],
+    ["authorization", "Bearer tok1,invented", BY_ADDRESS],
+    ["authorization", "Bearer tok1;invented", BY_ADDRESS],
+    ["authorization", 'Digest username="x", Bearer tok1', BY_ADDRESS],
+    ["authorization", "Basic dXNl cjpwYQ==", BY_ADDRESS],
+  ])("%s: %s gives %s, and is refused under missing = deny", (name, value, outcome) => {
+    expect(listOutcomes(`header:${name}`, { headers: { [name]: value } })).toEqual([
+      outcome,
+      outcome,
+      "refused",
+    ]);
   });
 });
 
@@ -117,7 +125,7 @@ describe("a header condition checks all spellings and values of the header", () 
   const bad = { authorization: "Bearer bad" };
 
   it("`match` and `deny` apply if any value matches", () => {
-    for (const value of ["bearer  bad", "Bearer bad, Bearer x", "Bearer x, Bearer bad"]) {
+    for (const value of ["bearer  bad", "Bearer bad,x", "Bearer bad, Bearer x", "Bearer x, Bearer bad"]) {
       expect(matchHeader({ match: { headers: bad } }, value).indexes).toEqual([0]);
       expect(matchHeader({ deny: ["header:authorization=Bearer bad"] }, value).refusedBy).toBeDefined();
     }
@@ -161,29 +169,17 @@ it("each part of a request is read once for all rules, because a client can make
 });
 
 describe("a key part with two different values, either of which the origin might use", () => {
-  it.each(["ip", "skip", "deny"])("is counted if `missing` is %s", (missing) => {
-    const match = createTestMatcher([parseTestRule({ key: ["query:k"], missing })]);
-    for (const query of ["k=a&k=b", "k=&k=b"]) expect(match({ query }).indexes).toEqual([0]);
+  it.each<[string, TestRequest, string]>([
+    ["query:k", { query: "k=a&k=b" }, "refused"],
+    ["query:k", { query: "k=&k=b" }, "refused"],
+    ["cookie:sid", { cookies: { sid: ["a", "b"] } }, BY_ADDRESS],
+    ["cookie:sid", { cookies: { sid: ["", "b"] } }, BY_ADDRESS],
+    ["path", { pathname: "/login;%5c.." }, BY_ADDRESS],
+    ["path", { pathname: "/login;%5c../x7" }, BY_ADDRESS],
+    ["path", { pathname: "/api%2f..;" }, BY_ADDRESS],
+  ])("%s in %j gives %s, and is refused under missing = deny", (part, request, outcome) => {
+    expect(listOutcomes(part, request)).toEqual([outcome, outcome, "refused"]);
   });
-
-  it("has a key for each value, and the IP address for an empty one", () => {
-    expect(listReadings("cookie:sid", { cookies: { sid: ["a", "", "b"] } })).toEqual([
-      "ip=unknown",
-      "cookie:sid=a",
-      "cookie:sid=b",
-    ]);
-  });
-});
-
-it.each([
-  ["/login;%5c..", "/login"],
-  ["/login;%5c../x7", "/login/x7"],
-  ["/api%2f..;", "/api/..;"],
-])("the path %s also counts as %s", (pathname, reading) => {
-  expect(listReadings("path", { pathname })).toContain(`path=${reading}`);
-  expect(
-    createTestMatcher([parseTestRule({ key: ["path"], missing: "skip" })])({ pathname }).indexes,
-  ).toEqual([0]);
 });
 
 describe("a key that a caller supplies", () => {

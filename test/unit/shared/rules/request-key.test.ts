@@ -133,8 +133,11 @@ describe("key uniqueness", () => {
     fc.assert(
       fc.property(value, value, (customKey, read) => {
         fc.pre(read !== "");
-        const parsed = new ParsedRequest([new KeyExtractor(rule)]);
-        const custom = parsed.read(createAttributes({ headers: { a: read } }), 1, () => customKey);
+        const custom = new ParsedRequest(
+          [new KeyExtractor(rule)],
+          createAttributes({ headers: { a: read } }),
+        );
+        custom.supply(0, { key: customKey });
         const text = formatCustomKey(customKey);
         expect(hashKey(custom.getKeyText(0), custom.getKey(0))).toEqual(hashKey(text, text));
         expect(text).not.toBe(getRequestKey({ key: ["header:a"] }, { headers: { a: read } }).text);
@@ -186,32 +189,18 @@ describe("the cost of a request", () => {
   ])("with %j in the cost header is %i", (header, expected) => {
     const rule = parseTestRule({ cost: { by: "header:X-Cost", max: 10 } });
     const headers = header === undefined ? {} : { "x-cost": header };
-    const parsed = new ParsedRequest([new KeyExtractor(rule)]);
-    expect(parsed.read(createAttributes({ headers }), 1).getCost(0)).toBe(expected);
-    expect(parsed.read(createAttributes({ headers }), 3).getCost(0)).toBe(3 * expected);
+    const parsed = new ParsedRequest([new KeyExtractor(rule)], createAttributes({ headers }));
+    expect(parsed.getCost(0)).toBe(expected);
+    parsed.supply(0, { cost: 3 });
+    expect(parsed.getCost(0)).toBe(3 * expected);
   });
 
   test("is the rule's fixed cost, regardless of headers", () => {
     const extractor = new KeyExtractor(parseTestRule({ cost: 4 }));
-    expect(
-      new ParsedRequest([extractor]).read(createAttributes({ headers: { "x-cost": "9" } }), 1).getCost(0),
-    ).toBe(4);
+    expect(new ParsedRequest([extractor], createAttributes({ headers: { "x-cost": "9" } })).getCost(0)).toBe(
+      4,
+    );
   });
-});
-
-test("a copy of a ParsedRequest is unchanged when the original reads another request", () => {
-  const extractors = [
-    new KeyExtractor(parseTestRule({})),
-    new KeyExtractor(parseTestRule({ key: ["path"], cost: 2 })),
-  ];
-  const parsed = new ParsedRequest(extractors).read(createAttributes({ pathname: "/a" }), 2);
-  const copy = parsed.copy();
-  parsed.read(createAttributes({ pathname: "/b", client: "::1" }), 1, () => "own");
-  expect([0, 1].map((at) => [copy.getKeyText(at), copy.getCost(at)])).toEqual([
-    ["ip=203.0.113.9", 2],
-    ["path=/a", 4],
-  ]);
-  expect([0, 1].map((at) => parsed.getKeyText(at))).toEqual(["key=own", "key=own"]);
 });
 
 describe("clients without a distinct IP address", () => {
@@ -289,33 +278,30 @@ describe("a CORS preflight", () => {
         getRequestKey(fields, { method: "OPTIONS" }).hash,
       );
     }
-    const custom = new ParsedRequest([new KeyExtractor(parseTestRule({}))]).read(
-      createAttributes(preflight),
-      1,
-      () => "me",
-    );
+    const custom = new ParsedRequest([new KeyExtractor(parseTestRule({}))], createAttributes(preflight));
+    custom.supply(0, { key: "me" });
     expect([custom.getKeyText(0), custom.getKey(0)]).toEqual(["preflight&key=me", "preflight&key=me"]);
   });
 
   test("uses a second preflight counter while the client is over the limit, and keeps its key once it is chosen", () => {
     let isExhausted = true;
     const lookups: unknown[] = [];
-    const parsed = new ParsedRequest(
-      [new KeyExtractor(parseTestRule({ key: ["path"] }))],
-      (ruleIndex, key) => {
-        lookups.push([ruleIndex, key]);
-        return isExhausted;
-      },
-    );
-    parsed.read(createAttributes(preflight), 1);
+    const parse = () =>
+      new ParsedRequest(
+        [new KeyExtractor(parseTestRule({ key: ["path"] }))],
+        createAttributes(preflight),
+        (ruleIndex, key) => {
+          lookups.push([ruleIndex, key]);
+          return isExhausted;
+        },
+      );
+    const parsed = parse();
     const text = "preflight:denied&path=/";
     expect(parsed.getKey(0)).toBe(text);
     expect(resolveLookupKey(new KeyExtractor(parseTestRule({ key: ["path"] })), text)?.text).toBe(text);
     isExhausted = false;
-    const copy = parsed.copy();
-    expect([parsed.getKey(0), copy.getKey(0), copy.getKeyText(0)]).toEqual([text, text, text]);
+    expect([parsed.getKey(0), parsed.getKeyText(0)]).toEqual([text, text]);
     expect(lookups).toEqual([[0, "path=/"]]);
-    expect(parsed.read(createAttributes(preflight), 1).getKey(0)).toBe("preflight&path=/");
-    expect(copy.getKey(0)).toBe(text);
+    expect(parse().getKey(0)).toBe("preflight&path=/");
   });
 });

@@ -65,9 +65,10 @@ function readRequest(method: string, values: Readonly<Record<string, string>>): 
   const target = parseTarget(request);
   if (target === undefined) return;
   const attributes = readAttributes(request, target, proxies);
-  const requested = new ParsedRequest(extractors).read(attributes);
+  const requested = new ParsedRequest(extractors, attributes);
   for (const index of match(attributes, requested.client).indexes) {
     requested.getKey(index);
+    requested.findAmbiguity(index);
     expect(formatKey(maskKey(requested.getKeyText(index)))).not.toBe("");
     expect(requested.getCost(index)).toSatisfy((cost) => Number.isSafeInteger(cost) && cost > 0);
   }
