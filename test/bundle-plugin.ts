@@ -7,6 +7,7 @@ import { join, normalize } from "node:path";
 import { build } from "esbuild";
 import type { Plugin } from "vitest/config";
 import { ROOT } from "../scripts/entries.ts";
+import { HONO_PACKAGE } from "./hono-package.ts";
 
 /**
  * The files that Vitest requests by name. All other code is in shared chunks, so an isolate has one copy of each
@@ -35,6 +36,7 @@ async function bundle(): Promise<ReadonlyMap<string, string>> {
     splitting: true,
     format: "esm",
     conditions: ["workerd", "worker", "browser"],
+    alias: { hono: HONO_PACKAGE },
     external: ["vitest", "cloudflare:*", "node:*"],
     sourcemap: "external",
     sourcesContent: false,

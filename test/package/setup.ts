@@ -6,6 +6,7 @@ import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import type { TestProject } from "vitest/node";
+import { HONO_PACKAGE } from "../hono-package.ts";
 
 const run = promisify(execFile);
 const ROOT = fileURLToPath(new URL("../..", import.meta.url));
@@ -58,7 +59,7 @@ export function linkPackages(folder: string): void {
   for (const name of LINKED) {
     const path = join(folder, "node_modules", name);
     mkdirSync(dirname(path), { recursive: true });
-    symlinkSync(join(ROOT, "node_modules", name), path);
+    symlinkSync(join(ROOT, "node_modules", name === "hono" ? HONO_PACKAGE : name), path);
   }
   // This repository installs the package under its former name. The documentation uses the current one.
   symlinkSync(

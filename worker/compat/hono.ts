@@ -3,7 +3,7 @@ import { createHonoMiddleware } from "../http/middleware/hono-adapter.ts";
 import { createMiddleware } from "./from-options.ts";
 import type { PerRuleOptions } from "./options.ts";
 /**
- * Rate limiting middleware for Hono 4: `app.use(rateLimiter())`. Register it after the authentication that
+ * Rate limiting middleware for Hono: `app.use(rateLimiter())`. Register it after the authentication that
  * `customerOf` reads, and before anything that should not run for rejected requests. It limits the requests
  * that reach it and match a rule.
  *

@@ -1,10 +1,14 @@
 /** Routes for your own backend: your sign-up form, your customer dashboard and your billing job. */
-import { Hono } from "hono";
+import { type Context, Hono } from "hono";
 import { bearerAuth } from "hono/bearer-auth";
 import { type AccountRoutes, createKey, findAccount, revokeKey, saveAccount } from "./accounts.js";
 import { buildInvoice } from "./invoice.js";
 import { limiter } from "./limiter.js";
 import { isPlan, PLANS } from "./plans.js";
+
+/** A body that is not JSON has no fields. The route or the limiter validates each value. */
+const readBody = async <Fields>(c: Context): Promise<Fields> =>
+  ((await c.req.json().catch(() => null)) ?? {}) as Fields;
 
 export const admin = new Hono<AccountRoutes>();
 
@@ -12,7 +16,7 @@ admin.use((c, next) => bearerAuth<AccountRoutes>({ token: c.env.BACKEND_TOKEN })
 
 /** Creates an account, or changes its plan. `anchor` is the start of a billing period, and defaults to now. */
 admin.put("/accounts/:id{[\\w-]{1,64}}", async (c) => {
-  const { plan, anchor } = (await c.req.json().catch(() => null)) ?? {};
+  const { plan, anchor } = await readBody<{ plan: unknown; anchor?: string }>(c);
   if (!isPlan(plan)) return c.json({ error: `plan: expected one of ${Object.keys(PLANS).join(", ")}.` }, 400);
   const anchorMs = anchor === undefined ? Date.now() : Date.parse(anchor);
   if (!(anchorMs >= Date.UTC(2000) && anchorMs <= Date.now()))
@@ -40,7 +44,7 @@ admin.delete("/accounts/:id/keys/:keyId", async (c) =>
 
 /** Imports what the customer has used in your previous system during the current period. That amount is not billed again. */
 admin.post("/accounts/:id/import", async (c) => {
-  const { used } = (await c.req.json().catch(() => null)) ?? {};
+  const { used } = await readBody<{ used: number }>(c);
   const { id, plan, anchor } = c.get("account");
   const { remaining } = await limiter.setCount("credits", id, used, {
     plan,
@@ -52,7 +56,7 @@ admin.post("/accounts/:id/import", async (c) => {
 
 /** Gives back the credits of a request, for example after a complaint. `chargedAt` is the time of that request. */
 admin.put("/accounts/:id/refunds/:refundId", async (c) => {
-  const { credits, chargedAt } = (await c.req.json().catch(() => null)) ?? {};
+  const { credits, chargedAt } = await readBody<{ credits?: number; chargedAt?: string }>(c);
   if (credits === undefined || chargedAt === undefined)
     return c.json({ error: "Expected the fields credits and chargedAt." }, 400);
   const { id, plan, anchor } = c.get("account");

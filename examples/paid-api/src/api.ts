@@ -30,7 +30,7 @@ api.post(
   bodyLimit({ maxSize: 1_000_000 }),
   // Validate before the limiter runs. Otherwise customers would pay for invalid requests.
   async (c, next) => {
-    const titles: unknown = (await c.req.json().catch(() => null))?.titles;
+    const titles = (await c.req.json<{ titles?: unknown } | null>().catch(() => null))?.titles;
     if (!isTitleList(titles)) return c.json({ error: `titles: expected 1 to ${TITLES_MAX} strings.` }, 400);
     c.set("titles", titles);
     await next();
