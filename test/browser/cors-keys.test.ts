@@ -20,7 +20,16 @@ const buildApi = (limiter: string): string => `
     return new Response(String(preflights), { headers });
   }
   const key = (request) => request.headers.get("X-Api-Key") ?? undefined;
-  export default limiter.protect(handle, { rules: { function: { key } } });`;
+  const users = new WeakMap();
+  const limited = limiter.protect(handle, { rules: { function: { key }, user: { key: (request) => users.get(request) } } });
+  export default {
+    fetch(received, env, ctx) {
+      // Cloudflare's managed transforms add these to every request.
+      const request = new Request(received, { headers: [...received.headers, ["CF-Bot-Score", "90"], ["CF-JA4", "t13d"]] });
+      users.set(request, key(request) ?? "guest");
+      return limited.fetch(request, env, ctx);
+    },
+  };`;
 
 const CLIENTS = [
   {
@@ -30,6 +39,8 @@ const CLIENTS = [
     headers: { "X-Api-Key": "k1" },
   },
   { title: "an API key that a function reads", name: "function", headers: { "X-Api-Key": "k1" } },
+  { title: "a user that the authentication has set", name: "user", headers: { "X-Api-Key": "k1" } },
+  { title: "its IP address as the key", name: "address" },
   {
     title: "a bearer token",
     name: "bearer",
@@ -61,6 +72,8 @@ const RULES = Object.fromEntries(
   ]),
 );
 
+const BOTS = { match: { path: "/*" }, key: ["header:cf-ja4"], limit: 10_000, window: "1m", deadline: "10s" };
+
 let workers: Workers;
 let pages: Awaited<ReturnType<typeof serveHtml>>;
 useBrowser();
@@ -68,7 +81,7 @@ beforeAll(async () => {
   pages = await serveHtml("<!doctype html>");
   const embedded = {
     code: `${buildApi("createLimiter()")} export const RateLimiter = serveLimiter(limiter);`,
-    variables: { RULES },
+    variables: { RULES: { ...RULES, bots: BOTS } },
   };
   workers = await runWorkers({
     embedded,

@@ -6,6 +6,7 @@
  */
 import { RefusedError } from "./failures.ts";
 import { keepAlive } from "./lifetime.ts";
+import { PendingCalls } from "./pending-calls.ts";
 import { type LimiterService, PROTOCOL_VERSION, type Reply, type Send } from "./protocol.ts";
 import { awaitReply } from "./replies.ts";
 import { SharedInvocation, type Work } from "./shared-invocation.ts";
@@ -82,49 +83,50 @@ class CallGroup {
   }
 }
 
-type Groups = Map<LimiterService, CallGroup>;
+/** The calls of one request to all bindings. */
+class RequestCalls {
+  readonly pending: PendingCalls = new PendingCalls();
+  readonly #groups = new Map<LimiterService, CallGroup>();
 
-const GROUPS: unique symbol = Symbol();
+  run<Result>(service: LimiterService, work: Work<Result>): Promise<Result> {
+    const group = this.#groups.get(service) ?? new CallGroup(service);
+    this.#groups.set(service, group);
+    return group.run(work);
+  }
+}
 
-/** The groups of the call that has just started or ended. No other request runs while microtasks are pending. */
-let adjacent: { readonly groups: Groups } | undefined;
+const CALLS: unique symbol = Symbol();
 
-async function offerToAdjacentCalls(groups: Groups): Promise<void> {
-  const offer = { groups };
+/** The request of the call that has just started or ended. No other request runs while microtasks are pending. */
+let adjacent: { readonly calls: RequestCalls } | undefined;
+
+async function offerToAdjacentCalls(calls: RequestCalls): Promise<void> {
+  const offer = { calls };
   adjacent = offer;
   for (let turn = 0; turn < ADJACENT_MICROTASKS && adjacent === offer; turn += 1) await undefined;
   if (adjacent === offer) adjacent = undefined;
 }
 
-function findGroups(holder: { [GROUPS]?: Groups } | undefined): Groups {
-  const groups = holder?.[GROUPS] ?? adjacent?.groups ?? new Map();
-  if (holder && Object.isExtensible(holder)) holder[GROUPS] = groups;
-  return groups;
+/** @param owner a `Request`, or an execution context that belongs to a single request */
+export function findCalls(owner: object | undefined): RequestCalls {
+  const holder: { [CALLS]?: RequestCalls } | undefined = owner;
+  const calls = holder?.[CALLS] ?? adjacent?.calls ?? new RequestCalls();
+  if (holder && Object.isExtensible(holder)) holder[CALLS] = calls;
+  return calls;
 }
 
-function runInGroup<Result>(groups: Groups, service: LimiterService, work: Work<Result>): Promise<Result> {
-  const group = groups.get(service) ?? new CallGroup(service);
-  groups.set(service, group);
-  return group.run(work);
-}
-
-/** @param ctx the execution context, if it belongs to a single request */
-export const runMiddlewareCall = <Result>(
-  service: LimiterService,
-  ctx: object | undefined,
-  work: Work<Result>,
-): Promise<Result> => runInGroup(findGroups(ctx), service, work);
-
+/** @param length the size of the call's message, in characters */
 export async function runMethodCall<Result>(
-  service: LimiterService,
+  service: Promise<LimiterService>,
   request: object | undefined,
+  length: number,
   work: Work<Result>,
 ): Promise<Result> {
-  const groups = findGroups(request);
-  void offerToAdjacentCalls(groups);
+  const calls = findCalls(request);
+  void offerToAdjacentCalls(calls);
   try {
-    return await runInGroup(groups, service, work);
+    return await calls.pending.track(length, async () => calls.run(await service, work));
   } finally {
-    void offerToAdjacentCalls(groups);
+    void offerToAdjacentCalls(calls);
   }
 }

@@ -3,10 +3,10 @@ import { ADAPTER_HOOKS } from "../library/adapter-hooks.ts";
 import { LimiterError } from "../library/error.ts";
 import type { OnecountLimiter } from "../library/types.ts";
 import type { LimitResult } from "../operations/result-types.ts";
-import { runMethodCall } from "./call-group.ts";
+import { findCalls, runMethodCall } from "./call-group.ts";
 import { type Connection, RETRY_SECONDS } from "./connection.ts";
-import { encode } from "./encode.ts";
-import { TooLargeError } from "./failures.ts";
+import { encode, encodeAndMeasure } from "./encode.ts";
+import { BatchTooLargeError, TooLargeError } from "./failures.ts";
 import { keepAlive } from "./lifetime.ts";
 import { dispose, type MethodCall, type MethodResult } from "./protocol.ts";
 import { awaitReply, awaitResult } from "./replies.ts";
@@ -32,27 +32,36 @@ const METHODS = [
 
 type Method = (typeof METHODS)[number];
 
+/** A refusal of any other method could lose a ban or a payment, or keep a slot. */
+const DECIDING_METHODS: readonly Method[] = ["limit", "limitAll", "peek", "reserve"];
+
 interface EncodedCall {
   readonly message: MethodCall;
   readonly request: Request | undefined;
+  /** The size of the arguments, in characters. */
+  readonly length: number;
 }
 
 export const createMethods = (connection: Connection): object =>
   Object.fromEntries(
-    METHODS.map((method) => [
-      method,
-      (...args: unknown[]) =>
-        method === "reserve" ? reserve(connection, args) : call(connection, method, args),
-    ]),
+    METHODS.map((method) => [method, (...args: unknown[]) => call(connection, method, args)]),
   );
 
 async function call(connection: Connection, method: Method, args: unknown[]): Promise<unknown> {
-  return getValue(connection, encodeCall(connection, method, args)).finally(keepAlive());
+  let encoded: EncodedCall;
+  try {
+    encoded = encodeCall(connection, method, args);
+  } catch (error) {
+    if (error instanceof BatchTooLargeError) return handleFailure(connection, method, args, error);
+    throw error;
+  }
+  return method === "reserve"
+    ? reserve(connection, encoded)
+    : getValue(connection, encoded).finally(keepAlive());
 }
 
 /** A reservation must not outlive its request, which could no longer settle it. Only its cancellation is kept alive. */
-async function reserve(connection: Connection, args: unknown[]): Promise<object> {
-  const encoded = encodeCall(connection, "reserve", args);
+async function reserve(connection: Connection, encoded: EncodedCall): Promise<object> {
   const signal = encoded.request?.signal;
   let release: (() => void) | undefined;
   const onDisconnect = (): void => {
@@ -78,12 +87,17 @@ async function getValue(connection: Connection, encoded: EncodedCall): Promise<u
   try {
     result = await sendCall(connection, encoded);
   } catch (error) {
-    const isAllowed = connection.decideAfterFailure(error);
-    if (method === "limit" || method === "limitAll") return createFallbackResult(isAllowed, args[0]);
-    throw new LimiterError("unavailable", String(error));
+    return handleFailure(connection, method, args, error);
   }
   if (result.kind === "threw") throw new LimiterError(...result.error);
   return result.value;
+}
+
+/** Returns the result of a call that the limiter has not decided. Throws for a method that has none. */
+function handleFailure(connection: Connection, method: string, args: unknown[], error: unknown): LimitResult {
+  const isAllowed = connection.decideAfterFailure(error);
+  if (method === "limit" || method === "limitAll") return createFallbackResult(isAllowed, args[0]);
+  throw new LimiterError("unavailable", String(error));
 }
 
 /** Throws if the arguments cannot be sent. */
@@ -92,13 +106,18 @@ function encodeCall({ routes }: Connection, method: Method, args: unknown[]): En
   if (options.connection !== undefined)
     throw new LimiterError("invalid-argument", "connection does not work with connectLimiter");
   let request: Request | undefined;
+  const checkCapacity = (): void => {
+    if (DECIDING_METHODS.includes(method)) findCalls(request).pending.checkCapacity();
+  };
   try {
-    const encoded = encode(args, (found) => {
+    const { value, length } = encodeAndMeasure(args, (found) => {
       // The option `request` comes after the key, and takes precedence.
       request = found;
-    }) as unknown[];
+      checkCapacity();
+    });
+    if (request === undefined) checkCapacity();
     const adapter = encode(options[ADAPTER_HOOKS]) as MethodCall["adapter"];
-    return { message: { method, args: encoded, routes: [...routes], adapter }, request };
+    return { message: { method, args: value as unknown[], routes: [...routes], adapter }, request, length };
   } catch (error) {
     throw error instanceof TooLargeError
       ? new LimiterError("invalid-argument", `${method}: ${error.message}`)
@@ -106,10 +125,13 @@ function encodeCall({ routes }: Connection, method: Method, args: unknown[]): En
   }
 }
 
-async function sendCall(connection: Connection, { message, request }: EncodedCall): Promise<MethodResult> {
+async function sendCall(
+  connection: Connection,
+  { message, request, length }: EncodedCall,
+): Promise<MethodResult> {
   // Code that calls a method after its client has disconnected is background work, which goes on.
   const connected = request?.signal.aborted ? undefined : request;
-  return runMethodCall(await connection.findService(), request, async (send) => {
+  return runMethodCall(connection.findService(), request, length, async (send) => {
     const first = await awaitReply(() => send("call", message));
     const result = await awaitResult<MethodResult>(first, connected);
     dispose(first.next);

@@ -3,11 +3,11 @@ import type { RouterHooks } from "../http/middleware/callback-runner.ts";
 import type { Gate, GateResult } from "../http/middleware/gate.ts";
 import { createConfigError, parseRouteArguments } from "../library/route-arguments.ts";
 import { AllowedRemoteRequest } from "./allowed-request.ts";
-import { runMiddlewareCall } from "./call-group.ts";
+import { findCalls } from "./call-group.ts";
 import { setHeaders } from "./client-response.ts";
 import { type AppFunction, TaskRunner } from "./client-tasks.ts";
 import { type Connection, RETRY_SECONDS } from "./connection.ts";
-import { toRequestHead } from "./encode.ts";
+import { measureHead, toRequestHead } from "./encode.ts";
 import { SetupError, TooLargeError } from "./failures.ts";
 import { keepAlive } from "./lifetime.ts";
 import { type Arrival, getOwnContext, type Link, listPasses, type Pass, recordOriginal } from "./passes.ts";
@@ -100,17 +100,21 @@ export class ClientMiddleware implements Gate<object, object> {
     tasks: TaskRunner | undefined,
   ): Promise<Decision> {
     if (passes.some((pass) => this.#hasDecided(pass.arrival, arrival))) return { verdict: UNCOUNTED };
+    const calls = findCalls(getOwnContext(arrival));
+    calls.pending.checkCapacity();
     const entry = this.#buildEntry(arrival);
-    const service = await this.#connection.findService(arrival.env);
-    const ask = async (send: Send): Promise<Decision> => {
-      const first = await awaitReply(() => send("enter", entry));
-      const verdict = await awaitResult<Verdict>(first, arrival.request, tasks?.run);
-      if (verdict.kind === "misconfigured") throw new SetupError(verdict.problem);
-      const { next } = first;
-      return { verdict, link: next && { service, next } };
-    };
-    const earlier = passes.find(({ link, hasEnded }) => link?.service === service && !hasEnded)?.link;
-    return earlier ? ask(earlier.next) : runMiddlewareCall(service, getOwnContext(arrival), ask);
+    return calls.pending.track(measureHead(entry.head), async () => {
+      const service = await this.#connection.findService(arrival.env);
+      const ask = async (send: Send): Promise<Decision> => {
+        const first = await awaitReply(() => send("enter", entry));
+        const verdict = await awaitResult<Verdict>(first, arrival.request, tasks?.run);
+        if (verdict.kind === "misconfigured") throw new SetupError(verdict.problem);
+        const { next } = first;
+        return { verdict, link: next && { service, next } };
+      };
+      const earlier = passes.find(({ link, hasEnded }) => link?.service === service && !hasEnded)?.link;
+      return earlier ? ask(earlier.next) : calls.run(service, ask);
+    });
   }
 
   /** Functions may return other values the second time, and a copy with another method may match other rules. */

@@ -4,6 +4,9 @@ import { isCallLimitReached, isInvocationLimitReached, isMissingMethod } from ".
 /** The request, or a value from it, exceeds the bound of a message. */
 export class TooLargeError extends Error {}
 
+/** The unfinished calls of one request have reached their bound. */
+export class BatchTooLargeError extends Error {}
+
 /** Cloudflare has refused an invocation of a request that was known to be near its limit. */
 export class RefusedError extends Error {}
 
@@ -22,6 +25,12 @@ export function describeFailure(cause: unknown): Failure {
   const error = String(cause);
   if (cause instanceof SetupError)
     return { event: "service-unreachable", error: "the setup is wrong", fix: cause.message };
+  if (cause instanceof BatchTooLargeError)
+    return {
+      event: "service-call-limit",
+      error,
+      fix: "Start fewer calls together, or make one call with a cost",
+    };
   // If calls are not known to come from one request, only the text distinguishes a refusal from an outage.
   if (cause instanceof RefusedError || isInvocationLimitReached(error) || isCallLimitReached(error))
     return {
