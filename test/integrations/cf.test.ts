@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { parse } from "jsonc-parser";
 import { beforeAll, describe, expect, inject, it } from "vitest";
 import { startAccount } from "../package/cloudflare-api.ts";
-import { ADD_LIMITS, extractFiles, findSectionBlocks } from "../package/docs.ts";
+import { ADD_LIMITS, extractFiles, findSectionBlocks, readRepositoryFile } from "../package/docs.ts";
 import { followInit } from "../package/init-flags.ts";
 import { runShell } from "../package/init-output.ts";
 import {
@@ -102,7 +102,9 @@ describe.runIf(inject("isInstalled"))("cf", { timeout: 600_000 }, () => {
       ...extractFiles(ADD_LIMITS),
       "rules.json": JSON.stringify(Object.fromEntries(rules)),
     });
-    const importRules = /`(import rules from .+?)`/.exec(ADD_LIMITS)?.[1];
+    const importRules = /`(import rules from .+?)`/.exec(
+      readRepositoryFile("docs/guides/other-setups.md"),
+    )?.[1];
     const edit = (file: string, change: (text: string) => string): void =>
       writeFileSync(
         join(folder, file),
