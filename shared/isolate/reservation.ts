@@ -1,5 +1,5 @@
 /** Quota that an isolate has reserved for a client's requests that are not charged yet. */
-import { type EpochMs, NEVER } from "../time.ts";
+import { type EpochMs, later, NEVER } from "../time.ts";
 import type { ChargedGrant } from "./grant-ledger.ts";
 
 export interface Reservation {
@@ -18,6 +18,8 @@ export interface Reservation {
   readonly isOpen: boolean;
   /** Set if the owner has already charged the cost. */
   readonly grant?: ChargedGrant | undefined;
+  /** Set if a queue slot at the owner holds the cost. */
+  ticket?: string;
   /** Set on expiry, and cleared if the request is settled afterwards. */
   isExpired: boolean;
 }
@@ -51,6 +53,11 @@ export class Reservations {
     if (reservation.isOpen) this.open += reservation.cost;
     if (reservation.grant !== undefined) reservation.grant.held += reservation.cost;
     return reservation;
+  }
+
+  /** When the last reservation expires, or NEVER if there is none. */
+  get lastExpiry(): EpochMs {
+    return Array.from(this.#all, ({ until }) => until).reduce(later, NEVER);
   }
 
   /** Returns false if the reservation was already released or belongs to another set. */

@@ -94,6 +94,7 @@ export function advanceAccount(account: Account, now: EpochMs): void {
  * slots are freed.
  */
 export function expireOverdue(account: Account, now: EpochMs): void {
+  account.leases.closeSilentReservations(account.policy.atOnce === true, now);
   advanceWindow(account, now);
   expireTemporaryLimits(account, now);
   const overdue = account.leases.queue.expire(now);

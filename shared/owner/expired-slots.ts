@@ -4,6 +4,7 @@
  * charge, and a late settlement corrects it once.
  */
 import { ALGORITHMS } from "../algorithms/table.ts";
+import { SLOT_HOLD_MAX } from "../protocol/commands.ts";
 import { after, type DurationMs, durationMs, type EpochMs, later, NEVER } from "../time.ts";
 import type { Account } from "./account.ts";
 import type { ExpiredSlot } from "./slot-queue.ts";
@@ -18,7 +19,7 @@ const LATE_SETTLEMENT_MIN: DurationMs = durationMs(86_400_000);
 export const EXPIRED_SLOTS_MAX = 1_024;
 
 /** With credits, a charge is dated to the period of its grant, which can end this long before the expiry. */
-const BACKDATING_MAX: DurationMs = durationMs(3_600_000);
+const BACKDATING_MAX: DurationMs = SLOT_HOLD_MAX;
 
 const getDeadline = ({ policy, credits }: Account, expiredAt: EpochMs): EpochMs =>
   after(

@@ -17,11 +17,22 @@
  * weeks old. They therefore count as absent until one of them polls again.
  */
 
-import { SLOT_WAIT_MAX } from "../protocol/commands.ts";
+import { SLOT_HOLD_MAX, SLOT_WAIT_MAX } from "../protocol/commands.ts";
 import type { Lots } from "../protocol/credits.ts";
 import type { StatedLimit } from "../protocol/messages.ts";
+import { RESPONSE_TIME_MAX } from "../rules/response-cost.ts";
 import { insertSpending, type Spending } from "../spending.ts";
-import { after, type DurationMs, durationMs, type EpochMs, earlier, later, NEVER, soonest } from "../time.ts";
+import {
+  after,
+  between,
+  type DurationMs,
+  durationMs,
+  type EpochMs,
+  earlier,
+  later,
+  NEVER,
+  soonest,
+} from "../time.ts";
 
 /** The maximum number of slots per client, reserved or waiting. They all fit into a row. */
 export const QUEUE_SLOTS_MAX = 4_096;
@@ -41,7 +52,7 @@ export interface QueueSlot {
   readonly cost: number;
   readonly requestedAt: EpochMs;
   /** How long the reservation may be held. */
-  readonly holdMs: DurationMs;
+  holdMs: DurationMs;
   /** When the reservation began. NEVER while the caller waits. */
   heldAt: EpochMs;
   /**
@@ -197,6 +208,20 @@ export class SlotQueue {
     slot.presentUntil = now;
     // The callers behind it may fit.
     this.wakeAt = now;
+  }
+
+  /** Extends the reservations of running requests, up to SLOT_HOLD_MAX in total. Returns true if any has changed. */
+  renew(tickets: readonly string[], now: EpochMs): boolean {
+    const running = new Set(tickets);
+    let isChanged = false;
+    for (const slot of this.all) {
+      if (!slot.isNotified || !running.has(slot.ticket)) continue;
+      const holdMs = Math.min(SLOT_HOLD_MAX, between(slot.heldAt, after(now, RESPONSE_TIME_MAX)));
+      if (holdMs <= slot.holdMs) continue;
+      slot.holdMs = durationMs(holdMs);
+      isChanged = true;
+    }
+    return isChanged;
   }
 
   /**

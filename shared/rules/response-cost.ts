@@ -11,8 +11,8 @@ import type { ResponseCondition, ResponseCost, Rule } from "./rule-types.ts";
 export type { ResponseCondition, ResponseCost } from "./rule-types.ts";
 
 /**
- * The lifetime of a request's reservation. Cloudflare gives up on an origin after 100 s. A request whose cost
- * comes from its response renews the reservation while it runs. If the request is cancelled or its isolate is
+ * The lifetime of a request's reservation. Cloudflare gives up on an origin after 100 s. A request renews
+ * the reservation while it runs, in its isolate and at the owner. If the request is cancelled or its isolate is
  * evicted, the reserved cost counts as spent.
  */
 export const RESPONSE_TIME_MAX: DurationMs = durationMs(120_000);

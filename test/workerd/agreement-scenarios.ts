@@ -64,6 +64,42 @@ const getError = (call: PromiseLike<unknown>): PromiseLike<unknown> =>
   );
 
 export const SCENARIOS: Readonly<Record<string, (runtime: Runtime) => Promise<void>>> = {
+  async "quota that running requests have reserved is not taken for spent by an owner that has lost its memory"(
+    runtime,
+  ) {
+    const cost = { by: "response-header:x-tokens", hold: 8_000, max: 8_000 };
+    const rule = { limit: 20_000, window: "30d", cost };
+    const [first, second] = [startLimiter(runtime, rule), startLimiter(runtime, rule)];
+    const send = ({ limiter }: typeof first, work: () => Promise<void>) =>
+      limiter
+        .protect(
+          (_: Request) => work().then(() => new Response(null, { headers: { "x-tokens": "500" } })),
+          "api",
+          {
+            key: () => "running",
+          },
+        )
+        .fetch(new Request("https://site.example/"));
+    let finish = (): void => {};
+    const finished = new Promise<void>((resolve) => (finish = resolve));
+    const running: Promise<Response>[] = [];
+    while (running.length < 2)
+      await new Promise<void>((onStart) =>
+        running.push(
+          send(first, async () => {
+            onStart();
+            await finished;
+          }),
+        ),
+      );
+    const [{ owner }] = await Promise.all([first.nextCommand(), first.limiter.peek("api", "running")]);
+    await runtime.reset("KEY_OWNER", owner);
+    const { status, headers } = await send(second, async () => {});
+    finish();
+    await Promise.all(running);
+    expect([status, headers.get("Retry-After")]).toEqual([429, "1"]);
+  },
+
   async "concurrent calls of two limiters share one counter, which survives a reset and serves a higher plan"(
     runtime,
   ) {

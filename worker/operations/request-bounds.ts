@@ -3,7 +3,7 @@
  * unused schemas of a module that the core imports.
  */
 
-import { SLOT_WAIT_MAX } from "../../shared/protocol/commands.ts";
+import { SLOT_HOLD_MAX, SLOT_WAIT_MAX } from "../../shared/protocol/commands.ts";
 import { LIMIT_MAX } from "../../shared/rules/rule-schema.ts";
 
 /** The maximum key length. A key must fit in a URL path of the HTTP API. */
@@ -15,7 +15,7 @@ export const BLOCK_SECONDS_MAX: number = 30 * 86_400;
 /** The maximum duration of an override that is not permanent: 90 days. */
 export const OVERRIDE_SECONDS_MAX: number = 90 * 86_400;
 /** The maximum duration of a reservation (one hour), and the maximum wait for one (15 minutes). */
-export const HOLD_MS_MAX = 3_600_000;
+export const HOLD_MS_MAX: number = SLOT_HOLD_MAX;
 export const WAIT_MS_MAX: number = SLOT_WAIT_MAX;
 export const COUNT_MAX: number = LIMIT_MAX;
 /** The maximum length of an operator's name. */

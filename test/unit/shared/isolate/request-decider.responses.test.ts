@@ -175,12 +175,13 @@ describe("a request that never gets a response", () => {
   });
 
   it("is charged if its isolate is evicted", () => {
-    const world = createWorld({}, 2);
+    const world = createWorld({ window: durationMs(10 * WINDOW) }, 2);
     serve(world, [], 0);
     const lost = Array.from({ length: LIMIT }, () => world.request(0));
     serve(world, [], 100);
     expect(lost.every((request) => isAdmitted(request))).toBe(true);
     world.nodes[0]?.known.clear();
+    world.tick(RESPONSE_TIME_MAX);
     const other = world.request(1);
     for (let passed = 0; passed < 3_000; passed += LATENCY_MS) {
       world.deliverInFlight(({ node }) => node.index === 1);
