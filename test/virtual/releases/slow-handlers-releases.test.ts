@@ -1,0 +1,25 @@
+/** The model of slow handlers, with isolates or owners of version 0.8.0. */
+import { describe, expect, it } from "vitest";
+import { RELEASE_0_8, releasedSource } from "../../../loadtest/tools/released.ts";
+import { PROGRAMS, usesMiddleware } from "../models/slow-handlers/programs.ts";
+import { chooseScenario, run, SEEDS } from "../models/slow-handlers/run.ts";
+import { SECOND } from "../support/deployment.ts";
+
+const old = releasedSource(RELEASE_0_8);
+
+/** An isolate of 0.8.0 renews no reservation at its owner, so its requests have to end within two minutes. */
+const UNRENEWED_MS = 95 * SECOND;
+
+describe.skipIf(old === undefined).each(SEEDS)("seed %i", (seed) => {
+  for (const [index, [name, program]] of Object.entries(PROGRAMS).entries()) {
+    if (!usesMiddleware(program)) continue;
+    const scenario = chooseScenario(program, index, seed);
+    const hasOldOwners = (seed + index) % 5 < 2;
+    it(`${name}, with ${hasOldOwners ? "owners" : "isolates"} of 0.8.0`, async () => {
+      const problems = hasOldOwners
+        ? await run(program, { ...scenario, oldObjects: old })
+        : await run({ ...program, maxMs: UNRENEWED_MS }, { ...scenario, oldIsolates: old });
+      expect(problems, JSON.stringify(scenario)).toEqual([]);
+    });
+  }
+});
