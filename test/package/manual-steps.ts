@@ -22,7 +22,7 @@ export const lines = (block: Block | undefined): string[] => code(block).trim().
 /** Runs a shell script that must succeed, and returns its output. */
 export async function runScript(cwd: string, script: string, shell: Shell = bash): Promise<string> {
   const result = await run(cwd, ...shell(script));
-  expect(result).toMatchObject({ code: 0 });
+  expect(result, `${script}\n${result.stdout}${result.stderr}`).toMatchObject({ code: 0 });
   return result.stdout.trim();
 }
 
