@@ -5,10 +5,11 @@ import { createServer, type Server } from "node:http";
 import type { AddressInfo } from "node:net";
 import { join } from "node:path";
 import { expect } from "vitest";
+import { sendOnWire } from "../../cluster/wire.ts";
 import { runWorkers, type WorkerSpec } from "../../cluster/workers.ts";
 import { readRepositoryFile } from "../docs.ts";
 import { createProject } from "../tools.ts";
-import { type Case, toRawRequest } from "./case.ts";
+import type { Case } from "./case.ts";
 import type { Program } from "./programs.ts";
 import { type Header, type RawRequest, sendRaw } from "./raw-request.ts";
 
@@ -23,8 +24,17 @@ export interface Exchange {
 
 export interface Site {
   send(request: RawRequest, ip: string): Promise<Exchange>;
-  /** Bans the case's key under its rule, or this IP address if the case has no key. */
-  ban(ip: string): Promise<void>;
+  /** Calls a method of the limiter under the case's rule. Without a key, the method gets a request from this IP address. */
+  call(
+    method: string,
+    key: string | undefined,
+    args?: unknown[],
+    ip?: string,
+  ): Promise<Record<string, unknown>>;
+  /** Moves the clock forward. */
+  advance(ms: number): Promise<void>;
+  /** Moves the clock past the end of all windows, bans and reservations. */
+  restart(state: "limited" | "banned" | "fresh" | "naming"): Promise<void>;
   /** Waits until all earlier output of the Worker has arrived. */
   flush(): Promise<void>;
 }
@@ -37,6 +47,9 @@ export interface Deployment {
 
 /** With the default deadline, a busy machine would look like an outage. */
 const DEADLINE = "10s";
+
+/** Longer than two monthly windows. */
+const RESTART_MS = 63 * 24 * 3_600_000;
 
 function instrument(
   { main, files }: Program,
@@ -76,6 +89,7 @@ async function startOrigin({ status = 200, body = "{}" } = {}): Promise<Server> 
     response.setHeader("Content-Type", "application/json").setHeader("X-Method", `${request.method}`);
     request.resume().on("end", () => response.writeHead(status).end(body));
   });
+  origin.maxHeadersCount = 10_000;
   origin.on("upgrade", ({ method, headers }, socket) => {
     const accept = hash(
       "sha1",
@@ -95,13 +109,18 @@ async function startOrigin({ status = 200, body = "{}" } = {}): Promise<Server> 
   return origin;
 }
 
-function describeWorkers(entry: string, { rules, embeddedOnly }: Case): Record<string, WorkerSpec> {
+function describeWorkers(
+  entry: string,
+  { rules, embeddedOnly, runsClock = false }: Case,
+): Record<string, WorkerSpec> {
   const entries = Object.entries(rules ?? {}).map(([name, rule]) => [name, { ...rule, deadline: DEADLINE }]);
+  const clockOffset = Date.UTC(new Date().getUTCFullYear() + 1, 5, 15, 12) - (runsClock ? Date.now() : 0);
   const describe = (role: string): WorkerSpec => ({
     code: `export * from ${JSON.stringify(entry)}; export { default } from ${JSON.stringify(entry)};`,
     variables: {
       PROBE_ROLE: role,
-      PROBE_NOW: Date.UTC(new Date().getUTCFullYear() + 1, 5, 15, 12),
+      PROBE_CLOCK_OFFSET: clockOffset,
+      PROBE_CLOCK_RUNS: runsClock,
       PROBE_DEADLINE: DEADLINE,
       KEY_SECRET: "0123456789abcdef".repeat(4),
       ...(rules && { RULES: Object.fromEntries(entries) }),
@@ -120,10 +139,12 @@ function describeWorkers(entry: string, { rules, embeddedOnly }: Case): Record<s
 
 /** Each setup has its own counters. */
 export async function deploy(program: Program, testCase: Case): Promise<Deployment> {
+  const { when = "true", isFullWork = "true" } = testCase;
+  const probed = { ...testCase, when: `(${when}) && (probe.round.state !== "fresh" || (${isFullWork}))` };
   const project = createProject(`bypass-${randomUUID()}`, {
-    ...instrument(program, testCase),
+    ...instrument(program, probed),
     "probe.js": readRepositoryFile("test/fixtures/bypass-probe.js"),
-    "entry.js": buildEntry(program.main, testCase),
+    "entry.js": buildEntry(program.main, probed),
   });
   const origin = await startOrigin(testCase.origin);
   const probe = new EventEmitter();
@@ -138,7 +159,14 @@ export async function deploy(program: Program, testCase: Case): Promise<Deployme
     },
   });
   return {
-    getSite: (setup) => connectSite(Number(workers.ports.get(setup)), probe, testCase),
+    getSite(setup) {
+      const names = setup === "embedded" ? [setup] : [setup, "limiter"];
+      return connectSite(
+        names.map((name) => Number(workers.ports.get(name))),
+        probe,
+        testCase,
+      );
+    },
     logs,
     async stop() {
       // A graceful stop would wait for open connections and timers.
@@ -149,7 +177,9 @@ export async function deploy(program: Program, testCase: Case): Promise<Deployme
   };
 }
 
-function connectSite(port: number, probe: EventEmitter, { rule, key }: Case): Site {
+/** @param ports those of the setup's Workers, the application first */
+function connectSite(ports: readonly number[], probe: EventEmitter, { rule }: Case): Site {
+  const port = ports[0] as number;
   async function send(request: RawRequest, ip: string): Promise<Exchange> {
     const id = randomUUID();
     const leavesDuringWork = request.disconnects === "during-work";
@@ -163,13 +193,24 @@ function connectSite(port: number, probe: EventEmitter, { rule, key }: Case): Si
     });
     return { request, status: await status, runs };
   }
-  async function runCommand(command: object, ip = "192.0.2.99"): Promise<void> {
-    const request = toRawRequest({ headers: { "X-Probe-Command": "1" }, body: JSON.stringify(command) });
-    expect((await send(request, ip)).status, request.body).toBe(200);
+  async function runCommand(
+    command: object,
+    target = port,
+    ip = "192.0.2.99",
+  ): Promise<Record<string, unknown>> {
+    const headers = { "CF-Connecting-IP": ip, "X-Probe-Command": JSON.stringify(command) };
+    const { status, body } = await sendOnWire(`http://127.0.0.1:${target}/`, { headers });
+    expect(status, JSON.stringify(command)).toBe(200);
+    return JSON.parse(body.toString());
+  }
+  async function advance(advanceMs: number, state?: string): Promise<void> {
+    await Promise.all(ports.map((target) => runCommand({ advanceMs, state }, target)));
   }
   return {
     send,
-    ban: (ip) => runCommand({ rule, key }, ip),
+    call: (method, key, args, ip) => runCommand({ method, rule, key, args }, port, ip),
+    advance,
+    restart: (state) => advance(RESTART_MS, state),
     async flush() {
       const echo = randomUUID();
       await Promise.all([once(probe, echo), runCommand({ echo })]);

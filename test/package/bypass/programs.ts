@@ -48,3 +48,25 @@ export function findPrograms(): Map<string, Program> {
   }
   return programs;
 }
+
+/** Calls the manual's `tryLogin` four times. The other attempts start during the first password check, as after a lookup. */
+export function findLoginProgram(): Program {
+  const samples = findAllSamples().filter(({ page }) => page === "docs/guides/frameworks.md");
+  const login = samples.find(({ file }) => file.endsWith("/login.ts")) as Sample;
+  const worker = `${login.shown}
+    async function verifyPassword() {
+      probe.getRequest().checking.resolve();
+      await scheduler.wait(5);
+    }
+    export default {
+      async fetch(request) {
+        const form = await request.formData().catch(() => new FormData());
+        request.checking = Promise.withResolvers();
+        const first = tryLogin(request, form);
+        await Promise.race([first, request.checking.promise]);
+        return Response.json(await Promise.all([first, ...[2, 3, 4].map(() => tryLogin(request, form))]));
+      },
+    };`;
+  const files = Object.fromEntries(samples.map(({ file, code }) => [file, code]));
+  return { main: login.file, files: { ...files, [login.file]: worker } };
+}

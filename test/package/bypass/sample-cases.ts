@@ -24,6 +24,12 @@ const logIn = (field: string, account: string): PlainRequest => ({
   body: `${field}=${account}&password=wrong`,
 });
 
+/** Anyone may try any account, so naming another one gains nothing. */
+const byAccount = (field: string): Partial<Case> => ({
+  ...byUser((user) => logIn(field, user)),
+  bystanderKey: undefined,
+});
+
 /** Handlers without authentication, which serve every method. */
 const PROXY = { servesPreflights: true };
 const HELLO = { servesPreflights: true, work: 'new Response("Hello")' };
@@ -51,7 +57,7 @@ const createLoginCases = (fields: Partial<Case>, account: string): Case[] => [
     ...fields,
     rule: "login-account",
     allowed: 10,
-    ...byUser((user) => logIn("email", user)),
+    ...byAccount("email"),
     when: `${account} === "ann"`,
   },
 ];
@@ -62,11 +68,17 @@ const createRouterCase = (work: string, account: string): Case => ({
   key: "bob",
   request: { target: "/hello/you", ...bearer("bob-secret") },
   bystander: bearer("ann-secret"),
+  bystanderKey: "ann",
   work,
   when: `${account}?.id === "bob"`,
 });
 
-const BY_TOKEN = { ...byUser(bearer), key: "Bearer ann", when: 'probe.getBearerToken() === "ann"' };
+const BY_TOKEN = {
+  ...byUser(bearer),
+  key: "Bearer ann",
+  bystanderKey: "Bearer bob",
+  when: 'probe.getBearerToken() === "ann"',
+};
 const USES_COST_AFTER = "connectLimiter has no costAfter";
 const CHAT_KEY = "a".repeat(64);
 
@@ -115,6 +127,7 @@ const MANUAL: Readonly<Record<string, Case | Case[]>> = {
     ...byUser((user) => ({ target: "/chat", body: "x".repeat(9_900), ...bearer(user) })),
     rule: "tokens",
     allowed: 9,
+    isFullWork: 'Number(probe.getHeader("Content-Length")) >= 9_900',
     when: BY_TOKEN.when,
     edits: { 'authorization === "Bearer demo" ? "ann" : undefined': "probe.getBearerToken()" },
     bindings: '{ MODEL_URL: "http://model.example" }',
@@ -181,6 +194,7 @@ const MANUAL: Readonly<Record<string, Case | Case[]>> = {
   "docs/guides/recipes.md: Replace Cloudflare's binding": {
     ...byUser((user) => ({ target: `/${user}` })),
     key: "/ann",
+    bystanderKey: undefined,
     rule: "api",
     allowed: 100,
     work: HELLO.work,
@@ -237,6 +251,7 @@ const EXAMPLES: Readonly<Record<string, Case | Case[]>> = {
       body: '{"window":"w","number":1,"text":"Hi"}',
     },
     bystander: { headers: { Cookie: `key=${"b".repeat(64)}` } },
+    bystanderKey: "b".repeat(64),
     work: "deliver(name, { ...fields, addressee }, env)",
     when: `readKey(request) === "${CHAT_KEY}"`,
     bindings:
@@ -245,7 +260,7 @@ const EXAMPLES: Readonly<Record<string, Case | Case[]>> = {
   "examples/hono/src/index.ts": createRouterCase('c.req.param("name")', 'c.get("account")'),
   "examples/itty/src/index.ts": createRouterCase("({ hello: name })", "probe.getRequest().account"),
   "examples/login/src/index.ts": {
-    ...byUser((user) => logIn("account", user)),
+    ...byAccount("account"),
     key: "ann from 192.0.2.1",
     keepsIp: true,
     rule: "guesses",
@@ -285,10 +300,10 @@ const EXAMPLES: Readonly<Record<string, Case | Case[]>> = {
     rule: "accounts",
     allowed: 5,
     request: { target: "/login", headers: { "X-Account": "ann" } },
-    // The first five requests use five accounts, and all later ones a sixth.
+    // The first five requests use five accounts, and all later ones a sixth. A fresh client never repeats one.
     edits: {
-      "export default": "let sent = 0; export default",
-      "getAccount(request)": "getAccount(request) + Math.min(++sent, 6)",
+      "getAccount(request)":
+        'getAccount(request) + Math.min(++probe.round.sent, probe.round.state === "fresh" ? Infinity : 6)',
     },
     withoutBan: "the rule does not apply to an account that the client has used",
     when: 'probe.getHeader("X-Account")',
@@ -299,6 +314,7 @@ const EXAMPLES: Readonly<Record<string, Case | Case[]>> = {
     allowed: 4,
     request: { target: "/graphql", body: JSON.stringify(Array(25).fill({})) },
     when: hasPath(/^\/graphql$/),
+    isFullWork: 'probe.getRequest().method === "POST" && Number(probe.getHeader("Content-Length")) > 75',
   },
   "examples/recipes/src/challenge.ts": {
     ...PROXY,
@@ -310,6 +326,7 @@ const EXAMPLES: Readonly<Record<string, Case | Case[]>> = {
   "examples/recipes/src/dollars.ts": {
     ...BY_TOKEN,
     rule: "budget",
+    runsClock: true,
     allowed: 20,
     embeddedOnly: USES_COST_AFTER,
   },
@@ -348,6 +365,11 @@ const EXAMPLES: Readonly<Record<string, Case | Case[]>> = {
 };
 
 export const SAMPLE_CASES = { ...MANUAL, ...EXAMPLES };
+
+export const LOGIN_RECIPE_CASES: readonly Case[] = createLoginCases(
+  { work: 'verifyPassword(email, String(form.get("password")))', batch: 4 },
+  "email",
+);
 
 /** The programs that limit no work for a client's HTTP request, each with the reason. */
 export const WITHOUT_CLIENTS: Readonly<Record<string, string>> = {

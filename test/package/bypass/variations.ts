@@ -172,6 +172,7 @@ const DISCONNECTS: Variation[] = [
   () => ({ isTruncated: true, isChunked: true }),
   () => ({ isTruncated: true, disconnects: "after-sending" }),
   () => ({ disconnects: "after-sending" }),
+  () => ({ disconnects: "during-work" }),
 ];
 
 const GROUPS = [METHODS, TARGETS, HEADERS, COOKIES, BODIES, DISCONNECTS];
@@ -221,5 +222,25 @@ export function varyRequest(original: RawRequest, random: Random, count: number)
   });
   return [
     ...new Map([...singles, ...combinations].map((request) => [JSON.stringify(request), request])).values(),
+  ];
+}
+
+/** Returns the client's request with the bystander's parameters or headers as second values. */
+export function nameBystander(own: RawRequest, other: RawRequest): RawRequest[] {
+  const [, query] = other.target.split("?");
+  if (query !== undefined)
+    return ["&", "#&"].map((separator) => ({ ...own, target: own.target + separator + query }));
+  const values = new Map(other.headers);
+  const merge = (join: (mine: string, theirs: string) => string[]): RawRequest => ({
+    ...own,
+    headers: own.headers.flatMap(([name, mine]) => {
+      const theirs = values.get(name) ?? mine;
+      return (theirs === mine ? [mine] : join(mine, theirs)).map((value): Header => [name, value]);
+    }),
+  });
+  return [
+    merge((mine, theirs) => [mine, theirs]),
+    merge((mine, theirs) => [`${mine} ${theirs.split(" ").at(-1)}`]),
+    merge((mine, theirs) => [`${mine}; ${theirs}`]),
   ];
 }
