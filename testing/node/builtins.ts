@@ -2,6 +2,7 @@
 
 interface NodeProcess {
   readonly env: object;
+  cwd?(): string;
   getBuiltinModule?(name: string): unknown;
 }
 
