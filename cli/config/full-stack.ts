@@ -10,6 +10,10 @@ import { readScopes, type Scope } from "./worker-config.ts";
 export const WRAPPER = "worker.js";
 /** The script that puts the wrapper in place of the generated main module. */
 export const WRAP_FILE = "wrap-worker.mjs";
+/** The entry from which the limiter's module imports `createLimiter` and its plug-ins. */
+export const SITE_ENTRY = "onecount/site";
+/** The plug-ins that the entry `onecount` includes, and that a site has to list. */
+export const PRESET_PLUGINS: readonly string[] = ["metrics", "usage", "accuracy"];
 
 export interface Framework {
   readonly name: string;
@@ -21,13 +25,15 @@ export interface Framework {
    * path, and it is outside the public assets.
    */
   readonly movedOutput?: string;
-  /** The command that runs the script, if Wrangler may start it in another folder. */
-  readonly wrapCommand?: string;
+  /** True if the build may copy Wrangler's configuration into the folder of its output. */
+  readonly copiesConfig?: true;
+  /** The file that the build writes last, if that is not its main module. */
+  readonly lastOutput?: string;
   /** The usual folder for server code that several routes share. */
   readonly sharedFolder: string;
 }
 
-const NUXT_OUTPUT = ".output/server/index.mjs";
+export const NUXT_OUTPUT = ".output/server/index.mjs";
 
 const FRAMEWORKS: readonly Framework[] = [
   { name: "Next.js", package: "@opennextjs/cloudflare", output: ".open-next/worker.js", sharedFolder: "lib" },
@@ -43,8 +49,8 @@ const FRAMEWORKS: readonly Framework[] = [
     package: "nuxt",
     output: NUXT_OUTPUT,
     movedOutput: ".output/server/site.mjs",
-    // Nuxt previews and deploys with `wrangler --cwd .output`.
-    wrapCommand: `node -e "import(fs.existsSync('nitro.json') ? '../${WRAP_FILE}' : './${WRAP_FILE}')"`,
+    copiesConfig: true,
+    lastOutput: ".output/nitro.json",
     sharedFolder: "server/utils",
   },
 ];
@@ -65,15 +71,29 @@ export const isFullStack = (folder: string): boolean =>
     (name) => FRAMEWORK_PACKAGE.test(name) || VITE_FRAMEWORK.test(name),
   );
 
+/** Returns the text of nuxt.config, without the lines that are comments. */
+export const readNuxtConfig = (folder: string): string =>
+  ["ts", "js", "mjs"]
+    .map((ending) => readTextIfExists(join(folder, `nuxt.config.${ending}`)))
+    .join("\n")
+    .replace(/^[ \t]*\/\/.*/gm, "");
+
+const NUXT_PRESET = /preset["']?[\s:=]+["']?cloudflare[-_](module|durable|pages)/gi;
+
+/** Returns what Nuxt's preset builds, or `undefined` if that is not clear. The script `build` overrides nuxt.config. */
+export function findNuxtTarget(folder: string): "worker" | "pages" | undefined {
+  const config = readNuxtConfig(folder);
+  if (config.trim() === "") return undefined;
+  const [targets = []] = [String(readManifest(folder).scripts.build), config]
+    .map((text) => Array.from(text.matchAll(NUXT_PRESET), ([, name]) => (name === "pages" ? name : "worker")))
+    .filter((found) => found.length > 0);
+  return new Set(targets).size === 1 ? targets[0] : undefined;
+}
+
 /** Returns the main module that Nuxt adds to a configuration that has none. */
 export function findImplicitMain(folder: string): string | undefined {
-  const text = ["ts", "js", "mjs"]
-    .map((ending) => readTextIfExists(join(folder, `nuxt.config.${ending}`)))
-    .join("\n");
   const isStatic = /\bnux[ti] generate\b/.test(String(readManifest(folder).scripts.build));
-  return !isStatic && /\bpreset:\s*["']cloudflare[-_](?:module|durable)["']/.test(text)
-    ? NUXT_OUTPUT
-    : undefined;
+  return !isStatic && findNuxtTarget(folder) === "worker" ? NUXT_OUTPUT : undefined;
 }
 
 /** Returns the project's framework whose build generates this main module. */

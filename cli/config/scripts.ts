@@ -102,3 +102,9 @@ export function listOwnCommands(file: string): readonly ScriptCommand[] {
 /** Returns the folder of the package that contains a configuration. */
 export const findScriptsFolder = (file: string): string =>
   dirname(findUp(dirname(file), "package.json") ?? file);
+
+/** Whether a script of the package in this folder fails if the generated types are out of date. */
+export const checksTypes = (folder: string): boolean =>
+  Object.values(readManifest(folder).scripts).some((script) =>
+    /\bwrangler\S*\s+types\b[^&|;]*--check\b/.test(String(script)),
+  );

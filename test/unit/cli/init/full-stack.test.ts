@@ -1,6 +1,6 @@
 /** `onecount init` and `onecount check` in projects of Next.js, SvelteKit and Nuxt. */
 import { execFileSync, execSync } from "node:child_process";
-import { existsSync, readdirSync, readFileSync } from "node:fs";
+import { existsSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { beforeEach, describe, expect, it } from "vitest";
 import { enterProject, type Files, write } from "../../temp-project.ts";
 import { check } from "../check/run-check.ts";
@@ -74,8 +74,14 @@ describe.each([SVELTEKIT, NUXT, NEXT])("with $package", (framework) => {
 
   it("--dashboard adds the plug-in to the new limiter", async () => {
     await init("--dashboard");
-    expect(read(framework.limiter)).toContain("plugins: [dashboard]");
+    expect(read(framework.limiter)).toContain("plugins: [metrics, usage, accuracy, dashboard]");
     expect(read("worker.js")).toContain('export { KeyOwner } from "onecount";');
+    expect(read(framework.limiter).match(/"onecount.*"/g)).toEqual(['"onecount/site"']);
+    expect((await init("--dashboard")).stdout).toContain("Nothing to change.");
+    write({
+      "wrangler.json": { ...readConfig(), vars: { ...Object(readConfig().vars), API_PREFIX: "/admin" } },
+    });
+    expect(check({}, "--strict")).toMatchObject({ status: 0 });
   });
 
   it("a route's own limiter causes no warning, and does not stop --dashboard", async () => {
@@ -83,7 +89,7 @@ describe.each([SVELTEKIT, NUXT, NEXT])("with $package", (framework) => {
     write({ "routes/report.js": `${WITH_RULE}\n${ROUTE}` });
     expect(check({}, "--strict")).toMatchObject({ status: 0 });
     await init("--dashboard");
-    expect(read(framework.limiter)).toContain("plugins: [dashboard]");
+    expect(read(framework.limiter)).toContain("plugins: [metrics, usage, accuracy, dashboard]");
   });
 
   it.each(["--proxy", "--service"])("%s creates a second Worker, which later runs keep", async (flag) => {
@@ -180,6 +186,105 @@ it("init and check find the main module that Nuxt's preset supplies", async () =
   expect(check().stdout).toContain("reports");
 });
 
+describe("Nuxt's own settings", () => {
+  const createNuxt = (nitro: string, files: Files = {}): void =>
+    createSite(
+      NUXT,
+      { main: undefined },
+      { "nuxt.config.ts": `export default { nitro: {\n${nitro}\n} };`, ...files },
+    );
+
+  it.each([
+    ['preset: "cloudflare-pages"', "this is a Pages project"],
+    ['// preset: "cloudflare_module",\npreset: "cloudflare_pages"', "this is a Pages project"],
+    ["preset: process.env.PRESET", "whether this site is a Worker or a Pages project"],
+    [
+      'preset: "cloudflare_module", cloudflare: { wrangler: { migrations: [{ new_classes: ["Room"] }] } }',
+      "sets Wrangler's migrations",
+    ],
+  ])("stop init with %j", async (nitro, reason) => {
+    createNuxt(nitro);
+    expect(await init()).toMatchObject({ status: 1, stderr: expect.stringContaining(reason) });
+    expect(readdirSync(".").sort()).toEqual(["nuxt.config.ts", "package.json", "wrangler.json"]);
+  });
+
+  it("yield to the preset in the build script, and the advice for Pages works", async () => {
+    const manifest = {
+      scripts: { build: "NITRO_PRESET=cloudflare_pages nuxt build" },
+      dependencies: { nuxt: "*" },
+    };
+    createNuxt('preset: "cloudflare_module"', { "package.json": manifest });
+    expect((await init("--service")).stderr).toContain('Set "pages_build_output_dir" to "dist"');
+    write({ "wrangler.json": { ...readConfig(), pages_build_output_dir: "dist" } });
+    expect(await init("--service")).toMatchObject({ status: 0 });
+  });
+
+  it("need a Wrangler file beside them, and init says so", async () => {
+    createNuxt('preset: "cloudflare_module", cloudflare: { deployConfig: true, wrangler: { name: "site" } }');
+    const config = readConfig();
+    rmSync("wrangler.json");
+    expect((await init()).stderr).toContain("settings are in nuxt.config");
+    write({ "wrangler.jsonc": config });
+    expect((await init()).stderr).toContain('Nuxt may warn that "main" is overridden.');
+    expect(existsSync("worker.js")).toBe(true);
+  });
+});
+
+it.each([
+  [{ "tsconfig.json": {} }, /^import /],
+  [
+    { "tsconfig.json": { compilerOptions: { checkJs: true } } },
+    /^\/\/ eslint-disable-next-line\n\/\/ @ts-nocheck/,
+  ],
+  [{ "jsconfig.json": { extends: "./base.json" } }, /^\/\/ @ts-nocheck/],
+])("the wrapper suits the linter and the type check of a project with %j", async (files, start) => {
+  createSite(NEXT, {}, files);
+  await init();
+  expect(read("worker.js")).toMatch(start);
+});
+
+it.each([
+  [{}, false],
+  [{ secrets: { required: [] } }, true],
+])(
+  "with `wrangler types --check` and the settings %j, init writes local secrets: %s",
+  async (settings, isWritten) => {
+    const scripts = { build: "wrangler types --check && vite build" };
+    createSite(SVELTEKIT, settings, {
+      "package.json": { scripts, dependencies: { [SVELTEKIT.package]: "*" } },
+    });
+    const { stdout, stderr } = await init("--dashboard");
+    expect([existsSync(".dev.vars"), /No local KEY_SECRET.*No local ADMIN_TOKEN/s.test(stderr)]).toEqual([
+      isWritten,
+      !isWritten,
+    ]);
+    expect(stdout).toContain("onecount secrets KEY_SECRET ADMIN_TOKEN");
+  },
+);
+
+it("check names the site's entry for a missing plug-in", async () => {
+  createSite(NEXT, { vars: { API_PREFIX: "/admin" } });
+  await init();
+  const { stdout, stderr } = check();
+  expect((stdout + stderr).replace(/\s+/g, " ")).toContain('Import { api } from "onecount/site"');
+});
+
+it("init leaves a project of 0.8.0 as it is, and can add the dashboard to it", async () => {
+  createSite(SVELTEKIT);
+  await init();
+  write({
+    [SVELTEKIT.limiter]: read(SVELTEKIT.limiter).replace("onecount/site", "onecount/core"),
+    "wrangler.json": {
+      ...readConfig(),
+      build: { command: "node wrap-worker.mjs", watch_dir: SVELTEKIT.main },
+    },
+  });
+  expect((await init()).stdout).toContain("Nothing to change.");
+  await init("--dashboard");
+  expect(read(SVELTEKIT.limiter)).toContain("plugins: [dashboard]");
+  expect(check({}, "--strict")).toMatchObject({ status: 0 });
+});
+
 it("init uses the src folder and the language of a Next.js project", async () => {
   createSite(NEXT, {}, { "tsconfig.json": {}, "src/app/page.tsx": "" });
   await init();
@@ -218,6 +323,32 @@ describe("Wrangler's build command", () => {
     expect(read(".output/server/site.mjs")).toBe("// built");
   });
 
+  it.each([".", "apps/other", "apps/my site", "apps/my site/src/lib"])(
+    "wraps a monorepo's site if Wrangler runs in %s",
+    async (cwd) => {
+      createSite(SVELTEKIT);
+      write({
+        ".git/HEAD": "",
+        "apps/other/wrap-worker.mjs": "",
+        "apps/my site/package.json": read("package.json"),
+        "apps/my site/wrangler.json": read("wrangler.json"),
+        [`apps/my site/${SVELTEKIT.main}`]: "// built",
+      });
+      await init("--config", "apps/my site/wrangler.json");
+      execSync(JSON.parse(read("apps/my site/wrangler.json")).build.command, { cwd });
+      expect(read("apps/my site/.svelte-kit/cloudflare-tmp/site.js")).toBe("// built");
+    },
+  );
+
+  it("fails if the script is missing", async () => {
+    createSite(SVELTEKIT);
+    await init();
+    rmSync("wrap-worker.mjs");
+    expect(() => execSync(Object(readConfig().build).command, { stdio: "pipe" })).toThrow(
+      "Cannot find module",
+    );
+  });
+
   it("is also followed by check in the configuration that Nuxt generates", async () => {
     createSite(NUXT);
     await init();
@@ -238,8 +369,15 @@ describe("Wrangler's build command", () => {
     createSite(SVELTEKIT, { env: { staging: { build: { command: "vite build" } }, production: {} } });
     await init();
     expect(readConfig()).toMatchObject({
-      build: { command: "node wrap-worker.mjs" },
-      env: { staging: { build: { command: "vite build && node wrap-worker.mjs" } } },
+      build: { command: expect.stringMatching(/^node .*wrap-worker/) },
+      env: {
+        staging: {
+          build: {
+            command: expect.stringMatching(/^vite build && node .*wrap-worker/),
+            watch_dir: ["src", "worker.js", "src/lib/server"],
+          },
+        },
+      },
     });
   });
 
