@@ -18,7 +18,9 @@ export function loadNodeLimiter(options: LimiterOptions): object | undefined {
   if ("EdgeRuntime" in globalThis) return undefined;
   const load = findPackageLoader();
   const plugins = options.plugins?.map((plugin) =>
-    "kind" in plugin && plugin.kind === "built-in" ? (load(`onecount/${plugin.name}`)[plugin.name] as Plugin) : plugin,
+    "kind" in plugin && plugin.kind === "built-in"
+      ? (load(`onecount/${plugin.name}`)[plugin.name] as Plugin)
+      : plugin,
   );
   const createLimiter = load(CORE).createLimiter as (options: LimiterOptions) => object;
   return createLimiter({ ...options, ...(plugins && { plugins }) });

@@ -9,13 +9,13 @@ import { basename, dirname, join } from "node:path";
 import { fail, getErrorMessage, parseOptions, runCli } from "../../cli/terminal/run.ts";
 import { quote } from "../../shared/quote.ts";
 import { copyTemplates, LOGIN_PROJECTS, type LoginProject, testLogin } from "./framework-logins.ts";
+import type { Generator } from "./framework-scaffolds.ts";
 import { pasteEdits, runShell, tryCommands } from "./init-output.ts";
 import { ROOT, replaceInFile, run } from "./tools.ts";
 import { testViteDashboard } from "./vite-dashboard.ts";
 
 interface Project {
-  /** The generator's package, and the command that runs it. */
-  readonly generator?: { readonly packageSpec: string; readonly command: string };
+  readonly generator?: Generator | undefined;
   /** Whether the project has its own `node_modules`, for example because its generator installs the packages. */
   readonly isInstalled?: true;
   /** Set if the project tests the manual's login recipe. */
@@ -24,10 +24,6 @@ interface Project {
   readonly flags?: string;
   /** The folder in `templates/`, if it has another name than the project. */
   readonly template?: string;
-  /** Manual edits that the project needs: the file, the text to find, and its replacement. */
-  readonly manualEdits?: readonly (readonly [file: string, from: string, to: string])[];
-  /** The command that builds the project before it can start. */
-  readonly build?: string;
   /** Further steps of the manual, which follow the first 429. */
   readonly nextSteps?: (folder: string) => Promise<void>;
   /** Commands that must succeed after the limiter is added. */
@@ -57,17 +53,6 @@ const PROJECTS: Readonly<Record<string, Project>> = {
     },
     checks: [TYPES, BUILD],
   },
-  sveltekit: {
-    generator: {
-      packageSpec: "sv@0.17.1",
-      command: `sv create sveltekit --template minimal --types ts --no-install --no-download-check \\
-        --add sveltekit-adapter=adapter:cloudflare+cfTarget:workers`,
-    },
-    // The generator writes today's date, which the installed runtime may not support yet.
-    manualEdits: [["wrangler.jsonc", new Date().toISOString().slice(0, 10), "2026-10-06"]],
-    build: "npm run gen && npm run build",
-    checks: [`${WRANGLER} deploy --dry-run`],
-  },
   "react-router": { checks: ["npm run typecheck", BUILD] },
   astro: { checks: [TYPES, BUILD] },
   "hono-vite": { checks: ["npm run cf-typegen && npx --no-install tsc --noEmit", BUILD] },
@@ -94,7 +79,10 @@ const PROJECTS: Readonly<Record<string, Project>> = {
     ],
   },
   ...Object.fromEntries(
-    Object.entries(LOGIN_PROJECTS).map(([name, login]) => [name, { login, isInstalled: true, checks: [] }]),
+    Object.entries(LOGIN_PROJECTS).map(([name, login]) => [
+      name,
+      { login, generator: login.scaffold?.generator, isInstalled: true, checks: [] },
+    ]),
   ),
 };
 
@@ -117,40 +105,51 @@ async function generateProject(
   name: string,
   { generator, template, login }: Project,
 ): Promise<Outcome> {
-  if (login !== undefined) {
-    copyTemplates(join(folder, name), login);
-    return "passed";
-  }
-  if (generator === undefined) {
-    cpSync(join(ROOT, "test/package/templates", template ?? name), join(folder, name), { recursive: true });
+  const outcome = generator === undefined ? "passed" : await runGenerator(folder, name, generator);
+  if (login !== undefined) copyTemplates(join(folder, name), login.templates);
+  else if (generator === undefined) {
+    copyTemplates(join(folder, name), [template ?? name]);
     if (template !== undefined) replaceInFile(join(folder, name, "package.json"), template, name);
-    return "passed";
   }
-  const { packageSpec, command } = generator;
+  return outcome;
+}
+
+async function runGenerator(
+  folder: string,
+  name: string,
+  { packageSpec, command, fallback }: Generator,
+): Promise<Outcome> {
   const tools = mkdtempSync(join(dirname(folder), "generator-"));
-  const install = `npm install --prefix ${tools} --ignore-scripts ${packageSpec}`;
-  const outcome = await runOrSkip(name, tools, install);
-  return outcome === "passed" ? runOrSkip(name, folder, join(tools, "node_modules/.bin", command)) : outcome;
+  const installed = await runOrSkip(
+    name,
+    tools,
+    `npm install --prefix ${tools} --ignore-scripts ${packageSpec}`,
+  );
+  if (installed !== "passed") return installed;
+  const what =
+    fallback === undefined
+      ? name
+      : `the generator of ${name}, which starts from templates/${fallback} instead`;
+  const outcome = await runOrSkip(what, folder, `${tools}/node_modules/.bin/${command}`);
+  if (outcome !== "skipped" || fallback === undefined) return outcome;
+  copyTemplates(join(folder, name), [fallback]);
+  return "passed";
 }
 
 /** Runs `onecount init`, follows its instructions, and prints the time to the first 429. */
 async function testInit(
   created: string,
   name: string,
-  { manualEdits = [], build, flags = "", nextSteps, checks }: Project,
+  { flags = "", nextSteps, checks }: Project,
 ): Promise<void> {
   const startedAt = performance.now();
-  for (const [file, from, to] of manualEdits) replaceInFile(join(created, file), from, to);
-  if (build !== undefined) await runShell(created, build);
   const output = await runShell(created, `npx --no-install onecount init ${flags}`);
   if (flags !== "") pasteEdits(created, output);
-  // SvelteKit's build fails if the generated types are out of date.
-  if (build !== undefined) await runShell(created, `${WRANGLER} types`);
   // Otherwise Vite creates this folder, which makes a running `wrangler dev` restart.
   mkdirSync(join(created, "node_modules"), { recursive: true });
   await tryCommands(created, output);
   const seconds = ((performance.now() - startedAt) / 1_000).toFixed(1);
-  console.log(`${name}: ${manualEdits.length} manual edits, ${seconds} s to the first 429`);
+  console.log(`${name}: ${seconds} s to the first 429`);
   await nextSteps?.(created);
   for (const line of checks) await runShell(created, line);
 }
@@ -176,7 +175,7 @@ async function testProject(folder: string, name: string, project: Project): Prom
     return "passed";
   } catch (error) {
     try {
-      for (const line of [project.build ?? "true", ...project.checks]) await runShell(before, line);
+      for (const line of project.checks) await runShell(before, line);
     } catch (baselineError) {
       console.log(`SKIPPED: ${name} (it fails without the limiter, too): ${getErrorMessage(baselineError)}`);
       return "skipped";
@@ -204,9 +203,9 @@ async function testProjects(
   }
   const [first] = created;
   if (first === undefined) return outcomes;
-  const [name, { isInstalled }] = first;
+  const [name, { isInstalled, login }] = first;
   let installFolder = join(folder, name);
-  let install = `npm install --no-audit --no-fund --prefer-offline ${tarball}`;
+  let install = `npm install --no-audit --no-fund --prefer-offline ${tarball} ${login?.scaffold?.packages ?? ""}`;
   if (!isInstalled) {
     // As npm workspaces, the projects share their dependencies.
     writeFileSync(join(folder, "package.json"), JSON.stringify({ private: true, workspaces: ["*"] }));

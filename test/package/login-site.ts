@@ -52,7 +52,22 @@ export class LoginSite {
     return MESSAGE.exec(await response.text())?.[0] ?? response.status;
   }
 
-  /** The sixth wrong password shows a message in the form. This check must be the first. */
+  /** `/report` calls the limiter without a request. `/prerendered` has made the same call during the build. */
+  async checkRouteCalls(url: string): Promise<void> {
+    this.#origin = new URL(url).origin;
+    const call = async (path: string): Promise<string> => {
+      const { success, limit } = JSON.parse((await this.#get(path, 7)).text);
+      return `${success} of ${limit}`;
+    };
+    assert.deepEqual(await sendInSeries(7, () => call("/report")), { "true of 5": 5, "false of 5": 2 });
+    assert.equal(await call("/prerendered"), "true of 5");
+  }
+
+  async checkMiddleware(statuses: Tally): Promise<void> {
+    assert.deepEqual(await sendInSeries(7, async () => (await this.#get("/guarded", 8)).status), statuses);
+  }
+
+  /** The sixth wrong password shows a message in the form. This check must precede the other logins. */
   async checkForm(url: string): Promise<void> {
     this.#origin = new URL(url).origin;
     // A development server compiles each route at its first request, and may then reload its modules.
@@ -100,8 +115,8 @@ export class LoginSite {
     const office = await sendInParallel(8, (index) => this.#logIn(3, `d${index}`, "right"));
     assert.deepEqual(office, { Welcome: 8 });
     const { text } = await this.#get("/quota", 1);
-    const { reason, retryAfter, source } = JSON.parse(text);
-    assert(reason === "blocked" && retryAfter > 3_000 && source !== "fallback", text);
+    const { remaining, retryAfter, source } = JSON.parse(text);
+    assert(remaining === 0 && retryAfter > 0 && source !== "fallback", text);
   }
 
   /** In Next.js, `/dialog` has the action too, and `/about` forwards it. */

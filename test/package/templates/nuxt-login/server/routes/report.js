@@ -1,0 +1,1 @@
+export default defineEventHandler(() => limiter.limit("reports", "ann"));
