@@ -7,7 +7,7 @@ import { afterAll, beforeAll, expect, it } from "vitest";
 import { BASIC_EXAMPLES, expectLimits } from "./basic-examples.ts";
 import { readRepositoryFile } from "./docs.ts";
 import { linkPackages } from "./setup.ts";
-import { copyExample, copyRepository, run } from "./tools.ts";
+import { copyExample, copyRepository, listTargets, run } from "./tools.ts";
 
 let folder = "";
 let projects = "";
@@ -36,9 +36,7 @@ beforeAll(async () => {
 it("every export of the package installed from Git points to an existing file", () => {
   const installed = join(projects, "node_modules/onecount");
   const { exports } = JSON.parse(readFileSync(join(installed, "package.json"), "utf8"));
-  const targets = Object.values(exports).flatMap((target) =>
-    typeof target === "string" ? target : Object.values(target as object),
-  );
+  const targets = listTargets(exports);
   expect(targets.filter((target) => !existsSync(join(installed, target)))).toEqual([]);
 });
 

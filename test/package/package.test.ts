@@ -4,7 +4,7 @@ import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, inject, it } from "vitest";
 import { findDeadLinks, isContributorPage, listPages } from "../../scripts/markdown.ts";
-import { createProject, onecount, ROOT, run } from "./tools.ts";
+import { createProject, listTargets, onecount, ROOT, run } from "./tools.ts";
 
 const getPackageFolder = (): string => join(inject("projects"), "node_modules/onecount");
 const files = (): string[] =>
@@ -106,9 +106,7 @@ describe("the package", () => {
 
   it("has a file for each of its exports and binaries", () => {
     const { exports, bin: bins } = JSON.parse(readFileSync(join(getPackageFolder(), "package.json"), "utf8"));
-    const targets = [...Object.values(exports), ...Object.values(bins)].flatMap((target) =>
-      typeof target === "string" ? [target] : Object.values(target as object),
-    ) as string[];
+    const targets = listTargets([exports, bins]);
     for (const target of targets) expect([...files(), "."]).toContain(join(target));
   });
 });

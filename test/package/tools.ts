@@ -29,6 +29,10 @@ const ENVIRONMENT = {
 
 export const bin = (name: string): string => join(ROOT, "node_modules/.bin", name);
 
+/** Lists the files that `exports` of package.json names, under all conditions. */
+export const listTargets = (target: unknown): string[] =>
+  typeof target === "string" ? [target] : Object.values(Object(target)).flatMap(listTargets);
+
 export interface CommandResult {
   readonly code: number;
   readonly stdout: string;
