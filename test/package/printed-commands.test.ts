@@ -129,7 +129,8 @@ OPEN_NEXT_DEPLOY=true exec wrangler $(echo "$*" | sed 's/ -- / /')
       {
         ...withScripts({ deploy }, { next: "*", "@opennextjs/cloudflare": "*" }),
         [program]: OPEN_NEXT,
-        "node_modules/@opennextjs/cloudflare/package.json": '{ "version": "1.20.18" }',
+        "node_modules/@opennextjs/cloudflare/package.json":
+          '{ "name": "@opennextjs/cloudflare", "version": "1.20.18" }',
         "node_modules/@opennextjs/cloudflare/index.js": "",
         "next.config.mjs": "export default {};",
         "open-next.config.ts": "export default {};",
