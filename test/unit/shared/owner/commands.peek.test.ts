@@ -5,7 +5,7 @@ import { durationMs } from "../../../../shared/time.ts";
 import { formatTicket } from "../../../../simulation/simulator/manual-owner.ts";
 import { readRules } from "../../../../simulation/tools/read-rules.ts";
 import { ManualWorld } from "../../support/manual-world.ts";
-import { MINUTE } from "../../support/test-owner.ts";
+import { MINUTE, TestOwner } from "../../support/test-owner.ts";
 
 function reserve(world: ManualWorld, cost: number): void {
   const zero = durationMs(0);
@@ -69,4 +69,15 @@ it.each([
   reserve(world, 50);
   expect(world.account().leases.totalLeased).toBeGreaterThan(0);
   expect(peekAndRequest(world, cost)).toEqual([delayMs, delayMs]);
+});
+
+it("a grant that its isolate may still release gives the same retry time as a final one", () => {
+  const [open, final] = [{ mayRelease: true } as const, {}].map((fields) => {
+    const owner = new TestOwner();
+    owner.getReply({ want: [9], once: true, ...fields });
+    const { reply } = owner.command({ kind: "peek", cost: 2 }, 100);
+    return "result" in reply ? reply.result.retryAt : undefined;
+  });
+  expect(final).toBeTypeOf("number");
+  expect(open).toBe(final);
 });
