@@ -165,3 +165,25 @@ it("sets no cutoff because of an import", () => {
   for (let client = 0; client < 1_000; client++) hub.announce(client, 0, { imported: true });
   expect(hub.claims.listShedding(at(0))).toEqual([]);
 });
+
+describe("the table for a new isolate", () => {
+  const getEnd = (hub: TestHub, client: number, ms: number): number => {
+    const known = new KnownClaims();
+    known.onFrame(hub.claims.getTable(at(ms)), at(ms));
+    return known.getEnd("a", getListTag(getKey(client)));
+  };
+
+  it("has a claim that has arrived since the previous isolate connected", () => {
+    const hub = new TestHub();
+    expect(getEnd(hub, 1, 0)).toBeLessThanOrEqual(at(0));
+    hub.announce(1, 1, claim());
+    expect(getEnd(hub, 1, 2)).toBeGreaterThanOrEqual(at(MINUTE));
+  });
+
+  it("lacks a claim that has ended since then", () => {
+    const hub = new TestHub();
+    hub.announce(1, 0, claim());
+    expect(getEnd(hub, 1, 0)).toBeGreaterThanOrEqual(at(MINUTE));
+    expect(getEnd(hub, 1, 2 * MINUTE)).toBeLessThanOrEqual(at(2 * MINUTE));
+  });
+});

@@ -117,3 +117,33 @@ it.each([
   await site.advance(MINUTE);
   expect((await isolate.fetch("/")).status).toBe(429);
 });
+
+/** Returns how often the handler runs for a client that leaves, and the status of the client's next request. */
+async function leaveAndReturn(afterMs: number, status: number) {
+  let runs = 0;
+  const site = await deploy({
+    rules: { api: { match: { path: "/*" }, limit: 1, window: "month", count: { status: "2xx" } } },
+    worker: ({ createLimiter, rules, sleep }) =>
+      createLimiter({ rules }).protect(async () => {
+        runs += 1;
+        await sleep(5 * SECOND);
+        return new Response(null, { status });
+      }),
+  });
+  const isolate = site.startIsolate();
+  const client = new AbortController();
+  const request = isolate.createRequest("/", { signal: client.signal });
+  const running = isolate.run((app, ctx) => app.fetch(request as never, isolate.env, ctx));
+  await site.advance(afterMs);
+  await isolate.run(() => client.abort());
+  await running;
+  return [runs, (await isolate.fetch("/")).status];
+}
+
+it("a 499 after a disconnect is charged", async () => {
+  expect(await leaveAndReturn(2 * SECOND, 499)).toEqual([1, 429]);
+});
+
+it("a request runs although its sender has left during the round trip to the owner", async () => {
+  expect(await leaveAndReturn(1, 200)).toEqual([1, 429]);
+});

@@ -344,3 +344,22 @@ it("an owner's book does not grow with the number of corrections", () => {
     buffer = addToBook(buffer, 1, index % 2 === 0 ? 3 : -2, epochMs(1));
   expect(buffer?.entries.map(([, , cost]) => cost)).toEqual([150, -100]);
 });
+
+it("a collector catches up on a large backlog in several replies", () => {
+  const sites = [createSite(), createSite()] as const;
+  const rows = Array.from({ length: 1_000 }, (_, client) => [`${client}`, 1, 0, "x".repeat(200)] as const);
+  for (let seq = 1; seq <= 40; seq += 1)
+    sites[0].collector.ingest([{ source: "a", seq, hour: FRIDAY, rows }], FRIDAY);
+  synchronize(sites, FRIDAY);
+  expect(readTotal(sites[1])).toBeLessThan(40_000);
+  synchronize(sites, FRIDAY);
+  expect(readTotal(sites[1])).toBe(40_000);
+});
+
+it("a report compares only the hours of its range", () => {
+  const { collector } = createSite();
+  for (const seq of [1, 2, 3])
+    collector.ingest([{ source: "a", seq, hour: FRIDAY + seq, rows: [["ann", 1, 0]] }], FRIDAY + seq);
+  const checksums = collector.readChecksums({ from: FRIDAY + 2, to: FRIDAY + 3, by: "day" });
+  expect(Object.keys(checksums)).toEqual([`${FRIDAY + 2}`]);
+});

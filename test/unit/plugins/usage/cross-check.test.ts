@@ -15,3 +15,9 @@ it("a sum keeps its total if the collectors have grouped different clients under
     ["others", 0, 12, 0, null],
   ]);
 });
+
+it("both clients are billed if each collector has missed one of them in the same hour", () => {
+  const own: Rows = [["ann", 1, 2, 0, null]];
+  const other: Rows = [["bob", 1, 4, 0, null]];
+  expect(mergeRows(own, other).rows).toEqual([...own, ...other]);
+});
