@@ -48,18 +48,14 @@ it("the ban of an IP address warns if the rule counts by another key", async () 
   expect(JSON.stringify(site.logs("ineffective-call"))).toContain("still pass with another key");
 });
 
-it("a request waits only once for a hub that does not reply", async () => {
-  const measureWait = async (missing: string): Promise<number> => {
-    const { site, isolate } = await deployRule(
-      { limit: 1_000, window: "1m", key: ["query:key"], missing },
-      {
-        rules: { all: { match: { path: "/" }, limit: 1_000, window: "1m" } },
-      },
-    );
-    site.network.cut({ to: "hub" });
-    const since = site.now;
-    expect((await isolate.fetch()).status).toBe(200);
-    return site.now - since;
-  };
-  expect(await measureWait("skip")).toBeLessThanOrEqual(await measureWait("ip"));
+it("a request without its key waits only once for a hub that does not reply", async () => {
+  const all = { match: { path: "/" }, limit: 1_000, window: "1m", deadline: "200ms" } as const;
+  const { site, isolate } = await deployRule(
+    { ...all, key: ["query:key"], missing: "skip" },
+    { rules: { all } },
+  );
+  site.network.cut({ to: "hub" });
+  const since = site.now;
+  expect((await isolate.fetch()).status).toBe(200);
+  expect(site.now - since).toBe(200);
 });

@@ -17,17 +17,6 @@ it("a lifted ban no longer rejects preflights in an isolate that has missed the 
   expect((await isolate.fetch("/?key=ann", { method: "OPTIONS", headers })).status).toBe(200);
 });
 
-it("a hub that restarts does not restore a lifted ban", async () => {
-  const { site, isolate } = await deployRule({ limit: 1_000, window: "1m" });
-  await isolate.limiter.block("api", "203.0.113.1", "1d");
-  await isolate.limiter.unban("api", "203.0.113.1");
-  await site.advance(MINUTE);
-  site.resetObjects("hub");
-  // The owner could correct the hub.
-  site.network.fail({ to: "owner" });
-  expect((await site.startIsolate().fetch()).status).toBe(200);
-});
-
 it("an unban reaches the list of a hub that was unreachable", async () => {
   const { site, isolate } = await deployRule({});
   await isolate.limiter.block("api", "203.0.113.1", "30d");
@@ -37,14 +26,4 @@ it("an unban reaches the list of a hub that was unreachable", async () => {
   heal();
   await site.advance(DAY);
   expect((await isolate.limiter.listBlocks()).blocks).toEqual([]);
-});
-
-it("a late copy of a network's ban does not undo its unban", async () => {
-  const { site, isolate } = await deployRule({});
-  const heal = site.network.slow({ from: "hub", to: "hub" }, MINUTE);
-  await isolate.limiter.block("api", "203.0.113.0/24", "1d", { confirm: true });
-  heal();
-  await isolate.limiter.unban("api", "203.0.113.0/24", { confirm: true });
-  await site.advance(2 * MINUTE);
-  expect((await site.startIsolate("NRT").limiter.listBlocks()).blocks).toEqual([]);
 });

@@ -41,3 +41,12 @@ it("a purchase warns of two counters only if both have usage", async () => {
   await buy("k1", 100);
   expect(JSON.stringify(site.logs())).toContain("two counters");
 });
+
+it("a client without credits does not wait for a search because another client has some", async () => {
+  const { site, buy, send } = await startCustomer();
+  await buy("k1", 100);
+  const countCommands = () => site.network.calls({ to: "owner", method: "command" }).length;
+  const commands = countCommands();
+  expect(await send("Bearer k2")).toBe(true);
+  expect(countCommands()).toBe(commands);
+});

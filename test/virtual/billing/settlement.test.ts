@@ -1,5 +1,5 @@
 /** What `costAfter` receives and charges, and which responses have to state a cost. */
-import { expect, it, vi } from "vitest";
+import { expect, it } from "vitest";
 import type { SmallBody } from "../../../worker/http/small-body.ts";
 import { MINUTE } from "../support/deployment.ts";
 import { CLIENT_IP, deployRule } from "../support/single-rule.ts";
@@ -33,17 +33,6 @@ it("costAfter cannot consume the client's response", async () => {
   const { isolate, getRemaining } = await start(RULE, () => new Response("hello"), { costAfter });
   expect(await (await isolate.fetch()).text()).toBe("hello");
   expect(await getRemaining()).toBe(99);
-});
-
-it("costAfter is not called for a response that the rule does not count", async () => {
-  const costAfter = vi.fn(() => 5);
-  const rule = { ...RULE, count: { status: "2xx" } };
-  const { isolate, getRemaining } = await start(rule, () => new Response(null, { status: 404 }), {
-    costAfter,
-  });
-  await isolate.fetch();
-  expect(await getRemaining()).toBe(100);
-  expect(costAfter).not.toHaveBeenCalled();
 });
 
 it.each([

@@ -52,3 +52,12 @@ it("a client's usage under a short window is complete while its owner is unreach
   site.network.fail({ to: "owner" });
   expect(await isolate.limiter.usage("api", "ann", JANUARY)).toMatchObject({ allowed: 8 });
 });
+
+it("collectors that lack nothing do not call each other for every report", async () => {
+  const { site, isolate } = await deployRule(RULE);
+  for (let sent = 0; sent < 30; sent++) {
+    await isolate.fetch();
+    await site.advance(MINUTE / 6);
+  }
+  expect(site.network.calls({ from: "usage:a:api", method: "usageSince" }).length).toBeLessThan(15);
+});
