@@ -5,7 +5,7 @@ import type { OnecountLimiter } from "../library/types.ts";
 import type { LimitResult } from "../operations/result-types.ts";
 import { findCalls, runMethodCall } from "./call-group.ts";
 import { type Connection, RETRY_SECONDS } from "./connection.ts";
-import { encode, encodeAndMeasure } from "./encode.ts";
+import { encode } from "./encode.ts";
 import { BatchTooLargeError, TooLargeError } from "./failures.ts";
 import { keepAlive } from "./lifetime.ts";
 import { dispose, type MethodCall, type MethodResult } from "./protocol.ts";
@@ -48,16 +48,17 @@ export const createMethods = (connection: Connection): object =>
   );
 
 async function call(connection: Connection, method: Method, args: unknown[]): Promise<unknown> {
-  let encoded: EncodedCall;
   try {
-    encoded = encodeCall(connection, method, args);
+    const encoded = encodeCall(connection, method, args);
+    return method === "reserve"
+      ? reserve(connection, encoded)
+      : getValue(connection, encoded).finally(keepAlive());
   } catch (error) {
     if (error instanceof BatchTooLargeError) return handleFailure(connection, method, args, error);
-    throw error;
+    throw error instanceof TooLargeError
+      ? new LimiterError("invalid-argument", `${method}: ${error.message}`)
+      : error;
   }
-  return method === "reserve"
-    ? reserve(connection, encoded)
-    : getValue(connection, encoded).finally(keepAlive());
 }
 
 /** A reservation must not outlive its request, which could no longer settle it. Only its cancellation is kept alive. */
@@ -109,20 +110,14 @@ function encodeCall({ routes }: Connection, method: Method, args: unknown[]): En
   const checkCapacity = (): void => {
     if (DECIDING_METHODS.includes(method)) findCalls(request).pending.checkCapacity();
   };
-  try {
-    const { value, length } = encodeAndMeasure(args, (found) => {
-      // The option `request` comes after the key, and takes precedence.
-      request = found;
-      checkCapacity();
-    });
-    if (request === undefined) checkCapacity();
-    const adapter = encode(options[ADAPTER_HOOKS]) as MethodCall["adapter"];
-    return { message: { method, args: value as unknown[], routes: [...routes], adapter }, request, length };
-  } catch (error) {
-    throw error instanceof TooLargeError
-      ? new LimiterError("invalid-argument", `${method}: ${error.message}`)
-      : error;
-  }
+  const { value, length } = encode(args, (found) => {
+    // The option `request` comes after the key, and takes precedence.
+    request = found;
+    checkCapacity();
+  });
+  checkCapacity();
+  const adapter = encode(options[ADAPTER_HOOKS]).value as MethodCall["adapter"];
+  return { message: { method, args: value as unknown[], routes: [...routes], adapter }, request, length };
 }
 
 async function sendCall(

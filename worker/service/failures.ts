@@ -29,7 +29,7 @@ export function describeFailure(cause: unknown): Failure {
     return {
       event: "service-call-limit",
       error,
-      fix: "Start fewer calls together, or make one call with a cost",
+      fix: "Start fewer calls together",
     };
   // If calls are not known to come from one request, only the text distinguishes a refusal from an outage.
   if (cause instanceof RefusedError || isInvocationLimitReached(error) || isCallLimitReached(error))

@@ -14,7 +14,7 @@ export class PendingCalls {
   /** Throws if the request may not start another call now. */
   checkCapacity(): void {
     if (this.#length >= LENGTH_MAX)
-      throw new BatchTooLargeError(`the parallel calls of one request exceed ${LENGTH_MAX} characters`);
+      throw new BatchTooLargeError(`expected at most ${LENGTH_MAX} characters in the calls of one request`);
   }
 
   /** Counts a call until it has ended. */
