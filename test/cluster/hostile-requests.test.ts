@@ -104,12 +104,6 @@ it.each<[what: string, rule: string, plain: CreateRequest, spelling: CreateReque
     to("/header", ["__proto__", "1"], ["X-KEY", " ID\t"]),
   ],
   [
-    "a repeated header with one invented value",
-    "header",
-    to("/header", ["x-key", "ID"], ["x-key", "a"]),
-    to("/header", ["x-key", "b"], ["x-key", "ID"]),
-  ],
-  [
     "a header of 100 KB",
     "header",
     to("/header", ["x-key", `ID${KB100}`]),
@@ -206,6 +200,7 @@ it.each<[what: string, expected: string, request: CreateRequest]>([
     withHost("EXAMPLE.com.:81", "http://other.test/hosts"),
   ],
   ["a required header that is blank", "403 strict", to("/strict", ["x-key", " \t "])],
+  ["an API key with an invented second value", "403 header", to("/header", ["x-key", "ID"], ["x-key", "a"])],
   [
     "an API token of 60 KB",
     "404 - -",
