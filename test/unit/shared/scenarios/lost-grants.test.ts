@@ -9,10 +9,13 @@ const LIMIT = 1_000;
 const DAY = 86_400_000;
 const ALWAYS_LEASES = { leaseAfter: 0 };
 
+/** A request waits 5 s for quota that a running request may still release. */
+const AFTER_RESERVATION_WAIT_MS = 6_000;
+
 /** Sends a request to isolate 1, while all messages of isolate 0 are lost. */
-function requestElsewhere(world: ManualWorld, cost: number): boolean | undefined {
+function requestElsewhere(world: ManualWorld, cost: number, waitMs = 3_000): boolean | undefined {
   const request = world.request(1, { cost });
-  for (let passedMs = 0; passedMs < 3_000; passedMs += 20) {
+  for (let passedMs = 0; passedMs < waitMs; passedMs += 20) {
     world.deliverInFlight(({ node }) => node.index === 1);
     world.tick(20);
   }
@@ -71,8 +74,10 @@ it("a block ends when the reservation of an evicted isolate stops counting", () 
   expect(isAdmitted(world.requestAndDeliver(0, { cost: LIMIT }))).toBe(true);
   world.nodes[0]?.known.clear();
   // The reservation expires after one window, and counts for another.
-  world.tick(18_000);
-  expect([requestElsewhere(world, 1), requestElsewhere(world, 1)]).toEqual([false, true]);
+  world.tick(14_500);
+  expect(requestElsewhere(world, 1, AFTER_RESERVATION_WAIT_MS)).toBe(false);
+  world.tick(500);
+  expect(requestElsewhere(world, 1)).toBe(true);
 });
 
 it("a reservation that a lease request reports expires before the owner stops counting it", () => {
@@ -111,7 +116,7 @@ describe("a grant from the end of a month", () => {
     const { world, request } = grantBeforeMidnight(100_000, { count: { status: [200] } });
     world.deliverInFlight();
     world.now = epochMs(MIDNIGHT + 1_000);
-    expect(requestElsewhere(world, 401)).toBe(false);
+    expect(requestElsewhere(world, 401, AFTER_RESERVATION_WAIT_MS)).toBe(false);
     world.respond(request, true);
     world.pass(60_000);
     expect(world.count()).toBe(600);
