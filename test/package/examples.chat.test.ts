@@ -90,13 +90,13 @@ it("accepts at most ten messages from one sender, even with varied cookie format
     () => key,
   ];
   const statuses: number[] = [];
-  for (let number = 1; number <= 42; number += 1) {
+  for (let number = 1; number <= 84; number += 1) {
     const Cookie = cookieFormats[number % cookieFormats.length]?.(number) ?? "";
     const headers = { Cookie, "CF-Connecting-IP": `203.0.113.${number}` };
     statuses.push((await post("/mal/to/mal", { window: "w", number, text: "hello" }, headers)).status);
   }
-  expect(statuses.filter((status) => status === 200).length).toBeLessThanOrEqual(10);
-  // A request with a second cookie counts under the sender's key too.
+  expect(statuses.filter((status) => status === 200).length).toBe(10);
+  // The example refuses a second cookie itself, so only the twelve plain requests reach the sender's limit.
   expect(new Set(statuses)).toEqual(new Set([200, 401, 429]));
 });
 
