@@ -123,7 +123,9 @@ export async function run(program: Program, scenario: Scenario): Promise<Problem
   await site.advance(event === "evictions" ? HOLD_MAX_MS + MINUTE : 3 * MINUTE);
 
   const problems: Problem[] = site.logs("degraded-start").map((line) => ["degraded", JSON.stringify(line)]);
-  for (const { hasEnded, cancelledInvocations } of jobsByIsolate.keys())
+  // An application of 0.8.0 keeps an abandoned request alive until the platform cancels it.
+  const leavesWork = scenario.oldIsolates !== undefined && scenario.isRemote && event === "disconnects";
+  for (const { hasEnded, cancelledInvocations } of leavesWork ? [] : jobsByIsolate.keys())
     if (!hasEnded && cancelledInvocations > 0)
       problems.push(["cancelled", `${cancelledInvocations} invocations`]);
   for (const key of keys) {
