@@ -194,8 +194,6 @@ export class OwnerCommands {
    * caller's wait time runs out, or until its ticket is settled.
    */
   async #handleSlotCommand(command: Command, action: QueueAction): Promise<CommandReply> {
-    if (action.kind === "acquire" && (action.usage ?? action.slotUsage) && !this.#store.extended)
-      this.#plugins.reportMissing("usage");
     const execute = (slotAction: QueueAction, now: EpochMs): SlotDecision => {
       this.#store.load([command]);
       const { reply, ...effects } = (this.#store.extended ?? this.#store.accounts).executeCommand(
@@ -204,14 +202,16 @@ export class OwnerCommands {
       );
       return { reply, applied: this.#store.apply(effects, now).then(() => reply) };
     };
-    if (action.kind === "settle" && action.cost !== 0 && command.rule.atOnce !== true)
-      await waitForClock(action.sentAt);
-    if (action.kind === "settle") this.#slotWaiters.get(action.ticket)?.("settled");
+    if (action.kind === "settle") {
+      if (action.cost !== 0 && command.rule.atOnce !== true) await waitForClock(action.sentAt);
+      this.#slotWaiters.get(action.ticket)?.("settled");
+      return execute(action, epochMs(Date.now())).applied;
+    }
+    if ((action.usage ?? action.slotUsage) && !this.#store.extended) this.#plugins.reportMissing("usage");
     // `getCallWait` needs the exact time of the decision. In local workerd, the clock may advance between two reads.
     const since = epochMs(Date.now());
     const { reply, applied } = execute(action, since);
-    if (action.kind !== "acquire" || !("result" in reply) || reply.result.turn?.state !== "waits")
-      return applied;
+    if (!("result" in reply) || reply.result.turn?.state !== "waits") return applied;
     // The wait must start before any `await`, during which another call could grant or settle the slot.
     const [event] = await Promise.all([
       this.#waitForSlot(action.ticket, getCallWait(action, reply.result.turn, since)),

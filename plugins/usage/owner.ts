@@ -164,8 +164,9 @@ export class UsageOwner implements OwnerExtension {
     for (const { book: sent, snapshot } of batch)
       this.#host.update(snapshot.account, (account) => {
         const usage = getUsage(account);
-        const book = usage && getBook(usage, log);
-        if (usage === undefined || book === undefined) return;
+        if (usage === undefined) return;
+        const book = getBook(usage, log);
+        if (book === undefined) return;
         // Usage that came during the call may belong to a day or a period that has ended since.
         const next = isStored
           ? confirmDelivery(book, sent, getNextDeliveryAt(usage, account.policy, epochMs(snapshot.at)))
