@@ -136,15 +136,25 @@ export class WaiterQueue {
     const [first] = this.#waiters;
     if (first === undefined) return [];
     const minCost = between(first.queuedAt, now) > RESERVATION_WAIT_MAX ? first.cost : 0;
+    // The owner ends all waits of a lease request together, so a request that may still wait for a response stays behind.
+    const isLast = this.reservationWaitMax === RESPONSE_WAIT_MAX && this.isOverdue(first, now);
     const taken: Waiter[] = [];
     const others: Waiter[] = [];
     for (const waiter of this.#waiters) {
       const isTaken =
-        taken.length < WANT_MAX && waiter.cost >= minCost && first.limits.hasSameLimit(waiter.limits);
+        taken.length < WANT_MAX &&
+        waiter.cost >= minCost &&
+        (!isLast || this.isOverdue(waiter, now)) &&
+        first.limits.hasSameLimit(waiter.limits);
       (isTaken ? taken : others).push(waiter);
     }
     this.#waiters = others;
     return taken;
+  }
+
+  /** True if a request may no longer wait for the reservations of other requests. */
+  isOverdue({ queuedAt }: Waiter, now: EpochMs): boolean {
+    return between(queuedAt, now) >= this.reservationWaitMax;
   }
 
   /** Puts the requests that are still waiting back at the front of the queue. */

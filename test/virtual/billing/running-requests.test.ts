@@ -194,3 +194,18 @@ it("reservations that have used up a lease are not taken for a lost lease", asyn
   expect(await getRetryAfter(second)).toBe(1);
   await running;
 });
+
+it.each([
+  ["slots", SLOTS],
+  ["count", { limit: 2, window: "1h", count: { status: [401] } }],
+  ["a budget", TOKENS],
+])("under %s, a request keeps waiting when the wait of an earlier one ends", async (_, rule) => {
+  const { site, first, second } = await start(rule);
+  const running = [first.fetch("/?seconds=4"), second.fetch("/?seconds=60")];
+  await site.advance(SECOND);
+  const earlier = second.fetch("/?seconds=1");
+  await site.advance(2.2 * SECOND);
+  const later = second.fetch("/");
+  expect([(await earlier).status, (await later).status]).toEqual([200, 200]);
+  await Promise.all(running);
+});
