@@ -1,7 +1,7 @@
 /** A lifted ban stops applying everywhere. */
 import { expect, it } from "vitest";
 import { DAY, deploy, HOUR, MINUTE } from "../support/deployment.ts";
-import { deployRule } from "../support/single-rule.ts";
+import { callApi, deployRule } from "../support/single-rule.ts";
 
 it("a lifted ban no longer rejects preflights in an isolate that has missed the unban", async () => {
   const site = await deploy({
@@ -26,4 +26,12 @@ it("an unban reaches the list of a hub that was unreachable", async () => {
   heal();
   await site.advance(DAY);
   expect((await isolate.limiter.listBlocks()).blocks).toEqual([]);
+});
+
+it("the HTTP API reports `found` for an unblock, but not for a block", async () => {
+  const { isolate } = await deployRule({});
+  const client = { rule: "api", key: "203.0.113.9" };
+  expect(await callApi(isolate, "unblock", client)).toMatchObject({ found: false });
+  expect(await callApi(isolate, "block", { ...client, seconds: 60 })).not.toHaveProperty("found");
+  expect(await callApi(isolate, "unblock", client)).toMatchObject({ found: true });
 });

@@ -53,3 +53,11 @@ it("an ordinary request without a reservation logs nothing, even if its handler 
   expect(await getRemaining()).toBe(999);
   expect(site.lines.filter(({ level }) => level === "warn" || level === "error")).toEqual([]);
 });
+
+it("a handler's error on a path without a rule is no fault of the limiter", async () => {
+  const { site, isolate } = await start({ match: { path: "/api" } }, () => {
+    throw new Error("broken");
+  });
+  await expect(isolate.fetch("/other")).rejects.toThrow("broken");
+  expect(site.logs("limiter-fault")).toEqual([]);
+});

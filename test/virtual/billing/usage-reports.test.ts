@@ -1,7 +1,7 @@
 /** Usage reports of unusual ranges, and usage that reaches the collectors in unusual ways. */
 import { expect, it } from "vitest";
 import type { UsageReport } from "../../../plugins/usage/report-types.ts";
-import { DAY, MINUTE } from "../support/deployment.ts";
+import { DAY, HOUR, MINUTE } from "../support/deployment.ts";
 import { callApi, deployRule } from "../support/single-rule.ts";
 import { deployUsage, JANUARY } from "../support/usage-views.ts";
 
@@ -60,4 +60,18 @@ it("collectors that lack nothing do not call each other for every report", async
     await site.advance(MINUTE / 6);
   }
   expect(site.network.calls({ from: "usage:a:api", method: "usageSince" }).length).toBeLessThan(15);
+});
+
+it("a month's report includes usage that reached the collectors a day late", async () => {
+  const { site, isolate } = await deployRule(RULE, { start: "2027-01-02T23:00Z" });
+  const heal = site.network.fail({ from: isolate });
+  await isolate.limiter.limit("api", "ann", { cost: 3 });
+  await site.advance(2 * HOUR);
+  await site.startIsolate().limiter.limit("api", "ann", { cost: 4 });
+  await site.advance(DAY);
+  heal();
+  await isolate.limiter.limit("api", "ann", { cost: 5 });
+  await site.advanceTo("2027-03-15");
+  const query = `usage?rule=api&by=month&${new URLSearchParams(JANUARY)}`;
+  expect(await callApi(isolate, query)).toMatchObject({ usage: [{ allowed: 12 }] });
 });

@@ -65,3 +65,13 @@ it("a limiter in a Durable Object decides every message", async () => {
   await site.advance(45 * SECOND);
   expect(site.objects().filter(({ isAwake }) => isAwake)).toHaveLength(0);
 });
+
+it("a request does not poll for the reply to its own call", async () => {
+  const site = await deploy({ rules: { site: { ...rules.site, exact: true } } });
+  const isolate = site.startIsolate();
+  await isolate.fetch();
+  site.network.slow({ to: "owner" }, 150);
+  const countTimers = watchTimers(site);
+  await isolate.fetch();
+  expect(countTimers()).toBeLessThan(10);
+});
