@@ -85,3 +85,14 @@ it("a busy hub does not make an urgent report wait", async () => {
   };
   expect([await enqueue("a"), await enqueue("b"), await enqueue("c", true)]).toEqual([1, 1, 2]);
 });
+
+it("a busy hub replies to both of an isolate's reports that it delivers together", async () => {
+  const used = async () => stringifyUsageAck({ "api ann": 2 });
+  const relay = new UsageRelay({ KEY_OWNER: { getByName: () => ({ used }) } } as never);
+  const onAck = vi.fn();
+  const parts = [1, 2].map((seq) => ({ source: "ann", seq, hour: 1, rows: [] }));
+  relay.enqueue({ rule: "api", parts: parts.slice(0, 1) }, onAck);
+  relay.enqueue({ rule: "api", parts }, onAck);
+  await vi.advanceTimersByTimeAsync(2_000);
+  expect(onAck).toHaveBeenCalledTimes(2);
+});
