@@ -98,7 +98,8 @@ export const CASES: Record<Exclude<keyof typeof RULE_FIELDS, "name">, readonly C
   threshold: [tuning({ threshold: 2 }, {})],
   excess_max: [tuning({ excess_max: 0.009 }, { threshold: "auto" })],
   lease: [tuning({ lease: 0.1 }, { threshold: 1, window: "1m" }, 12)],
-  grace: [{ ...tuning({ grace: 0 }, { threshold: 2, on_failure: "closed" }), fault: cutOwners }],
+  // A third request could coincide with a probe of the owner, whose delay is random.
+  grace: [{ ...tuning({ grace: 0 }, { threshold: 2, on_failure: "closed" }, 2), fault: cutOwners }],
   algorithm: [
     { set: { algorithm: "token-bucket" }, steps: [...repeat(3), { afterMs: 31 * MINUTE }] },
     { set: { ...CONCURRENT, hold_max: "1h" }, steps: [{}, {}, HANGS, {}] },
