@@ -21,7 +21,7 @@ const JOBS = 25;
 const ARRIVALS_MS = 6 * MINUTE;
 /** A client disconnects after this time at the earliest, when its request is decided. */
 const DECIDED_MS = 8 * SECOND;
-const LEASE_MAX_MS = 60 * MINUTE;
+const LEASE_MAX_MS = 20 * MINUTE;
 
 const FIRST_SEED = Number(process.env.SEED ?? 1);
 export const SEEDS = Array.from({ length: Number(process.env.SEEDS ?? 1) }, (_, index) => FIRST_SEED + index);
