@@ -56,6 +56,15 @@ export function unescapeKeyValue(text: string, escapes = ESCAPES): string {
 }
 
 /**
+ * Returns the key that names a part's value in a lookup. Without the escapes, `a%26b` would name the client `a&b`. The
+ * path `/100%` stays as it is, because `/100%25` is another path.
+ */
+export function formatLookupKey(part: string, value: string): string {
+  const isLiteral = part === "path" && /%(?![\da-f]{2})/i.test(value);
+  return `${part}=${isLiteral ? value : escapeKeyValue(value)}`;
+}
+
+/**
  * Parses a text such as `ip=203.0.113.9&path=/a` into one value for each part. Returns `undefined` if the
  * text does not match, or if it is ambiguous because a value contains an `&`.
  */

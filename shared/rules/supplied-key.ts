@@ -8,6 +8,7 @@ import { decodePartValue, type KeyPart } from "../request/key-parts.ts";
 import {
   escapeKeyValue,
   formatKeyPart,
+  formatLookupKey,
   looksLikeIpAddress,
   looksLikeRequestKey,
   parseKeyValues,
@@ -70,7 +71,7 @@ const isPossibleValue = ({ kind }: KeyPart, value: string): boolean =>
   KEY_PART_TRAITS[kind].values?.test(value) !== false;
 
 /** False if a text lists the parts of a key, and no request can have one of the values. */
-const hasPossibleValues = ({ parts }: KeyExtractor, text: string): boolean =>
+export const hasPossibleValues = ({ parts }: KeyExtractor, text: string): boolean =>
   (parseKeyValues(text, parts) ?? []).every((value, index) =>
     isPossibleValue(parts[index] as KeyPart, value),
   );
@@ -186,7 +187,7 @@ function listRequestKeys(
   // client has chosen.
   const isCountedByIp = isLookup && address && hasOptionalPart(extractor);
   return [
-    ...values.map((value) => `${part.text}=${escapeKeyValue(value)}`),
+    ...values.map((value) => formatLookupKey(part.text, value)),
     ...(isCountedByIp ? [IP_PREFIX + address] : []),
   ];
 }

@@ -6,7 +6,12 @@
 import type { CommandResult } from "../../shared/protocol/command-result.ts";
 import { looksLikeIpAddress } from "../../shared/request/key-text.ts";
 import { CUSTOM_PREFIX } from "../../shared/rules/request-key.ts";
-import { describeKeyFormat, EMPTY_KEY, listDecodedKeys } from "../../shared/rules/supplied-key.ts";
+import {
+  describeKeyFormat,
+  EMPTY_KEY,
+  hasPossibleValues,
+  listDecodedKeys,
+} from "../../shared/rules/supplied-key.ts";
 import { KEY_HASH_PATTERN } from "../engine/owners/named-key.ts";
 import { type Scope, sendToOwner } from "./call.ts";
 import { type Candidates, rankUse, warnIneffective } from "./candidates.ts";
@@ -39,7 +44,8 @@ function findDoubt({ caller }: Scope, candidates: Candidates, operation: Operati
   const expected = `The rule expects ${describeKeyFormat(extractor)}`;
   if (first.isMisleading) return expected;
   if (isLookup && key.startsWith(CUSTOM_PREFIX)) return undefined;
-  const known = candidates.map((candidate) => candidate.key);
+  // Only a lookup reads `host=Example.com` as the host of requests.
+  const known = isLookup || hasPossibleValues(extractor, key) ? candidates.map((one) => one.key) : [];
   if (!requester && listDecodedKeys(extractor, key, known).length > 0)
     return "If its values are still encoded as in a request, decode them";
 
