@@ -48,7 +48,7 @@ describe("at startup", () => {
     [{ rules: { api: { ...rule, key: ["user"] } } }, /"api", key/],
     [{ rules: { api: { ...rule, algorithm: "sliding" } } }, /"api", algorithm/],
     [{ rules: { api: { ...rule, treshold: 1 } } }, /treshold/],
-    [{ rules: { api: { ...rule, usage: true } } }, /needs the usage plug-in/],
+    [{ rules: { api: { ...rule, usage: true } } }, /needs the usage plug-in.*"onecount\/site"/],
     [{ rules: { a: { limit: -1, window: "1m" }, b: {} } }, /"a", limit[\s\S]*"b", window/],
     [{ rules: { "two words": rule } }, /name/],
     [{ rules: { api: undefined } }, /"api": expected an object/],

@@ -55,7 +55,8 @@ export const findRequestHandler = ({ builtIn }: PluginList): PluginDefinition["s
 
 /** @param subject what needs the plug-in */
 export const describeMissingPlugin = (subject: string, name: BuiltInPlugin["name"]): string =>
-  `${subject} needs the ${name} plug-in: import { ${name} } from "onecount/${name}", and add it to the option plugins`;
+  `${subject} needs the ${name} plug-in: import { ${name} } from "onecount/${name}", or from "onecount/site" if ` +
+  "createLimiter comes from there, and add it to the option plugins";
 
 /** Lists the invalid entries, and the plug-ins that a rule or another plug-in needs but that are not listed. */
 export function findPluginProblems(plugins: PluginList, rules: readonly Rule[]): readonly string[] {
