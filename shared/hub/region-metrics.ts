@@ -8,18 +8,25 @@ import type { Rule } from "../rules/rule.ts";
  */
 export const RULES_REPORTED_MAX = 1_024;
 
-/** All counters of a hub. */
-export interface RegionMetrics {
+/** The counters that an isolate reports, and that its hub adds up. */
+export interface TallyReading {
   readonly rules: readonly RuleCounts[];
   readonly unlimited: number;
   readonly faults: number;
   /** Requests that were charged an estimate. Hubs of older releases omit it. */
   readonly unreadCosts?: number;
   readonly heard: number;
+  /** The number of replies from busy owners. */
   readonly busy: number;
+  /** The number of clients that the table evicted while their usage still counted. */
   readonly replacements: number;
+  /** The number of round trips to owners by bucket, and their total time in ms. */
   readonly asks: readonly number[];
   readonly askMs: number;
+}
+
+/** All counters of a hub. */
+export interface RegionMetrics extends TallyReading {
   readonly pops: readonly PopGauges[];
   /** The lowest automatic threshold in effect, by rule name. Hubs of older releases omit it. */
   readonly thresholds?: ReadonlyMap<string, number>;

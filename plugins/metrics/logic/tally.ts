@@ -3,7 +3,7 @@
  * that it received. Snapshots only grow, and the counters use a fixed amount of memory. Counting a request
  * takes a few nanoseconds.
  */
-import type { RuleCounts } from "../../../shared/hub/region-metrics.ts";
+import type { RuleCounts, TallyReading } from "../../../shared/hub/region-metrics.ts";
 import type { Decision } from "../../../shared/isolate/decision.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
 import {
@@ -202,19 +202,4 @@ export class TallySnapshot {
   constructor(counts: Float64Array) {
     this.counts = counts;
   }
-}
-
-export interface TallyReading {
-  readonly rules: readonly RuleCounts[];
-  readonly unlimited: number;
-  readonly faults: number;
-  readonly unreadCosts?: number;
-  readonly heard: number;
-  /** The number of replies from busy owners. */
-  readonly busy: number;
-  /** The number of clients that the table evicted while their usage still counted. */
-  readonly replacements: number;
-  /** The number of round trips to owners by bucket, and their total time in ms. */
-  readonly asks: readonly number[];
-  readonly askMs: number;
 }
