@@ -19,9 +19,7 @@ describe.skipIf(old === undefined).each(SEEDS)("seed %i", (seed) => {
       const problems = hasOldOwners
         ? await run(program, { ...scenario, oldObjects: old })
         : await run({ ...program, maxMs: UNRENEWED_MS }, { ...scenario, oldIsolates: old });
-      // An isolate of 0.8.0 tells its owner to end the waits of all its requests together with the oldest one.
-      const unexpected = problems.filter(([kind]) => hasOldOwners || kind !== "did not wait");
-      expect(unexpected, JSON.stringify(scenario)).toEqual([]);
+      expect(problems, JSON.stringify(scenario)).toEqual([]);
     });
   }
 });

@@ -21,7 +21,6 @@ const JOBS = 25;
 const ARRIVALS_MS = 6 * MINUTE;
 /** A client disconnects after this time at the earliest, when its request is decided. */
 const DECIDED_MS = 8 * SECOND;
-const LEASE_MAX_MS = 20 * MINUTE;
 
 const FIRST_SEED = Number(process.env.SEED ?? 1);
 export const SEEDS = Array.from({ length: Number(process.env.SEEDS ?? 1) }, (_, index) => FIRST_SEED + index);
@@ -122,8 +121,6 @@ export async function run(program: Program, scenario: Scenario): Promise<Problem
     await Promise.all([site.advance(SECOND), send(getIsolate("a"), "/page"), send(getIsolate("b"), "/page")]);
   await Promise.all(pending);
   await site.advance(event === "evictions" ? HOLD_MAX_MS + MINUTE : 3 * MINUTE);
-  // Far from its limit, a client gets long leases. Until one expires, its owner cannot know that its isolate is gone.
-  if (event === "evictions" && rule.limit >= 100 * hold) await site.advance(LEASE_MAX_MS);
 
   const problems: Problem[] = site.logs("degraded-start").map((line) => ["degraded", JSON.stringify(line)]);
   // An application of 0.8.0 keeps an abandoned request alive until the platform cancels it.
