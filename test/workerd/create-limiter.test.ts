@@ -40,6 +40,19 @@ it.each(["limit", "peek", "reserve"] as const)(
   },
 );
 
+it("unban lifts the automatic ban of a client's preflights", async () => {
+  const limiter = createLimiter({
+    env: createEnv(),
+    rules: { api: { ...rule, exact: true, block_for: "1d" } },
+  });
+  const headers = { "Access-Control-Request-Method": "POST", "CF-Connecting-IP": "203.0.113.9" };
+  const preflight = () =>
+    limiter.limit("api", new Request("https://example.com/", { method: "OPTIONS", headers }));
+  expect(await countAllowed(3, preflight)).toBe(2);
+  expect(await limiter.unban("api", "203.0.113.9")).toMatchObject({ found: true });
+  expect(await limiter.unban("api", "203.0.113.9")).toMatchObject({ found: false });
+});
+
 describe("at startup", () => {
   it.each([
     [{ rules: { api: { limit: 5, window: "1 hr" } } }, /"api", window/],

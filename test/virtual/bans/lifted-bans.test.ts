@@ -1,7 +1,7 @@
 /** A lifted ban stops applying everywhere. */
 import { expect, it } from "vitest";
 import { DAY, deploy, HOUR, MINUTE } from "../support/deployment.ts";
-import { callApi, deployRule } from "../support/single-rule.ts";
+import { callApi, deployRule, getStatuses } from "../support/single-rule.ts";
 
 it("a lifted ban no longer rejects preflights in an isolate that has missed the unban", async () => {
   const site = await deploy({
@@ -16,6 +16,22 @@ it("a lifted ban no longer rejects preflights in an isolate that has missed the 
   const headers = { Origin: "https://app.example", "Access-Control-Request-Method": "POST" };
   expect((await isolate.fetch("/?key=ann", { method: "OPTIONS", headers })).status).toBe(200);
 });
+
+it.each(["unban", "unblock"])(
+  "%s lifts the automatic ban of the client's preflights, and no other",
+  async (route) => {
+    const { site, isolate } = await deployRule({ window: "1m", block_for: "1d" });
+    const headers = { Origin: "https://app.example", "Access-Control-Request-Method": "POST" };
+    const send = (ip: string, count: number) =>
+      getStatuses(isolate, count, { method: "OPTIONS", headers, ip });
+    for (const ip of ["203.0.113.1", "203.0.113.2"]) await send(ip, 7);
+    await site.advance(HOUR);
+    expect(await send("203.0.113.1", 1)).toEqual([429]);
+    expect(await callApi(isolate, route, { rule: "api", key: "203.0.113.1" })).toMatchObject({ found: true });
+    expect(await send("203.0.113.1", 6)).toEqual([200, 200, 200, 200, 200, 429]);
+    expect(await send("203.0.113.2", 1)).toEqual([429]);
+  },
+);
 
 it("an unban reaches the list of a hub that was unreachable", async () => {
   const { site, isolate } = await deployRule({});
