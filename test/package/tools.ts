@@ -182,4 +182,6 @@ async function stopProcessGroup(child: ChildProcess, exited: Promise<void>): Pro
   const timer = setTimeout(() => signal("SIGKILL"), 5_000);
   await exited;
   clearTimeout(timer);
+  // A child that has its own pipes, such as workerd under Vite, may outlive its parent.
+  signal("SIGKILL");
 }
