@@ -3,7 +3,7 @@ import { BLOCK_TTL } from "../shared/isolate/blocks.ts";
 import { type Accounts, getAccountName, type OwnerEffects } from "../shared/owner/accounts.ts";
 import { isInspection, isReleaseAction } from "../shared/owner/commands.ts";
 import { getTransferStatus } from "../shared/owner/credits/transfer.ts";
-import { addPassiveReports } from "../shared/owner/inspection.ts";
+import { addFindings, listSilentHolders, type SurveyFindings } from "../shared/owner/inspection.ts";
 import {
   buildFinalPoll,
   getCallWait,
@@ -19,7 +19,7 @@ import {
   encodeCommandReply,
   isCreditMark,
 } from "../shared/protocol/commands.ts";
-import type { Announcement, LeaseRequest } from "../shared/protocol/messages.ts";
+import { type Announcement, type LeaseRequest, REVOKE_TIMEOUT } from "../shared/protocol/messages.ts";
 import { SCHEMA, SCHEMA_MIN } from "../shared/protocol/schema.ts";
 import { after, between, type DurationMs, durationMs, type EpochMs, epochMs, NEVER } from "../shared/time.ts";
 import type { Alarm } from "./alarm.ts";
@@ -146,17 +146,19 @@ export class OwnerCommands {
       );
     this.#store.load([command.value]);
     const name = getAccountName(command.value);
-    const reports = new Map<string, LeaseRequest>();
+    let findings: SurveyFindings | undefined;
     if (this.#store.accounts.needsSurvey(command.value, epochMs(Date.now()))) {
-      if (isInspection(command.value.action)) this.#inspections.set(reports, name);
-      await this.#surveys.add([command.value]).finally(() => this.#inspections.delete(reports));
+      findings = await this.#surveyClient(command.value);
       // Other clients may have evicted the account from memory. An empty account would then replace its row.
       this.#store.load([command.value]);
     }
     const now = epochMs(Date.now());
     const effects = (this.#store.extended ?? this.#store.accounts).executeCommand(command.value, now);
-    const row = reports.size > 0 && this.#store.readRow(name);
-    let reply = addPassiveReports(effects.reply, command.value, row, [...reports.values()], now);
+    let { reply } = effects;
+    if (findings !== undefined) {
+      const stored = { account: this.#store.accounts.get(name), row: this.#store.readRow(name) };
+      reply = addFindings(reply, command.value, stored, findings, now);
+    }
     const { action, returnsNews } = command.value;
     if ("result" in reply && (action.kind === "transfer" || (action.kind === "peek" && action.forTransfer)))
       reply = { ...reply, transfer: getTransferStatus(this.#store.accounts.get(name), now) };
@@ -256,6 +258,25 @@ export class OwnerCommands {
     return sent;
   }
 
+  /** Surveys a command's client. Returns what the reply must show beyond the account's own state, if anything. */
+  async #surveyClient(command: Command): Promise<SurveyFindings | undefined> {
+    const { action } = command;
+    const name = getAccountName(command);
+    const askedAt = epochMs(Date.now());
+    const listSilent = (): string[] => {
+      if (action.kind !== "peek" || action.forTransfer) return [];
+      this.#store.load([command]);
+      return listSilentHolders(this.#store.accounts.get(name), askedAt);
+    };
+    const reports = new Map<string, LeaseRequest>();
+    if (isInspection(action)) this.#inspections.set(reports, name);
+    await this.#surveys.add([command]).finally(() => this.#inspections.delete(reports));
+    // An isolate gets as much time to respond as when a request needs its lease.
+    if (listSilent().length > 0) await sleep(REVOKE_TIMEOUT - SURVEY_TIMEOUT);
+    const silent = listSilent();
+    return reports.size + silent.length > 0 ? { reports: [...reports.values()], silent } : undefined;
+  }
+
   /** Asks isolates what they have spent from their local allowance, and waits SURVEY_TIMEOUT for their reports. */
   async #survey(clients: readonly SurveyTarget[]): Promise<void> {
     this.#ctx.waitUntil(this.announceSurveys(clients));
@@ -272,9 +293,13 @@ export class OwnerCommands {
       (a, b) => Number(isInspection(b.action)) - Number(isInspection(a.action)),
     );
     const uniqueClients = new Map(ordered.map((client) => [getAccountName(client), client]));
-    return this.#announcer.announce(
-      Array.from(uniqueClients.values(), (client) => this.#store.accounts.buildSurvey(client, now)),
-    );
+    const { accounts } = this.#store;
+    const surveys = Array.from(uniqueClients, ([name, client]): Announcement => {
+      const survey = accounts.buildSurvey(client, now);
+      const recall = new Set([...survey.recall, ...listSilentHolders(accounts.get(name), now)]);
+      return { ...survey, recall: [...recall] };
+    });
+    return this.#announcer.announce(surveys);
   }
 
   /** Surveys every account in memory. */
