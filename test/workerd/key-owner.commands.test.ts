@@ -75,6 +75,19 @@ describe("the reply to a command that lifts a block states when all isolates wil
   );
 });
 
+it("peek counts the lease of an isolate that has been silent for a minute, and does not respond", async () => {
+  const owner = newOwner();
+  const rule = { ...policy, limit: 1_000, lease: 0.1 };
+  const { credit } = await requestLease(owner, { rule, want: [1], refill: true, leaseMax: 32 });
+  const peek = async () =>
+    decodeCommandReply(await owner.command(encodeCommand({ rule, key, action: { kind: "peek", cost: 1 } })));
+  expect(credit).toBeGreaterThan(1);
+  expect(await peek()).toMatchObject({ value: { result: { count: 1 } } });
+  const { now } = Date;
+  vi.spyOn(Date, "now").mockImplementation(() => now() + MINUTE_MS);
+  expect(await peek()).toMatchObject({ value: { result: { count: credit } } });
+});
+
 describe.each(restarts)("an object that is %s after a command was acknowledged", (_how, restart) => {
   it("block: grants nothing until the ban ends, although the key had no counter before", async () => {
     const owner = newOwner();
