@@ -2,6 +2,7 @@
 
 import { ALGORITHMS } from "../algorithms/table.ts";
 import { isForever } from "../forever.ts";
+import { BLOCK_TTL } from "../isolate/blocks.ts";
 import type { LimitValue } from "../protocol/limit.ts";
 import { getCapacity } from "../rules/capacity.ts";
 import type { Spending } from "../spending.ts";
@@ -225,11 +226,22 @@ export function findEarliestFit(
 }
 
 /**
- * Returns the retry time of a rejected cost. A token bucket does not refill the tokens of a lost lease before that lease
- * expires, because its isolate may still spend them. A cost that needs those tokens therefore fits later than `fitsAt`.
- * @param fitsAt the result of `findEarliestFit`, for which a bucket's lost leases are spent now
+ * Returns the retry time of a rejected cost.
+ * @param fitsAt the result of `findEarliestFit`, for which open charges are refunded, and a bucket's lost leases are spent now
  */
 export function getRetryTime(account: Account, cost: number, fitsAt: EpochMs, now: EpochMs): EpochMs {
+  // A banned client's request does not wait to learn whether open charges are refunded, and they rarely are. If they
+  // are, isolates ask again before the ban ends.
+  const open = account.bannedUntil > after(now, BLOCK_TTL) ? account.leases.getOpenCharges(now) : [];
+  const fitsWithOpenAt = open.length > 0 ? findEarliestFit(account, cost, 0, now, open) : NEVER;
+  return later(fitsWithOpenAt, findFitAfterLostLeases(account, cost, fitsAt, now));
+}
+
+/**
+ * A token bucket does not refill the tokens of a lost lease before that lease expires, because its isolate may still
+ * spend them. A cost that needs those tokens therefore fits later than `fitsAt`.
+ */
+function findFitAfterLostLeases(account: Account, cost: number, fitsAt: EpochMs, now: EpochMs): EpochMs {
   if (!ALGORITHMS[account.policy.algorithm].refillsEvenly) return fitsAt;
   const quota = getQuota(account);
   let missing = cost - getCapacity(quota);
