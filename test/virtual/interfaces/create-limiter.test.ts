@@ -9,7 +9,8 @@ function worker({ createLimiter }: Scope) {
     rules: {
       login: { window: "30d", limit: 5, match: { path: "/login" } },
       bounded: { window: "30d", limit: 40, lease: 0 },
-      quiet: { window: "30d", limit: 1_000, threshold: 20 },
+      // A random sample would be a call in the background.
+      quiet: { window: "30d", limit: 1_000, threshold: 20, spread: "off" },
       plans: { window: "30d", limit: 100, limits: { pro: 1_000 }, lease: 0 },
       api: { limit: 100, limits: { pro: 1_000 }, window: "month" },
       requests: { limit: 10, window: "1m" },

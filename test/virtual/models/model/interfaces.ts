@@ -259,7 +259,7 @@ function describeResult(call: Call, decision: Decision, observed: Observed) {
     const banEnd = observed.isLocal ? decision.earlierBanEnd : undefined;
     return banEnd === undefined
       ? [from, to]
-      : [banEnd - observed.lagMs, Math.max(to, banEnd + observed.lagMs) + longestPeriodMs];
+      : [Math.min(from, banEnd - observed.lagMs), Math.max(to, banEnd + observed.lagMs) + longestPeriodMs];
   };
   const resets = decision.resets.map((time) => {
     const [from, to] = getRange(time);
