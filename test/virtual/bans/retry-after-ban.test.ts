@@ -1,4 +1,4 @@
-/** A banned client is told to retry once its ban has ended and its cost fits. */
+/** After a ban or an override, a client is told to retry at a time when its cost fits. */
 import { expect, it } from "vitest";
 import { SECOND } from "../support/deployment.ts";
 import { CLIENT_IP, deployRule } from "../support/single-rule.ts";
@@ -16,3 +16,22 @@ it.each(["limit", "peek", "reserve"] as const)(
     expect(await isolate.limiter.limit("api", CLIENT_IP, { cost: 2 })).toMatchObject({ success: true });
   },
 );
+
+it("a command's result includes a request that a new isolate has just allowed", async () => {
+  const { site, isolate } = await deployRule({ limit: 5, window: "6h" });
+  await isolate.limiter.limit("api", CLIENT_IP, { cost: 3 });
+  await site.startIsolate().fetch("/");
+  const { retryAfter = 0 } = await isolate.limiter.override("api", CLIENT_IP, 4, "30m");
+  await site.advance(retryAfter * SECOND);
+  expect((await isolate.fetch("/")).status).toBe(200);
+});
+
+it("`peek` with a header's value includes the usage of its requests", async () => {
+  const { site, isolate } = await deployRule({ limit: 1, window: "6h", key: ["header:x-api-key"] });
+  const send = async () => (await isolate.fetch("/", { headers: { "x-api-key": "ann" } })).status;
+  expect([await send(), await send()]).toEqual([200, 429]);
+  await isolate.limiter.block("api", "ann", "30m");
+  const { retryAfter = 0 } = await isolate.limiter.peek("api", "ann");
+  await site.advance(retryAfter * SECOND);
+  expect(await send()).toBe(200);
+});
