@@ -17,13 +17,14 @@ const SEED = Number(process.env.SEED ?? 1);
 const COMBINATIONS = Number(process.env.COMBINATIONS ?? 20);
 /** The check of a fresh client is the slowest. By default, the samples get it only with an embedded limiter. */
 const SAMPLES_FRESH: readonly Setup[] | undefined = process.env.COMBINATIONS ? undefined : ["embedded"];
+const TIMEOUT_MS = 180_000 + 400 * COMBINATIONS;
 const PROGRAMS = findPrograms();
 
 function describeCase(title: string, program: Program, testCase: Case, freshSetups?: readonly Setup[]): void {
   const { embeddedOnly, withoutBan, getsIpAllowance, waitsForSlots, bystanderKey } = testCase;
   const setups: Setup[] = embeddedOnly ? ["embedded"] : ["embedded", "connectLimiter"];
 
-  describe(title, () => {
+  describe(title, { timeout: TIMEOUT_MS }, () => {
     let deployment: Deployment;
     beforeAll(async () => {
       deployment = await deploy(program, testCase);

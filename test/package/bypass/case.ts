@@ -50,6 +50,8 @@ export interface Case {
   readonly runsClock?: boolean;
   /** True if each rejection takes seconds. All variations are then sent at once, and none to a fresh client. */
   readonly waitsForSlots?: boolean;
+  /** True if each request waits 0.4 s for `peek`. A fresh client then sends its requests together. */
+  readonly peeks?: boolean;
   /** Why the program cannot use `connectLimiter`. */
   readonly embeddedOnly?: string;
   /** Why the test cannot ban the client. */

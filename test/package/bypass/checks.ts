@@ -123,17 +123,18 @@ export class Checks {
    * find quota. Ordinary requests then ask for the rest of the limit, and for one run more.
    */
   async checkFresh(variations: readonly RawRequest[]): Promise<void> {
-    const { allowed, servesPreflights } = this.#case;
+    const { allowed, servesPreflights, peeks } = this.#case;
+    const parallel = peeks ? PARALLEL_REQUESTS : 1;
     const isSocket = this.#case.request?.headers?.Upgrade !== undefined;
     const pending = variations.filter(
       (request) => !(servesPreflights && isRealPreflight(request)) && !(isSocket && closesSocket(request)),
     );
     while (pending.length > 0) {
       await this.#site.restart("fresh");
-      const varied = await this.#sendAll(pending.splice(0, this.#repeatOrdinary(allowed).length));
+      const varied = await this.#sendAll(pending.splice(0, this.#repeatOrdinary(allowed).length), parallel);
       // A request without a response may still wait for its owner, and would take a jump of the clock for an outage.
       if (countRuns(varied) === 0 && varied.every(({ status }) => status !== 0)) continue;
-      const rest = await this.#sendAll(this.#repeatOrdinary(allowed - countRuns(varied) + 1));
+      const rest = await this.#sendAll(this.#repeatOrdinary(allowed - countRuns(varied) + 1), parallel);
       expectRuns([...varied, ...rest], allowed);
     }
   }

@@ -306,6 +306,7 @@ const EXAMPLES: Readonly<Record<string, Case | Case[]>> = {
         'getAccount(request) + Math.min(++probe.round.sent, probe.round.state === "fresh" ? Infinity : 6)',
     },
     withoutBan: "the rule does not apply to an account that the client has used",
+    peeks: true,
     when: 'probe.getHeader("X-Account")',
   },
   "examples/recipes/src/batches.ts": {
