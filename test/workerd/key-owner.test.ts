@@ -72,6 +72,8 @@ describe("KeyOwner", () => {
      * Puts the owner under high load, and then sends concurrent lease requests for one client from several isolates.
      */
     const sendBurst = (instance: KeyOwner, isolates: number): Promise<PromiseSettledResult<Uint8Array>[]> => {
+      // On a slow machine, the load would decay while the owner handles the first frame.
+      vi.spyOn(Date, "now").mockReturnValue(Date.now());
       const others = Array.from({ length: 2 * HIGH_LOAD_PER_SECOND }, (_, at) => ({
         source: "a.1",
         seq: at + 1,
