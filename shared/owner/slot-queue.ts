@@ -21,7 +21,7 @@ import { SLOT_HOLD_MAX, SLOT_WAIT_MAX } from "../protocol/commands.ts";
 import type { Lots } from "../protocol/credits.ts";
 import type { StatedLimit } from "../protocol/messages.ts";
 import { RESPONSE_TIME_MAX } from "../rules/response-cost.ts";
-import { insertSpending, type Spending } from "../spending.ts";
+import { insertSpending, type Spending, sumCosts } from "../spending.ts";
 import {
   after,
   between,
@@ -156,6 +156,15 @@ export class SlotQueue {
   /** Returns the quota that is set aside for waiting callers. */
   getWaitingCost(now: EpochMs): number {
     return this.getWaiting(now).reduce((sum, { cost, isSkipped }) => (isSkipped ? sum : sum + cost), 0);
+  }
+
+  /** Returns the part of that quota whose callers wait only for revoked leases. In a moment, it is reserved or free. */
+  getBrieflyWaitingCost(now: EpochMs): number {
+    return sumCosts(
+      this.getWaiting(now).filter(
+        ({ isSkipped, givesUpAt }) => !isSkipped && givesUpAt !== undefined && givesUpAt <= now,
+      ),
+    );
   }
 
   /**

@@ -73,6 +73,16 @@ describe.each([
   });
 });
 
+it("a request keeps waiting while another caller briefly asks for the same quota", async () => {
+  const { site, first, second } = await start({ ...TOKENS, limit: 10_000 });
+  const running = first.fetch("/?seconds=4");
+  await site.advance(SECOND);
+  const waiting = second.fetch("/");
+  await site.advance(SECOND);
+  const reservation = await site.startIsolate().limiter.reserve("work", IP, { cost: 8_000 });
+  expect([reservation.success, (await running).status, (await waiting).status]).toEqual([false, 200, 200]);
+});
+
 it("a queued request keeps its slot as a reservation", async () => {
   const { site, first, second } = await start({ limit: 1, window: "1h", over: "wait", wait_max: "10s" });
   const running = [first.fetch("/?seconds=5")];
