@@ -57,7 +57,6 @@ function toCharge(job: Job, { style, rule, hold = 1 }: Program): Charge | undefi
 export class CentralCounter {
   readonly #program: Program;
   readonly #charges: readonly Charge[];
-  readonly #jobs: readonly Job[];
   readonly #rejected: readonly Required<Job>[];
   readonly #limit: number;
   readonly #hold: number;
@@ -70,7 +69,6 @@ export class CentralCounter {
   constructor(program: Program, jobs: readonly Job[]) {
     const { rule, hold = 1, credits = 0, windowMs = DAY } = program;
     this.#program = program;
-    this.#jobs = jobs;
     this.#charges = jobs.flatMap((job) => toCharge(job, program) ?? []);
     this.#rejected = jobs.filter((job): job is Required<Job> => job.retryAfter !== undefined);
     this.#limit = rule.limit + credits;
@@ -101,27 +99,14 @@ export class CentralCounter {
     return this.#lostMax + sum(costs) + this.#hold > this.#limit;
   }
 
-  /**
-   * An isolate of 0.8.0 ends all its waits for a client with the oldest one. Returns true if that explains a rejection,
-   * and a plain Durable Object, which never waits, would have rejected the request too.
-   */
-  #hasEndedWithOldest({ askedAt, decidedAt }: Required<Job>): boolean {
-    const isOldest = (other: Job): boolean =>
-      other.askedAt !== undefined &&
-      other.decidedAt !== undefined &&
-      other.decidedAt - other.askedAt >= WAIT_MS &&
-      Math.abs(other.decidedAt - decidedAt) < SECOND;
-    return !this.#isFree(askedAt, askedAt) && this.#jobs.some(isOldest);
-  }
-
-  *checkRejections(hasOldIsolates: boolean): Iterable<Problem> {
+  *checkRejections(): Iterable<Problem> {
     for (const job of this.#rejected.filter((one) => !this.#isSpent(one))) {
       const { askedAt, decidedAt, retryAfter } = job;
       const detail = `Retry-After ${retryAfter} at ${new Date(askedAt).toISOString()}, after ${decidedAt - askedAt} ms`;
       // Requests that wait together are rejected together, and the rejection then holds for a second.
-      const isShared =
-        this.#rejected.some((other) => other !== job && Math.abs(other.decidedAt - decidedAt) < SECOND) ||
-        (hasOldIsolates && this.#hasEndedWithOldest(job));
+      const isShared = this.#rejected.some(
+        (other) => other !== job && Math.abs(other.decidedAt - decidedAt) < SECOND,
+      );
       if (this.#isFree(askedAt, decidedAt)) yield ["rejected with free quota", detail];
       // The `retryAfter` of `reserve` assumes that all reservations will be charged.
       else if (retryAfter > 10 * 60 && this.#program.style !== "reserve")

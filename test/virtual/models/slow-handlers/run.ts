@@ -144,10 +144,7 @@ export async function run(program: Program, scenario: Scenario): Promise<Problem
     ];
     // An owner of 0.8.0 takes reserved quota for spent quota, whatever its isolates report.
     if (scenario.oldObjects === undefined)
-      own.push(
-        ...counter.checkRejections(scenario.oldIsolates !== undefined),
-        ...(isBanned ? counter.checkBan() : []),
-      );
+      own.push(...counter.checkRejections(), ...(isBanned ? counter.checkBan() : []));
     problems.push(...own.map(([kind, detail]): Problem => [kind, `${key}: ${detail}`]));
   }
   return problems;
