@@ -1,4 +1,4 @@
-/** After a ban or an override, a client is told to retry at a time when its cost fits. */
+/** After a ban or an override, a retry at the time in `retryAfter` is allowed. */
 import { expect, it } from "vitest";
 import { SECOND } from "../support/deployment.ts";
 import { CLIENT_IP, deployRule } from "../support/single-rule.ts";
