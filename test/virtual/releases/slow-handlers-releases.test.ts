@@ -3,7 +3,7 @@ import { describe, expect, it } from "vitest";
 import { RELEASE_0_8, releasedSource } from "../../../loadtest/tools/released.ts";
 import { PROGRAMS, usesMiddleware } from "../models/slow-handlers/programs.ts";
 import { chooseScenario, run, SEEDS } from "../models/slow-handlers/run.ts";
-import { SECOND } from "../support/deployment.ts";
+import { deploy, SECOND } from "../support/deployment.ts";
 
 const old = releasedSource(RELEASE_0_8);
 
@@ -23,3 +23,27 @@ describe.skipIf(old === undefined).each(SEEDS)("seed %i", (seed) => {
     });
   }
 });
+
+it.skipIf(old === undefined)(
+  "in an isolate of 0.8.0, a request keeps waiting when an earlier one is served",
+  async () => {
+    const site = await deploy({
+      source: old,
+      rules: { work: { match: { path: "/**" }, limit: 2, window: "1h", count: { status: [401] } } },
+      worker: ({ createLimiter, rules, sleep }) =>
+        createLimiter({ rules }).protect(async ({ url }: Request) => {
+          await sleep(Number(new URL(url).searchParams.get("seconds")) * SECOND);
+          return new Response();
+        }),
+    });
+    await site.redeployObjects({ source: undefined });
+    const [first, second] = [site.startIsolate(), site.startIsolate()];
+    const running = [first.fetch("/?seconds=4"), second.fetch("/?seconds=60")];
+    await site.advance(SECOND);
+    const earlier = second.fetch("/?seconds=1");
+    await site.advance(2.2 * SECOND);
+    const later = second.fetch("/");
+    expect([(await earlier).status, (await later).status]).toEqual([200, 200]);
+    await Promise.all(running);
+  },
+);

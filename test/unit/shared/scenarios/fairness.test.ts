@@ -298,6 +298,19 @@ it("a request that has waited as long as it may is rejected if cheaper requests 
   expect(owner.accounts.servePending(at(150)).replies).toMatchObject([{ reply: { retryMs: [50] } }]);
 });
 
+// Without the mechanism, a long queue asks once for each unit that is released, until `on_failure` allows the rest.
+it.each([
+  { want: [3, 1, 1, 1], asksAgain: 3 },
+  { want: [3, 1, 1, 1, 1], asksAgain: 0 },
+])(
+  "when a wait ends with 3 units free, $asksAgain of the costs $want may ask again",
+  ({ want, asksAgain }) => {
+    const owner = new TestOwner({ limit: 3 });
+    const { retryMs } = owner.getReply({ want, wantOpen: [...want.keys()], isLast: true });
+    expect(retryMs.filter((ms) => ms === 0)).toHaveLength(asksAgain);
+  },
+);
+
 // Without the mechanism, it is rejected again for 0.6 s.
 it("a retry at the stated time is not rejected after the owner has dropped the record of an unreported grant", () => {
   const tenSeconds = { lengthMs: durationMs(10_000), offsetMs: durationMs(0) };
