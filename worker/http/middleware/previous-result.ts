@@ -29,10 +29,10 @@ export function findPreviousResult(
       earlier.middleware === middleware && (dispatch === undefined || earlier.dispatch !== dispatch);
     if (earlier.hasEnded || (isSentAgain && !isFromRuntime(earlier.request))) previous = result.previous;
   }
-  if (!Object.isExtensible(ctx)) return previous;
+  if (!ctx) return previous;
   const holder = ctx as WithOriginal;
   const original = holder[ORIGINAL];
-  if (original !== undefined && original !== null) {
+  if (original && Object.isExtensible(ctx)) {
     const { latest } = original;
     if (request === latest.request || (previous !== undefined && previous === latest.result))
       original.latest = current;
