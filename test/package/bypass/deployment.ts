@@ -173,6 +173,8 @@ export async function deploy(program: Program, testCase: Case): Promise<Deployme
       process.kill(workers.pid, "SIGKILL");
       await workers.stop();
       origin.close();
+      // Each listener holds a request and its socket, which adds up to gigabytes in a long run.
+      probe.removeAllListeners();
     },
   };
 }
