@@ -135,3 +135,13 @@ describe.each([
     expect(await getRemaining()).toBe(1_000 - cost);
   });
 });
+
+it("a rejected reservation shows the end of an unused period, even if the owner's clock is ahead", async () => {
+  const site = await deploy({ start: "2027-01-05T09:00Z", rules: { plan: { limit: 6, window: "month" } } });
+  const { limiter } = site.startIsolate("LHR", { clockOffsetMs: -500 });
+  await limiter.override("plan", "ann", 3, "2d");
+  expect(await limiter.reserve("plan", "ann", { cost: 5 })).toMatchObject({
+    success: false,
+    reset: Date.UTC(2027, 1),
+  });
+});
