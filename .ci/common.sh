@@ -56,3 +56,21 @@ install_tool() {
   # Building with Go takes minutes, so that is the last resort.
   [ $# = 3 ] && GOBIN="$prefix/bin" go install "$3"
 }
+
+# The browser tests use the system's browser. Chromium's headless shell is three times as fast as the full browser.
+install_chromium() {
+  local install=(apt-get install -y -q --no-install-recommends chromium-headless-shell)
+  if command -v chromium-headless-shell >/dev/null; then :
+  elif [ "$(id -u)" != 0 ] || ! command -v apt-get >/dev/null; then
+    echo "Cannot install Chromium without apt-get and root. The browser tests will use an installed Chrome or Chromium."
+  elif ! { "${install[@]}" || { apt-get update -q && "${install[@]}"; }; }; then
+    echo "Cannot install Chromium (see the error above). The browser tests will use an installed Chrome or Chromium."
+  fi
+  # Without a browser, the browser tests would skip themselves. With CHROMIUM set, they fail if it does not start.
+  CHROMIUM=$(node --print 'require("./loadtest/tools/chromium.ts").findChromium(process.env) ?? ""')
+  export CHROMIUM
+  if [ -z "$CHROMIUM" ]; then
+    echo "ERROR: the browser tests need Chrome or Chromium. Install one, or set CHROMIUM to its path." >&2
+    return 1
+  fi
+}
