@@ -84,6 +84,8 @@ export interface RemainingQuota {
   readonly resetAt: EpochMs;
   /** When more quota is available. The default is `resetAt`. */
   readonly refillAt?: EpochMs | undefined;
+  /** The retry time, if this rule has rejected the request. */
+  readonly retryAt?: EpochMs | undefined;
 }
 
 /**
@@ -91,6 +93,10 @@ export interface RemainingQuota {
  * do not promise the full quota at a reset. It is sent in seconds, rounded up, so that clients do not retry too early.
  */
 const getReportedTime = ({ resetAt, refillAt }: RemainingQuota): EpochMs => refillAt ?? resetAt;
+
+/** A rejection states the same wait as `Retry-After`, which holds even if the clocks of isolate and owner differ. */
+const getReportedSeconds = (quota: RemainingQuota, now: EpochMs): number =>
+  secondsUntil(quota.retryAt ?? getReportedTime(quota), now);
 
 /** The `RateLimit` header, `"login";r=0;t=37`, with one item for each rule. */
 export const formatRateLimitHeader = (quotas: readonly RemainingQuota[], now: EpochMs): string =>
@@ -101,7 +107,7 @@ const formatDraft10Item = (quota: RemainingQuota, now: EpochMs): string =>
 
 /** Concurrency limits have no reset time: a slot is free as soon as a request ends. */
 const formatResetParam = (name: "t" | "w", quota: RemainingQuota, now: EpochMs): string =>
-  quota.rule.atOnce === true ? "" : `;${name}=${secondsUntil(getReportedTime(quota), now)}`;
+  quota.rule.atOnce === true ? "" : `;${name}=${getReportedSeconds(quota, now)}`;
 
 /** The `RateLimit` header in the format of draft-12: `"login";a=0;w=37`. */
 export const formatDraft12Header = (quotas: readonly RemainingQuota[], now: EpochMs): string =>
@@ -184,7 +190,7 @@ export function buildOlderDraftHeaders(
   const lowest = findBindingQuota(quotas.filter(({ rule }) => rule.atOnce !== true));
   if (lowest === undefined) return {};
   const limit = getReportedLimit(lowest);
-  const [remaining, reset] = [formatRemaining(lowest), `${secondsUntil(getReportedTime(lowest), now)}`];
+  const [remaining, reset] = [formatRemaining(lowest), `${getReportedSeconds(lowest, now)}`];
   return {
     "RateLimit-Policy": `${lowest.limit};w=${getWindowSeconds(lowest.rule, now)}`,
     ...(isDraft6

@@ -12,6 +12,8 @@ export interface Quota {
   readonly resetAt: EpochMs;
   /** When more quota is available, and enough for another request of this cost. The default is `resetAt`. */
   readonly refillAt?: EpochMs | undefined;
+  /** For the rule that rejected a request: `resetAt`, not corrected for the delay of the owner's message. */
+  readonly retryAt?: EpochMs | undefined;
   /** The balance of credits, if the client has one. */
   readonly credits?: number | undefined;
   /** The client's calendar, if it has an anchor. */

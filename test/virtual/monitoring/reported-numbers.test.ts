@@ -20,6 +20,31 @@ it.each(["clock", "key"] as const)(
   },
 );
 
+it.each([
+  ["draft-6", "RateLimit-Reset"],
+  ["draft-7", "RateLimit"],
+  ["draft-10", "RateLimit"],
+  ["draft-12", "RateLimit"],
+])(
+  "a 429 states the same wait in Retry-After as in %s, although the owner's reply is late",
+  async (style, name) => {
+    const site = await deploy({
+      rules: { api: { match: { path: "/*" }, limit: 1, window: "30d", algorithm: "fixed-window" } },
+      env: { HEADERS: style },
+    });
+    const [london, , , tokyo] = site.startIsolates(4);
+    await london.fetch("/");
+    // The waits are rounded, so the requests cover a whole second.
+    for (let sent = 0; sent < 100; sent += 1) {
+      await site.advance(10);
+      for (const isolate of [london, tokyo]) {
+        const { headers } = await isolate.fetch("/");
+        expect(headers.get(name)?.split("=").at(-1)).toBe(headers.get("Retry-After"));
+      }
+    }
+  },
+);
+
 it("a 429 states the limit in units if a function sets the cost", async () => {
   const site = await deploy({
     worker: ({ createLimiter }) =>
