@@ -41,6 +41,7 @@ export class ParsedRequest implements CountedRequest {
   isAllowListed = false;
   /** The result of a cost function that is called once for all rules. */
   sharedCost: number | undefined;
+  isAbandoned: CountedRequest["isAbandoned"];
   readonly #extractors: readonly KeyExtractor[];
   readonly #isOverLimit: OverLimitCheck | undefined;
   /** By rule index. */
