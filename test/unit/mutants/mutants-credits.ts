@@ -50,7 +50,7 @@ export const CREDIT_MUTANTS: readonly Mutant[] = [
   createMutant(
     "a lease is not revoked while credits are spent",
     12,
-    editCredits("({ returnable }) => returnable > 0", "() => false"),
+    editCredits("({ leased, returnable }) => leased > 0 && returnable > 0", "() => false"),
   ),
   createMutant(
     "a lease from before a downgrade returns credits",

@@ -4,7 +4,9 @@
  */
 import { readFileSync } from "node:fs";
 import { expect, it } from "vitest";
+import { FAULT_NAMES } from "../../../../simulation/simulator/faults.ts";
 import { runStoredWorld, type StoredWorld } from "../../../../simulation/simulator/stored-world.ts";
+import { runTrial } from "../../../../simulation/simulator/trial.ts";
 
 const WORLDS = readFileSync(new URL("./regression-worlds.jsonl", import.meta.url), "utf8")
   .trim()
@@ -139,6 +141,18 @@ for (const { kind, limits, seed, title } of CASES)
     expect(requestHash, "the seed must still draw the same requests").toBe(world.requestHash);
     expect(violation).toBeUndefined();
   });
+
+// Credit worlds cannot be stored.
+it.each([
+  ["a lower limit applies to the period in which it arrives, although its requests wait", 133_276_990],
+  ["credits of an earlier period do not keep a reservation from revoking a lease", 133_275_494],
+  ["credits of an earlier period do not make the client lose a lease", 133_277_519],
+  ["a replaced lease request returns own quota, and not an expired credit", 133_278_184],
+])("%s (credit world %i)", (_title, seed) => {
+  expect(
+    runTrial({ seed, faults: FAULT_NAMES, brief: "drawn", limits: "credits" }).violation,
+  ).toBeUndefined();
+});
 
 it("describes every stored world", () => {
   expect(CASES).toHaveLength(WORLDS.length);
