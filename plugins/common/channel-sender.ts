@@ -15,6 +15,16 @@ export const CALL_TIMEOUT: DurationMs = durationMs(5_000);
 /** The timeout of a call in a brief session, whose context must end within two seconds. */
 const BRIEF_CALL_TIMEOUT: DurationMs = durationMs(1_000);
 
+/** How long a call may outlast a long session. The platform cancels the context soon afterwards. */
+const OVERRUN_MAX: DurationMs = durationMs(2_000);
+
+function getTimeout(channel: OutboxChannel, { isBrief, endsAt }: FlushSession): DurationMs {
+  if (isBrief) return BRIEF_CALL_TIMEOUT;
+  // Even a late poll makes its call, because there may be no other request.
+  const remainingMs = Math.max(BRIEF_CALL_TIMEOUT, endsAt + OVERRUN_MAX - Date.now());
+  return durationMs(Math.min(remainingMs, channel.timeoutMs ?? CALL_TIMEOUT));
+}
+
 export const createSender = (channels: readonly OutboxChannel[]): OutboxSender => new ChannelSender(channels);
 
 class ChannelSender implements OutboxSender {
@@ -58,14 +68,13 @@ class ChannelSender implements OutboxSender {
       }
   }
 
-  async #call(
-    channel: OutboxChannel,
-    message: OutboundMessage,
-    { hub, background: ctx, isBrief: brief }: FlushSession,
-  ): Promise<void> {
+  async #call(channel: OutboxChannel, message: OutboundMessage, session: FlushSession): Promise<void> {
+    const { hub, background: ctx, isBrief } = session;
+    const timeoutMs = getTimeout(channel, session);
     // A hub of an older release may lack the method, which counts as a failed call.
-    const call = async () => ({ value: await countCall(ctx, () => channel.call(message, hub, brief)) });
-    const timeoutMs = brief ? BRIEF_CALL_TIMEOUT : (channel.timeoutMs ?? CALL_TIMEOUT);
+    const call = async () => ({
+      value: await countCall(ctx, () => channel.call(message, hub, isBrief, timeoutMs)),
+    });
     const reply = await withTimeout(call(), timeoutMs).catch(() => undefined);
     this.#logRefusal(this.scheduler.onReply(message, reply, epochMs(Date.now())));
   }

@@ -22,6 +22,8 @@ import { createUsageTopic, type PendingUsage, type UsageMessage } from "./logic/
  */
 const HUB_TIMEOUT: DurationMs = durationMs(USAGE_INTERVAL + CALL_TIMEOUT);
 
+const TOTAL_TIMEOUT: DurationMs = durationMs(HUB_TIMEOUT + COLLECTOR_TIMEOUT);
+
 const markUrgent = (body: string): string =>
   stringifyRuleParts({ ...(parseRuleParts(body) as RuleParts), isUrgent: true });
 
@@ -35,12 +37,14 @@ export const createUsageChannel = (env: Env, usage: PendingUsage): OutboxChannel
   createSender,
   topic: createUsageTopic(usage),
   usesSocket: true,
-  timeoutMs: durationMs(HUB_TIMEOUT + COLLECTOR_TIMEOUT),
-  async call({ body }, region, isUrgent) {
+  timeoutMs: TOTAL_TIMEOUT,
+  async call({ body }, region, isUrgent, timeoutMs) {
     const callHub = async (): Promise<string> =>
       getHub(env, region).usage(isUrgent ? markUrgent(body) : body);
+    // Even a short timeout leaves time to call the collectors.
+    const hubTimeoutMs = (timeoutMs * HUB_TIMEOUT) / TOTAL_TIMEOUT;
     // An urgent caller gives up long before the timeout, and its context must not be left with a timer.
-    const ack = await (isUrgent ? callHub() : withTimeout(callHub(), HUB_TIMEOUT)).catch(() => undefined);
+    const ack = await (isUrgent ? callHub() : withTimeout(callHub(), hubTimeoutMs)).catch(() => undefined);
     return ack ?? sendToCollectors(env, body);
   },
 });

@@ -53,3 +53,26 @@ it("the calls of a long stream share long hub connections", async () => {
   await (await site.startIsolate().fetch("/stream")).text();
   expect(site.platform.takeMeter().hub.connections).toBeLessThan(20);
 });
+
+it.each([1, 14, 22, 26])(
+  "usage from second %i of the background work is billed in time if the hub never replies",
+  async (second) => {
+    const site = await deploy({
+      rules: {
+        api: { match: { path: "/**" }, key: ["header:x-user"], limit: 100, window: "1m", usage: true },
+      },
+    });
+    site.network.cut({ to: "hub" });
+    const isolate = site.startIsolate();
+    const send = () => isolate.fetch("/", { headers: { "x-user": "ann" } });
+    await Promise.all([send(), site.advance(second * SECOND)]);
+    await send();
+    await site.advance(2 * MINUTE);
+    const cancelled = isolate.cancelledInvocations;
+    isolate.evict();
+    site.network.heal();
+    await site.advance(30 * MINUTE);
+    const billed = (await site.startIsolate().limiter.usage("api", "ann")).allowed;
+    expect({ cancelled, billed }).toEqual({ cancelled: 0, billed: 2 });
+  },
+);

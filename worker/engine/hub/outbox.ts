@@ -49,8 +49,9 @@ export interface OutboxChannel<Message extends OutboundMessage = OutboundMessage
   /**
    * Sends a message by RPC. Use a new stub for every call, because a stub can stay broken after an error.
    * @param isUrgent true if the caller waits only a second for the reply
+   * @param timeoutMs how long the caller waits. It is shorter near the end of a session.
    */
-  call(message: Message, region: Region, isUrgent: boolean): Promise<unknown>;
+  call(message: Message, region: Region, isUrgent: boolean, timeoutMs: DurationMs): Promise<unknown>;
   /**
    * Creates the one sender that all channels of a limiter share. Every channel supplies the same function, so that a Worker
    * without plug-ins does not contain it.
