@@ -5,13 +5,20 @@
 
 export type HeaderValues = Record<string, string>;
 
-let lastText = "";
+let lastValues: HeaderValues = {};
 let lastHeaders: Headers | undefined;
 
-/** Returns the headers for the constructor of `Response`. The result must not be changed. */
+function isRepeated(values: HeaderValues): boolean {
+  const names = Object.keys(values);
+  return (
+    names.length === Object.keys(lastValues).length &&
+    names.every((name) => values[name] === lastValues[name])
+  );
+}
+
+/** Returns the headers for the constructor of `Response`. Neither the argument nor the result may be changed afterwards. */
 export function reuseHeaders(values: HeaderValues): HeaderValues | Headers {
-  const text = JSON.stringify(values);
-  if (text === lastText) lastHeaders ??= new Headers(values);
-  else [lastText, lastHeaders] = [text, undefined];
+  if (isRepeated(values)) lastHeaders ??= new Headers(values);
+  else [lastValues, lastHeaders] = [values, undefined];
   return lastHeaders ?? values;
 }
