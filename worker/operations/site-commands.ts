@@ -12,6 +12,7 @@ import { ClientAddress, IP_PREFIX } from "../../shared/request/address.ts";
 import { isWorkersIp, parseWorkerKey } from "../../shared/request/caller.ts";
 import { checkCallAccess } from "../../shared/rules/allow-deny.ts";
 import { parseNetwork } from "../../shared/rules/network.ts";
+import type { FoundBan } from "../../shared/rules/network-table.ts";
 import {
   DEFAULT_HASHING,
   formatHashedKey,
@@ -63,6 +64,12 @@ function parseAddress(key: string): ClientAddress | undefined {
 /** Like `parseAddress`, but it also accepts a range within one client, such as a /64. */
 const parseClient = (key: string): ClientAddress | undefined =>
   isOneClient(key) ? parseAddress(key.split("/")[0] as string) : undefined;
+
+/** Returns the site-wide bans that cover a key. The ban of one client may be stored under a hash of its address. */
+export function findSiteBans({ siteBans }: Limiter, key: string, entry: SiteEntry): readonly FoundBan[] {
+  const client = parseClient(key);
+  return client ? siteBans.findByAddress(client, Date.now()) : siteBans.findByEntry(entry, Date.now());
+}
 
 /** Returns how each rule names the client or the network of a site-wide command. A hash belongs to one rule at most. */
 export function listRuleCalls({ rules }: Scope, key: string): readonly ClientCall[] {
@@ -204,9 +211,7 @@ export async function commandSite(
   const label = key === call.key ? undefined : call.key;
   const own = resolveSiteTarget(scope, key, order);
   const client = parseAddress(key);
-  const member = parseClient(key);
-  const findBans = (entry: SiteEntry) =>
-    member ? siteBans.findByAddress(member, Date.now()) : siteBans.findByEntry(entry, Date.now());
+  const findBans = (entry: SiteEntry) => findSiteBans(limiter, key, entry);
   const targets = client && kind !== "block" ? listEntries(limiter, client, own) : [own];
   const action = toAction(scope, order);
   const stamp = "until" in action && {

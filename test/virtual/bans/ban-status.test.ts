@@ -59,6 +59,16 @@ it("names a site-wide ban after the lift of a network under one rule", async () 
   expect(await run("unban web 198.51.100.0/24")).toContain("site-wide ban ip=198.51.0.0/16");
 });
 
+it.each([
+  [IP, `${IP}/32`],
+  [IPV6, "2001:db8:1:2::/64"],
+])("names the site-wide ban of %s after a lift of %s under one rule", async (ip, range) => {
+  const { code, run } = await start();
+  await code("block", "*", ip, "1h");
+  await code("block", "api", range, "1h", { network: true });
+  expect(await run(`unban api ${range}`)).toContain("site-wide ban hash=");
+});
+
 it("imports the exported ban of a hash", async () => {
   const { http, run, send, exceed } = await start();
   await run(`block --all-rules web:${await exceed()} --for 1h`);
