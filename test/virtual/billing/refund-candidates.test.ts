@@ -1,0 +1,16 @@
+/** Under a rule that counts by a header, a key such as `k1` stands for two counters. */
+import { expect, it } from "vitest";
+import { deploy } from "../support/deployment.ts";
+
+it("a repeated refund reports the counter that the client has used since", async () => {
+  const site = await deploy({
+    rules: { api: { match: { path: "/**" }, key: ["header:x-api-key"], limit: 6, window: "day" } },
+  });
+  const refund = (cost = 1) =>
+    site.startIsolate().limiter.refund("api", "k1", { cost, idempotencyKey: "r1" });
+  await refund();
+  for (let sent = 0; sent < 2; sent++)
+    await site.startIsolate().fetch("/", { headers: { "x-api-key": "k1" } });
+  expect(await refund()).toMatchObject({ duplicate: true, remaining: 4 });
+  await expect(refund(2)).rejects.toThrow(/idempotency/i);
+});
