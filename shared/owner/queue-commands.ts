@@ -78,7 +78,10 @@ export function acquireSlot(
     // Credits outlast the period of the grant, so they have to stay reserved until they are charged.
     countsFromGrant: action.countsFromGrant === true && account.credits === undefined,
   };
-  const isNew = queue.find(ticket) === undefined;
+  const previous = queue.find(ticket);
+  const isNew = previous === undefined;
+  const waitsOnlyForLeases =
+    waitMs === 0 && previous?.givesUpAt !== undefined && previous.givesUpAt <= previous.requestedAt;
   const isQueueFull = isNew && places !== undefined && queue.getWaiting(now).length >= places;
   const isQueued = !exceedsCapacity && !isQueueFull && queue.enqueue(slotRequest, waitMs, now);
   const step = servePending(account, now);
@@ -100,9 +103,10 @@ export function acquireSlot(
   const isWaiting = isQueued && (waitMs > 0 || waitedMs > 0 || !isNew || probe.wouldFit(cost));
   if (!isWaiting) queue.remove(ticket);
   else if (action.leaves === true && slot !== undefined) queue.leave(slot, now);
+  const keepsWaiting = isWaiting && (!waitsOnlyForLeases || probe.wouldFit(cost));
   // A caller that does not wait gets the same time as from `limit`: reservations may be released at any moment.
   const retryAt =
-    isWaiting || isQueueFull
+    keepsWaiting || isQueueFull
       ? probe.fitsAt(cost)
       : later(findEarliestFit(account, cost, 0, now), after(now, SLOT_RETRY_DELAY));
   return {

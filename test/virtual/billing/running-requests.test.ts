@@ -219,3 +219,11 @@ it.each([
   expect([(await earlier).status, (await later).status]).toEqual([200, 200]);
   await Promise.all(running);
 });
+
+it("reserve without a wait gets a short retry time just after another isolate's request", async () => {
+  const site = await deploy({ rules: { api: { match: false, limit: 6, window: "month", lease: 0 } } });
+  const [{ limiter }, other] = [site.startIsolate(), site.startIsolate()];
+  await limiter.reserve("api", "ann", { cost: 3 });
+  await other.limiter.limit("api", "ann");
+  expect(await limiter.reserve("api", "ann", { cost: 3 })).toMatchObject({ success: false, retryAfter: 1 });
+});
