@@ -2,10 +2,12 @@
 import { expect, it } from "vitest";
 import { deploy } from "../support/deployment.ts";
 
+const rules = {
+  api: { match: { path: "/**" }, key: ["header:x-api-key"], limit: 6, window: "day" },
+} as const;
+
 it("a repeated refund reports the counter that the client has used since", async () => {
-  const site = await deploy({
-    rules: { api: { match: { path: "/**" }, key: ["header:x-api-key"], limit: 6, window: "day" } },
-  });
+  const site = await deploy({ rules });
   const refund = (cost = 1) =>
     site.startIsolate().limiter.refund("api", "k1", { cost, idempotencyKey: "r1" });
   await refund();
@@ -14,3 +16,16 @@ it("a repeated refund reports the counter that the client has used since", async
   expect(await refund()).toMatchObject({ duplicate: true, remaining: 4 });
   await expect(refund(2)).rejects.toThrow(/idempotency/i);
 });
+
+it.each([undefined, "r1"])(
+  "a refund lowers a count that was set before any request (%s)",
+  async (idempotencyKey) => {
+    const site = await deploy({ rules });
+    const { limiter } = site.startIsolate();
+    await limiter.setCount("api", "k1", 4);
+    for (let sent = 0; sent < (idempotencyKey ? 2 : 1); sent++)
+      await limiter.refund("api", "k1", { cost: 3, idempotencyKey });
+    for (const key of ["k1", "header:x-api-key=k1"])
+      expect(await limiter.limit("api", key)).toMatchObject({ remaining: 4 });
+  },
+);
