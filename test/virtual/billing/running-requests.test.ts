@@ -227,3 +227,15 @@ it("reserve without a wait gets a short retry time just after another isolate's 
   await other.limiter.limit("api", "ann");
   expect(await limiter.reserve("api", "ann", { cost: 3 })).toMatchObject({ success: false, retryAfter: 1 });
 });
+
+it.each(["acquire", "limit"] as const)(
+  "%s returns no ticket to a caller that does not wait",
+  async (method) => {
+    const site = await deploy({ rules: { api: { match: false, limit: 6, window: "month", lease: 0 } } });
+    const { service } = site.startIsolate();
+    // The owner holds the second call until it knows what the first has used.
+    await service.limit({ rule: "api", key: "ann", cost: 2 });
+    const decision = await service[method]({ rule: "api", key: "ann", cost: 5, holdMs: MINUTE });
+    expect([decision.success, decision.ticket]).toEqual([false, undefined]);
+  },
+);
