@@ -104,15 +104,20 @@ export function acquireSlot(
   if (!isWaiting) queue.remove(ticket);
   else if (action.leaves === true && slot !== undefined) queue.leave(slot, now);
   const keepsWaiting = isWaiting && (!waitsOnlyForLeases || probe.wouldFit(cost));
-  // A caller that does not wait gets the same time as from `limit`: reservations may be released at any moment.
-  const retryAt =
-    keepsWaiting || isQueueFull
-      ? probe.fitsAt(cost)
-      : later(findEarliestFit(account, cost, 0, now), after(now, SLOT_RETRY_DELAY));
+  const retryAt = keepsWaiting || isQueueFull ? probe.fitsAt(cost) : findFitAfterRelease(account, cost, now);
   return {
     step: { ...step, store: step.store || (isNew && isWaiting) },
     slotResult: { state: isWaiting ? "waits" : "none", retryAt: getRetryTime(account, cost, retryAt, now) },
   };
+}
+
+/**
+ * Returns the retry time of a caller that does not wait. As for `limit`, reservations may be released at any moment.
+ * Open charges count, because they are rarely refunded.
+ */
+function findFitAfterRelease(account: Account, cost: number, now: EpochMs): EpochMs {
+  const fitsAt = findEarliestFit(account, cost, 0, now, account.leases.getOpenCharges(now));
+  return later(fitsAt, after(now, SLOT_RETRY_DELAY));
 }
 
 /** Returns when the client has more quota than now, and enough for `cost`, if all granted slots are charged. */

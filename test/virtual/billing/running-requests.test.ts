@@ -239,3 +239,14 @@ it.each(["acquire", "limit"] as const)(
     expect([decision.success, decision.ticket]).toEqual([false, undefined]);
   },
 );
+
+it("reserve without a wait counts a request that was allowed a moment ago in its retry time", async () => {
+  const other = { match: { path: "/**" }, limit: 100, window: "month", exact: true } as const;
+  const site = await deploy({ rules: { api: { ...other, limit: 3 }, other } });
+  const { limiter, fetch } = site.startIsolate();
+  await limiter.reserve("api", IP);
+  // For a moment, the owner expects that the other rule may reject this request.
+  await fetch("/");
+  const { reset, retryAfter } = await limiter.reserve("api", IP, { cost: 3 });
+  expect(Math.abs(site.now + retryAfter * SECOND - reset)).toBeLessThan(2 * SECOND);
+});
