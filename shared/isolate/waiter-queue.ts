@@ -203,7 +203,10 @@ export class WaiterQueue {
       else if (retryMs === 0) undecided.push(waiter);
       else {
         deny(waiter, lease.blocks.toEndTime(durationMs(retryMs), now));
-        lease.blocks.rememberDenial(waiter.cost, waiter.retryAt, reply);
+        lease.blocks.rememberDenial(
+          { cost: waiter.cost, retryAt: waiter.retryAt, limits: waiter.limits },
+          reply,
+        );
       }
     }
     return undecided;

@@ -230,9 +230,9 @@ export function findEarliestFit(
  * @param fitsAt the result of `findEarliestFit`, for which open charges are refunded, and a bucket's lost leases are spent now
  */
 export function getRetryTime(account: Account, cost: number, fitsAt: EpochMs, now: EpochMs): EpochMs {
-  // A banned client's request does not wait to learn whether open charges are refunded, and they rarely are. If they
-  // are, isolates ask again before the ban ends.
-  const open = account.bannedUntil > after(now, BLOCK_TTL) ? account.leases.getOpenCharges(now) : [];
+  // A request that fits much later does not wait to learn whether open charges are refunded, and they rarely are. If
+  // they are, isolates ask again before that time.
+  const open = fitsAt > after(now, BLOCK_TTL) ? account.leases.getOpenCharges(now) : [];
   const fitsWithOpenAt = open.length > 0 ? findEarliestFit(account, cost, 0, now, open) : NEVER;
   return later(fitsWithOpenAt, findFitAfterLostLeases(account, cost, fitsAt, now));
 }

@@ -164,7 +164,7 @@ describe.each(Object.entries(FRAMEWORKS))("%s", (_name, createFetch) => {
     expect([denied.status, denied.headers.get("Retry-After")]).toEqual([429, null]);
     expect(denied.headers.get("RateLimit")).toMatch(/^"test";r=1;t=\d+$/);
     expect(await denied.json()).toMatchObject({
-      detail: expect.stringContaining("costs more than the whole quota"),
+      detail: expect.stringContaining("costs more than the quota can cover"),
     });
   });
 

@@ -78,7 +78,7 @@ describe("an isolate's cached block state", () => {
   it("applies to a cost of 1, and to a larger cost only after the owner has rejected that cost", () => {
     const blocks = createState([{ fullMs: 5_000 }]);
     expect(blocks.getBlockedUntil(T0, 3)).toBe(NEVER);
-    blocks.rememberDenial(3, at(8_000));
+    blocks.rememberDenial({ cost: 3, retryAt: at(8_000), limits: blocks.limits });
     expect([blocks.getBlockedUntil(T0, 1), blocks.getBlockedUntil(T0, 3)]).toEqual([at(5_000), at(8_000)]);
     // The client is no longer over its limit, so the cached rejection ends too.
     blocks.applyNotice({ epoch: 1, version: 2 } as LimitStatus, T0, true, T0);
@@ -88,7 +88,7 @@ describe("an isolate's cached block state", () => {
   it("remembers rejections for the last DENIALS_MAX costs only", () => {
     const blocks = createState([{ fullMs: 5_000 }]);
     const costs = Array.from({ length: 3 * DENIALS_MAX }, (_, n) => 2 + n);
-    for (const cost of costs) blocks.rememberDenial(cost, at(8_000));
+    for (const cost of costs) blocks.rememberDenial({ cost, retryAt: at(8_000), limits: blocks.limits });
     expect(costs.filter((cost) => blocks.getBlockedUntil(T0, cost) !== NEVER)).toEqual(
       costs.slice(-DENIALS_MAX),
     );

@@ -313,7 +313,7 @@ function describeAccount(
   plan: Plan,
   { limit }: Decision,
   { count, topUp, resetAt, blockedUntil, bannedUntil, override }: Account,
-  found: boolean | undefined,
+  found: Outcome["found"],
   observed: Observed,
 ): object {
   const { rule, operation } = call;

@@ -2,6 +2,7 @@
  * What the manual promises for one client under an exact rule. The model knows no isolates, owners or interfaces, and
  * imports nothing from the product.
  */
+import { type Accepted, oneOf } from "./compare.ts";
 import { HOLD_MS, type ModelRule, type Plan } from "./rules.ts";
 
 /** The end of a permanent ban or override. */
@@ -39,6 +40,8 @@ export interface Client {
   /** The time up to which this state is current. */
   now: number;
   count: number;
+  /** The last count that was set in this period. A key's second counter may still have it after a refund. */
+  lastSetCount: number;
   topUp: number;
   bannedUntil: number;
   override: { readonly limit: number; readonly until: number } | null;
@@ -73,7 +76,7 @@ export interface Outcome {
   readonly isInvalid?: true;
   readonly decision?: Decision;
   readonly account?: Account;
-  readonly found?: boolean;
+  readonly found?: boolean | Accepted;
   readonly duplicate?: boolean;
   /** True for a refund that changes nothing. */
   readonly isIneffective?: boolean;
@@ -82,6 +85,7 @@ export interface Outcome {
 export const createClient = (now: number): Client => ({
   now,
   count: 0,
+  lastSetCount: 0,
   topUp: 0,
   bannedUntil: 0,
   override: null,
@@ -94,6 +98,7 @@ export const getEnd = ({ now }: Client, seconds: Seconds): number =>
 
 function setCount(client: Client, count: number): void {
   client.count = count;
+  client.lastSetCount = count;
   for (const reservation of client.reservations) reservation.charged = 0;
 }
 
@@ -151,8 +156,10 @@ export class Model {
         return { ...this.#describe(), found };
       }
       case "reset": {
-        const found = this.#used > 0 || this.#describe().account.blockedUntil !== null;
-        client.count = 0;
+        const isFound = this.#used > 0 || this.#describe().account.blockedUntil !== null;
+        const mayFindSecond = this.#rule.hasSecondCounter === true && client.lastSetCount > 0;
+        const found = isFound || (mayFindSecond && oneOf(true, false));
+        setCount(client, 0);
         client.bannedUntil = 0;
         client.reservations = [];
         return { ...this.#describe(), found };
@@ -226,8 +233,9 @@ export class Model {
     const quota = this.#getQuota();
     if (cost <= quota.remaining) return undefined;
     // A cost that only exceeds a temporary override fits again when the override ends.
-    const isTooLarge = cost > Math.max(quota.limit, this.#getLimit(FOREVER - 1));
+    const exceedsLimit = cost > Math.max(quota.limit, this.#getLimit(FOREVER - 1));
     const fitsAt = this.#findFit(cost, count);
+    const isTooLarge = exceedsLimit || (fitsAt === FOREVER && !this.#isBanned);
     const isHeld = fitsAt === now && this.#used + cost > quota.limit;
     const retryAt = Math.max(bannedUntil, isHeld ? now + HELD_RETRY_MS : fitsAt);
     return {

@@ -27,6 +27,8 @@ export interface ModelRule {
   readonly limit: number;
   readonly proLimit?: number;
   readonly kind: "calendar" | "fixed" | "concurrent";
+  /** True if a key stands for a second counter, which only commands reach. */
+  readonly hasSecondCounter?: true;
   readonly longestPeriodMs: number;
   /** Returns the end of the period that contains `time`. A concurrency limit has no periods. */
   getPeriodEnd(time: number): number;
@@ -54,5 +56,11 @@ export const MODEL_RULES: Readonly<Record<RuleName, ModelRule>> = {
     longestPeriodMs: 6 * HOUR,
     getPeriodEnd: getNextMultiple(6 * HOUR),
   },
-  keyed: { limit: 6, kind: "calendar", longestPeriodMs: DAY, getPeriodEnd: getNextMultiple(DAY) },
+  keyed: {
+    limit: 6,
+    kind: "calendar",
+    hasSecondCounter: true,
+    longestPeriodMs: DAY,
+    getPeriodEnd: getNextMultiple(DAY),
+  },
 };
