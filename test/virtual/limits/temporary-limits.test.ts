@@ -41,7 +41,7 @@ describe.each(["limit", "peek", "reserve"] as const)("%s", (method) => {
       else await limiter.override("api", "ann", 20, OVERRIDE_SECONDS);
       await limiter.limit("api", "ann", { cost: used });
       await site.advance(SECOND);
-      return { limiter, send: (cost: number) => limiter[method]("api", "ann", { cost }) };
+      return { site, limiter, send: (cost: number) => limiter[method]("api", "ann", { cost }) };
     }
 
     it("has a retry time only for a cost that fits afterwards", async () => {
@@ -49,6 +49,23 @@ describe.each(["limit", "peek", "reserve"] as const)("%s", (method) => {
       expect(await send(7)).toMatchObject({ reason: "too-large", retryAfter: 0 });
       expect(await send(6)).toMatchObject({ reason: "limit", retryAfter: expect.toSatisfy((s) => s > 0) });
     });
+
+    it.each([0, 15])(
+      "has none for a cost that no longer fits when a ban ends, after a usage of %i",
+      async (used) => {
+        const { site, limiter, send } = await start(used);
+        await limiter.block("api", "ann", "30d");
+        await site.advance(SECOND);
+        expect(await send(7)).toMatchObject({ reason: "too-large", retryAfter: 0 });
+        expect(await send(6)).toMatchObject({
+          reason: "blocked",
+          retryAfter: expect.toSatisfy((s) => s > 0),
+        });
+        await limiter.block("api", "ann", "forever");
+        await site.advance(SECOND);
+        expect(await send(7)).toMatchObject({ reason: "blocked", retryAfter: 0 });
+      },
+    );
 
     it("waits for quota that is only reserved", async () => {
       const { limiter, send } = await start(1);

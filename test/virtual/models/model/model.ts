@@ -205,9 +205,11 @@ export class Model {
   }
 
   /** Returns the first time at which `cost` fits beside `used`, regardless of a ban. */
-  #findFit(cost: number, used: number): number {
-    const { now, override } = this.#client;
-    const times = [now, this.#periodEnd, override?.until ?? now].sort((a, b) => a - b);
+  #findFit(cost: number, used: number, from = this.#client.now): number {
+    const { override } = this.#client;
+    const times = [from, this.#periodEnd, override?.until ?? from]
+      .filter((time) => time >= from)
+      .sort((a, b) => a - b);
     const fits = (time: number): boolean =>
       (time < this.#periodEnd ? used : 0) + cost <= this.#getLimit(time);
     return times.find(fits) ?? FOREVER;
@@ -235,7 +237,9 @@ export class Model {
     // A cost that only exceeds a temporary override fits again when the override ends.
     const exceedsLimit = cost > Math.max(quota.limit, this.#getLimit(FOREVER - 1));
     const fitsAt = this.#findFit(cost, count);
-    const isTooLarge = exceedsLimit || (fitsAt === FOREVER && !this.#isBanned);
+    const neverFits =
+      bannedUntil !== FOREVER && this.#findFit(cost, count, Math.max(now, bannedUntil)) === FOREVER;
+    const isTooLarge = exceedsLimit || neverFits;
     const isHeld = fitsAt === now && this.#used + cost > quota.limit;
     const retryAt = Math.max(bannedUntil, isHeld ? now + HELD_RETRY_MS : fitsAt);
     return {
