@@ -33,6 +33,19 @@ it("a retry time counts a request that another isolate has just allowed", async 
 });
 
 describe.each(["limit", "peek", "reserve"] as const)("%s", (method) => {
+  it("has no retry time for a cost that needs a used top-up, under a permanent override", async () => {
+    const { site, isolate } = await deployRule(MONTHLY);
+    const { limiter } = isolate;
+    await limiter.override("api", "ann", 3, "forever");
+    await limiter.topUp("api", "ann", 3);
+    await limiter.limit("api", "ann", { cost: 2 });
+    await site.advance(SECOND);
+    expect(await limiter[method]("api", "ann", { cost: 5 })).toMatchObject({
+      reason: "too-large",
+      retryAfter: 0,
+    });
+  });
+
   describe.each(["a top-up", "an override"])("under %s from 6 to 20", (kind) => {
     async function start(used: number) {
       const { site, isolate } = await deployRule(MONTHLY);

@@ -242,11 +242,13 @@ export class Model {
     const isTooLarge = exceedsLimit || neverFits;
     const isHeld = fitsAt === now && this.#used + cost > quota.limit;
     const retryAt = Math.max(bannedUntil, isHeld ? now + HELD_RETRY_MS : fitsAt);
+    // The model's clock stands still in a round, so an override that ends with the ban may really end just after it.
+    const fitsAtBanEnd = this.#findFit(cost, count, bannedUntil - 1) < bannedUntil;
     return {
       success: false,
       ...quota,
       retryAt: isTooLarge || retryAt === FOREVER ? undefined : retryAt,
-      earlierBanEnd: this.#isBanned && retryAt > bannedUntil ? bannedUntil : undefined,
+      earlierBanEnd: this.#isBanned && !fitsAtBanEnd ? bannedUntil : undefined,
       reason: quota.limit === 0 ? "denied" : isTooLarge ? "too-large" : this.#isBanned ? "blocked" : "limit",
     };
   }
