@@ -11,7 +11,8 @@ const UNITS = [
   ["second", 1_000],
 ] as const;
 
-const formatCount = (count: number, unit: string): string => `${count} ${unit}${count === 1 ? "" : "s"}`;
+export const formatCount = (count: number, unit: string): string =>
+  `${count} ${unit}${count === 1 ? "" : "s"}`;
 
 /**
  * Formats a limit, such as `3 requests per minute`. It is in units if a request can cost more than 1.

@@ -2,6 +2,7 @@
 import { describeEviction, NO_OVERSHOOT } from "../algorithms/definition.ts";
 import { ALGORITHMS, BOUND_DESCRIPTIONS } from "../algorithms/table.ts";
 import { unreachable } from "../assert.ts";
+import { formatCount } from "../denial-text.ts";
 import { durationMs, formatDuration } from "../time.ts";
 import { getLocalAllowance } from "./bound.ts";
 import { getCapacity } from "./capacity.ts";
@@ -44,7 +45,9 @@ function describeLimit(rule: GuaranteeFields): readonly string[] {
   const { algorithm, limit, burst } = rule;
   const window = formatDuration(rule.window);
   if (rule.atOnce === true)
-    return [`at most ${limit} concurrent requests worldwide, each counted for up to ${window}`];
+    return [
+      `at most ${formatCount(limit, "concurrent request")} worldwide, each counted for up to ${window}`,
+    ];
   return BOUND_DESCRIPTIONS[algorithm]({
     limit,
     burst,

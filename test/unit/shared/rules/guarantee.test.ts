@@ -17,6 +17,12 @@ describe("the text of a rule's guarantee", () => {
     );
   });
 
+  test("names a single concurrent request in the singular", () => {
+    expect(
+      explainBound(parseTestRule({ algorithm: "concurrent", limit: 1, window: undefined, hold_max: "1m" })),
+    ).toContain("at most 1 concurrent request worldwide");
+  });
+
   test("has no overshoot if every request goes to the owner", () => {
     expect(explain({ threshold: 1, on_failure: "open" })).toBe(
       "at most 20 in any 1m worldwide, regardless of how many isolates see the client; on_failure = open allows all requests while the owner is unreachable.",
