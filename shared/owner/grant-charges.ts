@@ -15,7 +15,7 @@ import { sumCosts } from "../spending.ts";
 import { after, type EpochMs } from "../time.ts";
 import type { Account } from "./account.ts";
 import { cancelUsage, getAlgorithm } from "./algorithms.ts";
-import { noteLateUsage } from "./credits/credits.ts";
+import { getSpentCredits, noteLateUsage, previewCredits, refundCredits } from "./credits/credits.ts";
 import type { Grant } from "./grant.ts";
 import type { GrantCharge, LeaseRecord } from "./leases.ts";
 import { getQuota } from "./quota.ts";
@@ -35,6 +35,9 @@ export const getLatestCharge = ({ charges, seq }: LeaseRecord): GrantCharge | un
 export const getReservedCost = ({ kept, seq }: LeaseRequest, charges: readonly GrantCharge[]): number =>
   Math.max(0, kept - sumCosts(charges.filter((charge) => charge.seq < seq)));
 
+const countSpentCredits = (account: Account, now: EpochMs): number =>
+  account.credits === undefined ? 0 : getSpentCredits(previewCredits(account, now));
+
 /** Charges the grant for the record's latest lease request. A repeated grant is not charged again. */
 export function chargeGrant(
   account: Account,
@@ -44,6 +47,7 @@ export function chargeGrant(
 ): void {
   const { granted: cost, open, entries = [{ at: now, cost }] } = grant;
   if (cost === 0 || getLatestCharge(record) !== undefined) return;
+  const spentCredits = countSpentCredits(account, now);
   for (const entry of entries) {
     // `chargeAccount` would forgive a grant that follows a reset within the same millisecond.
     getAlgorithm(account.policy).add(account.slots, entry, getQuota(account), now);
@@ -55,9 +59,23 @@ export function chargeGrant(
     at: entries[0]?.at ?? now,
     cost,
     refunded: 0,
+    credits: Math.max(0, countSpentCredits(account, now) - spentCredits),
     open: toReleasable(open, now),
   };
   record.charges = [...record.charges, charge];
+}
+
+/** Refunds `cost` of a charge, credits first, and returns the charge with that refund noted. */
+function refundCharge(account: Account, charge: GrantCharge, cost: number, now: EpochMs): GrantCharge {
+  const { at, refunded, credits = 0 } = charge;
+  const lowerLog = (amount: number): void =>
+    cancelUsage(account.slots, { at, cost: amount }, getQuota(account));
+  const paid = Math.min(credits, cost);
+  // If the limit has risen since the grant, `chargeCredits` would return the period's own quota instead of the credits.
+  if (paid > 0) refundCredits(account, { at, cost: paid }, () => lowerLog(paid), now);
+  lowerLog(cost - paid);
+  noteLateUsage(account, { at, cost: paid - cost });
+  return { ...charge, refunded: refunded + cost, credits: credits - paid };
 }
 
 /**
@@ -83,14 +101,14 @@ export function settleCharges(
     const cost = Math.max(0, charge.cost - held - spent);
     newlySpent -= spent;
     refunded += cost;
+    let rest = charge;
     if (cost > 0) {
       account.grantRun = undefined;
-      cancelUsage(account.slots, { at: charge.at, cost }, getQuota(account));
-      noteLateUsage(account, { at: charge.at, cost: -cost });
+      rest = refundCharge(account, charge, cost, now);
     }
     if (held === 0) continue;
     const open = toReleasable(Math.min(held, keptOpen), now);
-    stillHeld.push({ ...charge, cost: Math.min(held, charge.cost), refunded: charge.refunded + cost, open });
+    stillHeld.push({ ...rest, cost: Math.min(held, charge.cost), open });
   }
   record.spent -= refunded;
   record.charges = stillHeld;

@@ -238,7 +238,7 @@ const getDurableState = (account: Account, now: EpochMs): object => {
         unused,
         until,
         seenAt,
-        charges: charges.map(({ open: _, ...charge }) => charge),
+        charges: charges.map(({ seq, at, cost, refunded }) => ({ seq, at, cost, refunded })),
         paid: granted && { at: granted.at, cost: granted.cost, isShortHold },
       }),
     ),
