@@ -63,7 +63,7 @@ export const LIMIT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "the local fallback uses the rule's limit instead of the request's",
-    seed: 125,
+    seed: 181,
     edits: [
       edit(
         "isolate/local-fallback.ts",
