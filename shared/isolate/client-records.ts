@@ -4,7 +4,7 @@
  */
 
 import { assert } from "../assert.ts";
-import { after, durationMs, type EpochMs, NEVER } from "../time.ts";
+import { after, durationMs, type EpochMs, later, NEVER } from "../time.ts";
 import type { Client } from "./client.ts";
 import type { ClientTable, RecordHooks } from "./client-table.ts";
 
@@ -69,7 +69,10 @@ export class ClientRecords implements RecordHooks {
   }
 
   knownUntil(index: number, now: EpochMs): EpochMs {
-    return this.#getLinked(index).lease.knownUntil(now);
+    const { lease, rule, sender } = this.#getLinked(index);
+    // The owner may have granted a lease request that has timed out, and only this record can release that grant.
+    const unansweredUntil = sender.call === undefined ? NEVER : after(sender.call.sentAt, rule.window);
+    return later(lease.knownUntil(now), unansweredUntil);
   }
 
   drop(index: number): void {

@@ -64,6 +64,10 @@ const MAIN_WORLDS = [
   [8_664_599, "a rejection that ends while the request waits for another rule does not apply"],
   [8_664_919, "usage from a lease is not dated to a later grant in the next window"],
   [134_311_361, "an owner that waits for revoked leases replies in time, although both trips are slow"],
+  [
+    177_604_361,
+    "a late grant is released, although a new client needed a slot in the table before it arrived",
+  ],
 ] as const;
 
 const LIMIT_WORLDS = [
