@@ -205,7 +205,7 @@ async function testProjects(
   if (first === undefined) return outcomes;
   const [name, { isInstalled, login }] = first;
   let installFolder = join(folder, name);
-  let install = `npm install --no-audit --no-fund --prefer-offline ${tarball} ${login?.scaffold?.packages ?? ""}`;
+  let install = `npm install --no-audit --no-fund ${tarball} ${login?.scaffold?.packages ?? ""}`;
   if (!isInstalled) {
     // As npm workspaces, the projects share their dependencies.
     writeFileSync(join(folder, "package.json"), JSON.stringify({ private: true, workspaces: ["*"] }));
