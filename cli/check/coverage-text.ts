@@ -4,7 +4,7 @@ import { IPV6_PREFIX_DEFAULT } from "../../shared/request/address.ts";
 import { listExceptions } from "../../shared/rules/exceptions.ts";
 import type { Conditions, Rule } from "../../shared/rules/rule.ts";
 import { formatValuePattern, isPattern } from "../../shared/rules/value-pattern.ts";
-import { formatCount } from "../terminal/columns.ts";
+import { formatNumber } from "../terminal/columns.ts";
 
 /** For example: `POST on /login at example.com from DE or FR, by header:x-api-key`. */
 export function formatCoverage({
@@ -32,12 +32,16 @@ export function formatCoverage({
     ...(missing === "ip" ? [] : [`missing ${missing}`]),
     ...(ipv4Prefix === undefined ? [] : [`IPv4 by /${ipv4Prefix}`]),
     ...(ipv6Prefix === IPV6_PREFIX_DEFAULT ? [] : [`IPv6 by /${ipv6Prefix}`]),
-    ...(allow.length > 0 ? [`${formatCount(allow.length, "client")} allowed`] : []),
-    ...(deny.length > 0 ? [`${formatCount(deny.length, "client")} denied`] : []),
+    ...describeList(allow, "allow"),
+    ...describeList(deny, "deny"),
     ...(mode === "shadow" ? ["shadow mode (rejects nothing)"] : []),
   ];
   return parts.join(", ");
 }
+
+/** An entry can be a whole network, so the entries are not called clients. */
+const describeList = ({ length }: readonly string[], field: string): readonly string[] =>
+  length === 0 ? [] : [`${formatNumber(length)} ${length === 1 ? "entry" : "entries"} in ${field}`];
 
 function formatConditions({
   methods,

@@ -45,7 +45,7 @@ export async function checkDeployment(
       ...rotation.warnings,
       ...hubs.map((region) => ({
         kind: "hub-unreachable" as const,
-        text: `the hub of the region ${region} is unreachable. Isolates there do not receive bans or rule changes from it`,
+        text: `the Durable Object that serves the region ${region} is unreachable. Isolates there do not receive bans or rule changes from it`,
       })),
     ],
     notes: [

@@ -117,7 +117,7 @@ function findThresholdWarnings({ rules }: RuleWithPlans): readonly Finding[] {
   if (threshold >= limit) {
     const advice =
       suggested === 1 ? exactAdvice : `Set threshold to ${suggested}, or replace it with exact = true`;
-    const text = `the threshold ${threshold} is not below ${limitText}, so each isolate may allow ${threshold - 1} requests locally. ${advice}`;
+    const text = `the threshold ${threshold} is not below ${limitText}, so each isolate may allow ${threshold - 1} requests before it contacts the Durable Object. ${advice}`;
     return [{ kind: "threshold-at-limit", at: ["threshold"], text }];
   }
   const allowedLocally = ASSUMED_ISOLATES * (threshold - 1);

@@ -163,7 +163,11 @@ function checkExact({ raw, get, report }: Subject): void {
   const [exact, threshold, grace] = [get("exact"), get("threshold"), get("grace")];
   const hasGrace = typeof grace === "number" && grace > 0;
   if (exact === true && ((threshold !== undefined && threshold !== 1) || hasGrace))
-    report(["exact"], exact, "no value, because the rule's threshold or grace lets isolates decide locally");
+    report(
+      ["exact"],
+      exact,
+      "no value, because the rule's threshold or grace lets isolates decide on their own",
+    );
   if (exact === false && (raw.strict || (threshold === 1 && !hasGrace)))
     report(["exact"], exact, "true or no value, because the rule's other fields make it exact");
 }

@@ -8,7 +8,8 @@ import type { Warning } from "../warnings.ts";
 export const ANALYTICS_ADVICE =
   'If the binding belongs to your application, set the variable WRITE_ANALYTICS to "false"';
 
-const WRITES = "writes a data point to the binding ANALYTICS for each rejection and each claim";
+const WRITES =
+  "writes a data point to the binding ANALYTICS for each rejection, and for each client that comes close to its limit";
 
 /** Matches the name, except in a declaration of its type. */
 const USE = /\bANALYTICS\b(?!\??:\s*AnalyticsEngineDataset\b)/;

@@ -25,7 +25,7 @@ function findBanWarnings({ blockFor, blockAgain = [] }: Rule): readonly Finding[
 /** An owner first learns of a client at the threshold, so it cannot warn earlier. */
 function findWarnAtWarnings({ warnAt, limit, threshold }: Rule): readonly Finding[] {
   if (warnAt === undefined || limit === 0 || (threshold - 1) / limit < warnAt) return [];
-  const text = `each isolate allows ${threshold - 1} of ${limit} before it reports the client, so the warning comes late or never. Lower threshold, or raise warn_at`;
+  const text = `each isolate allows ${threshold - 1} of ${limit} before it contacts the Durable Object, so the warning comes late or never. Lower threshold, or raise warn_at`;
   return [{ kind: "warns-late", at: ["warn_at"], text }];
 }
 
@@ -48,7 +48,7 @@ function findWaitWarnings(rule: Rule, raw: unknown): readonly Finding[] {
     return warn(
       "wait-overtaken",
       "over",
-      "requests that isolates allow locally overtake queued requests. Remove threshold and lease",
+      "requests that an isolate allows on its own overtake queued requests. Remove threshold and lease",
     );
   if (window <= waitMax || ALGORITHMS[algorithm].refillsEvenly || !isEnforced(rule)) return [];
   const text = `after a burst no quota is available for ${formatDuration(window)}, but requests wait at most ${formatDuration(waitMax)}, so most get a 429. Shorten the window, or set algorithm to "token-bucket"`;

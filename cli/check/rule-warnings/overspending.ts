@@ -24,7 +24,7 @@ function findInexactQuota(rule: Rule, raw: RawRule): readonly Finding[] {
   if (rule.window < LONG_WINDOW_MS || allowance === 0 || raw.exact === false) return [];
   // Only the deprecated list form leaves such a quota inexact, and editing it there could reset its counters.
   if (rule.calendar !== undefined && hasDefaultAccuracy(raw)) return [];
-  const text = `each new isolate may allow ${allowance} beyond this quota, and a client reaches many isolates in such a long window. Set exact = true, without a threshold, or accept the overshoot with exact = false`;
+  const text = `each new isolate may allow ${allowance} beyond this quota, and a client reaches many isolates in such a long window. Set exact = true, without a threshold, or accept the extra requests with exact = false`;
   return [{ kind: "quota-inexact", at: ["window"], text }];
 }
 

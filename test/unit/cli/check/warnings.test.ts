@@ -107,7 +107,7 @@ test.each([
     "block-shrinks login block_for",
     "banned for 1m, which is shorter than the previous ban",
   ],
-  [{ warn_at: 0.1 }, "warns-late login warn_at", "allows 3 of 20 before it reports the client"],
+  [{ warn_at: 0.1 }, "warns-late login warn_at", "allows 3 of 20 before it contacts the Durable Object"],
   [{ over: "wait", action: { kind: "tag" } }, "without-effect login over", "never delays a request"],
   [{ over: "wait", threshold: 2 }, "wait-overtaken login over", "overtake queued requests"],
   [
@@ -125,6 +125,8 @@ test.each([
   const found = findWarnings(fields);
   expect(found.map((one) => `${one.kind} ${one.rule} ${one.field}`)).toEqual([kind]);
   expect(found[0]?.text).toContain(text);
+  // The introductory pages do not explain these terms.
+  expect(found[0]?.text).not.toMatch(/\b(?:owners?|hubs?|claim\w*|overshoot|locally|allowance)\b/);
   expect(found[0]?.at).toEqual([0, ...(found[0]?.field.split(".") ?? [])]);
 });
 

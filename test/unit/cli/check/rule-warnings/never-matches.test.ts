@@ -186,7 +186,7 @@ test("a rule's summary lists all of its conditions, its key and its access lists
   };
   const [line] = formatRules(check({ rules: [{ ...LOGIN, match, ...more }] })).split("\n");
   expect(line).toMatch(
-    /^login: GET on \/a, \/b at a\.example with header x-a = "1" or "2" with header x-b with header x-c like "a\*" with parameter q = "x" from DE or FR from ASN 13335, except on \/a\/b from DE, by header:x-a and path, missing deny, 1 client allowed, 2 clients denied, 20 per 1m, /,
+    /^login: GET on \/a, \/b at a\.example with header x-a = "1" or "2" with header x-b with header x-c like "a\*" with parameter q = "x" from DE or FR from ASN 13335, except on \/a\/b from DE, by header:x-a and path, missing deny, 1 entry in allow, 2 entries in deny, 20 per 1m, /,
   );
 });
 
