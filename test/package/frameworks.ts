@@ -235,6 +235,9 @@ Adds the limiter to a new project of each framework, or only to the named projec
 A named project that has to be skipped is an error.
 `;
 
+// The commands have their own process groups, which get no Ctrl-C. They end when this process exits in the usual way.
+for (const signal of ["SIGINT", "SIGTERM"]) process.once(signal, () => process.exit(1));
+
 await runCli(async () => {
   const names = Object.keys(PROJECTS);
   const { positionals } = parseOptions({}, HELP, names.length);

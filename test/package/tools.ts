@@ -1,6 +1,6 @@
 /** Creates test projects, and runs Wrangler, npm and the CLI in them as a user would. */
 
-import { type ChildProcess, execFile, spawn } from "node:child_process";
+import { type ChildProcess, type ChildProcessWithoutNullStreams, spawn } from "node:child_process";
 import { once } from "node:events";
 import { cpSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -41,15 +41,61 @@ export interface CommandResult {
   readonly isKilled?: true;
 }
 
+/** The commands and servers that are still running. Each leads its own process group. */
+const running = new Set<ChildProcess>();
+
+process.on("exit", () => {
+  for (const child of running) signalProcessGroup(child, "SIGKILL");
+});
+
+function signalProcessGroup({ pid }: ChildProcess, signal: NodeJS.Signals): void {
+  try {
+    if (pid !== undefined) process.kill(-pid, signal);
+  } catch {
+    // The process group has already exited.
+  }
+}
+
+/** Starts a program whose child processes end with it. The build of SvelteKit 2, for example, does not stop its workerd. */
+function spawnProcessGroup(cwd: string, command: string, args: string[]): ChildProcessWithoutNullStreams {
+  const child = spawn(command, args, { cwd, env: ENVIRONMENT, detached: true });
+  running.add(child);
+  child.once("close", () => {
+    signalProcessGroup(child, "SIGKILL");
+    running.delete(child);
+  });
+  return child;
+}
+
 /** Runs a command until it exits, with a timeout of five minutes. */
-export const run = (cwd: string, command: string, ...args: string[]): Promise<CommandResult> =>
-  new Promise((resolve) => {
-    const options = { cwd, env: ENVIRONMENT, timeout: 300_000 };
-    execFile(command, args, options, (error, stdout, stderr) => {
-      const code = error === null ? 0 : typeof error.code === "number" ? error.code : 1;
-      resolve({ code, stdout, stderr, ...(error?.killed && { isKilled: true }) });
+export function run(cwd: string, command: string, ...args: string[]): Promise<CommandResult> {
+  const child = spawnProcessGroup(cwd, command, args);
+
+  const output = { stdout: "", stderr: "" };
+  for (const stream of ["stdout", "stderr"] as const) {
+    child[stream].setEncoding("utf8").on("data", (text: string) => {
+      output[stream] += text;
+    });
+  }
+  child.once("error", ({ message }) => {
+    output.stderr += message;
+  });
+
+  let isKilled = false;
+  const timeout = setTimeout(() => {
+    isKilled = true;
+    signalProcessGroup(child, "SIGKILL");
+  }, 300_000);
+
+  return new Promise((resolve) => {
+    child.once("close", (code) => {
+      clearTimeout(timeout);
+      // A program that cannot be started has a negative code.
+      const hasExited = code !== null && code >= 0 && !isKilled;
+      resolve({ code: hasExited ? code : 1, ...output, ...(isKilled && { isKilled: true }) });
     });
   });
+}
 
 /** Runs the installed CLI directly, because starting `npx` takes longer than the command itself. */
 export const onecount = (cwd: string, ...args: string[]): Promise<CommandResult> =>
@@ -133,8 +179,7 @@ interface ServerProcess extends DevServer {
 
 /** Starts a server, and waits until it prints its URL. */
 export async function startServer(cwd: string, command: string, ...args: string[]): Promise<ServerProcess> {
-  // The server gets its own process group, so that its child processes can be stopped with it.
-  const child = spawn(command, args, { cwd, env: ENVIRONMENT, detached: true });
+  const child = spawnProcessGroup(cwd, command, args);
   let printed = "";
   const exited = new Promise<void>((resolve) => child.once("close", () => resolve()));
   const url = await new Promise<string>((resolve, reject) => {
@@ -171,17 +216,9 @@ export async function startServer(cwd: string, command: string, ...args: string[
 
 /** Stops a process and its child processes. */
 async function stopProcessGroup(child: ChildProcess, exited: Promise<void>): Promise<void> {
-  const signal = (name: NodeJS.Signals): void => {
-    try {
-      if (child.pid !== undefined) process.kill(-child.pid, name);
-    } catch {
-      // The process group has already exited.
-    }
-  };
-  signal("SIGTERM");
-  const timer = setTimeout(() => signal("SIGKILL"), 5_000);
+  if (!running.has(child)) return;
+  signalProcessGroup(child, "SIGTERM");
+  const timer = setTimeout(() => signalProcessGroup(child, "SIGKILL"), 5_000);
   await exited;
   clearTimeout(timer);
-  // A child that has its own pipes, such as workerd under Vite, may outlive its parent.
-  signal("SIGKILL");
 }
