@@ -29,7 +29,7 @@ it("the README's Worker allows 100 requests to the API, and does not limit other
   const [, code, config] = findSectionBlocks(`\n## top\n${README}`, "top");
   const url = await start("readme", {
     "src/index.ts": code?.code ?? "",
-    "wrangler.toml": `main = "src/index.ts"\ncompatibility_date = "2026-01-01"\n${config?.code.replace('"1m"', '"1h"')}`,
+    "wrangler.toml": config?.code.replace('"1m"', '"1h"') ?? "",
   });
   expect(await getStatuses(102, `${url}/api/items`)).toEqual([...repeat(100, 200), 429, 429]);
   expect(await getStatuses(1, url)).toEqual([200]);

@@ -9,13 +9,13 @@ const [, code, config] = findSectionBlocks(`\n## top\n${README}`, "top");
 /** Deploys the sample with this limit and the stored data of earlier deployments. Returns how many requests it allows. */
 async function countAllowed(limit: number, requests: number): Promise<number> {
   // No request leaves the window, and no call to the Durable Object times out, however slow the machine is.
-  const rules = config?.code
+  const edited = config?.code
     .replace("limit = 100", `limit = ${limit}`)
     .replace('"1m"', '"1h"\ndeadline = "10s"');
   const worker = await startInWorkerd(
     createProject("readme-edit", {
       "src/index.ts": code?.code ?? "",
-      "wrangler.toml": `main = "src/index.ts"\ncompatibility_date = "2026-01-01"\n${rules}`,
+      "wrangler.toml": edited ?? "",
     }),
   );
   try {

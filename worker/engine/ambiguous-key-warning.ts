@@ -14,7 +14,7 @@ export function createAmbiguousKeyWarning(rules: readonly Rule[]): AmbiguousKeyW
     writeLog("warn", () => ({
       event: "ambiguous-key",
       rule: name,
-      problem: `a request has several values for ${part.text}, so it is counted by its IP address. If your clients send such requests, add a key function that returns the value that your application uses`,
+      problem: `a request has several values for ${part.text}, so it is counted by its IP address. If your clients send such requests, add a key function that returns the value that your application uses. That gives every client a new counter, without its ban and its credits`,
     }));
   };
 }

@@ -47,8 +47,9 @@ export interface RuleCallbacks<
 > {
   /**
    * Returns the key to count by. With `undefined`, `null` or `""` the rule's own `key` applies, which is the
-   * IP address by default. `REFUSE` rejects the request with 403. So does a function that tries to read a
-   * body above 64 KiB, and returns no key.
+   * IP address by default. Unlike the key of a call, the result cannot be a list, so combine several values with
+   * `JSON.stringify`. `REFUSE` rejects the request with 403. So does a function that tries to read a body above
+   * 64 KiB, and returns no key.
    *
    * @example
    * app.use(rateLimit(limiter, "api", { key: (c) => c.get("user")?.id }));
@@ -102,8 +103,9 @@ export interface RuleCallbacks<
   /**
    * Returns the final cost once the handler has responded, or `undefined` to keep the reserved cost. The cost can
    * be 0, and is rounded up. `response` has no body. `info.body` resolves to the body once the client has received
-   * it. Under a rule with `count`, this function runs only for the responses that count, and the others cost
-   * nothing. A concurrency limit or a rule with its own response cost cannot use this function.
+   * it. If the function reads a body that is cut off, at least the reserved cost is charged. Under a rule with
+   * `count`, this function runs only for the responses that count, and the others cost nothing. A concurrency
+   * limit or a rule with its own response cost cannot use this function.
    *
    * @example
    * app.use(rateLimit(limiter, "tokens", { costAfter: (response) => Number(response.headers.get("x-tokens") ?? 1) }));
