@@ -2,14 +2,19 @@
 import { formatTable, slugify } from "../markdown.ts";
 import { type ContentMap, getRefName, listOperations, type OpenApiDocument } from "./document.ts";
 import type { JsonSchema } from "./json-schema.ts";
+import { REQUEST_SCHEMAS } from "./requests.ts";
 import { createTermLinker } from "./terms.ts";
 
 type ListedOperation = ReturnType<typeof listOperations>[number];
 
+const OPENAPI_FILE = "../../schema/openapi.json";
+
 const INTRODUCTION = `# HTTP routes
 
-This page lists every route and field of the [HTTP API](http-api.md). Read that page first: it shows how to turn the API
-on, how to authenticate, and how to [write a key](http-api.md#keys).
+This page lists every route of the [HTTP API](http-api.md), the fields of its requests, and those of a [decision](#decision).
+The [OpenAPI document](${OPENAPI_FILE}) describes all other fields of the responses.
+
+Read [HTTP API](http-api.md) first: it shows how to turn the API on, how to authenticate, and how to [write a key](http-api.md#keys).
 
 In the samples, you can ignore the [deprecated fields](../upgrading/deprecated.md#deprecated-field-names), and the debugging fields
 \`claimed\`, \`claimedBy\`, \`sources\`, \`window\` and \`epoch\`.
@@ -25,6 +30,12 @@ The descriptions use the terms of [How it works](../concepts/how-it-works.md), a
 /** Links to a heading of the same page. */
 const formatLink = (label: string, heading: string): string => `[${label}](#${slugify(heading)})`;
 
+/** Whether the page has a section for this schema. It leaves the others to the OpenAPI document. */
+const hasSection = (name: string): boolean => name in REQUEST_SCHEMAS || ["Decision", "Quota"].includes(name);
+
+const formatSchemaLink = (name: string): string =>
+  hasSection(name) ? formatLink(name, name) : `[${name}](${OPENAPI_FILE})`;
+
 const formatNumber = (value: unknown): string => Number(value).toLocaleString("en-US");
 const formatRange = (min: unknown, max: unknown, unit = ""): string =>
   max === undefined ? "" : ` (${formatNumber(min)} to ${formatNumber(max)}${unit})`;
@@ -32,7 +43,7 @@ const formatRange = (min: unknown, max: unknown, unit = ""): string =>
 function formatType(schema: JsonSchema): string {
   const { $ref, type, items, additionalProperties: values } = schema;
   const options = schema.oneOf ?? schema.anyOf;
-  if ($ref !== undefined) return formatLink(getRefName($ref), getRefName($ref));
+  if ($ref !== undefined) return formatSchemaLink(getRefName($ref));
   if (options !== undefined) return options.map(formatType).join(" or ");
   if (schema.enum !== undefined) return schema.enum.map((value) => `\`${JSON.stringify(value)}\``).join(", ");
   if (items !== undefined)
@@ -128,7 +139,9 @@ function buildReference(document: OpenApiDocument): string {
     ...["## Error responses", ...errors],
     "## Schemas",
     "A field with `?` is optional. Times are Unix time in milliseconds, unless stated otherwise.",
-    ...Object.entries(schemas).flatMap(formatSchema),
+    ...Object.entries(schemas)
+      .filter(([name]) => hasSection(name))
+      .flatMap(formatSchema),
   ].join("\n\n");
 }
 
