@@ -16,6 +16,7 @@ import {
   RELEASE_0_6,
   RELEASE_0_7,
   RELEASE_0_8,
+  RELEASE_0_9,
   releasedSource,
 } from "../../loadtest/tools/released.ts";
 import { runWorkers } from "../cluster/workers.ts";
@@ -86,6 +87,7 @@ const SPECIAL = {
   },
   [RELEASE_0_7]: { call: [9, 6], siteWide: ["blocked", 1, true, true], client: ["ok", "denied by remote"] },
   [RELEASE_0_8]: { refund: [6, 9], textCost: 6, batch: 4 },
+  [RELEASE_0_9]: { severalValues: ["denied", 4], logins: [200, 401, 401, 429], error: "invalid-argument" },
 };
 
 /** The headers of each request, and the response under a limit of 4. */
@@ -163,10 +165,12 @@ describe.each(Object.entries(SPECIAL))("the program for %s", (release, special) 
 
 it
   .skipIf(!isFull || SOURCE_0_2 === undefined)
-  .each([RELEASE_0_2, RELEASE_0_4, RELEASE_0_5, RELEASE_0_6, RELEASE_0_7, RELEASE_0_8] as const)(
+  .each([RELEASE_0_2, RELEASE_0_4, RELEASE_0_5, RELEASE_0_6, RELEASE_0_7, RELEASE_0_8, RELEASE_0_9] as const)(
   "the program for %s runs with its own release",
   (release) => {
-    const code = readFileSync(join(ROOT, "test/package/programs", `${release}.ts`), "utf8");
+    const program = readFileSync(join(ROOT, "test/package/programs", `${release}.ts`), "utf8");
+    // `onecount/site` includes the dashboard's page, which only a built package has.
+    const code = program.replace('"onecount/site"', '"onecount/core"');
     const folder = createProject(`${release}-own-run`, importFromSource(releasedSource(release) ?? "", code));
     return expectBehavior(folder, SPECIAL[release]);
   },

@@ -7,6 +7,7 @@ import {
   RELEASE_0_6,
   RELEASE_0_7,
   RELEASE_0_8,
+  RELEASE_0_9,
   releasedSource,
 } from "../../../loadtest/tools/released.ts";
 import { deploy, MINUTE } from "../support/deployment.ts";
@@ -19,7 +20,7 @@ const rules = {
 
 it
   .skipIf(releasedSource(RELEASE_0_3) === undefined)
-  .each([RELEASE_0_3, RELEASE_0_4, RELEASE_0_5, RELEASE_0_6, RELEASE_0_7, RELEASE_0_8])(
+  .each([RELEASE_0_3, RELEASE_0_4, RELEASE_0_5, RELEASE_0_6, RELEASE_0_7, RELEASE_0_8, RELEASE_0_9])(
   "counters, credits, bans, overrides and usage of %s survive an upgrade and a rollback",
   async (release) => {
     const old = releasedSource(release);
