@@ -145,7 +145,7 @@ describe.skipIf(OLD.source === undefined)("with version 0.3.0", () => {
       "./active.json": (await cli("export")).stdout,
       "./inactive.json": (await cli("export", "--inactive")).stdout,
     };
-    const guide = readFileSync("docs/upgrading/from-0-3-0.md", "utf8");
+    const guide = readFileSync("docs/upgrading/from-0-7-0.md", "utf8");
     const lines: string[] = [];
     runInNewContext(/(?<=<<'EOF').*?(?=EOF)/s.exec(guide)?.[0] ?? "", {
       require: (name: string) => JSON.parse(files[name] as string),
