@@ -83,6 +83,18 @@ export const readTitle = ({ text }: Page): string => /^# (.+)$/m.exec(text)?.[1]
 
 /** Reads the site's structure from the tables of the documentation's index. The pages that it does not list are added. */
 export function readSections(pages: readonly Page[]): Section[] {
+  const start = {
+    title: "Get started",
+    entries: [
+      { title: "Overview", path: "index.md", summary: "What Onecount is, and when to use it" },
+      { title: "Quick start", path: "quick-start.md", summary: "Add a rate limit to your Worker" },
+      { title: "Add your limits", path: "add-limits.md", summary: "Limit by route and by user" },
+      { title: "Going live", path: "operations/going-live.md", summary: "Set the secrets, and deploy" },
+      { title: "All pages", path: toSitePath(INDEX), summary: "The index of the documentation" },
+    ],
+  };
+  const startPaths = new Set(start.entries.map(({ path }) => path));
+
   const index = pages.find(({ path }) => path === toSitePath(INDEX))?.text ?? "";
   const listed = index
     .split(/^## /m)
@@ -92,17 +104,8 @@ export function readSections(pages: readonly Page[]): Section[] {
       entries: Array.from(
         section.matchAll(/^\| \[(.+?)\]\(\.\/([^)#]+)\) \| (.+) \|$/gm),
         ([, title = "", path = "", summary = ""]) => ({ title, path, summary }),
-      ),
+      ).filter(({ path }) => !startPaths.has(path)),
     }));
-  const start = {
-    title: "Get started",
-    entries: [
-      { title: "Overview", path: "index.md", summary: "What Onecount is, and when to use it" },
-      { title: "Quick start", path: "quick-start.md", summary: "Add a rate limit to your Worker" },
-      { title: "Add your limits", path: "add-limits.md", summary: "Limit by route and by user" },
-      { title: "All pages", path: toSitePath(INDEX), summary: "The index of the documentation" },
-    ],
-  };
   const taken = new Set([start, ...listed].flatMap(({ entries }) => entries.map(({ path }) => path)));
   const others = pages
     .filter(({ path }) => !taken.has(path))

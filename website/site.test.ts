@@ -41,6 +41,15 @@ it("llms.txt lists every page, and its links and those of llms-full.txt work", (
   assert.deepEqual([...findDeadLinks(DIST, "llms.txt"), ...findDeadLinks(DIST, "llms-full.txt")], []);
 });
 
+it('"Going live" is listed once, under "Get started"', () => {
+  const sections = read("llms.txt").split(/^## /m);
+  const listing = sections.filter((section) => section.includes("(operations/going-live.md)"));
+  assert.deepEqual(
+    listing.map((section) => section.split("\n")[0]),
+    ["Get started"],
+  );
+});
+
 const chromium = findChromium(process.env);
 
 describe("in Chromium", { skip: chromium === undefined && `SKIPPED: ${NO_CHROMIUM}` }, () => {
@@ -77,6 +86,22 @@ describe("in Chromium", { skip: chromium === undefined && `SKIPPED: ${NO_CHROMIU
       await page.close();
       assert.deepEqual(problems, []);
     });
+
+  it("the search finds the allow and deny lists by their other names", async () => {
+    const page = await openTab(1280, true);
+    await page.goto(`http://localhost${BASE}`);
+    await page.waitForFunction('document.querySelector("#app").__vue_app__ !== undefined');
+    await page.getByRole("button", { name: "Search" }).click();
+
+    const result = page.locator('.results a[href$="reference/rules.html#allow-and-deny-lists"]');
+    for (const word of ["allowlist", "whitelist", "blocklist"]) {
+      await page.getByRole("searchbox").fill(word);
+      await result.waitFor();
+      await page.getByRole("searchbox").fill("");
+      await result.waitFor({ state: "detached" });
+    }
+    await page.close();
+  });
 
   it("no page is wider than a phone's screen", async () => {
     const page = await openTab(390, false);
