@@ -86,6 +86,8 @@ export interface Env<Secret extends string | SecretBinding = string> {
    * `header:NAME=SECRET`, and `client:HEADER`.
    */
   readonly TRUSTED_PROXIES?: Secret | readonly string[];
+  /** The IP addresses and networks that no rule and no ban applies to, as a list or separated by commas. */
+  readonly ONECOUNT_ALLOW?: string | readonly string[];
   /** The bearer token of the admin API. Without it the API responds with 404. */
   readonly ADMIN_TOKEN?: Secret;
   /** A read-only token for the admin API. */

@@ -25,6 +25,7 @@ import { PluginImports } from "./config-warnings/plugins.ts";
 import { findPreviewWarnings } from "./config-warnings/previews.ts";
 import { findProxyWarnings } from "./config-warnings/proxies.ts";
 import { checkRelatedWorkers } from "./config-warnings/related-workers.ts";
+import { checkAllowOptions, findAllowVariableWarnings } from "./config-warnings/site-allow-list.ts";
 import { findSubrequestWarnings } from "./config-warnings/subrequests.ts";
 import {
   findAssetsOnlyWarnings,
@@ -166,12 +167,16 @@ export function checkConfigFile(source: ConfigFile, options: CheckOptions = {}):
     return locate(ruleSet, origin.source, { ...finding, at: origin.at });
   };
   const plugins = new PluginImports(code);
-  const problems = removeRepeats(
-    parts.flatMap((ruleSet) => [
+  const listRules = (ruleSets: readonly ConfiguredRuleSet[]): readonly Rule[] =>
+    ruleSets.flatMap((ruleSet) => ruleSet.rules);
+  const allowOptions = checkAllowOptions(code.sourceRules?.limiters ?? [], listRules(parts));
+  const problems = removeRepeats([
+    ...parts.flatMap((ruleSet) => [
       ...ruleSet.problems.map((problem) => locateInList(ruleSet, problem)),
       ...ruleSet.variables.map((problem) => locate(ruleSet, source, problem)),
     ]),
-  );
+    ...allowOptions.problems,
+  ]);
   const missing = parts.flatMap((part) => part.bindings.map((problem) => ({ part, problem })));
   // A problem that several environments inherit is reported once.
   const distinct = new Map(
@@ -279,10 +284,14 @@ export function checkConfigFile(source: ConfigFile, options: CheckOptions = {}):
         ...findPreviewWarnings(checked, readScopes(source.config)),
         ...findProxyWarnings(checked),
         ...findCorsWarnings(checked),
+        ...checked.flatMap((scope) =>
+          findAllowVariableWarnings(scope, listRules(parts.filter((ruleSet) => ruleSet.scope === scope))),
+        ),
         ...removeRepeats(findSubrequestWarnings(checked)),
         ...findCustomDomainWarnings(code, checked),
         ...findCacheWarnings(checked, code),
       ].map((warning) => locate({ env: undefined }, source, warning)),
+      ...allowOptions.warnings,
       ...entries.flatMap(({ scope, warnings }) => warnings.map((warning) => locate(scope, source, warning))),
       ...(scopes === undefined ? [] : findCodeWarnings(code, source.format)),
     ],

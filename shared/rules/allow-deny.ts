@@ -8,6 +8,7 @@ import { parseWorkerKey } from "../request/caller.ts";
 import { type KeyPart, normalizePartValue, parseKeyPart } from "../request/key-parts.ts";
 import { parseKeyValues, unescapeKeyValue } from "../request/key-text.ts";
 import { AccessList } from "./conditions.ts";
+import { getIpRanges } from "./ip-ranges.ts";
 import type { Rule } from "./rule.ts";
 
 /**
@@ -18,15 +19,18 @@ export type AccessCheck = (attributes: RequestAttributes, client: ClientAddress)
 
 const accessCheckCache = new WeakMap<Rule, AccessCheck>();
 
-/** Compiles a rule's `allow` and `deny` lists. Returns `undefined` if both are empty. */
+/** Compiles a rule's `allow` and `deny` lists, and the site-wide allow list. Returns `undefined` if all are empty. */
 export function compileAccessCheck(rule: Rule): AccessCheck | undefined {
-  if (rule.allow.length + rule.deny.length === 0) return undefined;
+  if (rule.allow.length + rule.deny.length === 0 && rule.siteAllow === undefined) return undefined;
   const cached = accessCheckCache.get(rule);
   if (cached !== undefined) return cached;
   const allow = rule.allow.length > 0 ? new AccessList(rule.allow, true) : undefined;
   const deny = new AccessList(rule.deny, false);
-  const checkAccess: AccessCheck = (attributes, client) =>
-    allow?.has(attributes, client) === true ? true : deny.has(attributes, client) ? false : undefined;
+  const siteAllow = rule.siteAllow && getIpRanges(rule.siteAllow);
+  const checkAccess: AccessCheck = (attributes, client) => {
+    if (siteAllow?.has(client) || allow?.has(attributes, client)) return true;
+    return deny.has(attributes, client) ? false : undefined;
+  };
   accessCheckCache.set(rule, checkAccess);
   return checkAccess;
 }

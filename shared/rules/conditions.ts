@@ -5,7 +5,7 @@ import type { RequestAttributes } from "../request/attributes.ts";
 import { parseHeaderValues } from "../request/header-value.ts";
 import { createHeaderPart, getPartValues, normalizePartValue, parseKeyPart } from "../request/key-parts.ts";
 import { stripTrailingDot } from "../request/url.ts";
-import { type IpRange, IpRanges, parseIpRange } from "./ip-ranges.ts";
+import { getIpRanges, type IpRanges } from "./ip-ranges.ts";
 import type { Conditions, Rule } from "./rule.ts";
 import { parseHeaderEntry } from "./rule-schema.ts";
 import { compileValuePattern, isPattern } from "./value-pattern.ts";
@@ -148,19 +148,16 @@ export class AccessList {
 
   /** @param requireAll true if every value of a header must be listed, not just one */
   constructor(entries: readonly string[], requireAll: boolean) {
-    const ranges: IpRange[] = [];
     const headers = new Map<string, string[]>();
     for (const item of entries) {
-      const range = parseIpRange(item);
       const header = parseHeaderEntry(item);
-      if (range !== undefined) ranges.push(range);
-      else if (header !== undefined) {
+      if (header !== undefined) {
         const values = headers.get(header.name) ?? [];
         headers.set(header.name, values);
         values.push(header.value);
       }
     }
-    this.#ranges = new IpRanges(ranges);
+    this.#ranges = getIpRanges(entries);
     this.#headers = Array.from(headers, ([name, values]) => compileHeaderCondition(name, values, requireAll));
   }
 

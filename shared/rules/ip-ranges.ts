@@ -94,15 +94,43 @@ export class IpRanges {
     if (ipv4 !== undefined && this.has(ipv4)) return true;
     if (!client.writeInto(this.#address)) return false;
     this.#needle[0] = client.bytes === 4 ? IPV4 : IPV6;
+    const offset = this.#findLastStart(this.#needle);
+    return offset >= 0 && compare(this.#needle, 0, this.#last, offset) <= 0;
+  }
+
+  /** Returns whether one of the ranges contains an IP address or a network, or whether they cover a part of it. */
+  findOverlap(entry: string): "whole" | "part" | undefined {
+    const range = parseIpRange(entry);
+    const offset = range === undefined ? -1 : this.#findLastStart(range.last);
+    if (range === undefined || offset < 0 || compare(range.first, 0, this.#last, offset) > 0)
+      return undefined;
+
+    const isContained =
+      compare(range.first, 0, this.#first, offset) >= 0 && compare(range.last, 0, this.#last, offset) <= 0;
+    return isContained ? "whole" : "part";
+  }
+
+  /** Returns the offset of the last range that starts at or before an address. It is negative if there is none. */
+  #findLastStart(address: ArrayLike<number>): number {
     let low = 0;
     let high = this.#first.length / WORDS;
     while (low < high) {
       const middle = (low + high) >>> 1;
-      if (compare(this.#first, middle * WORDS, this.#needle, 0) <= 0) low = middle + 1;
+      if (compare(this.#first, middle * WORDS, address, 0) <= 0) low = middle + 1;
       else high = middle;
     }
-    return low > 0 && compare(this.#needle, 0, this.#last, (low - 1) * WORDS) <= 0;
+    return (low - 1) * WORDS;
   }
+}
+
+const rangesByList = new WeakMap<readonly string[], IpRanges>();
+
+/** Returns the IP ranges in a list. Each list is compiled once. */
+export function getIpRanges(entries: readonly string[]): IpRanges {
+  const ranges =
+    rangesByList.get(entries) ?? new IpRanges(entries.flatMap((entry) => parseIpRange(entry) ?? []));
+  rangesByList.set(entries, ranges);
+  return ranges;
 }
 
 /** Sorts the ranges and joins those that overlap. */

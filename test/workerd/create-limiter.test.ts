@@ -69,6 +69,7 @@ describe("at startup", () => {
     [{ login: rule }, /expected one of rules, .*got "login"/],
     [{ headers: "draft-99" }, /headers: expected one of/],
     [{ corsOrigins: "example.com" }, /example\.com/],
+    [{ allow: ["192.0.2.0/24", "office"] }, /allow: expected .* IP addresses .*, got "office"/],
     [{ plugins: [{}] }, /plugins\[0\]/],
     [{ reconnectAfterCalls: 0 }, /reconnectAfterCalls/],
     [null, /expected an object/],

@@ -32,4 +32,6 @@ export interface Settings {
   readonly defaultHeaders?: HeaderStyle;
   /** The origins that may read a rejection (CORS). They take precedence over the variable CORS_ORIGINS. */
   readonly corsOrigins?: string | readonly string[] | undefined;
+  /** The site-wide allow list. The variable ONECOUNT_ALLOW adds to it. */
+  readonly allow?: string | readonly string[] | undefined;
 }

@@ -10,9 +10,10 @@ import {
 import { quote } from "../../shared/quote.ts";
 import { ClientAddress, IP_PREFIX } from "../../shared/request/address.ts";
 import { isWorkersIp, parseWorkerKey } from "../../shared/request/caller.ts";
-import { checkCallAccess } from "../../shared/rules/allow-deny.ts";
+import { getIpRanges } from "../../shared/rules/ip-ranges.ts";
 import { parseNetwork } from "../../shared/rules/network.ts";
 import type { FoundBan } from "../../shared/rules/network-table.ts";
+import type { Rule } from "../../shared/rules/rule.ts";
 import {
   DEFAULT_HASHING,
   formatHashedKey,
@@ -34,6 +35,7 @@ import type { ClientCall, ClientCommand, ClientOutcome } from "./command-results
 import { ANNOUNCEMENT_WAIT_MS, describeAccount, describeBans, toAction } from "./command-results.ts";
 import type { NetworkOption } from "./command-types.ts";
 import { Counter } from "./counter.ts";
+import { describeAllowedClient, describePartialOverlap, SITE_ALLOW_LIST } from "./ineffective-commands.ts";
 import {
   assertNotWide,
   commandNetworks,
@@ -166,14 +168,34 @@ export function findSiteBypass(scope: Pick<Scope, "rules">, key: string): string
   const client = parseAddress(key.split("/")[0] as string);
   if (client && !client.alias && isWorkersIp(client) && !key.includes("/"))
     return "the Workers of all other zones share this address. Ban one as worker:ZONE, or all by adding /128";
-  const allowing = scope.rules.all.filter(
-    (rule) => client && checkCallAccess({ rule, key: "", requester: { client } }),
-  );
+  const { all } = scope.rules;
+  if (isOnSiteAllowList(all, key))
+    return `the address is on ${SITE_ALLOW_LIST}, so the ban does not apply to it`;
+
+  const allowing = all.filter(({ allow }) => findOverlap(allow, key) !== undefined);
   const names = [...new Set(allowing.map(({ name, baseRuleName }) => baseRuleName ?? name))];
-  return names.length > 0
-    ? `the address is on the allow list of ${names.join(" and ")}, so a request passes if its first middleware applies that list`
-    : undefined;
+  const subject = allowing.some(({ allow }) => findOverlap(allow, key) === "part")
+    ? "the ban overlaps"
+    : "the address is on";
+  const warnings = [
+    all.some(({ siteAllow }) => findOverlap(siteAllow, key)) && describePartialOverlap(SITE_ALLOW_LIST),
+    names.length > 0 &&
+      `${subject} the allow list of ${names.join(" and ")}, so a request passes if its first middleware applies that list`,
+  ];
+  return warnings.filter(Boolean).join(". Also, ") || undefined;
 }
+
+/** Returns how much of a site-wide ban an allow list covers. The ban of an IPv6 address applies to its /64. */
+function findOverlap(list: readonly string[] | undefined, key: string): "whole" | "part" | undefined {
+  if (list === undefined) return undefined;
+  const ranges = getIpRanges(list);
+  const client = parseAddress(key);
+  if (client !== undefined && ranges.has(client)) return "whole";
+  return ranges.findOverlap(parseNetwork(key)?.text ?? client?.format(DEFAULT_HASHING.ipv6Prefix) ?? "");
+}
+
+const isOnSiteAllowList = (rules: readonly Rule[], key: string): boolean =>
+  rules.some(({ siteAllow }) => findOverlap(siteAllow, key) === "whole");
 
 /** Only an isolate that has rejected a client knows whether its hash is that of an address. The dashboard confirms that. */
 function findHashDoubt({ rules }: Scope, key: string): string | undefined {
@@ -264,16 +286,17 @@ export async function commandSite(
     order.kind === "block"
       ? (findSiteBypass(scope, key) ?? (order.confirm ? undefined : findHashDoubt(scope, call.key)))
       : undefined;
+  const isAllowed = isOnSiteAllowList(scope.rules.all, key);
   const outcome = describeAccount(
     rule,
     { ...account, key: label ?? account.key, ...(isLift && { found }) },
     hash,
-    !siteBans.isEnforced || undefined,
+    !siteBans.isEnforced || isAllowed || undefined,
     wider,
   );
   const warning =
     describeMissed(reply) ??
     (bypass && warnIneffective(rule, bypass)) ??
-    describeBans("client", wider, action);
+    (isAllowed ? describeAllowedClient(SITE_ALLOW_LIST) : describeBans("client", wider, action));
   return { ...outcome, warning, counters: [outcome], found: isLift ? found : undefined };
 }

@@ -4,6 +4,7 @@ import { quote } from "../../../shared/quote.ts";
 import { parseTrustedProxies } from "../../../shared/request/proxies.ts";
 import { parseRuleIds } from "../../../shared/rules/rule-ids.ts";
 import type { RuleProblem } from "../../../shared/rules/rule-problem.ts";
+import { parseSiteAllowList } from "../../../shared/rules/site-allow-list.ts";
 import { findVariableProblems as problemsOf, type VariableProblem } from "../../../shared/rules/variables.ts";
 import { epochMs } from "../../../shared/time.ts";
 import { findDuplicateKey } from "../../config/json.ts";
@@ -24,6 +25,7 @@ export function findScopeVariableProblems(scope: Scope, code: CodeAnalysis): rea
     ...findWebhookProblems(vars.WARN_URL),
     ...findQueueProblems(vars.WARN_QUEUE),
     ...parseTrustedProxies(vars.TRUSTED_PROXIES).problems,
+    ...parseSiteAllowList(vars.ONECOUNT_ALLOW).problems,
     ...parseRuleIds(vars.RULE_IDS, epochMs(Date.now())).problems,
     ...findIdsSizeProblems(vars.RULE_IDS),
   ].map(({ name, found, allowed }) =>

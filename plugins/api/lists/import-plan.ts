@@ -14,7 +14,11 @@ import { assertAdjustable } from "../../../worker/operations/adjustments.ts";
 import { assertOverrideFits } from "../../../worker/operations/client-commands.ts";
 import { toOverrideLimit } from "../../../worker/operations/command-results.ts";
 import { Counter, lookUp } from "../../../worker/operations/counter.ts";
-import { findBypass, findPartialBan } from "../../../worker/operations/ineffective-commands.ts";
+import {
+  findBypass,
+  findPartialBan,
+  findPartialOverlap,
+} from "../../../worker/operations/ineffective-commands.ts";
 import {
   listNetworkTargets,
   type NetworkTarget,
@@ -109,7 +113,9 @@ export function planEntry(
   const isClient = networks.every(({ rule }) => liftsRange && isWithinClient(range, rule));
   const findNote = (target: Counter | NetworkTarget): string | undefined =>
     kind === "block"
-      ? (findBypass(target, kind, true) ?? ("key" in target ? findPartialBan(target) : undefined))
+      ? (findBypass(target, kind, true) ??
+        ("key" in target ? findPartialBan(target) : undefined) ??
+        findPartialOverlap(target))
       : undefined;
   return [
     ...networks.map((target) => ({

@@ -2,13 +2,12 @@
 
 import type * as v from "valibot";
 import { quote } from "../../../shared/quote.ts";
-import { checkCallAccess } from "../../../shared/rules/allow-deny.ts";
 import { BadRequest } from "../../../worker/engine/errors.ts";
 import { type NamedKey, parseKeyHash } from "../../../worker/engine/owners/named-key.ts";
 import type { RuleHandle } from "../../../worker/engine/rule-handle.ts";
 import { createKeyError } from "../../../worker/operations/candidates.ts";
 import { Counter, lookUp } from "../../../worker/operations/counter.ts";
-import { ON_ALLOW_LIST } from "../../../worker/operations/ineffective-commands.ts";
+import { describeAllowedClient, findAllowList } from "../../../worker/operations/ineffective-commands.ts";
 import type { Importer } from "./import-jobs.ts";
 import type { blockEntrySchema } from "./list-schemas.ts";
 
@@ -38,8 +37,8 @@ export function findTargets(
         const found = lookUp(counter, candidate)?.named;
         if (found === undefined) throw createKeyError(counter, key);
         if (!hash) assertVisible(key);
-        if (!hash && !ignoresAllowList && checkCallAccess({ rule: counter.rule, key: candidate }))
-          throw new BadRequest(`key: ${ON_ALLOW_LIST}`);
+        const allowList = !hash && !ignoresAllowList && findAllowList({ rule: counter.rule, key: candidate });
+        if (allowList) throw new BadRequest(`key: ${describeAllowedClient(allowList)}`);
         return [counter, found] as const;
       });
     });

@@ -12,6 +12,7 @@ import type { WindowNames } from "../../../platform/object-methods.ts";
 import { CALENDAR_UNITS } from "../../../shared/calendar.ts";
 import { formatProblem, parseRuleTable, type Rule } from "../../../shared/rules/rule.ts";
 import { getDefinition } from "../../../shared/rules/rule-table.ts";
+import { addSiteAllowList } from "../../../shared/rules/site-allow-list.ts";
 import { formatDuration, parseDuration } from "../../../shared/time.ts";
 import type { WorkingConfig } from "../config.ts";
 import { BadRequest } from "../errors.ts";
@@ -71,9 +72,9 @@ export class Windows {
     if (definition?.window === undefined || baseIndex < 0 || !isWindow(window)) return undefined;
     const parsed = parseRuleTable({ [name]: { ...definition, window } }, readIds(bindings).ids);
     if (!parsed.ok) throw new BadRequest(parsed.problems.map(formatProblem).join("\n"));
-    const { enforceOff } = limiter.rules[baseIndex] as Rule;
+    const { enforceOff, siteAllow = [] } = limiter.rules[baseIndex] as Rule;
     const rules = parsed.rules.map((rule) => ({ ...rule, baseRuleName, ...(enforceOff && { enforceOff }) }));
-    return new WindowLimiter(this.#config, baseIndex, rules, hasHub);
+    return new WindowLimiter(this.#config, baseIndex, addSiteAllowList(rules, siteAllow), hasHub);
   }
 
   /** Like `find`, for a call. It keeps the limiter for later calls, and has the hub store the name. */
