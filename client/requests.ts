@@ -125,3 +125,9 @@ export interface EntryOptions {
   /** With `"hash"`, the key is the `hash` of a list entry. */
   readonly by?: "hash" | undefined;
 }
+
+/** The options of a call that sets a ban or an override. */
+export interface NewEntryOptions extends EntryOptions {
+  /** Why the entry is set, in 1 to 200 characters. It appears only in the lists. */
+  readonly reason?: string | undefined;
+}

@@ -2,13 +2,24 @@
  * The rows in which a hub stores the banned networks: `network-bans`, `network-bans:1` and so on. Version 0.4.0 reads
  * and writes only the first one, so the bans in force come first.
  */
-import type { NetworkBan, NetworkList } from "../shared/protocol/network-bans.ts";
+import {
+  NETWORK_BANS_MAX,
+  NETWORK_BANS_RESERVE,
+  type NetworkBan,
+  type NetworkList,
+} from "../shared/protocol/network-bans.ts";
 import type { Kv } from "./kv.ts";
 
 const PREFIX = "network-bans";
 
-/** The maximum of version 0.4.0. Such a row has about 250 KB. */
+/** The maximum of version 0.4.0. Such a row has about 250 KB, and 1 MB with the longest reasons and names. */
 const BANS_PER_ROW = 1_000;
+
+/**
+ * The first row also holds the list for isolates, which takes 30 bytes per ban. More bans than this are in force only after
+ * hubs could not reach each other. The first row then holds fewer bans, so that it stays below 2 MB.
+ */
+const USUAL_BANS_MAX = 2 * NETWORK_BANS_MAX + NETWORK_BANS_RESERVE;
 
 export interface StoredBan extends NetworkBan {
   /** The command that made the last change, and its result, for a retry of that command. */
@@ -62,9 +73,10 @@ export class NetworkRows {
     const before = [...this.#rows.values()].flatMap(({ bans }) => bans);
     const all = [...keepPlaces(active, before), ...keepPlaces(ended, before.slice(active.length))];
     const rows = new Map<string, Row>();
-    for (let start = 0; start < all.length; start += BANS_PER_ROW) {
+    const firstRowSize = active.length > USUAL_BANS_MAX ? BANS_PER_ROW / 2 : BANS_PER_ROW;
+    for (let start = 0, end = firstRowSize; start < all.length; start = end, end += BANS_PER_ROW) {
       const name = start === 0 ? PREFIX : `${PREFIX}:${rows.size.toString(36)}`;
-      const bans = all.slice(start, start + BANS_PER_ROW);
+      const bans = all.slice(start, end);
       const row: Row = { id: list.id && `${list.id}-row`, bans, ...(start === 0 && { list }) };
       const stored = this.#rows.get(name);
       const isSame = stored?.bans.length === bans.length && bans.every((ban, at) => ban === stored.bans[at]);

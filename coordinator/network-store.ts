@@ -18,6 +18,7 @@ import {
   type NetworkResult,
   type NetworkSelector,
 } from "../shared/protocol/network-bans.ts";
+import { adoptReason, omitReason } from "../shared/protocol/reasons.ts";
 import { applyBans } from "../shared/rules/network-table.ts";
 import { isHashedSiteVersion, SITE_VERSION } from "../shared/rules/site-bans.ts";
 import type { EpochMs } from "../shared/time.ts";
@@ -44,6 +45,14 @@ const getName = ({ ruleVersion, network }: NetworkSelector): string => `${ruleVe
 /** Positive if the first change of a ban replaces the second. */
 const compareChanges = (ban: NetworkBan, known: NetworkBan | undefined): number =>
   known ? ban.revision - known.revision || ban.until - known.until : 1;
+
+/** Returns a ban that the command does not replace. Its revision grows by less than a command or an eviction adds. */
+function updateReason(kept: StoredBan, command: NetworkCommand): StoredBan {
+  if (command.kind !== "ban") return kept;
+
+  const stamp = command.erasesReason ? omitReason(kept).stamp : adoptReason(kept, command);
+  return stamp === kept.stamp ? kept : { ...kept, stamp, revision: kept.revision + 0.125 };
+}
 
 interface Execution {
   readonly results: readonly NetworkResult[];
@@ -103,7 +112,7 @@ export class NetworkStore {
     const spared = new Set<NetworkBan | undefined>();
     for (const command of commands) {
       const known = this.find(command);
-      if (command.kind !== "ban" || !(known ?? command).network) continue;
+      if (command.kind !== "ban" || command.erasesReason || !(known ?? command).network) continue;
       spared.add(known);
       const [added, end = 0] = isFromCode(command)
         ? [byCode, known?.until]
@@ -134,7 +143,7 @@ export class NetworkStore {
     // A ban that stays is sent again too, so that repeating a command repairs the other hubs' lists.
     const ban: StoredBan =
       known && keepsLonger && until <= known.until
-        ? known
+        ? updateReason(known, command)
         : { ruleVersion, rule, key, network, until, stamp, revision, ...base, command: [id, found] };
     const operatorUntil = Math.max(known ? getOperatorEnd(known) : 0, isFromCode(command) ? 0 : until);
     const isShared = isFromCode(ban) && operatorUntil > getOperatorEnd(ban);

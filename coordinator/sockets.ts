@@ -1,6 +1,7 @@
 /** Sends messages over a hub's WebSockets, any of which may have closed. */
 import type { HubFrame } from "../shared/hub/feed.ts";
 import { encodeFeed, restoreAnnouncement } from "../shared/protocol/announcements.ts";
+import { omitReasons } from "../shared/protocol/reasons.ts";
 import { epochMs } from "../shared/time.ts";
 
 export function send(socket: WebSocket, message: string | Uint8Array): void {
@@ -17,7 +18,7 @@ export function sendFrames(sockets: readonly WebSocket[], frames: readonly HubFr
   for (const { announcements, ...frame } of frames) {
     const bytes = encodeFeed({
       ...frame,
-      news: announcements.map((announcement) => restoreAnnouncement(announcement, now)),
+      news: announcements.map((announcement) => omitReasons(restoreAnnouncement(announcement, now))),
     });
     for (const socket of sockets) send(socket, bytes);
   }

@@ -46,6 +46,7 @@ const entrySchema = v.looseObject({
   by: text,
   who: text,
   at: v.nullable(timeSchema),
+  reason: v.optional(v.string()),
 });
 type Entry = v.InferOutput<typeof entrySchema>;
 
@@ -101,6 +102,7 @@ export async function listEntries(list: ListName, values: ListValues): Promise<v
           SINCE: ({ at }) => (at === null ? undefined : formatTime(at)),
           // The commands that remove an entry need the whole key or the hash.
           HASH: ({ key, label, hash }) => (key === null || key !== label ? hash : undefined),
+          REASON: ({ reason }) => reason,
         }).concat(notes),
   );
 }

@@ -1,11 +1,12 @@
 /** The changes that commands make to an account: resets, bans and overrides. `adjustments.ts` has the others. */
 
 import type { ActionByKind } from "../protocol/commands.ts";
+import { adoptReason } from "../protocol/reasons.ts";
 import { type EpochMs, NEVER } from "../time.ts";
 import type { Account } from "./account.ts";
 import { clearUsage } from "./adjustments.ts";
 import { forgetAnchor } from "./anchor.ts";
-import { clearAutoBan } from "./auto-ban.ts";
+import { clearAutoBan, isAutoBanned } from "./auto-ban.ts";
 import { getQuota, recordFormerLimit } from "./quota.ts";
 
 /** Removes what a reset alone would keep: the anchor, the override, top-ups, credits and idempotency keys. */
@@ -29,14 +30,22 @@ export function resetAccount(account: Account, now: EpochMs): void {
 /** Lifts a manual or automatic ban, and resets the escalation. */
 export function liftBan(account: Account): void {
   account.bannedUntil = NEVER;
+  account.banStamp = undefined;
   account.autoBan = undefined;
 }
 
-/** Returns false if a longer ban stays in force. */
+/** Returns false if a longer ban stays in force unchanged. */
 export function applyBan(account: Account, { until, keepsLonger, stamp }: ActionByKind<"block">): boolean {
   // An automatic ban from shadow mode ends when the rule is enforced, so it must not stand in for this ban.
   if (account.autoBan?.shadow === true) clearAutoBan(account);
-  if (keepsLonger === true && account.bannedUntil >= until) return false;
+
+  if (keepsLonger === true && account.bannedUntil >= until) {
+    if (isAutoBanned(account)) return false;
+    const kept = { until: account.bannedUntil, stamp: account.banStamp };
+    account.banStamp = adoptReason(kept, { until, stamp });
+    return account.banStamp !== kept.stamp;
+  }
+
   account.bannedUntil = until;
   account.banStamp = stamp;
   return true;

@@ -36,6 +36,8 @@ export interface BlockEntry<Name extends string = string> {
   readonly who: string | null;
   /** When the entry was set, as Unix time in milliseconds. */
   readonly at: number | null;
+  /** Why the entry was set. Only set if the caller gave a reason. */
+  readonly reason?: string;
 }
 
 /** A limit that was set for one client. */
@@ -57,7 +59,7 @@ export interface OverridePage<Name extends string = string> {
 }
 
 /** A client's credits. `by`, `who` and `at` describe the first purchase. An import recognizes the balance by `at`. */
-export interface CreditEntry extends Omit<BlockEntry, "until"> {
+export interface CreditEntry extends Omit<BlockEntry, "until" | "reason"> {
   /** The credits by expiry time, soonest first. */
   readonly lots: readonly { readonly amount: number; readonly until: number | "forever" }[];
   /** The credits that the client owes. If this is above 0, `lots` is empty. */
@@ -90,6 +92,8 @@ export interface Stamp {
   readonly label?: string;
   readonly by: string;
   readonly who?: string | undefined;
+  /** See `reasons.ts`. Releases up to 0.9.0 may drop it. */
+  readonly reason?: string | undefined;
   readonly at: number;
   readonly hashId: string;
   /** The rule's field `owners`. */

@@ -6,7 +6,14 @@ import * as v from "valibot";
 import { count, time } from "./fields.ts";
 
 export const stampSchema = v.optional(
-  v.object({ by: v.string(), who: v.optional(v.string()), at: count, hashId: v.string(), owners: count }),
+  v.object({
+    by: v.string(),
+    who: v.optional(v.string()),
+    reason: v.optional(v.string()),
+    at: count,
+    hashId: v.string(),
+    owners: count,
+  }),
 );
 
 /** Unlike the rest of an announcement, it has a timestamp instead of a duration, so that all hubs list the same end. */

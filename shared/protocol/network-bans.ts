@@ -49,6 +49,8 @@ export type NetworkAction =
       /** Keeps a ban that lasts longer. */
       readonly keepsLonger?: boolean | undefined;
       readonly stamp?: Stamp | undefined;
+      /** Removes the reason of a ban that `keepsLonger` keeps. */
+      readonly erasesReason?: boolean | undefined;
     };
 
 export type NetworkCommand = NetworkSelector &

@@ -20,9 +20,18 @@ export type ClientCommand =
       readonly kind: "block";
       readonly seconds: Seconds;
       readonly replace?: boolean | undefined;
+      readonly reason?: string | undefined;
     })
-  | { readonly kind: "override"; readonly limit: number; readonly seconds: Seconds }
+  | {
+      readonly kind: "override";
+      readonly limit: number;
+      readonly seconds: Seconds;
+      readonly reason?: string | undefined;
+    }
   | { readonly kind: "override"; readonly limit: null };
+
+export const getReason = (order: ClientCommand): string | undefined =>
+  "seconds" in order ? order.reason : undefined;
 
 export type ClientCall = Omit<Call, "cost" | "plan" | "limit">;
 

@@ -6,6 +6,7 @@ import {
   NETWORK_HASH_SUFFIX,
   type NetworkCommand,
   type NetworkResult,
+  type NetworkSelector,
 } from "../../shared/protocol/network-bans.ts";
 import { quote } from "../../shared/quote.ts";
 import { ClientAddress, IP_PREFIX } from "../../shared/request/address.ts";
@@ -32,7 +33,13 @@ import { describeDuration, describeKeys, runAudited } from "./audit.ts";
 import { type Scope, sendToOwner } from "./call.ts";
 import { pickInUse, rankUse, warnIneffective } from "./candidates.ts";
 import type { ClientCall, ClientCommand, ClientOutcome } from "./command-results.ts";
-import { ANNOUNCEMENT_WAIT_MS, describeAccount, describeBans, toAction } from "./command-results.ts";
+import {
+  ANNOUNCEMENT_WAIT_MS,
+  describeAccount,
+  describeBans,
+  getReason,
+  toAction,
+} from "./command-results.ts";
 import type { NetworkOption } from "./command-types.ts";
 import { Counter } from "./counter.ts";
 import { describeAllowedClient, describePartialOverlap, SITE_ALLOW_LIST } from "./ineffective-commands.ts";
@@ -215,6 +222,33 @@ function listEntries(limiter: Limiter, client: ClientAddress, own: SiteTarget): 
   return [own, ...others.filter(({ hash }) => hash !== own.hash)];
 }
 
+/** Returns the hubs' bans of exactly the client that an IP address names: on the whole site, and as a network under a rule. */
+export async function listOwnBans(scope: Scope, key: string): Promise<readonly NetworkSelector[]> {
+  const client = parseClient(key);
+  if (client === undefined) return [];
+
+  const { handles } = scope.rules;
+  const limiters = new Set(handles.map(({ limiter }) => limiter));
+  await Promise.all([...limiters].map((limiter) => limiter.catchUp(scope.background)));
+
+  // A zone shares its address with other zones.
+  const isOwn = ({ network }: FoundBan): boolean =>
+    client.alias ? !parseNetwork(network) : isOneClient(network);
+  const siteWide = getHandle(scope)
+    .limiter.siteBans.findByAddress(client, Date.now())
+    .filter(isOwn)
+    .map(({ network }) => parseSiteKey(network) as SiteEntry);
+  const underRules = handles.flatMap(({ limiter, rule }) =>
+    limiter.networks
+      .findByVersion(rule.version, client, Date.now())
+      .filter(isOwn)
+      .map(({ network }) => ({ ruleVersion: rule.version, network })),
+  );
+
+  // The network selects the ban, so its hash is not needed.
+  return [...siteWide, ...underRules].map((entry) => ({ ...entry, key: "" }));
+}
+
 export async function commandSite(
   scope: Scope,
   call: ClientCall,
@@ -237,7 +271,7 @@ export async function commandSite(
   const targets = client && kind !== "block" ? listEntries(limiter, client, own) : [own];
   const action = toAction(scope, order);
   const stamp = "until" in action && {
-    stamp: { ...handle.createStamp(caller.by, who), ...(label && { label }) },
+    stamp: { ...handle.createStamp(caller.by, who, getReason(order)), ...(label && { label }) },
   };
   const sent = commandNetworks(
     scope,

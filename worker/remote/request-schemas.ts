@@ -5,6 +5,7 @@
 
 import * as v from "valibot";
 import { BULK_CHANGE_MAX } from "../../shared/protocol/bulk-change.ts";
+import { REASON_MAX } from "../../shared/protocol/reasons.ts";
 import { BLOCK_FOR_MAX, BLOCK_FOR_MIN, durationSchema } from "../../shared/rules/rule-schema.ts";
 import { KEY_HASH_PATTERN } from "../engine/owners/named-key.ts";
 import {
@@ -85,14 +86,17 @@ export const keySchema = v.strictObject({ key: clientFields.key });
 export const forgetRequestSchema = v.strictObject({ key: clientFields.key, who: clientFields.who });
 
 const secondsUpTo = (max: number) => v.union([integerUpTo(max), v.literal("forever")]);
+const reason = v.exactOptional(stringUpTo(REASON_MAX));
 
 export const blockSchema = v.strictObject({
   seconds: secondsUpTo(BLOCK_SECONDS_MAX),
   confirm: v.exactOptional(v.boolean()),
+  reason,
 });
 export const overrideSchema = v.strictObject({
   limit: integerUpTo(COUNT_MAX, 0),
   seconds: secondsUpTo(OVERRIDE_SECONDS_MAX),
+  reason,
 });
 
 export const bulkChangeSchema = v.strictObject({
@@ -106,6 +110,7 @@ export const bulkChangeSchema = v.strictObject({
   ),
   common: v.record(v.string(), v.string()),
   seconds: v.exactOptional(secondsUpTo(BLOCK_SECONDS_MAX)),
+  reason,
 });
 
 export const ruleChangeSchema = v.strictObject({

@@ -10,6 +10,8 @@ export interface Row {
   readonly number: number;
   /** A field whose column exists is present, even if it is empty. */
   readonly fields: Readonly<Partial<Record<Field, string>>>;
+  /** The cell in the column `reason`. It is free text, so it never keeps the row from being imported. */
+  readonly reason?: string | undefined;
   /** Why the row cannot be imported, if that is already known. */
   readonly problem?: string | undefined;
 }
@@ -134,17 +136,20 @@ export function readRows(
       : undefined;
   };
 
+  const reasonColumn = names.findIndex((name) => normalizeName(name) === "reason");
   const rows = records.map(({ number, cells }): Row => {
     const fields = Object.fromEntries([...columns].map(([field, column]) => [field, cells[column] ?? ""]));
     const key = removeComment(fields.key as string, names.length === 0);
     // The Worker would also ban the text with the port, as a key that code may pass.
     const address = expectsAddresses ? unwrapAddress(key, 128) : undefined;
-    return { number, fields: { ...fields, key: address ?? key }, problem: findProblem(key, cells) };
+    const reason = cells[reasonColumn] || undefined;
+    return { number, fields: { ...fields, key: address ?? key }, reason, problem: findProblem(key, cells) };
   });
-  const noun = ignored.length === 1 ? "column" : "columns";
+  const unread = ignored.filter((column) => column !== reasonColumn);
+  const noun = unread.length === 1 ? "column" : "columns";
   return {
     rows,
-    notes: ignored.length === 0 ? [] : [`Ignored the ${noun} ${ignored.map(describe).join(", ")}.`],
+    notes: unread.length === 0 ? [] : [`Ignored the ${noun} ${unread.map(describe).join(", ")}.`],
   };
 }
 

@@ -80,7 +80,8 @@ export function planEntry(
   if (until <= Date.now() + CLOCK_SKEW_MAX) return [];
   const createAction = (handle: RuleHandle): CommandAction => {
     if (undo) return list === "blocks" ? { kind: "unban" } : { kind: "override", limit: null };
-    const created = handle.createStamp(entry.by ?? importer.by, entry.who ?? (entry.by ? undefined : who));
+    const author = entry.who ?? (entry.by ? undefined : who);
+    const created = handle.createStamp(entry.by ?? importer.by, author, entry.reason ?? undefined);
     const stamp = { ...created, at: entry.at ?? created.at };
     const action: CommandAction =
       entry.limit === undefined

@@ -113,6 +113,7 @@ export interface GroupAction {
   readonly rule: string;
   readonly common: CommonAttributes;
   readonly seconds?: ActionDuration;
+  readonly reason?: string;
 }
 
 /** Changes clients in batches. Stops at the first error, because it would affect all further batches. */

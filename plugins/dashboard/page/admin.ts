@@ -72,6 +72,7 @@ export interface OperatorAction {
   /** `null` removes an override. */
   readonly limit?: number | null;
   readonly who?: string;
+  readonly reason?: string;
   /** Confirms the ban of a very wide network, or that a hash is that of an IP address. */
   readonly confirm?: boolean;
 }

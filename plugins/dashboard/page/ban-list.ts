@@ -27,6 +27,8 @@ export interface BanRow {
   /** `undefined` for an entry from an older release. */
   readonly at: number | undefined;
   readonly author: { readonly by: string; readonly who?: string | undefined } | undefined;
+  /** Only the API's list has reasons. The stream's changes do not. */
+  readonly reason?: string | undefined;
 }
 
 export interface LoadedList {
@@ -61,7 +63,7 @@ export async function fetchList(
   return { rows: [...rows.values()], isComplete: cursor === null };
 }
 
-const fromEntry = ({ rule, key, label, hash, until, by, who, at, limit }: ListEntry): BanRow => ({
+const fromEntry = ({ rule, key, label, hash, until, by, who, at, limit, reason }: ListEntry): BanRow => ({
   id: `${rule} ${hash}`,
   rule,
   target: { client: { rule, hash, key: key ?? label ?? hash } },
@@ -70,6 +72,7 @@ const fromEntry = ({ rule, key, label, hash, until, by, who, at, limit }: ListEn
   until: until === "forever" ? FOREVER : until,
   at: at ?? undefined,
   author: by === null ? undefined : { by, who: who ?? undefined },
+  reason,
 });
 
 const fromChange = ({ rule, key, hash, until, by, who, at, limit }: ActiveManualChange): BanRow => ({
@@ -102,8 +105,10 @@ export function buildBanRows(
     const { rule, common } = change;
     if (common === undefined) return [];
     const similar = state.everywhere.listGroupHashes(rule, common, except, now);
+    const reasons = new Set(similar.flatMap((hash) => rows.get(`${rule} ${hash}`)?.reason ?? []));
+    const reason = [...reasons].join("; ") || undefined;
     const hashes = listed === undefined ? similar : similar.filter((hash) => rows.delete(`${rule} ${hash}`));
-    return hashes.length === 0 ? [] : [{ ...fromChange(change), target: { common, hashes } }];
+    return hashes.length === 0 ? [] : [{ ...fromChange(change), target: { common, hashes }, reason }];
   });
   return [...groups, ...rows.values()].sort((a, b) => (b.at ?? 0) - (a.at ?? 0));
 }

@@ -1,4 +1,4 @@
-/** The manual bans and overrides in force, each with its author, its end and a button that removes it. */
+/** The manual bans and overrides in force, each with its reason, its author, its end and a button that removes it. */
 
 import type { VNode } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
@@ -6,6 +6,7 @@ import { isForever } from "../../../../shared/forever.ts";
 import { formatKey } from "../../../../shared/keys/display.ts";
 import type { ListName } from "../../../../shared/protocol/list-entries.ts";
 import { isNetworkHash } from "../../../../shared/protocol/network-bans.ts";
+import { escapeUnsafe } from "../../../../shared/quote.ts";
 import { isOneClient, WHOLE_SITE } from "../../../../shared/rules/site-bans.ts";
 import { describeRules } from "../action-notice.ts";
 import { changeClient, changeGroup } from "../actions.ts";
@@ -40,6 +41,13 @@ const TEXTS = {
       "To give a client its own limit, open it under Clients or search for its key, and select Override limit.",
   },
 } as const;
+
+const REASON_COLUMN: Column<BanRow> = {
+  name: "Reason",
+  class: "reason",
+  getSortValue: ({ reason }) => reason,
+  render: ({ reason }) => reason && <span>{escapeUnsafe(reason)}</span>,
+};
 
 export const BansView = (): VNode => {
   const { ruleFilter } = useDashboard().store.ui;
@@ -107,6 +115,7 @@ function ListCard({ name }: { readonly name: ListName }): VNode {
     ...(name === "overrides"
       ? [{ name: "Limit", getSortValue: ({ limit }: BanRow) => limit, render: formatLimit }]
       : []),
+    ...(list?.rows.some(({ reason }) => reason) ? [REASON_COLUMN] : []),
     {
       name: "Author",
       getSortValue: ({ author }) => author && formatAuthor(author),
@@ -133,13 +142,13 @@ function ListCard({ name }: { readonly name: ListName }): VNode {
       : buildBanRows(state, list?.rows, changes, model.now);
   const needle = filter.trim().toLowerCase();
   const rows = addReadableKeys(state, all ?? []).filter((row) =>
-    describeTarget(row).toLowerCase().includes(needle),
+    [describeTarget(row), row.reason].some((text) => text?.toLowerCase().includes(needle)),
   );
   const filterField = (filter !== "" || (all?.length ?? 0) > 10) && (
     <input
       type="search"
       aria-label={`Filter ${noun}s`}
-      placeholder="Filter by key"
+      placeholder="Filter by key or reason"
       value={filter}
       onInput={({ currentTarget }) => setFilter(currentTarget.value)}
     />

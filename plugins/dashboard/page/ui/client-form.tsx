@@ -14,6 +14,7 @@ import { toSiteClient } from "../site-ban.ts";
 import { DURATIONS, ENTRY_DURATIONS, Select } from "./common.tsx";
 import { useDashboard, useTask } from "./context.ts";
 import { ActionForm } from "./panel.tsx";
+import { useReasonField } from "./reason-field.tsx";
 
 const LABELS: Readonly<Record<OperatorActionKind, readonly [title: string, hint: string, submit: string]>> = {
   unban: [
@@ -72,6 +73,7 @@ export function ClientForm({
   const [limit, setLimit] = useState(String(suggested ?? Math.min(LIMIT_MAX, Math.max(1, 2 * currentLimit))));
   const isRelease = kind === "unban" || kind === "unblock";
   const [seconds, setSeconds] = useState<ActionDuration>(isRelease ? 0 : 3_600);
+  const [reason, reasonInput] = useReasonField();
   // The demo shows how the ban of one rule spreads.
   const defaultScope =
     siteKey !== undefined && (kind === "unban" || store.ui.view !== "demo") ? "site" : "rule";
@@ -79,12 +81,13 @@ export function ClientForm({
   const scope = chosenScope ?? defaultScope;
   const others = (client.others ?? []).map(([rule, hash]) => ({ rule, hash, key: hash }));
   const getActions = (rule: string): readonly [...OperatorAction[], OperatorAction] => {
-    if (kind === "block") return [{ kind, seconds, ...(scope === "site" && { confirm: true }) }];
-    if (kind === "override") return [{ kind, seconds, limit: Number(limit) }];
+    if (kind === "block") return [{ kind, seconds, ...reason, ...(scope === "site" && { confirm: true }) }];
+    if (kind === "override") return [{ kind, seconds, limit: Number(limit), ...reason }];
     const exemption: OperatorAction = {
       kind: "override",
       seconds,
       limit: getMaxLimit(model.rules.get(rule)),
+      ...reason,
     };
     return seconds !== 0 && scope !== "site" ? [exemption, { kind }] : [{ kind }];
   };
@@ -147,6 +150,7 @@ export function ClientForm({
         )}
       </div>
       {scopes.length > 1 && <Select label="Apply to" value={scope} options={scopes} onChange={setScope} />}
+      {(!isRelease || (seconds !== 0 && scope !== "site")) && reasonInput}
     </ActionForm>
   );
 }

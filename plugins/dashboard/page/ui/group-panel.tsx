@@ -12,6 +12,7 @@ import { StatusPill } from "./clients.tsx";
 import { ENTRY_DURATIONS, Facts, Select } from "./common.tsx";
 import { useDashboard, useTask } from "./context.ts";
 import { ActionForm, Panel } from "./panel.tsx";
+import { useReasonField } from "./reason-field.tsx";
 
 const LABELS: Readonly<
   Record<GroupAction["what"], readonly [button: string, title: string, effect: string]>
@@ -99,6 +100,7 @@ function GroupForm({ what, group: { rule, common, clients }, onClose }: GroupFor
   const { store, model } = useDashboard();
   const task = useTask();
   const [seconds, setSeconds] = useState<ActionDuration>(3_600);
+  const [reason, reasonInput] = useReasonField();
   const [done, setDone] = useState(0);
   // The action applies to the clients that the form has announced, even if the group changes meanwhile.
   const [hashes] = useState(() => {
@@ -120,9 +122,12 @@ function GroupForm({ what, group: { rule, common, clients }, onClose }: GroupFor
       hint={`${effect} Clients with a row of their own are not affected.${partial}`}
       submitLabel={task.isRunning ? `${formatCount(done)} of ${formatCount(hashes.length)}…` : title}
       isDangerous={isBan}
-      submit={() => changeGroup(store, { what, rule, common, ...(isBan && { seconds }) }, hashes, setDone)}
+      submit={() =>
+        changeGroup(store, { what, rule, common, ...(isBan && { seconds, ...reason }) }, hashes, setDone)
+      }
     >
       {isBan && <Select label="Duration" value={seconds} options={ENTRY_DURATIONS} onChange={setSeconds} />}
+      {isBan && reasonInput}
     </ActionForm>
   );
 }

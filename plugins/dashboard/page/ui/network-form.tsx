@@ -10,6 +10,7 @@ import type { ActionDuration } from "../admin.ts";
 import { ENTRY_DURATIONS, Select } from "./common.tsx";
 import { useDashboard, useTask } from "./context.ts";
 import { ActionForm } from "./panel.tsx";
+import { useReasonField } from "./reason-field.tsx";
 
 export function NetworkForm({ onClose }: { onClose(): void }): VNode {
   const { store, model } = useDashboard();
@@ -18,6 +19,7 @@ export function NetworkForm({ onClose }: { onClose(): void }): VNode {
   const [text, setText] = useState("");
   const [rule, setRule] = useState(store.ui.ruleFilter ?? WHOLE_SITE);
   const [seconds, setSeconds] = useState<ActionDuration>(3_600);
+  const [reason, reasonInput] = useReasonField();
   const network = parseNetwork(text.trim());
   const submit = async (): Promise<void> => {
     const address = new ClientAddress().read(text.trim()).format(64);
@@ -28,7 +30,7 @@ export function NetworkForm({ onClose }: { onClose(): void }): VNode {
     if (key === undefined)
       throw new Error("Enter an IP address, or a network such as 198.51.100.0/24 or 2001:db8::/48.");
     await changeClient(store, [{ rule, key, hash: null }], () => [
-      { kind: "block", seconds, ...(network?.isWide && { confirm: true }) },
+      { kind: "block", seconds, ...reason, ...(network?.isWide && { confirm: true }) },
     ]);
   };
   return (
@@ -59,6 +61,7 @@ export function NetworkForm({ onClose }: { onClose(): void }): VNode {
         />
         <Select label="Duration" value={seconds} options={ENTRY_DURATIONS} onChange={setSeconds} />
       </div>
+      {reasonInput}
       {network?.isWide && (
         <div key={network.text} class="callout warning">
           <label>

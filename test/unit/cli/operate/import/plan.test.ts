@@ -108,7 +108,7 @@ describe("a CSV file", () => {
     expectInEveryEncoding(format(quoteCell), blocks, {});
     expectInEveryEncoding(format(quoteIfNeeded), blocks, {});
     expectInEveryEncoding(format(quoteIfNeeded, separator), blocks, {});
-    expect(plan(`sep=${separator[0]}\n${format(quoteIfNeeded)}`, {}).entries.blocks).toEqual(blocks);
+    expect(plan(`sep=${separator[0]}\n${format(quoteIfNeeded)}`, {}).entries.blocks).toMatchObject(blocks);
   });
 
   it.each([
@@ -149,10 +149,41 @@ it("takes the rule and the end from the options where the file has none", () => 
   expect(plan(JSON.stringify({ blocks: [ban(A), { key: B }] }), defaults).entries.blocks).toEqual(blocks);
 });
 
+it("reads the column reason, and takes the option where a row has none", () => {
+  const defaults = { ...FLAGS, reason: "list" };
+  const blocks = [
+    { ...ban(A), reason: "=bot, again" },
+    { ...ban(B), reason: "list" },
+  ];
+  const files = [
+    `ip,Reason\n${A},"=bot, again"\n${B},`,
+    JSON.stringify([{ ip: A, reason: "=bot, again" }, { ip: B }]),
+    JSON.stringify({
+      blocks: [
+        { key: A, reason: "=bot, again" },
+        { key: B, reason: null },
+      ],
+    }),
+  ];
+  for (const file of files) expect(plan(file, defaults)).toMatchObject({ entries: { blocks }, notes: [] });
+});
+
+it("imports a row whose reason is too long or wrongly encoded, and says so", () => {
+  const long = plan(`ip,reason\n${A},${"😀".repeat(150)}\n${B},${"x".repeat(201)}\n${C},${"x".repeat(200)}`);
+  expect(long.entries.blocks).toMatchObject(
+    [`${"😀".repeat(99)}…`, `${"x".repeat(199)}…`, "x".repeat(200)].map((reason) => ({ reason })),
+  );
+  expect(long.notes).toEqual(["In line 2 and 1 more, the reason is shortened to 200 characters."]);
+
+  const latin = plan(Buffer.from(`ip,reason\n${A},Zoë`, "latin1"));
+  expect(latin.entries.blocks).toMatchObject([ban(A)]);
+  expect(latin.notes).toEqual([expect.stringMatching(/^In line 2, the reason has lost characters/)]);
+});
+
 it("reports the lines, columns and options that it ignores", () => {
-  expect(plan(`Bans\nip,rule,until,reason\n${A},login,forever,bot`).notes).toEqual([
+  expect(plan(`Bans\nip,rule,until,source\n${A},login,forever,bot`).notes).toEqual([
     'Skipped line 1 as a title: "Bans"',
-    'Ignored the column "reason".',
+    'Ignored the column "source".',
     "--rule had no effect, because every entry has its own rule.",
     "--for had no effect, because every entry has its own end.",
   ]);
