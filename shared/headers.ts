@@ -1,6 +1,6 @@
 /**
- * Formats rate limit responses: the headers of draft-ietf-httpapi-ratelimit-headers-10 and -12, Retry-After
- * (RFC 9110), and problem details (RFC 9457). The caller chooses the status and sends the response.
+ * Formats the quota headers of draft-ietf-httpapi-ratelimit-headers-10 and -12, and of the older formats.
+ * `rejection.ts` has the other parts of a rejection.
  *
  * Rule names are validated as tokens, so they need no escaping inside quotes.
  */
@@ -10,10 +10,6 @@ import { getCapacity } from "./rules/capacity.ts";
 import { isContentLengthCost } from "./rules/response-cost.ts";
 import type { Rule } from "./rules/rule-types.ts";
 import { type EpochMs, NEVER, secondsUntil } from "./time.ts";
-
-/** The draft's problem type for an exceeded quota. */
-export const QUOTA_EXCEEDED = "https://iana.org/assignments/http-problem-types#quota-exceeded";
-export const PROBLEM_TYPE = "application/problem+json";
 
 type Policy = Pick<
   Rule,
@@ -198,52 +194,6 @@ export function buildOlderDraftHeaders(
       : { RateLimit: `limit=${limit}, remaining=${remaining}, reset=${reset}` }),
   };
 }
-
-/**
- * Formats the `Retry-After` header, in whole seconds. The longest delay wins, so it is never less than any
- * rule's `t`. It is at least 1, because 0 would invite an immediate retry.
- */
-export function formatRetryAfter(...seconds: readonly number[]): string {
-  let max = 1;
-  for (const delay of seconds) max = Math.max(max, Math.ceil(delay));
-  return `${max}`;
-}
-
-/**
- * Builds the body of a rejection.
- * @param problem `violated` lists the names of the rules that rejected the request
- */
-export const buildProblemBody = (problem: {
-  title: string;
-  status: number;
-  detail: string;
-  violated: readonly string[];
-}): string =>
-  JSON.stringify({
-    type: QUOTA_EXCEEDED,
-    title: problem.title,
-    status: problem.status,
-    detail: problem.detail,
-    "violated-policies": problem.violated,
-  });
-
-/** The body of a 503: the owner could not be reached, and the rule has `on_failure = "closed"`. */
-export const buildUnavailableBody = (detail: string): string =>
-  // With `about:blank`, the title has to be the status's standard phrase (RFC 9457 §4.2.1).
-  JSON.stringify({ type: "about:blank", title: "Service Unavailable", status: 503, detail });
-
-/** The body of a 403: the client is on the rule's `deny` list. */
-export const buildForbiddenBody = (detail: string): string =>
-  JSON.stringify({ type: "about:blank", title: "Forbidden", status: 403, detail });
-
-/** The body of a 411: a rule limits uploaded bytes, and the request does not state its length. */
-export const buildLengthRequiredBody = (): string =>
-  JSON.stringify({
-    type: "about:blank",
-    title: "Length Required",
-    status: 411,
-    detail: "Uploads are limited by their size. Send a Content-Length header.",
-  });
 
 /**
  * The quota headers to send: one of the IETF drafts, the `X-RateLimit-*` headers (`legacy`), those together

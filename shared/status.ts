@@ -1,15 +1,14 @@
 /** The status of responses that the limiter sends in place of the origin. */
 import type { Decision } from "./isolate/decision.ts";
+import { getRejectionStatus } from "./rejection.ts";
 
 /**
  * Returns the status for a rejected request. 503 means that the owner was unreachable and the rule fails
  * closed.
  */
 export function getDenialStatus({ unavailable, isDenyListed, rule }: Decision): number {
-  if (unavailable) return 503;
-  const status = rule.action.kind === "deny" ? rule.action.status : 429;
-  // A client on a `deny` list should not try again, as a 429 would suggest.
-  return isDenyListed === true && status === 429 ? 403 : status;
+  const status = rule.action.kind === "deny" ? rule.action.status : undefined;
+  return getRejectionStatus(Boolean(unavailable), isDenyListed === true, status);
 }
 
 /**

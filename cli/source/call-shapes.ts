@@ -42,6 +42,7 @@ export class CallShapeReader {
     const hasSpread = args.some(({ node }) => node.type === "SpreadElement");
     const readOptions = (options: NodePath | undefined): HasOption =>
       hasSpread ? ANY_OPTION : this.#readOptions(options);
+    const readEntry = (): NodePath | undefined => ifConstant(() => this.#reader.getProperty(first, rule));
     switch (name) {
       case "limit":
       case "peek":
@@ -52,10 +53,9 @@ export class CallShapeReader {
           readOptions(third),
         );
       case "limitAll":
-        return this.#readEntry(
-          ifConstant(() => this.#reader.getProperty(first, rule)),
-          readOptions(second),
-        );
+        return this.#readEntry("limit", readEntry(), readOptions(second));
+      case "attempt":
+        return this.#readEntry(name, readEntry(), readOptions(third));
       case "createRateLimitBinding":
         // The binding's callers pass the key, the cost and the request.
         return buildShape("limit", "unknown", ANY_OPTION);
@@ -78,14 +78,18 @@ export class CallShapeReader {
     return buildShape(method, key === "unknown" ? "text" : key, has);
   }
 
-  /** Reads one rule's entry in `limitAll`, which is a key, an object with the key and options, or `undefined`. */
-  #readEntry(entry: NodePath | undefined, hasShared: HasOption): CallShape | undefined {
+  /** Reads one rule's entry in `limitAll` or `attempt`, which is a key, an object with the key and options, or `undefined`. */
+  #readEntry(
+    method: "limit" | "attempt",
+    entry: NodePath | undefined,
+    hasShared: HasOption,
+  ): CallShape | undefined {
     if (entry === undefined || getName(this.#resolve(entry)) === "undefined") return undefined;
     const key = this.#readKey(entry);
-    if (key !== "unknown") return buildShape("limit", key, (name) => name === "request" && hasShared(name));
+    if (key !== "unknown") return buildShape(method, key, (name) => name === "request" && hasShared(name));
     const hasOwn = this.#readOptions(entry);
     return buildShape(
-      this.#isFree(entry) ? "peek" : "limit",
+      this.#isFree(entry) ? "peek" : method,
       this.#readKey(ifConstant(() => this.#reader.getProperty(entry, "key"))),
       (name) => (name === "request" ? hasShared : hasOwn)(name),
     );

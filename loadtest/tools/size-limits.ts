@@ -4,6 +4,6 @@
 export const GZIP_KIB_MAX = {
   init: { minified: 200, default: 255 },
   separate: { minified: 155, default: 195 },
-  client: 9.5,
+  client: 11,
   proxy: 265,
 } as const;

@@ -10,6 +10,7 @@ import { allBundles, GET_SITE_LIMITER } from "./shared-limiter.ts";
 const ASYNC_METHODS: readonly (keyof OnecountLimiter)[] = [
   "limit",
   "limitAll",
+  "attempt",
   "peek",
   "reserve",
   "settle",

@@ -4,6 +4,7 @@
  */
 import type { Gate } from "../../worker/http/middleware/gate.ts";
 import { CREATE_ROUTE } from "../../worker/http/middleware/route-factory.ts";
+import { createAttempt } from "../../worker/library/attempt.ts";
 import { LimiterError } from "../../worker/library/error.ts";
 import type { LimitResult } from "../../worker/operations/result-types.ts";
 
@@ -34,6 +35,7 @@ export function createSandboxLimiter(methods: readonly string[]): object {
     ...Object.fromEntries(methods.map((name) => [name, throwUnavailable])),
     limit: allow,
     limitAll: allow,
+    attempt: createAttempt(async () => ({})),
     protect: (handler: object) => (typeof handler === "function" ? { fetch: handler } : handler),
     [CREATE_ROUTE]: (): Gate<unknown, unknown> => ({ enter: () => undefined }),
   };

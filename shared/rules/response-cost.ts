@@ -50,7 +50,11 @@ export interface ResponseAttributes {
   readonly ownCost?: string | undefined;
 }
 
-export function isCounted({ status, headers }: ResponseCondition, response: ResponseAttributes): boolean {
+export function isCounted(
+  { status, headers, shorthand }: ResponseCondition,
+  response: ResponseAttributes,
+): boolean {
+  if (shorthand !== undefined) return shorthand === (response.status >= 400 ? "failures" : "successes");
   if (
     status !== undefined &&
     !status.some((code) => code === response.status || code === getStatusClass(response))
@@ -61,6 +65,10 @@ export function isCounted({ status, headers }: ResponseCondition, response: Resp
     return value !== null && (expected.includes(value) || expected.includes("*"));
   });
 }
+
+/** True if a rule counts an attempt with this status. An attempt has no response headers. */
+export const isAttemptCounted = ({ count }: ResponseCharging, status: number): boolean =>
+  count === undefined || isCounted(count, { status, header: () => null });
 
 /** True if a request's cost depends on its response, or on when the response ends. */
 export const dependsOnResponse = ({ count, costAfter, atOnce }: ResponseCharging): boolean =>

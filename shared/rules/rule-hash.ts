@@ -51,7 +51,8 @@ function getOptionalHashFields(rule: Omit<Rule, "name" | "version">): unknown[] 
     ...(rule.ipv4Prefix !== undefined && { ipv4Prefix: rule.ipv4Prefix }),
     ...(costBy !== undefined && { costBy }),
     ...(rule.costAfter !== undefined && { costAfter: rule.costAfter }),
-    ...(rule.count !== undefined && { count: rule.count }),
+    // A shorthand has the version of the classes that it stands for.
+    ...(rule.count !== undefined && { count: { ...rule.count, shorthand: undefined } }),
     ...(rule.atOnce === true && { atOnce: true }),
     ...(rule.calendar !== undefined && { calendar: rule.calendar }),
     ...(plan !== undefined && { plan: [plan.by, plan.like ?? plan.name ?? null] }),

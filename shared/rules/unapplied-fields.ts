@@ -2,12 +2,14 @@
  * The fields of a rule that cannot apply to a call, because the call has no request to read or no response to see.
  * `onecount check` reports them for the calls that it finds, and the Worker logs each of them once.
  */
+import { FAILURE_STATUS, SUCCESS_STATUS } from "./attempt-status.ts";
+import { isAttemptCounted } from "./response-cost.ts";
 import type { Rule } from "./rule-types.ts";
 
 /** What a call passes. If `check` cannot tell, it chooses the value that causes no finding. */
 export interface CallShape {
   /** The adapters and `limitAll` count as `limit`, and `acquire` as `reserve`. */
-  readonly method: "limit" | "peek" | "reserve" | "refund";
+  readonly method: "limit" | "attempt" | "peek" | "reserve" | "refund";
   /** True if the call passes `plan` or `limit`, or a request or a key from which the plan can be read. */
   readonly hasPlan: boolean;
   readonly hasCost: boolean;
@@ -47,12 +49,20 @@ export function listUnappliedFields(rule: Rule, call: CallShape): readonly Unapp
       "key",
       'its key has a counter of its own. To use the counter that all requests share, pass the key "all=1"',
     );
-  if (method === "limit" && costAfter !== undefined && !("code" in costAfter) && !call.hasCost)
+  if (method !== "reserve" && costAfter !== undefined && !("code" in costAfter) && !call.hasCost)
     add("cost", "it sees no response, so it is charged cost.hold. Pass cost, or use reserve and settle");
   if (method === "limit" && count !== undefined)
     add(
       "count",
-      "it sees no response, so it is always counted. Use reserve, and cancel what should not count",
+      "it sees no response, so it is always counted. Use attempt, which counts by the outcome of your work",
+    );
+  if (
+    method === "attempt" &&
+    ![SUCCESS_STATUS, FAILURE_STATUS].some((status) => isAttemptCounted(rule, status))
+  )
+    add(
+      "count",
+      'no outcome meets its condition, so it is never counted. Set count to "failures" or "successes"',
     );
   if (action.kind === "tag")
     add("action", "it cannot add a header to a request, and succeeds even over the limit. Use a middleware");

@@ -9,7 +9,7 @@ const CONTEXT = `
   import { createLimiter, type Reservation } from "onecount";
   export { WorkerEntrypoint } from "cloudflare:workers";
   export { AutoRouter } from "itty-router";
-  export { createLimiter, getLimitResult, LimiterError, withRateLimit } from "onecount";
+  export { createLimiter, getLimitResult, LimiterError, toResponse, withRateLimit } from "onecount";
   export type { Observer, PerRuleOptions, RuleDefinition, RuleName, RulesOption } from "onecount";
   export { accuracy, accuracyObjects } from "onecount/accuracy";
   export { createBetterAuthStorage, createRateLimitBinding } from "onecount/adapters";

@@ -121,6 +121,7 @@ describe("the API of createLimiter", () => {
     ...["onecount", "onecount/core"].flatMap((entry) => [
       [entry, "createLimiter"],
       [entry, "getLimitResult"],
+      [entry, "toResponse"],
     ]),
     ...["onecount/hono", "onecount/core/hono"].map((entry) => [entry, "rateLimit"]),
     ...["onecount/itty", "onecount/core/itty"].flatMap((entry) => [

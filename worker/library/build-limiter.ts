@@ -3,6 +3,8 @@
 import type { Plugin } from "../engine/plugin.ts";
 import { CREATE_ROUTE, type RouteFactory } from "../http/middleware/route-factory.ts";
 import { limitHandler } from "../http/middleware/wrap-handler.ts";
+import { createAttempt, type DecideAttempt } from "./attempt.ts";
+import { DECIDE_ATTEMPT, decideAttempt } from "./decide-attempt.ts";
 import { Engine } from "./engine.ts";
 import { createManagementMethods } from "./management-methods.ts";
 import { createMethods } from "./methods.ts";
@@ -13,10 +15,13 @@ import type { LimiterOptions } from "./types.ts";
 export function buildLimiter(options: LimiterOptions = {}, preset: readonly Plugin[] = []): object {
   const engine = new Engine(options, preset);
   const factory: RouteFactory = { [CREATE_ROUTE]: (args) => createRouteMiddleware(engine, args) };
+  const decide: DecideAttempt = (keys, callOptions) => decideAttempt(engine, keys, callOptions);
   return {
     ...createMethods(engine),
     ...createManagementMethods(engine),
     ...factory,
+    attempt: createAttempt(decide),
+    [DECIDE_ATTEMPT]: decide,
     protect: (handler: object, ...args: unknown[]) =>
       limitHandler(handler, createRouteMiddleware(engine, args)),
   };

@@ -35,7 +35,7 @@ type Method = (typeof METHODS)[number];
 /** A refusal of any other method could lose a ban or a payment, or keep a slot. */
 const DECIDING_METHODS: readonly Method[] = ["limit", "limitAll", "peek", "reserve"];
 
-interface EncodedCall {
+export interface EncodedCall {
   readonly message: MethodCall;
   readonly request: Request | undefined;
   /** The size of the arguments, in characters. */
@@ -95,14 +95,19 @@ async function getValue(connection: Connection, encoded: EncodedCall): Promise<u
 }
 
 /** Returns the result of a call that the limiter has not decided. Throws for a method that has none. */
-function handleFailure(connection: Connection, method: string, args: unknown[], error: unknown): LimitResult {
+export function handleFailure(
+  connection: Connection,
+  method: string,
+  args: unknown[],
+  error: unknown,
+): LimitResult {
   const isAllowed = connection.decideAfterFailure(error);
   if (method === "limit" || method === "limitAll") return createFallbackResult(isAllowed, args[0]);
   throw new LimiterError("unavailable", String(error));
 }
 
 /** Throws if the arguments cannot be sent. */
-function encodeCall({ routes }: Connection, method: Method, args: unknown[]): EncodedCall {
+export function encodeCall({ routes }: Connection, method: Method, args: unknown[]): EncodedCall {
   const options = Object(args[method === "limitAll" ? 1 : 2]);
   if (options.connection !== undefined)
     throw new LimiterError("invalid-argument", "connection does not work with connectLimiter");
@@ -146,7 +151,7 @@ function addSettlement(connection: Connection, reservation: { readonly receipt?:
 }
 
 /** Only the limiter's Worker knows the limits, so the result has none. */
-const createFallbackResult = (success: boolean, rules: unknown): LimitResult => ({
+export const createFallbackResult = (success: boolean, rules: unknown): LimitResult => ({
   success,
   rule: (typeof rules === "string" ? rules : Object.keys(Object(rules))[0]) as string,
   limit: 0,

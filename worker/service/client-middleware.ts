@@ -17,6 +17,7 @@ import {
   type DeniedByApplication,
   dispose,
   type Entry,
+  type FirstReply,
   type Send,
   UNCOUNTED,
   type Verdict,
@@ -107,7 +108,7 @@ export class ClientMiddleware implements Gate<object, object> {
       const service = await this.#connection.findService(arrival.env);
       const ask = async (send: Send): Promise<Decision> => {
         const first = await awaitReply(() => send("enter", entry));
-        const verdict = await awaitResult<Verdict>(first, arrival.request, tasks?.run);
+        const verdict = await awaitResult(first as FirstReply<Verdict>, arrival.request, tasks?.run);
         if (verdict.kind === "misconfigured") throw new SetupError(verdict.problem);
         const { next } = first;
         return { verdict, link: next && { service, next } };

@@ -91,11 +91,12 @@ function adaptCharging(rule: Rule, fields: AvailableFields, addGap: AddGap): Par
     changed.costAfter = undefined;
   }
   if (count === undefined) return changed as Partial<Rule>;
-  const { status, headers } = count;
+  const { headers, ...byStatus } = count;
+  const { status } = byStatus;
   if (headers !== undefined)
     addGap(["response headers"], "responses were counted regardless of their headers");
   if (status !== undefined && !fields.status) addGap(["status codes"], "every request was counted");
-  changed.count = status !== undefined && fields.status ? { status } : undefined;
+  changed.count = status !== undefined && fields.status ? byStatus : undefined;
   return changed as Partial<Rule>;
 }
 

@@ -5,15 +5,13 @@ import fc from "fast-check";
 import { type Item, parseDictionary, parseList, serializeList } from "structured-headers";
 import { describe, expect, it } from "vitest";
 import {
-  buildProblemBody,
-  buildUnavailableBody,
   formatDebugHeader,
   formatDraft12Header,
   formatPolicyHeader,
   formatRateLimitHeader,
-  formatRetryAfter,
   type RemainingQuota,
 } from "../../../shared/headers.ts";
+import { buildProblemBody, buildUnavailableBody, formatRetryAfter } from "../../../shared/rejection.ts";
 import { LIMIT_MAX, RULE_NAME_MAX } from "../../../shared/rules/rule-schema.ts";
 import { durationMs, epochMs } from "../../../shared/time.ts";
 import { cases } from "../../length.ts";

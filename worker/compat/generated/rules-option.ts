@@ -555,13 +555,15 @@ export interface RuleOption {
     readonly hold?: number | undefined;
   } | undefined;
   /**
-   * Counts only the requests whose response meets these conditions, such as failed logins.
+   * Counts only the requests whose response meets a condition, such as failed logins. `"failures"` is short
+   * for a status from 400 on, and `"successes"` for a status below 400. In `limiter.attempt`, they select the
+   * outcome of the work.
    *
    * A request reserves its cost until the response arrives, for up to an hour. In a sliding or fixed window
    * of up to two minutes, the reservation ends after one window, and a later response is still charged if it
    * counts.
    *
-   * Expects an object with `"status"`, `"headers"` or both.
+   * Expects `"failures"`, `"successes"`, or an object with `"status"`, `"headers"` or both.
    *
    * Default: all responses.
    * @example
@@ -569,7 +571,7 @@ export interface RuleOption {
    * { count: { status: [401, 403] } }
    * ```
    */
-  readonly count?: {
+  readonly count?: string | {
     /**
      * The status codes that are counted.
      *

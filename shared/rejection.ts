@@ -1,0 +1,102 @@
+/**
+ * The status, the headers and the body of a default rejection: Retry-After (RFC 9110) and problem details (RFC 9457).
+ * The middleware and `toResponse` both build their responses from these parts.
+ */
+import { describeWait } from "./denial-text.ts";
+
+/** The problem type of draft-ietf-httpapi-ratelimit-headers for an exceeded quota. */
+const QUOTA_EXCEEDED = "https://iana.org/assignments/http-problem-types#quota-exceeded";
+export const PROBLEM_TYPE = "application/problem+json";
+
+/**
+ * The SDKs of OpenAI and Anthropic silently wait for as long as `Retry-After` says, even for days, unless
+ * `X-Should-Retry` is false. Ten minutes is their default timeout for a request.
+ */
+const AUTOMATIC_RETRY_SECONDS_MAX = 600;
+
+/**
+ * @param isUnavailable true if the owner was unreachable, and the rule fails closed
+ * @param isRefused true if the client is rejected regardless of its counter, as on a `deny` list
+ * @param status the status of the rule's `action`
+ */
+export function getRejectionStatus(isUnavailable: boolean, isRefused: boolean, status = 429): number {
+  if (isUnavailable) return 503;
+  // A refused client should not try again, as a 429 would suggest.
+  return isRefused && status === 429 ? 403 : status;
+}
+
+/** @param retrySeconds `undefined` if waiting does not help */
+export function buildRejectionHeaders(
+  contentType: string,
+  retrySeconds: number | undefined,
+): Record<string, string> {
+  const headers: Record<string, string> = { "Content-Type": contentType, "Cache-Control": "no-store" };
+  if (retrySeconds === undefined) return headers;
+
+  headers["Retry-After"] = formatRetryAfter(retrySeconds);
+  if (retrySeconds > AUTOMATIC_RETRY_SECONDS_MAX) headers["X-Should-Retry"] = "false";
+  return headers;
+}
+
+/**
+ * Formats the `Retry-After` header, in whole seconds. The longest delay wins, so it is never less than any
+ * rule's `t`. It is at least 1, because 0 would invite an immediate retry.
+ */
+export function formatRetryAfter(...seconds: readonly number[]): string {
+  let max = 1;
+  for (const delay of seconds) max = Math.max(max, Math.ceil(delay));
+  return `${max}`;
+}
+
+/**
+ * Builds the body of a rejection.
+ * @param problem `violated` lists the names of the rules that rejected the request
+ */
+export const buildProblemBody = (problem: {
+  title: string;
+  status: number;
+  detail: string;
+  violated: readonly string[];
+}): string =>
+  JSON.stringify({
+    type: QUOTA_EXCEEDED,
+    title: problem.title,
+    status: problem.status,
+    detail: problem.detail,
+    "violated-policies": problem.violated,
+  });
+
+/** The body of a 503: the owner could not be reached, and the rule has `on_failure = "closed"`. */
+export const buildUnavailableBody = (detail: string): string =>
+  // With `about:blank`, the title has to be the status's standard phrase (RFC 9457 §4.2.1).
+  JSON.stringify({ type: "about:blank", title: "Service Unavailable", status: 503, detail });
+
+/** The body of a 403: the client is on the rule's `deny` list. */
+export const buildForbiddenBody = (detail: string): string =>
+  JSON.stringify({ type: "about:blank", title: "Forbidden", status: 403, detail });
+
+/** The body of a 411: a rule limits uploaded bytes, and the request does not state its length. */
+export const buildLengthRequiredBody = (): string =>
+  JSON.stringify({
+    type: "about:blank",
+    title: "Length Required",
+    status: 411,
+    detail: "Uploads are limited by their size. Send a Content-Length header.",
+  });
+
+export const buildQuotaExceededBody = (policy: string, detail: string, status = 429): string =>
+  buildProblemBody({ title: "Quota exceeded", status, detail, violated: [policy] });
+
+export const describeOutage = (rule: string): string =>
+  `The rate limit "${rule}" cannot be checked now. Try again later.`;
+
+export const describeRefusal = (rule: string): string => `Access is denied by the rule "${rule}".`;
+
+/** This sentence and the next start with a space, because they follow another one. */
+export const describeRetry = (seconds: number): string => ` Try again in ${describeWait(seconds)}.`;
+
+export const COST_TOO_LARGE = " This request costs more than the quota can cover.";
+
+/** For a customer with credits, the limit includes purchases. The message therefore states the balance instead of a rate. */
+export const describeMissingCredits = (credits: number): string =>
+  `Not enough quota or credits for this request. Credits left: ${credits}.`;

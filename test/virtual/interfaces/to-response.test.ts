@@ -1,0 +1,103 @@
+/** `toResponse` rejects a client as the middleware does. */
+import { describe, expect, it } from "vitest";
+import type { Limiter, RejectionReason } from "../../../presets/library.ts";
+import { SETUPS, setUpLimiter } from "../support/attempts.ts";
+import { deploy, type Rules, SECOND } from "../support/deployment.ts";
+
+const IP = "203.0.113.1";
+
+interface Case {
+  readonly reason: RejectionReason;
+  readonly fields?: object;
+  readonly prepare?: (limiter: Limiter) => Promise<unknown>;
+  readonly cost?: number;
+  readonly isOutage?: boolean;
+}
+
+const useUp = (limiter: Limiter): Promise<unknown> => limiter.limit("api", IP, { cost: 3 });
+
+const CASES: Readonly<Record<string, Case>> = {
+  "a limit per minute": { reason: "limit", prepare: useUp },
+  "a daily quota": { reason: "limit", fields: { window: "day" }, prepare: useUp },
+  "too few credits": {
+    reason: "limit",
+    fields: { window: "day" },
+    prepare: (limiter) => useUp(limiter).then(() => limiter.topUp("api", IP, 1, { carryOver: true })),
+    cost: 2,
+  },
+  "an automatic ban": { reason: "blocked", fields: { block_for: "1h" }, prepare: useUp },
+  "a manual ban": { reason: "blocked", prepare: (limiter) => limiter.block("api", IP, "5m") },
+  "a permanent ban": { reason: "blocked", prepare: (limiter) => limiter.block("api", IP, "forever") },
+  "a site-wide ban": { reason: "blocked", prepare: (limiter) => limiter.block("*", IP, "1d") },
+  "a ban under a limit of 0": {
+    reason: "denied",
+    fields: { limit: 0 },
+    prepare: (limiter) => limiter.block("api", IP, "1h"),
+  },
+  "the deny list": { reason: "denied", fields: { deny: [IP] } },
+  "a missing key": { reason: "denied", fields: { key: ["header:x-api-key"], missing: "deny" } },
+  "a limit of 0": { reason: "denied", fields: { limit: 0 } },
+  "an override of 0": { reason: "denied", prepare: (limiter) => limiter.override("api", IP, 0, "1h") },
+  "a cost above the limit": { reason: "too-large", cost: 4 },
+  "an outage": { reason: "unavailable", fields: { on_failure: "closed" }, isOutage: true },
+};
+
+async function describeResponse(response: Response): Promise<object> {
+  const { status, headers } = response;
+  const { detail, ...body } = (await response.json()) as { detail: unknown };
+  const wait = headers.get("Retry-After");
+  return {
+    status,
+    hasWait: wait !== null,
+    headers: ["X-Should-Retry", "Content-Type", "Cache-Control"].map((name) => headers.get(name)),
+    body: { ...body, detail: typeof detail },
+  };
+}
+
+describe.each(SETUPS)("%s", (setup) => {
+  it.each(Object.entries(CASES))("%s", async (_, { reason, fields, prepare, cost = 1, isOutage }) => {
+    const site = await deploy({
+      rules: { api: { match: false, limit: 3, window: "1m", ...fields } } as Rules,
+      worker: (scope) => ({ limiter: setUpLimiter(setup, scope) }),
+    });
+    const isolate = site.startIsolate();
+    const { toResponse } = setup === "service" ? isolate.onecount.load("service") : isolate.onecount;
+    await prepare?.(isolate.limiter);
+    await site.advance(3 * SECOND);
+    if (isOutage) site.network.cut({ to: "owner" });
+
+    const expected = await isolate.run(({ limiter }, ctx) =>
+      limiter
+        .protect(() => new Response("ok"), "api", { cost: () => cost })
+        .fetch(isolate.createRequest() as never, isolate.env as never, ctx),
+    );
+    const request = isolate.createRequest();
+    const results = [
+      await isolate.limiter.limit("api", request, { cost }),
+      (await isolate.limiter.attempt({ api: { key: request, cost } }, () => 0, { failed: () => true }))
+        .rejection,
+      ...(isOutage ? [] : [await isolate.limiter.reserve("api", request, { cost })]),
+    ];
+
+    const getWait = ({ headers }: Response): number => Number(headers.get("Retry-After"));
+    const description = await describeResponse(expected);
+    for (const result of results) {
+      expect(result?.reason).toBe(reason);
+      const response = toResponse(result as never);
+      expect(await describeResponse(response)).toEqual(description);
+      // The calls come a little later than the request.
+      expect(Math.abs(getWait(expected) - getWait(response))).toBeLessThanOrEqual(2);
+    }
+  });
+});
+
+it("throws for anything but a rejection", async () => {
+  const site = await deploy({ rules: { api: { match: false, limit: 3, window: "1m" } } });
+  const { limiter, onecount } = site.startIsolate();
+  const allowed = await limiter.limit("api", "ann");
+  expect(() => onecount.toResponse(allowed)).toThrow(
+    "toResponse: expected a rejected result, got an allowed one",
+  );
+  for (const value of [undefined, { rejection: allowed }])
+    expect(() => onecount.toResponse(value as never)).toThrow("expected a rejected result");
+});

@@ -1,0 +1,95 @@
+/** `limiter.attempt` in the application. It takes the steps of a middleware, with the work in place of the handler. */
+import { FAILURE_STATUS } from "../../shared/rules/attempt-status.ts";
+import type { DecidedAttempt } from "../library/attempt.ts";
+import { LimiterError } from "../library/error.ts";
+import type { RequestOption } from "../library/types.ts";
+import type { LimitResult } from "../operations/result-types.ts";
+import { AllowedRemoteRequest } from "./allowed-request.ts";
+import { AttemptRoute } from "./attempt-route.ts";
+import { runMethodCall } from "./call-group.ts";
+import { createFallbackResult, encodeCall, handleFailure } from "./client-methods.ts";
+import type { Connection } from "./connection.ts";
+import { measureHead, toRequestHead } from "./encode.ts";
+import { SetupError, TooLargeError } from "./failures.ts";
+import { keepAlive } from "./lifetime.ts";
+import { dispose, type Entry } from "./protocol.ts";
+import { awaitReply, awaitResult } from "./replies.ts";
+
+export async function decideRemoteAttempt(
+  connection: Connection,
+  keys: unknown,
+  options: RequestOption,
+): Promise<DecidedAttempt> {
+  // Without this, a disconnect would cancel the application before it can tell the limiter.
+  const release = keepAlive();
+  let attempt: DecidedAttempt | undefined;
+  try {
+    attempt = await askLimiter(connection, keys, options, release);
+    return attempt;
+  } catch (error) {
+    if (error instanceof LimiterError) throw error;
+    // A client may have chosen the key, so its size causes neither an error nor a free attempt.
+    if (error instanceof TooLargeError)
+      return { rejection: { ...createFallbackResult(false, keys), reason: "too-large", retryAfter: 0 } };
+
+    const result = handleFailure(connection, "limitAll", [keys], error);
+    return result.success ? {} : { rejection: result };
+  } finally {
+    if (attempt?.settle === undefined) release();
+  }
+}
+
+/** @param release is called when an allowed attempt has been settled */
+async function askLimiter(
+  connection: Connection,
+  keys: unknown,
+  options: RequestOption,
+  release: () => void,
+): Promise<DecidedAttempt> {
+  const { message, request: ownRequest, length } = encodeCall(connection, "limitAll", [keys, options]);
+  const request = ownRequest ?? new Request("http://attempt/");
+  const route = new AttemptRoute(keys, request);
+  const entry: Entry = {
+    // As a POST without a body, the request is never a preflight.
+    head: { ...toRequestHead(request), method: "POST", length: 0 },
+    id: 0,
+    route: route.json,
+    hasOwnCors: undefined,
+    isStacked: false,
+    attempt: message,
+  };
+
+  const service = connection.findService();
+  const [verdict, next] = await runMethodCall(
+    service,
+    ownRequest,
+    length + measureHead(entry.head),
+    async (send) => {
+      const first = await awaitReply(() => send("enter", entry));
+      return [await awaitResult(first, request, route.runTask), first.next] as const;
+    },
+  );
+
+  if (verdict.kind !== "allowed") {
+    dispose(next);
+    if (verdict.kind === "threw") throw new LimiterError(...verdict.error);
+    if (verdict.kind === "misconfigured") throw new SetupError(verdict.problem);
+    const rejection = verdict.kind === "returned" ? (verdict.value as LimitResult) : route.getRejection();
+    return { rejection: rejection ?? createFallbackResult(false, keys) };
+  }
+
+  const allowed = new AllowedRemoteRequest(verdict, {
+    arrival: { gate: route, request, env: {}, ctx: undefined, context: request, dispatch: undefined },
+    previous: undefined,
+    link: next && { service: await service, next },
+    report: connection.report,
+    release,
+  });
+  return {
+    // The disconnect may have made the work throw, so the limiter must not take that for a known failure.
+    settle: (status) =>
+      status === undefined && request.signal.aborted
+        ? allowed.onHandlerError()
+        : allowed.finishResponse(new Response(null, { status: status ?? FAILURE_STATUS })),
+  };
+}
