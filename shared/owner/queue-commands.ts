@@ -18,7 +18,14 @@ import { holdCredits } from "./credits/reservations.ts";
 import { reduceCharge, takeExpiredSlot } from "./expired-slots.ts";
 import { createQuotaProbe } from "./grant.ts";
 import { type AccountStep, servePending } from "./lease-requests.ts";
-import { findEarliestFit, getQuota, getRetryTime, getUsedQuota, SLOT_RETRY_DELAY } from "./quota.ts";
+import {
+  findEarliestFit,
+  getNextLimitChange,
+  getQuota,
+  getRetryTime,
+  getUsedQuota,
+  SLOT_RETRY_DELAY,
+} from "./quota.ts";
 import { getChargeTime, type QueueSlot } from "./slot-queue.ts";
 
 export type QueueAction = ActionByKind<"acquire" | "settle">;
@@ -82,7 +89,10 @@ export function acquireSlot(
   const isNew = previous === undefined;
   const waitsOnlyForLeases =
     waitMs === 0 && previous?.givesUpAt !== undefined && previous.givesUpAt <= previous.requestedAt;
-  const isQueueFull = isNew && places !== undefined && queue.getWaiting(now).length >= places;
+  const isQueueFull =
+    isNew &&
+    places !== undefined &&
+    (queue.getWaiting(now).length >= places || isTooFarBack(account, cost, slotRequest.givesUpAt, now));
   const isQueued = !exceedsCapacity && !isQueueFull && queue.enqueue(slotRequest, waitMs, now);
   const step = servePending(account, now);
   const slot = queue.find(ticket);
@@ -109,6 +119,24 @@ export function acquireSlot(
     step: { ...step, store: step.store || (isNew && isWaiting) },
     slotResult: { state: isWaiting ? "waits" : "none", retryAt: getRetryTime(account, cost, retryAt, now) },
   };
+}
+
+/**
+ * True if a new request cannot get its slot in time, because the waiting callers take the quota that returns until then.
+ * It assumes that all reservations are released. Of a window algorithm's quota, it considers only one full limit.
+ */
+function isTooFarBack(account: Account, cost: number, givesUpAt: EpochMs | undefined, now: EpochMs): boolean {
+  const ahead = account.leases.queue.getWaitingCost(now);
+  if (ahead === 0 || givesUpAt === undefined) return false;
+
+  const quota = getQuota(account);
+  const needed = Math.min(ahead + cost, getCapacity(quota));
+  const fitsAt = findEarliestFit(account, needed, 0, now);
+
+  // A bucket passes its tokens on as they arrive, so the cost beyond its size takes a known time.
+  const hasSteadyRefill = ALGORITHMS[quota.algorithm].refillsEvenly && getNextLimitChange(account) === NEVER;
+  const refillMs = hasSteadyRefill ? ((ahead + cost - needed) * quota.grid.lengthMs) / quota.limit : 0;
+  return fitsAt + refillMs > givesUpAt;
 }
 
 /**

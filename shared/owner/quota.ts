@@ -112,7 +112,7 @@ const getNextLimitExpiry = (account: Account): EpochMs =>
   soonest(soonest(account.override?.until ?? NEVER, account.change?.until ?? NEVER), getTopUpExpiry(account));
 
 /** Like `getNextLimitExpiry`. The credits that a period has spent are also part of its limit, and end with it. */
-function getNextLimitChange(account: Account): EpochMs {
+export function getNextLimitChange(account: Account): EpochMs {
   const { credits } = account;
   const hasSpent = credits !== undefined && getSpentCredits(credits) > 0;
   return soonest(getNextLimitExpiry(account), hasSpent ? getCreditPeriodEnd(credits) : NEVER);

@@ -179,3 +179,44 @@ it("a request whose client has already disconnected is not queued", async () => 
   const { status } = await isolate.run(({ fetch }, ctx) => fetch(request, isolate.env, ctx));
   expect([status, listTickets("acquire").size]).toEqual([429, 0]);
 });
+
+it.each([
+  ["a token bucket", { algorithm: "token-bucket", limit: 60, burst: 2, window: "1m" }, 0],
+  ["a sliding window", { limit: 60, window: "1m" }, 60],
+])(
+  "under %s of 60 per minute, a request that cannot get its slot in 6 s is rejected at once",
+  async (_, fields, earlier) => {
+    const { site, post } = await deployQueue(3, { ...fields, wait_max: "6s", exact: true });
+    // These requests leave the window one second apart.
+    const start = site.now;
+    for (let sent = 0; sent < earlier; sent += 1)
+      await site.advanceTo(start + sent * SECOND).then(() => post(0));
+
+    const results = await Promise.all(
+      Array.from({ length: 24 }, async (_, index) => {
+        await site.advance(10 * index);
+        const sentAt = site.now;
+        return { status: (await post(index)).status, isSlow: site.now - sentAt > SECOND };
+      }),
+    );
+
+    expect(results.filter(({ status }) => status === 200).length).toBeGreaterThanOrEqual(earlier ? 6 : 7);
+    expect(results.filter(({ status, isSlow }) => status === 429 && isSlow).length).toBeLessThanOrEqual(2);
+  },
+);
+
+it("a token bucket queues an expensive request behind cheap ones if all of them fit in time", async () => {
+  const cost = { by: "header:x-cost", max: 5 };
+  const { site, post } = await deployQueue(1, {
+    algorithm: "token-bucket",
+    limit: 60,
+    burst: 5,
+    window: "1m",
+    cost,
+  });
+  const statuses = [5, 1, 1, 1, 5].map(async (units, index) => {
+    await site.advance(300 * index);
+    return (await post(index, { headers: { "x-cost": `${units}` } })).status;
+  });
+  expect(await Promise.all(statuses)).toEqual(Array(5).fill(200));
+});
