@@ -102,6 +102,12 @@ export const ERROR_STREAMS = {
     OPENAI_RESPONSES.events[0] +
     formatEvent("error", { code: "server_error", message: "Overloaded" }) +
     formatEvent("response.failed", { response: { error: OVERLOADED, usage: null } }),
+  "responses after heartbeats":
+    OPENAI_RESPONSES.events[0] +
+    formatEvent("keepalive", { sequence_number: 2 }) +
+    formatEvent("response.keep_alive") +
+    formatEvent("response.failed", { response: { error: OVERLOADED, usage: null } }),
+  "a gateway after empty heartbeats": `event: ping\ndata: {}\n\nevent: keepalive\ndata:\n\n${formatEvents({ error: OVERLOADED })}`,
   anthropic: formatEvent("error", { error: OVERLOADED }),
   "anthropic after its start":
     ANTHROPIC.events[0] + formatEvent("ping") + formatEvent("error", { error: OVERLOADED }),
