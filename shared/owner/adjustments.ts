@@ -125,6 +125,14 @@ function setCount(account: Account, count: number, now: EpochMs): void {
   if (count < getCapacity(getQuota(account))) clearAutoBan(account);
 }
 
+/** True if a set count has not expired, and `count` has not risen above it. Refunds may have lowered it. */
+export function hasOnlySetCount(account: Account, count: number, now: EpochMs): boolean {
+  if (account.setCount === undefined || count > account.setCount.amount) return false;
+  const quota = getQuota(account);
+  const { amount, at } = account.setCount;
+  return getAlgorithm(quota).count([{ at, cost: amount }], [], quota, now) > 0;
+}
+
 /** Forgets all usage up to now, including the usage that isolates have not reported yet. Their leases stay valid. */
 export function clearUsage(account: Account, now: EpochMs): void {
   account.slots.length = 0;

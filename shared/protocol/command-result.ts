@@ -31,6 +31,8 @@ export interface CommandResult {
   readonly plan?: string;
   /** For a peek under the rule's own limit: true if the client's latest request had a plan. */
   readonly omitsPlan?: boolean;
+  /** For a peek with a cost: true if `count` comes from a set count. Owners up to 0.9.0 omit it. */
+  readonly isSetCount?: boolean;
   /** Increases each time the owner loads the account. 0 if the key has no account. */
   readonly epoch: number;
   readonly window: number;
