@@ -2,7 +2,8 @@
 /** `npx --no-install onecount COMMAND`: the CLI for projects that use the package. */
 import { readFileSync } from "node:fs";
 import { quote } from "../shared/quote.ts";
-import { isOperatorCommand } from "./operate/names.ts";
+import { formatDidYouMean } from "./check/nearest.ts";
+import { isOperatorCommand, OPERATOR_COMMAND_NAMES } from "./operate/names.ts";
 import { fail, runCli } from "./terminal/run.ts";
 
 const HELP = `Usage: npx --no-install onecount COMMAND [options]
@@ -11,14 +12,12 @@ Commands:
   init [LOG...]   Add rate limiting to the Worker in this folder
   check [FILE]    Validate the rules and the Wrangler configuration
   secrets NAME... Generate the secrets that the deployed Worker does not have yet
-  convert [FILE]  Rewrite the deprecated list form of RULES as a table, without resetting anything
-  ids [FILE]      Give the rules of a list in code stable ids, so that edits keep their counters
   replay LOG...   Replay access logs, report which clients the rules would reject, and propose rules
 
 Commands for a running Worker:
   inspect         Show a client's counter, ban and override
   list            List bans, overrides, rules, or the clients that are counted globally
-  block           Ban a client or a network
+  ban, block      Ban a client or a network
   unban           Lift a client's ban, and keep its counter
   unblock         Lift a client's ban, and reset its counter
   reset           Reset a client's counter
@@ -32,16 +31,39 @@ Commands for a running Worker:
   change          Change a rule for a time, without a deploy
   usage           Report what clients have used
 
+Commands for older projects:
+  convert [FILE]  Rewrite the deprecated list form of RULES as a table, without resetting anything
+  ids [FILE]      Give the rules of a list in code stable ids, so that edits keep their counters
+
 Options:
   --version       Show the version
-  --help          Show this help. Each command has its own --help
+  --help          Show this help. For a command's help, run help COMMAND, or COMMAND --help
 `;
 
 /** Both this file and its bundle are one folder below package.json. */
 const readVersion = (): string =>
   JSON.parse(readFileSync(new URL("../package.json", import.meta.url), "utf8")).version;
 
-const [command, ...rest] = process.argv.slice(2);
+const COMMAND_NAMES = [
+  "init",
+  "check",
+  "secrets",
+  "replay",
+  ...OPERATOR_COMMAND_NAMES,
+  "convert",
+  "ids",
+  "help",
+];
+
+/** No arguments and `help` mean `--help`. `help COMMAND` means `COMMAND --help`. */
+function readArguments(): readonly [command: string, ...rest: string[]] {
+  const [first = "help", ...others] = process.argv.slice(2);
+  if (first !== "help") return [first, ...others];
+  const [subject = "help"] = others;
+  return subject === "help" ? ["--help"] : [subject, "--help"];
+}
+
+const [command, ...rest] = readArguments();
 
 // Each command is imported only when it runs.
 if (command === "init") {
@@ -74,10 +96,6 @@ if (command === "init") {
   await runCli(() => {
     if (command === "--help" || command === "-h") return process.stdout.write(HELP) && 0;
     if (command === "--version" || command === "-v") return console.log(readVersion());
-    return fail(
-      command === undefined
-        ? "missing command (see --help)"
-        : `unknown command ${quote(command)} (see --help)`,
-    );
+    return fail(`unknown command ${quote(command)}${formatDidYouMean(command, COMMAND_NAMES)} (see --help)`);
   });
 }

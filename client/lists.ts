@@ -1,4 +1,5 @@
 /** Reads and imports the lists of manual bans and overrides. */
+
 import type {
   BlockPage,
   ExportedList,
@@ -8,6 +9,7 @@ import type {
   ListOptions,
   OverridePage,
 } from "../shared/protocol/list-entries.ts";
+import { NETWORK_BANS_MAX } from "../shared/protocol/network-bans.ts";
 import { createFailure } from "./http.ts";
 import type { Failed } from "./outcome.ts";
 
@@ -43,7 +45,7 @@ export function parsePage<Page>(list: ListName, reply: Reply): Page | Failed {
 }
 
 /** Splits a list into batches. Each batch comes with the position of its first entry. */
-function* splitIntoBatches(
+export function* splitIntoBatches(
   entries: readonly unknown[],
   entriesMax: number,
 ): Generator<readonly [start: number, batch: readonly unknown[]]> {
@@ -121,9 +123,11 @@ async function checkNetworks(
     free = Math.min(free, networks.free);
   }
   if (added.size <= free) return undefined;
+  // Lifting bans helps only if the list would then fit.
+  const advice = `Remove ${added.size - free} from the list, or merge them into wider networks${added.size <= NETWORK_BANS_MAX ? ", or lift as many bans" : ""}`;
   return createFailure(
     "bad-request",
-    `nothing was imported: the list has ${added.size} new networks, but only ${free} more can be banned. Lift some bans, or move the list to the rule's deny list`,
+    `nothing was imported: the list has ${added.size} new networks, but only ${free} more can be banned. ${advice}`,
   );
 }
 

@@ -11,6 +11,7 @@ import { chooseProject, describeScope } from "../project/rules.ts";
 import { findLimiterConfig } from "../project/workers.ts";
 import { type DeployedRules, fetchUnreachableHubs } from "../remote/deployed.ts";
 import { fail } from "../terminal/run.ts";
+import { findInactiveCredits } from "./inactive-credits.ts";
 import type { CheckArgs } from "./options.ts";
 import { reportRotation } from "./rotation.ts";
 
@@ -43,6 +44,7 @@ export async function checkDeployment(
       ...(details?.problems ?? []).map((text) => ({ kind: "bad-config" as const, text })),
       ...(details?.missingSecrets ?? []).map((name) => buildSecretWarning(name, targets)),
       ...rotation.warnings,
+      ...(await findInactiveCredits(url)),
       ...hubs.map((region) => ({
         kind: "hub-unreachable" as const,
         text: `the Durable Object that serves the region ${region} is unreachable. Isolates there do not receive bans or rule changes from it`,

@@ -10,6 +10,7 @@ import { reportUsage } from "./usage.ts";
 export const OPERATOR_COMMANDS = {
   inspect,
   list,
+  ban: block,
   block,
   unban,
   unblock,

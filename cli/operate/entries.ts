@@ -1,4 +1,4 @@
-/** The commands for the lists of manual bans and overrides: `list blocks`, `list overrides`, `export` and `prune`. */
+/** The commands for the lists of manual bans and overrides: `list bans`, `list overrides`, `export` and `prune`. */
 import * as v from "valibot";
 import { buildListPath, type ListRequest } from "../../client/lists.ts";
 import type { ListName } from "../../shared/protocol/list-entries.ts";
@@ -20,8 +20,9 @@ import {
 import { formatNumber } from "../terminal/columns.ts";
 import { formatJson } from "../terminal/json.ts";
 import { withProgress } from "../terminal/progress.ts";
-import { parseOptions } from "../terminal/run.ts";
+import { fail, parseOptions } from "../terminal/run.ts";
 import { requireArgument } from "./arguments.ts";
+import { describeKeyless, type ExportedEntry, fillKeys, readKeysFile } from "./fill-keys.ts";
 import { formatRows, formatTime, timeSchema } from "./format.ts";
 import { buildListNotes } from "./list-notes.ts";
 
@@ -48,6 +49,7 @@ const entrySchema = v.looseObject({
   at: v.nullable(timeSchema),
   reason: v.optional(v.string()),
 });
+const creditSchema = v.looseObject({ rule: v.string(), key: text, hash: v.string() });
 type Entry = v.InferOutput<typeof entrySchema>;
 
 type ListValues = CommonValues & Pick<ListRequest, "rule" | "inactive">;
@@ -68,8 +70,8 @@ async function fetchAll(list: ListName, values: ListValues, onPage?: OnPage): Pr
 }
 
 /** Returns no entries for a Worker of version 0.2.0, which has no credits. */
-async function fetchCredits(values: ListValues, onPage: OnPage): Promise<readonly unknown[]> {
-  const all: unknown[] = [];
+async function fetchCredits(values: ListValues, onPage: OnPage): Promise<readonly ExportedEntry[]> {
+  const all: ExportedEntry[] = [];
   let cursor: string | null = null;
   do {
     const response = await sendToApi(values, buildListPath("credits", { ...values, cursor }));
@@ -77,7 +79,7 @@ async function fetchCredits(values: ListValues, onPage: OnPage): Promise<readonl
       return response.reason === "bad-request" && response.message.startsWith("status 404")
         ? all
         : failCall(values, response);
-    all.push(...parseResponse(v.array(v.unknown()), Object(response.json).credits));
+    all.push(...parseResponse(v.array(creditSchema), Object(response.json).credits));
     onPage(all.length);
     cursor = parseResponse(text, Object(response.json).cursor);
   } while (cursor !== null);
@@ -93,9 +95,9 @@ export async function listEntries(list: ListName, values: ListValues): Promise<v
     entries.length === 0
       ? [`No ${list === "blocks" ? "manual ban" : "override"} is ${state}.`]
       : formatRows(entries, {
+          KEY: ({ label }) => label ?? undefined,
           RULE: ({ rule }) => rule,
           PLAN: ({ plan }) => plan,
-          KEY: ({ label }) => label ?? undefined,
           LIMIT: ({ limit }) => limit,
           UNTIL: ({ until }) => (until === "forever" ? until : formatTime(until)),
           AUTHOR: ({ who, by }) => who ?? by ?? undefined,
@@ -108,7 +110,7 @@ export async function listEntries(list: ListName, values: ListValues): Promise<v
 }
 
 export async function exportEntries(args: string[], usage: string): Promise<void> {
-  const help = `Usage: ${usage} [--rule NAME] > FILE
+  const help = `Usage: ${usage} [--rule NAME] [--inactive [--keys FILE]] > FILE
 
 Prints all manual bans, overrides and credits as JSON, for \`import\`. The entries contain their keys only if they were set
 under KEY_DISPLAY = "plain". Other entries can be imported only where KEY_SECRET and the rule's id are the same.
@@ -116,8 +118,13 @@ under KEY_DISPLAY = "plain". Other entries can be imported only where KEY_SECRET
 Options:
   --rule NAME       export only the entries of this rule
 ${INACTIVE_HELP}
+  --keys FILE       your clients' keys, one on each line, or - for standard input. An inactive entry gets the key that
+                    had its hash under the Worker's KEY_SECRET_PREVIOUS
 ${formatCommonHelp(READ_TOKENS)}`;
-  const { values } = parseOptions(LIST_OPTIONS, help, 0, args);
+  const { values } = parseOptions({ ...LIST_OPTIONS, keys: { type: "string" } }, help, 0, args);
+  if (values.keys !== undefined && !values.inactive) fail("--keys applies only with --inactive");
+  const keys = values.keys === undefined ? undefined : readKeysFile(values.keys);
+
   const exported = await withProgress(
     (done) => `Exporting: ${formatNumber(done)} entries`,
     async (onProgress) => {
@@ -129,7 +136,13 @@ ${formatCommonHelp(READ_TOKENS)}`;
       return { blocks, overrides, ...(credits.length > 0 && { credits }) };
     },
   );
+
+  const entries = Object.values<readonly ExportedEntry[]>(exported).flat();
+  if (keys !== undefined) await fillKeys(values, entries, keys);
   process.stdout.write(formatJson(exported));
+
+  const note = values.inactive && describeKeyless(entries, keys !== undefined);
+  if (note) console.error(note);
 }
 
 export async function prune(args: string[], usage: string): Promise<void> {

@@ -17,6 +17,8 @@ const searchSchema = v.object({
   ),
 });
 
+export const UNKNOWN_KEY = "no usage is known for this key. Check the rule and the key";
+
 export interface FoundKey {
   readonly key: string;
   /** True if the search has found nothing about the client. */

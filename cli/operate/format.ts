@@ -28,6 +28,9 @@ export function formatStatus({ blockedUntil, bannedUntil }: v.InferOutput<typeof
   return `banned ${formatEnd(bannedUntil)}${blockedUntil > bannedUntil ? `, ${overLimit}` : ""}`;
 }
 
+/** True if the Worker shows a client only by its hash, or a site-wide ban only by the hash of its address. */
+export const isHash = (key: string): boolean => /^(?:[\da-f]{32}|hash=[\da-f]{36})$/.test(key);
+
 type Cell = string | number | undefined;
 
 /** Returns the lines of a table. Columns of numbers are right-aligned, and columns without any value are left out. */

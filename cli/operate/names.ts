@@ -1,7 +1,8 @@
 /** The names of the operator commands. They are separate from the commands, which the CLI imports only when one runs. */
-const NAMES = [
+export const OPERATOR_COMMAND_NAMES = [
   "inspect",
   "list",
+  "ban",
   "block",
   "unban",
   "unblock",
@@ -17,5 +18,6 @@ const NAMES = [
   "usage",
 ] as const;
 
-export const isOperatorCommand = (name: string | undefined): name is (typeof NAMES)[number] =>
-  NAMES.some((known) => known === name);
+export const isOperatorCommand = (
+  name: string | undefined,
+): name is (typeof OPERATOR_COMMAND_NAMES)[number] => OPERATOR_COMMAND_NAMES.some((known) => known === name);

@@ -59,6 +59,7 @@ export const WARNING_CODES = [
   "bad-project",
   "missing-secret",
   "rotated-secret",
+  "inactive-credits",
   "hub-unreachable",
   // Also log events of the Worker
   "bad-config",

@@ -85,7 +85,15 @@ export function sendToApi(
 }
 
 export function failCall({ url }: CommonValues, failure: Failed): never {
-  return fail(escapeUnsafe(describeFailure(failure, readUrl(url))));
+  const apiUrl = readUrl(url);
+  return fail(escapeUnsafe(describeDashboardUrl(failure, apiUrl) ?? describeFailure(failure, apiUrl)));
+}
+
+/** Returns a message if a call has failed because `url` is the address of the dashboard. */
+export function describeDashboardUrl({ message }: Failed, url: string): string | undefined {
+  const [, apiUrl] = /^(.+)\/live\/*$/.exec(url) ?? [];
+  const isDashboard = apiUrl !== undefined && message.startsWith("status 404");
+  return isDashboard ? `${url} is the URL of the dashboard. Pass that of the API: ${apiUrl}` : undefined;
 }
 
 function describeFailure({ reason, message }: Failed, url: string): string {

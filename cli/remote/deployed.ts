@@ -5,6 +5,7 @@ import type { AttributedRuleChange, LiveRule } from "../../shared/protocol/dashb
 import { escapeUnsafe, quote } from "../../shared/quote.ts";
 import type { DeploymentDetails } from "../../shared/rules/counter-identity.ts";
 import { fail } from "../terminal/run.ts";
+import { describeDashboardUrl } from "./connection.ts";
 
 /** The Worker waits up to 5 s for a hub. */
 const TIMEOUT_MS = 10_000;
@@ -37,7 +38,8 @@ async function get(url: string, path: string, send: Fetch = fetch): Promise<unkn
     body: undefined,
   };
   const response = await sendRequest(request);
-  return response.kind === "failed" ? fail(`${endpoint}: ${escapeUnsafe(response.message)}`) : response.json;
+  if (response.kind !== "failed") return response.json;
+  return fail(escapeUnsafe(describeDashboardUrl(response, url) ?? `${endpoint}: ${response.message}`));
 }
 
 export async function fetchDeployed(url: string): Promise<DeployedRules> {

@@ -61,6 +61,8 @@ export async function buildCliSections(): Promise<Record<string, string>> {
 
   const operatorSections: string[] = [];
   for (const [name, command] of Object.entries(OPERATOR_COMMANDS)) {
+    // It is another name for `ban`.
+    if (name === "block") continue;
     const help = SHARED_PARTS.reduce((text, part) => text.replace(part, ""), await readHelp(name, command));
     operatorSections.push(`### ${name}`, formatBlock(help));
   }

@@ -188,6 +188,12 @@ export interface ImportResult {
   readonly networks?: { readonly added: readonly string[]; readonly free: number };
 }
 
+/** A key in the form that an import accepts, and the hash that it had under KEY_SECRET_PREVIOUS. */
+export interface PreviousHash {
+  readonly key: string;
+  readonly hash: string;
+}
+
 export interface PruneResult {
   readonly removed: number;
   /** False if the rule has more inactive entries. */

@@ -120,8 +120,11 @@ describe("the CLI", () => {
   });
 
   it.each([
-    ["an unknown command", ["chek"], 'onecount: unknown command "chek" (see --help)\n'],
-    ["no command", [], "onecount: missing command (see --help)\n"],
+    [
+      "an unknown command",
+      ["chek"],
+      'onecount: unknown command "chek"; did you mean "check"? (see --help)\n',
+    ],
     ["no file", ["check"], "onecount: cannot read wrangler.toml: there is no such file\n"],
     ["an unknown option", ["check", "--frobnicate"], expect.stringContaining("--frobnicate")],
   ])("exits with a one-line error for %s", async (_what, args, stderr) => {

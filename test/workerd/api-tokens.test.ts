@@ -17,7 +17,8 @@ const TOKENS = Object.fromEntries(NAMES.map((name) => [name, getToken(name)]));
 
 const exact = { threshold: 1, usage: true };
 const RULES = [createRule({ ...exact, name: "mail", limit: 100 }), createRule({ ...exact, name: "login" })];
-const createWorker = (overrides: object = {}) => freshWorker({ RULES, ...TOKENS, ...overrides });
+const createWorker = (overrides: object = {}) =>
+  freshWorker({ RULES, ...TOKENS, KEY_SECRET_PREVIOUS: "the previous secret", ...overrides });
 
 type Caller = Pick<FreshWorker, "fetch">;
 
@@ -67,6 +68,7 @@ const TABLE: readonly [route: string, permitted: readonly string[], body?: objec
   ["GET /v1/overrides", [ADMIN, VIEW]],
   ["GET /v1/credits", [ADMIN, VIEW]],
   ["POST /v1/import", [ADMIN], { overrides: [{ ...ann, limit: 1, until: "forever" }] }],
+  ["POST /v1/previous-hashes", [ADMIN, VIEW], { rule: "mail", keys: ["ann"] }],
   ["POST /v1/prune", [ADMIN], { rule: "removed" }],
   ["POST /v1/top-up", [ADMIN], { ...ann, amount: 1 }],
   ["POST /v1/set-count", [ADMIN], { ...ann, count: 1 }],

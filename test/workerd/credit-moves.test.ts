@@ -46,3 +46,28 @@ it("credits follow a token that is first sent without Bearer", async () => {
     statuses.push((await worker.fetch("/", { headers: { authorization } })).status);
   expect(statuses).toEqual([200, 200, 429]);
 });
+
+it("the previous secret identifies the owner of inactive credits", async () => {
+  const RULES = { rotated: { limit: 0, window: "month", match: false } };
+  const [OLD, NEW] = ["5e".repeat(32), "6f".repeat(32)];
+  const call = async (secrets: object, route: string, body?: object) => {
+    const worker = await freshWorker({ RULES, ADMIN_TOKEN, ...secrets });
+    const init = {
+      headers: { Authorization: `Bearer ${ADMIN_TOKEN}` },
+      ...(body && { method: "POST", body: JSON.stringify(body) }),
+    };
+    return (await worker.fetch(`/_onecount/v1/${route}`, init)).json<Record<string, { hash: string }[]>>();
+  };
+  await call({ KEY_SECRET: OLD }, "top-up", { rule: "rotated", key: "ann", amount: 100, carryOver: true });
+
+  const rotated = { KEY_SECRET: NEW, KEY_SECRET_PREVIOUS: OLD };
+  const { credits: [entry] = [] } = await call(rotated, "credits?inactive=true&rule=rotated");
+  const { hashes } = await call(rotated, "previous-hashes", { rule: "rotated", keys: ["bob", "ann"] });
+  expect(hashes?.filter(({ hash }) => hash === entry?.hash)).toMatchObject([{ key: "key=ann" }]);
+  expect(await call(rotated, "import", { credits: [{ ...entry, key: "bob" }] })).toMatchObject({
+    imported: 0,
+  });
+  expect(await call(rotated, "import", { credits: [{ ...entry, key: "key=ann" }] })).toMatchObject({
+    imported: 1,
+  });
+});

@@ -32,7 +32,7 @@ import type { Scope } from "./call.ts";
 import type { NetworkOption } from "./command-types.ts";
 import { Counter } from "./counter.ts";
 
-export const TOO_MANY_NETWORKS: string = `at most ${NETWORK_BANS_MAX} networks and addresses can be banned at a time, plus ${NETWORK_BANS_RESERVE} by single commands of operators. Lift a ban, or move some to the rule's deny list`;
+export const TOO_MANY_NETWORKS: string = `at most ${NETWORK_BANS_MAX} networks and addresses can be banned at a time, plus ${NETWORK_BANS_RESERVE} by single commands of operators. Lift some bans, or replace them with wider networks`;
 
 /** A network under one rule. Without `network`, only its hash is known. */
 export interface NetworkTarget {

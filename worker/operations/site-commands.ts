@@ -64,7 +64,7 @@ const CLIENT_HASH = /^(.+):([\da-f]{32})$/;
 const getHandle = ({ rules }: Pick<Scope, "rules">): RuleHandle => rules.handles[0] as RuleHandle;
 
 /** Returns the client that a key names, if it is one IP address or the zone of a Worker. */
-function parseAddress(key: string): ClientAddress | undefined {
+export function parseAddress(key: string): ClientAddress | undefined {
   const text = key.replace(/^ip=/, "");
   const client = new ClientAddress().read(text);
   return client.bytes > 0 ? client : parseWorkerKey(IP_PREFIX + text);

@@ -27,6 +27,7 @@ import {
 import { BLOCK_SECONDS_MAX, OVERRIDE_SECONDS_MAX } from "../../../worker/operations/request-bounds.ts";
 import {
   findSiteBypass,
+  parseAddress,
   resolveSiteTarget,
   toSiteCommand,
 } from "../../../worker/operations/site-commands.ts";
@@ -41,6 +42,7 @@ import {
   IMPORT_ENTRIES_MAX,
   overrideEntrySchema,
 } from "./list-schemas.ts";
+import { isHashedWith, listPreviousHashes } from "./previous-hashes.ts";
 
 /** The year 2001. A smaller number is a time in seconds, or a duration. */
 const UNIX_MS_MIN = 1e12;
@@ -149,17 +151,21 @@ function planSiteBan(
 ): NetworkCommand {
   if (order.kind === "override") throw new BadRequest(`rule: ${quote(WHOLE_SITE)} has only bans`);
   const handle = importer.rules.handles[0] as RuleHandle;
-  const target = resolveSiteTarget(importer, entry.key ?? entry.network ?? "", order);
-  if (
-    entry.hashId &&
-    isHashedSiteVersion(target.ruleVersion) &&
-    entry.hashId !== handle.limiter.siteBans.hashId
-  )
+  const key = entry.key ?? entry.network ?? "";
+  const target = resolveSiteTarget(importer, key, order);
+  // An address is hashed anew, so only a key that is a hash depends on the secret.
+  const isHash = isHashedSiteVersion(target.ruleVersion) && parseAddress(key) === undefined;
+  if (isHash && entry.hashId && entry.hashId !== handle.limiter.siteBans.hashId)
     throw new BadRequest("the entry's address was hashed with another KEY_SECRET");
   return toSiteCommand(importer, target, createAction(handle));
 }
 
-export function planBalance(importer: Importer, item: unknown): Omit<BalanceJob, "position"> {
+/** @param previousSecret the hash key of KEY_SECRET_PREVIOUS, if that is set */
+export function planBalance(
+  importer: Importer,
+  item: unknown,
+  previousSecret: Uint32Array | undefined,
+): Omit<BalanceJob, "position"> {
   const entry = parseInput(creditEntrySchema, item, EXPECTED);
   const found = findTargets(importer, entry, true);
   for (const [{ rule }] of found) assertAdjustable(rule, "add-credits");
@@ -175,8 +181,22 @@ export function planBalance(importer: Importer, item: unknown): Omit<BalanceJob,
     });
   if (first === undefined)
     throw new BadRequest('"key" and "hash" name different clients; remove the one that is wrong');
+  if (previousSecret !== undefined) assertPreviousKey(importer, entry, previousSecret);
   const client = { rule: entry.rule, key: entry.key ?? "" };
   return { ...entry, hash: entry.hash ?? undefined, targets: [first, ...others], client };
+}
+
+/** After a rotation, a mistyped key would receive another customer's credits. */
+function assertPreviousKey(
+  { rules }: Importer,
+  { rule, key, hash, hashId }: Omit<Entry, "until">,
+  secret: Uint32Array,
+): void {
+  if (!key || !hash || !hashId || !isHashedWith(rules, secret, rule, hashId)) return;
+  if (listPreviousHashes(rules, secret, rule, [key]).some((previous) => previous.hash === hash)) return;
+  throw new BadRequest(
+    '"key" did not have this "hash" under KEY_SECRET_PREVIOUS, so the credits belong to another client',
+  );
 }
 
 function parseEnd(list: ListName, value: number | string): EpochMs {

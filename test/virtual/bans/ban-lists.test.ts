@@ -345,17 +345,17 @@ describe("the CLI", () => {
   it("sets, lists, exports and imports permanent entries", async () => {
     await deployEmpty();
     expect((await run("block api eve --for forever --who Anna")).stdout).toContain(
-      "api key=eve 20 banned forever\n",
+      "key=eve api 20 banned forever\n",
     );
     expect((await run("override api ann --limit 5000 --for forever --who Bob")).stdout).toContain(
       " not blocked forever\n",
     );
     await expectBlocks("rule=api", 1);
     expect((await run("list blocks --rule api")).stdout).toBe(
-      "RULE KEY UNTIL AUTHOR SINCE\napi key=eve forever Anna TIME\n",
+      "KEY RULE UNTIL AUTHOR SINCE\nkey=eve api forever Anna TIME\n",
     );
     expect((await run("list overrides --rule api")).stdout).toContain(
-      "\napi key=ann 5,000 forever Bob TIME\n",
+      "\nkey=ann api 5,000 forever Bob TIME\n",
     );
     const file = JSON.parse((await run("export --rule api")).stdout.replaceAll('"api"', '"copy"'));
     file.blocks.push({ rule: "copy", key: "a", until: "\u001b[2J" });

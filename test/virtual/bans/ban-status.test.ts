@@ -41,7 +41,7 @@ it.each([
   await run(`block --all-rules ${ip} --for 1h`);
   const output = await run(`unban --all-rules ${ip}`);
   expect(output).toContain("The site-wide ban is lifted, but requests are still rejected.");
-  expect(output).toMatch(new RegExp(`^${rule} .*banned forever`, "m"));
+  expect(output).toMatch(new RegExp(`^\\S+ +${rule} .*banned forever`, "m"));
   expect(output).not.toContain("not blocked");
   expect((await code("unban", "*", ip)).warning).toContain(`"${rule}" still rejects`);
   expect(await send(`/${rule}`, ip)).toBe(429);
@@ -99,7 +99,7 @@ it.each(["hash", "address", "network"] as const)(
     if (by === "network") await send("/web");
     await site.advance(MINUTE);
     for (const line of ["list", `inspect web ${hash} --hash`])
-      expect(await run(line), line).toMatch(new RegExp(`${hash} .*banned until`));
+      expect(await run(line), line).toMatch(new RegExp(`banned until .* ${hash}`));
     if (by === "hash") expect(await run("list blocks")).toContain(key);
     await run(`unban --all-rules ${key}`);
     expect(await send("/web")).toBe(200);
@@ -114,7 +114,7 @@ it.each([12, 16, 20])(
     const hash = await exceed();
     await run(`block --all-rules web:${hash} --for 1h`);
     for (let sent = 0; sent < seconds; sent += 1) await send("/web");
-    expect(await run("list")).toMatch(new RegExp(`${hash} .*banned until`));
+    expect(await run("list")).toMatch(new RegExp(`banned until .* ${hash}`));
   },
 );
 
@@ -134,7 +134,7 @@ it.each(["hash", "plain"])(
     const request = operator.createRequest("/", { ip: WORKERS_IP, headers: { "cf-worker": "bad.example" } });
     expect(await code("block", "*", request, "1h")).toMatchObject({ reason: "blocked" });
     expect([await visit("bad.example"), await visit("good.example")]).toEqual([429, 200]);
-    expect(await run("inspect worker:bad.example")).toMatch(/^web .*banned/m);
+    expect(await run("inspect worker:bad.example")).toMatch(/^\S+ +web .*banned/m);
     await run("unban --all-rules worker:bad.example");
     expect(await visit("bad.example")).toBe(200);
     expect((await code("block", "*", WORKERS_IP, "1h")).warning).toContain("worker:ZONE");

@@ -117,21 +117,21 @@ it.each([
   [`unblock site ${MEMBER}`, "The counter is reset, but the client is still banned."],
   [`reset site ${MEMBER}`, "The counter is reset, but the client is still banned."],
   ["unban site 198.51.100.0/25", "The network has no ban of its own, but it is still banned."],
-  ["inspect site 198.51.100.128/25", expect.stringMatching(/^RULE +KEY +STATUS$/)],
+  ["inspect site 198.51.100.128/25", expect.stringMatching(/^KEY +RULE +STATUS$/)],
   [`inspect ${MEMBER}`, expect.stringContaining("USED")],
 ])("names the banned network after %s, even in a new isolate", async (line, headline) => {
   for (const key of [NETWORK, "198.51.100.8", "198.51.101.0/24"]) await run(`block site ${key} --for 1h`);
   const { stdout } = await runCommand(line.split(" "), getApiTarget(site.startIsolate()));
   expect(stdout.split("\n")[0]).toEqual(headline);
   expect(stdout).toContain(`is in the banned network ${NETWORK}.`);
-  expect(stdout).toMatch(/^site .* banned until/m);
+  expect(stdout).toMatch(/^\S+ +site .* banned until/m);
 });
 
 it("finds a network under all rules, and reports only the bans that cover all of it", async () => {
   await run("block site 2001:db8::/48 --for 1h");
   const inspect = async (key: string) => (await run(`inspect ${key}`)).stdout;
   expect(await inspect("2001:db8::/48")).toMatch(
-    /^site +ip=2001:db8::\/48 +banned until.*\napi .* not blocked/m,
+    /^ip=2001:db8::\/48 +site +banned until.*\n\S+ +api .* not blocked/m,
   );
   expect(await inspect("2001:db8::/48")).not.toContain("Warning");
   expect(await inspect("2001:db8::/56")).toContain("is in the banned network 2001:db8::/48");

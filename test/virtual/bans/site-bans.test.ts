@@ -133,7 +133,7 @@ it("shows no address that the settings hide, and is found and lifted by that add
   expect(JSON.stringify([entries, site.lines])).not.toContain(IP);
   expect(site.logs()).toContainEqual(expect.objectContaining({ what: "block", rule: "*", who: "Anna" }));
 
-  expect((await ends.cli("inspect", IP)).stdout).toMatch(/^\* .*banned/m);
+  expect((await ends.cli("inspect", IP)).stdout).toMatch(/^\S+ +\* .*banned/m);
   for (const client of [{ key: IP }, { key: hash, by: "hash" }])
     expect((await ends.http("inspect", { rule: "web", ...client })).siteBans).not.toHaveLength(0);
   expect((await ends.cli("unban", "web", IP)).stdout).toContain("it is still banned");

@@ -1,0 +1,96 @@
+/**
+ * Computes the hashes that keys had under KEY_SECRET_PREVIOUS. After a rotation, they show which key belongs to which
+ * inactive entry.
+ */
+import { KeyHasher } from "../../../shared/keys/key.ts";
+import type { PreviousHash } from "../../../shared/protocol/list-entries.ts";
+import { formatCustomKey } from "../../../shared/rules/request-key.ts";
+import {
+  type AddressHashing,
+  DEFAULT_HASHING,
+  formatHashedKey,
+  SITE_VERSION,
+  WHOLE_SITE,
+} from "../../../shared/rules/site-bans.ts";
+import type { RuleHandle } from "../../../worker/engine/rule-handle.ts";
+import { lookUp } from "../../../worker/operations/counter.ts";
+import { KEY_TEXT_MAX } from "../../../worker/operations/request-bounds.ts";
+import type { RuleLookup } from "../../../worker/operations/rule-names.ts";
+import { parseAddress } from "../../../worker/operations/site-commands.ts";
+import { listCandidateKeys } from "../candidate-keys.ts";
+
+/** Returns no hashes for a rule that no longer exists. */
+export function listPreviousHashes(
+  rules: RuleLookup,
+  secret: Uint32Array,
+  rule: string,
+  keys: readonly string[],
+): readonly PreviousHash[] {
+  const counters = rules.selectCounters();
+  const hashes =
+    rule === WHOLE_SITE
+      ? listSiteHashings(counters).flatMap((hashing) => hashAddresses(hashing, secret, keys))
+      : counters
+          .filter((handle) => handle.rule.name === rule)
+          .flatMap((handle) => hashKeys(handle, secret, keys));
+
+  return [...new Map(hashes.map((item) => [item.hash, item])).values()];
+}
+
+/** True if an entry was hashed with this secret, under the current id of its rule. */
+export const isHashedWith = (rules: RuleLookup, secret: Uint32Array, name: string, hashId: string): boolean =>
+  rules
+    .listCounters(name)
+    .some(({ rule }) => new KeyHasher(secret, rule.version).hash("").slice(16) === hashId);
+
+function hashKeys(handle: RuleHandle, secret: Uint32Array, keys: readonly string[]): readonly PreviousHash[] {
+  const hasher = new KeyHasher(secret, handle.rule.version);
+  // `limit` counts any text, also one that looks like the key of a request.
+  const candidates = keys.flatMap((text) => [formatCustomKey(text), ...listCandidateKeys(handle, text)]);
+
+  return [...new Set(candidates)].flatMap((candidate) => {
+    const resolved = lookUp(handle, candidate)?.resolved;
+    if (resolved === undefined) return [];
+
+    // The explicit form names this counter alone. A few cannot be imported, such as that of the path `/100%`.
+    const { text } = resolved;
+    const isImportable = text.length <= KEY_TEXT_MAX && lookUp(handle, text)?.resolved.text === text;
+    return { key: isImportable ? text : candidate, hash: hasher.hash(resolved.key) };
+  });
+}
+
+/** A site-wide ban has the hash of the entered address, or the hash under which a rule has shown the client. */
+function listSiteHashings(counters: readonly RuleHandle[]): readonly AddressHashing[] {
+  const hashings = counters.flatMap(({ rule: { version, ipv4Prefix, ipv6Prefix } }) =>
+    [version, SITE_VERSION].map((hasherVersion) => ({
+      version: hasherVersion,
+      ipv6Prefix,
+      ...(ipv4Prefix !== undefined && { ipv4Prefix }),
+    })),
+  );
+  return [...new Map([DEFAULT_HASHING, ...hashings].map((one) => [JSON.stringify(one), one])).values()];
+}
+
+function hashAddresses(
+  hashing: AddressHashing,
+  secret: Uint32Array,
+  keys: readonly string[],
+): readonly PreviousHash[] {
+  const { version, ipv4Prefix = 32, ipv6Prefix } = hashing;
+  const hasher = new KeyHasher(secret, version);
+
+  return keys.flatMap((text) => {
+    const address = text.split("/")[0] as string;
+    const client = parseAddress(address);
+    if (client === undefined) return [];
+
+    // If the old ban covered another range than the ban of an address does, the new one has to name that network.
+    const [bits, usualBits] =
+      client.bytes === 4 ? [ipv4Prefix, 32] : [ipv6Prefix, DEFAULT_HASHING.ipv6Prefix];
+    const isUsual = bits === usualBits || client.alias !== undefined;
+    return {
+      key: isUsual ? address : `${client.format(128)}/${bits}`,
+      hash: formatHashedKey(hashing, hasher.hash(client.toKey(ipv6Prefix, ipv4Prefix))),
+    };
+  });
+}
