@@ -137,12 +137,12 @@ ${formatCommonHelp(READ_TOKENS)}`;
     },
   );
 
-  const entries = Object.values<readonly ExportedEntry[]>(exported).flat();
-  if (keys !== undefined) await fillKeys(values, entries, keys);
+  if (keys !== undefined) {
+    const entries = Object.values<readonly ExportedEntry[]>(exported).flat();
+    await fillKeys(values, entries, keys);
+    console.error(describeKeyless(entries));
+  }
   process.stdout.write(formatJson(exported));
-
-  const note = values.inactive && describeKeyless(entries, keys !== undefined);
-  if (note) console.error(note);
 }
 
 export async function prune(args: string[], usage: string): Promise<void> {

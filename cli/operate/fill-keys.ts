@@ -88,14 +88,11 @@ function findKeys(
   });
 }
 
-/** Says how many entries cannot be imported, and what to do. */
-export function describeKeyless(entries: readonly ExportedEntry[], hasKeys: boolean): string | undefined {
+/** Says how many entries cannot be imported, and why. */
+export function describeKeyless(entries: readonly ExportedEntry[]): string {
   const { length } = listKeyless(entries);
   const summary = `Entries without a key: ${formatNumber(length)} of ${formatNumber(entries.length)}.`;
-  if (length === 0) return hasKeys ? summary : undefined;
-
-  const advice = hasKeys
-    ? "Their keys are not in the file, KEY_SECRET_PREVIOUS is not their secret, or their rule was reset."
-    : "After a change of KEY_SECRET, pass --keys FILE to fill them in.";
-  return `${summary} They cannot be imported. ${advice}`;
+  return length === 0
+    ? summary
+    : `${summary} They cannot be imported. Their keys are not in the file, KEY_SECRET_PREVIOUS is not their secret, or their rule was reset.`;
 }

@@ -46,7 +46,7 @@ export function findTargets(
     throw new BadRequest('expected "key", or the "hash" and "hashId" of an exported entry');
   if (named === undefined)
     throw new BadRequest(
-      `the entry has no "key", and its hash was computed with another KEY_SECRET or another id of the rule ${quote(entry.rule)}`,
+      `the entry has no "key", and its hash was computed with another KEY_SECRET or another id of the rule ${quote(entry.rule)}. After a change of KEY_SECRET, export --inactive --keys FILE fills in the keys`,
     );
   const shown = label ? named.limiter.keyLabels.formatLabel(label) : undefined;
   return [[named, { ...parseKeyHash(hash), label: shown, change: named.change }]];

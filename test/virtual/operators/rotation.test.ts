@@ -81,7 +81,9 @@ it("says how many entries are left without a key, and gives none to a mistyped k
   await run("top-up jobs bob 300 --carry-over");
   await run("ban --all-rules 203.0.113.66 --for 7d");
   await rotate();
-  expect((await cli("export", "--inactive")).stderr).toMatch(/^Entries without a key: 3 of 3\..*--keys FILE/);
+  const { stdout, stderr } = await cli("export", "--inactive");
+  expect(stderr).toBe("");
+  expect((await cli("import", writeInput(stdout))).stdout).toMatch(/--keys FILE.*0 imported/s);
 
   const exported = await exportWithKeys(["ann", "bbo", "203.0.113.67"]);
   expect(exported.stderr).toMatch(/^Entries without a key: 2 of 3\./);
