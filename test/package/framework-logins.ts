@@ -255,10 +255,8 @@ function observeWorker(folder: string, project: LoginProject): void {
 }
 
 async function checkInWorkerd(folder: string, project: LoginProject): Promise<void> {
-  const { isPages, check, scaffold, hasMiddleware } = project;
-  // A fresh clone has no local secret.
-  const secret = scaffold === undefined ? "" : ` --var KEY_SECRET:${crypto.randomUUID()}`;
-  const commands = isPages ? [START_LIMITER, "npx wrangler pages dev"] : [`npx wrangler dev${secret}`];
+  const { isPages, check, hasMiddleware } = project;
+  const commands = isPages ? [START_LIMITER, "npx wrangler pages dev"] : ["npx wrangler dev"];
   const site = new LoginSite();
   const output = await withServers(folder, commands, async (url) => {
     if (isWrapped(project)) await site.checkRouteCalls(url);

@@ -53,7 +53,7 @@ export async function tryCommands(folder: string, output: string): Promise<void>
     assert.match(statuses, /^(200|404)(\n\1){4}\n429\n429\n$/, `${statuses}\n${printed}`);
     assert.doesNotMatch(
       printed,
-      /bad-config|KEY_SECRET is not set|degraded-start|missing-plugin|misplaced-limiter|service-unreachable|ineffective-call/,
+      /bad-config|weak-secret|degraded-start|missing-plugin|misplaced-limiter|service-unreachable|ineffective-call/,
     );
     if (page === undefined) return;
     const [, token = ""] = /^ADMIN_TOKEN=(.+)/m.exec(readFileSync(join(folder, file), "utf8")) ?? [];

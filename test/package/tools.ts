@@ -14,6 +14,8 @@ const ENVIRONMENT = {
   // The tools are large, and the tests start them many times.
   NODE_COMPILE_CACHE: join(tmpdir(), "node-compile-cache"),
   ...process.env,
+  // Vitest sets this variable, and Wrangler and Vite would put its value into their bundles.
+  NODE_ENV: undefined,
   CLOUDFLARE_CF_FETCH_ENABLED: "false",
   // Turn off telemetry.
   WRANGLER_SEND_METRICS: "false",

@@ -102,7 +102,12 @@ describe("the log", () => {
   });
 
   it("reports weak secrets in one line, once per isolate", async () => {
-    const weak = { ...env, KEY_SECRET: "", ADMIN_TOKEN: "x" } as unknown as Env;
+    // As on Cloudflare, the namespace accepts a jurisdiction. A development server does not report a missing KEY_SECRET.
+    const KEY_OWNER = {
+      jurisdiction: () => env.KEY_OWNER,
+      getByName: (name: string) => env.KEY_OWNER.getByName(name),
+    };
+    const weak = { ...env, KEY_OWNER, KEY_SECRET: "", ADMIN_TOKEN: "x" } as unknown as Env;
     const isolate = new ConfigLoader({ hasApi: true });
     for (let request = 0; request < 3; request += 1) await isolate.for(weak);
     const problems = [
