@@ -25,6 +25,8 @@ export interface TestHooks {
   stopTimer(timer: unknown): void;
   /** Registers a function that discards state when the limiters are next reset. */
   onReset(discard: () => void): void;
+  /** Calls those functions, and keeps the Durable Objects. An older copy of the package lacks it. */
+  discardLimiters?(): void;
   /** Called when a lease request has failed, so that it can be repeated as soon as a simulated outage ends. */
   onLeaseFailure(client: Client, flusher: ClientFlusher): void;
   /**

@@ -1,4 +1,5 @@
 /** Creates a site's limiter once, however many bundles evaluate its module. */
+import { getTestHooks } from "../../platform/test-hooks.ts";
 import { getHotContext } from "../../platform/workers.ts";
 import { isWorkerd } from "../../testing/native.ts";
 import { warnMisplacedOnce } from "../../worker/engine/misplaced.ts";
@@ -22,9 +23,21 @@ let ownOptions: string | undefined;
 const serialize = ({ env: _env, plugins, ...others }: LimiterOptions): string =>
   JSON.stringify([others, plugins?.map(({ name }) => name)]);
 
+/** A development server in Node does not announce an edit. But a site has one limiter, so other options replace it. */
+function replaceInNode(options: LimiterOptions): object {
+  const limiter = buildLimiter(options);
+
+  const [hooks, earlierOptions] = [getTestHooks(), ownOptions];
+  ownOptions = serialize(options);
+  const isEdited = earlierOptions !== undefined && earlierOptions !== ownOptions;
+  if (isEdited && hooks?.isInTest === false) hooks.discardLimiters?.();
+  return limiter;
+}
+
 function createSiteLimiter(options: LimiterOptions = {}): object {
   // A development server evaluates the module again after each edit, and its new rules must apply.
-  if (!isWorkerd || getHotContext() !== undefined) return buildLimiter(options);
+  if (!isWorkerd) return replaceInNode(options);
+  if (getHotContext() !== undefined) return buildLimiter(options);
   const getExisting = allBundles[GET_SITE_LIMITER];
   if (getExisting !== undefined) {
     // At startup, an error stops the deploy. Later, it would fail a visitor's request.
