@@ -33,5 +33,8 @@ export const updateGuardCommand = (command: string): string =>
 /** Returns the same guard for a configuration that is a program. */
 export const formatGuardStatement = (name: string): string =>
   `// In the application's build, this Worker must not be uploaded under the application's name.
-if (process.env.${BUILD_NAME_VARIABLE}?.startsWith("${name}") === false)
-\tthrow new Error("${formatRefusal(name)}");`;
+const buildName = process.env.${BUILD_NAME_VARIABLE};
+const ownName = "${name}";
+if (buildName?.startsWith(ownName) === false) {
+\tthrow new Error("${formatRefusal(name)}");
+}`;

@@ -2,6 +2,7 @@
 import { existsSync } from "node:fs";
 import { basename, join } from "node:path";
 import { readTextIfExists } from "../config/edit/files.ts";
+import { compareSources } from "./import-order.ts";
 import { refuse } from "./refusal.ts";
 
 /** The entry without plugins, which adds the least code to a Worker. */
@@ -98,34 +99,34 @@ export function renderEntry(
 ): string {
   const { classes, from } = use;
   const { factory, call } = renderLimiter(use);
-  const header = [
-    `import { ${factory} } from "${from}";`,
-    ...(classes.length === 0 ? [] : [`export { ${classes.join(", ")} } from "${from}";`]),
-  ];
-  const limiter = ["", `const limiter = ${call};`, ""];
-  const wrapFunction = (fetch: string): string =>
-    joinLines(...header, ...limiter, "export default limiter.protect({", `  fetch: ${fetch},`, "});");
-  const wrapModule = (path: string, ...exports: string[]): string =>
-    joinLines(
-      `import handler from "${path}";`,
-      ...header,
-      ...exports,
-      ...limiter,
-      "export default limiter.protect(handler);",
-    );
-  if (handler === "hello") return wrapFunction('() => new Response("hello\\n")');
+  const ownImport = `import { ${factory} } from "${from}";`;
+  const ownExports = classes.length === 0 ? [] : [`export { ${classes.join(", ")} } from "${from}";`];
+  const render = (imports: readonly string[], exports: readonly string[], wrapped: string): string => {
+    const paragraphs = [
+      imports,
+      exports,
+      [`const limiter = ${call};`],
+      [`export default limiter.protect(${wrapped});`],
+    ];
+    return `${paragraphs.flatMap((lines) => lines.join("\n") || []).join("\n\n")}\n`;
+  };
+  const wrapFunction = (fetch: string): string => render([ownImport], ownExports, `{\n  ${fetch},\n}`);
+  const wrapModule = (path: string, ...exports: string[]): string => {
+    const imports = [ownImport, `import handler from "${path}";`];
+    if (compareSources(path, from) < 0) imports.reverse();
+    return render(imports, [...ownExports, ...exports], "handler");
+  };
+  if (handler === "hello") return wrapFunction('fetch: () => new Response("hello\\n")');
   if ("from" in handler) return wrapModule(handler.from);
   if ("beside" in handler) {
     const name = basename(handler.beside).replace(/\.tsx?$/, needsExtensions ? ".js" : "");
     const path = `./${name.replace(/\.([cm])ts$/, ".$1js")}`;
     return wrapModule(path, `export * from "${path}";`);
   }
+  const forward = `env.${handler.binding}.fetch(request)`;
+  if (!isTypeScript) return wrapFunction(`fetch: (request, env) => ${forward}`);
   // Use only types that a front-end project has too, because the Workers types may not have been generated
   // yet.
-  const parameters = isTypeScript
-    ? `request: Request, env: { ${handler.binding}: { fetch: typeof fetch } }`
-    : "request, env";
-  return wrapFunction(`(${parameters}) => env.${handler.binding}.fetch(request)`);
+  const parameters = `request: Request, env: { ${handler.binding}: { fetch: typeof fetch } }`;
+  return wrapFunction(`fetch(${parameters}) {\n    return ${forward};\n  }`);
 }
-
-const joinLines = (...lines: readonly string[]): string => `${lines.join("\n")}\n`;

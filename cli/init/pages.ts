@@ -34,9 +34,12 @@ export function planPagesMiddleware(
   const after = `import { ${factory} } from "${use.from}";
 
 const limiter = ${call};
-const handler = limiter.protect((request, env, context) => context.next(request));
+const next = (request, _env, context) => context.next(request);
+const handler = limiter.protect(next);
 
-export const onRequest = (context) => handler.fetch(context.request, context.env, context);
+export function onRequest(context) {
+  return handler.fetch(context.request, context.env, context);
+}
 `;
   return {
     changes: [{ file: path, before: undefined, after }],

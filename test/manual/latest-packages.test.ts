@@ -2,7 +2,7 @@
  * Follows the manual with its own configuration, and with whatever its install commands get from the registry today.
  * An install that fails is a failure too, because a conflict with a new version looks just like that.
  */
-import { copyFileSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { copyFileSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
 import { afterAll, beforeAll, beforeEach, describe, expect, inject, it, onTestFinished } from "vitest";
@@ -40,14 +40,12 @@ beforeAll(async () => {
   copyFileSync(inject("tarball"), join(parent, basename(inject("tarball"))));
   await runScript(parent, readBlock(QUICK_START, "1. Install", 1));
   await runInit(project);
-  await run(
-    "npx wrangler types && mkdir ../start && cp -R src tsconfig.json wrangler.jsonc .dev.vars ../start",
-  );
+  await run("npx wrangler types && mkdir ../start && cp -R src tsconfig.json wrangler.jsonc ../start");
 });
 
 // Each guide continues from the quick start. Only the installed packages stay.
 beforeEach(async () => {
-  await run("rm -rf src test .wrangler vitest.config.ts *.mjs && cp -R ../start/. .");
+  await run("rm -rf src test .wrangler .dev.vars vitest.config.ts *.mjs && cp -R ../start/. .");
 });
 
 afterAll(async () => {
@@ -122,8 +120,7 @@ describe("the LLM guide charges the real tokens, and nothing for a failure befor
   async function expectCharges(model: string): Promise<void> {
     // The budget must not reset if the test runs at midnight.
     replaceInFile(main, 'window: "day"', 'window: "1d", exact: true');
-    const secrets = readFileSync(join(project, ".dev.vars"), "utf8");
-    writeFiles(project, { ".dev.vars": `${secrets}\nMODEL_URL=${model}\nMODEL_NAME=m\nMODEL_KEY=unused\n` });
+    writeFiles(project, { ".dev.vars": `MODEL_URL=${model}\nMODEL_NAME=m\nMODEL_KEY=unused\n` });
     await run("npx tsc");
     const { url, stop } = await startDevServer(project, "npx", "wrangler", "dev");
     onTestFinished(stop);

@@ -70,12 +70,12 @@ it("after init, the main module still runs in Node, and Wrangler still reads .en
     "src/index.js": "export default { fetch: (_request, env) => new Response(env.STAGE) };\n",
     ".env.staging": "STAGE=staging\n",
   });
-  expect(await onecount(folder, "init", "--no-verify")).toMatchObject({ code: 0 });
+  expect(await onecount(folder, "init", "--no-verify", "--dashboard")).toMatchObject({ code: 0 });
   expect.soft(await run(folder, process.execPath, "src/index.js")).toMatchObject({ code: 0, stderr: "" });
   const worker = await startDevServer(folder, bin("wrangler"), "dev", "--env", "staging");
   onTestFinished(worker.stop);
   expect(await (await fetch(worker.url)).text()).toBe("staging");
-  expect(worker.printed()).toContain("KEY_SECRET");
+  expect(worker.printed()).toContain("ADMIN_TOKEN");
 });
 
 /** `createMcpHandler` returns the first shape in `@modelcontextprotocol/server`, and the second in `agents`. */

@@ -38,13 +38,17 @@ it.each(Object.entries(TEMPLATES))(
     const result = await onecount(folder, "init");
     expect(result).toMatchObject({ code: 0 });
     const changedFiles = readdirSync(folder, { recursive: true, encoding: "utf8" })
-      .filter((file) => statSync(join(folder, file)).isFile() && !/\.(?:dev\.vars|gitignore)$/.test(file))
+      .filter((file) => statSync(join(folder, file)).isFile() && file !== ".gitignore")
       .filter((file) => readIfExists(join(folder, file)) !== readIfExists(join(template, file)));
     expect(changedFiles.sort()).toEqual(files);
     const [, start] = /run (`.+?`)/.exec(result.stdout) ?? [];
     expect(tableRow).toContain(start);
   },
 );
+
+it("the guide names --service for Astro 5, which gets a proxy", () => {
+  expect(PAGE).toMatch(/^\| Astro 5.*`--service`/m);
+});
 
 // test/cluster/multiple-workers.test.ts covers shared Durable Objects without Wrangler.
 it.runIf(isFull)("two Workers share their counters when they are configured as the guide shows", async () => {

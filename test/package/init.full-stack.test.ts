@@ -30,6 +30,7 @@ const createSvelteKit = (name: string): Promise<string> =>
 
 it("the generated types are up to date without the files that git ignores", async () => {
   const folder = await createSvelteKit("full-stack/types");
+  await onecount(folder, "init", "--dashboard");
   await runShell(folder, `${bin("wrangler")} types --include-runtime=false`);
   rmSync(join(folder, ".dev.vars"), { force: true });
   expect(await run(folder, bin("wrangler"), "types", "--check")).toMatchObject({ code: 0 });

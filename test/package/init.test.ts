@@ -198,7 +198,7 @@ const WRAPPED_PROJECTS = {
   ],
   "a main file that tests import in Node": [
     {
-      "package.json": '{ "devDependencies": { "vitest": "5" } }',
+      "src/index.test.ts": 'import "./index";\n',
       "wrangler.jsonc": buildShopConfig({ main: "src/index.ts" }),
       "src/index.ts": HANDLER,
     },

@@ -170,6 +170,18 @@ OPEN_NEXT_DEPLOY=true exec wrangler $(echo "$*" | sed 's/ -- / /')
     expectBindings();
   });
 
+  it.each([
+    ["wrangler deploy --secrets-file .env", ".env"],
+    ["wrangler secret bulk .dev.vars && wrangler deploy", ".dev.vars"],
+  ])("and `%s` keeps the deployed KEY_SECRET", async (deploy, file) => {
+    const files = { ...withScripts({ deploy }), [file]: "PAYMENTS_KEY=in use\n", ".gitignore": `${file}\n` };
+    const { account, steps, expectBindings } = await adopt(
+      createShop(`upload ${file}`, { main: "index.js" }, files),
+    );
+    await runStep(account, steps);
+    expectBindings();
+  });
+
   it("after the advice for a latest version that is not deployed", async () => {
     const folder = createShop(
       "rollback",
@@ -248,6 +260,17 @@ it.each([
   expect(stdout).toContain("shop already has KEY_SECRET");
   expect(account.secrets.get("shop")).toEqual({ KEY_SECRET: "in use" });
 });
+
+it("a new Worker that gets the dashboard before its first deployment is deployed with both secrets", async () => {
+  const folder = createProject("printed commands/new dashboard", { "package.json": '{ "name": "shop" }' });
+  linkWrangler(folder);
+  await runInit(folder);
+  const [first] = listPrintedSteps(await runInit(folder, "--dashboard"), "");
+  const account = await startAccount(folder);
+  await runStep(account, String(first?.script));
+  expect(account.uploads).toHaveLength(1);
+  expect(Object.keys(account.secrets.get("shop") ?? {})).toEqual(["KEY_SECRET", "ADMIN_TOKEN"]);
+}, 600_000);
 
 it("for a new Worker, an empty saved secret is replaced, and a failed run leaves no file to upload", async () => {
   const folder = createProject("printed commands/new", { "package.json": '{ "name": "shop" }' });

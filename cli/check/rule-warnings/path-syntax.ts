@@ -29,6 +29,15 @@ const SYNTAXES: readonly (readonly [syntax: RegExp, level: Suspicion["level"], a
   [/(?<=\/\*)[a-zA-Z]\w*$/, "note", "If that is meant as the wildcard's name, remove it"],
 ];
 
+/** In Express and nginx, a path such as `/api/` covers everything below it. It may also be a real page, such as `/login/`. */
+export const findTrailingSlashes = (paths: readonly string[]): readonly Suspicion[] =>
+  paths
+    .filter((path) => /[^/*]\/$/.test(path) && !paths.some((other) => other.startsWith(`${path}*`)))
+    .map((path) => ({
+      level: "note",
+      text: `${JSON.stringify(path)} matches no path below it. To include those, use ${JSON.stringify(`${path}*`)}`,
+    }));
+
 export function findForeignSyntax(path: string): Suspicion | undefined {
   // An escaped character is meant literally, unless it is a character class of regular expressions.
   const unescaped = path.replace(/\\./g, (pair) => (/[dws]/i.test(pair) ? pair : "~"));

@@ -5,7 +5,7 @@ import type { ProblemPath } from "../../../shared/rules/rule-problem.ts";
 import { parseHeaderEntry } from "../../../shared/rules/rule-schema.ts";
 import type { Suspicion } from "./finding.ts";
 import { findPartialHeader } from "./partial-headers.ts";
-import { findForeignSyntax } from "./path-syntax.ts";
+import { findForeignSyntax, findTrailingSlashes } from "./path-syntax.ts";
 
 type UnlikelyCondition = Suspicion & { readonly at: ProblemPath };
 
@@ -40,9 +40,9 @@ const checkConditions = (
   { paths = [], headers = {} }: Conditions,
   at: ProblemPath,
 ): readonly UnlikelyCondition[] => [
-  ...paths
-    .flatMap((path) => findForeignSyntax(path) ?? [])
-    .map((found) => ({ ...found, at: [...at, "path"] })),
+  ...[...paths.flatMap((path) => findForeignSyntax(path) ?? []), ...findTrailingSlashes(paths)].map(
+    (found) => ({ ...found, at: [...at, "path"] }),
+  ),
   ...Object.entries(headers).flatMap(([name, values]) =>
     (values.includes("*") ? [] : values).flatMap((value) =>
       checkHeader(name, value, [...at, "headers", name], `Use { like = ${JSON.stringify(`*${value}*`)} }`),

@@ -23,9 +23,9 @@ const SHOP = { name: "shop", main: "src/index.js", compatibility_date: "2026-10-
 const WITH_OWNER = { ...SHOP, exports: { KeyOwner: { type: "durable-object", storage: "sqlite" } } };
 
 describe("a script that names a main module", () => {
-  /** Because of the test runner, `init` creates a new main module. */
+  /** Because a test imports the main module, `init` creates a new one. */
   const writeScripts = (scripts: object): void =>
-    write({ "package.json": { scripts: { test: "vitest", ...scripts } } });
+    write({ "package.json": { scripts }, "test/app.test.js": 'import "../src/index.js";\n' });
 
   beforeEach(() => write({ "wrangler.json": SHOP, "src/index.js": HANDLER, "src/other.js": HANDLER }));
 

@@ -53,11 +53,11 @@ it.each([".env.staging", ".env.staging.local", ".env.example"])(
   "writes no .dev.vars, which would make Wrangler ignore all .env files, next to %s",
   async (file) => {
     write({ ...PLAIN, "wrangler.json": { ...SHOP, env: { staging: {} } }, [file]: "TOKEN=abc\n" });
-    expect(await init()).toMatchObject({ status: 0 });
+    expect(await init("--dashboard")).toMatchObject({ status: 0 });
     expect(existsSync(".dev.vars")).toBe(false);
-    expect(read(".env.local")).toMatch(/^KEY_SECRET=/);
+    expect(read(".env.local")).toMatch(/^ADMIN_TOKEN=/);
     expect(read(".gitignore")).toBe("node_modules\n.wrangler\n.env.local\n");
-    expect((await init()).stdout).toMatch(/^Nothing to change/);
+    expect((await init("--dashboard")).stdout).toMatch(/^Nothing to change/);
   },
 );
 

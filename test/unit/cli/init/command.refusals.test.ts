@@ -75,7 +75,7 @@ const REFUSALS: [RegExp, Files, ...string[]][] = [
     "--separate-objects",
   ],
   [/--separate-objects does not apply/, withConfig({ no_bundle: true }), "--separate-objects"],
-  [/cannot write \.dev\.vars|cannot read \.dev\.vars/, { ".dev.vars/file": "" }],
+  [/cannot write \.dev\.vars|cannot read \.dev\.vars/, { ".dev.vars/file": "" }, "--dashboard"],
 ];
 
 async function expectRefusal(message: RegExp, ...args: string[]): Promise<void> {
@@ -161,7 +161,7 @@ const projects = fc.record({
     { ".dev.vars": "\ufeffA=1\r\n", ".gitignore": "dist" },
     { "package.json": { devDependencies: { vitest: "5", wrangler: "4.40.0" } } },
   ),
-  args: optional(["--proxy"], ["--separate-objects"], ["--path", "/login"]),
+  args: optional(["--proxy"], ["--separate-objects"], ["--path", "/login"], ["--dashboard"]),
 });
 
 it("leaves a project byte for byte as it was after a refusal, and otherwise passes the check and is idempotent", async () => {

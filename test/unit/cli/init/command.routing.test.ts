@@ -132,7 +132,9 @@ describe("another configuration", () => {
   it("in a monorepo is changed with --config, and check lists the Workers", async () => {
     write(MONOREPO);
     expect(check().stderr).toContain("apps/api/wrangler.json, apps/web/wrangler.json");
-    expect((await init("--config", "apps/api/wrangler.json")).stdout).toContain("commands in apps/api.");
+    expect((await init("--config", "apps/api/wrangler.json", "--dashboard")).stdout).toContain(
+      "commands in apps/api.",
+    );
     expect(check({}, "apps/api/wrangler.json", "--strict")).toMatchObject({ status: 0 });
     expect(["apps/api", "apps/web", "."].map((folder) => existsSync(`${folder}/.dev.vars`))).toEqual([
       true,

@@ -27,14 +27,16 @@ it.each(["--yes", "--service", "--proxy", "--separate-objects"])(
   },
 );
 
-it("prints the deployment of a new Worker only in the run that creates it", async () => {
+it("prints the first deployment of a Worker that it has created, also in a later run", async () => {
   write({ "package.json": { name: "hello" } });
   const steps = await printSteps();
   expect(steps).toMatch(
     /KEY_SECRET &&\n +npx wrangler deploy --secrets-file "\$HOME\/hello.new-secrets.json"\n/,
   );
   expect(steps).not.toContain("as usual");
-  expect(await printSteps()).not.toContain("wrangler deploy");
+  expect(await printSteps("--dashboard")).toMatch(
+    /has never been deployed:\n.*KEY_SECRET ADMIN_TOKEN &&\n.*--secrets-file.*\n.*Otherwise.*as usual:\n.*--upload\n/,
+  );
 });
 
 it("treats an Astro site without a configuration as an existing Worker", async () => {

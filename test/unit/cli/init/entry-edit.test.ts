@@ -2,8 +2,9 @@
 import { describe, expect, it } from "vitest";
 import { editEntry } from "../../../../cli/init/entry-edit.ts";
 
-const PREAMBLE =
-  'import { createLimiter } from "onecount/core";\nexport { KeyOwner } from "onecount/core";\n\nconst limiter = createLimiter();\n';
+const IMPORT = 'import { createLimiter } from "onecount/core";\n';
+const SETUP = '\nexport { KeyOwner } from "onecount/core";\n\nconst limiter = createLimiter();\n';
+const PREAMBLE = `${IMPORT}${SETUP}`;
 
 /** The original text, the expected text, and optionally the file name. */
 const MODULES = {
@@ -17,11 +18,11 @@ const MODULES = {
   ],
   "a router, and code without semicolons": [
     "import { Hono } from 'hono' // the router\n\nexport const app = new Hono()\nexport default app\n",
-    "import { Hono } from 'hono' // the router\nimport { createLimiter } from 'onecount/core'\nexport { KeyOwner } from 'onecount/core'\n\nconst limiter = createLimiter()\n\nexport const app = new Hono()\nexport default limiter.protect(app)\n",
+    "import { Hono } from 'hono' // the router\nimport { createLimiter } from 'onecount/core'\n\nexport { KeyOwner } from 'onecount/core'\n\nconst limiter = createLimiter()\n\nexport const app = new Hono()\nexport default limiter.protect(app)\n",
   ],
   JSX: [
     'import { page } from "./page";\nexport default page(<h1>Hello</h1>);\n',
-    `import { page } from "./page";\n${PREAMBLE}export default limiter.protect(page(<h1>Hello</h1>));\n`,
+    `${IMPORT}import { page } from "./page";\n${SETUP}export default limiter.protect(page(<h1>Hello</h1>));\n`,
     "index.tsx",
   ],
   "a wrapped handler with classes beside it": [
@@ -30,11 +31,19 @@ const MODULES = {
   ],
   "a default export in an export list": [
     "const app = { fetch() {} };\nexport { app as default, other };\nconst other = 1;\n",
-    `${PREAMBLE}\nconst app = { fetch() {} };\nexport { other };\nconst other = 1;\nexport default limiter.protect(app);\n`,
+    `${PREAMBLE}\nconst app = { fetch() {} };\nexport { other };\nconst other = 1;\n\nexport default limiter.protect(app);\n`,
   ],
   "a re-exported default": [
     'export { default, Room } from "./server";\n',
-    `${PREAMBLE}\nimport handler from "./server";\nexport { Room } from "./server";\nexport default limiter.protect(handler);\n`,
+    `${IMPORT}import handler from "./server";\n${SETUP}\nexport { Room } from "./server";\n\nexport default limiter.protect(handler);\n`,
+  ],
+  "an import for its side effects, which stays first": [
+    'import "./polyfill";\nimport app from "./app";\n\nexport default app;\n',
+    `import "./polyfill";\n${IMPORT}import app from "./app";\n${SETUP}\nexport default limiter.protect(app);\n`,
+  ],
+  "a comment that belongs to the first import": [
+    '// @ts-expect-error\nimport app from "./app";\n\nexport default app;\n',
+    `${IMPORT}// @ts-expect-error\nimport app from "./app";\n${SETUP}\nexport default limiter.protect(app);\n`,
   ],
   "leading comments that must stay first": [
     "// @ts-check\n/** The shop. */\nexport default {};\n",
@@ -47,7 +56,7 @@ const MODULES = {
   ],
   "an anonymous class": [
     "export default class extends Base {\n  fetch() {}\n}\n",
-    `${PREAMBLE}\nexport default limiter.protect(class extends Base {\n  fetch() {}\n});\n`,
+    `${PREAMBLE}\nconst worker = class extends Base {\n  fetch() {}\n};\n\nexport default limiter.protect(worker);\n`,
   ],
   "a named class that the module uses": [
     "export default class Api extends Base {\n  fetch() {}\n}\nexport type App = Api;\n",
@@ -59,7 +68,7 @@ const MODULES = {
   ],
   "the export on the same line as the last import": [
     'import { app } from "./app"; export default {\n  fetch: app.fetch,\n};\n',
-    `import { app } from "./app";\n${PREAMBLE} export default limiter.protect({\n  fetch: app.fetch,\n});\n`,
+    `${IMPORT}import { app } from "./app";\n${SETUP} export default limiter.protect({\n  fetch: app.fetch,\n});\n`,
   ],
 } as const;
 

@@ -133,7 +133,7 @@ describe.each([SVELTEKIT, { ...NEXT, package: "@react-router/dev", main: "app.js
     it("is not generated as the dashboard's token", async () => {
       createReader("ADMIN_TOKEN");
       expect((await init("--dashboard")).stderr).toContain("your Worker already reads ADMIN_TOKEN");
-      expect(read(".dev.vars")).not.toContain("ADMIN_TOKEN");
+      expect(existsSync(".dev.vars")).toBe(false);
     });
 
     it("is not taken for Onecount's dataset", async () => {
@@ -254,10 +254,7 @@ it.each([
       "package.json": { scripts, dependencies: { [SVELTEKIT.package]: "*" } },
     });
     const { stdout, stderr } = await init("--dashboard");
-    expect([existsSync(".dev.vars"), /No local KEY_SECRET.*No local ADMIN_TOKEN/s.test(stderr)]).toEqual([
-      isWritten,
-      !isWritten,
-    ]);
+    expect([existsSync(".dev.vars"), /No local ADMIN_TOKEN/.test(stderr)]).toEqual([isWritten, !isWritten]);
     expect(stdout).toContain("onecount secrets KEY_SECRET ADMIN_TOKEN");
   },
 );
@@ -339,6 +336,35 @@ describe("Wrangler's build command", () => {
       expect(read("apps/my site/.svelte-kit/cloudflare-tmp/site.js")).toBe("// built");
     },
   );
+
+  it.each([
+    ["npm workspaces without Git", { "package.json": { workspaces: ["apps/*"] } }],
+    [
+      "a pnpm workspace whose site has its own repository",
+      { "pnpm-workspace.yaml": "", "apps/web/.git/HEAD": "" },
+    ],
+    ["a package without workspaces or Git", {}],
+  ])("wraps the site from the root of %s", async (_layout, files) => {
+    createSite(SVELTEKIT);
+    write({
+      "apps/web/package.json": read("package.json"),
+      "apps/web/wrangler.json": read("wrangler.json"),
+      [`apps/web/${SVELTEKIT.main}`]: "// built",
+      ...files,
+    });
+    process.chdir("apps/web");
+    await init();
+    execSync(Object(readConfig().build).command, { cwd: "../.." });
+    expect(read(".svelte-kit/cloudflare-tmp/site.js")).toBe("// built");
+  });
+
+  it("needs the site's folder as the working folder, and init says so, if a shell would misread its name", async () => {
+    createSite(SVELTEKIT);
+    write({ "$web/package.json": read("package.json"), "$web/wrangler.json": read("wrangler.json") });
+    const { stdout, stderr } = await init("--config", "$web/wrangler.json");
+    expect(stdout).not.toMatch(/node -e.*\$web/);
+    expect(stderr).toContain("Run Wrangler in the site's folder");
+  });
 
   it("fails if the script is missing", async () => {
     createSite(SVELTEKIT);

@@ -3,6 +3,7 @@ import { beforeEach, expect, it } from "vitest";
 import { checkRules } from "../../../../cli/check/command.ts";
 import { readConfigFile } from "../../../../cli/config/config-file.ts";
 import { CommandOutput, enterProject, write } from "../../temp-project.ts";
+import { joinLines } from "./join-lines.ts";
 import { init } from "./run-init.ts";
 
 beforeEach(enterProject);
@@ -101,7 +102,7 @@ it.each([
     "vite.config.ts": `import { cloudflare } from "@cloudflare/vite-plugin";\nexport default { plugins: [${plugin}] };\n`,
   });
   expect((await init("--service")).stdout.includes("Start the limiter")).toBe(edited === undefined);
-  expect(read("vite.config.ts")).toContain(edited ?? plugin);
+  expect(joinLines(read("vite.config.ts"))).toContain(edited ?? plugin);
   expect((await init()).stdout).toContain("Nothing to change");
 });
 
@@ -118,7 +119,7 @@ it("sets up a Pages project", async () => {
 
 it("writes no secret that a Pages project would publish", async () => {
   writeWorker({ main: undefined, pages_build_output_dir: "." });
-  await init("--service");
+  await init("--service", "--dashboard");
   expect([existsSync("limiter/index.js"), existsSync("limiter/.dev.vars")]).toEqual([true, false]);
 });
 

@@ -1,4 +1,4 @@
-/** Generates secrets for `wrangler dev`, in a file that git ignores. */
+/** Generates a secret for `wrangler dev`, in a file that git ignores. */
 import { spawnSync } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import { existsSync } from "node:fs";
@@ -6,8 +6,6 @@ import { basename, join, relative } from "node:path";
 import { type FileChange, readTextIfExists } from "../config/edit/files.ts";
 import { detectLineEnding } from "../config/edit/layout.ts";
 import { listEntries } from "../config/project-files.ts";
-
-const SECRET_NAME = "KEY_SECRET";
 
 /** Wrangler reads `.dev.vars` if it exists. Otherwise it merges `.env`, `.env.local` and those of the environment. */
 const DEV_VARS = ".dev.vars";
@@ -20,9 +18,6 @@ export interface SecretPlan {
   /** The reason why no secret is written, if that needs explaining. */
   readonly note?: string;
 }
-
-export const planKeySecret = (folder: string, root: string = folder): SecretPlan =>
-  planLocalSecret(SECRET_NAME, folder, root, readTextIfExists);
 
 /**
  * @param folder the directory of the configuration file
@@ -106,6 +101,10 @@ function planGitignore(root: string, file: string): readonly FileChange[] {
     },
   ];
 }
+
+/** A project that `init` creates gets a `.gitignore`, unless it has one or git already ignores its local secrets. */
+export const planNewGitignore = (): readonly FileChange[] =>
+  existsSync(GITIGNORE) ? [] : planGitignore("", DEV_VARS);
 
 /** Appends a line to a text. If the text has no final newline, neither has the result. */
 export function appendLine(text: string | undefined, line: string): string {
