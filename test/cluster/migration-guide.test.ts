@@ -258,7 +258,7 @@ describe("Upstash", () => {
       [200, "2 left"],
       [200, "1 left"],
       [200, "0 left"],
-      [429, "0 left"],
+      [429, expect.stringContaining("Rate limit exceeded")],
     ]);
   });
 

@@ -258,14 +258,14 @@ it("a user is limited within a team within an organization, and a rejection coun
   });
   const exhaust = async (sent: SendOptions) => [
     await countAllowed(25, "teams/", sent),
-    (await send("teams/", sent)).body,
+    ...JSON.parse((await send("teams/", sent)).body)["violated-policies"],
   ];
-  expect(await exhaust(as("ann", "red"))).toEqual([20, "The user limit is exceeded."]);
-  expect(await exhaust(as("bob", "red"))).toEqual([20, "The user limit is exceeded."]);
-  expect(await exhaust(as("cho", "red"))).toEqual([10, "The team limit is exceeded."]);
-  expect(await exhaust(as("dan"))).toEqual([20, "The user limit is exceeded."]);
-  expect(await exhaust(as("eve", "blue"))).toEqual([10, "The organization limit is exceeded."]);
-  expect(await exhaust(as("eve", "green", "other"))).toEqual([10, "The user limit is exceeded."]);
+  expect(await exhaust(as("ann", "red"))).toEqual([20, "user"]);
+  expect(await exhaust(as("bob", "red"))).toEqual([20, "user"]);
+  expect(await exhaust(as("cho", "red"))).toEqual([10, "team"]);
+  expect(await exhaust(as("dan"))).toEqual([20, "user"]);
+  expect(await exhaust(as("eve", "blue"))).toEqual([10, "organization"]);
+  expect(await exhaust(as("eve", "green", "other"))).toEqual([10, "user"]);
 });
 
 it("a successful login resets its account's counter, but not that of the IP address", async () => {
@@ -281,9 +281,9 @@ it("a successful login resets its account's counter, but not that of the IP addr
   expect(await logIn("Ann", ...fourFailures, 401, 200)).toEqual([...fourFailures, 401, 429]);
   const page = await send("reset/login", { headers: { "x-account": "ann", "x-await-background": "1" } });
   expect([page.status, ...(await logIn("ann", 200))]).toEqual([404, 429]);
-  for (let victim = 0; victim < 39; victim += 1) expect(await logIn(`victim-${victim}`, 401)).toEqual([401]);
+  for (let victim = 0; victim < 40; victim += 1) expect(await logIn(`victim-${victim}`, 401)).toEqual([401]);
   expect(await logIn("attacker", 200)).toEqual([200]);
-  expect(await logIn("victim-39", 401)).toEqual([429]);
+  expect(await logIn("victim-40", 401, 401)).toEqual([401, 429]);
 });
 
 it("an IP address gets five distinct accounts, and can keep using them", async () => {
@@ -332,7 +332,7 @@ it.each(PAUSES.map((pause, index) => [...pause, `provider${index}`] as const))(
 async function expectPause(name: string, seconds: number, start: number): Promise<void> {
   const { status, headers } = await send(`${name}/`);
   const elapsed = (Date.now() - start) / 1_000;
-  expect(status).toBe(503);
+  expect(status).toBe(429);
   expect(Number(headers.get("Retry-After"))).toBeGreaterThanOrEqual(seconds - elapsed - 1);
   expect(Number(headers.get("Retry-After"))).toBeLessThanOrEqual(seconds + 1);
 }

@@ -7,9 +7,8 @@ import { startWorker } from "./projects.ts";
 const MAIN = `
 import { Auth } from "@auth/core";
 import Credentials from "@auth/core/providers/credentials";
-import { authorize } from "./authorize";
+import { authorize, checked } from "./authorize";
 import { limiter } from "./limiter";
-import { checked } from "./login";
 
 export { KeyOwner } from "onecount/core";
 
@@ -23,9 +22,8 @@ it.runIf(inject("isInstalled"))("Auth.js checks 5 of 20 guesses, and other users
   const verifyPassword = VERIFY_PASSWORD.replace("await ", "checked.push(email); await ");
   const folder = createProject("third-party/authjs", {
     "src/index.ts": MAIN,
-    "src/authorize.ts": readLoginSample("authorize.ts"),
+    "src/authorize.ts": `${readLoginSample("authorize.ts")}${verifyPassword}export const checked = [];`,
     "src/limiter.ts": readLoginSample("limiter.ts"),
-    "src/login.ts": `${readLoginSample("login.ts")}${verifyPassword}export const checked = [];`,
     "wrangler.jsonc": buildConfig("authjs", {}),
   });
   const { url } = await startWorker(folder);

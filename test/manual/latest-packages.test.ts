@@ -62,15 +62,9 @@ it("the introductory pages lead to a 429, passing tests and a deployment", async
   await goLive(project);
 });
 
-it("the login guide's Worker rejects the sixth guess, and its variants compile", async () => {
+it("the login guide's Worker compiles, and rejects the sixth guess", async () => {
   const page = readRepositoryFile("docs/guides/login.md");
-  const readJson = /calls of `parseBody` with\s+`(.+?)`/.exec(page)?.[1] ?? "";
-  await installPackages(page);
-  writeFiles(project, {
-    ...extractFiles(page),
-    "src/json.ts": readBlock(page, "Limit failed logins").replaceAll("parseBody", readJson),
-    "src/plain.ts": `const handleRequest = async () => new Response();\n${readBlock(page, "Without Hono")}`,
-  });
+  writeFiles(project, extractFiles(page));
   await run("npx tsc && npx --no-install onecount check --strict");
   await tryWorker(project, [
     { language: "sh", code: "npx wrangler dev" },

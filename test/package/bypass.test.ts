@@ -10,7 +10,7 @@ import { type Deployment, deploy, type Setup } from "./bypass/deployment.ts";
 import { findLoginProgram, findPrograms, type Program } from "./bypass/programs.ts";
 import type { RawRequest } from "./bypass/raw-request.ts";
 import { READING_CASES } from "./bypass/reading-cases.ts";
-import { LOGIN_RECIPE_CASES, SAMPLE_CASES, WITHOUT_CLIENTS } from "./bypass/sample-cases.ts";
+import { LOGIN_BATCH_CASES, SAMPLE_CASES, WITHOUT_CLIENTS } from "./bypass/sample-cases.ts";
 import { varyRequest } from "./bypass/variations.ts";
 
 const SEED = Number(process.env.SEED ?? 1);
@@ -21,7 +21,7 @@ const TIMEOUT_MS = 180_000 + 400 * COMBINATIONS;
 const PROGRAMS = findPrograms();
 
 function describeCase(title: string, program: Program, testCase: Case, freshSetups?: readonly Setup[]): void {
-  const { embeddedOnly, withoutBan, getsIpAllowance, waitsForSlots, bystanderKey } = testCase;
+  const { embeddedOnly, withoutBan, getsIpAllowance, waitsForSlots, bystanderKey, honest } = testCase;
   const setups: Setup[] = embeddedOnly ? ["embedded"] : ["embedded", "connectLimiter"];
 
   describe(title, { timeout: TIMEOUT_MS }, () => {
@@ -47,6 +47,7 @@ function describeCase(title: string, program: Program, testCase: Case, freshSetu
 
       if (bystanderKey)
         it(`leaves a named bystander untouched (${setup})`, () => start().checkNamedBystander());
+      if (honest) it(`serves an honest client (${setup})`, () => start().checkHonest());
       it(`does no work for a limited client (${setup})`, () => start().checkLimited(vary("limited")));
       if (!withoutBan)
         it(`does no work for a banned client (${setup})`, () => start().checkBanned(vary("banned")));
@@ -66,8 +67,8 @@ for (const [name, program] of PROGRAMS)
   for (const testCase of [SAMPLE_CASES[name] ?? []].flat())
     describeCase(`${name}, rule ${testCase.rule}`, program, testCase, SAMPLES_FRESH);
 
-for (const testCase of LOGIN_RECIPE_CASES)
-  describeCase(`tryLogin in a batch, rule ${testCase.rule}`, findLoginProgram(), testCase);
+for (const testCase of LOGIN_BATCH_CASES)
+  describeCase(`attempt in a batch, rule ${testCase.rule}`, findLoginProgram(), testCase);
 
 for (const [name, { code, ...testCase }] of Object.entries(READING_CASES))
   describeCase(`request reading: ${name}`, { main: "index.js", files: { "index.js": code } }, testCase);

@@ -1,4 +1,4 @@
-/** Follows the output of `init` in a framework's project, pastes the manual's login recipe, and tests the result. */
+/** Follows the output of `init` in a framework's project, adds the manual's login, and tests the result. */
 import assert from "node:assert/strict";
 import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { stripTypeScriptTypes } from "node:module";
@@ -98,7 +98,7 @@ export const limiter = new Proxy({}, { get: (_target, name) => connect()[name] }
 
 export const VERIFY_PASSWORD = `
 interface User { email: string }
-async function verifyPassword(email: string, password: string): Promise<User | undefined> {
+export async function verifyPassword(email: string, password: string): Promise<User | undefined> {
   await new Promise((resolve) => setTimeout(resolve, 50));
   return password === "right" ? { email } : undefined;
 }
@@ -107,10 +107,10 @@ async function verifyPassword(email: string, password: string): Promise<User | u
 /** With these modules, the routes build before `init`. */
 const PLACEHOLDERS = {
   limiter: `const allow = async (...args: unknown[]) => ({ success: args.length > 0 });
-export const limiter = { limit: allow, peek: allow, block: allow };
+const attempt = async (...args: unknown[]) => ({ value: args[0], rejection: args[1] });
+export const limiter = { limit: allow, peek: allow, block: allow, attempt };
 `,
-  login: `export const tryLogin = async (request: Request, form: FormData) => ({ user: form.get("email"), message: request.url });
-`,
+  users: VERIFY_PASSWORD,
 };
 
 /** Replaces the export of `KeyOwner`. It logs hub connections, and lets the same build serve the test of an outage. */
@@ -177,7 +177,7 @@ function pasteRecipe(folder: string, project: LoginProject): void {
       /createLimiter\((?:\{ (plugins: .*) \})?\);/,
       `createLimiter({ ${project.hasDashboard ? "$1," : ""} ${rules}`,
     );
-  writeModule(folder, project, "login", readLoginSample("login.ts") + VERIFY_PASSWORD);
+  writeModule(folder, project, "users", VERIFY_PASSWORD);
   if (isPages) {
     addRules(join(folder, "limiter/index.js"));
     const client =

@@ -1,7 +1,7 @@
 /** Gives each user a daily budget of tokens, and streams the replies of Vercel's AI SDK as plain text. */
 import { createAnthropic } from "@ai-sdk/anthropic";
 import { createTextStreamResponse, streamText, toTextStream } from "ai";
-import { createLimiter } from "onecount";
+import { createLimiter, toResponse } from "onecount";
 
 export { KeyOwner } from "onecount";
 
@@ -14,7 +14,7 @@ export default {
     const maxOutputTokens = 1_000;
     const cost = new TextEncoder().encode(prompt).length + maxOutputTokens;
     const reservation = await limiter.reserve("tokens", userId, { cost, request });
-    if (!reservation.success) return new Response("Token budget exceeded", { status: 429 });
+    if (!reservation.success) return toResponse(reservation);
 
     let hasOutput = false;
     const result = streamText({

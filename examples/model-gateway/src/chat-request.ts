@@ -16,8 +16,8 @@ interface ChatRequest {
   readonly max_completion_tokens?: number | null;
 }
 
-export const createError = (status: number, message: string, headers: HeadersInit = {}): Response =>
-  Response.json({ error: { message } }, { status, headers });
+export const createError = (status: number, message: string): Response =>
+  Response.json({ error: { message } }, { status });
 
 /** Returns the body to send to the provider, or an error response. */
 export async function parseChatRequest(

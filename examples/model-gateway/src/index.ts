@@ -1,4 +1,4 @@
-import { createLimiter } from "onecount";
+import { createLimiter, toResponse } from "onecount";
 import { createError, parseChatRequest } from "./chat-request.js";
 import { requireUsage } from "./require-usage.js";
 
@@ -45,9 +45,8 @@ function isKnownKey(key: string, { CLIENT_KEYS = "" }: Env): boolean {
 }
 
 async function rejectUnknownKey(request: Request): Promise<Response> {
-  const { success, retryAfter } = await limiter.limit("unknown-keys", request);
-  if (success) return createError(401, "Unknown API key.");
-  return createError(429, "Too many requests with an unknown API key.", { "Retry-After": `${retryAfter}` });
+  const result = await limiter.limit("unknown-keys", request);
+  return result.success ? createError(401, "Unknown API key.") : toResponse(result);
 }
 
 async function callProvider(request: Request, env: Env): Promise<Response> {

@@ -1,5 +1,5 @@
 /** Lets each IP address use at most five different accounts per day, each any number of times. Route only /login to this Worker. */
-import { createLimiter } from "onecount";
+import { createLimiter, type LimitResult, toResponse } from "onecount";
 
 export { KeyOwner } from "onecount";
 
@@ -11,15 +11,19 @@ const limiter = createLimiter({
   },
 });
 
-async function mayUseAccount(request: Request, account: string): Promise<boolean> {
+/** Returns the rejection, or `undefined` if the IP address may use the account. */
+async function checkAccount(request: Request, account: string): Promise<LimitResult | undefined> {
   const pair = [request, account] as const;
-  const { success, reason } = await limiter.peek("seen", pair);
+  const seen = await limiter.peek("seen", pair);
   // A banned IP address has no quota either, so check the reason.
-  if (!success) return reason === "limit";
-  if (!(await limiter.limit("accounts", request)).success) return false;
+  if (!seen.success) return seen.reason === "limit" ? undefined : seen;
+
+  const added = await limiter.limit("accounts", request);
+  if (!added.success) return added;
+
   // If a parallel request has added the same account, count it only once.
   if (!(await limiter.limit("seen", pair)).success) await limiter.refund("accounts", request);
-  return true;
+  return undefined;
 }
 
 /** Replace this with the code that your login uses to read and normalize the account's name. */
@@ -29,7 +33,7 @@ export default {
   async fetch(request: Request): Promise<Response> {
     // A CORS preflight names no account, so it must not add one to the set.
     if (request.method === "OPTIONS") return new Response(null, { status: 204 });
-    if (await mayUseAccount(request, getAccount(request))) return fetch(request);
-    return new Response("Too many accounts from this IP address", { status: 429 });
+    const rejection = await checkAccount(request, getAccount(request));
+    return rejection ? toResponse(rejection) : fetch(request);
   },
 };

@@ -5,7 +5,7 @@
 import { Hono } from "hono";
 import { getSignedCookie, setSignedCookie } from "hono/cookie";
 import { html } from "hono/html";
-import { createLimiter } from "onecount";
+import { createLimiter, toResponse } from "onecount";
 import { rateLimit } from "onecount/hono";
 
 export { KeyOwner } from "onecount";
@@ -51,10 +51,10 @@ app.use(async (c, next) => {
 app.use(
   rateLimit(limiter, {
     rules: { pages: { key: (c) => c.get("pass") } },
-    onDenied(c, { rule }) {
+    onDenied(c, result) {
       const isPage = c.req.method === "GET" && c.req.header("Accept")?.includes("text/html");
-      if (rule === "pages" && isPage && !c.get("pass")) return renderChallenge(c.req.raw, c.env);
-      return c.text("Too many requests", 429);
+      if (result.rule === "pages" && isPage && !c.get("pass")) return renderChallenge(c.req.raw, c.env);
+      return toResponse(result);
     },
   }),
 );

@@ -1,5 +1,5 @@
 /** Pauses all calls to a provider, worldwide, for as long as the provider's `Retry-After` header asks. */
-import { createLimiter } from "onecount";
+import { createLimiter, toResponse } from "onecount";
 
 export { KeyOwner } from "onecount";
 
@@ -15,9 +15,8 @@ function parseRetryAfter({ headers }: Response): number {
 }
 
 async function callProvider(request: Request): Promise<Response> {
-  const { success, retryAfter } = await limiter.limit("provider", "all", { request });
-  if (!success)
-    return new Response("Try again later", { status: 503, headers: { "Retry-After": `${retryAfter}` } });
+  const result = await limiter.limit("provider", "all", { request });
+  if (!result.success) return toResponse(result);
 
   const response = await fetch(request);
   if (response.status === 429) await limiter.block("provider", "all", parseRetryAfter(response));

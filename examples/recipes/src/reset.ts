@@ -1,12 +1,12 @@
 /** Forgets an account's failed logins after a successful one. Route only /login to this Worker. */
-import { createLimiter } from "onecount";
+import { createLimiter, toResponse } from "onecount";
 
 export { KeyOwner } from "onecount";
 
 const limiter = createLimiter({
   rules: {
-    account: { limit: 5, window: "15m" },
-    ip: { limit: 50, window: "15m" },
+    account: { limit: 5, window: "15m", count: "failures" },
+    ip: { limit: 50, window: "15m", count: "failures" },
   },
 });
 
@@ -19,10 +19,15 @@ export default {
     if (request.method !== "POST" || new URL(request.url).pathname !== "/login")
       return new Response("Not found", { status: 404 });
     const account = getAccount(request);
-    const { success } = await limiter.limitAll({ account, ip: request });
-    if (!success) return new Response("Too many attempts", { status: 429 });
+    const { value: response, rejection } = await limiter.attempt(
+      { account, ip: request },
+      () => fetch(request),
+      {
+        failed: (response) => !response.ok,
+      },
+    );
+    if (rejection) return toResponse(rejection);
 
-    const response = await fetch(request);
     if (response.ok) ctx.waitUntil(limiter.reset("account", account));
     return response;
   },

@@ -3,7 +3,7 @@
  * or with a stream, in any format that onecount/llm reads. Your origin must reject unknown API keys, and must not use more than
  * MAX_TOKENS for one request.
  */
-import { createLimiter } from "onecount";
+import { createLimiter, toResponse } from "onecount";
 import { trackTokenUsage } from "onecount/llm";
 
 export { KeyOwner } from "onecount";
@@ -23,7 +23,7 @@ export default {
       return Response.json((await limiter.peek("tokens", apiKey)).remaining);
 
     const reservation = await limiter.reserve("tokens", apiKey, { cost: MAX_TOKENS });
-    if (!reservation.success) return new Response("Token budget exceeded", { status: 429 });
+    if (!reservation.success) return toResponse(reservation);
 
     const upstream = await fetch(request).catch(() => new Response("Bad gateway", { status: 502 }));
     // Status 101 is not `ok`, but a WebSocket uses tokens too.

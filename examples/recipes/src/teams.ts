@@ -1,5 +1,5 @@
 /** Limits a user, the user's team and the user's organization together. */
-import { createLimiter } from "onecount";
+import { createLimiter, toResponse } from "onecount";
 
 export { KeyOwner } from "onecount";
 
@@ -28,9 +28,7 @@ export default {
   async fetch(request: Request): Promise<Response> {
     const user = authenticate(request);
     const keys = { user: user.id, team: user.teamId, organization: user.organizationId };
-    const { success, rule, retryAfter } = await limiter.limitAll(keys, { request });
-    if (success) return fetch(request);
-    const headers = { "Retry-After": `${retryAfter}` };
-    return new Response(`The ${rule} limit is exceeded.`, { status: 429, headers });
+    const result = await limiter.limitAll(keys, { request });
+    return result.success ? fetch(request) : toResponse(result);
   },
 };

@@ -13,6 +13,8 @@ export interface Case {
   readonly rule: string;
   /** The client's ordinary request. */
   readonly request?: PlainRequest;
+  /** A request of the same client that the rule must not count, such as a login with the right password. */
+  readonly honest?: PlainRequest;
   /** How many runs of the work the rule allows. */
   readonly allowed: number;
   /** How many runs an ordinary request asks for, if it is a batch. */

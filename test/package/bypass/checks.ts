@@ -139,6 +139,20 @@ export class Checks {
     }
   }
 
+  /** Requests that do not count are all served, also in parallel with slow ones, and leave the whole quota. */
+  async checkHonest(): Promise<void> {
+    const { allowed, honest, batch = 1 } = this.#case;
+    await this.#site.restart("fresh");
+
+    const quick = toRawRequest(honest);
+    const slow = toRawRequest({ ...honest, headers: { ...honest?.headers, "X-Probe-Slow": "1" } });
+    const requests = this.#repeatOrdinary(3 * allowed).map((_, index) => (index % 2 === 0 ? slow : quick));
+    expect(countRuns(await this.#sendAll(requests, Infinity))).toBe(requests.length * batch);
+
+    await this.#sendAll([{ ...quick, disconnects: "during-work" }]);
+    expect(countRuns(await this.#sendAll(this.#repeatOrdinary(allowed + 1)))).toBe(allowed);
+  }
+
   /** The client adds the bystander's key to its own, both under and over its limit. */
   async checkNamedBystander(): Promise<void> {
     const { request, bystander, bystanderKey, allowed, isPaid } = this.#case;

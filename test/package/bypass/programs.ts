@@ -49,22 +49,22 @@ export function findPrograms(): Map<string, Program> {
   return programs;
 }
 
-/** Calls the manual's `tryLogin` four times. The other attempts start during the first password check, as after a lookup. */
+/** Calls the manual's `authorize` four times. The other attempts start during the first password check, as after a lookup. */
 export function findLoginProgram(): Program {
   const samples = findAllSamples().filter(({ page }) => page === "docs/guides/frameworks.md");
-  const login = samples.find(({ file }) => file.endsWith("/login.ts")) as Sample;
+  const login = samples.find(({ file }) => file.endsWith("/authorize.ts")) as Sample;
   const worker = `${login.shown}
-    async function verifyPassword() {
+    async function verifyPassword(_email, password) {
       probe.getRequest().checking.resolve();
-      await scheduler.wait(5);
+      return probe.checkPassword(password);
     }
     export default {
       async fetch(request) {
-        const form = await request.formData().catch(() => new FormData());
+        const credentials = Object.fromEntries(await request.formData().catch(() => []));
         request.checking = Promise.withResolvers();
-        const first = tryLogin(request, form);
+        const first = authorize(credentials, request);
         await Promise.race([first, request.checking.promise]);
-        return Response.json(await Promise.all([first, ...[2, 3, 4].map(() => tryLogin(request, form))]));
+        return Response.json(await Promise.all([first, ...[2, 3, 4].map(() => authorize(credentials, request))]));
       },
     };`;
   const files = Object.fromEntries(samples.map(({ file, code }) => [file, code]));

@@ -8,7 +8,7 @@ const createCase = (rule: object, worker: string, fields: Partial<Case>): Readin
   code: `
     import { Hono } from "hono";
     import { getCookie } from "hono/cookie";
-    import { createLimiter } from "onecount";
+    import { createLimiter, toResponse } from "onecount";
     import { rateLimit } from "onecount/hono";
     const limiter = createLimiter();
     const app = new Hono();
@@ -34,6 +34,12 @@ const createCase = (rule: object, worker: string, fields: Partial<Case>): Readin
 const ANY_ROUTE = 'limiter.protect(app.all("*", async (c) => work()))';
 const CALL =
   'app.all("*", async (c) => (await limiter.limit("api", c.req.raw)).success ? work() : c.text("", 429))';
+
+/** The route serves every method, because an attempt counts a preflight too. */
+const createAttemptRoute = (work: string): string => `app.all("*", async (c) => {
+  const { rejection } = await limiter.attempt({ api: c.req.raw }, () => ${work}, { failed: () => false });
+  return rejection ? toResponse(rejection) : c.text("Done");
+})`;
 
 /** The limiter cannot tell from its name that this header is a credential. */
 const API_KEY = {
@@ -178,6 +184,21 @@ export const READING_CASES: Readonly<Record<string, ReadingCase>> = {
   "a concurrency limit whose work outlasts its client": createCase(
     { algorithm: "concurrent", window: undefined, hold_max: "1h" },
     'limiter.protect(app.get("*", () => work().then(() => scheduler.wait(600_000))))',
+    { request: { disconnects: "during-work" }, runsClock: true, waitsForSlots: true },
+  ),
+  "an attempt that counts successes": createCase(
+    { match: false, count: "successes" },
+    createAttemptRoute("work()"),
+    {},
+  ),
+  "an attempt whose work fails if its client disconnects": createCase(
+    { match: false, count: "successes" },
+    createAttemptRoute("work().then(() => c.req.raw.signal.throwIfAborted())"),
+    {},
+  ),
+  "an attempt under a concurrency limit, whose work outlasts its client": createCase(
+    { match: false, algorithm: "concurrent", window: undefined, hold_max: "1h" },
+    createAttemptRoute("work().then(() => scheduler.wait(600_000))"),
     { request: { disconnects: "during-work" }, runsClock: true, waitsForSlots: true },
   ),
   "a call for each item of a batch": createCase(

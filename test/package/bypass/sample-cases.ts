@@ -18,10 +18,10 @@ function readRules(file: string): Record<string, object> {
 
 const hasPath = (pattern: RegExp): string => `probe.listPaths().some((path) => ${pattern}.test(path))`;
 const bearer = (token: string): PlainRequest => ({ headers: { Authorization: `Bearer ${token}` } });
-const logIn = (field: string, account: string): PlainRequest => ({
+const logIn = (field: string, account: string, password = "wrong"): PlainRequest => ({
   target: "/login",
   headers: { "Content-Type": "application/x-www-form-urlencoded" },
-  body: `${field}=${account}&password=wrong`,
+  body: `${field}=${account}&password=${password}`,
 });
 
 /** Anyone may try any account, so naming another one gains nothing. */
@@ -51,16 +51,13 @@ const signIn = (target: string): Partial<Case> => ({
   when: 'userId === "ann"',
 });
 
-const createLoginCases = (fields: Partial<Case>, account: string): Case[] => [
-  { ...fields, rule: "login-ip", allowed: 5, request: logIn("email", "ann") },
-  {
-    ...fields,
-    rule: "login-account",
-    allowed: 10,
-    ...byAccount("email"),
-    when: `${account} === "ann"`,
-  },
-];
+function createLoginCases(fields: Partial<Case>): Case[] {
+  const shared = { ...fields, honest: logIn("email", "ann", "right") };
+  return [
+    { ...shared, rule: "login-ip", allowed: 5, request: logIn("email", "ann") },
+    { ...shared, rule: "login-account", allowed: 10, ...byAccount("email"), when: 'email === "ann"' },
+  ];
+}
 
 const createRouterCase = (work: string, account: string): Case => ({
   rule: "site",
@@ -133,23 +130,10 @@ const MANUAL: Readonly<Record<string, Case | Case[]>> = {
     bindings: '{ MODEL_URL: "http://model.example" }',
     embeddedOnly: USES_COST_AFTER,
   },
-  "docs/guides/login.md: Limit failed logins": createLoginCases(
-    { work: "verifyPassword(await readAccount(c), password)" },
-    "(await readAccount(c))",
-  ),
-  "docs/guides/login.md: Without Hono": createLoginCases(
-    {
-      work: "new Response(null, { status: 401 })",
-      edits: {
-        "declare function handleRequest(request: Request): Promise<Response>;": `async function handleRequest(request) {
-          if (request.method !== "POST" || new URL(request.url).pathname !== "/login") return new Response();
-          const account = readAccount(await request.formData().catch(() => undefined));
-          return new Response(null, { status: 401 });
-        }`,
-      },
-    },
-    "account",
-  ),
+  "docs/guides/login.md: Limit failed logins": createLoginCases({
+    work: 'verifyPassword(email, String(form.get("password")))',
+    edits: { "return undefined;": "return probe.checkPassword(password);" },
+  }),
   "docs/guides/migrating.md: From your own limiter on KV, D1 or a Durable Object": {
     ...HELLO,
     rule: "api",
@@ -161,7 +145,8 @@ const MANUAL: Readonly<Record<string, Case | Case[]>> = {
     ...byUser((user) => ({ headers: { "X-User": user } })),
     rule: "user",
     allowed: 3,
-    work: "200",
+    // biome-ignore lint/suspicious/noTemplateCurlyInString: this is the sample's source
+    work: "new Response(`${result.remaining} left`)",
     when: 'id === "ann"',
   },
   "docs/guides/other-setups.md: The limiter in its own Worker": DEMO,
@@ -367,10 +352,10 @@ const EXAMPLES: Readonly<Record<string, Case | Case[]>> = {
 
 export const SAMPLE_CASES = { ...MANUAL, ...EXAMPLES };
 
-export const LOGIN_RECIPE_CASES: readonly Case[] = createLoginCases(
-  { work: 'verifyPassword(email, String(form.get("password")))', batch: 4 },
-  "email",
-);
+export const LOGIN_BATCH_CASES: readonly Case[] = createLoginCases({
+  work: "verifyPassword(email, String(credentials.password))",
+  batch: 4,
+});
 
 /** The programs that limit no work for a client's HTTP request, each with the reason. */
 export const WITHOUT_CLIENTS: Readonly<Record<string, string>> = {

@@ -52,9 +52,9 @@ it("the manual's login calls its owners at once in a new isolate", async () => {
     blocks.find(({ code }) => code.includes(text))?.code;
   const site = await deploy({
     program: `${readSample("export const limiter")}
-      ${readSample("function tryLogin")?.replace(/^import .*/, "")}
+      ${readSample("function authorize")?.replace(/^import .*/, "")}
       const verifyPassword = () => ({ checkedAt: Date.now() });
-      export default limiter.protect(async (request) => Response.json((await tryLogin(request, new FormData())).user));`,
+      export default limiter.protect(async (request) => Response.json(await authorize({}, request)));`,
   });
   const isolate = startInSydney(site);
   const start = site.now;

@@ -1,12 +1,19 @@
 "use server";
 import { headers } from "next/headers";
-import { tryLogin } from "../lib/login";
+import { limiter } from "../lib/limiter";
+import { verifyPassword } from "../lib/users";
 
 export async function logIn(_state, form) {
   const request = new Request("http://action", { headers: await headers() });
   if (request.headers.has("x-action-forwarded")) return "Reload the page, and try again.";
-  const { user, message } = await tryLogin(request, form);
-  if (!user) return message;
+  const email = String(form.get("email")).trim().toLowerCase();
+  const { value: user, rejection } = await limiter.attempt(
+    { "login-ip": request, "login-account": email },
+    () => verifyPassword(email, String(form.get("password"))),
+    { failed: (user) => !user },
+  );
+  if (rejection) return "Too many attempts. Try again later.";
+  if (!user) return "Wrong email or password.";
   // Start the session here.
   return "Welcome";
 }

@@ -1,9 +1,17 @@
-import { tryLogin } from "../utils/login";
+import { limiter } from "../utils/limiter";
+import { verifyPassword } from "../utils/users";
 
 export default defineEventHandler(async (event) => {
   const request = toWebRequest(event);
-  const { user, message } = await tryLogin(request, await request.formData());
-  if (!user) return message;
+  const form = await request.formData();
+  const email = String(form.get("email")).trim().toLowerCase();
+  const { value: user, rejection } = await limiter.attempt(
+    { "login-ip": request, "login-account": email },
+    () => verifyPassword(email, String(form.get("password"))),
+    { failed: (user) => !user },
+  );
+  if (rejection) return "Too many attempts. Try again later.";
+  if (!user) return "Wrong email or password.";
   // Start the session here.
   return "Welcome";
 });

@@ -1,11 +1,21 @@
 import { useEffect, useState } from "react";
 import { Form } from "react-router";
-import { tryLogin } from "../.server/login";
+import { limiter } from "../.server/limiter";
+import { verifyPassword } from "../.server/users";
 import type { Route } from "./+types/login";
 
 export async function action({ request }: Route.ActionArgs) {
-  const { user, message } = await tryLogin(request, await request.formData());
-  return user ? "Welcome" : message;
+  const form = await request.formData();
+  const email = String(form.get("email")).trim().toLowerCase();
+  const { value: user, rejection } = await limiter.attempt(
+    { "login-ip": request, "login-account": email },
+    () => verifyPassword(email, String(form.get("password"))),
+    { failed: (user) => !user },
+  );
+  if (rejection) return "Too many attempts. Try again later.";
+  if (!user) return "Wrong email or password.";
+  // Start the session here.
+  return "Welcome";
 }
 
 export default function Login({ actionData }: Route.ComponentProps) {

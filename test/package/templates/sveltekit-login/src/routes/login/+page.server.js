@@ -1,10 +1,18 @@
 import { fail } from "@sveltejs/kit";
-import { tryLogin } from "../../lib/server/login";
+import { limiter } from "../../lib/server/limiter";
+import { verifyPassword } from "../../lib/server/users";
 
 export const actions = {
   async default({ request }) {
-    const { user, message } = await tryLogin(request, await request.formData());
-    if (!user) return fail(400, { message });
+    const form = await request.formData();
+    const email = String(form.get("email")).trim().toLowerCase();
+    const { value: user, rejection } = await limiter.attempt(
+      { "login-ip": request, "login-account": email },
+      () => verifyPassword(email, String(form.get("password"))),
+      { failed: (user) => !user },
+    );
+    if (rejection) return fail(429, { message: "Too many attempts. Try again later." });
+    if (!user) return fail(400, { message: "Wrong email or password." });
     // Start the session here.
     return { message: "Welcome" };
   },
