@@ -40,7 +40,8 @@ export function toResponse(result: LimitResult): Response {
 }
 
 /** A client without quota has the reason `"denied"` too, but a purchase or the end of an override can lift its limit of 0. */
-const isRefusal = ({ reason, limit }: LimitResult): boolean => reason === "denied" && limit > 0;
+const isRefusal = ({ reason, limit, forbidden }: LimitResult): boolean =>
+  reason === "denied" && (limit > 0 || forbidden === true);
 
 function buildBody(result: LimitResult): string {
   const { reason, rule } = result;

@@ -11,6 +11,7 @@ interface Case {
   readonly fields?: object;
   readonly prepare?: (limiter: Limiter) => Promise<unknown>;
   readonly cost?: number;
+  readonly limit?: number;
   readonly isOutage?: boolean;
 }
 
@@ -37,6 +38,8 @@ const CASES: Readonly<Record<string, Case>> = {
   "the deny list": { reason: "denied", fields: { deny: [IP] } },
   "a missing key": { reason: "denied", fields: { key: ["header:x-api-key"], missing: "deny" } },
   "a limit of 0": { reason: "denied", fields: { limit: 0 } },
+  "the deny list under a limit of 0": { reason: "denied", fields: { limit: 0, deny: [IP] } },
+  "a limit of 0 from code": { reason: "denied", limit: 0 },
   "an override of 0": { reason: "denied", prepare: (limiter) => limiter.override("api", IP, 0, "1h") },
   "a cost above the limit": { reason: "too-large", cost: 4 },
   "an outage": { reason: "unavailable", fields: { on_failure: "closed" }, isOutage: true },
@@ -55,7 +58,7 @@ async function describeResponse(response: Response): Promise<object> {
 }
 
 describe.each(SETUPS)("%s", (setup) => {
-  it.each(Object.entries(CASES))("%s", async (_, { reason, fields, prepare, cost = 1, isOutage }) => {
+  it.each(Object.entries(CASES))("%s", async (_, { reason, fields, prepare, cost = 1, limit, isOutage }) => {
     const site = await deploy({
       rules: { api: { match: false, limit: 3, window: "1m", ...fields } } as Rules,
       worker: (scope) => ({ limiter: setUpLimiter(setup, scope) }),
@@ -68,15 +71,15 @@ describe.each(SETUPS)("%s", (setup) => {
 
     const expected = await isolate.run(({ limiter }, ctx) =>
       limiter
-        .protect(() => new Response("ok"), "api", { cost: () => cost })
+        .protect(() => new Response("ok"), "api", { cost: () => cost, limit: () => limit })
         .fetch(isolate.createRequest() as never, isolate.env as never, ctx),
     );
     const request = isolate.createRequest();
     const results = [
-      await isolate.limiter.limit("api", request, { cost }),
-      (await isolate.limiter.attempt({ api: { key: request, cost } }, () => 0, { failed: () => true }))
+      await isolate.limiter.limit("api", request, { cost, limit }),
+      (await isolate.limiter.attempt({ api: { key: request, cost, limit } }, () => 0, { failed: () => true }))
         .rejection,
-      ...(isOutage ? [] : [await isolate.limiter.reserve("api", request, { cost })]),
+      ...(isOutage ? [] : [await isolate.limiter.reserve("api", request, { cost, limit })]),
     ];
 
     const getWait = ({ headers }: Response): number => Number(headers.get("Retry-After"));
