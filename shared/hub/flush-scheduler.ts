@@ -42,6 +42,8 @@ export interface OutboundTopic<Message extends OutboundMessage = OutboundMessage
   readonly turn?: "waits" | "borrows";
   /** True if there is data that must not wait for the next request. */
   needsContext(now: EpochMs): boolean;
+  /** True if the data of a request that arrives now could not wait for the next poll of an idle isolate. */
+  needsFrequentPolls?(now: EpochMs): boolean;
   /**
    * How long the data may be batched, or `undefined` if there is none.
    * @param offsetMs shifts a schedule that all isolates have in common
@@ -74,7 +76,7 @@ export class FlushScheduler {
     this.#topics = topics;
   }
 
-  /** Starts polling once a second in a request's context, which replaces the previous context. */
+  /** Starts polling in a request's context, which replaces the previous context. */
   begin(now: EpochMs, endsAt: EpochMs): void {
     if (!this.#isPolling(now)) {
       // No context was polling. The gap does not count towards the batching intervals.
@@ -105,6 +107,15 @@ export class FlushScheduler {
     if (this.#isPolling(now)) return false;
     for (const topic of this.#topics) if (topic.needsContext(now)) return true;
     return false;
+  }
+
+  /** Returns true if no topic needs a poll before the context's final one, unless further requests arrive. */
+  isIdle(now: EpochMs): boolean {
+    return this.#topics.every((topic) => {
+      const intervalMs = topic.getInterval(now, this.turns.offsetMs);
+      const canWaitForFinalPoll = intervalMs === undefined || intervalMs >= between(now, this.#endsAt);
+      return canWaitForFinalPoll && topic.needsFrequentPolls?.(now) !== true;
+    });
   }
 
   /**

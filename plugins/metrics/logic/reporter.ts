@@ -102,7 +102,7 @@ export class Reporter {
    */
   getInterval(now: EpochMs): DurationMs | undefined {
     const { requests, hasChanges } = this.#tally.diffSince(this.#inFlight?.snapshot ?? this.#acked);
-    if (this.#isWatched(now) && (hasChanges || this.#isDirty)) return durationMs(0);
+    if (this.isWatched(now) && (hasChanges || this.#isDirty)) return durationMs(0);
     if (!hasChanges) return undefined;
     if (requests >= REPORT_BUSY_REQUESTS) return REPORT_INTERVAL_MIN;
     const canWait =
@@ -120,7 +120,7 @@ export class Reporter {
     const hasChanges =
       last === undefined ||
       this.#tally.diffSince(last.snapshot).hasChanges ||
-      (this.#isDirty && this.#isWatched(now));
+      (this.#isDirty && this.isWatched(now));
     this.#inFlight = hasChanges && this.#unacked.length < REPORTS_UNACKED_MAX ? this.#build(now) : last;
     return (this.#inFlight as UnackedReport).frame;
   }
@@ -131,7 +131,7 @@ export class Reporter {
     this.#seq += 1;
     this.#isDirty = false;
     const since = this.#inFlight?.builtAt ?? this.#ackedBuiltAt;
-    const { paidByLease, ...status } = this.#getStatus(this.#isWatched(now), now, since);
+    const { paidByLease, ...status } = this.#getStatus(this.isWatched(now), now, since);
     this.#tally.updateEvictions(status.replacements);
     if (paidByLease !== undefined) this.#tally.drainPaidByLease(paidByLease);
     const snapshot = this.#tally.snapshot();
@@ -203,7 +203,7 @@ export class Reporter {
 
   /** Records that a dashboard is open until `until`. Until then, the isolate reports at each of its turns. */
   markWatched(until: EpochMs, now: EpochMs): void {
-    this.#isDirty ||= !this.#isWatched(now);
+    this.#isDirty ||= !this.isWatched(now);
     this.#watchedUntil = later(this.#watchedUntil, until);
   }
 
@@ -212,7 +212,8 @@ export class Reporter {
     this.#isDirty = true;
   }
 
-  #isWatched(now: EpochMs): boolean {
+  /** True while a dashboard is open. */
+  isWatched(now: EpochMs): boolean {
     return this.#watchedUntil > now;
   }
 }

@@ -14,6 +14,7 @@ export const createReportTopic = (reporter: Reporter): OutboundTopic<ReportMessa
   turn: "waits",
   // Decision counters can wait for the next request.
   needsContext: () => false,
+  needsFrequentPolls: (now) => reporter.isWatched(now),
   getInterval: (now) => reporter.getInterval(now),
   takeMessages: (now) => [{ method: "report", body: reporter.nextReport(now) }],
   onReply(_, reply) {

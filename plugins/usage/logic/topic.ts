@@ -27,6 +27,7 @@ export const createUsageTopic = (usage: PendingUsage): OutboundTopic<UsageMessag
   // An evicted isolate loses its unsent usage, so usage is never delayed.
   turn: "borrows",
   needsContext: () => usage.batchDelayMs !== undefined,
+  needsFrequentPolls: () => true,
   // All isolates send new usage in the same second, so that their hub can sleep for the rest of the interval.
   // If they are too many for one second, the offset spreads them.
   getInterval(now, offsetMs) {

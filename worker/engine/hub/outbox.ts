@@ -6,7 +6,7 @@
  * it starts new ones for the new hub.
  */
 
-import { sleep } from "../../../platform/timer.ts";
+import { withTimeout } from "../../../platform/timer.ts";
 import {
   type FlushScheduler,
   type OutboundMessage,
@@ -15,7 +15,15 @@ import {
 } from "../../../shared/hub/flush-scheduler.ts";
 import { BRIEF_WATCH } from "../../../shared/hub/watch-schedule.ts";
 import type { Region } from "../../../shared/places/region.ts";
-import { after, type DurationMs, durationMs, type EpochMs, epochMs, NEVER } from "../../../shared/time.ts";
+import {
+  after,
+  between,
+  type DurationMs,
+  durationMs,
+  type EpochMs,
+  epochMs,
+  NEVER,
+} from "../../../shared/time.ts";
 import { canCall } from "../owners/call-budget.ts";
 import { isBrief, type WaitUntilContext } from "../owners/wait-until.ts";
 
@@ -31,11 +39,17 @@ export const FLUSH_SESSION_MAX: DurationMs = durationMs(27_000);
  */
 const BRIEF_SESSION_MAX: DurationMs = durationMs(BRIEF_WATCH.minMs + BRIEF_WATCH.finalPollMs);
 
+/** A context whose poll is this late counts as cancelled. A false positive costs one extra connection to the hub. */
+const LIVENESS_TIMEOUT: DurationMs = durationMs(2 * POLL_INTERVAL);
+
 /**
- * A context whose timer has not fired for this long counts as cancelled. A false positive costs one extra
- * connection to the hub.
+ * The time between the polls of an idle isolate. Each timer uses CPU time of the request that holds the connection, and
+ * the Free plan allows a request only 10 ms. A longer interval would leave a cancelled connection unnoticed for longer.
  */
-const LIVENESS_TIMEOUT: DurationMs = durationMs(3 * POLL_INTERVAL);
+const IDLE_POLL_INTERVAL: DurationMs = durationMs(5_000);
+
+/** An isolate can be idle once it has decided no request for this long. A page's requests follow each other sooner. */
+const IDLE_AFTER: DurationMs = durationMs(2_000);
 
 /** A topic, and the way to its receiver. */
 export interface OutboxChannel<Message extends OutboundMessage = OutboundMessage> {
@@ -79,15 +93,21 @@ export interface FlushSession {
   readonly isBrief: boolean;
   /** Called at each poll, in this context. */
   onPoll?: () => void;
+  /** Returns true if the connection has no work that needs frequent polls. Without it, the session is never idle. */
+  isConnectionIdle?: () => boolean;
+  /** Set while the session is idle. It causes a poll at once, and only the session's own context may call it. */
+  wake: (() => void) | undefined;
   /** The connection of this context. The platform lets no other context use it. */
   socket: WebSocket | undefined;
   /** When the context last ran. */
   aliveAt: EpochMs;
+  /** The latest time for the context's next poll. */
+  pollsBy: EpochMs;
 }
 
 /** The platform cancels a context without running any of its code, so the only sign is that its timer stops firing. */
-export const isCancelled = ({ aliveAt }: FlushSession, now: EpochMs): boolean =>
-  now - aliveAt > LIVENESS_TIMEOUT;
+export const isCancelled = ({ pollsBy }: FlushSession, now: EpochMs): boolean =>
+  between(pollsBy, now) > LIVENESS_TIMEOUT;
 
 export class Outbox {
   /** `undefined` without channels. Sessions still run then, because the hub's connection relies on their polls. */
@@ -100,6 +120,8 @@ export class Outbox {
    * less than POLL_INTERVAL.
    */
   #pollAt: EpochMs = NEVER;
+  /** When the isolate last decided a request. */
+  #decidedAt: EpochMs = NEVER;
 
   /** @param channels the channels of the plug-ins */
   constructor(channels: readonly OutboxChannel[]) {
@@ -136,6 +158,7 @@ export class Outbox {
    * Called after every decision.
    */
   ensureFlushing(region: Region, now: EpochMs, ctx: WaitUntilContext): void {
+    this.#decidedAt = now;
     if (this.#session !== undefined && isCancelled(this.#session, now)) this.#abandon();
     if (!this.#sender?.scheduler.needsContext(now) || !canCall(ctx, now)) return;
     const brief = isBrief(ctx);
@@ -161,7 +184,9 @@ export class Outbox {
       background: ctx,
       isBrief: brief,
       socket: undefined,
+      wake: undefined,
       aliveAt: now,
+      pollsBy: after(now, POLL_INTERVAL),
     };
     if (!brief || this.#session === undefined) this.#pollAt = after(now, POLL_INTERVAL);
     this.#session = session;
@@ -171,18 +196,38 @@ export class Outbox {
   }
 
   async #run(session: FlushSession): Promise<void> {
+    let isIdle = false;
     for (let now = NEVER; now < session.endsAt; ) {
-      await sleep(Math.min(POLL_INTERVAL, Math.min(this.#pollAt, session.endsAt) - Date.now()));
+      await this.#waitForPoll(session, isIdle);
       if (session !== this.#session) return;
+
       now = epochMs(Date.now());
       session.aliveAt = now;
-      this.#pollAt = after(now, POLL_INTERVAL);
       if (session.socket === undefined && !canCall(session.background, now)) return this.#abandon();
+
       this.#sender?.sendDue(session, this.#hub !== undefined, now);
       session.onPoll?.();
+
+      isIdle = this.#isIdle(session, now);
+      this.#pollAt = after(now, POLL_INTERVAL);
+      session.pollsBy = isIdle ? after(now, IDLE_POLL_INTERVAL) : this.#pollAt;
     }
     // Drop the reference, so that nothing of the request stays in memory after it ends.
     this.#session = undefined;
+  }
+
+  #waitForPoll(session: FlushSession, isIdle: boolean): Promise<void> {
+    const woken = new Promise<void>((resolve) => {
+      session.wake = isIdle ? resolve : undefined;
+    });
+    const pollAt = Math.min(isIdle ? session.pollsBy : this.#pollAt, session.endsAt);
+    // The interval limits the wait if the clock is set back.
+    return withTimeout(woken, Math.min(isIdle ? IDLE_POLL_INTERVAL : POLL_INTERVAL, pollAt - Date.now()));
+  }
+
+  #isIdle(session: FlushSession, now: EpochMs): boolean {
+    if (between(this.#decidedAt, now) < IDLE_AFTER || session.isConnectionIdle?.() !== true) return false;
+    return this.#sender?.scheduler.isIdle(now) ?? true;
   }
 
   /** Lets the next request take over. Unacknowledged messages are sent again. */
