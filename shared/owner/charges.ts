@@ -94,7 +94,8 @@ export function advanceAccount(account: Account, now: EpochMs): void {
  * slots are freed.
  */
 export function expireOverdue(account: Account, now: EpochMs): void {
-  account.leases.closeSilentReservations(account.policy.atOnce === true, now);
+  // Requests do not renew their concurrency slots, so silence says nothing about those.
+  if (account.policy.atOnce !== true) account.leases.closeSilentReservations(now);
   advanceWindow(account, now);
   expireTemporaryLimits(account, now);
   const overdue = account.leases.queue.expire(now);

@@ -61,16 +61,22 @@ describe.each([
     await running;
   });
 
-  it.each(["evict", "cancelInvocations"] as const)("no request waits two minutes after %s()", async (end) => {
-    const { site, first, second } = await startTwo(3_000);
-    await site.advance(200 * SECOND);
-    expect(await getRetryAfter(second)).toBe(1);
-    first[end]();
-    await site.advance(2 * MINUTE);
-    const sentAt = site.now;
-    expect((await second.fetch("/")).status).toBe(429);
-    expect(site.now - sentAt).toBeLessThan(2 * SECOND);
-  });
+  // Slots are not renewed, so their owner cannot tell a dead request from a running one.
+  const maxWaitMs = rule === SLOTS ? 6 * SECOND : 2 * SECOND;
+
+  it.each(["evict", "cancelInvocations"] as const)(
+    `a request waits less than ${maxWaitMs} ms, two minutes after %s()`,
+    async (end) => {
+      const { site, first, second } = await startTwo(3_000);
+      await site.advance(200 * SECOND);
+      expect(await getRetryAfter(second)).toBe(1);
+      first[end]();
+      await site.advance(2 * MINUTE);
+      const sentAt = site.now;
+      expect((await second.fetch("/")).status).toBe(429);
+      expect(site.now - sentAt).toBeLessThan(maxWaitMs);
+    },
+  );
 });
 
 it("a request keeps waiting while another caller briefly asks for the same quota", async () => {
@@ -93,7 +99,7 @@ it("a queued request keeps its slot as a reservation", async () => {
   expect(responses.map(({ status }) => status)).toEqual([200, 200, 200]);
 });
 
-describe("a renewal keeps no slot beyond hold_max", () => {
+describe("no slot is kept beyond hold_max", () => {
   it("if the isolate is evicted", async () => {
     const { site, first, second } = await start(SLOTS);
     void startRequests(first, 2, "seconds=3000");
