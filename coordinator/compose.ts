@@ -105,6 +105,7 @@ function createObjectClass(
     override webSocketClose(socket: WebSocket, code: number): void {
       // The codes 1005 and 1006 are reserved, and must not be sent.
       socket.close(code === 1005 || code === 1006 ? 1000 : code);
+      this.#roles.onSocketClose(socket);
     }
   };
 }

@@ -58,6 +58,11 @@ export class ObjectRoles {
     return this.#loadHub();
   }
 
+  /** A hub that has hibernated has nothing in memory about the connection, so this does not load it. */
+  onSocketClose(socket: WebSocket): void {
+    this.#hub?.onSocketClose(socket);
+  }
+
   #loadHub(): HubRole {
     this.#hub ??= new HubRole(this.#host, this.plugins);
     return this.#hub;

@@ -16,7 +16,12 @@ import * as v from "valibot";
 import type { Kv } from "../../coordinator/kv.ts";
 import type { RetainedAnnouncement } from "../../shared/protocol/announcements.ts";
 import { decode, encode } from "../../shared/protocol/codec.ts";
-import type { Cell, HistoryView, ManualChangeView } from "../../shared/protocol/dashboard-stream.ts";
+import type {
+  Cell,
+  HistoryView,
+  ManualChangeView,
+  RuleMinute,
+} from "../../shared/protocol/dashboard-stream.ts";
 import { count } from "../../shared/protocol/fields.ts";
 import { type EpochMs, later, NEVER } from "../../shared/time.ts";
 import {
@@ -330,6 +335,27 @@ export class HubHistory {
     const found =
       minutes.length > 0 ? minutes : this.#readSpans("hours").filter(([startedAt]) => startedAt === at);
     return found.flatMap(([, , , cells]) => decodeCells(cells));
+  }
+
+  /**
+   * Returns the totals of each rule in the minutes from `from` on. A minute can have several entries for one rule.
+   * @param from less than an hour ago
+   */
+  listRecentMinutes(from: number, now: EpochMs): readonly RuleMinute[] {
+    const firstMinute = Math.floor(from / MINUTE_MS);
+    // Only minutes before the current one are stored, so most calls read no row.
+    const hours = firstMinute < this.#minute ? [from, now].map((at) => Math.floor(at / HOUR_MS)) : [];
+    const stored = [...new Set(hours)].flatMap(
+      (hour) => (this.#kv.get(`minutes:${hour % 24}`) as SpansRow | undefined)?.spans ?? [],
+    );
+
+    return [...stored, ...this.#completedMinutes, ...this.#getCurrentSpans()]
+      .filter(([at]) => at >= firstMinute * MINUTE_MS)
+      .flatMap(([at, , , encoded]) => {
+        const cells = decodeCells(encoded);
+        const rules = new Set(cells.map(([, rule]) => rule));
+        return Array.from(rules, (rule): RuleMinute => [at, rule, ...sumCells(cells, rule)]);
+      });
   }
 
   /** Returns the span of the current minute, or an empty list if that minute has no data. */

@@ -12,8 +12,16 @@ import { type LastReport, REPORT_ROWS_PER_SECOND, type Reports } from "./logic/r
 /**
  * The number of writes that an idle hub may make in a burst. A busy hub is limited to REPORT_ROWS_PER_SECOND
  * and stores all reports together, because writing one row costs as much as 130 reports over a WebSocket.
+ * Hibernation refills this budget, so with a larger burst, a small site's hub would write a row for most reports.
  */
-export const REPORT_ROWS_BURST = 20;
+export const REPORT_ROWS_BURST = 3;
+
+/**
+ * The further writes for isolates that disconnect before their last report is stored. The hub may hibernate next, and such an
+ * isolate may never return to send the report again. Hibernation refills this budget. A hub that stays awake hardly needs it.
+ */
+const DEPARTURE_ROWS_BURST = 17;
+const DEPARTURE_ROWS_PER_SECOND = REPORT_ROWS_PER_SECOND / 50;
 
 /** The maximum bytes of reports in one row. The platform's limit is 2 MB. */
 export const REPORT_ROW_BYTES = 1_000_000;
@@ -49,13 +57,14 @@ export interface DerivedState {
 }
 
 /** Called once the report is stored. */
-type ReceiptCallback = (receipt: Receipt) => void;
+export type ReceiptCallback = (receipt: Receipt) => void;
 
 export class ReportStore {
   readonly #storage: Kv;
   readonly #reports: Reports;
   readonly #derived: DerivedState | undefined;
   readonly #budget = new Budget(REPORT_ROWS_BURST, REPORT_ROWS_PER_SECOND);
+  readonly #departureBudget = new Budget(DEPARTURE_ROWS_BURST, DEPARTURE_ROWS_PER_SECOND);
   /** Encoded reports, so that each is encoded once. */
   readonly #encodedReports = new WeakMap<Report, Uint8Array>();
   /** Receipts that wait for the next write, by the source of the report. */
@@ -108,6 +117,15 @@ export class ReportStore {
       onReceipt: onStored,
     });
     if (!this.#isDirty || this.#budget.take(now)) this.#save(now);
+  }
+
+  /**
+   * Called when the connection that belongs to a callback has closed. A receipt still waits for that callback only if the
+   * isolate has opened no further connection.
+   */
+  onDisconnect(onStored: ReceiptCallback, now: EpochMs): void {
+    const isWaiting = [...this.#pendingReceipts.values()].some(({ onReceipt }) => onReceipt === onStored);
+    if (isWaiting && this.#departureBudget.take(now)) this.#save(now);
   }
 
   get hasRows(): boolean {

@@ -13,6 +13,7 @@ import { listSiteKeys } from "../../metrics/logic/period-bans.ts";
 import { getChangeEnd } from "../logic/global-view.ts";
 import type { SelectedClient } from "./selected-client.ts";
 import { type CachedHistory, getClaimId, type State } from "./state.ts";
+import { mergeTraffic } from "./traffic.ts";
 
 /** A client without a denial in this time has stopped or slowed down, and no longer counts as limited. */
 const RECENT_MS = 60_000;
@@ -73,23 +74,13 @@ export const createCachedHistory = (): CachedHistory => ({
   forgottenAt: 0,
 });
 
-/** Merges a hub's history. A repeated minute or hour replaces the earlier one. */
+/** Merges a hub's history into the known one. */
 export function mergeHistory(
   history: CachedHistory,
   { minutes, hours, episodes: periods }: HistoryView,
 ): void {
-  for (const [totals, spans] of [
-    [history.minutes, minutes],
-    [history.hours, hours],
-  ] as const) {
-    // If a hub restarted, it reports the same minute in several parts.
-    const sums = new Map<number, readonly [number, number]>();
-    for (const [at, requests, denied] of spans) {
-      const [before, beforeDenied] = sums.get(at) ?? [0, 0];
-      sums.set(at, [before + requests, beforeDenied + denied]);
-    }
-    for (const [at, sum] of sums) totals.set(at, sum);
-  }
+  mergeTraffic(history.minutes, minutes);
+  mergeTraffic(history.hours, hours);
   for (const period of periods) addPeriod(history, period);
   evictOldPeriods(history);
 }

@@ -1,4 +1,4 @@
-/** Loads the hubs' history when the page opens, and keeps it up to date. */
+/** Loads the hubs' history when the page opens, and again whenever the stream has missed a part of it. */
 import { REGIONS } from "../../../shared/places/region.ts";
 import type { Cell, HistoryView } from "../../../shared/protocol/dashboard-stream.ts";
 import { createCachedHistory, mergeHistory } from "./denial-history.ts";
@@ -36,6 +36,8 @@ export class HistoryLoader {
   #from = 0;
   #nextAt = 0;
   #retryMs = RETRY_MS;
+  /** The number of the stream's gaps before the last complete load; `undefined` if a load is needed anyway. */
+  #coveredGaps: number | undefined;
 
   constructor(options: HistoryLoaderOptions) {
     this.#options = options;
@@ -54,29 +56,34 @@ export class HistoryLoader {
       (version) => ruleFilter === undefined || state.rules.get(version)?.name === ruleFilter,
     );
     this.#from = 0;
+    this.#coveredGaps = undefined;
     // The Worker's time is unknown before the first message.
     if (this.#nextAt === 0) return;
     this.#nextAt = now();
     this.refreshIfDue();
   }
 
-  /** Called for each message from the Worker. Loads new history once a minute. */
+  /** Called for each message from the Worker. Loads new history at most once a minute. */
   refreshIfDue(): void {
     const now = this.#options.now();
     if (now < this.#nextAt) return;
     this.#nextAt = now + MINUTE_MS;
     // A minute may have been loaded before it was over.
     this.#cellsByTime.clear();
-    void this.#refresh(now);
+
+    const { traffic, periods } = this.#options.state.gaps;
+    const gaps = traffic + periods;
+    if (gaps !== this.#coveredGaps) void this.#refresh(gaps, now);
   }
 
-  async #refresh(now: number): Promise<void> {
+  async #refresh(gaps: number, now: number): Promise<void> {
     const [ruleFilter, from] = [this.#ruleFilter, this.#from];
     const isComplete = await this.#loadHistory(from, now).catch(() => false);
     // If another rule was selected meanwhile, its history is loaded separately.
     if (ruleFilter === this.#ruleFilter && isComplete) {
       // The last minutes may have been incomplete, so load them again next time.
       this.#from = now - 2 * MINUTE_MS;
+      this.#coveredGaps = gaps;
       this.#retryMs = RETRY_MS;
     } else if (ruleFilter === this.#ruleFilter) {
       this.#nextAt = now + this.#retryMs;

@@ -5,19 +5,21 @@
 import { keepNewestChanges } from "../../../shared/protocol/change.ts";
 import type {
   AttributedRuleChange,
+  Counts,
   LiveAnnouncement,
   LiveMessage,
   LiveRule,
 } from "../../../shared/protocol/dashboard-stream.ts";
-import { applyLimitedMessage } from "./denial-history.ts";
-
+import { applyLimitedMessage, createCachedHistory } from "./denial-history.ts";
 import { getClaimId, getRuleKey, type State } from "./state.ts";
+import { mergeTraffic, selectMinutes } from "./traffic.ts";
 
 /** The maximum number of claims to keep. The oldest are dropped first. */
 const CLAIMS_MAX = 5_000;
 
 /** Applies a message to the state. Returns the new announcements, without those that were already active. */
 export function applyMessage(state: State, message: LiveMessage): readonly LiveAnnouncement[] {
+  state.gaps.onMessage(message, state.now);
   state.now = Math.max(state.now, message.kind === "hello" ? message.now : message.at);
   state.everywhere.onMessage(message);
   switch (message.kind) {
@@ -33,8 +35,7 @@ export function applyMessage(state: State, message: LiveMessage): readonly LiveA
       return [];
     case "counts":
       state.silent.delete(message.region);
-      state.series.add(state.counts.get(message.region), message);
-      state.counts.set(message.region, message);
+      applyCounts(state, message);
       return [];
     case "keys":
       state.silent.delete(message.region);
@@ -65,6 +66,16 @@ export function applyMessage(state: State, message: LiveMessage): readonly LiveA
       message satisfies never;
       return [];
   }
+}
+
+function applyCounts(state: State, counts: Counts): void {
+  const { region, minutes = [] } = counts;
+  state.series.add(state.counts.get(region), counts);
+  state.counts.set(region, counts);
+
+  const history = state.memory.get(region) ?? createCachedHistory();
+  state.memory.set(region, history);
+  mergeTraffic(history.minutes, selectMinutes(minutes));
 }
 
 /** Applies the active temporary changes to the rules, and returns these changes. */

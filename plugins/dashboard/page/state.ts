@@ -12,6 +12,7 @@ import type {
 } from "../../../shared/protocol/dashboard-stream.ts";
 import { GlobalView } from "../logic/global-view.ts";
 import { Series } from "./series.ts";
+import { StreamGaps } from "./stream-gaps.ts";
 
 /** The history of one region. */
 export interface CachedHistory {
@@ -40,6 +41,7 @@ export interface State {
   /** The clients that are being rejected now (`limited`) and the history (`memory`), by region. */
   readonly limited: Map<string, LimitedClients>;
   readonly memory: Map<string, CachedHistory>;
+  readonly gaps: StreamGaps;
   /** The regions whose hub is unreachable, with the platform's error message. */
   readonly silent: Map<string, string | undefined>;
   /** The last announcement for each key, by `getClaimId`. Oldest first. */
@@ -65,6 +67,7 @@ export const createState = (): State => ({
   keys: new Map(),
   limited: new Map(),
   memory: new Map(),
+  gaps: new StreamGaps(),
   silent: new Map(),
   claims: new Map(),
   client: null,

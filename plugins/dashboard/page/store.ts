@@ -254,6 +254,7 @@ export class Store {
       this.ui = { ...this.ui, client: { ...client, hash: message.hash } };
       this.#writeUrl();
     }
+    this.ruleTraffic.onMessage(message);
     this.history.refreshIfDue();
     this.renderSoon();
   }

@@ -11,8 +11,12 @@ import { EventStreamReader } from "./event-stream.ts";
  */
 const IDLE_TIMEOUT_MS = 20_000;
 const BACKOFF_FIRST_MS = 1_000;
-const BACKOFF_MAX_MS = 30_000;
-const STABLE_AFTER_MS = 5_000;
+/**
+ * The Free plan may cut every stream at its CPU limit, and each new one calls all nine hubs. These two values keep such a
+ * page to about one stream a minute. Otherwise it could use up the account's daily requests to Durable Objects.
+ */
+const BACKOFF_MAX_MS = 90_000;
+const STABLE_AFTER_MS = 60_000;
 
 export type StreamStatus =
   | { readonly kind: "connecting" }

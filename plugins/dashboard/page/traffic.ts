@@ -1,4 +1,5 @@
 /** Sums the hubs' history into the bars of a time range. Pure. */
+import type { RuleMinute } from "../../../shared/protocol/dashboard-stream.ts";
 import type { Series } from "./series.ts";
 import type { CachedHistory } from "./state.ts";
 
@@ -44,6 +45,32 @@ export interface Bar extends Traffic {
 export type RegionTraffic = Pick<CachedHistory, "minutes" | "hours">;
 
 export const floorTime = (at: number, lengthMs: number): number => Math.floor(at / lengthMs) * lengthMs;
+
+/** The start of a minute or an hour, its requests, and how many of them were rejected. */
+type SpanTotals = readonly [at: number, requests: number, denied: number];
+
+/** Selects the entries of one rule, or of all rules, for `mergeTraffic`. */
+export const selectMinutes = (minutes: readonly RuleMinute[], rule?: string): readonly SpanTotals[] =>
+  minutes
+    .filter(([, name]) => rule === undefined || name === rule)
+    .map(([at, , requests, denied]) => [at, requests, denied]);
+
+/**
+ * Merges a hub's minutes or hours into the known ones. One span may come in several parts, which are added up. Its totals
+ * only grow, so a reply that the stream has overtaken changes nothing.
+ */
+export function mergeTraffic(known: RegionTraffic["minutes"], spans: readonly SpanTotals[]): void {
+  const sums = new Map<number, readonly [number, number]>();
+  for (const [at, requests, denied] of spans) {
+    const [before, beforeDenied] = sums.get(at) ?? [0, 0];
+    sums.set(at, [before + requests, beforeDenied + denied]);
+  }
+
+  for (const [at, sum] of sums) {
+    const [knownRequests] = known.get(at) ?? [0];
+    if (sum[0] >= knownRequests) known.set(at, sum);
+  }
+}
 
 /** Returns the bars of a range, oldest first. The last bar is still running. */
 export function buildBars(regions: Iterable<RegionTraffic>, { barMs, bars }: TimeRange, now: number): Bar[] {

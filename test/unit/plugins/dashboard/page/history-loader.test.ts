@@ -5,7 +5,7 @@ import { HistoryLoader } from "../../../../../plugins/dashboard/page/history-loa
 import { REGIONS } from "../../../../../shared/places/region.ts";
 import { createPeriod, createStateWith, NOW } from "./denial-fixtures.ts";
 
-it("the history is requested again soon if a hub did not respond", async () => {
+it("the history is requested again soon if a hub did not respond, and later only after a gap", async () => {
   const state = createStateWith([]);
   const queries: string[] = [];
   let now = NOW;
@@ -34,5 +34,8 @@ it("the history is requested again soon if a hub did not respond", async () => {
   expect(await refreshAfter(4_000)).toBe(1);
   await refreshAfter(4_000);
   await refreshAfter(56_000);
+  expect(queries).toEqual(["from=0", "from=0"]);
+  state.gaps.traffic += 1;
+  await refreshAfter(60_000);
   expect(queries).toEqual(["from=0", "from=0", `from=${NOW + 4_000 - 120_000}`]);
 });

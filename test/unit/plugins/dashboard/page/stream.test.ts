@@ -3,7 +3,10 @@ import { afterEach, describe, expect, it, vi } from "vitest";
 import { openLiveStream, type StreamStatus } from "../../../../../plugins/dashboard/page/stream.ts";
 import { NOT_FOUND_MESSAGE } from "../../../../../shared/status.ts";
 
-afterEach(() => vi.unstubAllGlobals());
+afterEach(() => {
+  vi.unstubAllGlobals();
+  vi.useRealTimers();
+});
 
 const problem = (status: number, detail: string): Response =>
   Response.json({ type: "about:blank", status, detail }, { status });
@@ -52,3 +55,36 @@ describe("the dashboard's live stream", () => {
     });
   });
 });
+
+/** Returns how many streams the page opens in an hour, if each one is cut after this time. */
+async function countStreams(lifetimeMs: number): Promise<number> {
+  vi.useFakeTimers();
+  let streams = 0;
+  vi.stubGlobal("fetch", async () => {
+    streams += 1;
+    const start = (controller: ReadableStreamDefaultController) => {
+      const beat = () => controller.enqueue(new TextEncoder().encode('data: {"kind":"beat","at":0}\n\n'));
+      const heartbeat = setInterval(beat, 5_000);
+      beat();
+      setTimeout(() => {
+        clearInterval(heartbeat);
+        controller.error(new Error("cut"));
+      }, lifetimeMs);
+    };
+    return new Response(new ReadableStream({ start }));
+  });
+  const stop = openLiveStream({ url: "http://worker/", token: "token", onMessage() {}, onStatus() {} });
+  await vi.advanceTimersByTimeAsync(3_600_000);
+  stop();
+  return streams;
+}
+
+it.each([100, 6_000, 20_000, 61_000])(
+  "a stream that is always cut after %i ms is opened about once a minute",
+  async (lifetimeMs) => {
+    const streams = await countStreams(lifetimeMs);
+    expect(streams).toBeGreaterThan(30);
+    // The first retries are quick, and the shortest later pause is 45 s.
+    expect(streams).toBeLessThanOrEqual(7 + 3_600 / 45);
+  },
+);

@@ -1,0 +1,111 @@
+/** What an open dashboard costs, and what it shows if its stream is cut again and again. */
+import { expect, it } from "vitest";
+import { buildBars, RANGES, sumTraffic } from "../../../plugins/dashboard/page/traffic.ts";
+import { VirtualDashboard } from "../../../simulation/bill/dashboard.ts";
+import { deploy, MINUTE, SECOND } from "../support/deployment.ts";
+import { ADMIN_TOKEN, AS_ADMIN } from "../support/single-rule.ts";
+
+async function start(options: object = {}) {
+  const site = await deploy({
+    rules: {
+      api: { match: { path: "/api/*" }, limit: 1_000, window: "1m" },
+      login: { match: { path: "/login" }, limit: 1_000, window: "1m" },
+    },
+    env: { ADMIN_TOKEN },
+    ...options,
+  });
+  const [london, operator, chicago] = site.startIsolates(3);
+  const page = new VirtualDashboard(
+    (route) => operator.fetch(`/_onecount/v1/${route}`, AS_ADMIN),
+    () => site.now,
+  );
+
+  /** Sends two requests to `api` and one to `login` every five seconds. */
+  async function browse(ms: number): Promise<void> {
+    for (const until = site.now + ms; site.now < until; )
+      await Promise.all([
+        london.fetch("/api/items"),
+        chicago.fetch("/api/items"),
+        london.fetch("/login"),
+        site.advance(5 * SECOND),
+      ]);
+  }
+
+  /** The requests of the last hour that the overview shows: in total, and under each rule. */
+  const readTotals = () =>
+    [page.state.memory.values(), page.ruleTraffic.get("api"), page.ruleTraffic.get("login")].map(
+      (regions) => sumTraffic(buildBars(regions ?? [], RANGES["1h"], site.now)).requests,
+    );
+  return { site, operator, page, browse, readTotals };
+}
+
+it("without traffic, an open dashboard neither calls a hub nor keeps one awake", async () => {
+  const { site, page } = await start();
+  void page.readStream();
+  await site.advance(MINUTE);
+  site.platform.takeMeter();
+  await site.advance(8 * MINUTE);
+  expect(site.platform.takeMeter().hub).toMatchObject({ awakeMs: 0, calls: 0, connections: 0 });
+});
+
+it("an isolate that connects long after the dashboard opened is shown within seconds", async () => {
+  const { site, page, readTotals } = await start();
+  void page.readStream();
+  await site.advance(5 * MINUTE);
+  const isolate = site.startIsolate("NRT");
+  for (const expected of [1, 2]) {
+    await Promise.all([isolate.fetch("/api/items"), site.advance(2.5 * SECOND)]);
+    expect(readTotals()).toEqual([expected, expected, 0]);
+    await site.advance(5 * SECOND);
+  }
+});
+
+it("the stream keeps the charts up to date without further queries", async () => {
+  const { site, page, browse, readTotals } = await start();
+  void page.readStream();
+  await site.advance(MINUTE);
+  const { queries } = page;
+  await browse(5 * MINUTE);
+  expect(readTotals()).toEqual([180, 120, 60]);
+  expect(page.queries).toBe(queries);
+});
+
+it.each([
+  ["45 s", 45 * SECOND, false],
+  ["90 s", 90 * SECOND, false],
+  ["seven minutes", 7 * MINUTE, true],
+])("the figures stay true if each stream is cut, with pauses of %s", async (_, pauseMs, needsQueries) => {
+  // The run crosses the end of an hour, which the hubs store in another row.
+  const { site, operator, page, browse, readTotals } = await start({ start: "2027-01-05T00:55:00Z" });
+  const watch = async (ms: number) => {
+    const stream = page.readStream();
+    await site.advance(ms);
+    operator.cancelInvocations();
+    await stream;
+  };
+  await watch(10 * SECOND);
+  const { queries } = page;
+
+  const browsing = browse(15 * MINUTE);
+  for (const until = site.now + 16 * MINUTE; site.now < until; ) {
+    await site.advance(pauseMs);
+    await watch(10 * SECOND);
+  }
+  await browsing;
+  await site.advance(MINUTE);
+  await watch(10 * SECOND);
+
+  expect(readTotals()).toEqual([540, 360, 180]);
+  expect(page.queries > queries).toBe(needsQueries);
+});
+
+it("a hub keeps the last report of an isolate that never returns", async () => {
+  const { site, page, readTotals } = await start();
+  // These reports exceed the hub's burst of rows.
+  const isolates = Array.from({ length: 8 }, () => site.startIsolate("CDG"));
+  await Promise.all(isolates.map((isolate) => isolate.fetch("/api/items")));
+  await site.advance(2 * MINUTE);
+  void page.readStream();
+  await site.advance(10 * SECOND);
+  expect(readTotals()).toEqual([8, 8, 0]);
+});
