@@ -34,13 +34,19 @@ export const PRICES: Prices = {
 };
 
 /** The Free plan's daily limits. Beyond them, calls fail until midnight UTC. */
-export const FREE_PLAN = { requests: 100_000, objectRequests: 100_000, rowsWritten: 100_000 } as const;
+export const FREE_PLAN = {
+  requests: 100_000,
+  objectRequests: 100_000,
+  rowsWritten: 100_000,
+  rowsRead: 5_000_000,
+  gigabyteSeconds: 13_000,
+} as const;
 
 /**
  * A Durable Object is billed for 128 MB regardless of what it uses. The price list counts 1,000 MB per
  * gigabyte.
  */
-const OBJECT_GIGABYTES = 0.128;
+export const OBJECT_GIGABYTES = 0.128;
 /** This many incoming WebSocket messages are billed as one request. Outgoing messages are free. */
 export const SOCKET_MESSAGES_PER_REQUEST = 20;
 

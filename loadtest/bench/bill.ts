@@ -7,12 +7,23 @@ import type { LogEntry } from "../../cli/traffic/logs/entry.ts";
 import { readLogs } from "../../cli/traffic/logs/read.ts";
 import { quote } from "../../shared/quote.ts";
 import { PEAK_SECONDS } from "../../simulation/bill/hub-load.ts";
-import { createOnecount, type Limiter, PLAIN, PLAIN_WITH_CLEANUP } from "../../simulation/bill/limiters.ts";
+import {
+  buildBundleWithApi,
+  createOnecount,
+  type Limiter,
+  PLAIN,
+  PLAIN_WITH_CLEANUP,
+} from "../../simulation/bill/limiters.ts";
 import { type Measurement, measureBill, measureLoss } from "../../simulation/bill/measure.ts";
 import { type BillWorkload, getBillWorkloads, LOSS_WORKLOADS } from "../../simulation/bill/workloads.ts";
 import { sum } from "../../simulation/tools/statistics.ts";
 import { buildBundle } from "../../simulation/virtual-platform/bundle.ts";
-import { type Counts, getUsdPerMillion, ROLES } from "../../simulation/virtual-platform/meter.ts";
+import {
+  type Counts,
+  getFreePlanShares,
+  getUsdPerMillion,
+  ROLES,
+} from "../../simulation/virtual-platform/meter.ts";
 import {
   atMost,
   type Context,
@@ -56,7 +67,7 @@ export async function bench({ progress, workloads = /^/, log, beside }: Context)
     fail(`--workloads ${quote(workloads.source)} matches none of ${names}`);
   }
 
-  const onecount = createOnecount(await buildBundle());
+  const onecount = createOnecount(await buildBundleWithApi());
   const other = beside?.isRequested ? await loadRelease(beside) : undefined;
   const bills: BillRow[] = [];
   const losses: LossRow[] = [];
@@ -67,11 +78,12 @@ export async function bench({ progress, workloads = /^/, log, beside }: Context)
       onecount: await measureBill(onecount, workload),
       plain: await measureBill(PLAIN, workload),
       plainWithCleanup: workload.cleanupMs ? await measureBill(PLAIN_WITH_CLEANUP, workload) : undefined,
-      beside: other && (await measureBill(other, workload)),
+      // Only this commit's page is available.
+      beside: other && !workload.hasDashboard ? await measureBill(other, workload) : undefined,
     };
     progress(bills.push(row) / steps);
     goals.push(...checkBill(row, workload, beside?.name), ...checkAllowed(row, workload));
-    goals.push(...checkHubs(row, workload));
+    goals.push(...checkHubs(row, workload), ...checkFreePlan(row, workload));
   }
   for (const [name, workload] of lossy) {
     const { maxLoss } = workload;
@@ -146,6 +158,16 @@ function checkHubs({ name, onecount: { hubs } }: BillRow, { maxHubEvents }: Bill
     atMost(`${name}: at most ${maxHubEvents} events per second at a hub`, hubs.peakPerSecond, maxHubEvents),
     atMost(`${name}: no request is allowed a second after a ban`, hubs.allowedAfterBan, 0),
   ];
+}
+
+function checkFreePlan(
+  { name, onecount }: BillRow,
+  { maxFreePlanShare: max }: BillWorkload,
+): readonly Goal[] {
+  if (max === undefined) return [];
+  return Object.entries(getFreePlanShares(onecount.total)).map(([allowance, share]) =>
+    atMost(`${name}: a share of at most ${max} of the Free plan's ${allowance}`, share, max),
+  );
 }
 
 const formatHubs = (rows: readonly BillRow[]): string =>

@@ -12,6 +12,7 @@ const BENCHMARKS: Readonly<Record<string, () => Promise<{ bench(context: Context
   memory: () => import("./memory.ts"),
   startup: () => import("./startup.ts"),
   service: () => import("./service.ts"),
+  "lone-request": () => import("./lone-request.ts"),
   bill: () => import("./bill.ts"),
   "large-site": () => import("./large-site.ts"),
   "crowded-hub": () => import("./crowded-hub.ts"),

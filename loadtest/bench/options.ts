@@ -23,6 +23,8 @@ Runs the benchmarks on this machine. They take several minutes, and need an othe
 memory      the memory of one isolate's counters, after millions of clients
 startup     the cost of a cold start in workerd
 service     the cost of a call through the service binding, and of starting the second Worker
+lone-request
+            the CPU time of a request to an idle isolate, with its background work
 bill        what Cloudflare would charge, simulated in virtual time
 large-site  the load that 100,000 ordinary users put on the hubs, scaled down and in virtual time
 crowded-hub how many isolates one hub serves, with and without a dashboard, in virtual time
@@ -33,8 +35,8 @@ processes   throughput and latency on one to three workerd processes, if Seaweed
 throughput  the CPU time per request in workerd, compared with other limiters and with an earlier commit
 
 --only LIST    run only some of ${benchmarks.join(", ")} (default: all)
---rounds N     the rounds of each comparison, at least ${ROUNDS_MIN} (default: ${ROUNDS_DEFAULT}). latency and
-               processes run half as many.
+--rounds N     the rounds of each comparison, at least ${ROUNDS_MIN} (default: ${ROUNDS_DEFAULT}). lone-request,
+               latency and processes run half as many.
 --cases LIST   the Workers that throughput measures (default: all): some of
                ${CASES.join(", ")}
 --starts LIST  the Workers that startup measures (default: all): some of
@@ -42,8 +44,8 @@ throughput  the CPU time per request in workerd, compared with other limiters an
 --workloads RE the workloads of bill, crowded-hub, botnet and waits whose names match this regular expression,
                such as "login|llm" (default: all)
 --log FILE     the access log for the workloads of bill that replay one (default: examples/traffic/access.log)
---beside ID    another commit for throughput and bill to measure, or "none" (default: ${RELEASE} for throughput,
-               none for bill)
+--beside ID    another commit for throughput, lone-request and bill to measure, or "none" (default: ${RELEASE}
+               for throughput, otherwise none)
 --json         print one JSON document on stdout
 --help         show this help
 

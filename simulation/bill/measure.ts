@@ -5,6 +5,7 @@ import type { Faults } from "../virtual-platform/faults.ts";
 import { type Counts, getUsdPerMillion, type Meter, sumCounts } from "../virtual-platform/meter.ts";
 import { POPS, type Pop } from "../virtual-platform/places.ts";
 import { Platform } from "../virtual-platform/platform.ts";
+import { VirtualDashboard } from "./dashboard.ts";
 import { HubLoad, type HubMeasurement, isHub, OBJECT_CAPACITY } from "./hub-load.ts";
 import type { Application, Limiter, WorkerInstance } from "./limiters.ts";
 import { DAY, MINUTE, SECOND, type Traffic, type Visit } from "./traffic.ts";
@@ -109,6 +110,7 @@ class Run {
     });
     if (this.#workload.hubScale !== undefined)
       this.#scheduleBans(isolates, start + warmUpMs, start + (this.visits.at(-1)?.at ?? 0));
+    if (this.#workload.hasDashboard) this.#openDashboard(isolates[0] as Isolate);
     const endsMs: number[] = [];
     for (const [index, visit] of this.visits.entries()) {
       if (lifetimeMs !== undefined && visit.at >= (endsMs[visit.isolate] ?? 0)) {
@@ -138,6 +140,17 @@ class Run {
     const { objects, clock } = this.platform;
     const row = objects.find(isHub)?.storage.kv.get("claims") as ReadonlyMap<string, number> | undefined;
     return [...(row?.values() ?? [])].filter((end) => end > clock.now).length;
+  }
+
+  /** The page opens a new stream a second after each one ends. */
+  #openDashboard(isolate: Isolate): void {
+    const { clock, onError } = this.platform;
+    if (isolate.callApi === undefined) return;
+
+    const page = new VirtualDashboard(isolate.callApi, () => clock.now);
+    const read = (): void =>
+      void page.readStream().then(() => clock.at(clock.now + SECOND, isolate, read), onError);
+    clock.at(clock.now, isolate, read);
   }
 
   /** Bans a new client every 30 s. Its local allowance lets it pass any isolate that has not received the ban. */

@@ -1,5 +1,10 @@
 /** What Cloudflare bills for Durable Objects, counted for each kind of object. */
-import { estimateBill } from "../../cli/cost/prices.ts";
+import {
+  estimateBill,
+  FREE_PLAN,
+  OBJECT_GIGABYTES,
+  SOCKET_MESSAGES_PER_REQUEST,
+} from "../../cli/cost/prices.ts";
 import { REGIONS } from "../../shared/places/region.ts";
 
 export const ROLES = ["owner", "hub", "collector", "auditor"] as const;
@@ -35,11 +40,23 @@ export const sumCounts = (all: readonly Counts[]): Counts =>
 export const createMeter = (): Meter =>
   Object.fromEntries(ROLES.map((role) => [role, { ...sumCounts([]), callsByMethod: {} }])) as Meter;
 
+const countRequests = ({ calls, connections, alarmsFired }: Counts): number =>
+  calls + connections + alarmsFired;
+
+/** Returns the share of each daily allowance of the Free plan that these counts use, by the allowance's name. */
+export const getFreePlanShares = (counts: Counts): Readonly<Record<string, number>> => ({
+  requests:
+    (countRequests(counts) + counts.messages / SOCKET_MESSAGES_PER_REQUEST) / FREE_PLAN.objectRequests,
+  "written rows": counts.rowsWritten / FREE_PLAN.rowsWritten,
+  "rows read": counts.rowsRead / FREE_PLAN.rowsRead,
+  duration: ((counts.awakeMs / 1_000) * OBJECT_GIGABYTES) / FREE_PLAN.gigabyteSeconds,
+});
+
 /** The price in US dollars per million requests. */
 export const getUsdPerMillion = (counts: Counts, requests: number): number =>
   estimateBill({
     requests,
-    objectRequests: counts.calls + counts.connections + counts.alarmsFired,
+    objectRequests: countRequests(counts),
     socketMessages: counts.messages,
     rowsWritten: counts.rowsWritten,
     rowsRead: counts.rowsRead,
