@@ -23,14 +23,14 @@ import type {
   RuleMinute,
 } from "../../shared/protocol/dashboard-stream.ts";
 import { count } from "../../shared/protocol/fields.ts";
-import { type EpochMs, later, NEVER } from "../../shared/time.ts";
+import { after, type EpochMs, later, NEVER } from "../../shared/time.ts";
 import {
   type DenialPeriod,
   DenialPeriods,
   denialPeriodSchema,
   toDenialPeriodView,
 } from "./logic/denial-periods.ts";
-import { LimitedClientSet } from "./logic/limited-client-set.ts";
+import { hasEndedEarly, LIMITED_FOR, LimitedClientSet } from "./logic/limited-client-set.ts";
 import { type CountedSpan, decodeCells, HOUR_MS, MINUTE_MS, MinuteCells, sumCells } from "./logic/minutes.ts";
 import { limitedSetDeltaSchema, type Report } from "./logic/report.ts";
 
@@ -141,16 +141,35 @@ export class HubHistory {
   }
 
   /**
-   * Records an announcement. A client that was released manually is no longer limited, and a banned client is
-   * limited until the ban ends. An unbanned client stays limited while it is over its limit. Returns true if a
-   * denial period has ended. The caller then has to store the reports.
+   * Records an announcement. Returns true if a client is limited for a shorter time, or if its denial period has ended.
+   * The caller then has to store the reports.
    */
   recordAnnouncement(announcement: RetainedAnnouncement, now: EpochMs): boolean {
-    const { ruleVersion, key, released, unbanned, bannedUntil, overLimitUntil } = announcement;
-    if (released === true || unbanned === true || bannedUntil > NEVER)
-      this.limitedClients.setLimitedUntil(key, later(unbanned ? overLimitUntil : bannedUntil, now), now);
+    const { ruleVersion, key, released, unbanned, overLimitUntil } = announcement;
+    const isShortened = this.#updateLimitedClient(announcement, now);
     const isUnblocked = released === true || (unbanned === true && overLimitUntil <= now);
-    return isUnblocked && this.denialPeriods.endOnUnblock(ruleVersion, key, now);
+    return (isUnblocked && this.denialPeriods.endOnUnblock(ruleVersion, key, now)) || isShortened;
+  }
+
+  /** Every announcement states until when its client is blocked. Returns true if that is sooner than isolates have reported. */
+  #updateLimitedClient(announcement: RetainedAnnouncement, now: EpochMs): boolean {
+    const { key, released, unbanned, shortened, undenied, tell, bannedUntil, overLimitUntil, manual } =
+      announcement;
+    const known = this.limitedClients.get(key);
+    if (known === undefined) return false;
+
+    const blockedUntil = later(later(overLimitUntil, bannedUntil), now);
+    const isRejectedAgain = hasEndedEarly(known) && overLimitUntil > now && !undenied && !tell;
+    const isExplicit = released || unbanned || shortened || bannedUntil > NEVER || isRejectedAgain;
+    // Owners up to version 0.9.0 do not send `shortened`, and no owner does after it has rejected only a large cost.
+    const recentUntil = later(after(known.at, LIMITED_FOR), now);
+    const hasQuota = blockedUntil === now && known.until > recentUntil;
+    if (!isExplicit && !hasQuota) return false;
+
+    const until = isExplicit ? blockedUntil : recentUntil;
+    const isSooner = until < known.until && (until === now || shortened === true || hasQuota);
+    this.limitedClients.setLimitedUntil(key, until, now, manual?.blocks !== undefined);
+    return isSooner;
   }
 
   /** Adds a span to the row of its hour or day. */

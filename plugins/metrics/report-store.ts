@@ -139,6 +139,12 @@ export class ReportStore {
     this.#save(now);
   }
 
+  /** Stores everything if the budget allows, and otherwise with the next report. */
+  storeWithinBudget(now: EpochMs): void {
+    this.#isDirty = true;
+    if (this.#budget.take(now)) this.#save(now);
+  }
+
   /**
    * Resends the last receipt to an isolate that has just connected, because its previous connection may have
    * closed before the receipt arrived.

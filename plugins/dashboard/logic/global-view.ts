@@ -8,6 +8,7 @@ import { FOREVER } from "../../../shared/forever.ts";
 import type { Region } from "../../../shared/places/region.ts";
 import { REGIONS } from "../../../shared/places/region.ts";
 import type { CommonAttributes } from "../../../shared/protocol/bulk-change.ts";
+import { keepNewestChanges, type RuleChange } from "../../../shared/protocol/change.ts";
 import {
   type Counts,
   type LimitedClients,
@@ -17,7 +18,12 @@ import {
   OUTCOMES,
 } from "../../../shared/protocol/dashboard-stream.ts";
 import { epochMs } from "../../../shared/time.ts";
-import { LimitedClientSet, type LimitedSetEntry } from "../../metrics/logic/limited-client-set.ts";
+import {
+  hasEndedEarly,
+  LIMITED_FOR,
+  LimitedClientSet,
+  type LimitedSetEntry,
+} from "../../metrics/logic/limited-client-set.ts";
 import { isInGroup, type LimitedSummary, summarizeLimited } from "./limited-summary.ts";
 
 /** The denial rate is averaged over this time. */
@@ -70,22 +76,33 @@ interface OwnChange {
 }
 
 export class GlobalView {
-  readonly #limitedSet = new LimitedClientSet();
+  #limitedSet = new LimitedClientSet();
   readonly #reportingRegions = new Set<Region>();
   readonly #limited = new Map<Region, LimitedClients>();
   readonly #lastCounts = new Map<Region, RegionDenials>();
   #rules: ReadonlyMap<string, LiveRule> = new Map();
+  /** Each rule and plan, by the id that its temporary changes have. */
+  #variants: ReadonlyMap<string, LiveRule> = new Map();
+  #ruleChanges: ReadonlyMap<string, RuleChange> = new Map();
   /** Recent denials, each entry covering the time between two counts of a region. */
   #denied: (readonly [from: number, to: number, rule: string, requests: number])[] = [];
   /** Changes that this dashboard has made, and that no hub has reported yet. */
   #ownChanges: readonly OwnChange[] = [];
   #beganAt = 0;
   #countedAt = 0;
+  #receivedAt = 0;
 
   onMessage(message: LiveMessage): void {
+    const at = message.kind === "hello" ? message.now : message.at;
+    // After a pause, hubs may have deleted the clients that have got quota meanwhile. A new stream has the whole set.
+    if (message.kind === "hello" && at - this.#receivedAt > LIMITED_FOR)
+      this.#limitedSet = new LimitedClientSet();
+    this.#receivedAt = at;
+
     switch (message.kind) {
       case "hello":
         this.#rules = new Map(message.rules.map((rule) => [rule.version, rule]));
+        this.#variants = new Map(message.rules.map((rule) => [rule.variantId ?? rule.version, rule]));
         if (message.now - this.#countedAt <= RECONNECT_GAP_MS) break;
         this.#lastCounts.clear();
         this.#denied = [];
@@ -100,6 +117,7 @@ export class GlobalView {
         break;
       case "limited":
         this.#limited.set(message.region, message);
+        this.#updateRuleChanges();
         this.#dropReportedChanges(message.at);
         break;
       case "silent":
@@ -130,12 +148,48 @@ export class GlobalView {
     this.#countedAt = at;
   }
 
+  #updateRuleChanges(): void {
+    const reported = [...this.#limited.values()].flatMap(({ ruleChanges = [] }) => ruleChanges);
+    this.#ruleChanges = new Map(keepNewestChanges(reported).map((change) => [change.ruleVersion, change]));
+  }
+
+  /**
+   * True if the client's rule or plan has a higher limit than at its last rejection, or no longer rejects requests. No owner
+   * announces that. A recent rejection still counts, because some isolates may apply the old rule.
+   */
+  #isRuleRelaxed({ at, texts: [version = ""], ruleLimit }: LimitedSetEntry, now: number): boolean {
+    const variantId = ruleLimit?.variantId ?? version;
+    const rule = this.#variants.get(variantId);
+    if (rule === undefined || at + LIMITED_FOR > now) return false;
+
+    const change = this.#ruleChanges.get(variantId);
+    const { limit = rule.limit, mode = rule.mode } = change !== undefined && change.until > now ? change : {};
+    const isEnforced = mode === "enforce" && !rule.enforceOff;
+    return !isEnforced || (ruleLimit !== undefined && limit > ruleLimit.limit);
+  }
+
+  #listLimited(now: number): readonly LimitedSetEntry[] {
+    return this.#limitedSet.listLimited(epochMs(now)).filter((entry) => !this.#isRuleRelaxed(entry, now));
+  }
+
+  /**
+   * Returns why a client is no longer limited before its retry time: its owner has announced that it has quota, or its rule
+   * has been relaxed. Returns `undefined` for any other client.
+   * @param rejectedAt the time of the client's latest known rejection
+   */
+  findRelief(hash: string | null, rejectedAt: number, now: number): "quota" | "rule" | undefined {
+    const entry = hash === null ? undefined : this.#limitedSet.get(hash);
+    if (entry === undefined) return undefined;
+    if (hasEndedEarly(entry)) return entry.at >= rejectedAt ? "quota" : undefined;
+    return this.#isRuleRelaxed(entry, now) && rejectedAt + LIMITED_FOR <= now ? "rule" : undefined;
+  }
+
   /**
    * Returns the limited clients, each with its rule's name. Clients under an older version of a rule are
    * excluded, because changing a rule resets its counters.
    */
   #listMembers(now: number): readonly LimitedSetEntry[] {
-    return this.#limitedSet.listLimited(epochMs(now)).flatMap((member) => {
+    return this.#listLimited(now).flatMap((member) => {
       const [version = "", ...texts] = member.texts;
       const name = this.#rules.get(version)?.name;
       return name === undefined ? [] : [{ ...member, texts: [name, ...texts] }];
@@ -183,7 +237,7 @@ export class GlobalView {
 
   /** Returns the hashes of all limited clients. */
   listLimitedHashes(now: number): ReadonlySet<string> {
-    return new Set(this.#limitedSet.listLimited(epochMs(now)).map(({ hash }) => hash));
+    return new Set(this.#listLimited(now).map(({ hash }) => hash));
   }
 
   /**

@@ -172,7 +172,6 @@ function buildBusyRow(
   // Isolates keep counting what a client used before its counter was reset. Only the owner knows the real count.
   const isReset =
     (change?.what === "unblock" || change?.what === "reset") && change.at + (rule?.windowMs ?? 0) > now;
-  const used = isReset && client !== chosen ? undefined : client.used;
   // Isolates do not report a client's plan. Those up to version 0.5.0 do not report a limit from code either.
   const hasPlans = state.deployed.some(({ version, variantId }) => version === client.version && variantId);
   const ruleLimit = hasPlans || client.used > (rule?.limit ?? 0) + client.topUp ? undefined : rule?.limit;
@@ -180,6 +179,10 @@ function buildBusyRow(
     changes.overrides.get(id)?.limit ??
     (client.codeLimit === null ? undefined : (client.codeLimit ?? ruleLimit));
   const limit = baseLimit === undefined ? undefined : baseLimit + client.topUp;
+  // The same holds after a refund or a set count, and an idle isolate does not learn of a top-up.
+  const hasQuota = client.blockedUntil === 0 && state.everywhere.findRelief(client.hash, 0, now) === "quota";
+  const isUsageOutdated = isReset || (hasQuota && limit !== undefined && client.used >= limit);
+  const used = isUsageOutdated && client !== chosen ? undefined : client.used;
   const bannedUntil =
     (ban ?? changes.networkBans.get(id))?.until ?? (isReset ? undefined : changes.announced?.getEnd(client));
   const usageStatus = getUsageStatus({ used, limit }, client.blockedUntil > 0 && !isReset);

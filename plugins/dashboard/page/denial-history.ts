@@ -336,7 +336,11 @@ export function listLimitedNow(state: State, now: number): readonly LimitedRow[]
     const hasEnded = period.networkBan
       ? !hasNetworkBan(period, changes, now) && until === 0 && asActiveBan(change) === undefined
       : hasUnblocked(change, last, until);
-    if (hasEnded) return [];
+    const relief = state.everywhere.findRelief(hash, last, now);
+    const isBanned = period.networkBan !== undefined || asActiveBan(change) !== undefined;
+    // The announcement of a block is outdated under a relaxed rule. Otherwise it is newer than the relief.
+    const hasQuota = !isBanned && (relief === "rule" || (relief === "quota" && until === 0));
+    if (hasEnded || hasQuota) return [];
     if (
       last + RECENT_MS <= now &&
       until === 0 &&

@@ -104,7 +104,11 @@ export function buildOverview(
       ]);
   const selectedId = selected && resolver.getClientId(selected.rule, selected.key, selected.hash);
   const all = Array.from(drafts.values(), (draft): ClientRow => {
-    const row = buildClientRow(draft, now);
+    const reported = buildClientRow(draft, now);
+    const relief = state.everywhere.findRelief(draft.hash, 0, now);
+    // An isolate that missed the announcement still reports the block, and no owner announces a relaxed rule.
+    const isBlockOutdated = relief === "rule" || (relief === "quota" && !draft.news?.blockedUntil);
+    const row = isBlockOutdated ? { ...reported, blockedUntil: 0 } : reported;
     if (row.id !== selectedId && !deniedAt.has(row.id)) return row;
     const where = [...new Set([...row.where, ...(deniedAt.get(row.id) ?? [])])];
     // If the owner was queried, its count replaces the sum over the isolates.

@@ -85,6 +85,10 @@ it("counts limited clients only under the current rule versions, because a chang
   expect(hashes.map((hash) => view.isLimited(hash, T0))).toEqual([true, true, false]);
   view.onMessage({ kind: "hello", now: T0, pop: "LHR", rules: rules.slice(0, 1) });
   expect(view.getTotals(T0).clients).toBe(1);
+
+  // After a pause, only the new stream's sets count.
+  view.onMessage({ kind: "hello", now: T0 + 120_000, pop: "LHR", rules });
+  expect(view.getTotals(T0).clients).toBe(0);
 });
 
 describe("the list of active manual changes", () => {

@@ -5,6 +5,7 @@
 import { describe, expect, it } from "vitest";
 import { summarizeLimited } from "../../../../../plugins/dashboard/logic/limited-summary.ts";
 import {
+  ENDED_MAX,
   LIMITED_FOR,
   LIMITED_SET_MAX,
   LimitedClientSet,
@@ -131,6 +132,18 @@ describe("limited clients", () => {
     deny(isolate, at(34_000), { client: 1 });
     hub.merge(transmit(isolate.getDelta(at(2), at(34_001))), at(34_002));
     expect(summarize(hub, at(34_002)).clients).toBe(1);
+  });
+
+  it("stay as ended for a day after they got quota, but only the latest ones", () => {
+    const hub = new LimitedClientSet();
+    const getHash = (client: number): string => hex(mix(client, 1)).repeat(4);
+    for (let client = 0; client <= ENDED_MAX; client += 1)
+      hub.addEnded("search", getHash(client), at(client));
+
+    const { hashes, ended } = transmit(hub.getDelta(NEVER, at(3_600_000)));
+    expect([hashes.length, ended?.length]).toEqual([ENDED_MAX, ENDED_MAX]);
+    expect(hashes).not.toContain(getHash(0));
+    expect(hub.getDelta(NEVER, at(25 * 3_600_000)).hashes).toEqual([]);
   });
 
   it("appear in a delta only if their entry has changed significantly", () => {
