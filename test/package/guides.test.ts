@@ -26,7 +26,7 @@ function startSample(guide: string, heading: string, edit = (code: string) => co
 const repeat = (count: number, status: number): number[] => Array(count).fill(status);
 
 it("the README's Worker allows 100 requests to the API, and does not limit other paths", async () => {
-  const [, code, config] = findSectionBlocks(`\n## top\n${README}`, "top");
+  const [code, config] = findSectionBlocks(`\n## top\n${README}`, "top").slice(-2);
   const url = await start("readme", {
     "src/index.ts": code?.code ?? "",
     "wrangler.toml": config?.code.replace('"1m"', '"1h"') ?? "",

@@ -1,10 +1,10 @@
-/** The README's first sample is the rule that new users copy, so an edit of its limit must not reset its counters. */
+/** The README's Worker has the rule that new users copy, so an edit of its limit must not reset its counters. */
 import { expect, it } from "vitest";
 import { findSectionBlocks, README } from "./docs.ts";
 import { createProject, getStatuses } from "./tools.ts";
 import { startInWorkerd } from "./workerd.ts";
 
-const [, code, config] = findSectionBlocks(`\n## top\n${README}`, "top");
+const [code, config] = findSectionBlocks(`\n## top\n${README}`, "top").slice(-2);
 
 /** Deploys the sample with this limit and the stored data of earlier deployments. Returns how many requests it allows. */
 async function countAllowed(limit: number, requests: number): Promise<number> {
@@ -26,7 +26,7 @@ async function countAllowed(limit: number, requests: number): Promise<number> {
   }
 }
 
-it("the README's first sample keeps its counters after an edit of its limit", async () => {
+it("the README's Worker keeps its counters after an edit of its limit", async () => {
   expect(await countAllowed(100, 101)).toBe(100);
   expect(await countAllowed(110, 30)).toBe(10);
 });
