@@ -46,8 +46,11 @@ export class Calls extends WorkerEntrypoint {
 }
 
 export default {
-  fetch: ({ url, headers }) =>
-    exports.KeyOwner.getByName(headers.get("X-Object")).fetch(url, { headers: { Upgrade: "websocket" } }),
+  fetch({ url, headers }) {
+    // The connection between the processes has replaced the URL's scheme.
+    const original = url.replace("http:", "https:");
+    return exports.KeyOwner.getByName(headers.get("X-Object")).fetch(original, { headers: { Upgrade: "websocket" } });
+  },
 };`;
 
 const PLAIN_SITE = `export default {
