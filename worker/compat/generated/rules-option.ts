@@ -559,9 +559,9 @@ export interface RuleOption {
    * for a status from 400 on, and `"successes"` for a status below 400. In `limiter.attempt`, they select the
    * outcome of the work.
    *
-   * A request reserves its cost until the response arrives, for up to an hour. In a sliding or fixed window
-   * of up to two minutes, the reservation ends after one window, and a later response is still charged if it
-   * counts.
+   * A request reserves its cost until the response arrives. A handler that hangs keeps that reservation for
+   * up to an hour. In a sliding or fixed window of up to two minutes, the reservation ends after one window,
+   * and a later response is still charged if it counts.
    *
    * Expects `"failures"`, `"successes"`, or an object with `"status"`, `"headers"` or both.
    *
