@@ -44,6 +44,8 @@ it.each<[string, string, object]>([
   ["cost", 'createBetterAuthStorage(limiter, "api")', HEADER_COST],
   ["count", 'limiter.limit("api", user.id, options)', COUNT],
   ["count", 'createRateLimitBinding(limiter, "api")', COUNT],
+  ["count", "limiter.attempt({ api: request }, work, { failed })", { count: { status: [403] } }],
+  ["limits", 'limiter.attempt({ api: "ann" }, work, { failed })', PLANS],
   ["key", 'limiter.limit("api", "all")', TOTAL],
   ["action", 'limiter.reserve("api", user.id)', STATUS],
 ])("warns that %s does not apply to %s", (field, code, fields) => {
@@ -73,6 +75,8 @@ it.each<[string, object]>([
   ['limiter.limitAll({ api: { key: "ann", cost: 2 } })', RESPONSE_COST],
   ["limiter.limitAll({ api: options })", { ...PLANS, ...RESPONSE_COST }],
   ["limiter.limitAll({ api: undefined })", COUNT],
+  ['limiter.attempt({ api: "ann" }, work, { failed, request })', { ...PLANS, ...COUNT }],
+  ["limiter.attempt({ api: request }, work, { failed })", { count: "successes" }],
   ['limiter.peek("api", "all")', { ...COUNT, ...TOTAL, ...STATUS }],
   ['limiter.reserve("api", "ann")', { ...COUNT, ...RESPONSE_COST }],
   ['limiter.setCount("api", "ann", 0)', COUNT],

@@ -113,6 +113,17 @@ export const WAYS: Readonly<Record<string, Way>> = {
     send: async (isolate, step) =>
       toResult(await isolate.limiter.limitAll({ api: toRequest(isolate, step) })),
   },
+  attempt: {
+    names: ["attempt"],
+    send: (isolate, step) =>
+      new Promise((resolve, reject) => {
+        const work = (): Promise<void> | undefined =>
+          step.hangs ? new Promise(() => resolve("allowed")) : undefined;
+        isolate.limiter
+          .attempt({ api: toRequest(isolate, step) }, work, { failed: () => step.status === 401 })
+          .then(({ rejection }) => resolve(toResult(rejection ?? { success: true })), reject);
+      }),
+  },
   // The middleware does the counting, and the peek has to predict it.
   peek: {
     names: ["peek"],
