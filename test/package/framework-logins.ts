@@ -174,7 +174,7 @@ function pasteRecipe(folder: string, project: LoginProject): void {
   const addRules = (file: string): void =>
     editFile(
       file,
-      /createLimiter\((?:\{ (plugins: .*) \})?\);/,
+      /createLimiter\((?:\{\s+(plugins: \[.*\]),?\s+\})?\);/,
       `createLimiter({ ${project.hasDashboard ? "$1," : ""} ${rules}`,
     );
   writeModule(folder, project, "users", VERIFY_PASSWORD);
@@ -251,7 +251,7 @@ async function addLogin(folder: string, project: LoginProject): Promise<void> {
 function observeWorker(folder: string, project: LoginProject): void {
   const { isPages, main = isPages ? "limiter/index.js" : "worker.js" } = project;
   editFile(join(folder, main), /export \{ KeyOwner \} from (\S+);/, OBSERVED_OWNER);
-  if (isWrapped(project)) editFile(join(folder, main), /export default (.+);/, FROM_SYDNEY);
+  if (isWrapped(project)) editFile(join(folder, main), /^export default ([^;]+);/m, FROM_SYDNEY);
 }
 
 async function checkInWorkerd(folder: string, project: LoginProject): Promise<void> {
