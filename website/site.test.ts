@@ -50,6 +50,14 @@ it('"Going live" is listed once, under "Get started"', () => {
   );
 });
 
+it("warnings are rendered as callouts", () => {
+  assert.match(read("operations/going-live.html"), /class="warning custom-block/);
+  assert.deepEqual(
+    HTML_FILES.filter((file) => /<p>(?:\[!WARNING\]|Warning: )/.test(read(file))),
+    [],
+  );
+});
+
 const chromium = findChromium(process.env);
 
 describe("in Chromium", { skip: chromium === undefined && `SKIPPED: ${NO_CHROMIUM}` }, () => {
