@@ -58,7 +58,9 @@ const COMMAND_NAMES = [
 /** No arguments and `help` mean `--help`. `help COMMAND` means `COMMAND --help`. */
 function readArguments(): readonly [command: string, ...rest: string[]] {
   const [first = "help", ...others] = process.argv.slice(2);
-  if (first !== "help") return [first, ...others];
+  if (first !== "help") {
+    return [first, ...others];
+  }
   const [subject = "help"] = others;
   return subject === "help" ? ["--help"] : [subject, "--help"];
 }
@@ -94,8 +96,12 @@ if (command === "init") {
   await runCli(() => OPERATOR_COMMANDS[command](rest, `npx --no-install onecount ${command}`));
 } else {
   await runCli(() => {
-    if (command === "--help" || command === "-h") return process.stdout.write(HELP) && 0;
-    if (command === "--version" || command === "-v") return console.log(readVersion());
+    if (command === "--help" || command === "-h") {
+      return process.stdout.write(HELP) && 0;
+    }
+    if (command === "--version" || command === "-v") {
+      return console.log(readVersion());
+    }
     return fail(`unknown command ${quote(command)}${formatDidYouMean(command, COMMAND_NAMES)} (see --help)`);
   });
 }

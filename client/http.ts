@@ -47,10 +47,14 @@ export async function sendRequest(
       send(request, timeout.signal),
       rejectOnAbort(timeout.signal),
     ]);
-    if (status < 200 || status > 299) return toHttpFailure(status, text);
+    if (status < 200 || status > 299) {
+      return toHttpFailure(status, text);
+    }
     return text === "" ? { kind: "response", json: undefined } : parseJson(text);
   } catch (error) {
-    if (timeout.signal.aborted) return createFailure("timeout", `no response within ${request.timeoutMs} ms`);
+    if (timeout.signal.aborted) {
+      return createFailure("timeout", `no response within ${request.timeoutMs} ms`);
+    }
     return createFailure("unreachable", describeError(error));
   } finally {
     clearTimeout(timer);
@@ -59,7 +63,9 @@ export async function sendRequest(
 
 async function send({ fetch, url, token, method, body }: HttpRequest, signal: AbortSignal) {
   const headers: Record<string, string> = { Authorization: `Bearer ${token}`, Accept: "application/json" };
-  if (body !== undefined) headers["Content-Type"] = "application/json";
+  if (body !== undefined) {
+    headers["Content-Type"] = "application/json";
+  }
   // Following a redirect would send the token elsewhere. Workers do not support `redirect: "error"`.
   const init = { method, headers, signal, redirect: "manual" as const };
   const response = await fetch(url, body === undefined ? init : { ...init, body: JSON.stringify(body) });
@@ -75,15 +81,21 @@ const rejectOnAbort = (signal: AbortSignal): Promise<never> =>
 function toHttpFailure(status: number, text: string): Failed {
   const detail = getErrorDetail(text);
   const message = `status ${status}${detail === "" ? "" : `: ${detail}`}`;
-  if (status === 401 || status === 403) return createFailure("unauthorized", message);
+  if (status === 401 || status === 403) {
+    return createFailure("unauthorized", message);
+  }
   // Without a valid token, the API responds as if the route did not exist.
-  if (status === 404 && detail === NOT_FOUND_MESSAGE)
+  if (status === 404 && detail === NOT_FOUND_MESSAGE) {
     return createFailure("unauthorized", `${message}, or the token is wrong`);
-  if (status === 409 && detail.includes('"confirm"')) return createFailure("unconfirmed", message);
+  }
+  if (status === 409 && detail.includes('"confirm"')) {
+    return createFailure("unconfirmed", message);
+  }
   // 408 and 429 do not mean that the request is invalid. They mean that something in front of the limiter is
   // overloaded.
-  if (status >= 400 && status < 500 && status !== 408 && status !== 429)
+  if (status >= 400 && status < 500 && status !== 408 && status !== 429) {
     return createFailure("bad-request", message);
+  }
   return createFailure("server", message);
 }
 
@@ -108,7 +120,9 @@ function parseJson(text: string): { readonly kind: "response"; readonly json: un
 
 /** A failed `fetch` gives the reason only in the error's `cause`. */
 function describeError(error: unknown): string {
-  if (!(error instanceof Error)) return String(error);
+  if (!(error instanceof Error)) {
+    return String(error);
+  }
   const { cause } = error;
   return cause instanceof Error ? `${error.message}: ${cause.message}` : error.message;
 }

@@ -37,7 +37,9 @@ export function buildListPath(list: ExportedList, { rule, cursor, limit, inactiv
 }
 
 export function parsePage<Page>(list: ListName, reply: Reply): Page | Failed {
-  if (reply.kind === "failed") return reply;
+  if (reply.kind === "failed") {
+    return reply;
+  }
   const { [list]: entries, cursor }: Record<string, unknown> = Object(reply.json);
   return Array.isArray(entries) && (cursor === null || typeof cursor === "string")
     ? ({ kind: list, [list]: entries, cursor } as Page)
@@ -59,7 +61,9 @@ export function* splitIntoBatches(
     }
     bytes += size;
   }
-  if (start < entries.length) yield [start, entries.slice(start)];
+  if (start < entries.length) {
+    yield [start, entries.slice(start)];
+  }
 }
 
 /**
@@ -72,10 +76,12 @@ export async function importInBatches(
   onProgress?: (done: number) => void,
 ): Promise<Imported> {
   const refusal = undo ? undefined : await checkNetworks(blocks, (body) => send({ ...body, confirm }));
-  if (refusal !== undefined) return refusal;
+  if (refusal !== undefined) {
+    return refusal;
+  }
   let done = 0;
   let total: ImportResult = { imported: 0, expired: 0, failed: [] };
-  for (const [list, entries] of Object.entries({ blocks, overrides, credits }))
+  for (const [list, entries] of Object.entries({ blocks, overrides, credits })) {
     for (const [start, batch] of splitIntoBatches(
       entries,
       list === "credits" ? BATCH_BALANCES_MAX : BATCH_ENTRIES_MAX,
@@ -97,6 +103,7 @@ export async function importInBatches(
       done += batch.length;
       onProgress?.(done);
     }
+  }
   return { kind: "imported", ...total };
 }
 
@@ -105,7 +112,9 @@ async function checkNetworks(
   blocks: readonly unknown[],
   send: (body: object) => Promise<Reply>,
 ): Promise<Failed | undefined> {
-  if (blocks.length <= BATCH_ENTRIES_MAX) return undefined;
+  if (blocks.length <= BATCH_ENTRIES_MAX) {
+    return undefined;
+  }
   const ranges = blocks.filter((entry) => {
     const { rule, key, network } = Object(entry);
     // Every site-wide ban counts as a network.
@@ -116,13 +125,21 @@ async function checkNetworks(
   for (const [, batch] of splitIntoBatches(ranges, BATCH_ENTRIES_MAX)) {
     const reply = await send({ blocks: batch, checkOnly: true });
     // A Worker up to version 0.4.0 refuses the field. Any other bad request fails again in the import.
-    if (reply.kind === "failed") return reply.reason === "bad-request" ? undefined : reply;
+    if (reply.kind === "failed") {
+      return reply.reason === "bad-request" ? undefined : reply;
+    }
     const { networks }: Partial<ImportResult> = Object(reply.json);
-    if (!Array.isArray(networks?.added)) return undefined;
-    for (const hash of networks.added) added.add(hash);
+    if (!Array.isArray(networks?.added)) {
+      return undefined;
+    }
+    for (const hash of networks.added) {
+      added.add(hash);
+    }
     free = Math.min(free, networks.free);
   }
-  if (added.size <= free) return undefined;
+  if (added.size <= free) {
+    return undefined;
+  }
   // Lifting bans helps only if the list would then fit.
   const advice = `Remove ${added.size - free} from the list, or merge them into wider networks${added.size <= NETWORK_BANS_MAX ? ", or lift as many bans" : ""}`;
   return createFailure(
@@ -150,7 +167,9 @@ function addBatch(total: ImportResult, batch: ImportResult, start: number): Impo
 }
 
 function parseImportResult(reply: Reply): Imported {
-  if (reply.kind === "failed") return reply;
+  if (reply.kind === "failed") {
+    return reply;
+  }
   const { imported, expired, failed, skipped, warnings, notFound, notes }: Record<string, unknown> = Object(
     reply.json,
   );

@@ -171,6 +171,8 @@ export type Usage =
  * (fail open), and `"closed"` does not (fail closed).
  */
 export function admittedOr(outcome: Outcome, whenFailed: "open" | "closed"): boolean {
-  if (outcome.kind === "failed") return whenFailed === "open";
+  if (outcome.kind === "failed") {
+    return whenFailed === "open";
+  }
   return outcome.kind === "admitted";
 }

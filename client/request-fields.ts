@@ -30,9 +30,13 @@ export class RequestFields {
   #reportDropped(request: object, body: object): object {
     const known = Object.keys(body);
     for (const [field, value] of Object.entries(request)) {
-      if (value === undefined || known.includes(field)) continue;
+      if (value === undefined || known.includes(field)) {
+        continue;
+      }
       const name = JSON.stringify(field.slice(0, NAME_LENGTH_MAX));
-      if (this.#reported.has(name) || this.#reported.size >= REPORTED_MAX) continue;
+      if (this.#reported.has(name) || this.#reported.size >= REPORTED_MAX) {
+        continue;
+      }
       this.#reported.add(name);
       const advice = field === "limit" ? " To change a client's limit, pass a plan or call override." : "";
       console.warn(

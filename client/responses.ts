@@ -29,15 +29,21 @@ export function parseOutcome(body: unknown): Outcome {
 /** Returns one outcome per request, in the same order. */
 export function parseOutcomes(body: unknown, requests: number): readonly Outcome[] {
   const decisions: unknown = isObject(body) ? body.decisions : undefined;
-  if (Array.isArray(decisions) && decisions.length === requests) return decisions.map(parseDecision);
+  if (Array.isArray(decisions) && decisions.length === requests) {
+    return decisions.map(parseDecision);
+  }
   return Array<Outcome>(requests).fill(
     createFailure("server", `the response does not have ${requests} decisions`),
   );
 }
 
 function parseDecision(decision: unknown): Outcome {
-  if (!isObject(decision)) return createFailure("server", "the response has no decision");
-  if (isObject(decision.error)) return parseBatchError(decision.error);
+  if (!isObject(decision)) {
+    return createFailure("server", "the response has no decision");
+  }
+  if (isObject(decision.error)) {
+    return parseBatchError(decision.error);
+  }
   const { admitted, rule, how, limit, remaining, resetAt, retryAfterSeconds, quotas } = decision;
   const { reason, receipt, ticket } = decision;
   if (
@@ -45,8 +51,9 @@ function parseDecision(decision: unknown): Outcome {
     typeof rule !== "string" ||
     typeof how !== "string" ||
     typeof limit !== "number"
-  )
+  ) {
     return createFailure("server", "the decision in the response is incomplete");
+  }
   // The new names are derived from the deprecated ones, because a Worker of an older release sends only those.
   const resetAtMs = toUnixMs(resetAt);
   const retryAfter = asNumber(retryAfterSeconds);
@@ -63,8 +70,9 @@ function parseDecision(decision: unknown): Outcome {
     how,
     resetAtMs,
   } as const;
-  if (admitted)
+  if (admitted) {
     return { kind: "admitted", success: true, ...decided, ...(typeof receipt === "string" && { receipt }) };
+  }
   return {
     kind: "denied",
     success: false,
@@ -77,7 +85,9 @@ function parseDecision(decision: unknown): Outcome {
 
 export function parseAcquired(body: unknown): Turn | Denied | Failed {
   const outcome = parseOutcome(body);
-  if (outcome.kind !== "admitted") return outcome;
+  if (outcome.kind !== "admitted") {
+    return outcome;
+  }
   const { receipt } = outcome;
   return receipt === undefined
     ? createFailure("server", "the response has no receipt")
@@ -86,8 +96,9 @@ export function parseAcquired(body: unknown): Turn | Denied | Failed {
 
 export function parseSettled(body: unknown): Settled {
   const found = isObject(body) ? body.found : undefined;
-  if (typeof found !== "boolean")
+  if (typeof found !== "boolean") {
     return createFailure("server", "the response has no result of the settlement");
+  }
   return { kind: "settled", isFound: found };
 }
 
@@ -104,8 +115,9 @@ export function parseUnbanned(body: unknown): Unbanned {
 export function parseAdjusted(body: unknown): Adjusted | Failed {
   const { decision, duplicate, account } = isObject(body) ? body : {};
   const [quota] = readQuotas(decision);
-  if (quota === undefined || typeof duplicate !== "boolean")
+  if (quota === undefined || typeof duplicate !== "boolean") {
     return createFailure("server", "the response has no result of the adjustment");
+  }
   return {
     kind: "adjusted",
     ...quota,
@@ -117,10 +129,14 @@ export function parseAdjusted(body: unknown): Adjusted | Failed {
 }
 
 function readQuotas(quota: unknown): readonly Quota[] {
-  if (!isObject(quota) || typeof quota.rule !== "string") return [];
+  if (!isObject(quota) || typeof quota.rule !== "string") {
+    return [];
+  }
   const [limit, remaining] = [asNumber(quota.limit), asNumber(quota.remaining)];
   const resetAtMs = toUnixMs(quota.resetAt);
-  if (limit === undefined || remaining === undefined || resetAtMs === undefined) return [];
+  if (limit === undefined || remaining === undefined || resetAtMs === undefined) {
+    return [];
+  }
   const reset = toUnixMs(quota.reset) ?? resetAtMs;
   return [{ rule: quota.rule, limit, remaining, ...readCredits(quota), reset, resetAtMs }];
 }
@@ -130,8 +146,9 @@ const readCredits = ({ credits }: Json): Pick<Quota, "credits"> =>
 
 export function parseUsage(body: unknown): Usage {
   const { usage, differs, pending } = isObject(body) ? body : {};
-  if (!Array.isArray(usage) || !usage.every(isUsed))
+  if (!Array.isArray(usage) || !usage.every(isUsed)) {
     return createFailure("server", "the response has no usage report");
+  }
   const rows = usage.map((row) => ({ ...row, allowed: row.admitted, rejected: row.denied }));
   return {
     kind: "usage",
@@ -149,7 +166,9 @@ const isUsed = (value: unknown): value is Used =>
 /** Converts the error of a batch item that could not be decided. */
 function parseBatchError({ code, message }: Json): Outcome {
   const text = typeof message === "string" ? message : String(code);
-  if (code === "forbidden") return createFailure("unauthorized", text);
+  if (code === "forbidden") {
+    return createFailure("unauthorized", text);
+  }
   const reason = code === "bad-request" || code === "unknown-rule" ? "bad-request" : "server";
   return createFailure(reason, text);
 }

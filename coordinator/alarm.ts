@@ -24,7 +24,9 @@ export class Alarm {
 
   /** Sets the alarm unless there is one. An earlier alarm does no harm, because it sets the next one itself. */
   async ensure(time: EpochMs): Promise<void> {
-    if (this.#isSet) return;
+    if (this.#isSet) {
+      return;
+    }
     this.#isSet = true;
     await this.#setUnlessDueBy(time);
   }
@@ -35,7 +37,9 @@ export class Alarm {
    */
   async advanceTo(time: EpochMs, tolerated: EpochMs = time): Promise<void> {
     const deadline = later(time, tolerated);
-    if (deadline >= this.#firesBy) return;
+    if (deadline >= this.#firesBy) {
+      return;
+    }
     this.#firesBy = deadline;
     await this.#setUnlessDueBy(time, deadline);
   }
@@ -44,7 +48,9 @@ export class Alarm {
     try {
       await this.#restored;
       const current = await this.#storage.getAlarm();
-      if (current === null || current > deadline) await this.#storage.setAlarm(time);
+      if (current === null || current > deadline) {
+        await this.#storage.setAlarm(time);
+      }
     } catch (error) {
       this.#reset();
       throw error;
@@ -65,8 +71,9 @@ export class Alarm {
   }
 
   async #setIfDropped(delay: DurationMs): Promise<void> {
-    if (hasDataRows(this.#storage) && (await this.#storage.getAlarm()) === null)
+    if (hasDataRows(this.#storage) && (await this.#storage.getAlarm()) === null) {
       await this.#storage.setAlarm(after(epochMs(Date.now()), delay));
+    }
   }
 
   /** Runs the alarm's handler, which must set the next alarm if it needs one. */

@@ -51,7 +51,9 @@ export class BlockStore {
 
   /** Reads all stored bans, unless that has been done, and restores the active ones to the feed. */
   load(now: EpochMs): void {
-    if (this.#isLoaded) return;
+    if (this.#isLoaded) {
+      return;
+    }
     this.#isLoaded = true;
     this.#expiries.clear();
     const rows = Array.from(this.#kv.list<StoredBlock>({ prefix: PREFIX }));
@@ -67,7 +69,9 @@ export class BlockStore {
    * ignore outdated ones.
    */
   loadKeys(announcements: readonly RetainedAnnouncement[], now: EpochMs): void {
-    if (this.#isLoaded) return;
+    if (this.#isLoaded) {
+      return;
+    }
     const bans = announcements.flatMap((announcement) => {
       const name = getRowName(announcement);
       const row = this.#feed.has(announcement) ? undefined : (this.#kv.get(name) as StoredBlock | undefined);
@@ -93,26 +97,35 @@ export class BlockStore {
   record(announcements: readonly RetainedAnnouncement[], now: EpochMs): boolean {
     let hasStored = false;
     for (const announcement of announcements) {
-      if (!this.#feed.isNewest(announcement)) continue;
+      if (!this.#feed.isNewest(announcement)) {
+        continue;
+      }
       const { bannedUntil } = announcement;
       const name = getRowName(announcement);
-      if (bannedUntil <= now) this.#delete(name);
-      else if (announcement.byHand === true) {
+      if (bannedUntil <= now) {
+        this.#delete(name);
+      } else if (announcement.byHand === true) {
         this.#expiries.delete(name);
         this.#expiries.set(name, bannedUntil);
         this.#kv.put(name, { at: now, news: encodeAnnouncements([restoreAnnouncement(announcement, now)]) });
         hasStored = true;
       }
     }
-    if (this.#expiries.size >= LOAD_AFTER_BANS) this.load(now);
+    if (this.#expiries.size >= LOAD_AFTER_BANS) {
+      this.load(now);
+    }
     this.#deleteExcess(now);
     return hasStored;
   }
 
   #deleteExcess(now: EpochMs): void {
-    if (this.#expiries.size > BLOCKS_STORED_MAX) this.deleteExpired(now);
+    if (this.#expiries.size > BLOCKS_STORED_MAX) {
+      this.deleteExpired(now);
+    }
     for (const name of this.#expiries.keys()) {
-      if (this.#expiries.size <= BLOCKS_STORED_MAX) break;
+      if (this.#expiries.size <= BLOCKS_STORED_MAX) {
+        break;
+      }
       this.#delete(name);
     }
   }
@@ -120,12 +133,18 @@ export class BlockStore {
   /** Deletes expired bans. Returns true if any bans remain. */
   deleteExpired(now: EpochMs): boolean {
     this.load(now);
-    for (const [name, expiresAt] of this.#expiries) if (expiresAt <= now) this.#delete(name);
+    for (const [name, expiresAt] of this.#expiries) {
+      if (expiresAt <= now) {
+        this.#delete(name);
+      }
+    }
     return this.#expiries.size > 0;
   }
 
   #delete(name: string): void {
-    if (this.#expiries.delete(name)) this.#kv.delete(name);
+    if (this.#expiries.delete(name)) {
+      this.#kv.delete(name);
+    }
   }
 }
 

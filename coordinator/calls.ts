@@ -46,7 +46,9 @@ async function call(callee: Callee, name: string, args: readonly unknown[]): Pro
         signal,
       });
       const response = await pending.catch(ignoreMissingFetch);
-      if (response?.ok) return await readEnvelope(response);
+      if (response?.ok) {
+        return await readEnvelope(response);
+      }
       directCallsUntil = Date.now() + DIRECT_CALL_PERIOD;
     }
     const timeout = new Promise((_, reject) => {
@@ -64,7 +66,9 @@ async function call(callee: Callee, name: string, args: readonly unknown[]): Pro
  * Hubs of those releases have a handler, but it does not accept calls.
  */
 function ignoreMissingFetch(error: unknown): undefined {
-  if (!isMissingFetchHandler(error)) throw error;
+  if (!isMissingFetchHandler(error)) {
+    throw error;
+  }
 }
 
 /** The receiving side: calls the requested method. */

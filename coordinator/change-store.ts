@@ -30,9 +30,14 @@ export class ChangeStore {
       this.#changes.some(
         (stored) => stored.id === id && stored.ruleVersion === ruleVersion && stored.keptUntil === keptUntil,
       );
-    if (merged.length === this.#changes.length && merged.every(isKnown)) return this.#changes;
-    if (merged.length === 0) this.#kv.delete(ROW);
-    else this.#kv.put(ROW, merged);
+    if (merged.length === this.#changes.length && merged.every(isKnown)) {
+      return this.#changes;
+    }
+    if (merged.length === 0) {
+      this.#kv.delete(ROW);
+    } else {
+      this.#kv.put(ROW, merged);
+    }
     this.#changes = merged;
     return merged;
   }

@@ -29,10 +29,13 @@ export class ClaimRows {
   read(claims: ClaimSet<string>): void {
     let ruleVersion = UNKNOWN_RULE;
     for (const [name, end] of (this.#kv.get(ROW) as Map<string, EpochMs> | undefined) ?? []) {
-      if (end > 0) claims.set(ruleVersion, name, end, NEVER);
-      else {
+      if (end > 0) {
+        claims.set(ruleVersion, name, end, NEVER);
+      } else {
         ruleVersion = name.replace(/ .*/s, "");
-        if (name !== ruleVersion) this.ruleNames.set(ruleVersion, name.slice(ruleVersion.length + 1));
+        if (name !== ruleVersion) {
+          this.ruleNames.set(ruleVersion, name.slice(ruleVersion.length + 1));
+        }
         claims.shed(ruleVersion, epochMs(-end));
       }
     }
@@ -47,11 +50,18 @@ export class ClaimRows {
     for (const [ruleVersion, { ends, shedsUntil }] of rules) {
       const name = this.ruleNames.get(ruleVersion);
       row.set(name === undefined ? ruleVersion : `${ruleVersion} ${name}`, -shedsUntil);
-      for (const [key, end] of ends) row.set(key, end);
+      for (const [key, end] of ends) {
+        row.set(key, end);
+      }
     }
-    if (row.size === 0) this.#kv.delete(ROW);
-    else this.#kv.put(ROW, row);
-    if (this.#hasOldBans) this.#kv.delete(OLD_BANS_ROW);
+    if (row.size === 0) {
+      this.#kv.delete(ROW);
+    } else {
+      this.#kv.put(ROW, row);
+    }
+    if (this.#hasOldBans) {
+      this.#kv.delete(OLD_BANS_ROW);
+    }
     this.#hasOldBans = false;
   }
 }

@@ -75,7 +75,7 @@ function createObjectClass(
 
     // The methods must be on the prototype. Otherwise RPC and `super` in a subclass could not reach them.
     static {
-      for (const [name, method] of Object.entries(methods))
+      for (const [name, method] of Object.entries(methods)) {
         Object.defineProperty(ComposedObject.prototype, name, {
           configurable: true,
           writable: true,
@@ -83,15 +83,20 @@ function createObjectClass(
             return method(this.#roles, ...args);
           },
         });
+      }
     }
 
     /** A `POST` is a call from another object (`calls.ts`). Any other request opens a WebSocket to a hub. */
     override fetch(request: Request): Response | Promise<Response> {
-      if (!INTERNAL_URL.test(request.url))
+      if (!INTERNAL_URL.test(request.url)) {
         return new Response("this Durable Object accepts only Onecount's own calls\n", { status: 403 });
-      if (request.method === "POST") return handleCall(this, request);
-      if (request.headers.get("Upgrade") === "websocket")
+      }
+      if (request.method === "POST") {
+        return handleCall(this, request);
+      }
+      if (request.headers.get("Upgrade") === "websocket") {
         return this.#roles.hub.acceptSocket(new URL(request.url));
+      }
       return new Response("a WebSocket upgrade is expected\n", {
         status: 426,
         headers: { Upgrade: "websocket" },

@@ -32,12 +32,18 @@ export class ConnectionCount {
   /** Counts a new connection. Returns true if all isolates have to be sent the report interval. */
   add(now: EpochMs): boolean {
     this.#added += 1;
-    if (this.#added < RECOUNT_FRACTION * this.#value && Math.abs(between(this.#countedAt, now)) < RECOUNT_MS)
+    if (
+      this.#added < RECOUNT_FRACTION * this.#value &&
+      Math.abs(between(this.#countedAt, now)) < RECOUNT_MS
+    ) {
       return false;
+    }
     [this.#value, this.#added, this.#countedAt] = [this.#count(), 0, now];
     const intervalMs = this.reportIntervalMs;
     const hasGrown = intervalMs > GROWTH_MAX * this.#shortestMs;
-    if (hasGrown || intervalMs < this.#shortestMs) this.#shortestMs = intervalMs;
+    if (hasGrown || intervalMs < this.#shortestMs) {
+      this.#shortestMs = intervalMs;
+    }
     return hasGrown;
   }
 }

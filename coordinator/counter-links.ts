@@ -21,8 +21,11 @@ export function deleteExpiredLinks(kv: Kv, now: number): EpochMs | undefined {
   let next: EpochMs | undefined;
   for (const [name, links] of [...kv.list<readonly CounterLink[]>({ prefix: LINKS_PREFIX })]) {
     const end = Math.max(...links.map(({ until }) => until));
-    if (end <= now) kv.delete(name);
-    else next = epochMs(Math.min(next ?? end, end));
+    if (end <= now) {
+      kv.delete(name);
+    } else {
+      next = epochMs(Math.min(next ?? end, end));
+    }
   }
   return next;
 }

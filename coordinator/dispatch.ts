@@ -21,7 +21,9 @@ const getRole = (roles: ObjectRoles, name: RolePluginName) =>
 
 /** Returns true, and logs it, if the object lacks a plug-in. */
 function isMissing({ plugins }: ObjectRoles, name: ObjectPluginName): boolean {
-  if (plugins.get(name) !== undefined) return false;
+  if (plugins.get(name) !== undefined) {
+    return false;
+  }
   plugins.reportMissing(name);
   return true;
 }

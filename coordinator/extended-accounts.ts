@@ -34,30 +34,42 @@ export class ExtendedAccounts implements AccountsWrapper {
 
   #update(name: string, change: (account: Account) => void): void {
     const { accounts, load, write } = this.#store;
-    if (accounts.get(name) === undefined) load(name);
+    if (accounts.get(name) === undefined) {
+      load(name);
+    }
     const account = accounts.get(name);
-    if (account === undefined) return;
+    if (account === undefined) {
+      return;
+    }
     const { pluginData } = account;
     change(account);
-    if (account.pluginData !== pluginData) write(name, encodeChanged(account, epochMs(Date.now())));
+    if (account.pluginData !== pluginData) {
+      write(name, encodeChanged(account, epochMs(Date.now())));
+    }
   }
 
   handleLeaseRequests(calls: readonly LeaseCall[], now: EpochMs): OwnerEffects | "stale" {
     const { accounts } = this.#store;
     const relevant = calls.filter(({ request }) => (request.usageKey ?? request.usageSpent) !== undefined);
-    if (relevant.length === 0) return accounts.handleLeaseRequests(calls, now);
+    if (relevant.length === 0) {
+      return accounts.handleLeaseRequests(calls, now);
+    }
     const lastSeqs = relevant.map(
       ({ request }) => accounts.get(getAccountName(request))?.leases.all.get(request.source)?.seq ?? 0,
     );
     const effects = accounts.handleLeaseRequests(calls, now);
-    if (effects === "stale") return effects;
+    if (effects === "stale") {
+      return effects;
+    }
     const replies = [...effects.replies];
     const changed = new Map<string, Account>();
     const seen = new Set<string>();
     for (const [position, { request, call }] of relevant.entries()) {
       const name = getAccountName(request);
       const account = accounts.get(name);
-      if (account === undefined) continue;
+      if (account === undefined) {
+        continue;
+      }
       const index = replies.findIndex((addressed) => addressed.calls.includes(call));
       const addressed = replies[index];
       const grant = addressed?.reply.kind === "granted" ? addressed.reply : undefined;
@@ -67,12 +79,17 @@ export class ExtendedAccounts implements AccountsWrapper {
       seen.add(id);
       const { pluginData } = account;
       const recorded = this.#extension.onLeaseRequest(account, request, isNew ? grant : undefined, now);
-      if (account.pluginData !== pluginData) changed.set(name, account);
-      if (addressed && grant && recorded > 0)
+      if (account.pluginData !== pluginData) {
+        changed.set(name, account);
+      }
+      if (addressed && grant && recorded > 0) {
         replies[index] = { ...addressed, reply: { ...grant, recorded } };
+      }
     }
     const rows = new Map(effects.rows);
-    for (const [name, account] of changed) rows.set(name, encodeChanged(account, now));
+    for (const [name, account] of changed) {
+      rows.set(name, encodeChanged(account, now));
+    }
     return { ...effects, rows, replies };
   }
 
@@ -80,10 +97,14 @@ export class ExtendedAccounts implements AccountsWrapper {
     const effects = this.#store.accounts.executeCommand(command, now);
     const name = getAccountName(command);
     const account = this.#store.accounts.get(name);
-    if (account === undefined || !("result" in effects.reply)) return effects;
+    if (account === undefined || !("result" in effects.reply)) {
+      return effects;
+    }
     const { pluginData } = account;
     const result = this.#extension.onCommand(account, command.action, effects.reply.result, now);
-    if (account.pluginData === pluginData) return { ...effects, reply: { ...effects.reply, result } };
+    if (account.pluginData === pluginData) {
+      return { ...effects, reply: { ...effects.reply, result } };
+    }
     const rows = new Map(effects.rows).set(name, encodeChanged(account, now));
     return { ...effects, rows, reply: { ...effects.reply, result } };
   }
@@ -92,8 +113,9 @@ export class ExtendedAccounts implements AccountsWrapper {
   onStored(names: Iterable<string>, now: EpochMs): void {
     for (const name of names) {
       const dueAt = this.#getDueAt(name);
-      if (dueAt !== NEVER)
+      if (dueAt !== NEVER) {
         this.#host.ctx.waitUntil(dueAt > now ? this.#host.alarm.advanceTo(dueAt) : this.#runNow(name, now));
+      }
     }
   }
 
@@ -103,7 +125,9 @@ export class ExtendedAccounts implements AccountsWrapper {
     const nextDueAt = this.#extension.getNextDueAt(this.#store.accounts.get(name) as Account, now);
     await Promise.all([alarm.advanceTo(nextDueAt), this.#run([name])]);
     const dueAt = this.#getDueAt(name);
-    if (dueAt !== NEVER) await alarm.advanceTo(later(dueAt, after(now, SWEEP_INTERVAL)));
+    if (dueAt !== NEVER) {
+      await alarm.advanceTo(later(dueAt, after(now, SWEEP_INTERVAL)));
+    }
   }
 
   /** @param row is read if the account is not in memory */
@@ -114,11 +138,15 @@ export class ExtendedAccounts implements AccountsWrapper {
 
   async #run(names: readonly string[]): Promise<void> {
     const idle = names.filter((name) => !this.#running.has(name));
-    for (const name of idle) this.#running.add(name);
+    for (const name of idle) {
+      this.#running.add(name);
+    }
     try {
       await this.#extension.runDue(idle);
     } finally {
-      for (const name of idle) this.#running.delete(name);
+      for (const name of idle) {
+        this.#running.delete(name);
+      }
     }
   }
 
@@ -128,7 +156,9 @@ export class ExtendedAccounts implements AccountsWrapper {
    */
   async sweep(listRows: () => NamedRows): Promise<SweepResult> {
     const [result, due] = this.#sweep(listRows());
-    if (due.length === 0) return result;
+    if (due.length === 0) {
+      return result;
+    }
     await this.#run(due);
     return this.#sweep(listRows())[0];
   }
@@ -141,9 +171,14 @@ export class ExtendedAccounts implements AccountsWrapper {
     function* listOthers(): NamedRows {
       for (const [name, row] of rows) {
         const dueAt = getDueAt(name, row);
-        if (dueAt === NEVER) yield [name, row];
-        else nextAt = soonest(nextAt, later(dueAt, after(now, SWEEP_INTERVAL)));
-        if (dueAt !== NEVER && dueAt <= now) due.push(name);
+        if (dueAt === NEVER) {
+          yield [name, row];
+        } else {
+          nextAt = soonest(nextAt, later(dueAt, after(now, SWEEP_INTERVAL)));
+        }
+        if (dueAt !== NEVER && dueAt <= now) {
+          due.push(name);
+        }
       }
     }
     const result = this.#store.accounts.sweep(listOthers(), now);

@@ -17,7 +17,9 @@ export class Journal {
   write(change: AccountEvent, now: EpochMs): void {
     try {
       const line = (getTestHooks()?.log ?? this.#log).formatLine(() => toOwnerEvent(change), now);
-      if (line !== undefined) console.info(line);
+      if (line !== undefined) {
+        console.info(line);
+      }
     } catch {
       // A failure to log must not change the reply.
     }

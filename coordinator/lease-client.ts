@@ -26,9 +26,13 @@ export class HubLeaseClient {
       await this.#env.KEY_OWNER.getByName(name).ask(encodeLeaseRequests(requests)),
       requests,
     );
-    if (reply.ok) return reply.replies;
+    if (reply.ok) {
+      return reply.replies;
+    }
     const { error, speaks } = reply;
-    if (!this.#hasWarned) console.warn(JSON.stringify({ event: "unreadable-reply", error, speaks }));
+    if (!this.#hasWarned) {
+      console.warn(JSON.stringify({ event: "unreadable-reply", error, speaks }));
+    }
     this.#hasWarned = true;
     return undefined;
   }

@@ -34,10 +34,17 @@ export async function runRetries(
     ...kv.list<MissedClient & { readonly at: number }>({ prefix: PREFIX, limit: BATCH_MAX }),
   ];
   const rows = listRows();
-  if (rows.length === 0) return undefined;
+  if (rows.length === 0) {
+    return undefined;
+  }
   // A later change of the same client may have been missed during the call.
-  if (await announce(rows.map(([, client]) => client)))
-    for (const [name, { at }] of rows) if ((kv.get(name) as { at: number }).at === at) kv.delete(name);
+  if (await announce(rows.map(([, client]) => client))) {
+    for (const [name, { at }] of rows) {
+      if ((kv.get(name) as { at: number }).at === at) {
+        kv.delete(name);
+      }
+    }
+  }
   const now = Date.now();
   const ages = listRows().map(([, { at }]) => now - at);
   return ages.length === 0 ? undefined : epochMs(now + getRedeliveryDelay(Math.min(...ages)));

@@ -61,7 +61,9 @@ export class NetworkDelivery {
   }
 
   #getList(tag: string, known: string, now: EpochMs): NetworkList {
-    if (tag === PARTIAL_TAG) return this.#store.getChanges(known, now);
+    if (tag === PARTIAL_TAG) {
+      return this.#store.getChanges(known, now);
+    }
     return tag === TABLES_TAG ? this.#store.getList(now) : this.#store.getTextList(now);
   }
 
@@ -70,7 +72,9 @@ export class NetworkDelivery {
     const { id } = this.#store.getList(now);
     const { results, evicted, free } = this.#store.execute(commands, callId, now);
     const changed = listChangedBans(commands, results);
-    if (changed.length === 0) return { results, free, missed: [] };
+    if (changed.length === 0) {
+      return { results, free, missed: [] };
+    }
     await this.#commits.add([id]);
     return {
       results,
@@ -86,10 +90,13 @@ export class NetworkDelivery {
     const { id } = this.#store.getList(now);
     const commands: NetworkCommand[] = [];
     const merged: (NetworkBan | undefined)[] = [];
-    for (const change of changes)
-      if (change.revision !== undefined) merged.push(this.#store.addCopy(change as NetworkBan, now));
-      else
+    for (const change of changes) {
+      if (change.revision !== undefined) {
+        merged.push(this.#store.addCopy(change as NetworkBan, now));
+      } else {
         commands.push({ ...change, kind: change.until > 0 ? "ban" : change.keepsLonger ? "read" : "lift" });
+      }
+    }
     await this.#commits.add([id]);
     this.#host.ctx.waitUntil(this.#sendToHubs(merged.filter((ban) => ban !== undefined)));
     return commands.length > 0 ? (await this.execute(commands, crypto.randomUUID())).results : [];
@@ -104,14 +111,19 @@ export class NetworkDelivery {
   #commit(previousId: string, now: EpochMs): void {
     const { ctx, feed } = this.#host;
     const evicted = this.#store.evictSurplus(now);
-    if (this.#store.save(now)) this.#onStored(now);
+    if (this.#store.save(now)) {
+      this.#onStored(now);
+    }
     ctx.waitUntil(this.#sendToHubs(evicted));
-    if (this.#store.getList(now).id === previousId) return;
+    if (this.#store.getList(now).id === previousId) {
+      return;
+    }
     this.#host.notifyChange();
     for (const tag of [PARTIAL_TAG, TABLES_TAG, TEXT_TAG]) {
       const sockets = ctx.getWebSockets(tag);
-      if (sockets.length > 0)
+      if (sockets.length > 0) {
         sendFrames(sockets, [{ ...feed.emptyFrame, networks: this.#getList(tag, previousId, now) }]);
+      }
     }
   }
 
@@ -120,7 +132,9 @@ export class NetworkDelivery {
    * meanwhile have spread the ban again.
    */
   async #sendToHubs(bans: readonly NetworkBan[]): Promise<readonly string[]> {
-    if (bans.length === 0) return [];
+    if (bans.length === 0) {
+      return [];
+    }
     const { env, alarm } = this.#host;
     const others = REGIONS.filter((region) => region !== this.#host.region);
     const replies = await Promise.all(

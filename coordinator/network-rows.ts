@@ -80,10 +80,16 @@ export class NetworkRows {
       const row: Row = { id: list.id && `${list.id}-row`, bans, ...(start === 0 && { list }) };
       const stored = this.#rows.get(name);
       const isSame = stored?.bans.length === bans.length && bans.every((ban, at) => ban === stored.bans[at]);
-      if (!isSame || (start === 0 && list !== this.#list)) this.#kv.put(name, row);
+      if (!isSame || (start === 0 && list !== this.#list)) {
+        this.#kv.put(name, row);
+      }
       rows.set(name, row);
     }
-    for (const name of this.#rows.keys()) if (!rows.has(name)) this.#kv.delete(name);
+    for (const name of this.#rows.keys()) {
+      if (!rows.has(name)) {
+        this.#kv.delete(name);
+      }
+    }
     this.#rows = rows;
     this.#list = list;
   }

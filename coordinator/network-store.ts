@@ -48,7 +48,9 @@ const compareChanges = (ban: NetworkBan, known: NetworkBan | undefined): number 
 
 /** Returns a ban that the command does not replace. Its revision grows by less than a command or an eviction adds. */
 function updateReason(kept: StoredBan, command: NetworkCommand): StoredBan {
-  if (command.kind !== "ban") return kept;
+  if (command.kind !== "ban") {
+    return kept;
+  }
 
   const stamp = command.erasesReason ? omitReason(kept).stamp : adoptReason(kept, command);
   return stamp === kept.stamp ? kept : { ...kept, stamp, revision: kept.revision + 0.125 };
@@ -77,8 +79,11 @@ export class NetworkStore {
     if (this.#loaded === undefined) {
       const bans = new Map<string, StoredBan>();
       // After a rollback, two rows can have the same network.
-      for (const ban of this.#rows.readBans())
-        if (compareChanges(ban, bans.get(getName(ban))) > 0) bans.set(getName(ban), ban);
+      for (const ban of this.#rows.readBans()) {
+        if (compareChanges(ban, bans.get(getName(ban))) > 0) {
+          bans.set(getName(ban), ban);
+        }
+      }
       this.#loaded = bans;
     }
     return this.#loaded;
@@ -101,7 +106,9 @@ export class NetworkStore {
   }
 
   #set(ban: StoredBan): StoredBan {
-    if (ban.until !== (this.find(ban)?.until ?? 0)) this.#unsaved.push(toChange(ban));
+    if (ban.until !== (this.find(ban)?.until ?? 0)) {
+      this.#unsaved.push(toChange(ban));
+    }
     this.#bans.set(getName(ban), ban);
     return ban;
   }
@@ -112,12 +119,16 @@ export class NetworkStore {
     const spared = new Set<NetworkBan | undefined>();
     for (const command of commands) {
       const known = this.find(command);
-      if (command.kind !== "ban" || command.erasesReason || !(known ?? command).network) continue;
+      if (command.kind !== "ban" || command.erasesReason || !(known ?? command).network) {
+        continue;
+      }
       spared.add(known);
       const [added, end = 0] = isFromCode(command)
         ? [byCode, known?.until]
         : [byOperator, known && getOperatorEnd(known)];
-      if (end <= now) added.add(getName(known ?? command));
+      if (end <= now) {
+        added.add(getName(known ?? command));
+      }
     }
     const active = this.#listActive(now);
     const free = countFree(active, commands, now);
@@ -134,9 +145,15 @@ export class NetworkStore {
     const known = this.find(command);
     const found = (known?.until ?? 0) > now;
     const { ruleVersion, rule, key, network = known?.network } = command;
-    if (!fits || network === undefined) return { found };
-    if (command.kind === "read") return { found, ...(known && { ban: known }) };
-    if (known?.command?.[0] === id) return { found: known.command[1], ban: known };
+    if (!fits || network === undefined) {
+      return { found };
+    }
+    if (command.kind === "read") {
+      return { found, ...(known && { ban: known }) };
+    }
+    if (known?.command?.[0] === id) {
+      return { found: known.command[1], ban: known };
+    }
     const { until = 0, keepsLonger, stamp } = command.kind === "ban" ? command : {};
     const revision = Math.max(now, (known?.revision ?? 0) + 1);
     const base = isFromCode(command) && !isForever(until) && { basedOn: getBaseRevision(known) };
@@ -159,8 +176,9 @@ export class NetworkStore {
 
   /** The revision grows by less than any command adds, so a simultaneous command in another region wins. */
   #evict(bans: readonly NetworkBan[], now: EpochMs): readonly NetworkBan[] {
-    if (bans.length > 0)
+    if (bans.length > 0) {
       console.warn(JSON.stringify({ event: "bans-evicted", count: bans.length, max: NETWORK_BANS_MAX }));
+    }
     return bans.map((ban) =>
       this.#set({ ...ban, until: 0, revision: ban.revision + 0.5, receivedAt: now, isUnsent: true }),
     );
@@ -179,15 +197,24 @@ export class NetworkStore {
     const known = this.find(ban);
     const order = compareChanges(ban, known);
     const merged = known && (order > 0 ? mergeConcurrent(ban, known, now) : mergeConcurrent(known, ban, now));
-    if (merged) return this.#set({ ...merged, isUnsent: true });
-    if (order > 0) this.#set({ ...ban, isUnsent: false, receivedAt: now });
-    else if (known && !known.isUnsent && known.until <= now) this.#set({ ...known, receivedAt: now });
+    if (merged) {
+      return this.#set({ ...merged, isUnsent: true });
+    }
+    if (order > 0) {
+      this.#set({ ...ban, isUnsent: false, receivedAt: now });
+    } else if (known && !known.isUnsent && known.until <= now) {
+      this.#set({ ...known, receivedAt: now });
+    }
     return undefined;
   }
 
   /** A ban that has changed since it was sent stays unsent. */
   markSent(bans: readonly StoredBan[]): void {
-    for (const ban of bans) if (this.find(ban) === ban) this.#set({ ...ban, isUnsent: false });
+    for (const ban of bans) {
+      if (this.find(ban) === ban) {
+        this.#set({ ...ban, isUnsent: false });
+      }
+    }
   }
 
   /** Stores the changes, and deletes the bans that have ended. Returns true if any bans remain. */
@@ -196,20 +223,26 @@ export class NetworkStore {
     const deleted: Change[] = [];
     let fromCode = 0;
     for (const [name, ban] of [...this.#bans].reverse()) {
-      if (ban.until > now) continue;
+      if (ban.until > now) {
+        continue;
+      }
       const isRecent = (ban.receivedAt ?? ban.revision) + ENDED_KEPT_MS > now;
       const isKept = ban.isUnsent || (isRecent && ended.length < NETWORK_BANS_MAX);
-      if (isKept && !(isFromCode(ban) && ++fromCode > ENDED_FROM_CODE_MAX)) ended.push(ban);
-      else {
+      if (isKept && !(isFromCode(ban) && ++fromCode > ENDED_FROM_CODE_MAX)) {
+        ended.push(ban);
+      } else {
         this.#bans.delete(name);
-        if (ban.until > 0) deleted.push(toChange(ban));
+        if (ban.until > 0) {
+          deleted.push(toChange(ban));
+        }
       }
     }
     const active = this.#listActive(now);
     const previous = this.#list ?? this.#rows.readList();
     const changes = this.#unsaved.splice(0);
-    if (previous && changes.length + deleted.length === 0) this.#list = previous;
-    else {
+    if (previous && changes.length + deleted.length === 0) {
+      this.#list = previous;
+    } else {
       // Isolates end a ban by themselves, so its deletion is no change.
       const [name, count = 0] = (previous?.id || crypto.randomUUID()).split(".");
       const id = active.length > 0 ? `${name}.${Number(count) + changes.length}` : "";
@@ -224,7 +257,9 @@ export class NetworkStore {
   /** Returns the list for isolates, as of the last `save`. */
   getList(now: EpochMs): NetworkList {
     this.#list ??= this.#rows.readList();
-    if (this.#list === undefined) this.save(now);
+    if (this.#list === undefined) {
+      this.save(now);
+    }
     return this.#list as NetworkList;
   }
 

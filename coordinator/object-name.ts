@@ -39,5 +39,7 @@ export function requireName(host: NamedHost): string {
 export function storeName(host: NamedHost): void {
   const name = requireName(host);
   const { kv } = host.ctx.storage;
-  if (kv.get(NAME_ROW) !== name) kv.put(NAME_ROW, name);
+  if (kv.get(NAME_ROW) !== name) {
+    kv.put(NAME_ROW, name);
+  }
 }

@@ -33,10 +33,12 @@ export class OverloadPeriod {
   /** Starts or extends the period, and logs its start. Returns true if it has written the row. */
   record(isolates: number, now: EpochMs): boolean {
     const known = this.get(now);
-    if (known !== undefined && between(known.until, now) < STEP_MS) return false;
+    if (known !== undefined && between(known.until, now) < STEP_MS) {
+      return false;
+    }
     this.#cached = { period: { since: known?.since ?? now, until: now } };
     this.#kv.put(ROW, this.#cached.period);
-    if (known === undefined)
+    if (known === undefined) {
       console.warn(
         JSON.stringify({
           event: "hub-overloaded",
@@ -47,13 +49,18 @@ export class OverloadPeriod {
             "Bans can apply late, and clients under their limit can be rejected. Unless an attack has just begun, spread your traffic over Workers with separate Durable Objects.",
         }),
       );
+    }
     return true;
   }
 
   /** Returns true if the row is still needed. */
   deleteExpired(now: EpochMs): boolean {
-    if (this.get(now) !== undefined) return true;
-    if (this.#cached?.period !== undefined) this.#kv.delete(ROW);
+    if (this.get(now) !== undefined) {
+      return true;
+    }
+    if (this.#cached?.period !== undefined) {
+      this.#kv.delete(ROW);
+    }
     this.#cached = { period: undefined };
     return false;
   }

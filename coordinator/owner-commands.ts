@@ -56,7 +56,9 @@ const CLOCK_WAIT_MAX: DurationMs = durationMs(COMMAND_TIMEOUT - 1_000);
  */
 async function waitForClock(time: EpochMs = NEVER): Promise<void> {
   const lagMs = time - Date.now();
-  if (lagMs > 0) await sleep(Math.min(lagMs, CLOCK_WAIT_MAX));
+  if (lagMs > 0) {
+    await sleep(Math.min(lagMs, CLOCK_WAIT_MAX));
+  }
 }
 
 /**
@@ -121,8 +123,11 @@ export class OwnerCommands {
 
   /** Passes an isolate's report to the running inspections of its account. */
   onPassiveReport(report: LeaseRequest): void {
-    for (const [reports, name] of this.#inspections)
-      if (name === getAccountName(report)) reports.set(report.source, report);
+    for (const [reports, name] of this.#inspections) {
+      if (name === getAccountName(report)) {
+        reports.set(report.source, report);
+      }
+    }
   }
 
   onSlotGranted(ticket: string): void {
@@ -138,12 +143,15 @@ export class OwnerCommands {
    */
   async execute(frame: Uint8Array): Promise<Uint8Array> {
     const command = decodeCommand(frame);
-    if (!command.ok) return encodeCommandReply({ error: command.error, speaks: SCHEMA }, SCHEMA_MIN);
-    if (isQueueAction(command.value.action))
+    if (!command.ok) {
+      return encodeCommandReply({ error: command.error, speaks: SCHEMA }, SCHEMA_MIN);
+    }
+    if (isQueueAction(command.value.action)) {
       return encodeCommandReply(
         await this.#handleSlotCommand(command.value, command.value.action),
         command.schema,
       );
+    }
     this.#store.load([command.value]);
     const name = getAccountName(command.value);
     let findings: SurveyFindings | undefined;
@@ -160,8 +168,9 @@ export class OwnerCommands {
       reply = addFindings(reply, command.value, stored, findings, now);
     }
     const { action, returnsNews } = command.value;
-    if ("result" in reply && (action.kind === "transfer" || (action.kind === "peek" && action.forTransfer)))
+    if ("result" in reply && (action.kind === "transfer" || (action.kind === "peek" && action.forTransfer))) {
       reply = { ...reply, transfer: getTransferStatus(this.#store.accounts.get(name), now) };
+    }
     const setsEntry =
       "result" in reply &&
       (action.kind === "block" || (action.kind === "override" && !action.byCode) || changesCredits(action));
@@ -170,22 +179,28 @@ export class OwnerCommands {
       setsEntry && effects.announcements.length === 0
         ? [this.#store.accounts.buildSurvey(command.value, now)]
         : effects.announcements;
-    if (action.kind === "reset" && action.forget)
-      for (const rowName of [WARNING_PREFIX + name, LINKS_PREFIX + command.value.key])
+    if (action.kind === "reset" && action.forget) {
+      for (const rowName of [WARNING_PREFIX + name, LINKS_PREFIX + command.value.key]) {
         this.#ctx.storage.kv.delete(rowName);
+      }
+    }
     await this.#store.apply({ ...effects, announcements: [] }, now);
-    if (returnsNews && setsEntry)
+    if (returnsNews && setsEntry) {
       return encodeCommandReply({ ...reply, news: announcements }, command.schema);
+    }
     const liftsBan = isReleaseAction(action) || action.kind === "unban";
     const sent =
       announcements.length > 0 &&
       this.#announceCommand(announcements, setsEntry || liftsBan ? command.value : undefined);
     const isDelivered =
       !sent || action.kind === "block" || isCreditMark(action) || (await waitForDelivery(sent));
-    if ("error" in reply || !(liftsBan || isInspection(action)))
+    if ("error" in reply || !(liftsBan || isInspection(action))) {
       return encodeCommandReply(reply, command.schema);
+    }
     const links = readLinks(this.#ctx.storage.kv, command.value.key, now);
-    if (!liftsBan) return encodeCommandReply({ ...reply, links }, command.schema);
+    if (!liftsBan) {
+      return encodeCommandReply({ ...reply, links }, command.schema);
+    }
     // An isolate that missed the announcement stops trusting its cached block after this time.
     const everywhereBy = isDelivered ? epochMs(Date.now()) : after(now, BLOCK_TTL);
     return encodeCommandReply({ result: { ...reply.result, everywhereBy }, links }, command.schema);
@@ -205,28 +220,40 @@ export class OwnerCommands {
       return { reply, applied: this.#store.apply(effects, now).then(() => reply) };
     };
     if (action.kind === "settle") {
-      if (action.cost !== 0 && command.rule.atOnce !== true) await waitForClock(action.sentAt);
+      if (action.cost !== 0 && command.rule.atOnce !== true) {
+        await waitForClock(action.sentAt);
+      }
       this.#slotWaiters.get(action.ticket)?.("settled");
       return execute(action, epochMs(Date.now())).applied;
     }
-    if ((action.usage ?? action.slotUsage) && !this.#store.extended) this.#plugins.reportMissing("usage");
+    if ((action.usage ?? action.slotUsage) && !this.#store.extended) {
+      this.#plugins.reportMissing("usage");
+    }
     // `getCallWait` needs the exact time of the decision. In local workerd, the clock may advance between two reads.
     const since = epochMs(Date.now());
     const { reply, applied } = execute(action, since);
-    if (!("result" in reply) || reply.result.turn?.state !== "waits") return applied;
+    if (!("result" in reply) || reply.result.turn?.state !== "waits") {
+      return applied;
+    }
     // The wait must start before any `await`, during which another call could grant or settle the slot.
     const [event] = await Promise.all([
       this.#waitForSlot(action.ticket, getCallWait(action, reply.result.turn, since)),
       applied,
     ]);
     // The end of a call that its caller has repeated does not mean that the caller leaves.
-    if (event === "repeated") return reply;
+    if (event === "repeated") {
+      return reply;
+    }
     // Asking again would queue the ticket for a caller that has left, and its slot would be charged.
-    if (event === "settled") return reply;
+    if (event === "settled") {
+      return reply;
+    }
     const now = epochMs(Date.now());
     const poll = buildFinalPoll(action, between(since, now));
     // At the end of its wait, the caller would not poll again.
-    if (event === "granted" && action.confirms && (poll.remainingMs ?? 0) > POLL_GRACE) return reply;
+    if (event === "granted" && action.confirms && (poll.remainingMs ?? 0) > POLL_GRACE) {
+      return reply;
+    }
     return execute(poll, now).applied;
   }
 
@@ -235,7 +262,9 @@ export class OwnerCommands {
     const nextEvent = new Promise<SlotEvent>((resolve) => this.#slotWaiters.set(ticket, resolve));
     const waiter = this.#slotWaiters.get(ticket);
     const event = await withTimeout(nextEvent, waitMs);
-    if (this.#slotWaiters.get(ticket) !== waiter) return "repeated";
+    if (this.#slotWaiters.get(ticket) !== waiter) {
+      return "repeated";
+    }
     this.#slotWaiters.delete(ticket);
     return event;
   }
@@ -251,8 +280,9 @@ export class OwnerCommands {
   ): Promise<boolean> {
     const sent = this.#announcer.announce(announcements);
     const retryUnlessConfirmed = async (client: SurveyTarget): Promise<void> => {
-      if (!(await this.#announcer.confirm(sent)))
+      if (!(await this.#announcer.confirm(sent))) {
         await this.#alarm.advanceTo(addRetry(this.#ctx.storage.kv, client, epochMs(Date.now())));
+      }
     };
     this.#ctx.waitUntil(listed === undefined ? sent : retryUnlessConfirmed(listed));
     return sent;
@@ -264,15 +294,21 @@ export class OwnerCommands {
     const name = getAccountName(command);
     const askedAt = epochMs(Date.now());
     const listSilent = (): string[] => {
-      if (action.kind !== "peek" || action.forTransfer) return [];
+      if (action.kind !== "peek" || action.forTransfer) {
+        return [];
+      }
       this.#store.load([command]);
       return listSilentHolders(this.#store.accounts.get(name), askedAt);
     };
     const reports = new Map<string, LeaseRequest>();
-    if (isInspection(action)) this.#inspections.set(reports, name);
+    if (isInspection(action)) {
+      this.#inspections.set(reports, name);
+    }
     await this.#surveys.add([command]).finally(() => this.#inspections.delete(reports));
     // An isolate gets as much time to respond as when a request needs its lease.
-    if (listSilent().length > 0) await sleep(REVOKE_TIMEOUT - SURVEY_TIMEOUT);
+    if (listSilent().length > 0) {
+      await sleep(REVOKE_TIMEOUT - SURVEY_TIMEOUT);
+    }
     const silent = listSilent();
     return reports.size + silent.length > 0 ? { reports: [...reports.values()], silent } : undefined;
   }

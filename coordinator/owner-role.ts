@@ -104,7 +104,9 @@ export class OwnerRole implements OwnerMethods {
    */
   async ask(frame: Uint8Array): Promise<Uint8Array> {
     const decoded = decodeLeaseRequests(frame);
-    if (!decoded.ok) return encodeRefusal(decoded.error);
+    if (!decoded.ok) {
+      return encodeRefusal(decoded.error);
+    }
     const [first] = decoded.value;
     // A passive request is never batched with others.
     if (first?.passive && first.sample === undefined) {
@@ -127,7 +129,9 @@ export class OwnerRole implements OwnerMethods {
     this.#loadAccounts(calls.map(({ request }) => request));
     const now = epochMs(Date.now());
     const effects = (this.#extended ?? this.#accounts).handleLeaseRequests(calls, now);
-    if (effects === "stale") return this.#abort();
+    if (effects === "stale") {
+      return this.#abort();
+    }
     const windowMs = calls[0]?.request.rule.grid.lengthMs ?? 0;
     const slackMs = durationMs(Math.min(VISIT_MS, Math.floor(windowMs / 2)));
     const alarmAt = effects.alarmAt && after(effects.alarmAt, slackMs);
@@ -145,23 +149,37 @@ export class OwnerRole implements OwnerMethods {
    */
   async #applyEffects(effects: OwnerEffects, now: EpochMs, retainUntil?: EpochMs): Promise<void> {
     const { rows, alarmAt, replies, announcements, changes, grantedTickets, warnings } = effects;
-    for (const [name, row] of rows) this.#ctx.storage.kv.put(ROW_PREFIX + name, row);
+    for (const [name, row] of rows) {
+      this.#ctx.storage.kv.put(ROW_PREFIX + name, row);
+    }
     this.#extended?.onStored(rows.keys(), now);
     let retryAt: EpochMs | undefined;
-    for (const [name, warning] of warnings) retryAt = this.#warnings.add(name, warning, now);
+    for (const [name, warning] of warnings) {
+      retryAt = this.#warnings.add(name, warning, now);
+    }
     for (const { calls, reply } of replies) {
       for (const call of calls) {
         this.#pendingReplies.get(call)?.(reply);
         this.#pendingReplies.delete(call);
       }
     }
-    for (const ticket of grantedTickets) this.#commands.onSlotGranted(ticket);
+    for (const ticket of grantedTickets) {
+      this.#commands.onSlotGranted(ticket);
+    }
     this.#scheduleServe();
     // The existing alarm may be months away, for example because of a permanent ban.
-    if (alarmAt !== undefined) await this.#alarm.advanceTo(alarmAt, retainUntil);
-    if (retryAt !== undefined) await this.#alarm.advanceTo(retryAt);
-    if (announcements.length > 0) this.#ctx.waitUntil(this.#announcer.announce(announcements));
-    for (const change of changes) this.#publishEvent(change, now);
+    if (alarmAt !== undefined) {
+      await this.#alarm.advanceTo(alarmAt, retainUntil);
+    }
+    if (retryAt !== undefined) {
+      await this.#alarm.advanceTo(retryAt);
+    }
+    if (announcements.length > 0) {
+      this.#ctx.waitUntil(this.#announcer.announce(announcements));
+    }
+    for (const change of changes) {
+      this.#publishEvent(change, now);
+    }
   }
 
   /** Never throws. */
@@ -179,10 +197,14 @@ export class OwnerRole implements OwnerMethods {
    */
   #scheduleServe(): void {
     const at = this.#accounts.nextWakeAt;
-    if (at === NEVER || (this.#serveAt !== NEVER && this.#serveAt <= at)) return;
+    if (at === NEVER || (this.#serveAt !== NEVER && this.#serveAt <= at)) {
+      return;
+    }
     this.#serveAt = at;
     const serve = async (): Promise<void> => {
-      if (this.#serveAt !== at) return;
+      if (this.#serveAt !== at) {
+        return;
+      }
       this.#serveAt = NEVER;
       const now = epochMs(Date.now());
       await this.#applyEffects(this.#accounts.servePending(now), now);
@@ -192,8 +214,9 @@ export class OwnerRole implements OwnerMethods {
 
   /** All accounts in memory and storage, for display. */
   async inspect(): Promise<readonly CommandResult[]> {
-    for (const [rowName] of this.#ctx.storage.kv.list({ prefix: ROW_PREFIX }))
+    for (const [rowName] of this.#ctx.storage.kv.list({ prefix: ROW_PREFIX })) {
       this.#load(rowName.slice(ROW_PREFIX.length));
+    }
     await this.#commands.surveyAll();
     return this.#accounts.inspect(epochMs(Date.now()));
   }
@@ -206,10 +229,15 @@ export class OwnerRole implements OwnerMethods {
     // The rows stay until then. A hub would take the announcement of a deleted account for an outdated one.
     const times = [announceAt ?? (await this.#deleteExpired()), this.#warnings.retryDue(epochMs(Date.now()))];
     const linksExpireAt = deleteExpiredLinks(this.#ctx.storage.kv, Date.now());
-    if (linksExpireAt !== undefined) times.push(after(linksExpireAt, SWEEP_INTERVAL));
+    if (linksExpireAt !== undefined) {
+      times.push(after(linksExpireAt, SWEEP_INTERVAL));
+    }
     const due = times.filter((time) => time !== undefined);
-    if (due.length === 0) await this.#alarm.deleteWithStorage();
-    else await this.#alarm.advanceTo(due.reduce(earlier));
+    if (due.length === 0) {
+      await this.#alarm.deleteWithStorage();
+    } else {
+      await this.#alarm.advanceTo(due.reduce(earlier));
+    }
   }
 
   linkCounter(hash: string, link: CounterLink): Promise<void> {
@@ -222,28 +250,39 @@ export class OwnerRole implements OwnerMethods {
     const { expired, unreadable, nextAt } =
       (await this.#extended?.sweep(() => this.#listRows())) ??
       this.#accounts.sweep(this.#listRows(), epochMs(Date.now()));
-    if (unreadable !== undefined) this.#reportUnreadable(unreadable);
-    for (const name of expired) this.#ctx.storage.kv.delete(ROW_PREFIX + name);
+    if (unreadable !== undefined) {
+      this.#reportUnreadable(unreadable);
+    }
+    for (const name of expired) {
+      this.#ctx.storage.kv.delete(ROW_PREFIX + name);
+    }
     return nextAt;
   }
 
   *#listRows(): Iterable<readonly [name: string, row: unknown]> {
-    for (const [rowName, row] of this.#ctx.storage.kv.list({ prefix: ROW_PREFIX }))
+    for (const [rowName, row] of this.#ctx.storage.kv.list({ prefix: ROW_PREFIX })) {
       yield [rowName.slice(ROW_PREFIX.length), row];
+    }
   }
 
   #loadAccounts(clients: readonly SurveyTarget[]): void {
-    for (const name of this.#accounts.findUnloaded(clients)) this.#load(name);
+    for (const name of this.#accounts.findUnloaded(clients)) {
+      this.#load(name);
+    }
   }
 
   #load(name: string): void {
     const row = this.#ctx.storage.kv.get(ROW_PREFIX + name);
-    if (row !== undefined && !this.#accounts.load(name, row)) this.#reportUnreadable(name);
+    if (row !== undefined && !this.#accounts.load(name, row)) {
+      this.#reportUnreadable(name);
+    }
   }
 
   /** Logs once for all unreadable rows of this object. */
   #reportUnreadable(name: string): void {
-    if (this.#unreadableReported) return;
+    if (this.#unreadableReported) {
+      return;
+    }
     this.#unreadableReported = true;
     console.error(JSON.stringify({ event: "unreadable-row", rule: name.slice(0, name.indexOf(".")) }));
   }

@@ -12,21 +12,25 @@ export class ObjectPluginSet {
 
   /** @param caller the public function that received the list, for error messages */
   constructor(plugins: readonly ObjectPlugin[], caller: string) {
-    if (!Array.isArray(plugins))
+    if (!Array.isArray(plugins)) {
       throw new TypeError(
         `${caller}: expected an array of plug-ins, such as usageObjects from "onecount/usage"`,
       );
+    }
     for (const [index, plugin] of plugins.entries()) {
-      if (plugin?.kind !== "objects")
+      if (plugin?.kind !== "objects") {
         throw new TypeError(
           `${caller}: plugins[${index}]: expected the Durable Object half of a plug-in, such as usageObjects from "onecount/usage"`,
         );
+      }
       this.#add(plugin);
     }
   }
 
   #add(plugin: ObjectPluginDefinition): void {
-    for (const required of plugin.requires ?? []) this.#add(required);
+    for (const required of plugin.requires ?? []) {
+      this.#add(required);
+    }
     this.#byName.set(plugin.name, plugin);
   }
 
@@ -45,12 +49,13 @@ export class ObjectPluginSet {
 
   /** Calls `hook` for each plug-in. Never throws, so that an observer cannot fail the work that it observes. */
   notify(hook: (plugin: ObjectPluginDefinition) => void): void {
-    for (const plugin of this.list())
+    for (const plugin of this.list()) {
       try {
         hook(plugin);
       } catch (error) {
         this.#logOnce("plugin-failed", plugin.name, describeFault(error));
       }
+    }
   }
 
   /** Logs that a call or stored data needs a plug-in that this class lacks. Returns the logged message. */
@@ -67,7 +72,9 @@ export class ObjectPluginSet {
 
   #logOnce(event: string, plugin: ObjectPluginName, details: { readonly error: string }): void {
     const id = `${event} ${plugin}`;
-    if (this.#logged.has(id)) return;
+    if (this.#logged.has(id)) {
+      return;
+    }
     this.#logged.add(id);
     console.error(escapeUnsafe(JSON.stringify({ event, plugin, ...details })));
   }

@@ -54,16 +54,24 @@ export class RefusedAnnouncements {
     const tracked = announcements.flatMap((announcement): Pending | [] => {
       const item = retainAnnouncement(announcement, now);
       this.#pending.delete(getName(item));
-      if (between(now, getClaimEnd(item)) <= CLAIM_MAX || this.#pending.size >= PENDING_MAX) return [];
+      if (between(now, getClaimEnd(item)) <= CLAIM_MAX || this.#pending.size >= PENDING_MAX) {
+        return [];
+      }
       const pending = { item, regions: [] };
       this.#pending.set(getName(item), pending);
       return pending;
     });
     return (regions) => {
-      for (const pending of tracked)
-        if (regions.length === 0) this.#take(pending);
-        else pending.regions = regions;
-      if (this.#isScheduled || regions.length === 0 || tracked.length === 0) return;
+      for (const pending of tracked) {
+        if (regions.length === 0) {
+          this.#take(pending);
+        } else {
+          pending.regions = regions;
+        }
+      }
+      if (this.#isScheduled || regions.length === 0 || tracked.length === 0) {
+        return;
+      }
       this.#isScheduled = true;
       startTimer(() => void this.#resend(), DELAY_MIN + Math.random() * DELAY_JITTER);
     };
@@ -81,7 +89,9 @@ export class RefusedAnnouncements {
     const regions = [...new Set(refused.flatMap((pending) => pending.regions))];
     const ruleVersions = [...new Set(refused.map(({ item }) => item.ruleVersion))];
     const asked = regions[Math.floor(Math.random() * regions.length)];
-    if (asked === undefined) return;
+    if (asked === undefined) {
+      return;
+    }
     const ask = async () => getHub(this.#env, asked).getSheddingMs(ruleVersions);
     // A hub that is still overloaded must get no more calls. One of version 0.6.0 lacks the method, and sheds for long anyway.
     const sheddingMs = await ask().catch(() => undefined);
@@ -93,7 +103,9 @@ export class RefusedAnnouncements {
       const announcements = due
         .filter((pending) => pending.regions.includes(region))
         .map(({ item }) => ({ ...restoreAnnouncement(item, now), ruleName: item.ruleName, recall: [] }));
-      if (announcements.length > 0) this.#send(region, announcements);
+      if (announcements.length > 0) {
+        this.#send(region, announcements);
+      }
     }
   }
 }

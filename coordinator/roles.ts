@@ -51,8 +51,11 @@ export class ObjectRoles {
     this.#host.alarm.restore();
     if (!this.#isNamed) {
       // Without plug-ins, a hub writes nothing until it has a ban or a rule change to store.
-      if (this.plugins.isEmpty) requireName(this.#host);
-      else storeName(this.#host);
+      if (this.plugins.isEmpty) {
+        requireName(this.#host);
+      } else {
+        storeName(this.#host);
+      }
       this.#isNamed = true;
     }
     return this.#loadHub();
@@ -79,10 +82,13 @@ export class ObjectRoles {
   async forget(names: readonly string[], objectName?: string): Promise<number> {
     this.#host.name ??= objectName;
     const plugin = findRolePlugin(getObjectName(this.#host));
-    if (plugin === undefined) return this.hub.forget(names);
+    if (plugin === undefined) {
+      return this.hub.forget(names);
+    }
     const role = this.findRole(plugin);
-    if (role === undefined)
+    if (role === undefined) {
       return hasPluginData(this.#host.ctx.storage, plugin) ? this.plugins.throwMissing(plugin) : 0;
+    }
     return role.deleteClient(names);
   }
 
@@ -106,11 +112,15 @@ export class ObjectRoles {
     const { ctx, alarm } = this.#host;
     // An object woken by an alarm may not know its name, and hubs before version 0.1.0 did not store it.
     const name = getObjectName(this.#host);
-    if (REGIONS.some((region) => region === name) || hasReports(ctx.storage)) return this.#cleanUpHub();
+    if (REGIONS.some((region) => region === name) || hasReports(ctx.storage)) {
+      return this.#cleanUpHub();
+    }
     // The owner comes last, because it deletes the whole storage if it finds no account.
     for (const plugin of ROLE_PLUGINS) {
       const role = this.findRole(plugin);
-      if (await role?.handleAlarm()) return;
+      if (await role?.handleAlarm()) {
+        return;
+      }
       if (role === undefined && hasPluginData(ctx.storage, plugin)) {
         this.plugins.reportMissing(plugin);
         return alarm.scheduleCleanup(epochMs(Date.now()));

@@ -50,7 +50,9 @@ export class SheddingPeriods {
           until: toIsoTime(until),
         });
       }
-      if (after(until, SHEDDING_SHOWN_FOR) <= now) periods.delete(ruleVersion);
+      if (after(until, SHEDDING_SHOWN_FOR) <= now) {
+        periods.delete(ruleVersion);
+      }
     }
     for (const { ruleVersion, forMs } of claims.listShedding(now)) {
       const known = periods.get(ruleVersion);
@@ -58,18 +60,24 @@ export class SheddingPeriods {
       const rule = claims.getRuleName(ruleVersion) ?? known?.rule;
       const period = { ruleVersion, rule, since: isNew ? now : known.since, until: after(now, forMs) };
       periods.set(ruleVersion, period);
-      if (isNew)
+      if (isNew) {
         this.#log("shedding-start", period, now, {
           message:
             "Because of high load, the rule sends all requests to Durable Objects. Limits still apply.",
         });
+      }
     }
-    if (periods.size > 0) this.#kv.put(ROW, periods);
-    else if (hadRow) this.#kv.delete(ROW);
+    if (periods.size > 0) {
+      this.#kv.put(ROW, periods);
+    } else if (hadRow) {
+      this.#kv.delete(ROW);
+    }
     let dueAt: EpochMs | undefined;
     for (const { ruleVersion, until, isOver } of periods.values()) {
       const time = until > now ? until : after(until, PAUSE_MAX);
-      if (!isOver && this.#logs(ruleVersion)) dueAt = earlier(dueAt ?? time, time);
+      if (!isOver && this.#logs(ruleVersion)) {
+        dueAt = earlier(dueAt ?? time, time);
+      }
     }
     return dueAt;
   }
@@ -85,6 +93,8 @@ export class SheddingPeriods {
     now: EpochMs,
     fields: object,
   ): void {
-    if (this.#logs(ruleVersion)) console.warn(JSON.stringify({ event, at: toIsoTime(now), rule, ...fields }));
+    if (this.#logs(ruleVersion)) {
+      console.warn(JSON.stringify({ event, at: toIsoTime(now), rule, ...fields }));
+    }
   }
 }

@@ -13,13 +13,17 @@ export function send(socket: WebSocket, message: string | Uint8Array): void {
 }
 
 export function sendFrames(sockets: readonly WebSocket[], frames: readonly HubFrame[]): void {
-  if (sockets.length === 0) return;
+  if (sockets.length === 0) {
+    return;
+  }
   const now = epochMs(Date.now());
   for (const { announcements, ...frame } of frames) {
     const bytes = encodeFeed({
       ...frame,
       news: announcements.map((announcement) => omitReasons(restoreAnnouncement(announcement, now))),
     });
-    for (const socket of sockets) send(socket, bytes);
+    for (const socket of sockets) {
+      send(socket, bytes);
+    }
   }
 }

@@ -12,9 +12,11 @@ export const readSpreadCounts = (kv: Kv): Map<string, number> =>
 
 /** Every hub receives the announcement, so the key selects the one that counts it. */
 export function countSpreadClient(kv: Kv, region: Region, { key, foundUnder }: RetainedAnnouncement): void {
-  if (foundUnder === undefined || REGIONS[Number.parseInt(key.slice(-6), 16) % REGIONS.length] !== region)
+  if (foundUnder === undefined || REGIONS[Number.parseInt(key.slice(-6), 16) % REGIONS.length] !== region) {
     return;
+  }
   const counts = readSpreadCounts(kv);
-  if (counts.has(foundUnder) || counts.size < RULES_REPORTED_MAX)
+  if (counts.has(foundUnder) || counts.size < RULES_REPORTED_MAX) {
     kv.put(ROW, counts.set(foundUnder, (counts.get(foundUnder) ?? 0) + 1));
+  }
 }

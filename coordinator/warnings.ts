@@ -56,8 +56,9 @@ export class WarningSender {
     let tries = 0;
     for (const [row, [warning, at]] of [
       ...this.#ctx.storage.kv.list<StoredWarning>({ prefix: WARNING_PREFIX }),
-    ])
+    ]) {
       next = Math.min(next, at <= now && tries++ < RETRY_BATCH_MAX ? this.#attempt(row, warning, now) : at);
+    }
     return Number.isFinite(next) ? epochMs(Math.max(next, now + WARNING_RETRY_MIN)) : undefined;
   }
 
@@ -65,8 +66,11 @@ export class WarningSender {
     const { kv } = this.#ctx.storage;
     const ageMs = now - warning.at;
     const retryAt = epochMs(now + Math.max(WARNING_RETRY_MIN, ageMs));
-    if (ageMs < WARNING_TTL) kv.put(row, [warning, retryAt] satisfies StoredWarning);
-    else kv.delete(row);
+    if (ageMs < WARNING_TTL) {
+      kv.put(row, [warning, retryAt] satisfies StoredWarning);
+    } else {
+      kv.delete(row);
+    }
     const { id, rule } = warning;
     const sent = send(warning, this.#env, now).then(
       () => (kv.get(row) as StoredWarning | undefined)?.[0].id === id && kv.delete(row),
@@ -83,15 +87,20 @@ export class WarningSender {
  */
 async function send(warning: QuotaWarning, env: Env, now: EpochMs): Promise<void> {
   await env.WARN_QUEUE?.send(warning);
-  if (!env.WARN_URL) return;
+  if (!env.WARN_URL) {
+    return;
+  }
   const [WARN_URL = "", WARN_SECRET] = await Promise.all([
     readSecret(env, "WARN_URL"),
     readSecret(env, "WARN_SECRET"),
   ]);
   // The error of `fetch` would quote the URL, which may contain a secret.
-  if (!/^https?:/i.test(WARN_URL.trim()) || !URL.canParse(WARN_URL))
+  if (!/^https?:/i.test(WARN_URL.trim()) || !URL.canParse(WARN_URL)) {
     throw new Error("WARN_URL is not an HTTP URL");
-  if (!WARN_SECRET) throw new Error("WARN_SECRET is not set");
+  }
+  if (!WARN_SECRET) {
+    throw new Error("WARN_SECRET is not set");
+  }
   const { id } = warning;
   const body = JSON.stringify(warning);
   const seconds = `${Math.floor(now / 1000)}`;
@@ -119,5 +128,7 @@ async function send(warning: QuotaWarning, env: Env, now: EpochMs): Promise<void
     },
   });
   await response.body?.cancel();
-  if (!response.ok) throw new Error(`WARN_URL responded with status ${response.status}`);
+  if (!response.ok) {
+    throw new Error(`WARN_URL responded with status ${response.status}`);
+  }
 }

@@ -164,15 +164,23 @@ const SECRET_TIMEOUT_MS = 2_000;
  */
 export async function readSecret(env: Env, name: keyof Env): Promise<string | undefined> {
   const value: unknown = env[name] ?? undefined;
-  if (value === undefined) return undefined;
-  if (!SECRET.accepts(value)) throw new Error(describeInvalidVariable(name, value));
-  if (!isSecretBinding(value)) return String(value);
+  if (value === undefined) {
+    return undefined;
+  }
+  if (!SECRET.accepts(value)) {
+    throw new Error(describeInvalidVariable(name, value));
+  }
+  if (!isSecretBinding(value)) {
+    return String(value);
+  }
   let cause: string;
   try {
     // The array distinguishes a result of `undefined` from a timeout.
     const result = await withTimeout(Promise.all([value.get()]), SECRET_TIMEOUT_MS);
     const secret: unknown = result?.[0];
-    if (typeof secret === "string" && secret.trim() !== "") return secret;
+    if (typeof secret === "string" && secret.trim() !== "") {
+      return secret;
+    }
     cause = result === undefined ? `no reply within ${SECRET_TIMEOUT_MS} ms` : "it is empty or not a string";
   } catch (error) {
     cause = String(error);

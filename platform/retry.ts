@@ -34,12 +34,15 @@ export async function callWithRetries<T>(
   attempt: (isRepeat: boolean) => Promise<T>,
   options: RetryOptions = {},
 ): Promise<T> {
-  for (let failures = 0; ; failures += 1)
+  for (let failures = 0; ; failures += 1) {
     try {
       return await attempt(failures > 0);
     } catch (error) {
-      if (!(await waitForRetry(error, failures + 1, options)) || options.signal?.aborted) throw error;
+      if (!(await waitForRetry(error, failures + 1, options)) || options.signal?.aborted) {
+        throw error;
+      }
     }
+  }
 }
 
 /** Returns false if the call should not be repeated. */
@@ -49,22 +52,35 @@ async function waitForRetry(
   { until, waitsFor, signal }: RetryOptions,
 ): Promise<boolean> {
   const pause = async (ms: number): Promise<boolean> => {
-    if (ms === 0) return true;
-    if (signal?.aborted || (until === undefined ? failures > BRIEF_RETRIES : Date.now() + ms >= until))
+    if (ms === 0) {
+      return true;
+    }
+    if (signal?.aborted || (until === undefined ? failures > BRIEF_RETRIES : Date.now() + ms >= until)) {
       return false;
+    }
     await sleep(ms);
     return true;
   };
-  if (isCallLimitReached(error)) return false;
+  if (isCallLimitReached(error)) {
+    return false;
+  }
   const kind = classifyFailure(error);
   const now = epochMs(Date.now());
-  if (kind === "transient" && (failures === 1 || budget.take(now)))
+  if (kind === "transient" && (failures === 1 || budget.take(now))) {
     return pause(getRetryDelay(failures, Math.random()));
-  if (waitsFor === undefined) return false;
-  if (kind !== "overloaded") return pause(getProbeDelay(failures, false, Math.random()));
+  }
+  if (waitsFor === undefined) {
+    return false;
+  }
+  if (kind !== "overloaded") {
+    return pause(getProbeDelay(failures, false, Math.random()));
+  }
   overloads.recordOverload(waitsFor, now, Math.random());
   // The callers poll, because one request cannot wake another. The jitter spreads their return.
-  while (await pause(PROBE_MIN * (0.5 + Math.random())))
-    if (overloads.tryCall(waitsFor, epochMs(Date.now()))) return true;
+  while (await pause(PROBE_MIN * (0.5 + Math.random()))) {
+    if (overloads.tryCall(waitsFor, epochMs(Date.now()))) {
+      return true;
+    }
+  }
   return false;
 }

@@ -65,23 +65,37 @@ class WaitGroup {
     // Every wait does this, because the runtime discards the microtasks of an invocation that it terminates.
     void this.#open();
     this.#joined += 1;
-    if (this.#joined < JOINS_MAX) return;
+    if (this.#joined < JOINS_MAX) {
+      return;
+    }
     const next = new WaitGroup();
     next.#isInBatch = true;
     void next.#open();
   }
 
   remove(wait: Wait): void {
-    if (!this.#waits.delete(wait) || this.#timer === undefined) return;
-    if (this.#isInBatch || this.#waits.size === 0) stopTimer(this.#timer);
-    if (this.#isInBatch) this.#reopen(0);
+    if (!this.#waits.delete(wait) || this.#timer === undefined) {
+      return;
+    }
+    if (this.#isInBatch || this.#waits.size === 0) {
+      stopTimer(this.#timer);
+    }
+    if (this.#isInBatch) {
+      this.#reopen(0);
+    }
   }
 
   async #open(): Promise<void> {
     openGroup = this;
-    for (let turns = this.#isInBatch ? BATCH_MICROTASKS : 1; turns > 0; turns -= 1) await undefined;
-    if (openGroup === this) openGroup = undefined;
-    if (this.#timer === undefined && this.#waits.size > 0) this.#setTimer();
+    for (let turns = this.#isInBatch ? BATCH_MICROTASKS : 1; turns > 0; turns -= 1) {
+      await undefined;
+    }
+    if (openGroup === this) {
+      openGroup = undefined;
+    }
+    if (this.#timer === undefined && this.#waits.size > 0) {
+      this.#setTimer();
+    }
   }
 
   /** Called when the timer has ended. It may be late, and a test may have stopped the clock. */
@@ -95,16 +109,23 @@ class WaitGroup {
   #setTimer(): void {
     const waits = this.#waits;
     let delayMs = Number.POSITIVE_INFINITY;
-    for (const { dueMs } of waits) delayMs = Math.min(delayMs, Math.max(0, dueMs - this.elapsedMs));
+    for (const { dueMs } of waits) {
+      delayMs = Math.min(delayMs, Math.max(0, dueMs - this.elapsedMs));
+    }
     this.#timerSetAt = Date.now();
     try {
       this.#timer = startTimer(() => {
         this.#reopen(delayMs);
-        for (const wait of waits)
-          if (wait.dueMs <= this.elapsedMs && waits.delete(wait)) wait.resolve(undefined);
+        for (const wait of waits) {
+          if (wait.dueMs <= this.elapsedMs && waits.delete(wait)) {
+            wait.resolve(undefined);
+          }
+        }
       }, delayMs);
     } catch (error) {
-      for (const { reject } of waits) reject(error);
+      for (const { reject } of waits) {
+        reject(error);
+      }
       waits.clear();
     }
   }
@@ -122,7 +143,9 @@ export const sleep = (ms: number): Promise<void> => withTimeout(new Promise<void
 
 /** Waits for a promise for at most `ms`. Returns `undefined` on timeout. No timer is left running. */
 export function withTimeout<T>(promise: Promise<T>, ms: number): Promise<T | undefined> {
-  if (areTimersRefused?.()) return Promise.resolve(promise);
+  if (areTimersRefused?.()) {
+    return Promise.resolve(promise);
+  }
   areTimersRefused = undefined;
   const group = openGroup ?? new WaitGroup();
   return new Promise((resolve, reject) => {

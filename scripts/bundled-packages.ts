@@ -54,6 +54,8 @@ function readComponent(folder: string): Component {
 
 function readLicence(folder: string): string {
   const file = readdirSync(folder).find((name) => /^licen[cs]e/i.test(name));
-  if (file === undefined) throw new Error(`${folder} has no licence to pass on`);
+  if (file === undefined) {
+    throw new Error(`${folder} has no licence to pass on`);
+  }
   return readFileSync(join(folder, file), "utf8");
 }

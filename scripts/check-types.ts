@@ -13,7 +13,9 @@ async function checkProjects(queue: Iterable<string>): Promise<void> {
     // On Windows, only a shell can start `tsc`.
     const compiler = spawn(`tsc --singleThreaded -p ${project}`, { env, shell: true, stdio: "inherit" });
     const [code] = await once(compiler, "exit");
-    if (code !== 0) process.exitCode = 1;
+    if (code !== 0) {
+      process.exitCode = 1;
+    }
   }
 }
 

@@ -17,7 +17,9 @@ export const TEMPORARY_FOLDER = "temporary";
 function listReexportedFiles(source: string): string[] {
   const file = ts.createSourceFile(source, readFileSync(join(ROOT, source), "utf8"), ts.ScriptTarget.Latest);
   return file.statements.flatMap((statement) => {
-    if (!ts.isExportDeclaration(statement) || statement.isTypeOnly) return [];
+    if (!ts.isExportDeclaration(statement) || statement.isTypeOnly) {
+      return [];
+    }
     const from = statement.moduleSpecifier;
     const isRelative = from !== undefined && ts.isStringLiteral(from) && from.text.startsWith(".");
     return isRelative ? [join(dirname(source), from.text)] : [];
@@ -29,7 +31,11 @@ export function findTemporaryEntries(entries: Readonly<Record<string, string>>):
   const published = Object.values(entries);
   const sources = new Set(published);
   // Iterating over a Set also visits the items that are added during the loop.
-  for (const source of sources) for (const file of listReexportedFiles(source)) sources.add(file);
+  for (const source of sources) {
+    for (const file of listReexportedFiles(source)) {
+      sources.add(file);
+    }
+  }
   const added = [...sources].filter((source) => !published.includes(source));
   return Object.fromEntries(added.map((source, index) => [`${TEMPORARY_FOLDER}/${index}`, source]));
 }

@@ -14,8 +14,10 @@ const DIRECTIVE = /^\s*(?:@__PURE__|@__NO_SIDE_EFFECTS__|# sourceMappingURL=\S+)
 export function removeComments(code: string): string {
   let result = "";
   for (const { value, start, end } of parse(code, { sourceType: "module", attachComment: false }).comments ??
-    [])
-    if (!DIRECTIVE.test(value))
+    []) {
+    if (!DIRECTIVE.test(value)) {
       result += code.slice(result.length, start) + code.slice(start, end).replace(/[^\n]/g, " ");
+    }
+  }
   return result + code.slice(result.length);
 }

@@ -34,14 +34,17 @@ export function writeDeclarations(folder: string): void {
   // Iterating over a Set also visits the items that are added during the loop.
   for (const source of sources) {
     const { text, imports } = rewriteImports(emitDeclaration(source), source);
-    for (const imported of imports) sources.add(imported);
+    for (const imported of imports) {
+      sources.add(imported);
+    }
     const file = join(folder, "types", toDeclarationPath(source));
     mkdirSync(dirname(file), { recursive: true });
     writeFileSync(file, text);
   }
   // Each entry gets a .d.ts file next to its bundle, which re-exports from types/.
-  for (const [name, source] of Object.entries(ENTRIES))
+  for (const [name, source] of Object.entries(ENTRIES)) {
     writeFileSync(join(folder, `${name}.d.ts`), buildEntryDeclaration(source));
+  }
 }
 
 /** Returns the compiler's declaration output for one source file. */
@@ -76,8 +79,9 @@ function rewriteImports(declaration: string, source: string): { text: string; im
   // Go backwards, so that an edit does not shift the positions of the remaining imports.
   for (const { fileName, pos, end } of ts.preProcessFile(text).importedFiles.toReversed()) {
     if (!fileName.startsWith(".")) {
-      if (!ALLOWED_IMPORTS.includes(fileName))
+      if (!ALLOWED_IMPORTS.includes(fileName)) {
         fail(`${source}: declarations must not need the types of ${fileName}`);
+      }
       continue;
     }
     imports.push(join(dirname(source), fileName));

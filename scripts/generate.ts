@@ -15,7 +15,9 @@ await runCli(async () => {
   parseOptions({}, HELP);
   for (const [path, text] of Object.entries(await buildGeneratedFiles())) {
     const file = join(ROOT, path);
-    if (existsSync(file) && readFileSync(file, "utf8") === text) continue;
+    if (existsSync(file) && readFileSync(file, "utf8") === text) {
+      continue;
+    }
     writeFileSync(file, text);
     console.log(`Wrote ${path}`);
   }

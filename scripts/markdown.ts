@@ -33,7 +33,9 @@ export function listPages(root: string): string[] {
   const inFolder = (folder: string): string[] =>
     readdirSync(join(root, folder), { withFileTypes: true }).flatMap((entry) => {
       const path = join(folder, entry.name);
-      if (entry.isDirectory()) return /^(\.|node_modules$)/.test(entry.name) ? [] : inFolder(path);
+      if (entry.isDirectory()) {
+        return /^(\.|node_modules$)/.test(entry.name) ? [] : inFolder(path);
+      }
       return path.endsWith(".md") ? [path] : [];
     });
   return [
@@ -75,7 +77,9 @@ export function fillGeneratedSections(text: string, sections: Readonly<Record<st
     return `${GENERATED_START}${name} -->\n\n${sections[name]}\n\n${GENERATED_END}`;
   });
   const [actual, expected] = [found, Object.keys(sections)].map((names) => names.toSorted().join(", "));
-  if (actual !== expected) throw new Error(`expected the generated sections ${expected}, got ${actual}`);
+  if (actual !== expected) {
+    throw new Error(`expected the generated sections ${expected}, got ${actual}`);
+  }
   return filled;
 }
 
@@ -111,7 +115,9 @@ export interface Link {
 export function replaceLinks(page: string, text: string, replace: (link: Link) => string): string {
   return text.replace(LINK, (match, ...rest) => {
     const { prefix, target } = rest.at(-1) as { prefix?: string; target?: string };
-    if (target === undefined || /^[a-z]+:/.test(target)) return match;
+    if (target === undefined || /^[a-z]+:/.test(target)) {
+      return match;
+    }
     const [path = "", anchor] = target.split("#");
     return prefix + replace({ target, file: path === "" ? page : join(dirname(page), path), anchor });
   });
@@ -121,16 +127,24 @@ export function replaceLinks(page: string, text: string, replace: (link: Link) =
 export function findDeadLinks(root: string, page: string): string[] {
   const read = (file: string): string => readFileSync(join(root, file), "utf8");
   const findProblem = ({ file, anchor }: Link): string | undefined => {
-    if (file.startsWith("..")) return "leaves the repository";
-    if (!existsSync(join(root, file))) return "no such file";
-    if (anchor === undefined) return undefined;
+    if (file.startsWith("..")) {
+      return "leaves the repository";
+    }
+    if (!existsSync(join(root, file))) {
+      return "no such file";
+    }
+    if (anchor === undefined) {
+      return undefined;
+    }
     const linked = statSync(join(root, file)).isDirectory() ? join(file, "README.md") : file;
     return findAnchors(read(linked)).includes(anchor) ? undefined : "no such heading";
   };
   const dead: string[] = [];
   replaceLinks(page, read(page), (link) => {
     const problem = findProblem(link);
-    if (problem !== undefined) dead.push(`${page}: ${link.target}: ${problem}`);
+    if (problem !== undefined) {
+      dead.push(`${page}: ${link.target}: ${problem}`);
+    }
     return link.target;
   });
   return dead;

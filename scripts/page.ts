@@ -42,7 +42,9 @@ const NORTH = 80;
 export async function buildPage(folder: string): Promise<Metafile> {
   rmSync(folder, { recursive: true, force: true });
   mkdirSync(folder, { recursive: true });
-  for (const file of ["index.html", "icon.svg"]) copyFileSync(join(SOURCE, file), join(folder, file));
+  for (const file of ["index.html", "icon.svg"]) {
+    copyFileSync(join(SOURCE, file), join(folder, file));
+  }
   // The local cluster serves its own response in place of this file.
   writeFileSync(join(folder, "cluster.json"), "null\n");
   const { metafile } = await build({

@@ -16,9 +16,11 @@ const isInstalledElsewhere = process.env.npm_config_local_prefix !== ROOT;
 const hasBuildTools = existsSync(`${ROOT}/node_modules/esbuild`);
 
 if (isInstalledElsewhere) {
-  if (hasBuildTools) await import("./build.ts");
-  else if (/[\\/]node_modules[\\/]/.test(ROOT)) buildInCopy();
-  else {
+  if (hasBuildTools) {
+    await import("./build.ts");
+  } else if (/[\\/]node_modules[\\/]/.test(ROOT)) {
+    buildInCopy();
+  } else {
     console.error(
       `onecount: cannot build in ${ROOT}, because it has no node_modules. Run \`npm ci\` there first.`,
     );

@@ -26,9 +26,12 @@ export function parseAnchor(value: unknown, { unit, timeZone }: Calendar): Clien
   const [, date, year, month, clock = "00:00", offset, hours, minutes = "00"] =
     (typeof value === "string" && ISO_DATE.exec(value)) || [];
   // `Date.parse` moves 31 February into March.
-  if (date !== undefined && Date.parse(date) < Date.UTC(Number(year), Number(month)))
+  if (date !== undefined && Date.parse(date) < Date.UTC(Number(year), Number(month))) {
     time = Date.parse(`${date}T${clock}${hours ? `${hours}:${minutes}` : "Z"}`);
-  if (!(time >= ANCHOR_MIN && time < ANCHOR_END)) return undefined;
+  }
+  if (!(time >= ANCHOR_MIN && time < ANCHOR_END)) {
+    return undefined;
+  }
   const isLocal = date !== undefined && offset === undefined;
   return { unit, timeZone, anchor: isLocal ? time : time + getUtcOffset(timeZone, time) };
 }

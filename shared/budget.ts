@@ -27,7 +27,9 @@ export class Budget {
 
   /** Takes one token. Returns false if none is available. */
   take(now: EpochMs): boolean {
-    if (this.available(now) < 1) return false;
+    if (this.available(now) < 1) {
+      return false;
+    }
     this.#tokens -= 1;
     return true;
   }

@@ -169,11 +169,14 @@ let latest: { readonly calendar: ClientCalendar; readonly window: CalendarWindow
 
 /** The window that contains `at`. Throws for an unknown time zone. */
 export function getCalendarWindow(calendar: ClientCalendar, at: EpochMs): CalendarWindow {
-  if (latest?.calendar !== calendar || at < latest.window.start || at >= latest.window.end)
+  if (latest?.calendar !== calendar || at < latest.window.start || at >= latest.window.end) {
     latest = { calendar, window: findWindow(calendar, at) };
+  }
   const { window } = latest;
   const { since = NEVER } = calendar;
-  if (since <= window.start) return window;
+  if (since <= window.start) {
+    return window;
+  }
   return at < since ? { ...window, end: earlier(window.end, since) } : { ...window, start: since };
 }
 
@@ -182,12 +185,22 @@ function findWindow(calendar: ClientCalendar, at: EpochMs): CalendarWindow {
   const { windows } = getZone(calendar.timeZone);
   const byUnit = windows.get(anchor) ?? {};
   const cached = byUnit[unit] ?? [];
-  for (const window of cached) if (at >= window.start && at < window.end) return window;
+  for (const window of cached) {
+    if (at >= window.start && at < window.end) {
+      return window;
+    }
+  }
   const origin = unit === "month" || unit === "year" ? Date.UTC(MONTH_ORIGIN_YEAR) : INDEX_ORIGIN;
   let window = getCalendarWindowByIndex(calendar, Math.floor((at - origin) / UNIT_LENGTH[unit]));
-  while (window.start > at) window = getCalendarWindowByIndex(calendar, window.index - 1);
-  while (window.end <= at) window = getCalendarWindowByIndex(calendar, window.index + 1);
-  if (windows.size >= CACHED_ANCHORS) windows.clear();
+  while (window.start > at) {
+    window = getCalendarWindowByIndex(calendar, window.index - 1);
+  }
+  while (window.end <= at) {
+    window = getCalendarWindowByIndex(calendar, window.index + 1);
+  }
+  if (windows.size >= CACHED_ANCHORS) {
+    windows.clear();
+  }
   byUnit[unit] = [window, ...cached].slice(0, CACHED_WINDOWS);
   windows.set(anchor, byUnit);
   return window;
@@ -243,7 +256,9 @@ export const MESSAGE_DELAY_MAX = 1_000;
  * window ended just before `at`, returns the end of that window.
  */
 export function snapToWindowEnd(calendar: ClientCalendar | undefined, at: EpochMs): EpochMs {
-  if (calendar === undefined) return at;
+  if (calendar === undefined) {
+    return at;
+  }
   const { end } = getCalendarWindow(calendar, epochMs(at - MESSAGE_DELAY_MAX));
   return end < at ? end : at;
 }

@@ -27,7 +27,9 @@ export class ClaimSet<Key> {
 
   get size(): number {
     let size = 0;
-    for (const { ends } of this.rules.values()) size += ends.size;
+    for (const { ends } of this.rules.values()) {
+      size += ends.size;
+    }
     return size;
   }
 
@@ -41,9 +43,14 @@ export class ClaimSet<Key> {
 
   /** Sets the end of a claim. An end that is not in the future deletes it. */
   set(ruleVersion: string, key: Key, end: EpochMs, now: EpochMs): void {
-    if (end > now) this.#getRule(ruleVersion).ends.set(key, end);
-    else this.rules.get(ruleVersion)?.ends.delete(key);
-    if (this.size > this.#capacity) this.#shrink(now);
+    if (end > now) {
+      this.#getRule(ruleVersion).ends.set(key, end);
+    } else {
+      this.rules.get(ruleVersion)?.ends.delete(key);
+    }
+    if (this.size > this.#capacity) {
+      this.#shrink(now);
+    }
   }
 
   shed(ruleVersion: string, until: EpochMs): void {
@@ -55,8 +62,14 @@ export class ClaimSet<Key> {
   deleteExpired(now: EpochMs): boolean {
     const before = this.size + this.rules.size;
     for (const [ruleVersion, { ends, shedsUntil }] of this.rules) {
-      for (const [key, end] of ends) if (end <= now) ends.delete(key);
-      if (ends.size === 0 && shedsUntil <= now) this.rules.delete(ruleVersion);
+      for (const [key, end] of ends) {
+        if (end <= now) {
+          ends.delete(key);
+        }
+      }
+      if (ends.size === 0 && shedsUntil <= now) {
+        this.rules.delete(ruleVersion);
+      }
     }
     return this.size + this.rules.size < before;
   }
@@ -71,7 +84,9 @@ export class ClaimSet<Key> {
     this.deleteExpired(now);
     const freed = Math.ceil(FREED_FRACTION * this.#capacity);
     const excess = this.size + freed - this.#capacity;
-    if (excess <= 0) return;
+    if (excess <= 0) {
+      return;
+    }
     // A rule that sheds already goes first. Otherwise its flood would displace the claims of other rules.
     const rank = ({ ends, shedsUntil }: RuleClaims<Key>): number =>
       ends.size + (shedsUntil > now && ends.size >= excess ? this.#capacity : 0);

@@ -20,9 +20,13 @@ export const formatCount = (count: number, unit: string): string =>
  */
 export function describeLimit(rule: LimitTerms, limit: number, hasOwnCost = false): string {
   const { window, calendar, atOnce, cost, costBy, costAfter } = rule;
-  if (atOnce === true) return formatCount(limit, "concurrent request");
+  if (atOnce === true) {
+    return formatCount(limit, "concurrent request");
+  }
   const quota = formatCount(limit, cost === 1 && !costBy && !costAfter && !hasOwnCost ? "request" : "unit");
-  if (calendar !== undefined) return `${quota} per ${calendar.unit}`;
+  if (calendar !== undefined) {
+    return `${quota} per ${calendar.unit}`;
+  }
   const [unit, unitMs] = UNITS.find(([, ms]) => window % ms === 0) ?? ["second", 1_000];
   return `${quota} per ${window === unitMs ? unit : formatCount(window / unitMs, unit)}`;
 }

@@ -35,10 +35,16 @@ export interface ClientLimit {
 const policies = new WeakMap<Policy, string>();
 
 function getPolicyItem({ rule, limit, calendar }: ClientLimit, now: EpochMs): string {
-  if (calendar !== undefined) return formatPolicyItem({ ...rule, calendar }, limit, now);
-  if (rule.calendar !== undefined || limit !== rule.limit) return formatPolicyItem(rule, limit, now);
+  if (calendar !== undefined) {
+    return formatPolicyItem({ ...rule, calendar }, limit, now);
+  }
+  if (rule.calendar !== undefined || limit !== rule.limit) {
+    return formatPolicyItem(rule, limit, now);
+  }
   const cached = policies.get(rule);
-  if (cached !== undefined) return cached;
+  if (cached !== undefined) {
+    return cached;
+  }
   const policy = formatPolicyItem(rule, limit, now);
   policies.set(rule, policy);
   return policy;
@@ -68,7 +74,9 @@ export const formatPolicyHeader = (quotas: readonly ClientLimit[], now: EpochMs 
 /** Joins list members as in RFC 9651. `format` must not be a closure, because this runs for every request. */
 function joinList<T>(items: readonly T[], format: (item: T, now: EpochMs) => string, now: EpochMs): string {
   let text = "";
-  for (const item of items) text += text === "" ? format(item, now) : `, ${format(item, now)}`;
+  for (const item of items) {
+    text += text === "" ? format(item, now) : `, ${format(item, now)}`;
+  }
   return text;
 }
 
@@ -118,7 +126,9 @@ const formatDraft12Item = (quota: RemainingQuota, now: EpochMs): string =>
  */
 export function buildLegacyHeaders(quotas: readonly HeaderQuota[]): Record<string, string> {
   const lowest = findBindingQuota(quotas);
-  if (lowest === undefined) return {};
+  if (lowest === undefined) {
+    return {};
+  }
   return {
     "X-RateLimit-Limit": `${getReportedLimit(lowest)}`,
     "X-RateLimit-Remaining": formatRemaining(lowest),
@@ -143,20 +153,26 @@ export function findLowestQuota<T extends Pick<HeaderQuota, "remaining">>(
   quotas: readonly T[],
 ): T | undefined {
   let [lowest] = quotas;
-  for (const quota of quotas) if (quota.remaining < (lowest as T).remaining) lowest = quota;
+  for (const quota of quotas) {
+    if (quota.remaining < (lowest as T).remaining) {
+      lowest = quota;
+    }
+  }
   return lowest;
 }
 
 /** Like `findLowestQuota`. If several quotas are used up, the client has to wait for the last one to refill. */
 function findBindingQuota(quotas: readonly HeaderQuota[]): HeaderQuota | undefined {
   let binding = findLowestQuota(quotas);
-  for (const quota of quotas)
+  for (const quota of quotas) {
     if (
       quota.remaining < 1 &&
       !quota.rule.atOnce &&
       getReportedTime(quota) > getReportedTime(binding as HeaderQuota)
-    )
+    ) {
       binding = quota;
+    }
+  }
   return binding;
 }
 
@@ -184,7 +200,9 @@ export function buildOlderDraftHeaders(
   isDraft6: boolean,
 ): Record<string, string> {
   const lowest = findBindingQuota(quotas.filter(({ rule }) => rule.atOnce !== true));
-  if (lowest === undefined) return {};
+  if (lowest === undefined) {
+    return {};
+  }
   const limit = getReportedLimit(lowest);
   const [remaining, reset] = [formatRemaining(lowest), `${getReportedSeconds(lowest, now)}`];
   return {

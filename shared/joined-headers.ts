@@ -41,7 +41,9 @@ export function parseListMembers(field: string): readonly ListMember[] | undefin
   MEMBER.lastIndex = 0;
   while (MEMBER.lastIndex < field.length) {
     const [, item = "", parameters = ""] = MEMBER.exec(field) ?? [];
-    if (item === "") return undefined;
+    if (item === "") {
+      return undefined;
+    }
     members.push({
       name: item.replace(/^"|"$/g, "").toLowerCase(),
       text: item + parameters,
@@ -56,16 +58,24 @@ export function parseListMembers(field: string): readonly ListMember[] | undefin
  */
 export function joinHeaders(ours: QuotaHeaderFields, theirs: OriginHeaders, now: EpochMs): QuotaHeaderFields {
   const fields = { ...ours };
-  if (LIMIT in ours || POLICY in ours) joinLists(fields, theirs);
-  for (const { start, limit } of SINGLE_QUOTA_HEADERS)
-    if (limit in ours && isStricter(start, theirs, ours, now))
-      for (const suffix of ["Limit", "Remaining", "Reset"]) delete fields[start + suffix];
+  if (LIMIT in ours || POLICY in ours) {
+    joinLists(fields, theirs);
+  }
+  for (const { start, limit } of SINGLE_QUOTA_HEADERS) {
+    if (limit in ours && isStricter(start, theirs, ours, now)) {
+      for (const suffix of ["Limit", "Remaining", "Reset"]) {
+        delete fields[start + suffix];
+      }
+    }
+  }
   return fields;
 }
 
 function joinLists(fields: QuotaHeaderFields, theirs: OriginHeaders): void {
   const [limits, policies] = [theirs.get(LIMIT), theirs.get(POLICY)];
-  if (limits === null && policies === null) return;
+  if (limits === null && policies === null) {
+    return;
+  }
   const theirRemaining = new Map(
     parseListMembers(limits ?? "")?.map((member) => [member.name, member.remaining]),
   );
@@ -79,10 +89,14 @@ function joinLists(fields: QuotaHeaderFields, theirs: OriginHeaders): void {
     [POLICY, policies],
   ] as const) {
     const ourField = fields[name];
-    if (value === null || ourField === undefined) continue;
+    if (value === null || ourField === undefined) {
+      continue;
+    }
     const theirMembers = parseListMembers(value);
     delete fields[name];
-    if (theirMembers === undefined) continue;
+    if (theirMembers === undefined) {
+      continue;
+    }
     const ourMembers = (parseListMembers(ourField) ?? []).filter((member) => !superseded.has(member.name));
     const names = new Set(ourMembers.map((member) => member.name));
     fields[name] = [...theirMembers.filter((member) => !names.has(member.name)), ...ourMembers]
@@ -97,7 +111,9 @@ function isStricter(prefix: string, theirs: OriginHeaders, ours: QuotaHeaderFiel
   const remaining = readNumber("Remaining");
   const theirRemaining = Number.isNaN(remaining) ? readNumber("Limit") : remaining;
   const ourRemaining = Number(ours[`${prefix}Remaining`]);
-  if (theirRemaining !== ourRemaining) return theirRemaining < ourRemaining;
+  if (theirRemaining !== ourRemaining) {
+    return theirRemaining < ourRemaining;
+  }
   // The reset is either a Unix time or a number of seconds from now.
   const toUnixSeconds = (reset: number): number => (reset < 1e9 ? now / 1000 + reset : reset);
   return toUnixSeconds(readNumber("Reset")) > toUnixSeconds(Number(ours[`${prefix}Reset`]));

@@ -27,8 +27,12 @@ export class OverloadBackoff {
   recordOverload(name: string, now: EpochMs, jitter: number): void {
     const known = this.#find(name, now);
     // Calls that fail together count once.
-    if (known !== undefined && !known.isProbing) return;
-    if (this.#objects.size >= OBJECTS_MAX) this.#objects.clear();
+    if (known !== undefined && !known.isProbing) {
+      return;
+    }
+    if (this.#objects.size >= OBJECTS_MAX) {
+      this.#objects.clear();
+    }
     const failures = (known?.failures ?? 0) + 1;
     this.#objects.set(name, { failures, probeAt: after(now, getProbeDelay(failures, true, jitter)) });
   }
@@ -36,8 +40,12 @@ export class OverloadBackoff {
   /** Returns true if the caller may call the object now. */
   tryCall(name: string, now: EpochMs): boolean {
     const known = this.#find(name, now);
-    if (known === undefined) return true;
-    if (known.isProbing || now < known.probeAt) return false;
+    if (known === undefined) {
+      return true;
+    }
+    if (known.isProbing || now < known.probeAt) {
+      return false;
+    }
     this.#objects.set(name, { ...known, probeAt: now, isProbing: true });
     return true;
   }

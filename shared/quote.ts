@@ -21,7 +21,9 @@ const escapeChar = (char: string): string =>
 
 /** Escapes unsafe characters, as in `\u202e`. JSON stays valid and keeps its meaning. */
 export function escapeUnsafe(text: string): string {
-  if (isPrintableAscii(text)) return text;
+  if (isPrintableAscii(text)) {
+    return text;
+  }
   unsafePattern ??= createUnicodePattern(UNSAFE);
   return text.replace(unsafePattern, escapeChar);
 }

@@ -20,7 +20,9 @@ const AUTOMATIC_RETRY_SECONDS_MAX = 600;
  * @param status the status of the rule's `action`
  */
 export function getRejectionStatus(isUnavailable: boolean, isRefused: boolean, status = 429): number {
-  if (isUnavailable) return 503;
+  if (isUnavailable) {
+    return 503;
+  }
   // A refused client should not try again, as a 429 would suggest.
   return isRefused && status === 429 ? 403 : status;
 }
@@ -31,10 +33,14 @@ export function buildRejectionHeaders(
   retrySeconds: number | undefined,
 ): Record<string, string> {
   const headers: Record<string, string> = { "Content-Type": contentType, "Cache-Control": "no-store" };
-  if (retrySeconds === undefined) return headers;
+  if (retrySeconds === undefined) {
+    return headers;
+  }
 
   headers["Retry-After"] = formatRetryAfter(retrySeconds);
-  if (retrySeconds > AUTOMATIC_RETRY_SECONDS_MAX) headers["X-Should-Retry"] = "false";
+  if (retrySeconds > AUTOMATIC_RETRY_SECONDS_MAX) {
+    headers["X-Should-Retry"] = "false";
+  }
   return headers;
 }
 
@@ -44,7 +50,9 @@ export function buildRejectionHeaders(
  */
 export function formatRetryAfter(...seconds: readonly number[]): string {
   let max = 1;
-  for (const delay of seconds) max = Math.max(max, Math.ceil(delay));
+  for (const delay of seconds) {
+    max = Math.max(max, Math.ceil(delay));
+  }
   return `${max}`;
 }
 

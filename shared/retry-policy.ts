@@ -23,7 +23,9 @@ export type FailureKind = "transient" | "overloaded" | "permanent";
 /** Reads the flags that the runtime sets on an error. `ctx.abort()` sets `durableObjectReset` without `retryable`. */
 export function classifyFailure(error: unknown): FailureKind {
   const { overloaded, retryable, durableObjectReset }: Record<string, unknown> = Object(error);
-  if (overloaded === true) return "overloaded";
+  if (overloaded === true) {
+    return "overloaded";
+  }
   return retryable === true || durableObjectReset === true ? "transient" : "permanent";
 }
 

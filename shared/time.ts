@@ -79,7 +79,9 @@ export const UNIT_MS: ReadonlyMap<string, number> = new Map(
 export function parseDuration(text: string): DurationMs | undefined {
   const match = /^(\d{1,9})(?:\.(\d{1,6}))? ?([a-z]+)$/.exec(text);
   const unitMs = UNIT_MS.get(match?.[3] ?? "");
-  if (match === null || unitMs === undefined) return undefined;
+  if (match === null || unitMs === undefined) {
+    return undefined;
+  }
   // Uses whole digits and a single division, because 1.001 × 1000 is not exactly 1001 in binary fractions.
   const fraction = match[2] ?? "";
   const value = (Number(`${match[1]}${fraction}`) * unitMs) / 10 ** fraction.length;
@@ -93,7 +95,9 @@ export function parseDuration(text: string): DurationMs | undefined {
 export function formatDuration(length: DurationMs): string {
   for (const name of ["d", "h", "m", "s"] as const) {
     const unitMs = UNIT_MS.get(name) ?? 1;
-    if (length !== 0 && length % unitMs === 0) return `${length / unitMs}${name}`;
+    if (length !== 0 && length % unitMs === 0) {
+      return `${length / unitMs}${name}`;
+    }
   }
   return `${length}ms`;
 }

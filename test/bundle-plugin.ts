@@ -54,7 +54,9 @@ export function bundled(mapsChunks: boolean): Plugin {
   /** In watch mode Vitest must load the sources itself, so that it can rerun a test when one changes. */
   let isWatching = false;
   const getFile = async (path: string): Promise<string | undefined> => {
-    if (isWatching) return undefined;
+    if (isWatching) {
+      return undefined;
+    }
     files ??= bundle();
     // Vite's ids have slashes on Windows too.
     return (await files).get(normalize(path));
@@ -77,8 +79,12 @@ export function bundled(mapsChunks: boolean): Plugin {
     },
     async load(id) {
       const code = await getFile(id);
-      if (code === undefined) return undefined;
-      if (CHUNK.test(id) && !mapsChunks) return { code, map: { mappings: "" } };
+      if (code === undefined) {
+        return undefined;
+      }
+      if (CHUNK.test(id) && !mapsChunks) {
+        return { code, map: { mappings: "" } };
+      }
       return { code, map: (await getFile(`${id}.map`)) ?? null };
     },
   };

@@ -11,7 +11,9 @@ export async function countAllowed(
   let allowed = 0;
   for (let index = 0; index < count; index += 1) {
     const outcome = await send(index);
-    if (!("success" in outcome)) expect([200, 429]).toContain(outcome.status);
+    if (!("success" in outcome)) {
+      expect([200, 429]).toContain(outcome.status);
+    }
     allowed += Number("success" in outcome ? outcome.success : outcome.status === 200);
   }
   return allowed;

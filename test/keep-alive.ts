@@ -9,4 +9,6 @@ void new Headers();
 const names = [1, 2].map((version) => Symbol.for(`undici.globalDispatcher.${version}`));
 const Agent = Reflect.get(globalThis, Symbol.for("undici.globalDispatcher.1")).constructor;
 const agent: unknown = new Agent({ keepAliveTimeout: KEEP_ALIVE_MS });
-for (const name of names) Reflect.set(globalThis, name, agent);
+for (const name of names) {
+  Reflect.set(globalThis, name, agent);
+}

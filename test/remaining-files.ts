@@ -10,9 +10,17 @@ const sources = globSync("test/**/*.ts", { exclude: ["**/node_modules"] }).map((
 
 // The loop also visits the files that it adds, so it follows indirect imports.
 const shortened = new Set(["test/length.ts"]);
-for (const imported of shortened)
-  for (const { path, text } of sources) if (text.includes(`/${basename(imported)}"`)) shortened.add(path);
+for (const imported of shortened) {
+  for (const { path, text } of sources) {
+    if (text.includes(`/${basename(imported)}"`)) {
+      shortened.add(path);
+    }
+  }
+}
 
 const omitted = new Set(globSync(CI_FILES));
-for (const path of globSync("test/{unit,virtual}/**/*.test.ts", { exclude: RELEASE_FILES }))
-  if (shortened.has(path) || omitted.has(path)) console.log(path);
+for (const path of globSync("test/{unit,virtual}/**/*.test.ts", { exclude: RELEASE_FILES })) {
+  if (shortened.has(path) || omitted.has(path)) {
+    console.log(path);
+  }
+}

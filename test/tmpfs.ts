@@ -7,10 +7,14 @@ const BYTES_MIN = 2 ** 31;
 
 /** Sets `TMPDIR` to a new folder on tmpfs, for this process and its children. Does nothing if it is already set. */
 export function keepFilesInMemory(): void {
-  if (process.env.TMPDIR !== undefined) return;
+  if (process.env.TMPDIR !== undefined) {
+    return;
+  }
   try {
     const { bavail, bsize } = statfsSync(TMPFS);
-    if (bavail * bsize < BYTES_MIN) return;
+    if (bavail * bsize < BYTES_MIN) {
+      return;
+    }
     const folder = mkdtempSync(join(TMPFS, "onecount-"));
     process.once("exit", () => rmSync(folder, { recursive: true, force: true, maxRetries: 3 }));
     // Tests install executables there, and some systems mount it with `noexec`.

@@ -13,7 +13,9 @@ function installShift(): DateShift {
   const original = Date;
   const now = (): number => original.now() + shift.offsetMs;
   function ShiftedDate(...args: unknown[]): Date | string {
-    if (new.target === undefined) return new original(now()).toString();
+    if (new.target === undefined) {
+      return new original(now()).toString();
+    }
     return Reflect.construct(original, args.length === 0 ? [now()] : args, new.target);
   }
   const shifted = Object.assign(ShiftedDate, { now, prototype: original.prototype });
@@ -30,13 +32,17 @@ export function shiftDate(ms: number): void {
 /** Undoes one `shiftDate`. */
 export function unshiftDate(ms: number): void {
   shiftDate(-ms);
-  if (shifts.every(({ offsetMs }) => offsetMs === 0)) restoreDate();
+  if (shifts.every(({ offsetMs }) => offsetMs === 0)) {
+    restoreDate();
+  }
 }
 
 export function restoreDate(): void {
   for (const shift of shifts.splice(0).reverse()) {
     // Fake timers may still hold this `Date`, and put it back later.
     shift.offsetMs = 0;
-    if (Date === shift.shifted) globalThis.Date = shift.original;
+    if (Date === shift.shifted) {
+      globalThis.Date = shift.original;
+    }
   }
 }

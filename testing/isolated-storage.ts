@@ -25,7 +25,9 @@ const importAtRuntime = (name: string): Promise<unknown> => import(name);
 /** Has no effect unless the tests run with isolated storage. */
 export async function beforeStorageSwap(prepare: () => Promise<void>): Promise<void> {
   const options = (globalThis as VitestGlobal).__vitest_worker__?.config?.poolOptions?.workers;
-  if (!isWorkerd || options?.isolatedStorage !== true) return;
+  if (!isWorkerd || options?.isolatedStorage !== true) {
+    return;
+  }
   const { default: unsafe } = (await importAtRuntime("workerd:unsafe")) as UnsafeModule;
   const abortObjects = unsafe.abortAllDurableObjects.bind(unsafe);
   unsafe.abortAllDurableObjects = () => prepare().then(abortObjects);

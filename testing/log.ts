@@ -19,9 +19,13 @@ export class TestLog {
 
   formatLine(getEvent: () => LogEvent, now: EpochMs): string | undefined {
     const event = getEvent();
-    if (MUTED_EVENTS.includes(event.event)) return undefined;
+    if (MUTED_EVENTS.includes(event.event)) {
+      return undefined;
+    }
     const isMistake = "problem" in event || "problems" in event || event.event === "denies-all";
-    if (isMistake && !this.#isNew(JSON.stringify(event))) return undefined;
+    if (isMistake && !this.#isNew(JSON.stringify(event))) {
+      return undefined;
+    }
     return this.#log.formatLine(() => event, now);
   }
 
@@ -29,7 +33,9 @@ export class TestLog {
   checkKey(key: string, request: RequestAttributes): void {
     const header = IGNORED_IP_HEADERS.find((name) => request.header(name) !== undefined);
     const isShared = key.split("&").includes(`ip=${request.networkLocation ?? UNKNOWN_ADDRESS}`);
-    if (header === undefined || !isShared || !this.#isNew(header)) return;
+    if (header === undefined || !isShared || !this.#isNew(header)) {
+      return;
+    }
     const problem = `a request has ${header} but no CF-Connecting-IP header, so all such requests share one quota. Send the client's IP address in CF-Connecting-IP, as Cloudflare does`;
     console.warn(JSON.stringify({ event: "hidden-address", problem }));
   }

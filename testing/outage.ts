@@ -16,15 +16,18 @@ export class SimulatedOutage {
 
   /** Throws if the outage affects this call of the Worker. */
   failCall(method: string, [url]: readonly unknown[]): void {
-    if (method !== "fetch" || !String(url).startsWith("https://hub/watch?"))
+    if (method !== "fetch" || !String(url).startsWith("https://hub/watch?")) {
       throw new Error("startOutage() has made the Durable Objects unreachable");
+    }
   }
 
   /** Ends each client's backoff by backdating its failure, and reports what was allowed during the outage. */
   recover(): void {
     const failedAt = epochMs(Date.now() - 2 * PROBE_OVERLOADED_MAX);
     for (const [client, flusher] of this.clients) {
-      if (client.sender.cause !== undefined) client.sender.markUnreachable("unreachable", failedAt, 0);
+      if (client.sender.cause !== undefined) {
+        client.sender.markUnreachable("unreachable", failedAt, 0);
+      }
       flusher.flush(client, { waitUntil: (work) => void work.catch(console.error) });
     }
   }

@@ -58,12 +58,16 @@ export class Sandbox {
     const wrapped: Pick<ObjectNamespace, "getByName" | "idFromName" | "jurisdiction"> = {
       getByName: (name, options) => {
         const stub = namespace.getByName(this.prefix + name, options) as object as StubMethods;
-        if (isWorkerd) namesById.set(String(stub.id), this.prefix + name);
+        if (isWorkerd) {
+          namesById.set(String(stub.id), this.prefix + name);
+        }
         const get =
           (_: object, method: string) =>
           (...args: unknown[]) =>
             this.#track({ namespace, name: this.prefix + name }, () => {
-              if (caller === "worker") this.outage?.failCall(method, args);
+              if (caller === "worker") {
+                this.outage?.failCall(method, args);
+              }
               return stub[method]?.(...args);
             });
         return new Proxy({}, { get }) as ReturnType<ObjectNamespace["getByName"]>;
@@ -83,7 +87,9 @@ export class Sandbox {
       return reply;
     } finally {
       // Messages can be under way on a WebSocket at any time.
-      if (reply instanceof Response && reply.webSocket) this.#connected.set(call.name, call);
+      if (reply instanceof Response && reply.webSocket) {
+        this.#connected.set(call.name, call);
+      }
       this.#pending.delete(call);
     }
   }

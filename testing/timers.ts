@@ -43,12 +43,18 @@ export class Timers {
 
   stop(timer: TestTimer): void {
     // A timer in workerd stops at its next poll, because it may belong to another request.
-    if (this.#pending.delete(timer) && !isWorkerd) clearRealTimeout(timer.handle ?? null);
+    if (this.#pending.delete(timer) && !isWorkerd) {
+      clearRealTimeout(timer.handle ?? null);
+    }
   }
 
   stopAll(): void {
-    if (isWorkerd) this.#abandoned.push(...this.#pending);
-    for (const timer of this.#pending) this.stop(timer);
+    if (isWorkerd) {
+      this.#abandoned.push(...this.#pending);
+    }
+    for (const timer of this.#pending) {
+      this.stop(timer);
+    }
   }
 
   /** The time until the next timer is due, or `Infinity` if there is none. */
@@ -67,7 +73,9 @@ export class Timers {
 
   skip(ms: number): void {
     this.#skippedMs += ms;
-    if (isWorkerd) return;
+    if (isWorkerd) {
+      return;
+    }
     for (const timer of this.#pending) {
       clearRealTimeout(timer.handle ?? null);
       this.#schedule(timer);
@@ -77,28 +85,40 @@ export class Timers {
   /** Fires the timers that are due. */
   async fireDue(): Promise<void> {
     const due = [...this.#pending].filter(({ dueAt, isOverdue }) => !isOverdue && dueAt <= this.#now);
-    if (isWorkerd)
+    if (isWorkerd) {
       for (
         let waitedMs = 0;
         waitedMs < POLLS_MAX * POLL_MS && due.some((one) => this.#pending.has(one));
         waitedMs += 1
-      )
+      ) {
         await pause(1);
-    else for (const timer of due) this.#poll(timer);
-    for (const timer of due) timer.isOverdue = true;
+      }
+    } else {
+      for (const timer of due) {
+        this.#poll(timer);
+      }
+    }
+    for (const timer of due) {
+      timer.isOverdue = true;
+    }
   }
 
   #schedule(timer: TestTimer): void {
     const delayMs = Math.min(timer.dueAt - this.#now, isWorkerd ? POLL_MS : DELAY_MAX_MS);
     timer.handle = setRealTimeout(() => this.#poll(timer), Math.max(0, delayMs));
     // See `keepProcessAlive` in node/namespace.ts.
-    if (!isWorkerd) (timer.handle as { unref?(): void }).unref?.();
+    if (!isWorkerd) {
+      (timer.handle as { unref?(): void }).unref?.();
+    }
   }
 
   #poll(timer: TestTimer): void {
-    if (!this.#pending.has(timer)) return;
-    if (this.#now < timer.dueAt) this.#schedule(timer);
-    else {
+    if (!this.#pending.has(timer)) {
+      return;
+    }
+    if (this.#now < timer.dueAt) {
+      this.#schedule(timer);
+    } else {
       this.stop(timer);
       timer.callback();
     }

@@ -33,7 +33,9 @@ const MOVED: Readonly<Record<string, string>> = {
 
 function toSitePath(file: string): string {
   const path = MOVED[file] ?? file.replace(/^docs\//, "").replace(/README\.md$/, "index.md");
-  if (path.endsWith(".md") || IMAGE.test(path)) return path;
+  if (path.endsWith(".md") || IMAGE.test(path)) {
+    return path;
+  }
   return `files/${path.replaceAll(".", "-")}.md`;
 }
 
@@ -57,7 +59,9 @@ export function writePages(root: string, folder: string): Page[] {
     const path = toSitePath(page);
     const source = readFileSync(join(root, page), "utf8").replace(/^ *<!-- sample\b.*?-->\n/gms, "");
     const text = replaceLinks(page, source, ({ file, anchor, target }) => {
-      if (target.startsWith("#")) return target;
+      if (target.startsWith("#")) {
+        return target;
+      }
       const linked = statSync(join(root, file)).isDirectory() ? join(file, "README.md") : file;
       const linkedPath = toSitePath(linked);
       if (IMAGE.test(linked)) {

@@ -28,7 +28,9 @@ it("every link, anchor and image exists", () => {
       .filter((target) => {
         const { pathname, hash } = new URL(target, `http://site${BASE}${file}`);
         const linked = pathname.replace(/\/$/, "/index.html").slice(BASE.length);
-        if (!existsSync(join(DIST, linked))) return true;
+        if (!existsSync(join(DIST, linked))) {
+          return true;
+        }
         return hash !== "" && !read(linked).includes(`id="${decodeURIComponent(hash.slice(1))}"`);
       })
       .map((target) => `${file}: ${target}`),
@@ -79,7 +81,7 @@ describe("in Chromium", { skip: chromium === undefined && `SKIPPED: ${NO_CHROMIU
     return page;
   }
 
-  for (const width of [1280, 390])
+  for (const width of [1280, 390]) {
     it(`the search leads to a page at a width of ${width} pixels`, async () => {
       const page = await openTab(width, true);
       const problems: string[] = [];
@@ -94,6 +96,7 @@ describe("in Chromium", { skip: chromium === undefined && `SKIPPED: ${NO_CHROMIU
       await page.close();
       assert.deepEqual(problems, []);
     });
+  }
 
   it("the search finds the allow and deny lists by their other names", async () => {
     const page = await openTab(1280, true);
@@ -126,7 +129,9 @@ describe("in Chromium", { skip: chromium === undefined && `SKIPPED: ${NO_CHROMIU
         },
         { path: BASE + file, html: read(file) },
       );
-      if (width > 390) tooWide.push(file);
+      if (width > 390) {
+        tooWide.push(file);
+      }
     }
     assert.deepEqual(tooWide, []);
   });

@@ -6,15 +6,24 @@ export function labelTableCells(markdown: MarkdownRenderer): void {
     let headings: string[] = [];
     let column = 0;
     tokens.forEach((token, index) => {
-      if (token.type === "table_open") headings = [];
-      if (token.type === "tr_open") column = 0;
-      if (token.type === "th_open")
+      if (token.type === "table_open") {
+        headings = [];
+      }
+      if (token.type === "tr_open") {
+        column = 0;
+      }
+      if (token.type === "th_open") {
         headings.push((tokens[index + 1]?.children ?? []).map(({ content }) => content).join(""));
-      if (token.type !== "td_open") return;
+      }
+      if (token.type !== "td_open") {
+        return;
+      }
       const isRightAligned = token.attrGet("style") === "text-align:right";
       token.attrs = isRightAligned ? [["data-align", "right"]] : [];
       const heading = headings[column];
-      if (heading) token.attrSet("data-label", heading);
+      if (heading) {
+        token.attrSet("data-label", heading);
+      }
       column += 1;
     });
   });

@@ -39,9 +39,15 @@ export interface Snippet {
  */
 export function buildSnippets(source: ConfigFile, additions: readonly Addition[]): readonly Snippet[] {
   const distinct = [...new Map(additions.map((addition) => [JSON.stringify(addition), addition])).values()];
-  if (distinct.length === 0) return [];
-  if (source.format === "cf") return buildCfSnippets(source.config, distinct);
-  if (source.format === "toml") return buildTomlSnippets(source, distinct);
+  if (distinct.length === 0) {
+    return [];
+  }
+  if (source.format === "cf") {
+    return buildCfSnippets(source.config, distinct);
+  }
+  if (source.format === "toml") {
+    return buildTomlSnippets(source, distinct);
+  }
   const groups = new Map<string, Addition[]>();
   for (const addition of distinct.map((addition) => nestInExistingVars(source.config, addition))) {
     const key = JSON.stringify(addition.into);
@@ -134,6 +140,8 @@ function withValue(
   isItem = false,
 ): Config {
   const old = table[key];
-  if (rest.length > 0) return { ...table, [key]: withValue(isTable(old) ? old : {}, rest, value, isItem) };
+  if (rest.length > 0) {
+    return { ...table, [key]: withValue(isTable(old) ? old : {}, rest, value, isItem) };
+  }
   return { ...table, [key]: isItem ? [...(Array.isArray(old) ? old : []), value] : value };
 }

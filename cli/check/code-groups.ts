@@ -18,9 +18,11 @@ export function groupByCode(
 ): readonly CodeGroup[] {
   const groups = new Map<string, CodeGroup>();
   for (const scope of readScopes(limiter.config)) {
-    if (env !== undefined && scope.env !== env) continue;
+    if (env !== undefined && scope.env !== env) {
+      continue;
+    }
     const clientMains = client === undefined ? [] : listClientMains(client, scope.workerName);
-    for (const main of listMains(limiter, scope))
+    for (const main of listMains(limiter, scope)) {
       for (const clientMain of clientMains.length === 0 ? [undefined] : clientMains) {
         const key = JSON.stringify([main, clientMain]);
         groups.set(key, {
@@ -29,6 +31,7 @@ export function groupByCode(
           environments: [...(groups.get(key)?.environments ?? []), scope.env],
         });
       }
+    }
   }
   // For an unknown environment, the check of this group ends the command.
   return groups.size === 0

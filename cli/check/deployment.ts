@@ -78,15 +78,20 @@ function compareProject(
     warnings: [],
     notes: [`${reason}, so it was not checked whether a deploy would reset counters`],
   });
-  if (source === undefined) return skip("there is no Wrangler configuration here");
-  if (source.rulesIn !== undefined)
+  if (source === undefined) {
+    return skip("there is no Wrangler configuration here");
+  }
+  if (source.rulesIn !== undefined) {
     fail(`${file} has only rules. With --url, name the Worker's configuration`);
+  }
   const now = epochMs(Date.now());
   const project = chooseProject(source, env, now);
   const { scope, problems, unreadable } = project;
-  if (!project.hasRules) return skip(`${file} has no rules`);
+  if (!project.hasRules) {
+    return skip(`${file} has no rules`);
+  }
   const compared = scope.env === undefined ? source.file : `${source.file}, ${describeScope(scope)}`;
-  if (problems.length > 0)
+  if (problems.length > 0) {
     return {
       compared: undefined,
       warnings: problems.map((text) => ({
@@ -95,6 +100,7 @@ function compareProject(
       })),
       notes: [],
     };
+  }
   const stored = listStoredRules(deployed, project);
   const { warnings, notes } = new ResetFinder(project, stored, source.format, now).find();
   const [before, after] = [deployed.details?.jurisdiction, scope.vars.JURISDICTION];

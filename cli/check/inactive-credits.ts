@@ -20,13 +20,20 @@ export async function findInactiveCredits(url: string): Promise<readonly ResetFi
   do {
     const response = await sendToApi({ url }, buildListPath("credits", { inactive: true, cursor }));
     // Releases up to 0.2.0 have no credits.
-    if (response.kind === "failed" && response.message.startsWith("status 404")) return [];
-    if (response.kind === "failed")
+    if (response.kind === "failed" && response.message.startsWith("status 404")) {
+      return [];
+    }
+    if (response.kind === "failed") {
       return [{ kind, text: `it is unknown whether credits are inactive: ${response.message}` }];
-    if (!v.is(pageSchema, response.json)) return [];
+    }
+    if (!v.is(pageSchema, response.json)) {
+      return [];
+    }
 
     const page: Page = response.json;
-    if (page.credits.length > 0) return [{ kind, text: describePage(page) }];
+    if (page.credits.length > 0) {
+      return [{ kind, text: describePage(page) }];
+    }
     cursor = page.cursor;
   } while (cursor !== null);
   return [];

@@ -6,9 +6,13 @@ export function findNearestWord(input: string, words: Iterable<string>): string 
   let bestDistance = Math.ceil(input.length / 3) + 1;
   let found: string | undefined;
   for (const word of words) {
-    if (Math.abs(word.length - input.length) >= bestDistance) continue;
+    if (Math.abs(word.length - input.length) >= bestDistance) {
+      continue;
+    }
     const distance = getEditDistance(input.toLowerCase(), word.toLowerCase());
-    if (distance >= bestDistance) continue;
+    if (distance >= bestDistance) {
+      continue;
+    }
     bestDistance = distance;
     found = word;
   }

@@ -16,11 +16,14 @@ export function reportRotation(
   now: number,
   targets: readonly Deployment[],
 ): ResetFindings {
-  if (rotation === undefined || now - rotation.at > USAGE_RETENTION_MS) return { warnings: [], notes: [] };
+  if (rotation === undefined || now - rotation.at > USAGE_RETENTION_MS) {
+    return { warnings: [], notes: [] };
+  }
   const { at, previous } = rotation;
   const event = `KEY_SECRET was changed on ${new Date(at).toISOString().slice(0, 10)}, which reset all counters, bans and overrides`;
-  if (previous === "correct")
+  if (previous === "correct") {
     return { warnings: [], notes: [`${event}. Usage reports and forget also use KEY_SECRET_PREVIOUS`] };
+  }
   const cause = previous === "missing" ? "is not set" : "is not the secret from before that change";
   const text = `${event}. KEY_SECRET_PREVIOUS ${cause}, so a client's usage report and forget miss its earlier data. Set it${adviseSecret(targets, "KEY_SECRET_PREVIOUS")}`;
   return now - at > WARNING_MS

@@ -204,8 +204,9 @@ function readScopeRuleSets(
       (limiter) =>
         limiter.readsVariable && !(includesVariable && tables.some((table) => table.limiter === limiter)),
     );
-    if (!includesVariable || readers.length > 0)
+    if (!includesVariable || readers.length > 0) {
       sets.push({ ...set, limiters: readers, problems: [...set.problems, ...conflicts] });
+    }
   }
   const isMissing = raw === undefined && !hasSourceRules(code);
   const [first, ...others] = sets;
@@ -265,7 +266,9 @@ const splitResult = (parsed: ParsedRules): Pick<ConfiguredRuleSet, "rules" | "pr
 export function findSizeProblems(rules: unknown): RuleProblem[] {
   const text = typeof rules === "string" ? rules : (JSON.stringify(rules) ?? "");
   const bytes = new TextEncoder().encode(text).length;
-  if (bytes <= VARIABLE_BYTES_MAX) return [];
+  if (bytes <= VARIABLE_BYTES_MAX) {
+    return [];
+  }
   const allowed = `at most ${VARIABLE_BYTES_MAX} bytes. A variable of a Worker cannot hold more, so move the rules into your code, or into a rules.json that it imports`;
   return [{ rule: "RULES", field: "", found: `${bytes} bytes as JSON`, allowed, at: [] }];
 }

@@ -37,8 +37,9 @@ await runCli(() => {
   const rules = extractRules(source.config);
   const parsed = parseRules(rules);
   if (!parsed.ok) {
-    for (const problem of parsed.problems)
+    for (const problem of parsed.problems) {
       console.error(formatLocationPrefix(source, rules, problem.at) + formatProblem(problem));
+    }
     fail(`${from}: ${formatCount(parsed.problems.length, "problem")}`);
   }
   try {

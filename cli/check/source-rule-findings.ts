@@ -38,7 +38,9 @@ export function findUnusedVariableWarnings(
   rules: SourceRules | undefined,
   scopes: readonly Scope[],
 ): readonly Warning[] {
-  if (rules === undefined || rules.readsVariable || rules.lists.length === 0) return [];
+  if (rules === undefined || rules.readsVariable || rules.lists.length === 0) {
+    return [];
+  }
   const text = "has no effect, because every middleware has the option `rules`, which replaces it";
   return scopes
     .filter(({ vars }) => vars.RULES !== undefined)
@@ -63,7 +65,9 @@ export const findNameConflicts = (
       ({ isCreateLimiter, source }) =>
         isCreateLimiter && Object.hasOwn(source.config.rules as object, String(name)),
     );
-    if (other === undefined || typeof name !== "string") return [];
+    if (other === undefined || typeof name !== "string") {
+      return [];
+    }
     const found = `${quote(name)}, which is also the name of a rule in ${other.source.file}`;
     return createProblem(name, "name", found, "a unique name. The rule in code takes precedence", [
       index,

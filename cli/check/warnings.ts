@@ -87,7 +87,9 @@ export function findRuleWarnings(
 
 /** In some other tools, a limit of 0 means unlimited. */
 function findZeroLimitWarnings({ rules }: RuleWithPlans): readonly Finding[] {
-  if (!rules.every((rule) => rule.limit === 0 && isEnforced(rule))) return [];
+  if (!rules.every((rule) => rule.limit === 0 && isEnforced(rule))) {
+    return [];
+  }
   const text = "limit = 0 rejects every matching request. To allow them all, remove the rule";
   return [{ kind: "denies-all", at: ["limit"], text }];
 }
@@ -101,15 +103,21 @@ const ASSUMED_ISOLATES = 4;
 /** Checks only the plan with the lowest limit, which is the worst case. */
 function findThresholdWarnings({ rules }: RuleWithPlans): readonly Finding[] {
   const [first, ...others] = rules.filter((rule) => rule.limit > 0);
-  if (first === undefined) return [];
+  if (first === undefined) {
+    return [];
+  }
   const { limit, threshold, excessMax, ...rule } = others.reduce(
     (lowest, other) => (other.limit < lowest.limit ? other : lowest),
     first,
   );
   // With an automatic threshold, the rule states its own maximum overshoot.
-  if (excessMax !== undefined || threshold === 1 || threshold <= limit / ASSUMED_ISOLATES) return [];
+  if (excessMax !== undefined || threshold === 1 || threshold <= limit / ASSUMED_ISOLATES) {
+    return [];
+  }
   // The defaults accept this overshoot for every limit that they do not make exact.
-  if (threshold <= THRESHOLD_DEFAULT && limit > EXACT_LIMIT_MAX) return [];
+  if (threshold <= THRESHOLD_DEFAULT && limit > EXACT_LIMIT_MAX) {
+    return [];
+  }
   const plan = formatVariantName(rule);
   const limitText = `the limit ${limit}${plan === "" ? "" : ` of ${plan}`}`;
   const suggested = Math.max(1, Math.floor(limit / ASSUMED_ISOLATES));
@@ -137,13 +145,17 @@ function findNeverActsWarnings(entry: RuleWithPlans, all: readonly RuleWithPlans
   }));
   const isRedundant = preempted.every(({ by }) => by !== undefined);
   const [unreachable] = findUnreachableLimit(entry, all);
-  if (unreachable !== undefined) return [isRedundant ? { ...unreachable, kind: "never-acts" } : unreachable];
+  if (unreachable !== undefined) {
+    return [isRedundant ? { ...unreachable, kind: "never-acts" } : unreachable];
+  }
   if (isRedundant) {
     const text = `the rule ${JSON.stringify(preempted[0]?.by?.name)} always rejects a request before this rule would. Lower this limit, or remove the rule`;
     return [{ kind: "never-acts", at: [], text }];
   }
   return preempted.flatMap(({ rule, by }) => {
-    if (by === undefined) return [];
+    if (by === undefined) {
+      return [];
+    }
     const name = rule.plan?.name;
     const at = name === undefined ? ["limit"] : ["limits", name];
     const text = `the rule ${JSON.stringify(by.name)} always rejects a request of ${formatVariantName(rule)} before this rule would. Lower this limit, or raise the other`;
@@ -157,13 +169,16 @@ const isEarlierOfMutualPair = (rule: Rule, other: Rule, entry: RuleWithPlans, by
 
 function findCandidateWarnings({ rules, candidate }: RuleWithPlans): readonly Finding[] {
   const [rule] = rules;
-  if (candidate === undefined || rules.length > 1) return [];
+  if (candidate === undefined || rules.length > 1) {
+    return [];
+  }
   if (
     candidate.limit !== rule.limit ||
     candidate.window !== rule.window ||
     candidate.calendar?.unit !== rule.calendar?.unit
-  )
+  ) {
     return [];
+  }
   const text =
     "the candidate has the same limit and window as the rule. Change one of them, or remove the candidate";
   return [{ kind: "candidate-same", at: ["candidate"], text }];
@@ -191,7 +206,9 @@ function findHeaderWarnings({ plan, costBy, key }: Rule): readonly Finding[] {
 const getClientControlledParts = ({ key, match }: Rule): readonly string[] =>
   key.filter((part) => {
     const kind = findPartKind(part);
-    if (kind === undefined || !isNamedKind(kind)) return false;
+    if (kind === undefined || !isNamedKind(kind)) {
+      return false;
+    }
     const name = part.slice(part.indexOf(":") + 1);
     const values = { header: match.headers, cookie: undefined, query: match.query }[kind]?.[name];
     return values === undefined || values.some((value) => value === "*" || isPattern(value));
@@ -210,8 +227,12 @@ function findKeyWarnings(
 ): readonly Finding[] {
   const [rule] = rules;
   const clientControlled = getClientControlledParts(rule);
-  if (clientControlled.length === 0 || !isEnforced(rule)) return [];
-  if (all.some((other) => other.at !== entry.at && isBackstopFor(other, rule))) return [];
+  if (clientControlled.length === 0 || !isEnforced(rule)) {
+    return [];
+  }
+  if (all.some((other) => other.at !== entry.at && isBackstopFor(other, rule))) {
+    return [];
+  }
   const parts = clientControlled.join(", ");
   const backstopAdvice = 'Add a rule with key = ["ip"] for the same requests';
   const isProxyHeader = /forwarded|-ip\b/.test(parts);
@@ -233,7 +254,9 @@ function findKeyWarnings(
 }
 
 function findTagWarnings({ action, blockFor, missing, mode }: Rule): readonly Finding[] {
-  if (action.kind !== "tag" || mode === "shadow") return [];
+  if (action.kind !== "tag" || mode === "shadow") {
+    return [];
+  }
   const warnings: Finding[] = [];
   if (blockFor !== undefined) {
     const text =

@@ -41,11 +41,15 @@ export function readClassDeclarations(exported: unknown, migrations: unknown): C
     isTable(entry) && entry.type === "durable-object" ? [{ name, entry }] : [],
   );
   const steps = filterTables(migrations);
-  for (const step of steps) applyMigration(step, classes, mistakes);
+  for (const step of steps) {
+    applyMigration(step, classes, mistakes);
+  }
   const unexported = [...classes.keys()].filter((name) => !objects.some((object) => object.name === name));
   for (const { name, entry } of objects) {
     // The other states describe classes that no longer exist.
-    if (!["created", "expecting-transfer"].includes(String(entry.state ?? "created"))) continue;
+    if (!["created", "expecting-transfer"].includes(String(entry.state ?? "created"))) {
+      continue;
+    }
     classes.set(name, entry.storage === "sqlite" ? "sqlite" : "legacy-kv");
   }
   const by = [
@@ -63,18 +67,31 @@ function applyMigration(
   mistakes: string[],
 ): void {
   const create = (name: string, storage: Storage): void => {
-    if (classes.has(name)) mistakes.push(`create ${name} twice`);
+    if (classes.has(name)) {
+      mistakes.push(`create ${name} twice`);
+    }
     classes.set(name, storage);
   };
-  for (const name of filterStrings(step.deleted_classes))
-    if (!classes.delete(name)) mistakes.push(`delete ${name}, which no migration creates`);
+  for (const name of filterStrings(step.deleted_classes)) {
+    if (!classes.delete(name)) {
+      mistakes.push(`delete ${name}, which no migration creates`);
+    }
+  }
   for (const { from, to } of filterTables(step.renamed_classes)) {
     const storage = classes.get(String(from));
-    if (storage === undefined) mistakes.push(`rename ${from}, which no migration creates`);
+    if (storage === undefined) {
+      mistakes.push(`rename ${from}, which no migration creates`);
+    }
     classes.delete(String(from));
     classes.set(String(to), storage ?? "unknown");
   }
-  for (const { to } of filterTables(step.transferred_classes)) classes.set(String(to), "unknown");
-  for (const name of filterStrings(step.new_classes)) create(name, "legacy-kv");
-  for (const name of filterStrings(step.new_sqlite_classes)) create(name, "sqlite");
+  for (const { to } of filterTables(step.transferred_classes)) {
+    classes.set(String(to), "unknown");
+  }
+  for (const name of filterStrings(step.new_classes)) {
+    create(name, "legacy-kv");
+  }
+  for (const name of filterStrings(step.new_sqlite_classes)) {
+    create(name, "sqlite");
+  }
 }

@@ -33,12 +33,14 @@ export const readConfigFile = (file: string, env?: string): ConfigFile =>
   parseConfigFile(file, readUtf8(file), env);
 
 export function parseConfigFile(file: string, text: string, env?: string): ConfigFile {
-  if (isCfConfig(file))
+  if (isCfConfig(file)) {
     return { file, format: "cf", text, rulesIn: undefined, ...readCfConfig(file, text, env) };
+  }
   const extension = extname(file).toLowerCase();
   const isJson = extension === ".json" || extension === ".jsonc";
-  if (!isJson && extension !== ".toml")
+  if (!isJson && extension !== ".toml") {
     fail(`${file}: expected a .toml, .json or .jsonc file, or cloudflare.config.ts`);
+  }
   const { config: contents, places } = isJson ? readJson(file, text) : readToml(file, text);
   const isBare = isBareTable(file, contents);
   const config = isBare ? { rules: contents } : contents;
@@ -62,8 +64,9 @@ const isWranglerConfig = (name: string, config: Readonly<Record<string, unknown>
 /** True if the file's top level is a table of rules by name, without a field `rules` around it. */
 function isBareTable(file: string, contents: Readonly<Record<string, unknown>>): boolean {
   const name = basename(file).toLowerCase();
-  if (isWranglerConfig(name, contents) || extractRules(contents) !== contents || !isRuleTable(contents))
+  if (isWranglerConfig(name, contents) || extractRules(contents) !== contents || !isRuleTable(contents)) {
     return false;
+  }
   return (
     name.startsWith("rules.") ||
     Object.values(contents).some((rule) => isTable(rule) && "limit" in rule && "window" in rule)
@@ -79,11 +82,18 @@ export function findRulesField(
   config: Readonly<Record<string, unknown>>,
 ): ConfigFile["rulesIn"] {
   const name = basename(file).toLowerCase();
-  if (isWranglerConfig(name, config)) return undefined;
-  if ("rules" in config && "RULES" in config)
+  if (isWranglerConfig(name, config)) {
+    return undefined;
+  }
+  if ("rules" in config && "RULES" in config) {
     fail(`${file}: it has both rules and RULES, and only one of them would apply`);
-  if ("rules" in config) return "rules";
-  if ("RULES" in config) return "RULES";
+  }
+  if ("rules" in config) {
+    return "rules";
+  }
+  if ("RULES" in config) {
+    return "RULES";
+  }
   return name.startsWith("rules.") ? "rules" : undefined;
 }
 

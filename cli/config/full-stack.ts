@@ -83,7 +83,9 @@ const NUXT_PRESET = /preset["']?[\s:=]+["']?cloudflare[-_](module|durable|pages)
 /** Returns what Nuxt's preset builds, or `undefined` if that is not clear. The script `build` overrides nuxt.config. */
 export function findNuxtTarget(folder: string): "worker" | "pages" | undefined {
   const config = readNuxtConfig(folder);
-  if (config.trim() === "") return undefined;
+  if (config.trim() === "") {
+    return undefined;
+  }
   const [targets = []] = [String(readManifest(folder).scripts.build), config]
     .map((text) => Array.from(text.matchAll(NUXT_PRESET), ([, name]) => (name === "pages" ? name : "worker")))
     .filter((found) => found.length > 0);

@@ -36,23 +36,28 @@ export function readJson(
     return fail(`${file}, line ${line}, column ${column}: ${reason}${formatLookalikeHint(text, line)}`);
   };
   const tooDeepOffset = findExcessiveNesting(text);
-  if (tooDeepOffset !== undefined)
+  if (tooDeepOffset !== undefined) {
     failAt(tooDeepOffset, `arrays and objects are nested more than ${DEPTH_MAX} levels deep`);
+  }
   const errors: ParseError[] = [];
   const root = parseTree(text, errors, { allowTrailingComma: true });
   const [error] = errors;
-  if (error !== undefined) failAt(error.offset, formatErrorCode(printParseErrorCode(error.error)));
+  if (error !== undefined) {
+    failAt(error.offset, formatErrorCode(printParseErrorCode(error.error)));
+  }
   const value: unknown = root === undefined ? undefined : getNodeValue(root);
   const isList = Array.isArray(value);
   const config = isList ? { rules: value } : value;
-  if (root === undefined || !isTable(config))
+  if (root === undefined || !isTable(config)) {
     return fail(`${file}: expected an object, such as { "rules": […] }`);
+  }
   const [duplicate] = findDuplicateKeyNodes(root);
-  if (duplicate !== undefined)
+  if (duplicate !== undefined) {
     failAt(
       duplicate.offset,
       `${JSON.stringify(duplicate.value)} is a duplicate key, and only its last value would apply`,
     );
+  }
   const find = (path: ProblemPath): Position | undefined => {
     const node = findClosestNode(root, isList ? path.slice(1) : path);
     return node && toPosition(lines, node.offset);
@@ -74,9 +79,14 @@ function findExcessiveNesting(text: string): number | undefined {
     scanner.scan();
     const offset = scanner.getTokenOffset();
     const first = text[offset];
-    if (first === "[" || first === "{") depth += 1;
-    else if (first === "]" || first === "}") depth -= 1;
-    if (depth > DEPTH_MAX) return offset;
+    if (first === "[" || first === "{") {
+      depth += 1;
+    } else if (first === "]" || first === "}") {
+      depth -= 1;
+    }
+    if (depth > DEPTH_MAX) {
+      return offset;
+    }
   }
   return undefined;
 }
@@ -95,14 +105,22 @@ function findDuplicateKeyNodes(node: Node): readonly Node[] {
   const inner = node.children ?? [];
   const keys = new Set<unknown>();
   const duplicates: Node[] = [];
-  if (node.type === "object")
+  if (node.type === "object") {
     for (const { children: [key] = [] } of inner) {
-      if (key === undefined) continue;
-      if (keys.has(key.value)) duplicates.push(key);
+      if (key === undefined) {
+        continue;
+      }
+      if (keys.has(key.value)) {
+        duplicates.push(key);
+      }
       keys.add(key.value);
     }
-  for (const child of inner)
-    if (child.children !== undefined) duplicates.push(...findDuplicateKeyNodes(child));
+  }
+  for (const child of inner) {
+    if (child.children !== undefined) {
+      duplicates.push(...findDuplicateKeyNodes(child));
+    }
+  }
   return duplicates;
 }
 
@@ -110,7 +128,9 @@ function findDuplicateKeyNodes(node: Node): readonly Node[] {
 function findClosestNode(root: Node, path: ProblemPath): Node | undefined {
   for (let length = path.length; length > 0; length--) {
     const node = findNodeAtLocation(root, path.slice(0, length));
-    if (node !== undefined) return node.parent?.type === "property" ? node.parent : node;
+    if (node !== undefined) {
+      return node.parent?.type === "property" ? node.parent : node;
+    }
   }
   return undefined;
 }

@@ -50,7 +50,9 @@ export function findInstalledPackage(folder: string, name: string): string | und
 export function findUp(folder: string, name: string): string | undefined {
   const dir = resolve(folder);
   const file = join(dir, name);
-  if (isFile(file)) return file;
+  if (isFile(file)) {
+    return file;
+  }
   return dirname(dir) === dir ? undefined : findUp(dirname(dir), name);
 }
 

@@ -22,12 +22,18 @@ const SKIPPED = ["vars", "define", "env", "previews", "exports"];
  */
 export function findBindings(table: Readonly<Record<string, unknown>>, at: ProblemPath): readonly Binding[] {
   const visit = (value: unknown, path: ProblemPath): readonly Binding[] => {
-    if (Array.isArray(value)) return value.flatMap((item, index) => visit(item, [...path, index]));
-    if (!isTable(value)) return [];
+    if (Array.isArray(value)) {
+      return value.flatMap((item, index) => visit(item, [...path, index]));
+    }
+    if (!isTable(value)) {
+      return [];
+    }
     const kind = path.filter((key) => typeof key === "string").join(".");
     const field = NAMED.includes(kind) ? "name" : "binding";
     const name = value[field];
-    if (typeof name === "string") return [{ name, kind, at: [...at, ...path, field] }];
+    if (typeof name === "string") {
+      return [{ name, kind, at: [...at, ...path, field] }];
+    }
     return Object.entries(value).flatMap(([key, inner]) => visit(inner, [...path, key]));
   };
   return Object.entries(table).flatMap(([key, value]) => (SKIPPED.includes(key) ? [] : visit(value, [key])));

@@ -21,13 +21,17 @@ export class PositionMap implements PositionLookup {
   /** Keeps the first position of a path, because a table may be mentioned again later in the file. */
   add(path: ProblemPath, position: Position): void {
     const key = JSON.stringify(path);
-    if (!this.#positions.has(key)) this.#positions.set(key, position);
+    if (!this.#positions.has(key)) {
+      this.#positions.set(key, position);
+    }
   }
 
   find(path: ProblemPath): Position | undefined {
     for (let length = path.length; length > 0; length--) {
       const position = this.#positions.get(JSON.stringify(path.slice(0, length)));
-      if (position !== undefined) return position;
+      if (position !== undefined) {
+        return position;
+      }
     }
     return undefined;
   }

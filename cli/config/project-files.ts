@@ -26,10 +26,14 @@ export function listEntries(folder: string): readonly Dirent[] {
 export function listFolders(root: string, depthMax: number = DEPTH_MAX): readonly string[] {
   const found = [{ folder: root, depth: 0 }];
   for (const { folder, depth } of found) {
-    if (depth === depthMax || found.length > FOLDERS_MAX) break;
-    for (const entry of listEntries(folder))
-      if (entry.isDirectory() && !GENERATED_FOLDER.test(entry.name))
+    if (depth === depthMax || found.length > FOLDERS_MAX) {
+      break;
+    }
+    for (const entry of listEntries(folder)) {
+      if (entry.isDirectory() && !GENERATED_FOLDER.test(entry.name)) {
         found.push({ folder: join(folder, entry.name), depth: depth + 1 });
+      }
+    }
   }
   return found.map(({ folder }) => folder);
 }

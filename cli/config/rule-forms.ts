@@ -14,7 +14,9 @@ export const toRulesByName = (rules: readonly RawRule[]): Readonly<Record<string
 /** A threshold of 1 is left out where it is the default, so that a copy with a higher limit does not inherit it. */
 function replaceThreshold(rule: RawRule): RawRule {
   const { threshold, ...fields } = rule;
-  if (threshold !== 1) return rule;
+  if (threshold !== 1) {
+    return rule;
+  }
   const [withDefaults] = toRawRules({ rule: fields });
   return isTable(withDefaults) && withDefaults.threshold === 1 ? fields : { ...fields, exact: true };
 }
@@ -25,7 +27,9 @@ export const isListForm = (rules: unknown): boolean => Array.isArray(extractRule
 /** Returns the names of the rules in a table or a list. */
 export function listRuleNames(rules: unknown): readonly unknown[] {
   const extracted = extractRules(rules);
-  if (Array.isArray(extracted)) return extracted.filter(isTable).map(({ name }) => name);
+  if (Array.isArray(extracted)) {
+    return extracted.filter(isTable).map(({ name }) => name);
+  }
   return isTable(extracted) ? Object.keys(extracted) : [];
 }
 

@@ -53,10 +53,18 @@ export function listScriptCommands(folder: string): readonly ScriptCommand[] {
         continue;
       }
       const command = parseCommand(script, words, cwd);
-      if (command !== undefined) commands.push(command);
-      if (words[0]?.text === "cd") cwd = resolve(cwd, words[1]?.text ?? ".");
-      if (word.text === "(") outerFolders.push(cwd);
-      if (word.text === ")") cwd = outerFolders.pop() ?? cwd;
+      if (command !== undefined) {
+        commands.push(command);
+      }
+      if (words[0]?.text === "cd") {
+        cwd = resolve(cwd, words[1]?.text ?? ".");
+      }
+      if (word.text === "(") {
+        outerFolders.push(cwd);
+      }
+      if (word.text === ")") {
+        cwd = outerFolders.pop() ?? cwd;
+      }
       words = [];
     }
     return commands;
@@ -75,8 +83,9 @@ function parseCommand(script: string, words: readonly Word[], folder: string): S
   const [first, second] = operands.map(({ text }) => text);
   const deploys = first === "deploy" || (first === "versions" && second === "upload");
   // With this flag, Wrangler reads the configuration of cf.
-  if ((!deploys && first !== "dev") || args.some(({ text }) => text.endsWith("-new-config")))
+  if ((!deploys && first !== "dev") || args.some(({ text }) => text.endsWith("-new-config"))) {
     return undefined;
+  }
   const cwd = resolve(folder, ...getValues("--cwd"));
   const main = operands.find(({ text }) => MODULE.test(text));
   const variable = words.find(({ text }) => text.startsWith("CLOUDFLARE_ENV="));

@@ -14,7 +14,9 @@ const MAX_FILE_MB = 8;
 export function readUtf8(file: string): string {
   const bytes = readBytes(file);
   const wide = detectWideEncoding(bytes);
-  if (wide !== undefined) return fail(`${file}: the file is encoded as ${wide}. Save it as UTF-8`);
+  if (wide !== undefined) {
+    return fail(`${file}: the file is encoded as ${wide}. Save it as UTF-8`);
+  }
   try {
     return new TextDecoder("utf-8", { fatal: true }).decode(bytes);
   } catch {
@@ -44,10 +46,14 @@ function readBytes(file: string): Buffer {
   try {
     const { size } = statSync(file);
     const mb = Math.ceil(size / 2 ** 20);
-    if (mb <= MAX_FILE_MB) return readFileSync(file);
+    if (mb <= MAX_FILE_MB) {
+      return readFileSync(file);
+    }
     return fail(`${file}: the file has ${mb} MB, and the maximum is ${MAX_FILE_MB} MB`);
   } catch (error) {
-    if (error instanceof Error && "code" in error) fail(formatFileError(file, error));
+    if (error instanceof Error && "code" in error) {
+      fail(formatFileError(file, error));
+    }
     throw error;
   }
 }
@@ -61,7 +67,9 @@ function detectWideEncoding(bytes: Buffer): string | undefined {
   const [first, second] = start;
   const hasBom = (first === 0xff && second === 0xfe) || (first === 0xfe && second === 0xff);
   const zeros = start.filter((byte) => byte === 0).length;
-  if (zeros > (hasBom ? 1 : 2) || (first === 0 && second === 0)) return "UTF-32";
+  if (zeros > (hasBom ? 1 : 2) || (first === 0 && second === 0)) {
+    return "UTF-32";
+  }
   return hasBom || zeros > 0 ? "UTF-16" : undefined;
 }
 

@@ -24,7 +24,9 @@ export function readToml(
   try {
     return { config: parse(text), places: readPositions(text) };
   } catch (error) {
-    if (!(error instanceof TomlError)) throw error;
+    if (!(error instanceof TomlError)) {
+      throw error;
+    }
     // The rest of the library's message is a multi-line code excerpt.
     const [reason = ""] = error.message.split("\n");
     return fail(
@@ -39,8 +41,11 @@ function readPositions(text: string): PositionMap {
   try {
     const [program] = parseTOML(text).body;
     for (const part of program.body) {
-      if (part.type === "TOMLKeyValue") recordEntry(positions, [], part);
-      else recordTable(positions, part);
+      if (part.type === "TOMLKeyValue") {
+        recordEntry(positions, [], part);
+      } else {
+        recordTable(positions, part);
+      }
     }
   } catch {
     return new PositionMap();
@@ -57,7 +62,9 @@ const getStartPosition = ({ loc }: AST.TOMLNode): Position => ({
 function recordTable(positions: PositionMap, table: AST.TOMLTable): void {
   positions.add(table.resolvedKey, getStartPosition(table));
   recordKey(positions, table.resolvedKey, table.key);
-  for (const entry of table.body) recordEntry(positions, table.resolvedKey, entry);
+  for (const entry of table.body) {
+    recordEntry(positions, table.resolvedKey, entry);
+  }
 }
 
 function recordEntry(positions: PositionMap, parent: ProblemPath, { key, value }: AST.TOMLKeyValue): void {
@@ -70,7 +77,9 @@ function recordEntry(positions: PositionMap, parent: ProblemPath, { key, value }
 function recordKey(positions: PositionMap, path: ProblemPath, { keys }: AST.TOMLKey): void {
   let last = path.length;
   for (const segment of [...keys].reverse()) {
-    while (last > 0 && typeof path[last - 1] === "number") last -= 1;
+    while (last > 0 && typeof path[last - 1] === "number") {
+      last -= 1;
+    }
     positions.add(path.slice(0, last), getStartPosition(segment));
     last -= 1;
   }
@@ -80,8 +89,14 @@ const getKeyName = (key: AST.TOMLBare | AST.TOMLQuoted): string =>
   key.type === "TOMLBare" ? key.name : key.value;
 
 function recordValue(positions: PositionMap, path: ProblemPath, value: AST.TOMLContentNode): void {
-  if (value.type === "TOMLInlineTable") for (const entry of value.body) recordEntry(positions, path, entry);
-  if (value.type !== "TOMLArray") return;
+  if (value.type === "TOMLInlineTable") {
+    for (const entry of value.body) {
+      recordEntry(positions, path, entry);
+    }
+  }
+  if (value.type !== "TOMLArray") {
+    return;
+  }
   for (const [index, item] of value.elements.entries()) {
     positions.add([...path, index], getStartPosition(item));
     recordValue(positions, [...path, index], item);

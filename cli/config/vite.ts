@@ -12,7 +12,9 @@ export const DEV_ONLY_SINCE = "1.39";
 const hasPluginInConfig = (folder: string, ...texts: string[]): boolean =>
   listEntries(folder).some(({ name }) => {
     const file = join(folder, name);
-    if (!/^vite\.config\.[cm]?[jt]s$/.test(name) || !isFile(file)) return false;
+    if (!/^vite\.config\.[cm]?[jt]s$/.test(name) || !isFile(file)) {
+      return false;
+    }
     const config = readFileSync(file, "utf8");
     return [VITE_PLUGIN, ...texts].every((text) => config.includes(text));
   });
@@ -22,11 +24,15 @@ const hasPluginInConfig = (folder: string, ...texts: string[]): boolean =>
  * its root, and a Vite project in a parent folder names the Worker's configuration in `configPath`.
  */
 export function findViteRoot(folder: string): string | undefined {
-  if (VITE_PLUGIN in readManifest(folder).packages || hasPluginInConfig(folder)) return ".";
+  if (VITE_PLUGIN in readManifest(folder).packages || hasPluginInConfig(folder)) {
+    return ".";
+  }
   for (let inner = resolve(folder); dirname(inner) !== inner; inner = dirname(inner)) {
     const parent = dirname(inner);
     const configPath = `${relative(parent, folder).split(sep).join("/")}/wrangler.`;
-    if (hasPluginInConfig(parent, configPath)) return relative(folder, parent);
+    if (hasPluginInConfig(parent, configPath)) {
+      return relative(folder, parent);
+    }
   }
   return undefined;
 }

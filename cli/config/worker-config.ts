@@ -170,7 +170,9 @@ function readTableScopes(
   const [at = []] = paths;
   const domains = readCustomDomains(getInherited("routes").value);
   const deployed = { ...shared, ...readOwnFields(own, at), isPreview: false, customDomains: domains };
-  if (!isTable(previews.value)) return [deployed];
+  if (!isTable(previews.value)) {
+    return [deployed];
+  }
   const preview = {
     ...shared,
     ...readOwnFields(previews.value, previews.at),
@@ -260,8 +262,12 @@ const EXPORTS_SINCE = "2025-11-17";
 
 function hasExports(date: unknown, flags: unknown): boolean {
   const flagNames = filterStrings(flags);
-  if (flagNames.includes("enable_ctx_exports")) return true;
-  if (flagNames.includes("disable_ctx_exports")) return false;
+  if (flagNames.includes("enable_ctx_exports")) {
+    return true;
+  }
+  if (flagNames.includes("disable_ctx_exports")) {
+    return false;
+  }
   // If the file has no date, the command line must supply one, and Wrangler suggests today's date.
   // A malformed date is reported as such.
   return !isCompatibilityDate(date) || date >= EXPORTS_SINCE;
@@ -274,7 +280,9 @@ function readAssets({
   readonly value: unknown;
   readonly at: ProblemPath;
 }): Assets | undefined {
-  if (!isTable(value)) return undefined;
+  if (!isTable(value)) {
+    return undefined;
+  }
   const { directory, binding, run_worker_first: first, not_found_handling: notFound } = value;
   return {
     directory: typeof directory === "string" ? directory : undefined,
@@ -287,7 +295,9 @@ function readAssets({
 
 const readRoutes = (routes: unknown): readonly string[] =>
   [routes ?? []].flat().map((route: unknown) => {
-    if (!isTable(route)) return String(route);
+    if (!isTable(route)) {
+      return String(route);
+    }
     return route.custom_domain === true ? `${route.pattern}/*` : String(route.pattern);
   });
 

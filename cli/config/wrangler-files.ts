@@ -40,7 +40,9 @@ export function findWranglerConfig(folder: string): string | undefined {
 /** Returns the path of the configuration that a build tool generated, if there is one. */
 export function findGeneratedConfig(folder: string): string | undefined {
   const redirect = findUp(folder, REDIRECT_FILE);
-  if (redirect === undefined) return undefined;
+  if (redirect === undefined) {
+    return undefined;
+  }
   try {
     const { configPath } = JSON.parse(readFileSync(redirect, "utf8")) as { configPath?: unknown };
     return typeof configPath === "string" ? resolve(dirname(redirect), configPath) : undefined;
@@ -70,7 +72,9 @@ export function findIgnoredConfigs(file: string): {
 } {
   const folder = dirname(file);
   const read = CONFIG_NAMES.includes(basename(file)) ? findWranglerConfig(folder) : undefined;
-  if (read === undefined) return { read: file, unread: [] };
+  if (read === undefined) {
+    return { read: file, unread: [] };
+  }
   const others = CONFIG_NAMES.map((name) => join(folder, name));
   return {
     read: relative("", read),
@@ -81,7 +85,9 @@ export function findIgnoredConfigs(file: string): {
 function findFirst<T, R>(items: readonly T[], find: (item: T) => R | undefined): R | undefined {
   for (const item of items) {
     const found = find(item);
-    if (found !== undefined) return found;
+    if (found !== undefined) {
+      return found;
+    }
   }
   return undefined;
 }

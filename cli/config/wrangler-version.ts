@@ -48,7 +48,9 @@ export const LATEST_FEATURES: WranglerFeatures = {
 const CF_FEATURES: WranglerFeatures = { ...LATEST_FEATURES, compatibilityDate: COMPATIBILITY_DATES[1][1] };
 
 export function detectWranglerFeatures(folder: string): WranglerFeatures {
-  if (findCfConfig(folder) !== undefined) return CF_FEATURES;
+  if (findCfConfig(folder) !== undefined) {
+    return CF_FEATURES;
+  }
   const copies = listWranglerCopies(folder);
   const allHave = (minimum: string): boolean => copies.every(({ version }) => isAtLeast(version, minimum));
   return {
@@ -111,7 +113,9 @@ export function listWranglerCopies(folder: string): readonly WranglerCopy[] {
 /** Understands exact versions, `^` and `~`. Any other range is assumed to give the latest version. */
 function parseRange(name: string, range: unknown): readonly WranglerCopy[] {
   const [, operator, version, major, minor] = /^([\^~]?)((\d+)(?:\.(\d+))?\S*)$/.exec(String(range)) ?? [];
-  if (version === undefined) return [];
+  if (version === undefined) {
+    return [];
+  }
   const newest = `${major}.${operator === "^" || minor === undefined ? Infinity : minor}`;
   return [{ package: name, version, isTooOld: !isAtLeast(newest, MIN_WRANGLER) }];
 }

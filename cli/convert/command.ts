@@ -37,10 +37,18 @@ export async function convert(args: string[], usage: string): Promise<number> {
   const deployed = values.url === undefined ? undefined : await fetchDeployed(values.url);
   const projects = readProjects(source, values.env, deployed, now);
   const { changes, notes } = planConversion(source, projects, deployed, now);
-  if (changes.length === 0) console.log(`${source.file}: nothing to change.`);
-  for (const change of changes) console.log(formatDiff(change));
-  for (const note of notes) console.log(`note: ${escapeUnsafe(note)}`);
-  if (values["dry-run"] || changes.length === 0) return 0;
+  if (changes.length === 0) {
+    console.log(`${source.file}: nothing to change.`);
+  }
+  for (const change of changes) {
+    console.log(formatDiff(change));
+  }
+  for (const note of notes) {
+    console.log(`note: ${escapeUnsafe(note)}`);
+  }
+  if (values["dry-run"] || changes.length === 0) {
+    return 0;
+  }
   writeChanges(changes);
   console.log(`Changed ${changes.map(({ file }) => file).join(", ")}.`);
   console.log("Before you deploy, confirm that nothing is reset: npx --no-install onecount check --url URL");

@@ -28,7 +28,9 @@ function tryToml<T>(read: () => T): T | undefined {
   try {
     return read();
   } catch (error) {
-    if (error instanceof ParseError || error instanceof TomlError) return undefined;
+    if (error instanceof ParseError || error instanceof TomlError) {
+      return undefined;
+    }
     throw error;
   }
 }
@@ -55,11 +57,15 @@ export function replaceList(
 ): string | undefined {
   const root = readValue(text, format);
   const value = getValueAt(root, path);
-  if (typeof value === "string") return replaceInString(text, format, path, value, conversion);
+  if (typeof value === "string") {
+    return replaceInString(text, format, path, value, conversion);
+  }
   const at = [...path, ...getWrapperPath(value)];
   const rewrite = format === "json" ? rewriteJsonList : rewriteTomlList;
   const rewritten = tryToml(() => rewrite(text, at, conversion.edits));
-  if (rewritten === undefined || readValue(rewritten, format) === undefined) return undefined;
+  if (rewritten === undefined || readValue(rewritten, format) === undefined) {
+    return undefined;
+  }
   const changes = conversion.changes.map((change) => ({ ...change, at: [...at, ...change.at] }));
   const edited = editConfig(rewritten, format, changes);
   const isCorrect =
@@ -77,7 +83,9 @@ function replaceInString(
 ): string | undefined {
   const convert = (contents: string): string | undefined => replaceList(contents, "json", [], conversion);
   const inPlace = format === "toml" ? tryToml(() => editTomlLiteral(text, path, convert)) : undefined;
-  if (inPlace !== undefined) return inPlace;
+  if (inPlace !== undefined) {
+    return inPlace;
+  }
   const value = convert(json);
   const isOneLine = !json.trim().includes("\n");
   return (
@@ -94,8 +102,9 @@ export function removeField(text: string, format: Format, path: readonly string[
   const changedAt = lines.findIndex(
     (line, index) => line.replace(/,/g, "") !== remaining[index]?.replace(/,/g, ""),
   );
-  if (/^\s*(?:#|\/[/*])/.test(lines[changedAt - 1] ?? "") || /#|\/[/*]/.test(lines[changedAt] ?? ""))
+  if (/^\s*(?:#|\/[/*])/.test(lines[changedAt - 1] ?? "") || /#|\/[/*]/.test(lines[changedAt] ?? "")) {
     return text;
+  }
   return isSameValue(readValue(edited, format), withValueAt(readValue(text, format), path, undefined))
     ? edited
     : text;

@@ -72,18 +72,27 @@ export function planConversion(
       asList(extractRules(scope.vars.RULES)) !== undefined ||
       listFiles(code, scope).length > 0,
   );
-  for (const project of withLists) planner.checkNames(project);
-  for (const project of withLists) planner.pinIds(project, deployed);
+  for (const project of withLists) {
+    planner.checkNames(project);
+  }
+  for (const project of withLists) {
+    planner.pinIds(project, deployed);
+  }
   const pinned = planner.source;
-  for (const project of withLists) planner.convertVariable(project);
-  for (const project of withLists) planner.convertFiles(project);
+  for (const project of withLists) {
+    planner.convertVariable(project);
+  }
+  for (const project of withLists) {
+    planner.convertFiles(project);
+  }
   // With --url the ids are the deployed ones, which the project may have lost through an edit.
-  for (const project of withLists)
+  for (const project of withLists) {
     planner.verifyIds(
       deployed === undefined
         ? project
         : readProject(pinned, findScope(pinned, project.scope), now, project.code),
     );
+  }
   const inCode = projects
     .flatMap(({ code }) => code.sourceRules.lists)
     .filter((list) => asList(getFileRules(list.source)));
@@ -139,39 +148,48 @@ class Planner {
     for (const limiter of listCreatedLimiters(project)) {
       const own = listCodeNames(limiter);
       const shared = own.find((name) => names.includes(name));
-      if (shared !== undefined)
+      if (shared !== undefined) {
         this.#refuse(
           project,
           `the rule ${quote(shared)} is both in RULES and in ${limiter.location.file}. The rule in code applies now, but a table would change it. Delete it from RULES, and run this again`,
         );
-      if (project.problems.length === 0) this.#requireOrder(project, [...own, ...names]);
+      }
+      if (project.problems.length === 0) {
+        this.#requireOrder(project, [...own, ...names]);
+      }
     }
   }
 
   /** Adds the entries of RULE_IDS that give the rules their current ids. */
   pinIds(project: Project, deployed: DeployedRules | undefined): void {
     const update = planUpdate(this.#original, project, deployed, this.#now);
-    if (update === undefined) return;
+    if (update === undefined) {
+      return;
+    }
     const [tooLarge] = findIdsSizeProblems(buildIdTable(update));
-    if (tooLarge !== undefined)
+    if (tooLarge !== undefined) {
       this.#refuse(
         project,
         `RULE_IDS would have ${tooLarge.found}, and a variable holds 5 KB. Run onecount ids, which lists the entries`,
       );
+    }
     this.source = this.#edit(project, this.source, (text, format) =>
       editConfig(text, format, listIdChanges(update)),
     );
     this.notes.push(...explainPlans(update));
-    if (project.ids === undefined)
+    if (project.ids === undefined) {
       this.notes.push(
         "RULE_IDS has the ids that the rules were deployed with. If you delete an entry, its rule is reset",
       );
+    }
   }
 
   convertVariable(project: Project): void {
     const { scope, code, ids, unreadable } = project;
     const list = asList(extractRules(scope.vars.RULES));
-    if (list === undefined) return;
+    if (list === undefined) {
+      return;
+    }
     const conversion = this.#keepImplicitRules(
       project,
       this.#convert(project, list, code.sourceRules.limiters),
@@ -182,28 +200,33 @@ class Planner {
     );
     const { vars } = findScope(this.source, scope);
     const [tooLarge] = findSizeProblems(vars.RULES);
-    if (tooLarge !== undefined)
+    if (tooLarge !== undefined) {
       this.#refuse(
         project,
         `RULES would have ${tooLarge.found}, and a variable holds 5 KB. Run onecount ids, and move some rules to createLimiter`,
       );
+    }
     // A list elsewhere has stable ids only while the variable exists. A build may generate a rules file as a list again.
     const mayHaveList =
       unreadable !== undefined || code.files.some(({ source }) => asList(getFileRules(source)));
-    if (ids !== undefined && isEmpty(vars.RULE_IDS) && !mayHaveList) this.#removeIds(project);
+    if (ids !== undefined && isEmpty(vars.RULE_IDS) && !mayHaveList) {
+      this.#removeIds(project);
+    }
     const reader = code.usesPackage === true ? getModules(code).find(readsVariable)?.path : undefined;
-    if (reader !== undefined)
+    if (reader !== undefined) {
       this.notes.push(
         `${relative("", reader)} seems to read RULES itself. Make sure that it does not expect an array`,
       );
+    }
   }
 
   #removeIds(project: Project): void {
     const path = getVariablePath(project.scope, "RULE_IDS");
     const before = this.source.text;
     this.source = this.#edit(project, this.source, (text, format) => removeField(text, format, path));
-    if (this.source.text === before)
+    if (this.source.text === before) {
       this.notes.push("the empty variable RULE_IDS is no longer needed. You can delete it");
+    }
   }
 
   #convert(project: Project, list: List, limiters: readonly SourceLimiter[] | undefined): Conversion {
@@ -213,7 +236,9 @@ class Planner {
       list.map(({ name }) => String(name)),
     );
     const difference = findDifference(list, conversion.table, project.ids !== undefined);
-    if (difference !== undefined) this.#refuse(project, difference);
+    if (difference !== undefined) {
+      this.#refuse(project, difference);
+    }
     this.notes.push(...conversion.notes);
     return conversion;
   }
@@ -222,32 +247,39 @@ class Planner {
   #requireOrder(project: Project, names: readonly string[]): void {
     const keys = Object.keys(Object.fromEntries(names.map((name) => [name, true])));
     const moved = keys.find((name, index) => name !== names[index]);
-    if (moved !== undefined)
+    if (moved !== undefined) {
       this.#refuse(
         project,
         `the rule ${quote(moved)} would come before other rules, because a table starts with the names that are numbers. Rename it, or move it to the start. onecount check --url shows how to keep its counters`,
       );
+    }
   }
 
   /** The only rule in code applies without `match` beside a list, but not beside the rules of a table. */
   #keepImplicitRules(project: Project, conversion: Conversion): Conversion {
     const { limiters } = project.code.sourceRules;
-    if (limiters === undefined)
+    if (limiters === undefined) {
       this.notes.push(
         'the code that creates the limiter was not found. If it has a single rule without match, give that rule match = { path = "/**" }. Otherwise it stops applying',
       );
+    }
     let result = conversion;
     for (const limiter of listCreatedLimiters(project)) {
       const { unreadableNames, location } = limiter;
       const rules = getCodeRules(limiter);
-      if (!mayApplyByMatch(limiter) || listCodeNames(limiter).length > 1) continue;
-      if (unreadableNames?.length !== 0)
+      if (!mayApplyByMatch(limiter) || listCodeNames(limiter).length > 1) {
+        continue;
+      }
+      if (unreadableNames?.length !== 0) {
         this.#refuse(
           project,
           `the rules in ${location.file} are not constants. A single rule without match would stop applying. Make them constants, and run this again`,
         );
+      }
       const implicit = findImplicitRule(rules);
-      if (implicit === undefined) continue;
+      if (implicit === undefined) {
+        continue;
+      }
       const value = { match: EVERY_REQUEST };
       result = {
         ...result,
@@ -263,7 +295,9 @@ class Planner {
 
   convertFiles(project: Project): void {
     for (const file of listFiles(project.code, project.scope)) {
-      if (this.#files.has(resolve(file.file))) continue;
+      if (this.#files.has(resolve(file.file))) {
+        continue;
+      }
       // Such code may use the file as an array.
       if (project.unreadable !== undefined) {
         this.notes.push(`${file.file} stays a list, because ${project.unreadable}`);
@@ -286,13 +320,16 @@ class Planner {
   /** Finds a deployment whose rules in this file would be reset, because it lacks RULE_IDS. */
   #findUnpinnedUser({ file }: ConfigFile): string | undefined {
     const siblings = listSiblingConfigs(this.source.file).flatMap((other) => tryReadConfigFile(other) ?? []);
-    for (const config of [this.source, ...siblings])
-      for (const scope of listDistinctScopes(config))
+    for (const config of [this.source, ...siblings]) {
+      for (const scope of listDistinctScopes(config)) {
         if (
           scope.vars.RULE_IDS === undefined &&
           listFiles(readCode(config, scope), scope).some((other) => resolve(other.file) === resolve(file))
-        )
+        ) {
           return `${describeScope(scope)} of ${config.file}`;
+        }
+      }
+    }
     return undefined;
   }
 
@@ -306,14 +343,18 @@ class Planner {
       ...before.code,
       files,
     });
-    if (after.problems.length > 0) this.#refuse(before, `the table would be invalid: ${after.problems[0]}`);
+    if (after.problems.length > 0) {
+      this.#refuse(before, `the table would be invalid: ${after.problems[0]}`);
+    }
     const reset = before.rules.find(
       ({ name, version, plans }) =>
         !after.rules.some(
           (rule) => rule.name === name && rule.version === version && isDeepStrictEqual(rule.plans, plans),
         ),
     );
-    if (reset !== undefined) this.#refuse(before, `the rule ${quote(reset.name)} would be reset`);
+    if (reset !== undefined) {
+      this.#refuse(before, `the rule ${quote(reset.name)} would be reset`);
+    }
   }
 }
 

@@ -18,12 +18,16 @@ export function rewriteJsonList(
   rules: readonly RuleEdit[],
 ): string | undefined {
   const list = findNode(text, path);
-  if (list?.type !== "array") return undefined;
+  if (list?.type !== "array") {
+    return undefined;
+  }
   const edits = (list.children ?? []).flatMap((item, index): readonly TextEdit[] => {
     const { name, match } = rules[index] as RuleEdit;
     const field = findNodeAtLocation(item, ["name"])?.parent as Node;
     const key = { start: item.offset, text: `${JSON.stringify(name)}: ` };
-    if (match === undefined) return [key, ...removeProperty(text, field)];
+    if (match === undefined) {
+      return [key, ...removeProperty(text, field)];
+    }
     const value = JSON.stringify(match).replace(/^\{(".*?"):(.*)\}$/, "{ $1: $2 }");
     return [key, { start: field.offset, end: getEnd(field), text: `"match": ${value}` }];
   });
@@ -45,7 +49,9 @@ function removeProperty(text: string, property: Node): readonly TextEdit[] {
   const previous = siblings[siblings.indexOf(property) - 1];
   const [start, end] = [property.offset, getEnd(property)];
   const comma = findComma(text, end) ?? (previous && findComma(text, getEnd(previous)));
-  if (comma === end) return [removeRange(text, start, end + 1)];
+  if (comma === end) {
+    return [removeRange(text, start, end + 1)];
+  }
   return [
     removeRange(text, start, end),
     ...(comma === undefined ? [] : [{ start: comma, end: comma + 1, text: "" }]),

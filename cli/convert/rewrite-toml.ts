@@ -19,8 +19,12 @@ function findEntry(program: AST.TOMLProgram, path: Path): AST.TOMLKeyValue | und
   const search = (parent: Path, entries: readonly AST.TOMLKeyValue[]): readonly AST.TOMLKeyValue[] =>
     entries.flatMap((entry) => {
       const own = [...parent, ...getStaticTOMLValue(entry.key)];
-      if (!startsWith(path, own)) return [];
-      if (own.length === path.length) return [entry];
+      if (!startsWith(path, own)) {
+        return [];
+      }
+      if (own.length === path.length) {
+        return [entry];
+      }
       return entry.value.type === "TOMLInlineTable" ? search(own, entry.value.body) : [];
     });
   const topLevel = program.body[0].body.filter((node) => node.type === "TOMLKeyValue");
@@ -50,7 +54,9 @@ export function rewriteTomlList(
       const [index, ...rest] = table.resolvedKey.slice(path.length);
       const { name, match } = rules[Number(index)] as RuleEdit;
       const key = { start: table.key.keys[path.length - 1]?.range[1] ?? 0, text: `.${formatTomlKey(name)}` };
-      if (rest.length > 0) return [key];
+      if (rest.length > 0) {
+        return [key];
+      }
       const [start, end] = (findEntry(program, [...table.resolvedKey, "name"]) as AST.TOMLKeyValue).range;
       const bracket = text.indexOf("]", table.key.range[1]);
       return [
@@ -70,13 +76,16 @@ function rewriteArray(
   { key, value, parent, range: [start, end] }: AST.TOMLKeyValue,
   rules: readonly RuleEdit[],
 ): TextEdit | undefined {
-  if (value.type !== "TOMLArray") return undefined;
+  if (value.type !== "TOMLArray") {
+    return undefined;
+  }
   const getText = ({ range }: { readonly range: readonly [number, number] }): string => text.slice(...range);
   const items = (value.elements as AST.TOMLInlineTable[]).map((item, index) => {
     const { name, match } = rules[index] as RuleEdit;
     const fields = item.body.flatMap((field) => {
-      if (getStaticTOMLValue(field.key).join() === "name")
+      if (getStaticTOMLValue(field.key).join() === "name") {
         return match === undefined ? [] : [formatMatch(match)];
+      }
       const isOneLine = field.loc.start.line === field.loc.end.line;
       return [
         isOneLine
@@ -87,15 +96,18 @@ function rewriteArray(
     return { node: item, line: `${getText(key)}.${formatTomlKey(name)} = { ${fields.join(", ")} }` };
   });
   const inner = comments.filter(({ range }) => range[0] > start && range[1] < end);
-  if (parent.type === "TOMLInlineTable")
+  if (parent.type === "TOMLInlineTable") {
     return inner.length > 0 ? undefined : { start, end, text: items.map(({ line }) => line).join(", ") };
+  }
   const lineStart = detectLineEnding(text) + getIndentAt(text, start);
   const parts = [...items, ...inner.map((node) => ({ node, line: getText(node).trimEnd() }))].sort(
     (a, b) => a.node.range[1] - b.node.range[1],
   );
   const lines = parts.map(({ node, line }, index) => {
     const previous = parts[index - 1]?.node;
-    if (previous === undefined) return line;
+    if (previous === undefined) {
+      return line;
+    }
     const isTrailingComment = line.startsWith("#") && previous.loc.end.line === node.loc.start.line;
     return (isTrailingComment ? " " : lineStart) + line;
   });
@@ -109,11 +121,15 @@ export function editTomlLiteral(
   edit: (contents: string) => string | undefined,
 ): string | undefined {
   const value = findEntry(parse(text), path)?.value;
-  if (value?.type !== "TOMLValue" || value.kind !== "string" || value.style !== "literal") return undefined;
+  if (value?.type !== "TOMLValue" || value.kind !== "string" || value.style !== "literal") {
+    return undefined;
+  }
   const quoteLength = value.multiline ? 3 : 1;
   const [start, end] = [value.range[0] + quoteLength, value.range[1] - quoteLength];
   const contents = edit(text.slice(start, end));
-  if (contents === undefined || (!value.multiline && contents.includes("\n"))) return undefined;
+  if (contents === undefined || (!value.multiline && contents.includes("\n"))) {
+    return undefined;
+  }
   return applyEdits(text, [{ start, end, text: contents }]);
 }
 

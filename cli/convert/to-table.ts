@@ -38,7 +38,9 @@ export const mayApplyByMatch = ({ uses }: SourceLimiter): boolean =>
 
 /** Returns the `match` for a rule that has none. In a list, such a rule covers every request. */
 function chooseMatch(name: string, limiters: readonly SourceLimiter[] | undefined): unknown {
-  if (limiters === undefined || limiters.some(mayApplyByMatch)) return EVERY_REQUEST;
+  if (limiters === undefined || limiters.some(mayApplyByMatch)) {
+    return EVERY_REQUEST;
+  }
   const uses = limiters.flatMap((limiter) => limiter.uses).filter(({ kind }) => kind !== "operation");
   const isForApi = uses.every(({ kind, rules }) => kind === "call" && rules?.includes(name) === false);
   return isForApi ? false : undefined;
@@ -83,7 +85,9 @@ export function convertList(
 
 /** In a table, GET includes HEAD. Returns the `match.not.methods` that undoes this, if that is needed and possible. */
 function findMethodsToExclude(rule: Rule | undefined): readonly string[] | undefined {
-  if (rule === undefined || Array.isArray(rule.match.not)) return undefined;
+  if (rule === undefined || Array.isArray(rule.match.not)) {
+    return undefined;
+  }
   const { methods = [] } = rule.match;
   const [{ methods: excluded = [], ...others } = {}] = listExceptions(rule.match);
   const isNeeded = methods.includes("GET") && !methods.includes("HEAD") && !excluded.includes("HEAD");
@@ -105,7 +109,9 @@ function describeBehavior(rule: Rule, allMethods: readonly string[], isPathKnown
   } = rule;
   const { methods, paths, not: _not, ...conditions } = match;
   const describeMethod = (method: string): unknown => {
-    if (methods?.includes(method) === false) return false;
+    if (methods?.includes(method) === false) {
+      return false;
+    }
     const exceptions = listExceptions(match).flatMap(({ methods: excluded, ...exception }) =>
       excluded?.includes(method) === false ? [] : [exception],
     );
@@ -125,7 +131,9 @@ export function findDifference(
 ): string | undefined {
   const before = parseRules(list, undefined, hasIds ? new RuleIds() : undefined).rules;
   const after = parseRuleTable(table).rules;
-  if (after.length !== before.length) return "the rules cannot be written as a table";
+  if (after.length !== before.length) {
+    return "the rules cannot be written as a table";
+  }
   const listed = [...before, ...after].flatMap(({ match }) => [
     ...(match.methods ?? []),
     ...listExceptions(match).flatMap((not) => not.methods ?? []),
@@ -140,11 +148,14 @@ export function findDifference(
       Fields,
     ];
     const field = Object.keys({ ...was, ...is }).find((name) => !isDeepStrictEqual(was[name], is[name]));
-    if (field === undefined) continue;
+    if (field === undefined) {
+      continue;
+    }
     const rule = `the rule ${quote(old.name)}${old.plan?.name === undefined ? "" : `, plan ${quote(old.plan.name)},`}`;
     const runIds = "run onecount ids";
-    if (field === "methods")
+    if (field === "methods") {
       return `${rule} would treat HEAD requests differently, because GET includes HEAD in a table. To accept that, ${hasIds ? "" : `${runIds}, `}add "HEAD" next to each "GET", and run this again`;
+    }
     const advice = hasIds ? "" : `. To accept that, ${runIds}, and run this again`;
     return `${rule} would change its ${field} from ${quote(was[field])} to ${quote(is[field])}${advice}`;
   }

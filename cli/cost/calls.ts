@@ -60,8 +60,9 @@ export function estimateCalls(
   const withoutAllowance = claimedShare + (1 - claimedShare) * getPoissonTail(requests / isolates, allowance);
   // The last part of a token bucket is never leased.
   const leasable = (refillsEvenly ? burst - maxLeased : limit) - estimatePeakUsage(rule, requests);
-  if (lease === 0 || maxLeased === 0 || (refillsEvenly && leasable <= 0))
+  if (lease === 0 || maxLeased === 0 || (refillsEvenly && leasable <= 0)) {
     return { calls: requests, waiting: withoutAllowance * requests };
+  }
 
   const remaining = Math.max(1, leasable);
   const refills = (requests * cost) / estimateUnitsPerRefill(rule, remaining, activeIsolates, gapMs);
@@ -89,7 +90,9 @@ export function estimateCalls(
 
 /** Estimates the most quota that a client has in use during a window with this many requests. */
 export function estimatePeakUsage({ limit, cost, algorithm }: CallModelRule, requests: number): number {
-  if (!ALGORITHMS[algorithm].refillsEvenly) return requests * cost;
+  if (!ALGORITHMS[algorithm].refillsEvenly) {
+    return requests * cost;
+  }
   // A bucket's missing tokens behave like the length of a queue with random arrivals.
   const spareRate = 1 - (requests * cost) / limit;
   return spareRate > 0 ? cost * (1 + Math.log(requests) / (2 * spareRate)) : Number.POSITIVE_INFINITY;
@@ -108,7 +111,9 @@ function estimateUnleasedShare({ window }: CallModelRule, gapMs: number): number
 /** Estimates how often one isolate renews its lease in a window because the lease is getting old. */
 function estimateRenewals({ window, algorithm }: CallModelRule, gapMs: number): number {
   // All leases expire when a fixed window ends, so each renewal lasts half as long as the one before.
-  if (ALGORITHMS[algorithm].hasFixedWindows && !isLongWindow(window)) return 1 + Math.log2(window / gapMs);
+  if (ALGORITHMS[algorithm].hasFixedWindows && !isLongWindow(window)) {
+    return 1 + Math.log2(window / gapMs);
+  }
   return window / (getLeaseTtl(window, window, true) / 2);
 }
 

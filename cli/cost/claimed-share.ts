@@ -16,8 +16,12 @@ const WINDOWS = 2;
 /** @param requests the client's requests in one window, summed over all `isolates` */
 export function estimateClaimedShare(rule: CallModelRule, requests: number, isolates: number): number {
   const { limit, burst = limit, cost, threshold, grace, lease, algorithm } = rule;
-  if (threshold === 1 && grace === 0) return 0;
-  if (lease === 0) return 1;
+  if (threshold === 1 && grace === 0) {
+    return 0;
+  }
+  if (lease === 0) {
+    return 1;
+  }
   const claimAt = getClaimFraction(rule) * Math.min(limit, burst);
   const byUsage = ALGORITHMS[algorithm].refillsEvenly
     ? Number(estimatePeakUsage(rule, requests) >= claimAt)

@@ -76,7 +76,9 @@ export function estimateRuleCost(
 ): RuleCost {
   const { limit, threshold, cost, window } = rule;
   // A limit of 0 rejects every request, so no owner has to count.
-  if (limit === 0) return { asks: 0, ownerRequests: 0, hubMessages: 0, rowsWritten: 0, usd: 0 };
+  if (limit === 0) {
+    return { asks: 0, ownerRequests: 0, hubMessages: 0, rowsWritten: 0, usd: 0 };
+  }
   const alwaysCallsOwner = threshold === 1;
   const coldOwnerRequests = alwaysCallsOwner ? REQUESTS * (1 - busy) : 0;
   const requestsPerWindow = Math.max(1, Math.max(threshold, pace * limit) / cost);

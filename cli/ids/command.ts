@@ -59,16 +59,21 @@ export async function addRuleIds(args: string[], usage: string): Promise<number>
   }
   const change = { file, before: source.text, after: addIds(source, updates) };
   console.log(formatDiff(change));
-  for (const note of new Set(updates.flatMap(explainUpdate))) console.log(`note: ${escapeUnsafe(note)}`);
-  if (values["dry-run"]) return 0;
+  for (const note of new Set(updates.flatMap(explainUpdate))) {
+    console.log(`note: ${escapeUnsafe(note)}`);
+  }
+  if (values["dry-run"]) {
+    return 0;
+  }
   writeChanges([change]);
   console.log(
     `${file}: stable ids are set for ${updates.map(({ project }) => describeScope(project.scope)).join(", ")}.`,
   );
-  if (deployed === undefined)
+  if (deployed === undefined) {
     console.log(
       "Before you deploy, confirm that nothing is reset: npx --no-install onecount check --url URL",
     );
+  }
   return 0;
 }
 
@@ -85,8 +90,12 @@ function addIds(source: ConfigFile, updates: readonly Update[]): string {
     return listIdChanges(update);
   });
   const edited = editConfigFile(source, changes);
-  if (edited !== undefined) return edited;
-  for (const update of updates) printEntries(update, format);
+  if (edited !== undefined) {
+    return edited;
+  }
+  for (const update of updates) {
+    printEntries(update, format);
+  }
   return fail(
     `${file} is unchanged, because it cannot be edited safely. Add the entries above to the variable RULE_IDS`,
   );
@@ -94,8 +103,9 @@ function addIds(source: ConfigFile, updates: readonly Update[]): string {
 
 function printEntries({ project, entries }: Update, format: ConfigFile["format"]): void {
   console.error(`RULE_IDS for ${describeScope(project.scope)}:`);
-  for (const [name, entry] of entries)
+  for (const [name, entry] of entries) {
     console.error(`  ${escapeUnsafe(formatEntryLine(name, entry, format))}`);
+  }
 }
 
 const explainUpdate = (update: Update): readonly string[] => [

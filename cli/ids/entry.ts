@@ -12,7 +12,9 @@ export const formatTime = (time: number): string => new Date(time).toISOString()
 /** The entry as it is written in RULE_IDS. */
 export function formatEntry({ version, shape, plans, mergeAt }: RuleIdEntry): unknown {
   const id = `${version}.${shape}`;
-  if (plans.size === 0) return id;
+  if (plans.size === 0) {
+    return id;
+  }
   return {
     id,
     plans: Object.fromEntries(plans),
@@ -33,7 +35,8 @@ export function buildEntry(rule: CounterIdentity, now: EpochMs): RuleIdEntry {
   const entry = { version, shape: hashShape(shape), plans };
   // Plans can be merged at the start of a calendar window, when all counters are 0. That is not safe with
   // `block_for`, because an automatic ban outlasts the window and is stored under the plan.
-  if (plans.size === 0 || shape.calendar === undefined || hasBans || variesPerRequest(rule.plansBy))
+  if (plans.size === 0 || shape.calendar === undefined || hasBans || variesPerRequest(rule.plansBy)) {
     return entry;
+  }
   return { ...entry, mergeAt: getCalendarWindow(shape.calendar, now).end };
 }

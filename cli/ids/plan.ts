@@ -25,7 +25,9 @@ const UPGRADE_ADVICE =
 /** Assumes that the project's rules are the deployed ones. */
 export function planFromFiles({ rules, unreadable, uncertain }: Project, now: EpochMs): IdPlan {
   const reason = unreadable ?? uncertain;
-  if (reason === undefined) return planEntries(rules, now);
+  if (reason === undefined) {
+    return planEntries(rules, now);
+  }
   return {
     refusal: `${reason}, so only the deployed Worker knows the versions. Run this again with --url and the URL of its API. Without an API, ${USE_FILE_ADVICE}`,
   };
@@ -35,13 +37,16 @@ export function planFromDeployed(project: Project, deployed: DeployedRules, now:
   const { details } = deployed;
   const refusal =
     details === undefined ? checkOldRelease(project) : checkUnreportedLimiters(project, details);
-  if (refusal !== undefined) return { refusal };
+  if (refusal !== undefined) {
+    return { refusal };
+  }
   const stored = listStoredRules(deployed, project);
   const unknown = stored.find(({ shape }) => shape === undefined);
-  if (unknown !== undefined)
+  if (unknown !== undefined) {
     return {
       refusal: `the deployed rule ${quote(unknown.name)} differs from the project's, and the deployed release does not report how it counts. Undo the edit, run this again, and then edit the rule`,
     };
+  }
   const known = stored.flatMap(({ shape, ...rule }) =>
     shape === undefined ? [] : { ...rule, shape, name: findCurrentName(rule, stored, project) },
   );
@@ -49,10 +54,11 @@ export function planFromDeployed(project: Project, deployed: DeployedRules, now:
   const unreported = project.rulesWithoutIds.filter(
     (projectRule) => details === undefined && !known.some(({ name }) => name === projectRule.name),
   );
-  if (unreported.length > 0 && project.uncertain !== undefined)
+  if (unreported.length > 0 && project.uncertain !== undefined) {
     return {
       refusal: `${project.uncertain}, and the deployed release reports only one limiter. ${UPGRADE_ADVICE}`,
     };
+  }
   return planEntries([...known, ...unreported], now);
 }
 
@@ -64,7 +70,9 @@ function findCurrentName(
   stored: readonly StoredRule[],
   { rules, rulesWithoutIds }: Project,
 ): string {
-  if (rules.some((projectRule) => projectRule.name === name)) return name;
+  if (rules.some((projectRule) => projectRule.name === name)) {
+    return name;
+  }
   const isSuccessor = (projectRule: CounterIdentity): boolean =>
     isSameContent(projectRule.version, version, name) &&
     !stored.some((other) => other.name === projectRule.name);
@@ -84,7 +92,9 @@ function checkUnreportedLimiters(
   const reported = limiters.filter(
     ({ hasOwnRules, isCreatedInRequest }) => hasOwnRules && !(isCreatedInRequest && unreadable !== undefined),
   );
-  if (reported.length >= optionCount) return undefined;
+  if (reported.length >= optionCount) {
+    return undefined;
+  }
   return `the code passes "rules" in ${formatCount(optionCount, "place")}, but the deployed Worker reports ${formatCount(reported.length, "such limiter")}. It cannot report limiters that handlers create. Deploy the current code if it differs, and otherwise ${USE_FILE_ADVICE}`;
 }
 
@@ -101,12 +111,15 @@ function findNameClash(rules: readonly CounterIdentity[]): string | undefined {
 
 function planEntries(rules: readonly CounterIdentity[], now: EpochMs): IdPlan {
   const clash = findNameClash(rules);
-  if (clash !== undefined) return { refusal: clash };
+  if (clash !== undefined) {
+    return { refusal: clash };
+  }
   const empty = rules.find(({ isEmptyBucket }) => isEmptyBucket);
-  if (empty !== undefined)
+  if (empty !== undefined) {
     return {
       refusal: `the rule ${quote(empty.name)} is a token bucket with a limit of 0. So far it is counted as a sliding window, and a bucket cannot read those counters. Give it a limit above 0 or another algorithm, deploy, and run this again`,
     };
+  }
   return { entries: new Map(rules.map((rule) => [rule.name, buildEntry(rule, now)])) };
 }
 
@@ -118,10 +131,11 @@ export function isInEffect(
   now: EpochMs,
 ): boolean {
   const current = ids?.entries.get(name);
-  if (current === undefined)
+  if (current === undefined) {
     return (
       expected.plans.size === 0 && (ids ?? new RuleIds()).deriveId(name, expected.shape) === expected.version
     );
+  }
   const isMerged = current.mergeAt !== undefined && current.mergeAt <= now;
   const keepsPlans = [...expected.plans].every(
     ([plan, version]) => !isMerged && current.plans.get(plan) === version,

@@ -98,12 +98,13 @@ export class ResetFinder {
     const successor =
       sameCounters.find((projectRule) => projectRule.name === name) ??
       sameCounters.find((projectRule) => this.#isNew(projectRule));
-    if (successor !== undefined)
+    if (successor !== undefined) {
       return (
         this.#comparePlans(stored, successor) ??
         findSplitPlans(stored, successor) ??
         this.#compareNames(stored, successor)
       );
+    }
     return sameName === undefined
       ? this.#explainMissing(stored)
       : buildResetFinding(name, this.#explainEdit(stored, sameName));
@@ -117,9 +118,13 @@ export class ResetFinder {
     { name, hasUsage }: StoredRule,
     successor: CounterIdentity,
   ): ResetFinding | string | undefined {
-    if (successor.name === name) return undefined;
+    if (successor.name === name) {
+      return undefined;
+    }
     const text = `it is renamed to ${quote(successor.name)} and keeps its counters`;
-    if (!hasUsage) return `rule ${quote(name)}: ${text}`;
+    if (!hasUsage) {
+      return `rule ${quote(name)}: ${text}`;
+    }
     return { kind: "reset", rule: name, text: `${text}, but its usage records stay under the old name` };
   }
 
@@ -128,16 +133,21 @@ export class ResetFinder {
       const next = Object.hasOwn(projectRule.plans, plan) ? projectRule.plans[plan] : undefined;
       return this.#keepsCounters(next ?? projectRule.version, version, stored.name) ? [] : [plan];
     });
-    if (lost.length === 0) return undefined;
+    if (lost.length === 0) {
+      return undefined;
+    }
     const plans = `${lost.length === 1 ? "plan" : "plans"} ${lost.map(quote).join(", ")}`;
     const text = `a deploy would reset the counters and automatic bans of the ${plans}, because ${this.#explainPlans(stored, projectRule, lost)}`;
     return { kind: "reset", rule: stored.name, text };
   }
 
   #explainPlans(stored: StoredRule, projectRule: CounterIdentity, lost: readonly string[]): string {
-    if (lost.every((plan) => !Object.hasOwn(projectRule.plans, plan)))
+    if (lost.every((plan) => !Object.hasOwn(projectRule.plans, plan))) {
       return "the project no longer lists them";
-    if (this.#lacksIds()) return this.#explainNoIds(stored);
+    }
+    if (this.#lacksIds()) {
+      return this.#explainNoIds(stored);
+    }
     const { mergeAt } = this.#project.ids?.entries.get(projectRule.name) ?? {};
     const reason =
       mergeAt !== undefined && mergeAt <= this.#now
@@ -147,11 +157,16 @@ export class ResetFinder {
   }
 
   #explainEdit(stored: StoredRule, projectRule: CounterIdentity): string {
-    if (stored.isEmptyBucket && projectRule.stableId)
+    if (stored.isEmptyBucket && projectRule.stableId) {
       return "it is a token bucket with a limit of 0, which is counted as a sliding window until it has a stable id";
+    }
     const changes = findShapeChanges(stored.reported, projectRule.shape);
-    if (changes.length > 0) return `it counts differently (${changes.join(", ")})`;
-    if (this.#lacksIds()) return this.#explainNoIds(stored);
+    if (changes.length > 0) {
+      return `it counts differently (${changes.join(", ")})`;
+    }
+    if (this.#lacksIds()) {
+      return this.#explainNoIds(stored);
+    }
     return `RULE_IDS does not give it its deployed id. ${this.#adviseEntry(stored, projectRule)}`;
   }
 
@@ -169,13 +184,16 @@ export class ResetFinder {
   #explainMissing(stored: StoredRule): ResetFinding | string {
     const { name, reported } = stored;
     const { rules, unreadable } = this.#project;
-    if (unreadable !== undefined)
+    if (unreadable !== undefined) {
       return (
         this.#compareUnreadable(stored) ??
         `edits of the rule ${quote(name)} were not checked, because ${unreadable}`
       );
+    }
     const added = rules.filter((projectRule) => this.#isNew(projectRule));
-    if (added.length === 0) return `rule ${quote(name)} is not in the project, so a deploy removes it`;
+    if (added.length === 0) {
+      return `rule ${quote(name)} is not in the project, so a deploy removes it`;
+    }
     const sameShape = added.filter(({ shape }) => findShapeChanges(reported, shape).length === 0);
     const advice = sameShape.map((projectRule) => {
       const firstStep = this.#lacksIds() ? `Run ${OPT_IN_COMMAND} URL first. ` : "";
@@ -191,7 +209,9 @@ export class ResetFinder {
   #compareUnreadable(stored: StoredRule): ResetFinding | undefined {
     const { name, version, shape, stableId } = stored;
     const { limiterIds, ids = stableId ? limiterIds : undefined } = this.#project;
-    if (ids === undefined) return stableId ? buildResetFinding(name, this.#explainNoIds(stored)) : undefined;
+    if (ids === undefined) {
+      return stableId ? buildResetFinding(name, this.#explainNoIds(stored)) : undefined;
+    }
     const configured = ids.entries.get(name);
     const entry = shape === undefined || configured?.shape === hashShape(shape) ? configured : undefined;
     const id = entry?.version ?? (shape && ids.deriveId(name, hashShape(shape)));
@@ -199,7 +219,9 @@ export class ResetFinder {
     const keepsPlans = Object.entries(stored.plans).every(
       ([plan, planVersion]) => planVersion === ((isMerged ? undefined : entry?.plans.get(plan)) ?? id),
     );
-    if (id === version && keepsPlans) return undefined;
+    if (id === version && keepsPlans) {
+      return undefined;
+    }
     return buildResetFinding(
       name,
       `RULE_IDS does not give it, or its plans, the deployed id. Run: ${OPT_IN_COMMAND} URL`,
@@ -219,7 +241,9 @@ export class ResetFinder {
 /** A new plan by method, path or host gets an empty counter for each client, without the state of the rule's own counter. */
 function findSplitPlans(stored: StoredRule, { plans, plansBy }: CounterIdentity): ResetFinding | undefined {
   const added = Object.keys(plans).filter((plan) => !Object.hasOwn(stored.plans, plan));
-  if (added.length === 0 || !variesPerRequest(plansBy)) return undefined;
+  if (added.length === 0 || !variesPerRequest(plansBy)) {
+    return undefined;
+  }
   const text = `a deploy would give requests with the ${plansBy} ${added.map(quote).join(" or ")} their own counters. Existing bans, overrides, top-ups and credits would not apply to those requests. Set the bans, overrides and top-ups again after the deploy, or put the new limit into a rule of its own`;
   return { kind: "reset", rule: stored.name, text };
 }

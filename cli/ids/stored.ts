@@ -38,7 +38,9 @@ function completeOldRule(rule: LiveRule, all: readonly LiveRule[], project: Proj
   const plans = new Map<string, string>();
   for (const { name: ruleName, plan, version: planVersion, algorithm: planAlgorithm } of all) {
     // A plan with another algorithm is a bucket with a limit of 0, whose version cannot be kept.
-    if (ruleName !== name || plan === undefined || planAlgorithm !== algorithm) continue;
+    if (ruleName !== name || plan === undefined || planAlgorithm !== algorithm) {
+      continue;
+    }
     // An older release reports a plan pattern in the same way as a plain plan name. Patterns come last.
     const isPlain = !plans.has(plan) && Object.hasOwn(sameName?.plans ?? {}, plan);
     plans.set(!isPlain && plan.includes("*") ? `like:${plan}` : plan, planVersion);

@@ -26,7 +26,9 @@ const isTable = (fieldCounts: readonly number[]): boolean =>
 export function findJsonLists(text: string): readonly BracketList[] {
   const visit = ({ type, offset, length, children = [] }: Node): readonly BracketList[] => {
     const inner = children.flatMap(visit);
-    if (type === "property" || children.length === 0) return inner;
+    if (type === "property" || children.length === 0) {
+      return inner;
+    }
 
     const items = children.map((child) => ({ start: child.offset, end: child.offset + child.length }));
     const counts = children.map((child) => (child.type === "object" ? (child.children?.length ?? 0) : 0));
@@ -44,11 +46,15 @@ export function findCodeLists(file: string, text: string): readonly BracketList[
     const members = listMembers(path);
     const items = members.map(({ node }) => ({ start: Number(node.start), end: Number(node.end) }));
     const [first, last] = [items[0], items.at(-1)];
-    if (first === undefined || last === undefined) return [];
+    if (first === undefined || last === undefined) {
+      return [];
+    }
 
     const before = /[[{(]\s*$/.exec(text.slice(Number(path.node.start), first.start))?.[0];
     const after = /^[\s,]*[\]})]/.exec(text.slice(last.end, Number(path.node.end)))?.[0];
-    if (before === undefined || after === undefined) return [];
+    if (before === undefined || after === undefined) {
+      return [];
+    }
 
     const counts = members.map((member) => getChildren(member, "properties").length);
     return {

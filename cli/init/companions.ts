@@ -84,7 +84,9 @@ export function planObjectsWorker(site: ConfigFile, from: string, features: Wran
     }),
   });
   const { config, text } = source;
-  if (text !== undefined) return guardObjectsWorker(site, source);
+  if (text !== undefined) {
+    return guardObjectsWorker(site, source);
+  }
   // The objects call each other, so this Worker must be able to reach them too.
   const access = readScopes(config).flatMap((scope) => planOwnerAccess(config, scope, features));
   const edits = removeDuplicates([
@@ -107,7 +109,9 @@ export const getObjectsWorkerName = (site: ConfigFile, env: string | undefined):
 export function getCompanionName({ file, format, config }: ConfigFile, suffix: string, env?: string): string {
   const { name } = config;
   const isMain = env === undefined || (format === "cf" && getValueAt(config, ["env", env, "name"]) === name);
-  if (isWorkerName(name)) return `${name}-${suffix}${isMain ? "" : `-${env}`}`;
+  if (isWorkerName(name)) {
+    return `${name}-${suffix}${isMain ? "" : `-${env}`}`;
+  }
   return refuse(
     `${file} has no "name"${name === undefined ? "" : " that consists of letters, digits and dashes"}`,
     "A second Worker must refer to this one by name. Set it, and run init again.",
@@ -133,13 +137,16 @@ function planCompanion(
     (entry) =>
       /^index\.[jt]s$/.test(entry.name) && readTextIfExists(join(folder, entry.name))?.includes("onecount"),
   );
-  if (!isOurs && listEntries(folder).length > 0)
+  if (!isOurs && listEntries(folder).length > 0) {
     refuse(
       `init needs the folder ${folder} for a second Worker, but it has other files`,
       "Rename that folder, and run init again.",
     );
+  }
   // Do not overwrite an existing companion: the user may have edited it.
-  if (isFile(file)) return { source: readConfigFile(file), changes: [] };
+  if (isFile(file)) {
+    return { source: readConfigFile(file), changes: [] };
+  }
   const [top, ...environments] = readScopes(site.config).filter(({ isPreview }) => !isPreview);
   const { account_id } = site.config;
   const isCf = site.format === "cf";
@@ -184,7 +191,9 @@ export function planBuildGuard(site: ConfigFile, companion: ConfigFile): readonl
     const value = typeof command === "string" ? updateGuardCommand(command) : command;
     return value === command ? [] : [{ at: ["build", "command"], value }];
   }
-  if (command !== undefined) return [{ at: ["build", "command"], value: `${guard} && ${command}` }];
+  if (command !== undefined) {
+    return [{ at: ["build", "command"], value: `${guard} && ${command}` }];
+  }
   // With a build command, `wrangler dev` watches only these paths. The whole folder would include its own output.
   return [{ at: ["build"], value: { command: guard, watch_dir: [main ?? [], "src"].flat() } }];
 }

@@ -19,7 +19,9 @@ export class Draft {
 
   write(file: string, after: string, secrets: readonly string[] = []): void {
     const before = this.read(file);
-    if (after === before) return;
+    if (after === before) {
+      return;
+    }
     const earlier: FileChange = this.#changes.get(resolve(file)) ?? {
       file: relative("", file),
       before,

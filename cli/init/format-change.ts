@@ -12,7 +12,9 @@ const MINIFIED_JSON = /^\s*\{"/;
 export function formatChange(change: FileChange, style: ProjectStyle): FileChange {
   const { file, before = "", after } = change;
   const isJson = JSON_FILE.test(file);
-  if (isJson ? MINIFIED_JSON.test(before) : !CODE_FILE.test(file)) return change;
+  if (isJson ? MINIFIED_JSON.test(before) : !CODE_FILE.test(file)) {
+    return change;
+  }
 
   const step = detectStep(before) ?? style.step;
   const oldLines = new Set(before.split(/\r?\n/));
@@ -23,11 +25,15 @@ export function formatChange(change: FileChange, style: ProjectStyle): FileChang
   for (;;) {
     const isNew = ({ open }: BracketList): boolean => !oldLines.has(getLineAt(text, open).text);
     const list = findListToSpread(text, findLists(text).filter(isNew), style.lineWidth);
-    if (list === undefined) break;
+    if (list === undefined) {
+      break;
+    }
     text = applyEdits(text, [spreadList(text, list, step, isJson ? "" : ",")]);
   }
 
-  if (file.endsWith(".jsonc") && style.hasJsoncCommas) text = addLastCommas(text, before);
+  if (file.endsWith(".jsonc") && style.hasJsoncCommas) {
+    text = addLastCommas(text, before);
+  }
   return { ...change, after: text };
 }
 

@@ -28,11 +28,12 @@ export async function proposeRules(
   const vars = source && readScopes(source.config)[0]?.vars;
   const proposal = await proposeFromLogs(logs, { ...fieldOptions, proxies: getTrustedProxies(vars) }, target);
   const rules = proposal.rules.map(({ rule }) => rule);
-  if (rules.length === 0)
+  if (rules.length === 0) {
     refuse(
       "the logs have no request that would reach this Worker",
       "Use logs of the paths that the Worker handles, or name one with --path.",
     );
+  }
   console.log(`${formatProposalReasons(proposal)}\n`);
   return rules;
 }

@@ -17,7 +17,9 @@ const getSource = (statement: Statement): string | undefined =>
 export function findPredecessor(statements: readonly Statement[], source: string): Statement | undefined {
   const precedes = (statement: Statement): boolean => {
     // An import without names runs for its side effects, so nothing may move before it.
-    if (statement.type === "ImportDeclaration" && statement.specifiers.length === 0) return true;
+    if (statement.type === "ImportDeclaration" && statement.specifiers.length === 0) {
+      return true;
+    }
     const other = getSource(statement);
     return other !== undefined && compareSources(other, source) <= 0;
   };

@@ -35,7 +35,9 @@ export function planLocalSecret(
   const existing = loadedFiles
     .map((name) => join(folder, name))
     .find((file) => setsVariable(read(file) ?? "", variable));
-  if (existing !== undefined) return { changes: [], file: existing };
+  if (existing !== undefined) {
+    return { changes: [], file: existing };
+  }
   // A new `.dev.vars` would also hide the files of environments, such as `.env.staging`.
   const usesDotEnv = !exists(DEV_VARS) && listEntries(folder).some(({ name }) => /^\.env(?:\.|$)/.test(name));
   // `.env` is often committed. Unless git ignores it, use `.env.local`, which is meant for uncommitted
@@ -43,11 +45,12 @@ export function planLocalSecret(
   const [name = ""] = usesDotEnv
     ? [dotEnv.find((candidate) => isIgnored(root, join(relative(root, folder), candidate))) ?? ".env.local"]
     : [DEV_VARS];
-  if (isCommitted(root, join(relative(root, folder), name)))
+  if (isCommitted(root, join(relative(root, folder), name))) {
     return {
       changes: [],
       note: `${name} is tracked by git, so no ${variable} was added to it. To untrack it, run: git rm --cached ${name}`,
     };
+  }
   const secret = randomBytes(32).toString("hex");
   const file = join(folder, name);
   const before = read(file);
@@ -80,7 +83,9 @@ const NEW_GITIGNORE: string = "node_modules\n.wrangler\n";
  */
 function isIgnored(root: string, file: string): boolean {
   const gitResult = queryGit(root, "check-ignore", "--quiet", "--", file);
-  if (gitResult !== undefined) return gitResult;
+  if (gitResult !== undefined) {
+    return gitResult;
+  }
   const lines = (readTextIfExists(join(root, GITIGNORE)) ?? "").split(/\r?\n/).map((line) => line.trim());
   const name = basename(file);
   return [name, `${name}*`, ".env*"].some(
@@ -89,7 +94,9 @@ function isIgnored(root: string, file: string): boolean {
 }
 
 function planGitignore(root: string, file: string): readonly FileChange[] {
-  if (isIgnored(root, file)) return [];
+  if (isIgnored(root, file)) {
+    return [];
+  }
   const gitignore = join(root, GITIGNORE);
   const before = readTextIfExists(gitignore);
   const name = basename(file);
@@ -108,7 +115,9 @@ export const planNewGitignore = (): readonly FileChange[] =>
 
 /** Appends a line to a text. If the text has no final newline, neither has the result. */
 export function appendLine(text: string | undefined, line: string): string {
-  if (text === undefined || text === "") return `${line}\n`;
+  if (text === undefined || text === "") {
+    return `${line}\n`;
+  }
   const lineEnd = detectLineEnding(text);
   return text.endsWith("\n") ? text + line + lineEnd : text + lineEnd + line;
 }

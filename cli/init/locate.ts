@@ -24,32 +24,39 @@ export async function locateConfig(mayAsk: boolean): Promise<string | undefined>
   const read = found === undefined || found === findGeneratedConfig(".") ? undefined : relative("", found);
   const isRoot = isWorkspaceRoot();
   const below = own === undefined || isRoot ? listConfigsBelow(".").filter((file) => !isCompanion(file)) : [];
-  if (below.length > 0) return chooseWorker([...(own === undefined ? [] : [own]), ...below], mayAsk);
+  if (below.length > 0) {
+    return chooseWorker([...(own === undefined ? [] : [own]), ...below], mayAsk);
+  }
   if (read !== undefined) {
     const isOtherProject = own === undefined ? existsSync("package.json") : resolve(own) !== found;
-    if (!isOtherProject) return read;
+    if (!isOtherProject) {
+      return read;
+    }
     return refuse(
       `in this folder Wrangler reads ${read}, which belongs to a parent folder`,
       `Name the configuration to change:\n\n${formatCommands([...(own === undefined ? [] : [own]), read])}`,
     );
   }
   const named = listNamedConfigs(".");
-  if (named.length > 0)
+  if (named.length > 0) {
     refuse(
       `there is no wrangler.jsonc, wrangler.json or wrangler.toml here, only ${named.join(", ")}`,
       "If that is an example, copy it to one of these names and run init again. If you deploy it as it is, name it\nwith --config.",
     );
-  if (isRoot)
+  }
+  if (isRoot) {
     refuse(
       "this is the root of a monorepo, and none of its folders has a Worker",
       "Run init in the package that is to be the Worker.",
     );
+  }
   const { packages } = readManifest(".");
-  if ("cf" in packages && !("wrangler" in packages))
+  if ("cf" in packages && !("wrangler" in packages)) {
     refuse(
       "this project uses cf, but has no Worker yet",
       "Create one with npx cf init, and run init again in its folder.",
     );
+  }
   return undefined;
 }
 
@@ -68,8 +75,9 @@ const isCompanion = (file: string): boolean =>
   });
 
 async function chooseWorker(files: readonly string[], mayAsk: boolean): Promise<string> {
-  if (!mayAsk || !canAsk())
+  if (!mayAsk || !canAsk()) {
     return refuse("init needs to know which Worker to limit", formatWorkerList(files));
+  }
   console.log(files.map((file, index) => `  ${index + 1}. ${escapeUnsafe(file)}`).join("\n"));
   const answer = await ask(`Which Worker do you want to limit? [1-${files.length}] `);
   return files[Number(answer) - 1] ?? refuse("no Worker was chosen", formatWorkerList(files));

@@ -7,7 +7,9 @@ export const MINIFY_SETTINGS = { minify: true, keep_names: false } as const;
 /** Suggests the settings that a configuration does not mention. A value that the user has chosen is respected. */
 export function suggestMinifySettings(file: string, config: Config): readonly string[] {
   const missing = Object.entries(MINIFY_SETTINGS).filter(([name]) => config[name] === undefined);
-  if (missing.length === 0 || config.no_bundle === true) return [];
+  if (missing.length === 0 || config.no_bundle === true) {
+    return [];
+  }
   const settings = missing.map(([name, value]) => `${name} to ${value}`).join(" and ");
   return [
     `Optional: for a faster cold start, set ${settings} in ${file}. Skip this if your code reads the names of its functions or classes.`,

@@ -72,7 +72,9 @@ export function generateEntry(
   const isTypeScript = beside === undefined ? tsconfig !== undefined : TYPESCRIPT_EXTENSION.test(beside);
   const extension = isTypeScript ? "ts" : "js";
   const text = renderEntry(handler, use, isTypeScript, /"node(?:1\d|2\d|next)"/i.test(tsconfig ?? ""));
-  if (handler === "hello") return { main: `src/index.${extension}`, text };
+  if (handler === "hello") {
+    return { main: `src/index.${extension}`, text };
+  }
   const directory = beside?.replace(/[^/]*$/, "") ?? (existsSync(join(folder, "src")) ? "src/" : "");
   const stems = ["worker", "limited-worker", `limited-${basename(beside ?? "index").replace(/\.\w+$/, "")}`];
   // A module of the same name with another extension, or a folder, would make imports ambiguous.
@@ -113,18 +115,26 @@ export function renderEntry(
   const wrapFunction = (fetch: string): string => render([ownImport], ownExports, `{\n  ${fetch},\n}`);
   const wrapModule = (path: string, ...exports: string[]): string => {
     const imports = [ownImport, `import handler from "${path}";`];
-    if (compareSources(path, from) < 0) imports.reverse();
+    if (compareSources(path, from) < 0) {
+      imports.reverse();
+    }
     return render(imports, [...ownExports, ...exports], "handler");
   };
-  if (handler === "hello") return wrapFunction('fetch: () => new Response("hello\\n")');
-  if ("from" in handler) return wrapModule(handler.from);
+  if (handler === "hello") {
+    return wrapFunction('fetch: () => new Response("hello\\n")');
+  }
+  if ("from" in handler) {
+    return wrapModule(handler.from);
+  }
   if ("beside" in handler) {
     const name = basename(handler.beside).replace(/\.tsx?$/, needsExtensions ? ".js" : "");
     const path = `./${name.replace(/\.([cm])ts$/, ".$1js")}`;
     return wrapModule(path, `export * from "${path}";`);
   }
   const forward = `env.${handler.binding}.fetch(request)`;
-  if (!isTypeScript) return wrapFunction(`fetch: (request, env) => ${forward}`);
+  if (!isTypeScript) {
+    return wrapFunction(`fetch: (request, env) => ${forward}`);
+  }
   // Use only types that a front-end project has too, because the Workers types may not have been generated
   // yet.
   const parameters = `request: Request, env: { ${handler.binding}: { fetch: typeof fetch } }`;

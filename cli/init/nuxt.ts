@@ -8,7 +8,9 @@ import { PROXY_ADVICE, refuse } from "./refusal.ts";
 
 /** Call it if the current folder has no Wrangler configuration. */
 export function rejectNuxtWithoutConfig(): void {
-  if (findImplicitMain(".") === undefined) return;
+  if (findImplicitMain(".") === undefined) {
+    return;
+  }
   refuse(
     "this Worker's settings are in nuxt.config, which init cannot edit",
     `Create a wrangler.jsonc with the "name" and the "compatibility_date" of your Worker, and run init again.
@@ -22,19 +24,23 @@ const CONFLICTING_SETTING = /\bwrangler["']?\s*:.*?\b(new_classes|new_sqlite_cla
 
 export function requireKnownNuxtSettings({ file, config }: ConfigFile): void {
   const folder = dirname(file);
-  if (!("nuxt" in readManifest(folder).packages)) return;
+  if (!("nuxt" in readManifest(folder).packages)) {
+    return;
+  }
   const [, setting] = CONFLICTING_SETTING.exec(readNuxtConfig(folder)) ?? [];
-  if (setting !== undefined)
+  if (setting !== undefined) {
     refuse(
       `nuxt.config sets Wrangler's ${setting.startsWith("new_") ? "migrations" : setting}, and init cannot read or edit that file`,
       `Move that setting to ${file}, and run init again.\n\n${PROXY_ADVICE}`,
     );
+  }
   // Pages does not accept the setting `assets`.
   const isWorker = readScopes(config).some(({ main, assets }) => main !== undefined || assets !== undefined);
-  if (!isWorker && findImplicitMain(folder) === undefined)
+  if (!isWorker && findImplicitMain(folder) === undefined) {
     refuse(
       "init cannot tell from Nuxt's preset whether this site is a Worker or a Pages project",
       `For a Worker, set "main" to "${NUXT_OUTPUT}" in ${file}, and run init again.
 For Pages, set "pages_build_output_dir" to "dist" there, and run init again with --service.`,
     );
+  }
 }

@@ -17,10 +17,13 @@ export function planPagesMiddleware(
 ): EntryPlan | { readonly reason: string } {
   const folder = dirname(file);
   const framework = findFramework(readManifest(folder).packages);
-  if (framework !== undefined) return { reason: `${framework} generates the project's Worker` };
+  if (framework !== undefined) {
+    return { reason: `${framework} generates the project's Worker` };
+  }
   const worker = join(folder, String(config.pages_build_output_dir), "_worker.js");
-  if (isFile(worker) || listEntries(worker).length > 0)
+  if (isFile(worker) || listEntries(worker).length > 0) {
     return { reason: `${worker} replaces the project's Functions` };
+  }
   const functions = join(folder, "functions");
   const own = listEntries(functions).find(({ name }) => /^_middleware\.[cm]?[jt]sx?$/.test(name));
   if (own !== undefined) {

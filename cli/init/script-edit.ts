@@ -13,12 +13,14 @@ import { refuse } from "./refusal.ts";
 export function rejectUnlimitedScripts(source: ConfigFile): void {
   const toPath = (main: unknown): string => resolve(dirname(source.file), String(main));
   const configured = readScopes(source.config).map(({ main }) => toPath(main));
-  for (const { command, main, hasLimiter } of listScriptMains(source))
-    if (command.action === "deploy" && hasLimiter === false && !configured.includes(toPath(main)))
+  for (const { command, main, hasLimiter } of listScriptMains(source)) {
+    if (command.action === "deploy" && hasLimiter === false && !configured.includes(toPath(main))) {
       refuse(
         `\`npm run ${command.script}\` deploys ${main} instead of the "main" of ${source.file}, so it would have no limiter`,
         'Remove the module from that script, make sure that "main" names the module to deploy, and run init again.',
       );
+    }
+  }
 }
 
 /** @param wrappers the new main module for each old one, as absolute paths */
@@ -31,7 +33,9 @@ export function planScripts(config: string, wrappers: ReadonlyMap<string, string
   // Editing from the end keeps the offsets of a script's earlier commands valid.
   for (const { script, cwd, main } of [...listOwnCommands(config)].reverse()) {
     const wrapper = main && wrappers.get(main.path);
-    if (main === undefined || wrapper === undefined) continue;
+    if (main === undefined || wrapper === undefined) {
+      continue;
+    }
     const text = String(scripts[script]);
     const path = relative(cwd, wrapper).split(sep).join("/");
     scripts[script] = text.slice(0, main.start) + path + text.slice(main.start + main.text.length);

@@ -27,7 +27,9 @@ export function writeAndVerify({ folder, configs: own, client, changes, wrapsBui
   const wrangler = installed && join(installed, "bin/wrangler.js");
   // `cf build` would run the project's own build, and write into the project.
   if (configs.some(isCfConfig)) {
-    if (findInstalledPackage(folder, "cf") !== undefined) requirePackage(folder);
+    if (findInstalledPackage(folder, "cf") !== undefined) {
+      requirePackage(folder);
+    }
     writeChanges(changes);
     return "The configuration was evaluated and checked. To verify that the Worker still bundles, run: npx cf build";
   }
@@ -57,7 +59,9 @@ export function writeAndVerify({ folder, configs: own, client, changes, wrapsBui
     throw error;
   }
   const after = errors.flat();
-  if (after.length === 0) return "Verified: Wrangler bundles the Worker.";
+  if (after.length === 0) {
+    return "Verified: Wrangler bundles the Worker.";
+  }
   // Some projects need their own build, for example for virtual modules. Unless the Worker bundled before,
   // errors say nothing about the changes, except those that name this package.
   const added = errors.flatMap((list, index) =>
@@ -66,8 +70,9 @@ export function writeAndVerify({ folder, configs: own, client, changes, wrapsBui
         (index < own.length ? hasBaseline : hasClientBaseline) || /["/]onecount["/]/.test(summarize(error)),
     ),
   );
-  if (added.length === 0)
+  if (added.length === 0) {
     return `The result was not verified, because Wrangler cannot bundle this project by itself (${summarize(after[0] ?? "")}). Run your own build.`;
+  }
   undo();
   return refuse(
     "the changes broke the build, so they were undone",
@@ -76,11 +81,12 @@ export function writeAndVerify({ folder, configs: own, client, changes, wrapsBui
 }
 
 function requirePackage(folder: string): void {
-  if (findInstalledPackage(folder, "onecount") === undefined)
+  if (findInstalledPackage(folder, "onecount") === undefined) {
     refuse(
       `the package onecount is not installed in ${resolve(folder)}, so the Worker could not import it`,
       "Add it to that project's dependencies, and run init again.",
     );
+  }
 }
 
 /** The rest of an error is a code excerpt. */
@@ -94,8 +100,9 @@ function bundleWorker(wrangler: string, file: string): readonly string[] {
     mkdirSync(join(scratch, "assets"));
     // Wrangler resolves aliases that name packages from the configuration's folder.
     const manifest = findUp(dirname(file), "node_modules/onecount/package.json");
-    if (manifest !== undefined)
+    if (manifest !== undefined) {
       symlinkSync(dirname(dirname(manifest)), join(scratch, "node_modules"), "junction");
+    }
     writeFileSync(join(scratch, "wrangler.json"), JSON.stringify(relocate(config, resolve(dirname(file)))));
     return listMainModules(config).flatMap(({ places: [at = []] }) =>
       runDryDeploy(wrangler, scratch, at[0] === "env" ? ["--env", at[1] ?? ""] : []),
@@ -147,7 +154,9 @@ function runDryDeploy(wrangler: string, cwd: string, flags: readonly string[]): 
       WRANGLER_LOG_PATH: join(cwd, "wrangler.log"),
     },
   });
-  if (status === 0) return [];
+  if (status === 0) {
+    return [];
+  }
   const errors = stripVTControlCharacters(stderr ?? "")
     .replace(/^.*Logs were written to.*$/m, "")
     .split(/^\s*\S* ?\[ERROR\] /m)

@@ -18,7 +18,9 @@ export interface ViteConfig {
 /** @param folder the folder of the application's Worker */
 export function readViteConfig(folder: string, limiterFile: string): ViteConfig | undefined {
   const found = findPluginCalls(folder);
-  if (found === undefined) return undefined;
+  if (found === undefined) {
+    return undefined;
+  }
   const { file, text: before, calls } = found;
   const configPath = relative(dirname(file), limiterFile).split(sep).join("/");
   const [call, other] = calls;

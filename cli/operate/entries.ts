@@ -75,10 +75,11 @@ async function fetchCredits(values: ListValues, onPage: OnPage): Promise<readonl
   let cursor: string | null = null;
   do {
     const response = await sendToApi(values, buildListPath("credits", { ...values, cursor }));
-    if (response.kind === "failed")
+    if (response.kind === "failed") {
       return response.reason === "bad-request" && response.message.startsWith("status 404")
         ? all
         : failCall(values, response);
+    }
     all.push(...parseResponse(v.array(creditSchema), Object(response.json).credits));
     onPage(all.length);
     cursor = parseResponse(text, Object(response.json).cursor);
@@ -122,7 +123,9 @@ ${INACTIVE_HELP}
                     had its hash under the Worker's KEY_SECRET_PREVIOUS
 ${formatCommonHelp(READ_TOKENS)}`;
   const { values } = parseOptions({ ...LIST_OPTIONS, keys: { type: "string" } }, help, 0, args);
-  if (values.keys !== undefined && !values.inactive) fail("--keys applies only with --inactive");
+  if (values.keys !== undefined && !values.inactive) {
+    fail("--keys applies only with --inactive");
+  }
   const keys = values.keys === undefined ? undefined : readKeysFile(values.keys);
 
   const exported = await withProgress(

@@ -31,8 +31,9 @@ export function readKeysFile(file: string): readonly string[] {
 
   const lines = new TextDecoder(detectEncoding(bytes)).decode(bytes).split(/\r\n?|\n/);
   const tooLong = lines.findIndex((line) => line.length > KEY_TEXT_MAX);
-  if (tooLong >= 0)
+  if (tooLong >= 0) {
     fail(`--keys, line ${tooLong + 1}: expected one key of at most ${KEY_TEXT_MAX} characters`);
+  }
 
   // Blanks around a key are usually an accident, but they can be part of it.
   const keys = new Set(lines.flatMap((line) => (line.trim() === "" ? [] : [line, line.trim()])));
@@ -43,7 +44,9 @@ export function readKeysFile(file: string): readonly string[] {
 
 /** Returns the hash by which an entry is known, or `undefined` if it has its key. */
 function getUnresolvedHash({ rule, key, hash }: ExportedEntry): string | undefined {
-  if (key === null) return hash;
+  if (key === null) {
+    return hash;
+  }
   return rule === WHOLE_SITE && key.startsWith("hash=") ? key : undefined;
 }
 
@@ -60,7 +63,9 @@ export async function fillKeys(
   for (const name of new Set(keyless.map(({ rule }) => rule))) {
     const ruleEntries = keyless.filter(({ rule }) => rule === name);
     const found = await findKeys(values, name, new Set(ruleEntries.map(getUnresolvedHash)), keys);
-    for (const entry of ruleEntries) entry.key = found.get(getUnresolvedHash(entry)) ?? entry.key;
+    for (const entry of ruleEntries) {
+      entry.key = found.get(getUnresolvedHash(entry)) ?? entry.key;
+    }
   }
 }
 
@@ -79,10 +84,14 @@ function findKeys(
     for (const [start, batch] of splitIntoBatches(keys, IMPORT_ENTRIES_MAX)) {
       const json = await callApi(values, "/v1/previous-hashes", { rule, keys: batch });
       for (const { hash, key } of parseResponse(hashesSchema, json).hashes) {
-        if (wanted.has(hash)) found.set(hash, key);
+        if (wanted.has(hash)) {
+          found.set(hash, key);
+        }
       }
       onProgress(start + batch.length);
-      if (found.size === wanted.size) break;
+      if (found.size === wanted.size) {
+        break;
+      }
     }
     return found;
   });

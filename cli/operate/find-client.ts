@@ -28,7 +28,9 @@ export interface FoundKey {
 /** Returns the key itself, unless only its decoded form is in use. A failed search leaves the error to the command. */
 export async function findKey(values: CommonValues, rule: string, key: string): Promise<FoundKey> {
   const isAddress = looksLikeIpAddress(key.replace(/^ip=/, "")) || parseNetwork(key) !== undefined;
-  if (rule === WHOLE_SITE || isAddress) return { key, isUnknown: false };
+  if (rule === WHOLE_SITE || isAddress) {
+    return { key, isUnknown: false };
+  }
   const response = await sendToApi(values, "/v1/find", { key, rule });
   const parsed = v.safeParse(searchSchema, response.kind === "failed" ? undefined : response.json);
   const client = parsed.success ? parsed.output.found.find((found) => found.rule === rule) : undefined;

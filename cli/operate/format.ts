@@ -21,10 +21,16 @@ export const statusSchema = v.object({
 });
 
 export function formatStatus({ blockedUntil, bannedUntil }: v.InferOutput<typeof statusSchema>): string {
-  if (blockedUntil === null) return "not blocked";
-  if (bannedUntil === undefined) return `blocked ${formatEnd(blockedUntil)}`;
+  if (blockedUntil === null) {
+    return "not blocked";
+  }
+  if (bannedUntil === undefined) {
+    return `blocked ${formatEnd(blockedUntil)}`;
+  }
   const overLimit = `over its limit ${formatEnd(blockedUntil)}`;
-  if (bannedUntil === null) return overLimit;
+  if (bannedUntil === null) {
+    return overLimit;
+  }
   return `banned ${formatEnd(bannedUntil)}${blockedUntil > bannedUntil ? `, ${overLimit}` : ""}`;
 }
 

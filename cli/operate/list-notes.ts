@@ -17,9 +17,13 @@ export async function buildListNotes(
   const deployed = entries.length > 0 ? await fetchRules(values) : undefined;
   const shadowNotes = (deployed?.rules ?? []).flatMap(({ name, plan, mode }) => {
     const entry = entries.find((each) => each.rule === name && each.plan === plan);
-    if (entry === undefined) return [];
+    if (entry === undefined) {
+      return [];
+    }
     const change = findChanges(deployed, entry).find((each) => each.mode !== undefined);
-    if ((change?.mode ?? mode) !== "shadow") return [];
+    if ((change?.mode ?? mode) !== "shadow") {
+      return [];
+    }
     const subject = plan === undefined ? "The rule" : `The plan ${quote(plan)} of the rule`;
     return `${subject} ${quote(name)} is in shadow mode, so it rejects no requests.`;
   });

@@ -75,7 +75,9 @@ export async function reportUsage(args: string[], usage: string): Promise<void> 
   const { values, positionals } = parseOptions(spec, buildHelp(usage), 2, args);
   const [rule, key] = positionals;
   const { from, to, by, anchor, at, csv } = values;
-  if (csv) refuseOthers("csv", { json: values.json });
+  if (csv) {
+    refuseOthers("csv", { json: values.json });
+  }
   return callAndPrint(values, {
     path: "/v1/usage",
     body: {

@@ -46,7 +46,9 @@ const isDisturbed = (client: ClientHistory, disruptions: readonly Disruption[], 
  * age from a report, so it counts later by the time that the report was under way. That can be a whole outage.
  */
 function getLatestCountedAt(call: Call, troubleTimes: readonly number[], windowMs: number): number {
-  if (call.source === "owner") return call.receivedAt;
+  if (call.source === "owner") {
+    return call.receivedAt;
+  }
   const outageEnd = troubleTimes.reduce(
     (end, at) => (at > end && at < end + windowMs ? at : end),
     call.receivedAt,
@@ -72,7 +74,9 @@ const checkOvershoot: Check = ({ calls, guarantee: { limit, windowMs, localAllow
   const regular = calls.filter((call) => isAllowed(call) && !isFallback(call));
   const fullest = findFullestWindow(regular, windowMs);
   const bound = limit + (countIsolates(calls) - 1) * localAllowance;
-  if (fullest.length <= bound) return undefined;
+  if (fullest.length <= bound) {
+    return undefined;
+  }
   return `${fullest.length} requests were allowed in the window from ${formatTime(fullest[0]?.sentAt ?? 0)}, and the bound is ${bound}`;
 };
 
@@ -83,8 +87,9 @@ const checkOutage: Check = ({ calls, guarantee: { limit, windowMs, onFailure } }
   for (const isolate of new Set(fallbacks.map((call) => call.isolate))) {
     const own = fallbacks.filter((call) => call.isolate === isolate);
     const { length } = findFullestWindow(own, windowMs);
-    if (length > bound)
+    if (length > bound) {
       return `${isolate} allowed ${length} requests without the owner, and the bound is ${bound}`;
+    }
   }
   return undefined;
 };
@@ -144,8 +149,9 @@ const checkFalseRejections: Check = (client, disruptions) => {
   const getUsageBound = createUsageBound(client, disruptions);
   for (const call of findLimitRejections(client)) {
     const used = getUsageBound(call, call.sentAt);
-    if (used < client.guarantee.limit)
+    if (used < client.guarantee.limit) {
       return `the request at ${formatTime(call.sentAt)} was rejected with at most ${used} of ${client.guarantee.limit} in use`;
+    }
   }
   return undefined;
 };
@@ -172,7 +178,9 @@ const checkRetryNotLate: Check = (client, disruptions) => {
  */
 const checkRetryNotEarly: Check = (client, disruptions) => {
   const { calls, guarantee } = client;
-  if (guarantee.localAllowance > 0) return undefined;
+  if (guarantee.localAllowance > 0) {
+    return undefined;
+  }
   const rejections = findLimitRejections(client);
   const unreported = [
     ...findUnconfirmed(calls),
@@ -182,10 +190,18 @@ const checkRetryNotEarly: Check = (client, disruptions) => {
     const [retry] = calls
       .filter((call) => call !== first && call.receivedAt > first.sentAt)
       .sort((a, b) => a.sentAt - b.sentAt);
-    if (retry === undefined || !rejections.includes(retry)) continue;
-    if (retry.sentAt < first.receivedAt + (first.retryAfter ?? 0) * 1_000) continue;
-    if (guarantee.leasesMax > 0 && isDisturbed(client, disruptions, retry.receivedAt)) continue;
-    if (unreported.some((call) => call.sentAt <= retry.receivedAt)) continue;
+    if (retry === undefined || !rejections.includes(retry)) {
+      continue;
+    }
+    if (retry.sentAt < first.receivedAt + (first.retryAfter ?? 0) * 1_000) {
+      continue;
+    }
+    if (guarantee.leasesMax > 0 && isDisturbed(client, disruptions, retry.receivedAt)) {
+      continue;
+    }
+    if (unreported.some((call) => call.sentAt <= retry.receivedAt)) {
+      continue;
+    }
     return `the request at ${formatTime(first.sentAt)} was told to wait ${first.retryAfter ?? 0} s, but its retry was rejected too`;
   }
   return undefined;
@@ -201,8 +217,9 @@ const checkBans: Check = (client, disruptions) => {
     const { length } = findFullestWindow(regular, windowMs);
     const bound =
       countIsolates(during) * localAllowance + (isDisturbed(client, disruptions, from) ? leasesMax : 0);
-    if (length > bound)
+    if (length > bound) {
       return `${length} requests were allowed after the ban at ${formatTime(ban.sentAt)}, and the bound is ${bound}`;
+    }
   }
   return undefined;
 };
@@ -212,7 +229,9 @@ const checkBans: Check = (client, disruptions) => {
  * earlier fault may have kept it from delivering them.
  */
 const checkUsage: Check = ({ calls, recordedUsage }, disruptions) => {
-  if (recordedUsage === undefined) return undefined;
+  if (recordedUsage === undefined) {
+    return undefined;
+  }
   const firstFaultAt = Math.min(...disruptions.map(({ at }) => at));
   const ended = new Set(disruptions.map(({ endedIsolate }) => endedIsolate));
   const allowed = calls.filter(isAllowed);
@@ -220,7 +239,9 @@ const checkUsage: Check = ({ calls, recordedUsage }, disruptions) => {
     ({ isolate, receivedAt }) => ended.has(isolate) && receivedAt >= firstFaultAt - USAGE_AT_RISK_MS,
   );
   const [least, most] = [allowed.length - atRisk.length, allowed.length + findUnconfirmed(calls).length];
-  if (recordedUsage >= least && recordedUsage <= most) return undefined;
+  if (recordedUsage >= least && recordedUsage <= most) {
+    return undefined;
+  }
   const expected = least === most ? `${least}` : `${least} to ${most}`;
   return `${allowed.length} requests were allowed, and the report shows ${recordedUsage} instead of ${expected}`;
 };

@@ -14,10 +14,11 @@ const TOKEN_HINT = "--probe needs the Worker's ADMIN_TOKEN in ONECOUNT_TOKEN";
 /** Ends the command if the call fails. The API would advise the holder of COUNT_TOKEN to use VIEW_TOKEN. */
 async function fetchRules(url: string): Promise<DeployedRules> {
   const response = await sendToApi({ url }, "/v1/rules?details");
-  if (response.kind === "failed")
+  if (response.kind === "failed") {
     return response.message.startsWith("status 403: COUNT_TOKEN")
       ? fail(TOKEN_HINT)
       : failCall({ url }, response);
+  }
   const deployed = (response.json ?? {}) as DeployedRules;
   return Array.isArray(deployed.rules)
     ? deployed
@@ -27,9 +28,12 @@ async function fetchRules(url: string): Promise<DeployedRules> {
 /** Ends the command unless all URLs have the same rule. */
 async function fetchPlan(urls: readonly string[], name: string): Promise<Plan> {
   const plans: Plan[] = [];
-  for (const url of urls) plans.push(createPlan(name, await fetchRules(url)));
-  if (new Set(plans.map(({ rule }) => JSON.stringify(rule))).size > 1)
+  for (const url of urls) {
+    plans.push(createPlan(name, await fetchRules(url)));
+  }
+  if (new Set(plans.map(({ rule }) => JSON.stringify(rule))).size > 1) {
     fail(`--probe ${quote(name)}: the rule differs between the URLs. All URLs must belong to one deployment`);
+  }
   return plans[0] as Plan;
 }
 
@@ -51,26 +55,36 @@ export async function probeRule(urls: readonly string[], name: string, json: boo
   const plan = await fetchPlan(urls, name);
   const interruption = new AbortController();
   const probe = new Probe(plan, urls, token, interruption.signal);
-  if (!(await probe.hasUnitCost()))
+  if (!(await probe.hasUnitCost())) {
     fail(
       `--probe ${quote(name)}: the rule's cost, or its cost.hold, is above 1. Choose a rule that counts requests`,
     );
+  }
   // One Ctrl-C can arrive twice, from the terminal and from npx. A second signal must not end the erasure.
   const interrupt = (): void => {
-    if (!interruption.signal.aborted) console.error("Stopping. The probe erases its keys first.");
+    if (!interruption.signal.aborted) {
+      console.error("Stopping. The probe erases its keys first.");
+    }
     interruption.abort();
   };
-  for (const signal of SIGNALS) process.on(signal, interrupt);
+  for (const signal of SIGNALS) {
+    process.on(signal, interrupt);
+  }
   console.error(formatNotice(plan, urls.length));
   let remaining: readonly string[] = [];
   // The report is printed after the erasure, because a closed pipe ends the process.
   const recording = await probe.run().finally(async () => {
     remaining = await probe.erase();
-    for (const signal of SIGNALS) process.off(signal, interrupt);
+    for (const signal of SIGNALS) {
+      process.off(signal, interrupt);
+    }
   });
   const report = interruption.signal.aborted ? undefined : createReport(plan, urls.length, recording);
-  if (report !== undefined) print({ json }, report, () => formatReport(report));
-  if (remaining.length > 0)
+  if (report !== undefined) {
+    print({ json }, report, () => formatReport(report));
+  }
+  if (remaining.length > 0) {
     console.error(`onecount: could not erase ${remaining.join(", ")}. Pass each key to POST /v1/forget`);
+  }
   return report?.ok === true && remaining.length === 0 ? 0 : 1;
 }

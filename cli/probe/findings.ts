@@ -89,8 +89,12 @@ const countAllowed = (plan: Plan, calls: readonly Call[]): number =>
 
 function judgeOvershoot(plan: Plan, { burst, isOneWindow }: Recording): Verdict {
   const { limit } = plan.burst;
-  if (!burst.some(isDecided)) return ["skipped", "the burst got no regular decision"];
-  if (!isOneWindow) return ["skipped", "the window may have ended during the burst; run the probe again"];
+  if (!burst.some(isDecided)) {
+    return ["skipped", "the burst got no regular decision"];
+  }
+  if (!isOneWindow) {
+    return ["skipped", "the window may have ended during the burst; run the probe again"];
+  }
   const allowed = countAllowed(plan, burst.filter(isDecided));
   const counts = `${allowed} allowed under a limit of ${limit}${burst.some(isFallback) ? ", apart from on_failure" : ""}`;
   if (allowed > limit) {
@@ -108,7 +112,9 @@ function judgeOvershoot(plan: Plan, { burst, isOneWindow }: Recording): Verdict 
 
 function judgeRejections({ steady, burst }: Recording): Verdict {
   const calls = [...steady.map(({ call }) => call), ...burst];
-  if (!calls.some(isDecided)) return ["skipped", "no request got a regular decision"];
+  if (!calls.some(isDecided)) {
+    return ["skipped", "no request got a regular decision"];
+  }
   return calls.every(isDecided)
     ? ["passed", "no key was rejected below its limit"]
     : ["passed", "no key was rejected below its limit, apart from quota that failures can explain"];
@@ -116,21 +122,34 @@ function judgeRejections({ steady, burst }: Recording): Verdict {
 
 function judgeRetryAfter({ rule, hasBans }: Plan, { steady, burst }: Recording): Verdict {
   const rejections = burst.filter(isRejected).length;
-  if (hasBans) return ["skipped", "under block_for, Retry-After is the length of the ban"];
-  if (rule.algorithm === "fixed-window") return ["skipped", "the probe checks it only for sliding windows"];
-  if (!burst.every(isDecided) || !steady.every(({ call }) => isDecided(call)))
+  if (hasBans) {
+    return ["skipped", "under block_for, Retry-After is the length of the ban"];
+  }
+  if (rule.algorithm === "fixed-window") {
+    return ["skipped", "the probe checks it only for sliding windows"];
+  }
+  if (!burst.every(isDecided) || !steady.every(({ call }) => isDecided(call))) {
     return ["skipped", "Retry-After is not guaranteed after a failure"];
-  if (rejections === 0) return ["skipped", "no request was rejected"];
+  }
+  if (rejections === 0) {
+    return ["skipped", "no request was rejected"];
+  }
   return ["passed", `Retry-After was not too long in ${formatCount(rejections, "rejection")}`];
 }
 
 function judgeBan(plan: Plan, { ban, banned }: Recording): Verdict {
-  if (!ban.isConfirmed) return ["skipped", "the call that sets the ban failed"];
+  if (!ban.isConfirmed) {
+    return ["skipped", "the call that sets the ban failed"];
+  }
   const decided = banned.filter(isDecided);
-  if (decided.length === 0) return ["skipped", "the banned key got no regular decision"];
+  if (decided.length === 0) {
+    return ["skipped", "the banned key got no regular decision"];
+  }
   const allowed = decided.filter(isAllowed).length;
   const counts = `${allowed} of ${formatCount(decided.length, "request")} allowed after the ban`;
-  if (allowed === 0) return ["passed", counts];
+  if (allowed === 0) {
+    return ["passed", counts];
+  }
   const isolates = formatCount(Math.ceil(allowed / getLocalAllowance(plan)), "isolate");
   return [
     "inconclusive",
@@ -140,9 +159,15 @@ function judgeBan(plan: Plan, { ban, banned }: Recording): Verdict {
 
 function judgeUsage({ rule }: Plan, { burst, recordedUsage }: Recording): Verdict {
   const allowed = burst.filter(isAllowed).length;
-  if (!rule.usage) return ["skipped", "the rule records no usage"];
-  if (allowed === 0) return ["skipped", "no request was allowed"];
-  if (recordedUsage === undefined) return ["skipped", "the usage report was unavailable"];
+  if (!rule.usage) {
+    return ["skipped", "the rule records no usage"];
+  }
+  if (allowed === 0) {
+    return ["skipped", "no request was allowed"];
+  }
+  if (recordedUsage === undefined) {
+    return ["skipped", "the usage report was unavailable"];
+  }
   const counts = `${allowed} allowed, ${recordedUsage} recorded`;
   return recordedUsage < allowed
     ? ["inconclusive", `${counts}; the rest is late, or was lost with an evicted isolate`]
@@ -151,7 +176,9 @@ function judgeUsage({ rule }: Plan, { burst, recordedUsage }: Recording): Verdic
 
 function judgeOutage({ rule }: Plan, { steady, burst, banned }: Recording): Verdict {
   const fallbacks = [...steady.map(({ call }) => call), ...burst, ...banned].filter(isFallback);
-  if (fallbacks.length === 0) return ["skipped", "no owner was unreachable"];
+  if (fallbacks.length === 0) {
+    return ["skipped", "no owner was unreachable"];
+  }
   const counts = `on_failure allowed ${fallbacks.filter(isAllowed).length} of ${formatCount(fallbacks.length, "request")}`;
   return rule.onFailure === "local"
     ? ["inconclusive", `${counts}; the bound depends on the number of isolates`]
@@ -179,8 +206,12 @@ export function judge(plan: Plan, recording: Recording): Judgment {
       const [violation, suspicion] = [violations, suspicions].map((all) =>
         all.find((one) => one.check === check),
       );
-      if (violation !== undefined) return { check, result: "violated", detail: violation.description };
-      if (suspicion === undefined) return { check, result, detail };
+      if (violation !== undefined) {
+        return { check, result: "violated", detail: violation.description };
+      }
+      if (suspicion === undefined) {
+        return { check, result, detail };
+      }
       return {
         check,
         result: "inconclusive",

@@ -45,22 +45,29 @@ export function createPlan(name: string, { rules, changes, details }: DeployedRu
     fail(escapeUnsafe(`--probe ${quote(name)}: ${reason}`));
   const variants = rules.filter((rule) => rule.name === name);
   const rule = variants.find(({ plan }) => plan === undefined);
-  if (rule === undefined)
+  if (rule === undefined) {
     refuse(`unknown rule; the rules are ${[...new Set(rules.map(({ name }) => name))].join(", ")}`);
+  }
   const { limit, algorithm, onFailure } = rule;
-  if (details === undefined || onFailure === undefined)
+  if (details === undefined || onFailure === undefined) {
     refuse(
       "the Worker runs an older release, which does not report all of the rule's settings. Upgrade it first",
     );
-  if (algorithm !== "sliding-window" && algorithm !== "fixed-window")
+  }
+  if (algorithm !== "sliding-window" && algorithm !== "fixed-window") {
     refuse(
       `the probe tests sliding, fixed and calendar windows, and this rule's algorithm is "${algorithm}"`,
     );
-  if (rule.mode === "shadow")
+  }
+  if (rule.mode === "shadow") {
     refuse("the rule is in shadow mode, so it rejects nothing. Choose an enforced rule");
-  if (limit === 0) refuse("the rule's limit is 0, so it allows nothing. Choose another rule");
-  if (changes?.some(({ ruleVersion }) => ruleVersion === (rule.variantId ?? rule.version)))
+  }
+  if (limit === 0) {
+    refuse("the rule's limit is 0, so it allows nothing. Choose another rule");
+  }
+  if (changes?.some(({ ruleVersion }) => ruleVersion === (rule.variantId ?? rule.version))) {
     refuse("the rule has a temporary change. Wait until it ends, or choose another rule");
+  }
   const prefix = `onecount-probe-${randomBytes(8).toString("hex")}`;
   const burstLimit = Math.min(limit, BURST_LIMIT_MAX);
   const { deadline = null } =

@@ -25,9 +25,13 @@ export async function callLimit(
   cost?: number,
 ): Promise<Observation> {
   const result = await api.limit({ rule, key, ...(cost !== undefined && { cost }) });
-  if (result.kind === "failed") return { outcome: "unknown", error: result.message };
+  if (result.kind === "failed") {
+    return { outcome: "unknown", error: result.message };
+  }
   const { source, retryAfter } = result;
-  if (result.success) return { outcome: "allowed", source };
+  if (result.success) {
+    return { outcome: "allowed", source };
+  }
   return result.reason === "unavailable"
     ? { outcome: "unavailable", source }
     : { outcome: "rejected", source, retryAfter };

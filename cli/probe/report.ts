@@ -60,8 +60,9 @@ const summarizeBaseline = (samples: readonly Sample[]): Spread | null =>
 
 function measureFirstContact({ deadlineMs }: Plan, { first, steady }: Recording): Report["firstContact"] {
   const baseline = summarizeBaseline(steady.filter(({ url }) => url === 0));
-  if (first?.source === undefined || first.source === "local" || baseline === null)
+  if (first?.source === undefined || first.source === "local" || baseline === null) {
     return { addedMs: null, isFallback: false, deadlineMs };
+  }
   return {
     addedMs: first.receivedAt - first.sentAt - baseline.median,
     isFallback: isFallback(first),
@@ -137,7 +138,9 @@ function formatRule(rule: Report["rule"]): string {
 }
 
 function formatVerdict({ ok, checks }: Report): string {
-  if (ok) return "No violation was found.";
+  if (ok) {
+    return "No violation was found.";
+  }
   const { length } = checks.filter(({ result }) => result === "violated");
   return length === 0
     ? "Nothing was checked, because no request got a decision."

@@ -87,7 +87,9 @@ export class Probe {
   async hasUnitCost(): Promise<boolean> {
     const { rule, banned } = this.#plan;
     const result = await this.#getApi(0).peek({ rule: rule.name, key: banned.key, cost: rule.limit });
-    if (result.kind === "failed") failCall({ url: this.#getUrl(0) }, result);
+    if (result.kind === "failed") {
+      failCall({ url: this.#getUrl(0) }, result);
+    }
     return result.success || result.reason !== "too-large";
   }
 
@@ -122,8 +124,11 @@ export class Probe {
 
   /** The field `complete` is not read: it is false because of other rules, which never saw the key. */
   async #forget(key: string): Promise<boolean> {
-    for (let attempt = 0; attempt < ERASE_ATTEMPTS_MAX; attempt++)
-      if ((await this.#send(attempt, "/v1/forget", { key })).kind !== "failed") return true;
+    for (let attempt = 0; attempt < ERASE_ATTEMPTS_MAX; attempt++) {
+      if ((await this.#send(attempt, "/v1/forget", { key })).kind !== "failed") {
+        return true;
+      }
+    }
     return false;
   }
 
@@ -134,8 +139,9 @@ export class Probe {
       nameCounter(this.#plan.banned),
       ENTRY_SECONDS,
     );
-    if (result.kind === "failed" && (result.reason === "unauthorized" || result.reason === "bad-request"))
+    if (result.kind === "failed" && (result.reason === "unauthorized" || result.reason === "bad-request")) {
       failCall({ url: this.#getUrl(0) }, result);
+    }
     this.#hasWritten = true;
     return { sentAt, receivedAt: this.#now(), seconds: ENTRY_SECONDS, isConfirmed: result.kind === "done" };
   }
@@ -156,7 +162,9 @@ export class Probe {
     const calls: Call[] = [];
     let next = 0;
     const sendInTurn = async (): Promise<void> => {
-      while (next < requests && this.#mayContinue()) calls.push(await this.#limit(key, next++));
+      while (next < requests && this.#mayContinue()) {
+        calls.push(await this.#limit(key, next++));
+      }
     };
     await Promise.all(Array.from({ length: parallel }, sendInTurn));
     return calls.sort((a, b) => a.sentAt - b.sentAt);
@@ -188,9 +196,13 @@ export class Probe {
     let recorded: number | undefined;
     for (let poll = 0; poll < USAGE_POLLS_MAX && (recorded ?? 0) < expected; poll++) {
       await this.#pause(USAGE_POLL_MS);
-      if (!this.#mayContinue()) break;
+      if (!this.#mayContinue()) {
+        break;
+      }
       const report = await this.#getApi(0).usage(request);
-      if (report.kind === "usage") recorded = report.usage.reduce((sum, { allowed }) => sum + allowed, 0);
+      if (report.kind === "usage") {
+        recorded = report.usage.reduce((sum, { allowed }) => sum + allowed, 0);
+      }
     }
     return recorded;
   }

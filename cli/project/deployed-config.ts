@@ -50,10 +50,11 @@ export function findDeployDoubts(file: string): readonly DeployDoubt[] {
         : `Run: npx --no-install onecount init --config ${quotePath(other)}`;
       return `\`${name}\` uses ${other}, which has no rate limits. ${advice}`;
     });
-  if (cfConfig === undefined && isAtLeast(readVitePluginVersion(folder) ?? "1", "2"))
+  if (cfConfig === undefined && isAtLeast(readVitePluginVersion(folder) ?? "1", "2")) {
     unlimited.push(
       `version 2 of ${VITE_PLUGIN} does not read ${file}. Run npx cf migrate, or install ${VITE_PLUGIN}@1`,
     );
+  }
   const source = isCfConfig(file) ? undefined : tryReadConfigFile(file);
   return [
     ...(source === undefined ? [] : [...findScriptDoubts(source), ...findUnwrappedBuilds(source)]),
@@ -65,7 +66,9 @@ export function findDeployDoubts(file: string): readonly DeployDoubt[] {
 /** Whether another configuration deploys the same application without a limiter. */
 function isUnlimitedCopy(other: string, file: string): boolean {
   const config = isFile(other) ? tryReadConfigFile(other)?.config : undefined;
-  if (config === undefined) return false;
+  if (config === undefined) {
+    return false;
+  }
   const own = tryReadConfigFile(file)?.config ?? {};
   const [main, ownMain] = [
     resolve(dirname(other), String(config.main)),
@@ -97,8 +100,12 @@ function findScriptDoubts(source: ConfigFile): readonly DeployDoubt[] {
     const subject = `\`npm run ${script}\` runs ${main}`;
     const advice =
       scope.main === undefined ? "" : `. Remove it from the script, so that Wrangler uses ${scope.main}`;
-    if (hasLimiter === false) return { isUnlimited: true, text: `${subject}, which has no limiter${advice}` };
-    if (hasLimiter === true || typeof scope.main !== "string") return [];
+    if (hasLimiter === false) {
+      return { isUnlimited: true, text: `${subject}, which has no limiter${advice}` };
+    }
+    if (hasLimiter === true || typeof scope.main !== "string") {
+      return [];
+    }
     // A script that names the configuration's module probably builds this one from it.
     return {
       isUnlimited: !scripts.includes(posix.normalize(scope.main)),

@@ -24,9 +24,13 @@ export function usesLimiter(
   { limiterService }: Scope,
   main: unknown,
 ): boolean | undefined {
-  if (typeof main !== "string") return undefined;
+  if (typeof main !== "string") {
+    return undefined;
+  }
   const module = findWrapper(source, main) ?? main;
-  if (GENERATED_PATH.test(module) || !isFile(resolve(dirname(source.file), module))) return undefined;
+  if (GENERATED_PATH.test(module) || !isFile(resolve(dirname(source.file), module))) {
+    return undefined;
+  }
   const code = analyzeCode(source, main);
   return (
     (code.usesPackage === true && code.uncalled === undefined) ||
@@ -42,7 +46,9 @@ export function listScriptMains(source: ConfigFile): readonly ScriptMain[] {
   return listOwnCommands(source.file).flatMap((command) => {
     const { script, action, workerName, main: { path } = {} } = command;
     const scope = scopes.find(({ env }) => env === command.env) ?? (scopes[0] as Scope);
-    if (path === undefined || action === "dry-run" || path === resolve(folder, String(scope.main))) return [];
+    if (path === undefined || action === "dry-run" || path === resolve(folder, String(scope.main))) {
+      return [];
+    }
     // Other scripts may use the configuration for a tool, or for another Worker.
     const runsApplication =
       ["deploy", "dev", "start"].includes(script) ||

@@ -134,14 +134,19 @@ export function readProject(
 export function chooseProject(source: ConfigFile, env: string | undefined, now: EpochMs): Project {
   const scopes = readScopes(source.config).filter(({ isPreview }) => !isPreview);
   const selectedScope = scopes.find((scope) => scope.env === env);
-  if (selectedScope === undefined) return fail(`there is no environment ${quote(env)} in ${source.file}`);
+  if (selectedScope === undefined) {
+    return fail(`there is no environment ${quote(env)} in ${source.file}`);
+  }
   const project = readProject(source, selectedScope, now);
-  if (project.hasRules || env !== undefined) return project;
+  if (project.hasRules || env !== undefined) {
+    return project;
+  }
   const others = scopes.map((scope) => readProject(source, scope, now)).filter(({ hasRules }) => hasRules);
-  if (others.length > 1)
+  if (others.length > 1) {
     fail(
       `${source.file} has rules for ${others.map(({ scope }) => scope.env).join(", ")}. Choose the deployed one with --env NAME`,
     );
+  }
   return others[0] ?? project;
 }
 

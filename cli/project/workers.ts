@@ -30,8 +30,11 @@ function readRelated(file: string, other: string): ConfigFile | undefined {
 
 /** Returns the root of the Git repository, or the folder itself outside one. */
 function findRepository(folder: string): string {
-  for (let root = resolve(folder); dirname(root) !== root; root = dirname(root))
-    if (existsSync(join(root, ".git"))) return root;
+  for (let root = resolve(folder); dirname(root) !== root; root = dirname(root)) {
+    if (existsSync(join(root, ".git"))) {
+      return root;
+    }
+  }
   return folder;
 }
 
@@ -58,7 +61,9 @@ const hasRules = ({ config }: ConfigFile): boolean =>
 
 /** Returns the configuration of the rate-limiting proxy in front of a Worker that has no limiter of its own. */
 export function findProxyConfig(site: ConfigFile): string | undefined {
-  if (analyzeCode(site).usesPackage === true) return undefined;
+  if (analyzeCode(site).usesPackage === true) {
+    return undefined;
+  }
   return readNeighbors(site.file).find(
     (other) =>
       refersTo(other, site, getOrigin) && (hasRules(other) || analyzeCode(other).usesPackage === true),
@@ -97,7 +102,9 @@ export function listLimiterServices(source: ConfigFile): readonly string[] {
 /** Finds the limiter behind a Worker's service binding: in the Worker's folder, below it, or in a neighboring package. */
 export function findServiceConfig(site: ConfigFile): ConfigFile | undefined {
   const names = listLimiterServices(site);
-  if (names.length === 0) return undefined;
+  if (names.length === 0) {
+    return undefined;
+  }
   const folder = dirname(site.file);
   const isLimiter = (other: ConfigFile | undefined): boolean =>
     other !== undefined &&
@@ -117,11 +124,19 @@ export function findServiceConfig(site: ConfigFile): ConfigFile | undefined {
 
 /** Returns the configuration that has a Worker's rules: its own, its proxy's, its service's, or that of the Worker whose objects it has. */
 export function findLimiterConfig(source: ConfigFile): ConfigFile {
-  if (source.rulesIn !== undefined) return source;
+  if (source.rulesIn !== undefined) {
+    return source;
+  }
   const proxy = findProxyConfig(source);
-  if (proxy !== undefined) return readConfigFile(proxy);
+  if (proxy !== undefined) {
+    return readConfigFile(proxy);
+  }
   const service = findServiceConfig(source);
-  if (service !== undefined) return service;
-  if (hasRules(source) || analyzeCode(source).uncalled === undefined) return source;
+  if (service !== undefined) {
+    return service;
+  }
+  if (hasRules(source) || analyzeCode(source).uncalled === undefined) {
+    return source;
+  }
   return readNeighbors(source.file).find((other) => refersTo(other, source, getObjectsWorker)) ?? source;
 }

@@ -97,12 +97,14 @@ export function describeDashboardUrl({ message }: Failed, url: string): string |
 }
 
 function describeFailure({ reason, message }: Failed, url: string): string {
-  if (reason === "unconfirmed")
+  if (reason === "unconfirmed") {
     return message
       .replace(/^status 409: /, "")
       .replace(/the call with "confirm": (\d+)$/, "the command with --confirm $1");
-  if (reason === "unauthorized" && message.startsWith("status 404"))
+  }
+  if (reason === "unauthorized" && message.startsWith("status 404")) {
     return `${url}: the token in ONECOUNT_TOKEN is wrong, or the Worker has no such token`;
+  }
   return `${url}: ${message}${reason === "timeout" ? ". The command may have taken effect" : ""}`;
 }
 
@@ -111,10 +113,11 @@ function readUrl(option: string | undefined): string {
   const text =
     option ?? (process.env.ONECOUNT_URL || fail(`pass --url or set ONECOUNT_URL, for example to ${example}`));
   const url = parseUrl(text);
-  if (url?.protocol !== "https:" && url?.protocol !== "http:")
+  if (url?.protocol !== "https:" && url?.protocol !== "http:") {
     fail(
       `${option === undefined ? "ONECOUNT_URL" : "--url"}: expected a URL such as ${example}, got ${quote(text)}`,
     );
+  }
   return url.origin + url.pathname.replace(/\/+$/, "");
 }
 
@@ -123,7 +126,9 @@ function readToken(): string {
   const token =
     process.env.ONECOUNT_TOKEN?.trim() || fail("set ONECOUNT_TOKEN to a token of the Worker's HTTP API");
   // `fetch` would print an invalid header value in its error.
-  if (!/^[ -~]+$/.test(token)) fail("ONECOUNT_TOKEN: expected printable ASCII characters on one line");
+  if (!/^[ -~]+$/.test(token)) {
+    fail("ONECOUNT_TOKEN: expected printable ASCII characters on one line");
+  }
   return token;
 }
 

@@ -21,8 +21,9 @@ export interface DeployedRules {
 
 /** Ends the command if the request fails. */
 async function get(url: string, path: string, send: Fetch = fetch): Promise<unknown> {
-  if (!/^https?:\/\/[^/]/.test(url))
+  if (!/^https?:\/\/[^/]/.test(url)) {
     fail(`--url: expected the URL of the API, such as https://example.com/_onecount, got ${quote(url)}`);
+  }
   // The token comes from the environment, because a command-line option would be visible to every user of the
   // machine.
   const token =
@@ -38,13 +39,17 @@ async function get(url: string, path: string, send: Fetch = fetch): Promise<unkn
     body: undefined,
   };
   const response = await sendRequest(request);
-  if (response.kind !== "failed") return response.json;
+  if (response.kind !== "failed") {
+    return response.json;
+  }
   return fail(escapeUnsafe(describeDashboardUrl(response, url) ?? `${endpoint}: ${response.message}`));
 }
 
 export async function fetchDeployed(url: string): Promise<DeployedRules> {
   const deployed = ((await get(url, "/v1/rules?details")) ?? {}) as DeployedRules;
-  if (!Array.isArray(deployed.rules)) fail(`${url}: the response has no rules. Is this the URL of the API?`);
+  if (!Array.isArray(deployed.rules)) {
+    fail(`${url}: the response has no rules. Is this the URL of the API?`);
+  }
   return deployed;
 }
 

@@ -45,28 +45,39 @@ export function createSecrets(args: string[], usage: string): number {
     NAMES.length,
     args,
   );
-  if (names.length === 0) fail("missing the name of a secret, such as KEY_SECRET (see --help)");
-  for (const name of names)
-    if (!NAMES.includes(name)) fail(`expected one of ${NAMES.join(", ")}, got ${quote(name)}`);
+  if (names.length === 0) {
+    fail("missing the name of a secret, such as KEY_SECRET (see --help)");
+  }
+  for (const name of names) {
+    if (!NAMES.includes(name)) {
+      fail(`expected one of ${NAMES.join(", ")}, got ${quote(name)}`);
+    }
+  }
   const limiter = findLimiterConfig(readConfigFile(values.config ?? getDefaultConfigFile(), values.env));
   const deployment = findDeployment(limiter, values.env);
-  if (values.upload) addToWorker(limiter, deployment, names);
-  else writeSecretsFile(deployment, names);
+  if (values.upload) {
+    addToWorker(limiter, deployment, names);
+  } else {
+    writeSecretsFile(deployment, names);
+  }
   return 0;
 }
 
 function writeSecretsFile(deployment: Deployment, names: readonly string[]): void {
   const file = join(homedir(), getUploadName(deployment));
   // If this run fails, a deployment must not find the file of an earlier run.
-  if (isFile(file)) rmSync(file);
+  if (isFile(file)) {
+    rmSync(file);
+  }
   requireSameWorker(deployment);
   requireSameBuild(deployment);
   const missing = generateMissing(deployment, names, listDeployedSecrets(deployment));
   appendPrivately(file, `${JSON.stringify(missing, undefined, 2)}\n`);
-  if (Object.keys(missing).length > 0)
+  if (Object.keys(missing).length > 0) {
     console.log(
       `Nothing is uploaded until you deploy with ${formatSecretsFileFlag(deployment)}, or run this command with --upload.`,
     );
+  }
 }
 
 function addToWorker(limiter: ConfigFile, deployment: Deployment, names: readonly string[]): void {
@@ -77,18 +88,22 @@ function addToWorker(limiter: ConfigFile, deployment: Deployment, names: readonl
   const target = tool.name === "wrangler" ? { ...deployment, env: env ?? "" } : deployment;
   const advice = adviseDeployingFirst(limiter, deployment, names);
   const deployed = listDeployedSecrets(target);
-  if (deployed === undefined)
+  if (deployed === undefined) {
     fail(
       `the Worker ${quote(workerName)} was not found, so nothing was uploaded.
 If you deploy to another account or ${tool.environmentNoun}, set CLOUDFLARE_ACCOUNT_ID or pass --env.
 If the Worker is new, ${advice}`,
     );
+  }
   const missing = generateMissing(target, names, deployed);
-  if (Object.keys(missing).length === 0) return;
-  if (uploadSecrets(target, missing) === "version-not-deployed")
+  if (Object.keys(missing).length === 0) {
+    return;
+  }
+  if (uploadSecrets(target, missing) === "version-not-deployed") {
     fail(
       `the latest version of ${quote(workerName)} is not deployed, so Cloudflare refuses new secrets.\nTo add them, ${advice}`,
     );
+  }
   console.log(`Added ${Object.keys(missing).join(" and ")} to ${workerName}.`);
 }
 
@@ -99,8 +114,9 @@ function adviseDeployingFirst(
   names: readonly string[],
 ): string {
   const required = getValueAt(config, [...deployment.at.map(String), "secrets", "required"]);
-  if (Array.isArray(required) && names.some((name) => required.includes(name)))
+  if (Array.isArray(required) && names.some((name) => required.includes(name))) {
     return `run this command without --upload. Then deploy as usual, and this once add: ${formatSecretsFileFlag(deployment)}`;
+  }
   const effect = names.includes("KEY_SECRET") ? " Adding KEY_SECRET then resets the counters." : "";
   return `deploy as usual first, and run this command again right away.${effect}`;
 }
@@ -114,73 +130,97 @@ function generateMissing(
   const { workerName } = deployment;
   const backup = join(homedir(), getBackupName(deployment));
   const needed = names.filter((name) => !deployed?.includes(name) && !hasSecret(deployment, name));
-  if (deployed !== undefined && needed.length > 0) requireUnusedNames(deployment, needed);
+  if (deployed !== undefined && needed.length > 0) {
+    requireUnusedNames(deployment, needed);
+  }
   const missing = Object.fromEntries(needed.map((name) => [name, readOrGenerate(backup, name)]));
-  for (const name of new Set(names))
+  for (const name of new Set(names)) {
     console.log(
       name in missing
         ? `${workerName} has no ${name} yet. Its value is in ${backup}.`
         : `${workerName} already has ${name}, and keeps it.`,
     );
-  if (needed.length > 0) console.log("Keep that file, because Cloudflare never shows a secret again.");
-  if (deployed !== undefined && "KEY_SECRET" in missing)
+  }
+  if (needed.length > 0) {
+    console.log("Keep that file, because Cloudflare never shows a secret again.");
+  }
+  if (deployed !== undefined && "KEY_SECRET" in missing) {
     console.log("If that Worker already runs Onecount, adding KEY_SECRET resets its counters and bans once.");
+  }
   return missing;
 }
 
 function findDeployment(limiter: ConfigFile, env: string | undefined): Deployment {
   const [service] = listLimiterServices(limiter);
-  if (service !== undefined)
+  if (service !== undefined) {
     fail(`the limiter runs in the Worker ${quote(service)}. Name that Worker's configuration with --config`);
+  }
   const deployment = listDeployments(limiter).find((each) => !each.isPreview && each.env === env);
-  if (deployment === undefined) fail(`there is no environment ${quote(env)} in ${limiter.file}`);
-  if (deployment.workerName === undefined) fail(`${limiter.file} does not name a Worker`);
+  if (deployment === undefined) {
+    fail(`there is no environment ${quote(env)} in ${limiter.file}`);
+  }
+  if (deployment.workerName === undefined) {
+    fail(`${limiter.file} does not name a Worker`);
+  }
   return deployment;
 }
 
 /** Ends the command if the project is known to deploy to another Worker. */
 function requireSameWorker({ file, env, workerName, tool }: Deployment): void {
   const { CLOUDFLARE_ENV, WRANGLER_CI_OVERRIDE_NAME } = process.env;
-  if (WRANGLER_CI_OVERRIDE_NAME && WRANGLER_CI_OVERRIDE_NAME !== workerName)
+  if (WRANGLER_CI_OVERRIDE_NAME && WRANGLER_CI_OVERRIDE_NAME !== workerName) {
     fail(`Workers Builds deploys to ${quote(WRANGLER_CI_OVERRIDE_NAME)} here, not to ${quote(workerName)}`);
-  if (tool.name === "cf") return;
-  if (CLOUDFLARE_ENV && env === undefined)
+  }
+  if (tool.name === "cf") {
+    return;
+  }
+  if (CLOUDFLARE_ENV && env === undefined) {
     fail(`CLOUDFLARE_ENV selects the environment ${quote(CLOUDFLARE_ENV)}. Unset it, or pass --env`);
+  }
   const renamed = listOwnCommands(file).find(
     (each) => each.script === "deploy" && each.env === env,
   )?.workerName;
-  if (renamed !== undefined && renamed !== workerName)
+  if (renamed !== undefined && renamed !== workerName) {
     fail(
       `\`npm run deploy\` deploys to ${quote(renamed)}, not to ${quote(workerName)}. Set that name in ${file}`,
     );
+  }
 }
 
 /** Ends the command if a deployment would upload the file to another Worker, whose secret it could replace. */
 function requireSameBuild({ file, workerName, tool }: Deployment): void {
-  if (tool.name === "cf") return;
+  if (tool.name === "cf") {
+    return;
+  }
   const generated = isDefaultConfig(".", file) ? findGeneratedConfig(dirname(file)) : undefined;
   const built = generated && tryReadConfigFile(generated)?.config.name;
-  if (built !== undefined && built !== workerName)
+  if (built !== undefined && built !== workerName) {
     fail(
       `the last build deploys to ${quote(built)}, not to ${quote(workerName)}. Pass that build's environment as --env, or build again with the right CLOUDFLARE_ENV`,
     );
+  }
 }
 
 /** The default account may have another Worker of the same name, so finding the Worker does not prove the account. */
 function requireChosenAccount({ file, accountId }: Deployment): void {
-  if (accountId !== undefined || process.env.CLOUDFLARE_ACCOUNT_ID) return;
-  for (const [name, text] of Object.entries(readManifest(findScriptsFolder(file)).scripts))
-    if (/\bdeploy\b/.test(`${name} ${text}`) && ACCOUNT_CHOICE.test(String(text)))
+  if (accountId !== undefined || process.env.CLOUDFLARE_ACCOUNT_ID) {
+    return;
+  }
+  for (const [name, text] of Object.entries(readManifest(findScriptsFolder(file)).scripts)) {
+    if (/\bdeploy\b/.test(`${name} ${text}`) && ACCOUNT_CHOICE.test(String(text))) {
       fail(
         `the script ${quote(name)} may choose its own account. Set CLOUDFLARE_ACCOUNT_ID to that account, and run this command again`,
       );
+    }
+  }
 }
 
 /** Ends the command if a new secret would replace a plain variable, which the list of secrets does not show. */
 function requireUnusedNames(deployment: Deployment, names: readonly string[]): void {
   const used = listDeployedVariables(deployment).find((name) => names.includes(name));
-  if (used !== undefined)
+  if (used !== undefined) {
     fail(
       `${deployment.workerName} has ${used} as a variable or binding that is not in ${deployment.file}, and a new secret would replace it. In Cloudflare's dashboard, make it a secret with the same value. Then run this command again`,
     );
+  }
 }

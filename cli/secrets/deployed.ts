@@ -32,7 +32,9 @@ export const listDeployedSecrets = (deployment: Deployment): readonly string[] |
 export function listDeployedVariables(deployment: Deployment): readonly string[] {
   const { tool } = deployment;
   const last = queryWorker(deployment, "versions", tool.listVersionsArgs(deployment), versionsSchema)?.at(-1);
-  if (last === undefined) return [];
+  if (last === undefined) {
+    return [];
+  }
   const version = queryWorker(
     deployment,
     "variables",
@@ -55,9 +57,13 @@ export function uploadSecrets(
     const path = join(folder, "secrets.json");
     writeFileSync(path, JSON.stringify(Object.fromEntries(entries)));
     const { status, output } = runTool(deployment, tool.uploadSecretsArgs(deployment, path));
-    if (status === 0) return "uploaded";
+    if (status === 0) {
+      return "uploaded";
+    }
     // Wrangler's output advises deploying that version, which may be a branch's, or one that was rolled back.
-    if (VERSION_NOT_DEPLOYED.test(output)) return "version-not-deployed";
+    if (VERSION_NOT_DEPLOYED.test(output)) {
+      return "version-not-deployed";
+    }
     console.error(output.trim());
     return fail(`cannot add the secrets to ${workerName}. Fix the error above, and run this command again`);
   } finally {
@@ -74,9 +80,13 @@ function queryWorker<Result>(
 ): Result | undefined {
   const { tool, workerName } = deployment;
   const { status, stdout, output } = runTool(deployment, args);
-  if (status !== 0 && WORKER_NOT_FOUND.test(output)) return undefined;
+  if (status !== 0 && WORKER_NOT_FOUND.test(output)) {
+    return undefined;
+  }
   const result = status === 0 ? v.safeParse(schema, parseJson(stdout)) : undefined;
-  if (result?.success) return result.output;
+  if (result?.success) {
+    return result.output;
+  }
   // The output of a successful run can contain the values of variables.
   console.error(status === 0 ? `Cannot read the output of: ${tool.name} ${args.join(" ")}` : output.trim());
   return fail(
@@ -93,8 +103,9 @@ interface ToolResult {
 
 function runTool({ file, tool }: Deployment, args: readonly string[]): ToolResult {
   const installed = findInstalledPackage(dirname(file), tool.name);
-  if (installed === undefined)
+  if (installed === undefined) {
     fail(`${tool.name} is needed to list the Worker's secrets. Run: npm install --save-dev ${tool.name}`);
+  }
   const { status, stdout, stderr, error } = spawnSync(
     process.execPath,
     [join(installed, tool.executable), ...args],

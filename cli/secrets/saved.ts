@@ -14,7 +14,9 @@ const BARE_VALUE = /^(?!\s*["'`])([^#]*)(?:\s#.*)?$/;
 export function readOrGenerate(file: string, name: string): string {
   const text = isFile(file) ? readUtf8(file) : "";
   const saved = findValue(file, text, name);
-  if (saved) return saved;
+  if (saved) {
+    return saved;
+  }
   const value = randomBytes(32).toString("hex");
   appendPrivately(file, `${text === "" || text.endsWith("\n") ? "" : "\n"}${name}=${value}\n`);
   return value;
@@ -25,10 +27,14 @@ function findValue(file: string, text: string, name: string): string | undefined
   const lines = text.split(/\r\n?|\n/);
   const setsName = new RegExp(`^[^#=]*\\b${name}["']?\\s*[=:]`);
   const index = lines.map((line) => setsName.test(line)).lastIndexOf(true);
-  if (index === -1) return undefined;
+  if (index === -1) {
+    return undefined;
+  }
   const [, value] = ASSIGNMENT.exec(lines[index] ?? "") ?? [];
   const match = value === undefined ? null : (QUOTED_VALUE.exec(value) ?? BARE_VALUE.exec(value));
-  if (match === null) fail(`${file}, line ${index + 1}: cannot read the value. Write it as ${name}='VALUE'`);
+  if (match === null) {
+    fail(`${file}, line ${index + 1}: cannot read the value. Write it as ${name}='VALUE'`);
+  }
   return (match[1] ?? match[2])?.trim();
 }
 

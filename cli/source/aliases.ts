@@ -23,7 +23,9 @@ export function readAliases(folder: string): readonly Alias[] {
     ),
   );
   const aliases = toAliases(readManifest(root).imports, root);
-  for (const file of configs) aliases.push(...readPaths(file));
+  for (const file of configs) {
+    aliases.push(...readPaths(file));
+  }
   const getPrefixLength = ({ pattern }: Alias): number => `${pattern}*`.indexOf("*");
   return aliases.sort((a, b) => getPrefixLength(b) - getPrefixLength(a));
 }
@@ -35,13 +37,19 @@ function readPaths(config: string): readonly Alias[] {
   let root: string | undefined;
   // Iterating over a Set also visits the entries that are added during the loop.
   for (const file of files) {
-    if (!isFile(file)) continue;
+    if (!isFile(file)) {
+      continue;
+    }
     const folder = dirname(file);
     const { compilerOptions, extends: bases } = Object(parse(readFileSync(file, "utf8")));
     const { paths, baseUrl } = Object(compilerOptions);
-    if (typeof baseUrl === "string") root ??= resolve(folder, baseUrl);
+    if (typeof baseUrl === "string") {
+      root ??= resolve(folder, baseUrl);
+    }
     tables.push({ paths, folder });
-    for (const base of listStrings(bases)) files.add(resolve(folder, base.replace(/(?:\.json)?$/, ".json")));
+    for (const base of listStrings(bases)) {
+      files.add(resolve(folder, base.replace(/(?:\.json)?$/, ".json")));
+    }
   }
   return [
     ...tables.flatMap(({ paths, folder }) => toAliases(paths, root ?? folder)),
@@ -63,8 +71,12 @@ const WORKER_CONDITION = /^(?:workerd|worker|browser|module|import|production|de
 
 /** Flattens a path, a list of paths, or paths by condition. */
 function listStrings(value: unknown): readonly string[] {
-  if (typeof value === "string") return [value];
-  if (Array.isArray(value)) return value.flatMap(listStrings);
+  if (typeof value === "string") {
+    return [value];
+  }
+  if (Array.isArray(value)) {
+    return value.flatMap(listStrings);
+  }
   return Object.entries(Object(value)).flatMap(([condition, inner]) =>
     WORKER_CONDITION.test(condition) ? listStrings(inner) : [],
   );
@@ -73,8 +85,12 @@ function listStrings(value: unknown): readonly string[] {
 /** Returns the paths that a specifier stands for under an alias. */
 export function expandAlias({ pattern, targets }: Alias, specifier: string): readonly string[] {
   const [prefix = "", suffix] = pattern.split("*");
-  if (suffix === undefined) return specifier === pattern ? targets : [];
-  if (!specifier.startsWith(prefix) || !specifier.endsWith(suffix)) return [];
+  if (suffix === undefined) {
+    return specifier === pattern ? targets : [];
+  }
+  if (!specifier.startsWith(prefix) || !specifier.endsWith(suffix)) {
+    return [];
+  }
   const text = specifier.slice(prefix.length, specifier.length - suffix.length);
   return targets.map((target) => target.split("*").join(text));
 }

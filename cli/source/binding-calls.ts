@@ -43,7 +43,9 @@ export function findBindingCalls(
   return module.listNodes().flatMap((call) => {
     const callee = getChild(call, "callee");
     const [receiver] = callee === undefined ? [] : getChildren(callee, "object").map(unwrap);
-    if (receiver === undefined || getName(getChild(receiver, "property") ?? receiver) !== binding) return [];
+    if (receiver === undefined || getName(getChild(receiver, "property") ?? receiver) !== binding) {
+      return [];
+    }
     const method = getName(callee && getChild(callee, "property"));
     const argument = getChild(call, "arguments");
     return argument === undefined ? [] : readArgument(method, argument);

@@ -71,7 +71,9 @@ export class CallShapeReader {
   readBindingRequest(name: string, request: NodePath): CallShape | undefined {
     const has = this.#readOptions(request);
     const isRefund = Number(this.#readCost(request)) < 0;
-    if (!["limit", "peek", "acquire"].includes(name) || isRefund) return undefined;
+    if (!["limit", "peek", "acquire"].includes(name) || isRefund) {
+      return undefined;
+    }
     const key = this.#readKey(ifConstant(() => this.#reader.getProperty(request, "key")));
     const countingMethod = name === "acquire" || has("holdMs") ? "reserve" : "limit";
     const method = name === "peek" || this.#isFree(request) ? "peek" : countingMethod;
@@ -84,9 +86,13 @@ export class CallShapeReader {
     entry: NodePath | undefined,
     hasShared: HasOption,
   ): CallShape | undefined {
-    if (entry === undefined || getName(this.#resolve(entry)) === "undefined") return undefined;
+    if (entry === undefined || getName(this.#resolve(entry)) === "undefined") {
+      return undefined;
+    }
     const key = this.#readKey(entry);
-    if (key !== "unknown") return buildShape(method, key, (name) => name === "request" && hasShared(name));
+    if (key !== "unknown") {
+      return buildShape(method, key, (name) => name === "request" && hasShared(name));
+    }
     const hasOwn = this.#readOptions(entry);
     return buildShape(
       this.#isFree(entry) ? "peek" : method,
@@ -96,7 +102,9 @@ export class CallShapeReader {
   }
 
   #readOptions(options: NodePath | undefined): HasOption {
-    if (options === undefined) return () => false;
+    if (options === undefined) {
+      return () => false;
+    }
     const properties = ifConstant(() => this.#reader.getProperties(options));
     return (name) => properties?.has(name) ?? true;
   }
@@ -113,10 +121,16 @@ export class CallShapeReader {
 
   #readKey(expression: NodePath | undefined): KeyForm {
     const key = expression && this.#resolve(expression);
-    if (key === undefined) return "unknown";
+    if (key === undefined) {
+      return "unknown";
+    }
     const value = ifConstant(() => this.#reader.evaluate(key));
-    if (typeof value === "string") return looksLikeRequestKey(value) ? "text" : "custom";
-    if (typeof value === "number") return "custom";
+    if (typeof value === "string") {
+      return looksLikeRequestKey(value) ? "text" : "custom";
+    }
+    if (typeof value === "number") {
+      return "custom";
+    }
     if (key.node.type === "TemplateLiteral") {
       const { cooked: start } = (getChild(key, "quasis") as NodePath).node.value as { cooked: string };
       return KEY_PART_KINDS.some((kind) => kind.startsWith(start) || start.startsWith(kind))

@@ -41,10 +41,16 @@ function getMethodCall(path: NodePath): readonly [object: string, method: string
 /** Returns the expression that this node modifies, such as `rules.api.limit` in `rules.api.limit = 5`. */
 function getModifiedExpression(path: NodePath): NodePath | undefined {
   const { type, operator } = path.node;
-  if (type === "AssignmentExpression") return getChild(path, "left");
-  if (type === "UpdateExpression" || operator === "delete") return getChild(path, "argument");
+  if (type === "AssignmentExpression") {
+    return getChild(path, "left");
+  }
+  if (type === "UpdateExpression" || operator === "delete") {
+    return getChild(path, "argument");
+  }
   const [object, method = ""] = getMethodCall(path) ?? [];
-  if (object === "Object" && method === "assign") return getChild(path, "arguments");
+  if (object === "Object" && method === "assign") {
+    return getChild(path, "arguments");
+  }
   return MUTATING_METHODS.test(method) ? getChild(path, "callee") : undefined;
 }
 
@@ -61,8 +67,12 @@ export class ConstantReader extends Resolver {
     for (const property of [...this.#getMembers(object, "ObjectExpression", "properties")].reverse()) {
       if (property.node.type === "SpreadElement") {
         const value = this.guard(property, () => this.getProperty(requireChild(property, "argument"), name));
-        if (value !== undefined) return value;
-      } else if (this.#getKey(property, "key") === name) return getValue(property);
+        if (value !== undefined) {
+          return value;
+        }
+      } else if (this.#getKey(property, "key") === name) {
+        return getValue(property);
+      }
     }
     return undefined;
   }
@@ -128,7 +138,9 @@ export class ConstantReader extends Resolver {
           evaluateField("right"),
           OPERATORS[String(operator)],
         ];
-        if (typeof left === "number" && typeof right === "number" && calculate) return calculate(left, right);
+        if (typeof left === "number" && typeof right === "number" && calculate) {
+          return calculate(left, right);
+        }
         return operator === "+" ? toText(left, path) + toText(right, path) : fail(path);
       }
       default:
@@ -151,16 +163,21 @@ export class ConstantReader extends Resolver {
   }
 
   protected override resolveExpression(path: NodePath): NodePath {
-    if (path.node.type === "MemberExpression")
+    if (path.node.type === "MemberExpression") {
       return this.#resolveMember(requireChild(path, "object"), this.#getKey(path, "property"), path);
+    }
     const isFrozen = getMethodCall(path)?.join(".") === "Object.freeze";
     return isFrozen ? this.resolve(requireChild(path, "arguments")) : super.resolveExpression(path);
   }
 
   protected override resolveDeclaration(declaration: NodePath, name: string, use: NodePath): NodePath {
-    if (this.#isModified(declaration) || declaration.node.type === "ClassDeclaration") return fail(use);
+    if (this.#isModified(declaration) || declaration.node.type === "ClassDeclaration") {
+      return fail(use);
+    }
     const pattern = declaration.parent?.node.kind === "const" ? getChild(declaration, "id") : undefined;
-    if (pattern?.node.type !== "ObjectPattern") return super.resolveDeclaration(declaration, name, use);
+    if (pattern?.node.type !== "ObjectPattern") {
+      return super.resolveDeclaration(declaration, name, use);
+    }
     const value = getChild(declaration, "init") ?? fail(use);
     const property = getChildren(pattern, "properties").find(
       (each) => getName(getChild(each, "value")) === name,
@@ -169,14 +186,18 @@ export class ConstantReader extends Resolver {
   }
 
   protected override findExport(module: SourceModule, name: string, use: NodePath): NodePath | undefined {
-    if (!module.path.endsWith(".json")) return super.findExport(module, name, use);
+    if (!module.path.endsWith(".json")) {
+      return super.findExport(module, name, use);
+    }
     const value = requireChild(getChild(module.program ?? fail(use), "body") ?? fail(use), "expression");
     return name === "default" ? unwrap(value) : this.#resolveMember(value, name, use);
   }
 
   #resolveMember(object: NodePath, name: string, use: NodePath): NodePath {
     const resolved = this.resolve(object);
-    if (resolved.node.type === "ImportNamespaceSpecifier") return this.resolveImported(resolved, name, use);
+    if (resolved.node.type === "ImportNamespaceSpecifier") {
+      return this.resolveImported(resolved, name, use);
+    }
     return this.resolve(this.getProperty(resolved, name) ?? fail(use));
   }
 

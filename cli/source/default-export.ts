@@ -78,15 +78,20 @@ type Target = NodePath | { readonly from: string; readonly name: string } | unde
 export function recognizeHandler(file: string, folder: string): HandlerKind {
   const graph = new ModuleGraph(folder);
   const main = graph.get(file);
-  if (!isFile(file) || main.tree === undefined) return "unparsable";
+  if (!isFile(file) || main.tree === undefined) {
+    return "unparsable";
+  }
   const { body } = main.tree.program;
-  if (body.some(isDefaultExport)) return new HandlerFinder(graph).classifyDefaultExport(main);
+  if (body.some(isDefaultExport)) {
+    return new HandlerFinder(graph).classifyDefaultExport(main);
+  }
   return body.some(isFetchListener) ? "service-worker" : "no-default";
 }
 
 function isFetchListener(statement: Statement): boolean {
-  if (statement.type !== "ExpressionStatement" || statement.expression.type !== "CallExpression")
+  if (statement.type !== "ExpressionStatement" || statement.expression.type !== "CallExpression") {
     return false;
+  }
   const { callee } = statement.expression;
   const name = callee.type === "MemberExpression" ? callee.property : callee;
   // `fire` is Hono's way to add the listener.
@@ -123,10 +128,14 @@ class HandlerFinder extends Resolver {
   }
 
   #toTarget(definition: NodePath | undefined): Target {
-    if (definition === undefined || definition.node.type === "Identifier") return undefined;
+    if (definition === undefined || definition.node.type === "Identifier") {
+      return undefined;
+    }
     const { node, parent } = definition;
     if (node.type.endsWith("Specifier") && parent !== undefined) {
-      if (node.type === "ExportNamespaceSpecifier" || this.findSource(parent) !== undefined) return undefined;
+      if (node.type === "ExportNamespaceSpecifier" || this.findSource(parent) !== undefined) {
+        return undefined;
+      }
       return { from: getName(getChild(parent, "source")), name: getImportedName(definition) };
     }
     const object = node.type === "MemberExpression" ? getChild(definition, "object") : undefined;
@@ -138,9 +147,12 @@ class HandlerFinder extends Resolver {
   }
 
   #classify(target: Target): HandlerKind {
-    if (target === undefined || ++this.#steps > STEPS_MAX) return "unknown";
-    if ("from" in target)
+    if (target === undefined || ++this.#steps > STEPS_MAX) {
+      return "unknown";
+    }
+    if ("from" in target) {
       return target.name === "default" && HANDLER_MODULES.test(target.from) ? "app" : "unknown";
+    }
     switch (target.node.type) {
       case "ObjectExpression": {
         const properties = getChildren(target, "properties");
@@ -148,7 +160,9 @@ class HandlerFinder extends Resolver {
       }
       case "ClassDeclaration":
       case "ClassExpression": {
-        if (getChildren(requireChild(target, "body"), "body").some(isFetchMember)) return "class";
+        if (getChildren(requireChild(target, "body"), "body").some(isFetchMember)) {
+          return "class";
+        }
         const base = getChild(target, "superClass");
         return base === undefined ? "no-fetch" : this.#classifyBase(this.#find(base));
       }
@@ -162,30 +176,42 @@ class HandlerFinder extends Resolver {
 
   #classifySpreads(properties: readonly NodePath[]): HandlerKind {
     const kinds = properties.flatMap((property) => {
-      if (property.node.type === "SpreadElement")
+      if (property.node.type === "SpreadElement") {
         return this.#classify(this.#find(getChild(property, "argument")));
+      }
       return property.node.computed === true ? "unknown" : [];
     });
-    if (kinds.some((kind) => kind === "object" || kind === "app")) return "object";
-    if (kinds.includes("factory")) return "factory";
+    if (kinds.some((kind) => kind === "object" || kind === "app")) {
+      return "object";
+    }
+    if (kinds.includes("factory")) {
+      return "factory";
+    }
     return kinds.every((kind) => kind === "no-fetch") ? "no-fetch" : "unknown";
   }
 
   #classifyBase(base: Target): HandlerKind {
-    if (base === undefined || !("from" in base)) return this.#classify(base);
+    if (base === undefined || !("from" in base)) {
+      return this.#classify(base);
+    }
     return base.from === "cloudflare:workers" && base.name === "WorkerEntrypoint" ? "no-fetch" : "unknown";
   }
 
   #classifyCall(call: NodePath): HandlerKind {
     const callee = this.#find(getChild(call, "callee"));
-    if (callee === undefined) return "unknown";
+    if (callee === undefined) {
+      return "unknown";
+    }
     const args = getChildren(call, "arguments");
     if ("from" in callee) {
-      if (APP_FACTORIES.some(([from, names]) => from.test(callee.from) && names.test(callee.name)))
+      if (APP_FACTORIES.some(([from, names]) => from.test(callee.from) && names.test(callee.name))) {
         return "app";
+      }
       const [, , position] =
         DECORATORS.find(([from, name]) => from.test(callee.from) && name === callee.name) ?? [];
-      if (position !== undefined) return this.#classify(this.#find(args[position]));
+      if (position !== undefined) {
+        return this.#classify(this.#find(args[position]));
+      }
       return args.some((argument) => hasOnlyOtherHandlers(this.#find(argument))) ? "unknown" : "factory";
     }
     if (callee.node.type === "MemberExpression") {
@@ -195,24 +221,35 @@ class HandlerFinder extends Resolver {
         ? this.#classify(this.#find(args[0]))
         : this.#classifyMethodCall(receiver, method);
     }
-    if (call.node.type === "NewExpression") return this.#classify(callee) === "class" ? "app" : "unknown";
+    if (call.node.type === "NewExpression") {
+      return this.#classify(callee) === "class" ? "app" : "unknown";
+    }
     return this.#classifyResult(callee, args);
   }
 
   #isLimiter(target: Target): boolean {
-    if (target === undefined || "from" in target || target.node.type !== "CallExpression") return false;
+    if (target === undefined || "from" in target || target.node.type !== "CallExpression") {
+      return false;
+    }
     const factory = this.#find(getChild(target, "callee"));
     return factory !== undefined && "from" in factory && factory.name === "createLimiter";
   }
 
   #classifyMethodCall(receiver: Target, method: string): HandlerKind {
-    if (receiver === undefined) return "unknown";
-    if ("from" in receiver) return "factory";
+    if (receiver === undefined) {
+      return "unknown";
+    }
+    if ("from" in receiver) {
+      return "factory";
+    }
     const base = this.#find(getChild(receiver, "superClass"));
-    if (base !== undefined && "from" in base)
+    if (base !== undefined && "from" in base) {
       return base.from === "agents/mcp" && /^(?:serve|serveSSE|mount)$/.test(method) ? "app" : "unknown";
+    }
     const kind = this.#classify(receiver);
-    if (kind === "app") return CHAINED_METHOD.test(method) ? "app" : "unknown";
+    if (kind === "app") {
+      return CHAINED_METHOD.test(method) ? "app" : "unknown";
+    }
     return kind === "factory" ? "factory" : "unknown";
   }
 
@@ -220,7 +257,9 @@ class HandlerFinder extends Resolver {
   #classifyResult(factory: NodePath, args: readonly NodePath[]): HandlerKind {
     const { type, async, generator } = factory.node;
     const isFunction = /^(?:FunctionDeclaration|(?:Arrow)?FunctionExpression)$/.test(type);
-    if (!isFunction || async === true || generator === true) return "unknown";
+    if (!isFunction || async === true || generator === true) {
+      return "unknown";
+    }
     const outer = this.#arguments;
     this.#arguments = new Map([...outer, ...matchArguments(factory, args)]);
     const kind = this.#classify(this.#find(findResult(requireChild(factory, "body"))));
@@ -245,14 +284,18 @@ function matchArguments(factory: NodePath, args: readonly NodePath[]): [SyntaxNo
 
 /** Returns the expression that a function's body ends by returning. */
 function findResult(body: NodePath): NodePath | undefined {
-  if (body.node.type !== "BlockStatement") return body;
+  if (body.node.type !== "BlockStatement") {
+    return body;
+  }
   const last = getChildren(body, "body").at(-1);
   return last?.node.type === "ReturnStatement" ? getChild(last, "argument") : undefined;
 }
 
 /** A package that is given such an object most likely returns a handler without `fetch`. */
 function hasOnlyOtherHandlers(target: Target): boolean {
-  if (target === undefined || "from" in target || target.node.type !== "ObjectExpression") return false;
+  if (target === undefined || "from" in target || target.node.type !== "ObjectExpression") {
+    return false;
+  }
   const properties = getChildren(target, "properties");
   return (
     properties.some((member) => OTHER_HANDLER.test(getName(getChild(member, "key")))) &&

@@ -70,15 +70,22 @@ export class ModuleGraph {
 
   /** The main module and the routes, followed by the files that they import, directly or not. */
   get reachable(): ReadonlySet<SourceModule> {
-    if (this.#reachable !== undefined) return this.#reachable;
+    if (this.#reachable !== undefined) {
+      return this.#reachable;
+    }
     const modules = new Set(this.#main === undefined ? [] : [this.get(this.#main), ...this.#routes]);
     // Iterating over a Set also visits the entries that are added during the loop.
-    for (const module of modules)
+    for (const module of modules) {
       for (const { specifier } of listImports(module)) {
-        if (this.#routes.length > 0 && BUILD_OUTPUT.test(specifier)) continue;
+        if (this.#routes.length > 0 && BUILD_OUTPUT.test(specifier)) {
+          continue;
+        }
         const target = this.resolve(specifier, module.path);
-        if (target !== undefined) modules.add(target);
+        if (target !== undefined) {
+          modules.add(target);
+        }
       }
+    }
     this.#reachable = modules;
     return modules;
   }
@@ -126,9 +133,13 @@ export class ModuleGraph {
    * usually points into the configuration's directory or its `src`.
    */
   #listTargets(specifier: string, importer: string): readonly string[] {
-    if (specifier.startsWith(".")) return [resolve(dirname(importer), specifier)];
+    if (specifier.startsWith(".")) {
+      return [resolve(dirname(importer), specifier)];
+    }
     // An alias for Onecount itself must not hide that a module imports the package.
-    if (/^onecount(?:$|\/)/.test(specifier)) return [];
+    if (/^onecount(?:$|\/)/.test(specifier)) {
+      return [];
+    }
     const [, path] = /^(?:(?:[@~$#]|~~|@@)\/|#|\$(?=lib\b))(.+)/.exec(specifier) ?? [];
     this.#aliases ??= readAliases(this.#folder);
     return [

@@ -66,7 +66,9 @@ export class SourceModule {
    */
   #removeLiteralText(): string {
     const { text } = this;
-    if (!text.includes("onecount")) return text;
+    if (!text.includes("onecount")) {
+      return text;
+    }
     const literals = this.listNodes()
       .filter(({ node, parent }) =>
         node.type === "StringLiteral"

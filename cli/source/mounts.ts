@@ -35,7 +35,9 @@ function findRouter(middleware: NodePath): NodePath | undefined {
   let router: NodePath | undefined;
   for (let call = includeWrappers(middleware).parent; isCall(call); call = router && unwrap(router)) {
     const object = getChild(getChild(call, "callee") as NodePath, "object");
-    if (object === undefined) break;
+    if (object === undefined) {
+      break;
+    }
     router = object;
   }
   return router;
@@ -51,14 +53,19 @@ function skipChain(application: NodePath): NodePath {
 /** Reads `app.mount("/sub", handler)`, or `app.all("/sub/*", mount(handler))` with the function from `hono/mount`. */
 function readPrefix(handler: NodePath, reader: ConstantReader): string | undefined {
   const call = includeWrappers(handler).parent;
-  if (!isCall(call)) return undefined;
+  if (!isCall(call)) {
+    return undefined;
+  }
   const callee = getChild(call, "callee") as NodePath;
   const method = getChild(callee, "property");
-  if (getName(method ?? callee) !== "mount") return undefined;
+  if (getName(method ?? callee) !== "mount") {
+    return undefined;
+  }
   const [path] = getChildren(method === undefined ? (call.parent as NodePath) : call, "arguments");
   const options = getChildren(call, "arguments")[method === undefined ? 1 : 2];
   const isObject = options !== undefined && reader.resolve(options).node.type === "ObjectExpression";
-  if (path === undefined || (isObject && reader.getProperty(options, "replaceRequest") !== undefined))
+  if (path === undefined || (isObject && reader.getProperty(options, "replaceRequest") !== undefined)) {
     return undefined;
+  }
   return String(reader.evaluate(path)).replace(/\/?\*?$/, "") || undefined;
 }

@@ -22,8 +22,12 @@ const isType = ({ node }: NodePath): boolean => node.importKind === "type" || no
 export const listPackageImports = (module: SourceModule): readonly PackageImport[] =>
   (module.text.includes("onecount") ? module.listNodes() : []).flatMap((path) => {
     const entry = getName(getSpecifier(path));
-    if (!PACKAGE.test(entry) || isType(path)) return [];
-    if (path.node.specifiers === undefined) return [{ entry, name: "*" }];
+    if (!PACKAGE.test(entry) || isType(path)) {
+      return [];
+    }
+    if (path.node.specifiers === undefined) {
+      return [{ entry, name: "*" }];
+    }
     return getChildren(path, "specifiers")
       .filter((specifier) => !isType(specifier))
       .map((specifier) => {

@@ -52,18 +52,28 @@ function runsBefore(first: NodePath, second: NodePath, router: NodePath): boolea
   const [firstScope, secondScope, routerScope] = [first, second, router].map(
     (path) => findFunction(path).node,
   );
-  if (firstScope === secondScope) return Number(first.node.end) < Number(second.node.end);
-  if (first.module === second.module) return undefined;
+  if (firstScope === secondScope) {
+    return Number(first.node.end) < Number(second.node.end);
+  }
+  if (first.module === second.module) {
+    return undefined;
+  }
   // The module that creates the router runs before those that import it.
-  if (firstScope === routerScope) return true;
+  if (firstScope === routerScope) {
+    return true;
+  }
   return secondScope === routerScope ? false : undefined;
 }
 
 /** True if a call is a statement of its own, or the value of a variable that nothing mentions. */
 function isDiscarded(call: NodePath): boolean {
   const { parent } = includeWrappers(call);
-  if (parent?.node.type !== "VariableDeclarator") return parent?.node.type === "ExpressionStatement";
-  if (parent.parent?.parent?.node.type === "ExportNamedDeclaration") return false;
+  if (parent?.node.type !== "VariableDeclarator") {
+    return parent?.node.type === "ExpressionStatement";
+  }
+  if (parent.parent?.parent?.node.type === "ExportNamedDeclaration") {
+    return false;
+  }
   const name = getName(getChild(parent, "id"));
   return (
     name !== "" &&
@@ -76,10 +86,14 @@ function isDiscarded(call: NodePath): boolean {
  * @param middleware a call of `protect` or `rateLimit`
  */
 export function findPlacements(middleware: NodePath, context: MountContext): readonly Placement[] {
-  if (isDiscarded(middleware)) return [{ kind: "discarded" }];
+  if (isDiscarded(middleware)) {
+    return [{ kind: "discarded" }];
+  }
   return context.findExpressions(middleware).map((use) => {
     const method = getMethod(use.parent);
-    if (method !== "use" && !ROUTE_METHODS.test(method)) return { kind: "direct" };
+    if (method !== "use" && !ROUTE_METHODS.test(method)) {
+      return { kind: "direct" };
+    }
     const call = use.parent as NodePath;
     const hasOwnHandler = method !== "use" && getChildren(call, "arguments").at(-1)?.node !== use.node;
     return (
@@ -105,7 +119,9 @@ class RouterReader {
     const seen = new Set<unknown>();
     let router = context.reader.resolve(expression);
     while (returnsRouter(getMethod(router))) {
-      if (seen.has(router.node)) fail(router);
+      if (seen.has(router.node)) {
+        fail(router);
+      }
       seen.add(router.node);
       router = context.reader.resolve(getChild(getCallee(router) as NodePath, "object") as NodePath);
     }
@@ -124,9 +140,12 @@ class RouterReader {
     const index = args.findIndex(({ node }) => node === middleware.node);
     const scope = this.#readScope(own);
     const placement = { kind: "router", scope, unordered: [], mayHavePrefix: this.#mayHavePrefix } as const;
-    if (!this.#isItty && args.slice(0, index).some((handler) => this.#responds(handler)))
+    if (!this.#isItty && args.slice(0, index).some((handler) => this.#responds(handler))) {
       return { ...placement, before: scope.map((route) => ({ ...route, responds: true })), after: [] };
-    if (own.method !== "use" && index < args.length - 1) return { ...placement, before: [], after: scope };
+    }
+    if (own.method !== "use" && index < args.length - 1) {
+      return { ...placement, before: [], after: scope };
+    }
     const before: Route[] = [];
     const after: Route[] = [];
     const unordered: Route[] = [];
@@ -137,10 +156,12 @@ class RouterReader {
       if (
         other.method === "notFound" &&
         listNodes(other.call).some((path) => /^(?:fetch|proxy)$/.test(getName(path)))
-      )
+      ) {
         after.push(UNKNOWN_ROUTE);
-      if (isBefore !== true && this.#mayAddServer(other))
+      }
+      if (isBefore !== true && this.#mayAddServer(other)) {
         after.push(...(ifConstant(() => this.#readScope(other)) ?? [UNKNOWN_ROUTE]));
+      }
     }
     return { ...placement, before, after, unordered };
   }
@@ -156,10 +177,13 @@ class RouterReader {
       const method = getMemberName(use);
       const call = (method === undefined ? use.parent : use.parent?.parent) as NodePath;
       if (method === undefined) {
-        if (getMethod(call) === "protect" || getName(getCallee(call)) === "withRateLimit") continue;
+        if (getMethod(call) === "protect" || getName(getCallee(call)) === "withRateLimit") {
+          continue;
+        }
         this.#mayHavePrefix = true;
-        if (getMethod(call) !== "route" && call.node.type !== "SpreadElement")
+        if (getMethod(call) !== "route" && call.node.type !== "SpreadElement") {
           this.#registrations.push({ call, method, prefix });
+        }
       } else if (returnsRouter(method) && call.node.callee === use.parent?.node) {
         this.#registrations.push({ call, method, prefix });
         const [base = ""] =
@@ -187,20 +211,31 @@ class RouterReader {
 
   #listRoutes(registration: Registration, depth: number): readonly Route[] {
     const { call, method } = registration;
-    if (method === undefined) return [UNKNOWN_ROUTE];
-    if (/^(?:basePath|onError|notFound)$/.test(method)) return [];
+    if (method === undefined) {
+      return [UNKNOWN_ROUTE];
+    }
+    if (/^(?:basePath|onError|notFound)$/.test(method)) {
+      return [];
+    }
     const last = getChildren(call, "arguments").at(-1) ?? call;
     const responds = this.#responds(last);
-    if (method === "use" && !responds) return [];
+    if (method === "use" && !responds) {
+      return [];
+    }
     const scope = method === "openapi" ? undefined : ifConstant(() => this.#readScope(registration));
-    if (scope === undefined) return [UNKNOWN_ROUTE];
+    if (scope === undefined) {
+      return [UNKNOWN_ROUTE];
+    }
     return scope.flatMap((route) => {
-      if (method === "mount") return { ...route, path: joinPaths(route.path, "*"), responds: true };
-      if (method === "route")
+      if (method === "mount") {
+        return { ...route, path: joinPaths(route.path, "*"), responds: true };
+      }
+      if (method === "route") {
         return this.#listNestedRoutes(last, depth).map((inner) => ({
           ...inner,
           path: joinPaths(route.path, inner.path),
         }));
+      }
       // In itty-router, a middleware looks like any other handler, but usually has a wildcard.
       return {
         ...route,
@@ -211,7 +246,9 @@ class RouterReader {
 
   #listNestedRoutes(router: NodePath, depth: number): readonly Route[] {
     const inner = depth < NESTING_MAX ? ifConstant(() => new RouterReader(router, this.#context)) : undefined;
-    if (inner === undefined) return [UNKNOWN_ROUTE];
+    if (inner === undefined) {
+      return [UNKNOWN_ROUTE];
+    }
     const routes = inner.#registrations.flatMap((each) => inner.#listRoutes(each, depth + 1));
     return inner.#router.node.type === "NewExpression" ? routes : [...routes, UNKNOWN_ROUTE];
   }
@@ -219,9 +256,13 @@ class RouterReader {
   /** Hono's handlers pass a request on through their parameter `next`, and itty-router's by returning nothing. */
   #responds(handler: NodePath): boolean {
     const resolved = ifConstant(() => this.#context.reader.resolve(handler));
-    if (resolved === undefined || !("params" in resolved.node)) return false;
+    if (resolved === undefined || !("params" in resolved.node)) {
+      return false;
+    }
     const [first, next] = getChildren(resolved, "params");
-    if (!this.#isItty) return next === undefined && first?.node.type !== "RestElement";
+    if (!this.#isItty) {
+      return next === undefined && first?.node.type !== "RestElement";
+    }
     const body = getChild(resolved, "body");
     return (
       body?.node.type !== "BlockStatement" ||

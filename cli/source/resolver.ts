@@ -31,7 +31,9 @@ export function attempt<T>(read: () => T): T | NotConstant {
   try {
     return read();
   } catch (error) {
-    if (error instanceof NotConstant) return error;
+    if (error instanceof NotConstant) {
+      return error;
+    }
     throw error;
   }
 }
@@ -78,9 +80,12 @@ export class Resolver {
   /** @param use the expression to report if the value is not constant */
   protected resolveDeclaration(declaration: NodePath, _name: string, use: NodePath): NodePath {
     const { type } = declaration.node;
-    if (/^(?:ImportNamespaceSpecifier|FunctionDeclaration|ClassDeclaration)$/.test(type)) return declaration;
-    if (type === "ImportSpecifier" || type === "ImportDefaultSpecifier")
+    if (/^(?:ImportNamespaceSpecifier|FunctionDeclaration|ClassDeclaration)$/.test(type)) {
+      return declaration;
+    }
+    if (type === "ImportSpecifier" || type === "ImportDefaultSpecifier") {
       return this.resolveImported(declaration, getImportedName(declaration), use);
+    }
     // A variable that can be reassigned may hold anything.
     const isConstant =
       declaration.parent?.node.kind === "const" && getChild(declaration, "id")?.node.type === "Identifier";
@@ -90,8 +95,9 @@ export class Resolver {
   /** @param specifier a specifier of an import or a re-export */
   protected resolveImported(specifier: NodePath, name: string, use: NodePath): NodePath {
     const module = this.findSource(specifier.parent ?? specifier);
-    if (module === undefined)
+    if (module === undefined) {
       return specifier.node.type === "ImportNamespaceSpecifier" ? fail(use) : specifier;
+    }
     return this.findExport(module, name, use) ?? fail(use);
   }
 
@@ -108,17 +114,22 @@ export class Resolver {
     };
     const findIn = (statement: NodePath): NodePath | undefined => {
       const { type, source } = statement.node;
-      if (type === "ExportDefaultDeclaration")
+      if (type === "ExportDefaultDeclaration") {
         return name === "default" ? this.resolve(requireChild(statement, "declaration")) : undefined;
+      }
       if (type === "ExportAllDeclaration") {
         const from = this.findSource(statement);
         return from === undefined ? undefined : this.findExport(from, name, use);
       }
-      if (type !== "ExportNamedDeclaration") return undefined;
+      if (type !== "ExportNamedDeclaration") {
+        return undefined;
+      }
       const specifier = getChildren(statement, "specifiers").find(
         (each) => getName(getChild(each, "exported")) === name,
       );
-      if (specifier === undefined) return resolveLocal([statement], name);
+      if (specifier === undefined) {
+        return resolveLocal([statement], name);
+      }
       const local = getName(getChild(specifier, "local"));
       return source ? this.resolveImported(specifier, local, use) : resolveLocal(statements, local);
     };
@@ -126,14 +137,18 @@ export class Resolver {
     const isStar = ({ node }: NodePath): number => Number(node.type === "ExportAllDeclaration");
     for (const statement of [...statements].sort((a, b) => isStar(a) - isStar(b))) {
       const value = this.guard(use, () => findIn(statement));
-      if (value !== undefined) return value;
+      if (value !== undefined) {
+        return value;
+      }
     }
     return undefined;
   }
 
   protected guard<T>(at: NodePath, read: () => T): T {
     this.#steps += 1;
-    if (this.#steps > STEPS_MAX || this.#depth >= DEPTH_MAX) fail(at);
+    if (this.#steps > STEPS_MAX || this.#depth >= DEPTH_MAX) {
+      fail(at);
+    }
     this.#depth += 1;
     try {
       return read();

@@ -25,10 +25,14 @@ export function findRuleOptions(code: CodeAnalysis): readonly RulesOptionUse[] {
     const { text } = source;
     const isRelevant =
       IMPORTS_PACKAGE.test(text) || DEFINES_RULE.test(text) || fileNames.some((name) => text.includes(name));
-    if (!isRelevant || !/\brules\b/.test(text)) return [];
+    if (!isRelevant || !/\brules\b/.test(text)) {
+      return [];
+    }
     const module = relative("", source.path);
     const { tree } = source;
-    if (tree === undefined) return [{ module, isFile: false, isInFunction: true }];
+    if (tree === undefined) {
+      return [{ module, isFile: false, isInFunction: true }];
+    }
     const imported = tree.program.body.flatMap((part) =>
       part.type === "ImportDeclaration" && isRulesFile(part.source.value)
         ? part.specifiers.map(({ local }) => local.name)
@@ -36,9 +40,13 @@ export function findRuleOptions(code: CodeAnalysis): readonly RulesOptionUse[] {
     );
     return source.listNodes().flatMap((object) => {
       const option = getProperties(object).find((property) => getKey(property) === "rules");
-      if (option === undefined) return [];
+      if (option === undefined) {
+        return [];
+      }
       const value = getChild(option, "value");
-      if (hasNoRules(value)) return [];
+      if (hasNoRules(value)) {
+        return [];
+      }
       return { module, isFile: isImported(value, imported), isInFunction: isInFunction(object) };
     });
   });
@@ -64,13 +72,18 @@ function hasNoRules(rules: NodePath | undefined): boolean {
 
 /** True for `file`, `file.rules`, and either with a type assertion. */
 function isImported(value: NodePath | undefined, imported: readonly string[]): boolean {
-  if (value === undefined) return false;
+  if (value === undefined) {
+    return false;
+  }
   const { type } = value.node;
-  if (type === "Identifier") return imported.includes(getName(value));
-  if (type === "MemberExpression")
+  if (type === "Identifier") {
+    return imported.includes(getName(value));
+  }
+  if (type === "MemberExpression") {
     return (
       /^rules$/i.test(getName(getChild(value, "property"))) && isImported(getChild(value, "object"), imported)
     );
+  }
   return (
     /^(?:TS\w+|Parenthesized)Expression$/.test(type) && isImported(getChild(value, "expression"), imported)
   );

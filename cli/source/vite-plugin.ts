@@ -24,10 +24,14 @@ interface PluginCalls {
 /** Finds the calls of Cloudflare's plugin in the Vite configuration that builds the Worker in `folder`. */
 export function findPluginCalls(folder: string): PluginCalls | undefined {
   const path = findViteRoot(folder);
-  if (path === undefined) return undefined;
+  if (path === undefined) {
+    return undefined;
+  }
   const root = join(folder, path);
   const entry = listEntries(root).find(({ name }) => /^vite\.config\.[cm]?[jt]s$/.test(name));
-  if (entry === undefined) return undefined;
+  if (entry === undefined) {
+    return undefined;
+  }
   const file = join(root, entry.name);
   const module = new ModuleGraph(dirname(file)).get(file);
   return { file, text: module.text, calls: module.listNodes().filter(isPluginCall) };

@@ -31,16 +31,22 @@ const isOnecountImport = (specifier: string): boolean => /^onecount(?:$|\/(?!cli
  */
 export const getExportNames = ({ program }: SyntaxTree): readonly string[] =>
   program.body.flatMap((statement) => {
-    if (statement.type === "ExportDefaultDeclaration") return ["default"];
+    if (statement.type === "ExportDefaultDeclaration") {
+      return ["default"];
+    }
     // The classes that this package exports are known without reading it.
-    if (statement.type === "ExportAllDeclaration")
+    if (statement.type === "ExportAllDeclaration") {
       return statement.exportKind !== "type" && isOnecountImport(statement.source.value)
         ? ["KeyOwner", "RegionHub"]
         : [];
-    if (statement.type !== "ExportNamedDeclaration" || statement.exportKind === "type") return [];
+    }
+    if (statement.type !== "ExportNamedDeclaration" || statement.exportKind === "type") {
+      return [];
+    }
     const { declaration } = statement;
-    if (declaration?.type === "VariableDeclaration")
+    if (declaration?.type === "VariableDeclaration") {
       return declaration.declarations.flatMap(({ id }) => listBoundNames(toPath(id)));
+    }
     const declared = declaration?.type === "ClassDeclaration" ? [declaration.id?.name ?? ""] : [];
     const values = statement.specifiers.filter(
       (each) => each.type !== "ExportSpecifier" || each.exportKind !== "type",
@@ -57,11 +63,13 @@ export const getSpecifierName = (name: {
 /** Whether the name is already imported or declared at the top level of the module. */
 export const isNameDeclared = ({ program }: SyntaxTree, name: string): boolean =>
   program.body.some((statement) => {
-    if (statement.type === "ImportDeclaration")
+    if (statement.type === "ImportDeclaration") {
       return statement.specifiers.some(({ local }) => local.name === name);
+    }
     const declared = statement.type === "ExportNamedDeclaration" ? statement.declaration : statement;
-    if (declared?.type === "VariableDeclaration")
+    if (declared?.type === "VariableDeclaration") {
       return declared.declarations.some(({ id }) => id.type === "Identifier" && id.name === name);
+    }
     return (
       (declared?.type === "FunctionDeclaration" || declared?.type === "ClassDeclaration") &&
       declared.id?.name === name

@@ -38,8 +38,11 @@ export function listNodes(root: NodePath): readonly NodePath[] {
   const pending = [root];
   for (let path = pending.pop(); path !== undefined; path = pending.pop()) {
     nodes.push(path);
-    for (const field of Object.keys(path.node).reverse())
-      for (const child of [...getChildren(path, field)].reverse()) pending.push(child);
+    for (const field of Object.keys(path.node).reverse()) {
+      for (const child of [...getChildren(path, field)].reverse()) {
+        pending.push(child);
+      }
+    }
   }
   return nodes;
 }
@@ -58,7 +61,9 @@ export const includeWrappers = (path: NodePath): NodePath =>
 
 /** Returns the names that a parameter or a destructuring pattern declares. */
 export function listBoundNames(pattern: NodePath): readonly string[] {
-  if (pattern.node.type === "Identifier") return [getName(pattern)];
+  if (pattern.node.type === "Identifier") {
+    return [getName(pattern)];
+  }
   return ["properties", "elements", "value", "left", "argument", "parameter"]
     .flatMap((field) => getChildren(pattern, field))
     .flatMap(listBoundNames);
@@ -93,14 +98,18 @@ export function findDeclaration(identifier: NodePath): NodePath | undefined {
     const statements = ["body", "init", "left", "consequent"].flatMap((field) => getChildren(scope, field));
     const declaration =
       findInStatements(statements, name) ?? parameters.find((each) => listBoundNames(each).includes(name));
-    if (declaration !== undefined) return declaration;
+    if (declaration !== undefined) {
+      return declaration;
+    }
   }
   return undefined;
 }
 
 /** Returns the module specifier of an import, a re-export, `import()` or `require()`. */
 export function getSpecifier(path: NodePath): NodePath | undefined {
-  if (path.node.type !== "CallExpression") return getChild(path, "source");
+  if (path.node.type !== "CallExpression") {
+    return getChild(path, "source");
+  }
   const callee = getChild(path, "callee");
   return callee?.node.type === "Import" || getName(callee) === "require"
     ? getChild(path, "arguments")
@@ -110,7 +119,11 @@ export function getSpecifier(path: NodePath): NodePath | undefined {
 /** Returns the name that a specifier of an import or a re-export takes from its module, or `*` for a namespace. */
 export function getImportedName(specifier: NodePath): string {
   const { type } = specifier.node;
-  if (type === "ImportDefaultSpecifier") return "default";
-  if (type.endsWith("NamespaceSpecifier")) return "*";
+  if (type === "ImportDefaultSpecifier") {
+    return "default";
+  }
+  if (type.endsWith("NamespaceSpecifier")) {
+    return "*";
+  }
   return getName(getChild(specifier, type === "ExportSpecifier" ? "local" : "imported"));
 }

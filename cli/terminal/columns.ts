@@ -28,7 +28,9 @@ export const formatDollars = (value: number): string => `$${value.toFixed(2)}`;
 
 /** Formats a duration in a suitable unit, with at most one decimal place, such as `1.5 s`. */
 export function formatShortDuration(lengthMs: number): string {
-  if (lengthMs < 1_000) return `${Math.round(lengthMs)} ms`;
+  if (lengthMs < 1_000) {
+    return `${Math.round(lengthMs)} ms`;
+  }
   const [value, unit] =
     lengthMs < 120_000
       ? [lengthMs / 1_000, "s"]

@@ -16,7 +16,9 @@ export async function withProgress<T>(
   let isVisible = false;
   const startedAt = performance.now();
   const show = (): void => {
-    if (performance.now() - startedAt < PROGRESS_DELAY_MS) return;
+    if (performance.now() - startedAt < PROGRESS_DELAY_MS) {
+      return;
+    }
     isVisible = true;
     process.stderr.write(`\r${formatProgress(done)}`);
   };
@@ -28,6 +30,8 @@ export async function withProgress<T>(
   } finally {
     clearInterval(timer);
     // Erase the progress line, so that the report starts on a clean line.
-    if (isVisible) process.stderr.write("\r\u001b[K");
+    if (isVisible) {
+      process.stderr.write("\r\u001b[K");
+    }
   }
 }

@@ -50,7 +50,9 @@ export function parseOptions<const S extends OptionSpec>(
   }
   const parsed = parseOrFail(spec, args);
   const extraArgument = parsed.positionals[maxPositionals];
-  if (extraArgument !== undefined) fail(`unexpected argument ${quote(extraArgument)} (see --help)`);
+  if (extraArgument !== undefined) {
+    fail(`unexpected argument ${quote(extraArgument)} (see --help)`);
+  }
   return parsed;
 }
 
@@ -71,7 +73,9 @@ function parseOrFail<const S extends OptionSpec>(spec: S, args: string[]): Parse
 export async function runCli(main: () => unknown): Promise<void> {
   // The reader of a pipe may close it early (`… | head`). That is not a failure.
   process.stdout.on("error", (error: NodeJS.ErrnoException) => {
-    if (error.code === "EPIPE") process.exit(0);
+    if (error.code === "EPIPE") {
+      process.exit(0);
+    }
     throw error;
   });
   try {
@@ -82,7 +86,9 @@ export async function runCli(main: () => unknown): Promise<void> {
       console.error("onecount: unexpected error, please report it:", error);
       process.exit(1);
     }
-    if (error.message !== "") console.error(`onecount: ${error.message}`);
+    if (error.message !== "") {
+      console.error(`onecount: ${error.message}`);
+    }
     process.exit(error.exitCode);
   }
 }

@@ -6,13 +6,17 @@ import { fail } from "./run.ts";
 
 export function parseNumberOption(option: string, text: string, min: number, max: number): number {
   const value = /^\d+(\.\d+)?$/.test(text) ? Number(text) : Number.NaN;
-  if (value >= min && value <= max) return value;
+  if (value >= min && value <= max) {
+    return value;
+  }
   return fail(`${option}: expected a number from ${min} to ${max}, got ${quote(text)}`);
 }
 
 export function parseIntegerOption(option: string, text: string, min: number, max: number): number {
   const value = parseDigits(text);
-  if (value >= min && value <= max) return value;
+  if (value >= min && value <= max) {
+    return value;
+  }
   return fail(`${option}: expected a whole number from ${min} to ${max}, got ${quote(text)}`);
 }
 

@@ -145,7 +145,9 @@ function checkBill(row: BillRow, workload: BillWorkload, besideName: string | un
 }
 
 function checkAllowed({ name, onecount }: BillRow, { allowedShare }: BillWorkload): readonly Goal[] {
-  if (allowedShare === undefined) return [];
+  if (allowedShare === undefined) {
+    return [];
+  }
   const [min, max] = allowedShare;
   const actual = onecount.allowed / onecount.requests;
   const text = `${name}: a share of ${min} to ${max} of the requests is allowed`;
@@ -153,7 +155,9 @@ function checkAllowed({ name, onecount }: BillRow, { allowedShare }: BillWorkloa
 }
 
 function checkHubs({ name, onecount: { hubs } }: BillRow, { maxHubEvents }: BillWorkload): readonly Goal[] {
-  if (hubs === undefined || maxHubEvents === undefined) return [];
+  if (hubs === undefined || maxHubEvents === undefined) {
+    return [];
+  }
   return [
     atMost(`${name}: at most ${maxHubEvents} events per second at a hub`, hubs.peakPerSecond, maxHubEvents),
     atMost(`${name}: no request is allowed a second after a ban`, hubs.allowedAfterBan, 0),
@@ -164,7 +168,9 @@ function checkFreePlan(
   { name, onecount }: BillRow,
   { maxFreePlanShare: max }: BillWorkload,
 ): readonly Goal[] {
-  if (max === undefined) return [];
+  if (max === undefined) {
+    return [];
+  }
   return Object.entries(getFreePlanShares(onecount.total)).map(([allowance, share]) =>
     atMost(`${name}: a share of at most ${max} of the Free plan's ${allowance}`, share, max),
   );

@@ -81,8 +81,9 @@ function formatMinutes(ms: number): string {
 
 export async function bench({ progress, workloads = /./ }: Context): Promise<Outcome> {
   const selected = Object.entries(ATTACKS).filter(([name]) => workloads.test(name));
-  if (selected.length === 0)
+  if (selected.length === 0) {
     return createOutcome([`--workloads matches none of ${Object.keys(ATTACKS).join(", ")}`], {}, []);
+  }
   const results: (AttackResult & { readonly name: string; readonly scale: number })[] = [];
   for (const [name, attack] of selected) {
     results.push({ name, scale: attack.scale, ...(await measureAttack(attack)) });

@@ -31,7 +31,7 @@ export async function measureCrowd(crowd: Crowd): Promise<CrowdResult> {
 
 export function listGoals(name: string, { isTooLarge }: CrowdCase, result: CrowdResult): readonly Goal[] {
   const { overloadWarnings } = result;
-  if (isTooLarge)
+  if (isTooLarge) {
     return [
       {
         text: `${name}: the hub logs its overload once`,
@@ -39,6 +39,7 @@ export function listGoals(name: string, { isTooLarge }: CrowdCase, result: Crowd
         met: overloadWarnings === 1,
       },
     ];
+  }
   return [
     atMost(`${name}: no client under its limit is rejected`, result.falseRejections, 0),
     atMost(`${name}: no request passes two seconds after a ban`, result.allowedAfterBan, 0),
@@ -49,8 +50,9 @@ export function listGoals(name: string, { isTooLarge }: CrowdCase, result: Crowd
 
 export async function bench({ progress, workloads = /./ }: Context): Promise<Outcome> {
   const selected = Object.entries(CROWDS).filter(([name]) => workloads.test(name));
-  if (selected.length === 0)
+  if (selected.length === 0) {
     return createOutcome([`--workloads matches none of ${Object.keys(CROWDS).join(", ")}`], {}, []);
+  }
   const rows: (CrowdResult & CrowdCase & { readonly name: string })[] = [];
   for (const [name, crowd] of selected) {
     rows.push({ name, ...crowd, ...(await measureCrowd(crowd)) });

@@ -27,8 +27,12 @@ function pump(from: Socket, to: Socket, oneWayMs: number): void {
     const due = performance.now() + oneWayMs;
     previous = previous.then(async () => {
       const leftMs = Math.floor(due - performance.now() - TIMER_SLACK_MS);
-      if (leftMs >= 1) await setTimeout(leftMs);
-      while (performance.now() < due) await setImmediate();
+      if (leftMs >= 1) {
+        await setTimeout(leftMs);
+      }
+      while (performance.now() < due) {
+        await setImmediate();
+      }
       to.write(chunk);
     });
   });

@@ -37,7 +37,9 @@ export class HttpClient {
         text += chunk;
         try {
           const response = parseResponse(text);
-          if (response === undefined) return;
+          if (response === undefined) {
+            return;
+          }
           socket.off("data", onData).off("close", onClose);
           this.#free.push({ socket, usedAt: performance.now() });
           resolve(response);
@@ -53,16 +55,21 @@ export class HttpClient {
   }
 
   stop(): void {
-    for (const socket of this.#sockets) socket.destroy();
+    for (const socket of this.#sockets) {
+      socket.destroy();
+    }
   }
 
   #takeSocket(): Socket {
     for (let free = this.#free.pop(); free !== undefined; free = this.#free.pop()) {
-      if (free.socket.readyState === "open" && performance.now() - free.usedAt < IDLE_MS_MAX)
+      if (free.socket.readyState === "open" && performance.now() - free.usedAt < IDLE_MS_MAX) {
         return free.socket;
+      }
       this.#sockets.delete(free.socket.destroy());
     }
-    if (this.#sockets.size >= CONNECTIONS_MAX) throw new ClusterError("no connection is free");
+    if (this.#sockets.size >= CONNECTIONS_MAX) {
+      throw new ClusterError("no connection is free");
+    }
     const socket = connect({ host: HOST, port: this.#port, noDelay: true, timeout: RESPONSE_TIMEOUT_MS });
     this.#sockets.add(socket);
     // An error also closes the connection, which rejects the request.
@@ -79,7 +86,9 @@ export async function keepInFlight(
 ): Promise<void> {
   let hasFailed = false;
   const chain = async (): Promise<void> => {
-    while (!hasFailed && shouldContinue()) await send();
+    while (!hasFailed && shouldContinue()) {
+      await send();
+    }
   };
   await Promise.all(Array.from({ length: concurrency }, chain)).finally(() => {
     hasFailed = true;

@@ -21,24 +21,36 @@ export interface WorkerResponse {
  */
 export function parseResponse(text: string): HttpResponse | undefined {
   const headEnd = text.indexOf("\r\n\r\n");
-  if (headEnd < 0) return undefined;
+  if (headEnd < 0) {
+    return undefined;
+  }
   const head = text.slice(0, headEnd);
   const status = Number(/^HTTP\/1\.1 (\d{3}) /.exec(head)?.[1]);
-  if (!(status >= 200)) throw new Error(`not an HTTP/1.1 response: ${head.slice(0, 40)}`);
+  if (!(status >= 200)) {
+    throw new Error(`not an HTTP/1.1 response: ${head.slice(0, 40)}`);
+  }
   const length = /\r\ncontent-length: *(\d+)/i.exec(head)?.[1];
   let at = headEnd + 4;
   let body = length === undefined ? "" : text.slice(at);
-  if (length !== undefined) at += Number(length);
-  else
+  if (length !== undefined) {
+    at += Number(length);
+  } else {
     for (let size = -1; size !== 0; ) {
       const lineEnd = text.indexOf("\r\n", at);
-      if (lineEnd < 0) return undefined;
+      if (lineEnd < 0) {
+        return undefined;
+      }
       size = Number(`0x${text.slice(at, lineEnd)}`);
-      if (Number.isNaN(size)) throw new Error("the response has no Content-Length and is not chunked");
+      if (Number.isNaN(size)) {
+        throw new Error("the response has no Content-Length and is not chunked");
+      }
       at = lineEnd + 2 + size + 2;
       body += text.slice(lineEnd + 2, at - 2);
     }
-  if (text.length > at) throw new Error("unexpected data after the response");
+  }
+  if (text.length > at) {
+    throw new Error("unexpected data after the response");
+  }
   return text.length < at ? undefined : { status, head, body };
 }
 

@@ -90,19 +90,21 @@ export async function interleave(
   /** Runs the variants alternately, and returns each one's nanoseconds per operation. */
   const measureAll = async (runs: number): Promise<readonly number[]> => {
     const took = variants.map(() => 0);
-    for (let run = 0; run < runs; run++)
+    for (let run = 0; run < runs; run++) {
       for (const [at, variant] of variants.entries()) {
         took[at] = (took[at] ?? 0) + (await measureRun(variant)) / variant.operations;
         progress?.(++done / (variants.length * (warmUps + 2 * rounds * slices)));
         // Let the progress display update.
         await new Promise(setImmediate);
       }
+    }
     return took.map((ns) => ns / runs);
   };
   await measureAll(warmUps);
   const measurements: (readonly [readonly number[], readonly number[]])[] = [];
-  for (let round = 0; round < rounds; round++)
+  for (let round = 0; round < rounds; round++) {
     measurements.push([await measureAll(slices), await measureAll(slices)]);
+  }
   /** Divides the sums of all rounds. A median would hide garbage collection, which occurs only in some rounds. */
   const divide = (dividends: readonly number[], divisors: readonly number[]): Summary => {
     const { spread } = summarize(dividends.map((value, at) => value / (divisors[at] as number)));
@@ -110,7 +112,9 @@ export async function interleave(
   };
   const getSeries = (name: string): { readonly both: readonly number[]; readonly same: Summary } => {
     const at = variants.findIndex((variant) => variant.name === name);
-    if (at < 0) throw new Error(`${name} is not one of the variants`);
+    if (at < 0) {
+      throw new Error(`${name} is not one of the variants`);
+    }
     const [first, second] = [
       measurements.map(([one]) => one[at] as number),
       measurements.map(([, two]) => two[at] as number),

@@ -41,7 +41,9 @@ function createHttpLimiter(pops: readonly HttpClient[]): LatencyLimiter {
   const send = (pop: number, path: string, client?: string): Promise<Sample> =>
     measure(pop, async () => {
       const response = await pops[pop]?.get(path, client);
-      if (response?.status !== 200) throw new Error(`${path} responded with ${response?.status}`);
+      if (response?.status !== 200) {
+        throw new Error(`${path} responded with ${response?.status}`);
+      }
       return getDecision(response);
     });
   return { limited: (pop, client) => send(pop, "/limited", client), free: (pop) => send(pop, "/free") };

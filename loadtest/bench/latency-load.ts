@@ -76,6 +76,8 @@ function drawArrivalTimes(random: Random): readonly number[] {
   const times: number[] = [];
   for (let at = 0; ; times.push(at)) {
     at += (-Math.log(1 - random()) * 1_000) / LOAD.perSecond;
-    if (at >= LOAD.randomMs) return times;
+    if (at >= LOAD.randomMs) {
+      return times;
+    }
   }
 }

@@ -41,8 +41,11 @@ export function computeAddedLatency(rounds: readonly Round[], pattern: Pattern, 
   const added = rounds.map((round, at) => took(round).map((value) => value - (baselines[at] as number)));
   const { median: p50Ms, spread } = summarize(added.map(median));
   const decisions: Record<string, number> = {};
-  for (const { decision } of samples(rounds.flat(), pattern))
-    if (decision !== "") decisions[decision] = (decisions[decision] ?? 0) + 1;
+  for (const { decision } of samples(rounds.flat(), pattern)) {
+    if (decision !== "") {
+      decisions[decision] = (decisions[decision] ?? 0) + 1;
+    }
+  }
   const same = summarize(rounds.map(([first, second]) => median(took([second])) / median(took([first]))));
   const all = added.flat();
   return {

@@ -55,15 +55,20 @@ export const bench = (context: Context): Promise<Outcome> =>
       ...(redis !== undefined && { [REDIS]: await startRedisLimiter(scope, redis, ROUND_TRIPS_MS) }),
     }).map(([name, limiter]) => ({ name, limiter, random: seededRandom(1), runs: [] as Run[] }));
     // The client's owner is created at the first POP. The client then passes the threshold at every POP.
-    for (const { limiter } of limiters)
-      for (const pop of POPS.keys())
-        for (let n = 0; n < 2 * THRESHOLD; n++) await limiter.limited(pop, CLAIMED_CLIENT);
-    for (let run = 0; run <= 2 * rounds; run++)
+    for (const { limiter } of limiters) {
+      for (const pop of POPS.keys()) {
+        for (let n = 0; n < 2 * THRESHOLD; n++) {
+          await limiter.limited(pop, CLAIMED_CLIENT);
+        }
+      }
+    }
+    for (let run = 0; run <= 2 * rounds; run++) {
       for (const { limiter, random, runs } of limiters) {
         scope.signal.throwIfAborted();
         runs.push(await runOnce(limiter, [...POPS.keys()], run, random));
         context.progress(run / (2 * rounds + 1));
       }
+    }
     // The first run warms up the JIT compiler and the connections.
     const toRounds = (runs: readonly Run[]): readonly Round[] =>
       Array.from({ length: rounds }, (_, at) => [runs[2 * at + 1], runs[2 * at + 2]] as Round);

@@ -28,8 +28,9 @@ export const bench = ({ rounds, progress, beside }: Context): Promise<Outcome> =
     const sites = new Map<string, Site>([["a plain Durable Object", await servePlainSite(scope, objects)]]);
     for (const entry of ENTRIES) {
       sites.set(entry, await serveLimitedSite(scope, objects, entry, SOURCE));
-      if (other)
+      if (other) {
         sites.set(`${entry} of ${other.name}`, await serveLimitedSite(scope, objects, entry, other.source));
+      }
     }
 
     const measuredRounds = Math.ceil(rounds / 2);
@@ -67,7 +68,9 @@ async function measureRequest({ url, pid }: Site, address: string, signal: Abort
   const before = readCpuNanoseconds(pid);
   const response = await fetch(`${url}/api/items`, { headers: { "CF-Connecting-IP": address } });
   const text = await response.text();
-  if (!response.ok) fail(`a lone request got the status ${response.status}: ${text}`);
+  if (!response.ok) {
+    fail(`a lone request got the status ${response.status}: ${text}`);
+  }
 
   await sleep(ROUND_MS, undefined, { signal });
   return (readCpuNanoseconds(pid) - before) / 1e6;

@@ -33,19 +33,26 @@ void runCli(async () => {
     commit: describeCommit(),
   };
   const { cpu, cores, node, date, commit } = machine;
-  if (!json)
+  if (!json) {
     console.log(`${cpu}, ${cores} cores, Node ${node}, ${date}${commit ? `, commit ${commit}` : ""}`);
+  }
   const all: Record<string, object> = {};
   for (const [name, load] of Object.entries(BENCHMARKS)) {
-    if (!only.includes(name)) continue;
+    if (!only.includes(name)) {
+      continue;
+    }
     const { figures, text } = await withProgress(
       (share) => `${name}: ${Math.floor(100 * share)} %`,
       async (progress) => (await load()).bench({ ...options, progress }),
     );
     all[name] = figures;
-    if (!json) console.log(`\n${text}`);
+    if (!json) {
+      console.log(`\n${text}`);
+    }
   }
-  if (json) process.stdout.write(formatJson({ machine, ...all }));
+  if (json) {
+    process.stdout.write(formatJson({ machine, ...all }));
+  }
 });
 
 /** Returns the current commit, followed by `+` if there are uncommitted changes. */

@@ -28,7 +28,9 @@ export async function bench(): Promise<Outcome> {
   const { stdout } = await promisify(execFile)(process.execPath, ["--expose-gc", import.meta.filename]);
   const [few, many] = JSON.parse(stdout) as [Reading, Reading];
   // The client table alone is larger, so a smaller reading is wrong, and must not meet the goals.
-  if (few.megabytes < 1) throw new Error(`implausible reading: ${few.megabytes} MB`);
+  if (few.megabytes < 1) {
+    throw new Error(`implausible reading: ${few.megabytes} MB`);
+  }
   const table = tabulate([few, many], {
     clients: ({ clients }) => formatNumber(clients),
     MB: ({ megabytes }) => fixed(megabytes),
@@ -88,13 +90,17 @@ const isolates: ReturnType<typeof createIsolate>[] = [];
 if (import.meta.main) {
   const warmUp = createIsolate();
   isolates.push(warmUp);
-  for (let client = 0; client < WARM_UP_CLIENTS; client++) warmUp(client);
+  for (let client = 0; client < WARM_UP_CLIENTS; client++) {
+    warmUp(client);
+  }
   const before = await readMegabytes();
   const decide = createIsolate();
   isolates.push(decide);
   const readings: Reading[] = [];
   for (const clients of CLIENT_COUNTS) {
-    for (let client = readings.at(-1)?.clients ?? 0; client < clients; client++) decide(client);
+    for (let client = readings.at(-1)?.clients ?? 0; client < clients; client++) {
+      decide(client);
+    }
     readings.push({ clients, megabytes: (await readMegabytes()) - before });
   }
   process.stdout.write(JSON.stringify(readings));

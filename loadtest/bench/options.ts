@@ -99,16 +99,19 @@ function parseWorkloads(pattern: string): RegExp {
 
 function parseBeside(commit: string | undefined): Context["beside"] {
   const source = commit === undefined || /^[0-9a-f]{7,40}$/.test(commit) ? releasedSource(commit) : undefined;
-  if (source !== undefined)
+  if (source !== undefined) {
     return { name: commit ?? `release ${RELEASE}`, source, isRequested: commit !== undefined };
-  if (commit !== undefined)
+  }
+  if (commit !== undefined) {
     fail(`--beside: expected a commit hash of this repository or "none", got ${quote(commit)}`);
+  }
   return undefined;
 }
 
 function parseSelection(flag: string, text: string, all: readonly string[]): readonly string[] {
   const wanted = text.split(",");
-  if (wanted.some((name) => !all.includes(name)))
+  if (wanted.some((name) => !all.includes(name))) {
     fail(`${flag}: expected some of ${all.join(", ")}, got ${quote(text)}`);
+  }
   return all.filter((name) => wanted.includes(name));
 }

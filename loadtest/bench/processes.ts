@@ -82,16 +82,22 @@ async function runRound(members: readonly HttpClient[]): Promise<Round> {
       const [number, sentAt] = [sent++, performance.now()];
       const member = members[Math.floor(number / CLIENTS) % members.length] as HttpClient;
       const response = await member.get("/", `192.0.2.${1 + (number % CLIENTS)}`);
-      if (response.status !== 200) throw new ClusterError(`a request got status ${response.status}`);
+      if (response.status !== 200) {
+        throw new ClusterError(`a request got status ${response.status}`);
+      }
       latenciesMs.push(performance.now() - sentAt);
-      if (getDecision(response) === "degraded") degraded += 1;
+      if (getDecision(response) === "degraded") {
+        degraded += 1;
+      }
     },
   );
   return { perSecond: (1_000 * sent) / (performance.now() - startedAt), latenciesMs, degraded };
 }
 
 export async function bench(context: Context): Promise<Outcome> {
-  if (findSeaweed() === undefined) return createOutcome([`SKIPPED processes: ${NO_SEAWEED}`], {}, []);
+  if (findSeaweed() === undefined) {
+    return createOutcome([`SKIPPED processes: ${NO_SEAWEED}`], {}, []);
+  }
   const rounds = Math.max(ROUNDS_MIN, Math.ceil(context.rounds / 2));
   const variants = await withScope(async (scope) => {
     const [folder, bucketPort] = [await scope.folder(), await startBucket(scope)];
@@ -101,21 +107,25 @@ export async function bench(context: Context): Promise<Outcome> {
       const { file } = await bundleProject(
         await writeProject(folder, `site-${started.length}`, code, COMPATIBILITY_DATE),
       );
-      for (const size of SIZES)
+      for (const size of SIZES) {
         started.push({
           limiter,
           size,
           members: await startMembers(scope, { file, className }, size, bucketPort),
           results: [],
         });
+      }
     }
-    for (let round = -WARM_UP_ROUNDS; round < rounds; round++)
+    for (let round = -WARM_UP_ROUNDS; round < rounds; round++) {
       for (const { members, results } of started) {
         scope.signal.throwIfAborted();
         const result = await runRound(members);
-        if (round >= 0) results.push(result);
+        if (round >= 0) {
+          results.push(result);
+        }
         context.progress((round + WARM_UP_ROUNDS) / (rounds + WARM_UP_ROUNDS));
       }
+    }
     return started;
   });
 

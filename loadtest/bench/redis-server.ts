@@ -27,8 +27,11 @@ export async function startRedis(scope: Scope, program: string): Promise<string>
   scope.keep({ stop: () => Promise.all([child.kill("SIGKILL"), ended, guard?.dismiss()]) });
   const signal = AbortSignal.any([scope.signal, AbortSignal.timeout(START_MS_MAX)]);
   let last = "no output";
-  for await (last of createInterface({ input: child.stdout, signal }))
-    if (/ready to accept connections/i.test(last)) return socket;
+  for await (last of createInterface({ input: child.stdout, signal })) {
+    if (/ready to accept connections/i.test(last)) {
+      return socket;
+    }
+  }
   throw new ClusterError(`redis-server failed to start: ${last}`);
 }
 

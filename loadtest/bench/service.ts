@@ -78,7 +78,9 @@ export const bench = ({ rounds, progress }: Context): Promise<Outcome> =>
       compatibilityFlags: config.compatibility_flags ?? [],
     };
     for (let round = 1; round <= rounds; round++) {
-      for (const worker of workers) worker.samples.push(await measureStartup(setup, worker, SIZE));
+      for (const worker of workers) {
+        worker.samples.push(await measureStartup(setup, worker, SIZE));
+      }
       progress(round / rounds);
     }
     const baseline = workers[0]?.samples ?? [];

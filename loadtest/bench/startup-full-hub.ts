@@ -32,6 +32,8 @@ export async function fillHub(url: string, ruleVersion: string): Promise<void> {
     const body = encodeAnnouncements(Array.from({ length: BATCH }, build)).slice();
     const response = await fetch(url, { method: "POST", body });
     const text = await response.text();
-    if (!response.ok) throw new Error(`The hub refused announcements: ${text}`);
+    if (!response.ok) {
+      throw new Error(`The hub refused announcements: ${text}`);
+    }
   }
 }

@@ -47,7 +47,9 @@ async function readIdleCpuMs(pid: number): Promise<number> {
   for (let before = readCpuNanoseconds(pid); ; ) {
     await sleep(IDLE_MS);
     const now = readCpuNanoseconds(pid);
-    if (now === before) return now / 1e6;
+    if (now === before) {
+      return now / 1e6;
+    }
     before = now;
   }
 }
@@ -69,14 +71,18 @@ export const measureStartup = (
     await copyFile(setup.objectsFile, join(folder, "objects.js"));
     await writeFile(join(folder, "redis.js"), REDIS_STAND_IN);
     await writeFile(join(folder, "filler.js"), HUB_FILLER);
-    if (measured.caller) await writeFile(join(folder, "caller.js"), measured.caller);
+    if (measured.caller) {
+      await writeFile(join(folder, "caller.js"), measured.caller);
+    }
     const names = Array.from({ length: copyCount }, (_, index) => `copy-${index}`);
     const bindings = [...variables(measured.vars), ...(measured.objects === "shared" ? [SHARED_OWNER] : [])];
     const services = [
       worker("objects", "objects.js", setup, [], declareOwner("objects")),
       ...names.flatMap((name) => {
         const objects = measured.objects === "own" ? declareOwner(name) : "";
-        if (!measured.caller) return worker(name, "index.js", setup, bindings, objects);
+        if (!measured.caller) {
+          return worker(name, "index.js", setup, bindings, objects);
+        }
         const limiter = `(name = "LIMITER", service = (name = "${name}-limiter", entrypoint = "RateLimiter"))`;
         return [
           worker(name, "caller.js", setup, [limiter]),
@@ -100,7 +106,9 @@ export const measureStartup = (
         const { status } = await scope
           .keep(new HttpClient(`http://${HOST}:${ports.get(name)}`))
           .get(FIRST_PATH, `192.0.2.${measured.hasOneClient ? 1 : 1 + names.indexOf(name)}`);
-        if (status !== 200) throw new Error(`${measured.name} responded with ${status}: ${logs.join("\n")}`);
+        if (status !== 200) {
+          throw new Error(`${measured.name} responded with ${status}: ${logs.join("\n")}`);
+        }
       }
       return readIdleCpuMs(pid);
     };
@@ -118,13 +126,17 @@ export const measureStartup = (
     const sendLaterRequests = async (network: string): Promise<number> => {
       for (let index = 0; index < laterRequests; index++) {
         const { status } = await client.get(FIRST_PATH, `${network}.${index >> 8}.${index & 255}`);
-        if (status !== 200) throw new Error(`${measured.name} responded with ${status}: ${logs.join("\n")}`);
+        if (status !== 200) {
+          throw new Error(`${measured.name} responded with ${status}: ${logs.join("\n")}`);
+        }
       }
       return laterRequests > 0 ? readIdleCpuMs(pid) : done;
     };
     const compiled = await sendLaterRequests("198.18");
     const laterMs = (await sendLaterRequests("198.19")) - compiled;
-    if (logs.length > 0) throw new Error(`${measured.name} logged: ${logs.join("\n")}`);
+    if (logs.length > 0) {
+      throw new Error(`${measured.name} logged: ${logs.join("\n")}`);
+    }
     return {
       loadMs: loaded / copyCount,
       firstRequestMs: (done - warm) / (copyCount - WARM_UP_COPIES),

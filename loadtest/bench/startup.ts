@@ -29,7 +29,9 @@ export const bench = ({ rounds, progress, starts }: Context): Promise<Outcome> =
     const setup = await buildWorkers(scope, names);
     const workers = setup.workers.map((worker) => ({ ...worker, samples: [] as StartupSample[] }));
     for (let round = 1; round <= rounds; round++) {
-      for (const worker of workers) worker.samples.push(await measureStartup(setup, worker));
+      for (const worker of workers) {
+        worker.samples.push(await measureStartup(setup, worker));
+      }
       progress(round / rounds);
     }
     const emptySamples = workers.find(({ name }) => name === "empty")?.samples ?? [];
@@ -74,7 +76,9 @@ export const bench = ({ rounds, progress, starts }: Context): Promise<Outcome> =
     ): readonly Goal[] => {
       const read = (wanted: StartupCase) => figures.find((row) => row.name === wanted)?.[figure];
       const [value, divisor] = [read(name), read(base)];
-      if (value === undefined || divisor === undefined) return [];
+      if (value === undefined || divisor === undefined) {
+        return [];
+      }
       const hasRounds = figure === "firstRequestMs";
       return [
         atMost(hasRounds ? `${text} (${formatRounds(figure, name, base)})` : text, value / divisor, most),

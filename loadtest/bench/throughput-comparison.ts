@@ -75,8 +75,9 @@ export async function checkOwners({ text, owners }: Scenario, { folder }: Server
   const seconds = (Date.now() - (await stat(join(folder, "core.js"))).mtimeMs) / 1_000;
   const samples =
     owners === 0 ? 2 * SAMPLES_BURST + (FIRST_SAMPLES_PER_SECOND + REPEAT_SAMPLES_PER_SECOND) * seconds : 0;
-  if (found < owners || found > owners + 1 + samples)
+  if (found < owners || found > owners + 1 + samples) {
     fail(`${text}: ${found} clients have an owner instead of ${owners}`);
+  }
 }
 
 class LoadGenerator {
@@ -98,10 +99,12 @@ class LoadGenerator {
   async sample(): Promise<WorkerResponse> {
     const { status } = this.#scenario;
     let response = await this.#sendNext();
-    while (response.status !== status && this.#sent < REQUESTS_UNTIL_BAN_MAX)
+    while (response.status !== status && this.#sent < REQUESTS_UNTIL_BAN_MAX) {
       response = await this.#sendNext();
-    if (response.status !== status)
+    }
+    if (response.status !== status) {
       fail(`${this.#name}: responded with ${response.status} instead of ${status}`);
+    }
     return toWorkerResponse(response);
   }
 
@@ -114,13 +117,17 @@ class LoadGenerator {
     const end = this.#sent + requests;
     const send = async (): Promise<void> => {
       const { status, head, body } = await this.#sendNext();
-      if (status !== expected.status)
+      if (status !== expected.status) {
         fail(`${this.#name}: responded with ${status} instead of ${expected.status}`);
+      }
       // The retry time in a rejection can vary by a millisecond.
-      if (body !== expected.body && body.replace(/\d/g, "") !== expected.body.replace(/\d/g, ""))
+      if (body !== expected.body && body.replace(/\d/g, "") !== expected.body.replace(/\d/g, "")) {
         fail(`${this.#name}: responded with ${body} instead of ${expected.body}`);
+      }
       const missing = names.find((name) => !head.includes(name));
-      if (missing !== undefined) fail(`${this.#name}: responded without ${missing.trim()}`);
+      if (missing !== undefined) {
+        fail(`${this.#name}: responded without ${missing.trim()}`);
+      }
     };
     return keepAwake(keepInFlight(CONNECTIONS, () => this.#sent < end, send));
   }

@@ -121,8 +121,12 @@ export const countAllowed = (framework: Framework, limiter: Limiter): Promise<nu
     let admitted = 0;
     for (let sent = 0; sent < ACCURACY_TEST.requests; sent++) {
       const { status } = await (clients[sent % ACCURACY_TEST.pops] as HttpClient).get(QUIET.path);
-      if (status !== 200 && status !== 429) throw new Error(`${LIMITERS[limiter]} responded with ${status}`);
-      if (status === 200) admitted += 1;
+      if (status !== 200 && status !== 429) {
+        throw new Error(`${LIMITERS[limiter]} responded with ${status}`);
+      }
+      if (status === 200) {
+        admitted += 1;
+      }
     }
     // The binding's longest window is one clock minute, so repeat the test if the minute has changed.
     return limiter === "binding" && minute() !== began ? countAllowed(framework, limiter) : admitted;
@@ -153,11 +157,15 @@ export async function compareSites(name: string, context: Context): Promise<Outc
       return server;
     };
     const servers: Server[] = [];
-    for (const limiter of limiters) servers.push(await add(LIMITERS[limiter], limiter));
+    for (const limiter of limiters) {
+      servers.push(await add(LIMITERS[limiter], limiter));
+    }
     const earlier = beside && (await add(beside.name, limiters[0] as Limiter, beside.source));
     const results = await comparison.measure(context);
     await checkOwners(scenario, servers[0] as Server);
-    if (earlier) await checkOwners(scenario, earlier);
+    if (earlier) {
+      await checkOwners(scenario, earlier);
+    }
     return results;
   });
   const compareWith = (limiter: Limiter): RelativeResult =>
@@ -185,9 +193,15 @@ export async function compareSites(name: string, context: Context): Promise<Outc
     .map(compareWith)
     .toSorted((a, b) => a.ratio - b.ratio);
   const goals: Goal[] = [];
-  if (beside) goals.push(checkNoSlower(beside.name, others.at(-1) as RelativeResult));
-  if (fastest) goals.push(checkNoSlower(`the fastest other limiter (${fastest.slower})`, fastest));
-  if (limiters.includes("free")) goals.push(checkNoSlower(LIMITERS.free, compareWith("free")));
+  if (beside) {
+    goals.push(checkNoSlower(beside.name, others.at(-1) as RelativeResult));
+  }
+  if (fastest) {
+    goals.push(checkNoSlower(`the fastest other limiter (${fastest.slower})`, fastest));
+  }
+  if (limiters.includes("free")) {
+    goals.push(checkNoSlower(LIMITERS.free, compareWith("free")));
+  }
   const share = MEMORY_STORE_SHARES[site.clients];
   if (share !== undefined && limiters.includes("memory")) {
     const { ratio, noise } = compareWith("memory");

@@ -43,16 +43,21 @@ export async function compareNetworks(scope: Scope, scenario: Scenario, context:
       until,
     }));
     const result = await api.importEntries({ blocks });
-    if (result.kind === "failed" || result.imported !== expected) fail(`${text}: ${JSON.stringify(result)}`);
+    if (result.kind === "failed" || result.imported !== expected) {
+      fail(`${text}: ${JSON.stringify(result)}`);
+    }
     await comparison.add(label, scenario, server);
     return client;
   };
   const client = await add(text, "forever", NETWORK_BANS_MAX);
   await add("no bans", "2020-01-01T00:00:00Z", 0);
-  if (context.beside)
+  if (context.beside) {
     await comparison.add(`${context.beside.name}, no bans`, scenario, await start(context.beside.source));
+  }
   const { onecount, others } = await comparison.measure(context);
-  if ((await client.get(path, "1.0.0.1")).status !== 429) fail(`${text}: a banned client was allowed`);
+  if ((await client.get(path, "1.0.0.1")).status !== 429) {
+    fail(`${text}: a banned client was allowed`);
+  }
   const { result: without, ratio, spread, noise } = others[0] as RelativeResult;
   const title = `${text}: ${fixed(ratio)} of the throughput without them (${range(spread, fixed)}), noise ${percent(noise)}`;
   return createOutcome(

@@ -56,13 +56,15 @@ export async function bench(context: Context): Promise<Outcome> {
   for (const [done, name] of cases.entries()) {
     const own = { ...context, progress: scaleProgress(context.progress, done, cases.length) };
     const scenario = SCENARIOS.find((one) => one.name === name);
-    if (scenario === undefined) sites.push(await compareSites(name, own));
-    else
+    if (scenario === undefined) {
+      sites.push(await compareSites(name, own));
+    } else {
       workers.push(
         await withScope((scope) =>
           (scenario === NETWORKS || scenario === SITE_BANS ? compareNetworks : compare)(scope, scenario, own),
         ),
       );
+    }
   }
   const requestsPerMeasurement = SLICES * REQUESTS;
   const title = `Workers in workerd with and without a limiter, over ${CONNECTIONS} connections: the server's CPU seconds
@@ -91,11 +93,14 @@ async function compare(scope: Scope, scenario: Scenario, context: Context): Prom
   const response = await comparison.add("Onecount", scenario, server);
   // Exactly one rule matches in each scenario. With "near", the response has no quota headers.
   const policy = response.headers["RateLimit-Policy"] ?? "";
-  if (policy.includes(",") || (policy === "") !== (vars.HEADERS === "near"))
+  if (policy.includes(",") || (policy === "") !== (vars.HEADERS === "near")) {
     fail(`${text}: unexpected RateLimit-Policy: ${policy || "none"}`);
+  }
   await add("no limiter", { entry: getEntryPath("plain"), vars: { RESPONSE: response } });
   await add("a trivial limiter", { entry: getEntryPath("trivial"), vars: { RESPONSE: response } });
-  if (context.beside) await add(context.beside.name, createProxyService(context.beside.source, vars));
+  if (context.beside) {
+    await add(context.beside.name, createProxyService(context.beside.source, vars));
+  }
   const { onecount, others } = await comparison.measure(context);
   await checkOwners(scenario, server);
   const [{ result: without, ratio, spread, noise }, trivial, before] = others as [

@@ -22,7 +22,9 @@ export async function startUpstash(scope: Scope, program: string): Promise<strin
       // Scripts start with a flag that only Upstash supports. Removing it changes the hash by which the client calls
       // them.
       const script = first.replace(" flags=allow-key-locking", "");
-      if (script !== first) hashes.set(hash("sha1", first), hash("sha1", script));
+      if (script !== first) {
+        hashes.set(hash("sha1", first), hash("sha1", script));
+      }
       const args = [hashes.get(first) ?? script, ...rest];
       response.end(JSON.stringify({ result: await redis.call(command, ...args) }));
     } catch (error) {

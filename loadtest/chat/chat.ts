@@ -74,7 +74,9 @@ export async function startChat(options: ChatOptions = {}): Promise<Chat> {
       ended: workerd.ended,
       async kill(person) {
         const response = await fetch(`http://${HOST}:${controlPort}/kill/${person}`, { method: "POST" });
-        if (!response.ok) throw new Error(await response.text());
+        if (!response.ok) {
+          throw new Error(await response.text());
+        }
       },
       stop: () => workerd.stop().then(remove),
     };

@@ -43,7 +43,9 @@ export async function buildOnce(
     () => true,
     () => false,
   );
-  if (isCached) return;
+  if (isCached) {
+    return;
+  }
   await build();
   // If the cache is not writable, the next start builds again.
   await saveToCache(folder, cached).catch(() => undefined);
@@ -69,7 +71,9 @@ async function saveToCache(folder: string, cached: string): Promise<void> {
   await mkdir(cacheFolder, { recursive: true });
   for (const name of await readdir(cacheFolder)) {
     const other = join(cacheFolder, name);
-    if (Date.now() - (await stat(other)).mtimeMs > MAX_AGE_MS) await rm(other, { recursive: true });
+    if (Date.now() - (await stat(other)).mtimeMs > MAX_AGE_MS) {
+      await rm(other, { recursive: true });
+    }
   }
   // The rename is atomic, so an entry is never incomplete, even if another process saves the same one.
   const temporary = `${cached}-${process.pid}-${performance.now()}`;

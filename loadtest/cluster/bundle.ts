@@ -58,10 +58,12 @@ export async function bundleInto(
 ): Promise<void> {
   const variant = JSON.stringify({ schemas, limits, productionRules: hasProductionRules() });
   await buildOnce(folder, variant, () => bundleCurrent(folder, schemas, limits));
-  for (const [index, source] of listOtherSources(sources).entries())
+  for (const [index, source] of listOtherSources(sources).entries()) {
     await bundleReleased(getEntryPoint("pop", source), join(folder, `pop-${index}.js`));
-  if (sources.objects !== undefined)
+  }
+  if (sources.objects !== undefined) {
     await bundleReleased(getEntryPoint("core", sources.objects), join(folder, "core.js"));
+  }
 }
 
 /** Released code never runs under production's rules, so one build serves all clusters. */
@@ -89,7 +91,9 @@ async function bundleCurrent(folder: string, schemas: Schemas, limits: Limits): 
     }),
   ]);
   const missing = names.filter((name) => !found.has(name));
-  if (missing.length > 0) throw new ClusterError(`no constant ${missing.join(", ")} in shared/ or plugins/`);
+  if (missing.length > 0) {
+    throw new ClusterError(`no constant ${missing.join(", ")} in shared/ or plugins/`);
+  }
 }
 
 interface BundleOptions extends Pick<BuildOptions, "alias" | "plugins" | "minify" | "keepNames"> {
@@ -147,7 +151,9 @@ export const overrideConstants = (limits: Limits, found: Set<string>): Plugin =>
         const pattern = new RegExp(
           `(?<=export const ${name}(?:: DurationMs = durationMs\\(|(?:: number)? = ))[^;)]+`,
         );
-        if (pattern.test(contents)) found.add(name);
+        if (pattern.test(contents)) {
+          found.add(name);
+        }
         contents = contents.replace(pattern, String(value));
       }
       return { contents, loader: "ts" };

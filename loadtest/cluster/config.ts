@@ -59,8 +59,9 @@ const config :Workerd.Config = (
 
 function* services(input: ConfigInput): Generator<string> {
   yield worker("core", "core.js", input, coreBindings(input), objects("ClusterKeyOwner", "ClusterRegionHub"));
-  for (const pop of input.setup.pops)
+  for (const pop of input.setup.pops) {
     yield worker(getPopService(pop), input.getModule(pop.name), input, popBindings(input, pop));
+  }
   yield storage(input.storageFolder);
   yield `(name = "page", disk = (path = ${toLiteral(input.pageFolder)}))`;
   yield NO_INTERNET;

@@ -24,6 +24,8 @@ export async function sendHeartbeat(url: string): Promise<readonly string[]> {
 export async function call(url: string, body?: object): Promise<unknown> {
   const response = await fetch(url, body === undefined ? {} : { method: "POST", body: JSON.stringify(body) });
   const text = await response.text();
-  if (!response.ok) throw new ClusterError(`${url} responded with ${response.status}: ${text}`);
+  if (!response.ok) {
+    throw new ClusterError(`${url} responded with ${response.status}: ${text}`);
+  }
   return JSON.parse(text);
 }

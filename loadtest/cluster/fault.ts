@@ -69,7 +69,9 @@ export function parseFault(text: string, pops: readonly string[]): ParsedFault {
     );
   }
   const unknown = [...fields.keys()].filter((name) => !FIELDS[kind]?.includes(name));
-  if (unknown.length > 0) return invalid(`unknown field ${unknown.map(formatValue).join(", ")}; ${ALLOWED}`);
+  if (unknown.length > 0) {
+    return invalid(`unknown field ${unknown.map(formatValue).join(", ")}; ${ALLOWED}`);
+  }
   return parseKind(kind, fields, pops);
 }
 
@@ -96,9 +98,15 @@ function parseKind(kind: string, fields: ReadonlyMap<string, unknown>, pops: rea
 
 function parseKill(fields: ReadonlyMap<string, unknown>): ParsedFault {
   const [target, rule, key] = ["kill", "rule", "key"].map((name) => fields.get(name));
-  if (target === "hub") return parseKillHub(fields);
-  if (target !== "owner") return invalid(`"kill" is ${formatValue(target)}; allowed: "owner", "hub"`);
-  if (fields.has("region")) return invalid('"region" names a hub; "kill" is "owner"');
+  if (target === "hub") {
+    return parseKillHub(fields);
+  }
+  if (target !== "owner") {
+    return invalid(`"kill" is ${formatValue(target)}; allowed: "owner", "hub"`);
+  }
+  if (fields.has("region")) {
+    return invalid('"region" names a hub; "kill" is "owner"');
+  }
   if (typeof rule !== "string" || rule === "") {
     return invalid(`"rule" is ${formatValue(rule)}; allowed: the name of a rule`);
   }
@@ -111,13 +119,15 @@ function parseKill(fields: ReadonlyMap<string, unknown>): ParsedFault {
 }
 
 function parseKillHub(fields: ReadonlyMap<string, unknown>): ParsedFault {
-  if (fields.has("rule") || fields.has("key"))
+  if (fields.has("rule") || fields.has("key")) {
     return invalid('"rule" and "key" name an owner; "kill" is "hub"');
+  }
   const region = REGIONS.find((known) => known === fields.get("region"));
-  if (region === undefined)
+  if (region === undefined) {
     return invalid(
       `"region" is ${formatValue(fields.get("region"))}; allowed: ${REGIONS.map(formatValue).join(", ")}`,
     );
+  }
   return { ok: true, fault: { kind: "kill-hub", region } };
 }
 
@@ -138,8 +148,12 @@ function parseNext(fields: ReadonlyMap<string, unknown>, pops: readonly string[]
     );
   }
   const link = parseLink("link", fields.get("link"), pops);
-  if (typeof link === "string") return invalid(link);
-  if (link[1] !== "owner") return invalid('"link" ends at "hub"; calls go to owners: [POP, "owner"]');
+  if (typeof link === "string") {
+    return invalid(link);
+  }
+  if (link[1] !== "owner") {
+    return invalid('"link" ends at "hub"; calls go to owners: [POP, "owner"]');
+  }
   return { ok: true, fault: { kind: "next", link, next } };
 }
 
@@ -149,7 +163,9 @@ function parseSkew(fields: ReadonlyMap<string, unknown>, pops: readonly string[]
   if (typeof skewMs !== "number" || !(Math.abs(skewMs) <= max)) {
     return invalid(`"skewMs" is ${formatValue(skewMs)}; allowed: a number from -${max} to ${max}`);
   }
-  if (!fields.has("pop")) return { ok: true, fault: { kind: "skew", skewMs } };
+  if (!fields.has("pop")) {
+    return { ok: true, fault: { kind: "skew", skewMs } };
+  }
   if (typeof pop !== "string" || !pops.includes(pop)) {
     return invalid(`"pop" is ${formatValue(pop)}; allowed: ${pops.join(", ")}`);
   }
@@ -158,10 +174,15 @@ function parseSkew(fields: ReadonlyMap<string, unknown>, pops: readonly string[]
 
 function parseLink(field: string, value: unknown, pops: readonly string[]): LinkName | string {
   const allowed = `allowed: [POP, "owner"] or [POP, "hub"], POP one of ${pops.join(", ")}`;
-  if (!Array.isArray(value) || value.length !== 2) return `"${field}" is ${formatValue(value)}; ${allowed}`;
+  if (!Array.isArray(value) || value.length !== 2) {
+    return `"${field}" is ${formatValue(value)}; ${allowed}`;
+  }
   const [pop, end]: unknown[] = value;
-  if (typeof pop !== "string" || !pops.includes(pop))
+  if (typeof pop !== "string" || !pops.includes(pop)) {
     return `"${field}" names ${formatValue(pop)}; ${allowed}`;
-  if (end !== "owner" && end !== "hub") return `"${field}" ends at ${formatValue(end)}; ${allowed}`;
+  }
+  if (end !== "owner" && end !== "hub") {
+    return `"${field}" ends at ${formatValue(end)}; ${allowed}`;
+  }
   return [pop, end];
 }

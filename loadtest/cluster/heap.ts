@@ -52,7 +52,9 @@ export class Heaps {
   }
 
   close(): void {
-    for (const session of this.#sessions) session.close();
+    for (const session of this.#sessions) {
+      session.close();
+    }
   }
 }
 
@@ -75,10 +77,14 @@ export class Session {
     socket.addEventListener("message", ({ data }) => {
       const reply = JSON.parse(String(data)) as Reply;
       // Events have no id, and this session subscribes to none.
-      if (reply.id !== undefined) this.#settle(reply.id, reply);
+      if (reply.id !== undefined) {
+        this.#settle(reply.id, reply);
+      }
     });
     socket.addEventListener("close", () => {
-      for (const id of this.#pending.keys()) this.#settle(id, { error: { message: "the connection ended" } });
+      for (const id of this.#pending.keys()) {
+        this.#settle(id, { error: { message: "the connection ended" } });
+      }
     });
   }
 
@@ -96,11 +102,16 @@ export class Session {
     const id = this.#calls;
     const replied = new Promise<Reply>((resolve) => this.#pending.set(id, resolve));
     const timer = setTimeout(() => this.#settle(id, { error: { message: "no reply" } }), REPLY_TIMEOUT_MS);
-    if (this.#socket.readyState === WebSocket.OPEN) this.#socket.send(JSON.stringify({ id, method, params }));
-    else this.#settle(id, { error: { message: "the connection is closed" } });
+    if (this.#socket.readyState === WebSocket.OPEN) {
+      this.#socket.send(JSON.stringify({ id, method, params }));
+    } else {
+      this.#settle(id, { error: { message: "the connection is closed" } });
+    }
     const { error, result } = await replied;
     clearTimeout(timer);
-    if (error !== undefined) throw new ClusterError(`${method} of ${this.isolate}: ${error.message}`);
+    if (error !== undefined) {
+      throw new ClusterError(`${method} of ${this.isolate}: ${error.message}`);
+    }
     return result;
   }
 

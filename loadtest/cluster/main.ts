@@ -45,7 +45,9 @@ void runCli(async () => {
   );
   const quiet = values.quiet === true;
   const stopped = new AbortController();
-  for (const signal of ["SIGINT", "SIGTERM"] as const) process.on(signal, () => stopped.abort());
+  for (const signal of ["SIGINT", "SIGTERM"] as const) {
+    process.on(signal, () => stopped.abort());
+  }
   const cluster = await start({
     ...(values.rules === undefined ? { demo: true } : { rules: values.rules }),
     pops: values.pops?.split(",") ?? DEFAULT_POPS,
@@ -62,12 +64,18 @@ void runCli(async () => {
     ...(process.env.ADMIN_TOKEN ? { vars: { ADMIN_TOKEN: process.env.ADMIN_TOKEN } } : {}),
     ...(quiet ? {} : { onOutput: printLog }),
   });
-  if (cluster === undefined) return 0;
+  if (cluster === undefined) {
+    return 0;
+  }
   console.log(`ready ${cluster.url}`);
-  if (!quiet) console.log(formatWelcome(cluster));
+  if (!quiet) {
+    console.log(formatWelcome(cluster));
+  }
   await Promise.race([waitForAbort(stopped.signal), cluster.ended]);
   await cluster.stop();
-  if (!stopped.signal.aborted) fail(`workerd exited unexpectedly: ${await cluster.ended}`);
+  if (!stopped.signal.aborted) {
+    fail(`workerd exited unexpectedly: ${await cluster.ended}`);
+  }
   // Open connections to the stopped cluster must not keep the process alive.
   process.exit(0);
 });
@@ -77,8 +85,12 @@ async function start(options: ClusterOptions): Promise<Cluster | undefined> {
   try {
     return await startCluster(options);
   } catch (error) {
-    if (options.signal?.aborted) return undefined;
-    if (error instanceof ClusterError) return fail(error.message);
+    if (options.signal?.aborted) {
+      return undefined;
+    }
+    if (error instanceof ClusterError) {
+      return fail(error.message);
+    }
     throw error;
   }
 }
@@ -90,9 +102,13 @@ function readNumber(
   isValid: (value: number) => boolean,
   expected: string,
 ): number {
-  if (text === undefined) return fallback;
+  if (text === undefined) {
+    return fallback;
+  }
   const value = /^\d+(\.\d+)?$/.test(text) ? Number(text) : Number.NaN;
-  if (!isValid(value)) fail(`--${option}: expected ${expected}, got ${JSON.stringify(text)}`);
+  if (!isValid(value)) {
+    fail(`--${option}: expected ${expected}, got ${JSON.stringify(text)}`);
+  }
   return value;
 }
 
@@ -112,11 +128,16 @@ function formatWelcome({ url, pops }: Cluster): string {
 
 const waitForAbort = (signal: AbortSignal): Promise<void> =>
   new Promise((resolve) => {
-    if (signal.aborted) resolve();
-    else signal.addEventListener("abort", () => resolve(), { once: true });
+    if (signal.aborted) {
+      resolve();
+    } else {
+      signal.addEventListener("abort", () => resolve(), { once: true });
+    }
   });
 
 /** Prints a log line of the Workers. The warning about weak secrets is omitted, because the cluster is local. */
 function printLog(line: string): void {
-  if (!line.includes('"weak-secret"')) console.error(line);
+  if (!line.includes('"weak-secret"')) {
+    console.error(line);
+  }
 }

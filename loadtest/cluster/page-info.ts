@@ -20,9 +20,13 @@ export const buildPageInfo = (pops: readonly Pop[], rules: readonly Rule[], toke
 /** Returns a request that the rule matches, or `undefined` if that takes more than a path and a method. */
 function findExampleRequest({ name, match, key, plan, isCandidate }: Rule): ExampleRequest | undefined {
   const { paths, methods, ...conditions } = match;
-  if (Object.keys(conditions).length > 0 || isCandidate || plan?.name !== undefined) return undefined;
+  if (Object.keys(conditions).length > 0 || isCandidate || plan?.name !== undefined) {
+    return undefined;
+  }
   const path = paths.map(findExamplePath).find((found) => found !== undefined);
-  if (path === undefined) return undefined;
+  if (path === undefined) {
+    return undefined;
+  }
   const isByAddress = key.length === 1 && key[0] === "ip";
   return { rule: name, method: methods?.[0] ?? "GET", path, isByAddress };
 }
@@ -34,13 +38,15 @@ function findExamplePath(pattern: string): string | undefined {
 }
 
 function findDemoRule(pops: readonly Pop[], rules: readonly Rule[]): DemoRule | string {
-  if (pops.length < 2)
+  if (pops.length < 2) {
     return "The demo needs at least two POPs. Restart the cluster with more, such as --pops LHR,CDG.";
+  }
   // The lower the limit, the sooner it is reached.
   for (const rule of rules.toSorted((a, b) => a.limit - b.limit)) {
     const target = findExampleRequest(rule);
-    if (target?.isByAddress === true && suitsDemo(rule))
+    if (target?.isByAddress === true && suitsDemo(rule)) {
       return { ...target, limit: rule.limit, threshold: rule.threshold, windowMs: rule.window };
+    }
   }
   return (
     'The demo needs a rule for a plain path with key ["ip"], a fixed or sliding window of at least a minute, ' +

@@ -40,7 +40,9 @@ async function listenOnNextPort(): Promise<{ readonly port: number; readonly ser
     try {
       return { port, server: await listen(port) };
     } catch (error) {
-      if (tries === TRIES_MAX) throw error;
+      if (tries === TRIES_MAX) {
+        throw error;
+      }
     }
   }
 }

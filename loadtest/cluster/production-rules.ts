@@ -16,7 +16,9 @@ export const hasProductionRules = (): boolean => Boolean(process.env.PRODUCTION_
 export function recordViolation(line: string): void {
   const file = process.env.PRODUCTION_RULES;
   const start = line.indexOf(VIOLATION_PREFIX);
-  if (file && start >= 0) appendFileSync(file, `${line.slice(start + VIOLATION_PREFIX.length)}\n`);
+  if (file && start >= 0) {
+    appendFileSync(file, `${line.slice(start + VIOLATION_PREFIX.length)}\n`);
+  }
 }
 
 /** Adds the flag for AsyncLocalStorage, which the emulation needs. */

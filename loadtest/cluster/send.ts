@@ -43,22 +43,31 @@ export function parseSend(text: string, pops: readonly string[]): ParsedSend {
   } catch {
     return invalid(`the body is no JSON; ${ALLOWED}`);
   }
-  if (typeof body !== "object" || body === null || Array.isArray(body))
+  if (typeof body !== "object" || body === null || Array.isArray(body)) {
     return invalid(`the body is ${formatValue(body)}, not an object; ${ALLOWED}`);
+  }
   const fields = new Map<string, unknown>(Object.entries(body));
   const unknown = [...fields.keys()].filter((name) => !FIELDS.includes(name));
-  if (unknown.length > 0) return invalid(`unknown field ${unknown.map(formatValue).join(", ")}; ${ALLOWED}`);
+  if (unknown.length > 0) {
+    return invalid(`unknown field ${unknown.map(formatValue).join(", ")}; ${ALLOWED}`);
+  }
   const pop = fields.get("pop");
-  if (typeof pop !== "string" || !pops.includes(pop))
+  if (typeof pop !== "string" || !pops.includes(pop)) {
     return invalid(`"pop" is ${formatValue(pop)}; allowed: ${pops.join(", ")}`);
+  }
   const target = readTarget(fields);
-  if (typeof target === "string") return invalid(target);
+  if (typeof target === "string") {
+    return invalid(target);
+  }
   const numbers = readNumbers(fields);
-  if (typeof numbers === "string") return invalid(numbers);
-  if (numbers.clients > 1 && getLastAddress(target.ip, numbers.clients) === undefined)
+  if (typeof numbers === "string") {
+    return invalid(numbers);
+  }
+  if (numbers.clients > 1 && getLastAddress(target.ip, numbers.clients) === undefined) {
     return invalid(
       `"ip" is ${formatValue(target.ip)}; allowed with several clients: an IPv4 address with as many after it`,
     );
+  }
   return { ok: true, send: { pop, ...target, ...numbers } };
 }
 
@@ -66,12 +75,15 @@ function readTarget(
   fields: ReadonlyMap<string, unknown>,
 ): Pick<SendRequest, "ip" | "path" | "method"> | string {
   const [ip, path = "/", method = "GET"] = ["ip", "path", "method"].map((name) => fields.get(name));
-  if (typeof ip !== "string" || new ClientAddress().read(ip).bytes === 0)
+  if (typeof ip !== "string" || new ClientAddress().read(ip).bytes === 0) {
     return `"ip" is ${formatValue(ip)}; allowed: an address such as "203.0.113.9"`;
-  if (typeof path !== "string" || !/^\/[!-~]*$/.test(path) || path.length > PATH_CHARACTERS_MAX)
+  }
+  if (typeof path !== "string" || !/^\/[!-~]*$/.test(path) || path.length > PATH_CHARACTERS_MAX) {
     return `"path" is ${formatValue(path)}; allowed: a path that begins with "/", of at most ${PATH_CHARACTERS_MAX} printable ASCII characters`;
-  if (!METHODS.some((known) => known === method))
+  }
+  if (!METHODS.some((known) => known === method)) {
     return `"method" is ${formatValue(method)}; allowed: ${METHODS.join(", ")}`;
+  }
   return { ip, path, method: String(method) };
 }
 
@@ -81,19 +93,24 @@ function readNumbers(
   const [count = 1, clients = 1, perSecond] = ["count", "clients", "perSecond"].map((name) =>
     fields.get(name),
   );
-  if (!isPositiveInteger(count, COUNT_MAX))
+  if (!isPositiveInteger(count, COUNT_MAX)) {
     return `"count" is ${formatValue(count)}; allowed: a whole number from 1 to ${COUNT_MAX}`;
-  if (!isPositiveInteger(clients, CLIENTS_MAX))
+  }
+  if (!isPositiveInteger(clients, CLIENTS_MAX)) {
     return `"clients" is ${formatValue(clients)}; allowed: a whole number from 1 to ${CLIENTS_MAX}`;
+  }
   if (perSecond === undefined) {
-    if (count > COUNT_UNPACED_MAX)
+    if (count > COUNT_UNPACED_MAX) {
       return `"count" is ${count} without "perSecond"; allowed is at most ${COUNT_UNPACED_MAX} one after the other`;
+    }
     return { count, clients, perSecond };
   }
-  if (typeof perSecond !== "number" || !(perSecond > 0 && perSecond <= PER_SECOND_MAX))
+  if (typeof perSecond !== "number" || !(perSecond > 0 && perSecond <= PER_SECOND_MAX)) {
     return `"perSecond" is ${formatValue(perSecond)}; allowed: a number above 0, at most ${PER_SECOND_MAX}`;
-  if (count / perSecond > SECONDS_MAX)
+  }
+  if (count / perSecond > SECONDS_MAX) {
     return `${count} requests at ${perSecond} a second take ${Math.ceil(count / perSecond)} s; allowed: ${SECONDS_MAX} s`;
+  }
   return { count, clients, perSecond };
 }
 
@@ -109,8 +126,12 @@ const getLastAddress = (ip: string, clients: number): string | undefined => offs
 
 function offsetAddress(ip: string, offset: number): string | undefined {
   const octets = ip.split(".").map(Number);
-  if (octets.length !== 4) return undefined;
+  if (octets.length !== 4) {
+    return undefined;
+  }
   const number = octets.reduce((sum, octet) => sum * 256 + octet, 0) + offset;
-  if (number >= 2 ** 32) return undefined;
+  if (number >= 2 ** 32) {
+    return undefined;
+  }
   return [24, 16, 8, 0].map((shift) => Math.floor(number / 2 ** shift) % 256).join(".");
 }

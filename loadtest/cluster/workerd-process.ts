@@ -59,7 +59,9 @@ export async function startWorkerd(options: WorkerdOptions): Promise<WorkerdProc
   const lastLines = captureOutput(child, options.onOutput);
   const ended = waitForExit(child, lastLines);
   const { pid } = child;
-  if (pid === undefined) throw new ClusterError(`workerd does not start: ${await ended}`);
+  if (pid === undefined) {
+    throw new ClusterError(`workerd does not start: ${await ended}`);
+  }
   const guard = startGuard(pid, options.folder);
   const stop = async (): Promise<void> => {
     const timer = setTimeout(() => child.kill("SIGKILL"), STOP_GRACE_MS);
@@ -81,10 +83,14 @@ export async function startWorkerd(options: WorkerdOptions): Promise<WorkerdProc
 function captureOutput(child: ChildProcess, onOutput: (line: string) => void): readonly string[] {
   const lines: string[] = [];
   for (const stream of [child.stdout, child.stderr]) {
-    if (stream === null) continue;
+    if (stream === null) {
+      continue;
+    }
     createInterface({ input: stream }).on("line", (line) => {
       lines.push(line);
-      if (lines.length > OUTPUT_LINES_KEPT) lines.shift();
+      if (lines.length > OUTPUT_LINES_KEPT) {
+        lines.shift();
+      }
       recordViolation(line);
       onOutput(line);
     });
@@ -123,8 +129,12 @@ async function waitUntilListening(
         port,
       }: { event?: string; socket?: string; port: number } = JSON.parse(line);
       const name = event === `listen-${INSPECTOR}` ? INSPECTOR : socket;
-      if (waiting.delete(name)) ports.set(name, port);
-      if (waiting.size === 0) resolve(ports);
+      if (waiting.delete(name)) {
+        ports.set(name, port);
+      }
+      if (waiting.size === 0) {
+        resolve(ports);
+      }
     });
   });
   const died = ended.then((reason) => Promise.reject(new ClusterError(`workerd does not start: ${reason}`)));
@@ -139,8 +149,11 @@ async function waitUntilListening(
 function rejectOnAbort(signal: AbortSignal, message: () => string): Promise<never> {
   return new Promise((_, reject) => {
     const stop = () => reject(new ClusterError(message()));
-    if (signal.aborted) stop();
-    else signal.addEventListener("abort", stop, { once: true });
+    if (signal.aborted) {
+      stop();
+    } else {
+      signal.addEventListener("abort", stop, { once: true });
+    }
   });
 }
 
@@ -150,7 +163,9 @@ function rejectOnAbort(signal: AbortSignal, message: () => string): Promise<neve
  */
 export function startGuard(pid: number, folder: string): { dismiss(): Promise<void> } {
   // Windows needs no guard, and Git's shell there has other process ids.
-  if (process.platform === "win32") return { dismiss: () => Promise.resolve() };
+  if (process.platform === "win32") {
+    return { dismiss: () => Promise.resolve() };
+  }
   const script = 'read -r word || { kill -9 "$1"; rm -rf -- "$2"; }';
   const guard = spawn("sh", ["-c", script, "sh", String(pid), folder], {
     stdio: ["pipe", "ignore", "ignore"],

@@ -53,7 +53,9 @@ function parseToml(path: string, text: string): Record<string, unknown> {
   try {
     return parse(text);
   } catch (error) {
-    if (!(error instanceof TomlError)) throw error;
+    if (!(error instanceof TomlError)) {
+      throw error;
+    }
     const [reason = ""] = error.message.split("\n");
     throw new ClusterError(`${path}, line ${error.line}: ${reason}`);
   }
@@ -68,7 +70,9 @@ function parseJson(path: string, text: string): Record<string, unknown> {
     const line = text.slice(0, error.offset).split("\n").length;
     throw new ClusterError(`${path}, line ${line}: ${printParseErrorCode(error.error)}`);
   }
-  if (!isTable(config)) throw new ClusterError(`${path}: a table is expected, such as { "vars": { … } }`);
+  if (!isTable(config)) {
+    throw new ClusterError(`${path}: a table is expected, such as { "vars": { … } }`);
+  }
   return config;
 }
 

@@ -25,7 +25,9 @@ export const findSeaweed = (): string | undefined => findProgram("weed", process
 /** Starts the server with an empty bucket, and returns its port. It accepts any credentials. */
 export async function startBucket(scope: Scope): Promise<number> {
   const program = findSeaweed();
-  if (program === undefined) throw new ClusterError(NO_SEAWEED);
+  if (program === undefined) {
+    throw new ClusterError(NO_SEAWEED);
+  }
   const folder = await scope.folder();
   const ports = await chooseFree(PORT_OPTIONS.length);
   const args = [
@@ -66,8 +68,12 @@ export async function startBucket(scope: Scope): Promise<number> {
   };
   // The first object makes the server create its volumes, which is too slow for workerd's first lease.
   for (; ; await setTimeout(250)) {
-    if (signal.aborted || server.exitCode !== null) throw new ClusterError("SeaweedFS does not start");
+    if (signal.aborted || server.exitCode !== null) {
+      throw new ClusterError("SeaweedFS does not start");
+    }
     await put(BUCKET_NAME);
-    if (await put(`${BUCKET_NAME}/ready`, "ready")) return port;
+    if (await put(`${BUCKET_NAME}/ready`, "ready")) {
+      return port;
+    }
   }
 }

@@ -55,9 +55,12 @@ async function requestPage({ url }: Member, rule: string, address: string): Prom
     await response.arrayBuffer();
     const { status, headers } = response;
     const source = SOURCES[/decision=(\w+)/.exec(headers.get("x-onecount") ?? "")?.[1] ?? ""] ?? "local";
-    if (status === 200) return { outcome: "allowed", source };
-    if (status === 429)
+    if (status === 200) {
+      return { outcome: "allowed", source };
+    }
+    if (status === 429) {
       return { outcome: "rejected", source, retryAfter: Number(headers.get("Retry-After")) };
+    }
     return status === 503
       ? { outcome: "unavailable", source }
       : { outcome: "unknown", error: `status ${status}` };
@@ -111,13 +114,17 @@ export class Client {
     const roundSize = 6;
     for (let sent = 0; sent < 2 * RULES[this.behavior.rule].guarantee.limit; sent += roundSize) {
       const calls = await Promise.all(Array.from({ length: roundSize }, () => this.#send()));
-      if (calls.every((call) => call?.outcome === "rejected")) return;
+      if (calls.every((call) => call?.outcome === "rejected")) {
+        return;
+      }
     }
   }
 
   async ban(): Promise<void> {
     const member = this.#pickMember();
-    if (member === undefined) return;
+    if (member === undefined) {
+      return;
+    }
     const { clock } = this.#environment;
     this.#bans.push(await recordBan(clock, connect(member), this.behavior.rule, this.#address, BAN_SECONDS));
   }
@@ -125,12 +132,15 @@ export class Client {
   /** Reads the client's recorded usage, if the rule has any. Returns the reason if no complete report arrived. */
   async readUsage(): Promise<string | undefined> {
     const { rule } = this.behavior;
-    if (!("usage" in RULES[rule].fields)) return undefined;
+    if (!("usage" in RULES[rule].fields)) {
+      return undefined;
+    }
     const member = this.#pickMember();
     const from = new Date(Date.now() - 86_400_000).toISOString();
     const report = member && (await connect(member).usage({ rule, key: this.#address, from }));
-    if (report?.kind !== "usage" || report.pending !== undefined)
+    if (report?.kind !== "usage" || report.pending !== undefined) {
       return `${member?.isolate} responded with ${JSON.stringify(report)}`;
+    }
     this.#recordedUsage = report.usage.reduce((sum, { allowed }) => sum + allowed, 0);
     return undefined;
   }
@@ -143,7 +153,9 @@ export class Client {
   /** Returns `undefined` if no member runs. */
   async #send(): Promise<Call | undefined> {
     const member = this.#pickMember();
-    if (member === undefined) return undefined;
+    if (member === undefined) {
+      return undefined;
+    }
     const { plan, clock } = this.#environment;
     const { rule } = this.behavior;
     const call = await recordCall(clock, member.isolate, () =>

@@ -16,9 +16,13 @@ async function impair(
   getLink: (member: Member) => Link | undefined,
   state: LinkState,
 ): Promise<void> {
-  for (const member of members) getLink(member)?.set(state);
+  for (const member of members) {
+    getLink(member)?.set(state);
+  }
   await wait(fault.durationMs);
-  for (const member of members) getLink(member)?.set(HEALTHY);
+  for (const member of members) {
+    getLink(member)?.set(HEALTHY);
+  }
 }
 
 async function restartInTurn({ members, current }: Injection): Promise<void> {
@@ -39,9 +43,13 @@ export const INJECTORS: Readonly<Record<FaultKind, (injection: Injection) => Pro
     await wait(fault.durationMs);
   },
   async pause({ fault, members, wait }) {
-    for (const member of members) member.signal("SIGSTOP");
+    for (const member of members) {
+      member.signal("SIGSTOP");
+    }
     await wait(fault.durationMs);
-    for (const member of members) member.signal("SIGCONT");
+    for (const member of members) {
+      member.signal("SIGCONT");
+    }
   },
   "rolling-restart": restartInTurn,
   upgrade: restartInTurn,

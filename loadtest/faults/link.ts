@@ -20,8 +20,11 @@ export interface Link {
 
 /** Node fails to reset a socket that is already closing. It then leaks the handle, and the process never exits. */
 function abort(socket: Socket): void {
-  if (socket.writable && !socket.connecting) socket.resetAndDestroy();
-  else socket.destroy();
+  if (socket.writable && !socket.connecting) {
+    socket.resetAndDestroy();
+  } else {
+    socket.destroy();
+  }
 }
 
 /**
@@ -54,7 +57,9 @@ export async function startLink(targetPort: number, abortsTarget: boolean): Prom
   }
 
   const server = createServer({ noDelay: true }, (client) => {
-    if (state.kind === "refusing") return void client.resetAndDestroy();
+    if (state.kind === "refusing") {
+      return void client.resetAndDestroy();
+    }
     const target = connect({ host: HOST, port: targetPort, noDelay: true });
     forward(client, target, abortsTarget);
     forward(target, client, false);
@@ -65,7 +70,11 @@ export async function startLink(targetPort: number, abortsTarget: boolean): Prom
     state = next;
     endSilence();
     silence = next.kind === "silent" ? new Promise((resolve) => (endSilence = resolve)) : undefined;
-    if (next.kind === "refusing") for (const socket of sockets) abort(socket);
+    if (next.kind === "refusing") {
+      for (const socket of sockets) {
+        abort(socket);
+      }
+    }
   }
   return {
     port: (server.address() as AddressInfo).port,

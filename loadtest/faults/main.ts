@@ -40,15 +40,22 @@ async function runPlans(
   const waiting = [...plans];
   const work = async (): Promise<void> => {
     try {
-      for (let plan = waiting.shift(); plan !== undefined; plan = waiting.shift())
-        if (onResult(plan, await runPlan(plan, setup))) return;
+      for (let plan = waiting.shift(); plan !== undefined; plan = waiting.shift()) {
+        if (onResult(plan, await runPlan(plan, setup))) {
+          return;
+        }
+      }
     } finally {
       waiting.length = 0;
     }
   };
   // All runs must have stopped their processes before the bucket goes away.
   const ended = await Promise.allSettled(Array.from({ length: jobs }, work));
-  for (const result of ended) if (result.status === "rejected") throw result.reason;
+  for (const result of ended) {
+    if (result.status === "rejected") {
+      throw result.reason;
+    }
+  }
 }
 
 async function checkProduct(scope: Scope, plans: readonly Plan[], jobs: number): Promise<number> {
@@ -64,7 +71,9 @@ async function checkProduct(scope: Scope, plans: readonly Plan[], jobs: number):
   await runPlans(plans, jobs, { bucketPort: await startBucket(scope), current, previous }, (plan, result) => {
     console.log(formatRun(plan, result));
     histories.push(result.history);
-    if (result.violations.length > 0) failed += 1;
+    if (result.violations.length > 0) {
+      failed += 1;
+    }
     return false;
   });
   console.log(`${histories.length} runs, ${failed} with a violation; ${summarize(histories)}`);
@@ -96,7 +105,9 @@ async function findPlantedBugs(scope: Scope, plans: readonly Plan[], jobs: numbe
       },
     );
     console.log(finding === undefined ? `MISSED: ${bug.name}` : `found: ${bug.name} (${finding})`);
-    if (finding === undefined) missed += 1;
+    if (finding === undefined) {
+      missed += 1;
+    }
   }
   return missed === 0 ? 0 : 1;
 }
@@ -115,7 +126,9 @@ await runCli(() => {
   // Each run listens for Ctrl-C.
   setMaxListeners(jobs + 10, process);
   const plans = Array.from({ length: seeds }, (_, index) => drawPlan(from + index));
-  if (findSeaweed() === undefined) fail(NO_SEAWEED);
+  if (findSeaweed() === undefined) {
+    fail(NO_SEAWEED);
+  }
   return withScope((scope) => (values.mutants ? findPlantedBugs : checkProduct)(scope, plans, jobs));
 });
 // All processes and folders are gone. A socket that was reset at a bad moment must not keep Node from exiting.

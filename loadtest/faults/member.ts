@@ -129,13 +129,17 @@ export class Member {
   }
 
   signal(name: "SIGSTOP" | "SIGCONT"): void {
-    if (this.#process !== undefined) sendSignal(this.#process.pid, name);
+    if (this.#process !== undefined) {
+      sendSignal(this.#process.pid, name);
+    }
   }
 
   /** Resolves when the process has exited. After SIGTERM, it first hands its objects to the other members. */
   async terminate(name: "SIGKILL" | "SIGTERM"): Promise<void> {
     const running = this.#process;
-    if (running === undefined) return;
+    if (running === undefined) {
+      return;
+    }
     this.#isTerminating = true;
     sendSignal(running.pid, name);
     await running.ended;
@@ -144,8 +148,9 @@ export class Member {
 
   /** Starts the process unless it runs, and resolves once it has joined the cluster. */
   async ensureRunning(): Promise<void> {
-    if (this.#process === undefined)
+    if (this.#process === undefined) {
       this.#starting ??= this.#start().finally(() => (this.#starting = undefined));
+    }
     await this.#starting;
   }
 
@@ -160,15 +165,18 @@ export class Member {
     const deadline = performance.now() + READY_TIMEOUT_MS;
     let failure: unknown;
     for (; !this.#isStopped; await setTimeout(100)) {
-      if (performance.now() > deadline)
+      if (performance.now() > deadline) {
         throw new ClusterError(`member ${this.name} does not become ready: ${failure}`);
+      }
       try {
         this.#process ??= await this.#spawn();
         const response = await fetch(`http://${HOST}:${this.#ports.peer}/ready`, {
           signal: AbortSignal.timeout(5_000),
         });
         failure = await response.text();
-        if (response.ok) return;
+        if (response.ok) {
+          return;
+        }
       } catch (error) {
         failure = error;
       }
@@ -205,7 +213,9 @@ export class Member {
     });
     void running.ended.then((reason) => {
       this.#process = undefined;
-      if (!this.#isStopped) onExit(isolate, reason);
+      if (!this.#isStopped) {
+        onExit(isolate, reason);
+      }
       return running.stop();
     });
     return running;
@@ -217,6 +227,8 @@ function sendSignal(pid: number, name: NodeJS.Signals): void {
   try {
     process.kill(pid, name);
   } catch (error) {
-    if ((error as NodeJS.ErrnoException).code !== "ESRCH") throw error;
+    if ((error as NodeJS.ErrnoException).code !== "ESRCH") {
+      throw error;
+    }
   }
 }

@@ -46,7 +46,9 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
 /** Returns the source with the bug. Throws if the text to replace does not occur exactly once. */
 export async function applyEdit({ file, find, replace }: Edit): Promise<string> {
   const parts = (await readFile(join(ROOT, file), "utf8")).split(find);
-  if (parts.length !== 2) throw new Error(`${file} has ${parts.length - 1} occurrences of ${find}`);
+  if (parts.length !== 2) {
+    throw new Error(`${file} has ${parts.length - 1} occurrences of ${find}`);
+  }
   return parts.join(replace);
 }
 
@@ -56,8 +58,11 @@ export async function buildPlantedBug(scope: Scope, { edit }: PlantedBug): Promi
     cwd: ROOT,
     encoding: "utf8",
   });
-  for (const file of listed.split("\0"))
-    if (file !== "" && existsSync(join(ROOT, file))) await cp(join(ROOT, file), join(copy, file));
+  for (const file of listed.split("\0")) {
+    if (file !== "" && existsSync(join(ROOT, file))) {
+      await cp(join(ROOT, file), join(copy, file));
+    }
+  }
   await writeFile(join(copy, edit.file), await applyEdit(edit));
   return buildWorker(scope, copy);
 }

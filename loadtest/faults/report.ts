@@ -14,7 +14,9 @@ export function summarize(histories: readonly History[]): string {
 /** One line for a run without a violation. Otherwise, it adds the histories and the command that repeats the run. */
 export function formatRun(plan: Plan, { history, violations, output }: RunResult): string {
   const heading = `seed ${plan.seed}: ${formatPlan(plan)}; ${summarize([history])}`;
-  if (violations.length === 0) return heading;
+  if (violations.length === 0) {
+    return heading;
+  }
   const histories = [...new Set(violations.map(({ client }) => client))].map(
     (client) => `The history of "${client.name}":\n${formatHistory(client, history.disruptions)}`,
   );

@@ -44,7 +44,7 @@ export const runPlan = (plan: Plan, { bucketPort, current, previous }: Setup): P
     const isUpgrade = plan.faults[0]?.kind === "upgrade";
     const prefix = randomUUID();
     const members: Member[] = [];
-    for (const name of "abcd".slice(0, plan.size))
+    for (const name of "abcd".slice(0, plan.size)) {
       members.push(
         await Member.create(scope, {
           name,
@@ -62,6 +62,7 @@ export const runPlan = (plan: Plan, { bucketPort, current, previous }: Setup): P
             }),
         }),
       );
+    }
     // A member that has lost its lease exits, some time after the fault. It is restarted between the steps of the run.
     const restartLost = (): Promise<unknown> => Promise.all(members.map((member) => member.ensureRunning()));
     const clients = BEHAVIORS.map(
@@ -121,7 +122,8 @@ export const runPlan = (plan: Plan, { bucketPort, current, previous }: Setup): P
           : [{ check: "usage", client, description: `no complete report: ${failures[index]}` }],
       );
       const violations = [...checkHistory(history), ...unreported];
-      if (clock() > deadline || !violations.some(({ check }) => check === "usage"))
+      if (clock() > deadline || !violations.some(({ check }) => check === "usage")) {
         return { history, violations, output };
+      }
     }
   });

@@ -49,7 +49,9 @@ export default async function (run: Run): Promise<void> {
   for (let attempt = 0; attempt < ATTEMPTS; attempt += 1) {
     const pop = getPop(client + (attempt % 2));
     const { status } = await send("credential-stuffing", pop, getClientAddress(run, client));
-    if (status === 200) admitted += 1;
+    if (status === 200) {
+      admitted += 1;
+    }
   }
   admittedPerClient.add(admitted);
   excess.add(Math.max(0, admitted - limit * windows));

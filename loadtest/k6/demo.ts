@@ -32,14 +32,20 @@ const joinDecisions = (seen: readonly LimiterResponse[]): string =>
   seen.map(({ decision }) => decision).join(" ");
 
 export default async function (run: Run): Promise<void> {
-  if (POPS.length < 2) throw new Error("this script needs at least two POPs");
+  if (POPS.length < 2) {
+    throw new Error("this script needs at least two POPs");
+  }
   const client = getClientAddress(run, 0);
   const [home, other] = [getPop(0), getPop(1)];
   const sendTo = (pop: { name: string; url: string }): Promise<LimiterResponse> => send("demo", pop, client);
 
   const local: LimiterResponse[] = [];
-  for (let number = 1; number < threshold; number += 1) local.push(await sendTo(home));
-  for (let number = 2; number < threshold; number += 1) local.push(await sendTo(other));
+  for (let number = 1; number < threshold; number += 1) {
+    local.push(await sendTo(home));
+  }
+  for (let number = 2; number < threshold; number += 1) {
+    local.push(await sendTo(other));
+  }
   check(joinDecisions(local), {
     [`1. ${threshold - 1} at ${home.name} and ${threshold - 2} at ${other.name} are counted locally`]: (
       seen,
@@ -55,7 +61,9 @@ export default async function (run: Run): Promise<void> {
   let sent = local.length + 1;
   // The first POP still holds the rest of its local allowance, which the owner has approved as a lease.
   for (const pop of POPS.slice(1)) {
-    if (sent >= limit) break;
+    if (sent >= limit) {
+      break;
+    }
     check(await sendTo(pop), {
       [`3. ${pop.name} asks the owner`]: ({ status, decision }) => status === 200 && decision === "owner",
     });

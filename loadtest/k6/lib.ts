@@ -43,15 +43,21 @@ http.setResponseCallback(http.expectedStatuses(200, 429));
 /** Reads a positive number from the environment. */
 function readSetting(name: string, fallback: number): number {
   const text = __ENV[name];
-  if (text === undefined || text === "") return fallback;
+  if (text === undefined || text === "") {
+    return fallback;
+  }
   const value = Number(text);
-  if (!(value > 0)) throw new Error(`${name}: expected a positive number, got ${text}`);
+  if (!(value > 0)) {
+    throw new Error(`${name}: expected a positive number, got ${text}`);
+  }
   return value;
 }
 
 function readPops(): readonly Pop[] {
   const text = __ENV.POPS;
-  if (!text) throw new Error(`POPS is not set. Pass it like this: -e POPS='{"LHR":"http://127.0.0.1:8788"}'`);
+  if (!text) {
+    throw new Error(`POPS is not set. Pass it like this: -e POPS='{"LHR":"http://127.0.0.1:8788"}'`);
+  }
   return Object.entries(JSON.parse(text) as Record<string, string>).map(([name, url]) => ({ name, url }));
 }
 
@@ -60,7 +66,9 @@ export const POPS = readPops();
 /** Returns the POP at an index, which wraps around. */
 export function getPop(index: number): Pop {
   const pop = POPS[index % POPS.length];
-  if (pop === undefined) throw new Error("POPS is empty");
+  if (pop === undefined) {
+    throw new Error("POPS is empty");
+  }
   return pop;
 }
 
@@ -113,7 +121,9 @@ export const setup = (): Run => ({ run: __ENV.RUN || String(Date.now()) });
  */
 export function getClientAddress({ run }: Run, client: number): string {
   let hash = 0x811c9dc5;
-  for (const character of run) hash = Math.imul(hash ^ (character.codePointAt(0) ?? 0), 0x01000193);
+  for (const character of run) {
+    hash = Math.imul(hash ^ (character.codePointAt(0) ?? 0), 0x01000193);
+  }
   const parts = [(hash >>> 8) & 0xffff, client >>> 16, client & 0xffff];
   return `fd${(hash >>> 24).toString(16).padStart(2, "0")}:${parts.map((part) => part.toString(16)).join(":")}::1`;
 }
@@ -135,10 +145,18 @@ export async function send(
     tags: { pop: pop.name },
   });
   const decision = /decision=(\w+)/.exec(headers["X-Onecount"] ?? "")?.[1] ?? "none";
-  if (status === 200) admitted.add(1, tags);
-  else if (status === 429) denied.add(1);
-  else unexpectedStatus.add(1, { status: String(status) });
-  if (decision === "owner") waited.add(1);
-  if (decision === "degraded") degraded.add(1);
+  if (status === 200) {
+    admitted.add(1, tags);
+  } else if (status === 429) {
+    denied.add(1);
+  } else {
+    unexpectedStatus.add(1, { status: String(status) });
+  }
+  if (decision === "owner") {
+    waited.add(1);
+  }
+  if (decision === "degraded") {
+    degraded.add(1);
+  }
   return { status, decision };
 }

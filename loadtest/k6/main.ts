@@ -21,18 +21,26 @@ void runCli(async () => {
   try {
     return await stoppable((signal) => loadtest(options, k6, signal), ClusterError);
   } catch (error) {
-    if (error instanceof RunnerError) fail(error.message);
+    if (error instanceof RunnerError) {
+      fail(error.message);
+    }
     throw error;
   }
 });
 
 /** Returns `undefined` for the built-in runner. */
 async function chooseRunner({ runner }: LoadOptions): Promise<K6 | undefined> {
-  if (runner === "builtin") return undefined;
+  if (runner === "builtin") {
+    return undefined;
+  }
   const found = await findK6(process.env);
-  if (typeof found !== "string") return found;
+  if (typeof found !== "string") {
+    return found;
+  }
   const advice = `${found}; to install it: ${getInstallHint(process.platform, process.env)}`;
-  if (runner === "k6") fail(advice);
+  if (runner === "k6") {
+    fail(advice);
+  }
   console.error(advice);
   return undefined;
 }
@@ -46,7 +54,9 @@ async function loadtest(options: LoadOptions, k6: K6 | undefined, signal: AbortS
     distance: options.distance,
     inspector: script === "soak",
     onOutput: (line) => {
-      if (!isRoutine(line)) printed.push(line);
+      if (!isRoutine(line)) {
+        printed.push(line);
+      }
     },
     signal,
   });
@@ -76,8 +86,11 @@ async function loadtest(options: LoadOptions, k6: K6 | undefined, signal: AbortS
       state: await readState(cluster),
       soak: soakReport,
     });
-    if (report === undefined) console.error("k6 wrote no summary, so the limiter's results are missing");
-    else process.stdout.write(json ? `${JSON.stringify(report)}\n` : `\n${formatReport(report)}`);
+    if (report === undefined) {
+      console.error("k6 wrote no summary, so the limiter's results are missing");
+    } else {
+      process.stdout.write(json ? `${JSON.stringify(report)}\n` : `\n${formatReport(report)}`);
+    }
     return report?.exitCode ?? scriptResult.exitCode;
   } finally {
     await cluster.stop();
@@ -119,9 +132,15 @@ async function runWithRunner(
   output: Output,
 ): Promise<K6Outcome> {
   const file = new URL(`./${script}.ts`, import.meta.url);
-  if (k6 !== undefined) return await runK6(k6, file, env, { signal, output });
-  if (output !== "nowhere") console.error(`running ${script} with the built-in runner, which is not k6`);
+  if (k6 !== undefined) {
+    return await runK6(k6, file, env, { signal, output });
+  }
+  if (output !== "nowhere") {
+    console.error(`running ${script} with the built-in runner, which is not k6`);
+  }
   const outcome = await runBuiltin(file, env, signal);
-  if (output !== "nowhere") process[output].write(outcome.summary);
+  if (output !== "nowhere") {
+    process[output].write(outcome.summary);
+  }
   return outcome;
 }

@@ -75,7 +75,9 @@ export function readOptions(args?: string[]): LoadOptions {
   const script = parseScript(positionals[0]);
   const plan: Plan = PLANS[script];
   const pops = values.pops?.split(",") ?? DEFAULT_POPS;
-  if (script === "demo" && pops.length < 2) fail("the script demo needs at least two POPs (see --help)");
+  if (script === "demo" && pops.length < 2) {
+    fail("the script demo needs at least two POPs (see --help)");
+  }
   return {
     script,
     plan: {
@@ -95,8 +97,12 @@ export function readOptions(args?: string[]): LoadOptions {
 
 function parseScript(name: string | undefined): ScriptName {
   const known = Object.keys(PLANS).join(", ");
-  if (name === undefined) return fail(`no script given. Choose one of ${known} (see --help)`);
-  if (!isScript(name)) return fail(`unknown script ${quote(name)}. Choose one of ${known}`);
+  if (name === undefined) {
+    return fail(`no script given. Choose one of ${known} (see --help)`);
+  }
+  if (!isScript(name)) {
+    return fail(`unknown script ${quote(name)}. Choose one of ${known}`);
+  }
   return name;
 }
 
@@ -106,8 +112,9 @@ function parseSeconds(given: { seconds?: string; minutes?: string }): number | u
   if (given.seconds !== undefined && given.minutes !== undefined) {
     fail("--seconds cannot be used with --minutes");
   }
-  if (given.minutes !== undefined)
+  if (given.minutes !== undefined) {
     return 60 * parseNumberOption("--minutes", given.minutes, 0.1, SECONDS_MAX / 60);
+  }
   return given.seconds === undefined
     ? undefined
     : parseNumberOption("--seconds", given.seconds, 1, SECONDS_MAX);
@@ -115,8 +122,9 @@ function parseSeconds(given: { seconds?: string; minutes?: string }): number | u
 
 function parseEnvSetting(text: string): readonly [string, string] {
   const [, name, value] = /^([A-Z][A-Z0-9_]*)=(.*)$/.exec(text) ?? [];
-  if (name === undefined || value === undefined)
+  if (name === undefined || value === undefined) {
     return fail(`--env: expected NAME=VALUE, got ${quote(text)}`);
+  }
   return [name, value];
 }
 

@@ -22,8 +22,12 @@ const UNIT_SECONDS = { s: 1, m: 60, h: 3600, d: 86400 };
 /** @type {(name: string, pattern: RegExp, expected: string, fallback?: string) => string} */
 function readSetting(name, pattern, expected, fallback) {
   const text = __ENV[name] ?? fallback;
-  if (text === undefined) throw new Error(`${name} is not set. Pass ${expected} with -e ${name}=...`);
-  if (!pattern.test(text)) throw new Error(`${name}: expected ${expected}, got "${text}"`);
+  if (text === undefined) {
+    throw new Error(`${name} is not set. Pass ${expected} with -e ${name}=...`);
+  }
+  if (!pattern.test(text)) {
+    throw new Error(`${name}: expected ${expected}, got "${text}"`);
+  }
   return text;
 }
 
@@ -42,7 +46,9 @@ function readHeaders() {
   try {
     const headers = JSON.parse(__ENV.HEADERS ?? "{}");
     const hasOnlyStrings = Object.values(headers).every((value) => typeof value === "string");
-    if (headers.constructor === Object && hasOnlyStrings) return headers;
+    if (headers.constructor === Object && hasOnlyStrings) {
+      return headers;
+    }
   } catch {
     // The parser's message could quote a secret.
   }
@@ -54,7 +60,9 @@ function readHeaders() {
  * @type {(headers: Record<string, string>, body: string | undefined) => Record<string, string>}
  */
 function addContentType(headers, body) {
-  if (body === undefined || Object.keys(headers).some((name) => /^content-type$/i.test(name))) return headers;
+  if (body === undefined || Object.keys(headers).some((name) => /^content-type$/i.test(name))) {
+    return headers;
+  }
   const type = /^\s*[[{]/.test(body) ? "application/json" : "application/x-www-form-urlencoded";
   return { ...headers, "Content-Type": type };
 }
@@ -112,7 +120,9 @@ const metrics = {
  */
 function getOutcome({ status, headers }) {
   // The application may use a status such as 403 or 503 too.
-  if (status === rejectionStatus && (status === 429 || headers["Retry-After"])) return "rejected";
+  if (status === rejectionStatus && (status === 429 || headers["Retry-After"])) {
+    return "rejected";
+  }
   return status === 0 || status >= 500 ? "failed" : "allowed";
 }
 
@@ -122,14 +132,18 @@ function getOutcome({ status, headers }) {
  */
 function suggestStatus(responses) {
   const status = responses.find(({ headers }) => headers["Retry-After"])?.status;
-  if (status === undefined) return undefined;
+  if (status === undefined) {
+    return undefined;
+  }
   return `A request got ${status} with Retry-After. If that is the rule's action.status, pass -e STATUS=${status}.`;
 }
 
 /** @type {(allowed: Response[]) => string} */
 function explainNoRejection(allowed) {
   const status = Number(allowed.at(-1)?.status);
-  if (status === rejectionStatus) return `The responses with status ${status} have no Retry-After.`;
+  if (status === rejectionStatus) {
+    return `The responses with status ${status} have no Retry-After.`;
+  }
   const advice = [400, 405, 415, 422].includes(status)
     ? "The rule may not count requests that the handler refuses. Check METHOD, BODY and the Content-Type in HEADERS."
     : "Check that an enforced rule matches, and counts that status.";
@@ -157,9 +171,13 @@ function sendBurst() {
     const isLate = Date.now() >= endMs;
     for (const response of batch) {
       const outcome = getOutcome(response);
-      if (outcome === "failed" || !isLate) responses[outcome].push(response);
+      if (outcome === "failed" || !isLate) {
+        responses[outcome].push(response);
+      }
     }
-    if (isLate) return { ...responses, isLate };
+    if (isLate) {
+      return { ...responses, isLate };
+    }
   }
   return { ...responses, isLate: false };
 }
@@ -220,7 +238,9 @@ function checkWindow(rejection, burstSeconds) {
   const tolerance = (days >= 28 ? 3 * 86400 : 0) + (days >= 1 ? 3600 : 0);
   const isEqual = Math.abs(stated - windowSeconds) <= tolerance;
   if (Number.isNaN(stated)) {
-    if (waitsForWindow) return;
+    if (waitsForWindow) {
+      return;
+    }
     console.warn(
       `WINDOW was not confirmed: Retry-After is ${rejection.headers["Retry-After"] ?? "missing"}, and no RateLimit-Policy header states the window. Unless the rule is a fixed window or a token bucket, its window may be shorter than ${windowSeconds} s.`,
     );
@@ -247,7 +267,9 @@ const getLongestWait = (window) => 1.1 * window + 1;
 function checkRetryAfter(rejected, isLate) {
   const waits = rejected.map(getRetrySeconds);
   const hasWaits = waits.every(Number.isInteger);
-  if (!report(hasWaits, "every rejection has Retry-After", "Expected a number of seconds.")) return;
+  if (!report(hasWaits, "every rejection has Retry-After", "Expected a number of seconds.")) {
+    return;
+  }
   // Any request of the last batch may have been decided last.
   const seconds = Math.max(...waits.slice(-concurrency));
   report(
@@ -275,14 +297,20 @@ export default function () {
   const burst = sendBurst();
   for (const outcome of /** @type {const} */ (["allowed", "rejected"])) {
     metrics[outcome].count.add(burst[outcome].length);
-    for (const { timings } of burst[outcome]) metrics[outcome].latency.add(timings.duration);
+    for (const { timings } of burst[outcome]) {
+      metrics[outcome].latency.add(timings.duration);
+    }
   }
   const { allowed, rejected, failed, isLate } = burst;
   const errors = new Set(failed.map(({ error, status }) => error || `status ${status}`));
   // k6 does not accept an IPv6 address in the name of a check, so the errors go to the log.
-  for (const error of errors) console.error(`A request failed: ${error}`);
+  for (const error of errors) {
+    console.error(`A request failed: ${error}`);
+  }
   const failureAdvice = suggestStatus(failed) ?? "See the errors above.";
-  if (!report(failed.length === 0, "no network or server error", failureAdvice)) return;
+  if (!report(failed.length === 0, "no network or server error", failureAdvice)) {
+    return;
+  }
   if (rejected.length === 0 && allowed.length <= maximum) {
     report(false, "the burst reaches the limit in time", "Raise CONCURRENCY.");
     return;
@@ -300,7 +328,9 @@ export default function () {
       : "The limit is higher, a window ended during the burst, or the rule needs OVERSHOOT.",
   );
   const rejection = rejected.at(-1);
-  if (rejection === undefined) return;
+  if (rejection === undefined) {
+    return;
+  }
   checkWindow(rejection, (Date.now() - startMs) / 1000);
   checkRetryAfter(rejected, isLate);
 }

@@ -47,7 +47,9 @@ export interface RunResult {
 
 /** Returns `undefined` if the runner reported no counters. */
 export function createReport({ counters, state, plan, soak, ...run }: RunResult): LimiterReport | undefined {
-  if (counters.size === 0) return undefined;
+  if (counters.size === 0) {
+    return undefined;
+  }
   const getCount = (name: string): number => counters.get(name) ?? 0;
   const [admitted, denied, waited] = [getCount("admitted"), getCount("denied"), getCount("waited")];
   const soakFailed = soak !== undefined && soak.failures.length > 0;
@@ -74,10 +76,14 @@ export function createReport({ counters, state, plan, soak, ...run }: RunResult)
  */
 function getOvershoot(counters: ReadonlyMap<string, number>, quota: number): number {
   const own = counters.get("excess");
-  if (own !== undefined) return own;
+  if (own !== undefined) {
+    return own;
+  }
   const getExcess = (admitted: number): number => Math.max(0, admitted - quota);
   const clients = Array.from(counters).filter(([name]) => name.startsWith("admitted{client:"));
-  if (clients.length > 0) return clients.reduce((sum, [, admitted]) => sum + getExcess(admitted), 0);
+  if (clients.length > 0) {
+    return clients.reduce((sum, [, admitted]) => sum + getExcess(admitted), 0);
+  }
   return (counters.get("denied") ?? 0) === 0 ? 0 : getExcess(counters.get("admitted") ?? 0);
 }
 

@@ -24,8 +24,12 @@ export async function findK6(env: NodeJS.ProcessEnv): Promise<K6 | string> {
   try {
     const { stdout } = await promisify(execFile)(path, ["version"]);
     const [, version, major] = /\b(v(\d+)\.\d+\.\d+)\b/.exec(stdout) ?? [];
-    if (version === undefined) return `the program ${where} reports no k6 version`;
-    if (Number(major) < MAJOR_MIN) return `the k6 ${where} is ${version}, and 1.0 or newer is needed`;
+    if (version === undefined) {
+      return `the program ${where} reports no k6 version`;
+    }
+    if (Number(major) < MAJOR_MIN) {
+      return `the k6 ${where} is ${version}, and 1.0 or newer is needed`;
+    }
     return { path, version };
   } catch {
     return `there is no k6 ${where}`;
@@ -34,9 +38,15 @@ export async function findK6(env: NodeJS.ProcessEnv): Promise<K6 | string> {
 
 /** Returns one line on how to install k6 on this machine. */
 export function getInstallHint(platform: NodeJS.Platform, env: NodeJS.ProcessEnv): string {
-  if (findProgram("go", env) !== undefined) return "go install go.k6.io/k6@v1.8.1";
-  if (platform === "darwin") return "brew install k6";
-  if (platform === "win32") return "winget install k6 --source winget";
+  if (findProgram("go", env) !== undefined) {
+    return "go install go.k6.io/k6@v1.8.1";
+  }
+  if (platform === "darwin") {
+    return "brew install k6";
+  }
+  if (platform === "win32") {
+    return "winget install k6 --source winget";
+  }
   return `apt or dnf, from k6's own repository: ${INSTALL_PAGE}`;
 }
 

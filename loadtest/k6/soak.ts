@@ -81,30 +81,39 @@ export default async function (run: Run): Promise<void> {
 /** A heavy client sends to all POPs at once. */
 async function runHeavyClient(run: Run, client: number): Promise<void> {
   const address = getClientAddress(run, client);
-  for (let request = 1; request <= HEAVY_REQUESTS; request += 1)
+  for (let request = 1; request <= HEAVY_REQUESTS; request += 1) {
     await Promise.all(POPS.map((pop) => send("soak", pop, address, { client: String(client) })));
+  }
 }
 
 function runNewClient(address: string, number: number): Promise<void> {
-  if (number % ATTACKER_EVERY === 0) return runAttacker(address, number);
+  if (number % ATTACKER_EVERY === 0) {
+    return runAttacker(address, number);
+  }
   return number % BUSY_VISITOR_EVERY === 1 ? runBusyVisitor(address, number) : runVisitor(address, number);
 }
 
 async function runVisitor(address: string, number: number): Promise<void> {
   const pop = getPop(number);
-  for (let page = 1; page < threshold; page += 1) await send("soak", pop, address);
+  for (let page = 1; page < threshold; page += 1) {
+    await send("soak", pop, address);
+  }
 }
 
 async function runBusyVisitor(address: string, number: number): Promise<void> {
   const pop = getPop(number);
-  for (let page = 1; page <= threshold + 1; page += 1) await send("soak", pop, address);
+  for (let page = 1; page <= threshold + 1; page += 1) {
+    await send("soak", pop, address);
+  }
 }
 
 async function runAttacker(address: string, number: number): Promise<void> {
   let admitted = 0;
   for (let attempt = 0; attempt < GUESSES; attempt += 1) {
     const { status } = await send("soak", getPop(number + (attempt % 2)), address, {}, SOAK_LOGIN);
-    if (status === 200) admitted += 1;
+    if (status === 200) {
+      admitted += 1;
+    }
   }
   admittedPerAttacker.add(admitted);
 }

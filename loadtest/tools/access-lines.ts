@@ -60,7 +60,9 @@ function createRequestSource(clients: number, seed: number): () => LoggedRequest
 
 /** Every fifth client uses IPv6. 2001:db8::/32 is for examples, and 240.0.0.0/4 is reserved. */
 function getClientAddress(rank: number): string {
-  if (rank % 5 === 4) return `2001:db8:${(rank >> 8).toString(16)}:${(rank & 0xff).toString(16)}::1`;
+  if (rank % 5 === 4) {
+    return `2001:db8:${(rank >> 8).toString(16)}:${(rank & 0xff).toString(16)}::1`;
+  }
   return `${240 + (rank >> 24)}.${(rank >> 16) & 0xff}.${(rank >> 8) & 0xff}.${rank & 0xff}`;
 }
 

@@ -30,7 +30,9 @@ await runCli(async () => {
     const measure = async (name: string, project: string, max: number): Promise<void> => {
       const { gzipKib } = await bundleProject(project, await mkdtemp(join(folder, "out-")));
       console.log(`${name}: ${gzipKib} KiB gzipped, limit ${max} KiB`);
-      if (gzipKib > max) tooLarge.push(name);
+      if (gzipKib > max) {
+        tooLarge.push(name);
+      }
     };
     const measureInit = async (id: "init" | "separate", ...flags: string[]): Promise<void> => {
       const name = ["init", ...flags].join(" ");
@@ -49,7 +51,9 @@ await runCli(async () => {
       console.log(
         `the client of init --service: adds ${added} KiB gzipped, limit ${GZIP_KIB_MAX.client} KiB`,
       );
-      if (added > GZIP_KIB_MAX.client) tooLarge.push("the client");
+      if (added > GZIP_KIB_MAX.client) {
+        tooLarge.push("the client");
+      }
     };
     // All processes must end before their folder is removed.
     const results = await Promise.allSettled([
@@ -58,8 +62,14 @@ await runCli(async () => {
       measureClient(),
       measure("the proxy Worker", ROOT, GZIP_KIB_MAX.proxy),
     ]);
-    for (const result of results) if (result.status === "rejected") throw result.reason;
-    if (tooLarge.length > 0) fail(`over the size limit: ${tooLarge.join(", ")}`);
+    for (const result of results) {
+      if (result.status === "rejected") {
+        throw result.reason;
+      }
+    }
+    if (tooLarge.length > 0) {
+      fail(`over the size limit: ${tooLarge.join(", ")}`);
+    }
   } finally {
     await rm(folder, { recursive: true, force: true });
   }

@@ -21,7 +21,9 @@ await runCli(() => {
   const lockfile = JSON.parse(readFileSync(LOCKFILE, "utf8")) as { packages: Record<string, Entry> };
   let changed = 0;
   for (const entry of Object.values(lockfile.packages)) {
-    if (entry.optional !== true || entry.cpu === undefined || entry.engines === undefined) continue;
+    if (entry.optional !== true || entry.cpu === undefined || entry.engines === undefined) {
+      continue;
+    }
     delete entry.engines;
     changed += 1;
   }

@@ -43,8 +43,12 @@ void runCli(async () => {
   let text = "";
   for (const line of generateLogLines(plan)) {
     text += line;
-    if (text.length < BATCH_CHARS) continue;
-    if (!process.stdout.write(text)) await once(process.stdout, "drain");
+    if (text.length < BATCH_CHARS) {
+      continue;
+    }
+    if (!process.stdout.write(text)) {
+      await once(process.stdout, "drain");
+    }
     text = "";
   }
   process.stdout.write(text);

@@ -25,7 +25,9 @@ const renameFields = (value: unknown, renames: Renames): unknown =>
 
 /** Converts what an owner of a release returns to today's `OwnerEffects`. */
 function toCurrentEffects(effects: unknown): unknown {
-  if (typeof effects !== "object" || effects === null || !("answers" in effects)) return effects;
+  if (typeof effects !== "object" || effects === null || !("answers" in effects)) {
+    return effects;
+  }
   const { answers, ...rest } = effects as { answers: readonly unknown[] };
   return {
     ...(renameFields(rest, { news: "announcements", turns: "grantedTickets" }) as object),
@@ -53,7 +55,9 @@ function adaptAccounts(prototype: Record<string, Method>): void {
 function addAliases(target: object, renames: Renames): void {
   for (const [released, current] of Object.entries(renames)) {
     const descriptor = Object.getOwnPropertyDescriptor(target, released);
-    if (descriptor !== undefined) Object.defineProperty(target, current, descriptor);
+    if (descriptor !== undefined) {
+      Object.defineProperty(target, current, descriptor);
+    }
   }
 }
 
@@ -61,11 +65,15 @@ function addAliases(target: object, renames: Renames): void {
 export function addCurrentNames(module: Module): Module {
   for (const [name, renames] of Object.entries(METHODS)) {
     const exported = module[name];
-    if (typeof exported !== "function") continue;
+    if (typeof exported !== "function") {
+      continue;
+    }
     addAliases(exported, renames);
     addAliases(exported.prototype, renames);
   }
-  if (typeof module.Accounts === "function") adaptAccounts(module.Accounts.prototype);
+  if (typeof module.Accounts === "function") {
+    adaptAccounts(module.Accounts.prototype);
+  }
   const exports = { ...module };
   addAliases(exports, EXPORTS);
   return exports;

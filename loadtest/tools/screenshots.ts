@@ -110,7 +110,9 @@ class Traffic {
       body: JSON.stringify(body),
     };
     const response = await fetch(`${this.#cluster.url}/v1/${route}`, init);
-    if (!response.ok) fail(`POST /v1/${route} failed: ${await response.text()}`);
+    if (!response.ok) {
+      fail(`POST /v1/${route} failed: ${await response.text()}`);
+    }
   }
 }
 
@@ -125,7 +127,9 @@ async function openView(page: Page, view: (typeof VIEWS)[number], runsDemo: bool
   await page.locator(`nav a[href*="view=${view === "panel" ? "clients" : view}"]`).click();
   const row = page.locator("#clients .who").first();
   await page.waitForTimeout(1_200);
-  if (view === "panel" && (await row.count()) > 0) await row.click();
+  if (view === "panel" && (await row.count()) > 0) {
+    await row.click();
+  }
   for (let step = 0; view === "demo" && runsDemo && step < 3; step += 1) {
     await page.locator("#demo .primary").click();
     await page.locator(".steps .is-done").nth(step).waitFor();
@@ -148,7 +152,9 @@ async function captureAll(browser: Browser, page: Page, folder: string, traffic:
       });
       images[look]?.push(`<div><img src="data:image/png;base64,${image.toString("base64")}"></div>`);
     }
-    if (view === "overview") await page.screenshot({ path: join(folder, `${traffic}-first-screen.png`) });
+    if (view === "overview") {
+      await page.screenshot({ path: join(folder, `${traffic}-first-screen.png`) });
+    }
   }
   for (const [look, tags] of Object.entries(images)) {
     const sheet = await browser.newPage({ viewport: { width: 2400, height: 800 } });
@@ -184,10 +190,14 @@ await runCli(async () => {
     await captureAll(browser, page, folder, "idle");
 
     const traffic = new Traffic(cluster);
-    for (let minute = 0; minute < NORMAL_MINUTES; minute += 1) await traffic.runMinute();
+    for (let minute = 0; minute < NORMAL_MINUTES; minute += 1) {
+      await traffic.runMinute();
+    }
     await captureAll(browser, page, folder, "normal");
 
-    for (let minute = 0; minute < ATTACK_MINUTES; minute += 1) await traffic.runMinute(createAttack(minute));
+    for (let minute = 0; minute < ATTACK_MINUTES; minute += 1) {
+      await traffic.runMinute(createAttack(minute));
+    }
     await traffic.callApi("block", { rule: "search", key: "ip=203.0.113.66", seconds: 86_400, who: "Dana" });
     await traffic.callApi("override", {
       rule: "api",

@@ -64,8 +64,12 @@ function findClosest<T>(candidates: readonly T[], compare: (candidate: T) => Bre
   let closest: Breaks | undefined;
   for (const candidate of candidates) {
     const breaks = compare(candidate);
-    if (breaks.length === 0) return breaks;
-    if (closest === undefined || breaks.length < closest.length) closest = breaks;
+    if (breaks.length === 0) {
+      return breaks;
+    }
+    if (closest === undefined || breaks.length < closest.length) {
+      closest = breaks;
+    }
   }
   return closest;
 }
@@ -84,7 +88,9 @@ class TypeComparison {
     const currentExports = this.#listExports(current);
     return [...this.#listExports(released)].flatMap(([name, before]) => {
       const now = currentExports.get(name);
-      if (now === undefined) return [`${name} is no longer exported`];
+      if (now === undefined) {
+        return [`${name} is no longer exported`];
+      }
       return [...this.#compare(before, now, "read", name), ...this.#compare(before, now, "build", name)];
     });
   }
@@ -93,29 +99,45 @@ class TypeComparison {
     const checker = this.#checker;
     const source = this.#program.getSourceFile(file);
     const module = source && checker.getSymbolAtLocation(source);
-    if (module === undefined) throw new Error(`${file} is not a module`);
+    if (module === undefined) {
+      throw new Error(`${file} is not a module`);
+    }
     const types = new Map<string, ts.Type>();
     for (const exported of checker.getExportsOfModule(module)) {
       const { name, flags } = exported;
       const symbol = flags & ts.SymbolFlags.Alias ? checker.getAliasedSymbol(exported) : exported;
-      if (checker.isUnknownSymbol(symbol)) throw new Error(`${file}: cannot resolve ${name}`);
-      if (symbol.flags & ts.SymbolFlags.Type) types.set(name, checker.getDeclaredTypeOfSymbol(symbol));
-      if (symbol.flags & ts.SymbolFlags.Value) types.set(`typeof ${name}`, checker.getTypeOfSymbol(symbol));
+      if (checker.isUnknownSymbol(symbol)) {
+        throw new Error(`${file}: cannot resolve ${name}`);
+      }
+      if (symbol.flags & ts.SymbolFlags.Type) {
+        types.set(name, checker.getDeclaredTypeOfSymbol(symbol));
+      }
+      if (symbol.flags & ts.SymbolFlags.Value) {
+        types.set(`typeof ${name}`, checker.getTypeOfSymbol(symbol));
+      }
     }
     return types;
   }
 
   /** Each variant that can be supplied has to fit a variant that is expected. */
   #compare(before: ts.Type, now: ts.Type, use: Use, path: string): Breaks {
-    if (before === now) return [];
+    if (before === now) {
+      return [];
+    }
     const expected = this.#resolve(use === "read" ? before : now);
     return this.#resolve(use === "read" ? now : before).flatMap((supplied) => {
-      if (expected.some((other) => isSame(supplied, other))) return [];
+      if (expected.some((other) => isSame(supplied, other))) {
+        return [];
+      }
       const comparable = expected.filter((other) => this.#haveSameKind(supplied, other));
       const others = expected.filter((other) => !comparable.includes(other));
       const namesakes = comparable.filter((other) => getLabel(other) === getLabel(supplied));
-      if (namesakes.length === 0 && others.some((other) => this.#checker.isTypeAssignableTo(supplied, other)))
+      if (
+        namesakes.length === 0 &&
+        others.some((other) => this.#checker.isTypeAssignableTo(supplied, other))
+      ) {
         return [];
+      }
       const breaks = findClosest(namesakes.length > 0 ? namesakes : comparable, (other) =>
         use === "read"
           ? this.#compareObjects(other, supplied, use, path)
@@ -136,24 +158,35 @@ class TypeComparison {
       const primitive = parts.find(
         ({ flags }) => flags & (ts.TypeFlags.NumberLike | ts.TypeFlags.StringLike),
       );
-      if (primitive !== undefined) return [this.#checker.getBaseConstraintOfType(primitive) ?? primitive];
-      if (!parts.some(({ flags }) => flags & ts.TypeFlags.Instantiable)) return [variant];
+      if (primitive !== undefined) {
+        return [this.#checker.getBaseConstraintOfType(primitive) ?? primitive];
+      }
+      if (!parts.some(({ flags }) => flags & ts.TypeFlags.Instantiable)) {
+        return [variant];
+      }
       return listVariants(this.#checker.getBaseConstraintOfType(variant) ?? this.#checker.getUnknownType());
     });
   }
 
   /** False for a primitive, a tuple, and a class or interface of the platform or of another package. */
   #isOwnObject(type: ts.Type): boolean {
-    if (type.isIntersection()) return true;
-    if (!(type.flags & ts.TypeFlags.Object) || this.#checker.isTupleType(type)) return false;
-    const symbol = type.getSymbol();
-    if (symbol === undefined || !(symbol.flags & (ts.SymbolFlags.Class | ts.SymbolFlags.Interface)))
+    if (type.isIntersection()) {
       return true;
+    }
+    if (!(type.flags & ts.TypeFlags.Object) || this.#checker.isTupleType(type)) {
+      return false;
+    }
+    const symbol = type.getSymbol();
+    if (symbol === undefined || !(symbol.flags & (ts.SymbolFlags.Class | ts.SymbolFlags.Interface))) {
+      return true;
+    }
     return !symbol.declarations?.some((node) => node.getSourceFile().fileName.includes("/node_modules/"));
   }
 
   #haveSameKind(a: ts.Type, b: ts.Type): boolean {
-    if (this.#isOwnObject(a)) return this.#isOwnObject(b);
+    if (this.#isOwnObject(a)) {
+      return this.#isOwnObject(b);
+    }
     return getTarget(a) !== undefined && getTarget(a) === getTarget(b);
   }
 
@@ -161,7 +194,9 @@ class TypeComparison {
     const results = this.#results[use].get(before) ?? new Map<ts.Type, Breaks>();
     this.#results[use].set(before, results);
     const known = results.get(now);
-    if (known !== undefined) return known;
+    if (known !== undefined) {
+      return known;
+    }
     // A recursive type ends here.
     results.set(now, []);
     const name = (before.aliasTypeArguments === undefined && getName(before)) || path;
@@ -195,9 +230,12 @@ class TypeComparison {
     );
     const changed = [...released].flatMap(([name, old]) => {
       const field = current.get(name);
-      if (field === undefined) return name === "#private" ? [] : [`${path}.${name} was removed`];
-      if (isOptional(old) !== isOptional(field) && isOptional(old) === (use === "build"))
+      if (field === undefined) {
+        return name === "#private" ? [] : [`${path}.${name} was removed`];
+      }
+      if (isOptional(old) !== isOptional(field) && isOptional(old) === (use === "build")) {
         return [`${path}.${name} is now ${isOptional(field) ? "optional" : "required"}`];
+      }
       return this.#compare(
         checker.getTypeOfSymbol(old),
         checker.getTypeOfSymbol(field),
@@ -232,12 +270,18 @@ class TypeComparison {
   /** A program builds the arguments of a function that it receives, and reads those of its own callback. */
   #compareParameters(before: ts.Signature, now: ts.Signature, use: Use, path: string): Breaks {
     // The compiler lets the stub of a method keep narrower parameters.
-    if (use === "build" && before.declaration?.kind !== ts.SyntaxKind.FunctionType) return [];
-    if (use === "read" && countRequired(now) > countRequired(before)) return [`${path} needs more arguments`];
+    if (use === "build" && before.declaration?.kind !== ts.SyntaxKind.FunctionType) {
+      return [];
+    }
+    if (use === "read" && countRequired(now) > countRequired(before)) {
+      return [`${path} needs more arguments`];
+    }
     return before.parameters.flatMap((parameter, index) => {
       const name = `${path}(${parameter.name})`;
       const current = now.parameters[index];
-      if (current === undefined) return [`${name} was removed`];
+      if (current === undefined) {
+        return [`${name} was removed`];
+      }
       const checker = this.#checker;
       return this.#compare(
         checker.getTypeOfSymbol(parameter),

@@ -1,7 +1,7 @@
 /** Resolves once `performance.now()` has reached `due`, or at once when `signal` is aborted. */
 export async function until(due: number, signal?: AbortSignal): Promise<void> {
   // A timer may fire a little early.
-  for (let left = due - performance.now(); left > 0 && !signal?.aborted; left = due - performance.now())
+  for (let left = due - performance.now(); left > 0 && !signal?.aborted; left = due - performance.now()) {
     await new Promise<void>((resolve) => {
       const end = (): void => {
         clearTimeout(timer);
@@ -11,4 +11,5 @@ export async function until(due: number, signal?: AbortSignal): Promise<void> {
       const timer = setTimeout(end, left);
       signal?.addEventListener("abort", end);
     });
+  }
 }

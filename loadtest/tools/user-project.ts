@@ -100,6 +100,8 @@ export async function bundleProject(project: string, outdir: string = join(proje
   const wrangler = join(ROOT, "node_modules/.bin/wrangler");
   const printed = await run(project, wrangler, "deploy", "--dry-run", "--outdir", outdir);
   const gzipKib = Number(/gzip: ([\d.]+) KiB/.exec(printed)?.[1]);
-  if (!(gzipKib > 0)) throw new Error(`Wrangler did not report the size of the bundle: ${printed}`);
+  if (!(gzipKib > 0)) {
+    throw new Error(`Wrangler did not report the size of the bundle: ${printed}`);
+  }
   return { file: join(outdir, "index.js"), gzipKib };
 }

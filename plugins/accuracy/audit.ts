@@ -43,9 +43,13 @@ export class AuditStore {
   /** Stores a report, unless it is a duplicate. Returns false if the report is unreadable. */
   observe(bytes: Uint8Array, now: EpochMs): boolean {
     const decoded = decodeReport(bytes);
-    if (!decoded.ok) return false;
+    if (!decoded.ok) {
+      return false;
+    }
     const auditor = this.#load();
-    if (!auditor.isDuplicate(decoded.value)) this.#addReport(auditor, decoded.value, bytes, now);
+    if (!auditor.isDuplicate(decoded.value)) {
+      this.#addReport(auditor, decoded.value, bytes, now);
+    }
     return true;
   }
 
@@ -65,7 +69,9 @@ export class AuditStore {
     const auditor = this.#load();
     const { keys, demands } = auditor.state ?? {};
     const deleted = Number(keys?.delete(tag)) + Number(demands?.delete(tag));
-    if (!(deleted > 0)) return 0;
+    if (!(deleted > 0)) {
+      return 0;
+    }
     this.#saveState(auditor);
     // The next access reloads the auditor from storage and recounts its rows.
     this.#auditor = undefined;
@@ -76,8 +82,11 @@ export class AuditStore {
     const state = auditor.state && encodeAudit(auditor.state);
     const fits = state !== undefined && state.byteLength <= AUDIT_STATE_BYTES_MAX;
     this.#deleteReports();
-    if (fits) this.#storage.kv.put(STATE_ROW, state);
-    else this.clear();
+    if (fits) {
+      this.#storage.kv.put(STATE_ROW, state);
+    } else {
+      this.clear();
+    }
   }
 
   /** Returns the accuracy statistics, or `undefined` before the first report. */
@@ -90,7 +99,9 @@ export class AuditStore {
   /** Returns the time at which the statistics may be deleted, or NEVER if this object audits no rule. */
   getExpiry(): EpochMs {
     let seenAt = NEVER;
-    for (const source of this.#load().state?.sources.values() ?? []) seenAt = later(seenAt, source.seenAt);
+    for (const source of this.#load().state?.sources.values() ?? []) {
+      seenAt = later(seenAt, source.seenAt);
+    }
     return seenAt === NEVER ? NEVER : after(seenAt, AUDIT_RETENTION);
   }
 
@@ -102,12 +113,16 @@ export class AuditStore {
   }
 
   #deleteReports(): void {
-    for (const [name] of this.#storage.kv.list({ prefix: REPORT_PREFIX })) this.#storage.kv.delete(name);
+    for (const [name] of this.#storage.kv.list({ prefix: REPORT_PREFIX })) {
+      this.#storage.kv.delete(name);
+    }
     this.#reportCount = 0;
   }
 
   #load(): Auditor {
-    if (this.#auditor !== undefined) return this.#auditor;
+    if (this.#auditor !== undefined) {
+      return this.#auditor;
+    }
     // After a rollback the state may be unreadable. The statistics then reset, which is safe because no
     // decision depends on them.
     const auditor = new Auditor(decodeAudit(this.#storage.kv.get(STATE_ROW)));
@@ -115,7 +130,9 @@ export class AuditStore {
     for (const [, stored] of this.#storage.kv.list({ prefix: REPORT_PREFIX })) {
       const { at, report } = stored as StoredObservations;
       const decoded = decodeReport(report);
-      if (decoded.ok) auditor.addReport(decoded.value, at);
+      if (decoded.ok) {
+        auditor.addReport(decoded.value, at);
+      }
       this.#reportCount += 1;
     }
     this.#auditor = auditor;

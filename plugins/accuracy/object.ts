@@ -10,7 +10,9 @@ function createAuditorRole({ ctx, alarm }: ObjectHost): PluginRole {
     async observe(report) {
       const now = epochMs(Date.now());
       const isReadable = store.observe(report, now);
-      if (isReadable) await alarm.ensure(after(now, AUDIT_RETENTION));
+      if (isReadable) {
+        await alarm.ensure(after(now, AUDIT_RETENTION));
+      }
       return isReadable;
     },
     accuracy: () => store.getStats(epochMs(Date.now())) ?? null,
@@ -18,8 +20,11 @@ function createAuditorRole({ ctx, alarm }: ObjectHost): PluginRole {
     async handleAlarm() {
       const expiresAt = store.getExpiry();
       const isRetained = expiresAt > epochMs(Date.now());
-      if (isRetained) await alarm.ensure(expiresAt);
-      else if (expiresAt !== NEVER) store.clear();
+      if (isRetained) {
+        await alarm.ensure(expiresAt);
+      } else if (expiresAt !== NEVER) {
+        store.clear();
+      }
       return isRetained;
     },
   };

@@ -25,7 +25,9 @@ export async function fetchAccuracy(
   const replies = await Promise.all(Array.from(versions, (version) => fetchFromAuditor(env, version)));
   const byName = new Map<string, AccuracyStats>();
   for (const stats of replies) {
-    if (stats === undefined || stats === null) continue;
+    if (stats === undefined || stats === null) {
+      continue;
+    }
     const existing = byName.get(stats.rule);
     byName.set(stats.rule, existing === undefined ? stats : { ...stats, ...mergeTotals(existing, stats) });
   }

@@ -35,7 +35,9 @@ let cachedPrefix: { readonly env: Env; readonly prefix: string } | undefined;
  * because every request needs it.
  */
 export function getApiPrefix(env: Env): string {
-  if (cachedPrefix?.env === env) return cachedPrefix.prefix;
+  if (cachedPrefix?.env === env) {
+    return cachedPrefix.prefix;
+  }
   const raw = (env.API_PREFIX ?? API_PREFIX_DEFAULT).trim().replace(/^\/+/, "");
   // Percent-encode characters such as é, as they are in request paths.
   const trimmed = new URL(`https://api/${raw}`).pathname.replace(/^\/+|\/+$/g, "");
@@ -46,7 +48,9 @@ export function getApiPrefix(env: Env): string {
 /** Whether a path belongs to the API. No path under the prefix is forwarded to the origin. */
 export function isApiPath({ pathname }: HostAndPath, env: Env): boolean {
   const prefix = getApiPrefix(env);
-  if (prefix === "") return pathname.startsWith("/v1/") || ["/healthz", "/metrics"].includes(pathname);
+  if (prefix === "") {
+    return pathname.startsWith("/v1/") || ["/healthz", "/metrics"].includes(pathname);
+  }
   return (
     pathname.startsWith(prefix) && (pathname.length === prefix.length || pathname[prefix.length] === "/")
   );
@@ -73,7 +77,9 @@ export async function handleApiRequest(
   config: ResolvedConfig,
   background: WaitUntilContext,
 ): Promise<Response> {
-  if (!hasBearerToken(request)) return buildNotFoundResponse();
+  if (!hasBearerToken(request)) {
+    return buildNotFoundResponse();
+  }
   const { tokens, guesses } = getAuthState(config);
   const configured = await tokens.readAll(bindings);
   const match = await verifyToken(request, ...configured.map(({ value }) => value));
@@ -86,7 +92,9 @@ export async function handleApiRequest(
         )
       : buildNotFoundResponse();
   }
-  if (!config.ok) return buildProblemResponse("bad-config", config.problems.join("; "));
+  if (!config.ok) {
+    return buildProblemResponse("bad-config", config.problems.join("; "));
+  }
   // An isolate that serves only API calls must also receive announcements of blocks.
   config.limiter.keepHubConnected(request, epochMs(Date.now()), background);
   const { continent, longitude } = readLocation(request);
@@ -108,7 +116,9 @@ export async function handleApiRequest(
       env,
       background,
     } satisfies ApiCall);
-    if (result === undefined) return unknownRoute(request.method, path);
+    if (result === undefined) {
+      return unknownRoute(request.method, path);
+    }
     return withNoStore(result instanceof Response ? result : toJsonResponse(result));
   } catch (error) {
     return toErrorResponse(error);

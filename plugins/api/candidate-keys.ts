@@ -9,7 +9,9 @@ import type { RuleHandle } from "../../worker/engine/rule-handle.ts";
  */
 export function listCandidateKeys(handle: RuleHandle, text: string): readonly string[] {
   const [part = ""] = handle.rule.key;
-  if (text.startsWith(`${part}=`)) return [text, ...handle.listAlternatives(text, true)];
+  if (text.startsWith(`${part}=`)) {
+    return [text, ...handle.listAlternatives(text, true)];
+  }
 
   const ungrouped = findUngroupedKey(handle.extractor, text) ?? [];
   const explicit = handle.rule.key.length === 1 ? formatLookupKey(part, text) : `${part}=${text}`;

@@ -37,11 +37,16 @@ async function fetchOwnersBans(
   const rejected: Counter[] = [];
   for (const { key, ruleVersion, penaltyUntil, rejectedAt } of views) {
     const handle = byVersion.get(ruleVersion);
-    if (handle === undefined || penaltyUntil) continue;
+    if (handle === undefined || penaltyUntil) {
+      continue;
+    }
     const counter = new Counter(handle, { key, byHash: true });
     const bansAutomatically = (handle.rule.blockFor ?? handle.change?.blockForMs) !== undefined;
-    if (handle.limiter.clients.listed.has(key)) listed.push(counter);
-    else if (bansAutomatically && rejectedAt !== undefined) rejected.push(counter);
+    if (handle.limiter.clients.listed.has(key)) {
+      listed.push(counter);
+    } else if (bansAutomatically && rejectedAt !== undefined) {
+      rejected.push(counter);
+    }
   }
   const read = async (counter: Counter): Promise<[string, number]> => {
     const account = await sendToOwner(scope, counter, READ_STATE).catch(() => undefined);
@@ -74,7 +79,9 @@ export async function listClaims(
   const first = handles[0]?.limiter;
   await first?.catchUp(scope.background);
   // Only the isolates know the clients that a banned network or a site-wide ban rejects.
-  if (first?.networks.isEmpty === false) await hubs.collectReports();
+  if (first?.networks.isEmpty === false) {
+    await hubs.collectReports();
+  }
   const views = await hubs.fetchClaims(handles.map(({ rule }) => rule));
   const limiters = new Set(views.map(({ ruleVersion }) => byVersion.get(ruleVersion)?.limiter));
   await Promise.all(Array.from(limiters, (limiter) => limiter?.catchUp(scope.background)));
@@ -82,7 +89,9 @@ export async function listClaims(
   const claims: Claim[] = [];
   for (const view of views) {
     const handle = byVersion.get(view.ruleVersion);
-    if (handle === undefined) continue;
+    if (handle === undefined) {
+      continue;
+    }
     const { name, plan } = handle.rule;
     const bans = await findBans(scope, handle, view);
     const bannedUntil = Math.max(
@@ -109,15 +118,21 @@ export async function addHiddenBans(
   call: ClientCall,
   outcome: ClientOutcome,
 ): Promise<ClientOutcome> {
-  if (call.rule === WHOLE_SITE) return warnOfNetworks(scope, call, outcome);
-  if (call.key !== outcome.hash || isNetworkHash(call.key)) return outcome;
+  if (call.rule === WHOLE_SITE) {
+    return warnOfNetworks(scope, call, outcome);
+  }
+  if (call.key !== outcome.hash || isNetworkHash(call.key)) {
+    return outcome;
+  }
   const handles = scope.rules.listCounters(call.rule);
   // The command has taken effect, so it must not fail here.
   const views = await hubs.fetchClaims(handles.map(({ rule }) => rule)).catch(() => []);
   const view = views.find(({ key }) => key === call.key);
   const handle = handles.find(({ rule }) => rule.version === view?.ruleVersion);
   const bans = view && handle ? await findBans(scope, handle, view) : [];
-  if (handle === undefined || bans.length === 0) return outcome;
+  if (handle === undefined || bans.length === 0) {
+    return outcome;
+  }
   const counters = outcome.counters.map(({ account, hash }) =>
     describeAccount(handle.rule, account, hash, undefined, bans),
   );
@@ -130,7 +145,9 @@ function warnOfNetworks(scope: Scope, { key }: ClientCall, outcome: ClientOutcom
     listRuleCalls(scope, key).every(({ byHash }) => byHash) && !parseNetwork(outcome.account.key);
   const { tables } = (scope.rules.handles[0] as RuleHandle).limiter.networks.list;
   const hasNetworks = Object.keys(tables).some((name) => !isHashedSiteVersion(name.split(".")[0] as string));
-  if (!isHash || !hasNetworks || !outcome.result.success) return outcome;
+  if (!isHash || !hasNetworks || !outcome.result.success) {
+    return outcome;
+  }
   const doubt =
     "a banned network may still contain the client, which its hash does not show. Search for its IP address to find out";
   return { ...outcome, warning: outcome.warning ? `${outcome.warning}. Also, ${doubt}` : doubt };

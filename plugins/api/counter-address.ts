@@ -47,7 +47,9 @@ export async function commandByAddress(
       : outcome;
   }
   const [counter] = listRuleCalls(scope, call.key);
-  if (!counter?.byHash || !isForCalls(scope, counter)) return command(scope, call, order);
+  if (!counter?.byHash || !isForCalls(scope, counter)) {
+    return command(scope, call, order);
+  }
   const key = await fetchSiteKey(scope, hubs, counter);
   const outcome = await command(scope, { ...call, key: key ?? call.key }, order);
   const isMissed = key === undefined && outcome.result.success && !outcome.found && order.kind !== "block";

@@ -12,8 +12,11 @@ export async function describeDeployment(env: Env, config: ResolvedConfig): Prom
   const problems = new Set(config.problems);
   const results = await Promise.allSettled(needed.map((name) => readSecret(env, name)));
   for (const [index, result] of results.entries()) {
-    if (result.status === "rejected") problems.add((result.reason as Error).message);
-    else if (!result.value) missingSecrets.push(needed[index] as string);
+    if (result.status === "rejected") {
+      problems.add((result.reason as Error).message);
+    } else if (!result.value) {
+      missingSecrets.push(needed[index] as string);
+    }
   }
   const limiters = listLimiters(config.bindings, config.settings);
   const ruleNames = limiters.flatMap(({ rules }) => rules.map(({ name }) => name));

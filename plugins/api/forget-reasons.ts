@@ -8,12 +8,16 @@ import { listOwnBans } from "../../worker/operations/site-commands.ts";
 /** Throws `Unavailable` if a hub may still have a reason. */
 export async function eraseBanReasons(scope: Scope, key: string): Promise<void> {
   const bans = await listOwnBans(scope, key);
-  if (bans.length === 0) return;
+  if (bans.length === 0) {
+    return;
+  }
 
   // A ban that ends at 0 keeps the current one, also at a hub that does not know `erasesReason`.
   const commands = bans.map(
     (ban): NetworkCommand => ({ ...ban, kind: "ban", until: 0, keepsLonger: true, erasesReason: true }),
   );
   const missed = describeMissed(await commandNetworks(scope, commands));
-  if (missed !== undefined) throw new Unavailable(missed);
+  if (missed !== undefined) {
+    throw new Unavailable(missed);
+  }
 }

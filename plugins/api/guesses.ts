@@ -79,7 +79,9 @@ export class TokenGuessThrottle {
         now,
         background,
       );
-      if (decision?.admitted === false) await this.#delay();
+      if (decision?.admitted === false) {
+        await this.#delay();
+      }
     } catch (error) {
       logFault(error);
     }
@@ -93,8 +95,12 @@ export class TokenGuessThrottle {
 
   async #delay(): Promise<void> {
     const now = epochMs(Date.now());
-    while ((this.#delayedUntil[0] ?? Number.POSITIVE_INFINITY) <= now) this.#delayedUntil.shift();
-    if (this.#delayedUntil.length >= DELAYED_GUESSES_MAX) return;
+    while ((this.#delayedUntil[0] ?? Number.POSITIVE_INFINITY) <= now) {
+      this.#delayedUntil.shift();
+    }
+    if (this.#delayedUntil.length >= DELAYED_GUESSES_MAX) {
+      return;
+    }
     this.#delayedUntil.push(after(now, GUESS_DELAY));
     await sleep(GUESS_DELAY);
   }
@@ -110,7 +116,9 @@ export class TokenGuessThrottle {
     }
     this.#lastAt = now;
     this.#guesses += 1;
-    if (this.#guesses < this.#nextLogged) return;
+    if (this.#guesses < this.#nextLogged) {
+      return;
+    }
     this.#nextLogged *= 10;
     const guesses = this.#guesses;
     writeLog("warn", () => ({ event: "wrong-token", pop, guesses }));

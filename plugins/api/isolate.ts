@@ -9,7 +9,9 @@ import { handleApiRequest, isApiPath } from "./api.ts";
 function serve(request: Request, context: object): Promise<Response> | undefined {
   const { env, config, background } = context as ServeContext;
   const target = parseTarget(request);
-  if (target === undefined || !isApiPath(target, env)) return undefined;
+  if (target === undefined || !isApiPath(target, env)) {
+    return undefined;
+  }
   return handleApiRequest(request, target, env, config, background);
 }
 

@@ -28,10 +28,14 @@ export class SecretRecords {
   /** @param query the query of an isolate's connection. An isolate of version 0.1.0 names no secret. */
   record(query: URLSearchParams, now: number): void {
     const [id, rule] = [query.get("secret"), query.get("rule")];
-    if (id === null || rule === null) return;
+    if (id === null || rule === null) {
+      return;
+    }
     const records = this.list();
     const known = records.find((record) => record.rule === rule);
-    if (known?.id === id) return;
+    if (known?.id === id) {
+      return;
+    }
     const others = records.filter((record) => record !== known);
     const updated = [...others, { rule, id, since: now, previousId: known?.id }].slice(-RECORDS_MAX);
     this.#kv.put(ROW, updated);

@@ -38,7 +38,9 @@ export async function describeRotation(
   const previousId =
     current.find((record) => record.previousId !== undefined)?.previousId ??
     records.findLast((record) => record.id !== id)?.id;
-  if (previousId === undefined) return undefined;
+  if (previousId === undefined) {
+    return undefined;
+  }
   const isCorrect = previous !== undefined && getSecretId(previous) === previousId;
   return {
     at: current[0]?.since ?? Date.now(),

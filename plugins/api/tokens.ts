@@ -29,16 +29,22 @@ export class Tokens {
       Object.fromEntries(API_TOKEN_NAMES.map((name, index) => [name, results[index]?.value])),
     );
     const problems = this.#weaknesses.filter((problem) => !known.includes(problem));
-    if (problems.length > 0) writeLog("warn", () => ({ event: "weak-secret", problems }));
+    if (problems.length > 0) {
+      writeLog("warn", () => ({ event: "weak-secret", problems }));
+    }
     return results;
   }
 
   /** An expired token is not used while the store fails, because a deleted secret is a failure too. */
   async #read(env: Env, name: ApiTokenName): Promise<TokenResult> {
-    if (!isSecretBinding(env[name])) return { value: env[name], hasFailed: false };
+    if (!isSecretBinding(env[name])) {
+      return { value: env[name], hasFailed: false };
+    }
     const readAt = Date.now();
     const cached = this.#cache.get(name);
-    if (cached !== undefined && Math.abs(readAt - cached.readAt) < CACHE_MS) return cached;
+    if (cached !== undefined && Math.abs(readAt - cached.readAt) < CACHE_MS) {
+      return cached;
+    }
     const value = await readSecret(env, name).catch(({ message }: Error) => {
       logConfigProblems([message]);
       return undefined;

@@ -26,10 +26,16 @@ export function findUnreached(
   const allParts = new Set(rules.flatMap(({ key }) => key));
   const given = [...allParts].filter((part) => `&${text}`.includes(`&${part}=`));
   const isUnreached = ({ name, key }: Rule, index: number): boolean => {
-    if (omitted.has(name)) return true;
+    if (omitted.has(name)) {
+      return true;
+    }
     // A name that a caller supplied is a whole key under every rule.
-    if (text.startsWith("key=")) return false;
-    if (!looksLikeRequestKey(text)) return key.length > 1 || (looksLikeIpAddress(text) && !isValid(index));
+    if (text.startsWith("key=")) {
+      return false;
+    }
+    if (!looksLikeRequestKey(text)) {
+      return key.length > 1 || (looksLikeIpAddress(text) && !isValid(index));
+    }
     const shared = key.filter((part) => given.includes(part)).length;
     return shared > 0 && !(shared === key.length && shared === given.length && isValid(index));
   };

@@ -19,7 +19,9 @@ const BRIEF_CALL_TIMEOUT: DurationMs = durationMs(1_000);
 const OVERRUN_MAX: DurationMs = durationMs(2_000);
 
 function getTimeout(channel: OutboxChannel, { isBrief, endsAt }: FlushSession): DurationMs {
-  if (isBrief) return BRIEF_CALL_TIMEOUT;
+  if (isBrief) {
+    return BRIEF_CALL_TIMEOUT;
+  }
   // Even a late poll makes its call, because there may be no other request.
   const remainingMs = Math.max(BRIEF_CALL_TIMEOUT, endsAt + OVERRUN_MAX - Date.now());
   return durationMs(Math.min(remainingMs, channel.timeoutMs ?? CALL_TIMEOUT));
@@ -42,15 +44,21 @@ class ChannelSender implements OutboxSender {
 
   setReportInterval(intervalMs: DurationMs): void {
     const { turns } = this.scheduler;
-    if (intervalMs !== turns.intervalMs) turns.update(intervalMs, Math.random());
+    if (intervalMs !== turns.intervalMs) {
+      turns.update(intervalMs, Math.random());
+    }
   }
 
   onHubChange(): void {
-    for (const { topic } of this.#channels) topic.onHubChange?.();
+    for (const { topic } of this.#channels) {
+      topic.onHubChange?.();
+    }
   }
 
   sendDue(session: FlushSession, hasHub: boolean, now: EpochMs): void {
-    for (const message of this.scheduler.takeDue(now, hasHub)) this.#send(message, session);
+    for (const message of this.scheduler.takeDue(now, hasHub)) {
+      this.#send(message, session);
+    }
   }
 
   #send(message: OutboundMessage, session: FlushSession): void {
@@ -58,14 +66,15 @@ class ChannelSender implements OutboxSender {
     const channel = this.#channels.find(({ topic }) => topic.method === message.method) as OutboxChannel;
     // A brief connection would close before a delayed reply.
     const missesReply = session.isBrief && channel.timeoutMs !== undefined;
-    if (socket === undefined || channel.usesSocket !== true || missesReply)
+    if (socket === undefined || channel.usesSocket !== true || missesReply) {
       ctx.waitUntil(this.#call(channel, message, session));
-    else
+    } else {
       try {
         socket.send(message.body);
       } catch {
         // The connection has just closed. Unacknowledged messages are sent again.
       }
+    }
   }
 
   async #call(channel: OutboxChannel, message: OutboundMessage, session: FlushSession): Promise<void> {
@@ -84,6 +93,8 @@ class ChannelSender implements OutboxSender {
   }
 
   #logRefusal(error: string | undefined): void {
-    if (error !== undefined) writeLog("error", () => ({ event: "report-refused", error }));
+    if (error !== undefined) {
+      writeLog("error", () => ({ event: "report-refused", error }));
+    }
   }
 }

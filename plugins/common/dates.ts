@@ -20,7 +20,9 @@ const UNIX_MS = /^(?:0|\d{13}|(?!20)\d{12})$/;
  * @param timeZone the zone of a time without an offset
  */
 export function parseDate(text: string, timeZone?: string): number | undefined {
-  if (UNIX_MS.test(text)) return Number(text);
+  if (UNIX_MS.test(text)) {
+    return Number(text);
+  }
   const ms = ISO_8601.test(text) ? parseIso(text, timeZone) : parseHttpDate(text);
   return ms >= 0 ? ms : undefined;
 }
@@ -43,7 +45,9 @@ function parseHttpDate(text: string): number {
 
 /** Like `parseDate`, but also for the numbers and `Date` objects that a JSON body or the service binding can carry. */
 export function parseDateValue(value: unknown, timeZone?: string): number | undefined {
-  if (typeof value === "string") return parseDate(value, timeZone);
+  if (typeof value === "string") {
+    return parseDate(value, timeZone);
+  }
   const ms = typeof value === "number" || value instanceof Date ? Math.floor(Number(value)) : Number.NaN;
   return UNIX_MS.test(String(ms)) ? ms : undefined;
 }

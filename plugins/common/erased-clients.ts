@@ -31,8 +31,11 @@ export class ErasedClients {
   add(hashes: readonly string[], now: EpochMs): boolean {
     const all = new Map([...this.#erasedAt, ...hashes.map((hash) => [hash, now] as const)]);
     const remaining = [...all].filter(([, at]) => after(at, TOMBSTONE_TTL) > now).slice(-TOMBSTONES_MAX);
-    if (remaining.length > 0) this.#kv.put(ROW, remaining);
-    else if (all.size > 0) this.#kv.delete(ROW);
+    if (remaining.length > 0) {
+      this.#kv.put(ROW, remaining);
+    } else if (all.size > 0) {
+      this.#kv.delete(ROW);
+    }
     this.#cache = new Map(remaining);
     return remaining.length > 0;
   }

@@ -25,7 +25,9 @@ const CONTENT_TYPES: Readonly<Record<string, string>> = {
 const ASSETS = {
   async fetch(url: string, { headers = {} }: { readonly headers?: Record<string, string> } = {}) {
     const name = new URL(url).pathname.slice(1) || "index.html";
-    if (!Object.hasOwn(FILES, name)) return new Response(null, { status: 404 });
+    if (!Object.hasOwn(FILES, name)) {
+      return new Response(null, { status: 404 });
+    }
     const type = CONTENT_TYPES[name.slice(name.lastIndexOf(".") + 1)];
     const responseHeaders = { "Content-Type": `${type}; charset=utf-8`, ETag: `"${VERSION}"` };
     const isNotModified = headers["If-None-Match"]?.includes(VERSION) === true;
@@ -45,7 +47,9 @@ const ASSETS = {
 export const livePage: LivePage = (request, limiter) => {
   const { env, config, background } = limiter as ServeContext;
   const target = parseTarget(request);
-  if (target === undefined || !isApiPath(target, env)) return undefined;
+  if (target === undefined || !isApiPath(target, env)) {
+    return undefined;
+  }
   return handleDashboardOrApi(
     request,
     target,

@@ -43,35 +43,52 @@ export async function handleDashboardOrApi(
  * dashboard.
  */
 async function serveDashboard(request: Request, pathname: string, env: Env): Promise<Response | undefined> {
-  if (!hasDashboard(env)) return undefined;
-  if (request.method === "OPTIONS" && request.headers.has("Access-Control-Request-Method"))
+  if (!hasDashboard(env)) {
+    return undefined;
+  }
+  if (request.method === "OPTIONS" && request.headers.has("Access-Control-Request-Method")) {
     return new Response(null, { status: 204, headers: PREFLIGHT_HEADERS });
+  }
   const prefix = getApiPrefix(env);
   const subpath = pathname.slice(prefix.length);
   const file = /^\/live(?:\/([\w.-]*))?$/.exec(subpath);
-  if (file === null) return undefined;
-  if (request.method !== "GET" && request.method !== "HEAD") return undefined;
+  if (file === null) {
+    return undefined;
+  }
+  if (request.method !== "GET" && request.method !== "HEAD") {
+    return undefined;
+  }
   const url = new URL(request.url);
   // The dashboard uses relative URLs for its files, so its own URL needs the trailing slash.
-  if (file[1] === undefined) return Response.redirect(new URL(`${prefix}/live/`, url).href, 308);
+  if (file[1] === undefined) {
+    return Response.redirect(new URL(`${prefix}/live/`, url).href, 308);
+  }
   url.pathname = `/${file[1]}`;
   url.search = "";
   const asset = await fetchAsset(request, url.href, env.ASSETS);
-  if (asset === undefined) return undefined;
+  if (asset === undefined) {
+    return undefined;
+  }
   const response = new Response(asset.body, asset);
   setHeaders(response, PAGE_HEADERS);
-  if (getHotContext() !== undefined) setHeaders(response, VITE_DEV_HEADERS);
+  if (getHotContext() !== undefined) {
+    setHeaders(response, VITE_DEV_HEADERS);
+  }
   return response;
 }
 
 /** Adds the CORS header that lets the dashboard read an API response. */
 function withDashboardCors(response: Response, env: Env): Response {
-  if (hasDashboard(env)) setHeaders(response, API_HEADERS);
+  if (hasDashboard(env)) {
+    setHeaders(response, API_HEADERS);
+  }
   return response;
 }
 
 function setHeaders({ headers }: Response, values: Readonly<Record<string, string>>): void {
-  for (const [name, value] of Object.entries(values)) headers.set(name, value);
+  for (const [name, value] of Object.entries(values)) {
+    headers.set(name, value);
+  }
 }
 
 async function fetchAsset(
@@ -82,7 +99,9 @@ async function fetchAsset(
   const etag = headers.get("If-None-Match");
   try {
     const asset = await assets.fetch(url, { method, ...(etag && { headers: { "If-None-Match": etag } }) });
-    if (asset.status === 200 || asset.status === 304) return asset;
+    if (asset.status === 200 || asset.status === 304) {
+      return asset;
+    }
     await asset.body?.cancel();
   } catch (error) {
     console.error(JSON.stringify({ event: "page-fault", ...describeFault(error) }));

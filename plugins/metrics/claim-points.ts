@@ -10,9 +10,13 @@ export function createClaimPointWriter(env: AnalyticsEnv): OwnerObserver {
   const sampler = new DataPointSampler();
   return {
     onAccountEvent({ event, rule, key, pop = "", counted }, now) {
-      if (event !== "claim" || dataset === undefined) return;
+      if (event !== "claim" || dataset === undefined) {
+        return;
+      }
       const point = sampler.sample({ event, rule, pop, how: "owner", cost: counted, key: () => key }, now);
-      if (point !== undefined) dataset.writeDataPoint(point);
+      if (point !== undefined) {
+        dataset.writeDataPoint(point);
+      }
     },
   };
 }

@@ -29,13 +29,18 @@ export class ClientNameStore implements ClientNames {
   }
 
   remember(set: RuleSet, requested: CountedRequest): void {
-    for (const ruleIndex of set.indexes) this.#rememberHash(ruleIndex, requested);
-    if (this.#getLabel === undefined) return;
+    for (const ruleIndex of set.indexes) {
+      this.#rememberHash(ruleIndex, requested);
+    }
+    if (this.#getLabel === undefined) {
+      return;
+    }
     for (const ruleIndex of set.indexes) {
       const hasher = this.#clients.hashers[ruleIndex] as KeyHasher;
       hasher.tag(requested.getKey(ruleIndex));
-      if (this.#clients.table.lookup(hasher.hi, hasher.lo) >= 0)
+      if (this.#clients.table.lookup(hasher.hi, hasher.lo) >= 0) {
         this.#labels.set(hex64(hasher.hi, hasher.lo), this.#getLabel(requested, ruleIndex));
+      }
     }
   }
 
@@ -44,10 +49,14 @@ export class ClientNameStore implements ClientNames {
     const hasher = hashers[ruleIndex] as KeyHasher;
     // The hasher still has the tag from the decision, so a known client is not hashed again.
     const slot = table.lookup(hasher.hi, hasher.lo);
-    if (slot < 0 || table.getRest(slot, 0) !== 0) return;
+    if (slot < 0 || table.getRest(slot, 0) !== 0) {
+      return;
+    }
     const rest = hasher.hashRest(requested.getKey(ruleIndex));
     // The tag is that of an earlier request if the decision has ended before this rule.
-    if (table.isAt(slot, hasher.hi, hasher.lo)) table.setRest(slot, rest);
+    if (table.isAt(slot, hasher.hi, hasher.lo)) {
+      table.setRest(slot, rest);
+    }
   }
 
   getBySlot(slot: number): string | undefined {

@@ -106,7 +106,9 @@ export class HubHistory {
    * still in progress, which the caller stores in the same row as the reports.
    */
   store(now: EpochMs): Uint8Array {
-    for (const span of this.#completedMinutes.splice(0)) this.#appendSpan("minutes", 24, HOUR_MS, span);
+    for (const span of this.#completedMinutes.splice(0)) {
+      this.#appendSpan("minutes", 24, HOUR_MS, span);
+    }
     this.#storeEndedPeriods([...this.#endedPeriods.splice(0), ...this.denialPeriods.drainEnded(now)]);
     const [, , , cells] = this.#cells.toSpan(0);
     const roster = this.limitedClients.getDelta(NEVER, now);
@@ -117,11 +119,15 @@ export class HubHistory {
   /** Restores the result of `store`. */
   restore(stored: unknown, now: EpochMs): void {
     const decoded = decode(currentStateSchema, stored);
-    if (!decoded.ok) return;
+    if (!decoded.ok) {
+      return;
+    }
     this.#minute = decoded.value.minute;
     this.#cells.add(decoded.value.cells);
     this.denialPeriods.restore(decoded.value.open);
-    if (decoded.value.roster !== undefined) this.limitedClients.merge(decoded.value.roster, now);
+    if (decoded.value.roster !== undefined) {
+      this.limitedClients.merge(decoded.value.roster, now);
+    }
   }
 
   /**
@@ -156,7 +162,9 @@ export class HubHistory {
     const { key, released, unbanned, shortened, undenied, tell, bannedUntil, overLimitUntil, manual } =
       announcement;
     const known = this.limitedClients.get(key);
-    if (known === undefined) return false;
+    if (known === undefined) {
+      return false;
+    }
 
     const blockedUntil = later(later(overLimitUntil, bannedUntil), now);
     const isRejectedAgain = hasEndedEarly(known) && overLimitUntil > now && !undenied && !tell;
@@ -164,7 +172,9 @@ export class HubHistory {
     // Owners up to version 0.9.0 do not send `shortened`, and no owner does after it has rejected only a large cost.
     const recentUntil = later(after(known.at, LIMITED_FOR), now);
     const hasQuota = blockedUntil === now && known.until > recentUntil;
-    if (!isExplicit && !hasQuota) return false;
+    if (!isExplicit && !hasQuota) {
+      return false;
+    }
 
     const until = isExplicit ? blockedUntil : recentUntil;
     const isSooner = until < known.until && (until === now || shortened === true || hasQuota);
@@ -178,7 +188,9 @@ export class HubHistory {
     const row = this.#kv.get(`${name}:${number % rows}`) as SpansRow | undefined;
     const isNew = row?.number !== number;
     // Sum up the hour before its row is overwritten.
-    if (isNew && name === "minutes") this.#rollUpHours(number);
+    if (isNew && name === "minutes") {
+      this.#rollUpHours(number);
+    }
     this.#kv.put(`${name}:${number % rows}`, { number, spans: [...(isNew ? [] : row.spans), span] });
   }
 
@@ -188,9 +200,13 @@ export class HubHistory {
     for (const [, { number, spans }] of this.#kv.list<SpansRow>({ prefix: "minutes:" })) {
       // A sum older than this would replace a newer day.
       const isOld = (currentHour - number) * HOUR_MS >= HISTORY_RETENTION_MS;
-      if (number >= currentHour || isOld || known.has(number * HOUR_MS)) continue;
+      if (number >= currentHour || isOld || known.has(number * HOUR_MS)) {
+        continue;
+      }
       const sum = new MinuteCells();
-      for (const [, , , cells] of spans) sum.add(cells);
+      for (const [, , , cells] of spans) {
+        sum.add(cells);
+      }
       this.#appendSpan("hours", 8, DAY_MS, sum.toSpan(number * HOUR_MS));
     }
   }
@@ -200,7 +216,9 @@ export class HubHistory {
   }
 
   #storeEndedPeriods(ended: readonly DenialPeriod[]): void {
-    if (ended.length === 0) return;
+    if (ended.length === 0) {
+      return;
+    }
     this.#rowNumber ??= Math.max(0, ...this.#listPeriodRows().map(([, { number }]) => number));
     const getRowName = (): string => `episodes:${(this.#rowNumber ?? 0) % DENIAL_PERIOD_ROWS}`;
     const row = this.#kv.get(getRowName()) as DenialPeriodsRow | undefined;
@@ -213,7 +231,9 @@ export class HubHistory {
         episodes: periods.slice(0, DENIAL_PERIODS_PER_ROW),
       });
       periods = periods.slice(DENIAL_PERIODS_PER_ROW);
-      if (periods.length === 0) return;
+      if (periods.length === 0) {
+        return;
+      }
       this.#rowNumber += 1;
       this.#preserveTopPeriods(this.#kv.get(getRowName()) as DenialPeriodsRow | undefined);
     }
@@ -224,14 +244,18 @@ export class HubHistory {
    * cannot erase the record of an attack.
    */
   #preserveTopPeriods(row: DenialPeriodsRow | undefined): void {
-    if (row === undefined) return;
+    if (row === undefined) {
+      return;
+    }
     const top = (this.#kv.get(TOP_PERIODS_ROW) as DenialPeriodsRow | undefined)?.episodes ?? [];
     // A denial period that was evicted from a full table and then continued is stored several times. The last
     // copy has the complete count.
     const unique = new Map<string, Uint8Array>();
     for (const period of decodePeriods([...top, ...row.episodes]).sort((a, b) => b.denied - a.denied)) {
       const name = `${period.rule}.${period.hash}.${period.since}`;
-      if (unique.size < DENIAL_PERIODS_PER_ROW && !unique.has(name)) unique.set(name, encode(period));
+      if (unique.size < DENIAL_PERIODS_PER_ROW && !unique.has(name)) {
+        unique.set(name, encode(period));
+      }
     }
     this.#kv.put(TOP_PERIODS_ROW, { number: 0, episodes: [...unique.values()] });
   }
@@ -254,7 +278,9 @@ export class HubHistory {
     const changes = this.getChanges().map((entry) =>
       isSuperseded(entry) ? { ...entry, isOver: true } : entry,
     );
-    if (isLocal) changes.push(change);
+    if (isLocal) {
+      changes.push(change);
+    }
     this.#saveChanges(
       changes
         .filter((entry, index) => index >= changes.length - CHANGES_MAX || isChangeActive(entry, at))
@@ -263,8 +289,11 @@ export class HubHistory {
   }
 
   #saveChanges(changes: readonly ManualChangeView[]): void {
-    if (changes.length === 0) this.#kv.delete(CHANGES_ROW);
-    else this.#kv.put(CHANGES_ROW, changes);
+    if (changes.length === 0) {
+      this.#kv.delete(CHANGES_ROW);
+    } else {
+      this.#kv.put(CHANGES_ROW, changes);
+    }
   }
 
   getChanges(): readonly ManualChangeView[] {
@@ -283,16 +312,22 @@ export class HubHistory {
       // If the rule was edited in the meantime, the client also appears under another hash.
       hashes.has(hash) || others.some(([, other]) => hashes.has(other));
     this.#storeEndedPeriods(this.#endedPeriods.splice(0));
-    for (const hash of hashes) this.limitedClients.delete(hash);
+    for (const hash of hashes) {
+      this.limitedClients.delete(hash);
+    }
     let deleted = this.denialPeriods.delete(matchesClient);
     for (const [name, { number, episodes }] of this.#listPeriodRows()) {
       const retained = episodes.filter((bytes) => !decodePeriods([bytes]).some(matchesClient));
-      if (retained.length < episodes.length) this.#kv.put(name, { number, episodes: retained });
+      if (retained.length < episodes.length) {
+        this.#kv.put(name, { number, episodes: retained });
+      }
       deleted += episodes.length - retained.length;
     }
     const changes = this.getChanges();
     const retained = changes.filter((change) => !matchesClient(change));
-    if (retained.length < changes.length) this.#kv.put(CHANGES_ROW, retained);
+    if (retained.length < changes.length) {
+      this.#kv.put(CHANGES_ROW, retained);
+    }
     return deleted + changes.length - retained.length;
   }
 
@@ -314,8 +349,11 @@ export class HubHistory {
       const retained = episodes.filter((bytes) =>
         decodePeriods([bytes]).some(({ last }) => isRetained(last)),
       );
-      if (retained.length === 0) this.#kv.delete(name);
-      else this.#kv.put(name, { number, episodes: retained });
+      if (retained.length === 0) {
+        this.#kv.delete(name);
+      } else {
+        this.#kv.put(name, { number, episodes: retained });
+      }
       hasData ||= retained.length > 0;
     }
     return hasData;
@@ -329,7 +367,9 @@ export class HubHistory {
     this.#endedPeriods.push(...this.denialPeriods.drainEnded(now));
     const toTotals = (spans: readonly CountedSpan[], retentionMs: number) =>
       spans.flatMap(([at, requests, denied, cells]): [number, number, number][] => {
-        if (at < Math.max(from, now - retentionMs)) return [];
+        if (at < Math.max(from, now - retentionMs)) {
+          return [];
+        }
         return [rule === undefined ? [at, requests, denied] : [at, ...sumCells(decodeCells(cells), rule)]];
       });
     const stored = this.#listPeriodRows().flatMap(([, { episodes }]) => decodePeriods(episodes));

@@ -23,12 +23,18 @@ export class Labels<Id> {
 
   set(id: Id, label: string): void {
     this.#byId.set(id, label);
-    if (this.#byId.size >= this.#sweepAt) this.#sweep();
+    if (this.#byId.size >= this.#sweepAt) {
+      this.#sweep();
+    }
   }
 
   /** Sweeps again once the labels have doubled, so at most half of them are outdated. */
   #sweep(): void {
-    for (const id of this.#byId.keys()) if (this.#isExpired(id)) this.#byId.delete(id);
+    for (const id of this.#byId.keys()) {
+      if (this.#isExpired(id)) {
+        this.#byId.delete(id);
+      }
+    }
     this.#sweepAt = Math.max(LABELS_SWEEP_MIN, 2 * this.#byId.size);
   }
 

@@ -90,9 +90,13 @@ export class ReportStore {
     }
     for (const [, row] of this.#storage.list<readonly StoredReport[]>({ prefix: ROWS_PREFIX })) {
       this.#rowCount += 1;
-      for (const entry of row)
-        if (entry.beside === undefined) yield* decodeStoredReport(entry);
-        else this.#derived?.restore(entry.beside, now);
+      for (const entry of row) {
+        if (entry.beside === undefined) {
+          yield* decodeStoredReport(entry);
+        } else {
+          this.#derived?.restore(entry.beside, now);
+        }
+      }
     }
   }
 
@@ -116,7 +120,9 @@ export class ReportStore {
       receipt: this.#reports.buildReceipt(report),
       onReceipt: onStored,
     });
-    if (!this.#isDirty || this.#budget.take(now)) this.#save(now);
+    if (!this.#isDirty || this.#budget.take(now)) {
+      this.#save(now);
+    }
   }
 
   /**
@@ -125,7 +131,9 @@ export class ReportStore {
    */
   onDisconnect(onStored: ReceiptCallback, now: EpochMs): void {
     const isWaiting = [...this.#pendingReceipts.values()].some(({ onReceipt }) => onReceipt === onStored);
-    if (isWaiting && this.#departureBudget.take(now)) this.#save(now);
+    if (isWaiting && this.#departureBudget.take(now)) {
+      this.#save(now);
+    }
   }
 
   get hasRows(): boolean {
@@ -142,7 +150,9 @@ export class ReportStore {
   /** Stores everything if the budget allows, and otherwise with the next report. */
   storeWithinBudget(now: EpochMs): void {
     this.#isDirty = true;
-    if (this.#budget.take(now)) this.#save(now);
+    if (this.#budget.take(now)) {
+      this.#save(now);
+    }
   }
 
   /**
@@ -151,25 +161,37 @@ export class ReportStore {
    */
   resendReceipt(source: string, onStored: ReceiptCallback, now: EpochMs): void {
     const receipt = this.#reports.findReceipt(source);
-    if (receipt === undefined) return;
+    if (receipt === undefined) {
+      return;
+    }
     this.#pendingReceipts.set(source, { receipt, onReceipt: onStored });
-    if (!this.#isDirty) this.#save(now);
+    if (!this.#isDirty) {
+      this.#save(now);
+    }
   }
 
   #save(now: EpochMs): void {
-    if (this.#isDirty) this.#write(now);
+    if (this.#isDirty) {
+      this.#write(now);
+    }
     this.#isDirty = false;
     // The platform holds these messages back until the row is durable.
-    for (const { receipt, onReceipt: onStored } of this.#pendingReceipts.values()) onStored(receipt);
+    for (const { receipt, onReceipt: onStored } of this.#pendingReceipts.values()) {
+      onStored(receipt);
+    }
     this.#pendingReceipts.clear();
   }
 
   #archive(now: EpochMs): void {
-    if (this.#reports.compact(now).base) this.#storage.put(BASE_ROW, this.#reports.encodeBase());
+    if (this.#reports.compact(now).base) {
+      this.#storage.put(BASE_ROW, this.#reports.encodeBase());
+    }
   }
 
   #write(now: EpochMs): void {
-    if (this.#reports.size > UNARCHIVED_MAX) this.#archive(now);
+    if (this.#reports.size > UNARCHIVED_MAX) {
+      this.#archive(now);
+    }
     const previousRowCount = this.#rowCount;
     this.#rowCount = 0;
     const derived = this.#derived?.store(now);
@@ -186,10 +208,14 @@ export class ReportStore {
       bytes += encoded.length;
     }
     this.#put(row);
-    for (let extra = this.#rowCount; extra < previousRowCount; extra += 1)
+    for (let extra = this.#rowCount; extra < previousRowCount; extra += 1) {
       this.#storage.delete(ROWS_PREFIX + extra);
-    if (this.#hasLegacyRows)
-      for (const [name] of [...this.#storage.list({ prefix: LEGACY_PREFIX })]) this.#storage.delete(name);
+    }
+    if (this.#hasLegacyRows) {
+      for (const [name] of [...this.#storage.list({ prefix: LEGACY_PREFIX })]) {
+        this.#storage.delete(name);
+      }
+    }
     this.#hasLegacyRows = false;
   }
 
@@ -200,7 +226,9 @@ export class ReportStore {
 
   #encode(report: Report): Uint8Array {
     const cached = this.#encodedReports.get(report);
-    if (cached !== undefined) return cached;
+    if (cached !== undefined) {
+      return cached;
+    }
     const bytes = encodeReport({ ...report, keys: [] });
     this.#encodedReports.set(report, bytes);
     return bytes;
@@ -209,5 +237,7 @@ export class ReportStore {
 
 function* decodeStoredReport({ at, report }: StoredReport): Iterable<LastReport> {
   const decoded = decodeReport(report);
-  if (decoded.ok) yield { report: decoded.value, seenAt: epochMs(at) };
+  if (decoded.ok) {
+    yield { report: decoded.value, seenAt: epochMs(at) };
+  }
 }

@@ -70,12 +70,15 @@ export class Collector {
   }
 
   #open(): CollectorState {
-    if (this.#state !== undefined) return this.#state;
+    if (this.#state !== undefined) {
+      return this.#state;
+    }
     for (const table of [
       "usage_journal (number INTEGER PRIMARY KEY, parts TEXT)",
       "usage_state (name TEXT PRIMARY KEY, value TEXT) WITHOUT ROWID",
-    ])
+    ]) {
       this.#database.exec(`CREATE TABLE IF NOT EXISTS ${table}`);
+    }
     const state = new Map(
       Array.from(this.#database.exec("SELECT name, value FROM usage_state"), ({ name, value }) => [
         name,
@@ -92,7 +95,9 @@ export class Collector {
       const replayed = parseUsageParts(String(parts));
       this.#trackLatestHour(replayed);
       // These parts were accepted before the restart, so their age does not matter.
-      for (const part of ledger.acceptNewParts(replayed, 0)) ledger.count(part);
+      for (const part of ledger.acceptNewParts(replayed, 0)) {
+        ledger.count(part);
+      }
       this.#lastReceived = Number(number);
     }
     this.#state = {
@@ -105,7 +110,9 @@ export class Collector {
   }
 
   #trackLatestHour(parts: readonly UsagePart[]): void {
-    for (const { hour } of parts) this.#latestHour = Math.max(this.#latestHour, hour);
+    for (const { hour } of parts) {
+      this.#latestHour = Math.max(this.#latestHour, hour);
+    }
   }
 
   /**
@@ -116,7 +123,9 @@ export class Collector {
   ingest(parts: readonly UsagePart[], hour: number): AckedSeqs {
     const state = this.#open();
     const { ledger } = state;
-    if (hour > this.#latestHour && ledger.size > 0) this.#flush(state, hour);
+    if (hour > this.#latestHour && ledger.size > 0) {
+      this.#flush(state, hour);
+    }
     const newParts = ledger.acceptNewParts(parts, hour).map((part) => {
       const capped = capNewClients(part, state);
       ledger.count(capped);
@@ -128,8 +137,9 @@ export class Collector {
         this.#database.exec("INSERT INTO usage_journal VALUES (?, ?)", this.#lastReceived, parts);
       }
       this.#trackLatestHour(newParts);
-      if (this.#lastReceived - this.#lastFlushed >= JOURNAL_MAX || ledger.size >= LEDGER_MAX)
+      if (this.#lastReceived - this.#lastFlushed >= JOURNAL_MAX || ledger.size >= LEDGER_MAX) {
         this.#flush(state, hour);
+      }
     }
     return Object.fromEntries(parts.map(({ source }) => [source, ledger.getAckedSeq(source)]));
   }
@@ -138,7 +148,9 @@ export class Collector {
   ingestHeld(snapshot: HeldUsage): void {
     const { days, holders } = this.#open();
     const costs = holders.store(snapshot);
-    if (costs.size === 0) return;
+    if (costs.size === 0) {
+      return;
+    }
     const { key, label } = snapshot;
     const day = Math.floor(Math.max(...costs.keys()) / 24);
     const hasOwnRow = days.findKnownClients(day, [key]).size > 0 || days.countClients(day) < NEW_CLIENTS_MAX;
@@ -163,7 +175,9 @@ export class Collector {
     const remaining = [state.holders, state.finalUsage].filter((table) => table.deleteBefore(oldest));
     const isEmpty = state.days.isEmpty && remaining.length === 0;
     // The caller may now delete the tables. They are created again when needed.
-    if (isEmpty) this.#state = undefined;
+    if (isEmpty) {
+      this.#state = undefined;
+    }
     return !isEmpty;
   }
 
@@ -202,8 +216,12 @@ export class Collector {
     for (const { parts } of this.#database.exec("SELECT parts FROM usage_journal ORDER BY number")) {
       const text = String(parts);
       const rowParts = parseUsageParts(text).filter((part) => isMissing(part, through, hour));
-      if (rowParts.length > 0) length += text.length;
-      if (length > SYNC_REPLY_LENGTH_MAX && missing.length > 0) break;
+      if (rowParts.length > 0) {
+        length += text.length;
+      }
+      if (length > SYNC_REPLY_LENGTH_MAX && missing.length > 0) {
+        break;
+      }
       missing.push(...rowParts);
     }
     return missing;
@@ -220,7 +238,9 @@ export class Collector {
     for (const { number, parts } of this.#database.exec(
       "SELECT number, parts FROM usage_journal ORDER BY number",
     )) {
-      if (parseUsageParts(String(parts)).some((part) => isMissing(part, through, hour))) break;
+      if (parseUsageParts(String(parts)).some((part) => isMissing(part, through, hour))) {
+        break;
+      }
       lastReplicated = Number(number);
     }
     this.#lastReplicated = Math.max(this.#lastReplicated, lastReplicated);
@@ -229,7 +249,9 @@ export class Collector {
 
   #trimJournal(): void {
     const done = Math.min(this.#lastReplicated, this.#lastFlushed);
-    if (done > 0) this.#database.exec("DELETE FROM usage_journal WHERE number <= ?", done);
+    if (done > 0) {
+      this.#database.exec("DELETE FROM usage_journal WHERE number <= ?", done);
+    }
   }
 
   /** Deletes a client's usage everywhere. Returns the deleted days. */
@@ -267,7 +289,9 @@ export class Collector {
 function capNewClients(part: UsagePart, { ledger, days }: CollectorState): UsagePart {
   const day = Math.floor(part.hour / 24);
   let capacity = NEW_CLIENTS_MAX - days.countClients(day) - ledger.size;
-  if (part.rows.length <= capacity) return part;
+  if (part.rows.length <= capacity) {
+    return part;
+  }
   const isInLedger = (key: string): boolean => ledger.has(part.hour, key);
   const known = days.findKnownClients(
     day,

@@ -17,18 +17,21 @@ export function mergeRows(
   second: Rows,
 ): { readonly rows: Rows; readonly differing: readonly number[] } {
   const periods = new Map<number, [UsageResultRow[], UsageResultRow[]]>();
-  for (const [side, rows] of [first, second].entries())
+  for (const [side, rows] of [first, second].entries()) {
     for (const row of rows) {
       const pair = periods.get(row[1]) ?? [[], []];
       pair[side]?.push(row);
       periods.set(row[1], pair);
     }
+  }
   const differing: number[] = [];
   const rows = [...periods]
     .sort(([a], [b]) => a - b)
     .flatMap(([at, pair]) => {
       const merged = mergePeriod(...pair);
-      if (pair.some((own) => sumRows(own) !== sumRows(merged))) differing.push(at);
+      if (pair.some((own) => sumRows(own) !== sumRows(merged))) {
+        differing.push(at);
+      }
       return merged;
     });
   return { rows, differing };
@@ -37,7 +40,9 @@ export function mergeRows(
 function mergePeriod(first: Rows, second: Rows): Rows {
   const all = [...first, ...second];
   // With too many clients, each collector may have grouped different ones under OTHERS.
-  if (all.some(([key]) => key === OTHERS)) return sumRows(second) > sumRows(first) ? second : first;
+  if (all.some(([key]) => key === OTHERS)) {
+    return sumRows(second) > sumRows(first) ? second : first;
+  }
   return combineRows(all, "hour", Math.max);
 }
 

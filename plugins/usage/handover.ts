@@ -39,13 +39,18 @@ export class Handover implements UsageHandover {
   }
 
   onGrant(seq: number, recorded: number): void {
-    if (this.#offer?.seq === seq) this.#offer.recorded = recorded;
-    else this.#offer = undefined;
+    if (this.#offer?.seq === seq) {
+      this.#offer.recorded = recorded;
+    } else {
+      this.#offer = undefined;
+    }
   }
 
   take(cost: number): boolean {
     const offer = this.#offer;
-    if (!offer?.isOpen || offer.spent + cost > (offer.recorded ?? 0)) return false;
+    if (!offer?.isOpen || offer.spent + cost > (offer.recorded ?? 0)) {
+      return false;
+    }
     offer.spent += cost;
     return true;
   }

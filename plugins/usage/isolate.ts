@@ -5,7 +5,9 @@ import { createUsageChannel } from "./channel.ts";
 import { UsageMeter } from "./meter.ts";
 
 function attach({ env, isolate, clients: { rules }, labels, secrets }: IsolateHost): IsolateHooks {
-  if (!rules.some((rule) => rule.usage === true)) return {};
+  if (!rules.some((rule) => rule.usage === true)) {
+    return {};
+  }
   const meter = new UsageMeter(rules, isolate, secrets.keys, labels.getLabel);
   return { usage: meter, channel: createUsageChannel(env, meter) };
 }

@@ -35,14 +35,18 @@ const getUsage = ({ pluginData }: Account): AccountUsage | undefined =>
 
 function expireSlots(account: Account, now: EpochMs): void {
   const usage = getUsage(account);
-  if (usage !== undefined) account.pluginData = recordExpiredSlots(usage, now);
+  if (usage !== undefined) {
+    account.pluginData = recordExpiredSlots(usage, now);
+  }
 }
 
 /** Returns the snapshot of an account's book, or `null` if it has none. */
 export function takeSnapshot(name: string, account: Account, log: string, now: EpochMs): HeldUsage | null {
   const usage = getUsage(account);
   const book = usage && getBook(usage, log);
-  if (usage === undefined || book === undefined) return null;
+  if (usage === undefined || book === undefined) {
+    return null;
+  }
   return {
     key: usage.key,
     label: account.label ?? null,
@@ -70,11 +74,15 @@ export class UsageOwner implements OwnerExtension {
   /** If the runtime does not tell the object its name, this compares its id with those of the account's possible owners. */
   #findName({ policy: { version }, key }: Account): string | undefined {
     const { ctx, env } = this.#host;
-    if (ctx.id.name !== undefined) return ctx.id.name;
+    if (ctx.id.name !== undefined) {
+      return ctx.id.name;
+    }
     for (let owners = 0; owners <= OWNERS_MAX; owners = Math.max(1, 2 * owners)) {
       const name = getOwnerName({ version, owners }, key as KeyHash);
       // The namespace is missing if JURISDICTION is invalid.
-      if (env.KEY_OWNER?.idFromName(name).toString() === ctx.id.toString()) return name;
+      if (env.KEY_OWNER?.idFromName(name).toString() === ctx.id.toString()) {
+        return name;
+      }
     }
     return undefined;
   }
@@ -96,20 +104,28 @@ export class UsageOwner implements OwnerExtension {
     if (usageKey !== undefined && newGrant !== undefined) {
       const before = this.#getOrCreate(account, account.policy.name, usageKey);
       const next = before && recordGrant(before, request, newGrant, account.policy, now);
-      if (next !== before) usage = next;
+      if (next !== before) {
+        usage = next;
+      }
     }
-    if (usage === undefined) return 0;
+    if (usage === undefined) {
+      return 0;
+    }
     account.pluginData = correctGrant(usage, request, now);
     return getRecordedCost(usage, request);
   }
 
   onCommand(account: Account, action: CommandAction, result: CommandResult, now: EpochMs): CommandResult {
-    if (action.kind === "reset" && action.forget) account.pluginData = undefined;
+    if (action.kind === "reset" && action.forget) {
+      account.pluginData = undefined;
+    }
     expireSlots(account, now);
     if (action.kind === "acquire") {
       const target = action.usage ?? action.slotUsage;
       const { turn } = result;
-      if (target === undefined || (turn?.state !== "held" && !target.shadow)) return result;
+      if (target === undefined || (turn?.state !== "held" && !target.shadow)) {
+        return result;
+      }
       const usage = this.#getOrCreate(account, target.rule, target.key);
       // In shadow mode a caller also runs without a slot.
       const slot = turn?.state === "held" ? account.leases.queue.find(action.ticket) : undefined;
@@ -118,14 +134,18 @@ export class UsageOwner implements OwnerExtension {
       return usage && turn && action.slotUsage ? { ...result, turn: { ...turn, isRecorded: true } } : result;
     }
     const usage = getUsage(account);
-    if (action.kind !== "settle" || usage === undefined) return result;
+    if (action.kind !== "settle" || usage === undefined) {
+      return result;
+    }
     account.pluginData = recordSettlement(usage, action, account.policy, now);
     return account.pluginData === usage ? result : { ...result, turn: { state: "settled" } };
   }
 
   getDueAt(account: Account): EpochMs {
     const usage = getUsage(account);
-    if (usage === undefined) return NEVER;
+    if (usage === undefined) {
+      return NEVER;
+    }
     return Object.values(usage.books).reduce((at, { dueAt }) => soonest(at, dueAt), getSlotExpiry(usage));
   }
 
@@ -136,11 +156,13 @@ export class UsageOwner implements OwnerExtension {
   async runDue(names: readonly string[]): Promise<void> {
     const now = epochMs(Date.now());
     const deliveries = new Map<string, Delivery[]>();
-    for (const name of names)
+    for (const name of names) {
       this.#host.update(name, (account) => {
         expireSlots(account, now);
         for (const [log, stored] of Object.entries(getUsage(account)?.books ?? {})) {
-          if (stored.dueAt > now) continue;
+          if (stored.dueAt > now) {
+            continue;
+          }
           const book = prepareDelivery(stored, now);
           account.pluginData = setBook(getUsage(account) as AccountUsage, log, book);
           const batch = deliveries.get(log) ?? [];
@@ -148,9 +170,12 @@ export class UsageOwner implements OwnerExtension {
           deliveries.set(log, batch);
         }
       });
-    for (const [log, all] of deliveries)
-      for (let from = 0; from < all.length; from += BATCH_MAX)
+    }
+    for (const [log, all] of deliveries) {
+      for (let from = 0; from < all.length; from += BATCH_MAX) {
         await this.#deliver(log, all.slice(from, from + BATCH_MAX));
+      }
+    }
   }
 
   /** The owner keeps the usage until both collectors have it, for however long that takes. */
@@ -161,17 +186,22 @@ export class UsageOwner implements OwnerExtension {
     );
     const isStored = results.every(({ status }) => status === "fulfilled");
     const now = epochMs(Date.now());
-    for (const { book: sent, snapshot } of batch)
+    for (const { book: sent, snapshot } of batch) {
       this.#host.update(snapshot.account, (account) => {
         const usage = getUsage(account);
-        if (usage === undefined) return;
+        if (usage === undefined) {
+          return;
+        }
         const book = getBook(usage, log);
-        if (book === undefined) return;
+        if (book === undefined) {
+          return;
+        }
         // Usage that came during the call may belong to a day or a period that has ended since.
         const next = isStored
           ? confirmDelivery(book, sent, getNextDeliveryAt(usage, account.policy, epochMs(snapshot.at)))
           : { ...book, dueAt: after(now, getRedeliveryDelay(now - book.version)) };
         account.pluginData = setBook(usage, log, next);
       });
+    }
   }
 }

@@ -14,8 +14,9 @@ export function addToChecksums(
 ): void {
   // The weight is the key's FNV-1a hash. It is made odd, so that it cancels no difference.
   let weight = 0x811c9dc5;
-  for (let index = 0; index < key.length; index += 1)
+  for (let index = 0; index < key.length; index += 1) {
     weight = Math.imul(weight ^ key.charCodeAt(index), 0x01000193);
+  }
   const usage = (admitted | 0) + Math.imul(denied, 0x9e3779b1);
   checksums[hour] = ((checksums[hour] ?? 0) + Math.imul(2 * weight + 1, usage)) | 0;
 }
@@ -32,19 +33,24 @@ export class UsageChecksums {
   /** Computes a day's checksums from the table `usage`. */
   compute(day: number): HourChecksums {
     const checksums: HourChecksums = {};
-    for (const { key, hours } of this.#database.exec("SELECT key, hours FROM usage WHERE day = ?", day))
-      for (const [hour, usage] of Object.entries<[number, number]>(JSON.parse(String(hours))))
+    for (const { key, hours } of this.#database.exec("SELECT key, hours FROM usage WHERE day = ?", day)) {
+      for (const [hour, usage] of Object.entries<[number, number]>(JSON.parse(String(hours)))) {
         addToChecksums(checksums, day * 24 + Number(hour), String(key), ...usage);
+      }
+    }
     return checksums;
   }
 
   /** Returns the checksums of a completed day, and stores them if they are new. */
   load(day: number): HourChecksums {
     const [row] = this.#database.exec("SELECT hours FROM usage_checksums WHERE day = ?", day);
-    if (row !== undefined) return JSON.parse(String(row.hours));
+    if (row !== undefined) {
+      return JSON.parse(String(row.hours));
+    }
     const checksums = this.compute(day);
-    if (Object.keys(checksums).length > 0)
+    if (Object.keys(checksums).length > 0) {
       this.#database.exec("INSERT INTO usage_checksums VALUES (?, ?)", day, JSON.stringify(checksums));
+    }
     return checksums;
   }
 

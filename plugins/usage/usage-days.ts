@@ -66,7 +66,7 @@ export class UsageDays {
 
   add(usage: Iterable<HourlyUsage>): void {
     this.#size = undefined;
-    for (const { hour, key, label = null, admitted, denied } of usage)
+    for (const { hour, key, label = null, admitted, denied } of usage) {
       this.#database.exec(
         UPSERT_HOUR,
         Math.floor(hour / HOURS_PER_DAY),
@@ -76,6 +76,7 @@ export class UsageDays {
         denied,
         String(hour % HOURS_PER_DAY),
       );
+    }
   }
 
   /**
@@ -86,11 +87,15 @@ export class UsageDays {
     const toDay = (hour: number): number => Math.floor(hour / HOURS_PER_DAY);
     for (const day of new Set(Array.from(costs.keys(), toDay))) {
       const [row] = this.#database.exec("SELECT hours FROM usage WHERE day = ? AND key = ?", day, key);
-      if (row === undefined && this.#size?.day === day) this.#size = { day, clients: this.#size.clients + 1 };
+      if (row === undefined && this.#size?.day === day) {
+        this.#size = { day, clients: this.#size.clients + 1 };
+      }
       const hours: Record<number, readonly [number, number]> = JSON.parse(String(row?.hours ?? "{}"));
       let total = 0;
       for (const [hour, cost] of costs) {
-        if (toDay(hour) !== day) continue;
+        if (toDay(hour) !== day) {
+          continue;
+        }
         const [admitted, denied] = hours[hour % HOURS_PER_DAY] ?? [0, 0];
         // A correction must not take more than there is, for example after an erasure.
         const added = Math.max(cost, -admitted);
@@ -98,7 +103,9 @@ export class UsageDays {
         total += added;
       }
       this.#database.exec(UPSERT_DAY, day, key, label, total, JSON.stringify(hours));
-      if (day >= this.#firstUnsummedDay) continue;
+      if (day >= this.#firstUnsummedDay) {
+        continue;
+      }
       this.#checksums.delete(day);
       this.#months.add(getPeriodStart(day * HOURS_PER_DAY, "month"), [[key, total, 0, label]]);
     }
@@ -114,7 +121,9 @@ export class UsageDays {
     this.#months.deleteBefore(oldestDay * HOURS_PER_DAY);
     this.#checksums.delete(0, oldestDay - 1);
     let firstOpenDay = Math.floor(hour / HOURS_PER_DAY);
-    while (!isHourExpired(firstOpenDay * HOURS_PER_DAY - 1, hour)) firstOpenDay -= 1;
+    while (!isHourExpired(firstOpenDay * HOURS_PER_DAY - 1, hour)) {
+      firstOpenDay -= 1;
+    }
     const days = "SELECT DISTINCT day FROM usage WHERE day >= ? AND day < ? ORDER BY day";
     for (const { day } of [...this.#database.exec(days, this.#firstUnsummedDay, firstOpenDay)]) {
       this.#checksums.load(Number(day));
@@ -133,19 +142,24 @@ export class UsageDays {
     const days = listLastDays(Math.floor(hour / HOURS_PER_DAY), RETENTION_DAYS + 1);
     const query = `DELETE FROM usage WHERE day IN (${days}) AND key = ? RETURNING day`;
     const deleted = Array.from(this.#database.exec(query, key), ({ day }) => Number(day));
-    for (const day of deleted) this.#checksums.delete(day);
+    for (const day of deleted) {
+      this.#checksums.delete(day);
+    }
     return deleted;
   }
 
   /** @param unflushed usage that is not in the table yet */
   readChecksums({ from, to }: UsageQuery, unflushed: Iterable<Readonly<HourlyUsage>>): HourChecksums {
     const all: HourChecksums = {};
-    for (let day = Math.floor(from / HOURS_PER_DAY); day * HOURS_PER_DAY < to; day += 1)
+    for (let day = Math.floor(from / HOURS_PER_DAY); day * HOURS_PER_DAY < to; day += 1) {
       Object.assign(
         all,
         day < this.#firstUnsummedDay ? this.#checksums.load(day) : this.#checksums.compute(day),
       );
-    for (const { hour, key, admitted, denied } of unflushed) addToChecksums(all, hour, key, admitted, denied);
+    }
+    for (const { hour, key, admitted, denied } of unflushed) {
+      addToChecksums(all, hour, key, admitted, denied);
+    }
     return Object.fromEntries(
       Object.entries(all).filter(([hour]) => Number(hour) >= from && Number(hour) < to),
     );
@@ -171,27 +185,32 @@ export class UsageDays {
       const merged = mergeSums(before, sums);
       size += merged.length - before.length;
       periods.set(period, merged);
-      if (size > (periods.size > 1 ? USAGE_RESULT_ROWS_MAX : SCANNED_CLIENTS_MAX))
+      if (size > (periods.size > 1 ? USAGE_RESULT_ROWS_MAX : SCANNED_CLIENTS_MAX)) {
         throw new ResultTooLargeError();
+      }
     };
     for (let at = from; at < to; ) {
       // For a single client, reading its days is faster than reading the month of all clients.
       const month = by === "month" && key === undefined ? this.#readMonth(at, to) : undefined;
       const day = Math.floor(at / HOURS_PER_DAY);
       const end = month?.end ?? Math.min(to, (day + 1) * HOURS_PER_DAY);
-      if (month !== undefined) add(at, month.sums);
-      else if (by !== "hour" && end - at === HOURS_PER_DAY)
+      if (month !== undefined) {
+        add(at, month.sums);
+      } else if (by !== "hour" && end - at === HOURS_PER_DAY) {
         add(getPeriodStart(at, by), this.#readDay(day, key));
-      else
-        for (const [hour, sums] of groupByHour(this.#readHours(day, key, at, end, by)))
+      } else {
+        for (const [hour, sums] of groupByHour(this.#readHours(day, key, at, end, by))) {
           add(getPeriodStart(hour, by), sums);
+        }
+      }
       at = end;
     }
     const matchesQuery = (used: HourlyUsage): boolean =>
       used.hour >= from && used.hour < to && (key === undefined || key === used.key);
     const sorted = [...unflushed].filter(matchesQuery).sort((a, b) => (a.key < b.key ? -1 : 1));
-    for (const [hour, sums] of groupByHour(sorted.map((used) => [used.hour, toSum(used)])))
+    for (const [hour, sums] of groupByHour(sorted.map((used) => [used.hour, toSum(used)]))) {
       add(getPeriodStart(hour, by), sums);
+    }
     return [...periods]
       .map(([at, sums]) => [at, keepTopClients(sums)] as const)
       .sort(([a], [b]) => a - b)
@@ -260,8 +279,11 @@ function groupByHour(hourlySums: readonly HourlySum[]): ReadonlyMap<number, read
   const hours = new Map<number, ClientUsageSum[]>();
   for (const [hour, sum] of hourlySums) {
     const sums = hours.get(hour);
-    if (sums === undefined) hours.set(hour, [sum]);
-    else sums.push(sum);
+    if (sums === undefined) {
+      hours.set(hour, [sum]);
+    } else {
+      sums.push(sum);
+    }
   }
   return hours;
 }

@@ -42,16 +42,20 @@ export class UsageHolders {
   store(snapshot: HeldUsage): ReadonlyMap<number, number> {
     const { key, account, owner, version, at, entries } = snapshot;
     const previous = this.#read(snapshot);
-    if (Number(previous?.version) > version) return new Map();
+    if (Number(previous?.version) > version) {
+      return new Map();
+    }
     const earlier: readonly HeldUsageEntry[] = JSON.parse(String(previous?.entries ?? "[]"));
     // Snapshots of one version differ only in the entries that the owner has dropped, and they can arrive in any order.
     const isRepeat = previous?.version === version;
-    if (!snapshot.isOpen) this.delete(snapshot);
-    else
+    if (!snapshot.isOpen) {
+      this.delete(snapshot);
+    } else {
       this.#database.exec(
         "INSERT OR REPLACE INTO usage_holders VALUES (?, ?, ?, ?, ?, ?)",
         ...[key, account, owner, version, at, JSON.stringify(isRepeat ? earlier : entries)],
       );
+    }
     return subtractEntries(isRepeat ? [] : entries, earlier);
   }
 

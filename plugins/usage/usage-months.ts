@@ -40,7 +40,9 @@ export class UsageMonths {
 
   /** Adds a day to its month. */
   add(month: number, day: readonly ClientUsageSum[]): void {
-    if (this.#isMarkedTooLarge(month)) return;
+    if (this.#isMarkedTooLarge(month)) {
+      return;
+    }
     const before = this.read(month) ?? [];
     const sums = keepTopClients(mergeSums(before, day), new Set(before.map(([key]) => key)));
     const parts = Array.from({ length: Math.ceil(sums.length / CLIENTS_PER_ROW) }, (_, part) =>
@@ -51,8 +53,9 @@ export class UsageMonths {
 
   #write(month: number, parts: readonly (readonly ClientUsageSum[])[]): void {
     this.#database.exec("DELETE FROM usage_months WHERE month = ?", month);
-    for (const [part, sums] of parts.entries())
+    for (const [part, sums] of parts.entries()) {
       this.#database.exec("INSERT INTO usage_months VALUES (?, ?, ?)", month, part, JSON.stringify(sums));
+    }
   }
 
   deleteClient(key: string): void {

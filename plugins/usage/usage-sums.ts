@@ -18,7 +18,9 @@ export function mergeSums(
   earlier: readonly ClientUsageSum[],
   later: readonly ClientUsageSum[],
 ): readonly ClientUsageSum[] {
-  if (earlier.length === 0) return later;
+  if (earlier.length === 0) {
+    return later;
+  }
   const sums: ClientUsageSum[] = [];
   let index = 0;
   for (const sum of later) {
@@ -32,9 +34,13 @@ export function mergeSums(
       const [, admittedBefore, deniedBefore, labelBefore] = before;
       sums.push([key, admittedBefore + admitted, deniedBefore + denied, label ?? labelBefore]);
       index += 1;
-    } else sums.push(sum);
+    } else {
+      sums.push(sum);
+    }
   }
-  for (; index < earlier.length; index += 1) sums.push(earlier[index] as ClientUsageSum);
+  for (; index < earlier.length; index += 1) {
+    sums.push(earlier[index] as ClientUsageSum);
+  }
   return sums;
 }
 
@@ -47,15 +53,18 @@ export function keepTopClients(
   sums: readonly ClientUsageSum[],
   known: ReadonlySet<string> = new Set(),
 ): readonly ClientUsageSum[] {
-  if (sums.length <= USAGE_RESULT_ROWS_MAX) return sums;
+  if (sums.length <= USAGE_RESULT_ROWS_MAX) {
+    return sums;
+  }
   const getRank = ([key, admitted, denied]: ClientUsageSum): number =>
     admitted + denied + (known.has(key) ? 0.5 : 0);
   const smallest = new Set(
     [...sums].sort((a, b) => getRank(a) - getRank(b)).slice(0, sums.length - USAGE_RESULT_ROWS_MAX + 1),
   );
   let [admitted, denied] = [0, 0];
-  for (const [, sumAdmitted, sumDenied] of smallest)
+  for (const [, sumAdmitted, sumDenied] of smallest) {
     [admitted, denied] = [admitted + sumAdmitted, denied + sumDenied];
+  }
   return mergeSums(
     sums.filter((sum) => !smallest.has(sum)),
     [[OTHERS, admitted, denied, null]],

@@ -4,8 +4,12 @@ import { HOUR_MS } from "./logic/parts.ts";
 
 /** The first hour of the period (in UTC) that contains this hour. */
 export function getPeriodStart(hour: number, by: UsageQuery["by"]): number {
-  if (by === "hour") return hour;
-  if (by === "day") return hour - (hour % 24);
+  if (by === "hour") {
+    return hour;
+  }
+  if (by === "day") {
+    return hour - (hour % 24);
+  }
   const at = new Date(hour * HOUR_MS);
   return Date.UTC(at.getUTCFullYear(), at.getUTCMonth()) / HOUR_MS;
 }

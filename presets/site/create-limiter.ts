@@ -30,25 +30,34 @@ function replaceInNode(options: LimiterOptions): object {
   const [hooks, earlierOptions] = [getTestHooks(), ownOptions];
   ownOptions = serialize(options);
   const isEdited = earlierOptions !== undefined && earlierOptions !== ownOptions;
-  if (isEdited && hooks?.isInTest === false) hooks.discardLimiters?.();
+  if (isEdited && hooks?.isInTest === false) {
+    hooks.discardLimiters?.();
+  }
   return limiter;
 }
 
 function createSiteLimiter(options: LimiterOptions = {}): object {
   // A development server evaluates the module again after each edit, and its new rules must apply.
-  if (!isWorkerd) return replaceInNode(options);
-  if (getHotContext() !== undefined) return buildLimiter(options);
+  if (!isWorkerd) {
+    return replaceInNode(options);
+  }
+  if (getHotContext() !== undefined) {
+    return buildLimiter(options);
+  }
   const getExisting = allBundles[GET_SITE_LIMITER];
   if (getExisting !== undefined) {
     // At startup, an error stops the deploy. Later, it would fail a visitor's request.
-    if (ownOptions !== undefined && ownOptions !== serialize(options) && isStarting())
+    if (ownOptions !== undefined && ownOptions !== serialize(options) && isStarting()) {
       throw new LimiterError("invalid-config", `createLimiter: ${ONE_LIMITER}`);
+    }
     return getExisting(options);
   }
   const limiter = buildLimiter(options);
   ownOptions = serialize(options);
   allBundles[GET_SITE_LIMITER] = (routeOptions) => {
-    if (serialize(routeOptions) !== ownOptions) warnMisplacedOnce(limiter, OTHER_OPTIONS);
+    if (serialize(routeOptions) !== ownOptions) {
+      warnMisplacedOnce(limiter, OTHER_OPTIONS);
+    }
     return limiter;
   };
   return limiter;

@@ -15,7 +15,9 @@ const CORE = "onecount/core";
 /** Returns `undefined` in the edge runtime of Next.js. An import would make the bundler include the engine. */
 export function loadNodeLimiter(options: LimiterOptions): object | undefined {
   // Next.js defines this global in its sandbox, where every function of `process` throws.
-  if ("EdgeRuntime" in globalThis) return undefined;
+  if ("EdgeRuntime" in globalThis) {
+    return undefined;
+  }
   const load = findPackageLoader();
   const plugins = options.plugins?.map((plugin) =>
     "kind" in plugin && plugin.kind === "built-in"
@@ -33,7 +35,9 @@ function findPackageLoader(): Require {
   for (const from of [(import.meta as { url?: string }).url, `${getProcess()?.cwd?.()}/`]) {
     try {
       const load = modules?.createRequire(String(from));
-      if (load?.(CORE) !== undefined) return load;
+      if (load?.(CORE) !== undefined) {
+        return load;
+      }
     } catch (error) {
       reason = error;
     }

@@ -32,9 +32,13 @@ const NO_LIMITER =
   "before the framework's build. To check the setup, run: npx --no-install onecount check";
 
 function findLimiter(options: LimiterOptions): object {
-  if (!isWorkerd) return loadNodeLimiter(options) ?? createSandboxLimiter(ASYNC_METHODS);
+  if (!isWorkerd) {
+    return loadNodeLimiter(options) ?? createSandboxLimiter(ASYNC_METHODS);
+  }
   const limiter = allBundles[GET_SITE_LIMITER]?.(options);
-  if (limiter === undefined) throw new LimiterError("invalid-config", NO_LIMITER);
+  if (limiter === undefined) {
+    throw new LimiterError("invalid-config", NO_LIMITER);
+  }
   return limiter;
 }
 

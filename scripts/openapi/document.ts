@@ -191,11 +191,12 @@ const describeToken = (description: string) => ({ type: "http", scheme: "bearer"
 
 export function buildDocument(): OpenApiDocument {
   const paths: Record<string, Record<string, OperationObject>> = {};
-  for (const [tag, operations] of Object.entries(OPERATIONS))
+  for (const [tag, operations] of Object.entries(OPERATIONS)) {
     for (const operation of operations) {
       const [method = "", path = ""] = operation.route.split(" ");
       paths[path] = { ...paths[path], [method.toLowerCase()]: buildOperation(operation, tag) };
     }
+  }
   return {
     openapi: "3.1.0",
     info: {

@@ -21,6 +21,9 @@ export function buildOpenApiFiles(): Readonly<Record<string, string>> {
 
 /** Writes the files that Git ignores. `npm ci` and `npm run build` call this. */
 export function writeIgnoredFiles(): void {
-  for (const [path, text] of Object.entries(buildOpenApiFiles()))
-    if (path === EMBEDDED_TEXT) writeFileSync(join(ROOT, path), text);
+  for (const [path, text] of Object.entries(buildOpenApiFiles())) {
+    if (path === EMBEDDED_TEXT) {
+      writeFileSync(join(ROOT, path), text);
+    }
+  }
 }

@@ -47,13 +47,22 @@ const CONFIG: ConversionConfig = {
   // Code generators understand these equivalent forms better.
   overrideSchema({ valibotSchema: { type }, jsonSchema }) {
     const { anyOf, const: literal, propertyNames: _, required, ...rest } = jsonSchema;
-    if (type === "union") return { ...rest, oneOf: anyOf ?? [] };
-    if (typeof literal === "boolean") return { ...rest, type: "boolean" };
-    if (type === "literal") return { ...rest, type: "string", enum: [String(literal)] };
-    if (type === "record" || required?.length === 0) return rest;
+    if (type === "union") {
+      return { ...rest, oneOf: anyOf ?? [] };
+    }
+    if (typeof literal === "boolean") {
+      return { ...rest, type: "boolean" };
+    }
+    if (type === "literal") {
+      return { ...rest, type: "string", enum: [String(literal)] };
+    }
+    if (type === "record" || required?.length === 0) {
+      return rest;
+    }
     // Without a format, generated clients may use 32 bits.
-    if (type === "number" && (jsonSchema.maximum ?? 0) > 2 ** 31)
+    if (type === "number" && (jsonSchema.maximum ?? 0) > 2 ** 31) {
       return { ...jsonSchema, format: jsonSchema.type === "integer" ? "int64" : "double" };
+    }
     return undefined;
   },
 };

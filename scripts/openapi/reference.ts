@@ -43,14 +43,24 @@ const formatRange = (min: unknown, max: unknown, unit = ""): string =>
 function formatType(schema: JsonSchema): string {
   const { $ref, type, items, additionalProperties: values } = schema;
   const options = schema.oneOf ?? schema.anyOf;
-  if ($ref !== undefined) return formatSchemaLink(getRefName($ref));
-  if (options !== undefined) return options.map(formatType).join(" or ");
-  if (schema.enum !== undefined) return schema.enum.map((value) => `\`${JSON.stringify(value)}\``).join(", ");
-  if (items !== undefined)
+  if ($ref !== undefined) {
+    return formatSchemaLink(getRefName($ref));
+  }
+  if (options !== undefined) {
+    return options.map(formatType).join(" or ");
+  }
+  if (schema.enum !== undefined) {
+    return schema.enum.map((value) => `\`${JSON.stringify(value)}\``).join(", ");
+  }
+  if (items !== undefined) {
     return `list of ${formatType(items)}${formatRange(schema.minItems ?? 0, schema.maxItems)}`;
-  if (values) return `map of ${formatType(values)}`;
-  if (type === "string")
+  }
+  if (values) {
+    return `map of ${formatType(values)}`;
+  }
+  if (type === "string") {
     return `string${formatRange(schema.minLength ?? 0, schema.maxLength, " characters")}`;
+  }
   return `${type ?? "any"}${formatRange(schema.minimum ?? schema.exclusiveMinimum, schema.maximum)}`;
 }
 
@@ -108,8 +118,9 @@ function formatOperation(operation: ListedOperation): readonly string[] {
 function formatSchema([name, schema]: readonly [string, JsonSchema]): readonly string[] {
   const { properties, required = [], description = "" } = schema;
   const linkTerms = createTermLinker();
-  if (properties === undefined)
+  if (properties === undefined) {
     return [`### ${name}`, `Type: ${formatType(schema)}. ${linkTerms(description)}`.trimEnd()];
+  }
   const rows = Object.entries(properties).map(([field, type]) =>
     formatField(field, required.includes(field), type, linkTerms(type.description)),
   );

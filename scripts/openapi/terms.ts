@@ -39,7 +39,9 @@ export function createTermLinker(): (text?: string) => string {
     text.replace(TERM_PATTERN, (match: string, ...groups: unknown[]) => {
       const index = groups.indexOf(match);
       const target = TERMS[index]?.[1];
-      if (target === undefined || linked.has(index)) return match;
+      if (target === undefined || linked.has(index)) {
+        return match;
+      }
       linked.add(index);
       return `[${match}](${target})`;
     });

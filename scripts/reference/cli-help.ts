@@ -42,7 +42,9 @@ async function readHelp(name: string, command: Command): Promise<string> {
     await command(["--help"], `onecount ${name}`);
   } catch (error) {
     // A command ends by throwing, once it has printed its help.
-    if (help === "") throw error;
+    if (help === "") {
+      throw error;
+    }
   } finally {
     process.stdout.write = write;
   }
@@ -56,13 +58,16 @@ export async function buildCliSections(): Promise<Record<string, string>> {
     encoding: "utf8",
   });
   const sections: Record<string, string> = { commands: formatBlock(overview) };
-  for (const [name, command] of Object.entries(PROJECT_COMMANDS))
+  for (const [name, command] of Object.entries(PROJECT_COMMANDS)) {
     sections[name] = formatBlock(await readHelp(name, command));
+  }
 
   const operatorSections: string[] = [];
   for (const [name, command] of Object.entries(OPERATOR_COMMANDS)) {
     // It is another name for `ban`.
-    if (name === "block") continue;
+    if (name === "block") {
+      continue;
+    }
     const help = SHARED_PARTS.reduce((text, part) => text.replace(part, ""), await readHelp(name, command));
     operatorSections.push(`### ${name}`, formatBlock(help));
   }

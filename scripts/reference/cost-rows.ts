@@ -13,7 +13,9 @@ export function formatCostTable(costPage: string): string {
   const measured = costPage.split("\n").map((line) => line.slice(2, -2).split(" | "));
   const rows = Object.entries(DESCRIPTIONS).map(([workload, description]) => {
     const cells = measured.find((row) => row[4] === `\`${workload}\``);
-    if (cells === undefined) throw new Error(`docs/concepts/cost.md has no measured bill for ${workload}`);
+    if (cells === undefined) {
+      throw new Error(`docs/concepts/cost.md has no measured bill for ${workload}`);
+    }
     return `| ${description} | ${cells.slice(1, 4).join(" | ")} |`;
   });
   return [

@@ -16,7 +16,9 @@ function formatField(doc: FieldDoc): string {
   const description = `${doc.meaning} ${doc.remarks ?? ""}`.trimEnd();
   const fallback = formatDefault(doc);
   const facts = [formatExample(doc)];
-  if (fallback !== "") facts.push(`Default: ${fallback}`.replace("Default: required", "Required"));
+  if (fallback !== "") {
+    facts.push(`Default: ${fallback}`.replace("Default: required", "Required"));
+  }
   return [
     `${doc.path.includes(".") ? "####" : "###"} \`${doc.path}\``,
     formatText(description),
@@ -26,10 +28,16 @@ function formatField(doc: FieldDoc): string {
 
 /** Returns the `@default` text, or else the value that the validator fills in. An empty list or table is omitted. */
 function formatDefault({ definition, defaultText }: FieldDoc): string {
-  if (defaultText !== undefined) return defaultText;
-  if (definition.type !== "optional") return "required";
+  if (defaultText !== undefined) {
+    return defaultText;
+  }
+  if (definition.type !== "optional") {
+    return "required";
+  }
   const value: unknown = v.getDefault(definition);
-  if (value === undefined || (value instanceof Object && Object.keys(value).length === 0)) return "";
+  if (value === undefined || (value instanceof Object && Object.keys(value).length === 0)) {
+    return "";
+  }
   return typeof value === "number" ? `${value}` : `\`${formatToml(value)}\``;
 }
 
@@ -38,7 +46,9 @@ const CHOICE = /^(?:"[\w-]+"|, | or )+$/;
 
 /** Returns the field's enum values, or else one example value. The schema has the full range. */
 function formatExample({ path, definition, example }: FieldDoc): string {
-  if (CHOICE.test(definition.expected)) return `Values: ${definition.expected}`;
+  if (CHOICE.test(definition.expected)) {
+    return `Values: ${definition.expected}`;
+  }
   const value = path
     .split(".")
     .reduce<unknown>((parent, key) => (isTable(parent) ? parent[key] : undefined), parse(example));
@@ -47,8 +57,12 @@ function formatExample({ path, definition, example }: FieldDoc): string {
 
 /** Formats a value as single-line TOML. */
 function formatToml(value: unknown): string {
-  if (Array.isArray(value)) return `[${value.map(formatToml).join(", ")}]`;
-  if (!isTable(value)) return JSON.stringify(value);
+  if (Array.isArray(value)) {
+    return `[${value.map(formatToml).join(", ")}]`;
+  }
+  if (!isTable(value)) {
+    return JSON.stringify(value);
+  }
   const fields = Object.entries(value).map(
     ([key, item]) => `${/^[\w-]+$/.test(key) ? key : JSON.stringify(key)} = ${formatToml(item)}`,
   );

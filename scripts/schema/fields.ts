@@ -42,8 +42,9 @@ export function parseFieldComment(name: string, comment: string): FieldComment {
   const tags = new Map<string, string>();
   for (const section of sections) {
     const [tag = ""] = section.split(/\s/, 1);
-    if (!["remarks", "default", "example"].includes(tag))
+    if (!["remarks", "default", "example"].includes(tag)) {
       fail(`has @${tag}, but only @remarks, @default and @example are allowed`);
+    }
     const content = section.slice(tag.length).trim();
     tags.set(tag, tag === "example" ? content : joinLines(content));
   }
@@ -63,8 +64,12 @@ function resolveInlineTag(tag: string, argument: string): string | undefined {
     return window === undefined ? undefined : `${Math.floor(constants.LIMIT_TIMES_WINDOW_MAX / window)}`;
   }
   const value: unknown = Reflect.get(constants, argument);
-  if (typeof value !== "number") return undefined;
-  if (tag === "duration") return formatDuration(durationMs(value));
+  if (typeof value !== "number") {
+    return undefined;
+  }
+  if (tag === "duration") {
+    return formatDuration(durationMs(value));
+  }
   return tag === "link" ? `${value}` : undefined;
 }
 
@@ -74,16 +79,18 @@ function readFieldDocs(): readonly FieldDoc[] {
   const comments = new Map<FieldDefinition, FieldComment>();
   for (const [, comment = "", name = ""] of source.matchAll(DEFINITION)) {
     const definition: FieldDefinition = Reflect.get(definitions, name);
-    if (!paths.has(definition))
+    if (!paths.has(definition)) {
       throw new Error(`${SOURCE}: \`${name}\` is not listed in RULE_FIELDS or in the \`fields\` of a table`);
+    }
     comments.set(definition, parseFieldComment(name, comment));
   }
   return Array.from(paths, ([definition, path]) => {
     const comment = comments.get(definition);
-    if (comment === undefined)
+    if (comment === undefined) {
       throw new Error(
         `${SOURCE}: define \`${path}\` as \`export const NAME = field(…)\`, with a doc comment`,
       );
+    }
     return { path, definition, ...comment };
   });
 }

@@ -8,8 +8,12 @@ const COMMENT_WIDTH = 110;
 
 /** Formats a value as a single-line JavaScript literal. */
 function formatLiteral(value: unknown): string {
-  if (Array.isArray(value)) return `[${value.map(formatLiteral).join(", ")}]`;
-  if (!isTable(value)) return JSON.stringify(value);
+  if (Array.isArray(value)) {
+    return `[${value.map(formatLiteral).join(", ")}]`;
+  }
+  if (!isTable(value)) {
+    return JSON.stringify(value);
+  }
   const properties = Object.entries(value).map(
     ([name, item]) => `${/^[a-z_]\w*$/i.test(name) ? name : JSON.stringify(name)}: ${formatLiteral(item)}`,
   );
@@ -17,7 +21,9 @@ function formatLiteral(value: unknown): string {
 }
 
 function formatDefault({ definition, defaultText }: FieldDoc): string | undefined {
-  if (defaultText !== undefined) return defaultText;
+  if (defaultText !== undefined) {
+    return defaultText;
+  }
   const value: unknown = v.getDefault(definition);
   const isEmpty = value === undefined || (value instanceof Object && Object.keys(value).length === 0);
   return isEmpty ? undefined : `\`${formatLiteral(value)}\``;

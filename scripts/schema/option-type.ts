@@ -61,7 +61,9 @@ function formatMember(
 function formatAlternatives(schemas: readonly Schema[], indent: string): readonly string[] {
   const alternatives = schemas.flatMap(flattenAlternatives);
   const table = findRepeatableTable(alternatives);
-  if (table !== undefined) return [`OneOrList<${formatTables([table], indent)}>`];
+  if (table !== undefined) {
+    return [`OneOrList<${formatTables([table], indent)}>`];
+  }
   const tables = alternatives.filter(({ additionalProperties }) => additionalProperties === false);
   const types = alternatives.flatMap((schema) =>
     tables.includes(schema) ? formatTables(tables, indent) : formatValue(schema, indent),
@@ -96,10 +98,14 @@ function formatValue(schema: Schema, indent: string): readonly string[] {
         ? []
         : `${formatHoverText(doc, `${indent}  `)}${indent}  readonly ${name}?: ${value};\n`;
     });
-    if (members.length === 0) return [`Readonly<Record<string, ${value}>>`];
+    if (members.length === 0) {
+      return [`Readonly<Record<string, ${value}>>`];
+    }
     return [`{\n${members.join("")}${indent}  readonly [name: string]: ${value};\n${indent}}`];
   }
-  if (type !== undefined) return [type === "integer" ? "number" : type];
+  if (type !== undefined) {
+    return [type === "integer" ? "number" : type];
+  }
   const values = schema.enum ?? ("const" in schema ? [schema.const] : []);
   return values.map((value) => (typeof value === "boolean" ? `${value}` : typeof value));
 }

@@ -19,7 +19,11 @@ export function countFree(
   now: number,
 ): number {
   let free = NETWORK_BANS_MAX + (commands.some(({ isImported }) => isImported) ? 0 : NETWORK_BANS_RESERVE);
-  for (const ban of bans) if (getOperatorEnd(ban) > now) free -= 1;
+  for (const ban of bans) {
+    if (getOperatorEnd(ban) > now) {
+      free -= 1;
+    }
+  }
   return Math.max(0, free);
 }
 
@@ -35,7 +39,9 @@ export function selectEvicted(
 ): readonly NetworkBan[] | undefined {
   const fromCode = active.filter((ban) => getOperatorEnd(ban) <= now);
   const excess = fromCode.length - remaining;
-  if (excess <= 0) return [];
+  if (excess <= 0) {
+    return [];
+  }
   const candidates = fromCode.filter((ban) => !isForever(ban.until) && !spared?.has(ban));
   return candidates.length < excess
     ? undefined
@@ -51,8 +57,9 @@ export const getBaseRevision = (ban: NetworkBan | undefined): number => ban?.bas
 export function mergeConcurrent(newer: NetworkBan, older: NetworkBan, now: number): NetworkBan | undefined {
   const operatorUntil = Math.max(getOperatorEnd(older), getOperatorEnd(newer));
   const basedOn = getBaseRevision(older);
-  if (getBaseRevision(newer) >= basedOn || !(getOperatorEnd(older) > now || isForever(older.until)))
+  if (getBaseRevision(newer) >= basedOn || !(getOperatorEnd(older) > now || isForever(older.until))) {
     return undefined;
+  }
   return {
     ...(older.until < newer.until ? newer : older),
     operatorUntil,

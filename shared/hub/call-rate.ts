@@ -31,10 +31,16 @@ export class CallRate {
   record(now: EpochMs): void {
     const gapMs = Math.abs(between(this.#calledAt, now));
     this.#burstCalls = gapMs < BURST_GAP ? Math.min(BURST_CALLS, this.#burstCalls + 1) : 1;
-    if (this.#burstCalls === BURST_CALLS) this.#burstAt = now;
-    if (gapMs > BRIEF_WATCH.overlapMs) this.#runStart = now;
+    if (this.#burstCalls === BURST_CALLS) {
+      this.#burstAt = now;
+    }
+    if (gapMs > BRIEF_WATCH.overlapMs) {
+      this.#runStart = now;
+    }
     this.#calledAt = now;
-    if (now < this.#secondEndsAt) return;
+    if (now < this.#secondEndsAt) {
+      return;
+    }
     this.#secondEndsAt = after(now, SECOND);
     this.#seconds.shift();
     this.#seconds.push(now);

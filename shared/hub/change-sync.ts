@@ -19,7 +19,9 @@ export class ChangeSync {
    */
   choosePeer(ownRegion: string, changes: readonly RuleChange[], now: EpochMs): Region | undefined {
     const period = Math.floor(now / SYNC_PERIOD);
-    if (period === this.#lastPeriod || !changes.some(({ until }) => until > now)) return undefined;
+    if (period === this.#lastPeriod || !changes.some(({ until }) => until > now)) {
+      return undefined;
+    }
     this.#lastPeriod = period;
     const peers = REGIONS.filter((region) => region !== ownRegion);
     return peers[period % peers.length];

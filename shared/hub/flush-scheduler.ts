@@ -104,8 +104,14 @@ export class FlushScheduler {
 
   /** Returns true if there is data that must not wait for the next request, and no context is polling. */
   needsContext(now: EpochMs): boolean {
-    if (this.#isPolling(now)) return false;
-    for (const topic of this.#topics) if (topic.needsContext(now)) return true;
+    if (this.#isPolling(now)) {
+      return false;
+    }
+    for (const topic of this.#topics) {
+      if (topic.needsContext(now)) {
+        return true;
+      }
+    }
     return false;
   }
 
@@ -128,10 +134,13 @@ export class FlushScheduler {
     const hasTurn = this.turns.advance(durationMs(Math.max(0, between(this.#polledAt, now))));
     this.#polledAt = now;
     return this.#topics.flatMap((topic) => {
-      if ((topic.needsHub === true && !hasHub) || !this.#isDue(topic, hasTurn, now)) return [];
+      if ((topic.needsHub === true && !hasHub) || !this.#isDue(topic, hasTurn, now)) {
+        return [];
+      }
       const messages = topic.takeMessages(now);
-      if (topic.turn === "borrows" || (topic.turn === "waits" && !hasTurn))
+      if (topic.turn === "borrows" || (topic.turn === "waits" && !hasTurn)) {
         this.turns.borrow(messages.length);
+      }
       return messages;
     });
   }
@@ -140,9 +149,12 @@ export class FlushScheduler {
     const intervalMs = topic.getInterval(now, this.turns.offsetMs);
     const flushedAt = this.#flushedAt.get(topic.method) ?? this.#startedAt;
     const isFinalPoll = now >= this.#endsAt;
-    if (intervalMs !== undefined && between(flushedAt, now) < (isFinalPoll ? NO_DELAY : intervalMs))
+    if (intervalMs !== undefined && between(flushedAt, now) < (isFinalPoll ? NO_DELAY : intervalMs)) {
       return false;
-    if (intervalMs !== undefined && topic.turn === "waits" && !hasTurn && !isFinalPoll) return false;
+    }
+    if (intervalMs !== undefined && topic.turn === "waits" && !hasTurn && !isFinalPoll) {
+      return false;
+    }
     this.#flushedAt.set(topic.method, now);
     return intervalMs !== undefined;
   }
@@ -159,6 +171,8 @@ export class FlushScheduler {
 
   /** Called when the connection has ended. The last messages may not have arrived. */
   onDisconnect(): void {
-    for (const topic of this.#topics) topic.onInterrupted?.();
+    for (const topic of this.#topics) {
+      topic.onInterrupted?.();
+    }
   }
 }

@@ -38,17 +38,25 @@ export class ReportTurns {
 
   /** @param jitter in [0, 1) */
   update(intervalMs: DurationMs, jitter: number): void {
-    if (this.#intervalMs === 0) [this.#phase, this.#progress, this.#waitedMs] = [jitter, jitter, 0];
+    if (this.#intervalMs === 0) {
+      [this.#phase, this.#progress, this.#waitedMs] = [jitter, jitter, 0];
+    }
     this.#intervalMs = intervalMs;
   }
 
   /** Lets time pass, and returns true if that has brought a turn. An unused turn is lost. */
   advance(elapsedMs: DurationMs): boolean {
-    if (this.#intervalMs === 0) return true;
+    if (this.#intervalMs === 0) {
+      return true;
+    }
     this.#progress += elapsedMs / this.#intervalMs;
     this.#waitedMs += elapsedMs;
-    if (this.#progress < 1 && this.#waitedMs < Math.max(TURN_WAIT_MAX, this.#intervalMs)) return false;
-    if (this.#progress >= 1) this.#progress %= 1;
+    if (this.#progress < 1 && this.#waitedMs < Math.max(TURN_WAIT_MAX, this.#intervalMs)) {
+      return false;
+    }
+    if (this.#progress >= 1) {
+      this.#progress %= 1;
+    }
     this.#waitedMs = 0;
     return true;
   }

@@ -31,11 +31,15 @@ export class Backlog {
   /** Returns `undefined` if the source has used up its share. */
   acquire(source: number, now: EpochMs): BacklogSlot | undefined {
     for (const slot of this.#slots) {
-      if (slot.until > now) break;
+      if (slot.until > now) {
+        break;
+      }
       this.release(slot);
     }
     const count = this.#countsBySource.get(source) ?? 0;
-    if (count >= SOURCE_SHARE * (BACKLOG_MAX - this.#slots.size)) return undefined;
+    if (count >= SOURCE_SHARE * (BACKLOG_MAX - this.#slots.size)) {
+      return undefined;
+    }
     const slot = { source, until: after(now, BACKLOG_WAIT_MAX) };
     this.#slots.add(slot);
     this.#countsBySource.set(source, count + 1);
@@ -43,9 +47,14 @@ export class Backlog {
   }
 
   release(slot: BacklogSlot): void {
-    if (!this.#slots.delete(slot)) return;
+    if (!this.#slots.delete(slot)) {
+      return;
+    }
     const count = (this.#countsBySource.get(slot.source) ?? 0) - 1;
-    if (count > 0) this.#countsBySource.set(slot.source, count);
-    else this.#countsBySource.delete(slot.source);
+    if (count > 0) {
+      this.#countsBySource.set(slot.source, count);
+    } else {
+      this.#countsBySource.delete(slot.source);
+    }
   }
 }

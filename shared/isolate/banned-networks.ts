@@ -47,8 +47,12 @@ export class BannedNetworks {
   /** Returns false if earlier changes are missing. Overlapping connections deliver each change twice. */
   receive({ id, bans, tables = {}, isPartial }: NetworkList, now: EpochMs): boolean {
     const missing = countChanges(this.#list.id, id);
-    if (missing <= 0) return true;
-    if (isPartial && !(missing <= bans.length)) return false;
+    if (missing <= 0) {
+      return true;
+    }
+    if (isPartial && !(missing <= bans.length)) {
+      return false;
+    }
     this.#list = { id, tables: isPartial ? this.#list.tables : tables };
     this.#unmerged = isPartial ? [...this.#unmerged, ...bans.slice(-missing)] : bans;
     this.#receivedAt = now;
@@ -66,7 +70,9 @@ export class BannedNetworks {
 
   /** Returns the bans that contain an IP address. A NAT64 client is also in the networks of its IPv4 address. */
   findByVersion(version: string, client: ClientAddress, now: number): FoundBan[] {
-    if (this.isEmpty || !client.writeInto(address)) return [];
+    if (this.isEmpty || !client.writeInto(address)) {
+      return [];
+    }
     const words = client.bytes === 4 ? [address[3] as number] : [...address];
     const found = searchTables(this.list.tables, version, { words, bits: 128 }, now);
     const ipv4 = client.unwrapNat64();
@@ -79,12 +85,19 @@ export class BannedNetworks {
     request: Pick<CountedRequest, "listAddresses">,
     now: EpochMs,
   ): Decision | undefined {
-    if (this.isEmpty) return undefined;
+    if (this.isEmpty) {
+      return undefined;
+    }
     let rejection: Decision | undefined;
-    for (const rule of rules)
-      for (const client of request.listAddresses(rule))
-        for (const ban of this.findByAddress(rule, client, now))
-          if (ban.until > (rejection?.retryAt ?? now)) rejection = createBanRejection(rule, ban);
+    for (const rule of rules) {
+      for (const client of request.listAddresses(rule)) {
+        for (const ban of this.findByAddress(rule, client, now)) {
+          if (ban.until > (rejection?.retryAt ?? now)) {
+            rejection = createBanRejection(rule, ban);
+          }
+        }
+      }
+    }
     return rejection;
   }
 }

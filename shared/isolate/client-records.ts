@@ -61,7 +61,11 @@ export class ClientRecords implements RecordHooks {
   }
 
   *values(): IterableIterator<Client> {
-    for (const client of this.#records) if (client !== undefined) yield client;
+    for (const client of this.#records) {
+      if (client !== undefined) {
+        yield client;
+      }
+    }
   }
 
   isPinned(index: number, now: EpochMs): boolean {
@@ -96,7 +100,9 @@ export class ClientRecords implements RecordHooks {
     for (let i = 0; i < 2 && this.#records.length > 0; i += 1) {
       this.#clockHand = (this.#clockHand + 1) % this.#records.length;
       const client = this.#records[this.#clockHand];
-      if (client !== undefined && isExpired(client, now)) table.remove(client.slot, now);
+      if (client !== undefined && isExpired(client, now)) {
+        table.remove(client.slot, now);
+      }
     }
   }
 
@@ -107,22 +113,32 @@ export class ClientRecords implements RecordHooks {
     for (let tries = 0; tries < EVICTION_TRIES; tries += 1) {
       this.#clockHand = (this.#clockHand + 1) % this.#records.length;
       const client = this.#records[this.#clockHand];
-      if (client === undefined || isPinned(client, now)) continue;
+      if (client === undefined || isPinned(client, now)) {
+        continue;
+      }
       // An evicted lease counts as spent, so a flood of new keys would take quota from other clients. A record with a
       // lease is therefore evicted only if all examined records have one. A pinned record soon becomes free instead.
-      if (client.lease.balance.getLeased(now) > 0 && ++leased < EVICTION_TRIES) continue;
+      if (client.lease.balance.getLeased(now) > 0 && ++leased < EVICTION_TRIES) {
+        continue;
+      }
       victim = client;
       // Prefer records known only from announcements. Otherwise a flood of claims elsewhere would evict the
       // state of this isolate's own clients.
-      if (client.lease.balance.isAnnouncedOnly(now) || client.lease.knownUntil(now) <= now) break;
+      if (client.lease.balance.isAnnouncedOnly(now) || client.lease.knownUntil(now) <= now) {
+        break;
+      }
     }
-    if (victim === undefined) return undefined;
+    if (victim === undefined) {
+      return undefined;
+    }
     const { slot, lease } = victim;
     if (lease.balance.isAnnouncedOnly(now)) {
       // Nothing was allowed here, so leave no floor that would reduce the next client's local allowance.
       this.drop(table.getRecordIndex(slot));
       table.link(slot, -1);
-    } else table.remove(slot, now);
+    } else {
+      table.remove(slot, now);
+    }
     return this.#freeIndexes.pop();
   }
 }

@@ -105,7 +105,9 @@ export class ClientTable {
   ) {
     this.#setsMax = sets;
     let initialSets = sets;
-    while (initialSets > first && initialSets % GROWTH_FACTOR === 0) initialSets /= GROWTH_FACTOR;
+    while (initialSets > first && initialSets % GROWTH_FACTOR === 0) {
+      initialSets /= GROWTH_FACTOR;
+    }
     this.#resize(initialSets);
     this.#seed = seed | 0;
     this.#records = records;
@@ -124,9 +126,11 @@ export class ClientTable {
   lookup(hi: number, lo: number): number {
     const words = this.#words;
     const first = this.#getSetStart(hi, lo);
-    for (let slot = first; slot < first + SET_WORDS; slot += ENTRY_WORDS)
-      if (words[slot + TAG_LO] === lo && words[slot + TAG_HI] === hi && words[slot + LINKS] !== 0)
+    for (let slot = first; slot < first + SET_WORDS; slot += ENTRY_WORDS) {
+      if (words[slot + TAG_LO] === lo && words[slot + TAG_HI] === hi && words[slot + LINKS] !== 0) {
         return slot;
+      }
+    }
     return -1;
   }
 
@@ -185,13 +189,19 @@ export class ClientTable {
     const words = this.#words;
     const precision = this.#precisions[this.getRuleIndex(slot)] as HistoryPrecision;
     // Timestamps have 32 bits, so they wrap around within a window of 50 days or more.
-    if (precision.window > LONG_AGO - CLOCK_STEP_BACK_MAX && !force) return false;
+    if (precision.window > LONG_AGO - CLOCK_STEP_BACK_MAX && !force) {
+      return false;
+    }
     const shift = this.sinceMs(slot, now) >>> precision.bits;
     const newest = slot + SPENT;
     // Within the same time unit, or after the clock stepped back, the timestamp stays unchanged.
-    if (shift === 0 && words[newest] !== 0) return addToNewest(words, newest, cost, force);
+    if (shift === 0 && words[newest] !== 0) {
+      return addToNewest(words, newest, cost, force);
+    }
     const isAdded = prependCost(words, newest, cost, shift, precision, force);
-    if (isAdded) words[slot + SPENT_AT] = now | 0;
+    if (isAdded) {
+      words[slot + SPENT_AT] = now | 0;
+    }
     return isAdded;
   }
 
@@ -202,7 +212,9 @@ export class ClientTable {
   refund(slot: number, cost: number, now: EpochMs): number | undefined {
     const maxAge = this.#getMaxAge(slot, now);
     const rest = sumRecentCost(this.#words, slot + SPENT, maxAge) - cost;
-    if (rest < 0) return undefined;
+    if (rest < 0) {
+      return undefined;
+    }
     refundCost(this.#words, slot + SPENT, cost, maxAge);
     return rest;
   }
@@ -210,13 +222,17 @@ export class ClientTable {
   /** Replays the entry's spend history into `sink`, oldest first. */
   replay(slot: number, now: EpochMs, sink: { spend(cost: number, at: EpochMs): void }): void {
     const since = this.sinceMs(slot, now);
-    if (since === LONG_AGO) return;
+    if (since === LONG_AGO) {
+      return;
+    }
     const words = this.#words;
     const unit = 1 << (this.#precisions[this.getRuleIndex(slot)] as HistoryPrecision).bits;
     const last = now - since;
     for (let at = slot + ENTRY_WORDS - 1; at >= slot + SPENT; at--) {
       const word = words[at] as number;
-      if (word !== 0) sink.spend(word & HALF_MAX, epochMs(last - (word >>> HALF_BITS) * unit));
+      if (word !== 0) {
+        sink.spend(word & HALF_MAX, epochMs(last - (word >>> HALF_BITS) * unit));
+      }
     }
   }
 
@@ -236,8 +252,11 @@ export class ClientTable {
    */
   link(slot: number, record: number): void {
     const words = this.#words;
-    if (record < 0) this.#clear(slot);
-    else words[slot + LINKS] = ((record + 1) << HALF_BITS) | ((words[slot + LINKS] as number) & HALF_MAX);
+    if (record < 0) {
+      this.#clear(slot);
+    } else {
+      words[slot + LINKS] = ((record + 1) << HALF_BITS) | ((words[slot + LINKS] as number) & HALF_MAX);
+    }
   }
 
   /** Removes an entry. Its unexpired usage becomes a floor for new clients in its set. */
@@ -251,14 +270,19 @@ export class ClientTable {
       this.replacements += 1;
     }
     const record = this.getRecordIndex(slot);
-    if (record >= 0) this.#records.drop(record);
+    if (record >= 0) {
+      this.#records.drop(record);
+    }
     this.#clear(slot);
   }
 
   /** Iterates over all occupied slots, for inspection. */
   *slots(): IterableIterator<number> {
-    for (let slot = 0; slot < this.#words.length; slot += ENTRY_WORDS)
-      if (this.#words[slot + LINKS] !== 0) yield slot;
+    for (let slot = 0; slot < this.#words.length; slot += ENTRY_WORDS) {
+      if (this.#words[slot + LINKS] !== 0) {
+        yield slot;
+      }
+    }
   }
 
   getTag(slot: number): { readonly hi: number; readonly lo: number } {
@@ -278,14 +302,18 @@ export class ClientTable {
   #clear(slot: number): void {
     this.#rests?.fill(0, getRestIndex(slot), getRestIndex(slot) + 2);
     // A loop is faster than `fill` for so few words.
-    for (let at = slot; at < slot + ENTRY_WORDS; at++) this.#words[at] = 0;
+    for (let at = slot; at < slot + ENTRY_WORDS; at++) {
+      this.#words[at] = 0;
+    }
     this.size -= 1;
   }
 
   /** Returns the time since cost was last allowed, in ms. */
   sinceMs(slot: number, now: EpochMs): number {
     const words = this.#words;
-    if (words[slot + SPENT] === 0) return 0;
+    if (words[slot + SPENT] === 0) {
+      return 0;
+    }
     const gap = (now - (words[slot + SPENT_AT] as number)) | 0;
     // After 2³¹ ms the wrapped difference is negative, as it is after a small backward clock step.
     const since = gap >= 0 ? gap : gap > -CLOCK_STEP_BACK_MAX ? 0 : gap >>> 0;
@@ -308,17 +336,26 @@ export class ClientTable {
     const rests = this.#rests;
     this.#rests = undefined;
     this.#resize(GROWTH_FACTOR * this.#sets);
-    for (let at = 0; at < this.#setFloors.length; at++)
+    for (let at = 0; at < this.#setFloors.length; at++) {
       this.#setFloors[at] = floors[2 * Math.floor(at / (2 * GROWTH_FACTOR)) + (at % 2)] as number;
+    }
     for (let slot = 0; slot < words.length; slot += ENTRY_WORDS) {
-      if (words[slot + LINKS] === 0) continue;
+      if (words[slot + LINKS] === 0) {
+        continue;
+      }
       let target = this.#getSetStart(words[slot + TAG_HI] as number, words[slot + TAG_LO] as number);
-      while (this.#words[target + LINKS] !== 0) target += ENTRY_WORDS;
+      while (this.#words[target + LINKS] !== 0) {
+        target += ENTRY_WORDS;
+      }
       this.#words.set(words.subarray(slot, slot + ENTRY_WORDS), target);
       this.#ownFloors[target / ENTRY_WORDS] = ownFloors[slot / ENTRY_WORDS] as number;
-      if (rests) this.setRest(target, rests.subarray(getRestIndex(slot), getRestIndex(slot) + 2));
+      if (rests) {
+        this.setRest(target, rests.subarray(getRestIndex(slot), getRestIndex(slot) + 2));
+      }
       const record = this.getRecordIndex(target);
-      if (record >= 0) this.#records.moved(record, target);
+      if (record >= 0) {
+        this.#records.moved(record, target);
+      }
     }
   }
 
@@ -329,8 +366,12 @@ export class ClientTable {
       this.#grow();
       return this.#insert(ruleIndex, hi, lo, now);
     }
-    if (slot < 0) return -1;
-    if (rank > EMPTY) this.remove(slot, now);
+    if (slot < 0) {
+      return -1;
+    }
+    if (rank > EMPTY) {
+      this.remove(slot, now);
+    }
     const words = this.#words;
     words[slot + TAG_HI] = hi;
     words[slot + TAG_LO] = lo;
@@ -357,9 +398,13 @@ export class ClientTable {
 
   /** Returns an entry's eviction rank. Lower ranks are evicted first. */
   #rank(slot: number, now: EpochMs): number {
-    if (this.#words[slot + LINKS] === 0) return EMPTY;
+    if (this.#words[slot + LINKS] === 0) {
+      return EMPTY;
+    }
     const record = this.getRecordIndex(slot);
-    if (record >= 0 && this.#records.isPinned(record, now)) return PINNED;
+    if (record >= 0 && this.#records.isPinned(record, now)) {
+      return PINNED;
+    }
     return this.#knownUntil(slot, now) > now ? this.#getEvictionFloor(slot, now) : EXPIRED;
   }
 
@@ -374,8 +419,12 @@ export class ClientTable {
 
   #knownUntil(slot: number, now: EpochMs): EpochMs {
     const record = this.getRecordIndex(slot);
-    if (record >= 0) return this.#records.knownUntil(record, now);
-    if (this.#words[slot + SPENT] === 0) return NEVER;
+    if (record >= 0) {
+      return this.#records.knownUntil(record, now);
+    }
+    if (this.#words[slot + SPENT] === 0) {
+      return NEVER;
+    }
     const { window } = this.#precisions[this.getRuleIndex(slot)] as HistoryPrecision;
     return epochMs(now - this.sinceMs(slot, now) + window);
   }

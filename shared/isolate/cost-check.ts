@@ -54,11 +54,12 @@ export function checkCost(
     const verdict = mayFit ? lease.check(cost, floor, now) : "denied";
     return verdict === "needs-owner" && isQueueSaturated(client, now) ? "denied" : verdict;
   }
-  if (cost > limits.capacity)
+  if (cost > limits.capacity) {
     return (mayOwnerKnowMore(clients, limits, slot) || limits.mayHaveTopUp) &&
       cost <= getMaxLimit(rule, rule.window)
       ? "needs-owner"
       : "denied";
+  }
   return used + cost + floor <= limits.localAllowance && !clients.isAllowanceSuspended(slot, now)
     ? "fits"
     : "needs-owner";

@@ -23,10 +23,14 @@ export function runDummyExchange(): Decision | undefined {
   const decider = new RequestDecider(clients, { enforce: true });
   const set = RuleSet.empty(rules).withRule(0);
   const waiting = decider.decide(set, { getKey: () => "dummy", getCost: () => 1 }, now);
-  if (waiting.kind !== "waiting") return undefined;
+  if (waiting.kind !== "waiting") {
+    return undefined;
+  }
   const { sender } = waiting.client;
   const step = sender.next({ since: now }, now, 0);
-  if (step.kind !== "send") return undefined;
+  if (step.kind !== "send") {
+    return undefined;
+  }
   sender.next({ since: now }, now, 0);
   const request = getLeaseRequestAt(step.call, now);
   encodeLeaseRequests([request]);
@@ -43,8 +47,12 @@ export function runDummyExchange(): Decision | undefined {
     resetMs: durationMs(1_000),
   };
   const decoded = decodeReply(encodeReply([grant]), [request]);
-  if (!decoded.ok) return undefined;
-  for (const reply of decoded.replies) sender.onAttemptEnd(step.call, { kind: "replied", reply }, now, 0);
+  if (!decoded.ok) {
+    return undefined;
+  }
+  for (const reply of decoded.replies) {
+    sender.onAttemptEnd(step.call, { kind: "replied", reply }, now, 0);
+  }
   const outcome = decider.resume(waiting, now, 0);
   sender.next({ since: now }, now, 0);
   return outcome.kind === "decided" ? outcome : undefined;

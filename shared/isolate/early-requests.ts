@@ -40,7 +40,9 @@ export function chooseEarlyParts(
 
 /** Returns the parts whose owners to ask while the request waits for the hub. That is all that need their owner, or none. */
 export function choosePartsBeforeHub(parts: readonly RulePart[], now: EpochMs): readonly RulePart[] {
-  if (parts.some(({ verdict, cost, limits }) => verdict === "denied" || cost > limits.capacity)) return [];
+  if (parts.some(({ verdict, cost, limits }) => verdict === "denied" || cost > limits.capacity)) {
+    return [];
+  }
   const chosen = chooseEarlyParts(parts, -1, now);
   // An owner may send a quota warning or record usage as soon as it grants.
   const hasLastingEffects = chosen.some(
@@ -58,22 +60,33 @@ function getHoldEnd({ queuedAt }: Waiter, now: EpochMs): EpochMs {
 export function expireEarlyGrants(parts: readonly RulePart[], now: EpochMs): EpochMs {
   let nextAt = NEVER;
   for (const part of parts) {
-    if (part.early === undefined) continue;
+    if (part.early === undefined) {
+      continue;
+    }
     const { state } = part.early.waiter;
     const holdEnd = getHoldEnd(part.early.waiter, now);
-    if (state === "granted" && holdEnd <= now) cancelEarlyRequest(part, now);
-    else if (state === "granted") nextAt = soonest(nextAt, holdEnd);
-    else if (state === "waiting") nextAt = soonest(nextAt, later(holdEnd, after(now, EARLY_POLL)));
+    if (state === "granted" && holdEnd <= now) {
+      cancelEarlyRequest(part, now);
+    } else if (state === "granted") {
+      nextAt = soonest(nextAt, holdEnd);
+    } else if (state === "waiting") {
+      nextAt = soonest(nextAt, later(holdEnd, after(now, EARLY_POLL)));
+    }
   }
   return nextAt;
 }
 
 /** Gives up a part's early request, if it has one. Returns the client that may have to report that. */
 export function cancelEarlyRequest(part: RulePart, now: EpochMs): Client | undefined {
-  if (part.early === undefined) return undefined;
+  if (part.early === undefined) {
+    return undefined;
+  }
   const { client, waiter } = part.early;
   part.early = undefined;
-  if (waiter.reservation !== undefined) client.lease.settle(waiter.reservation, 0, now);
-  else if (waiter.state === "waiting") client.sender.cancel(waiter);
+  if (waiter.reservation !== undefined) {
+    client.lease.settle(waiter.reservation, 0, now);
+  } else if (waiter.state === "waiting") {
+    client.sender.cancel(waiter);
+  }
   return client;
 }

@@ -54,13 +54,19 @@ export class FairClaims {
             NETWORK_COUNTERS + (mix32(network + seed) % NETWORK_COUNTERS),
           ];
     // A network that collides with a flooding one in one row still has its counter in the other row.
-    if (counters.length > 0 && counters.every((index) => this.#byNetwork.sum(index, now) >= available))
+    if (counters.length > 0 && counters.every((index) => this.#byNetwork.sum(index, now) >= available)) {
       return false;
-    if (this.#byRule !== undefined && this.#byRule.sum(ruleIndex, now) >= RULE_SHARE * available)
+    }
+    if (this.#byRule !== undefined && this.#byRule.sum(ruleIndex, now) >= RULE_SHARE * available) {
       return false;
-    if (!this.#budget.take(now)) return false;
+    }
+    if (!this.#budget.take(now)) {
+      return false;
+    }
     this.#byRule?.add(ruleIndex, now);
-    for (const index of counters) this.#byNetwork.add(index, now);
+    for (const index of counters) {
+      this.#byNetwork.add(index, now);
+    }
     return true;
   }
 }

@@ -46,7 +46,9 @@ export class FallbackShare {
    * block has already rejected a part of the demand that the share refers to.
    */
   getFraction(cost: number, now: EpochMs): number {
-    if (!this.isShared(now)) return 1;
+    if (!this.isShared(now)) {
+      return 1;
+    }
     this.#decay(now);
     const pace = this.#pace + cost;
     return (this.#share * Math.max(pace + this.#blockedPace, this.#sharedPace)) / pace;
@@ -54,14 +56,21 @@ export class FallbackShare {
 
   /** Records a decision of the local fallback. */
   record(cost: number, isAllowed: boolean, cause: FailureCause, now: EpochMs): void {
-    if (this.#reportUntil <= now) this.#allowed = this.#rejected = 0;
-    if (isAllowed) this.#allowed += cost;
-    else this.#rejected += cost;
+    if (this.#reportUntil <= now) {
+      this.#allowed = this.#rejected = 0;
+    }
+    if (isAllowed) {
+      this.#allowed += cost;
+    } else {
+      this.#rejected += cost;
+    }
     this.#decay(now);
     this.#pace += cost;
     this.#reportUntil = after(now, BLOCK_TTL);
     // The last notice holds for as long as the overload does.
-    if (cause === "overloaded" && this.isShared(now)) this.#sharedUntil = this.#reportUntil;
+    if (cause === "overloaded" && this.isShared(now)) {
+      this.#sharedUntil = this.#reportUntil;
+    }
   }
 
   /** Records a rejection from memory. Otherwise a blocked client would seem to have left. */

@@ -18,6 +18,8 @@ export function applyHubFailure(clients: ClientStore, now: EpochMs): readonly Cl
   const holders = [...clients.records()].filter(
     ({ lease, sender }) => (lease.getLeased(now) > 0 || sender.call?.request.refill) && !lease.isHot(now),
   );
-  for (const { lease } of holders) lease.scheduleReturn(now);
+  for (const { lease } of holders) {
+    lease.scheduleReturn(now);
+  }
   return holders;
 }

@@ -50,8 +50,12 @@ export function smoothRoundTrip(previous: number | undefined, elapsedMs: number,
 
 /** Returns the time within which a running owner is expected to reply. */
 export function getDeadline({ deadline }: Rule, roundTrip: number | undefined): DurationMs {
-  if (deadline !== "auto") return deadline;
-  if (roundTrip === undefined) return DEADLINE_AUTO_MAX;
+  if (deadline !== "auto") {
+    return deadline;
+  }
+  if (roundTrip === undefined) {
+    return DEADLINE_AUTO_MAX;
+  }
   const estimate = Math.ceil(2 * roundTrip + DEADLINE_AUTO_SLACK);
   return durationMs(Math.min(DEADLINE_AUTO_MAX, Math.max(DEADLINE_AUTO_MIN, estimate)));
 }
@@ -61,7 +65,9 @@ export function getDeadline({ deadline }: Rule, roundTrip: number | undefined): 
  * requests are batched, so one of them must not delay the others.
  */
 export function getSpareMs(rule: Rule, roundTrip: number | undefined): number {
-  if (roundTrip === undefined || rule.owners > 0) return 0;
+  if (roundTrip === undefined || rule.owners > 0) {
+    return 0;
+  }
   return Math.max(0, Math.floor(getDeadline(rule, roundTrip) - roundTrip - REPLY_MARGIN));
 }
 

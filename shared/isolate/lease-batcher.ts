@@ -59,10 +59,16 @@ export class LeaseBatcher {
    *   been made since.
    */
   takeBatch(since: EpochMs, now: EpochMs, previousTicket: number = this.#ticket): LeaseBatch | undefined {
-    if (previousTicket !== this.#ticket) return undefined;
+    if (previousTicket !== this.#ticket) {
+      return undefined;
+    }
     const expired = this.#queue.filter(({ call }) => call.giveUpAt <= now);
-    if (expired.length > 0) this.#queue = this.#queue.filter(({ call }) => call.giveUpAt > now);
-    for (const { deliver } of expired) deliver({ kind: "failed" });
+    if (expired.length > 0) {
+      this.#queue = this.#queue.filter(({ call }) => call.giveUpAt > now);
+    }
+    for (const { deliver } of expired) {
+      deliver({ kind: "failed" });
+    }
     if (this.isEmpty || between(since, now) >= CONTEXT_MAX) {
       this.#busyUntil = NEVER;
       return undefined;

@@ -45,14 +45,20 @@ export class ListedClients {
   /** Records whether the client with this hash has a manual ban or override. */
   set(key: string, isListed: boolean): void {
     const tag = getListTag(key);
-    if (this.#hasTag(tag) === isListed) return;
-    if (!this.changed.delete(tag)) this.changed.add(tag);
+    if (this.#hasTag(tag) === isListed) {
+      return;
+    }
+    if (!this.changed.delete(tag)) {
+      this.changed.add(tag);
+    }
     this.id = "changed";
   }
 
   onFrame(listed: FeedFrame["listed"]): void {
     this.isOutdated = false;
-    if (listed === undefined) return;
+    if (listed === undefined) {
+      return;
+    }
     this.id = listed.id;
     this.table = new TagTable(listed.table ?? encodeTags(listed.tags));
     this.changed.clear();

@@ -20,8 +20,12 @@ const getCapacity = ({ limits, client }: RulePart, now: EpochMs): number =>
  */
 function getFixedWindowEnd({ limits, client, lo }: RulePart, now: EpochMs): EpochMs | undefined {
   const { algorithm, rule } = limits;
-  if (!algorithm.hasFixedWindows || rule.calendar !== undefined) return undefined;
-  if (rule.align !== "first-request") return limits.getWindowEnd(lo, now);
+  if (!algorithm.hasFixedWindows || rule.calendar !== undefined) {
+    return undefined;
+  }
+  if (rule.align !== "first-request") {
+    return limits.getWindowEnd(lo, now);
+  }
   // Only a record shows when such a window has started.
   const knownEnd = client?.lease.usage.estimate.getResetAt(now);
   return knownEnd === undefined || knownEnd > now ? knownEnd : limits.getWindowEnd(lo, now);
@@ -30,7 +34,9 @@ function getFixedWindowEnd({ limits, client, lo }: RulePart, now: EpochMs): Epoc
 /** Returns the part of the isolate's counter that belongs to the previous fixed window. */
 function getPreviousUsage(part: RulePart, now: EpochMs): number {
   const [end, recent] = [getFixedWindowEnd(part, now), part.client?.lease.usage.recent];
-  if (end === undefined || recent === undefined) return 0;
+  if (end === undefined || recent === undefined) {
+    return 0;
+  }
   return recent.used(now) - recent.used(now, epochMs(end - part.limits.rule.window));
 }
 
@@ -40,14 +46,20 @@ function getPreviousUsage(part: RulePart, now: EpochMs): number {
  */
 function dropPreviousUsage(part: RulePart, table: ClientTable, now: EpochMs): void {
   const end = getFixedWindowEnd(part, now);
-  if (end === undefined || part.used === 0) return;
+  if (end === undefined || part.used === 0) {
+    return;
+  }
   let previous = part.used;
   table.replay(part.slot, now, {
     spend: (cost, at) => {
-      if (at >= end - part.limits.rule.window) previous -= cost;
+      if (at >= end - part.limits.rule.window) {
+        previous -= cost;
+      }
     },
   });
-  if (previous > 0) part.used = table.refund(part.slot, previous, now) ?? part.used;
+  if (previous > 0) {
+    part.used = table.refund(part.slot, previous, now) ?? part.used;
+  }
 }
 
 /**
@@ -69,13 +81,21 @@ export function fitsAlone(part: RulePart, cause: FailureCause, now: EpochMs, exp
 export function exceedsKnownQuota(part: RulePart, now: EpochMs, expired = 0, queuedAt = now): boolean {
   const { cost, client } = part;
   // Concurrency slots become free at any time.
-  if (client === undefined || client.rule.atOnce === true) return false;
+  if (client === undefined || client.rule.atOnce === true) {
+    return false;
+  }
   const { blocks, balance, usage, fallback, isEstimateValid } = client.lease;
-  if (blocks.isBanned(now)) return true;
+  if (blocks.isBanned(now)) {
+    return true;
+  }
   // The share already accounts for the other isolates.
-  if (fallback?.isShared(now)) return false;
+  if (fallback?.isShared(now)) {
+    return false;
+  }
   // An announcement can overtake the grant with which this very request has used up the quota.
-  if (blocks.isExhausted(now) && !blocks.isUndeniedSince(queuedAt, now)) return true;
+  if (blocks.isExhausted(now) && !blocks.isUndeniedSince(queuedAt, now)) {
+    return true;
+  }
   const reserved = balance.getReserved(now) + balance.getFallbackReserved(now);
   return (
     isEstimateValid && usage.estimate.getMinUsed(now) - expired + reserved + cost > getCapacity(part, now)
@@ -109,7 +129,9 @@ export class LocalFallback {
     const expired = queuedAt < now ? 0 : (client?.lease.delayed?.getExpired(now) ?? 0);
     let fits = fitsAlone(part, cause, now, expired) && !exceedsKnownQuota(part, now, expired, queuedAt);
     // A concurrency limit has no rate to share.
-    if (client === undefined || client.rule.atOnce === true) return fits;
+    if (client === undefined || client.rule.atOnce === true) {
+      return fits;
+    }
     const { lease } = client;
     lease.fallback ??= new FallbackShare();
     const fraction = lease.fallback.getFraction(cost, now);

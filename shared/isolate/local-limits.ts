@@ -119,7 +119,9 @@ export class LocalLimits {
     now: EpochMs,
     anchored?: ClientCalendar,
   ): LocalLimits {
-    if (limit === "rule" && anchored === undefined) return this.base;
+    if (limit === "rule" && anchored === undefined) {
+      return this.base;
+    }
     const codeLimit = typeof limit === "number" ? limit : limit === "rule" ? undefined : lastCodeLimit;
     const limits = new LocalLimits(this.rule, this.base, limit, codeLimit, anchored);
     limits.refresh(now);
@@ -171,7 +173,9 @@ export class LocalLimits {
     const change = latest !== undefined && latest.until > now ? latest : undefined;
     // A manual cancellation counts even if this isolate missed the change itself, because owners may have
     // applied it.
-    if (latest?.id === previous?.id && change?.id === this.change?.id) return false;
+    if (latest?.id === previous?.id && change?.id === this.change?.id) {
+      return false;
+    }
     this.#applyLimit(change);
     this.refresh(now);
     return true;
@@ -228,7 +232,9 @@ export class LocalLimits {
    * owner.
    */
   isClaimDue(used: number, now: EpochMs): boolean {
-    if (this.reportThreshold >= this.localAllowance || used <= this.reportThreshold) return false;
+    if (this.reportThreshold >= this.localAllowance || used <= this.reportThreshold) {
+      return false;
+    }
     return !this.refresh(now) || used > this.reportThreshold;
   }
 
@@ -236,7 +242,9 @@ export class LocalLimits {
    * Updates an automatic threshold to the current isolate estimate. Returns true if the local allowance grew.
    */
   refresh(now: EpochMs): boolean {
-    if (this.#basis === undefined) return false;
+    if (this.#basis === undefined) {
+      return false;
+    }
     const previous = this.localAllowance;
     this.localAllowance = Math.min(
       this.#allowanceMax,
@@ -273,7 +281,9 @@ export class IsolateEstimate {
 
   /** Records an owner's report of how many isolates see one of its clients. */
   observe(isolates: number, now: EpochMs): void {
-    if (isolates < this.at(now)) return;
+    if (isolates < this.at(now)) {
+      return;
+    }
     this.#isolates = Math.max(MIN_ISOLATE_ESTIMATE, isolates);
     this.#decaysAt = after(now, this.#window);
   }

@@ -61,14 +61,21 @@ export class LocalUsage {
   confirm(spent: number, until: EpochMs): void {
     this.confirmed = Math.max(this.confirmed, spent);
     this.recent.markReported(until);
-    for (const [at] of this.#charged ?? []) if (at < until) this.#charged?.delete(at);
+    for (const [at] of this.#charged ?? []) {
+      if (at < until) {
+        this.#charged?.delete(at);
+      }
+    }
   }
 
   /** Records that the owner has already charged the cost that was just added. */
   confirmCharge(cost: number, now: EpochMs): void {
     this.confirmed += cost;
-    if (this.confirmed === this.spent) this.recent.markReported(now);
-    else this.#charged = (this.#charged ?? new Map()).set(now, cost + (this.#charged?.get(now) ?? 0));
+    if (this.confirmed === this.spent) {
+      this.recent.markReported(now);
+    } else {
+      this.#charged = (this.#charged ?? new Map()).set(now, cost + (this.#charged?.get(now) ?? 0));
+    }
   }
 
   /**
@@ -81,8 +88,12 @@ export class LocalUsage {
     for (const { at, cost } of this.recent.list(now)) {
       const agoMs = durationMs(Math.max(0, between(at, now)));
       const charged = Math.min(cost, this.#charged?.get(at) ?? 0);
-      if (cost > charged) first.push({ agoMs, cost: cost - charged });
-      if (charged > 0) last.push({ agoMs, cost: charged });
+      if (cost > charged) {
+        first.push({ agoMs, cost: cost - charged });
+      }
+      if (charged > 0) {
+        last.push({ agoMs, cost: charged });
+      }
     }
     return [...first, ...last];
   }

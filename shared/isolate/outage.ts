@@ -36,12 +36,16 @@ export class Outage {
   }
 
   onProbe(giveUpAt: EpochMs, now: EpochMs): void {
-    if (!this.#isOverdue(now)) this.#renewBy = giveUpAt;
+    if (!this.#isOverdue(now)) {
+      this.#renewBy = giveUpAt;
+    }
   }
 
   /** Forgets a failure that no probe has confirmed in time. The backoff continues if the next call fails too. */
   expire(now: EpochMs): void {
-    if (this.#isOverdue(now)) this.cause = undefined;
+    if (this.#isOverdue(now)) {
+      this.cause = undefined;
+    }
   }
 
   #isOverdue(now: EpochMs): boolean {

@@ -95,8 +95,12 @@ export const isDenied = ({ verdict, settled }: RulePart): boolean =>
  * highest, then a degraded one, then one that the owner decided.
  */
 export function getPartPriority(part: RulePart): number {
-  if (isDenied(part)) return 3;
-  if (part.settled?.how === "degraded") return 2;
+  if (isDenied(part)) {
+    return 3;
+  }
+  if (part.settled?.how === "degraded") {
+    return 2;
+  }
   return part.settled?.how === "owner" ? 1 : 0;
 }
 

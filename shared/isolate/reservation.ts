@@ -50,8 +50,12 @@ export class Reservations {
     this.#all.add(reservation);
     this.#earliestExpiry = Math.min(this.#earliestExpiry, reservation.until);
     this.cost += reservation.cost;
-    if (reservation.isOpen) this.open += reservation.cost;
-    if (reservation.grant !== undefined) reservation.grant.held += reservation.cost;
+    if (reservation.isOpen) {
+      this.open += reservation.cost;
+    }
+    if (reservation.grant !== undefined) {
+      reservation.grant.held += reservation.cost;
+    }
     return reservation;
   }
 
@@ -63,15 +67,23 @@ export class Reservations {
   /** Returns false if the reservation was already released or belongs to another set. */
   release(reservation: Reservation): boolean {
     const wasPresent = this.#all.delete(reservation);
-    if (wasPresent) this.cost -= reservation.cost;
-    if (wasPresent && reservation.isOpen) this.open -= reservation.cost;
-    if (wasPresent && reservation.grant !== undefined) reservation.grant.held -= reservation.cost;
+    if (wasPresent) {
+      this.cost -= reservation.cost;
+    }
+    if (wasPresent && reservation.isOpen) {
+      this.open -= reservation.cost;
+    }
+    if (wasPresent && reservation.grant !== undefined) {
+      reservation.grant.held -= reservation.cost;
+    }
     return wasPresent;
   }
 
   /** Releases and returns the reservations that have expired. */
   expire(now: EpochMs): readonly Reservation[] {
-    if (this.cost === 0 || now < this.#earliestExpiry) return NONE;
+    if (this.cost === 0 || now < this.#earliestExpiry) {
+      return NONE;
+    }
     this.#earliestExpiry = Number.POSITIVE_INFINITY;
     const expired: Reservation[] = [];
     for (const reservation of this.#all) {

@@ -51,8 +51,12 @@ export class Sampler {
    * @param rate `LocalLimits.sampleRate`
    */
   sample(cost: number, rate: number): LeaseRequest["sample"] {
-    if (cost > 0) this.#gap -= cost * rate;
-    if (this.#gap >= 0 || !this.isEnabled) return undefined;
+    if (cost > 0) {
+      this.#gap -= cost * rate;
+    }
+    if (this.#gap >= 0 || !this.isEnabled) {
+      return undefined;
+    }
     this.#gap = this.#drawGap();
     return this.#random() <= STORED_FRACTION ? "stored" : "brief";
   }
@@ -75,7 +79,11 @@ export class Sampler {
 
   /** Keeps samples from crowding out lease requests at an owner, above all at one that many clients share. */
   pause(owner: string, now: EpochMs): void {
-    for (const [name, end] of this.#pauses) if (end <= now) this.#pauses.delete(name);
+    for (const [name, end] of this.#pauses) {
+      if (end <= now) {
+        this.#pauses.delete(name);
+      }
+    }
     this.#pauses.set(owner, after(now, SAMPLE_PAUSE));
   }
 

@@ -70,7 +70,9 @@ export class SiteBans {
   }
 
   get isEmpty(): boolean {
-    if (this.#listId !== this.#networks.list.id) this.#readList();
+    if (this.#listId !== this.#networks.list.id) {
+      this.#readList();
+    }
     return !this.#hasNetworks && this.#groups.length === 0;
   }
 
@@ -99,7 +101,9 @@ export class SiteBans {
   }
 
   findByAddress(client: ClientAddress, now: number): FoundBan[] {
-    if (this.isEmpty) return [];
+    if (this.isEmpty) {
+      return [];
+    }
     const { tables } = this.#networks.list;
     const found = this.#hasNetworks
       ? toSiteBans(SITE_VERSION, this.#networks.findByVersion(SITE_VERSION, client, now))
@@ -108,19 +112,28 @@ export class SiteBans {
       hasher.tag(client.toKey(ipv6Prefix, ipv4Prefix));
       const words = [hasherWords[0], hasherWords[1], hasher.hi >>> 0, hasher.lo >>> 0];
       const bans = searchTables(tables, ruleVersion, { words, bits: 128 }, now);
-      if (bans.length > 0) found.push(...toSiteBans(ruleVersion, bans));
+      if (bans.length > 0) {
+        found.push(...toSiteBans(ruleVersion, bans));
+      }
     }
     return found;
   }
 
   /** Returns the rejection of a request or a call, under the first of its rules. */
   decide(set: RuleSet, request: CountedRequest, now: EpochMs): Decision | undefined {
-    if (this.isEmpty || !this.isEnforced || request.isAllowListed) return undefined;
+    if (this.isEmpty || !this.isEnforced || request.isAllowListed) {
+      return undefined;
+    }
     let rejection: Decision | undefined;
-    for (const rule of request.namedRules ?? [set.enforced[0] ?? set.rules[0] ?? getSiteRule()])
-      for (const client of request.listAddresses(rule))
-        for (const ban of this.findByAddress(client, now))
-          if (ban.until > (rejection?.retryAt ?? now)) rejection = createBanRejection(rule, ban);
+    for (const rule of request.namedRules ?? [set.enforced[0] ?? set.rules[0] ?? getSiteRule()]) {
+      for (const client of request.listAddresses(rule)) {
+        for (const ban of this.findByAddress(client, now)) {
+          if (ban.until > (rejection?.retryAt ?? now)) {
+            rejection = createBanRejection(rule, ban);
+          }
+        }
+      }
+    }
     return rejection?.rule.name === WHOLE_SITE ? { ...rejection, isUnreported: true } : rejection;
   }
 }

@@ -39,11 +39,15 @@ export function getPrecision({ window, limit, calendar }: TableRule): HistoryPre
 
 /** Sums the costs that are less than `maxAge` time units older than the newest. */
 export function sumRecentCost(words: Int32Array, first: number, maxAge: number): number {
-  if (maxAge <= 0) return 0;
+  if (maxAge <= 0) {
+    return 0;
+  }
   let sum = (words[first] as number) & HALF_MAX;
   for (let at = first + 1; at < first + HISTORY_WORDS; at++) {
     const word = words[at] as number;
-    if (word === 0 || word >>> HALF_BITS >= maxAge) break;
+    if (word === 0 || word >>> HALF_BITS >= maxAge) {
+      break;
+    }
     sum += word & HALF_MAX;
   }
   return sum;
@@ -55,7 +59,9 @@ export function findExcessAge(words: Int32Array, first: number, target: number):
   for (let at = first; at < first + HISTORY_WORDS; at++) {
     const word = words[at] as number;
     sum += word & HALF_MAX;
-    if (sum > target) return word >>> HALF_BITS;
+    if (sum > target) {
+      return word >>> HALF_BITS;
+    }
   }
   return 0;
 }
@@ -71,7 +77,9 @@ export function refundCost(words: Int32Array, first: number, cost: number, maxAg
     const counted = word & HALF_MAX;
     const isExpired = word >>> HALF_BITS >= maxAge;
     words[at] = isExpired || counted <= rest ? 0 : word - rest;
-    if (!isExpired) rest = Math.max(0, rest - counted);
+    if (!isExpired) {
+      rest = Math.max(0, rest - counted);
+    }
   }
 }
 
@@ -81,7 +89,9 @@ export function refundCost(words: Int32Array, first: number, cost: number, maxAg
  */
 export function addToNewest(words: Int32Array, first: number, cost: number, force: boolean): boolean {
   const sum = (words[first] as number) + cost;
-  if (sum > HALF_MAX && !force) return false;
+  if (sum > HALF_MAX && !force) {
+    return false;
+  }
   words[first] = Math.min(sum, HALF_MAX);
   return true;
 }
@@ -98,17 +108,22 @@ export function prependCost(
   precision: HistoryPrecision,
   force: boolean,
 ): boolean {
-  if (cost > HALF_MAX && !force) return false;
+  if (cost > HALF_MAX && !force) {
+    return false;
+  }
   const { span } = precision;
   const oldest = words[first + HISTORY_WORDS - 1] as number;
   // The words are ordered by age, so if the oldest still counts, all of them do.
   if (oldest !== 0 && (oldest >>> HALF_BITS) + shift < span) {
-    if (!mergeAndShift(words, first, shift, precision, force)) return false;
-  } else
+    if (!mergeAndShift(words, first, shift, precision, force)) {
+      return false;
+    }
+  } else {
     for (let at = first + HISTORY_WORDS - 1; at > first; at--) {
       const word = words[at - 1] as number;
       words[at] = word !== 0 && (word >>> HALF_BITS) + shift < span ? (word + (shift << HALF_BITS)) | 0 : 0;
     }
+  }
   words[first] = Math.min(cost, HALF_MAX);
   return true;
 }
@@ -142,10 +157,16 @@ function mergeAndShift(
   }
   const cost = (words[best] as number) & HALF_MAX;
   const sum = cost + ((words[best - 1] as number) & HALF_MAX);
-  if (!force && (sum > HALF_MAX || (cost > fineCost && bestGap > fineTime))) return false;
+  if (!force && (sum > HALF_MAX || (cost > fineCost && bestGap > fineTime))) {
+    return false;
+  }
   const delay = shift << HALF_BITS;
-  for (let at = first + HISTORY_WORDS - 1; at > best; at--) words[at] = ((words[at] as number) + delay) | 0;
+  for (let at = first + HISTORY_WORDS - 1; at > best; at--) {
+    words[at] = ((words[at] as number) + delay) | 0;
+  }
   words[best] = ((((words[best - 1] as number) & ~HALF_MAX) | Math.min(sum, HALF_MAX)) + delay) | 0;
-  for (let at = best - 1; at > first; at--) words[at] = ((words[at - 1] as number) + delay) | 0;
+  for (let at = best - 1; at > first; at--) {
+    words[at] = ((words[at - 1] as number) + delay) | 0;
+  }
   return true;
 }

@@ -35,16 +35,22 @@ export class WaiterLimit {
 
   /** Returns true if a client that already has `clientWaiters` waiting requests may add another. */
   canAdd(clientWaiters: number, now: EpochMs): boolean {
-    if (clientWaiters < WAITERS_MAX_ALL - this.#waiters.length) return true;
+    if (clientWaiters < WAITERS_MAX_ALL - this.#waiters.length) {
+      return true;
+    }
     // Prune at most once per millisecond, so that a full list does not cost every request a scan.
-    if (now === this.#prunedAt) return false;
+    if (now === this.#prunedAt) {
+      return false;
+    }
     this.#prune(now);
     return clientWaiters < WAITERS_MAX_ALL - this.#waiters.length;
   }
 
   add(waiter: Waiter, now: EpochMs): void {
     this.#waiters.push(waiter);
-    if (this.#waiters.length >= this.#pruneAtLength) this.#prune(now);
+    if (this.#waiters.length >= this.#pruneAtLength) {
+      this.#prune(now);
+    }
   }
 
   #prune(now: EpochMs): void {

@@ -119,12 +119,16 @@ export class WaiterQueue {
   }
 
   wakeAll(): void {
-    for (const waiter of this.#waiters) waiter.wake();
+    for (const waiter of this.#waiters) {
+      waiter.wake();
+    }
   }
 
   /** Returns when a lease request may be sent for the queued requests. */
   getSendAt(now: EpochMs): EpochMs {
-    if (this.#waiters.length === 0) return NEVER;
+    if (this.#waiters.length === 0) {
+      return NEVER;
+    }
     return this.#client.lease.balance.getOpenReserved(now) > 0 ? later(now, this.heldUntil) : now;
   }
 
@@ -134,7 +138,9 @@ export class WaiterQueue {
    */
   take(now: EpochMs): Waiter[] {
     const [first] = this.#waiters;
-    if (first === undefined) return [];
+    if (first === undefined) {
+      return [];
+    }
     const minCost = between(first.queuedAt, now) > RESERVATION_WAIT_MAX ? first.cost : 0;
     // The owner ends all waits of a lease request together, so a request that may still wait for a response stays behind.
     const isLast = this.reservationWaitMax === RESPONSE_WAIT_MAX && this.isOverdue(first, now);
@@ -167,8 +173,9 @@ export class WaiterQueue {
     this.requeue(undecided);
     this.#waiters = this.#waiters.filter(isWaiting);
     const [first] = undecided;
-    if (first !== undefined && this.#client.lease.balance.getOpenReserved(now) > 0)
+    if (first !== undefined && this.#client.lease.balance.getOpenReserved(now) > 0) {
       this.heldUntil = after(first.queuedAt, this.reservationWaitMax);
+    }
   }
 
   /**
@@ -197,11 +204,16 @@ export class WaiterQueue {
       if (!isWaiting(waiter)) {
         // This request was already decided at its deadline. The owner still counts its grant or keeps its
         // position in the queue, so the next lease request releases that.
-        if (isCovered) lease.settle(lease.reserve(waiter.cost, after(now, WAIT_MAX), false, grant), 0, now);
-        else if (retryMs === 0) lease.balance.scheduleReport(now);
-      } else if (isCovered) this.#grant(waiter, after(sentAt, GRANT_TTL), grant);
-      else if (retryMs === 0) undecided.push(waiter);
-      else {
+        if (isCovered) {
+          lease.settle(lease.reserve(waiter.cost, after(now, WAIT_MAX), false, grant), 0, now);
+        } else if (retryMs === 0) {
+          lease.balance.scheduleReport(now);
+        }
+      } else if (isCovered) {
+        this.#grant(waiter, after(sentAt, GRANT_TTL), grant);
+      } else if (retryMs === 0) {
+        undecided.push(waiter);
+      } else {
         deny(waiter, lease.blocks.toEndTime(durationMs(retryMs), now));
         lease.blocks.rememberDenial(
           { cost: waiter.cost, retryAt: waiter.retryAt, limits: waiter.limits },
@@ -219,8 +231,11 @@ export class WaiterQueue {
       const { requestLimit, anchored } = waiter.limits;
       lease.limits = waiter.limits.forRequest(requestLimit, lease.limits.codeLimit, now, anchored);
       const verdict = lease.check(waiter.cost, floor(now), now);
-      if (verdict === "fits") this.#grant(waiter, lease.balance.getReservableUntil(waiter.cost, now));
-      else if (verdict === "denied") deny(waiter, lease.blocks.getBlockedUntil(now, waiter.cost));
+      if (verdict === "fits") {
+        this.#grant(waiter, lease.balance.getReservableUntil(waiter.cost, now));
+      } else if (verdict === "denied") {
+        deny(waiter, lease.blocks.getBlockedUntil(now, waiter.cost));
+      }
     }
   }
 
@@ -233,7 +248,9 @@ export class WaiterQueue {
   failAll(sent: readonly Waiter[] = []): void {
     const waiting = [...sent, ...this.#waiters].filter(isWaiting);
     this.#waiters = [];
-    for (const waiter of waiting) decide(waiter, "failed");
+    for (const waiter of waiting) {
+      decide(waiter, "failed");
+    }
   }
 }
 

@@ -28,9 +28,13 @@ export const maskKey = (text: string): string => text.split("&").map(maskPart).j
 
 function maskPart(text: string): string {
   const v4 = /^(ip=\d+\.\d+\.\d+)\.\d+(\/\d+)?$/.exec(text);
-  if (v4 !== null) return `${v4[1]}.*${v4[2] ?? ""}`;
+  if (v4 !== null) {
+    return `${v4[1]}.*${v4[2] ?? ""}`;
+  }
   const v6 = /^(ip=[0-9a-f]*:[0-9a-f]*):/.exec(text);
-  if (v6 !== null) return `${v6[1]}:*`;
+  if (v6 !== null) {
+    return `${v6[1]}:*`;
+  }
   const [, part, start = ""] = /^([^=]*)=(..(?=.))?./su.exec(text) ?? [];
   // An `ip` that gets here is no IP address, as in `ip=unknown`.
   return part === undefined || part === "ip" || findPartTraits(part)?.isPublic ? text : `${part}=${start}*`;

@@ -57,7 +57,9 @@ export function halfSipHash64(k0: number, k1: number, message: Message, out: Int
     v2 = (v2 << 16) | (v2 >>> 16);
 
     v0 ^= word;
-    if (block === fullWords) v2 ^= 0xee;
+    if (block === fullWords) {
+      v2 ^= 0xee;
+    }
     if (block === fullWords + 2) {
       out[0] = v1 ^ v3;
       v1 ^= 0xdd;
@@ -81,8 +83,9 @@ const DIGEST_CHUNK = 8_192;
 /** Hashes a text of any length to 16 hex digits, in constant memory and without a secret. */
 export function digestText(text: string): string {
   const state = new Int32Array(2);
-  for (let at = 0; at < text.length; at += DIGEST_CHUNK)
+  for (let at = 0; at < text.length; at += DIGEST_CHUNK) {
     halfSipHash64(state[0] ?? 0, state[1] ?? 0, encodeText(text.slice(at, at + DIGEST_CHUNK)), state);
+  }
   return hex64(state[0] ?? 0, state[1] ?? 0);
 }
 

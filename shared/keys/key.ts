@@ -34,8 +34,9 @@ export class KeyHasher {
    * @param version the rule's version
    */
   constructor(secret: Readonly<ArrayLike<number>>, version: string) {
-    if (secret.length < SECRET_WORDS)
+    if (secret.length < SECRET_WORDS) {
       throw new RangeError(`a key secret must have ${SECRET_WORDS} words of 32 bits`);
+    }
     this.#secret = secret;
     this.#version = version;
   }
@@ -57,7 +58,9 @@ export class KeyHasher {
 
   /** Computes the 64-bit tag of a key into `hi` and `lo`. Allocates nothing if the key is bytes. */
   tag(key: KeyMessage): void {
-    if (this.#secret !== undefined) this.#deriveKeys(this.#secret);
+    if (this.#secret !== undefined) {
+      this.#deriveKeys(this.#secret);
+    }
     halfSipHash64(this.#tagKey[0] ?? 0, this.#tagKey[1] ?? 0, toMessage(key), this.#tag);
   }
 
@@ -95,7 +98,9 @@ function deriveKey(secret: Readonly<ArrayLike<number>>, from: number, text: stri
   const other = new Int32Array(2);
   halfSipHash64(secret[from] ?? 0, secret[from + 1] ?? 0, encodeText(`${text}.0`), out);
   halfSipHash64(secret[from + 2] ?? 0, secret[from + 3] ?? 0, encodeText(`${text}.1`), other);
-  for (let i = 0; i < 2; i++) out[i] = (out[i] ?? 0) ^ (other[i] ?? 0);
+  for (let i = 0; i < 2; i++) {
+    out[i] = (out[i] ?? 0) ^ (other[i] ?? 0);
+  }
 }
 
 /** The digits of a key's hash that form its tag. */

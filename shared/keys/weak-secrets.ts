@@ -14,7 +14,9 @@ const toText = (secret: unknown): string =>
 /** Describes a secret that is set, but too short. */
 export function describeShortSecret(secret: unknown, name: ApiTokenName | "KEY_SECRET"): readonly string[] {
   const { length } = toText(secret);
-  if (length === 0 || length >= SECRET_LENGTH_MIN) return [];
+  if (length === 0 || length >= SECRET_LENGTH_MIN) {
+    return [];
+  }
   const caveat = name === "KEY_SECRET" ? " (a new value resets all counters)" : "";
   return [
     `${name} has fewer than ${SECRET_LENGTH_MIN} characters and can be guessed. Use 32 random bytes${caveat}`,

@@ -40,14 +40,19 @@ export function validateAmount(
   now: EpochMs,
 ): CommandRefusal | undefined {
   const { type, amount, expiresAt = FOREVER } = adjustment;
-  if (type === "add-credits" && expiresAt <= now) return "credits-expired";
+  if (type === "add-credits" && expiresAt <= now) {
+    return "credits-expired";
+  }
   if (changesCredits(adjustment)) {
     const credits = adjustCredits(account, adjustment, now);
-    if (Math.abs(getBalance(credits)) > LIMIT_MAX) return "credits-too-large";
+    if (Math.abs(getBalance(credits)) > LIMIT_MAX) {
+      return "credits-too-large";
+    }
     return type !== "remove-credits" && credits.lots.length > CREDIT_LOTS_MAX ? "too-many-lots" : undefined;
   }
-  if (type === "top-up")
+  if (type === "top-up") {
     return (account.topUp?.amount ?? 0) + amount > LIMIT_MAX ? "top-up-too-large" : undefined;
+  }
   const isBucket = ALGORITHMS[account.policy.algorithm].refillsEvenly;
   // A token bucket would forgive part of the excess.
   return type === "set-count" && isBucket && amount > getCapacity(getQuota(account))
@@ -67,22 +72,34 @@ export function applyAdjustment(account: Account, adjustment: Adjustment, now: E
     return;
   }
   const { expiresAt = FOREVER } = adjustment;
-  if (type === "remove-credits" && expiresAt > now) releaseLot(account, amount, expiresAt);
-  if (type === "top-up") applyTopUp(account, amount, now);
-  else if (type === "set-count") setCount(account, amount, now);
-  else account.credits = adjustCredits(account, adjustment, now);
+  if (type === "remove-credits" && expiresAt > now) {
+    releaseLot(account, amount, expiresAt);
+  }
+  if (type === "top-up") {
+    applyTopUp(account, amount, now);
+  } else if (type === "set-count") {
+    setCount(account, amount, now);
+  } else {
+    account.credits = adjustCredits(account, adjustment, now);
+  }
   // A balance of 0 is deleted, and a backup must not restore it. An adjusted balance is no longer a mere copy.
   if (
     changesCredits(adjustment) &&
     amount > 0 &&
     (account.credits?.lots.length === 0 || account.transfers?.copy)
-  )
+  ) {
     updateTransferLog(account, { copy: undefined }, now);
-  if (type === "remove-credits") return;
-  if (type !== "set-count") applyRaisedLimit(account, now);
+  }
+  if (type === "remove-credits") {
+    return;
+  }
+  if (type !== "set-count") {
+    applyRaisedLimit(account, now);
+  }
   // The client is below the warning level again, so reaching that level is worth another warning.
-  if (countUsage(account, [], now) / getCapacity(getQuota(account)) < (account.policy.warnAt ?? 0))
+  if (countUsage(account, [], now) / getCapacity(getQuota(account)) < (account.policy.warnAt ?? 0)) {
     account.warnedUntil = NEVER;
+  }
 }
 
 function applyTopUp(account: Account, amount: number, now: EpochMs): void {
@@ -95,15 +112,19 @@ function adjustCredits(account: Account, adjustment: Adjustment, now: EpochMs): 
   const { type, amount, expiresAt: until = FOREVER, lots = [], stamp } = adjustment;
   const credits = openCredits(account, stamp, now);
   const withBalance = (balance: Balance): Credits => ({ ...credits, lots: balance.lots, owed: balance.owed });
-  if (type === "add-credits") return withBalance(deposit(credits, [{ amount, until }], now));
+  if (type === "add-credits") {
+    return withBalance(deposit(credits, [{ amount, until }], now));
+  }
   // Credits that have expired are gone already. Other credits must not be taken in their place.
-  if (type === "remove-credits")
+  if (type === "remove-credits") {
     return until <= now ? credits : withBalance(withdraw(credits, amount, until));
+  }
   // An import adds a balance only once, and never to the balance that it was exported from.
   const { imported = [] } = credits;
   const origin = stamp?.at ?? 0;
-  if (account.credits !== undefined && (credits.stamp?.at === origin || imported.includes(origin)))
+  if (account.credits !== undefined && (credits.stamp?.at === origin || imported.includes(origin))) {
     return credits;
+  }
   return { ...withBalance(withdraw(deposit(credits, lots, now), amount)), imported: [...imported, origin] };
 }
 
@@ -116,18 +137,27 @@ function setCount(account: Account, count: number, now: EpochMs): void {
   clearUsage(account, now);
   // An expired lease can only have been spent before now. The others are returned, so that they do not add to
   // the new count.
-  for (const record of account.leases.all.values()) if (record.until <= now) record.unused = 0;
+  for (const record of account.leases.all.values()) {
+    if (record.until <= now) {
+      record.unused = 0;
+    }
+  }
   account.leases.revoke("", now);
-  if (count > 0)
+  if (count > 0) {
     getAlgorithm(account.policy).add(account.slots, { at: now, cost: count }, getQuota(account), now);
+  }
   acceptCounter(account, true);
   account.setCount = { amount: count, at: now };
-  if (count < getCapacity(getQuota(account))) clearAutoBan(account);
+  if (count < getCapacity(getQuota(account))) {
+    clearAutoBan(account);
+  }
 }
 
 /** True if a set count has not expired, and `count` has not risen above it. Refunds may have lowered it. */
 export function hasOnlySetCount(account: Account, count: number, now: EpochMs): boolean {
-  if (account.setCount === undefined || count > account.setCount.amount) return false;
+  if (account.setCount === undefined || count > account.setCount.amount) {
+    return false;
+  }
   const quota = getQuota(account);
   const { amount, at } = account.setCount;
   return getAlgorithm(quota).count([{ at, cost: amount }], [], quota, now) > 0;
@@ -151,12 +181,16 @@ export function applyRefund(account: Account, cost: number, now: EpochMs, charge
   const at = alignChargeTime(account, earlier(chargedAt ?? now, now), now);
   const { hasFixedWindows } = ALGORITHMS[policy.algorithm];
   const isCurrent = getPeriodEnd(policy, at) > now;
-  if (isCurrent || !hasFixedWindows) chargeUnreported(account, cost, now);
+  if (isCurrent || !hasFixedWindows) {
+    chargeUnreported(account, cost, now);
+  }
   const lowerLog = (): void => {
     // In the current period, the newest usage is a debt, if there is one.
-    if (chargedAt === undefined || (hasFixedWindows && isCurrent))
+    if (chargedAt === undefined || (hasFixedWindows && isCurrent)) {
       refundUsage(account.slots, cost, account.policy);
-    else refundUsageAt(account.slots, { at, cost }, getQuota(account), now);
+    } else {
+      refundUsageAt(account.slots, { at, cost }, getQuota(account), now);
+    }
   };
   refundCredits(account, { at, cost }, lowerLog, now);
 }
@@ -168,21 +202,29 @@ export function applyRefund(account: Account, cost: number, now: EpochMs, charge
  */
 function chargeUnreported(account: Account, cost: number, now: EpochMs): void {
   // Concurrency slots are never charged.
-  if (account.policy.atOnce === true) return;
+  if (account.policy.atOnce === true) {
+    return;
+  }
   const records = [...account.leases.all.values()];
   const charge = (record: LeaseRecord, at: EpochMs, held: number): number => {
     const part = Math.max(0, Math.min(held, cost - countUsage(account, [], now)));
-    if (part > 0) chargeAccount(account, { at, cost: part }, now);
+    if (part > 0) {
+      chargeAccount(account, { at, cost: part }, now);
+    }
     record.spent += part;
     return part;
   };
   for (const record of records) {
     const { granted } = record;
-    if (granted === undefined) continue;
+    if (granted === undefined) {
+      continue;
+    }
     const rest = granted.cost - charge(record, granted.at, granted.cost - (granted.open ?? 0));
     record.granted = rest > 0 ? { ...granted, cost: rest } : undefined;
   }
-  for (const record of records)
-    if (record.isLost || record.until <= now)
+  for (const record of records) {
+    if (record.isLost || record.until <= now) {
       record.unused -= charge(record, earlier(now, getLastUsableAt(record)), record.unused);
+    }
+  }
 }

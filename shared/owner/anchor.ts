@@ -44,7 +44,9 @@ const getFullWindow = (calendar: ClientCalendar, anchor: number | undefined, at:
  * True if the anchor has the same current window as the one in force, as the start date of each billing period does.
  */
 function isEquivalent(calendar: ClientCalendar, anchor: number, now: EpochMs): boolean {
-  if (calendar.anchor === undefined || calendar.anchor === anchor) return calendar.anchor === anchor;
+  if (calendar.anchor === undefined || calendar.anchor === anchor) {
+    return calendar.anchor === anchor;
+  }
   const [current, stated] = [
     getFullWindow(calendar, calendar.anchor, now),
     getFullWindow(calendar, anchor, now),
@@ -59,10 +61,13 @@ function isEquivalent(calendar: ClientCalendar, anchor: number, now: EpochMs): b
 export function noteAnchor(account: Account, stated: RulePolicy, now: EpochMs, isReset = false): boolean {
   const { calendar } = account.policy;
   const anchor = stated.calendar?.anchor;
-  if (calendar === undefined || anchor === undefined || (anchor === calendar.replaced && !isReset))
+  if (calendar === undefined || anchor === undefined || (anchor === calendar.replaced && !isReset)) {
     return false;
+  }
   const next = isEquivalent(calendar, anchor, now) ? undefined : anchor;
-  if (next === calendar.next && !isReset) return false;
+  if (next === calendar.next && !isReset) {
+    return false;
+  }
   setCalendar(account, { ...calendar, next }, now);
   advanceAnchor(account, now, isReset);
   return true;
@@ -71,7 +76,9 @@ export function noteAnchor(account: Account, stated: RulePolicy, now: EpochMs, i
 /** Removes the anchor, which is personal data. */
 export function forgetAnchor(account: Account, now: EpochMs): void {
   const { calendar } = account.policy;
-  if (calendar !== undefined) setCalendar(account, { unit: calendar.unit, timeZone: calendar.timeZone }, now);
+  if (calendar !== undefined) {
+    setCalendar(account, { unit: calendar.unit, timeZone: calendar.timeZone }, now);
+  }
 }
 
 /**
@@ -80,7 +87,9 @@ export function forgetAnchor(account: Account, now: EpochMs): void {
  */
 export function advanceAnchor(account: Account, now: EpochMs, isReset = false): void {
   const { policy, slots, leases, topUp } = account;
-  if (policy.calendar?.next === undefined) return;
+  if (policy.calendar?.next === undefined) {
+    return;
+  }
   const { next, ...calendar } = policy.calendar;
   const { anchor, since = NEVER } = calendar;
   const previous = getFullWindow(calendar, anchor, epochMs(getFullWindow(calendar, anchor, now).start - 1));
@@ -92,7 +101,9 @@ export function advanceAnchor(account: Account, now: EpochMs, isReset = false): 
     [...leases.all.values()].some((record) => record.seenAt >= start && getHeldCost(record) > 0);
   // A top-up that was made before the first anchor is meant for a period of that anchor.
   const isDue = previous.start >= since && !hasUsage && (!hasTopUp || anchor === undefined);
-  if (!isDue && !isReset) return;
+  if (!isDue && !isReset) {
+    return;
+  }
   // An account that has never counted anything has no earlier window to end.
   const isUnused = slots.length + leases.all.size === 0;
   const change = !isUnused && { since: start, replaced: anchor };

@@ -25,7 +25,9 @@ export function computeAutoBan(
 ): AutoBan | undefined {
   const { policy, override, bannedUntil, autoBan, change } = account;
   const isNew = (policy.blockForMs ?? change?.blockForMs) !== undefined && bannedUntil <= now;
-  if (!isNew || change?.mode !== undefined || !exceedsByUsage(account, costs, now)) return undefined;
+  if (!isNew || change?.mode !== undefined || !exceedsByUsage(account, costs, now)) {
+    return undefined;
+  }
   // If the rule has no `block_for`, the temporary change alone sets the duration.
   const { blockForMs = durationMs(1), blockAgainMs = [] } = policy;
   const lengths = [blockForMs, ...blockAgainMs];
@@ -69,6 +71,8 @@ export const exceedsPenalty = ({ autoBan }: Account, limit: number): boolean =>
 
 /** Lifts an automatic ban and resets its escalation. A manual block stays. */
 export function clearAutoBan(account: Account): void {
-  if (isAutoBanned(account)) account.bannedUntil = NEVER;
+  if (isAutoBanned(account)) {
+    account.bannedUntil = NEVER;
+  }
   account.autoBan = undefined;
 }

@@ -39,7 +39,9 @@ export function scheduleRequests(
   { source, want, waitedMs }: LeaseRequest,
   now: EpochMs,
 ): BucketSchedule | undefined {
-  if (waitedMs === undefined) return undefined;
+  if (waitedMs === undefined) {
+    return undefined;
+  }
   const { leases, bannedUntil, commandedAt, former } = account;
   const quota = getQuota(account);
   const capacity =
@@ -53,7 +55,9 @@ export function scheduleRequests(
     commandedAt,
   ].reduce(later);
   // The isolate divides a grant by cost, so it would give several bursts to a request that never fits.
-  if (from > now || want.some((cost) => cost > capacity)) return undefined;
+  if (from > now || want.some((cost) => cost > capacity)) {
+    return undefined;
+  }
   const { add, whenAtMost } = getAlgorithm(quota);
   const receivedAt = Math.min(now, leases.all.get(source)?.seenAt ?? now);
   const slots = account.slots.filter(({ at }) => at <= from);
@@ -63,27 +67,37 @@ export function scheduleRequests(
     const next = ahead.at(-1);
     return next === undefined ? 0 : Math.max(0, next.needed - quota.limit * (next.entry.at - at));
   };
-  for (const entry of account.slots.slice(slots.length).reverse())
+  for (const entry of account.slots.slice(slots.length).reverse()) {
     ahead.push({ entry, needed: entry.cost + getNeeded(entry.at) });
+  }
   const entries = want.map((cost, index) => {
     const maxCost = capacity - cost;
     let at = later(from, epochMs(receivedAt - (waitedMs[index] ?? 0)));
     for (;;) {
       const next = ahead.at(-1)?.entry;
-      if (next === undefined || at < next.at) at = whenAtMost(maxCost, slots, [], quota, at);
-      if (next === undefined) break;
-      if (at < next.at && computeDeficit(slots, quota, at) + getNeeded(at) <= maxCost * quota.grid.lengthMs)
+      if (next === undefined || at < next.at) {
+        at = whenAtMost(maxCost, slots, [], quota, at);
+      }
+      if (next === undefined) {
         break;
+      }
+      if (at < next.at && computeDeficit(slots, quota, at) + getNeeded(at) <= maxCost * quota.grid.lengthMs) {
+        break;
+      }
       ahead.pop();
       slots.push(next);
       from = next.at;
       at = later(at, from);
     }
-    if (at > now) return undefined;
+    if (at > now) {
+      return undefined;
+    }
     from = at;
     add(slots, { at, cost }, quota, now);
     return { at, cost };
   });
-  for (const { entry } of ahead.reverse()) slots.push(entry);
+  for (const { entry } of ahead.reverse()) {
+    slots.push(entry);
+  }
   return entries.some((entry) => entry !== undefined) ? { entries, slots } : undefined;
 }

@@ -14,7 +14,9 @@ import { expireTemporaryLimits, getLimitValue, getQuota, recordFormerLimit } fro
  * received the change yet, or runs an older release, therefore cannot undo it.
  */
 export function adoptRuleChange(account: Account, change: ChangeTerms | undefined, now: EpochMs): boolean {
-  if (change === undefined || change.id <= (account.change?.id ?? 0)) return false;
+  if (change === undefined || change.id <= (account.change?.id ?? 0)) {
+    return false;
+  }
   // A token bucket refills at the new rate from the time of the change, however late the owner receives it.
   const since = earlier(getChangeTime(change), now);
   expireTemporaryLimits(account, since);
@@ -25,9 +27,13 @@ export function adoptRuleChange(account: Account, change: ChangeTerms | undefine
   // Relaxing the rule lifts an automatic ban that was imposed under the stricter rule.
   const isRaised =
     getCapacity(getQuota(account)) > before.capacity && exceedsPenalty(account, getLimitValue(account).limit);
-  if (isRaised || (account.change.blockForMs ?? 0) < before.blockForMs) clearAutoBan(account);
+  if (isRaised || (account.change.blockForMs ?? 0) < before.blockForMs) {
+    clearAutoBan(account);
+  }
   // An isolate that had missed the change has caused a ban while the rule was not enforced.
   const bannedAt = account.autoBan?.at ?? NEVER;
-  if (change.mode !== undefined && bannedAt > since && bannedAt < change.until) clearAutoBan(account);
+  if (change.mode !== undefined && bannedAt > since && bannedAt < change.until) {
+    clearAutoBan(account);
+  }
   return true;
 }

@@ -19,7 +19,9 @@ import type { EndedSlot, ExpiredSlot } from "./slot-queue.ts";
  * @param carries if true, cost above the limit is carried over to later windows as debt
  */
 export function chargeAccount(account: Account, spending: Spending, now: EpochMs, carries = false): void {
-  if (spending.at < account.forgivenUntil) return;
+  if (spending.at < account.forgivenUntil) {
+    return;
+  }
   backdateWindow(account, spending.at, now);
   const quota = getQuota(account);
   account.grantRun = undefined;
@@ -51,7 +53,9 @@ export function chargeAccount(account: Account, spending: Spending, now: EpochMs
 /** Charges a fixed window's debt again, so that the quota which has become free covers it, and only the rest is carried over. */
 export function rechargeDebt(account: Account, now: EpochMs): void {
   const debt = getDebt(account, now);
-  if (debt === 0) return;
+  if (debt === 0) {
+    return;
+  }
   const end = getPeriodEnd(account.policy, now);
   account.slots = account.slots.filter(({ at }) => at < end);
   chargeAccount(account, { at: now, cost: debt }, now, true);
@@ -63,13 +67,19 @@ export function chargeSlots(
   ended: readonly EndedSlot[],
   now: EpochMs,
 ): readonly ExpiredSlot[] {
-  if (account.credits !== undefined) return settleHolds(account, ended, now);
+  if (account.credits !== undefined) {
+    return settleHolds(account, ended, now);
+  }
   return ended.map(({ slot: { ticket }, ...spending }) => {
-    if (spending.cost > 0) backdateWindow(account, spending.at, now);
+    if (spending.cost > 0) {
+      backdateWindow(account, spending.at, now);
+    }
     const quota = getQuota(account);
     // The quota of an expired charge may have been granted again. That must not turn the charge into a debt.
     const isOver = quota.carries === true && getAlgorithm(quota).count([], [spending], quota, now) === 0;
-    if (spending.cost > 0 && !isOver) chargeAccount(account, spending, now);
+    if (spending.cost > 0 && !isOver) {
+      chargeAccount(account, spending, now);
+    }
     return { ticket, ...spending };
   });
 }
@@ -86,7 +96,11 @@ export function advanceAccount(account: Account, now: EpochMs): void {
   const windowMs = isConcurrency ? durationMs(0) : policy.grid.lengthMs;
   // A token bucket would still count a reservation or a grant long after it was released.
   const toCharge = leases.advance(windowMs, now, ALGORITHMS[policy.algorithm].refillsEvenly);
-  if (!isConcurrency) for (const spending of toCharge) chargeAccount(account, spending, now);
+  if (!isConcurrency) {
+    for (const spending of toCharge) {
+      chargeAccount(account, spending, now);
+    }
+  }
 }
 
 /**
@@ -95,10 +109,14 @@ export function advanceAccount(account: Account, now: EpochMs): void {
  */
 export function expireOverdue(account: Account, now: EpochMs): void {
   // Requests do not renew their concurrency slots, so silence says nothing about those.
-  if (account.policy.atOnce !== true) account.leases.closeSilentReservations(now);
+  if (account.policy.atOnce !== true) {
+    account.leases.closeSilentReservations(now);
+  }
   advanceWindow(account, now);
   expireTemporaryLimits(account, now);
   const overdue = account.leases.queue.expire(now);
-  if (account.policy.atOnce === true) return;
+  if (account.policy.atOnce === true) {
+    return;
+  }
   rememberExpiredSlots(account, chargeSlots(account, overdue, now), now);
 }

@@ -31,7 +31,9 @@ const getDeadline = ({ policy, credits }: Account, expiredAt: EpochMs): EpochMs 
 export function rememberExpiredSlots(account: Account, slots: readonly ExpiredSlot[], now: EpochMs): void {
   const { queue } = account.leases;
   const [oldest] = queue.expired;
-  if (slots.length === 0 && (oldest === undefined || getDeadline(account, oldest.at) > now)) return;
+  if (slots.length === 0 && (oldest === undefined || getDeadline(account, oldest.at) > now)) {
+    return;
+  }
   queue.expired = [...queue.expired, ...slots]
     .filter(({ at }) => getDeadline(account, at) > now)
     .sort((a, b) => a.at - b.at)
@@ -48,7 +50,9 @@ export function getLateSettlementEnd(account: Account): EpochMs {
 /** Removes and returns the expired reservation with this ticket. */
 export function takeExpiredSlot({ leases: { queue } }: Account, ticket: string): ExpiredSlot | undefined {
   const slot = queue.expired.find((candidate) => candidate.ticket === ticket);
-  if (slot !== undefined) queue.expired = queue.expired.filter((other) => other !== slot);
+  if (slot !== undefined) {
+    queue.expired = queue.expired.filter((other) => other !== slot);
+  }
   return slot;
 }
 
@@ -59,10 +63,15 @@ export function takeExpiredSlot({ leases: { queue } }: Account, ticket: string):
 export function reduceCharge({ slots, policy }: Account, chargedAt: EpochMs, cost: number): void {
   const index = slots.findIndex(({ at, spanMs = 0 }) => at >= chargedAt && at - spanMs <= chargedAt);
   const entry = slots[index];
-  if (entry === undefined) return;
+  if (entry === undefined) {
+    return;
+  }
   // With an even refill, log entries are in units of cost × window.
   const remaining =
     entry.cost - cost * (ALGORITHMS[policy.algorithm].refillsEvenly ? policy.grid.lengthMs : 1);
-  if (remaining > 0) slots[index] = { ...entry, cost: remaining };
-  else slots.splice(index, 1);
+  if (remaining > 0) {
+    slots[index] = { ...entry, cost: remaining };
+  } else {
+    slots.splice(index, 1);
+  }
 }

@@ -26,7 +26,9 @@ function startWindow(account: Account, at: EpochMs): void {
 /** Moves the window's start to `now`, unless a window is open. The next charge or reservation stores the result. */
 export function advanceWindow(account: Account, now: EpochMs): void {
   const { policy, slots, leases, previousWindowEnd } = account;
-  if (policy.startsOnRequest !== true) return;
+  if (policy.startsOnRequest !== true) {
+    return;
+  }
   const times = [
     ...slots.map(({ at }) => at),
     ...leases.queue.all.map(({ heldAt }) => heldAt),
@@ -37,11 +39,14 @@ export function advanceWindow(account: Account, now: EpochMs): void {
   for (const at of times) {
     const end = getPeriodEnd(policy, at);
     // Older entries belong to a window with another offset.
-    if (at >= previousWindowEnd && end <= now)
+    if (at >= previousWindowEnd && end <= now) {
       account.previousWindowEnd = later(account.previousWindowEnd, end);
+    }
     isOpen ||= end === currentEnd;
   }
-  if (!isOpen) startWindow(account, now);
+  if (!isOpen) {
+    startWindow(account, now);
+  }
 }
 
 /**
@@ -50,8 +55,12 @@ export function advanceWindow(account: Account, now: EpochMs): void {
  */
 export function backdateWindow(account: Account, at: EpochMs, now: EpochMs): void {
   const { policy, previousWindowEnd } = account;
-  if (policy.startsOnRequest !== true || at < previousWindowEnd) return;
-  if (getPeriodEnd(policy, at) <= now && after(at, policy.grid.lengthMs) > now) startWindow(account, at);
+  if (policy.startsOnRequest !== true || at < previousWindowEnd) {
+    return;
+  }
+  if (getPeriodEnd(policy, at) <= now && after(at, policy.grid.lengthMs) > now) {
+    startWindow(account, at);
+  }
 }
 
 /**
@@ -63,7 +72,9 @@ export function alignChargeTime(
   chargedAt: EpochMs,
   now: EpochMs,
 ): EpochMs {
-  if (policy.startsOnRequest !== true || chargedAt < previousWindowEnd) return chargedAt;
+  if (policy.startsOnRequest !== true || chargedAt < previousWindowEnd) {
+    return chargedAt;
+  }
   const start = after(getPeriodEnd(policy, now), durationMs(-policy.grid.lengthMs));
   return start - chargedAt <= WAIT_MAX + CLOCK_SKEW_MAX ? later(chargedAt, start) : chargedAt;
 }

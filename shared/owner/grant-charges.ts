@@ -46,7 +46,9 @@ export function chargeGrant(
   now: EpochMs,
 ): void {
   const { granted: cost, open, entries = [{ at: now, cost }] } = grant;
-  if (cost === 0 || getLatestCharge(record) !== undefined) return;
+  if (cost === 0 || getLatestCharge(record) !== undefined) {
+    return;
+  }
   const spentCredits = countSpentCredits(account, now);
   for (const entry of entries) {
     // `chargeAccount` would forgive a grant that follows a reset within the same millisecond.
@@ -72,7 +74,9 @@ function refundCharge(account: Account, charge: GrantCharge, cost: number, now: 
     cancelUsage(account.slots, { at, cost: amount }, getQuota(account));
   const paid = Math.min(credits, cost);
   // If the limit has risen since the grant, `chargeCredits` would return the period's own quota instead of the credits.
-  if (paid > 0) refundCredits(account, { at, cost: paid }, () => lowerLog(paid), now);
+  if (paid > 0) {
+    refundCredits(account, { at, cost: paid }, () => lowerLog(paid), now);
+  }
   lowerLog(cost - paid);
   noteLateUsage(account, { at, cost: paid - cost });
   return { ...charge, refunded: refunded + cost, credits: credits - paid };
@@ -106,7 +110,9 @@ export function settleCharges(
       account.grantRun = undefined;
       rest = refundCharge(account, charge, cost, now);
     }
-    if (held === 0) continue;
+    if (held === 0) {
+      continue;
+    }
     const open = toReleasable(Math.min(held, keptOpen), now);
     stillHeld.push({ ...rest, cost: Math.min(held, charge.cost), open });
   }

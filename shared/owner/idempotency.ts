@@ -26,13 +26,19 @@ export function checkIdempotencyKey(
 ): "duplicate" | CommandRefusal | undefined {
   const { id, amount } = adjustment;
   const type = getOperation(adjustment);
-  if (id === undefined) return undefined;
+  if (id === undefined) {
+    return undefined;
+  }
   const records = listRecords(account, now);
   const movedId = getMovedId(id, type);
   const moved = records.find((record) => record[0] === movedId);
-  if (moved !== undefined) return moved[2] === amount ? "duplicate" : "key-reused";
+  if (moved !== undefined) {
+    return moved[2] === amount ? "duplicate" : "key-reused";
+  }
   const known = records.find((record) => record[0] === id);
-  if (known !== undefined) return known[1] === type && known[2] === amount ? "duplicate" : "key-reused";
+  if (known !== undefined) {
+    return known[1] === type && known[2] === amount ? "duplicate" : "key-reused";
+  }
   // Each type has its own maximum, so that many refunds cannot prevent a paid top-up.
   const isFull = records.filter((record) => record[1] === type).length >= IDEMPOTENCY_KEYS_MAX;
   return isFull ? "too-many-keys" : undefined;
@@ -44,7 +50,9 @@ export const getMovedId = (id: string, type: string): string => `${type} ${id}`;
 /** Records an adjustment's key, if it has one, and drops the expired keys. */
 export function recordIdempotencyKey(account: Account, adjustment: Adjustment, now: EpochMs): void {
   const { id, amount, expiresAt = FOREVER } = adjustment;
-  if (id === undefined) return;
+  if (id === undefined) {
+    return;
+  }
   const until = later(after(now, IDEMPOTENCY_TTL), getPeriodEnd(account.policy, now));
   const record = [id, getOperation(adjustment), amount, until] as const;
   const hasExpiry = changesCredits(adjustment) && amount > 0;

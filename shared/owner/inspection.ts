@@ -38,13 +38,16 @@ export function addFindings(
   { reports, silent }: SurveyFindings,
   now: EpochMs,
 ): CommandReply {
-  if ("error" in reply) return reply;
+  if ("error" in reply) {
+    return reply;
+  }
   const name = getAccountName(command);
   const copy = new Accounts();
   copy.load(name, row);
   // A row does not say which leases are lost.
-  for (const [source, record] of copy.get(name)?.leases.all ?? [])
+  for (const [source, record] of copy.get(name)?.leases.all ?? []) {
     record.isLost = silent.includes(source) || account?.leases.all.get(source)?.isLost === true;
+  }
   copy.handleLeaseRequests(
     reports.map((request, call) => ({ request: { ...request, epochSeen: 0 }, call })),
     now,

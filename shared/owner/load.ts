@@ -35,7 +35,9 @@ export class OwnerLoad {
   /** Only moves forward, so a clock that is set back has no effect. */
   #advanceTo(now: EpochMs): void {
     const second = Math.floor(now / SECOND_MS);
-    if (second <= this.#second) return;
+    if (second <= this.#second) {
+      return;
+    }
     this.#previousCount = second === this.#second + 1 ? this.#count : 0;
     this.#count = 0;
     this.#second = second;

@@ -23,7 +23,9 @@ export function forgetClient(account: Account, now: EpochMs): void {
 export function resetAccount(account: Account, now: EpochMs): void {
   clearUsage(account, now);
   account.leases.queue.clearReservations(account.credits !== undefined);
-  for (const pending of account.waiting) pending.reserved = 0;
+  for (const pending of account.waiting) {
+    pending.reserved = 0;
+  }
   liftBan(account);
 }
 
@@ -37,10 +39,14 @@ export function liftBan(account: Account): void {
 /** Returns false if a longer ban stays in force unchanged. */
 export function applyBan(account: Account, { until, keepsLonger, stamp }: ActionByKind<"block">): boolean {
   // An automatic ban from shadow mode ends when the rule is enforced, so it must not stand in for this ban.
-  if (account.autoBan?.shadow === true) clearAutoBan(account);
+  if (account.autoBan?.shadow === true) {
+    clearAutoBan(account);
+  }
 
   if (keepsLonger === true && account.bannedUntil >= until) {
-    if (isAutoBanned(account)) return false;
+    if (isAutoBanned(account)) {
+      return false;
+    }
     const kept = { until: account.bannedUntil, stamp: account.banStamp };
     account.banStamp = adoptReason(kept, { until, stamp });
     return account.banStamp !== kept.stamp;
@@ -53,14 +59,20 @@ export function applyBan(account: Account, { until, keepsLonger, stamp }: Action
 
 /** Sets or removes the override. Returns false if nothing changed. */
 export function applyOverride(account: Account, action: ActionByKind<"override">, now: EpochMs): boolean {
-  if (action.limit === null && account.override === undefined) return false;
-  if (action.byCode === true && keepsCurrentOverride(account, action, now)) return false;
+  if (action.limit === null && account.override === undefined) {
+    return false;
+  }
+  if (action.byCode === true && keepsCurrentOverride(account, action, now)) {
+    return false;
+  }
   const { kind: _, ...requested } = action;
   const before = getQuota(account).limit;
   recordFormerLimit(account, now);
   account.override = requested.limit === null ? undefined : requested;
   // The automatic ban was for exceeding a limit that no longer applies.
-  if (getQuota(account).limit > before) clearAutoBan(account);
+  if (getQuota(account).limit > before) {
+    clearAutoBan(account);
+  }
   return true;
 }
 
@@ -73,7 +85,9 @@ function keepsCurrentOverride(
   requested: ActionByKind<"override">,
   now: EpochMs,
 ): boolean {
-  if (override?.byCode !== true) return override !== undefined;
+  if (override?.byCode !== true) {
+    return override !== undefined;
+  }
   return (
     override.unannounced !== true &&
     requested.limit !== null &&

@@ -11,7 +11,9 @@ export function getManualState(account: Account, now: EpochMs): ManualState | un
   const isBanned = bannedUntil > now && !isAutoBanned(account);
   const isOverridden = override !== undefined && override.until > now && override.byCode !== true;
   const creditsUntil = getBalanceExpiry(account);
-  if (!isBanned && !isOverridden && creditsUntil <= now) return undefined;
+  if (!isBanned && !isOverridden && creditsUntil <= now) {
+    return undefined;
+  }
   return {
     rule: policy.name,
     ...(isBanned && { blocks: { until: bannedUntil, stamp: banStamp } }),

@@ -69,13 +69,17 @@ export class Overload {
   /** Spreads an isolate's new demand evenly over the time since its previous report. */
   record({ source, seq, spent, fallback }: LeaseRequest, now: EpochMs): void {
     const last = this.#reports.get(source);
-    if (last !== undefined && (last.seq >= seq || last.at >= now)) return;
+    if (last !== undefined && (last.seq >= seq || last.at >= now)) {
+      return;
+    }
     const [allowed, rejected] = fallback ?? [0, 0];
     const [served, unserved, hasFailed] = [spent - allowed, allowed + rejected, fallback !== undefined];
     const report = { pace: 0, seconds: 0, ...last, served, unserved, hasFailed, seq, at: now };
     this.#reports.set(source, report);
     // The fallback's totals restart after a pause.
-    if (last === undefined || unserved < last.unserved) return;
+    if (last === undefined || unserved < last.unserved) {
+      return;
+    }
     const [from, to] = [last.at / SECOND_MS, now / SECOND_MS];
     const earlier = Math.min(last.seconds, DEMAND_SECONDS);
     report.seconds = earlier + to - from;
@@ -93,18 +97,30 @@ export class Overload {
 
   /** Computes `share` once a second. Returns true if it has to be announced. */
   update(policy: RulePolicy, quota: LimitValue, isOverLimit: boolean, now: EpochMs): boolean {
-    if (Math.abs(now - this.#updatedAt) < SECOND_MS) return false;
+    if (Math.abs(now - this.#updatedAt) < SECOND_MS) {
+      return false;
+    }
     this.#updatedAt = now;
     const first = Math.floor(now / SECOND_MS) - DEMAND_SECONDS;
-    for (const second of this.#seconds.keys()) if (second < first) this.#seconds.delete(second);
+    for (const second of this.#seconds.keys()) {
+      if (second < first) {
+        this.#seconds.delete(second);
+      }
+    }
     let failed = 0;
-    for (const [source, { at, hasFailed }] of this.#reports)
-      if (at / SECOND_MS < first - DEMAND_SECONDS) this.#reports.delete(source);
-      else if (hasFailed) failed += 1;
+    for (const [source, { at, hasFailed }] of this.#reports) {
+      if (at / SECOND_MS < first - DEMAND_SECONDS) {
+        this.#reports.delete(source);
+      } else if (hasFailed) {
+        failed += 1;
+      }
+    }
     const previous = this.share;
     this.share =
       failed < SHARING_ISOLATES_MIN ? undefined : this.#computeShare(policy, quota, isOverLimit, first);
-    if ((previous ?? 1) < 1 && (this.share ?? 1) === 1) this.#slowedAt = first + DEMAND_SECONDS;
+    if ((previous ?? 1) < 1 && (this.share ?? 1) === 1) {
+      this.#slowedAt = first + DEMAND_SECONDS;
+    }
     this.hasEnded = failed === 0;
     return (this.share ?? previous) !== undefined;
   }
@@ -116,7 +132,9 @@ export class Overload {
   #getSampleFactor(since: number): number {
     let [count, total, sampleCount, sampleTotal] = [0, 0, 0, 0];
     for (const { at, pace, seconds } of this.#reports.values()) {
-      if (seconds === 0) continue;
+      if (seconds === 0) {
+        continue;
+      }
       const covered = Math.max(0, Math.min(at / SECOND_MS - since, seconds, PACE_SECONDS));
       count += 1;
       total += pace;
@@ -142,12 +160,16 @@ export class Overload {
     const recent = { demand: 0, served: 0, isolates: 0 };
     for (let index = 0; index < DEMAND_SECONDS; index++) {
       const { served = 0, unserved = 0, isolates = 0 } = this.#seconds.get(first + index) ?? {};
-      if (first + index >= this.#slowedAt) ahead = Math.max(0, ahead + served + unserved - perSecond);
+      if (first + index >= this.#slowedAt) {
+        ahead = Math.max(0, ahead + served + unserved - perSecond);
+      }
       const isRecentExcess =
         index >= DEMAND_SECONDS - EXCESS_SECONDS && served + unserved > PACE_MARGIN * perSecond;
       isOver ||= isRecentExcess && ahead > aheadMax;
       isolatesMax = Math.max(isolatesMax, isolates);
-      if (index < DEMAND_SECONDS - PACE_SECONDS) continue;
+      if (index < DEMAND_SECONDS - PACE_SECONDS) {
+        continue;
+      }
       recent.demand += served + unserved;
       recent.served += served;
       recent.isolates += isolates;
@@ -155,7 +177,9 @@ export class Overload {
     const perIsolate = recent.isolates > 0 ? recent.demand / recent.isolates : 0;
     const demand = isolatesMax * perIsolate * this.#getSampleFactor(first + DEMAND_SECONDS - PACE_SECONDS);
     const served = Math.min(perSecond, recent.served / PACE_SECONDS);
-    if (isOver && demand > PACE_MARGIN * perSecond) return (perSecond - served) / (demand - served);
+    if (isOver && demand > PACE_MARGIN * perSecond) {
+      return (perSecond - served) / (demand - served);
+    }
     // A share of 1 rejects nothing. It makes isolates call less often, so that the missing reports get through.
     return this.#reports.size * perIsolate > perSecond ? 1 : undefined;
   }

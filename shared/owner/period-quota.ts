@@ -35,7 +35,9 @@ export const getPeriodEnd = (policy: RulePolicy, at: EpochMs): EpochMs =>
 /** The policy with the limit that is in force, without top-ups. */
 export function getBaseQuota({ policy, override, change, former }: Account): ClientQuota {
   const quota = former.length === 0 ? policy : { ...policy, former };
-  if (override === undefined && change?.limit === undefined) return quota;
+  if (override === undefined && change?.limit === undefined) {
+    return quota;
+  }
   const overrideSource = override && {
     [override.byCode === true ? "fromCode" : "override"]: readLimit(override),
   };

@@ -16,7 +16,9 @@ export function appendPluginRecord(
   { pluginData }: Account,
   now: EpochMs,
 ): readonly IdempotencyRecord[] | undefined {
-  if (pluginData === undefined) return records;
+  if (pluginData === undefined) {
+    return records;
+  }
   const until = later(after(now, ROLLBACK_RETENTION), records?.at(-1)?.[3] ?? NEVER);
   return [...(records ?? []), [RECORD_ID, JSON.stringify(pluginData), 0, until]];
 }
@@ -24,7 +26,9 @@ export function appendPluginRecord(
 /** Moves the data from a decoded account's records to its field `pluginData`. */
 export function extractPluginRecord(account: Account): void {
   const record = takeRecord(account, RECORD_ID);
-  if (record === undefined) return;
+  if (record === undefined) {
+    return;
+  }
   try {
     account.pluginData = JSON.parse(record);
   } catch {

@@ -111,8 +111,11 @@ export function acquireSlot(
   // notified. A caller that does not want to wait still waits for revoked leases. Otherwise it would be
   // rejected although quota remains.
   const isWaiting = isQueued && (waitMs > 0 || waitedMs > 0 || !isNew || probe.wouldFit(cost));
-  if (!isWaiting) queue.remove(ticket);
-  else if (action.leaves === true && slot !== undefined) queue.leave(slot, now);
+  if (!isWaiting) {
+    queue.remove(ticket);
+  } else if (action.leaves === true && slot !== undefined) {
+    queue.leave(slot, now);
+  }
   const keepsWaiting = isWaiting && (!waitsOnlyForLeases || probe.wouldFit(cost));
   const retryAt = keepsWaiting || isQueueFull ? probe.fitsAt(cost) : findFitAfterRelease(account, cost, now);
   return {
@@ -127,7 +130,9 @@ export function acquireSlot(
  */
 function isTooFarBack(account: Account, cost: number, givesUpAt: EpochMs | undefined, now: EpochMs): boolean {
   const ahead = account.leases.queue.getWaitingCost(now);
-  if (ahead === 0 || givesUpAt === undefined) return false;
+  if (ahead === 0 || givesUpAt === undefined) {
+    return false;
+  }
 
   const quota = getQuota(account);
   const needed = Math.min(ahead + cost, getCapacity(quota));
@@ -159,9 +164,13 @@ function findRefillTime(account: Account, cost: number, now: EpochMs): EpochMs {
 /** Decides what pays for a granted slot, unless that has been decided. */
 function confirmSlot(account: Account, slot: QueueSlot, now: EpochMs): void {
   chargeCredits(account, now);
-  if (!slot.isNotified) holdCredits(account, slot);
+  if (!slot.isNotified) {
+    holdCredits(account, slot);
+  }
   // The next pass over the queue revokes the leases.
-  if (isSpendingCreditsEarly(account, now)) account.leases.queue.wakeAt = now;
+  if (isSpendingCreditsEarly(account, now)) {
+    account.leases.queue.wakeAt = now;
+  }
 }
 
 export function settleSlot(
@@ -173,15 +182,23 @@ export function settleSlot(
   advanceAccount(account, now);
   const slot = leases.queue.find(ticket);
   const isHeld = slot !== undefined && slot.heldAt !== NEVER;
-  if (isHeld) confirmSlot(account, slot, now);
+  if (isHeld) {
+    confirmSlot(account, slot, now);
+  }
   leases.queue.remove(ticket);
   const spent = isHeld && policy.atOnce !== true ? (cost ?? slot.cost) : 0;
   // Only the cost beyond the slot's reservation becomes a debt. The rest fitted under the slot's own limit,
   // which may be higher than the latest one.
   const held = Math.min(spent, slot?.cost ?? 0);
-  if (isHeld) chargeSlots(account, [{ slot, at: getChargeTime(slot, now), cost: held }], now);
-  if (spent > held) chargeAccount(account, { at: now, cost: spent - held }, now, true);
-  if (isHeld && spent < slot.cost && ALGORITHMS[policy.algorithm].hasFixedWindows) rechargeDebt(account, now);
+  if (isHeld) {
+    chargeSlots(account, [{ slot, at: getChargeTime(slot, now), cost: held }], now);
+  }
+  if (spent > held) {
+    chargeAccount(account, { at: now, cost: spent - held }, now, true);
+  }
+  if (isHeld && spent < slot.cost && ALGORITHMS[policy.algorithm].hasFixedWindows) {
+    rechargeDebt(account, now);
+  }
   const isCorrected = slot === undefined && cost !== undefined && settleLate(account, ticket, cost, now);
   const step = servePending(account, now);
   return {
@@ -214,14 +231,19 @@ export function refundLostSlot(
  */
 function settleLate(account: Account, ticket: string, cost: number, now: EpochMs): boolean {
   const slot = takeExpiredSlot(account, ticket);
-  if (slot === undefined) return false;
-  if (cost > slot.cost) chargeAccount(account, { at: now, cost: cost - slot.cost }, now, true);
-  else {
+  if (slot === undefined) {
+    return false;
+  }
+  if (cost > slot.cost) {
+    chargeAccount(account, { at: now, cost: cost - slot.cost }, now, true);
+  } else {
     const refund = { at: slot.at, cost: slot.cost - cost };
     // A reset has returned the period's own quota already, but no credits.
     const period =
       slot.at < account.forgivenUntil && account.credits?.periods.find((one) => contains(one, slot.at));
-    if (period) refund.cost = Math.min(refund.cost, sumLots(period.paid));
+    if (period) {
+      refund.cost = Math.min(refund.cost, sumLots(period.paid));
+    }
     refundCredits(account, refund, () => reduceCharge(account, refund.at, refund.cost), now);
   }
   return true;

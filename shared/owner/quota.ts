@@ -37,9 +37,13 @@ export const SLOT_RETRY_DELAY: DurationMs = durationMs(1_000);
 /** The policy with the limit that is in force, plus the client's top-ups and credits. */
 export function getQuota(account: Account): ClientQuota {
   const quota = getPeriodQuota(account);
-  if (account.credits === undefined || isSuspended(account)) return quota;
+  if (account.credits === undefined || isSuspended(account)) {
+    return quota;
+  }
   const credits = getCreditQuota(account, account.credits, readLimit(quota));
-  if (credits === 0) return quota;
+  if (credits === 0) {
+    return quota;
+  }
   return {
     ...quota,
     none: false,
@@ -53,7 +57,9 @@ export function getQuota(account: Account): ClientQuota {
 export function getShownQuota(account: Account, now: EpochMs): ClientQuota {
   const quota = getQuota(account);
   const { limit, topUp = 0, credits } = quota;
-  if (credits === undefined) return quota;
+  if (credits === undefined) {
+    return quota;
+  }
   const excess = getLeasedExcess(account, now);
   return { ...quota, limit: limit - excess, topUp: topUp - excess, credits: credits - excess };
 }
@@ -66,8 +72,9 @@ export const getTopUpExpiry = ({ topUp, policy }: Account): EpochMs =>
 export function getExtraQuota(account: Account): { amount: number; until: EpochMs } | undefined {
   const { topUp, credits } = account;
   const quota = credits && getQuota(account);
-  if (credits !== undefined && quota?.credits !== undefined)
+  if (credits !== undefined && quota?.credits !== undefined) {
     return { amount: quota.topUp as number, until: getCreditPeriodEnd(credits) };
+  }
   return topUp && { amount: topUp.amount, until: getTopUpExpiry(account) };
 }
 
@@ -88,19 +95,25 @@ export function recordFormerLimit(account: Account, at: EpochMs): void {
   // Only a token bucket needs this. In a window algorithm, usage counts until it expires, whatever the limit
   // was.
   const { limit, burst = limit } = quota;
-  if (ALGORITHMS[quota.algorithm].refillsEvenly && (former.at(-1)?.until ?? NEVER) < at)
+  if (ALGORITHMS[quota.algorithm].refillsEvenly && (former.at(-1)?.until ?? NEVER) < at) {
     account.former = [...former, { limit, burst, until: at }].slice(-FORMER_LIMITS_MAX);
+  }
 }
 
 /** Keeps the tokens that a bucket has gained under `previous`, after a request has stated another limit. */
 export function keepRefill(account: Account, previous: ClientQuota, now: EpochMs): void {
   const { algorithm, limit, burst = limit } = previous;
-  if (!ALGORITHMS[algorithm].refillsEvenly) return;
+  if (!ALGORITHMS[algorithm].refillsEvenly) {
+    return;
+  }
   const next = getQuota(account).limit;
   const former = [...account.former];
-  while (former.at(-1)?.byRequest && (former.at(-1)?.limit as number) <= next) former.pop();
-  if (next < limit && (former.at(-1)?.until ?? NEVER) < now)
+  while (former.at(-1)?.byRequest && (former.at(-1)?.limit as number) <= next) {
+    former.pop();
+  }
+  if (next < limit && (former.at(-1)?.until ?? NEVER) < now) {
     former.push({ limit, burst, until: now, byRequest: true });
+  }
   account.former = former.slice(-FORMER_LIMITS_MAX);
 }
 
@@ -132,9 +145,13 @@ export function expireTemporaryLimits(account: Account, now: EpochMs): void {
     until = getNextLimitExpiry(account)
   ) {
     recordFormerLimit(account, until);
-    if (account.change?.until === until) account.change = { id: account.change.id, until: NEVER };
-    else if (account.override?.until === until) account.override = undefined;
-    else account.topUp = undefined;
+    if (account.change?.until === until) {
+      account.change = { id: account.change.id, until: NEVER };
+    } else if (account.override?.until === until) {
+      account.override = undefined;
+    } else {
+      account.topUp = undefined;
+    }
   }
 }
 
@@ -166,16 +183,22 @@ export function getUsedQuota(
   const quota = getQuota(account);
   const others = [...leases.getAssumedUsage(now, true, except), ...leases.queue.getReservedUsage(now)];
   // Otherwise an account page would show quota that an evicted isolate may have spent, and that no request can get.
-  if (except === undefined) others.push(...leases.getAbandonedLeases(now));
+  if (except === undefined) {
+    others.push(...leases.getAbandonedLeases(now));
+  }
   const resetAt = getAlgorithm(quota).whenAtMost(0, slots, others, quota, now);
   return { cost: getAlgorithm(quota).count(slots, others, quota, now), resetAt };
 }
 
 /** Returns the usage log as it would be without these charges. */
 export function omitCharges(account: Account, charges: readonly Spending[]): readonly Spending[] {
-  if (charges.length === 0) return account.slots;
+  if (charges.length === 0) {
+    return account.slots;
+  }
   const rest = [...account.slots];
-  for (const charge of charges) cancelUsage(rest, charge, getQuota(account));
+  for (const charge of charges) {
+    cancelUsage(rest, charge, getQuota(account));
+  }
   return rest;
 }
 
@@ -196,8 +219,12 @@ export function findEarliestFit(
   const slots = omitCharges(account, leases.getOpenCharges(now));
   const others = leases.getAssumedUsage(now);
   const afterLost = leases.getUsageAfterLostGrants(policy.grid.lengthMs);
-  if (paid > 0) others.push({ at: now, cost: paid });
-  if (paid > 0) afterLost?.usage.push({ at: now, cost: paid });
+  if (paid > 0) {
+    others.push({ at: now, cost: paid });
+  }
+  if (paid > 0) {
+    afterLost?.usage.push({ at: now, cost: paid });
+  }
   const findFitUnder = (quota: ClientQuota, from: EpochMs): EpochMs => {
     const findFit = (usage: readonly Spending[]): EpochMs =>
       getAlgorithm(quota).whenAtMost(getCapacity(quota) - cost, slots, usage.concat(reserved), quota, from);
@@ -215,13 +242,19 @@ export function findEarliestFit(
   const banEnd = isForever(bannedUntil) ? NEVER : bannedUntil;
   let projected = account;
   for (let end = getNextLimitChange(projected); end !== NEVER; end = getNextLimitChange(projected)) {
-    if (later(fitsAt, banEnd) < end && cost <= getCapacity(getQuota(projected))) break;
+    if (later(fitsAt, banEnd) < end && cost <= getCapacity(getQuota(projected))) {
+      break;
+    }
     projected = projectAccount(projected, end);
     fitsAt = findFitUnder(getQuota(projected), end);
   }
-  if (exceedsCapacity && projected === account) fitsAt = later(fitsAt, after(now, policy.grid.lengthMs));
+  if (exceedsCapacity && projected === account) {
+    fitsAt = later(fitsAt, after(now, policy.grid.lengthMs));
+  }
   // Concurrency slots are usually released long before they expire.
-  else if (!exceedsCapacity && policy.atOnce === true) fitsAt = earlier(fitsAt, after(now, SLOT_RETRY_DELAY));
+  else if (!exceedsCapacity && policy.atOnce === true) {
+    fitsAt = earlier(fitsAt, after(now, SLOT_RETRY_DELAY));
+  }
   return later(bannedUntil, fitsAt);
 }
 
@@ -242,16 +275,22 @@ export function getRetryTime(account: Account, cost: number, fitsAt: EpochMs, no
  * spend them. A cost that needs those tokens therefore fits later than `fitsAt`.
  */
 function findFitAfterLostLeases(account: Account, cost: number, fitsAt: EpochMs, now: EpochMs): EpochMs {
-  if (!ALGORITHMS[account.policy.algorithm].refillsEvenly) return fitsAt;
+  if (!ALGORITHMS[account.policy.algorithm].refillsEvenly) {
+    return fitsAt;
+  }
   const quota = getQuota(account);
   let missing = cost - getCapacity(quota);
-  if (missing > 0) return fitsAt;
+  if (missing > 0) {
+    return fitsAt;
+  }
   const lost = [...account.leases.all.values()].filter(({ isLost, until }) => isLost && until > now);
   let retryAt = fitsAt;
   for (const record of lost.sort((a, b) => b.until - a.until)) {
     missing += record.unused;
     const refillMs = durationMs(Math.ceil((missing * quota.grid.lengthMs) / quota.limit));
-    if (missing > 0) retryAt = later(retryAt, after(getLastUsableAt(record), refillMs));
+    if (missing > 0) {
+      retryAt = later(retryAt, after(getLastUsableAt(record), refillMs));
+    }
   }
   // The next limit may have a larger bucket.
   return later(fitsAt, soonest(retryAt, getNextLimitChange(account)));

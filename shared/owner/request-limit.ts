@@ -36,15 +36,21 @@ export function applyRequestLimit(account: Account, request: StatedLimit, now: E
   const isAdopted = isSamePlan && adoptRuleChange(account, request.change, now);
   expireTemporaryLimits(account, now);
   const isNoted = noteAnchor(account, request.rule, now);
-  if (request.keepsLimit === true) return isAdopted || isNoted;
+  if (request.keepsLimit === true) {
+    return isAdopted || isNoted;
+  }
   const previous = getBaseQuota(account);
   // A temporary change belongs to one plan, so another plan comes with its own change.
-  if (!isSamePlan) account.change = request.change;
+  if (!isSamePlan) {
+    account.change = request.change;
+  }
   expireTemporaryLimits(account, now);
   const changes = findChanges(account, request, now);
   const policy = keepAnchor(request.rule, account.policy, now);
   Object.assign(account, changes, { policy: keepWindow(policy, account.policy) });
-  if (changes !== undefined) keepRefill(account, previous, now);
+  if (changes !== undefined) {
+    keepRefill(account, previous, now);
+  }
   return isAdopted || isNoted || changes !== undefined;
 }
 
@@ -53,9 +59,13 @@ export function applyRequestLimit(account: Account, request: StatedLimit, now: E
  * account itself.
  */
 export function viewAccount(account: Account, request: StatedLimit, now: EpochMs): Account {
-  if (request.keepsLimit === true) return account;
+  if (request.keepsLimit === true) {
+    return account;
+  }
   // During a gradual deploy, policies with the same limit may still differ in their mode or their bans.
-  if (request.rule === account.policy && findChanges(account, request, now) === undefined) return account;
+  if (request.rule === account.policy && findChanges(account, request, now) === undefined) {
+    return account;
+  }
   const view = { ...account };
   applyRequestLimit(view, request, now);
   return view;
@@ -66,9 +76,15 @@ function findChanges(account: Account, request: StatedLimit, now: EpochMs): Part
   const { rule: policy } = request;
   const override = chooseOverride(account.override, request, now);
   const liftsBan = shouldLiftAutoBan(account, policy, override);
-  if (!liftsBan && override === account.override && hasSameLimit(account.policy, policy)) return undefined;
-  if (!liftsBan) return { override };
-  if (!isAutoBanned(account)) return { override, autoBan: undefined };
+  if (!liftsBan && override === account.override && hasSameLimit(account.policy, policy)) {
+    return undefined;
+  }
+  if (!liftsBan) {
+    return { override };
+  }
+  if (!isAutoBanned(account)) {
+    return { override, autoBan: undefined };
+  }
   // After a restart the account does not remember that it announced the ban, but isolates do, so its end has
   // to be announced.
   const { bannedUntil } = account;
@@ -85,11 +101,17 @@ function chooseOverride(
   now: EpochMs,
 ): Override | undefined {
   const isManual = current !== undefined && current.byCode !== true;
-  if (isManual || codeLimit === undefined) return current;
-  if (codeLimit === null) return undefined;
+  if (isManual || codeLimit === undefined) {
+    return current;
+  }
+  if (codeLimit === null) {
+    return undefined;
+  }
   const ttlMs = getCodeLimitTtl(rule);
   const isFresh = current !== undefined && between(now, current.until) > RENEW_BELOW * ttlMs;
-  if (isFresh && getRequestLimit({ policy: rule, override: current }) === codeLimit) return current;
+  if (isFresh && getRequestLimit({ policy: rule, override: current }) === codeLimit) {
+    return current;
+  }
   const limit = { limit: Math.max(1, codeLimit), ...(codeLimit === 0 && { none: true }) };
   return { ...limit, until: after(now, ttlMs), byCode: true, unannounced: true };
 }
@@ -110,10 +132,18 @@ function getCodeLimitTtl({ grid, blockForMs = durationMs(0), blockAgainMs = [] }
  */
 function shouldLiftAutoBan(account: Account, policy: RulePolicy, override: Override | undefined): boolean {
   const { autoBan, change } = account;
-  if (autoBan === undefined) return false;
-  if (autoBan.shadow === true && policy.shadow !== true) return true;
-  if (override !== undefined && override.byCode !== true) return false;
-  if (getRequestLimit({ policy, override }) > autoBan.limit) return true;
+  if (autoBan === undefined) {
+    return false;
+  }
+  if (autoBan.shadow === true && policy.shadow !== true) {
+    return true;
+  }
+  if (override !== undefined && override.byCode !== true) {
+    return false;
+  }
+  if (getRequestLimit({ policy, override }) > autoBan.limit) {
+    return true;
+  }
   // Within one plan, `adoptRuleChange` decides whether a change lifts the ban.
   const changedLimit =
     policy.plan === account.policy.plan || override !== undefined ? undefined : change?.limit;

@@ -16,7 +16,9 @@ export function mayWithhold(
   cutoff: Cutoff | undefined,
   now: EpochMs,
 ): boolean {
-  if (!isCutOff(key, cutoff)) return false;
+  if (!isCutOff(key, cutoff)) {
+    return false;
+  }
   const endsCachedBlock =
     before.sentOverLimitUntil > later(now, announced.sentOverLimitUntil) ||
     before.bannedUntil > later(now, announced.bannedUntil);

@@ -143,8 +143,11 @@ export class SlotQueue {
   /** Returns the reservations as the usage that they would be if they were settled now. */
   getReservedUsage(now: EpochMs): Spending[] {
     const usage: Spending[] = [];
-    for (const slot of this.all)
-      if (!isWaiting(slot)) insertSpending(usage, { at: getChargeTime(slot, now), cost: slot.cost });
+    for (const slot of this.all) {
+      if (!isWaiting(slot)) {
+        insertSpending(usage, { at: getChargeTime(slot, now), cost: slot.cost });
+      }
+    }
     return usage;
   }
 
@@ -188,19 +191,29 @@ export class SlotQueue {
       existing.presentUntil = later(existing.presentUntil, presentUntil);
       if (existing.limit === undefined) {
         // After a restart the slot may have been granted under another request's limit, so it is evaluated again.
-        if (!existing.isNotified) existing.heldAt = NEVER;
+        if (!existing.isNotified) {
+          existing.heldAt = NEVER;
+        }
         // The restart has interrupted the other callers too. This caller can afford to wait for their polls.
-        if (waitMs > POLL_GRACE)
-          for (const slot of this.all)
-            if (slot !== existing && slot.limit === undefined) slot.presentUntil = after(now, POLL_GRACE);
+        if (waitMs > POLL_GRACE) {
+          for (const slot of this.all) {
+            if (slot !== existing && slot.limit === undefined) {
+              slot.presentUntil = after(now, POLL_GRACE);
+            }
+          }
+        }
       }
-      if (existing.afterTimeout === "left") existing.afterTimeout = "returned";
+      if (existing.afterTimeout === "left") {
+        existing.afterTimeout = "returned";
+      }
       existing.limit = request.limit;
       existing.countsFromGrant = request.countsFromGrant;
       existing.givesUpAt = existing.afterTimeout === "returned" ? undefined : request.givesUpAt;
       return true;
     }
-    if (this.all.length >= QUEUE_SLOTS_MAX) return false;
+    if (this.all.length >= QUEUE_SLOTS_MAX) {
+      return false;
+    }
     const index = this.all.findIndex(({ requestedAt }) => requestedAt > request.requestedAt);
     const slot = { ...request, heldAt: NEVER, presentUntil, isNotified: false };
     this.all.splice(index < 0 ? this.all.length : index, 0, slot);
@@ -212,7 +225,9 @@ export class SlotQueue {
    * ticket gets POLL_GRACE, because it would otherwise lose the quota that it has waited for between any two polls.
    */
   leave(slot: QueueSlot, now: EpochMs): void {
-    if (slot.afterTimeout === "returned") return;
+    if (slot.afterTimeout === "returned") {
+      return;
+    }
     slot.afterTimeout = "left";
     slot.presentUntil = now;
     // The callers behind it may fit.
@@ -224,9 +239,13 @@ export class SlotQueue {
     const running = new Set(tickets);
     let isChanged = false;
     for (const slot of this.all) {
-      if (!slot.isNotified || !running.has(slot.ticket)) continue;
+      if (!slot.isNotified || !running.has(slot.ticket)) {
+        continue;
+      }
       const holdMs = Math.min(SLOT_HOLD_MAX, between(slot.heldAt, after(now, RESPONSE_TIME_MAX)));
-      if (holdMs <= slot.holdMs) continue;
+      if (holdMs <= slot.holdMs) {
+        continue;
+      }
       slot.holdMs = durationMs(holdMs);
       isChanged = true;
     }
@@ -239,7 +258,9 @@ export class SlotQueue {
    */
   remove(ticket: string): QueueSlot | undefined {
     const slot = this.find(ticket);
-    if (slot !== undefined) this.all = this.all.filter((other) => other !== slot);
+    if (slot !== undefined) {
+      this.all = this.all.filter((other) => other !== slot);
+    }
     return slot;
   }
 
@@ -248,19 +269,27 @@ export class SlotQueue {
    * @param keepsPaid true to keep the reservations that hold credits, and the expired ones, which may have spent some
    */
   clearReservations(keepsPaid: boolean): void {
-    if (!keepsPaid) this.expired = [];
+    if (!keepsPaid) {
+      this.expired = [];
+    }
     this.all = this.all.filter((slot) => isWaiting(slot) || (keepsPaid && slot.credits !== undefined));
   }
 
   /** Removes expired slots. Returns the reservations that were never settled, which must be charged. */
   expire(now: EpochMs): readonly EndedSlot[] {
     for (const slot of this.all) {
-      if (slot.presentUntil !== NEVER) continue;
+      if (slot.presentUntil !== NEVER) {
+        continue;
+      }
       slot.presentUntil = now;
-      if (!slot.isNotified) slot.heldAt = NEVER;
+      if (!slot.isNotified) {
+        slot.heldAt = NEVER;
+      }
     }
     const expired = this.all.filter((slot) => getSlotExpiry(slot) <= now);
-    if (expired.length > 0) this.all = this.all.filter((slot) => !expired.includes(slot));
+    if (expired.length > 0) {
+      this.all = this.all.filter((slot) => !expired.includes(slot));
+    }
     return expired
       .filter(({ isNotified }) => isNotified)
       .map((slot) => ({
@@ -281,7 +310,9 @@ export class SlotQueue {
       // A probe scans the usage log, which is too slow for each of thousands of callers.
       slot.isSkipped =
         skipped !== undefined && skipped.couldFitAt > givesUpAt && needsAsMuch(slot, skipped.slot);
-      if (slot.isSkipped) continue;
+      if (slot.isSkipped) {
+        continue;
+      }
       const probe = getProbe(slot.limit);
       if (probe.fits(slot.cost)) {
         slot.heldAt = now;
@@ -329,6 +360,8 @@ const getReservationExpiry = ({ heldAt, holdMs }: QueueSlot): EpochMs =>
  * caller was notified.
  */
 function getSlotExpiry(slot: QueueSlot): EpochMs {
-  if (isWaiting(slot)) return after(slot.presentUntil, QUEUE_POSITION_TTL);
+  if (isWaiting(slot)) {
+    return after(slot.presentUntil, QUEUE_POSITION_TTL);
+  }
   return slot.isNotified ? getReservationExpiry(slot) : slot.presentUntil;
 }

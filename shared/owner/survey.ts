@@ -26,16 +26,21 @@ export function buildSurvey(account: Account, now: EpochMs, overLimitUntil?: Epo
  * @param account the client's account, if it has one
  */
 export function needsSurvey({ action }: Command, account: Account | undefined, now: EpochMs): boolean {
-  if (isCreditMark(action)) return false;
+  if (isCreditMark(action)) {
+    return false;
+  }
   const refundCost = getRefundCost(action);
-  if (refundCost === undefined)
+  if (refundCost === undefined) {
     return action.kind === "peek" || action.kind === "reset" || action.kind === "adjust";
+  }
   return account === undefined || countUsage(account, [], now) < refundCost;
 }
 
 /** Returns the cost that an action refunds, or `undefined` if it is no refund. */
 function getRefundCost(action: CommandAction): number | undefined {
-  if (action.kind === "adjust") return isRefund(action) ? action.amount : undefined;
+  if (action.kind === "adjust") {
+    return isRefund(action) ? action.amount : undefined;
+  }
   return action.kind === "refund" ? action.cost : undefined;
 }
 

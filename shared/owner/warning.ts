@@ -18,17 +18,22 @@ export const WARNING_RETRY_MIN: DurationMs = durationMs(10_000);
 /** Returns the warning that is due now, if any. It is recorded in the account, so the row must be stored. */
 export function takeDueWarning(account: Account, now: EpochMs): QuotaWarning | undefined {
   const { policy, key, label = key, leases, warnedUntil, setCount } = account;
-  if (policy.warnAt === undefined || warnedUntil > now) return undefined;
+  if (policy.warnAt === undefined || warnedUntil > now) {
+    return undefined;
+  }
   const quota = getQuota(account);
   const limit = getCapacity(quota);
   const slots = omitCharges(account, leases.getOpenCharges(now));
   const used = getAlgorithm(quota).count(slots, leases.getAssumedUsage(now), quota, now);
   // Divide instead of multiplying: in floating point, 0.55 × 100 is more than 55.
-  if (limit === 0 || used / limit < policy.warnAt) return undefined;
+  if (limit === 0 || used / limit < policy.warnAt) {
+    return undefined;
+  }
   // A count that was set above the warning level sends no warning. This is checked here, because the client's
   // plan may have been unknown when the count was set.
-  if (setCount && setCount.amount / limit >= policy.warnAt && getPeriodEnd(policy, setCount.at) > now)
+  if (setCount && setCount.amount / limit >= policy.warnAt && getPeriodEnd(policy, setCount.at) > now) {
     return undefined;
+  }
   // Suppress further warnings until the fixed window ends, or for one window length with other algorithms.
   account.warnedUntil = getPeriodEnd(policy, now);
   return { id: `${policy.version}-${key}-${now}`, rule: policy.name, key: label, used, limit, at: now };

@@ -30,7 +30,9 @@ const getLimitAtStep = (step: number): number =>
 /** Rounds up to one of 10, 15, 20, 30, 40, 50, 60, 80, 100, 150, …, and then goes further steps up. */
 export function roundLimit(needed: number, furtherSteps = 0): number {
   let step = 0;
-  while (getLimitAtStep(step) < needed) step += 1;
+  while (getLimitAtStep(step) < needed) {
+    step += 1;
+  }
   return getLimitAtStep(step + furtherSteps);
 }
 
@@ -93,7 +95,9 @@ export class PeakDistribution<Client> {
       this.#buckets.set(peak, bucket);
     }
     bucket.clients += weight;
-    if (bucket.examples.length < EXAMPLES_PER_PEAK) bucket.examples.push(describe());
+    if (bucket.examples.length < EXAMPLES_PER_PEAK) {
+      bucket.examples.push(describe());
+    }
   }
 
   /** The buckets, with the highest peak first. */
@@ -120,7 +124,9 @@ export function deriveLimit(
   for (let steps = 1; ; steps++) {
     const supporters = buckets.filter(({ peak }) => headroom * peak > derived.limit);
     const clients = countClients(supporters);
-    if (clients <= steps * clientsPerStep) return derived;
+    if (clients <= steps * clientsPerStep) {
+      return derived;
+    }
     derived = {
       limit: roundLimit(min, steps),
       basis: { clients, population, peak: supporters.at(-1)?.peak ?? 0 },

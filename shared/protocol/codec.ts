@@ -57,11 +57,15 @@ interface Envelope {
  * Never throws.
  */
 export function decodeEnvelope(bytes: unknown): Envelope | undefined {
-  if (!(bytes instanceof Uint8Array)) return undefined;
+  if (!(bytes instanceof Uint8Array)) {
+    return undefined;
+  }
   try {
     // msgpackr adds a property to the array that it reads, so it gets a separate view.
     const frame: unknown = unpackr.unpack(bytes.subarray());
-    if (!Array.isArray(frame)) return undefined;
+    if (!Array.isArray(frame)) {
+      return undefined;
+    }
     const [schema, value, ...rest] = frame as readonly unknown[];
     return typeof schema === "number" && Number.isSafeInteger(schema) ? { schema, value, rest } : undefined;
   } catch {
@@ -81,9 +85,13 @@ export function decode<S extends v.GenericSchema>(
   newest: number = SCHEMA,
 ): Decoded<v.InferOutput<S>> {
   const envelope = decodeEnvelope(bytes);
-  if (envelope === undefined) return { ok: false, schema: 0, error: "malformed" };
+  if (envelope === undefined) {
+    return { ok: false, schema: 0, error: "malformed" };
+  }
   const { schema, value } = envelope;
-  if (schema < oldest || schema > newest) return { ok: false, schema, error: "unknown-schema" };
+  if (schema < oldest || schema > newest) {
+    return { ok: false, schema, error: "unknown-schema" };
+  }
   const parsed = v.safeParse(shape, value);
   return parsed.success
     ? { ok: true, schema, value: parsed.output }

@@ -72,7 +72,9 @@ export function withLimit<Rule extends LimitFields>(
 ): Rule & { readonly none: boolean } {
   const limit = Math.max(1, requested);
   const limited = { ...rule, limit, none: requested === 0 };
-  if (rule.burst === undefined) return limited;
+  if (rule.burst === undefined) {
+    return limited;
+  }
   const scaled = rule.burst === 0 ? limit : Math.round((rule.burstRatio ?? rule.burst / rule.limit) * limit);
   const burstMax = Math.max(limit, Math.floor(LIMIT_TIMES_WINDOW_MAX / windowMs));
   return { ...limited, burst: Math.max(1, Math.min(scaled, burstMax)) };

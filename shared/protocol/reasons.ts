@@ -15,7 +15,9 @@ export const isReason = (value: unknown): value is string =>
   typeof value === "string" && value !== "" && value.length <= REASON_MAX;
 
 export function omitReason<Entry extends { readonly stamp?: Stamp | undefined }>(entry: Entry): Entry {
-  if (entry.stamp?.reason === undefined) return entry;
+  if (entry.stamp?.reason === undefined) {
+    return entry;
+  }
 
   const { reason: _, ...stamp } = entry.stamp;
   return { ...entry, stamp };
@@ -23,7 +25,9 @@ export function omitReason<Entry extends { readonly stamp?: Stamp | undefined }>
 
 /** Returns an announcement as isolates receive it. */
 export function omitReasons(announcement: Announcement): Announcement {
-  if (announcement.manual === undefined) return announcement;
+  if (announcement.manual === undefined) {
+    return announcement;
+  }
 
   const { blocks, overrides } = announcement.manual;
   const manual: ManualState = {
@@ -43,10 +47,14 @@ type Ban = Pick<StoredEntry, "until" | "stamp">;
  */
 export function adoptReason(kept: Ban, requested: Ban): Stamp | undefined {
   const reason = requested.stamp?.reason;
-  if (reason === undefined || reason === kept.stamp?.reason) return kept.stamp;
+  if (reason === undefined || reason === kept.stamp?.reason) {
+    return kept.stamp;
+  }
 
   const isCorrection = requested.until === kept.until && !isFromCode(requested);
-  if (kept.stamp?.reason !== undefined && !isCorrection) return kept.stamp;
+  if (kept.stamp?.reason !== undefined && !isCorrection) {
+    return kept.stamp;
+  }
 
   return kept.stamp ? { ...kept.stamp, reason } : requested.stamp;
 }

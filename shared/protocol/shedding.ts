@@ -52,7 +52,8 @@ export class Cutoffs {
   /** Never shortens a cutoff, because a hub that has restarted begins with short ones. */
   extend(ruleVersion: string, { forMs, claimMs }: Cutoff, now: EpochMs): void {
     const until = after(now, forMs);
-    if (until >= (this.#cutoffs.get(ruleVersion)?.until ?? NEVER))
+    if (until >= (this.#cutoffs.get(ruleVersion)?.until ?? NEVER)) {
       this.#cutoffs.set(ruleVersion, { until, claimMs });
+    }
   }
 }

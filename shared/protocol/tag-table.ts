@@ -45,8 +45,9 @@ export class TagTable {
     for (let low = 0, high = this.size; low < high; ) {
       const middle = (low + high) >>> 1;
       const entry = this.get(middle);
-      if (entry < value) low = middle + 1;
-      else {
+      if (entry < value) {
+        low = middle + 1;
+      } else {
         found = entry;
         high = middle;
       }

@@ -41,11 +41,14 @@ export const resemblesAddress = (text: string): boolean =>
 
 /** Returns advice to append to the error about such a text. Returns an empty string if there is none. */
 export function suggestAddressFix(text: string): string {
-  if (!resemblesAddress(text)) return "";
+  if (!resemblesAddress(text)) {
+    return "";
+  }
   const value = text.replace(/^ip=/, "");
   const octets = /^((?:\d+\.){2,3})[*x.]+$/i.exec(value)?.[1]?.split(".").slice(0, -1);
   const network = octets && `${[...octets, 0, 0].slice(0, 4).join(".")}/${8 * octets.length}`;
-  if (network !== undefined || /^[\da-f.:]+(?:\*| ?- ?\d|\/)/i.test(value))
+  if (network !== undefined || /^[\da-f.:]+(?:\*| ?- ?\d|\/)/i.test(value)) {
     return `. Only a ban can apply to a network, and it needs the form ${network ?? "192.0.2.0/24"}`;
+  }
   return /^[\w.:]+$/.test(value) ? "" : ". Remove any comment, quotation mark or blank around the IP address";
 }

@@ -38,18 +38,24 @@ function parseIPv4(text: string, start: number): boolean {
   for (let at = start; at < text.length; at++) {
     const code = text.charCodeAt(at);
     if (code === DOT) {
-      if (!isOctet(octet, digits) || shift === 24) return false;
+      if (!isOctet(octet, digits) || shift === 24) {
+        return false;
+      }
       address |= octet << shift;
       shift += 8;
       digits = 0;
       octet = 0;
     } else {
-      if (code < ZERO || code > NINE || digits === 3) return false;
+      if (code < ZERO || code > NINE || digits === 3) {
+        return false;
+      }
       octet = octet * 10 + code - ZERO;
       digits++;
     }
   }
-  if (!isOctet(octet, digits) || shift !== 24) return false;
+  if (!isOctet(octet, digits) || shift !== 24) {
+    return false;
+  }
   parsedIPv4 = address | (octet << 24);
   return true;
 }
@@ -63,9 +69,13 @@ export const isDottedIPv4 = (text: string): boolean => parseIPv4(text, 0);
  * different address than `::102:304`.
  */
 export function readDottedIPv6(text: string, into: Uint16Array): boolean {
-  if (!text.includes(".")) return readIPv6(text, into);
+  if (!text.includes(".")) {
+    return readIPv6(text, into);
+  }
   const tail = text.lastIndexOf(":") + 1;
-  if (tail === 0 || !parseIPv4(text, tail)) return false;
+  if (tail === 0 || !parseIPv4(text, tail)) {
+    return false;
+  }
   const hex = (half: number): string => swapBytes(half).toString(16);
   return readIPv6(`${text.slice(0, tail)}${hex(parsedIPv4 & 0xffff)}:${hex(parsedIPv4 >>> 16)}`, into);
 }
@@ -101,9 +111,15 @@ export class ClientAddress implements Message {
   read(header: string | null): this {
     this.alias = undefined;
     if (header !== null && header.length <= ADDRESS_TEXT_MAX) {
-      if (parseIPv4(header, 0)) return this.#set4(parsedIPv4);
-      if (readIPv6(header, groups) && !isIPv4Mapped(groups)) return this.#set6(groups);
-      if (this.#readUnusualForm(header.trim())) return this;
+      if (parseIPv4(header, 0)) {
+        return this.#set4(parsedIPv4);
+      }
+      if (readIPv6(header, groups) && !isIPv4Mapped(groups)) {
+        return this.#set6(groups);
+      }
+      if (this.#readUnusualForm(header.trim())) {
+        return this;
+      }
     }
     this.bytes = 0;
     return this;
@@ -115,10 +131,15 @@ export class ClientAddress implements Message {
    * @param ipv4Prefix the same for an IPv4 address
    */
   toKey(prefix: number, ipv4Prefix = 32): KeyMessage {
-    if (this.alias !== undefined) return this.alias;
-    if (this.bytes === 4)
+    if (this.alias !== undefined) {
+      return this.alias;
+    }
+    if (this.bytes === 4) {
       return ipv4Prefix === 32 ? this : new ClientAddress().#set4(this.#maskIPv4(ipv4Prefix));
-    if (this.#isNat64(prefix)) return (this.unwrapNat64() ?? this).toKey(128, ipv4Prefix);
+    }
+    if (this.#isNat64(prefix)) {
+      return (this.unwrapNat64() ?? this).toKey(128, ipv4Prefix);
+    }
     return prefix === 64 || this.bytes !== 8 ? this : this.#applyMask(prefix);
   }
 
@@ -134,7 +155,9 @@ export class ClientAddress implements Message {
   /** Returns the IPv4 address in `64:ff9b::a.b.c.d`. In other NAT64 networks, its position is unknown. */
   unwrapNat64(): ClientAddress | undefined {
     const { words } = this;
-    if (!this.#isNat64(96) || words[1] !== 0 || words[2] !== 0) return undefined;
+    if (!this.#isNat64(96) || words[1] !== 0 || words[2] !== 0) {
+      return undefined;
+    }
     return new ClientAddress().#set4(swapGroupBytes(words[3] as number));
   }
 
@@ -149,8 +172,12 @@ export class ClientAddress implements Message {
 
   /** `203.0.113.9`, `203.0.113.0/24` or `2001:db8:1:2::/64` (RFC 5952); `undefined` without an address. */
   format(prefix: number, ipv4Prefix = 32): string | undefined {
-    if (this.alias !== undefined) return this.alias;
-    if (this.#isNat64(prefix)) return (this.unwrapNat64() ?? this).format(128, ipv4Prefix);
+    if (this.alias !== undefined) {
+      return this.alias;
+    }
+    if (this.#isNat64(prefix)) {
+      return (this.unwrapNat64() ?? this).format(128, ipv4Prefix);
+    }
     const low = this.bytes === 4 ? this.#maskIPv4(ipv4Prefix) : (this.words[0] as number);
     switch (this.bytes) {
       case 4:
@@ -170,7 +197,9 @@ export class ClientAddress implements Message {
    */
   writeInto(out: Uint32Array): boolean {
     const { words } = this;
-    if (this.bytes === 0) return false;
+    if (this.bytes === 0) {
+      return false;
+    }
     if (this.bytes === 4) {
       const address = words[0] as number;
       out.fill(0);
@@ -192,8 +221,9 @@ export class ClientAddress implements Message {
   }
 
   #set6(parts: ArrayLike<number>): this {
-    for (let at = 0; at < 4; at++)
+    for (let at = 0; at < 4; at++) {
       this.words[at] = (parts[2 * at] as number) | ((parts[2 * at + 1] as number) << 16);
+    }
     this.bytes = 8;
     return this;
   }
@@ -201,7 +231,9 @@ export class ClientAddress implements Message {
   /** Reads forms that the platform itself does not use. */
   #readUnusualForm(text: string): boolean {
     if (!text.includes(":")) {
-      if (!parseIPv4(text, 0)) return false;
+      if (!parseIPv4(text, 0)) {
+        return false;
+      }
       this.#set4(parsedIPv4);
       return true;
     }
@@ -211,9 +243,14 @@ export class ClientAddress implements Message {
   }
 
   #readUnusualIPv6(text: string): boolean {
-    if (!readDottedIPv6(text, groups)) return false;
-    if (!isIPv4Mapped(groups)) this.#set6(groups);
-    else this.#set4(swapBytes(groups[6] as number) | (swapBytes(groups[7] as number) << 16));
+    if (!readDottedIPv6(text, groups)) {
+      return false;
+    }
+    if (!isIPv4Mapped(groups)) {
+      this.#set6(groups);
+    } else {
+      this.#set4(swapBytes(groups[6] as number) | (swapBytes(groups[7] as number) << 16));
+    }
     return true;
   }
 }
@@ -231,11 +268,15 @@ export function formatIPv6(words: ArrayLike<number>): string {
     const group = ((words[at >> 1] as number) >>> (16 * (at & 1))) & 0xffff;
     groups.push(group.toString(16));
     zeros = group === 0 ? zeros + 1 : 0;
-    if (zeros <= longest) continue;
+    if (zeros <= longest) {
+      continue;
+    }
     longest = zeros;
     end = at + 1;
   }
-  if (end === 0) return groups.join(":");
+  if (end === 0) {
+    return groups.join(":");
+  }
   return `${groups.slice(0, end - longest).join(":")}::${groups.slice(end).join(":")}`;
 }
 
@@ -244,8 +285,12 @@ export function formatIPv6(words: ArrayLike<number>): string {
  * earlier group.
  */
 function getWordMask(bits: number): number {
-  if (bits >= 32) return -1;
-  if (bits <= 0) return 0;
+  if (bits >= 32) {
+    return -1;
+  }
+  if (bits <= 0) {
+    return 0;
+  }
   const first = bits >= 16 ? 0xffff : (0xffff << (16 - bits)) & 0xffff;
   const second = bits <= 16 ? 0 : (0xffff << (32 - bits)) & 0xffff;
   return first | (second << 16);

@@ -33,12 +33,15 @@ export function readCaller(client: ClientAddress, connection: Connection): Hidde
   }
   if (client.bytes === 8 && first === WORKERS_IP.words[0]) {
     const zone = isWorkersIp(client) && connection.header("cf-worker");
-    if (zone && ZONE.test(zone)) client.alias = `worker:${zone.toLowerCase()}`;
+    if (zone && ZONE.test(zone)) {
+      client.alias = `worker:${zone.toLowerCase()}`;
+    }
   } else if (client.bytes === 4 && ((first as number) & 0xf0) === 0xf0) {
     // IP addresses from 240.0.0.0 up are not assigned. Pseudo IPv4 uses them in place of an IPv6 address,
     // which is in another header.
-    if (client.read(connection.header("cf-connecting-ipv6") ?? null).bytes !== 8)
+    if (client.read(connection.header("cf-connecting-ipv6") ?? null).bytes !== 8) {
       client.read(connection.client);
+    }
     return "pseudo-ipv4";
   }
   return undefined;
@@ -51,7 +54,9 @@ export const isAlias = (text: string): boolean =>
 /** Returns the client that a key such as `ip=worker:example.com` names. */
 export function parseWorkerKey(key: string): ClientAddress | undefined {
   const alias = key.slice(IP_PREFIX.length);
-  if (!key.startsWith("ip=worker:") || !isAlias(alias)) return undefined;
+  if (!key.startsWith("ip=worker:") || !isAlias(alias)) {
+    return undefined;
+  }
   const client = new ClientAddress().read(WORKERS_IP_TEXT);
   client.alias = alias.toLowerCase();
   return client;

@@ -25,7 +25,9 @@ export function readIPv6(text: string, groups: Uint16Array): boolean {
   let digits = 0;
   let at = 0;
   if (length > 1 && text.charCodeAt(0) === COLON) {
-    if (text.charCodeAt(1) !== COLON) return false;
+    if (text.charCodeAt(1) !== COLON) {
+      return false;
+    }
     gap = 0;
     at = 2;
   }
@@ -34,7 +36,9 @@ export function readIPv6(text: string, groups: Uint16Array): boolean {
     if (code === COLON) {
       if (digits === 0 || count === GROUPS) {
         // The second of two colons, or one too many.
-        if (gap >= 0 || count === 0 || count === GROUPS) return false;
+        if (gap >= 0 || count === 0 || count === GROUPS) {
+          return false;
+        }
         gap = count;
         continue;
       }
@@ -45,18 +49,28 @@ export function readIPv6(text: string, groups: Uint16Array): boolean {
       continue;
     }
     const digit = code < 128 ? (DIGITS[code] as number) : 16;
-    if (digit === 16 || digits === 4) return false;
+    if (digit === 16 || digits === 4) {
+      return false;
+    }
     group = (group << 4) | digit;
     digits++;
   }
   if (digits > 0) {
-    if (count === GROUPS) return false;
+    if (count === GROUPS) {
+      return false;
+    }
     groups[count] = group;
     count++;
-  } else if (gap !== count) return false; // A single colon at the end.
-  if (gap < 0) return count === GROUPS;
+  } else if (gap !== count) {
+    return false; // A single colon at the end.
+  }
+  if (gap < 0) {
+    return count === GROUPS;
+  }
   // `::` stands for at least one group.
-  if (count === GROUPS) return false;
+  if (count === GROUPS) {
+    return false;
+  }
   expandZeros(groups, gap, count);
   return true;
 }
@@ -64,8 +78,12 @@ export function readIPv6(text: string, groups: Uint16Array): boolean {
 /** Inserts the zeros that `::` stands for, after the first `gap` of `count` groups. */
 function expandZeros(groups: Uint16Array, gap: number, count: number): void {
   const zeros = GROUPS - count;
-  for (let at = GROUPS - 1; at >= gap + zeros; at--) groups[at] = groups[at - zeros] as number;
-  for (let at = gap; at < gap + zeros; at++) groups[at] = 0;
+  for (let at = GROUPS - 1; at >= gap + zeros; at--) {
+    groups[at] = groups[at - zeros] as number;
+  }
+  for (let at = gap; at < gap + zeros; at++) {
+    groups[at] = 0;
+  }
 }
 
 /** True for an IPv4 address inside IPv6: `::ffff:a.b.c.d`. */

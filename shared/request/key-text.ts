@@ -20,20 +20,27 @@ const needsEscape = (code: number): boolean =>
  */
 export function escapeKeyValue(whole: string): string {
   const value = shortenKeyValue(whole);
-  if (!MAY_NEED_ESCAPE.test(value)) return value;
+  if (!MAY_NEED_ESCAPE.test(value)) {
+    return value;
+  }
   // `replace` with a function is far slower if a client sends nothing but such characters.
   let text = "";
   const codes: number[] = [];
   for (let at = 0; at < value.length; at++) {
     const code = value.codePointAt(at) as number;
-    if (code > 0xffff) codes.push(value.charCodeAt(at), value.charCodeAt(++at));
-    else if (!needsEscape(code)) codes.push(code);
-    else {
+    if (code > 0xffff) {
+      codes.push(value.charCodeAt(at), value.charCodeAt(++at));
+    } else if (!needsEscape(code)) {
+      codes.push(code);
+    } else {
       codes.push(PERCENT);
-      for (let shift = code > 0xff ? 12 : 4; shift >= 0; shift -= 4)
+      for (let shift = code > 0xff ? 12 : 4; shift >= 0; shift -= 4) {
         codes.push(HEX_DIGITS.charCodeAt((code >> shift) & 0xf));
+      }
     }
-    if (codes.length >= ARGUMENTS_MAX) text += String.fromCharCode(...codes.splice(0));
+    if (codes.length >= ARGUMENTS_MAX) {
+      text += String.fromCharCode(...codes.splice(0));
+    }
   }
   return text + String.fromCharCode(...codes);
 }
@@ -51,7 +58,9 @@ const ALWAYS_ESCAPED = /&|[^ -~\xa0-\ud7ff\ue000-\u{10ffff}]/u;
 /** Reverses `escapeKeyValue`. A text that `escapeKeyValue` could not have produced is taken literally. */
 export function unescapeKeyValue(text: string, escapes = ESCAPES): string {
   const isEscaped = !ALWAYS_ESCAPED.test(text) && !text.replace(escapes, "").includes("%");
-  if (!isEscaped) return text;
+  if (!isEscaped) {
+    return text;
+  }
   return text.replace(escapes, (sequence) => String.fromCharCode(Number.parseInt(sequence.slice(1), 16)));
 }
 
@@ -75,7 +84,9 @@ export function parseKeyValues(text: string, parts: readonly KeyPart[]): readonl
     const name = `&${parts[index]?.text}=`;
     const at = index === 0 && rest.startsWith(name) ? 0 : rest.lastIndexOf(name);
     const isUnambiguous = index === 0 ? at === 0 : at > 0 && rest.indexOf(name) === at;
-    if (!isUnambiguous || rest.length === at + name.length) return undefined;
+    if (!isUnambiguous || rest.length === at + name.length) {
+      return undefined;
+    }
     values.unshift(rest.slice(at + name.length));
     rest = rest.slice(0, at);
   }

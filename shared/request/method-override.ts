@@ -12,13 +12,17 @@ const NONE: readonly string[] = [];
  * A preflight has none either, although it repeats the URL of the actual request, unless it may have a credential.
  */
 export function listMethodOverrides(attributes: RequestAttributes): readonly string[] {
-  if (attributes.method === "GET" || (isPreflight(attributes) && !hasUnknownHeader(attributes))) return NONE;
+  if (attributes.method === "GET" || (isPreflight(attributes) && !hasUnknownHeader(attributes))) {
+    return NONE;
+  }
   attributes.valueCache ??= new Map();
   let overrides = attributes.valueCache.get(PARAMETER);
   if (overrides === undefined) {
     const values = [...HEADERS.map((name) => attributes.header(name)), ...attributes.query(PARAMETER)];
     // The runtime's `fetch` forwards a WebSocket upgrade as GET, whatever its method is.
-    if (/websocket/i.test(attributes.header("upgrade") ?? "")) values.push("GET");
+    if (/websocket/i.test(attributes.header("upgrade") ?? "")) {
+      values.push("GET");
+    }
     overrides = [
       ...new Set(
         values

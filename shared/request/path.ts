@@ -27,8 +27,12 @@ function isNormalized(path: string): boolean {
   let previous = 0;
   for (let i = 0; i < path.length; i++) {
     const code = path.charCodeAt(i);
-    if (code === 0x25 || code > 0x7e || (code >= 0x41 && code <= 0x5a)) return false;
-    if (code === 0x2f && previous === 0x2f) return false;
+    if (code === 0x25 || code > 0x7e || (code >= 0x41 && code <= 0x5a)) {
+      return false;
+    }
+    if (code === 0x2f && previous === 0x2f) {
+      return false;
+    }
     previous = code;
   }
   return path.startsWith("/") && (previous !== 0x2f || path.length === 1);
@@ -89,7 +93,9 @@ const splitSegments = (path: string): string[] => path.split("/").filter((segmen
  * throws.
  */
 export function normalizePathStrict(path: string): string {
-  if (isNormalized(path)) return path;
+  if (isNormalized(path)) {
+    return path;
+  }
   return `/${splitSegments(decodeAscii(escapeNonAscii(path)).toLowerCase()).join("/")}`;
 }
 
@@ -121,7 +127,9 @@ export const normalizePathLenient = (strict: string): string =>
 
 /** Returns all distinct variants: first the strict one, then the lenient one, then the others. */
 export function getPathVariants(strict: string): readonly string[] {
-  if (!isAmbiguousPath(strict)) return [strict];
+  if (!isAmbiguousPath(strict)) {
+    return [strict];
+  }
   const untrimmed = TRIMMABLE.test(strict) ? combineTransforms(strict, false) : [];
   return [...new Set([strict, ...getTrimmedPathVariants(strict), ...untrimmed])];
 }
@@ -145,8 +153,11 @@ function applyTransforms(strict: string, { slashes, parameters, trims }: PathTra
     const whole = end === -1 ? segment : segment.slice(0, end);
     const name = trims ? trimBlanks(whole) : whole;
     const plain = trims && name !== ".." ? trimTrailingDots(name) : name;
-    if (plain === "..") segments.pop();
-    else if (plain !== "" && plain !== ".") segments.push(plain);
+    if (plain === "..") {
+      segments.pop();
+    } else if (plain !== "" && plain !== ".") {
+      segments.push(plain);
+    }
   }
   return `/${segments.join("/")}`;
 }
@@ -157,13 +168,19 @@ const isBlank = (code: number): boolean => code <= 0x20 || code === 0x7f;
 function trimBlanks(segment: string): string {
   let start = 0;
   let end = segment.length;
-  while (start < end && isBlank(segment.charCodeAt(start))) start++;
-  while (end > start && isBlank(segment.charCodeAt(end - 1))) end--;
+  while (start < end && isBlank(segment.charCodeAt(start))) {
+    start++;
+  }
+  while (end > start && isBlank(segment.charCodeAt(end - 1))) {
+    end--;
+  }
   return segment.slice(start, end);
 }
 
 function trimTrailingDots(name: string): string {
   let end = name.length;
-  while (end > 0 && (name.charCodeAt(end - 1) === 0x2e || isBlank(name.charCodeAt(end - 1)))) end--;
+  while (end > 0 && (name.charCodeAt(end - 1) === 0x2e || isBlank(name.charCodeAt(end - 1)))) {
+    end--;
+  }
   return name.slice(0, end);
 }

@@ -54,7 +54,9 @@ export function isInUnknownHeader(
 ): boolean {
   const { hostname, client, headerNames = [] } = attributes;
   // A proxy may repeat these in headers of its own.
-  if (key === hostname || key === client) return false;
+  if (key === hostname || key === client) {
+    return false;
+  }
   return headerNames.some((name) => !isKnownHeader(name) && attributes.header(name) === key);
 }
 

@@ -50,19 +50,27 @@ export function parseTrustedProxies(value: unknown): {
     const text = typeof entry === "string" ? entry : "";
     const range = parseIpRange(text);
     const [, name, secret, client, worker] = ENTRY.exec(text) ?? [];
-    if (range) ranges.push(range);
-    else if (worker) workers.push(worker.toLowerCase());
-    else if (name && secret) secrets.push([name.toLowerCase(), secret]);
-    else if (client && !header && entries.length > 1) header = client.toLowerCase();
+    if (range) {
+      ranges.push(range);
+    } else if (worker) {
+      workers.push(worker.toLowerCase());
+    } else if (name && secret) {
+      secrets.push([name.toLowerCase(), secret]);
+    } else if (client && !header && entries.length > 1) {
+      header = client.toLowerCase();
+    }
     // The entry is not quoted, as it may be a secret.
-    else
+    else {
       return {
         problems: [
           { name: "TRUSTED_PROXIES", found: `an invalid entry at position ${at + 1}`, allowed: ALLOWED },
         ],
       };
+    }
   }
-  if (entries.length === 0) return { problems: [] };
+  if (entries.length === 0) {
+    return { problems: [] };
+  }
   header ??= FORWARDED_FOR;
   return { proxies: { networks: new IpRanges(ranges), workers, secrets, header }, problems: [] };
 }
@@ -83,16 +91,22 @@ export function resolveClientIp(connection: Connection, proxies: TrustedProxies)
     isProxy(proxies) ||
     proxies.workers.includes(address.alias ?? "") ||
     proxies.secrets.some(([header, secret]) => matchesSecret(connection.header(header) ?? "", secret));
-  if (!isTrusted) return clientIp;
+  if (!isTrusted) {
+    return clientIp;
+  }
   // Cloudflare appends the connecting address, which is not in a trusted network if a secret or a zone made
   // it trusted. That entry is skipped only once: further left the same address is a client, because all
   // Workers share one.
   let appended = proxies.header === FORWARDED_FOR ? clientIp : null;
   for (const entry of (connection.header(proxies.header) ?? "").split(",").reverse()) {
     const forwardedIp = removePort(entry.trim(), proxies.header);
-    if (address.read(forwardedIp).bytes === 0) break;
+    if (address.read(forwardedIp).bytes === 0) {
+      break;
+    }
     clientIp = forwardedIp;
-    if (forwardedIp !== appended && !isProxy(proxies)) break;
+    if (forwardedIp !== appended && !isProxy(proxies)) {
+      break;
+    }
     appended = null;
   }
   return clientIp;
@@ -103,7 +117,9 @@ export function resolveClientIp(connection: Connection, proxies: TrustedProxies)
  * it loses its end only in the header that always has a port.
  */
 function removePort(entry: string, header: string): string {
-  if (WITH_PORT.test(entry)) return entry.replace(WITH_PORT, "$1$2");
+  if (WITH_PORT.test(entry)) {
+    return entry.replace(WITH_PORT, "$1$2");
+  }
   const hasPort = header === "cloudfront-viewer-address" || address.read(entry).bytes === 0;
   const bare = entry.replace(/:\d{1,5}$/, "");
   return hasPort && address.read(bare).bytes > 0 ? bare : entry;
@@ -115,6 +131,8 @@ const isProxy = ({ networks }: TrustedProxies): boolean => networks.has(address)
 /** Compares in constant time, wherever the strings differ. */
 function matchesSecret(sent: string, secret: string): boolean {
   let difference = sent.length ^ secret.length;
-  for (let at = 0; at < secret.length; at++) difference |= sent.charCodeAt(at) ^ secret.charCodeAt(at);
+  for (let at = 0; at < secret.length; at++) {
+    difference |= sent.charCodeAt(at) ^ secret.charCodeAt(at);
+  }
   return difference === 0;
 }

@@ -33,7 +33,9 @@ let cachedOrigin: { readonly start: string; readonly hostname: string } | undefi
 export function parseHostAndPath(url: string): HostAndPath | undefined {
   if (cachedOrigin === undefined || !url.startsWith(cachedOrigin.start)) {
     const [start = "", hostname = ""] = START.exec(url) ?? [];
-    if (!isPlainHost(hostname)) return undefined;
+    if (!isPlainHost(hostname)) {
+      return undefined;
+    }
     cachedOrigin = { start, hostname };
   }
   const from = cachedOrigin.start.length - 1;
@@ -49,7 +51,9 @@ export function parseHostAndPath(url: string): HostAndPath | undefined {
  */
 function isPlainHost(host: string): boolean {
   const code = host.charCodeAt(host.lastIndexOf(".") + 1);
-  if (code >= 0x30 && code <= 0x39) return isDottedIPv4(host);
+  if (code >= 0x30 && code <= 0x39) {
+    return isDottedIPv4(host);
+  }
   return host !== "" && !host.includes("xn--") && !host.endsWith(".");
 }
 

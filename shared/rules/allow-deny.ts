@@ -21,14 +21,20 @@ const accessCheckCache = new WeakMap<Rule, AccessCheck>();
 
 /** Compiles a rule's `allow` and `deny` lists, and the site-wide allow list. Returns `undefined` if all are empty. */
 export function compileAccessCheck(rule: Rule): AccessCheck | undefined {
-  if (rule.allow.length + rule.deny.length === 0 && rule.siteAllow === undefined) return undefined;
+  if (rule.allow.length + rule.deny.length === 0 && rule.siteAllow === undefined) {
+    return undefined;
+  }
   const cached = accessCheckCache.get(rule);
-  if (cached !== undefined) return cached;
+  if (cached !== undefined) {
+    return cached;
+  }
   const allow = rule.allow.length > 0 ? new AccessList(rule.allow, true) : undefined;
   const deny = new AccessList(rule.deny, false);
   const siteAllow = rule.siteAllow && getIpRanges(rule.siteAllow);
   const checkAccess: AccessCheck = (attributes, client) => {
-    if (siteAllow?.has(client) || allow?.has(attributes, client)) return true;
+    if (siteAllow?.has(client) || allow?.has(attributes, client)) {
+      return true;
+    }
     return deny.has(attributes, client) ? false : undefined;
   };
   accessCheckCache.set(rule, checkAccess);
@@ -78,7 +84,9 @@ export function screenCall({ rule, key, requester }: ScreenedCall): Screening {
       );
   const addresses = clients.filter(({ bytes }) => bytes > 0);
   const checkAccess = compileAccessCheck(rule);
-  if (checkAccess === undefined) return { isAllowed: undefined, addresses };
+  if (checkAccess === undefined) {
+    return { isAllowed: undefined, addresses };
+  }
   const fromKey = buildAttributesFromKey(rule, key);
   const byHeader = [fromKey, requester?.attributes ?? fromKey].map((one) =>
     checkAccess(one, new ClientAddress()),
@@ -86,8 +94,9 @@ export function screenCall({ rule, key, requester }: ScreenedCall): Screening {
   const byAddress = addresses.map((client) => checkAccess(fromKey, client));
   const others = addresses.filter((_, at) => byAddress[at] !== true);
   const mayExempt = isKnown || (stated[0] && clients[0]?.bytes);
-  if (byHeader.includes(true) || (mayExempt && others.length === 0))
+  if (byHeader.includes(true) || (mayExempt && others.length === 0)) {
     return { isAllowed: true, addresses: [] };
+  }
   return { isAllowed: [...byHeader, ...byAddress].includes(false) ? false : undefined, addresses: others };
 }
 
@@ -110,7 +119,9 @@ function splitKeyList(key: string): readonly string[] {
  */
 export function findPlanSource({ rule, key, requester }: ScreenedCall): RequestAttributes | undefined {
   const by = parseKeyPart(rule.plan?.by ?? "");
-  if (by === undefined) return undefined;
+  if (by === undefined) {
+    return undefined;
+  }
   const fromKey = requester?.suppliesKey ? undefined : buildAttributesFromKey(rule, key);
   return fromKey?.valueCache?.has(by.text) ? fromKey : requester?.attributes;
 }

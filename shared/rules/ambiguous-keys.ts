@@ -16,9 +16,15 @@ export function refuseAmbiguousKeys(
   let checked = set;
   for (const index of set.indexes) {
     const ambiguity = requested.findAmbiguity(index);
-    if (ambiguity === undefined) continue;
-    if (ambiguity.isRefused) checked = checked.withAmbiguousKey(index, ambiguity.part);
-    if (checked.refusedBy === undefined) onCountedByAddress?.(index, ambiguity.part);
+    if (ambiguity === undefined) {
+      continue;
+    }
+    if (ambiguity.isRefused) {
+      checked = checked.withAmbiguousKey(index, ambiguity.part);
+    }
+    if (checked.refusedBy === undefined) {
+      onCountedByAddress?.(index, ambiguity.part);
+    }
   }
   return checked;
 }

@@ -20,19 +20,27 @@ export function findCalendarProblems(raw: RawFields, label: string): readonly Ru
   const { window, candidate, algorithm, align, hold_max: holdMax, time_zone: timeZone } = raw;
   const report = (name: string, expected: string): RuleProblem =>
     createProblem(label, name, quote(raw[name]), expected, [name]);
-  if (isCalendarUnit(holdMax)) return [report("hold_max", RULE_FIELDS.hold_max.expected)];
+  if (isCalendarUnit(holdMax)) {
+    return [report("hold_max", RULE_FIELDS.hold_max.expected)];
+  }
   const isOnCalendar = !isConcurrencyLimit(algorithm) && isCalendarUnit(window);
   const usesCalendar = isOnCalendar || (isTable(candidate) && isCalendarUnit(candidate.window));
   const problems: RuleProblem[] = [];
-  if (timeZone !== undefined && !usesCalendar)
+  if (timeZone !== undefined && !usesCalendar) {
     problems.push(
       report("time_zone", 'no value. This field requires a calendar window, such as "day" or "month"'),
     );
-  if (!isOnCalendar) return problems;
+  }
+  if (!isOnCalendar) {
+    return problems;
+  }
   const reason = `The window "${window}" resets for all clients when the ${window} ends`;
-  if (findAlgorithm(algorithm)?.hasFixedWindows === false)
+  if (findAlgorithm(algorithm)?.hasFixedWindows === false) {
     problems.push(report("algorithm", `"fixed-window". ${reason}`));
-  if (align === "key" || align === "first-request") problems.push(report("align", `"clock". ${reason}`));
+  }
+  if (align === "key" || align === "first-request") {
+    problems.push(report("align", `"clock". ${reason}`));
+  }
   return problems;
 }
 
@@ -44,7 +52,9 @@ type RuleWithResolvedWindow = Omit<RuleConfig, "window"> & {
 /** Replaces a calendar unit with the window that owners count. */
 export function resolveCalendarWindow(raw: RuleConfig): RuleWithResolvedWindow {
   const { window, time_zone: timeZone } = raw;
-  if (typeof window === "number") return { ...raw, window };
+  if (typeof window === "number") {
+    return { ...raw, window };
+  }
   return {
     ...raw,
     window: MAX_WINDOW_LENGTH[window],

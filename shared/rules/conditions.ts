@@ -26,17 +26,25 @@ export function compileConditions(
   requireAll = false,
 ): readonly Condition[] {
   const conditions: Condition[] = [];
-  if (hosts !== undefined) conditions.push(compileHostCondition(hosts));
-  for (const [name, values] of Object.entries(headers ?? {}))
+  if (hosts !== undefined) {
+    conditions.push(compileHostCondition(hosts));
+  }
+  for (const [name, values] of Object.entries(headers ?? {})) {
     conditions.push(
       values.includes(ANY)
         ? (attributes) => attributes.header(name) !== undefined
         : compileHeaderCondition(name, values, requireAll),
     );
-  for (const [name, values] of Object.entries(query ?? {}))
+  }
+  for (const [name, values] of Object.entries(query ?? {})) {
     conditions.push(compileQueryCondition(name, values, requireAll));
-  if (country !== undefined) conditions.push((attributes) => includes(country, attributes.country));
-  if (asn !== undefined) conditions.push((attributes) => includes(asn, attributes.asn));
+  }
+  if (country !== undefined) {
+    conditions.push((attributes) => includes(country, attributes.country));
+  }
+  if (asn !== undefined) {
+    conditions.push((attributes) => includes(asn, attributes.asn));
+  }
   return conditions;
 }
 
@@ -52,8 +60,12 @@ function compileHeaderCondition(name: string, values: readonly string[], require
   const matches = compileValueMatcher(values, (value) => joinValues(parseHeaderValues(name, value)));
   return (attributes) => {
     const lines = getPartValues(part, attributes);
-    if (lines.length === 0) return matches("") && attributes.header(name) !== undefined;
-    if (lines.length > 1 && matches(joinValues(lines), true)) return true;
+    if (lines.length === 0) {
+      return matches("") && attributes.header(name) !== undefined;
+    }
+    if (lines.length > 1 && matches(joinValues(lines), true)) {
+      return true;
+    }
     return requireAll ? lines.every((line) => matches(line)) : lines.some((line) => matches(line));
   };
 }
@@ -79,7 +91,9 @@ function compileQueryCondition(name: string, values: readonly string[], requireA
   const isAccepted = (value: string): boolean => values.includes(ANY) || matches(value);
   return (attributes) => {
     const actual = attributes.query(name);
-    if (!requireAll || actual.length < 2) return actual.some(isAccepted);
+    if (!requireAll || actual.length < 2) {
+      return actual.some(isAccepted);
+    }
     // An empty value beside others may stand for a parameter that the application does not see.
     return actual.every((value) => value !== "" && isAccepted(value));
   };
@@ -99,7 +113,9 @@ function compileHostCondition(hosts: readonly string[]): Condition {
  * plans.
  */
 export function compilePlanCondition({ plan }: Rule): Condition | undefined {
-  if (plan === undefined) return undefined;
+  if (plan === undefined) {
+    return undefined;
+  }
   const part = parseKeyPart(plan.by);
   const matchesPlan = compilePlanMatcher(plan);
   // A request with several values is in the plan of each.
@@ -112,12 +128,16 @@ export function compilePlanCondition({ plan }: Rule): Condition | undefined {
 /** A repeated header can name several plans. Only the lowest applies, because they share the client's counter. */
 export function compileLowestPlanCondition(rule: Rule, rules: readonly Rule[]): readonly Condition[] {
   const part = parseKeyPart(rule.plan?.by ?? "");
-  if (part?.kind !== "header") return [];
+  if (part?.kind !== "header") {
+    return [];
+  }
   const plans = rules.filter(({ version }) => version === rule.version).sort((a, b) => a.limit - b.limit);
   let lower: readonly (Condition | undefined)[] | undefined;
   return [
     (attributes) => {
-      if (getPartValues(part, attributes).length < 2) return true;
+      if (getPartValues(part, attributes).length < 2) {
+        return true;
+      }
       lower ??= plans.slice(0, plans.indexOf(rule)).map(compilePlanCondition);
       return !lower.some((isInPlan) => isInPlan?.(attributes));
     },
@@ -163,7 +183,9 @@ export class AccessList {
 
   /** True if the client's IP address or one of the request's headers is listed. */
   has(attributes: RequestAttributes, client: ClientAddress): boolean {
-    if (!this.#ranges.isEmpty && this.#ranges.has(client)) return true;
+    if (!this.#ranges.isEmpty && this.#ranges.has(client)) {
+      return true;
+    }
     return this.#headers.some((isListed) => isListed(attributes));
   }
 }

@@ -42,7 +42,9 @@ export function getHeaderCost(
   attributes: { header(name: string): string | undefined; readonly bodyLength?: number },
 ): number {
   const text = attributes.header(header);
-  if (text !== undefined || header !== "content-length") return Math.min(max, parseHighestCost(text));
+  if (text !== undefined || header !== "content-length") {
+    return Math.min(max, parseHighestCost(text));
+  }
   const { bodyLength = 0 } = attributes;
   return Number.isFinite(bodyLength) ? Math.min(max, bodyLength) : LIMIT_MAX + 1;
 }

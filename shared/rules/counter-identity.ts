@@ -63,7 +63,9 @@ export function identifyCounters(raw: unknown, rules: readonly Rule[]): readonly
   const isMiscounted = (rule: Rule, index: number): boolean =>
     rule.stableId !== true && isEmptyBucket(withIds[index] ?? rule);
   return rules.flatMap((rule, index) => {
-    if (rule.plan?.name !== undefined) return [];
+    if (rule.plan?.name !== undefined) {
+      return [];
+    }
     const { name, version, key, ipv6Prefix, window, calendar, algorithm, atOnce, align, owners } = rule;
     const variants = rules.filter(
       (other, otherIndex) => other.name === name && !isMiscounted(other, otherIndex),

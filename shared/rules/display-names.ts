@@ -11,7 +11,9 @@ interface NamedRule {
 export function assignDisplayNames<T extends NamedRule>(rules: readonly T[]): readonly T[] {
   const names = new Set(rules.map(({ name }) => name));
   const taken = new Set(Array.from(names, (name) => name.toLowerCase()));
-  if (taken.size === names.size) return rules;
+  if (taken.size === names.size) {
+    return rules;
+  }
   const seen = new Set<string>();
   const displayNames = new Map<string, string>();
   for (const name of names) {
@@ -21,7 +23,9 @@ export function assignDisplayNames<T extends NamedRule>(rules: readonly T[]): re
       continue;
     }
     let suffix = 2;
-    while (taken.has(`${lowerCase}-${suffix}`)) suffix += 1;
+    while (taken.has(`${lowerCase}-${suffix}`)) {
+      suffix += 1;
+    }
     taken.add(`${lowerCase}-${suffix}`);
     displayNames.set(name, `${name}-${suffix}`);
   }

@@ -31,7 +31,9 @@ type GuaranteeFields = Pick<
 
 function describeOvershoot(rule: GuaranteeFields): string {
   const localAllowance = getLocalAllowance(rule);
-  if (localAllowance === 0) return NO_OVERSHOOT;
+  if (localAllowance === 0) {
+    return NO_OVERSHOOT;
+  }
   const worstCase = `plus ${localAllowance} for each additional isolate that sees the client ${describeEviction(localAllowance)}`;
   return rule.excessMax === undefined ? worstCase : `${describeTargetOvershoot(rule)}; at worst ${worstCase}`;
 }
@@ -44,10 +46,11 @@ const describeTargetOvershoot = (rule: GuaranteeFields): string =>
 function describeLimit(rule: GuaranteeFields): readonly string[] {
   const { algorithm, limit, burst } = rule;
   const window = formatDuration(rule.window);
-  if (rule.atOnce === true)
+  if (rule.atOnce === true) {
     return [
       `at most ${formatCount(limit, "concurrent request")} worldwide, each counted for up to ${window}`,
     ];
+  }
   return BOUND_DESCRIPTIONS[algorithm]({
     limit,
     burst,
@@ -65,14 +68,18 @@ const describeWindow = ({ window, calendar, align }: GuaranteeFields): string =>
     : `calendar ${calendar.unit} (${calendar.timeZone})`;
 
 function describeBans({ blockFor, blockAgain = [] }: GuaranteeFields): readonly string[] {
-  if (blockFor === undefined) return [];
+  if (blockFor === undefined) {
+    return [];
+  }
   const lengths = [blockFor, ...blockAgain].map(formatDuration).join(", then for ");
   return [`a client that exceeds the limit is banned for ${lengths}`];
 }
 
 function describeLeases({ lease, limit, burst, window, calendar }: GuaranteeFields): readonly string[] {
   const maxLeased = getMaxLeased(limit, window, burst);
-  if (lease === 0 || maxLeased === 0) return [];
+  if (lease === 0 || maxLeased === 0) {
+    return [];
+  }
   const length = isLongWindow(window)
     ? `about ${formatDuration(window)}`
     : formatDuration(durationMs(2 * window));

@@ -33,10 +33,14 @@ export function parseIpRange(entry: string): IpRange | undefined {
   const text = slash < 0 ? entry : entry.slice(0, slash);
   const isIPv4 = isDottedIPv4(text);
   const groups = new Uint16Array(8);
-  if (!readDottedIPv6(isIPv4 ? `::ffff:${text}` : text, groups)) return undefined;
+  if (!readDottedIPv6(isIPv4 ? `::ffff:${text}` : text, groups)) {
+    return undefined;
+  }
   const bits = isIPv4 ? 32 : 128;
   const prefix = slash < 0 ? bits : parsePrefixLength(entry.slice(slash + 1), bits);
-  if (prefix === undefined) return undefined;
+  if (prefix === undefined) {
+    return undefined;
+  }
   const words = toWords(groups);
   const prefixBits = 128 - bits + prefix;
   const family = isIPv4Mapped(groups) && prefixBits >= MAPPED_BITS ? IPV4 : IPV6;
@@ -62,7 +66,9 @@ export const buildMask = (bits: number): number => (bits <= 0 ? 0 : bits >= 32 ?
 function compare(a: ArrayLike<number>, aOffset: number, b: ArrayLike<number>, bOffset: number): number {
   for (let word = 0; word < WORDS; word++) {
     const difference = (a[aOffset + word] ?? 0) - (b[bOffset + word] ?? 0);
-    if (difference !== 0) return difference;
+    if (difference !== 0) {
+      return difference;
+    }
   }
   return 0;
 }
@@ -91,8 +97,12 @@ export class IpRanges {
    */
   has(client: ClientAddress): boolean {
     const ipv4 = client.unwrapNat64();
-    if (ipv4 !== undefined && this.has(ipv4)) return true;
-    if (!client.writeInto(this.#address)) return false;
+    if (ipv4 !== undefined && this.has(ipv4)) {
+      return true;
+    }
+    if (!client.writeInto(this.#address)) {
+      return false;
+    }
     this.#needle[0] = client.bytes === 4 ? IPV4 : IPV6;
     const offset = this.#findLastStart(this.#needle);
     return offset >= 0 && compare(this.#needle, 0, this.#last, offset) <= 0;
@@ -102,8 +112,9 @@ export class IpRanges {
   findOverlap(entry: string): "whole" | "part" | undefined {
     const range = parseIpRange(entry);
     const offset = range === undefined ? -1 : this.#findLastStart(range.last);
-    if (range === undefined || offset < 0 || compare(range.first, 0, this.#last, offset) > 0)
+    if (range === undefined || offset < 0 || compare(range.first, 0, this.#last, offset) > 0) {
       return undefined;
+    }
 
     const isContained =
       compare(range.first, 0, this.#first, offset) >= 0 && compare(range.last, 0, this.#last, offset) <= 0;
@@ -116,8 +127,11 @@ export class IpRanges {
     let high = this.#first.length / WORDS;
     while (low < high) {
       const middle = (low + high) >>> 1;
-      if (compare(this.#first, middle * WORDS, address, 0) <= 0) low = middle + 1;
-      else high = middle;
+      if (compare(this.#first, middle * WORDS, address, 0) <= 0) {
+        low = middle + 1;
+      } else {
+        high = middle;
+      }
     }
     return (low - 1) * WORDS;
   }
@@ -138,9 +152,11 @@ function merge(ranges: readonly IpRange[]): readonly IpRange[] {
   const merged: IpRange[] = [];
   for (const range of ranges.slice().sort((a, b) => compare(a.first, 0, b.first, 0))) {
     const previous = merged.at(-1);
-    if (previous === undefined || compare(range.first, 0, previous.last, 0) > 0) merged.push(range);
-    else if (compare(range.last, 0, previous.last, 0) > 0)
+    if (previous === undefined || compare(range.first, 0, previous.last, 0) > 0) {
+      merged.push(range);
+    } else if (compare(range.last, 0, previous.last, 0) > 0) {
       merged[merged.length - 1] = { first: previous.first, last: range.last };
+    }
   }
   return merged;
 }

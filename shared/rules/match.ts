@@ -30,7 +30,9 @@ import { type ChangedModes, RuleSet } from "./rule-set.ts";
 /** Segments are short, so a loop is faster than calling `indexOf`. */
 function findSegmentEnd(path: string, start: number): number {
   let end = start;
-  while (end < path.length && path.charCodeAt(end) !== SLASH) end += 1;
+  while (end < path.length && path.charCodeAt(end) !== SLASH) {
+    end += 1;
+  }
   return end;
 }
 
@@ -79,18 +81,24 @@ class LastSegmentIndex {
   constructor(candidates: readonly CompiledPattern[] = []) {
     const ordered = [...candidates].sort(compareRuleOrder);
     this.#wildcardEndings = ordered.filter(({ last }) => last === undefined);
-    for (const { last } of ordered)
-      if (last !== undefined)
+    for (const { last } of ordered) {
+      if (last !== undefined) {
         this.#byLast.set(
           last,
           ordered.filter((other) => other.last === undefined || other.last === last),
         );
+      }
+    }
   }
 
   lookup(path: string): readonly CompiledPattern[] {
-    if (this.#byLast.all.size === 0) return this.#wildcardEndings;
+    if (this.#byLast.all.size === 0) {
+      return this.#wildcardEndings;
+    }
     let start = path.length;
-    while (start > 0 && path.charCodeAt(start - 1) !== SLASH) start -= 1;
+    while (start > 0 && path.charCodeAt(start - 1) !== SLASH) {
+      start -= 1;
+    }
     return this.#byLast.get(path, start, path.length) ?? this.#wildcardEndings;
   }
 }
@@ -100,8 +108,12 @@ function mergeSorted(
   left: readonly CompiledPattern[],
   right: readonly CompiledPattern[],
 ): readonly CompiledPattern[] {
-  if (right.length === 0) return left;
-  if (left.length === 0) return right;
+  if (right.length === 0) {
+    return left;
+  }
+  if (left.length === 0) {
+    return right;
+  }
   const all: CompiledPattern[] = [];
   let position = 0;
   for (const candidate of left) {
@@ -109,11 +121,14 @@ function mergeSorted(
       let other = right[position];
       other !== undefined && other.index < candidate.index;
       other = right[++position]
-    )
+    ) {
       all.push(other);
+    }
     all.push(candidate);
   }
-  for (; position < right.length; position++) all.push(right[position] as CompiledPattern);
+  for (; position < right.length; position++) {
+    all.push(right[position] as CompiledPattern);
+  }
   return all;
 }
 
@@ -144,15 +159,18 @@ class PathTrie {
 
   insert(candidate: CompiledPattern, from = 0): void {
     const glob = candidate.globs[from];
-    if (glob === undefined) this.#endingHere.push(candidate);
-    else if (isLiteral(glob)) {
+    if (glob === undefined) {
+      this.#endingHere.push(candidate);
+    } else if (isLiteral(glob)) {
       const node = this.#literalChildren.all.get(glob) ?? new PathTrie();
       this.#literalChildren.set(glob, node);
       node.insert(candidate, from + 1);
     } else if (isOneSegment(glob)) {
       this.#paramChild ??= new PathTrie();
       this.#paramChild.insert(candidate, from + 1);
-    } else this.#wildcardTails.push(candidate);
+    } else {
+      this.#wildcardTails.push(candidate);
+    }
   }
 
   /**
@@ -163,7 +181,9 @@ class PathTrie {
     const wildcards = [...inherited, ...this.#wildcardTails];
     this.#fallbackIndex = new LastSegmentIndex(wildcards);
     this.#exactIndex = new LastSegmentIndex([...wildcards, ...this.#endingHere]);
-    for (const node of this.#literalChildren.all.values()) node.finalize(wildcards);
+    for (const node of this.#literalChildren.all.values()) {
+      node.finalize(wildcards);
+    }
     this.#paramChild?.finalize();
   }
 
@@ -175,13 +195,17 @@ class PathTrie {
     let node: PathTrie = this;
     let paramCandidates: readonly CompiledPattern[] = NONE;
     for (let position = from; position < path.length; ) {
-      if (node.#literalChildren.all.size === 0 && node.#paramChild === undefined)
+      if (node.#literalChildren.all.size === 0 && node.#paramChild === undefined) {
         return mergeSorted(node.#fallbackIndex.lookup(path), paramCandidates);
+      }
       const end = findSegmentEnd(path, position);
-      if (node.#paramChild !== undefined)
+      if (node.#paramChild !== undefined) {
         paramCandidates = mergeSorted(paramCandidates, node.#paramChild.findCandidates(path, end + 1));
+      }
       const child = node.#literalChildren.get(path, position, end);
-      if (child === undefined) return mergeSorted(node.#fallbackIndex.lookup(path), paramCandidates);
+      if (child === undefined) {
+        return mergeSorted(node.#fallbackIndex.lookup(path), paramCandidates);
+      }
       node = child;
       position = end + 1;
     }
@@ -235,10 +259,18 @@ function compileException(not: Conditions): Exclude<CompiledRule["except"], unde
   const tests = not.paths?.flatMap((path) => expandPattern(path, true).map(compilePathMatcher));
   const isExcluded = (method: string): boolean | undefined => not.methods?.includes(method);
   return (attributes, readings) => {
-    if (not.methods && !(isExcluded(attributes.method) && listMethodOverrides(attributes).every(isExcluded)))
+    if (
+      not.methods &&
+      !(isExcluded(attributes.method) && listMethodOverrides(attributes).every(isExcluded))
+    ) {
       return false;
-    if (!conditions.every((condition) => condition(attributes))) return false;
-    if (tests === undefined) return true;
+    }
+    if (!conditions.every((condition) => condition(attributes))) {
+      return false;
+    }
+    if (tests === undefined) {
+      return true;
+    }
     return readings.every((path) => tests.some((test) => test(path)));
   };
 }
@@ -252,9 +284,17 @@ function addIfMatching(
   client: ClientAddress,
   isBanned: NetworkCheck | undefined,
 ): RuleSet {
-  if (rule.isUnconditional) return set.withRule(index);
-  for (const condition of rule.conditions) if (!condition(attributes)) return set;
-  if (!rule.extractor.isInPlan(attributes)) return set;
+  if (rule.isUnconditional) {
+    return set.withRule(index);
+  }
+  for (const condition of rule.conditions) {
+    if (!condition(attributes)) {
+      return set;
+    }
+  }
+  if (!rule.extractor.isInPlan(attributes)) {
+    return set;
+  }
   return addRule(set, index, rule.extractor.screen(attributes, client), client, isBanned);
 }
 
@@ -266,8 +306,12 @@ export function addRule(
   client: ClientAddress | undefined,
   isBanned: NetworkCheck | undefined,
 ): RuleSet {
-  if (treatment === "refused") return set.withRejection(index);
-  if (treatment === "exempt") return set.withAllowListed();
+  if (treatment === "refused") {
+    return set.withRejection(index);
+  }
+  if (treatment === "exempt") {
+    return set.withAllowListed();
+  }
   // The ban of a network needs no key.
   const applies = treatment === "counted" || (client && isBanned?.(index, client));
   return applies ? set.withRule(index) : set;
@@ -317,7 +361,9 @@ export function compileMatcher(rules: readonly Rule[], enforce = true, modes?: C
     return () => allRules;
   }
   const trie = new PathTrie();
-  for (const candidate of patterns) trie.insert(candidate);
+  for (const candidate of patterns) {
+    trie.insert(candidate);
+  }
   trie.finalize();
   const needsPath =
     patterns.some(({ test }) => test !== undefined) ||
@@ -340,7 +386,9 @@ export function compileMatcher(rules: readonly Rule[], enforce = true, modes?: C
   /** Returns `undefined` if `strict` is the only reading. */
   const listReadings = (path: string, strict: string): readonly string[] | undefined => {
     const escaped = path === strict ? path : escapeStrayPercents(path);
-    if (escaped !== path) return [strict, normalize(escaped)].flatMap(getPathVariants);
+    if (escaped !== path) {
+      return [strict, normalize(escaped)].flatMap(getPathVariants);
+    }
     return isAmbiguousPath(strict) ? getPathVariants(strict) : undefined;
   };
   /** Some routers end the path at `#`, and others do not. */
@@ -362,11 +410,17 @@ export function compileMatcher(rules: readonly Rule[], enforce = true, modes?: C
       ? trie.findCandidates(strict)
       : matchReadings(readings, attributes)) {
       const { index } = candidate;
-      if (index === previousIndex) continue;
-      if (readings === undefined && !matchesRequest(candidate, attributes, strict)) continue;
+      if (index === previousIndex) {
+        continue;
+      }
+      if (readings === undefined && !matchesRequest(candidate, attributes, strict)) {
+        continue;
+      }
       previousIndex = index;
       const rule = compiledRules[index] as CompiledRule;
-      if (rule.except?.(attributes, readings ?? [strict]) === true) continue;
+      if (rule.except?.(attributes, readings ?? [strict]) === true) {
+        continue;
+      }
       found = addIfMatching(found, index, rule, attributes, client, isBanned);
     }
     return found;

@@ -51,8 +51,11 @@ export function buildTables(
       group.sort(compareEntries),
       now,
     );
-    if (table.records.length > 0) tables[name] = table;
-    else delete tables[name];
+    if (table.records.length > 0) {
+      tables[name] = table;
+    } else {
+      delete tables[name];
+    }
   }
   return tables;
 }
@@ -68,7 +71,9 @@ function mergeTable(base: Table, sorted: readonly TableEntry[], now: number): Ta
   const ends: number[] = [];
   let count = 0;
   const append = (address: readonly number[], bits: number, until: number): void => {
-    if (until <= now) return;
+    if (until <= now) {
+      return;
+    }
     let parent = count;
     while (parent > 0) {
       const tail = view.getUint32(parent * size - TAIL_BYTES);
@@ -77,14 +82,20 @@ function mergeTable(base: Table, sorted: readonly TableEntry[], now: number): Ta
         const word = view.getUint32((parent - 1) * size + 4 * at) ^ (address[at] as number);
         differs = (word & buildMask((tail & 0xff) - 32 * at)) !== 0;
       }
-      if (!differs) break;
+      if (!differs) {
+        break;
+      }
       parent = tail >>> 8;
     }
-    for (let at = 0; at < address.length; at++) view.setUint32(count * size + 4 * at, address[at] as number);
+    for (let at = 0; at < address.length; at++) {
+      view.setUint32(count * size + 4 * at, address[at] as number);
+    }
     count += 1;
     view.setUint32(count * size - TAIL_BYTES, (parent << 8) | bits);
     // Neighbors from one import share their end.
-    if (count === 1 || ends[ends.length - 1] !== until) ends.push(until);
+    if (count === 1 || ends[ends.length - 1] !== until) {
+      ends.push(until);
+    }
     view.setUint16(count * size - 2, ends.length - 1);
   };
   let start = 0;
@@ -98,13 +109,19 @@ function mergeTable(base: Table, sorted: readonly TableEntry[], now: number): Ta
         order ||= (words[at] as number) - (range?.words[at] as number);
       }
       order ||= bits - (range?.bits as number);
-      if (order > 0) return;
-      if (order < 0) append(words, bits, base.ends[old.getUint16(start + size - 2)] as number);
+      if (order > 0) {
+        return;
+      }
+      if (order < 0) {
+        append(words, bits, base.ends[old.getUint16(start + size - 2)] as number);
+      }
     }
   };
   for (const [index, entry] of sorted.entries()) {
     const next = sorted[index + 1];
-    if (next && compareEntries(entry, next) === 0) continue;
+    if (next && compareEntries(entry, next) === 0) {
+      continue;
+    }
     copyBefore(entry[1]);
     append(entry[1].words, entry[1].bits, entry[2]);
   }
@@ -129,7 +146,9 @@ export function searchTables(
 ): FoundBan[] {
   const found: FoundBan[] = [];
   const table = tables[getTableName(ruleVersion, prefix)];
-  if (table === undefined) return found;
+  if (table === undefined) {
+    return found;
+  }
   const { records, ends } = table;
   const { words } = prefix;
   const view = new DataView(records.buffer, records.byteOffset);
@@ -138,17 +157,23 @@ export function searchTables(
   for (let high = records.length / size; number < high; ) {
     const middle = (number + high) >>> 1;
     let difference = 0;
-    for (let at = 0; at < words.length; at++)
+    for (let at = 0; at < words.length; at++) {
       difference ||= view.getUint32(middle * size + 4 * at) - (words[at] as number);
-    if (difference > 0) high = middle;
-    else number = middle + 1;
+    }
+    if (difference > 0) {
+      high = middle;
+    } else {
+      number = middle + 1;
+    }
   }
   while (number > 0) {
     const end = number * size;
     const tail = view.getUint32(end - TAIL_BYTES);
     const range = { words: words.map((_, at) => view.getUint32(end - size + 4 * at)), bits: tail & 0xff };
     const until = ends[view.getUint16(end - 2)] as number;
-    if (until > now && containsPrefix(range, prefix)) found.unshift({ network: formatPrefix(range), until });
+    if (until > now && containsPrefix(range, prefix)) {
+      found.unshift({ network: formatPrefix(range), until });
+    }
     number = tail >>> 8;
   }
   return found;
@@ -161,7 +186,9 @@ export function listFirstHalves({ records }: NetworkTables[string]): readonly (r
   for (let at = 0, last = halves[0]; at < records.length; at += 16 + TAIL_BYTES) {
     const high = view.getUint32(at);
     const low = view.getUint32(at + 4);
-    if (last?.[0] === high && last[1] === low) continue;
+    if (last?.[0] === high && last[1] === low) {
+      continue;
+    }
     last = [high, low];
     halves.push(last);
   }

@@ -18,7 +18,9 @@ export interface Network extends Prefix {
 /** Parses a CIDR range, with or without `ip=`. Returns `undefined` for any other key. */
 export function parseNetwork(key: string): Network | undefined {
   const range = key.includes("/") ? parseIpRange(key.replace(/^ip=/, "")) : undefined;
-  if (range === undefined) return undefined;
+  if (range === undefined) {
+    return undefined;
+  }
   const isIPv4 = range.first[0] === 4;
   const words = range.first.slice(isIPv4 ? 4 : 1);
   const bits = Number(key.split("/")[1]) - (isIPv4 && key.includes(":") ? 96 : 0);
@@ -29,8 +31,9 @@ export function parseNetwork(key: string): Network | undefined {
     parseIpRange(key.replace(/^ip=|\/32$/g, ""))
       ?.first.slice(2)
       .some(Boolean)
-  )
+  ) {
     return undefined;
+  }
   return { words, bits, text: formatPrefix({ words, bits }), isWide: bits < (isIPv4 ? 16 : 32) };
 }
 

@@ -16,7 +16,9 @@ const SHARD_HEX_DIGITS = 8;
  * The name includes the rule's version, so a new version starts with new counters.
  */
 export function getOwnerName(rule: Pick<Rule, "version" | "owners">, key: KeyHash): string {
-  if (rule.owners === 0) return `${rule.version}.${key}`;
+  if (rule.owners === 0) {
+    return `${rule.version}.${key}`;
+  }
   const shard = Number.parseInt(key.slice(-SHARD_HEX_DIGITS), 16) % rule.owners;
   return `${rule.version}.shared-${shard}`;
 }

@@ -77,11 +77,15 @@ export class ParsedRequest implements CountedRequest {
   getKeyText(ruleIndex: number): string {
     const preflightKeys = this.isPreflight ? this.#preflightKeys : undefined;
     const cached = preflightKeys?.get(ruleIndex);
-    if (cached !== undefined) return cached;
+    if (cached !== undefined) {
+      return cached;
+    }
     const text =
       this.#getSuppliedKey(ruleIndex) ??
       this.#getExtractor(ruleIndex).getKeyText(this.attributes, this.client);
-    if (preflightKeys === undefined) return text;
+    if (preflightKeys === undefined) {
+      return text;
+    }
     const isOverLimit = this.#isOverLimit?.(ruleIndex, this.#getBaseKey(ruleIndex)) === true;
     const prefixed = getPreflightPrefix(isOverLimit) + text;
     preflightKeys.set(ruleIndex, prefixed);
@@ -100,7 +104,9 @@ export class ParsedRequest implements CountedRequest {
   }
 
   findAmbiguity(ruleIndex: number): KeyAmbiguity | undefined {
-    if (this.#supplied?.get(ruleIndex)?.key !== undefined) return undefined;
+    if (this.#supplied?.get(ruleIndex)?.key !== undefined) {
+      return undefined;
+    }
     return this.#getExtractor(ruleIndex).findAmbiguity(this.attributes);
   }
 
@@ -146,7 +152,9 @@ export class ParsedRequest implements CountedRequest {
     const extractor = this.#getExtractor(ruleIndex);
     const supplied = this.sharedCost ?? this.#supplied?.get(ruleIndex)?.cost;
     const cost = extractor.cost ?? extractor.getCost(this.attributes);
-    if (supplied === undefined) return cost;
+    if (supplied === undefined) {
+      return cost;
+    }
     return extractor.cost === undefined
       ? roundCost(cost * ceilCost(supplied))
       : toUnits(extractor.rule, supplied);

@@ -24,7 +24,9 @@ const HEX_AFTER_WILDCARD = new RegExp(`[${ANY}${NAME}${SEGMENTS}][0-9a-f]`);
 
 /** Compiles a matcher for normalised paths. The matcher never throws. */
 export function compilePathMatcher(segments: readonly string[]): PathMatcher {
-  if (!HEX_AFTER_WILDCARD.test(segments.join("/"))) return compileTextMatcher(segments);
+  if (!HEX_AFTER_WILDCARD.test(segments.join("/"))) {
+    return compileTextMatcher(segments);
+  }
   const matches = compileTextMatcher(segments.map(maskEscapes));
   return (path) => matches(maskEscapes(path));
 }
@@ -33,7 +35,9 @@ export function compilePathMatcher(segments: readonly string[]): PathMatcher {
 export function compileTextMatcher(segments: readonly string[]): PathMatcher {
   const firstWildcard = segments.findIndex((segment) => !isLiteral(segment));
   const text = `/${segments.join("/")}`;
-  if (firstWildcard === -1) return (path) => path === text;
+  if (firstWildcard === -1) {
+    return (path) => path === text;
+  }
   if (firstWildcard === segments.length - 1 && segments[firstWildcard] === GLOBSTAR) {
     const base = text.slice(0, -2);
     return (path) =>
@@ -86,11 +90,21 @@ class Automaton {
       expectedChars.push("/");
       for (const character of segment) {
         const state = expectedChars.length;
-        if (character === ANY || character === SEGMENTS || character === GLOBSTAR) anyLoops.push(state);
-        if (character === NAME || character === SEGMENTS) expectedChars.push(NAME);
-        if (character === NAME) nameLoops.push(state + 1);
-        if (character === GLOBSTAR) (index === segments.length - 1 ? accepting : skippable).push(state);
-        if (isLiteral(character)) expectedChars.push(character);
+        if (character === ANY || character === SEGMENTS || character === GLOBSTAR) {
+          anyLoops.push(state);
+        }
+        if (character === NAME || character === SEGMENTS) {
+          expectedChars.push(NAME);
+        }
+        if (character === NAME) {
+          nameLoops.push(state + 1);
+        }
+        if (character === GLOBSTAR) {
+          (index === segments.length - 1 ? accepting : skippable).push(state);
+        }
+        if (isLiteral(character)) {
+          expectedChars.push(character);
+        }
       }
     });
     // The `/` before a final `**` is optional.
@@ -115,30 +129,46 @@ class Automaton {
     ];
     this.#transitions = new Int32Array(rows.length * this.#wordCount);
     expectedChars.forEach((expected, state) => {
-      for (let row = 0; row < rows.length; row++)
-        if (expected === rows[row] || (expected === NAME && rows[row] !== "/"))
+      for (let row = 0; row < rows.length; row++) {
+        if (expected === rows[row] || (expected === NAME && rows[row] !== "/")) {
           setBit(this.#transitions, row * this.#wordCount * WORD_BITS + state);
+        }
+      }
     });
     rows.forEach((character, row) => {
-      if (row > 0) this.#rowByChar[character.charCodeAt(0)] = row;
+      if (row > 0) {
+        this.#rowByChar[character.charCodeAt(0)] = row;
+      }
     });
   }
 
   #toBitSet(states: readonly number[]): Int32Array {
     const set = new Int32Array(this.#wordCount);
-    for (const state of states) setBit(set, state);
+    for (const state of states) {
+      setBit(set, state);
+    }
     return set;
   }
 
   accepts(path: string): boolean {
-    if (!path.startsWith(this.#literalPrefix)) return false;
-    if (this.#wordCount === 1) return this.#acceptsInOneWord(path);
+    if (!path.startsWith(this.#literalPrefix)) {
+      return false;
+    }
+    if (this.#wordCount === 1) {
+      return this.#acceptsInOneWord(path);
+    }
     const states = this.#states;
     states.set(this.#initial);
-    for (let index = this.#literalPrefix.length; index < path.length; index++)
-      if (!this.#step(path.charCodeAt(index))) return false;
-    for (let index = 0; index < states.length; index++)
-      if (((states[index] as number) & (this.#accepting[index] as number)) !== 0) return true;
+    for (let index = this.#literalPrefix.length; index < path.length; index++) {
+      if (!this.#step(path.charCodeAt(index))) {
+        return false;
+      }
+    }
+    for (let index = 0; index < states.length; index++) {
+      if (((states[index] as number) & (this.#accepting[index] as number)) !== 0) {
+        return true;
+      }
+    }
     return false;
   }
 
@@ -156,8 +186,12 @@ class Automaton {
       if (code === SLASH) {
         states = moved | (states & loopOnAny);
         states |= (states & skippable) << 1;
-      } else states = moved | (states & loopOnNonSlash);
-      if (states === 0) return false;
+      } else {
+        states = moved | (states & loopOnNonSlash);
+      }
+      if (states === 0) {
+        return false;
+      }
     }
     return (states & (this.#accepting[0] as number)) !== 0;
   }

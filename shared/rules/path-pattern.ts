@@ -92,9 +92,11 @@ class PatternParser {
     let afterSlash = false;
     while (this.#position < this.#characters.length) {
       const wildcard = this.#readWildcard();
-      if (wildcard !== undefined) this.#addWildcard(wildcard, afterSlash);
-      else if (this.#consume("{")) this.#addGroup();
-      else {
+      if (wildcard !== undefined) {
+        this.#addWildcard(wildcard, afterSlash);
+      } else if (this.#consume("{")) {
+        this.#addGroup();
+      } else {
         afterSlash = this.#peek() === "/";
         this.#requiredText += this.#readLiteral();
         continue;
@@ -109,57 +111,89 @@ class PatternParser {
     const modifier = this.#readModifier();
     const repeats = modifier === "+" || modifier === "*";
     const text = wildcard === NAME && afterSlash && repeats ? SEGMENTS : wildcard;
-    if (modifier !== "?" && modifier !== "*") this.#requiredText += text;
-    else if (afterSlash) {
+    if (modifier !== "?" && modifier !== "*") {
+      this.#requiredText += text;
+    } else if (afterSlash) {
       this.#requiredText = this.#requiredText.slice(0, -1);
       this.#add(`/${text}`, true);
-    } else this.#add(text, true);
+    } else {
+      this.#add(text, true);
+    }
   }
 
   #addGroup(): void {
     let text = "";
     let wildcards = 0;
     while (!this.#consume("}")) {
-      if (this.#peek() === undefined) throw new PatternError('which has an unclosed "{"');
-      if (this.#peek() === "{") throw new PatternError("which has nested groups");
+      if (this.#peek() === undefined) {
+        throw new PatternError('which has an unclosed "{"');
+      }
+      if (this.#peek() === "{") {
+        throw new PatternError("which has nested groups");
+      }
       const wildcard = this.#readWildcard();
-      if (wildcard !== undefined && ++wildcards > 1)
+      if (wildcard !== undefined && ++wildcards > 1) {
         throw new PatternError("which has several wildcards in one group");
+      }
       text += wildcard ?? this.#readLiteral();
     }
     const modifier = this.#readModifier();
-    if (modifier === "+" || modifier === "*") throw new PatternError(REPEATED_GROUP_MESSAGE);
-    if (modifier === "?") this.#add(text, true);
-    else this.#requiredText += text;
+    if (modifier === "+" || modifier === "*") {
+      throw new PatternError(REPEATED_GROUP_MESSAGE);
+    }
+    if (modifier === "?") {
+      this.#add(text, true);
+    } else {
+      this.#requiredText += text;
+    }
   }
 
   #add(text: string, isOptional: boolean): void {
-    if (this.#requiredText !== "") this.#parts.push({ text: this.#requiredText, isOptional: false });
+    if (this.#requiredText !== "") {
+      this.#parts.push({ text: this.#requiredText, isOptional: false });
+    }
     this.#requiredText = "";
     // `*` already matches the empty string, so it does not need to be optional.
-    if (text !== "") this.#parts.push({ text, isOptional: isOptional && text !== ANY });
+    if (text !== "") {
+      this.#parts.push({ text, isOptional: isOptional && text !== ANY });
+    }
   }
 
   /** Reads a wildcard, if one comes next. */
   #readWildcard(): string | undefined {
     const isName = this.#peek() === ":";
-    if (!isName && this.#peek() !== "*") return undefined;
+    if (!isName && this.#peek() !== "*") {
+      return undefined;
+    }
     this.#position++;
-    if (++this.#wildcardCount > PATH_WILDCARDS_MAX)
+    if (++this.#wildcardCount > PATH_WILDCARDS_MAX) {
       throw new PatternError(`which has more than ${PATH_WILDCARDS_MAX} wildcards`);
-    if (!isName) return ANY;
+    }
+    if (!isName) {
+      return ANY;
+    }
     let name = "";
-    while (isNameCharacter(this.#peek() ?? "", name === "")) name += this.#next();
-    if (name === "") throw new PatternError('which has a ":" without a name (escape it as "\\:")');
-    if (this.#names.has(name)) throw new PatternError(`which has the name ":${name.slice(0, 20)}" twice`);
+    while (isNameCharacter(this.#peek() ?? "", name === "")) {
+      name += this.#next();
+    }
+    if (name === "") {
+      throw new PatternError('which has a ":" without a name (escape it as "\\:")');
+    }
+    if (this.#names.has(name)) {
+      throw new PatternError(`which has the name ":${name.slice(0, 20)}" twice`);
+    }
     this.#names.add(name);
-    if (this.#peek() === "(") throw new PatternError(REGEXP_MESSAGE);
+    if (this.#peek() === "(") {
+      throw new PatternError(REGEXP_MESSAGE);
+    }
     return NAME;
   }
 
   #readModifier(): "?" | "+" | "*" | undefined {
     const next = this.#peek();
-    if (next !== "?" && next !== "+" && next !== "*") return undefined;
+    if (next !== "?" && next !== "+" && next !== "*") {
+      return undefined;
+    }
     this.#position++;
     return next;
   }
@@ -169,7 +203,9 @@ class PatternParser {
     const next = this.#next();
     switch (next) {
       case "\\":
-        if (this.#peek() === undefined) throw new PatternError('with a "\\" at its end');
+        if (this.#peek() === undefined) {
+          throw new PatternError('with a "\\" at its end');
+        }
         return this.#next();
       case "(":
         throw new PatternError(REGEXP_MESSAGE);
@@ -187,7 +223,9 @@ class PatternParser {
   #next = (): string => this.#characters[this.#position++] ?? "";
 
   #consume(expected: string): boolean {
-    if (this.#peek() !== expected) return false;
+    if (this.#peek() !== expected) {
+      return false;
+    }
     this.#position++;
     return true;
   }
@@ -199,10 +237,16 @@ class PatternParser {
  */
 function isGlobstar(parts: readonly PatternPart[], index: number): boolean {
   const { text, isOptional } = parts[index] as PatternPart;
-  if (!isOptional || (text !== `/${ANY}` && text !== `/${SEGMENTS}`)) return false;
+  if (!isOptional || (text !== `/${ANY}` && text !== `/${SEGMENTS}`)) {
+    return false;
+  }
   for (const next of parts.slice(index + 1)) {
-    if (!next.text.startsWith("/")) return false;
-    if (!next.isOptional) return true;
+    if (!next.text.startsWith("/")) {
+      return false;
+    }
+    if (!next.isOptional) {
+      return true;
+    }
   }
   return true;
 }
@@ -214,8 +258,9 @@ function expand(parts: readonly PatternPart[]): readonly string[] {
     const globstar = isGlobstar(parts, index);
     const extended = texts.map((prefix) => prefix + (globstar ? `/${GLOBSTAR}` : text));
     texts = isOptional && !globstar ? [...texts, ...extended] : extended;
-    if (texts.length > PATH_ALTERNATIVES_MAX)
+    if (texts.length > PATH_ALTERNATIVES_MAX) {
       throw new PatternError(`whose optional parts expand to more than ${PATH_ALTERNATIVES_MAX} paths`);
+    }
   });
   return texts;
 }
@@ -244,19 +289,26 @@ function splitSegments(text: string, narrow: boolean): readonly string[] {
 }
 
 function parsePattern(pattern: string, narrow: boolean): readonly (readonly string[])[] {
-  if (!pattern.startsWith("/") && pattern !== "*") throw new PatternError('which does not begin with "/"');
-  if (pattern.length > RULE_PATH_MAX)
+  if (!pattern.startsWith("/") && pattern !== "*") {
+    throw new PatternError('which does not begin with "/"');
+  }
+  if (pattern.length > RULE_PATH_MAX) {
     throw new PatternError(`which has more than ${RULE_PATH_MAX} characters`);
-  if (/[%#]/.test(pattern) || hasUnicodeCharacter(pattern, "\\p{C}\\p{Zl}\\p{Zp}"))
+  }
+  if (/[%#]/.test(pattern) || hasUnicodeCharacter(pattern, "\\p{C}\\p{Zl}\\p{Zp}")) {
     throw new PatternError('which has "%", "#" or an invisible character');
+  }
   const found = new Map<string, readonly string[]>();
   for (const text of expand(new PatternParser(pattern).parse())) {
     // Without its optional part, `/:name?x` becomes `x`, which matches no path. An empty string counts as
     // `/`.
-    if (text !== "" && !text.startsWith("/") && !text.startsWith(ANY)) continue;
+    if (text !== "" && !text.startsWith("/") && !text.startsWith(ANY)) {
+      continue;
+    }
     const segments = splitSegments(text, narrow);
-    if (segments.includes(".") || segments.includes(".."))
+    if (segments.includes(".") || segments.includes("..")) {
       throw new PatternError('which has a "." or ".." segment');
+    }
     found.set(segments.join("/"), segments);
   }
   return [...found.values()];
@@ -268,7 +320,9 @@ export function findPatternError(pattern: string): string | undefined {
     parsePattern(pattern, false);
     return undefined;
   } catch (error) {
-    if (error instanceof PatternError) return error.message;
+    if (error instanceof PatternError) {
+      return error.message;
+    }
     throw error;
   }
 }

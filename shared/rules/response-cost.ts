@@ -25,7 +25,9 @@ export const DEBT_FACTOR_MAX = 100;
 
 /** Returns the cost's source as written in a rule. For a cost from code, returns the name of the option. */
 export function formatCostSource(cost: ResponseCost): string {
-  if ("code" in cost) return "costAfter";
+  if ("code" in cost) {
+    return "costAfter";
+  }
   return "header" in cost ? `response-header:${cost.header}` : `response-json:${cost.field}`;
 }
 
@@ -54,12 +56,15 @@ export function isCounted(
   { status, headers, shorthand }: ResponseCondition,
   response: ResponseAttributes,
 ): boolean {
-  if (shorthand !== undefined) return shorthand === (response.status >= 400 ? "failures" : "successes");
+  if (shorthand !== undefined) {
+    return shorthand === (response.status >= 400 ? "failures" : "successes");
+  }
   if (
     status !== undefined &&
     !status.some((code) => code === response.status || code === getStatusClass(response))
-  )
+  ) {
     return false;
+  }
   return Object.entries(headers ?? {}).every(([name, expected]) => {
     const value = response.header(name);
     return value !== null && (expected.includes(value) || expected.includes("*"));
@@ -110,15 +115,25 @@ export function getCostAtHeaders(
   reserved: number,
   onUnreadCost: UnreadCostHandler,
 ): number | undefined {
-  if (atOnce === true) return undefined;
-  if (count !== undefined && !isCounted(count, response)) return 0;
-  if (costAfter === undefined) return reserved;
-  if ("code" in costAfter)
+  if (atOnce === true) {
+    return undefined;
+  }
+  if (count !== undefined && !isCounted(count, response)) {
+    return 0;
+  }
+  if (costAfter === undefined) {
+    return reserved;
+  }
+  if ("code" in costAfter) {
     return "ownCost" in response ? getCostFromCode(costAfter, response, reserved, onUnreadCost) : undefined;
-  if (isContentLengthCost(costAfter) && response.sentBytes !== undefined)
+  }
+  if (isContentLengthCost(costAfter) && response.sentBytes !== undefined) {
     return parseCost(costAfter, String(response.sentBytes), onUnreadCost);
+  }
   const value = "header" in costAfter ? (response.header(costAfter.header) ?? undefined) : undefined;
-  if (response.isEmpty === true && value === undefined) return reserved;
+  if (response.isEmpty === true && value === undefined) {
+    return reserved;
+  }
   return "field" in costAfter ? undefined : parseCost(costAfter, value, onUnreadCost);
 }
 
@@ -132,9 +147,12 @@ function getCostFromCode(
   reserved: number,
   onUnreadCost: UnreadCostHandler,
 ): number {
-  if (ownCost !== undefined)
+  if (ownCost !== undefined) {
     return Math.max(hasMissedBody ? reserved : 0, parseCost(cost, ownCost, onUnreadCost));
-  if (isEmpty !== true) onUnreadCost(undefined, isComplete === false ? "cut-short" : "no-cost");
+  }
+  if (isEmpty !== true) {
+    onUnreadCost(undefined, isComplete === false ? "cut-short" : "no-cost");
+  }
   return reserved;
 }
 
@@ -161,12 +179,22 @@ export function getCostAtEnd(
   reserved: number,
   onUnreadCost: UnreadCostHandler,
 ): number {
-  if (costAfter === undefined || "header" in costAfter) return 0;
-  if ("code" in costAfter) return getCostFromCode(costAfter, responseEnd, reserved, onUnreadCost);
+  if (costAfter === undefined || "header" in costAfter) {
+    return 0;
+  }
+  if ("code" in costAfter) {
+    return getCostFromCode(costAfter, responseEnd, reserved, onUnreadCost);
+  }
   const last = responseEnd.getField(costAfter.field);
-  if (last === undefined && responseEnd.hasFailed?.() === true) return 0;
-  if (responseEnd.isComplete) return parseCost(costAfter, last, onUnreadCost);
-  if (last === undefined) onUnreadCost(undefined, "cut-short");
+  if (last === undefined && responseEnd.hasFailed?.() === true) {
+    return 0;
+  }
+  if (responseEnd.isComplete) {
+    return parseCost(costAfter, last, onUnreadCost);
+  }
+  if (last === undefined) {
+    onUnreadCost(undefined, "cut-short");
+  }
   // The rest of the response will never come, so at least the reserved cost is charged.
   return Math.max(reserved, last === undefined ? 0 : parseCost(costAfter, last, onUnreadCost));
 }
@@ -177,7 +205,9 @@ function parseCost(
   onUnreadCost: UnreadCostHandler,
 ): number {
   const cost = parseCostText(value);
-  if (cost <= max) return cost;
+  if (cost <= max) {
+    return cost;
+  }
   onUnreadCost(value, "invalid");
   return max;
 }

@@ -67,7 +67,9 @@ export class JsonFieldReader implements FieldReader {
   }
 
   read(bytes: Uint8Array): void {
-    for (const byte of bytes) this.readByte(byte);
+    for (const byte of bytes) {
+      this.readByte(byte);
+    }
   }
 
   readByte(byte: number): void {
@@ -78,8 +80,11 @@ export class JsonFieldReader implements FieldReader {
         return;
       case "text":
         this.#appendToToken(byte);
-        if (byte === BACKSLASH) this.#state = "escape";
-        else if (byte === QUOTE) this.#endString();
+        if (byte === BACKSLASH) {
+          this.#state = "escape";
+        } else if (byte === QUOTE) {
+          this.#endString();
+        }
         return;
       case "plain":
         if (byte > SPACE && byte !== COMMA && byte !== CLOSE_OBJECT && byte !== CLOSE_ARRAY) {
@@ -95,22 +100,32 @@ export class JsonFieldReader implements FieldReader {
   }
 
   #readTokenStart(byte: number): void {
-    if (byte <= SPACE) return;
+    if (byte <= SPACE) {
+      return;
+    }
     const isInPathObject = this.#pathDepth > 0 && this.#depth === this.#outerArrayDepth + this.#pathDepth;
     if (byte === OPEN_OBJECT || byte === OPEN_ARRAY) {
       const isOutermost = this.#depth === this.#outerArrayDepth;
       const entersPath =
         byte === OPEN_OBJECT &&
         (isOutermost || (isInPathObject && this.#expectsPathValue && !this.#isAtLastSegment));
-      if (byte === OPEN_ARRAY && this.#depth === 0) this.#outerArrayDepth = 1;
+      if (byte === OPEN_ARRAY && this.#depth === 0) {
+        this.#outerArrayDepth = 1;
+      }
       this.#depth += 1;
-      if (entersPath) this.#pathDepth += 1;
+      if (entersPath) {
+        this.#pathDepth += 1;
+      }
       this.#expectsName = entersPath;
       this.#expectsPathValue = false;
     } else if (byte === CLOSE_OBJECT || byte === CLOSE_ARRAY) {
-      if (isInPathObject) this.#pathDepth -= 1;
+      if (isInPathObject) {
+        this.#pathDepth -= 1;
+      }
       this.#depth = Math.max(0, this.#depth - 1);
-      if (this.#depth === 0) this.#outerArrayDepth = 0;
+      if (this.#depth === 0) {
+        this.#outerArrayDepth = 0;
+      }
       this.#expectsName = false;
       this.#expectsPathValue = false;
     } else if (byte === COMMA) {
@@ -130,23 +145,31 @@ export class JsonFieldReader implements FieldReader {
   }
 
   #appendToToken(byte: number): void {
-    if (this.#token !== undefined && this.#token.length <= TOKEN_BYTES_MAX) this.#token.push(byte);
+    if (this.#token !== undefined && this.#token.length <= TOKEN_BYTES_MAX) {
+      this.#token.push(byte);
+    }
   }
 
   #endString(): void {
     this.#state = "between";
     const text = this.#takeToken();
-    if (text === undefined) return;
+    if (text === undefined) {
+      return;
+    }
     if (this.#expectsName) {
       this.#expectsName = false;
       this.#expectsPathValue = tryParseJson(text) === this.#path[this.#pathDepth - 1];
-    } else this.#recordValue(text);
+    } else {
+      this.#recordValue(text);
+    }
   }
 
   #endLiteral(): void {
     this.#state = "between";
     const text = this.#takeToken();
-    if (text !== undefined && !this.#expectsName) this.#recordValue(text);
+    if (text !== undefined && !this.#expectsName) {
+      this.#recordValue(text);
+    }
   }
 
   #takeToken(): string | undefined {
@@ -157,12 +180,17 @@ export class JsonFieldReader implements FieldReader {
 
   #recordValue(text: string): void {
     this.#expectsPathValue = false;
-    if (Number(text) === 0) this.rawValue ??= text;
-    else if (text !== "null") this.rawValue = text;
+    if (Number(text) === 0) {
+      this.rawValue ??= text;
+    } else if (text !== "null") {
+      this.rawValue = text;
+    }
   }
 
   end(): void {
-    if (this.#state === "plain") this.#endLiteral();
+    if (this.#state === "plain") {
+      this.#endLiteral();
+    }
   }
 
   /** Starts a new JSON document and keeps the value found so far. */
@@ -202,24 +230,35 @@ class EventStreamFieldReader implements FieldReader {
   }
 
   read(bytes: Uint8Array): void {
-    for (const byte of bytes) this.#readByte(byte);
+    for (const byte of bytes) {
+      this.#readByte(byte);
+    }
   }
 
   #readByte(byte: number): void {
     const isCrlfEnd = this.#afterCarriageReturn && byte === LINE_FEED;
     this.#afterCarriageReturn = byte === CARRIAGE_RETURN;
-    if (isCrlfEnd) return;
+    if (isCrlfEnd) {
+      return;
+    }
     if (byte === LINE_FEED || byte === CARRIAGE_RETURN) {
-      if (this.#name === "") this.#json.restart();
-      else this.#json.readByte(SPACE);
+      if (this.#name === "") {
+        this.#json.restart();
+      } else {
+        this.#json.readByte(SPACE);
+      }
       this.#name = "";
       this.#isData = false;
     } else if (this.#name === undefined) {
-      if (this.#isData) this.#json.readByte(byte);
+      if (this.#isData) {
+        this.#json.readByte(byte);
+      }
     } else if (byte === COLON) {
       this.#isData = this.#name === DATA;
       this.#name = undefined;
-    } else if (this.#name.length <= DATA.length) this.#name += String.fromCharCode(byte);
+    } else if (this.#name.length <= DATA.length) {
+      this.#name += String.fromCharCode(byte);
+    }
   }
 
   end(): void {

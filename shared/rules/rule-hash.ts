@@ -29,7 +29,9 @@ function getOptionalHashFields(rule: Omit<Rule, "name" | "version">): unknown[] 
   const { isCandidate, action } = rule;
   const { paths, methods: _, ...conditions } = rule.match;
   const [exception, ...otherExceptions] = listExceptions(rule.match);
-  if (exception !== undefined && otherExceptions.length === 0) conditions.not = exception;
+  if (exception !== undefined && otherExceptions.length === 0) {
+    conditions.not = exception;
+  }
   const used = {
     ...(rule.excessMax !== undefined && { excessMax: rule.excessMax }),
     ...(burst !== limit && { burst }),

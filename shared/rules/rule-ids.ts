@@ -75,14 +75,18 @@ function parseEntry(raw: unknown): RuleIdEntry | undefined {
     shape === undefined ||
     !isTable(plans) ||
     Object.keys(unknownFields).length > 0
-  )
+  ) {
     return undefined;
+  }
   if (
     !Object.values(plans).every((planVersion) => typeof planVersion === "string" && VERSION.test(planVersion))
-  )
+  ) {
     return undefined;
+  }
   const entry = { version, shape, plans: new Map(Object.entries(plans as Record<string, string>)) };
-  if (time === undefined) return entry;
+  if (time === undefined) {
+    return entry;
+  }
   const mergeAt = parseMergeTime(time);
   return mergeAt === undefined ? undefined : { ...entry, mergeAt };
 }
@@ -109,9 +113,12 @@ export const variesPerRequest = (plansBy: string | undefined): boolean =>
 
 function assignId(rule: Rule, id: string): Rule {
   const plan = getPlanKey(rule);
-  if (plan === undefined) return { ...rule, version: id, stableId: true };
-  if (variesPerRequest(rule.plan?.by))
+  if (plan === undefined) {
+    return { ...rule, version: id, stableId: true };
+  }
+  if (variesPerRequest(rule.plan?.by)) {
     return { ...rule, version: hashVersion(`${id}.${plan}`), stableId: true };
+  }
   return { ...rule, version: id, stableId: true, sharesId: true };
 }
 
@@ -173,9 +180,13 @@ export class RuleIds {
 
   #findEntry(variants: readonly [Rule, ...Rule[]], shape: string): RuleIdEntry | undefined {
     const [{ name, version }] = variants;
-    if (!this.entries.has(name)) return undefined;
+    if (!this.entries.has(name)) {
+      return undefined;
+    }
     const entry = this.entries.get(name);
-    if (entry !== undefined) return entry.shape === shape ? entry : undefined;
+    if (entry !== undefined) {
+      return entry.shape === shape ? entry : undefined;
+    }
     // The entry is malformed, which `parseRuleIds` reports. Fall back to the versions without ids, which the
     // entry held unless the rule has been edited since.
     const plans = collectPlanVersions(variants.filter((rule) => !isEmptyBucket(rule)));
@@ -187,7 +198,9 @@ export class RuleIds {
     // A renamed rule keeps its id through an entry. A new rule that takes the old name must not get that id too.
     const pinned = new Set(Array.from(this.entries.values(), (entry) => entry?.version));
     let id = hashVersion(`id.${name}.${shape}`);
-    while (pinned.has(id)) id = hashVersion(id);
+    while (pinned.has(id)) {
+      id = hashVersion(id);
+    }
     return id;
   }
 }
@@ -216,7 +229,9 @@ export interface ParsedRuleIds {
 
 /** Reads the variable RULE_IDS: a table, or the same as JSON text. Never throws. */
 export function parseRuleIds(value: unknown, now: EpochMs): ParsedRuleIds {
-  if (value === undefined) return { ids: undefined, problems: [] };
+  if (value === undefined) {
+    return { ids: undefined, problems: [] };
+  }
   const table = typeof value === "string" ? tryParseJson(value) : value;
   if (!isPlainObject(table)) {
     const expected =

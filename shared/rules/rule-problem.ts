@@ -66,8 +66,12 @@ export function describeExpected(field: string): string {
   for (const name of field.split(".")) {
     const fields: FieldTable = definition === undefined ? RULE_FIELDS : (definition.fields ?? {});
     // The other names in `limits` are plans.
-    if (!Object.hasOwn(fields, name) && field.startsWith("limits.")) return RULE_FIELDS.limit.expected;
-    if (!Object.hasOwn(fields, name)) break;
+    if (!Object.hasOwn(fields, name) && field.startsWith("limits.")) {
+      return RULE_FIELDS.limit.expected;
+    }
+    if (!Object.hasOwn(fields, name)) {
+      break;
+    }
     definition = fields[name];
   }
   return definition?.expected ?? "a field of a rule";
@@ -113,17 +117,25 @@ function findUnknownNames(
   path: ProblemPath,
 ): RuleProblem[] {
   const problems: RuleProblem[] = [];
-  for (const name of Object.keys(table))
-    if (!Object.hasOwn(fields, name)) problems.push(createUnknownFieldProblem(label, path, name, fields));
+  for (const name of Object.keys(table)) {
+    if (!Object.hasOwn(fields, name)) {
+      problems.push(createUnknownFieldProblem(label, path, name, fields));
+    }
+  }
   for (const name in fields) {
     const value = table[name];
     const { fields: nested, allowsOtherNames } = fields[name] as FieldDefinition;
-    if (nested === undefined || allowsOtherNames) continue;
+    if (nested === undefined || allowsOtherNames) {
+      continue;
+    }
     const isList = fields[name] === matchNot && Array.isArray(value);
     for (const [index, item] of (isList ? value : [value]).entries()) {
       const at = isList ? [...path, name, index] : [...path, name];
-      if (isTable(item))
-        for (const problem of findUnknownNames(item, label, nested, at)) problems.push(problem);
+      if (isTable(item)) {
+        for (const problem of findUnknownNames(item, label, nested, at)) {
+          problems.push(problem);
+        }
+      }
     }
   }
   return problems;

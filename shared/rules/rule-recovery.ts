@@ -23,10 +23,14 @@ export function removeInvalidFields(
     const field = String(at[0]);
     const definition = Object.hasOwn(RULE_FIELDS, field) ? (RULE_FIELDS as FieldTable)[field] : undefined;
     // An unknown field may be a misspelling of an essential one.
-    if (definition === undefined || definition.onInvalid === "skip-rule") return undefined;
+    if (definition === undefined || definition.onInvalid === "skip-rule") {
+      return undefined;
+    }
     // A concurrency limit does not use the condition, so it loses nothing.
     const isCondition = definition.onInvalid === "narrow" && !isConcurrencyLimit(raw.algorithm);
-    if (isCondition && !isRemovableFromCondition(definition, at)) return undefined;
+    if (isCondition && !isRemovableFromCondition(definition, at)) {
+      return undefined;
+    }
     invalidPaths.add(JSON.stringify(isCondition || definition.onInvalid === "remove-item" ? at : [field]));
   }
   return removePaths(raw, [], invalidPaths) as Record<string, unknown>;
@@ -41,8 +45,12 @@ function removePaths(value: unknown, path: ProblemPath, invalidPaths: ReadonlySe
     invalidPaths.has(JSON.stringify([...path, key]))
       ? []
       : [removePaths(child, [...path, key], invalidPaths)];
-  if (Array.isArray(value)) return value.flatMap((item, index) => pruneChild(index, item));
-  if (!isTable(value)) return value;
+  if (Array.isArray(value)) {
+    return value.flatMap((item, index) => pruneChild(index, item));
+  }
+  if (!isTable(value)) {
+    return value;
+  }
   return Object.fromEntries(
     Object.entries(value).flatMap(([key, child]) => pruneChild(key, child).map((pruned) => [key, pruned])),
   );

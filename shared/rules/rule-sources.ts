@@ -48,11 +48,13 @@ export function mergeRuleTables(code: RuleTable, variable: unknown): MergedTable
     const inCode = getDefinition(code, name);
     const merged = inCode !== undefined && isTable(entry) ? { ...inCode, ...entry } : entry;
     const parsed = inCode && parseRuleTable({ [name]: merged });
-    if (parsed?.ok !== false) table.set(name, merged);
-    else
+    if (parsed?.ok !== false) {
+      table.set(name, merged);
+    } else {
       problems.push(
         ...parsed.problems.map((problem) => ({ ...problem, at: [position, ...problem.at.slice(1)] })),
       );
+    }
   }
   return { table: Object.fromEntries(table), problems };
 }
@@ -67,7 +69,9 @@ export function parseLimiterRules(
   { listIds, tableIds = listIds ?? new RuleIds(), versions }: IdContext = {},
 ): ParsedRules {
   const { table, problems } = mergeRuleTables(code, variable);
-  if (Object.keys(table).length === 0) return parseRules(variable, versions, listIds);
+  if (Object.keys(table).length === 0) {
+    return parseRules(variable, versions, listIds);
+  }
   const named = addProblems(parseRuleTable(table, tableIds), problems);
   const rules = extractRules(variable);
   const isList = rules != null && !isRuleTable(rules) && !(isTable(rules) && Object.keys(rules).length === 0);
@@ -76,7 +80,9 @@ export function parseLimiterRules(
 
 /** Adds problems that leave all rules in force. */
 export function addProblems(parsed: ParsedRules, problems: readonly RuleProblem[]): ParsedRules {
-  if (problems.length === 0) return parsed;
+  if (problems.length === 0) {
+    return parsed;
+  }
   return parsed.ok
     ? { ...parsed, ok: false, problems, skippedRules: [] }
     : { ...parsed, problems: [...parsed.problems, ...problems] };

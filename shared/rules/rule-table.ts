@@ -61,7 +61,9 @@ export const hasDefaultAccuracy = ({
  */
 export function findImplicitRule(table: RuleTable): string | undefined {
   const [name, ...others] = Object.keys(table);
-  if (name === undefined || others.length > 0) return undefined;
+  if (name === undefined || others.length > 0) {
+    return undefined;
+  }
   return getDefinition(table, name)?.match === undefined ? name : undefined;
 }
 
@@ -95,7 +97,9 @@ function hasSmallLimit({ limit, burst, limits }: RawRule): boolean {
 }
 
 function coverHead(conditions: unknown): unknown {
-  if (!isTable(conditions)) return conditions;
+  if (!isTable(conditions)) {
+    return conditions;
+  }
   const { methods, not } = conditions;
   const lacksHead = Array.isArray(methods) && methods.includes("GET") && !methods.includes("HEAD");
   return {

@@ -30,6 +30,8 @@ export type VersionResolver = (version: string, name: string) => string;
 export const createVersionResolver =
   (names: Map<string, string> = new Map(), isOrdered = true): VersionResolver =>
   (version, name) => {
-    if (isOrdered && !names.has(version)) names.set(version, name);
+    if (isOrdered && !names.has(version)) {
+      names.set(version, name);
+    }
     return names.get(version) === name ? version : hashVersion(`${version}.${name}`);
   };

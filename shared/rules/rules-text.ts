@@ -8,7 +8,9 @@ import { isTable } from "./rule-schema.ts";
  */
 export function extractRules(raw: unknown): unknown {
   const parsed = typeof raw === "string" ? tryParseJson(raw, raw) : raw;
-  if (!isTable(parsed)) return parsed;
+  if (!isTable(parsed)) {
+    return parsed;
+  }
   const { rules = parsed.RULES } = parsed;
   // A table may have a rule that is named "rules".
   return isTable(rules) && typeof rules.limit === "number" ? parsed : (rules ?? parsed);

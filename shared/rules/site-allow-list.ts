@@ -28,7 +28,9 @@ export function parseSiteAllowList(value: unknown, name = "ONECOUNT_ALLOW"): Sit
   const invalid = read
     .filter((item) => !isValidEntry(item))
     .map((item) => (typeof item === "string" ? quote(item) : describeType(item)));
-  if (items.length > read.length) invalid.push(`${items.length} entries`);
+  if (items.length > read.length) {
+    invalid.push(`${items.length} entries`);
+  }
 
   return {
     entries: read.filter(isValidEntry),

@@ -56,7 +56,9 @@ export function parseSiteKey(key: string): SiteEntry | undefined {
 }
 
 export function formatSiteKey({ ruleVersion, network }: SiteEntry): string {
-  if (ruleVersion === SITE_VERSION) return IP_PREFIX + network;
+  if (ruleVersion === SITE_VERSION) {
+    return IP_PREFIX + network;
+  }
   const [a = 0, b = 0, c = 0, d = 0] = parseNetwork(network)?.words ?? [];
   return `hash=${hex64(a, b)}${hex64(c, d)}${ruleVersion.slice(-4)}`;
 }

@@ -45,8 +45,9 @@ export function resolveSuppliedKey(extractor: KeyExtractor, text: string): Resol
  */
 export function resolveLookupKey(extractor: KeyExtractor, text: string): ResolvedKey | undefined {
   return resolveWithPreflightPrefix(text, (keyText) => {
-    if (keyText.startsWith(CUSTOM_PREFIX) && keyText !== CUSTOM_PREFIX)
+    if (keyText.startsWith(CUSTOM_PREFIX) && keyText !== CUSTOM_PREFIX) {
       return resolveCustomKey(unescapeKeyValue(keyText.slice(CUSTOM_PREFIX.length)));
+    }
     const parsed = parseKeyText(extractor, keyText);
     if (parsed !== undefined) {
       const possible = hasPossibleValues(extractor, keyText) ? keyText : decodeKey(extractor, keyText);
@@ -55,8 +56,9 @@ export function resolveLookupKey(extractor: KeyExtractor, text: string): Resolve
     const address = unwrapAddress(keyText, extractor.rule.ipv6Prefix, extractor.rule.ipv4Prefix);
     const isForRequests = looksLikeRequestKey(keyText) || (extractor.isPlain && looksLikeIpAddress(keyText));
     // An application may use `203.0.113.9:443` as a key of its own, so the address is only an alternative.
-    if (address !== undefined)
+    if (address !== undefined) {
       return isForRequests ? parseKeyText(extractor, IP_PREFIX + address) : resolveCustomKey(keyText);
+    }
     const isInvalid =
       keyText === "" || keyText === CUSTOM_PREFIX || isForRequests || resemblesAddress(keyText);
     return isInvalid ? undefined : resolveCustomKey(groupAddresses(extractor, keyText));
@@ -89,8 +91,9 @@ function decodeKey(extractor: KeyExtractor, text: string): string | undefined {
   const decoded = (isBare ? [text] : parseKeyValues(text, parts))?.map((sent, index) => {
     const part = parts[index] as KeyPart;
     const value = decodePartValue(part, sent);
-    if (value === undefined || !isPossibleValue(part, value) || (isBare && part.kind === "all"))
+    if (value === undefined || !isPossibleValue(part, value) || (isBare && part.kind === "all")) {
       return undefined;
+    }
     // A path keeps the escapes of its URL.
     return `${part.text}=${part.kind === "path" ? value.replaceAll("&", "%26") : escapeKeyValue(value)}`;
   });
@@ -125,7 +128,9 @@ export function listDecodedKeys(
   const byCounter = new Map(
     keys.flatMap((key = text) => (key === text ? [] : [[resolve(key), key] as const])),
   );
-  for (const counter of [undefined, ...known.map(resolve)]) byCounter.delete(counter);
+  for (const counter of [undefined, ...known.map(resolve)]) {
+    byCounter.delete(counter);
+  }
   return [...byCounter.values()];
 }
 
@@ -161,7 +166,9 @@ function listRequestKeys(
 ): readonly string[] {
   // A function's key, and the value of a header, are counted as they are written.
   const isGrouped = groupAddresses(extractor, text) !== text;
-  if (isGrouped && hasKeyFunction) return [formatCustomKey(text)];
+  if (isGrouped && hasKeyFunction) {
+    return [formatCustomKey(text)];
+  }
   const own = (isLookup ? resolveLookupKey : resolveSuppliedKey)(extractor, text)?.text;
   const custom = formatCustomKey(text);
   const address =
@@ -170,15 +177,20 @@ function listRequestKeys(
       : isLookup &&
         !text.startsWith(IP_PREFIX) &&
         unwrapAddress(text, extractor.rule.ipv6Prefix, extractor.rule.ipv4Prefix);
-  if (extractor.isPlain)
+  if (extractor.isPlain) {
     return [
       ...(address && own === custom ? [IP_PREFIX + address] : []),
       // The IP address that a function returns is a custom key, unless it is the address of the connection.
       ...(address && hasKeyFunction ? [formatCustomKey(address)] : []),
     ];
-  if (own !== custom && !isGrouped) return [];
+  }
+  if (own !== custom && !isGrouped) {
+    return [];
+  }
   const [part, ...otherParts] = extractor.parts as [KeyPart, ...KeyPart[]];
-  if (text === "all" && `${extractor.rule.key}` === text) return ["all=1"];
+  if (text === "all" && `${extractor.rule.key}` === text) {
+    return ["all=1"];
+  }
   const isValue = otherParts.length === 0 && part.kind !== "all" && isPossibleValue(part, text);
   // An API key is usually sent as a bearer token.
   const isToken = part.text === "header:authorization" && !text.includes(" ");
@@ -206,11 +218,19 @@ export function isMisleadingKey(
 ): boolean {
   const [custom, displayed] = [formatCustomKey(text), resolveLookupKey(extractor, text)?.text];
   const isAddress = displayed?.startsWith(IP_PREFIX) && !displayed.includes("&");
-  if (isLookup && isAddress) return !extractor.isPlain && !hasOptionalPart(extractor);
-  if ((isLookup ? displayed : resolveSuppliedKey(extractor, text)?.text) !== custom) return false;
-  if (displayed !== custom) return true;
+  if (isLookup && isAddress) {
+    return !extractor.isPlain && !hasOptionalPart(extractor);
+  }
+  if ((isLookup ? displayed : resolveSuppliedKey(extractor, text)?.text) !== custom) {
+    return false;
+  }
+  if (displayed !== custom) {
+    return true;
+  }
   // A list of values arrives as JSON.
-  if (extractor.isPlain || hasKeyFunction || (text.startsWith("[") && !resemblesAddress(text))) return false;
+  if (extractor.isPlain || hasKeyFunction || (text.startsWith("[") && !resemblesAddress(text))) {
+    return false;
+  }
   return (
     extractor.parts.length > 1 || (isLookup && listAlternativeKeys(extractor, text, true, false).length === 0)
   );
@@ -221,8 +241,12 @@ export function describeKeyFormat(extractor: KeyExtractor): string {
   const customForm = "key=… for a key that your code passes";
   const { ipv4Prefix } = extractor.rule;
   const address = `an IP address, ${ipv4Prefix ? `an IPv4 network of size /${ipv4Prefix}, ` : ""}an IPv6 network of size /`;
-  if (extractor.isPlain) return `${address}${extractor.rule.ipv6Prefix}, or ${customForm}`;
-  if (`${extractor.rule.key}` === "all") return `the key all, or ${customForm}`;
+  if (extractor.isPlain) {
+    return `${address}${extractor.rule.ipv6Prefix}, or ${customForm}`;
+  }
+  if (`${extractor.rule.key}` === "all") {
+    return `the key all, or ${customForm}`;
+  }
   const parts = extractor.parts.map(({ text }) => `${text}=${text === "all" ? 1 : "…"}`).join("&");
   const fallback = hasOptionalPart(extractor) ? ", ip=… for a client that is counted by IP address" : "";
   return `${parts}${fallback}, or ${customForm}`;
@@ -233,11 +257,12 @@ function parseKeyText(extractor: KeyExtractor, text: string): ResolvedKey | unde
   const isBare =
     extractor.isPlain && !text.startsWith(IP_PREFIX) && text !== UNKNOWN_ADDRESS && !isAlias(text);
   const client = parseIpKey(extractor, isBare ? IP_PREFIX + text : text);
-  if (client !== undefined)
+  if (client !== undefined) {
     return {
       key: client.toKey(extractor.rule.ipv6Prefix, extractor.rule.ipv4Prefix),
       text: IP_PREFIX + extractor.formatAddress(client),
     };
+  }
   const canonical = canonicalizeParts(extractor, text);
   return canonical === undefined ? undefined : { key: canonical, text: canonical };
 }
@@ -247,14 +272,18 @@ function parseKeyText(extractor: KeyExtractor, text: string): ResolvedKey | unde
  * other strings.
  */
 function parseIpKey(extractor: KeyExtractor, text: string): ClientAddress | undefined {
-  if (!text.startsWith(IP_PREFIX)) return undefined;
+  if (!text.startsWith(IP_PREFIX)) {
+    return undefined;
+  }
   const value = text.slice(IP_PREFIX.length);
   const isIPv6 = value.includes(":");
   const prefix = isIPv6 ? extractor.rule.ipv6Prefix : extractor.rule.ipv4Prefix;
   const suffix = `/${prefix}`;
   const isRange = prefix !== undefined && value.endsWith(suffix);
   const client = new ClientAddress().read(isRange ? value.slice(0, -suffix.length) : value);
-  if (value === UNKNOWN_ADDRESS) return client;
+  if (value === UNKNOWN_ADDRESS) {
+    return client;
+  }
   if (isAlias(value)) {
     client.alias = value;
     return client;
@@ -269,7 +298,9 @@ function canonicalizeParts(extractor: KeyExtractor, text: string): string | unde
   const values = extractor.isPlain ? undefined : parseKeyValues(text, extractor.parts);
   const partTexts = values?.map((value, index) => {
     const part = extractor.parts[index] as KeyPart;
-    if (part.kind !== "ip") return formatKeyPart(part, value);
+    if (part.kind !== "ip") {
+      return formatKeyPart(part, value);
+    }
     const client = parseIpKey(extractor, IP_PREFIX + value);
     return client && IP_PREFIX + extractor.formatAddress(client);
   });
@@ -281,7 +312,9 @@ const LISTED_ADDRESS = /(?<=[[,]"(?:ip=)?)[\da-f.:]{3,45}(?="[,\]])/gi;
 
 /** In a key list, which arrives as JSON, replaces each IP address with the network that counts as one client. */
 function groupAddresses({ rule }: KeyExtractor, text: string): string {
-  if (!text.startsWith('["')) return text;
+  if (!text.startsWith('["')) {
+    return text;
+  }
   return text.replace(
     LISTED_ADDRESS,
     (item) => new ClientAddress().read(item).format(rule.ipv6Prefix, rule.ipv4Prefix) ?? item,
@@ -306,7 +339,9 @@ function resolveWithPreflightPrefix(
   resolve: (keyText: string) => ResolvedKey | undefined,
 ): ResolvedKey | undefined {
   const prefix = PREFLIGHT_PREFIXES.find((candidate) => text.startsWith(candidate));
-  if (prefix === undefined) return resolve(text);
+  if (prefix === undefined) {
+    return resolve(text);
+  }
   const resolved = resolve(text.slice(prefix.length));
   return resolved && { key: prefix + resolved.text, text: prefix + resolved.text };
 }

@@ -32,41 +32,50 @@ export function listUnappliedFields(rule: Rule, call: CallShape): readonly Unapp
   const fields: UnappliedField[] = [];
   const add = (field: UnappliedField["field"], reason: string): number =>
     fields.push({ field, problem: `${field} does not apply to this call of ${method}: ${reason}` });
-  if (plan !== undefined && plan.by !== "code" && !call.hasPlan)
+  if (plan !== undefined && plan.by !== "code" && !call.hasPlan) {
     add(
       "limits",
       `it has no request to read ${plan.by} from, so it gets the rule's own limit. Pass plan or request`,
     );
-  if (costBy !== undefined && !call.hasCost && !call.hasRequest)
+  }
+  if (costBy !== undefined && !call.hasCost && !call.hasRequest) {
     add(
       "cost",
       `it has no request to read header:${costBy.header} from, so it costs 1. Pass cost or request`,
     );
+  }
   // A peek and a refund also look at the shared counter, and they charge and reject nothing.
-  if (method === "peek" || method === "refund") return fields;
-  if (key[0] === "all" && call.hasCustomKey)
+  if (method === "peek" || method === "refund") {
+    return fields;
+  }
+  if (key[0] === "all" && call.hasCustomKey) {
     add(
       "key",
       'its key has a counter of its own. To use the counter that all requests share, pass the key "all=1"',
     );
-  if (method !== "reserve" && costAfter !== undefined && !("code" in costAfter) && !call.hasCost)
+  }
+  if (method !== "reserve" && costAfter !== undefined && !("code" in costAfter) && !call.hasCost) {
     add("cost", "it sees no response, so it is charged cost.hold. Pass cost, or use reserve and settle");
-  if (method === "limit" && count !== undefined)
+  }
+  if (method === "limit" && count !== undefined) {
     add(
       "count",
       "it sees no response, so it is always counted. Use attempt, which counts by the outcome of your work",
     );
+  }
   if (
     method === "attempt" &&
     ![SUCCESS_STATUS, FAILURE_STATUS].some((status) => isAttemptCounted(rule, status))
-  )
+  ) {
     add(
       "count",
       'no outcome meets its condition, so it is never counted. Set count to "failures" or "successes"',
     );
-  if (action.kind === "tag")
+  }
+  if (action.kind === "tag") {
     add("action", "it cannot add a header to a request, and succeeds even over the limit. Use a middleware");
-  else if (action.status !== 429 || action.body !== undefined)
+  } else if (action.status !== 429 || action.body !== undefined) {
     add("action", "it builds no response. Set the status and the body in your code");
+  }
   return fields;
 }

@@ -65,8 +65,14 @@ export const QUEUE: VariableKind = {
  * Worker.
  */
 export function describeType(value: unknown): string {
-  if (Array.isArray(value)) return "a list";
-  if (value === null) return "null";
-  if (typeof value !== "object") return `a ${typeof value}`;
+  if (Array.isArray(value)) {
+    return "a list";
+  }
+  if (value === null) {
+    return "null";
+  }
+  if (typeof value !== "object") {
+    return `a ${typeof value}`;
+  }
   return Object.getPrototypeOf(value) === Object.prototype ? "an object" : "another kind of binding";
 }

@@ -10,10 +10,16 @@ import { formatMismatch } from "./mismatch.ts";
 
 /** Parses common spellings of true and false, ignoring case. Returns `undefined` for anything else. */
 export function parseBoolean(value: unknown): boolean | undefined {
-  if (typeof value === "boolean") return value;
-  if (typeof value !== "string" && typeof value !== "number") return undefined;
+  if (typeof value === "boolean") {
+    return value;
+  }
+  if (typeof value !== "string" && typeof value !== "number") {
+    return undefined;
+  }
   const text = String(value);
-  if (/^(true|on|yes|1)$/i.test(text)) return true;
+  if (/^(true|on|yes|1)$/i.test(text)) {
+    return true;
+  }
   return /^(false|off|no|0)$/i.test(text) ? false : undefined;
 }
 

@@ -26,7 +26,9 @@ export function getKeyWindowEnd(
   tagLo: number,
   at: EpochMs,
 ): EpochMs {
-  if (rule.align === "first-request") return after(at, rule.window);
+  if (rule.align === "first-request") {
+    return after(at, rule.window);
+  }
   const alignment = getWindowAlignment(rule, tagLo, at);
   return windowEnd(alignment, windowAt(alignment, at));
 }

@@ -33,15 +33,18 @@ export class VirtualDashboard {
   /** Reads one stream until it ends or fails. */
   async readStream(): Promise<void> {
     const response = await this.#get("live");
-    if (!response.ok || response.body === null)
+    if (!response.ok || response.body === null) {
       throw new Error(`The stream has the status ${response.status}`);
+    }
 
     const reader = response.body.getReader();
     const read = () => reader.read().catch(() => undefined);
     const events = new EventStreamReader();
     const decoder = new TextDecoder();
     for (let next = await read(); next?.done === false; next = await read()) {
-      for (const data of events.read(decoder.decode(next.value))) this.#onMessage(JSON.parse(data));
+      for (const data of events.read(decoder.decode(next.value))) {
+        this.#onMessage(JSON.parse(data));
+      }
     }
   }
 
@@ -49,7 +52,9 @@ export class VirtualDashboard {
     applyMessage(this.state, message);
     this.ruleTraffic.onMessage(message);
     this.#history.refreshIfDue();
-    if (this.#history.isReady) this.ruleTraffic.refreshIfDue(this.state.deployed.map(({ name }) => name));
+    if (this.#history.isReady) {
+      this.ruleTraffic.refreshIfDue(this.state.deployed.map(({ name }) => name));
+    }
   }
 
   async #query<T>(params: string): Promise<Readonly<Record<string, T>>> {

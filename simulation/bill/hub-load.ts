@@ -21,8 +21,12 @@ export class HubLoad {
   readonly #times = new Map<Actor, number[]>();
 
   record(to: Actor, method: string, now: number): void {
-    if (!isHub(to) || method === "frame-out") return;
-    if (!this.#times.has(to)) this.#times.set(to, []);
+    if (!isHub(to) || method === "frame-out") {
+      return;
+    }
+    if (!this.#times.has(to)) {
+      this.#times.set(to, []);
+    }
     this.#times.get(to)?.push(now);
   }
 
@@ -35,7 +39,9 @@ export class HubLoad {
     for (const times of this.#times.values()) {
       let first = 0;
       for (const [index, time] of times.entries()) {
-        while ((times[first] as number) <= time - PEAK_SECONDS * 1_000) first += 1;
+        while ((times[first] as number) <= time - PEAK_SECONDS * 1_000) {
+          first += 1;
+        }
         most = Math.max(most, index - first + 1);
       }
     }

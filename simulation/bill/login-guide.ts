@@ -13,7 +13,9 @@ interface Sample {
 /** Each client has its own account. The sample's password check fails every login. */
 export async function loadLoginGuide(): Promise<Limiter> {
   const contents = /```ts\n(.*?)```/s.exec(readFileSync(join(ROOT, "docs/guides/login.md"), "utf8"))?.[1];
-  if (contents === undefined) throw new Error("The login guide has no sample");
+  if (contents === undefined) {
+    throw new Error("The login guide has no sample");
+  }
   const bundle = await buildBundle(ROOT, {
     stdin: { contents, loader: "ts", resolveDir: ROOT },
     alias: { onecount: "./presets/library.ts", "onecount/hono": "./presets/hono.ts" },
@@ -26,7 +28,9 @@ export async function loadLoginGuide(): Promise<Limiter> {
         async handle({ client }) {
           const form = new URLSearchParams({ email: `u${client}@example.com`, password: "wrong" });
           const { status } = await worker.fetch(createRequest(pop, client, 0, form), env, { waitUntil });
-          if (status !== 401 && status !== 429) throw new Error(`The sample responded with ${status}`);
+          if (status !== 401 && status !== 429) {
+            throw new Error(`The sample responded with ${status}`);
+          }
           return status === 401;
         },
       };

@@ -101,16 +101,21 @@ class Run {
   async play(): Promise<readonly Isolate[]> {
     const { platform } = this;
     const { used, lifetimeMs, warmUpMs = 0 } = this.#workload;
-    if (used !== undefined) await this.#useQuota(used);
+    if (used !== undefined) {
+      await this.#useQuota(used);
+    }
     const isolates = this.startIsolates(this.#workload.isolates);
     const start = platform.clock.now;
     platform.clock.at(start + warmUpMs, { place: POPS[0] as Pop }, () => {
       platform.takeMeter();
       this.hubLoad.clear();
     });
-    if (this.#workload.hubScale !== undefined)
+    if (this.#workload.hubScale !== undefined) {
       this.#scheduleBans(isolates, start + warmUpMs, start + (this.visits.at(-1)?.at ?? 0));
-    if (this.#workload.hasDashboard) this.#openDashboard(isolates[0] as Isolate);
+    }
+    if (this.#workload.hasDashboard) {
+      this.#openDashboard(isolates[0] as Isolate);
+    }
     const endsMs: number[] = [];
     for (const [index, visit] of this.visits.entries()) {
       if (lifetimeMs !== undefined && visit.at >= (endsMs[visit.isolate] ?? 0)) {
@@ -118,9 +123,12 @@ class Run {
         isolates[visit.isolate] = this.#startShortLived(visit.isolate, start + visit.at + lifetimeMs);
       }
       this.#send(start + visit.at, isolates[visit.isolate] as Isolate, visit, visit.at >= warmUpMs);
-      if (index % 200 === 0 || index === this.visits.length - 1)
+      if (index % 200 === 0 || index === this.visits.length - 1) {
         await platform.clock.runUntil(start + visit.at);
-      if (index % 10_000 === 0) platform.freeMemory();
+      }
+      if (index % 10_000 === 0) {
+        platform.freeMemory();
+      }
     }
     return isolates;
   }
@@ -133,7 +141,9 @@ class Run {
       await platform.clock.runUntil(platform.clock.now + ms / steps);
       platform.freeMemory();
     }
-    if (platform.errors.length > 0) throw platform.errors[0];
+    if (platform.errors.length > 0) {
+      throw platform.errors[0];
+    }
   }
 
   countClaims(): number {
@@ -145,7 +155,9 @@ class Run {
   /** The page opens a new stream a second after each one ends. */
   #openDashboard(isolate: Isolate): void {
     const { clock, onError } = this.platform;
-    if (isolate.callApi === undefined) return;
+    if (isolate.callApi === undefined) {
+      return;
+    }
 
     const page = new VirtualDashboard(isolate.callApi, () => clock.now);
     const read = (): void =>
@@ -157,14 +169,19 @@ class Run {
   #scheduleBans(isolates: readonly Isolate[], from: number, until: number): void {
     const { clock, onError } = this.platform;
     const [operator] = isolates;
-    if (operator?.ban === undefined) return;
+    if (operator?.ban === undefined) {
+      return;
+    }
     for (let at = from + 10 * SECOND, client = -1; at < until; at += 30 * SECOND, client--) {
       clock.at(at, operator, () => operator.ban?.(client).catch(onError));
-      for (const [index, isolate] of isolates.entries())
+      for (const [index, isolate] of isolates.entries()) {
         clock.at(at + SECOND, isolate, async () => {
           const visit = { at, client, isolate: index };
-          if (await isolate.handle(visit, () => {}).catch(onError)) this.allowedAfterBan += 1;
+          if (await isolate.handle(visit, () => {}).catch(onError)) {
+            this.allowedAfterBan += 1;
+          }
         });
+      }
     }
   }
 
@@ -188,10 +205,16 @@ class Run {
         decidedAt ??= clock.now;
       };
       isolate.handle(visit, onDecided).then((isAllowed) => {
-        if (!isMeasured) return;
+        if (!isMeasured) {
+          return;
+        }
         this.outcomes.requests += 1;
-        if (isAllowed) this.outcomes.allowed += 1;
-        if ((decidedAt ?? clock.now) > arrivedAt) this.outcomes.waited += 1;
+        if (isAllowed) {
+          this.outcomes.allowed += 1;
+        }
+        if ((decidedAt ?? clock.now) > arrivedAt) {
+          this.outcomes.waited += 1;
+        }
       }, onError);
     });
   }
@@ -237,20 +260,25 @@ export async function measureLoss(
   const run = new Run(limiter, workload, seed);
   const isolates = await run.play();
   await run.wait(300);
-  for (const isolate of isolates) isolate.hasEnded = true;
+  for (const isolate of isolates) {
+    isolate.hasEnded = true;
+  }
   await run.wait(30 * MINUTE);
 
   const sent = new Map<number, number>();
-  for (const { client } of run.visits) sent.set(client, (sent.get(client) ?? workload.used ?? 0) + 1);
+  for (const { client } of run.visits) {
+    sent.set(client, (sent.get(client) ?? workload.used ?? 0) + 1);
+  }
   const [reader] = run.startIsolates(1) as [Isolate];
   const { clock, onError } = run.platform;
   const losses: number[] = [];
-  for (const [client, units] of sent)
+  for (const [client, units] of sent) {
     clock.at(clock.now, reader, () =>
       reader
         .peek?.(client)
         .then((remaining) => losses.push(workload.rule.limit - remaining - units), onError),
     );
+  }
   await run.wait(5 * SECOND);
   return losses;
 }

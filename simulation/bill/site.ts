@@ -61,8 +61,9 @@ export async function measureWaits(limiter: Limiter, site: Site, seed: number): 
     const isolate: Isolate = { ...worker, place, usedAt: clock.now };
     const evictWhenIdle = (): void => {
       const evictAt = isolate.usedAt + EVICT_AFTER_IDLE_MS;
-      if (clock.now < evictAt) clock.at(evictAt, { place }, evictWhenIdle);
-      else {
+      if (clock.now < evictAt) {
+        clock.at(evictAt, { place }, evictWhenIdle);
+      } else {
         isolate.hasEnded = true;
         isolates.delete(name);
       }
@@ -87,14 +88,21 @@ export async function measureWaits(limiter: Limiter, site: Site, seed: number): 
     isolate.usedAt = arrivedAt;
     const record = (): void => {
       unanswered -= 1;
-      if (request.at >= WARM_UP_MS)
+      if (request.at >= WARM_UP_MS) {
         waits.push({ ms: clock.now - arrivedAt, isFirstOfClient, isFirstOfIsolate });
+      }
     };
     clock.at(arrivedAt, isolate, () => isolate.handle(request, () => {}).then(record, onError));
-    if (index % 1_000 === 0) platform.freeMemory();
+    if (index % 1_000 === 0) {
+      platform.freeMemory();
+    }
   }
   await clock.runUntil(clock.now + MINUTE);
-  if (errors.length > 0) throw errors[0];
-  if (unanswered > 0) throw new Error(`${unanswered} requests got no response`);
+  if (errors.length > 0) {
+    throw errors[0];
+  }
+  if (unanswered > 0) {
+    throw new Error(`${unanswered} requests got no response`);
+  }
   return waits;
 }

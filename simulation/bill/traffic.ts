@@ -36,13 +36,14 @@ export const steady =
   (random, isolates) => {
     const drawGap = (): number => (-Math.log(1 - random()) * everyMs) / clients;
     const visits: Visit[] = [];
-    for (let at = drawGap(); at < lengthMs; at += drawGap())
+    for (let at = drawGap(); at < lengthMs; at += drawGap()) {
       visits.push({
         at,
         client: drawBelow(random, clients),
         isolate: drawBelow(random, isolates),
         ...(handlerMs && { handlerMs: handlerMs[0] + random() * (handlerMs[1] - handlerMs[0]) }),
       });
+    }
     return visits;
   };
 

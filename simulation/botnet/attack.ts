@@ -65,9 +65,11 @@ export async function runAttack(bundle: Bundle, attack: Attack): Promise<AttackR
   let hubEvents = 0;
   const faults: Faults = {
     onMessage(peer, object, method, [data]) {
-      if (method === "frame-out")
+      if (method === "frame-out") {
         bytes.set(peer, (bytes.get(peer) ?? 0) + ((data as Uint8Array).byteLength ?? 0));
-      else if ((object as VirtualObject).name === HUB) hubEvents += 1;
+      } else if ((object as VirtualObject).name === HUB) {
+        hubEvents += 1;
+      }
       return undefined;
     },
     getCapacity: (object) => CAPACITY / ((object as VirtualObject).role === "hub" ? scale : 1),
@@ -87,7 +89,9 @@ export async function runAttack(bundle: Bundle, attack: Attack): Promise<AttackR
     const judge = (isAllowed: boolean): void => {
       const isWrong =
         fault === "waitingAfterRecovery" ? clock.now > at : isAllowed !== (fault === "falseRejections");
-      if (fault !== undefined && isWrong) counts[fault] += 1;
+      if (fault !== undefined && isWrong) {
+        counts[fault] += 1;
+      }
     };
     clock.at(at, isolate, () =>
       isolate.handle({ at, isolate: 0, client, cost }, () => {}).then(judge, platform.onError),
@@ -98,7 +102,9 @@ export async function runAttack(bundle: Bundle, attack: Attack): Promise<AttackR
     await clock.runUntil(clock.now + ms);
     platform.freeMemory();
     const error = platform.errors.find((one) => !Object(one).overloaded);
-    if (error !== undefined) throw error;
+    if (error !== undefined) {
+      throw error;
+    }
   }
 
   if (attack.watchedIsolates !== undefined) {
@@ -114,18 +120,21 @@ export async function runAttack(bundle: Bundle, attack: Attack): Promise<AttackR
   const isolateCount = Math.ceil((botsPerSecond * isolatesPerBot * (secondRule ? 2 : 1)) / BOTS_PER_ISOLATE);
   const isolates = Array.from({ length: Math.max(4, isolateCount) }, start);
   const pick = (index: number): Isolate => isolates[index % isolates.length] as Isolate;
-  for (const [index, isolate] of isolates.entries()) send((index * SECOND) / isolates.length, isolate, index);
+  for (const [index, isolate] of isolates.entries()) {
+    send((index * SECOND) / isolates.length, isolate, index);
+  }
   await wait(3 * SECOND);
 
   const bots = Math.floor(seconds * botsPerSecond);
-  for (let bot = 0; bot < bots; bot++)
+  for (let bot = 0; bot < bots; bot++) {
     for (let sent = 0; sent <= requestsPerBot; sent++) {
       const at = (bot * SECOND) / botsPerSecond + sent * BOT_GAP_MS;
       send(at, pick(bot + (sent % isolatesPerBot)), BOTS + bot, rule.limit / requestsPerBot);
     }
+  }
   for (let second = onsetSeconds; second < seconds; second++) {
     // A mover takes a lease at one isolate, and uses nearly all of its remaining quota at another.
-    for (let sent = 0; sent < rule.limit - 2; sent++)
+    for (let sent = 0; sent < rule.limit - 2; sent++) {
       send(
         second * SECOND + 40 * sent,
         pick(second + Number(sent >= rule.limit / 5)),
@@ -133,18 +142,22 @@ export async function runAttack(bundle: Bundle, attack: Attack): Promise<AttackR
         1,
         "falseRejections",
       );
+    }
     send(second * SECOND, pick(second), VISITORS + second, 1, "falseRejections");
     clock.at(clock.now + second * SECOND, pick(0), () =>
       pick(0)
         .ban?.(BANNED + second)
         .catch(platform.onError),
     );
-    for (const index of [1, 2, 3])
+    for (const index of [1, 2, 3]) {
       send((second + 0.5) * SECOND, pick(index), BANNED + second, 1, "allowedAfterBan");
+    }
   }
   const eventRates: number[] = [];
   for (let second = 0; second < seconds; second++) {
-    if (second === onsetSeconds) bytes.clear();
+    if (second === onsetSeconds) {
+      bytes.clear();
+    }
     hubEvents = 0;
     await wait(SECOND);
     eventRates.push(scale * hubEvents);
@@ -161,16 +174,21 @@ export async function runAttack(bundle: Bundle, attack: Attack): Promise<AttackR
   await wait(requestsPerBot * BOT_GAP_MS + 3 * SECOND);
   const { shedding = [] } = await readMetrics(platform);
 
-  for (const isolate of [...isolates, newIsolate]) isolate.hasEnded = true;
+  for (const isolate of [...isolates, newIsolate]) {
+    isolate.hasEnded = true;
+  }
   await wait(15 * SECOND);
   const afterHibernation = start();
-  for (let bot = bots - 1; bot > bots - 10 * botsPerSecond; bot -= Math.ceil(botsPerSecond / 5))
+  for (let bot = bots - 1; bot > bots - 10 * botsPerSecond; bot -= Math.ceil(botsPerSecond / 5)) {
     send(0, afterHibernation, BOTS + bot, 1, "allowedOverLimit");
+  }
 
   await wait(attack.recoveryMs);
   const afterRecovery = start();
   send(0, afterRecovery, VISITORS - 2);
-  for (let client = 0; client < 10; client++) send(SECOND, afterRecovery, client, 1, "waitingAfterRecovery");
+  for (let client = 0; client < 10; client++) {
+    send(SECOND, afterRecovery, client, 1, "waitingAfterRecovery");
+  }
   await wait(2 * SECOND);
   return {
     peakHubEventsPerSecond: Math.max(...eventRates),

@@ -99,8 +99,12 @@ export async function runCrowd(bundle: Bundle, crowd: Crowd): Promise<CrowdResul
   let [reports, hubEvents] = [0, 0];
   const faults: Faults = {
     onMessage(_, object, method) {
-      if ((object as VirtualObject).name !== HUB || method === "frame-out") return undefined;
-      if (["frame-in", "report", "usage"].includes(method)) reports += 1;
+      if ((object as VirtualObject).name !== HUB || method === "frame-out") {
+        return undefined;
+      }
+      if (["frame-in", "report", "usage"].includes(method)) {
+        reports += 1;
+      }
       hubEvents += method === "connect" ? 2 : 1;
       return undefined;
     },
@@ -121,7 +125,9 @@ export async function runCrowd(bundle: Bundle, crowd: Crowd): Promise<CrowdResul
     sent += 1;
     clock.at(clock.now + inMs, isolate, async () => {
       const isAllowed = await isolate.handle({ at: inMs, isolate: 0, client }, () => {}).catch(onError);
-      if (isAllowed !== (fault === "falseRejections")) counts[fault] += 1;
+      if (isAllowed !== (fault === "falseRejections")) {
+        counts[fault] += 1;
+      }
     });
   }
   const random = seededRandom(1);
@@ -129,13 +135,17 @@ export async function runCrowd(bundle: Bundle, crowd: Crowd): Promise<CrowdResul
   for (let second = 0; second < MEASURED_SECONDS; second += 3) {
     // A mover takes a lease at one isolate, and uses nearly all of its remaining quota at another.
     const [first, next] = [draw(), draw()];
-    for (let index = 0; index < 95; index++)
+    for (let index = 0; index < 95; index++) {
       send(second * SECOND + 40 * index, index < 20 ? first : next, MOVERS + second, "falseRejections");
+    }
     clock.at(clock.now + second * SECOND, first, () => first.ban?.(BANNED + second).catch(() => undefined));
-    for (let index = 0; index < 5; index++)
+    for (let index = 0; index < 5; index++) {
       send((second + 2) * SECOND, draw(), BANNED + second, "allowedAfterBan");
+    }
   }
-  if (hasDashboard) openDashboard(platform);
+  if (hasDashboard) {
+    openDashboard(platform);
+  }
   [reports, hubEvents] = [0, 0];
   await clock.runUntil(clock.now + MEASURED_SECONDS * SECOND);
   const rates = {
@@ -146,7 +156,9 @@ export async function runCrowd(bundle: Bundle, crowd: Crowd): Promise<CrowdResul
   await clock.runUntil(clock.now + 5 * SECOND + WARM_UP_MS + SECOND);
   const { rules } = await readMetrics(platform);
   const error = platform.errors.find((one) => !Object(one).overloaded);
-  if (error !== undefined) throw error;
+  if (error !== undefined) {
+    throw error;
+  }
   return {
     ...rates,
     ...counts,

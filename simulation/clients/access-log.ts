@@ -39,10 +39,16 @@ export function replayAccessLog(
     const client = clients.get(name) ?? new Client(world, rules, name);
     clients.set(name, client);
     client.send(drawIsolate(), {}, ({ admitted, waited }) => {
-      if (!isWithin[index]) return;
+      if (!isWithin[index]) {
+        return;
+      }
       within += 1;
-      if (waited) withinWaited += 1;
-      if (!admitted) withinDenied += 1;
+      if (waited) {
+        withinWaited += 1;
+      }
+      if (!admitted) {
+        withinDenied += 1;
+      }
     });
   });
   world.runUntil(world.now + DRAIN_MS);
@@ -65,8 +71,14 @@ function findWithinLimit(log: Log): readonly boolean[] {
     const indexes = recent.get(client) ?? [];
     recent.set(client, indexes);
     indexes.push(index);
-    while ((log[indexes[0] ?? index]?.at ?? 0) + WINDOW_MS <= at) indexes.shift();
-    if (indexes.length > LIMIT) for (const recentIndex of indexes) within[recentIndex] = false;
+    while ((log[indexes[0] ?? index]?.at ?? 0) + WINDOW_MS <= at) {
+      indexes.shift();
+    }
+    if (indexes.length > LIMIT) {
+      for (const recentIndex of indexes) {
+        within[recentIndex] = false;
+      }
+    }
   });
   return within;
 }

@@ -14,7 +14,9 @@ export function getExcessOverBound(
   isolates: number,
   admitted: readonly AllowedRequest[],
 ): number {
-  if (rule.algorithm === "token-bucket") return getBucketExcess(rule, isolates, admitted);
+  if (rule.algorithm === "token-bucket") {
+    return getBucketExcess(rule, isolates, admitted);
+  }
   const highest =
     rule.algorithm === "fixed-window"
       ? getPeakInAlignedWindows(rule.window, admitted)
@@ -64,7 +66,9 @@ export function getPeakInAlignedWindows(lengthMs: number, admitted: readonly All
       highest = Math.max(highest, Math.ceil(sum / (last - first + 1)));
       const inFlight = spanning.get(last);
       // No request spans this boundary, so later windows are independent.
-      if (inFlight === undefined) break;
+      if (inFlight === undefined) {
+        break;
+      }
       sum += inFlight;
     }
   }

@@ -93,22 +93,32 @@ export class Client {
     const arrivedAt = world.now;
     this.requests += 1;
     const pending: PendingRequest = { cost, isAdmitted: false };
-    for (const { inFlight } of records) inFlight.add(pending);
+    for (const { inFlight } of records) {
+      inFlight.add(pending);
+    }
     world.request(at, { ...requestOptions, client: this.name }, (response) => {
       const { now } = world;
       pending.isAdmitted = response.admitted;
-      for (const { inFlight } of records) inFlight.delete(pending);
-      if (response.waited) this.waits.push(now - arrivedAt);
+      for (const { inFlight } of records) {
+        inFlight.delete(pending);
+      }
+      if (response.waited) {
+        this.waits.push(now - arrivedAt);
+      }
       if (response.admitted) {
         this.admitted.push({ arrivedAt, allowedAt: now, cost });
-        for (const { exact } of records) exact.admit(cost, now);
+        for (const { exact } of records) {
+          exact.admit(cost, now);
+        }
       } else {
         this.denied += 1;
         const states = records.map(({ exact, inFlight }) => ({
           spare: exact.getRemaining(now) - cost,
           others: [...inFlight],
         }));
-        if (states.every(({ spare }) => spare >= 0)) this.#denials.push(states);
+        if (states.every(({ spare }) => spare >= 0)) {
+          this.#denials.push(states);
+        }
       }
       done(response);
     });
@@ -120,7 +130,11 @@ export class Client {
     this.send(at, requestOptions, (received) => {
       response = received;
     });
-    while (response === undefined) if (!this.world.step()) throw new Error("a request was never decided");
+    while (response === undefined) {
+      if (!this.world.step()) {
+        throw new Error("a request was never decided");
+      }
+    }
     return response;
   }
 }

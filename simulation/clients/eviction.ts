@@ -42,8 +42,11 @@ export function runEviction(open: OpenClientWorld, options: EvictionOptions): Ev
       world.evict(0);
     }
     const at = client.requests < requestsBeforeEviction ? 0 : 1 + drawBelow(random, isolates.length - 1);
-    if (isSequential) client.sendAndWait(at);
-    else client.send(at);
+    if (isSequential) {
+      client.sendAndWait(at);
+    } else {
+      client.send(at);
+    }
     world.runUntil(world.now + everyMs * (0.5 + random()));
   }
   world.runUntil(start + WINDOW_MS);

@@ -18,7 +18,9 @@ export interface ExactCount {
 }
 
 export function createExactCount(rule: Rule): ExactCount {
-  if (rule.algorithm === "sliding-window") return new SlidingWindow(rule);
+  if (rule.algorithm === "sliding-window") {
+    return new SlidingWindow(rule);
+  }
   return rule.algorithm === "fixed-window" ? new FixedWindow(rule) : new TokenBucket(rule);
 }
 
@@ -44,7 +46,9 @@ class SlidingWindow implements ExactCount {
   getRemaining(now: number): number {
     for (;;) {
       const oldest = this.#admitted[this.#first];
-      if (oldest === undefined || oldest.at + this.#windowMs + PROPAGATION_MS > now) break;
+      if (oldest === undefined || oldest.at + this.#windowMs + PROPAGATION_MS > now) {
+        break;
+      }
       this.#spent -= oldest.cost;
       this.#first += 1;
     }
@@ -56,7 +60,9 @@ class SlidingWindow implements ExactCount {
     for (let at = this.#admitted.length - 1; at >= 0; at -= 1) {
       const request = this.#admitted[at] as { readonly cost: number; readonly at: number };
       spent += request.cost;
-      if (spent > this.#limit) return request.at + this.#windowMs;
+      if (spent > this.#limit) {
+        return request.at + this.#windowMs;
+      }
     }
     return Number.NEGATIVE_INFINITY;
   }
@@ -71,8 +77,9 @@ class FixedWindow implements ExactCount {
   #spentBefore = 0;
 
   constructor({ limit, window, align }: Rule) {
-    if (align !== "clock")
+    if (align !== "clock") {
       throw new Error('a client cannot know where its windows start. Set align = "clock"');
+    }
     this.#limit = limit;
     this.#windowMs = window;
   }
@@ -95,7 +102,9 @@ class FixedWindow implements ExactCount {
 
   #advanceWindow(now: number): void {
     const window = Math.floor(now / this.#windowMs);
-    if (window === this.#window) return;
+    if (window === this.#window) {
+      return;
+    }
     this.#spentBefore = window === this.#window + 1 ? this.#spent : 0;
     this.#spent = 0;
     this.#window = window;

@@ -38,12 +38,15 @@ void runCli(async () => {
   const names = positionals.length > 0 ? positionals : Object.keys(SCENARIOS);
   const scenarios = names.map((name) => ({ name, ...findScenario(name) }));
   const needingLog = positionals.find((name) => SCENARIOS[name]?.needsLog);
-  if (needingLog !== undefined && values.log === undefined)
+  if (needingLog !== undefined && values.log === undefined) {
     fail(`${needingLog} needs --log FILE (see --help)`);
+  }
   const log = values.log === undefined ? undefined : await readRequests(values.log);
   for (const { name, description, needsLog, ...scenario } of scenarios) {
     process.stdout.write(`${name}: ${description}\n\n`);
-    if (needsLog && log === undefined) continue;
+    if (needsLog && log === undefined) {
+      continue;
+    }
     const startedAt = performance.now();
     const rows = scenario.table(openSimulatedWorld, seeds ?? scenario.seeds, log ?? []);
     const seconds = ((performance.now() - startedAt) / 1_000).toFixed(1);

@@ -34,11 +34,13 @@ export function runRepeatedEvictions(
   const rules = [{ ...WITH_LEASES, window: `${windowMs / 1_000}s`, limit, threshold: 1 }];
   const { world, client } = setUpScenario(open, { rules, isolates: assignPops(2), seed });
   for (let eviction = 0; eviction < evictions; eviction += 1) {
-    for (let n = 0; n < REQUESTS; n += 1) client.sendAndWait(0);
+    for (let n = 0; n < REQUESTS; n += 1) {
+      client.sendAndWait(0);
+    }
     world.runUntil(world.now + afterMs);
     world.evict(0);
   }
-  while (client.sendAndWait(0).admitted);
+  while (client.sendAndWait(0).admitted) {}
   const admitted = client.admitted.length;
   return { lost: Math.max(0, limit - admitted), overshoot: Math.max(0, admitted - limit) };
 }

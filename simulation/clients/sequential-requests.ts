@@ -42,8 +42,14 @@ export function runSequentialRequests(open: OpenClientWorld, options: Sequential
     const { cost = 1, rules: matching = rules.map((_, index) => index) } = requestOptions;
     const fits = matching.every((index) => (spent[index] ?? 0) + cost <= getCapacity(rules[index] as Rule));
     const { admitted } = client.sendAndWait(0, requestOptions);
-    if (admitted !== fits) wrong += 1;
-    if (admitted) for (const index of matching) spent[index] = (spent[index] ?? 0) + cost;
+    if (admitted !== fits) {
+      wrong += 1;
+    }
+    if (admitted) {
+      for (const index of matching) {
+        spent[index] = (spent[index] ?? 0) + cost;
+      }
+    }
     world.runUntil(world.now + paceMs * (0.7 + 0.6 * random()));
   }
   return { wrong };
@@ -52,10 +58,14 @@ export function runSequentialRequests(open: OpenClientWorld, options: Sequential
 /** Waits for the next fixed window if the current one could end during the requests. */
 function waitForLongEnoughWindow({ world }: Client, rules: readonly Rule[], paceMs: number): void {
   for (const rule of rules) {
-    if (rule.algorithm !== "fixed-window") continue;
+    if (rule.algorithm !== "fixed-window") {
+      continue;
+    }
     const runMs = 2 * (rule.limit + EXTRA_REQUESTS) * (paceMs + 10);
     const left = rule.window - (world.now % rule.window);
-    if (left < runMs) world.runUntil(world.now + left);
+    if (left < runMs) {
+      world.runUntil(world.now + left);
+    }
   }
 }
 

@@ -64,7 +64,9 @@ class SimulatedWorld implements ClientWorld {
     const arrivedAt = this.now;
     this.#lastRequest = arrivedAt;
     this.#getIsolate(at).request({ client: `ip=${client}`, cost, rules }, ({ decision }) => {
-      if (decision === undefined) throw new Error("a request was allowed without a decision");
+      if (decision === undefined) {
+        throw new Error("a request was allowed without a decision");
+      }
       done({ admitted: decision.admitted, retryAt: decision.retryAt, waited: this.now > arrivedAt });
     });
   }
@@ -79,7 +81,9 @@ class SimulatedWorld implements ClientWorld {
 
   step(): boolean {
     const { scheduler } = this.#world;
-    if (scheduler.nextAt === Number.POSITIVE_INFINITY) return false;
+    if (scheduler.nextAt === Number.POSITIVE_INFINITY) {
+      return false;
+    }
     if (
       this.#nextBackgroundAt <= scheduler.nextAt &&
       this.#nextBackgroundAt <= this.#lastRequest + this.#backgroundMs
@@ -99,25 +103,33 @@ class SimulatedWorld implements ClientWorld {
   }
 
   #sendBackgroundUntil(time: number): void {
-    while (this.#nextBackgroundAt <= time) this.#sendBackgroundRequests();
+    while (this.#nextBackgroundAt <= time) {
+      this.#sendBackgroundRequests();
+    }
   }
 
   #sendBackgroundRequests(): void {
     this.#world.runUntil(this.#nextBackgroundAt);
-    for (const isolate of this.#isolates) isolate.listen();
+    for (const isolate of this.#isolates) {
+      isolate.listen();
+    }
     this.#nextBackgroundAt = Math.max(this.#nextBackgroundAt, this.now) + BACKGROUND_INTERVAL_MS;
   }
 
   #getIsolate(at: number): Isolate {
     const isolate = this.#isolates[at];
-    if (isolate === undefined) throw new RangeError(`there is no isolate ${at}`);
+    if (isolate === undefined) {
+      throw new RangeError(`there is no isolate ${at}`);
+    }
     return isolate;
   }
 }
 
 export function getPlace(code: string): WorldPlace {
   const city = findCity(code);
-  if (city === undefined) throw new RangeError(`unknown POP ${code}`);
+  if (city === undefined) {
+    throw new RangeError(`unknown POP ${code}`);
+  }
   const { latitude, longitude, continent } = city;
   return { code, latitude, longitude, region: getRegion(continent, longitude) };
 }

@@ -45,7 +45,9 @@ export function runSingleWindow(open: OpenClientWorld, options: SingleWindowOpti
       send();
     } else if (kind === "page") {
       world.runUntil(start + (sent / BURST_SIZE) * everyMs);
-      for (let index = 0; index < Math.min(BURST_SIZE, requests - sent); index += 1) send();
+      for (let index = 0; index < Math.min(BURST_SIZE, requests - sent); index += 1) {
+        send();
+      }
     } else {
       client.sendAndWait(drawIsolate(), draw(random));
       world.runUntil(world.now + everyMs);

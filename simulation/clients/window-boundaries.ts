@@ -28,11 +28,16 @@ export function attackWindowBoundaries(open: OpenClientWorld, options: BoundaryO
   const rule = rules[0] as Rule;
   const burstSize = burst === "allowance" ? getLocalAllowance(rule) : rule.limit;
   const next = Math.ceil(world.now / rule.window) + 1;
-  for (let window = next; window < next + boundaries; window += 1)
+  for (let window = next; window < next + boundaries; window += 1) {
     for (const offsetMs of [-CLOSE_MS * random(), CLOSE_MS * random()]) {
       world.runUntil(window * rule.window + offsetMs);
-      for (let at = 0; at < isolates.length; at += 1) for (let n = 0; n < burstSize; n += 1) client.send(at);
+      for (let at = 0; at < isolates.length; at += 1) {
+        for (let n = 0; n < burstSize; n += 1) {
+          client.send(at);
+        }
+      }
     }
+  }
   world.runUntil(world.now + DRAIN_MS);
   return getExcessOverBound(rule, isolates.length, client.admitted);
 }

@@ -23,15 +23,21 @@ export function checkBanElsewhere(world: World, newIsolate: Isolate, client: str
     return request.decision;
   };
   const [rule] = world.rules;
-  if (rule !== undefined) send(newIsolate, getCapacity(rule));
-  if (send(newIsolate, 1)?.ban !== "automatic") return `${client} exceeded its limit and was not banned`;
+  if (rule !== undefined) {
+    send(newIsolate, getCapacity(rule));
+  }
+  if (send(newIsolate, 1)?.ban !== "automatic") {
+    return `${client} exceeded its limit and was not banned`;
+  }
   for (const isolate of world.isolates.filter((other) => other !== newIsolate)) {
     const decision = send(isolate, 1);
-    if (decision?.admitted !== false)
+    if (decision?.admitted !== false) {
       return `${isolate.name} did not reject ${client}, which was banned in another isolate`;
+    }
     // The claim alone gets the client rejected too, but not while the owner is unreachable.
-    if (decision.how !== "blocked")
+    if (decision.how !== "blocked") {
       return `${isolate.name} had to ask the owner about the announced ban of ${client}`;
+    }
   }
   return undefined;
 }

@@ -30,7 +30,9 @@ export function shrink(
   let best = found;
   for (const script of listScripts(world)) {
     const order = findShortest(World, script, countLines(best.order), isTimeUp);
-    if (order !== undefined) best = { script, order };
+    if (order !== undefined) {
+      best = { script, order };
+    }
   }
   const transcript = abbreviate(buildTranscript(World, best.script, best.order));
   return { world: world.name, rules: best.script.rules, transcript, isShortest: !isTimeUp() };
@@ -38,15 +40,22 @@ export function shrink(
 
 /** Omits timers without an effect, and the longest run of lines that differ from earlier ones only in their numbers. */
 function abbreviate(all: readonly string[]): readonly string[] {
-  if (all.length <= FULL_TRANSCRIPT_MAX) return all;
+  if (all.length <= FULL_TRANSCRIPT_MAX) {
+    return all;
+  }
   const lines = all.filter((line) => !line.endsWith("wakes"));
   const shapes = lines.map((line) => line.replace(/[\d.\s]+/g, ""));
   let [from, longest] = [0, { from: 0, to: 0 }];
   shapes.forEach((shape, at) => {
-    if (shapes.indexOf(shape) === at) from = at + 1;
-    else if (at + 1 - from > longest.to - longest.from) longest = { from, to: at + 1 };
+    if (shapes.indexOf(shape) === at) {
+      from = at + 1;
+    } else if (at + 1 - from > longest.to - longest.from) {
+      longest = { from, to: at + 1 };
+    }
   });
-  if (longest.to === 0) return lines;
+  if (longest.to === 0) {
+    return lines;
+  }
   return lines.toSpliced(
     longest.from,
     longest.to - longest.from,
@@ -59,11 +68,14 @@ export function findCounterexample(
   World: typeof ModelWorld,
   worlds: readonly WorldSpec[],
 ): Counterexample | undefined {
-  for (const world of worlds)
+  for (const world of worlds) {
     for (const script of listScripts(world)) {
       const order = explore(World, script).violating;
-      if (order !== undefined) return shrink(World, world, { script, order });
+      if (order !== undefined) {
+        return shrink(World, world, { script, order });
+      }
     }
+  }
   return undefined;
 }
 

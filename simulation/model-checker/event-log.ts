@@ -39,7 +39,9 @@ export class EventLog extends Observer {
 
   begin(): void {
     this.isObserved = false;
-    if (this.#print !== undefined) this.#parts = [];
+    if (this.#print !== undefined) {
+      this.#parts = [];
+    }
   }
 
   add(text: () => string): void {
@@ -48,10 +50,11 @@ export class EventLog extends Observer {
 
   /** A clock jump gets no line, because the next line shows the time. */
   end(): void {
-    if (this.#parts !== undefined && this.#parts.length > 0)
+    if (this.#parts !== undefined && this.#parts.length > 0) {
       this.#print?.(
         `${((this.#world.scheduler.now - START) / 1000).toFixed(3).padStart(7)}  ${this.#parts.join("; ")}`,
       );
+    }
     this.#parts = undefined;
   }
 
@@ -64,8 +67,12 @@ export class EventLog extends Observer {
   override onArrival({ cost, rules }: Request): void {
     this.isObserved = true;
     const all = this.#world.rules;
-    if (cost > 1) this.add(() => `cost ${cost}`);
-    if (rules.length < all.length) this.add(() => `under ${rules.map((index) => all[index]?.name)} alone`);
+    if (cost > 1) {
+      this.add(() => `cost ${cost}`);
+    }
+    if (rules.length < all.length) {
+      this.add(() => `under ${rules.map((index) => all[index]?.name)} alone`);
+    }
   }
 
   override onDecision(request: Request, { admitted, how, retryAt }: Decision): void {
@@ -94,12 +101,16 @@ export class EventLog extends Observer {
   }
 
   override onServed(_owner: Owner, { bannedUntil }: Account): void {
-    if (bannedUntil !== NEVER) this.isObserved = true;
+    if (bannedUntil !== NEVER) {
+      this.isObserved = true;
+    }
   }
 
   override onReplySent(_owner: Owner, { pop }: LeaseRequest, reply: LeaseReply): void {
     this.add(() => {
-      if (reply.kind !== "granted") return `replies to ${pop} #${reply.seq} (${reply.kind})`;
+      if (reply.kind !== "granted") {
+        return `replies to ${pop} #${reply.seq} (${reply.kind})`;
+      }
       const others = reply.retryMs.map((ms) => (ms === 0 ? "retry now" : `rejected for ${ms} ms`));
       return `replies to ${pop} #${reply.seq} (${joinParts([`up to ${reply.credit}`, ...others])})`;
     });

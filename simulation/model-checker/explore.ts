@@ -65,9 +65,15 @@ export function explore(
   /** @param known the edges of this state that follow from commuting events */
   function visit(known: readonly Edge[]): State {
     const state: State = { edges: [], orders: 0n };
-    if (world.violation !== undefined || order.length >= EVENTS_MAX) violating = [...order];
-    if (violating !== undefined || (steps % 64 === 0 && options.isTimeUp?.() === true)) isComplete = false;
-    if (!isComplete) return state;
+    if (world.violation !== undefined || order.length >= EVENTS_MAX) {
+      violating = [...order];
+    }
+    if (violating !== undefined || (steps % 64 === 0 && options.isTimeUp?.() === true)) {
+      isComplete = false;
+    }
+    if (!isComplete) {
+      return state;
+    }
     let snapshot = undefined as Snapshot | undefined;
     const getSnapshot = (): Snapshot => (snapshot ??= snapshotter.take(world.scheduler.now));
     const events = world.events(() => getSnapshot().times);
@@ -78,19 +84,27 @@ export function explore(
     // A snapshot costs more than a few steps, and a state with a single successor is never restored.
     if (events.length > 1) {
       const equal = states.get(getSnapshot().hash);
-      if (equal !== undefined) return equal;
+      if (equal !== undefined) {
+        return equal;
+      }
     }
     const edges = events.flatMap((event) => findEdge(known, event) ?? []);
     let hasMoved = false;
     for (const event of events) {
-      if (findEdge(known, event) !== undefined || !isComplete) continue;
-      if (hasMoved) getSnapshot().restore();
+      if (findEdge(known, event) !== undefined || !isComplete) {
+        continue;
+      }
+      if (hasMoved) {
+        getSnapshot().restore();
+      }
       hasMoved = true;
       steps += 1;
       world.play(event);
       const isObserved = world.wasObserved;
       const commuting = edges.flatMap((edge) => {
-        if ((edge.event.touches & event.touches) !== 0 || (edge.isObserved && isObserved)) return [];
+        if ((edge.event.touches & event.touches) !== 0 || (edge.isObserved && isObserved)) {
+          return [];
+        }
         const to = findEdge(edge.to.edges, event)?.to;
         return to === undefined ? [] : { ...edge, to };
       });
@@ -98,9 +112,13 @@ export function explore(
       edges.push({ event, isObserved, to: visit(commuting) });
       order.pop();
     }
-    for (const edge of edges) state.orders += edge.to.orders;
+    for (const edge of edges) {
+      state.orders += edge.to.orders;
+    }
     state.edges.push(...edges);
-    if (events.length > 1) states.set(getSnapshot().hash, state);
+    if (events.length > 1) {
+      states.set(getSnapshot().hash, state);
+    }
     return state;
   }
 
@@ -130,15 +148,24 @@ export function findShortest(
     const next: typeof level = [];
     // A clock jump has no line, so it appends to the level that is being iterated.
     for (const order of level) {
-      if (isTimeUp()) return undefined;
+      if (isTimeUp()) {
+        return undefined;
+      }
       start.restore();
-      for (const event of order) world.play(event);
-      if (world.violation !== undefined) return order;
+      for (const event of order) {
+        world.play(event);
+      }
+      if (world.violation !== undefined) {
+        return order;
+      }
       const { hash, times } = snapshotter.take(world.scheduler.now);
-      if (seen.has(hash)) continue;
+      if (seen.has(hash)) {
+        continue;
+      }
       seen.add(hash);
-      for (const event of world.events(() => times))
+      for (const event of world.events(() => times)) {
         (event.action === "pass" ? level : next).push([...order, event]);
+      }
     }
     level = next;
   }
@@ -153,7 +180,9 @@ export function buildTranscript(
 ): string[] {
   const lines: string[] = [];
   const world = new World(script, (line) => lines.push(line));
-  for (const event of order) world.play(event);
+  for (const event of order) {
+    world.play(event);
+  }
   const violation = world.violation ?? (order.length >= EVENTS_MAX ? ENDLESS : undefined);
   return violation === undefined ? lines : [...lines, `${violation.checker}: ${violation.text}`];
 }

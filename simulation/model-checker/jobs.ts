@@ -73,7 +73,8 @@ export async function runJobs<Name extends keyof Jobs, Job extends Parameters<Jo
   await Promise.all(Array.from({ length: Math.min(THREADS_MAX, availableParallelism()) }, thread));
 }
 
-if (!isMainThread)
+if (!isMainThread) {
   parentPort?.on("message", async ([name, job]: [keyof Jobs, never]) =>
     parentPort?.postMessage(await JOBS[name](job)),
   );
+}

@@ -28,16 +28,21 @@ async function readContents(path: string, all: readonly SourceEdit[]): Promise<s
   const file = relative(ROOT, path).replaceAll("\\", "/");
   const edits = all.filter((edit) => edit.file === file);
   const known = edits.length === 0 ? unedited.get(file) : undefined;
-  if (known !== undefined) return known;
+  if (known !== undefined) {
+    return known;
+  }
   let source = await readFile(path, "utf8");
   for (const { find, replace } of edits) {
     const parts = source.split(find);
-    if (parts.length !== 2)
+    if (parts.length !== 2) {
       throw new Error(`${file} must contain this text once, not ${parts.length - 1} times: ${find}`);
+    }
     source = parts.join(replace);
   }
   const contents = rewrite((await transform(source, { loader: "ts", target: "esnext" })).code, file);
-  if (edits.length === 0) unedited.set(file, contents);
+  if (edits.length === 0) {
+    unedited.set(file, contents);
+  }
   return contents;
 }
 

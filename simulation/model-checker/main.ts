@@ -69,9 +69,12 @@ void runCli(async () => {
   const flags = parseOptions(SPEC, HELP).values;
   const names = Object.keys(flags);
   const alone = names.find((name) => ["mutants", "mutant"].includes(name));
-  if (alone !== undefined && names.length > 1) fail(`--${alone} cannot be combined with other options`);
-  if (flags.mutants || flags.mutant !== undefined)
+  if (alone !== undefined && names.length > 1) {
+    fail(`--${alone} cannot be combined with other options`);
+  }
+  if (flags.mutants || flags.mutant !== undefined) {
     return (await import("./mutants.ts")).runMutants(flags.mutant, print);
+  }
   const chosen = flags.world === undefined ? WORLDS : [...new Set(flags.world)].map(findWorld);
   const seconds =
     flags.seconds === undefined ? undefined : parseIntegerOption("--seconds", flags.seconds, 1, SECONDS_MAX);
@@ -84,17 +87,23 @@ void runCli(async () => {
     startedAt + 1_000 * (seconds ?? Number.POSITIVE_INFINITY),
   );
   const left = worlds.filter((world) => !orders.has(world));
-  if (left.length > 0) print(`Not completed: ${left.map(({ name }) => name).join(", ")}`);
+  if (left.length > 0) {
+    print(`Not completed: ${left.map(({ name }) => name).join(", ")}`);
+  }
   const time = `${formatShortDuration(Date.now() - startedAt)} (${formatShortDuration(1_000 * cpuSeconds)} of CPU time)`;
   print(`${orders.size} of ${formatCount(worlds.length, "world")} completed in ${time}.`);
   print(counterexamples[0] === undefined ? "No violation." : `\n${formatCounterexample(counterexamples[0])}`);
-  if (flags.record) await record(orders, code);
+  if (flags.record) {
+    await record(orders, code);
+  }
   return counterexamples.length === 0 ? 0 : 1;
 });
 
 function skipUnchangedSlowest(worlds: readonly WorldSpec[], code: string): readonly WorldSpec[] {
   const slowest = findWorld(SLOWEST_WORLD);
-  if (readRecord()[SLOWEST_WORLD]?.inputs !== hashInputs(code, slowest)) return worlds;
+  if (readRecord()[SLOWEST_WORLD]?.inputs !== hashInputs(code, slowest)) {
+    return worlds;
+  }
   print(`SKIPPED: ${SLOWEST_WORLD} (its inputs have not changed since the last --record)`);
   return worlds.filter((world) => world !== slowest);
 }
@@ -123,15 +132,23 @@ async function search(worlds: readonly WorldSpec[], until: number): Promise<Outc
   const counterexamples: Counterexample[] = [];
   let cpuSeconds = 0;
   function* jobs(): Generator<ScriptJob> {
-    for (const world of worlds)
-      for (const script of listScripts(world))
-        if (counterexamples.length === 0 && Date.now() < until) yield { world, script, until };
+    for (const world of worlds) {
+      for (const script of listScripts(world)) {
+        if (counterexamples.length === 0 && Date.now() < until) {
+          yield { world, script, until };
+        }
+      }
+    }
   }
   await runJobs("script", jobs(), ({ world }, result) => {
     cpuSeconds += result.seconds;
-    if (result.counterexample !== undefined) counterexamples.push(result.counterexample);
+    if (result.counterexample !== undefined) {
+      counterexamples.push(result.counterexample);
+    }
     const complete = results.get(world) as ScriptResult[];
-    if (!result.isComplete || complete.push(result) < listScripts(world).length) return;
+    if (!result.isComplete || complete.push(result) < listScripts(world).length) {
+      return;
+    }
     const all = complete.reduce((sum, one) => sum + one.orders, 0n);
     const total = (what: "steps" | "seconds"): number => complete.reduce((sum, one) => sum + one[what], 0);
     orders.set(world, all);

@@ -35,8 +35,9 @@ export class InFlightMessages {
   }
 
   post(message: Message): void {
-    if (this.#isAlive(message.to))
+    if (this.#isAlive(message.to)) {
       this.#messages = [...this.#messages, message].sort((one, other) => getChannel(one) - getChannel(other));
+    }
   }
 
   /** Drops all current and future messages to an evicted isolate. */
@@ -67,21 +68,31 @@ export class InFlightMessages {
       add("lose", number, 1 << to);
       // A call returns only once, so a reply cannot be duplicated.
       add(kind === "reply" ? "fail" : "copy", number, 1 << to);
-      if (kind !== "lease request") return;
-      if (this.#isAlive(from)) add("fail", number, (1 << to) | (1 << from));
-      for (const death of CRASH_POINTS) add(death, number, 1 << to);
+      if (kind !== "lease request") {
+        return;
+      }
+      if (this.#isAlive(from)) {
+        add("fail", number, (1 << to) | (1 << from));
+      }
+      for (const death of CRASH_POINTS) {
+        add(death, number, 1 << to);
+      }
     });
   }
 
   take(number: number, isCopied: boolean): Message {
     const message = this.#messages.find((one, at) => this.#getId(one, at) === number) as Message;
-    if (!isCopied) this.#messages = this.#messages.filter((other) => other !== message);
+    if (!isCopied) {
+      this.#messages = this.#messages.filter((other) => other !== message);
+    }
     return message;
   }
 
   /** Returns the time to which the clock may advance before a message has to arrive. */
   waitsUntil(now: number): number {
-    if (this.#onTime > this.#lateLeft) return now;
+    if (this.#onTime > this.#lateLeft) {
+      return now;
+    }
     return Math.min(...this.#messages.map(({ lateSince = now }) => lateSince + MESSAGE_AGE_MAX));
   }
 

@@ -161,21 +161,34 @@ export class ModelWorld extends World {
 
   #carry(channel: Channel, arrive: () => void, fail = (): void => {}): void {
     const caller = this.links.findIndex(({ fromOwner }) => fromOwner === channel);
-    if (this.#isOver) this.scheduler.after(0, arrive);
-    else if (this.links.some(({ toOwner }) => toOwner === channel))
+    if (this.#isOver) {
+      this.scheduler.after(0, arrive);
+    } else if (this.links.some(({ toOwner }) => toOwner === channel)) {
       this.#post("lease request", this.#called, arrive, fail);
-    else if (caller >= 0) this.#post("reply", caller, arrive, fail);
-    else arrive();
+    } else if (caller >= 0) {
+      this.#post("reply", caller, arrive, fail);
+    } else {
+      arrive();
+    }
   }
 
   #broadcast(announcements: readonly Announcement[]): void {
     this.#parties.forEach((party, to) => {
-      if (!(party instanceof Isolate)) return;
+      if (!(party instanceof Isolate)) {
+        return;
+      }
       const arrive = (): void => {
-        if (party.alive) for (const one of announcements) party.hear(one);
+        if (party.alive) {
+          for (const one of announcements) {
+            party.hear(one);
+          }
+        }
       };
-      if (this.#isOver) arrive();
-      else this.#post("announcement", to, arrive);
+      if (this.#isOver) {
+        arrive();
+      } else {
+        this.#post("announcement", to, arrive);
+      }
     });
   }
 
@@ -187,31 +200,45 @@ export class ModelWorld extends World {
 
   /** @param listTimes lists the future times anywhere in the state. It is called only if they matter. */
   events(listTimes: () => readonly number[]): readonly WorldEvent[] {
-    if (this.#isOver) return [];
+    if (this.#isOver) {
+      return [];
+    }
     const events: WorldEvent[] = [];
     const add = (action: Action, of: number, touches: number): void => {
       const fault = FAULT_BY_ACTION[action];
-      if (fault === undefined) events.push({ action, of, touches });
-      else if ((this.#left[fault] ?? 0) > 0) events.push({ action, of, touches: touches | BUDGET });
+      if (fault === undefined) {
+        events.push({ action, of, touches });
+      } else if ((this.#left[fault] ?? 0) > 0) {
+        events.push({ action, of, touches: touches | BUDGET });
+      }
     };
     const { now, later } = this.scheduler;
     const outstanding = this.#script.requests.slice(this.requests.length);
     this.#messages.listEvents(add);
     this.#parties.forEach((party, at) => {
-      if (later[at]?.[0]?.at === now) add("wake", at, 1 << at);
+      if (later[at]?.[0]?.at === now) {
+        add("wake", at, 1 << at);
+      }
       // An isolate is evicted only after its last request, because another isolate of the script stands for its
       // successor.
       const mayEnd =
         party instanceof Owner
           ? party.current !== undefined
           : party.alive && !outstanding.some(({ isolate }) => isolate === at);
-      if (mayEnd) add("end", at, 1 << at);
+      if (mayEnd) {
+        add("end", at, 1 << at);
+      }
     });
-    if (outstanding[0] !== undefined) add("request", this.requests.length, 1 << outstanding[0].isolate);
+    if (outstanding[0] !== undefined) {
+      add("request", this.requests.length, 1 << outstanding[0].isolate);
+    }
     const isDue = events.some(({ action }) => action === "wake");
     const next = isDue ? undefined : this.#timeline.next(() => [...listTimes(), ...listStoredTimes(this)]);
-    if (next !== undefined) add("pass", next, EVERYTHING);
-    else if (!isDue && outstanding.length === 0 && this.#messages.isEmpty) add("finish", 0, EVERYTHING);
+    if (next !== undefined) {
+      add("pass", next, EVERYTHING);
+    } else if (!isDue && outstanding.length === 0 && this.#messages.isEmpty) {
+      add("finish", 0, EVERYTHING);
+    }
     return events;
   }
 
@@ -220,7 +247,9 @@ export class ModelWorld extends World {
   play(event: WorldEvent): void {
     const { scheduler } = this;
     const fault = FAULT_BY_ACTION[event.action];
-    if (fault !== undefined) this.#left[fault] = (this.#left[fault] as number) - 1;
+    if (fault !== undefined) {
+      this.#left[fault] = (this.#left[fault] as number) - 1;
+    }
     this.#eventLog.begin();
     try {
       this.#begin(event);
@@ -242,12 +271,19 @@ export class ModelWorld extends World {
   }
 
   #begin({ action, of }: WorldEvent): void {
-    if (action === "request") this.#request(of);
-    else if (action === "wake") this.#wake(of);
-    else if (action === "pass") this.#pass(of);
-    else if (action === "end") this.#end(of);
-    else if (action === "finish") this.#finish();
-    else this.#deliver(action, this.#messages.take(of, action === "copy"));
+    if (action === "request") {
+      this.#request(of);
+    } else if (action === "wake") {
+      this.#wake(of);
+    } else if (action === "pass") {
+      this.#pass(of);
+    } else if (action === "end") {
+      this.#end(of);
+    } else if (action === "finish") {
+      this.#finish();
+    } else {
+      this.#deliver(action, this.#messages.take(of, action === "copy"));
+    }
   }
 
   #getName(party: number): string {
@@ -265,7 +301,9 @@ export class ModelWorld extends World {
 
   #deliver(action: Action, message: Message): void {
     const { kind, from, to, lateSince } = message;
-    if (lateSince !== undefined) this.#timeline.recordActivity();
+    if (lateSince !== undefined) {
+      this.#timeline.recordActivity();
+    }
     this.scheduler.party = action === "fail" && kind === "lease request" ? from : to;
     this.#crashPoint = CRASH_POINTS.find((death) => death === action);
     this.#eventLog.message(
@@ -274,8 +312,11 @@ export class ModelWorld extends World {
       kind,
       lateSince !== undefined,
     );
-    if (action === "fail") message.fail?.();
-    else if (action !== "lose") message.arrive();
+    if (action === "fail") {
+      message.fail?.();
+    } else if (action !== "lose") {
+      message.arrive();
+    }
   }
 
   #wake(party: number): void {
@@ -291,14 +332,20 @@ export class ModelWorld extends World {
   #checkRest(): void {
     const { now, later } = this.scheduler;
     const isBusy = this.places.some((_, isolate) => later[isolate]?.some(({ at }) => at <= now + SETTLE_MS));
-    if (!isBusy && this.#messages.isEmpty) this.checks.afterRecovery();
+    if (!isBusy && this.#messages.isEmpty) {
+      this.checks.afterRecovery();
+    }
   }
 
   #end(at: number): void {
     const party = this.#parties[at];
     this.#eventLog.add(() => `${this.#getName(at)} stops`);
-    if (party instanceof Owner && party.current !== undefined) party.end(party.current);
-    if (!(party instanceof Isolate)) return;
+    if (party instanceof Owner && party.current !== undefined) {
+      party.end(party.current);
+    }
+    if (!(party instanceof Isolate)) {
+      return;
+    }
     this.evict(party);
     this.scheduler.later[at] = [];
     this.#messages.close(at);
@@ -314,9 +361,13 @@ export class ModelWorld extends World {
     this.scheduler.now = this.#timeline.idleAt;
     this.#eventLog.add(() => "the client is idle");
     this.checks.afterIdle();
-    if (this.#script.banElsewhere === true) this.#banElsewhere();
+    if (this.#script.banElsewhere === true) {
+      this.#banElsewhere();
+    }
     const [isolate] = this.isolates;
-    if (this.#script.clientReturns !== true || isolate === undefined) return;
+    if (this.#script.clientReturns !== true || isolate === undefined) {
+      return;
+    }
     this.#eventLog.add(() => "the client returns");
     this.#eventLog.end();
     const rules = this.rules.map((_, index) => index);
@@ -331,7 +382,8 @@ export class ModelWorld extends World {
     const newIsolate = this.#createIsolate(this.places.length + 1, 0);
     this.isolates = [...this.isolates, newIsolate];
     const text = checkBanElsewhere(this, newIsolate, CLIENT);
-    if (text !== undefined)
+    if (text !== undefined) {
       this.checks.violations.push({ checker: "bans-enforced", text, atMs: this.scheduler.now - START });
+    }
   }
 }

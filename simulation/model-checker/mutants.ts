@@ -31,9 +31,15 @@ const findKey = (table: Readonly<Record<string, readonly string[]>>, { name }: M
   Object.keys(table).find((key) => table[key]?.includes(name));
 
 function findMissingFeature(mutant: Mutant): string | undefined {
-  if (findKey(FOUND_IN, mutant) !== undefined) return undefined;
-  if (CHANGE_MUTANTS.includes(mutant)) return "temporary rule changes";
-  if (SETTLE_MUTANTS.includes(mutant)) return "reservations, queue slots or usage records";
+  if (findKey(FOUND_IN, mutant) !== undefined) {
+    return undefined;
+  }
+  if (CHANGE_MUTANTS.includes(mutant)) {
+    return "temporary rule changes";
+  }
+  if (SETTLE_MUTANTS.includes(mutant)) {
+    return "reservations, queue slots or usage records";
+  }
   return (
     findKey(MISSING_FEATURES, mutant) ?? (mutant.faults?.includes("command") ? "manual commands" : undefined)
   );
@@ -45,8 +51,9 @@ function findMissingFeature(mutant: Mutant): string | undefined {
  */
 export async function runMutants(text: string | undefined, print: (line: string) => void): Promise<number> {
   const mutants = ALL_MUTANTS.filter(({ name }) => name.includes(text ?? ""));
-  if (mutants.length === 0)
+  if (mutants.length === 0) {
     fail(`--mutant ${quote(text)}: no mutant has that in its name (--mutants lists them)`);
+  }
   const jobs = mutants
     .filter((mutant) => findMissingFeature(mutant) === undefined)
     .map((mutant) => {
@@ -55,15 +62,21 @@ export async function runMutants(text: string | undefined, print: (line: string)
     });
   const lengths: number[] = [];
   await runJobs("planted", jobs.values(), ({ name }, counterexample) => {
-    if (counterexample === undefined) return print(`MISSED: ${name}`);
+    if (counterexample === undefined) {
+      return print(`MISSED: ${name}`);
+    }
     const { world, transcript } = counterexample;
     lengths.push(transcript.length);
     print(`found in ${world}, ${transcript.length} lines, by ${transcript.at(-1)?.split(":")[0]}: ${name}`);
-    if (text !== undefined) print(formatCounterexample(counterexample));
+    if (text !== undefined) {
+      print(formatCounterexample(counterexample));
+    }
   });
-  for (const mutant of mutants)
-    if (findMissingFeature(mutant) !== undefined)
+  for (const mutant of mutants) {
+    if (findMissingFeature(mutant) !== undefined) {
       print(`not tried, needs ${findMissingFeature(mutant)}: ${mutant.name}`);
+    }
+  }
   const longest = lengths.length === 0 ? "" : `, in ${Math.max(...lengths)} lines at most`;
   print(
     `${lengths.length} of ${mutants.length} found${longest}; ${mutants.length - jobs.length} need features that the model lacks.`,

@@ -43,7 +43,9 @@ export function getFingerprint(World: typeof ModelWorld, spec: WorldSpec): strin
     const snapshotter = new Snapshotter(world);
     for (let step = 0; step < SAMPLE_EVENTS && world.violation === undefined; step += 1) {
       const events = world.events(() => snapshotter.take(world.scheduler.now).times);
-      if (events.length === 0) break;
+      if (events.length === 0) {
+        break;
+      }
       hash.update(JSON.stringify(events));
       world.play(events[drawBelow(random, events.length)] as WorldEvent);
     }

@@ -62,20 +62,29 @@ const listNodes = (value: unknown): Syntax[] =>
 
 /** The names that a parameter or the left side of a declaration binds. */
 function listNames(pattern: Syntax): string[] {
-  if (pattern.type === "Identifier") return [pattern.name as string];
+  if (pattern.type === "Identifier") {
+    return [pattern.name as string];
+  }
   const { properties, elements, value, left, argument } = pattern;
   return listNodes(properties ?? elements ?? value ?? left ?? argument).flatMap(listNames);
 }
 
 function listDeclared(scope: Syntax): Variables {
   const variables: Variables = new Map();
-  for (const name of listNodes(scope.params ?? scope.param).flatMap(listNames)) variables.set(name, true);
+  for (const name of listNodes(scope.params ?? scope.param).flatMap(listNames)) {
+    variables.set(name, true);
+  }
   const inCases = listNodes(scope.cases).flatMap(({ consequent }) => listNodes(consequent));
   for (const statement of [...listNodes(scope.body), ...listNodes(scope.init ?? scope.left), ...inCases]) {
-    if (!statement.type.endsWith("Declaration")) continue;
+    if (!statement.type.endsWith("Declaration")) {
+      continue;
+    }
     const isAssignable = statement.kind === "let" || statement.kind === "var";
-    for (const { id } of listNodes(statement.declarations ?? statement))
-      for (const name of listNodes(id).flatMap(listNames)) variables.set(name, isAssignable);
+    for (const { id } of listNodes(statement.declarations ?? statement)) {
+      for (const name of listNodes(id).flatMap(listNames)) {
+        variables.set(name, isAssignable);
+      }
+    }
   }
   return variables;
 }
@@ -89,9 +98,14 @@ export function rewrite(code: string, file: string): string {
 
   function use(name: string): void {
     const depth = scopes.findLastIndex((scope) => scope.has(name));
-    if (depth < 0) return;
-    for (const closure of closures)
-      if (closure.depth > depth) closure.captured.set(name, scopes[depth]?.get(name) === true);
+    if (depth < 0) {
+      return;
+    }
+    for (const closure of closures) {
+      if (closure.depth > depth) {
+        closure.captured.set(name, scopes[depth]?.get(name) === true);
+      }
+    }
   }
 
   function visit(node: Syntax, parent: Syntax, classAt: number): void {
@@ -100,8 +114,12 @@ export function rewrite(code: string, file: string): string {
       changes.push({ start, end, text: `$${code.slice(start + 1, end)}$${classAt}` });
       return;
     }
-    if (type === "Identifier") use(node.name as string);
-    if (type === "ThisExpression") use("this");
+    if (type === "Identifier") {
+      use(node.name as string);
+    }
+    if (type === "ThisExpression") {
+      use("this");
+    }
     const method = (parent.callee as { property?: { name?: string } } | undefined)?.property?.name ?? "";
     const isClosure = IS_CLOSURE.test(type) && !SYNCHRONOUS_METHODS.test(method);
     if (isClosure) {
@@ -109,16 +127,22 @@ export function rewrite(code: string, file: string): string {
       changes.push({ start, end: start, text: "$open(" });
     }
     const variables: Variables = HAS_SCOPE.test(type) ? listDeclared(node) : new Map();
-    if (/^Function|Method$|^ClassBody$/.test(type)) variables.set("this", false);
+    if (/^Function|Method$|^ClassBody$/.test(type)) {
+      variables.set("this", false);
+    }
     scopes.push(variables);
-    for (const [field, value] of Object.entries(node))
+    for (const [field, value] of Object.entries(node)) {
       for (const child of listNodes(value)) {
         const isLabel = /^(key|property|label)$/.test(field) && node.computed !== true;
-        if (!isLabel || child.type !== "Identifier")
+        if (!isLabel || child.type !== "Identifier") {
           visit(child, node, type === "ClassBody" ? start : classAt);
+        }
       }
+    }
     scopes.pop();
-    if (!isClosure) return;
+    if (!isClosure) {
+      return;
+    }
     const captured = [...(closures.pop()?.captured ?? [])];
     const writes = captured.map(([name, isAssignable], at) => (isAssignable ? `${name} = $[${at}];` : ""));
     const read = `() => [${captured.map(([name]) => name)}]`;

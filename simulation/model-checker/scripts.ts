@@ -69,7 +69,7 @@ export function listScripts(world: WorldSpec, isSymmetric = true): readonly Scri
   return sets.flatMap((rules) => {
     const kinds = costs.flatMap((cost) => (under ?? [[...rules.keys()]]).map((rules) => ({ cost, rules })));
     let all: Script["requests"][] = [[]];
-    for (let request = 0; request < count; request += 1)
+    for (let request = 0; request < count; request += 1) {
       all = all.flatMap((before) => {
         const used = new Set(before.map(({ isolate }) => isolate)).size;
         const places = Array.from(
@@ -78,6 +78,7 @@ export function listScripts(world: WorldSpec, isSymmetric = true): readonly Scri
         );
         return places.flatMap((isolate) => kinds.map((kind) => [...before, { isolate, ...kind }]));
       });
+    }
     return all.map((requests) => ({ ...setting, rules, requests }));
   });
 }

@@ -36,25 +36,39 @@ const NONE: readonly unknown[] = [];
 const ARRAY: Kind<unknown[]> = {
   read: (array) => (array.length === 0 ? NONE : array.slice()),
   write(array, values) {
-    if (array.length !== values.length) array.length = values.length;
-    for (let at = 0; at < values.length; at += 1) if (array[at] !== values[at]) array[at] = values[at];
+    if (array.length !== values.length) {
+      array.length = values.length;
+    }
+    for (let at = 0; at < values.length; at += 1) {
+      if (array[at] !== values[at]) {
+        array[at] = values[at];
+      }
+    }
   },
 };
 
 const SET: Kind<Set<unknown>> = {
   read: (set) => (set.size === 0 ? NONE : [...set]),
   write(set, values) {
-    if (set.size > 0) set.clear();
-    for (const value of values) set.add(value);
+    if (set.size > 0) {
+      set.clear();
+    }
+    for (const value of values) {
+      set.add(value);
+    }
   },
 };
 
 const MAP: Kind<Map<unknown, unknown>> = {
   read: (map) => (map.size === 0 ? NONE : flat(map)),
   write(map, values) {
-    if (map.size + values.length === 0 || isSame(flat(map), values)) return;
+    if (map.size + values.length === 0 || isSame(flat(map), values)) {
+      return;
+    }
     map.clear();
-    for (let at = 0; at < values.length; at += 2) map.set(values[at], values[at + 1]);
+    for (let at = 0; at < values.length; at += 2) {
+      map.set(values[at], values[at + 1]);
+    }
   },
 };
 
@@ -63,13 +77,21 @@ const NUMBERS: Kind<Numbers> = {
   read(numbers) {
     const values: number[] = [];
     const { length } = numbers;
-    if (length > 256 && isZero(numbers)) return values;
-    for (let at = 0; at < length; at += 1) if (numbers[at] !== 0) values.push(at, numbers[at] as number);
+    if (length > 256 && isZero(numbers)) {
+      return values;
+    }
+    for (let at = 0; at < length; at += 1) {
+      if (numbers[at] !== 0) {
+        values.push(at, numbers[at] as number);
+      }
+    }
     return values;
   },
   write(numbers, values) {
     numbers.fill(0);
-    for (let at = 0; at < values.length; at += 2) numbers[values[at] as number] = values[at + 1] as number;
+    for (let at = 0; at < values.length; at += 2) {
+      numbers[values[at] as number] = values[at + 1] as number;
+    }
   },
 };
 
@@ -82,8 +104,12 @@ const BYTES: Kind<Uint8Array | DataView> = {
 const CLOSURE: Kind<Opened & { readonly name: string }> = {
   read(closure) {
     // A checker wraps a method of an object that is read anyway.
-    if (closure.$site === undefined && closure.name.startsWith("bound ")) return [closure.name];
-    if (closure.$site === undefined) throw new Error(`a snapshot cannot read the function ${closure}`);
+    if (closure.$site === undefined && closure.name.startsWith("bound ")) {
+      return [closure.name];
+    }
+    if (closure.$site === undefined) {
+      throw new Error(`a snapshot cannot read the function ${closure}`);
+    }
     const values = closure.$read();
     values.push(closure.$site);
     return values;
@@ -99,24 +125,39 @@ const FIELDS: Kind<Fields> = {
   read: (object) => Object.values(object),
   write(object, values) {
     const now = Object.values(object);
-    if (isSame(now, values)) return;
-    if (now.length < values.length) throw new Error("a snapshot cannot bring back a deleted field");
+    if (isSame(now, values)) {
+      return;
+    }
+    if (now.length < values.length) {
+      throw new Error("a snapshot cannot bring back a deleted field");
+    }
     Object.keys(object).forEach((key, at) => {
-      if (at >= values.length) delete object[key];
-      else if (now[at] !== values[at]) object[key] = values[at];
+      if (at >= values.length) {
+        delete object[key];
+      } else if (now[at] !== values[at]) {
+        object[key] = values[at];
+      }
     });
   },
 };
 
 function flat(entries: Iterable<readonly [unknown, unknown]>): unknown[] {
   const values: unknown[] = [];
-  for (const [key, value] of entries) values.push(key, value);
+  for (const [key, value] of entries) {
+    values.push(key, value);
+  }
   return values;
 }
 
 function isSame(one: readonly unknown[], other: readonly unknown[]): boolean {
-  if (one.length !== other.length) return false;
-  for (let at = 0; at < one.length; at += 1) if (one[at] !== other[at]) return false;
+  if (one.length !== other.length) {
+    return false;
+  }
+  for (let at = 0; at < one.length; at += 1) {
+    if (one[at] !== other[at]) {
+      return false;
+    }
+  }
   return true;
 }
 
@@ -126,14 +167,28 @@ const isZero = ({ buffer, byteOffset, byteLength }: Numbers): boolean =>
   ZEROS.compare(new Uint8Array(buffer, byteOffset, byteLength), 0, byteLength, 0, byteLength) === 0;
 
 function getKind(object: object): Kind {
-  if (typeof object === "function") return CLOSURE;
-  if (Array.isArray(object)) return ARRAY;
-  if (object instanceof Map) return MAP;
-  if (object instanceof Set) return SET;
-  if (object instanceof Uint8Array || object instanceof DataView) return BYTES;
-  if (ArrayBuffer.isView(object)) return NUMBERS;
+  if (typeof object === "function") {
+    return CLOSURE;
+  }
+  if (Array.isArray(object)) {
+    return ARRAY;
+  }
+  if (object instanceof Map) {
+    return MAP;
+  }
+  if (object instanceof Set) {
+    return SET;
+  }
+  if (object instanceof Uint8Array || object instanceof DataView) {
+    return BYTES;
+  }
+  if (ArrayBuffer.isView(object)) {
+    return NUMBERS;
+  }
   const tag = Object.prototype.toString.call(object);
-  if (tag !== "[object Object]") throw new Error(`a snapshot cannot read an ${tag}`);
+  if (tag !== "[object Object]") {
+    throw new Error(`a snapshot cannot read an ${tag}`);
+  }
   return FIELDS;
 }
 
@@ -197,20 +252,30 @@ export class Snapshotter {
     const unordered: object[] = [];
     for (let at = first; at < reached.length; at += 1) {
       const object = reached[at] as object;
-      if (this.#heap.isExcluded(object)) continue;
+      if (this.#heap.isExcluded(object)) {
+        continue;
+      }
       const type = object.constructor;
       const { kind, number, ignored } = this.#kinds.get(type) ?? this.#register(object);
       const values = kind.read(object as never);
       saved.push(kind, object, values);
       const map = kind === FIELDS ? this.#heap.getUnorderedMap(object) : undefined;
-      if (map !== undefined) unordered.push(map);
+      if (map !== undefined) {
+        unordered.push(map);
+      }
       const isUnordered = kind === MAP && (isChecker || unordered.includes(object));
       let counted = isUnordered ? this.#sorted(object as Map<unknown, unknown>) : values;
-      if (ignored.length > 0) counted = counted.filter((_, index) => !ignored.includes(index));
+      if (ignored.length > 0) {
+        counted = counted.filter((_, index) => !ignored.includes(index));
+      }
       this.#mix(number, counted.length);
       // Instances of a class always have the same fields, but messages do not.
-      if (type === Object) this.#mix(-5, this.#getShape(object));
-      for (let index = 0; index < counted.length; index += 1) this.#add(counted[index]);
+      if (type === Object) {
+        this.#mix(-5, this.#getShape(object));
+      }
+      for (let index = 0; index < counted.length; index += 1) {
+        this.#add(counted[index]);
+      }
     }
   }
 
@@ -238,7 +303,9 @@ export class Snapshotter {
   }
 
   #sorted(map: Map<unknown, unknown>): unknown[] {
-    if (map.size === 0 || (map.size === 1 && !(map instanceof ReadableWeakMap))) return flat(map);
+    if (map.size === 0 || (map.size === 1 && !(map instanceof ReadableWeakMap))) {
+      return flat(map);
+    }
     const rank = (key: unknown): string | number =>
       typeof key === "string" ? key : (this.#indexes.get(key) ?? Number.POSITIVE_INFINITY);
     const entries = [...map].filter(([key]) => !(map instanceof ReadableWeakMap) || this.#indexes.has(key));
@@ -249,7 +316,9 @@ export class Snapshotter {
 
   #add(value: unknown): void {
     if (typeof value === "number") {
-      if (value > this.#now) this.#times.push(value);
+      if (value > this.#now) {
+        this.#times.push(value);
+      }
       BITS[0] = value;
       this.#mix(WORDS[1] as number, WORDS[0] as number);
     } else if (typeof value === "string") {
@@ -259,16 +328,20 @@ export class Snapshotter {
         this.#texts.set(value, number);
       }
       this.#mix(-1, number);
-    } else if (value === undefined || value === null) this.#mix(-2, value === null ? 1 : 0);
-    else if (typeof value === "boolean") this.#mix(-3, value ? 1 : 0);
-    else if (typeof value === "object" || typeof value === "function") {
+    } else if (value === undefined || value === null) {
+      this.#mix(-2, value === null ? 1 : 0);
+    } else if (typeof value === "boolean") {
+      this.#mix(-3, value ? 1 : 0);
+    } else if (typeof value === "object" || typeof value === "function") {
       let index = this.#indexes.get(value);
       if (index === undefined) {
         index = this.#reached.push(value) - 1;
         this.#indexes.set(value, index);
       }
       this.#mix(-4, index);
-    } else this.#add(`${typeof value} ${String(value)}`);
+    } else {
+      this.#add(`${typeof value} ${String(value)}`);
+    }
   }
 
   /** Each step is invertible, so two lists that differ in one value never have the same hash. */
@@ -300,7 +373,8 @@ export class Snapshot {
 
   restore(): void {
     const saved = this.#saved;
-    for (let at = 0; at < saved.length; at += 3)
+    for (let at = 0; at < saved.length; at += 3) {
       (saved[at] as Kind).write(saved[at + 1] as never, saved[at + 2] as unknown[]);
+    }
   }
 }

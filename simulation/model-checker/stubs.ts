@@ -51,9 +51,13 @@ export class Timers extends VirtualScheduler {
 
   override at(at: number, run: () => void): void {
     const { party, later } = this;
-    if (party === undefined) super.at(at, run);
-    else if (at <= this.now) this.immediate.push(run);
-    else later[party] = [...(later[party] ?? []), { at, run }].sort((one, other) => one.at - other.at);
+    if (party === undefined) {
+      super.at(at, run);
+    } else if (at <= this.now) {
+      this.immediate.push(run);
+    } else {
+      later[party] = [...(later[party] ?? []), { at, run }].sort((one, other) => one.at - other.at);
+    }
   }
 
   /** Adds a party's due timers to the running event. */
@@ -66,7 +70,9 @@ export class Timers extends VirtualScheduler {
 
   endEvent(): void {
     const { party, later } = this;
-    if (party !== undefined) later[party] = later[party]?.filter(({ run }) => !hasRun(run)) ?? [];
+    if (party !== undefined) {
+      later[party] = later[party]?.filter(({ run }) => !hasRun(run)) ?? [];
+    }
     this.party = undefined;
   }
 }

@@ -76,7 +76,9 @@ export class Timeline {
     const { now, later } = this.#timers;
     const latest = Math.min(this.idleAt, this.#messages.waitsUntil(now));
     const mayPause = this.#decidedAt.length > 0 && (this.#isPausing || this.#pausesLeft > 0);
-    if (latest <= now || (this.#hasOutstandingRequests && !mayPause)) return undefined;
+    if (latest <= now || (this.#hasOutstandingRequests && !mayPause)) {
+      return undefined;
+    }
     const moments = later.flatMap((timers) => timers[0]?.at ?? []);
     if (this.#hasOutstandingRequests || !this.#messages.isEmpty) {
       const windows = this.#script.midway === true ? [1 / 2, 1, 2] : [1, 2];
@@ -84,7 +86,9 @@ export class Timeline {
         this.#decidedAt.flatMap((at) => windows.map((so) => at + so * window)),
       );
       moments.push(...ends, ...listTimes());
-      if (this.#script.edges === true) moments.push(...moments.map((at) => at - 1));
+      if (this.#script.edges === true) {
+        moments.push(...moments.map((at) => at - 1));
+      }
     }
     const next = Math.min(...moments.filter((at) => at > now));
     return next <= latest ? next : undefined;
@@ -92,7 +96,9 @@ export class Timeline {
 
   pass(until: number): void {
     this.#messages.delay(this.#timers.now);
-    if (!this.#isPausing && this.#hasOutstandingRequests) this.#pausesLeft -= 1;
+    if (!this.#isPausing && this.#hasOutstandingRequests) {
+      this.#pausesLeft -= 1;
+    }
     this.#isPausing = true;
     this.#timers.now = until;
   }

@@ -37,12 +37,16 @@ export function findClearAbusers(
   legitimate: readonly Labelled[],
 ): ReadonlySet<string> {
   const abusers = new Set<string>();
-  for (const isOfKind of KINDS)
+  for (const isOfKind of KINDS) {
     for (const window of WINDOWS_SECONDS) {
       const highest = Math.max(0, ...getPeaks(legitimate.filter(isOfKind), window).values());
-      for (const [client, peak] of getPeaks(requests.filter(isOfKind), window))
-        if (peak >= REQUESTS_MIN && peak > TIMES * highest) abusers.add(client);
+      for (const [client, peak] of getPeaks(requests.filter(isOfKind), window)) {
+        if (peak >= REQUESTS_MIN && peak > TIMES * highest) {
+          abusers.add(client);
+        }
+      }
     }
+  }
   return abusers;
 }
 
@@ -54,7 +58,9 @@ export function getPeaks(requests: readonly Labelled[], window: number): Readonl
     const times = recent.get(client) ?? [];
     recent.set(client, times);
     times.push(at);
-    while ((times[0] as number) <= at - window) times.shift();
+    while ((times[0] as number) <= at - window) {
+      times.shift();
+    }
     highest.set(client, Math.max(highest.get(client) ?? 0, times.length));
   }
   return highest;

@@ -102,12 +102,16 @@ class Day {
   /** Calls `each` repeatedly, `pause` seconds apart, starting at a random time. */
   run(times: number, pause: number, each: (second: number, index: number) => void): void {
     const start = this.between(0, Math.max(0, Math.floor(DAY - times * pause)));
-    for (let index = 0; index < times; index++) each(start + index * pause, index);
+    for (let index = 0; index < times; index++) {
+      each(start + index * pause, index);
+    }
   }
 }
 
 const times = (count: number, each: (index: number) => void): void => {
-  for (let index = 0; index < count; index++) each(index);
+  for (let index = 0; index < count; index++) {
+    each(index);
+  }
 };
 
 /** Logs in, sometimes after wrong passwords. Returns the time afterwards. */
@@ -145,7 +149,9 @@ function shop(day: Day): void {
   const visit = (send: Send): void => {
     let second = day.between(7 * HOUR, 22 * HOUR);
     times(12, (file) => send(second + 1, `GET /static/${file}.${file < 8 ? "js" : "css"}`));
-    if (day.chance(0.3)) second = logIn(day, send, second + 5, 401);
+    if (day.chance(0.3)) {
+      second = logIn(day, send, second + 5, 401);
+    }
     times(day.drawHeavyTail(40), () => {
       // Some visitors open several products in tabs.
       times(day.chance(0.05) ? day.between(3, 9) : 1, () => {
@@ -156,7 +162,9 @@ function shop(day: Day): void {
         send(second, `GET /api/stock/${product}`);
       });
       second += day.between(5, 90);
-      if (day.chance(0.15)) send(second, "POST /cart", 302);
+      if (day.chance(0.15)) {
+        send(second, "POST /cart", 302);
+      }
     });
   };
   times(120, () => visit(day.client("shopper", "honest", { sendsReferer: true })));

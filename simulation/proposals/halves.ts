@@ -28,8 +28,9 @@ export async function scoreHalves(paths: readonly string[]): Promise<boolean> {
       const [denied = 0, sent = 0] = [rejected, second].map(
         (all) => all.filter(({ label }) => label === kind).length,
       );
-      if (denied < REJECTED_SHARE_MIN * sent)
+      if (denied < REJECTED_SHARE_MIN * sent) {
         misses.push(`${name}: ${kind}: rejected only ${denied} of ${sent}`);
+      }
       return sent === 0 ? "-" : `${formatNumber(denied)} of ${formatNumber(sent)}`;
     });
     rows.push([

@@ -23,7 +23,9 @@ export interface LabelledLog {
 
 function parseRequest(reader: LineReader, text: string): Labelled | undefined {
   const entry = reader.read(text);
-  if (typeof entry !== "object" || !("client" in entry)) return undefined;
+  if (typeof entry !== "object" || !("client" in entry)) {
+    return undefined;
+  }
   const { at, client, request, status = 0 } = entry;
   return { at: at / 1_000, client, method: request.method, path: getEntryPath(entry), status };
 }
@@ -61,7 +63,9 @@ export function readRealLog(path: string, labelFile = "labels.txt"): LabelledLog
     .split("\n")
     .flatMap((text, at): Line | [] => {
       const request = parseRequest(reader, text);
-      if (request === undefined) return [];
+      if (request === undefined) {
+        return [];
+      }
       const first = firstLines.get(request.client) ?? at + 1;
       firstLines.set(request.client, first);
       return { ...request, text, label: labels.get(first) ?? "unclear", description: `line ${first}` };

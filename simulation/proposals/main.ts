@@ -37,7 +37,9 @@ void runCli(async () => {
     HELP,
     LOGS_MAX,
   );
-  if (values.halves) return (await scoreHalves(positionals)) ? 0 : 1;
+  if (values.halves) {
+    return (await scoreHalves(positionals)) ? 0 : 1;
+  }
   const days = Array.from({ length: GENERATED_DAYS }, (_, day) => day);
   const logs = [
     ...positionals.map((path) => readRealLog(path)),
@@ -64,10 +66,12 @@ void runCli(async () => {
       `${shadowRules.length}`,
       ...[honest, toldApart, others, unclear].map(formatFraction),
     ]);
-    if (honest.denied.length > 0)
+    if (honest.denied.length > 0) {
       misses.push(`${name}: legitimate, but rejected: ${formatNames(honest.denied)}`);
-    if (toldApart.passed.length > 0)
+    }
+    if (toldApart.passed.length > 0) {
       misses.push(`${name}: clearly abusive, but never rejected: ${formatNames(toldApart.passed)}`);
+    }
     isMet &&= honest.denied.length === 0 && toldApart.denied.length >= 9 * toldApart.passed.length;
   }
   console.log([formatTable(rows, 1), "", ...misses].join("\n").trimEnd());

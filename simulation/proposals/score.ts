@@ -47,7 +47,9 @@ export async function proposeAndEnforce(
       quotas: [],
       rule: undefined,
     });
-    if (requests !== test.length) throw new Error(`${requests} of ${test.length} lines were replayed`);
+    if (requests !== test.length) {
+      throw new Error(`${requests} of ${test.length} lines were replayed`);
+    }
     return { proposal, rejected: test.filter((_, number) => tallies[0]?.denied.has(number)) };
   } finally {
     rmSync(folder, { recursive: true });

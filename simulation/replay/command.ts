@@ -11,7 +11,9 @@ import { formatSweep } from "./table.ts";
 /** Returns the report or the table of a sweep, as text or JSON. */
 export async function runCommand(signal: AbortSignal, args?: string[]): Promise<string> {
   const options = readOptions(args);
-  if (options.sweep === undefined) return emitReport(options, formatReport, () => replay(options, signal));
+  if (options.sweep === undefined) {
+    return emitReport(options, formatReport, () => replay(options, signal));
+  }
   const result = await runSweep(options, options.sweep, signal);
   return options.json ? formatJson(result) : formatSweep(result);
 }

@@ -59,7 +59,9 @@ export function evaluateCentralCounter(
   const accuracy = measureDesign(requests, rules, ({ sentAt, charges }) => {
     const isAdmitted = counter.admits(sentAt, filterEnforced(charges));
     calls += charges.length;
-    if (isAdmitted) rowsWritten += charges.length;
+    if (isAdmitted) {
+      rowsWritten += charges.length;
+    }
     return isAdmitted;
   });
   const messages = { ...NO_MESSAGES, calls, asks: calls, rowsWritten, opened: countCreatedObjects(requests) };
@@ -146,7 +148,9 @@ function countCreatedObjects(requests: readonly ChargedRequest[]): number {
     for (const { rule, key, grid } of charges) {
       const name = `${rule.name} ${key}`;
       const window = getWindowIndex(grid, sentAt);
-      if (window - (lastWindows.get(name) ?? Number.NEGATIVE_INFINITY) > 1) opened += 1;
+      if (window - (lastWindows.get(name) ?? Number.NEGATIVE_INFINITY) > 1) {
+        opened += 1;
+      }
       lastWindows.set(name, window);
     }
   }

@@ -50,12 +50,16 @@ export class ExactCounter {
   admits(at: EpochMs, charges: readonly Charge[]): boolean {
     const rejecting = charges.find((charge) => this.fitsFrom(at, charge) > at);
     if (rejecting === undefined) {
-      for (const charge of charges) this.admit(at, charge);
+      for (const charge of charges) {
+        this.admit(at, charge);
+      }
       return true;
     }
     const state = this.#getState(rejecting);
     const { blockFor, blockAgain = [] } = rejecting.rule;
-    if (blockFor === undefined || state.bannedUntil > at) return false;
+    if (blockFor === undefined || state.bannedUntil > at) {
+      return false;
+    }
     const lengths = [blockFor, ...blockAgain];
     const step = Math.max(0, state.step - Math.floor((at - state.bannedUntil) / Math.max(...lengths)));
     state.bannedUntil = at + (lengths[step] ?? 0);
@@ -67,19 +71,26 @@ export class ExactCounter {
   fitsFrom(at: number, charge: Charge, cost: number = charge.rule.cost): number {
     const { rule, grid } = charge;
     const state = this.#getState(charge);
-    if (state.bannedUntil > at) return state.bannedUntil;
+    if (state.bannedUntil > at) {
+      return state.bannedUntil;
+    }
     if (rule.algorithm === "token-bucket") {
       const missing = cost - getTokens(at, charge, state) - EPSILON;
       return missing <= 0 ? at : at + (missing * grid.lengthMs) / rule.limit;
     }
     const { admitted } = state;
-    while (admitted[0] !== undefined && getExpiry(admitted[0].at, charge) <= at)
+    while (admitted[0] !== undefined && getExpiry(admitted[0].at, charge) <= at) {
       state.spent -= admitted.shift()?.cost ?? 0;
+    }
     let spent = state.spent + cost;
-    if (spent <= rule.limit) return at;
+    if (spent <= rule.limit) {
+      return at;
+    }
     for (const request of admitted) {
       spent -= request.cost;
-      if (spent <= rule.limit) return getExpiry(request.at, charge);
+      if (spent <= rule.limit) {
+        return getExpiry(request.at, charge);
+      }
     }
     return Number.POSITIVE_INFINITY;
   }
@@ -99,7 +110,9 @@ export class ExactCounter {
   #getState({ rule, key }: Charge): KeyState {
     const name = `${rule.name} ${key}`;
     const known = this.#states.get(name);
-    if (known !== undefined) return known;
+    if (known !== undefined) {
+      return known;
+    }
     const fresh = { admitted: [], spent: 0, tokens: rule.burst, tokensAt: 0, bannedUntil: 0, step: 0 };
     this.#states.set(name, fresh);
     return fresh;

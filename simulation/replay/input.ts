@@ -17,8 +17,10 @@ export const loadRules = ({ rules, env }: ReplayOptions): ReplaySetup =>
 
 export function collectEntries(entries: Iterable<LogEntry>): readonly LogEntry[] {
   const all: LogEntry[] = [];
-  for (const entry of entries)
-    if (all.push(entry) > REQUESTS_MAX)
+  for (const entry of entries) {
+    if (all.push(entry) > REQUESTS_MAX) {
       fail(`the selected period has more than ${REQUESTS_MAX} requests. Choose a shorter --for`);
+    }
+  }
   return all;
 }

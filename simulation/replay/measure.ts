@@ -38,8 +38,11 @@ class KeyRecord {
 
   admit({ grid, rule }: Charge, at: EpochMs, tookMs: number): void {
     const [from, to] = [getWindowIndex(grid, at), getWindowIndex(grid, at + tookMs)];
-    if (from === to) increment(this.actual, from);
-    else this.#spanning.push([from, to]);
+    if (from === to) {
+      increment(this.actual, from);
+    } else {
+      this.#spanning.push([from, to]);
+    }
     // Fixed windows can differ in length, so their time is measured in windows.
     const unit = rule.algorithm === "fixed-window" ? grid.lengthMs : 1;
     const arrivedAt = at - grid.offsetMs;
@@ -51,8 +54,9 @@ class KeyRecord {
    * second.
    */
   assignSpanningRequests(): void {
-    for (const [from, to] of this.#spanning)
+    for (const [from, to] of this.#spanning) {
       increment(this.actual, (this.actual.get(from) ?? 0) < (this.expected.get(from) ?? 0) ? from : to);
+    }
   }
 
   /** Returns the most requests in one fixed window, or for other algorithms in any interval of one window. */
@@ -91,14 +95,20 @@ export function measureAccuracy(
       const byKey = records.get(charge.rule.name);
       const record = byKey?.get(charge.key) ?? new KeyRecord(charge);
       byKey?.set(charge.key, record);
-      if (admitted) record.admit(charge, at, tookMs);
-      if (isExpected) increment(record.expected, getWindowIndex(charge.grid, at));
+      if (admitted) {
+        record.admit(charge, at, tookMs);
+      }
+      if (isExpected) {
+        increment(record.expected, getWindowIndex(charge.grid, at));
+      }
     }
   }
   return Array.from(records, ([name, byKey]) => {
     const rule = rules.find((item) => item.name === name) as Rule;
     const all = [...byKey.values()];
-    for (const record of all) record.assignSpanningRequests();
+    for (const record of all) {
+      record.assignSpanningRequests();
+    }
     const sum = (getValue: (record: KeyRecord) => number): number =>
       all.reduce((total, item) => total + getValue(item), 0);
     return {

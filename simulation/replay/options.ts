@@ -63,18 +63,24 @@ export function readOptions(args?: string[]): ReplayOptions {
     LOGS_MAX,
     args,
   );
-  if (values.cluster !== undefined)
+  if (values.cluster !== undefined) {
     fail(
       "--cluster was removed. Use --pops to simulate a cluster's POPs, or npm run loadtest to send real requests",
     );
+  }
   const common = toReplayOptions(values, positionals, USAGE);
-  for (const flag of ["virtual", "speed"] as const)
-    if (values[flag] !== undefined)
+  for (const flag of ["virtual", "speed"] as const) {
+    if (values[flag] !== undefined) {
       console.error(`--${flag} is no longer needed, because every run uses simulated time.`);
+    }
+  }
   const { thresholds, spreads, pops } = values;
-  if (spreads !== undefined && thresholds === undefined)
+  if (spreads !== undefined && thresholds === undefined) {
     fail("--spreads requires --thresholds. For a single run, use --spread");
-  if (spreads !== undefined && values.spread !== undefined) fail("--spread cannot be used with --spreads");
+  }
+  if (spreads !== undefined && values.spread !== undefined) {
+    fail("--spread cannot be used with --spreads");
+  }
   const spread =
     values.spread === undefined ? 1 : parseIntegerOption("--spread", values.spread, 1, SPREAD_MAX);
   return {
@@ -101,7 +107,9 @@ function parseList<Word extends string>(
 ): readonly (number | Word)[] {
   const values = text.split(",").map((part) => (part === word ? word : parseDigits(part)));
   const isValid = values.every((value) => value === word || (Number(value) >= 1 && Number(value) <= max));
-  if (values.length <= LIST_MAX && isValid) return values as readonly (number | Word)[];
+  if (values.length <= LIST_MAX && isValid) {
+    return values as readonly (number | Word)[];
+  }
   const allowed = `up to ${LIST_MAX} whole numbers from 1 to ${max}${word === undefined ? "" : ` or "${word}"`}`;
   return fail(`${option}: expected a comma-separated list of ${allowed}, got ${quote(text)}`);
 }

@@ -52,7 +52,9 @@ export async function replay(options: ReplayOptions, signal: AbortSignal): Promi
 
 function addToTally(tally: TrialTally, request: DecidedRequest): void {
   const { planned, admitted, how, decision, indexes, keys, refusedBy } = request;
-  if (how === "unlimited" || decision === undefined) return;
+  if (how === "unlimited" || decision === undefined) {
+    return;
+  }
   tally.add(
     { number: planned.number, at: planned.entry.at },
     { ...decision, admitted, how, ...(refusedBy !== undefined && { isDenyListed: true }) },

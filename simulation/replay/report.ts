@@ -34,7 +34,9 @@ export function createReport(
   const report = buildReport(setup, options, result, start);
   const { spread, seed } = options;
   const statuses: Record<string, number> = {};
-  for (const { status } of requests) statuses[status] = (statuses[status] ?? 0) + 1;
+  for (const { status } of requests) {
+    statuses[status] = (statuses[status] ?? 0) + 1;
+  }
   const admitted = statuses[200] ?? 0;
   const tookMs = requests.reduce((last, request) => Math.max(last, request.planned.atMs + request.tookMs), 0);
   return {
@@ -56,7 +58,9 @@ export function createReport(
 function summarizeLatency(requests: readonly DecidedRequest[]): readonly DecisionRow[] {
   return DECISIONS.flatMap((decision) => {
     const times = requests.filter(({ how }) => how === decision).map(({ tookMs }) => tookMs);
-    if (times.length === 0) return [];
+    if (times.length === 0) {
+      return [];
+    }
     return [
       { decision, requests: times.length, p50Ms: percentile(times, 0.5), p99Ms: percentile(times, 0.99) },
     ];

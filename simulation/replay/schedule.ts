@@ -45,11 +45,17 @@ function spreadTimes(entries: readonly LogEntry[], random: Random): number[] {
   let index = 0;
   while (index < entries.length) {
     const first = entries[index];
-    if (first === undefined) break;
+    if (first === undefined) {
+      break;
+    }
     let end = index;
-    while (entries[end]?.at === first.at && entries[end]?.wholeSecond === first.wholeSecond) end++;
+    while (entries[end]?.at === first.at && entries[end]?.wholeSecond === first.wholeSecond) {
+      end++;
+    }
     const offsets = Array.from({ length: end - index }, () => (first.wholeSecond ? random() * 1_000 : 0));
-    for (const offset of offsets.sort((a, b) => a - b)) times.push(first.at + offset);
+    for (const offset of offsets.sort((a, b) => a - b)) {
+      times.push(first.at + offset);
+    }
     index = end;
   }
   return times;

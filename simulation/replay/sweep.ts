@@ -54,7 +54,9 @@ export async function runSweep(
   const rules = loadRules(options);
   const { seed } = options;
   const pops = resolveVirtualPops(options.pops);
-  for (const spread of spreads) checkSpread(spread, pops);
+  for (const spread of spreads) {
+    checkSpread(spread, pops);
+  }
   const rows: SweepRow[] = [];
   let clipped: Sweep["clipped"] = [];
 
@@ -90,10 +92,12 @@ export async function runSweep(
       }
     }
     const [first] = bySpread;
-    if (first !== undefined)
+    if (first !== undefined) {
       rows.push({ waited: 1, design: evaluateCentralCounter(first.requests, live.rules) });
-    for (const { spread, requests } of bySpread)
+    }
+    for (const { spread, requests } of bySpread) {
       rows.push({ spread, waited: 0, design: evaluatePerPopCounters(requests, live.rules, spread) });
+    }
     clipped = findClippedRules(live.rules, thresholds);
   };
 
@@ -129,12 +133,13 @@ function withThreshold({ tables }: ReplaySetup, rule: Rule, threshold: SweptThre
     ({ name, grace = "auto" }) => grace === "auto" && [name, `${name}.candidate`].includes(rule.name),
   );
   const grace = isAutomatic ? "auto" : rule.grace;
-  if (threshold === "auto")
+  if (threshold === "auto") {
     return {
       ...fixed,
       ...getAutoThresholdAndGrace({ algorithm, limit, excessMax }, limit, grace),
       excessMax,
     };
+  }
   const clamped = Math.min(threshold, limit);
   const maxGrace = limit - clamped + 1;
   return {

@@ -36,8 +36,9 @@ export function resolveVirtualPops(wanted: readonly string[] = DEFAULT_POPS): Vi
 }
 
 export function checkSpread(spread: number, { names }: VirtualPops): void {
-  if (spread > names.length)
+  if (spread > names.length) {
     fail(`--spread ${spread}: there are only ${names.length} POPs (${names.join(" ")})`);
+  }
 }
 
 interface NamedPlace {

@@ -63,10 +63,14 @@ export async function sendVirtual(
   const decided: DecidedRequest[] = [];
   for (const [index, request] of requests.entries()) {
     const { planned, indexes, keys, refusedBy } = request;
-    if (index % YIELD_EVERY === 0) await setImmediate();
+    if (index % YIELD_EVERY === 0) {
+      await setImmediate();
+    }
     signal.throwIfAborted();
     const isolate = isolates[planned.pop];
-    if (isolate === undefined) throw new RangeError(`there is no POP ${planned.pop}`);
+    if (isolate === undefined) {
+      throw new RangeError(`there is no POP ${planned.pop}`);
+    }
     world.runUntil(start + planned.atMs);
     const at = world.scheduler.now;
     const finish = (
@@ -85,8 +89,11 @@ export async function sendVirtual(
     };
     if (refusedBy !== undefined || indexes.length === 0) {
       isolate.listen();
-      if (refusedBy === undefined) finish(200, "unlimited");
-      else finish(429, "blocked", { rule: refusedBy, quotas: [] });
+      if (refusedBy === undefined) {
+        finish(200, "unlimited");
+      } else {
+        finish(429, "blocked", { rule: refusedBy, quotas: [] });
+      }
     } else {
       const arrival = {
         client: keys.getKeyText(indexes[0] as number),
@@ -94,14 +101,16 @@ export async function sendVirtual(
         rules: indexes,
       };
       isolate.request({ ...arrival, cost: 1 }, ({ decision }) => {
-        if (decision === undefined) throw new Error("an isolate with valid rules did not decide a request");
+        if (decision === undefined) {
+          throw new Error("an isolate with valid rules did not decide a request");
+        }
         const { admitted, unavailable, how, rule, quotas } = decision;
         finish(admitted ? 200 : unavailable ? 503 : 429, how, { rule, quotas });
       });
     }
     progress(index + 1);
   }
-  while (world.step());
+  while (world.step()) {}
   return {
     requests: decided,
     tally: world.tally,

@@ -28,7 +28,9 @@ export function runBatch({ from, seeds, ...options }: TrialsOptions): BatchResul
   for (let seed = from; seed < from + seeds; seed += 1) {
     const result = runTrial({ seed, ...options });
     tally.add(result.tally);
-    if (result.violation !== undefined) violations.push({ seed, ...result.violation });
+    if (result.violation !== undefined) {
+      violations.push({ seed, ...result.violation });
+    }
   }
   return { runs: seeds, tally: { ...tally }, violations };
 }

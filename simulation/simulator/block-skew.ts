@@ -77,17 +77,31 @@ export class BlockSkew extends Observer {
     reply: LeaseReply,
   ): void {
     const client = this.#find(key);
-    if (client === undefined || reply.kind !== "granted") return;
-    if (!isBlock(reply) || !reply.retryMs.some((ms) => ms > 0)) return;
+    if (client === undefined || reply.kind !== "granted") {
+      return;
+    }
+    if (!isBlock(reply) || !reply.retryMs.some((ms) => ms > 0)) {
+      return;
+    }
     const { now } = this.#world.scheduler;
-    for (const block of this.#open) if (now > block.until) this.#close(block);
+    for (const block of this.#open) {
+      if (now > block.until) {
+        this.#close(block);
+      }
+    }
     const endsAt = now + Math.max(reply.fullMs ?? 0, reply.barredMs ?? 0);
     const window = client.windowAt(now);
     const last = this.#blocks.get(client);
     const goesOn = last !== undefined && last.endsAt > now;
-    if (goesOn) last.endsAt = Math.max(last.endsAt, endsAt);
-    if (goesOn || last?.window === window) return;
-    if (last !== undefined) this.#close(last);
+    if (goesOn) {
+      last.endsAt = Math.max(last.endsAt, endsAt);
+    }
+    if (goesOn || last?.window === window) {
+      return;
+    }
+    if (last !== undefined) {
+      this.#close(last);
+    }
     const block: Block = {
       since: now,
       window,
@@ -103,7 +117,9 @@ export class BlockSkew extends Observer {
   }
 
   override onReplyReceived(isolate: Isolate, { key }: Pick<LeaseRequest, "key">, reply: LeaseReply): void {
-    if (reply.kind === "granted") this.#recordReceipt(isolate, key, reply, false);
+    if (reply.kind === "granted") {
+      this.#recordReceipt(isolate, key, reply, false);
+    }
   }
 
   override onAnnouncementReceived(isolate: Isolate, announcement: Announcement): void {
@@ -114,21 +130,29 @@ export class BlockSkew extends Observer {
     const client = isBlock(notice) ? this.#find(key) : undefined;
     const block = client && this.#blocks.get(client);
     const { now: at } = this.#world.scheduler;
-    if (block === undefined || at > block.until || block.received.has(isolate)) return;
+    if (block === undefined || at > block.until || block.received.has(isolate)) {
+      return;
+    }
     const { epoch, version } = block.status;
     const isOlder = notice.epoch < epoch || (notice.epoch === epoch && notice.version < version);
-    if (!isOlder) block.received.set(isolate, { at, isAnnounced });
+    if (!isOlder) {
+      block.received.set(isolate, { at, isAnnounced });
+    }
   }
 
   #close(block: Block): void {
-    if (!this.#open.delete(block)) return;
+    if (!this.#open.delete(block)) {
+      return;
+    }
     const { since, ownerPlace: from, received } = block;
     const getReceived = [...block.seenBy].flatMap((isolate) => {
       const one = received.get(isolate);
       return one === undefined ? [] : { ...one, place: isolate.place };
     });
     const [first] = getReceived;
-    if (first === undefined) return;
+    if (first === undefined) {
+      return;
+    }
     const last = getReceived.reduce((one, other) => (other.at > one.at ? other : one), first);
     const straightMs = Math.max(...getReceived.map(({ place }) => this.#world.oneWayMs(from, place)));
     const overHubMs = this.#overHubMs(from, last.place);
@@ -136,17 +160,23 @@ export class BlockSkew extends Observer {
     this.#skews.push(last.at - since);
     this.#overHubs.push(overHubMs);
     this.#missed += block.seenBy.size - getReceived.length;
-    if (last.at - since < leastMs - ROUNDING_MS) this.#tooSoon += 1;
+    if (last.at - since < leastMs - ROUNDING_MS) {
+      this.#tooSoon += 1;
+    }
   }
 
   #overHubMs(from: number, to: number): number {
     const region = this.#world.places[to]?.region;
-    if (region === undefined) throw new RangeError(`there is no place ${to}`);
+    if (region === undefined) {
+      throw new RangeError(`there is no place ${to}`);
+    }
     return this.#world.hubDistance(from, region) + this.#world.hubDistance(to, region);
   }
 
   figures(): SkewFigures {
-    for (const block of this.#open) this.#close(block);
+    for (const block of this.#open) {
+      this.#close(block);
+    }
     return {
       blocks: this.#skews.length,
       skew: getPercentiles(this.#skews),

@@ -71,7 +71,9 @@ export class BriefSender {
 
   flush(client: Client): void {
     const now = this.#isolate.now();
-    if (!client.sender.isNeeded(now)) return;
+    if (!client.sender.isNeeded(now)) {
+      return;
+    }
     const since = after(now, durationMs(BRIEF_CONTEXT_MAX - CONTEXT_MAX));
     this.#run(client, { since, onAttemptEnd: () => {} });
   }
@@ -87,7 +89,9 @@ export class BriefSender {
   flushDeferred(): void {
     const now = this.#isolate.now();
     for (const client of [...(this.#deferred ?? [])]) {
-      if (client.sender.getNextActionAt(now) > now) continue;
+      if (client.sender.getNextActionAt(now) > now) {
+        continue;
+      }
       this.#deferred?.delete(client);
       this.#isolate.flush(client);
     }
@@ -97,7 +101,9 @@ export class BriefSender {
     const isolate = this.#isolate;
     const { sender } = client;
     const { scheduler, random } = isolate.world;
-    if (!isolate.alive) return;
+    if (!isolate.alive) {
+      return;
+    }
     const now = isolate.now();
     for (;;) {
       const step = sender.next(context, now, random());
@@ -106,16 +112,21 @@ export class BriefSender {
         scheduler.after(between(now, step.until), context.onAttemptEnd);
         return;
       }
-      if (step.kind === "send")
+      if (step.kind === "send") {
         this.#deliver(client, step.call, (outcome) => {
           sender.onAttemptEnd(step.call, outcome, isolate.now(), random());
           scheduler.after(0, () => context.onAttemptEnd());
         });
-      else if (!this.#handOver(client, now)) break;
+      } else if (!this.#handOver(client, now)) {
+        break;
+      }
     }
     context.onAttemptEnd = () => {
-      if (this.#deferred === undefined && sender.cause === undefined) this.flush(client);
-      else if (sender.isNeeded(isolate.now())) this.#run(client, context);
+      if (this.#deferred === undefined && sender.cause === undefined) {
+        this.flush(client);
+      } else if (sender.isNeeded(isolate.now())) {
+        this.#run(client, context);
+      }
     };
   }
 
@@ -123,9 +134,14 @@ export class BriefSender {
   #handOver(client: Client, now: EpochMs): boolean {
     const { sender, lease } = client;
     const at = sender.getNextActionAt(now);
-    if (at === NEVER) return false;
-    if (this.#deferred !== undefined) this.#deferred.add(client);
-    else if (sender.call === undefined && sender.cause === undefined) lease.returnLease(now);
+    if (at === NEVER) {
+      return false;
+    }
+    if (this.#deferred !== undefined) {
+      this.#deferred.add(client);
+    } else if (sender.call === undefined && sender.cause === undefined) {
+      lease.returnLease(now);
+    }
     return at > now && sender.getNextActionAt(now) <= now;
   }
 }
@@ -164,9 +180,10 @@ export class BriefHubConnection extends HubConnection {
     const now = this.#isolate.now();
     this.schedule.countRequest();
     this.#calls.record(now);
-    if (now >= this.#longUntil)
+    if (now >= this.#longUntil) {
       this.#isolate.clients.leasableSince =
         this.#getTiming(now) === LONG_WATCH ? NEVER : this.#calls.getLeasableSince();
+    }
     this.ensure();
   }
 
@@ -177,8 +194,11 @@ export class BriefHubConnection extends HubConnection {
   }
 
   override onLeaseRequest(request: LeaseRequest): void {
-    if (this.#longUntil === NEVER) this.schedule.onLeaseRequest(request);
-    else super.onLeaseRequest(request);
+    if (this.#longUntil === NEVER) {
+      this.schedule.onLeaseRequest(request);
+    } else {
+      super.onLeaseRequest(request);
+    }
   }
 
   protected override open(jitter: number): void {
@@ -187,22 +207,33 @@ export class BriefHubConnection extends HubConnection {
     const now = isolate.now();
     const timing = this.#getTiming(now);
     const until = this.schedule.open(now, jitter, timing);
-    if (until === undefined) return;
+    if (until === undefined) {
+      return;
+    }
     if (!this.listens) {
-      if (this.#closedAt !== NEVER && between(this.#closedAt, now) > DISCONNECT_GAP_MAX) this.#markOutdated();
+      if (this.#closedAt !== NEVER && between(this.#closedAt, now) > DISCONNECT_GAP_MAX) {
+        this.#markOutdated();
+      }
       clients.listed.isOutdated = true;
     }
     const isLong = timing === LONG_WATCH;
     this.#longUntil = isLong ? until : NEVER;
-    if (isLong) clients.leasableSince = NEVER;
-    else world.tally.briefConnections += 1;
-    if (isLong || this.#session === undefined) this.#pollAt = after(now, POLL_INTERVAL);
+    if (isLong) {
+      clients.leasableSince = NEVER;
+    } else {
+      world.tally.briefConnections += 1;
+    }
+    if (isLong || this.#session === undefined) {
+      this.#pollAt = after(now, POLL_INTERVAL);
+    }
     this.#session = { kind, until, endsAt: after(until, timing.finalPollMs) };
     this.#schedulePoll(this.#session);
     this.#kinds.set(until, kind);
     this.#sender.startDeferring();
     this.connect(until, timing);
-    if (isolate.returnIdleLeases?.() === true && isLong) this.schedule.advance();
+    if (isolate.returnIdleLeases?.() === true && isLong) {
+      this.schedule.advance();
+    }
     this.schedule.recheckLeases(clients.records(), now);
   }
 
@@ -210,19 +241,26 @@ export class BriefHubConnection extends HubConnection {
     const isolate = this.#isolate;
     const delayMs = Math.min(POLL_INTERVAL, between(isolate.now(), earlier(this.#pollAt, session.endsAt)));
     isolate.world.scheduler.after(delayMs, () => {
-      if (session !== this.#session || !isolate.alive) return;
+      if (session !== this.#session || !isolate.alive) {
+        return;
+      }
       const now = isolate.now();
       this.#pollAt = after(now, POLL_INTERVAL);
       isolate.context = session.kind;
       this.#sender.flushDeferred();
-      if (now < session.endsAt) this.#schedulePoll(session);
-      else this.#session = undefined;
+      if (now < session.endsAt) {
+        this.#schedulePoll(session);
+      } else {
+        this.#session = undefined;
+      }
     });
   }
 
   #markOutdated(): void {
     const { clients } = this.#isolate;
-    if (!clients.listed.isOutdated) clients.invalidateBlocks(this.#isolate.now());
+    if (!clients.listed.isOutdated) {
+      clients.invalidateBlocks(this.#isolate.now());
+    }
     clients.listed.isOutdated = true;
   }
 
@@ -240,7 +278,9 @@ export class BriefHubConnection extends HubConnection {
     const kind = this.#kinds.get(until) ?? "other";
     this.#kinds.delete(until);
     isolate.world.scheduler.after(SUCCESSOR_WAIT, () => {
-      if (!isolate.alive || this.#kinds.size > 0) return;
+      if (!isolate.alive || this.#kinds.size > 0) {
+        return;
+      }
       this.#markOutdated();
       this.#sender.stopDeferring();
       this.#longUntil = NEVER;

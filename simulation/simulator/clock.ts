@@ -36,7 +36,9 @@ export class Clock {
   /** The largest offset that the clock has had, in either direction. */
   get maxErrorMs(): number {
     let max = Math.abs(this.aheadMs);
-    for (const { before, since } of this.steps) max = Math.max(max, Math.abs(before), Math.abs(since));
+    for (const { before, since } of this.steps) {
+      max = Math.max(max, Math.abs(before), Math.abs(since));
+    }
     return max;
   }
 
@@ -44,8 +46,11 @@ export class Clock {
   getErrorSince(time: number): number {
     const { now } = this.#scheduler;
     let sum = Math.abs(this.drift) * (now - Math.max(time, this.#since));
-    for (const { from, until, ms } of this.#errors)
-      if (until >= time) sum += from < time ? (ms * (until - time)) / (until - from) : ms;
+    for (const { from, until, ms } of this.#errors) {
+      if (until >= time) {
+        sum += from < time ? (ms * (until - time)) / (until - from) : ms;
+      }
+    }
     return sum;
   }
 
@@ -69,6 +74,8 @@ export class Clock {
     this.offsetMs += stepMs;
     const { now } = this.#scheduler;
     this.#errors.push({ from: now, until: now, ms: Math.abs(stepMs) });
-    if (stepMs < 0) this.setBackMs -= stepMs;
+    if (stepMs < 0) {
+      this.setBackMs -= stepMs;
+    }
   }
 }

@@ -62,12 +62,16 @@ export function command(
 
   function sendWithRetries(tries: number, send: (end: () => void) => void): void {
     let over = tries === 0;
-    if (over) return;
+    if (over) {
+      return;
+    }
     send(() => {
       over = true;
     });
     world.scheduler.after(TIMEOUT_MS, () => {
-      if (!over) sendWithRetries(tries - 1, send);
+      if (!over) {
+        sendWithRetries(tries - 1, send);
+      }
     });
   }
 }

@@ -15,7 +15,9 @@ export class MemoryDatabase {
   exec(query: string, ...bindings: (string | number | null)[]): readonly Row[] {
     const known = this.#compile.get(query);
     const statement = known ?? this.#file.prepare(query);
-    if (known === undefined) this.#compile.set(query, statement);
+    if (known === undefined) {
+      this.#compile.set(query, statement);
+    }
     return statement.all(...bindings) as Row[];
   }
 

@@ -41,7 +41,9 @@ export class FaultInjector {
     world.drawCrash = () => this.#drawCrash();
     world.configureOwner = (owner) => this.#configureOwner(owner);
     for (const hub of world.hubs) {
-      if (this.#chance("old", 0.3)) hub.isOlder = true;
+      if (this.#chance("old", 0.3)) {
+        hub.isOlder = true;
+      }
       this.clock(hub.clock);
     }
     this.#schedule();
@@ -51,7 +53,9 @@ export class FaultInjector {
 
   /** Draws whether a fault occurs now, and counts it. */
   #chance(fault: Fault, probability: number): boolean {
-    if (this.#over || !this.#plan.faults.has(fault) || this.#random() >= probability) return false;
+    if (this.#over || !this.#plan.faults.has(fault) || this.#random() >= probability) {
+      return false;
+    }
     this.#world.tally.faults[fault] += 1;
     return true;
   }
@@ -77,12 +81,16 @@ export class FaultInjector {
       const max = this.#random() < 0.5 ? SKEW_MS : SKEW_MS / 2;
       clock.step((2 * this.#random() - 1) * max);
     }
-    if (this.#chance("drift", 0.5)) clock.drift = (2 * this.#random() - 1) * 0.02;
+    if (this.#chance("drift", 0.5)) {
+      clock.drift = (2 * this.#random() - 1) * 0.02;
+    }
   }
 
   #configureOwner(owner: Owner): void {
     this.clock(owner.clock);
-    if (this.#chance("old", 0.3)) owner.isOlder = true;
+    if (this.#chance("old", 0.3)) {
+      owner.isOlder = true;
+    }
   }
 
   #drawCrash(): CrashPoint | undefined {
@@ -104,11 +112,15 @@ export class FaultInjector {
       evict: () => this.#flood(),
     };
     for (const [fault, inject] of Object.entries(injections)) {
-      if (!this.#plan.faults.has(fault as Fault)) continue;
+      if (!this.#plan.faults.has(fault as Fault)) {
+        continue;
+      }
       const times = fault === "stale" ? STALE_TIMES : TIMES;
       for (let time = 0; time < times; time += 1) {
         scheduler.at(this.#from + this.#random() * this.#plan.lengthMs, () => {
-          if (!this.#over) inject();
+          if (!this.#over) {
+            inject();
+          }
         });
       }
     }
@@ -132,15 +144,21 @@ export class FaultInjector {
     // Cut a POP's link to the owners in both directions, or any single channel.
     const cut =
       links !== undefined && this.#random() < 0.5 ? [links.toOwner, links.fromOwner] : one ? [one] : [];
-    for (const channel of cut) channel.cut = true;
+    for (const channel of cut) {
+      channel.cut = true;
+    }
     this.#world.scheduler.after(100 + this.#random() * 4_000, () => {
-      for (const channel of cut) channel.cut = false;
+      for (const channel of cut) {
+        channel.cut = false;
+      }
     });
   }
 
   #overload(): void {
     const link = this.#any(this.#world.links);
-    if (link === undefined) return;
+    if (link === undefined) {
+      return;
+    }
     this.#count("overload");
     link.toOwner.overloaded = true;
     this.#world.scheduler.after(100 + this.#random() * 2_000, () => {
@@ -149,27 +167,40 @@ export class FaultInjector {
   }
 
   #sleep(): void {
-    for (const owner of this.#world.owners.values()) if (owner.sleep()) this.#count("sleep");
+    for (const owner of this.#world.owners.values()) {
+      if (owner.sleep()) {
+        this.#count("sleep");
+      }
+    }
   }
 
   #duplicate(): void {
     const owner = this.#any([...this.#world.owners.values()]);
-    if (owner?.duplicate() === true) this.#count("stale");
+    if (owner?.duplicate() === true) {
+      this.#count("stale");
+    }
   }
 
   #hub(): void {
     this.#count("hub");
     const hub = this.#any([...this.#world.hubs].filter(({ watchers }) => watchers > 0));
-    if (this.#random() < 0.5) hub?.sleep();
-    else hub?.die();
+    if (this.#random() < 0.5) {
+      hub?.sleep();
+    } else {
+      hub?.die();
+    }
   }
 
   /** Starts a new isolate, and usually evicts an existing one at the same place. */
   #replace(): void {
     const old = this.#any(this.#world.isolates);
-    if (old === undefined) return;
+    if (old === undefined) {
+      return;
+    }
     this.#count("isolate");
-    if (this.#random() < 0.7) this.#world.evict(old);
+    if (this.#random() < 0.7) {
+      this.#world.evict(old);
+    }
     this.createIsolate(old.place);
   }
 
@@ -183,10 +214,13 @@ export class FaultInjector {
   /** Sends many new clients to one isolate at once, which evicts other clients from its table. */
   #flood(): void {
     const isolate = this.#any(this.#world.isolates);
-    if (isolate === undefined) return;
+    if (isolate === undefined) {
+      return;
+    }
     this.#count("evict");
-    for (let index = 0; index < FLOOD_CLIENTS; index += 1)
+    for (let index = 0; index < FLOOD_CLIENTS; index += 1) {
       isolate.request({ client: `ip=s${index}`, cost: 1, rules: [0] }, () => {});
+    }
   }
 
   #step(): void {
@@ -194,7 +228,9 @@ export class FaultInjector {
       ({ clock }) => clock,
     );
     const clock = this.#any(clocks);
-    if (clock === undefined) return;
+    if (clock === undefined) {
+      return;
+    }
     this.#count("step");
     clock.step((2 * this.#random() - 1) * SKEW_MS);
   }
@@ -208,12 +244,17 @@ export class FaultInjector {
       channel.overloaded = false;
     }
     for (const owner of this.#world.owners.values()) {
-      if (owner.stale !== undefined) owner.end(owner.stale);
+      if (owner.stale !== undefined) {
+        owner.end(owner.stale);
+      }
       this.#correctClock(owner.clock);
     }
-    for (const one of [...this.#world.isolates, ...this.#world.hubs]) this.#correctClock(one.clock);
-    for (const one of [...this.#world.isolates, ...this.#world.hubs, ...this.#world.owners.values()])
+    for (const one of [...this.#world.isolates, ...this.#world.hubs]) {
+      this.#correctClock(one.clock);
+    }
+    for (const one of [...this.#world.isolates, ...this.#world.hubs, ...this.#world.owners.values()]) {
       one.isOlder = false;
+    }
   }
 
   #correctClock(clock: Clock): void {

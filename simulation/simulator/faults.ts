@@ -115,10 +115,18 @@ export class Tally {
   changes = 0;
 
   add(other: Pick<Tally, Exclude<keyof Tally, "add">>): void {
-    for (const [name, count] of Object.entries(other.faults)) this.faults[name as Fault] += count;
-    for (const [name, count] of Object.entries(other.rows)) this.rows[name as Row] += count;
-    for (const [name, count] of Object.entries(other.features)) this.features[name as Feature] += count;
-    for (const name of COUNTS) this[name] += other[name];
+    for (const [name, count] of Object.entries(other.faults)) {
+      this.faults[name as Fault] += count;
+    }
+    for (const [name, count] of Object.entries(other.rows)) {
+      this.rows[name as Row] += count;
+    }
+    for (const [name, count] of Object.entries(other.features)) {
+      this.features[name as Feature] += count;
+    }
+    for (const name of COUNTS) {
+      this[name] += other[name];
+    }
   }
 }
 

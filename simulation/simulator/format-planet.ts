@@ -46,7 +46,9 @@ const violationLine = ({ rule, client, admitted, isolates, bound }: BoundViolati
   `but the maximum is ${formatNumber(bound)}`;
 
 function verdict(report: PlanetReport): readonly string[] {
-  if (isPlanetValid(report)) return ["No violation."];
+  if (isPlanetValid(report)) {
+    return ["No violation."];
+  }
   const { bound, skew } = report;
   return [
     bound.violated > 0

@@ -43,14 +43,23 @@ export function runHeldUsage(random: Random, databases: readonly MemoryDatabase[
     const fields = handover.getFields(seq, cost > 0);
     const request = { source, seq, want: [cost], spent: 0, kept: 0, ...fields } as unknown as LeaseRequest;
     if (!isFault()) {
-      if (request.usageKey !== undefined)
+      if (request.usageKey !== undefined) {
         usage = recordGrant(usage, request, { credit: cost } as GrantReply, {} as RulePolicy, now);
-      for (let copies = isFault() ? 2 : 1; copies > 0; copies -= 1) usage = correctGrant(usage, request, now);
-      if (!isFault()) handover.onGrant(seq, getRecordedCost(usage, request));
+      }
+      for (let copies = isFault() ? 2 : 1; copies > 0; copies -= 1) {
+        usage = correctGrant(usage, request, now);
+      }
+      if (!isFault()) {
+        handover.onGrant(seq, getRecordedCost(usage, request));
+      }
     }
-    if (cost === 0 || isFault()) return;
+    if (cost === 0 || isFault()) {
+      return;
+    }
     allowed += cost;
-    if (!handover.take(cost)) countedByIsolates += cost;
+    if (!handover.take(cost)) {
+      countedByIsolates += cost;
+    }
   };
 
   const toSnapshot = ({ version, state, entries }: Book): HeldUsage => ({
@@ -68,41 +77,66 @@ export function runHeldUsage(random: Random, databases: readonly MemoryDatabase[
   let delayed: HeldUsage[] = [];
   const deliver = (): void => {
     const stored = getBook(usage, RULE);
-    if (stored === undefined) return;
+    if (stored === undefined) {
+      return;
+    }
     const sent = prepareDelivery(stored, now);
-    if (sent.state === "closing") delayed = [];
+    if (sent.state === "closing") {
+      delayed = [];
+    }
     usage = setBook(usage, RULE, sent);
     const acks = collectors.map((collector) => {
-      if (isFault()) return void delayed.push(toSnapshot(sent));
+      if (isFault()) {
+        return void delayed.push(toSnapshot(sent));
+      }
       collector.ingestHeld(toSnapshot(sent));
       return !isFault();
     });
     // Requests go on during the call.
-    if (isFault()) sendRequest(isolates[0] as (typeof isolates)[number], 1);
-    if (acks.every(Boolean))
+    if (isFault()) {
+      sendRequest(isolates[0] as (typeof isolates)[number], 1);
+    }
+    if (acks.every(Boolean)) {
       usage = setBook(usage, RULE, confirmDelivery(getBook(usage, RULE) as Book, sent, now));
+    }
   };
 
   for (let step = 0; step < STEPS; step += 1) {
     now = epochMs(now + (random() < 0.5 ? 0 : drawBelow(random, HOUR_MS)));
     sendRequest(isolates[drawBelow(random, 2)] as (typeof isolates)[number], drawBelow(random, 4));
-    if (random() < 0.3) deliver();
+    if (random() < 0.3) {
+      deliver();
+    }
     const index = drawBelow(random, collectors.length);
     const book = getBook(usage, RULE);
     // A query fetches a snapshot.
-    if (book?.state === "open" && random() < 0.2) collectors[index]?.ingestHeld(toSnapshot(book));
-    for (const snapshot of isFault() ? delayed.splice(0, 1) : []) collectors[index]?.ingestHeld(snapshot);
-    if (random() < 0.05) collectors[index] = new Collector(databases[index] as MemoryDatabase);
+    if (book?.state === "open" && random() < 0.2) {
+      collectors[index]?.ingestHeld(toSnapshot(book));
+    }
+    for (const snapshot of isFault() ? delayed.splice(0, 1) : []) {
+      collectors[index]?.ingestHeld(snapshot);
+    }
+    if (random() < 0.05) {
+      collectors[index] = new Collector(databases[index] as MemoryDatabase);
+    }
   }
   hasFaults = false;
-  for (const isolate of isolates) sendRequest(isolate, 0);
-  for (let round = 0; round < 3; round += 1) deliver();
+  for (const isolate of isolates) {
+    sendRequest(isolate, 0);
+  }
+  for (let round = 0; round < 3; round += 1) {
+    deliver();
+  }
 
-  if (getBook(usage, RULE) !== undefined) return "an idle owner has not closed its book";
+  if (getBook(usage, RULE) !== undefined) {
+    return "an idle owner has not closed its book";
+  }
   for (const [index, collector] of collectors.entries()) {
     const rows = collector.read({ from: FIRST_HOUR, to: FIRST_HOUR + STEPS + 1, by: "day", key: KEY });
     const billed = rows.reduce((sum, row) => sum + row[2], countedByIsolates);
-    if (billed !== allowed) return `collector ${index + 1} bills ${billed} for an allowed cost of ${allowed}`;
+    if (billed !== allowed) {
+      return `collector ${index + 1} bills ${billed} for an allowed cost of ${allowed}`;
+    }
   }
   return undefined;
 }

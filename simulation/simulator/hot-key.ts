@@ -28,12 +28,16 @@ export function findHotKeyViolation(seed: number): Violation | undefined {
     ...(random() < 0.3 && { exact: true }),
   };
   const parsed = parseRules([rule]);
-  if (!parsed.ok) throw new Error(parsed.problems.map(formatProblem).join("; "));
+  if (!parsed.ok) {
+    throw new Error(parsed.problems.map(formatProblem).join("; "));
+  }
   const places = shuffled(CITY_PLACES, random).slice(0, 1 + drawBelow(random, 4));
   const world = new World({ rules: parsed.rules, places, random });
   const { scheduler, tally } = world;
   const start = scheduler.now;
-  for (let left = 16 + drawBelow(random, 16); left > 0; left--) world.createIsolate(left % places.length);
+  for (let left = 16 + drawBelow(random, 16); left > 0; left--) {
+    world.createIsolate(left % places.length);
+  }
   // With an exponent of 2, the first isolate gets about five times the average.
   const skew = pick(random, [1, 2]);
   let backlog = 0;
@@ -46,12 +50,17 @@ export function findHotKeyViolation(seed: number): Violation | undefined {
       const { asks } = tally;
       const isolate = world.isolates[Math.floor(random() ** skew * world.isolates.length)];
       isolate?.request({ client: "ip=hot", cost, rules: [0] }, ({ decision }) => {
-        if (decision?.admitted) counts.allowed += 1;
-        else if (decision?.how === "degraded") counts.rejectedByFallback += 1;
+        if (decision?.admitted) {
+          counts.allowed += 1;
+        } else if (decision?.how === "degraded") {
+          counts.rejectedByFallback += 1;
+        }
       });
       scheduler.runUntil(scheduler.now + gapMs);
       backlog = Math.max(0, backlog + tally.asks - asks - (CAPACITY * gapMs) / 1_000);
-      for (const { toOwner } of world.links) toOwner.overloaded = backlog > CAPACITY;
+      for (const { toOwner } of world.links) {
+        toOwner.overloaded = backlog > CAPACITY;
+      }
     }
     return counts;
   };
@@ -64,7 +73,9 @@ export function findHotKeyViolation(seed: number): Violation | undefined {
   const afterwards = send(low, CHECKED_MS);
   const multiple = (1_000 * over.allowed) / (LIMIT_PER_SECOND * CHECKED_MS);
   const rejected = before.rejectedByFallback + afterwards.rejectedByFallback;
-  if (rejected === 0 && multiple >= ALLOWED.min && multiple <= ALLOWED.max) return undefined;
+  if (rejected === 0 && multiple >= ALLOWED.min && multiple <= ALLOWED.max) {
+    return undefined;
+  }
   return {
     checker: "hot-key",
     text: `under ${JSON.stringify(rule)}, a client got ${multiple} times its limit at a load of ${high}, and ${rejected} rejections at ${low}`,

@@ -72,7 +72,9 @@ export class Connection {
 
   send(frame: Frame): void {
     const arrival = this.leave();
-    if (arrival !== undefined) this.#isolate.world.scheduler.at(arrival, () => this.arrive(frame));
+    if (arrival !== undefined) {
+      this.#isolate.world.scheduler.at(arrival, () => this.arrive(frame));
+    }
   }
 
   /** Sends a frame from the hub. Returns its arrival time, or `undefined` if it is lost. */
@@ -98,17 +100,25 @@ export class Connection {
   }
 
   arrive(frame: Frame): void {
-    if (!this.open || !this.#isolate.alive) return;
-    if (this.#isolate.links.fromHub.cut) this.break();
-    else this.#receive(frame);
+    if (!this.open || !this.#isolate.alive) {
+      return;
+    }
+    if (this.#isolate.links.fromHub.cut) {
+      this.break();
+    } else {
+      this.#receive(frame);
+    }
   }
 
   /** Breaks the connection. The isolate notices that once its link has recovered. */
   break(): void {
-    if (!this.open) return;
+    if (!this.open) {
+      return;
+    }
     const { world, links } = this.#isolate;
-    if (links.fromHub.cut) world.scheduler.after(RECOVERY_POLL_MS, () => this.break());
-    else {
+    if (links.fromHub.cut) {
+      world.scheduler.after(RECOVERY_POLL_MS, () => this.break());
+    } else {
       this.open = false;
       this.#lost();
     }
@@ -140,7 +150,9 @@ export class HubConnection {
 
   onLeaseRequest(request: LeaseRequest): void {
     this.schedule.onLeaseRequest(request);
-    if (request.refill && isLongWindow(request.rule.grid.lengthMs)) this.schedule.advance();
+    if (request.refill && isLongWindow(request.rule.grid.lengthMs)) {
+      this.schedule.advance();
+    }
   }
 
   get holdsLease(): boolean {
@@ -149,14 +161,20 @@ export class HubConnection {
 
   /** Connects if a connection is due. */
   ensure(): void {
-    if (this.schedule.isDue(this.#isolate.now())) this.open(this.#isolate.world.random());
+    if (this.schedule.isDue(this.#isolate.now())) {
+      this.open(this.#isolate.world.random());
+    }
   }
 
   protected open(jitter: number): void {
     const until = this.schedule.open(this.#isolate.now(), jitter);
-    if (until === undefined) return;
+    if (until === undefined) {
+      return;
+    }
     this.connect(until, LONG_WATCH);
-    if (this.#isolate.returnIdleLeases?.() === true) this.schedule.advance();
+    if (this.#isolate.returnIdleLeases?.() === true) {
+      this.schedule.advance();
+    }
     this.schedule.recheckLeases(this.#isolate.clients.records(), this.#isolate.now());
   }
 
@@ -169,26 +187,38 @@ export class HubConnection {
 
   #stopWaiting(frame?: FeedFrame): void {
     this.firstFrame.end(frame);
-    for (const resume of this.#waiters.splice(0)) this.#isolate.world.scheduler.after(0, resume);
+    for (const resume of this.#waiters.splice(0)) {
+      this.#isolate.world.scheduler.after(0, resume);
+    }
   }
 
   /** True while a connection is established. */
   get listens(): boolean {
-    for (const { open, connected } of this.#connections) if (open && connected) return true;
+    for (const { open, connected } of this.#connections) {
+      if (open && connected) {
+        return true;
+      }
+    }
     return false;
   }
 
   end(): void {
-    for (const connection of this.#connections) connection.open = false;
+    for (const connection of this.#connections) {
+      connection.open = false;
+    }
   }
 
   protected connect(until: EpochMs, timing: WatchTiming): void {
     const isolate = this.#isolate;
-    if (!isolate.alive) return;
+    if (!isolate.alive) {
+      return;
+    }
     const { world, links } = isolate;
     world.tally.connections += 1;
     this.firstFrame.onConnecting(isolate.now());
-    if (!this.listens) expectHubFrame(isolate.clients, isolate.now());
+    if (!this.listens) {
+      expectHubFrame(isolate.clients, isolate.now());
+    }
     const ended = (how: WatchEnd): void => this.#ended(how, until, timing, connection);
     const end = once(() => ended("lost"));
     const oneWayMs = world.hubDistance(isolate.place, this.#region);
@@ -200,7 +230,9 @@ export class HubConnection {
     );
     this.#connections.add(connection);
     const onTimeout = (): void => {
-      if (connection.connected) return;
+      if (connection.connected) {
+        return;
+      }
       connection.open = false;
       world.tally.rows.hub += 1;
       end();
@@ -210,15 +242,21 @@ export class HubConnection {
       links.toHub,
       oneWayMs,
       once(() => {
-        if (!connection.open) return;
+        if (!connection.open) {
+          return;
+        }
         connection.connected = !links.fromHub.cut;
-        if (!connection.connected) return;
+        if (!connection.connected) {
+          return;
+        }
         this.schedule.onConnected();
         world.hub(this.#region).connect(connection, this.schedule.cursor, isolate.clients.listed.id);
         world.scheduler.after(
           Math.max(this.listenMinMs, between(isolate.now(), after(until, timing.overlapMs))),
           () => {
-            if (connection.open) ended("expired");
+            if (connection.open) {
+              ended("expired");
+            }
           },
         );
       }),
@@ -229,19 +267,36 @@ export class HubConnection {
   #ended(how: WatchEnd, until: EpochMs, timing: WatchTiming, connection: Connection): void {
     connection.open = false;
     const isolate = this.#isolate;
-    if (!this.#connections.delete(connection) || !isolate.alive) return;
-    if (connection.connected) this.onClosed();
+    if (!this.#connections.delete(connection) || !isolate.alive) {
+      return;
+    }
+    if (connection.connected) {
+      this.onClosed();
+    }
     const now = isolate.now();
-    if (connection.connected && how === "lost") isolate.clients.invalidateBlocks(now);
-    if (how === "lost") this.#stopWaiting();
-    if (!this.listens) isolate.clients.knownClaims.onDisconnect(now);
-    if (!this.listens && this.#connections.size > 0) expectHubFrame(isolate.clients, now);
-    if (!this.listens && !connection.connected)
-      for (const client of applyHubFailure(isolate.clients, now)) isolate.flush(client);
+    if (connection.connected && how === "lost") {
+      isolate.clients.invalidateBlocks(now);
+    }
+    if (how === "lost") {
+      this.#stopWaiting();
+    }
+    if (!this.listens) {
+      isolate.clients.knownClaims.onDisconnect(now);
+    }
+    if (!this.listens && this.#connections.size > 0) {
+      expectHubFrame(isolate.clients, now);
+    }
+    if (!this.listens && !connection.connected) {
+      for (const client of applyHubFailure(isolate.clients, now)) {
+        isolate.flush(client);
+      }
+    }
     const again = this.schedule.onEnded(how, until, now, isolate.world.random());
-    if (again !== undefined)
+    if (again !== undefined) {
       isolate.world.scheduler.after(between(now, again), () => this.connect(until, timing));
-    else this.onFinished(until);
+    } else {
+      this.onFinished(until);
+    }
   }
 
   /** Called when an established connection has closed. */
@@ -249,7 +304,9 @@ export class HubConnection {
 
   /** Called when the context that listened until `until` will not connect again. */
   protected onFinished(_until: EpochMs): void {
-    if (this.#connections.size === 0) this.returnLeases();
+    if (this.#connections.size === 0) {
+      this.returnLeases();
+    }
   }
 
   protected returnLeases(): void {
@@ -264,13 +321,23 @@ export class HubConnection {
   #receive(frame: Frame, until: EpochMs, ended: (how: WatchEnd) => void): void {
     const isolate = this.#isolate;
     const read = frame instanceof Uint8Array ? decodeFeed(frame) : { value: frame };
-    if (!("value" in read)) throw new Error("an isolate cannot decode its hub's frame");
+    if (!("value" in read)) {
+      throw new Error("an isolate cannot decode its hub's frame");
+    }
     const { value } = read;
     this.onFrame(until);
     this.#stopWaiting(value);
-    for (const client of applyFrame(isolate.clients, value, isolate.now())) isolate.flush(client);
-    if (value.changes !== undefined) isolate.change(value.changes);
-    for (const announcement of value.news) isolate.hear(announcement);
-    if (advanceCursor(this.schedule.cursor, value) === "gap") ended("gap");
+    for (const client of applyFrame(isolate.clients, value, isolate.now())) {
+      isolate.flush(client);
+    }
+    if (value.changes !== undefined) {
+      isolate.change(value.changes);
+    }
+    for (const announcement of value.news) {
+      isolate.hear(announcement);
+    }
+    if (advanceCursor(this.schedule.cursor, value) === "gap") {
+      ended("gap");
+    }
   }
 }

@@ -63,31 +63,46 @@ export class Hub {
 
   /** Receives an owner's announcements, encoded or as values. */
   announce(frame: Uint8Array | readonly Announcement[]): void {
-    if (this.isOlder) return;
+    if (this.isOlder) {
+      return;
+    }
     const now = this.clock.now();
     const read = frame instanceof Uint8Array ? decodeAnnouncements(frame) : { value: frame };
-    if (!("value" in read)) throw new Error("a hub cannot decode an announcement");
+    if (!("value" in read)) {
+      throw new Error("a hub cannot decode an announcement");
+    }
     const feed = this.#feed;
     const announcements = read.value.map((one) => retainAnnouncement(one, now));
     this.#blocks.loadKeys(announcements, now);
     const pause = feed.enqueue(announcements, now);
     this.#blocks.record(announcements, now);
     const accepted = announcements.filter((item) => feed.isNewest(item));
-    for (const item of accepted) this.lists.record(item, now);
-    for (const item of accepted) this.#claims.record(item, now);
+    for (const item of accepted) {
+      this.lists.record(item, now);
+    }
+    for (const item of accepted) {
+      this.#claims.record(item, now);
+    }
     const shedding = this.#claims.takeNewShedding(now);
-    if (shedding.length > 0) this.#deliver(this.#connections, [{ ...feed.emptyFrame, shedding }]);
+    if (shedding.length > 0) {
+      this.#deliver(this.#connections, [{ ...feed.emptyFrame, shedding }]);
+    }
     this.#saveClaims();
     this.#world.observer.onAnnouncementsAccepted(this, accepted);
-    if (pause !== undefined)
+    if (pause !== undefined) {
       this.#world.scheduler.after(pause, () => {
-        if (feed === this.#feed) this.#deliver(this.#connections, feed.flush());
+        if (feed === this.#feed) {
+          this.#deliver(this.#connections, feed.flush());
+        }
       });
+    }
   }
 
   #saveClaims(): void {
     this.#claims.save(this.clock.now());
-    if (!this.#claims.isChanged || this.#isSaveScheduled) return;
+    if (!this.#claims.isChanged || this.#isSaveScheduled) {
+      return;
+    }
     this.#isSaveScheduled = true;
     this.#world.scheduler.after(WRITE_INTERVAL, () => {
       this.#isSaveScheduled = false;
@@ -117,7 +132,9 @@ export class Hub {
 
   /** Stores a rule change, and sends it to the connected isolates. */
   change(change: RuleChange): void {
-    if (this.isOlder) return;
+    if (this.isOlder) {
+      return;
+    }
     const changes = this.#changes.merge([{ ...change, by: "", rule: "" }], this.clock.now());
     this.#deliver(this.#connections, [{ ...this.#feed.emptyFrame, changes }]);
   }
@@ -127,9 +144,13 @@ export class Hub {
     for (const frame of frames) {
       const value = { ...frame, news: frame.announcements.map((one) => restoreAnnouncement(one, now)) };
       const payload = this.#world.wire === "values" ? value : encodeFeed(value);
-      for (const connection of connections)
-        if (connection.open) connection.send(payload);
-        else this.#connections.delete(connection);
+      for (const connection of connections) {
+        if (connection.open) {
+          connection.send(payload);
+        } else {
+          this.#connections.delete(connection);
+        }
+      }
     }
   }
 
@@ -148,7 +169,9 @@ export class Hub {
   /** Crashes. The hub loses its memory and its connections. */
   die(): void {
     this.sleep();
-    for (const connection of this.#connections) connection.break();
+    for (const connection of this.#connections) {
+      connection.break();
+    }
     this.#connections.clear();
   }
 

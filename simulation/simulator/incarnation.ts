@@ -19,17 +19,20 @@ export class Incarnation {
 }
 
 export function sendReplies(calls: Incarnation["calls"], replies: readonly AddressedReply[]): void {
-  for (const { calls: waiting, reply } of replies)
+  for (const { calls: waiting, reply } of replies) {
     for (const call of waiting) {
       calls.get(call)?.(reply);
       calls.delete(call);
     }
+  }
 }
 
 export function findAccount({ accounts }: Incarnation, name: string): Account | undefined {
   // Comparing the key first avoids building the name of most accounts.
-  for (const account of accounts.values())
-    if (name.endsWith(account.key) && getAccountName({ rule: account.policy, key: account.key }) === name)
+  for (const account of accounts.values()) {
+    if (name.endsWith(account.key) && getAccountName({ rule: account.policy, key: account.key }) === name) {
       return account;
+    }
+  }
   return undefined;
 }

@@ -148,8 +148,11 @@ export class Isolate extends VirtualRuntime implements Caller, Subscriber, Queue
       ...(network !== undefined && { getNetwork: () => network }),
     };
     const waitsUntil = this.#watch.firstFrame.join(set.enforced, this.now());
-    if (waitsUntil === NEVER) this.#decide(request, set, charged);
-    else this.#decideAfterFirstFrame(request, set, charged, waitsUntil);
+    if (waitsUntil === NEVER) {
+      this.#decide(request, set, charged);
+    } else {
+      this.#decideAfterFirstFrame(request, set, charged, waitsUntil);
+    }
     return request;
   }
 
@@ -163,10 +166,14 @@ export class Isolate extends VirtualRuntime implements Caller, Subscriber, Queue
     const early = this.requests.askEarly(set, keyAndCost, mayAsk, this.now());
     const flushEarly = (): void => {
       this.context = request.context;
-      for (const client of early?.due ?? []) this.flush(client);
+      for (const client of early?.due ?? []) {
+        this.flush(client);
+      }
     };
     const decide = (): void => {
-      if (!this.alive) return;
+      if (!this.alive) {
+        return;
+      }
       const outcome = early && this.requests.decideEarly(early, set, this.now());
       if (early !== undefined && outcome === undefined) {
         this.requests.releaseEarly(early, this.now());
@@ -177,7 +184,9 @@ export class Isolate extends VirtualRuntime implements Caller, Subscriber, Queue
     flushEarly();
     const holdEnd = early === undefined ? until : earlier(until, after(this.now(), EARLY_HOLD_MAX));
     this.#watch.waitForFirstFrame(holdEnd, () => {
-      if (!this.alive || !firstFrame.isPending || holdEnd === until) return decide();
+      if (!this.alive || !firstFrame.isPending || holdEnd === until) {
+        return decide();
+      }
       expireEarlyGrants(early?.parts ?? [], this.now());
       flushEarly();
       this.#watch.waitForFirstFrame(after(this.now(), between(holdEnd, until)), decide);
@@ -204,13 +213,17 @@ export class Isolate extends VirtualRuntime implements Caller, Subscriber, Queue
       const retry = (exit: QueueExit): void =>
         this.#decide(request, set, keyAndCost, [...(slots ?? []), exit]);
       if (outcome.overLimitPart === undefined || !this.#queue.enter(request, outcome, retry)) {
-        for (const slot of slots ?? []) slot.settle(outcome);
+        for (const slot of slots ?? []) {
+          slot.settle(outcome);
+        }
         this.#finish(request, outcome);
         return;
       }
       request.waited = true;
       this.waiting.add(request);
-      for (const client of outcome.due) this.flush(client);
+      for (const client of outcome.due) {
+        this.flush(client);
+      }
     };
     const slotQuotas = slots?.flatMap(({ turn }) => turn ?? []);
     proceed(attempt ?? this.requests.decide(set, keyAndCost, this.now(), slotQuotas));
@@ -224,21 +237,34 @@ export class Isolate extends VirtualRuntime implements Caller, Subscriber, Queue
         ? outcome
         : this.requests.onResponse(outcome, (_, held) => held, this.now());
     request.decision = decided;
-    if (this.waiting.delete(request)) this.world.tally.waited += 1;
-    if (outcome.admitted) this.world.tally.admitted += 1;
+    if (this.waiting.delete(request)) {
+      this.world.tally.waited += 1;
+    }
+    if (outcome.admitted) {
+      this.world.tally.admitted += 1;
+    }
     this.#sendSamples();
     this.world.observer.onDecision(request, decided);
-    for (const client of [...outcome.due, ...decided.due]) this.flush(client);
-    if (!outcome.admitted || (outcome.due.length > 0 && this.#watch.holdsLease)) this.ensureWatch();
+    for (const client of [...outcome.due, ...decided.due]) {
+      this.flush(client);
+    }
+    if (!outcome.admitted || (outcome.due.length > 0 && this.#watch.holdsLease)) {
+      this.ensureWatch();
+    }
     request.done(request);
-    for (const { reservation } of decided.reservedCharges ?? [])
+    for (const { reservation } of decided.reservedCharges ?? []) {
       site?.(request, reservation.cost, (cost) => this.#onResponse(request, decided, cost));
+    }
   }
 
   #onResponse({ context }: Request, decision: Decision, cost: number): void {
-    if (!this.alive) return;
+    if (!this.alive) {
+      return;
+    }
     this.context = context;
-    for (const client of this.requests.onResponse(decision, () => cost, this.now()).due) this.flush(client);
+    for (const client of this.requests.onResponse(decision, () => cost, this.now()).due) {
+      this.flush(client);
+    }
     this.#sendSamples();
   }
 
@@ -253,14 +279,19 @@ export class Isolate extends VirtualRuntime implements Caller, Subscriber, Queue
           typeof result === "string" ? undefined : result[0],
           this.now(),
         );
-        if (client !== undefined && this.alive) this.flush(client);
+        if (client !== undefined && this.alive) {
+          this.flush(client);
+        }
       });
     }
   }
 
   override flush(client: Client): void {
-    if (this.context === "request") super.flush(client);
-    else this.#briefSender?.flush(client);
+    if (this.context === "request") {
+      super.flush(client);
+    } else {
+      this.#briefSender?.flush(client);
+    }
   }
 
   override hear(announcement: Announcement): void {
@@ -270,8 +301,12 @@ export class Isolate extends VirtualRuntime implements Caller, Subscriber, Queue
 
   /** Applies rule changes and removes expired ones, as `Limiter` does. */
   change(changes: readonly RuleChange[]): void {
-    for (const change of changes) this.world.observer.onRuleChangeReceived(this, change);
-    if (!this.clients.applyChanges(changes, this.now())) return;
+    for (const change of changes) {
+      this.world.observer.onRuleChangeReceived(this, change);
+    }
+    if (!this.clients.applyChanges(changes, this.now())) {
+      return;
+    }
     this.#noRules = RuleSet.empty(this.clients.rules, true, this.clients.modes);
   }
 
@@ -282,25 +317,37 @@ export class Isolate extends VirtualRuntime implements Caller, Subscriber, Queue
   /** Called for every request, even if no rule matches it. Connects to the hub if that is due. */
   listen(): void {
     this.context = this.world.drawContext?.() ?? "request";
-    if (this.now() >= this.clients.changeEndsAt) this.change([]);
-    if (!this.idle) this.#watch.onRequest();
+    if (this.now() >= this.clients.changeEndsAt) {
+      this.change([]);
+    }
+    if (!this.idle) {
+      this.#watch.onRequest();
+    }
   }
 
   /** As `Limiter.listen` does. */
   protected ensureWatch(): void {
-    if (!this.idle) this.#watch.ensure();
+    if (!this.idle) {
+      this.#watch.ensure();
+    }
   }
 
   /** As `HubConnection` does when it opens a connection. Returns true if the isolate holds a long lease. */
   returnIdleLeases(): boolean {
     const holders = this.clients.listLongLeases(this.now());
-    for (const client of holders) this.flush(client);
+    for (const client of holders) {
+      this.flush(client);
+    }
     return holders.length > 0;
   }
 
   /** As `HubConnection` does when its last connection has ended. */
   returnLeases(): void {
-    for (const client of this.clients.records()) if (client.lease.returnLease(this.now())) this.flush(client);
+    for (const client of this.clients.records()) {
+      if (client.lease.returnLease(this.now())) {
+        this.flush(client);
+      }
+    }
   }
 
   /** True while it is connected to its hub. */
@@ -317,8 +364,12 @@ export class Isolate extends VirtualRuntime implements Caller, Subscriber, Queue
   protected deliver(client: Client, call: SentLeaseRequest, end: (outcome: AttemptOutcome) => void): void {
     this.#watch.onLeaseRequest(call.request);
     this.#transport.send(client.rule, getOwnerName(client.rule, client.key), call, (outcome) => {
-      if (!this.alive) return;
-      if (outcome.kind === "replied") this.world.observer.onReplyReceived(this, call.request, outcome.reply);
+      if (!this.alive) {
+        return;
+      }
+      if (outcome.kind === "replied") {
+        this.world.observer.onReplyReceived(this, call.request, outcome.reply);
+      }
       end(outcome);
     });
   }

@@ -31,19 +31,27 @@ export function sendEncoded(
       return;
     }
     const reply = decodeReply(result, leaseRequests);
-    if (reply.ok) end(reply.replies);
-    else if (reply.speaks !== undefined) end("failed");
-    else throw new Error(`an isolate cannot decode its owner's reply: ${reply.error}`);
+    if (reply.ok) {
+      end(reply.replies);
+    } else if (reply.speaks !== undefined) {
+      end("failed");
+    } else {
+      throw new Error(`an isolate cannot decode its owner's reply: ${reply.error}`);
+    }
   });
 }
 
 /** Decodes a frame at the owner, and encodes the reply. */
 export function receiveEncoded(owner: Owner, frame: Uint8Array, reply: (result: FrameResult) => void): void {
   const read = decodeLeaseRequests(frame);
-  if (!read.ok && read.error === "malformed") throw new Error("an owner cannot decode a lease request");
-  if (!read.ok || owner.isOlder) reply(encodeRefusal("unknown-schema"));
-  else
+  if (!read.ok && read.error === "malformed") {
+    throw new Error("an owner cannot decode a lease request");
+  }
+  if (!read.ok || owner.isOlder) {
+    reply(encodeRefusal("unknown-schema"));
+  } else {
     owner.receiveRequests(read.value, (result) =>
       reply(typeof result === "string" ? result : encodeReply(result)),
     );
+  }
 }

@@ -43,7 +43,9 @@ export class LeaseTransport {
   send(rule: Rule, name: string, call: SentLeaseRequest, deliver: (outcome: AttemptOutcome) => void): void {
     const { world } = this.#isolate;
     const isAgain = call.attempts > 1;
-    if (isAgain) world.tally.rows.retry += 1;
+    if (isAgain) {
+      world.tally.rows.retry += 1;
+    }
     const now = this.#isolate.now();
     world.observer.onLeaseRequestSent(this.#isolate, getLeaseRequestAt(call, now), isAgain);
     // A lease request that the owner may hold is not batched, because it would delay the whole batch.
@@ -56,7 +58,9 @@ export class LeaseTransport {
     const parcel = { call, deliver };
     // As with a promise, the call is sent after the current task.
     world.scheduler.after(between(now, route.enqueue(parcel, now)), () => {
-      if (this.#isolate.alive && route.has(parcel)) this.#carry(name, route, this.#isolate.now(), undefined);
+      if (this.#isolate.alive && route.has(parcel)) {
+        this.#carry(name, route, this.#isolate.now(), undefined);
+      }
     });
   }
 
@@ -64,7 +68,9 @@ export class LeaseTransport {
     const now = this.#isolate.now();
     const load = route.takeBatch(since, now, done);
     if (load === undefined) {
-      if (route.isEmpty) this.#routes.delete(name);
+      if (route.isEmpty) {
+        this.#routes.delete(name);
+      }
       return;
     }
     this.#call(
@@ -86,10 +92,14 @@ export class LeaseTransport {
     end: (outcomes: readonly AttemptOutcome[]) => void,
   ): void {
     this.#isolate.world.call(this.#isolate, name, leaseRequests, (result) => {
-      if (!this.#isolate.alive) return;
-      if (typeof result === "string")
+      if (!this.#isolate.alive) {
+        return;
+      }
+      if (typeof result === "string") {
         end(leaseRequests.map(() => ({ kind: result === "failed" ? "transient" : result })));
-      else end(result.map((reply) => ({ kind: "replied", reply })));
+      } else {
+        end(result.map((reply) => ({ kind: "replied", reply })));
+      }
     });
   }
 }

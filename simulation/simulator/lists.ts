@@ -35,7 +35,9 @@ function drawRules(random: Random): readonly Rule[] {
   const algorithm = pick(random, ["sliding-window", "token-bucket"]);
   const rule = { name: "api", limit: LIMIT, window: "1h", threshold: 4, algorithm, deadline: "2s" };
   const parsed = parseRules([{ ...rule, ...(random() < 0.3 && { owners: 1 }) }]);
-  if (!parsed.ok) throw new Error(parsed.problems.map(formatProblem).join("; "));
+  if (!parsed.ok) {
+    throw new Error(parsed.problems.map(formatProblem).join("; "));
+  }
   return parsed.rules;
 }
 
@@ -68,7 +70,7 @@ function countAllowed(world: World, isolate: Isolate, client: string, count: num
   let allowed = 0;
   for (let sent = 0; sent < count; sent += 1) {
     const request = isolate.request({ client, cost: 1, rules: [0] }, () => {});
-    while (request.decision === undefined && world.step());
+    while (request.decision === undefined && world.step()) {}
     allowed += Number(request.decision?.admitted === true);
   }
   return allowed;
@@ -86,8 +88,9 @@ function compareLists(world: World, expected: ReadonlyMap<string, Entries>): str
     const listed = (["blocks", "overrides"] as const)
       .flatMap((list) => hub.lists.readPage({ ...query, list }, hub.clock.now()))
       .map(({ key, limit = "banned" }) => `${key} ${limit}`);
-    if (`${listed.sort()}` !== `${wanted.flat().sort()}`)
+    if (`${listed.sort()}` !== `${wanted.flat().sort()}`) {
       return `a hub lists [${listed}] instead of [${wanted.flat()}]`;
+    }
   }
   return undefined;
 }
@@ -110,31 +113,56 @@ export function findListViolation(seed: number): Violation | undefined {
     CLIENTS.map((client): [string, Entries] => [client, { isBanned: false, limit: undefined }]),
   );
   for (let round = 0; round < ROUNDS; round += 1) {
-    for (const isolate of world.isolates) if (random() < 0.5) isolate.listen();
+    for (const isolate of world.isolates) {
+      if (random() < 0.5) {
+        isolate.listen();
+      }
+    }
     for (const [client, entries] of expected) {
-      if (random() < 0.4) continue;
+      if (random() < 0.4) {
+        continue;
+      }
       const send = (action: CommandAction): void => {
         world.command(drawBelow(random, places.length), 0, client, action, () => {});
         pass(SETTLE_MS);
-        for (const owner of world.owners.values()) if (random() < 0.5) owner.sleep();
+        for (const owner of world.owners.values()) {
+          if (random() < 0.5) {
+            owner.sleep();
+          }
+        }
       };
-      if (random() < 0.5) send({ kind: "peek" });
+      if (random() < 0.5) {
+        send({ kind: "peek" });
+      }
       send(drawCommand(random, entries, world.scheduler.now));
     }
     pass(pick(random, PAUSES_MS));
-    for (const hub of world.hubs) if (random() < 0.7) hub[pick(random, ["sleep", "die"] as const)]();
-    for (const owner of world.owners.values()) if (random() < 0.7) owner.sleep();
+    for (const hub of world.hubs) {
+      if (random() < 0.7) {
+        hub[pick(random, ["sleep", "die"] as const)]();
+      }
+    }
+    for (const owner of world.owners.values()) {
+      if (random() < 0.7) {
+        owner.sleep();
+      }
+    }
     const difference = compareLists(world, expected);
-    if (difference !== undefined) return report(difference);
-    if (world.isolates.length === 0 || random() < 0.6) world.createIsolate(drawBelow(random, places.length));
+    if (difference !== undefined) {
+      return report(difference);
+    }
+    if (world.isolates.length === 0 || random() < 0.6) {
+      world.createIsolate(drawBelow(random, places.length));
+    }
     const isolate = pick(random, world.isolates);
     isolate.listen();
     pass(SETTLE_MS);
     for (const [client, { isBanned, limit = LIMIT }] of expected) {
       const wanted = isBanned ? 0 : limit;
       const allowed = countAllowed(world, isolate, client, wanted + 2);
-      if (allowed !== wanted)
+      if (allowed !== wanted) {
         return report(`${isolate.name} allowed ${allowed} requests of ${client} instead of ${wanted}`);
+      }
     }
     pass(SETTLE_MS);
   }

@@ -22,9 +22,15 @@ import { runTrials } from "./trials.ts";
 
 void runCli(() => {
   const invocation = readOptions();
-  if (invocation.kind === "planet") return planet(invocation);
-  if (invocation.kind === "thin") return thin(invocation);
-  if (invocation.kind === "trials") return trials(invocation);
+  if (invocation.kind === "planet") {
+    return planet(invocation);
+  }
+  if (invocation.kind === "thin") {
+    return thin(invocation);
+  }
+  if (invocation.kind === "trials") {
+    return trials(invocation);
+  }
   return invocation.kind === "store" ? print(`${storeWorld(invocation)}\n`, true) : transcript(invocation);
 });
 
@@ -78,7 +84,9 @@ function transcript(invocation: TranscriptInvocation): number {
   const line = (text: string): boolean => process.stdout.write(`${text}\n`);
   const { plan, violation } = runTrial({ ...invocation, print: line });
   line("");
-  for (const rule of plan.rules) line(`rule ${JSON.stringify(rule)}`);
+  for (const rule of plan.rules) {
+    line(`rule ${JSON.stringify(rule)}`);
+  }
   line(`faults ${[...plan.faults].join(", ") || "none"}`);
   return print(
     violation === undefined ? "No violation.\n" : `${violation.checker}: ${violation.text}\n`,

@@ -36,15 +36,21 @@ export class ManualOwner {
 
   execute(action: CommandAction): CommandResult {
     const command = { rule: this.#rule, key: KEY, action };
-    if (this.#row !== undefined) this.#accounts.load(getAccountName(command), this.#row);
+    if (this.#row !== undefined) {
+      this.#accounts.load(getAccountName(command), this.#row);
+    }
     const { reply, rows, grantedTickets } = this.#accounts.executeCommand(command, this.now);
     this.#apply(rows, grantedTickets);
-    if (!("result" in reply)) throw new Error(reply.error);
+    if (!("result" in reply)) {
+      throw new Error(reply.error);
+    }
     return reply.result;
   }
 
   #apply(rows: ReadonlyMap<string, Uint8Array>, tickets: readonly string[]): void {
-    for (const row of rows.values()) this.#row = row;
+    for (const row of rows.values()) {
+      this.#row = row;
+    }
     this.grantedTickets.push(...tickets);
   }
 

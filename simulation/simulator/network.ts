@@ -76,14 +76,21 @@ export class Network {
     }
     const once = (): void => {
       // A message in flight is also lost if its link is cut.
-      if (channel.cut) lost();
-      else arrive();
+      if (channel.cut) {
+        lost();
+      } else {
+        arrive();
+      }
     };
     this.#scheduler.after(oneWayMs + channel.delayMs + this.#drawDelay(), once);
-    if (!this.#happens(duplicate)) return;
+    if (!this.#happens(duplicate)) {
+      return;
+    }
     this.#tally.faults.duplicate += 1;
     this.#scheduler.after(oneWayMs + channel.delayMs + this.#random() * SPIKE_MS, () => {
-      if (!channel.cut) arrive();
+      if (!channel.cut) {
+        arrive();
+      }
     });
   }
 

@@ -144,7 +144,9 @@ export function readOptions(args?: string[]): Invocation {
   // `--core credit` is accepted and ignored.
   parseChoice(flags, "core", ["credit"], "expected credit, which has no effect");
   rejectConflicts(flags);
-  if (flags.thin) return parseThin(flags);
+  if (flags.thin) {
+    return parseThin(flags);
+  }
   return isPlanet(flags) ? parsePlanetRun(flags) : parseTrials(flags);
 }
 
@@ -170,8 +172,9 @@ function parseTrials(flags: Flags): TrialsInvocation | TranscriptInvocation {
     ...(flags.pops !== undefined && { pops: parseIntegerOption("--pops", flags.pops, 1, POPS_MAX) }),
     ...(flags.planet !== undefined && { places: readPlaces(flags.planet) }),
   };
-  if (flags.seed !== undefined && (flags.transcript || flags.store))
+  if (flags.seed !== undefined && (flags.transcript || flags.store)) {
     return { kind: flags.store ? "store" : "transcript", seed: parseNumber(flags, "seed"), ...plan };
+  }
   const more = (
     ["faults", "ahead", "strict", "auto", "changes", "brief", "limits", "pops", "planet"] as const
   )
@@ -199,7 +202,9 @@ function parseChoice<Value extends string>(
   otherwise: string,
 ): Value | undefined {
   const text = flags[name];
-  if (text === undefined) return undefined;
+  if (text === undefined) {
+    return undefined;
+  }
   return allowed.find((value) => value === text) ?? fail(`--${name} ${quote(text)}: ${otherwise}`);
 }
 
@@ -230,7 +235,9 @@ function parsePops({ planet, pops }: Flags, isolatesPerPlace: number): readonly 
   const all = planet === undefined ? builtInPlaces() : readPlaces(planet);
   const places = pops === undefined ? all : choosePops(all, parseIntegerOption("--pops", pops, 1, POPS_MAX));
   const isolates = places.length * isolatesPerPlace;
-  if (isolates <= ALL_ISOLATES_MAX) return places;
+  if (isolates <= ALL_ISOLATES_MAX) {
+    return places;
+  }
   const max = Math.floor(ALL_ISOLATES_MAX / isolatesPerPlace);
   return fail(
     `${isolates} isolates exceed the maximum of ${ALL_ISOLATES_MAX} for one run: use --pops ${max}, or fewer --isolates`,
@@ -238,9 +245,11 @@ function parsePops({ planet, pops }: Flags, isolatesPerPlace: number): readonly 
 }
 
 function parseThin(flags: Flags): ThinInvocation {
-  for (const name of ["requests", "clients", "minutes", "seed", "from", "transcript", "faults"] as const)
-    if (flags[name] !== undefined)
+  for (const name of ["requests", "clients", "minutes", "seed", "from", "transcript", "faults"] as const) {
+    if (flags[name] !== undefined) {
       fail(`--thin and --${name}: --thin accepts only --seeds, --isolates, --pops and --planet`);
+    }
+  }
   const isolatesPerPlace = parseNumber(flags, "isolates");
   const clients =
     flags.seeds === undefined ? THIN.seeds : parseIntegerOption("--seeds", flags.seeds, 1, THIN.seedsMax);
@@ -258,7 +267,9 @@ const readPlaces = (path: string): readonly Place[] => parsePlanet(readText(path
 function rejectConflicts(flags: Flags): void {
   const both = (one: keyof Flags, others: readonly (keyof Flags)[], why: string): void => {
     const other = flags[one] === undefined ? undefined : others.find((name) => flags[name] !== undefined);
-    if (other !== undefined) fail(`--${one} and --${other}: ${why}`);
+    if (other !== undefined) {
+      fail(`--${one} and --${other}: ${why}`);
+    }
   };
   for (const name of PLANET_OPTIONS) {
     both(name, ["seeds", "from"], "a planet run has one seed, --seed N");
@@ -269,30 +280,41 @@ function rejectConflicts(flags: Flags): void {
   both("seed", ["seeds"], "choose either one trial or many");
   both("seed", ["from"], "--from is for many trials");
   both("transcript", ["json"], "a transcript is text");
-  if (flags.transcript && flags.seed === undefined)
+  if (flags.transcript && flags.seed === undefined) {
     fail("--transcript shows one trial: choose it with --seed N");
+  }
   both(
     "store",
     ["transcript", "json", "thin", ...PLANET_OPTIONS],
     "--store prints only the world of one trial",
   );
-  if (flags.store && (flags.seed === undefined || flags.limits === "credits" || flags.limits === "periods"))
+  if (flags.store && (flags.seed === undefined || flags.limits === "credits" || flags.limits === "periods")) {
     fail("--store needs --seed N, and supports main, limit and billing worlds");
-  if (isPlanet(flags)) both("planet", ["faults"], "a planet run has no faults; for trials add --seeds N");
+  }
+  if (isPlanet(flags)) {
+    both("planet", ["faults"], "a planet run has no faults; for trials add --seeds N");
+  }
 }
 
 function parseFirstSeed(text = "1"): number {
-  if (text !== "commit") return parseIntegerOption("--from", text, 0, MAXIMUM.seed);
+  if (text !== "commit") {
+    return parseIntegerOption("--from", text, 0, MAXIMUM.seed);
+  }
   const hash = readCommitHash();
   return hash === undefined ? 1 : getCommitSeed(hash);
 }
 
 function parseFaults(text: string): readonly Fault[] {
-  if (text === "all") return FAULT_NAMES;
-  if (text === "none") return [];
+  if (text === "all") {
+    return FAULT_NAMES;
+  }
+  if (text === "none") {
+    return [];
+  }
   const names = text.split(",");
   const unknown = names.find((name) => !FAULT_NAMES.some((one) => one === name));
-  if (unknown !== undefined)
+  if (unknown !== undefined) {
     fail(`--faults ${quote(unknown)}: expected all, none, or some of ${FAULT_NAMES.join(", ")}`);
+  }
   return FAULT_NAMES.filter((name) => names.includes(name));
 }

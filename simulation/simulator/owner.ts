@@ -112,7 +112,9 @@ export class Owner {
       return;
     }
     const incarnation = this.#reached();
-    for (const name of incarnation.accounts.findUnloaded(leaseRequests)) this.#load(incarnation, name);
+    for (const name of incarnation.accounts.findUnloaded(leaseRequests)) {
+      this.#load(incarnation, name);
+    }
     const replies: (LeaseReply | undefined)[] = leaseRequests.map(() => undefined);
     let left = leaseRequests.length;
     const calls = leaseRequests.map((leaseRequest, at) => {
@@ -122,7 +124,9 @@ export class Owner {
         world.observer.onReplySent(this, leaseRequest, leaseReply);
         replies[at] = leaseReply;
         left -= 1;
-        if (left === 0) reply(replies as LeaseReply[]);
+        if (left === 0) {
+          reply(replies as LeaseReply[]);
+        }
       });
       return { request: leaseRequest, call };
     });
@@ -135,9 +139,14 @@ export class Owner {
     }
     world.tally.asks += leaseRequests.length;
     world.lastLeaseRequestAt = world.scheduler.now;
-    for (const leaseRequest of leaseRequests) this.#served(incarnation, getAccountName(leaseRequest));
-    if (crashPoint === "taken") this.#fail(incarnation, reply);
-    else this.#applyEffects(incarnation, taken, crashPoint, () => this.#fail(incarnation, reply));
+    for (const leaseRequest of leaseRequests) {
+      this.#served(incarnation, getAccountName(leaseRequest));
+    }
+    if (crashPoint === "taken") {
+      this.#fail(incarnation, reply);
+    } else {
+      this.#applyEffects(incarnation, taken, crashPoint, () => this.#fail(incarnation, reply));
+    }
     this.#scheduleWake(incarnation);
   }
 
@@ -151,7 +160,9 @@ export class Owner {
     }
     const incarnation = reached ?? this.#reached();
     const name = getAccountName(command);
-    for (const missing of incarnation.accounts.findUnloaded([command])) this.#load(incarnation, missing);
+    for (const missing of incarnation.accounts.findUnloaded([command])) {
+      this.#load(incarnation, missing);
+    }
     const granted = sumGrants(findAccount(incarnation, name));
     const leased = sumLeases(findAccount(incarnation, name), this.clock.now());
     const records = [...(findAccount(incarnation, name)?.leases.all ?? [])];
@@ -179,7 +190,9 @@ export class Owner {
     const incarnation = this.#reached();
     const resume = (next: Command): void =>
       incarnation.alive ? this.command(next, reply, incarnation) : reply("failed");
-    for (const missing of incarnation.accounts.findUnloaded([command])) this.#load(incarnation, missing);
+    for (const missing of incarnation.accounts.findUnloaded([command])) {
+      this.#load(incarnation, missing);
+    }
     const maySurvey =
       action.kind === "refund" ||
       action.kind === "adjust" ||
@@ -188,7 +201,9 @@ export class Owner {
       const survey = incarnation.accounts.buildSurvey(command, this.clock.now());
       // A Durable Object holds back its calls during a write, and the write of a stale incarnation fails.
       const isWriteFailing = incarnation !== this.current && incarnation.writtenAt > scheduler.now;
-      if (!isWriteFailing) this.#announce([survey]);
+      if (!isWriteFailing) {
+        this.#announce([survey]);
+      }
       incarnation.openCalls += 1;
       scheduler.after(SURVEY_MS, () => {
         incarnation.openCalls -= 1;
@@ -208,8 +223,11 @@ export class Owner {
         incarnation.openCalls -= 1;
         incarnation.queued.delete(action.ticket);
         const elapsedMs = durationMs(Math.floor(scheduler.now - since));
-        if (isSettled) reply(result);
-        else resume({ ...command, action: buildFinalPoll(action, elapsedMs) });
+        if (isSettled) {
+          reply(result);
+        } else {
+          resume({ ...command, action: buildFinalPoll(action, elapsedMs) });
+        }
       });
       incarnation.openCalls += 1;
       incarnation.queued.set(action.ticket, (event) => {
@@ -218,31 +236,41 @@ export class Owner {
       });
       scheduler.after(getCallWait(action, turn, this.clock.now()), wake);
     };
-    if (action.kind === "settle") incarnation.queued.get(action.ticket)?.("settled");
+    if (action.kind === "settle") {
+      incarnation.queued.get(action.ticket)?.("settled");
+    }
     this.command(command, wait, incarnation);
   }
 
   /** Schedules the next check of the lease requests that wait for other isolates' leases. */
   #scheduleWake(incarnation: Incarnation): void {
     const at = incarnation.accounts.nextWakeAt;
-    if (at === NEVER || !incarnation.alive) return;
+    if (at === NEVER || !incarnation.alive) {
+      return;
+    }
     this.world.scheduler.after(Math.max(1, between(this.clock.now(), at)), () => {
       const next = incarnation.accounts.nextWakeAt;
-      if (!incarnation.alive || next === NEVER || next > this.clock.now()) return;
+      if (!incarnation.alive || next === NEVER || next > this.clock.now()) {
+        return;
+      }
       this.#applyEffects(
         incarnation,
         incarnation.accounts.servePending(this.clock.now()),
         undefined,
         () => {},
       );
-      for (const account of incarnation.accounts.values()) this.world.observer.onServed(this, account);
+      for (const account of incarnation.accounts.values()) {
+        this.world.observer.onServed(this, account);
+      }
       this.#scheduleWake(incarnation);
     });
   }
 
   #served(incarnation: Incarnation, name: string): void {
     const account = findAccount(incarnation, name);
-    if (account !== undefined) this.world.observer.onServed(this, account);
+    if (account !== undefined) {
+      this.world.observer.onServed(this, account);
+    }
   }
 
   /** Writes the rows. Once they are durable, sends the replies and then the announcements. */
@@ -255,16 +283,24 @@ export class Owner {
   ): void {
     const { world } = this;
     const commit = this.#write(incarnation, effects.rows);
-    for (const ticket of effects.grantedTickets) world.observer.onSlotGranted(ticket);
-    if (effects.alarmAt !== undefined) this.#setAlarm(effects.alarmAt);
+    for (const ticket of effects.grantedTickets) {
+      world.observer.onSlotGranted(ticket);
+    }
+    if (effects.alarmAt !== undefined) {
+      this.#setAlarm(effects.alarmAt);
+    }
     const sendMessages = (): void => {
       sendReplies(incarnation.calls, effects.replies);
       reply();
-      for (const ticket of effects.grantedTickets) incarnation.queued.get(ticket)?.("granted");
+      for (const ticket of effects.grantedTickets) {
+        incarnation.queued.get(ticket)?.("granted");
+      }
     };
     const leave = (): void => {
       const isStored = incarnation.alive && commit();
-      if (isStored) stored();
+      if (isStored) {
+        stored();
+      }
       if (!isStored || crashPoint === "written") {
         this.end(incarnation);
         fail();
@@ -274,33 +310,48 @@ export class Owner {
         // The replies are delayed, so that they race with those of the next incarnation.
         world.scheduler.after(world.random() * FINAL_REPLY_MS, sendMessages);
         this.end(incarnation);
-      } else sendMessages();
-      if (effects.announcements.length > 0) this.#announce(effects.announcements);
+      } else {
+        sendMessages();
+      }
+      if (effects.announcements.length > 0) {
+        this.#announce(effects.announcements);
+      }
     };
-    if (incarnation.writtenAt <= world.scheduler.now) leave();
-    else world.scheduler.at(incarnation.writtenAt, leave);
+    if (incarnation.writtenAt <= world.scheduler.now) {
+      leave();
+    } else {
+      world.scheduler.at(incarnation.writtenAt, leave);
+    }
   }
 
   /** Returns the incarnation that a call reaches: the current one, or sometimes a stale one if that exists. */
   #reached(): Incarnation {
-    if (this.stale?.alive === true && this.world.reachesStale()) return this.stale;
+    if (this.stale?.alive === true && this.world.reachesStale()) {
+      return this.stale;
+    }
     this.current ??= new Incarnation();
     return this.current;
   }
 
   #load(incarnation: Incarnation, name: string): void {
     const row = this.rows.get(name);
-    if (row === undefined || !incarnation.accounts.load(name, row)) return;
+    if (row === undefined || !incarnation.accounts.load(name, row)) {
+      return;
+    }
     this.world.tally.rows.owner += 1;
     const account = findAccount(incarnation, name);
-    if (account !== undefined) this.world.observer.onAccountLoaded(this, account);
+    if (account !== undefined) {
+      this.world.observer.onAccountLoaded(this, account);
+    }
   }
 
   /**
    * Starts a write. The returned function commits it at the end of the write time, and returns true if it is durable.
    */
   #write(incarnation: Incarnation, rows: ReadonlyMap<string, Uint8Array>): () => boolean {
-    if (rows.size === 0) return () => true;
+    if (rows.size === 0) {
+      return () => true;
+    }
     const { world } = this;
     world.tally.rowsWritten += rows.size;
     incarnation.writtenAt = Math.max(incarnation.writtenAt, world.scheduler.now + world.random() * WRITE_MS);
@@ -319,29 +370,41 @@ export class Owner {
   }
 
   #fail(incarnation: Incarnation | undefined, reply: (result: "failed") => void): void {
-    if (incarnation !== undefined) this.end(incarnation);
+    if (incarnation !== undefined) {
+      this.end(incarnation);
+    }
     reply("failed");
   }
 
   /** Ends an incarnation, which loses everything that it has not written. */
   end(incarnation: Incarnation): void {
     incarnation.alive = false;
-    if (this.current === incarnation) this.current = undefined;
-    if (this.stale === incarnation) this.stale = undefined;
+    if (this.current === incarnation) {
+      this.current = undefined;
+    }
+    if (this.stale === incarnation) {
+      this.stale = undefined;
+    }
   }
 
   /** Evicts an idle owner from memory. Returns false if a write or a call is in progress. */
   sleep(): boolean {
     const { current } = this;
-    if (current === undefined || current.writtenAt > this.world.scheduler.now) return false;
-    if (current.accounts.nextWakeAt !== NEVER || current.openCalls > 0) return false;
+    if (current === undefined || current.writtenAt > this.world.scheduler.now) {
+      return false;
+    }
+    if (current.accounts.nextWakeAt !== NEVER || current.openCalls > 0) {
+      return false;
+    }
     this.current = undefined;
     return true;
   }
 
   /** Makes the current incarnation stale. The next call starts a new one, but some calls still reach the old one. */
   duplicate(): boolean {
-    if (this.current === undefined || this.stale !== undefined) return false;
+    if (this.current === undefined || this.stale !== undefined) {
+      return false;
+    }
     this.stale = this.current;
     this.current = undefined;
     return true;
@@ -360,10 +423,14 @@ export class Owner {
   }
 
   #setAlarm(time: EpochMs): void {
-    if (this.#alarmAt !== undefined && this.#alarmAt <= time) return;
+    if (this.#alarmAt !== undefined && this.#alarmAt <= time) {
+      return;
+    }
     this.#alarmAt = time;
     this.world.scheduler.after(between(this.clock.now(), time), () => {
-      if (this.#alarmAt === time) this.#alarm();
+      if (this.#alarmAt === time) {
+        this.#alarm();
+      }
     });
   }
 
@@ -375,7 +442,9 @@ export class Owner {
       this.rows.delete(name);
       this.world.observer.note(() => `${this.name} forgets ${name}`);
     }
-    if (nextAt !== undefined) this.#setAlarm(nextAt);
+    if (nextAt !== undefined) {
+      this.#setAlarm(nextAt);
+    }
   }
 }
 

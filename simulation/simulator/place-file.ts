@@ -47,8 +47,9 @@ interface Entry {
  */
 export function parsePlanet(text: string, path: string): readonly Place[] {
   const table = Object.entries(parseTable(text, path));
-  if (table.length === 0 || table.length > PLACES_MAX)
+  if (table.length === 0 || table.length > PLACES_MAX) {
     fail(`${path}: ${table.length} data centers; expected 1 to ${PLACES_MAX}`);
+  }
   const entries = table.map(([code, value]) => parseEntry(code, value, path));
   return withHosts(
     entries.map((entry) => {
@@ -90,8 +91,12 @@ const isTable = (value: unknown): value is object =>
 
 function parseEntry(code: string, value: unknown, path: string): Entry {
   const at = `${path}: ${quote(code)}`;
-  if (!/^[A-Z]{3}$/.test(code)) fail(`${at}; expected an IATA code of three capital letters`);
-  if (!isTable(value)) fail(`${at} is ${quote(value)}; expected an object`);
+  if (!/^[A-Z]{3}$/.test(code)) {
+    fail(`${at}; expected an IATA code of three capital letters`);
+  }
+  if (!isTable(value)) {
+    fail(`${at} is ${quote(value)}; expected an object`);
+  }
   const fields: ReadonlyMap<string, unknown> = new Map(Object.entries(value));
   const refuse = (name: string, allowed: string): never =>
     fail(`${at}: "${name}" is ${quote(fields.get(name))}; expected ${allowed}`);

@@ -73,7 +73,9 @@ export function ownerPlaces(places: readonly Place[]): readonly number[] {
     let [nearest, nearestMs] = [first, Number.POSITIVE_INFINITY];
     for (const [index, host] of hosts) {
       const ms = estimateRoundTripMs(place, host);
-      if (ms < nearestMs) [nearest, nearestMs] = [index, ms];
+      if (ms < nearestMs) {
+        [nearest, nearestMs] = [index, ms];
+      }
     }
     return nearest;
   });

@@ -106,7 +106,9 @@ export function drawPlan(random: Random, streams: FeatureStreams, options: PlanO
   const hasNoFaults = random() < 0.125;
   const others = allowed.filter((fault) => fault !== "command");
   const faults = new Set<Fault>(hasNoFaults ? [] : others.filter(() => random() < 0.5));
-  if (allowed.includes("command") && commands() < 0.5) faults.add("command");
+  if (allowed.includes("command") && commands() < 0.5) {
+    faults.add("command");
+  }
   const rules = drawRules(random, {
     ahead: options.ahead === "none" ? undefined : streams.ahead,
     strict: options.strict === "drawn" ? streams.strict : undefined,
@@ -123,7 +125,9 @@ export function drawPlan(random: Random, streams: FeatureStreams, options: PlanO
     faults,
     sets: faults.has("evict") ? 1 : 16,
   };
-  if (options.strict === "all") return toStrictPlan(drawn, streams.strict);
+  if (options.strict === "all") {
+    return toStrictPlan(drawn, streams.strict);
+  }
   const plan = withLargerLeases(drawn, streams.leases);
   return options.calendar === undefined ? plan : withCalendarWindows(plan, streams.calendar);
 }
@@ -134,10 +138,14 @@ export function drawPlan(random: Random, streams: FeatureStreams, options: PlanO
  */
 function withLargerLeases(plan: Plan, random: Random): Plan {
   const hasLeases = ({ lease, strict }: Rule): boolean => lease !== 0 && strict === 0;
-  if (!plan.rules.some(hasLeases) || random() < 1 / 2) return plan;
+  if (!plan.rules.some(hasLeases) || random() < 1 / 2) {
+    return plan;
+  }
   const isLong = random() < 1 / 2;
   const rules = plan.rules.map((rule): Rule => {
-    if (!hasLeases(rule)) return rule;
+    if (!hasLeases(rule)) {
+      return rule;
+    }
     const limit = rule.limit + 16 + drawBelow(random, 48);
     const burst = rule.algorithm === "token-bucket" ? rule.burst + 24 : limit;
     return { ...rule, limit, burst, ...(isLong && { window: pick(random, LONG_WINDOWS) }) };
@@ -158,7 +166,9 @@ const MIDNIGHTS = [
  */
 function withCalendarWindows(plan: Plan, random: Random): Plan {
   const isFixed = plan.rules.some(({ algorithm }) => algorithm === "fixed-window");
-  if (!isFixed || random() >= 1 / 4) return plan;
+  if (!isFixed || random() >= 1 / 4) {
+    return plan;
+  }
   const { timeZone, at } = pick(random, MIDNIGHTS);
   const unit = pick(random, ["day", "month"] as const);
   const rules = plan.rules.map(
@@ -172,7 +182,9 @@ function withCalendarWindows(plan: Plan, random: Random): Plan {
 
 /** Makes a third of the plans claim late, as rules without a `threshold` do. */
 export function withLateClaims(plan: Plan, random: Random): Plan {
-  if (random() >= 1 / 3) return plan;
+  if (random() >= 1 / 3) {
+    return plan;
+  }
   const rules = plan.rules.map((rule): Rule => (rule.threshold > 1 ? { ...rule, claimsLate: true } : rule));
   return { ...plan, rules };
 }
@@ -182,7 +194,9 @@ export function withLateClaims(plan: Plan, random: Random): Plan {
  * them keep only their harmless faults, so that they are checked for false rejections.
  */
 export function withSmallHubs(plan: Plan, random: Random): Plan {
-  if (random() >= 1 / 4) return plan;
+  if (random() >= 1 / 4) {
+    return plan;
+  }
   const [claims, announcementsPerSecond] = [pick(random, [1, 2, 3]), pick(random, [1, 2, 4])];
   const isHarmless = random() < 1 / 2;
   return {
@@ -211,7 +225,9 @@ function toStrictPlan(plan: Plan, random: Random): Plan {
     align: pick(random, ["key", "clock"]),
   };
   const parsed = parseRules([rule]);
-  if (!parsed.ok) throw new Error(parsed.problems.map(formatProblem).join("; "));
+  if (!parsed.ok) {
+    throw new Error(parsed.problems.map(formatProblem).join("; "));
+  }
   const faults = new Set([...plan.faults].filter((fault) => fault !== "evict"));
   return { ...plan, rules: parsed.rules, clients: plan.clients.slice(0, 1), requests: 200, faults, sets: 16 };
 }
@@ -258,17 +274,23 @@ function drawRules(random: Random, { ahead, strict, auto }: MaybeDrawn): readonl
       return { ...rule, ...strictFields, ...("strict" in strictFields ? {} : drawAuto(auto, rule)) };
     }),
   );
-  if (parsed.ok) return parsed.rules;
+  if (parsed.ok) {
+    return parsed.rules;
+  }
   // If the two rules are identical, keep the first.
   const single = parseRules(written.slice(0, 1));
-  if (!single.ok) throw new Error(single.problems.map(formatProblem).join("; "));
+  if (!single.ok) {
+    throw new Error(single.problems.map(formatProblem).join("; "));
+  }
   return single.rules;
 }
 
 /** Half of the rules get leases or grace. */
 function drawLeaseAndGrace(random: Random | undefined, graceMax: number): object {
   const isPlain = random === undefined || random() < 0.5;
-  if (isPlain) return { lease: 0, grace: 0 };
+  if (isPlain) {
+    return { lease: 0, grace: 0 };
+  }
   const lease = pick(random, ["auto", "auto", 0.1, 0.5, 0]);
   const grace = pick(random, ["auto", "auto", 0, 1, 8]);
   return {
@@ -284,7 +306,9 @@ function drawAuto(
   random: Random | undefined,
   { algorithm, limit, grace = 0 }: { algorithm: Algorithm; limit: number; grace?: unknown },
 ): object {
-  if (random === undefined || random() >= 1 / 6) return {};
+  if (random === undefined || random() >= 1 / 6) {
+    return {};
+  }
   const excess = pick(random, [0.25, 0.5, 1, 1]);
   const max = getAutoThresholdAndGrace({ algorithm, limit, excessMax: excess }, limit, 0).threshold - 1;
   return {
@@ -307,11 +331,15 @@ function drawStrict(
     grace = 0,
   }: { algorithm: string; limit: number; threshold: number; grace?: unknown },
 ): object {
-  if (random === undefined) return {};
+  if (random === undefined) {
+    return {};
+  }
   const spread = [{ spread: "auto" }, {}, { spread: "off" }][drawBelow(random, 3)];
   const allowance = threshold - 1 + (grace === "auto" ? Math.floor(threshold / 2) : Number(grace));
   const max = allowance === 0 ? 0 : Math.floor((limit - 1) / allowance);
-  if (random() < 2 / 3 || algorithm === "token-bucket" || max === 0) return { ...spread };
+  if (random() < 2 / 3 || algorithm === "token-bucket" || max === 0) {
+    return { ...spread };
+  }
   return { ...spread, strict: random() < 0.7 ? max : 1 + drawBelow(random, max) };
 }
 

@@ -64,7 +64,9 @@ export class PlanetClient implements TrackedClient {
   }
 
   seenIn(window: number): Set<Isolate> {
-    if (this.#seen.window !== window) this.#seen = { window, by: new Set() };
+    if (this.#seen.window !== window) {
+      this.#seen = { window, by: new Set() };
+    }
     return this.#seen.by;
   }
 
@@ -75,19 +77,25 @@ export class PlanetClient implements TrackedClient {
     this.#recent.add({ at, cost: 1, by });
     this.#count(by, 1);
     const { sum: admitted } = this.#recent;
-    if (admitted <= limit) return 0;
+    if (admitted <= limit) {
+      return 0;
+    }
     const isolates = this.#isolates.size;
     const max = this.#getBound(this.#rule, isolates);
     const { admitted: before = 0, bound: mostBefore = 0 } = this.violation ?? {};
-    if (admitted - max > before - mostBefore)
+    if (admitted - max > before - mostBefore) {
       this.violation = { rule: name, client: this.#number, admitted, isolates, bound: max };
+    }
     return max > limit ? (admitted - limit) / (max - limit) : 0;
   }
 
   #count(isolate: Isolate, more: number): void {
     const count = (this.#isolates.get(isolate) ?? 0) + more;
-    if (count === 0) this.#isolates.delete(isolate);
-    else this.#isolates.set(isolate, count);
+    if (count === 0) {
+      this.#isolates.delete(isolate);
+    } else {
+      this.#isolates.set(isolate, count);
+    }
   }
 }
 
@@ -107,7 +115,9 @@ export class PlanetClients {
     const { rules, hashers, scheduler } = this.#world;
     const at = number * rules.length + ruleIndex;
     const known = this.#all.get(at);
-    if (known !== undefined) return known;
+    if (known !== undefined) {
+      return known;
+    }
     const [rule, hasher] = [rules[ruleIndex] as Rule, hashers[ruleIndex] as KeyHasher];
     // An IP address in a private network.
     const client = `ip=10.${[16, 8, 0].map((bits) => (number >>> bits) & 0xff).join(".")}`;

@@ -68,8 +68,11 @@ export function createPlanetWorld(
   const hosts = ownerPlaces(places);
   const random = seededRandom(seedFor(seed, "network"));
   const world = new World({ ...options, places, random, hostFor: (place) => hosts[place] ?? place });
-  for (const place of places.keys())
-    for (let isolate = 0; isolate < isolatesPerPlace; isolate += 1) world.createIsolate(place, memory);
+  for (const place of places.keys()) {
+    for (let isolate = 0; isolate < isolatesPerPlace; isolate += 1) {
+      world.createIsolate(place, memory);
+    }
+  }
   return world;
 }
 
@@ -79,7 +82,9 @@ export function runPlanet(
   progress: (share: number) => void = () => {},
 ): PlanetReport {
   const { places, isolatesPerPlace, requests, getBound, ...size } = options;
-  if (!RULES.ok) throw new Error(RULES.problems.map(formatProblem).join("; "));
+  if (!RULES.ok) {
+    throw new Error(RULES.problems.map(formatProblem).join("; "));
+  }
   const world = createPlanetWorld(options, { rules: RULES.rules }, MEMORY);
   const clients = new PlanetClients(world, getBound);
   const skew = new BlockSkew(world, (hash) => clients.withHash(hash));
@@ -103,17 +108,22 @@ export function runPlanet(
     one.seenIn(one.windowAt(world.scheduler.now)).add(target);
     const figures = shapes[getShape(client)];
     target.request(one.arrival, ({ decision }) => {
-      if (decision === undefined) throw new Error("an isolate with valid rules must decide every request");
+      if (decision === undefined) {
+        throw new Error("an isolate with valid rules must decide every request");
+      }
       figures.requests += 1;
       figures[decision.admitted ? "admitted" : "denied"] += 1;
       // Requests that `on_failure` allows do not count towards the maximum overshoot.
-      if (decision.admitted && decision.how !== "degraded")
+      if (decision.admitted && decision.how !== "degraded") {
         figures.peakShare = Math.max(figures.peakShare, one.admit(target, world.scheduler.now));
+      }
     });
-    if (sent % PROGRESS_INTERVAL === 0) progress(sent / requests);
+    if (sent % PROGRESS_INTERVAL === 0) {
+      progress(sent / requests);
+    }
     sent += 1;
   }
-  while (world.step());
+  while (world.step()) {}
   progress(1);
   const { violations } = clients;
   return {

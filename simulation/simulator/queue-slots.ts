@@ -43,9 +43,14 @@ export function runQueueSlots(random: Random, isFaulty: boolean): Calls {
 
   /** Retries a settlement until it arrives, and sometimes duplicates it. */
   function settle(caller: number): void {
-    if (isFault()) later(100, () => settle(caller));
-    else later(drawLatency(), () => void owner.settle(caller));
-    if (isFault()) later(drawLatency() + 500, () => void owner.settle(caller));
+    if (isFault()) {
+      later(100, () => settle(caller));
+    } else {
+      later(drawLatency(), () => void owner.settle(caller));
+    }
+    if (isFault()) {
+      later(drawLatency() + 500, () => void owner.settle(caller));
+    }
   }
 
   function call(caller: number): void {
@@ -58,32 +63,46 @@ export function runQueueSlots(random: Random, isFaulty: boolean): Calls {
   function ask(caller: number, askedAt: number): void {
     let isGiven = false;
     const poll = (): void => {
-      if (isGiven || owner.acquire(caller, { waitedMs: scheduler.now - askedAt })?.state !== "held") return;
+      if (isGiven || owner.acquire(caller, { waitedMs: scheduler.now - askedAt })?.state !== "held") {
+        return;
+      }
       // The reply may be lost. A retry then gets the same slot.
-      if (isFault()) return;
+      if (isFault()) {
+        return;
+      }
       isGiven = true;
       later(drawLatency(), () => call(caller));
     };
     const request = (): void => {
-      if (isGiven) return;
-      if (!isFault())
+      if (isGiven) {
+        return;
+      }
+      if (!isFault()) {
         later(drawLatency(), () => {
           waiting.set(formatTicket(caller), poll);
           poll();
         });
+      }
       later(isFaulty ? 300 : 2_500, request);
     };
     request();
   }
 
-  for (let caller = 1; caller <= CALLS; caller += 1)
+  for (let caller = 1; caller <= CALLS; caller += 1) {
     later(caller * 3 + 100 * random(), () => ask(caller, scheduler.now));
-  if (isFaulty) for (const ms of [700, 2_900]) later(ms, () => owner.restart());
+  }
+  if (isFaulty) {
+    for (const ms of [700, 2_900]) {
+      later(ms, () => owner.restart());
+    }
+  }
   for (let received = 0; scheduler.nextAt < Number.POSITIVE_INFINITY; ) {
     const at = Math.min(scheduler.nextAt, owner.nextAt);
     owner.advance(Math.max(0, at - owner.now));
     scheduler.runUntil(at);
-    for (const ticket of owner.grantedTickets.slice(received)) waiting.get(ticket)?.();
+    for (const ticket of owner.grantedTickets.slice(received)) {
+      waiting.get(ticket)?.();
+    }
     received = owner.grantedTickets.length;
   }
   const within = (from: number): number =>

@@ -24,12 +24,16 @@ export class RecentAdmissions<Entry extends Admission = Admission> {
   removeUntil(until: number, onRemoved: (entry: Entry) => void = () => {}): void {
     for (;;) {
       const oldest = this.#entries[this.#first];
-      if (oldest === undefined || oldest.at > until) break;
+      if (oldest === undefined || oldest.at > until) {
+        break;
+      }
       this.#first += 1;
       this.sum -= oldest.cost;
       onRemoved(oldest);
     }
-    if (this.#first < EXPIRED_MAX) return;
+    if (this.#first < EXPIRED_MAX) {
+      return;
+    }
     this.#entries = this.#entries.slice(this.#first);
     this.#first = 0;
   }

@@ -15,14 +15,16 @@ const KINDS = ["lower", "lower", "lower", "higher", "higher", "block", "shadow",
 /** @param random a stream that is used for nothing else */
 export function changeRules(world: World, plan: Plan, from: number, random: Random): void {
   const made: RuleChange[] = [];
-  for (let time = 0; time < TIMES; time += 1)
+  for (let time = 0; time < TIMES; time += 1) {
     world.scheduler.at(from + random() * plan.lengthMs, () => {
       const kind = KINDS[drawBelow(random, KINDS.length)];
       // A decision names only one rule that would have rejected it, so the checkers can follow only one rule that is
       // not enforced.
       const index = kind === "shadow" ? 0 : drawBelow(random, plan.rules.length);
       const rule = plan.rules[kind === "off" ? 0 : index];
-      if (rule === undefined) return;
+      if (rule === undefined) {
+        return;
+      }
       const lastsMs = durationMs(kind === "end" ? 0 : Math.ceil(random() * LASTS_MS));
       const known = made.filter(({ ruleVersion }) => ruleVersion === rule.version);
       const change: RuleChange = {
@@ -40,4 +42,5 @@ export function changeRules(world: World, plan: Plan, from: number, random: Rand
       world.change(place, change);
       world.scheduler.after(random() * REPEATED_MS, () => world.change(place, change));
     });
+  }
 }

@@ -57,8 +57,12 @@ function drawSettlement(random: Random): Settlement {
   const cost = drawBelow(random, COST_MAX + 1);
   const soon = random() * 2_000;
   const kind = random();
-  if (kind < 0.2) return { cost, afterMs: [] };
-  if (kind < 0.4) return { cost, afterMs: [soon, soon + random() * 500] };
+  if (kind < 0.2) {
+    return { cost, afterMs: [] };
+  }
+  if (kind < 0.4) {
+    return { cost, afterMs: [soon, soon + random() * 500] };
+  }
   return { cost, afterMs: [kind < 0.6 ? HOLD_MS + 1_000 + soon : soon] };
 }
 
@@ -76,18 +80,24 @@ function runResponseSettlements(random: Random, rule: Rule): Counted {
     const { cost, afterMs } = drawSettlement(random);
     const isLate = (afterMs[0] ?? HOLD_MS) >= HOLD_MS;
     wanted += isLate ? Math.max(held, afterMs.length === 0 ? 0 : cost) : cost;
-    for (const ms of afterMs) world.scheduler.after(ms, () => settle(cost));
+    for (const ms of afterMs) {
+      world.scheduler.after(ms, () => settle(cost));
+    }
   };
   const isolates = world.places.map((_, place) => world.createIsolate(place));
   const ask = (): void => {
     isolates[drawBelow(random, isolates.length)]?.request({ client: "ip=a", cost: 1, rules: [0] }, () => {});
   };
   const { now } = world.scheduler;
-  for (let request = 0; request < REQUESTS; request += 1) world.scheduler.at(now + random() * 10_000, ask);
+  for (let request = 0; request < REQUESTS; request += 1) {
+    world.scheduler.at(now + random() * 10_000, ask);
+  }
   world.runUntil(now + 2 * HOLD_MS);
   // One more request makes each isolate report its remaining usage.
   world.handler = (_request, _held, settle) => settle(0);
-  for (const isolate of isolates) isolate.request({ client: "ip=a", cost: 1, rules: [0] }, () => {});
+  for (const isolate of isolates) {
+    isolate.request({ client: "ip=a", cost: 1, rules: [0] }, () => {});
+  }
   world.runUntil(now + 3 * HOLD_MS);
   const [owner] = world.owners.values();
   const [account] = owner?.current?.accounts.values() ?? [];
@@ -106,11 +116,15 @@ function runSlotSettlements(random: Random): Counted {
     owner.acquire(caller, { cost: HELD });
     const { cost, afterMs } = drawSettlement(random);
     wanted += afterMs.length === 0 ? HELD : cost;
-    for (const ms of afterMs) settlements.push({ atMs: owner.now + ms, caller, cost });
+    for (const ms of afterMs) {
+      settlements.push({ atMs: owner.now + ms, caller, cost });
+    }
   }
   for (const { atMs, caller, cost } of settlements.toSorted((a, b) => a.atMs - b.atMs)) {
     owner.advance(Math.max(0, Math.floor(atMs) - owner.now));
-    if (random() < CRASH_RATE) owner.restart();
+    if (random() < CRASH_RATE) {
+      owner.restart();
+    }
     owner.settle(caller, cost);
   }
   owner.advance(2 * HOLD_MS);
@@ -129,26 +143,30 @@ export function findSettlementViolation(seed: number): Violation | undefined {
     ["responses", runResponseSettlements(randomFor("answers"), RULE)],
     ["responses under a token bucket", runResponseSettlements(randomFor("bucket"), BUCKET)],
     ["callers", runSlotSettlements(randomFor("callers"))],
-  ] as const)
-    if (counted !== wanted)
+  ] as const) {
+    if (counted !== wanted) {
       return {
         checker: "settled",
         text: `${source} settled ${wanted} in total, but the owner counts ${counted}`,
         atMs: 0,
       };
+    }
+  }
   const { most, limit, order, calls } = runQueueSlots(randomFor("turns"), true);
-  if (most > limit)
+  if (most > limit) {
     return {
       checker: "queue-slots",
       text: `a provider that allows ${limit} calls received ${most} in one window`,
       atMs: 0,
     };
-  if (new Set(order).size !== calls || order.length !== calls)
+  }
+  if (new Set(order).size !== calls || order.length !== calls) {
     return {
       checker: "queue-slots",
       text: `${order.length} slots were granted to ${calls} callers`,
       atMs: 0,
     };
+  }
   const differs = runUsageCollection(randomFor("usage"));
   return differs === undefined ? undefined : { checker: "usage", text: differs, atMs: 0 };
 }

@@ -28,7 +28,9 @@ class RequestHasher extends Observer {
   readonly #requests: string[] = [];
 
   override onArrival({ at, client, cost }: Request): void {
-    if (this.#requests.length < HASHED_REQUESTS) this.#requests.push(`${at} ${client} ${cost}`);
+    if (this.#requests.length < HASHED_REQUESTS) {
+      this.#requests.push(`${at} ${client} ${cost}`);
+    }
   }
 
   get hash(): string {

@@ -58,7 +58,9 @@ export const summarizeThin = (reports: readonly ThinReport[]): readonly ThinFigu
 /** @param reports must have the same rate and the same `spread` setting */
 export function summarizeRate(reports: readonly ThinReport[]): ThinFigures {
   const [first] = reports;
-  if (first === undefined) throw new RangeError("no client ran");
+  if (first === undefined) {
+    throw new RangeError("no client ran");
+  }
   const { spread, rate, isolates } = first;
   const runs = reports.flatMap((report) => report.runs);
   const found = runs.filter(({ sentBeforeFound }) => sentBeforeFound !== undefined);

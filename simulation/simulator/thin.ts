@@ -48,7 +48,9 @@ export interface ThinReport extends Pick<ThinOptions, "rate" | "spread"> {
 export function createThinRule(spread: ThinOptions["spread"]): Rule {
   const rule = { name: "thin", limit: 100, threshold: 4, window: "60s", algorithm: "fixed-window", spread };
   const parsed = parseRules([rule]);
-  if (!parsed.ok) throw new Error(parsed.problems.map(formatProblem).join("; "));
+  if (!parsed.ok) {
+    throw new Error(parsed.problems.map(formatProblem).join("; "));
+  }
   return parsed.rules[0] as Rule;
 }
 
@@ -73,12 +75,15 @@ class DetectionObserver extends Observer {
   }
 
   override onServed(_owner: Owner, { key, announced }: Account): void {
-    if (key === this.#key && announced.claimedUntil > 0)
+    if (key === this.#key && announced.claimedUntil > 0) {
       this.foundAt = Math.min(this.foundAt, this.#world.scheduler.now);
+    }
   }
 
   override onAnnouncementReceived(isolate: Isolate, { key }: Announcement): void {
-    if (key !== this.#key || this.#getReceived.has(isolate)) return;
+    if (key !== this.#key || this.#getReceived.has(isolate)) {
+      return;
+    }
     this.#getReceived.add(isolate);
     this.knownAt = this.#world.scheduler.now;
   }
@@ -118,7 +123,9 @@ function runClient(
   const begin = getKeyWindowEnd(rule, hasher.lo, epochMs(world.scheduler.now));
   const { isolates } = world;
   const listen = (): void => {
-    for (const isolate of isolates) isolate.listen();
+    for (const isolate of isolates) {
+      isolate.listen();
+    }
   };
   while (world.scheduler.now < begin) {
     world.runUntil(Math.min(begin, world.scheduler.now + HEARTBEAT_MS));
@@ -136,13 +143,21 @@ function runClient(
     if (at >= othersAt) {
       listen();
       othersAt += HEARTBEAT_MS;
-      for (const [index, { sampleCalls }] of isolates.entries()) called(sampleCalls - (calls[index] ?? 0));
+      for (const [index, { sampleCalls }] of isolates.entries()) {
+        called(sampleCalls - (calls[index] ?? 0));
+      }
       calls = isolates.map(({ sampleCalls }) => sampleCalls);
     }
-    if (detection.foundAt <= at) sentBeforeFound ??= sent;
-    if (at > detection.foundAt + QUIET_MS) break;
+    if (detection.foundAt <= at) {
+      sentBeforeFound ??= sent;
+    }
+    if (at > detection.foundAt + QUIET_MS) {
+      break;
+    }
     order[sent % order.length]?.request({ rules: [0], client, cost: 1 }, ({ decision }) => {
-      if (decision?.admitted === true) admitted += 1;
+      if (decision?.admitted === true) {
+        admitted += 1;
+      }
     });
     sent += 1;
   }

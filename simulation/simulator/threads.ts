@@ -25,12 +25,16 @@ export async function runOnThreads<Name extends keyof Jobs>(
       const worker = new Worker(new URL("./thread.ts", import.meta.url), { workerData: name });
       const sendNext = (): void => {
         const next = left.next();
-        if (next.done === true) void worker.terminate().then(() => resolve());
-        else worker.postMessage(next.value);
+        if (next.done === true) {
+          void worker.terminate().then(() => resolve());
+        } else {
+          worker.postMessage(next.value);
+        }
       };
       worker.on("message", (message: ThreadMessage<JobResult<Name>>) => {
-        if ("share" in message) progress(message.share);
-        else {
+        if ("share" in message) {
+          progress(message.share);
+        } else {
           done(message.result);
           sendNext();
         }

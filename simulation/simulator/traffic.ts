@@ -142,7 +142,9 @@ export function* merge<One extends { readonly at: number }>(
   for (;;) {
     heads = heads.filter(({ next }) => next.done !== true);
     const [first] = heads;
-    if (first === undefined) return;
+    if (first === undefined) {
+      return;
+    }
     // With so few streams, a linear scan is as fast as a heap.
     const head = heads.reduce((one, other) => (other.next.value.at < one.next.value.at ? other : one), first);
     yield head.next.value;

@@ -43,7 +43,9 @@ export class Transcript extends Observer {
 
   override onArrival({ isolate, client, cost, rules, limit }: Request): void {
     const { clients } = isolate;
-    for (const index of rules) this.#registerName(index, client, clients);
+    for (const index of rules) {
+      this.#registerName(index, client, clients);
+    }
     const under = rules.map((index) => clients.rules[index]?.name).join(", ");
     const rule = clients.rules[rules[0] ?? 0];
     const own =
@@ -90,12 +92,16 @@ export class Transcript extends Observer {
   }
 
   #describeLimit({ rule, codeLimit }: LeaseRequest): string {
-    if (!this.#showsLimits) return "";
+    if (!this.#showsLimits) {
+      return "";
+    }
     return `, limit ${rule.limit} (plan ${rule.plan ?? "none"}, number ${codeLimit === undefined ? "unknown" : (codeLimit ?? "none")})`;
   }
 
   #describeQuota({ quota, penalty }: LimitStatus): string {
-    if (!this.#showsLimits) return "";
+    if (!this.#showsLimits) {
+      return "";
+    }
     return `, under ${quota?.limit}${penalty === undefined ? "" : `, penalty ${JSON.stringify(penalty)}`}`;
   }
 
@@ -157,7 +163,9 @@ export class Transcript extends Observer {
   }
 
   #reply(reply: LeaseReply): string {
-    if (reply.kind !== "granted") return `#${reply.seq}: ${reply.kind}`;
+    if (reply.kind !== "granted") {
+      return `#${reply.seq}: ${reply.kind}`;
+    }
     const { seq, credit, creditMs, retryMs, moreMs } = reply;
     const more = moreMs === undefined ? "" : `, more in ${moreMs}`;
     return `#${seq}: credit ${credit} for ${creditMs} ms, retry [${retryMs}]${more}, ${describeStatus(reply)}${this.#describeQuota(reply)}`;

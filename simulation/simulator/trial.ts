@@ -99,24 +99,37 @@ function resumeStream(seed: number, name: string): Random {
 
 /** Runs the worlds of one seed, up to the first violation. */
 export function runTrial(options: TrialOptions): TrialResult {
-  if (options.limits === "credits") return runCreditTrial(options);
-  if (options.limits === "periods") return runPeriodTrial(options);
-  if (options.limits === "only" || options.limits === "billing") return runLimitTrial(options);
+  if (options.limits === "credits") {
+    return runCreditTrial(options);
+  }
+  if (options.limits === "periods") {
+    return runPeriodTrial(options);
+  }
+  if (options.limits === "only" || options.limits === "billing") {
+    return runLimitTrial(options);
+  }
   const main = runMainTrial(options);
-  if (options.limits !== "drawn" || main.violation !== undefined) return main;
+  if (options.limits !== "drawn" || main.violation !== undefined) {
+    return main;
+  }
   for (const [limits, every] of [
     ["only", 1],
     ["billing", BILLING_EVERY],
     ["credits", CREDITS_EVERY],
     ["periods", PERIODS_EVERY],
   ] as const) {
-    if (options.seed % every !== 0) continue;
+    if (options.seed % every !== 0) {
+      continue;
+    }
     const other = runTrial({ ...options, limits });
     main.tally.add(other.tally);
-    if (other.violation !== undefined) return { ...other, tally: main.tally };
+    if (other.violation !== undefined) {
+      return { ...other, tally: main.tally };
+    }
   }
-  if (options.seed % HOT_KEY_EVERY === 1 && options.faults.includes("overload"))
+  if (options.seed % HOT_KEY_EVERY === 1 && options.faults.includes("overload")) {
     return { ...main, violation: findHotKeyViolation(options.seed) };
+  }
   return options.seed % LISTS_EVERY === 0 ? { ...main, violation: findListViolation(options.seed) } : main;
 }
 
@@ -143,8 +156,12 @@ function runMainTrial(options: TrialOptions): TrialResult {
   const start = world.scheduler.now;
   try {
     runPhases(seed, plan, world, checks, (from) => {
-      if (plan.faults.has("command")) command(world, plan, from, commands, overrides, plan.lift);
-      if (plan.hasChanges) changeRules(world, plan, from, resumeStream(seed, "changes"));
+      if (plan.faults.has("command")) {
+        command(world, plan, from, commands, overrides, plan.lift);
+      }
+      if (plan.hasChanges) {
+        changeRules(world, plan, from, resumeStream(seed, "changes"));
+      }
     });
   } catch (error) {
     // The core's assertions are invariants too.
@@ -170,12 +187,19 @@ function runPhases(
   scheduleOperator: (from: number) => void,
 ): void {
   const injector = new FaultInjector(world, plan, seededRandom(seedFor(seed, "faults")));
-  for (let place = 0; place < plan.places.length; place += 1)
-    for (let isolate = 0; isolate < plan.isolatesPerPlace; isolate += 1) injector.createIsolate(place);
+  for (let place = 0; place < plan.places.length; place += 1) {
+    for (let isolate = 0; isolate < plan.isolatesPerPlace; isolate += 1) {
+      injector.createIsolate(place);
+    }
+  }
   /** Runs until `time`. Returns false after a violation. */
   const runUntil = (time: number): boolean => {
-    while (world.scheduler.nextAt <= time && checks.violations.length === 0) world.step();
-    if (checks.violations.length > 0) return false;
+    while (world.scheduler.nextAt <= time && checks.violations.length === 0) {
+      world.step();
+    }
+    if (checks.violations.length > 0) {
+      return false;
+    }
     world.scheduler.runUntil(time);
     return true;
   };
@@ -187,18 +211,30 @@ function runPhases(
   scheduleRequests(world, plan, random);
   scheduleFirstRequests(world, plan, injector, seededRandom(seedFor(seed, "first requests")));
   scheduleOperator(world.scheduler.now + LEAD_MS);
-  if (!runUntil(end)) return;
+  if (!runUntil(end)) {
+    return;
+  }
   injector.clearFaults();
-  if (!runUntil(end + RECOVERY_MS)) return;
+  if (!runUntil(end + RECOVERY_MS)) {
+    return;
+  }
   probe(world, plan, random);
-  if (!runUntil(rest + REPORTED_MS)) return;
+  if (!runUntil(rest + REPORTED_MS)) {
+    return;
+  }
   checks.afterRecovery();
-  if (!runUntil(idleAt)) return;
+  if (!runUntil(idleAt)) {
+    return;
+  }
   // An isolate may send its last report when its hub connection ends, long after the last request.
-  if (!runUntil(Math.max(idleAt, world.lastLeaseRequestAt + getRetentionMs(plan.rules)))) return;
+  if (!runUntil(Math.max(idleAt, world.lastLeaseRequestAt + getRetentionMs(plan.rules)))) {
+    return;
+  }
   checks.afterIdle();
   const returning = sendReturningClients(world, plan, random);
-  if (runUntil(world.scheduler.now + RETURN_MS)) checks.afterReturn(returning);
+  if (runUntil(world.scheduler.now + RETURN_MS)) {
+    checks.afterReturn(returning);
+  }
 }
 
 /** Requests arrive alone and in bursts, at any isolate, with costs of 1 to 3. */
@@ -232,12 +268,13 @@ function scheduleFirstRequests(
   random: Random,
 ): void {
   const rules = plan.rules.map((_, index) => index);
-  for (let count = 0; count < (plan.firstRequests ?? 0); count += 1)
+  for (let count = 0; count < (plan.firstRequests ?? 0); count += 1) {
     world.scheduler.after(LEAD_MS + random() * plan.lengthMs, () => {
       const client = plan.clients[drawBelow(random, plan.clients.length)] ?? "";
       const isolate = injector.createIsolate(drawBelow(random, plan.places.length));
       isolate.request({ client, cost: 1 + drawBelow(random, 3), rules }, () => {});
     });
+  }
 }
 
 /**
@@ -249,7 +286,9 @@ function probe(world: World, plan: Plan, random: Random): void {
     for (const client of plan.clients) {
       plan.rules.forEach((_, rule) => {
         world.scheduler.after(random() * 1_000, () => {
-          if (isolate.alive) isolate.request({ client, cost: 1, rules: [rule] }, () => {});
+          if (isolate.alive) {
+            isolate.request({ client, cost: 1, rules: [rule] }, () => {});
+          }
         });
       });
     }
@@ -271,15 +310,25 @@ function sendReturningClients(world: World, plan: Plan, random: Random): readonl
 }
 
 function heartbeat(world: World, until: number): void {
-  if (world.scheduler.now > until) return;
-  for (const isolate of world.isolates) isolate.listen();
+  if (world.scheduler.now > until) {
+    return;
+  }
+  for (const isolate of world.isolates) {
+    isolate.listen();
+  }
   world.scheduler.after(HEARTBEAT_MS, () => heartbeat(world, until));
 }
 
 /** Counts the failure modes that this decision went through. */
 function countFailureModes(world: World, { decision, isolate }: Request): void {
-  if (decision === undefined) return;
-  if (decision.how === "degraded") world.tally.rows[decision.rule.onFailure] += 1;
+  if (decision === undefined) {
+    return;
+  }
+  if (decision.how === "degraded") {
+    world.tally.rows[decision.rule.onFailure] += 1;
+  }
   const ahead = Math.abs(isolate.clock.aheadMs);
-  if (ahead >= 1 && ahead <= 1_000) world.tally.rows.skew += 1;
+  if (ahead >= 1 && ahead <= 1_000) {
+    world.tally.rows.skew += 1;
+  }
 }

@@ -29,8 +29,9 @@ export async function runTrials(
   const violations: SeedViolation[] = [];
   let runs = 0;
   function* batches(): Generator<TrialsOptions> {
-    for (let next = from; next < from + seeds && violations.length < VIOLATIONS_MAX; next += BATCH)
+    for (let next = from; next < from + seeds && violations.length < VIOLATIONS_MAX; next += BATCH) {
       yield { ...options, from: next, seeds: Math.min(BATCH, from + seeds - next) };
+    }
   }
   const threads = Math.min(availableParallelism(), Math.ceil(seeds / THREAD_MIN));
   await runOnThreads("trials", batches(), threads, (result) => {

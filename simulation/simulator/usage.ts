@@ -54,7 +54,9 @@ export function runUsageCollection(
       )
     );
   } finally {
-    for (const host of hosts) host.close();
+    for (const host of hosts) {
+      host.close();
+    }
   }
 }
 
@@ -83,17 +85,22 @@ function play(
   /** @param isReliable true to inject no faults */
   const deliver = (parts: readonly UsagePart[], isReliable: boolean): void => {
     const replies = hosts.map(({ collector, cutOff }): AckedSeqs => {
-      if (!isReliable && (cutOff > 0 || random() < FAULT_RATE)) return {};
+      if (!isReliable && (cutOff > 0 || random() < FAULT_RATE)) {
+        return {};
+      }
       const through = collector.ingest(parts, toEpochHour(now));
       return !isReliable && random() < FAULT_RATE ? {} : through;
     });
-    for (const buffer of buffers)
+    for (const buffer of buffers) {
       buffer.acknowledge(Math.max(...replies.map((through) => through[buffer.source] ?? 0)));
+    }
   };
 
   const fetchMissed = (isReliable: boolean): void => {
     for (const [one, other] of [hosts, [hosts[1], hosts[0]]] as const) {
-      if (!isReliable && (one.cutOff + other.cutOff > 0 || random() < FAULT_RATE)) continue;
+      if (!isReliable && (one.cutOff + other.cutOff > 0 || random() < FAULT_RATE)) {
+        continue;
+      }
       const parts = other.collector.getMissingParts(one.collector.ackedSeqs, toEpochHour(now));
       const { ackedSeqs } = other.collector;
       one.collector.ingest(parts, toEpochHour(now));
@@ -102,16 +109,29 @@ function play(
   };
 
   for (let round = 0; round < ROUNDS; round += 1) {
-    for (let request = drawBelow(random, crowd.requests); request > 0; request -= 1) use();
+    for (let request = drawBelow(random, crowd.requests); request > 0; request -= 1) {
+      use();
+    }
     const parts = buffers.filter(() => random() > FAULT_RATE).flatMap((buffer) => buffer.takePartsToSend());
     deliver(parts, false);
-    if (random() < FAULT_RATE) late.push(parts);
-    if (random() < FAULT_RATE) deliver(late.shift() ?? parts, false);
-    if (random() < 0.3) fetchMissed(false);
+    if (random() < FAULT_RATE) {
+      late.push(parts);
+    }
+    if (random() < FAULT_RATE) {
+      deliver(late.shift() ?? parts, false);
+    }
+    if (random() < 0.3) {
+      fetchMissed(false);
+    }
     for (const host of hosts) {
-      if (random() < 0.1) host.die();
-      if (random() < 0.05) host.cutOff = 6;
-      else host.cutOff = Math.max(0, host.cutOff - 1);
+      if (random() < 0.1) {
+        host.die();
+      }
+      if (random() < 0.05) {
+        host.cutOff = 6;
+      } else {
+        host.cutOff = Math.max(0, host.cutOff - 1);
+      }
     }
     now = epochMs(now + ROUND_MS * random());
   }
@@ -125,25 +145,32 @@ function play(
   const wanted = joinSorted(Array.from(exact, ([name, counts]) => `${name} ${counts.join(" ")}`));
   const from = 475_000;
   for (const [index, { collector }] of hosts.entries()) {
-    if (random() < 0.5) collector.flush(toEpochHour(now));
+    if (random() < 0.5) {
+      collector.flush(toEpochHour(now));
+    }
     const found = collector.read({ from, to: from + 24, by: "hour" });
     const text = joinSorted(found.map(([key, at, admitted, denied]) => `${at} ${key} ${admitted} ${denied}`));
     // Longer periods are the sum of their hours, even if the range starts in the middle of a day.
     const part = { from: from + drawBelow(random, 5), to: from + 20 + drawBelow(random, 60) } as const;
-    for (const by of ["day", "month"] as const)
+    for (const by of ["day", "month"] as const) {
       if (
         sumByClient(collector.read({ ...part, by })) !== sumByClient(collector.read({ ...part, by: "hour" }))
-      )
+      ) {
         return `collector ${index + 1} has a different total by ${by}`;
-    if (text !== wanted) return `collector ${index + 1} has\n${text}\nand isolates counted\n${wanted}`;
+      }
+    }
+    if (text !== wanted) {
+      return `collector ${index + 1} has\n${text}\nand isolates counted\n${wanted}`;
+    }
   }
   return undefined;
 }
 
 function sumByClient(used: readonly UsageResultRow[]): string {
   const sums = new Map<string, number>();
-  for (const [key, , admitted, denied] of used)
+  for (const [key, , admitted, denied] of used) {
     sums.set(key, (sums.get(key) ?? 0) + 1_000_000 * admitted + denied);
+  }
   return joinSorted(Array.from(sums, ([key, sum]) => `${key} ${sum}`));
 }
 

@@ -135,7 +135,9 @@ export class World implements IsolateWorld, OwnerWorld {
     this.isCrowded = options.isCrowded ?? false;
     this.hubLimits = options.hubLimits;
     this.drawContext = options.contexts && drawContexts(options.contexts);
-    if (this.drawContext !== undefined) this.tally.briefWorlds += 1;
+    if (this.drawContext !== undefined) {
+      this.tally.briefWorlds += 1;
+    }
     this.scheduler = new VirtualScheduler(options.start ?? START);
     this.network = new Network(this.scheduler, this.random, this.tally);
     this.hashers = options.rules.map((rule) => new KeyHasher(SECRET, rule.version));
@@ -155,7 +157,9 @@ export class World implements IsolateWorld, OwnerWorld {
   ): Isolate {
     const at = this.places[place];
     const links = this.links[place];
-    if (at === undefined || links === undefined) throw new RangeError(`there is no place ${place}`);
+    if (at === undefined || links === undefined) {
+      throw new RangeError(`there is no place ${place}`);
+    }
     this.#born += 1;
     const isolate = new Isolate(this, {
       isolate: this.#born.toString(16).padStart(16, "0"),
@@ -199,9 +203,9 @@ export class World implements IsolateWorld, OwnerWorld {
     leaseRequests: readonly LeaseRequest[],
     end: (result: CallResult) => void,
   ): void {
-    if (this.wire === "values")
+    if (this.wire === "values") {
       this.#call(isolate, name, (owner, reply) => owner.receiveRequests(leaseRequests, reply), end);
-    else
+    } else {
       sendEncoded(
         leaseRequests,
         isolate.isOlder,
@@ -209,6 +213,7 @@ export class World implements IsolateWorld, OwnerWorld {
           this.#call(isolate, name, (owner, reply) => receiveEncoded(owner, frame, reply), read),
         end,
       );
+    }
   }
 
   #call<Result>(
@@ -223,7 +228,9 @@ export class World implements IsolateWorld, OwnerWorld {
     const oneWayMs = this.oneWayMs(isolate.place, owner.place);
     let isEnded = false;
     const finish = (result: Result | "failed" | "overloaded"): void => {
-      if (!isEnded) end(result);
+      if (!isEnded) {
+        end(result);
+      }
       isEnded = true;
     };
     if (toOwner.overloaded) {
@@ -232,7 +239,9 @@ export class World implements IsolateWorld, OwnerWorld {
       return;
     }
     const lost = once(() => {
-      if (this.random() < 0.5) this.scheduler.after(this.random() * LOST_CALL_MS, () => finish("failed"));
+      if (this.random() < 0.5) {
+        this.scheduler.after(this.random() * LOST_CALL_MS, () => finish("failed"));
+      }
     });
     this.network.carry(
       toOwner,
@@ -245,8 +254,9 @@ export class World implements IsolateWorld, OwnerWorld {
   /** Sends a command from a place to a client's owner. `end` is called for each reply that arrives. */
   command(place: number, rule: number, client: string, action: CommandAction, end: () => void): void {
     const [targetRule, hasher, links] = [this.rules[rule], this.hashers[rule], this.links[place]];
-    if (targetRule === undefined || hasher === undefined || links === undefined)
+    if (targetRule === undefined || hasher === undefined || links === undefined) {
       throw new RangeError(`there is no rule ${rule} or no place ${place}`);
+    }
     this.observer.onCommandSent(rule, client, action);
     hasher.tag(client);
     const policy = buildPolicy(
@@ -258,7 +268,9 @@ export class World implements IsolateWorld, OwnerWorld {
     const oneWayMs = this.oneWayMs(place, owner.place);
     this.network.carry(links.toOwner, oneWayMs, () =>
       owner.command({ rule: policy, key, action }, (result) => {
-        if (result !== "failed") this.network.carry(links.fromOwner, oneWayMs, end);
+        if (result !== "failed") {
+          this.network.carry(links.fromOwner, oneWayMs, end);
+        }
       }),
     );
   }
@@ -272,21 +284,28 @@ export class World implements IsolateWorld, OwnerWorld {
   ): void {
     const name = getOwnerName(rule, command.key);
     const read = decodeCommand(encodeCommand(command));
-    if (!read.ok) throw new Error(`an owner cannot read a command: ${read.error}`);
+    if (!read.ok) {
+      throw new Error(`an owner cannot read a command: ${read.error}`);
+    }
     this.#call<CommandReply>(isolate, name, (owner, reply) => owner.receive(read.value, reply), end);
   }
 
   /** Sends a rule change from a place to every hub. */
   change(place: number, change: RuleChange): void {
     const links = this.links[place];
-    if (links === undefined) throw new RangeError(`there is no place ${place}`);
-    for (const region of REGIONS)
+    if (links === undefined) {
+      throw new RangeError(`there is no place ${place}`);
+    }
+    for (const region of REGIONS) {
       this.network.carry(links.toHub, this.hubDistance(place, region), () => this.hub(region).change(change));
+    }
   }
 
   #owner(name: string, place: number): Owner {
     const known = this.owners.get(name);
-    if (known !== undefined) return known;
+    if (known !== undefined) {
+      return known;
+    }
     const owner = new Owner(this, name, this.#hostFor(place), new Clock(this.scheduler));
     this.configureOwner(owner);
     this.owners.set(name, owner);
@@ -306,9 +325,13 @@ export class World implements IsolateWorld, OwnerWorld {
 
   #way(known: Float64Array, at: number, place: number, to: Point | undefined): number {
     const ms = known[at];
-    if (ms !== undefined && !Number.isNaN(ms)) return ms;
+    if (ms !== undefined && !Number.isNaN(ms)) {
+      return ms;
+    }
     const from = this.places[place];
-    if (from === undefined || to === undefined) throw new RangeError("there is no such place");
+    if (from === undefined || to === undefined) {
+      throw new RangeError("there is no such place");
+    }
     known[at] = estimateRoundTripMs(from, to, this.#distance) / 2;
     return known[at];
   }
@@ -326,14 +349,18 @@ export class World implements IsolateWorld, OwnerWorld {
 
   /** Runs the next scheduled task. Returns false if there is none. */
   step(): boolean {
-    if (!this.scheduler.step()) return false;
+    if (!this.scheduler.step()) {
+      return false;
+    }
     this.tally.steps += 1;
     this.observer.onStep();
     return true;
   }
 
   runUntil(time: number): void {
-    while (this.scheduler.nextAt <= time) this.step();
+    while (this.scheduler.nextAt <= time) {
+      this.step();
+    }
     this.scheduler.runUntil(time);
   }
 }

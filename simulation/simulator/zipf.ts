@@ -23,15 +23,23 @@ function aliasTable(weights: Float64Array): { keep: Float64Array; alias: Int32Ar
   const alias = Int32Array.from({ length: count }, (_, rank) => rank);
   const below: number[] = [];
   const above: number[] = [];
-  for (let rank = 0; rank < count; rank++) ((keep[rank] as number) < 1 ? below : above).push(rank);
+  for (let rank = 0; rank < count; rank++) {
+    ((keep[rank] as number) < 1 ? below : above).push(rank);
+  }
   for (;;) {
     const [small, large] = [below.pop(), above.at(-1)];
-    if (small === undefined || large === undefined) break;
+    if (small === undefined || large === undefined) {
+      break;
+    }
     alias[small] = large;
     keep[large] = (keep[large] as number) - (1 - (keep[small] as number));
-    if ((keep[large] as number) < 1) below.push(above.pop() as number);
+    if ((keep[large] as number) < 1) {
+      below.push(above.pop() as number);
+    }
   }
   // The remaining ranks have a probability of 1, apart from rounding errors.
-  for (const rank of [...below, ...above]) keep[rank] = 1;
+  for (const rank of [...below, ...above]) {
+    keep[rank] = 1;
+  }
   return { keep, alias };
 }

@@ -17,20 +17,29 @@ export function resolvePops(
   const pops = codes.map((code) => {
     const name = code.trim().toUpperCase();
     const city = findCity(name);
-    if (city === undefined) reject(describeUnknownCity(code.trim()));
+    if (city === undefined) {
+      reject(describeUnknownCity(code.trim()));
+    }
     const duplicate = seen.get(city.code);
-    if (duplicate === name) reject(`POP ${name} is listed twice`);
-    if (duplicate !== undefined) reject(`POPs ${duplicate} and ${name} are the same city, ${city.name}`);
+    if (duplicate === name) {
+      reject(`POP ${name} is listed twice`);
+    }
+    if (duplicate !== undefined) {
+      reject(`POPs ${duplicate} and ${name} are the same city, ${city.name}`);
+    }
     seen.set(city.code, name);
     return { name, city };
   });
-  if (pops.length === 0) reject(`no POP given; the default is ${DEFAULT_POPS.join(",")}`);
+  if (pops.length === 0) {
+    reject(`no POP given; the default is ${DEFAULT_POPS.join(",")}`);
+  }
   return pops;
 }
 
 function describeUnknownCity(code: string): string {
-  if (code === "")
+  if (code === "") {
     return `a POP code is empty; expected comma-separated codes, such as ${DEFAULT_POPS.join(",")}`;
+  }
   const known = [...CITIES.keys()].sort().join(" ");
   const aliases = Object.entries(CITY_ALIASES).map(([alias, target]) => `${alias}=${target}`);
   return `unknown POP ${JSON.stringify(code)}; known: ${known}, ${aliases.join(", ")}`;

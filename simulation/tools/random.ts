@@ -39,7 +39,9 @@ export function shuffled<T>(items: readonly T[], random: Random): T[] {
   for (let last = drawn.length - 1; last > 0; last--) {
     const other = drawBelow(random, last + 1);
     const [a, b] = [drawn[last], drawn[other]];
-    if (a === undefined || b === undefined) continue;
+    if (a === undefined || b === undefined) {
+      continue;
+    }
     drawn[last] = b;
     drawn[other] = a;
   }

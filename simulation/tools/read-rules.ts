@@ -4,6 +4,8 @@ import { formatProblem, parseRules, type Rule } from "../../shared/rules/rule.ts
 export function readRules(configured: readonly object[]): readonly Rule[] {
   const named = configured.map((rule, index) => ({ name: `rule-${index + 1}`, key: ["ip"], ...rule }));
   const parsed = parseRules(named);
-  if (!parsed.ok) throw new Error(parsed.problems.map(formatProblem).join("\n"));
+  if (!parsed.ok) {
+    throw new Error(parsed.problems.map(formatProblem).join("\n"));
+  }
   return parsed.rules;
 }

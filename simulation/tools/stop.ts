@@ -13,14 +13,22 @@ export async function stoppable<T>(
   const stopped = new AbortController();
   const stop = (): void => stopped.abort();
   const signals = ["SIGINT", "SIGTERM"] as const;
-  for (const signal of signals) process.on(signal, stop);
+  for (const signal of signals) {
+    process.on(signal, stop);
+  }
   try {
     return await work(stopped.signal);
   } catch (error) {
-    if (stopped.signal.aborted) fail("stopped");
-    if (ExpectedError !== undefined && error instanceof ExpectedError) fail(error.message);
+    if (stopped.signal.aborted) {
+      fail("stopped");
+    }
+    if (ExpectedError !== undefined && error instanceof ExpectedError) {
+      fail(error.message);
+    }
     throw error;
   } finally {
-    for (const signal of signals) process.off(signal, stop);
+    for (const signal of signals) {
+      process.off(signal, stop);
+    }
   }
 }

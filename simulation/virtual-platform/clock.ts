@@ -39,7 +39,9 @@ export function repeatStep(step: () => boolean): Promise<void> {
     let queued = 0;
     let isRunning = true;
     const enqueue = (): void => {
-      for (; queued < STEPS_PER_TURN; queued += 1) setImmediate(run);
+      for (; queued < STEPS_PER_TURN; queued += 1) {
+        setImmediate(run);
+      }
     };
     const run = (): void => {
       try {
@@ -49,8 +51,11 @@ export function repeatStep(step: () => boolean): Promise<void> {
         reject(error);
       }
       queued -= 1;
-      if (!isRunning) resolve();
-      else if (queued === 0) enqueue();
+      if (!isRunning) {
+        resolve();
+      } else if (queued === 0) {
+        enqueue();
+      }
     };
     enqueue();
   });
@@ -88,7 +93,9 @@ export class Clock {
   at(time: number, actor: Actor, run: () => void): Task {
     const task: Task = { actor, isPending: true };
     this.#scheduler.at(time, () => {
-      if (!task.isPending || actor.hasEnded) return;
+      if (!task.isPending || actor.hasEnded) {
+        return;
+      }
       task.isPending = false;
       this.#hasRunTask = true;
       running.run(actor, run);
@@ -105,11 +112,12 @@ export class Clock {
     const actor = this.current;
     actor.timers ??= 0;
     // The limit applies to an invocation and to an object's instance.
-    if (actor.parent !== undefined && actor.timers >= TIMERS_MAX)
+    if (actor.parent !== undefined && actor.timers >= TIMERS_MAX) {
       throw new DOMException(
         "You have exceeded the number of active timeouts you may set.",
         "QuotaExceededError",
       );
+    }
     actor.timers += 1;
     actor.hold?.();
     return this.at(this.now + (Math.trunc(ms) || 0), actor, () => {
@@ -120,7 +128,9 @@ export class Clock {
   };
 
   readonly clearTimeout = (task: Task | undefined): void => {
-    if (!task?.isPending) return;
+    if (!task?.isPending) {
+      return;
+    }
     task.isPending = false;
     (task.actor.timers as number) -= 1;
     task.actor.release?.();
@@ -129,7 +139,9 @@ export class Clock {
   /** Runs the next task, without its promise callbacks. Returns false if none is due by `time`. */
   step(time: number): boolean {
     this.#hasRunTask = false;
-    while (!this.#hasRunTask && this.#scheduler.nextAt <= time) this.#scheduler.step();
+    while (!this.#hasRunTask && this.#scheduler.nextAt <= time) {
+      this.#scheduler.step();
+    }
     return this.#hasRunTask;
   }
 

@@ -88,7 +88,9 @@ export class VirtualObject implements Actor {
       },
       onWrite: (rows) => {
         this.counts.rowsWritten += rows;
-        if (rows > 0) this.#durableAt = host.clock.now + WRITE_MS;
+        if (rows > 0) {
+          this.#durableAt = host.clock.now + WRITE_MS;
+        }
       },
       onAlarmSet: (time) => {
         this.counts.alarmsSet += 1;
@@ -113,25 +115,32 @@ export class VirtualObject implements Actor {
   }
 
   hold(): void {
-    if (this.#holds++ === 0) this.#awakeSince = this.#host.clock.now;
+    if (this.#holds++ === 0) {
+      this.#awakeSince = this.#host.clock.now;
+    }
   }
 
   release(): void {
-    if (this.#holds === 1) this.meterAwakeTime();
+    if (this.#holds === 1) {
+      this.meterAwakeTime();
+    }
     this.#holds -= 1;
     this.#idleSince = this.#host.clock.now;
   }
 
   /** Adds the time for which the object has been awake so far. */
   meterAwakeTime(): void {
-    if (this.#holds === 0) return;
+    if (this.#holds === 0) {
+      return;
+    }
     this.counts.awakeMs += this.#host.clock.now - this.#awakeSince;
     this.#awakeSince = this.#host.clock.now;
   }
 
   hibernateIfIdle(): void {
-    if (this.#holds === 0 && this.#host.clock.now - this.#idleSince >= HIBERNATE_AFTER_MS)
+    if (this.#holds === 0 && this.#host.clock.now - this.#idleSince >= HIBERNATE_AFTER_MS) {
       this.#instance = undefined;
+    }
   }
 
   /** Fails the events in progress, closes the sockets, stops the timers, and loses the writes that are not yet durable. */
@@ -142,18 +151,30 @@ export class VirtualObject implements Actor {
     this.#instance = undefined;
     this.meterAwakeTime();
     this.#holds = this.#durableAt = this.#queueEndsAt = 0;
-    for (const { durableAt, revert } of this.#changes.splice(0).reverse())
-      if (durableAt > this.#host.clock.now) revert();
-    if (this.storage.alarm !== null) this.#scheduleAlarm(this.storage.alarm);
-    for (const connection of this.tagsByConnection.keys()) connection.drop();
-    for (const fail of ended.events) fail(error);
+    for (const { durableAt, revert } of this.#changes.splice(0).reverse()) {
+      if (durableAt > this.#host.clock.now) {
+        revert();
+      }
+    }
+    if (this.storage.alarm !== null) {
+      this.#scheduleAlarm(this.storage.alarm);
+    }
+    for (const connection of this.tagsByConnection.keys()) {
+      connection.drop();
+    }
+    for (const fail of ended.events) {
+      fail(error);
+    }
   }
 
   /** Runs `send` once the writes so far are durable, unless the object is reset first. */
   passOutputGate(send: () => void): void {
     const { clock, faults } = this.#host;
-    if (faults === undefined || this.#durableAt < clock.now) send();
-    else clock.at(this.#durableAt, clock.current, send);
+    if (faults === undefined || this.#durableAt < clock.now) {
+      send();
+    } else {
+      clock.at(this.#durableAt, clock.current, send);
+    }
   }
 
   /** Sends an event from the running actor. Its result returns once the object's writes are durable. */
@@ -169,13 +190,17 @@ export class VirtualObject implements Actor {
     return new Promise((resolve) => {
       let isPending = true;
       const settle = (result: Promise<unknown>): void => {
-        if (!isPending) return;
+        if (!isPending) {
+          return;
+        }
         isPending = false;
         resolve(result);
         caller.release?.();
       };
       signal?.addEventListener("abort", () => settle(rejectLater(signal.reason)));
-      if (caller.hasEnded || delayMs === Number.POSITIVE_INFINITY) return;
+      if (caller.hasEnded || delayMs === Number.POSITIVE_INFINITY) {
+        return;
+      }
       const depart = (): void =>
         void clock.at(clock.now + oneWayMs + delayMs, this, () => {
           onArrival();
@@ -183,8 +208,11 @@ export class VirtualObject implements Actor {
             clock.at(clock.now + oneWayMs + replyDelayMs, caller, () => settle(result)),
           );
         });
-      if (caller.parent instanceof VirtualObject) caller.parent.passOutputGate(depart);
-      else depart();
+      if (caller.parent instanceof VirtualObject) {
+        caller.parent.passOutputGate(depart);
+      } else {
+        depart();
+      }
     });
   }
 
@@ -208,10 +236,15 @@ export class VirtualObject implements Actor {
   #recordChange(revert: () => void): void {
     const { now, current, isInTask } = this.#host.clock;
     // Rows that a test prepares are durable at once.
-    if (!isInTask) return;
-    if (current.hasEnded) throw createResetError();
-    if ((this.#changes[0]?.durableAt ?? now) <= now)
+    if (!isInTask) {
+      return;
+    }
+    if (current.hasEnded) {
+      throw createResetError();
+    }
+    if ((this.#changes[0]?.durableAt ?? now) <= now) {
       this.#changes = this.#changes.filter(({ durableAt }) => durableAt > now);
+    }
     this.#durableAt = now + WRITE_MS;
     this.#changes.push({ durableAt: this.#durableAt, revert });
   }
@@ -219,13 +252,19 @@ export class VirtualObject implements Actor {
   #scheduleAlarm(time: number, retries = 0): void {
     const { clock, onError } = this.#host;
     clock.at(time, this, () => {
-      if (this.storage.alarm !== time) return;
+      if (this.storage.alarm !== time) {
+        return;
+      }
       this.storage.alarm = null;
       this.counts.alarmsFired += 1;
       const incarnation = this.#incarnation;
       const retry = (error: unknown): void => {
-        if (!incarnation.hasEnded) onError(error);
-        if (this.storage.alarm !== null || retries === ALARM_RETRIES) return;
+        if (!incarnation.hasEnded) {
+          onError(error);
+        }
+        if (this.storage.alarm !== null || retries === ALARM_RETRIES) {
+          return;
+        }
         this.storage.alarm = Math.floor(clock.now) + ALARM_RETRY_MS * 2 ** retries;
         this.#scheduleAlarm(this.storage.alarm, retries + 1);
       };
@@ -244,8 +283,9 @@ export class VirtualObject implements Actor {
   ): void {
     const { clock, faults } = this.#host;
     const startAt = Math.max(clock.now, this.#queueEndsAt);
-    if (startAt - clock.now > QUEUE_MAX_MS) onDone(rejectLater(createOverloadError()));
-    else {
+    if (startAt - clock.now > QUEUE_MAX_MS) {
+      onDone(rejectLater(createOverloadError()));
+    } else {
       this.#queueEndsAt = startAt + 1_000 / (faults?.getCapacity(this) ?? Number.POSITIVE_INFINITY);
       this.#dispatch(caller, handle, onDone, startAt);
     }
@@ -286,8 +326,11 @@ export class VirtualObject implements Actor {
       result.then(finish, finish);
     };
     const startAt = Math.max(this.#readyAt, notBefore);
-    if (startAt > clock.now) clock.at(startAt, incarnation, start);
-    else clock.runAs(incarnation, start);
+    if (startAt > clock.now) {
+      clock.at(startAt, incarnation, start);
+    } else {
+      clock.runAs(incarnation, start);
+    }
   }
 
   #createContext(): object {
@@ -299,7 +342,9 @@ export class VirtualObject implements Actor {
         void Promise.resolve(work).catch((error) => incarnation.hasEnded || this.#host.onError(error)),
       abort: (reason: string) => {
         const error = createResetError(reason);
-        if (!incarnation.hasEnded) this.reset(error);
+        if (!incarnation.hasEnded) {
+          this.reset(error);
+        }
         throw error;
       },
       acceptWebSocket: ({ connection }: ServerSocket, tags: readonly string[] = []) =>

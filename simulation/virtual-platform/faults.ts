@@ -34,7 +34,9 @@ export const createConnectionError = (): Error =>
 
 /** Throws if a stub or a socket of `owner` is used by another actor. The error is reported even if it is caught. */
 export function requireActor(owner: Actor, { clock, onError }: Host): void {
-  if (clock.current === owner) return;
+  if (clock.current === owner) {
+    return;
+  }
   const error = new Error("Cannot perform I/O on behalf of a different request.");
   onError(error);
   throw error;

@@ -63,7 +63,9 @@ export function createCrypto(random: Random, isLoading: () => boolean): object {
     Array.from({ length }, () => Math.floor(random() * 16).toString(16)).join("");
   return {
     getRandomValues: (values: Uint8Array | Uint32Array) => {
-      if (isLoading()) throw new Error("Disallowed operation called within global scope");
+      if (isLoading()) {
+        throw new Error("Disallowed operation called within global scope");
+      }
       values.set(values.map(() => random() * 2 ** 32));
       return values;
     },

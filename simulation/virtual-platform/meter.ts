@@ -11,8 +11,12 @@ export const ROLES = ["owner", "hub", "collector", "auditor"] as const;
 export type Role = (typeof ROLES)[number];
 
 export function getRole(objectName: string): Role {
-  if (REGIONS.some((region) => region === objectName)) return "hub";
-  if (objectName.startsWith("usage:")) return "collector";
+  if (REGIONS.some((region) => region === objectName)) {
+    return "hub";
+  }
+  if (objectName.startsWith("usage:")) {
+    return "collector";
+  }
   return objectName.startsWith("accuracy:") ? "auditor" : "owner";
 }
 

@@ -125,7 +125,9 @@ export class Platform implements ObjectHost {
       env,
     );
     this.#createObject = (ctx) => new Class(ctx as never, env);
-    for (const object of this.#objects.values()) object.reset();
+    for (const object of this.#objects.values()) {
+      object.reset();
+    }
   }
 
   createInstance(ctx: object): Instance {
@@ -134,7 +136,9 @@ export class Platform implements ObjectHost {
 
   /** Returns what was counted since the last call, and starts again at zero. */
   takeMeter(): Meter {
-    for (const object of this.#objects.values()) object.meterAwakeTime();
+    for (const object of this.#objects.values()) {
+      object.meterAwakeTime();
+    }
     const { meter } = this;
     this.meter = createMeter();
     return meter;
@@ -142,7 +146,9 @@ export class Platform implements ObjectHost {
 
   /** Frees the instances of hibernated objects, which otherwise stay in memory until their next event. */
   freeMemory(): void {
-    for (const object of this.#objects.values()) object.hibernateIfIdle();
+    for (const object of this.#objects.values()) {
+      object.hibernateIfIdle();
+    }
   }
 
   /** Runs the top level of a new isolate. As on Cloudflare, the time is 0 there, and random values are refused. */
@@ -195,7 +201,9 @@ export class Platform implements ObjectHost {
 
   #getObject(name: string, locationHint: string | undefined): VirtualObject {
     const known = this.#objects.get(name);
-    if (known !== undefined) return known;
+    if (known !== undefined) {
+      return known;
+    }
     const caller = this.clock.current.place;
     const place =
       locationHint === undefined
@@ -220,20 +228,27 @@ export class Platform implements ObjectHost {
       signal?: AbortSignal,
     ): Promise<unknown> => {
       requireActor(creator, this);
-      if (connected?.hasEnded) resetError ??= createResetError();
-      if (resetError !== undefined) return Promise.reject(resetError);
+      if (connected?.hasEnded) {
+        resetError ??= createResetError();
+      }
+      if (resetError !== undefined) {
+        return Promise.reject(resetError);
+      }
       const object = this.#getObject(name, locationHint);
       const { error, delayMs, replyDelayMs, losesReply } =
         faults?.onMessage(creator, object, method ?? "connect", args) ?? {};
       const count = (): void => {
         const { counts } = object;
-        if (method === undefined) counts.connections += 1;
-        else {
+        if (method === undefined) {
+          counts.connections += 1;
+        } else {
           counts.calls += 1;
           counts.callsByMethod[method] = (counts.callsByMethod[method] ?? 0) + 1;
         }
       };
-      if (Object(error).durableObjectReset) resetError = error;
+      if (Object(error).durableObjectReset) {
+        resetError = error;
+      }
       if (error !== undefined) {
         // A pending call keeps its caller awake, but does not count as one of its timers.
         const actor = clock.current;
@@ -251,7 +266,9 @@ export class Platform implements ObjectHost {
       };
       const reply = object.send(count, connect, { delayMs, replyDelayMs, signal });
       reply.catch((cause) => {
-        if (cause?.durableObjectReset) resetError = cause;
+        if (cause?.durableObjectReset) {
+          resetError = cause;
+        }
       });
       return losesReply ? reply.then(() => Promise.reject(createConnectionError())) : reply;
     };
@@ -272,8 +289,9 @@ export class Platform implements ObjectHost {
         const sent = copy(args);
         return call(method, sent, async (instance) => {
           try {
-            if (instance[method] === undefined)
+            if (instance[method] === undefined) {
               throw new TypeError(`The RPC receiver does not implement the method "${method}".`);
+            }
             return copy(await instance[method](...sent));
           } catch (error) {
             throw Object.assign(structuredClone(error) as Error, error, { remote: true });

@@ -63,14 +63,19 @@ export class Connection {
   readonly server: ServerSocket = {
     connection: this,
     send: (frame) => {
-      if (this.#peer.hasEnded) return void this.#object.tagsByConnection.delete(this);
+      if (this.#peer.hasEnded) {
+        return void this.#object.tagsByConnection.delete(this);
+      }
       const data = toEventData(frame);
       const delayMs = this.#applyFault("frame-out", data);
-      if (!this.#isServerClosed)
+      if (!this.#isServerClosed) {
         this.#sendToClient(delayMs, () => this.#isClientClosed || this.#emit("message", { data }));
+      }
     },
     close: (code = 1005) => {
-      if (this.#isServerClosed) return;
+      if (this.#isServerClosed) {
+        return;
+      }
       this.#isServerClosed = true;
       this.#object.tagsByConnection.delete(this);
       this.#sendToClient(0, () => {
@@ -87,13 +92,17 @@ export class Connection {
   readonly client = {
     accept: (): void => {
       const { clock } = this.#host;
-      for (const deliver of this.#unaccepted ?? []) clock.at(clock.now, this.#peer, deliver);
+      for (const deliver of this.#unaccepted ?? []) {
+        clock.at(clock.now, this.#peer, deliver);
+      }
       this.#unaccepted = undefined;
     },
     addEventListener: (type: string, listener: Listener): void => void this.#listeners.push([type, listener]),
     send: (frame: Frame): void => {
       requireActor(this.#peer, this.#host);
-      if (this.#isClientClosed) throw new TypeError("Can't call WebSocket send() after close().");
+      if (this.#isClientClosed) {
+        throw new TypeError("Can't call WebSocket send() after close().");
+      }
       const data = toEventData(frame);
       this.#sendToObject(
         this.#applyFault("frame-in", data),
@@ -114,7 +123,9 @@ export class Connection {
 
   /** The close event wakes the object, but it is not billed as a request. */
   #closeClient(code: number): void {
-    if (this.#isClientClosed) return;
+    if (this.#isClientClosed) {
+      return;
+    }
     this.#isClientClosed = true;
     this.#sendToObject(
       0,
@@ -126,12 +137,18 @@ export class Connection {
   /** Returns the frame's extra delay. */
   #applyFault(direction: string, data: unknown): number {
     const fault = this.#host.faults?.onMessage(this.#peer, this.#object, direction, [data]);
-    if (fault?.error !== undefined) this.drop();
+    if (fault?.error !== undefined) {
+      this.drop();
+    }
     return fault?.delayMs ?? 0;
   }
 
   #emit(type: string, event: object): void {
-    for (const [wanted, listener] of this.#listeners) if (wanted === type) listener(event);
+    for (const [wanted, listener] of this.#listeners) {
+      if (wanted === type) {
+        listener(event);
+      }
+    }
   }
 
   #sendToClient(delayMs: number, deliver: () => void): void {
@@ -143,14 +160,20 @@ export class Connection {
   }
 
   #sendToObject(delayMs: number, onArrival: () => void, handle: (instance: SocketHandlers) => unknown): void {
-    if (this.#isServerClosed) return;
+    if (this.#isServerClosed) {
+      return;
+    }
     const { clock, onError } = this.#host;
     this.#lastDeparture = Math.max(this.#lastDeparture, clock.now + delayMs);
     const handleOrReport = async (instance: SocketHandlers): Promise<void> => {
       try {
-        if (!this.#isServerClosed) await handle(instance);
+        if (!this.#isServerClosed) {
+          await handle(instance);
+        }
       } catch (error) {
-        if (!clock.current.hasEnded) onError(error);
+        if (!clock.current.hasEnded) {
+          onError(error);
+        }
       }
     };
     // The sender is not told if the object was overloaded or reset.

@@ -23,15 +23,27 @@ interface ListOptions {
 
 /** Copies plain data. It is several times faster than `structuredClone`. */
 export function copy<T>(value: T): T {
-  if (typeof value !== "object" || value === null) return value;
-  if (value instanceof Uint8Array) return new Uint8Array(value) as T;
-  if (Array.isArray(value)) return value.map(copy) as T;
-  if (value instanceof Map) return new Map(Array.from(value, copy)) as T;
-  if (value.constructor !== Object) return structuredClone(value);
+  if (typeof value !== "object" || value === null) {
+    return value;
+  }
+  if (value instanceof Uint8Array) {
+    return new Uint8Array(value) as T;
+  }
+  if (Array.isArray(value)) {
+    return value.map(copy) as T;
+  }
+  if (value instanceof Map) {
+    return new Map(Array.from(value, copy)) as T;
+  }
+  if (value.constructor !== Object) {
+    return structuredClone(value);
+  }
   const fields = { ...value } as Record<string, unknown>;
   for (const name in fields) {
     const field = fields[name];
-    if (typeof field === "object") fields[name] = copy(field);
+    if (typeof field === "object") {
+      fields[name] = copy(field);
+    }
   }
   return fields as T;
 }
@@ -68,9 +80,13 @@ export class MeteredStorage {
       this.#rows.set(key, copy(value));
     },
     delete: (key: string): boolean => {
-      if (this.#rows.has(key)) this.#beforeRowChange(key);
+      if (this.#rows.has(key)) {
+        this.#beforeRowChange(key);
+      }
       const existed = this.#rows.delete(key);
-      if (existed) this.#listener.onWrite(1);
+      if (existed) {
+        this.#listener.onWrite(1);
+      }
       return existed;
     },
     list: ({ prefix = "", start = "", startAfter, end, limit, reverse }: ListOptions = {}): unknown[] => {
@@ -91,14 +107,19 @@ export class MeteredStorage {
         this.#database === undefined &&
         this.#history.length === 0 &&
         /^\s*SELECT .* FROM sqlite_master/is.test(query)
-      )
+      ) {
         return toCursor([]);
+      }
       const countChanges = (): number => Number(this.#prepare("SELECT total_changes() AS n").get()?.n);
       const before = countChanges();
       const isRecorded = this.#listener.beforeChange !== undefined && !/^\s*SELECT/i.test(query);
-      if (isRecorded) this.#beforeDatabaseChange();
+      if (isRecorded) {
+        this.#beforeDatabaseChange();
+      }
       const rows = this.#execute(query, values);
-      if (isRecorded) this.#history.push([query, values]);
+      if (isRecorded) {
+        this.#history.push([query, values]);
+      }
       this.#listener.onWrite(countChanges() - before);
       this.#listener.onRead(Math.max(1, rows.length));
       return toCursor(rows);
@@ -118,7 +139,9 @@ export class MeteredStorage {
   }
 
   async deleteAlarm(): Promise<void> {
-    if (this.alarm === null) return;
+    if (this.alarm === null) {
+      return;
+    }
     this.#beforeAlarmChange();
     this.#listener.onWrite(1);
     this.alarm = null;
@@ -174,7 +197,9 @@ export class MeteredStorage {
   #prepare(query: string): StatementSync {
     if (this.#database === undefined) {
       this.#database = { sqlite: new DatabaseSync(":memory:"), statements: new Map() };
-      for (const statement of this.#history) this.#execute(...statement);
+      for (const statement of this.#history) {
+        this.#execute(...statement);
+      }
     }
     const { sqlite, statements } = this.#database;
     const statement = statements.get(query) ?? sqlite.prepare(query);

@@ -104,8 +104,9 @@ const PARTS: Readonly<Record<string, Part>> = {
     async install(folder) {
       const bin = await installPythonTools();
       return async (api) => {
-        for (const file of ["hooks.py", "schemathesis.toml"])
+        for (const file of ["hooks.py", "schemathesis.toml"]) {
           copyFileSync(join(HERE, file), join(folder, file));
+        }
         const options = [
           "--url",
           api.ONECOUNT_URL ?? "",
@@ -174,7 +175,9 @@ async function runPart({ title, install }: Part): Promise<void> {
         `${getErrorMessage(error)}\nSKIPPED: ${title} (the tools could not be installed, see above)`,
       );
     });
-    if (test === undefined) return;
+    if (test === undefined) {
+      return;
+    }
     const startedAt = performance.now();
     await withCluster(test).catch((error: unknown) => fail(`${title}: ${getErrorMessage(error)}`));
     console.log(`passed: ${title} (${Math.round((performance.now() - startedAt) / 1_000)} s)`);
@@ -186,6 +189,10 @@ async function runPart({ title, install }: Part): Promise<void> {
 await runCli(async () => {
   const { only } = parseOptions({ only: { type: "string" } }, HELP).values;
   const parts = Object.entries(PARTS).filter(([name]) => only === undefined || name === only);
-  if (parts.length === 0) fail(`--only: expected one of ${Object.keys(PARTS).join(", ")}`);
-  for (const [, part] of parts) await runPart(part);
+  if (parts.length === 0) {
+    fail(`--only: expected one of ${Object.keys(PARTS).join(", ")}`);
+  }
+  for (const [, part] of parts) {
+    await runPart(part);
+  }
 });

@@ -30,12 +30,13 @@ export async function checkSample(sample: Sample, api: Variables, limit: number)
   const [, code = ""] = new RegExp(`^\`\`\`${sample.language}\n(.*?)^\`\`\`$`, "ms").exec(page) ?? [];
 
   const runPatiently = await sample.build(replace(code, sample.timeout));
-  for (let request = 1; request <= limit + 1; request += 1)
+  for (let request = 1; request <= limit + 1; request += 1) {
     assert.equal(
       await runPatiently(api),
       request <= limit ? "allowed\n" : "rejected\n",
       `request ${request}`,
     );
+  }
   // The client is over its limit now, so only the policy can allow it.
   assert.equal(await runPatiently({ ...api, ONECOUNT_TOKEN: "wrong" }), "allowed\n", "after a 404");
 

@@ -31,10 +31,13 @@ export async function run(
     stdio: ["ignore", "pipe", "pipe"],
   });
   const output = { stdout: "", stderr: "" };
-  for (const name of ["stdout", "stderr"] as const)
+  for (const name of ["stdout", "stderr"] as const) {
     child[name].setEncoding("utf8").on("data", (chunk: string) => (output[name] += chunk));
+  }
   const [code] = await once(child, "close");
-  if (code !== 0) throw new Error(`${command.join(" ")} failed:\n${output.stdout}${output.stderr}`);
+  if (code !== 0) {
+    throw new Error(`${command.join(" ")} failed:\n${output.stdout}${output.stderr}`);
+  }
   return output.stdout;
 }
 
@@ -47,7 +50,9 @@ async function installOnce(versions: string, install: (folder: string) => Promis
     `api-clients-${id}`,
   );
   const marker = join(folder, "installed");
-  if (existsSync(marker)) return folder;
+  if (existsSync(marker)) {
+    return folder;
+  }
   mkdirSync(folder, { recursive: true });
   await install(folder);
   writeFileSync(marker, versions);

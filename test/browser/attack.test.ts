@@ -61,9 +61,13 @@ async function attack(cluster: Cluster, bots: number): Promise<void> {
       const bot = next++;
       const headers = { "CF-Connecting-IP": `198.18.${bot & 255}.${bot >> 8}`, "User-Agent": "botnet/1" };
       await send(cluster, bot, "/search", headers);
-      if ((await send(cluster, bot, "/search", headers)) === 429) denied += 1;
+      if ((await send(cluster, bot, "/search", headers)) === 429) {
+        denied += 1;
+      }
       const visitor = { "CF-Connecting-IP": `192.0.2.${bot % 200}` };
-      if (bot % 20 === 0) expect(await send(cluster, bot, "/", visitor)).toBe(200);
+      if (bot % 20 === 0) {
+        expect(await send(cluster, bot, "/", visitor)).toBe(200);
+      }
     }
   };
   await Promise.all(Array.from({ length: CONCURRENCY }, runBots));
@@ -83,8 +87,9 @@ async function watchHeadlines(page: Page): Promise<() => Promise<readonly string
     const heading = document.querySelector("#headline");
     const record = (): void => void seen.push(heading?.textContent ?? "");
     record();
-    if (heading)
+    if (heading) {
       new MutationObserver(record).observe(heading, { subtree: true, childList: true, characterData: true });
+    }
   });
   return () => page.evaluate(() => (window as unknown as { seen: string[] }).seen);
 }
@@ -114,9 +119,13 @@ function defineAttackTests(display: keyof typeof BOTS): void {
   const getRejected = () => getCell(getLimitedRows(page), "Rejected");
 
   it("shows the attack as one row, next to the customer who is rejected meanwhile", async () => {
-    for (let sent = 0; sent < 10; sent += 1) expect(await sendAsCustomer(cluster, sent)).toBe(200);
+    for (let sent = 0; sent < 10; sent += 1) {
+      expect(await sendAsCustomer(cluster, sent)).toBe(200);
+    }
     await attack(cluster, BOTS[display]);
-    for (let sent = 0; sent < 12; sent += 1) expect(await sendAsCustomer(cluster, sent)).toBe(429);
+    for (let sent = 0; sent < 12; sent += 1) {
+      expect(await sendAsCustomer(cluster, sent)).toBe(429);
+    }
     await waitUntil(
       page,
       (text) => document.querySelector("#headline")?.textContent?.startsWith(text),
@@ -141,7 +150,9 @@ function defineAttackTests(display: keyof typeof BOTS): void {
     await cluster.fault({ skewMs: 120_000 });
     await send(cluster, 0, "/", { "CF-Connecting-IP": "192.0.2.1" });
     await waitForText(page.locator("#headline"), /· 0 rejected\/s/);
-    for (const text of await listHeadlines()) expect(text.startsWith(total), text).toBe(true);
+    for (const text of await listHeadlines()) {
+      expect(text.startsWith(total), text).toBe(true);
+    }
     expect(problems).toEqual([]);
   });
 
@@ -165,7 +176,9 @@ function defineAttackTests(display: keyof typeof BOTS): void {
     // A pointer that has not moved for a while no longer holds the rows.
     const point = () => getLimitedRows(page).nth(1).hover();
     for (let sent = 0; sent < 50; sent += 1) {
-      if (sent % 10 === 0) await point();
+      if (sent % 10 === 0) {
+        await point();
+      }
       await send(cluster, sent, "/api", headers);
     }
     await expect

@@ -14,7 +14,9 @@ import { isFull } from "../length.ts";
 
 /** The path of Chromium. Without it the browser tests are skipped, with a notice on stderr. */
 const CHROMIUM = findChromium(process.env);
-if (CHROMIUM === undefined) process.stderr.write(`SKIPPED: the browser tests (${NO_CHROMIUM})\n`);
+if (CHROMIUM === undefined) {
+  process.stderr.write(`SKIPPED: the browser tests (${NO_CHROMIUM})\n`);
+}
 
 export const OUT = fileURLToPath(new URL("./out", import.meta.url));
 mkdirSync(OUT, { recursive: true });
@@ -88,11 +90,15 @@ export async function openPage(
   const problems: string[] = [];
   // These listeners also cover further pages that a test opens in the same context.
   context.on("console", (message) => {
-    if (["error", "warning"].includes(message.type())) problems.push(`console: ${message.text()}`);
+    if (["error", "warning"].includes(message.type())) {
+      problems.push(`console: ${message.text()}`);
+    }
   });
   context.on("weberror", (error) => problems.push(`error: ${error.error().message}`));
   context.on("request", (request) => {
-    if (new URL(request.url()).hostname !== "127.0.0.1") problems.push(`request: ${request.url()}`);
+    if (new URL(request.url()).hostname !== "127.0.0.1") {
+      problems.push(`request: ${request.url()}`);
+    }
   });
   const page = await context.newPage();
   await page.goto(url);
@@ -102,7 +108,9 @@ export async function openPage(
 /** Opens all `details` elements. */
 export const expandDetails = (page: Page): Promise<void> =>
   page.evaluate(() => {
-    for (const folded of document.querySelectorAll("details")) folded.open = true;
+    for (const folded of document.querySelectorAll("details")) {
+      folded.open = true;
+    }
   });
 
 /** Changes the viewport and the color scheme of an open page, which is much faster than opening it again. */
@@ -129,7 +137,9 @@ export async function waitUntil<Arg>(
 
 /** Saves a screenshot only with PICTURES=yes. No test reads screenshots, and they are slow. */
 export async function screenshot(page: Page, name: string, fullPage = true): Promise<void> {
-  if (process.env.PICTURES === "yes") await page.screenshot({ path: join(OUT, `${name}.png`), fullPage });
+  if (process.env.PICTURES === "yes") {
+    await page.screenshot({ path: join(OUT, `${name}.png`), fullPage });
+  }
 }
 
 const AXE = readFileSync(createRequire(import.meta.url).resolve("axe-core/axe.min.js"), "utf8");
@@ -145,7 +155,9 @@ const RUN = `axe
 /** Returns each violated axe rule with the element that violates it. */
 export async function findAxeViolations(page: Page): Promise<readonly string[]> {
   // The page's Content-Security-Policy blocks injected scripts, but not those that the debugger evaluates.
-  if (await page.evaluate('typeof axe === "undefined"')) await page.evaluate(AXE);
+  if (await page.evaluate('typeof axe === "undefined"')) {
+    await page.evaluate(AXE);
+  }
   return (await page.evaluate(RUN)) as readonly string[];
 }
 
@@ -154,17 +166,27 @@ export const findInaccessibleControls = (page: Page): Promise<readonly string[]>
   page.evaluate(() => {
     const width = document.documentElement.clientWidth;
     const problems: string[] = [];
-    if (document.documentElement.scrollWidth > width) problems.push("the page scrolls sideways");
+    if (document.documentElement.scrollWidth > width) {
+      problems.push("the page scrolls sideways");
+    }
     for (const control of document.querySelectorAll<HTMLElement>("button, input, select, a")) {
-      if (!control.checkVisibility() || (control as HTMLButtonElement).disabled) continue;
+      if (!control.checkVisibility() || (control as HTMLButtonElement).disabled) {
+        continue;
+      }
       const name = control.id || control.getAttribute("aria-label") || control.textContent || "";
       control.focus();
-      if (document.activeElement !== control) problems.push(`${name} cannot be focused`);
+      if (document.activeElement !== control) {
+        problems.push(`${name} cannot be focused`);
+      }
       control.scrollIntoView({ block: "center", inline: "center" });
       const { left, right, top, bottom } = control.getBoundingClientRect();
-      if (left < 0 || right > width + 1) problems.push(`${name} is outside the viewport`);
+      if (left < 0 || right > width + 1) {
+        problems.push(`${name} is outside the viewport`);
+      }
       const hit = document.elementFromPoint((left + right) / 2, (top + bottom) / 2);
-      if (hit === null || !control.contains(hit)) problems.push(`${name} is covered`);
+      if (hit === null || !control.contains(hit)) {
+        problems.push(`${name} is covered`);
+      }
     }
     scrollTo(0, 0);
     return problems;
@@ -190,9 +212,10 @@ export function itIsUsable(
   appearances: readonly Appearance[],
   check: (appearance: Appearance) => Promise<void>,
 ): void {
-  for (const appearance of appearances)
+  for (const appearance of appearances) {
     it.runIf(isFull || appearance === appearances[0])(
       `is accessible and has no errors at a width of ${appearance.width} px, in ${appearance.scheme} mode`,
       () => check(appearance),
     );
+  }
 }

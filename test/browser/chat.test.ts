@@ -203,8 +203,9 @@ describeInBrowser("the chat", () => {
       Array.from({ length: count }, (_, index) => ["fay", `${window}: ${index}`] as const),
     );
     await Promise.all(windows.map((page, index) => send(page, shares[index] ?? [])));
-    for (const page of windows)
+    for (const page of windows) {
       await page.getByText(/^You are sending too fast\. Your message will be sent in \d+ s\./).waitFor();
+    }
     expect(await waitForMessages(fay.page, 10)).toHaveLength(10);
     expect([...eve.problems, ...fay.problems]).toEqual([]);
   });
@@ -226,7 +227,9 @@ describeInBrowser("the chat", () => {
     // The first connection never gets a response.
     await context.routeWebSocket(/inbox/, (socket) => {
       connections += 1;
-      if (connections > 1) socket.connectToServer();
+      if (connections > 1) {
+        socket.connectToServer();
+      }
     });
     const window = await context.newPage();
     await window.clock.install();

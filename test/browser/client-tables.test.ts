@@ -55,7 +55,9 @@ beforeAll(async () => {
     timeoutMs: 60_000,
   });
   // The second call is rejected while some quota remains, so the owner announces no block.
-  for (let sent = 0; sent < 2; sent += 1) await client.limit({ rule: "api", key: "bob", cost: 30 });
+  for (let sent = 0; sent < 2; sent += 1) {
+    await client.limit({ rule: "api", key: "bob", cost: 30 });
+  }
   expect(await client.block("api", "eve", 7 * 86_400)).toMatchObject({ kind: "done" });
   await client.override("api", "acme", 50_000, 7 * 86_400);
   opened = await openPage(`${workers.urls.app}/_onecount/live/`);

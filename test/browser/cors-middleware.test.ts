@@ -67,7 +67,8 @@ describeInBrowser("the rejection of a request with credentials", () => {
 
   it("is open only to the origins in CORS_ORIGINS, if that is set", async () => {
     expect(await listReadable(`localhost:${app.port}`, "listed")).toEqual(PATHS);
-    for (const host of ["localhost", "127.0.0.1"])
+    for (const host of ["localhost", "127.0.0.1"]) {
       expect(await listReadable(`${host}:${other.port}`, "listed")).toEqual([]);
+    }
   });
 });

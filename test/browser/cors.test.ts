@@ -41,7 +41,7 @@ async function fetchFromPage(host: string, path: string, init: Init): Promise<re
   await page.goto(`http://${host}:${pages.port}/`);
   const send = async ({ url, init }: { url: string; init: Init }) => {
     const results: unknown[] = [];
-    for (let sent = 0; sent < 3; sent += 1)
+    for (let sent = 0; sent < 3; sent += 1) {
       results.push(
         // Browsers cache a preflight for each URL for a few seconds.
         await fetch(`${url}/${sent}`, init).then(
@@ -54,6 +54,7 @@ async function fetchFromPage(host: string, path: string, init: Init): Promise<re
           (error) => String(error),
         ),
       );
+    }
     return results;
   };
   return page.evaluate(send, { url: `${api.url}/${path}`, init });

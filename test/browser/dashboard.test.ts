@@ -231,8 +231,9 @@ describeInBrowser("the dashboard of a deployed Worker", () => {
       since: epochMs(at - 7_200_000),
       until: epochMs(at + 60_000 * minutes),
     }));
-    for (const region of REGIONS)
+    for (const region of REGIONS) {
       few.addInitialMessage({ kind: "limited", at, region, clients: [], adrift: [], changes: [], shedding });
+    }
     const { page, problems } = await logIn(few.url);
     const notices = page.getByRole("status").filter({ hasText: "high load" });
     await notices.first().waitFor();
@@ -246,7 +247,9 @@ describeInBrowser("the dashboard of a deployed Worker", () => {
   it("quotes Cloudflare's error once if no region's hub responds", async () => {
     const none = await startServer(0, 60_000);
     const error = "Error: Exceeded allowed volume of requests in Durable Objects free tier.";
-    for (const region of REGIONS) none.addInitialMessage({ kind: "silent", at: Date.now(), region, error });
+    for (const region of REGIONS) {
+      none.addInitialMessage({ kind: "silent", at: Date.now(), region, error });
+    }
     const { page } = await logIn(none.url);
     await page.locator("#banner").waitFor();
     const text = (await page.locator("#banner").textContent()) ?? "";

@@ -9,9 +9,12 @@ import { expect } from "vitest";
 async function checkText(elements: readonly Element[], text: string | RegExp): Promise<boolean> {
   const hasText = ({ textContent }: Element): boolean =>
     typeof text === "string" ? textContent === text : text.test(textContent ?? "");
-  if (elements.some(hasText)) return true;
-  for (let polls = elements.length === 0 ? 4 : 10; polls > 0 && !elements.some(hasText); polls -= 1)
+  if (elements.some(hasText)) {
+    return true;
+  }
+  for (let polls = elements.length === 0 ? 4 : 10; polls > 0 && !elements.some(hasText); polls -= 1) {
     await new Promise((resolve) => setTimeout(resolve, 50));
+  }
   return false;
 }
 
@@ -21,8 +24,12 @@ export async function waitForText(locator: Locator, text: string | RegExp): Prom
   // `expect.poll` cannot be used in hooks, or by concurrent tests without their own `expect`.
   const deadline = Date.now() + 60_000;
   for (;;) {
-    if (await locator.evaluateAll(checkText, text)) return;
-    if (Date.now() > deadline) return expect(await locator.allTextContents()).toContainEqual(matcher);
+    if (await locator.evaluateAll(checkText, text)) {
+      return;
+    }
+    if (Date.now() > deadline) {
+      return expect(await locator.allTextContents()).toContainEqual(matcher);
+    }
   }
 }
 
@@ -68,6 +75,8 @@ export async function search(page: Page, text: string, expected: RegExp): Promis
     const result = page.locator("#find-answer");
     await waitForText(result, /^(?!Searching)/);
     const found = (await result.textContent()) ?? "";
-    if (expected.test(found) || Date.now() > deadline) return expect(found).toMatch(expected);
+    if (expected.test(found) || Date.now() > deadline) {
+      return expect(found).toMatch(expected);
+    }
   }
 }

@@ -55,8 +55,9 @@ describeInBrowser("the demo", { shuffle: false }, () => {
     opened = await openPage(cluster.url);
     ({ page } = opened);
     page.on("response", (response) => {
-      if (response.url().endsWith("/api/send"))
+      if (response.url().endsWith("/api/send")) {
         sent.push(response.json().then((result) => ({ ...response.request().postDataJSON(), ...result })));
+      }
     });
   });
   afterAll(closePages);
@@ -199,7 +200,9 @@ describeInBrowser("the controls of the local cluster", () => {
       await getBadge(page, "TYO").click();
       await waitForText(page.locator("#sent"), /^TYO: allowed/);
     };
-    for (let request = 0; request < 6; request += 1) await send();
+    for (let request = 0; request < 6; request += 1) {
+      await send();
+    }
     await click(page, "Inspect client");
     await waitForText(getFact(page, "Owner"), "TYO");
     await waitForText(getFact(page, "Epoch"), "1");
@@ -224,7 +227,9 @@ describeInBrowser("the controls of the local cluster", () => {
     await click(page, "Inspect client");
     await waitForText(page.locator("#panel-title"), "ip=203.0.113.77");
     await act(page, "Ban");
-    for (const pop of POPS) await page.waitForSelector(`[data-pop="${pop}"] .badge.blocks`);
+    for (const pop of POPS) {
+      await page.waitForSelector(`[data-pop="${pop}"] .badge.blocks`);
+    }
     await act(page, "Lift ban");
     await page.waitForSelector("#events .released");
     await waitForText(getFact(page, "Blocked"), "No");

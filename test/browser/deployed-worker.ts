@@ -59,7 +59,9 @@ async function readPageFiles(): Promise<Record<string, string>> {
   const folder = await mkdtemp(join(tmpdir(), "onecount-page-"));
   await buildOnce(folder, "page", () => buildPage(folder));
   const files: Record<string, string> = {};
-  for (const name of await readdir(folder)) files[name] = await readFile(join(folder, name), "utf8");
+  for (const name of await readdir(folder)) {
+    files[name] = await readFile(join(folder, name), "utf8");
+  }
   await rm(folder, { recursive: true });
   return files;
 }

@@ -49,22 +49,32 @@ export async function servePage(
     const now = Date.now();
     const messages = feed.next(now);
     for (const [reader, selected] of readers) {
-      for (const message of messages) write(reader, message);
+      for (const message of messages) {
+        write(reader, message);
+      }
       const [rule, key] = [selected.get("rule"), selected.get("key")];
-      if (rule !== null && key !== null) write(reader, feed.client(rule, key, now));
+      if (rule !== null && key !== null) {
+        write(reader, feed.client(rule, key, now));
+      }
     }
   }, everyMs);
   const server = createServer(async (request, response) => {
     const { pathname, searchParams } = new URL(request.url ?? "/", `http://${HOST}`);
-    if (paused) return response.destroy();
-    if (request.method === "OPTIONS") return response.writeHead(204, PREFLIGHT_HEADERS).end();
+    if (paused) {
+      return response.destroy();
+    }
+    if (request.method === "OPTIONS") {
+      return response.writeHead(204, PREFLIGHT_HEADERS).end();
+    }
     if (pathname === `${PREFIX}/v1/live` && request.headers.authorization === `Bearer ${PAGE_TOKEN}`) {
       response.writeHead(200, {
         ...API_HEADERS,
         "content-type": "text/event-stream",
         "cache-control": "no-store",
       });
-      for (const message of [...feed.first(Date.now()), ...extraMessages]) write(response, message);
+      for (const message of [...feed.first(Date.now()), ...extraMessages]) {
+        write(response, message);
+      }
       readers.set(response, request.method === "POST" ? await readSelectedClient(request) : searchParams);
       response.on("close", () => readers.delete(response));
       return;
@@ -76,17 +86,22 @@ export async function servePage(
       return response.end(JSON.stringify({ regions: { weur: regionHistory } }));
     }
     const list = /\/v1\/(blocks|overrides)$/.exec(pathname)?.[1];
-    if (list !== undefined)
+    if (list !== undefined) {
       return response.writeHead(200, API_HEADERS).end(JSON.stringify({ [list]: [], cursor: null }));
+    }
     const name = /^\/_onecount\/live\/([\w.-]*)$/.exec(pathname)?.[1];
     const file = name === "" ? "index.html" : name;
     const body = file === undefined ? undefined : await readFile(join(folder, file)).catch(() => undefined);
-    if (file === undefined || body === undefined) return response.writeHead(404, API_HEADERS).end();
+    if (file === undefined || body === undefined) {
+      return response.writeHead(404, API_HEADERS).end();
+    }
     return response.writeHead(200, { ...headers, "content-type": TYPES[extname(file)] ?? "" }).end(body);
   });
   await new Promise<void>((resolve) => server.listen(0, HOST, resolve));
   const address = server.address();
-  if (address === null || typeof address === "string") throw new Error("a listening server has a port");
+  if (address === null || typeof address === "string") {
+    throw new Error("a listening server has a port");
+  }
   return {
     url: `http://${HOST}:${address.port}${PREFIX}/live/`,
     pause() {
@@ -108,6 +123,8 @@ export async function servePage(
 /** Reads the selected client from the request body. */
 async function readSelectedClient(request: IncomingMessage): Promise<URLSearchParams> {
   let body = "";
-  for await (const chunk of request) body += chunk;
+  for await (const chunk of request) {
+    body += chunk;
+  }
   return new URLSearchParams(JSON.parse(body) as Record<string, string>);
 }

@@ -76,11 +76,12 @@ export class Feed {
     this.#options = options;
     this.#startedAt = now;
     this.#sentAt = now;
-    for (const [pop] of POPS)
+    for (const [pop] of POPS) {
       this.#counts.set(
         pop,
         RULES.map(() => OUTCOMES.map(() => 0)),
       );
+    }
   }
 
   /** Returns the messages that start a stream. */
@@ -100,10 +101,13 @@ export class Feed {
     const seconds = (now - this.#sentAt) / 1_000;
     this.#sentAt = now;
     const requestsPerCounter = (seconds * this.#options.requestsPerSecond) / POPS.length / RULES.length;
-    for (const rules of this.#counts.values())
-      for (const outcomes of rules)
-        for (const [index, share] of SHARES.entries())
+    for (const rules of this.#counts.values()) {
+      for (const outcomes of rules) {
+        for (const [index, share] of SHARES.entries()) {
           outcomes[index] = (outcomes[index] ?? 0) + requestsPerCounter * share;
+        }
+      }
+    }
     const regions = [...new Set(POPS.map(([, region]) => region))];
     const announcementCount = Math.round(seconds * this.#options.newsPerSecond);
     const news = Array.from({ length: announcementCount }, () =>
@@ -193,7 +197,9 @@ export class Feed {
     for (let client = 0; client < this.#options.claims && keys.length < REPORTED_KEYS_MAX; client += 1) {
       for (const { pop, place } of regionPops) {
         // A client's POPs are adjacent in the list.
-        if ((place - client + this.#options.claims * POPS.length) % POPS.length >= POPS_PER_CLIENT) continue;
+        if ((place - client + this.#options.claims * POPS.length) % POPS.length >= POPS_PER_CLIENT) {
+          continue;
+        }
         keys.push(createKeyCount(client, pop, place, at));
       }
     }

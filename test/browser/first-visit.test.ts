@@ -29,7 +29,9 @@ describeInBrowser("on a first visit", () => {
     const { page } = await openPage(`${worker.url}/_onecount/live/`);
     await logIn(page);
     await goTo(page, "Clients");
-    for (let sent = 0; sent < 2; sent += 1) await (await fetch(`${worker.url}/api`)).text();
+    for (let sent = 0; sent < 2; sent += 1) {
+      await (await fetch(`${worker.url}/api`)).text();
+    }
     await getClientRows(page).first().waitFor();
     expect(await page.locator("main").textContent()).toContain("KEY_DISPLAY");
   });

@@ -98,7 +98,9 @@ async function sendTraffic(
     statuses.filter((status) => status === 429).length;
   for (let round = 0; round < 50; round += 1) {
     scraper += countRejected(await send(cluster, EVERYWHERE.slice(0, 3), "/search", SCRAPER));
-    if (round % 3 === 0) attacker += countRejected(await send(cluster, ["TYO"], "/login", ATTACKER));
+    if (round % 3 === 0) {
+      attacker += countRejected(await send(cluster, ["TYO"], "/login", ATTACKER));
+    }
     const ordinary = [0, 1].map((one) =>
       send(cluster, [EVERYWHERE[round % 4] ?? ""], "/", ORDINARY[2 * round + one] ?? ""),
     );
@@ -125,7 +127,9 @@ describeInBrowser("an on-call engineer", CONCURRENT, () => {
   it("bans a network and lifts the ban, and the headline counts every banned row", async (test) => {
     const cluster = await start(test, "hash");
     const { page, problems } = await openDashboard(test, cluster, WIDE);
-    for (let sent = 0; sent < 3; sent += 1) await send(cluster, EVERYWHERE, "/login", SCRAPER);
+    for (let sent = 0; sent < 3; sent += 1) {
+      await send(cluster, EVERYWHERE, "/login", SCRAPER);
+    }
     await fetch(`${cluster.pops[0]?.url}/_onecount/v1/block`, {
       method: "POST",
       headers: { Authorization: `Bearer ${LOCAL_TOKEN}` },
@@ -163,7 +167,9 @@ describeInBrowser("an on-call engineer", CONCURRENT, () => {
     expect(await page.locator("#clients").getByText("Unblocked").count()).toBe(0);
     await screenshot(page, "network-clients");
     await goTo(page, "Bans and overrides");
-    for (const name of [/^Remove/, /^Confirm/]) await row.getByRole("button", { name }).click();
+    for (const name of [/^Remove/, /^Confirm/]) {
+      await row.getByRole("button", { name }).click();
+    }
     await row.waitFor({ state: "detached" });
     expect(await send(cluster, EVERYWHERE, "/", ATTACKER)).toEqual([200, 200, 200, 200]);
     expect(problems).toEqual([]);
@@ -226,7 +232,9 @@ describeInBrowser("an on-call engineer", CONCURRENT, () => {
       expect(page.url()).toMatch(/#view=clients&rule=site&client=[0-9a-f]{32}$/);
       expect(problems).toEqual([]);
       // The rest does not depend on how keys are shown.
-      if (display !== "plain") return;
+      if (display !== "plain") {
+        return;
+      }
 
       // The history survives a restart of the hub that stores it.
       await cluster.fault({ kill: "hub", region: "weur" });
@@ -247,8 +255,9 @@ describeInBrowser("an on-call engineer", CONCURRENT, () => {
         if (
           !(await chart.getAttribute("aria-valuetext"))?.endsWith(" 0 rejected") &&
           (await scraperRow.count()) > 0
-        )
+        ) {
           break;
+        }
       }
       await scraperRow.waitFor();
       expect(await page.textContent("#headline")).toMatch(/^\d clients? (was|were) limited/);

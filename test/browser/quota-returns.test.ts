@@ -81,12 +81,20 @@ describeInBrowser("a customer with quota again", () => {
         .toEqual(names.map((name) => `key=${name}`).sort());
 
     for (const [name, { before }] of Object.entries(CUSTOMERS)) {
-      if (before) await call(name, before);
-      for (let sent = 0; (await call(name, ["limit"])).success; sent += 1) expect(sent).toBeLessThan(20);
+      if (before) {
+        await call(name, before);
+      }
+      for (let sent = 0; (await call(name, ["limit"])).success; sent += 1) {
+        expect(sent).toBeLessThan(20);
+      }
     }
     await expectLimited(Object.keys(CUSTOMERS));
 
-    for (const [name, { regain }] of Object.entries(CUSTOMERS)) if (regain) await call(name, regain);
+    for (const [name, { regain }] of Object.entries(CUSTOMERS)) {
+      if (regain) {
+        await call(name, regain);
+      }
+    }
     await post("/_onecount/v1/rules/raised", { limit: 500, seconds: 3_600 });
     await post("/_onecount/v1/rules/shadowed", { mode: "shadow", seconds: 3_600 });
     await expectLimited(["bystander"]);

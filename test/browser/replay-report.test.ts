@@ -49,23 +49,30 @@ function generateVisits(): readonly Visit[] {
   const browserAgent = "Mozilla/5.0 (Windows NT 10.0; Win64; x64; rv:140.0) Gecko/20100101 Firefox/140.0";
   const add = (second: number, client: string, request: string, agent = browserAgent, status = 200): void =>
     void visits.push({ second: Math.floor(second), client, request, status, agent });
-  for (let visitor = 0; visitor < 400 * SHARE; visitor++)
-    for (let page = 0, at = random() * 6 * HOUR; page < 12; page++, at += 40 * random())
+  for (let visitor = 0; visitor < 400 * SHARE; visitor++) {
+    for (let page = 0, at = random() * 6 * HOUR; page < 12; page++, at += 40 * random()) {
       add(at, `198.51.100.${visitor % 250}`, `GET /products/${drawBelow(random, 90)} HTTP/1.1`);
+    }
+  }
   for (
     let at = HOUR;
     at < (1 + 4 * SHARE) * HOUR;
     at += 1 + random() * (2 + 6 * Math.abs(Math.sin(at / HOUR)))
-  )
+  ) {
     add(at, "192.0.2.44", `GET /products/${drawBelow(random, 90)} HTTP/1.1`);
-  for (const begin of [1.5, 3.2, 4.4])
-    for (let at = begin * HOUR; at < (begin + 0.25 * SHARE) * HOUR; at += 0.3)
+  }
+  for (const begin of [1.5, 3.2, 4.4]) {
+    for (let at = begin * HOUR; at < (begin + 0.25 * SHARE) * HOUR; at += 0.3) {
       add(at, "203.0.113.80", `GET /api/stock?page=${Math.floor(at)} HTTP/1.1`, "python-requests/2.32.3");
-  for (let at = 2.5 * HOUR; at < 2.8 * HOUR; at += 1.7)
+    }
+  }
+  for (let at = 2.5 * HOUR; at < 2.8 * HOUR; at += 1.7) {
     add(at, "203.0.113.9", "POST /login HTTP/1.1", "curl/8.5.0", 401);
+  }
   add(2 * HOUR, "203.0.113.66", `GET /${EVIL.replaceAll(" ", "")} HTTP/1.1`, EVIL);
-  for (let at = 0; at < 70; at++)
+  for (let at = 0; at < 70; at++) {
     add(2 * HOUR + at / 4, "203.0.113.66", `GET /${EVIL.replaceAll(" ", "")} HTTP/1.1`, EVIL);
+  }
   return visits.sort((a, b) => a.second - b.second);
 }
 

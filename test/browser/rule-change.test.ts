@@ -23,7 +23,9 @@ describeInBrowser("a rule", () => {
     const visit = async (client: number) =>
       (await fetch(`${cluster.pops[0]?.url}/api`, { headers: { "CF-Connecting-IP": `10.0.0.${client}` } }))
         .status;
-    for (let sent = 0; sent < 12 * 6; sent += 1) await visit(sent % 12);
+    for (let sent = 0; sent < 12 * 6; sent += 1) {
+      await visit(sent % 12);
+    }
     const { page: ana } = await openPage(`${cluster.url}/#view=clients`);
     const { page: bo } = await openPage(`${cluster.url}/#view=overview`, PHONE_DARK);
     // Isolates report their clients once a page is open.

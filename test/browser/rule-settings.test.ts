@@ -55,8 +55,9 @@ async function send(
   extraHeaders: Record<string, string> = {},
 ): Promise<void> {
   const headers = { "CF-Connecting-IP": ip, ...extraHeaders };
-  for (let sent = 0; sent < count; sent += 1)
+  for (let sent = 0; sent < count; sent += 1) {
     await (await fetch(`${cluster.pops[0]?.url}${path}`, { headers })).text();
+  }
 }
 
 const listCounterFacts = (page: Page): Promise<string[]> =>

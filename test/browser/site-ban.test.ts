@@ -83,7 +83,9 @@ describeInBrowser("a site-wide ban", () => {
     async (_, hasApplication) => {
       const { page, problems, send, expectStatus } = await start(hasApplication);
       await goTo(page, "Clients");
-      for (let sent = 0; sent < 6; sent += 1) await send("/login");
+      for (let sent = 0; sent < 6; sent += 1) {
+        await send("/login");
+      }
       await page.locator("#clients .is-over .who").first().click();
       await act(page, "Ban");
       await waitForText(page.locator("#notice"), /^Banned [\da-f]{32} on the whole site\.$/);
@@ -107,7 +109,9 @@ describeInBrowser("a site-wide ban", () => {
   ])("gives a password guesser under %s one name and one status", async (_, path, code) => {
     const { page, problems, send, expectStatus, ban } = await start(false, code);
     await goTo(page, "Clients");
-    for (let sent = 0; sent < 6; sent += 1) await send(path);
+    for (let sent = 0; sent < 6; sent += 1) {
+      await send(path);
+    }
     await search(page, ABUSER, /: (?:limited|rejected) by/);
     await goTo(page, "Overview");
     await goTo(page, "Clients");
@@ -152,7 +156,9 @@ describeInBrowser("a site-wide ban", () => {
     const row = page.locator("#bans tbody tr").filter({ hasText: "Whole site" });
     await row.waitFor();
     await expectStatus(429);
-    for (const name of [/^Remove/, /^Confirm/]) await row.getByRole("button", { name }).click();
+    for (const name of [/^Remove/, /^Confirm/]) {
+      await row.getByRole("button", { name }).click();
+    }
     await row.waitFor({ state: "detached" });
     await expectStatus(200);
     expect(problems).toEqual([]);

@@ -117,7 +117,9 @@ describeInBrowser("the dashboard of a deployed Worker", () => {
     await page.goto(worker.url + LIVE);
     await logIn(page);
     const headers = { "CF-Connecting-IP": "203.0.113.9" };
-    for (let sent = 0; sent < 25; sent += 1) await fetch(`${worker.url}/login`, { method: "POST", headers });
+    for (let sent = 0; sent < 25; sent += 1) {
+      await fetch(`${worker.url}/login`, { method: "POST", headers });
+    }
     await goTo(page, "Clients");
     await page.locator("#clients .is-over .who").first().click();
     await act(page, "Ban");

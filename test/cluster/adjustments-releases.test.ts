@@ -12,7 +12,9 @@ import { callApi } from "./api-client.ts";
 import { newAddress, send, until } from "./client.ts";
 
 const released = releasedSource(RELEASE_0_1);
-if (released === undefined) console.warn(NO_HISTORY);
+if (released === undefined) {
+  console.warn(NO_HISTORY);
+}
 
 const [OLD, NEW] = ["LHR", "CDG"];
 const RULES = [
@@ -60,7 +62,9 @@ describe.skipIf(released === undefined)(`alongside release ${RELEASE_0_1}`, { sh
 
   it("old owners refuse the new commands, and the error says that a retry is safe", async () => {
     await deploy(released);
-    for (const pop of [OLD, NEW, OLD, NEW]) expect(await visit(pop)).toBe(200);
+    for (const pop of [OLD, NEW, OLD, NEW]) {
+      expect(await visit(pop)).toBe(200);
+    }
     for (const [route, fields] of [
       ["top-up", { amount: 3, idempotencyKey: "payment" }],
       ["top-up", { amount: 3 }],

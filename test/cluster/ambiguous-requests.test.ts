@@ -76,8 +76,9 @@ describe.each(["embedded", "client"] as const)("%s", (setup) => {
       "/users/7\\x/invite",
       "/api/graphql/../..",
       "/api/graphql/%2e%2e/%2E%2E",
-    ])
+    ]) {
       expect([target, await send("POST", target)]).toEqual([target, 429]);
+    }
   });
 
   it("a rule for GET covers a WebSocket upgrade with another method", async () => {
@@ -107,7 +108,9 @@ describe.each(["embedded", "client"] as const)("%s", (setup) => {
 
   it("a rule that fails closed charges its own cost for a request without a price", async () => {
     expect(await send("GET", "/priced?order={")).toBe(503);
-    for (const status of [200, 429]) expect(await send("GET", "/priced?order={}")).toBe(status);
+    for (const status of [200, 429]) {
+      expect(await send("GET", "/priced?order={}")).toBe(status);
+    }
   });
 
   it("a preflight counts if it has the rule's header, and not if a proxy has added one", async () => {

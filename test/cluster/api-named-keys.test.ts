@@ -23,8 +23,9 @@ describe.concurrent("a key in the HTTP API", () => {
   it("has one limit across all POPs", async () => {
     const key = newName();
     const decisions: unknown[] = [];
-    for (const pop of ["LHR", "CDG", "CHI", "TYO", "LHR", "CDG"])
+    for (const pop of ["LHR", "CDG", "CHI", "TYO", "LHR", "CDG"]) {
       decisions.push(await limit({ rule: "exact", key }, pop));
+    }
     const decision = { rule: "exact", limit: 5, resetAt: expect.any(Number) };
     // openapi.test.ts checks the other fields.
     expect(decisions).toMatchObject([
@@ -51,14 +52,17 @@ describe.concurrent("a key in the HTTP API", () => {
 
     const toIpv6 = (host: string) => `2001:db8:0:1::${host}`;
     await send(cluster, "LHR", "/exact", toIpv6("1"));
-    for (const key of [toIpv6("2"), `ip=${toIpv6("3")}`, `ip=${toIpv6("")}/64`])
+    for (const key of [toIpv6("2"), `ip=${toIpv6("3")}`, `ip=${toIpv6("")}/64`]) {
       await limit({ rule: "exact", key });
+    }
     expect(await getCount("exact", toIpv6("4"))).toBe(4);
   });
 
   it("includes the requests that a POP allowed locally before the client had an owner", async () => {
     const ip = newAddress();
-    for (let request = 0; request < 5; request += 1) await send(cluster, "LHR", "/quiet", ip);
+    for (let request = 0; request < 5; request += 1) {
+      await send(cluster, "LHR", "/quiet", ip);
+    }
     expect(await limit({ rule: "quiet", key: ip, cost: 40 })).toMatchObject({ admitted: true, remaining: 5 });
     expect(await getCount("quiet", ip)).toBe(45);
   });
@@ -106,8 +110,9 @@ describe.concurrent("a key in the HTTP API", () => {
   it("is not confused with keys that differ in slashes, escapes or case", async () => {
     const key = newName();
     await limit({ rule: "exact", key: `${key}/b`, cost: 2 });
-    for (const other of [key, `${key}/b/`, `${key}%2Fb`, `${key}/B`])
+    for (const other of [key, `${key}/b/`, `${key}%2Fb`, `${key}/B`]) {
       expect([other, await getCount("exact", other)]).toEqual([other, 0]);
+    }
     // The displayed form works, and so does an unescaped slash.
     expect(await getCount("exact", `key=${key}/b`)).toBe(2);
     const { body } = await callApi(cluster, "GET", `/v1/keys/exact/${encodeURIComponent(key)}/b`);

@@ -29,7 +29,9 @@ async function expectProblem(
   const detail = expect.any(String);
   const code = status === 400 ? "bad-request" : expect.stringMatching(/^unknown-(rule|route)$/);
   expect(body).toEqual({ type: "about:blank", title: TITLES[status], status, code, detail });
-  for (const part of fragments) expect(response.detail).toContain(part);
+  for (const part of fragments) {
+    expect(response.detail).toContain(part);
+  }
 }
 
 const NAME = "expected the name of a rule";
@@ -65,7 +67,9 @@ describe("POST /v1/limit and /v1/peek", () => {
     [{ requests: Array(101).fill(A) }, "1 to 100 requests, got a list of 101"],
     [{ requests: [1], rule: "ip" }, 'unexpected field "rule"'],
   ])("refuses %o", async (body, ...fragments) => {
-    for (const what of ["limit", "peek"]) await expectProblem(400, `POST /v1/${what}`, body, ...fragments);
+    for (const what of ["limit", "peek"]) {
+      await expectProblem(400, `POST /v1/${what}`, body, ...fragments);
+    }
   });
 });
 

@@ -16,7 +16,9 @@ import { until } from "./client.ts";
 cleanUpAfterAll();
 
 const hasHistory = releasedSource(RELEASE_0_1) !== undefined;
-if (!hasHistory) console.warn(NO_HISTORY);
+if (!hasHistory) {
+  console.warn(NO_HISTORY);
+}
 
 const getProgram = (release: string): string =>
   `export { default, KeyOwner, RegionHub } from ${JSON.stringify(join(releasedSource(release) ?? "", "worker/index.ts"))};`;
@@ -58,8 +60,9 @@ describe.skipIf(!hasHistory)("bans and overrides", () => {
       const upgraded = await deploy({ ...options, isolates: 1 });
       // The hubs of 0.1.0 have stored its bans.
       await waitForKeys(upgraded, "blocks", release === RELEASE ? [] : [BANNED, COUNTED]);
-      for (const ip of [BANNED, LOWERED])
+      for (const ip of [BANNED, LOWERED]) {
         expect((await upgraded.runCli(["inspect", "api", ip])).code).toBe(0);
+      }
       // A client that reaches its owner needs no `inspect`.
       expect(await countAllowedAt(await upgraded.takeConnectedIsolate(), COUNTED, 6)).toBe(
         release === RELEASE ? 4 : 0,

@@ -39,8 +39,12 @@ const { first, second } = await startWorkers(
   },
   {
     onOutput(line) {
-      if (line.includes("trace: left")) log.emit("left");
-      if (line.includes("trace: command") && ++commands === 2) log.emit("queued");
+      if (line.includes("trace: left")) {
+        log.emit("left");
+      }
+      if (line.includes("trace: command") && ++commands === 2) {
+        log.emit("queued");
+      }
     },
   },
 );

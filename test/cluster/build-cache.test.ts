@@ -17,8 +17,9 @@ beforeAll(async () => {
     "scripts",
     "shared/keys",
     "worker",
-  ])
+  ]) {
     await mkdir(join(root, folder), { recursive: true });
+  }
   await writeFile(join(root, "shared/keys/key.ts"), "1");
 });
 afterAll(() => rm(root, { recursive: true }));

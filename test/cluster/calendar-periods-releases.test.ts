@@ -9,7 +9,9 @@ import { useTestClock } from "./test-clock.ts";
 import { runWorkers, type Workers } from "./workers.ts";
 
 const released = releasedSource(RELEASE_0_1);
-if (released === undefined) console.warn(NO_HISTORY);
+if (released === undefined) {
+  console.warn(NO_HISTORY);
+}
 
 const ADMIN_TOKEN = "the admin token of this test, which is long";
 const MAX = 10 ** 13;

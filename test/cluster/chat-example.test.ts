@@ -27,7 +27,9 @@ async function fill(from: string, to: string, max: number): Promise<number> {
     // A sender can open any number of windows, so each message comes from a new one.
     const message = { window: `${number}`, number: 1, text: "x" };
     const { status } = await post(`/${from}/to/${to}`, message, cookie);
-    if (status !== 200) return number - 1;
+    if (status !== 200) {
+      return number - 1;
+    }
   }
   return max;
 }
@@ -74,8 +76,9 @@ it.runIf(isFull)("one sender cannot fill an inbox, and strangers cannot crowd ou
 it("an acknowledgement with an invalid or future id does not discard later messages", async () => {
   const eve = await enter("eve");
   await fill("eight", "eve", 1);
-  for (const getAck of [1e300, Number.POSITIVE_INFINITY, Number.NaN, -1])
+  for (const getAck of [1e300, Number.POSITIVE_INFINITY, Number.NaN, -1]) {
     await read("eve", eve, () => getAck);
+  }
   expect(await fill("nine", "eve", 2 * WAITING_OF_ONE_MAX)).toBe(WAITING_OF_ONE_MAX);
   expect(await read("eve", eve)).toBe(1 + WAITING_OF_ONE_MAX);
 });

@@ -52,7 +52,9 @@ it("samples claim a client that sends one request to each POP", async () => {
 
 it("an outage gives a client that has used its limit no new quota", async () => {
   const spent = newAddress();
-  for (let sent = 0; sent < 11; sent += 1) await send(cluster, "LHR", "/", spent);
+  for (let sent = 0; sent < 11; sent += 1) {
+    await send(cluster, "LHR", "/", spent);
+  }
   await until("CDG to receive the claim", async () =>
     (await cluster.state()).pops.every(({ keys }) =>
       keys.some(({ key, claimed }) => claimed && key === `ip=${spent}`),

@@ -25,6 +25,8 @@ export function runCli(
       options,
       (error, stdout, stderr) => resolve({ code: error?.code ?? 0, stdout, stderr }),
     );
-    if (input !== "") child.stdin?.end(input);
+    if (input !== "") {
+      child.stdin?.end(input);
+    }
   });
 }

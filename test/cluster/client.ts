@@ -24,7 +24,9 @@ export async function send(
   init: RequestInit = {},
 ): Promise<ClientResponse> {
   const url = cluster.pops.find((known) => known.name === pop)?.url;
-  if (url === undefined) throw new Error(`no POP ${pop}`);
+  if (url === undefined) {
+    throw new Error(`no POP ${pop}`);
+  }
   const response = await fetch(`${url}${path}`, {
     ...init,
     headers: { "CF-Connecting-IP": ip, ...init.headers },
@@ -52,9 +54,13 @@ export async function until<T>(
   // The interval grows, because each poll of a cluster is work for all of its POPs.
   for (let pauseMs = 10; ; pauseMs = Math.min(250, 1.5 * pauseMs)) {
     const found = await check();
-    if (found !== undefined && found !== false) return found;
+    if (found !== undefined && found !== false) {
+      return found;
+    }
     const waitedMs = Date.now() - startedAt;
-    if (waitedMs > 1_000 * seconds) throw new Error(`waited ${seconds} s for ${what}`);
+    if (waitedMs > 1_000 * seconds) {
+      throw new Error(`waited ${seconds} s for ${what}`);
+    }
     await new Promise((resolve) => setTimeout(resolve, Math.max(pauseMs, Math.min(1_000, waitedMs / 5))));
   }
 }

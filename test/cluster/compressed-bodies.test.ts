@@ -158,16 +158,22 @@ it.each(["/tokens", "/slots", "/tokens?transform"])(
     let megabytes = 0;
     const writeNext = (): boolean =>
       stopped.upstream.write(member, (error) => {
-        if (!error && ++megabytes < MEGABYTES_MAX) writeNext();
+        if (!error && ++megabytes < MEGABYTES_MAX) {
+          writeNext();
+        }
       });
     writeNext();
     // The Worker serves both streams in turn. If it read ahead, the reading client could not overtake the other stream.
     for (let delivered = 0; delivered < megabytes + 10; delivered += 1) {
       reading.upstream.write(member);
       // The runtime may hold back the end of a member until the next one arrives.
-      for (owedBytes += MEGABYTE; owedBytes > MEGABYTE / 2; ) owedBytes -= (await chunks.next()).value.length;
+      for (owedBytes += MEGABYTE; owedBytes > MEGABYTE / 2; ) {
+        owedBytes -= (await chunks.next()).value.length;
+      }
     }
-    for (const { client } of [stopped, reading]) client.socket.resetAndDestroy();
+    for (const { client } of [stopped, reading]) {
+      client.socket.resetAndDestroy();
+    }
     // The sockets' buffers take a few megabytes.
     expect(megabytes).toBeLessThan(MEGABYTES_MAX);
   },
@@ -202,7 +208,9 @@ it("after 25 s only a Worker with enable_request_signal still holds the slot, an
   const charged = await Promise.all(WORKERS.map((worker) => start(worker, "/tokens")));
   const held = await start("signal", "/slots");
   const released = await start("plain", "/slots");
-  for (const worker of WORKERS) await sendOnWire(`${urls[worker]}/skip-25s`, {});
+  for (const worker of WORKERS) {
+    await sendOnWire(`${urls[worker]}/skip-25s`, {});
+  }
   await waitForSlot(released);
   expect((await held.probe()).status).toBe(429);
   await until("the warning", async () => log.some((line) => line.includes("set the compatibility flag")));
@@ -210,5 +218,7 @@ it("after 25 s only a Worker with enable_request_signal still holds the slot, an
     events.end('data: {"usage":345}\n\n');
     await once(client, "end");
   }
-  for (const exchange of charged) expect(await getCharged(exchange)).toBe(345);
+  for (const exchange of charged) {
+    expect(await getCharged(exchange)).toBe(345);
+  }
 });

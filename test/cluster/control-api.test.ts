@@ -97,7 +97,9 @@ it("reports each POP's calls to owners, and how many of them were retries", asyn
     [0, 0],
     [0, 0],
   ]);
-  for (const pop of ["LHR", "CDG", "LHR"]) await send(cluster, pop, "/exact", ip);
+  for (const pop of ["LHR", "CDG", "LHR"]) {
+    await send(cluster, pop, "/exact", ip);
+  }
   await cluster.fault({ next: "lost", link: ["LHR", "owner"] });
   expect((await send(cluster, "LHR", "/exact", ip)).decision).toBe("owner");
   expect(await getCalls()).toEqual([
@@ -122,7 +124,9 @@ it("reports the memory of each isolate after garbage collection", async () => {
   let reading = true;
   // An isolate replies to the inspector only when it next runs.
   const traffic = (async () => {
-    while (reading) await Promise.all(["LHR", "CDG"].map((pop) => send(cluster, pop, "/", newAddress())));
+    while (reading) {
+      await Promise.all(["LHR", "CDG"].map((pop) => send(cluster, pop, "/", newAddress())));
+    }
   })();
   try {
     const read = await heaps.read();

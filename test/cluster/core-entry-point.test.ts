@@ -8,7 +8,9 @@ import { until } from "./client.ts";
 import { startWorkers, type WorkerSpec } from "./workers.ts";
 
 const released = releasedSource(RELEASE_0_1);
-if (released === undefined) console.warn(NO_HISTORY);
+if (released === undefined) {
+  console.warn(NO_HISTORY);
+}
 
 const ADMIN_TOKEN = "a token that nobody guesses, for a test";
 const SECRETS = { ADMIN_TOKEN, KEY_SECRET: "the secret of a test" };
@@ -222,11 +224,13 @@ describe.concurrent.each([...CASES, { rule: { name: "local" }, allowed: 12 }])(
         NAMES.map((name) => listDecisions([name], rule.name, count)),
       );
       expect(ofCore.map(({ status }) => status)).toEqual(expected);
-      for (const decisions of others) expect(decisions).toEqual(ofCore);
+      for (const decisions of others) {
+        expect(decisions).toEqual(ofCore);
+      }
     });
 
     // With a local allowance, several isolates may overshoot.
-    if (rule.name !== "local")
+    if (rule.name !== "local") {
       it.each(NAMES)("has one counter for all kinds of isolates, on the objects of %s", async (objects) => {
         const decisions = await listDecisions(
           NAMES.map((name) => `${name}-on-${objects}`),
@@ -235,6 +239,7 @@ describe.concurrent.each([...CASES, { rule: { name: "local" }, allowed: 12 }])(
         );
         expect(decisions.map(({ status }) => status)).toEqual(expected);
       });
+    }
   },
 );
 
@@ -270,8 +275,9 @@ describe.concurrent("the core's hub connection", () => {
 it.concurrent("with the core alone and without samples, 600 clients below the threshold cause no row writes and no audit calls", async () => {
   const measure = async (name: string) =>
     (await (await fetch(`${urls[name]}`)).json()) as { hubs: number; auditCalls: number; rowWrites: number };
-  for (const name of ["measured-core", "measured-preset"])
+  for (const name of ["measured-core", "measured-preset"]) {
     expect(await (await fetch(`${urls[name]}`, { method: "POST" })).json()).toEqual(Array(600).fill(200));
+  }
   // The preset started later, and shows that enough time has passed and that the measurement works.
   await until("the preset to write rows", async () => {
     const { auditCalls, rowWrites } = await measure("measured-preset");
@@ -312,7 +318,9 @@ describe.concurrent("the core with chosen plug-ins", () => {
     let text = "";
     for await (const chunk of body?.pipeThrough(new TextDecoderStream()) ?? []) {
       text += chunk;
-      if (text.includes('"error"')) break;
+      if (text.includes('"error"')) {
+        break;
+      }
     }
     expect(text).toContain("dashboardObjects");
   });

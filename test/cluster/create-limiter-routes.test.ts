@@ -28,7 +28,9 @@ describe("a named rule", () => {
     async (path) => {
       const headers = fromNewIp();
       const seen = [];
-      for (let count = 0; count < 6; count += 1) seen.push((await send(path, headers)).headers);
+      for (let count = 0; count < 6; count += 1) {
+        seen.push((await send(path, headers)).headers);
+      }
       expect(seen[0]?.has("RateLimit")).toBe(false);
       expect(seen[4]?.get("RateLimit")).toContain('"login";r=0');
       expect(seen[5]?.has("Retry-After")).toBe(true);

@@ -46,8 +46,9 @@ describe("without env and ctx", () => {
   it.runIf(isFull)("does not hold up a queue's batches until the hub connection closes", async () => {
     const key = createKey();
     const results = [];
-    for (let batch = 0; batch < 6; batch += 1)
+    for (let batch = 0; batch < 6; batch += 1) {
       results.push(await (await send(`/batch?user=${key}`, {}, {}, "consumer")).json());
+    }
     expect(results).toEqual([...Array(5).fill([true]), [false]]);
   });
 
@@ -78,10 +79,14 @@ describe("without env and ctx", () => {
     socket.addEventListener("message", ({ data }) => results.push(JSON.parse(data)));
     await once(socket, "open");
     // The first message waits for its owner, and the second is decided locally.
-    for (const rule of ["login", "quiet"]) socket.send(rule);
+    for (const rule of ["login", "quiet"]) {
+      socket.send(rule);
+    }
     for (let count = 2; count <= 7; count += 1) {
       await until("a result", async () => results.length === count);
-      if (count < 7) socket.send("login");
+      if (count < 7) {
+        socket.send("login");
+      }
     }
     socket.close();
     expect(results.slice(0, 2).map(({ rule }) => rule)).toEqual(["login", "quiet"]);

@@ -28,12 +28,13 @@ describe.skipIf(SOURCE_0_2 === undefined)(
         .poll(async () => JSON.parse(await readExport()).credits?.length, { timeout: 60_000 })
         .toBe(3);
       await deploy({ source, objects: ROOT });
-      for (const key of KEYS)
+      for (const key of KEYS) {
         expect(await code("limit", "api", key, { cost: 110 })).toMatchObject({
           success: true,
           limit: 510,
           remaining: 400,
         });
+      }
       await deploy();
       expect(await readBalances()).toEqual([400, 400, 400]);
       backup = await writeFile(await readExport());

@@ -132,11 +132,12 @@ it("a limit from code takes precedence over a temporary rule change, even if it 
   });
   expect(changed.status).toBe(200);
   const as = (id: string, plan?: number) => ({ Authorization: JSON.stringify({ id, plan }) });
-  for (const url of Object.values(urls))
+  for (const url of Object.values(urls)) {
     await vi.waitFor(async () => {
       const { headers } = await fetch(`${url}/changed`, { method: "HEAD", headers: as(crypto.randomUUID()) });
       expect(headers.get("RateLimit-Policy")).toContain(";q=2;");
     }, 20_000);
+  }
   expect(await countAllowedOn("changed", 8, () => as("ann", 5))).toBe(5);
 });
 

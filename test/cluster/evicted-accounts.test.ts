@@ -36,7 +36,9 @@ async function callAmidNewClients(...args: unknown[]): Promise<unknown> {
   const result = call(...args).finally(() => {
     isPending = false;
   });
-  while (isPending) await call("limit", `client-${newClients++}`);
+  while (isPending) {
+    await call("limit", `client-${newClients++}`);
+  }
   return result;
 }
 
@@ -44,11 +46,12 @@ it("a command keeps the counter, the override and the idempotency keys of an evi
   expect([...replaced]).toEqual(["ACCOUNTS_MAX"]);
   await call("override", "ann", 100, "forever");
   await call("setCount", "ann", 40);
-  for (const duplicate of [false, true])
+  for (const duplicate of [false, true]) {
     expect(await callAmidNewClients("topUp", "ann", 5, { idempotencyKey: "payment" })).toMatchObject({
       duplicate,
       limit: 105,
       remaining: 65,
     });
+  }
   expect(await callAmidNewClients("peek", "ann")).toMatchObject({ limit: 105, remaining: 65 });
 });

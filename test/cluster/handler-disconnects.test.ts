@@ -58,8 +58,11 @@ for (const ROUTER of ["protect", "hono", "itty"]) {
 const events = new EventEmitter();
 const origin = createServer(({ url = "" }, response) => {
   const id = new URL(url, "http://origin").searchParams.get("id");
-  if (id === null) response.end();
-  else events.emit(`started:${id}`, response);
+  if (id === null) {
+    response.end();
+  } else {
+    events.emit(`started:${id}`, response);
+  }
 });
 await once(origin.listen(0, "127.0.0.1"), "listening");
 afterAll(() => void origin.close().closeAllConnections());
@@ -105,7 +108,7 @@ describe.concurrent.each(Object.keys(apps))("after a disconnect in %s", { timeou
     expect(await retry()).toBe(200);
   });
 
-  if (app !== "proxy")
+  if (app !== "proxy") {
     it.each([
       ["is charged as a success", "/mail", 429],
       ["is charged as a failure", "/login", 429],
@@ -114,4 +117,5 @@ describe.concurrent.each(Object.keys(apps))("after a disconnect in %s", { timeou
       const { retry } = await abandon(app, target, "abortable");
       expect(await retry()).toBe(next);
     });
+  }
 });

@@ -214,15 +214,17 @@ it.each<[what: string, expected: string, request: CreateRequest]>([
 });
 
 it("all invalid IP addresses count as one client, whatever their length", async () => {
-  for (const ip of ["100.64.0.1, 10.0.0.1", "[2001:db8::1]:443", ":".repeat(100_000), "1' OR '1'='1"])
+  for (const ip of ["100.64.0.1, 10.0.0.1", "[2001:db8::1]:443", ":".repeat(100_000), "1' OR '1'='1"]) {
     expect((await sendAll(from("none"), from("none"), from(ip))).at(-1)).toBe("429 one");
+  }
 });
 
 it("a request over the limit gets the rule's action: a custom status, shadow mode or a tag", async () => {
   const sendThrice = (target: string) => sendAll(to(target), to(target), to(target));
   expect(await sendThrice("/teapot")).toEqual(["200 owner teapot", "418 teapot", "418 teapot"]);
-  for (const rule of ["shadow", "tag"])
+  for (const rule of ["shadow", "tag"]) {
     expect((await sendThrice(`/${rule}`)).at(-1)).toBe(`200 blocked ${rule}`);
+  }
 });
 
 it("after these requests, no POP or owner stores a key above the maximum length", async () => {

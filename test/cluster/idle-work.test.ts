@@ -64,7 +64,9 @@ it.concurrent("all hubs hibernate under an open dashboard, which still receives 
   const readUntil = async (isDone: () => boolean) => {
     while (!isDone()) {
       const { value, done } = await reader.read();
-      if (done) throw new Error("The stream has ended");
+      if (done) {
+        throw new Error("The stream has ended");
+      }
       received += value;
     }
   };

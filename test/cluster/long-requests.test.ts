@@ -93,7 +93,9 @@ it("a connection without calls left is rejected, and does not disturb other conn
   expect(first).toMatchObject({ admitted: false, how: "degraded", reconnect: true });
   await vi.waitFor(() => expect(takeViolations()).toEqual([expect.stringContaining("call-limit")]), 20_000);
   const replies = [first];
-  while (replies.length < 30) replies.push(await send({ rule: "small", key: "ann" }));
+  while (replies.length < 30) {
+    replies.push(await send({ rule: "small", key: "ann" }));
+  }
   expect(replies.filter(({ admitted }) => admitted)).toHaveLength(0);
   expect(replies.every(({ reconnect }) => reconnect)).toBe(true);
   expect(output.filter((line) => line.includes('"event":"call-limit"'))).toHaveLength(1);

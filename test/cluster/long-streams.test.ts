@@ -100,11 +100,14 @@ async function readStream(path: string, pauses: readonly number[]): Promise<stri
   try {
     for await (const chunk of (response.body as ReadableStream).pipeThrough(new TextDecoderStream())) {
       text += chunk;
-      if (passed < pauses.length && text.split("\n\n").length - 1 > passed)
+      if (passed < pauses.length && text.split("\n\n").length - 1 > passed) {
         await advanceClock(pauses[passed++] as number);
+      }
     }
   } catch (error) {
-    if (!path.includes("crash")) throw error;
+    if (!path.includes("crash")) {
+      throw error;
+    }
   }
   return text;
 }
@@ -123,6 +126,7 @@ it.each(["field", "reserve"])("a request that is cancelled is charged its reserv
   await advanceClock(3 * MINUTE);
   await expectUsed(rule, "dan", RESERVED);
   // A reservation that was still open would be rejected with a retry after one second.
-  if (rule === "field")
+  if (rule === "field") {
     expect(Number((await fetch(`${site}/field?key=dan`)).headers.get("Retry-After"))).toBeGreaterThan(86_400);
+  }
 });

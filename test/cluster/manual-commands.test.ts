@@ -12,7 +12,11 @@ it("a bare API key with special characters is banned and reset at every POP", as
   const getStatus = async (pop: string) =>
     (await send(cluster, pop, "/header", newAddress(), { headers })).status;
   await callApi(cluster, "POST", "/v1/block", { ...client, seconds: 600 });
-  for (const pop of POPS) expect(await getStatus(pop)).toBe(429);
+  for (const pop of POPS) {
+    expect(await getStatus(pop)).toBe(429);
+  }
   await callApi(cluster, "POST", "/v1/reset", client);
-  for (const pop of POPS) await until(`the release at ${pop}`, async () => (await getStatus(pop)) === 200);
+  for (const pop of POPS) {
+    await until(`the release at ${pop}`, async () => (await getStatus(pop)) === 200);
+  }
 });

@@ -39,7 +39,9 @@ const HONO_TABLE = [
 ];
 const HONO_ROWS = Object.keys(HONO).map((option) => {
   const row = HONO_TABLE.find(([before]) => before === option);
-  if (row === undefined) throw new Error(`the guide has no replacement for ${option}`);
+  if (row === undefined) {
+    throw new Error(`the guide has no replacement for ${option}`);
+  }
   return row;
 });
 const CALLS = parseTable(upstash, "Upstash", "In a Worker", "With `RateLimiterClient`");
@@ -196,7 +198,9 @@ const sendToApp =
 
 async function runCase(fetch: Fetch, { requests, observe = ({ status }) => status }: Omit<Case, "expected">) {
   const all: unknown[] = [];
-  for (const request of requests) all.push(observe(await fetch(request)));
+  for (const request of requests) {
+    all.push(observe(await fetch(request)));
+  }
   return all;
 }
 
@@ -313,8 +317,9 @@ describe("Upstash", () => {
     async (_, index) => {
       const limiter = await createClient();
       const kinds: string[] = [];
-      for (const _ of [1, 2, 3, 4])
+      for (const _ of [1, 2, 3, 4]) {
         kinds.push((await limiter.limit({ rule: `row-${index}`, key: "ann" })).kind);
+      }
       expect(kinds).toEqual(["admitted", "admitted", "admitted", "denied"]);
     },
   );

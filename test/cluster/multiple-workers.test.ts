@@ -11,7 +11,9 @@ import { until } from "./client.ts";
 import { startWorkers, type WorkerSpec } from "./workers.ts";
 
 const previous = releasedSource();
-if (previous === undefined) console.warn(NO_HISTORY);
+if (previous === undefined) {
+  console.warn(NO_HISTORY);
+}
 const exportWorker = (source: string): string => {
   const entry = JSON.stringify(join(source, "worker/index.ts"));
   return `export * from ${entry}; export { default } from ${entry};`;

@@ -17,8 +17,11 @@ interface Exit {
 const running: ChildProcess[] = [];
 afterEach(() => {
   // Kills the whole process group, if npm is still running.
-  for (const { pid, exitCode } of running.splice(0))
-    if (pid !== undefined && exitCode === null) process.kill(-pid, "SIGKILL");
+  for (const { pid, exitCode } of running.splice(0)) {
+    if (pid !== undefined && exitCode === null) {
+      process.kill(-pid, "SIGKILL");
+    }
+  }
 });
 
 /** Runs `npm start` with these options. `ready` waits for the ready line, and `ended` for the exit. */
@@ -58,7 +61,9 @@ describe("npm start", () => {
         });
       expect(await (await send("/some/path")).json()).toEqual({ pop: "LHR", path: "/some/path" });
       const statuses: number[] = [];
-      for (let sent = 0; sent < 25; sent += 1) statuses.push((await send("/login", "POST")).status);
+      for (let sent = 0; sent < 25; sent += 1) {
+        statuses.push((await send("/login", "POST")).status);
+      }
       expect(statuses).toEqual([...Array(20).fill(200), ...Array(5).fill(429)]);
       cluster.child.kill(signal);
       expect((await cluster.ended).code).toBe(0);

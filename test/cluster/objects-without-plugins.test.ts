@@ -8,7 +8,9 @@ import { until } from "./client.ts";
 import { startWorkers, type WorkerSpec } from "./workers.ts";
 
 const released = releasedSource();
-if (released === undefined) console.warn(NO_HISTORY);
+if (released === undefined) {
+  console.warn(NO_HISTORY);
+}
 
 const ADMIN_TOKEN = "a token that nobody guesses, for a test";
 const variables = {
@@ -68,7 +70,9 @@ describe.each(Object.keys(urls).filter((name) => name !== "core"))("the Worker %
 
   it("enforces a limit", async () => {
     const statuses: number[] = [];
-    while (statuses.length < 5) statuses.push((await call("/login")).status);
+    while (statuses.length < 5) {
+      statuses.push((await call("/login")).status);
+    }
     expect(statuses).toEqual([200, 200, 200, 429, 429]);
   });
 

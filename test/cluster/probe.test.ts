@@ -49,11 +49,12 @@ it("finds no violation, and leaves no ban, override or usage behind", { timeout:
   }
   const remaining = /could not erase (.*)\. Pass/.exec(stderr)?.[1]?.split(", ") ?? [];
   expect(code).toBe(remaining.length === 0 ? 0 : 1);
-  for (const key of remaining)
+  for (const key of remaining) {
     await vi.waitUntil(
       async () => (await callApi(cluster, "POST", "/v1/forget", { key })).status === 200,
       POLL,
     );
+  }
   await vi.waitFor(async () => {
     expect((await callApi(cluster, "GET", "/v1/usage?rule=quota&from=0")).body).toMatchObject({ usage: [] });
     expect((await callApi(cluster, "GET", "/v1/blocks")).body).toMatchObject({ blocks: [] });

@@ -29,7 +29,9 @@ it(`memory stays flat while one client floods a queue with ${FLOOD} requests, an
     const connection = async (_: unknown, index: number): Promise<void> => {
       while (remaining > 0) {
         remaining -= 1;
-        if (remaining % 100 === 0) otherStatuses.add(await sendAt(index, newAddress()));
+        if (remaining % 100 === 0) {
+          otherStatuses.add(await sendAt(index, newAddress()));
+        }
         statuses.add(await sendAt(index, ip));
       }
     };

@@ -25,9 +25,15 @@ function serialize({
   version,
 }: RawRequest) {
   const lines = [`${method} ${target} ${version ?? "HTTP/1.1"}`];
-  if (host !== null) lines.push(`Host: ${host}`);
-  if (ip !== null) lines.push(`CF-Connecting-IP: ${ip ?? "192.0.2.1"}`);
-  for (const [name, value] of headers) lines.push(`${name}: ${value}`);
+  if (host !== null) {
+    lines.push(`Host: ${host}`);
+  }
+  if (ip !== null) {
+    lines.push(`CF-Connecting-IP: ${ip ?? "192.0.2.1"}`);
+  }
+  for (const [name, value] of headers) {
+    lines.push(`${name}: ${value}`);
+  }
   return Buffer.from(`${lines.join("\r\n")}\r\nConnection: close\r\n\r\n`, "latin1");
 }
 

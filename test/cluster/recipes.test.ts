@@ -18,12 +18,18 @@ const external = createServer(async (request, response) => {
   const { pathname, searchParams } = new URL(request.url ?? "", "http://site");
   const usage = { input_tokens: 50_000, output_tokens: 10_000 };
   const success = sent === "secret=of-turnstile&response=solved";
-  if (searchParams.has("hold")) await new Promise((release) => external.emit("held", release));
-  if (searchParams.has("retry")) response.setHeader("Retry-After", `${searchParams.get("retry")}`);
+  if (searchParams.has("hold")) {
+    await new Promise((release) => external.emit("held", release));
+  }
+  if (searchParams.has("retry")) {
+    response.setHeader("Retry-After", `${searchParams.get("retry")}`);
+  }
   const stream = STREAMS.find(({ name }) => name === searchParams.get("stream"));
   if (stream !== undefined) {
     response.setHeader("Content-Type", "text/event-stream");
-    for (const event of stream.events) response.write(event);
+    for (const event of stream.events) {
+      response.write(event);
+    }
     return void response.end();
   }
   response.statusCode = Number(searchParams.get("status") ?? 200);
@@ -116,7 +122,9 @@ async function send(target: string, { from = 1, headers, ...init }: SendOptions 
 /** Sends up to `max` requests, and returns how many were allowed before the first rejection. */
 async function countAllowed(max: number, target: string, sent?: SendOptions): Promise<number> {
   let allowed = 0;
-  while (allowed < max && (await send(target, sent)).status === 200) allowed += 1;
+  while (allowed < max && (await send(target, sent)).status === 200) {
+    allowed += 1;
+  }
   return allowed;
 }
 
@@ -156,15 +164,17 @@ it("each call in a tRPC or GraphQL batch is counted", async () => {
   });
   expect(JSON.parse((await send("batches/graphql", batch(10))).body).sent).toBe(batch(10).body);
   expect(await countAllowed(1, "batches/graphql", batch(1))).toBe(0);
-  for (const count of [101, 10_000])
+  for (const count of [101, 10_000]) {
     expect(await countAllowed(1, "batches/graphql", { ...batch(count), from: 3 })).toBe(0);
+  }
   expect(await countAllowed(5, "batches/graphql", { ...batch(40), from: 3 })).toBe(2);
 });
 
 it("a budget of $10 pays for responses of 30 cents while a reservation of 50 cents fits, and errors are free", async () => {
   const headers = { Authorization: "Bearer ann" };
-  for (let request = 0; request < 3; request += 1)
+  for (let request = 0; request < 3; request += 1) {
     expect((await send("dollars/?status=500", { headers })).status).toBe(500);
+  }
   expect(await countAllowed(40, "dollars/", { headers })).toBe(32);
   expect((await send("dollars/")).status).toBe(403);
 });
@@ -176,8 +186,9 @@ it.each(STREAMS)("the recipes charge what a stream reports: $name", async ({ nam
   const cost = Math.ceil(
     ((inputTokens - read - written) * 3 + read * 0.3 + written * 3.75 + outputTokens * 15) / 100,
   );
-  for (let request = 0; request < 20; request += 1)
+  for (let request = 0; request < 20; request += 1) {
     expect((await send(`dollars/?stream=${name}`, { headers })).body).toBe(events.join(""));
+  }
   const getQuota = async () => (await send("dollars/?status=500", { headers })).headers.get("RateLimit");
   await expect.poll(getQuota, { timeout: 20_000 }).toContain(`r=${100_000 - 20 * cost};`);
 
@@ -190,10 +201,12 @@ it("the stream recipe has one budget for all spellings of an API key", async () 
   await send("streams/", { headers: { Authorization: "Bearer spelled" } });
   const getQuota = (Authorization: string) => send("streams/quota", { headers: { Authorization } });
   await expect.poll(() => getQuota("Bearer spelled"), { timeout: 20_000 }).toMatchObject({ body: "40000" });
-  for (const spelling of ["bearer spelled", "BEARER   spelled"])
+  for (const spelling of ["bearer spelled", "BEARER   spelled"]) {
     expect((await getQuota(spelling)).body).toBe("40000");
-  for (const invalid of ["spelled", "Bearer spelled x", "Bearer spelled,x"])
+  }
+  for (const invalid of ["spelled", "Bearer spelled x", "Bearer spelled,x"]) {
     expect((await getQuota(invalid)).status).toBe(401);
+  }
 });
 
 it.each([
@@ -243,8 +256,9 @@ it("a browser over the limit solves a challenge, and then gets its own quota", a
 it("a traffic spike cannot use the capacity that is reserved for the checkout", async () => {
   const crowd = async (first: number, clients: number, target: string, method: string): Promise<number> => {
     let allowed = 0;
-    for (let from = first; from < first + clients; from += 1)
+    for (let from = first; from < first + clients; from += 1) {
       allowed += await countAllowed(12, target, { from, method });
+    }
     return allowed;
   };
   expect(await crowd(1, 30, "reserve/", "GET")).toBe(80);
@@ -272,8 +286,9 @@ it("a successful login resets its account's counter, but not that of the IP addr
   const logIn = async (account: string, ...statuses: number[]): Promise<number[]> => {
     const headers = { "x-account": account, "x-await-background": "1" };
     const seen: number[] = [];
-    for (const status of statuses)
+    for (const status of statuses) {
       seen.push((await send(`reset/login?status=${status}`, { method: "POST", headers })).status);
+    }
     return seen;
   };
   const fourFailures = [401, 401, 401, 401];
@@ -281,7 +296,9 @@ it("a successful login resets its account's counter, but not that of the IP addr
   expect(await logIn("Ann", ...fourFailures, 401, 200)).toEqual([...fourFailures, 401, 429]);
   const page = await send("reset/login", { headers: { "x-account": "ann", "x-await-background": "1" } });
   expect([page.status, ...(await logIn("ann", 200))]).toEqual([404, 429]);
-  for (let victim = 0; victim < 40; victim += 1) expect(await logIn(`victim-${victim}`, 401)).toEqual([401]);
+  for (let victim = 0; victim < 40; victim += 1) {
+    expect(await logIn(`victim-${victim}`, 401)).toEqual([401]);
+  }
   expect(await logIn("attacker", 200)).toEqual([200]);
   expect(await logIn("victim-40", 401, 401)).toEqual([401, 429]);
 });
@@ -305,7 +322,9 @@ it("an IP address with a site-wide ban gets no account", async () => {
     (await send("accounts/", { from: 9, headers: { "x-account": String(account) } })).status;
   await send("accounts/", { from: 9, headers: { "x-ban": "yes" } });
   await expect.poll(() => use(0), { timeout: 10_000 }).toBe(429);
-  for (let account = 1; account <= 30; account += 1) expect(await use(account)).toBe(429);
+  for (let account = 1; account <= 30; account += 1) {
+    expect(await use(account)).toBe(429);
+  }
 });
 
 it("a provider's Retry-After of 1 s does not cut short one of 30 s", async () => {

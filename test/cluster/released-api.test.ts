@@ -18,7 +18,9 @@ import { callApi } from "./api-client.ts";
 import { ownCluster } from "./clusters.ts";
 
 const latest = releasedSource(RELEASE_0_1) ?? "";
-if (latest === "") console.warn(NO_HISTORY);
+if (latest === "") {
+  console.warn(NO_HISTORY);
+}
 
 const exact = { match: false, limit: 2, window: "30d", threshold: 1, lease: 0, grace: 0, deadline: "10s" };
 const rules = [

@@ -136,7 +136,9 @@ const WINDOWS: readonly (readonly [window: string | number, counter: string])[] 
 ];
 
 const BUILDS: [string, string][] = [["the current build", ROOT]];
-if (isFull && SOURCE_0_2 !== undefined) BUILDS.push([RELEASE_0_2, SOURCE_0_2]);
+if (isFull && SOURCE_0_2 !== undefined) {
+  BUILDS.push([RELEASE_0_2, SOURCE_0_2]);
+}
 
 describe.each(BUILDS)("rule ids in %s", async (_build, source) => {
   const folder = await mkdtemp(join(tmpdir(), "onecount-setups-"));

@@ -26,9 +26,11 @@ it("reports that wait for their turn add up to the true total while a dashboard 
   expect(dashboard.status).toBe(200);
   let sent = 0;
   for (let round = 0; round < 3; round++) {
-    for (const pop of POPS)
-      for (let count = 0; count < 20; count++, sent++)
+    for (const pop of POPS) {
+      for (let count = 0; count < 20; count++, sent++) {
         expect((await send(cluster, pop, "/", newAddress())).status).toBe(200);
+      }
+    }
     await until("the reports", async () => (await countDecisions()) >= sent);
     expect(await countDecisions()).toBe(sent);
   }

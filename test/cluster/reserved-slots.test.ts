@@ -38,7 +38,9 @@ it.each([
   async ({ rule, options, takenAt, freeAt }) => {
     // A rejection leaves a timer in the owner, and a Durable Object's clock cannot jump past a timer. So each check has its own key.
     const [early, late] = [`early ${takenAt}`, `late ${takenAt}`];
-    for (const key of [early, late]) expect(await reserve(0, rule, key, options)).toBe(true);
+    for (const key of [early, late]) {
+      expect(await reserve(0, rule, key, options)).toBe(true);
+    }
     expect(await reserve(takenAt, rule, early)).toBe(false);
     expect(await reserve(freeAt - takenAt, rule, late)).toBe(true);
   },

@@ -68,7 +68,9 @@ export async function createDeployment() {
   /** @param next the number of months since the start */
   async function setMonth(next: number): Promise<void> {
     month = next;
-    for (const name of Object.keys(workers?.urls ?? {})) await send(name, "/clock", getOffset());
+    for (const name of Object.keys(workers?.urls ?? {})) {
+      await send(name, "/clock", getOffset());
+    }
   }
 
   /** Restarts all isolates and Durable Objects. Only their storage is kept. */

@@ -21,7 +21,9 @@ import { POPS } from "./clusters.ts";
 
 const RELEASES = isFull ? [RELEASE_0_1, RELEASE] : [RELEASE_0_1];
 const hasHistory = releasedSource(RELEASE_0_1) !== undefined;
-if (!hasHistory) console.warn(NO_HISTORY);
+if (!hasHistory) {
+  console.warn(NO_HISTORY);
+}
 
 /** The POPs that run the earlier release. */
 const OLDER = ["LHR", "CHI"];
@@ -154,8 +156,9 @@ async function runCommands(pop: string): Promise<void> {
   expect(await countAllowedOn("/exact", reset, LIMIT + 2)).toBe(LIMIT);
 }
 
-for (const commit of RELEASES)
+for (const commit of RELEASES) {
   describe.skipIf(!hasHistory)(`alongside release ${commit}`, { shuffle: false }, () => testRelease(commit));
+}
 
 function testRelease(commit: string): void {
   const before = releasedSource(commit);
@@ -199,7 +202,9 @@ function testRelease(commit: string): void {
     statusesByPop.set(pop, statuses);
     while (isRunning) {
       const response = await send(cluster, pop, "/exact", ip).catch(() => undefined);
-      if (response !== undefined) statuses.push(response.status);
+      if (response !== undefined) {
+        statuses.push(response.status);
+      }
       await new Promise((resolve) => setTimeout(resolve, statuses.at(-1) === 429 ? 250 : 25));
     }
   }
@@ -207,7 +212,9 @@ function testRelease(commit: string): void {
   it("the earlier release counts and blocks by itself", async () => {
     await deploy(before, POPS);
     known = await createClients();
-    for (const pop of POPS) void keepSending(pop);
+    for (const pop of POPS) {
+      void keepSending(pop);
+    }
     await until("all background clients to reach their limit", async () =>
       [...statusesByPop.values()].every((statuses) => statuses.includes(429)),
     );
@@ -223,7 +230,11 @@ function testRelease(commit: string): void {
     beforeAll(() => deploy(objects, OLDER));
 
     it("every counter, ban and override is kept", async () => {
-      if (objects === undefined) for (const ip of storedBans) await waitForStoredBan(ip);
+      if (objects === undefined) {
+        for (const ip of storedBans) {
+          await waitForStoredBan(ip);
+        }
+      }
       const actual = known.map(async (item) => ({
         ...item,
         remaining: await countAllowedOn(item.path, item.ip, item.remaining + 2),
@@ -231,8 +242,9 @@ function testRelease(commit: string): void {
       expect(await Promise.all(actual)).toEqual(known);
       const created = await createClients();
       known = [...known.map((item) => ({ ...item, remaining: 0 })), ...created];
-      if (objects === undefined)
+      if (objects === undefined) {
         storedBans.push(...created.flatMap(({ what, ip }) => (/manually/.test(what) ? [ip] : [])));
+      }
     });
 
     testCounting();

@@ -65,7 +65,9 @@ const RULES = [
 ];
 
 const folder = await mkdtemp(join(tmpdir(), "onecount-secrets-"));
-for (const [name, code] of Object.entries(PROGRAMS)) await writeFile(join(folder, `${name}.ts`), code);
+for (const [name, code] of Object.entries(PROGRAMS)) {
+  await writeFile(join(folder, `${name}.ts`), code);
+}
 const entries = Object.keys(PROGRAMS).map((name) => [name, join(folder, `${name}.ts`)]);
 await bundle(Object.fromEntries(entries), folder, { plugins: [withoutPage] });
 
@@ -151,7 +153,9 @@ async function visitThrice(
   headers?: Record<string, string>,
 ): Promise<number[]> {
   const statuses: number[] = [];
-  for (let sent = 0; sent < 3; sent += 1) statuses.push((await worker.visit(ip, headers)).status);
+  for (let sent = 0; sent < 3; sent += 1) {
+    statuses.push((await worker.visit(ip, headers)).status);
+  }
   return statuses;
 }
 
@@ -164,7 +168,9 @@ const POLL = { timeout: 30_000, interval: 100 };
 
 describe.each(programs)("a %s with secrets in the store", async (program) => {
   const worker = await connect(program);
-  for (const name of NAMES) await worker.set(name);
+  for (const name of NAMES) {
+    await worker.set(name);
+  }
 
   it("accepts the stored tokens, and not the text of the binding", async () => {
     const ban = { rule: "test", key: "203.0.113.1", seconds: 60 };
@@ -174,8 +180,9 @@ describe.each(programs)("a %s with secrets in the store", async (program) => {
     expect((await worker.api(SECRETS.VIEW_TOKEN)).status).toBe(200);
     expect((await worker.api(SECRETS.ADMIN_TOKEN, "block", ban)).status).toBe(200);
     expect((await worker.visit(ban.key)).status).toBe(429);
-    if (program === "middleware")
+    if (program === "middleware") {
       expect((await worker.visit(ban.key, {}, "/_onecount/live/")).text).toBe("dashboard");
+    }
   });
 
   it("shares its counters with the service binding", async () => {
@@ -192,7 +199,9 @@ describe.each(programs)("a %s with secrets in the store", async (program) => {
 
   it("sends a signed warning to the stored URL", async () => {
     webhooks.length = 0;
-    for (let sent = 0; sent < 3; sent += 1) await worker.visit("203.0.113.4", {}, "/warned");
+    for (let sent = 0; sent < 3; sent += 1) {
+      await worker.visit("203.0.113.4", {}, "/warned");
+    }
     const { url, headers, body } = await vi.waitUntil(() => webhooks[0], POLL);
     const signature = createHmac("sha256", atob(SECRETS.WARN_SECRET))
       .update(`${headers["webhook-id"]}.${headers["webhook-timestamp"]}.${body}`)
@@ -263,13 +272,16 @@ describe.each(programs)("a %s whose store is empty", async (program) => {
   it("serves concurrent requests, keeps its API closed, and recovers without a deployment", async () => {
     const responses = await Promise.all(Array.from({ length: 5 }, () => worker.visit("203.0.113.7")));
     expect(responses.map(({ status }) => status)).toEqual([200, 200, 200, 200, 200]);
-    for (const token of ["[object Fetcher]", "undefined", "null"])
+    for (const token of ["[object Fetcher]", "undefined", "null"]) {
       expect((await worker.api(token)).status).toBe(503);
+    }
     expect(await worker.limit("ann")).toEqual({
       error: expect.stringContaining("KEY_SECRET could not be read"),
     });
 
-    for (const name of NAMES) await worker.set(name);
+    for (const name of NAMES) {
+      await worker.set(name);
+    }
     await worker.advanceClock(10_000);
     await vi.waitFor(async () => expect((await worker.api(SECRETS.ADMIN_TOKEN)).status).toBe(200), POLL);
     expect(await visitThrice(worker, "203.0.113.7")).toEqual([200, 200, 429]);

@@ -80,8 +80,9 @@ const createRequest = (): Request =>
 describe("through the proxy", { timeout: 60_000 }, () => {
   it("limit allows 5 of 7 calls", async () => {
     const results: boolean[] = [];
-    while (results.length < 7)
+    while (results.length < 7) {
       results.push((await limiter.limit("api", "ann", { request: createRequest() })).success);
+    }
     expect(results).toEqual([true, true, true, true, true, false, false]);
   });
 

@@ -73,15 +73,18 @@ async function send(worker: string, target: string, headers = {}, method = "GET"
 describe.runIf(released)("beside version 0.8.0", { timeout: 60_000 }, () => {
   describe.each(["new-application", "old-application"])("the %s", (worker) => {
     it("limits requests and batches", async () => {
-      for (const result of ["ok", "ok", 429]) expect(await send(worker, "/login")).toBe(result);
+      for (const result of ["ok", "ok", 429]) {
+        expect(await send(worker, "/login")).toBe(result);
+      }
       expect(await send(worker, "/batch?calls=100")).toBe("2 allowed, 98 limit");
     });
 
     it("counts an imitated preflight but no real one, and runs the key function once", async () => {
       for (const result of ["1 run", "1 run", 429]) {
         expect(await send(worker, "/users", { ...PREFLIGHT, "X-Customer": "ann" }, "OPTIONS")).toBe(result);
-        for (const target of ["/users", "/users?key=bob"])
+        for (const target of ["/users", "/users?key=bob"]) {
           expect(await send(worker, target, PREFLIGHT, "OPTIONS")).toBe("1 run");
+        }
       }
     });
 
@@ -103,13 +106,15 @@ describe.runIf(released)("beside version 0.8.0", { timeout: 60_000 }, () => {
   });
 
   it("the new limiter counts each visitor of Better Auth behind a proxy", async () => {
-    for (const result of ["true", "false"])
-      for (const visitor of ["198.51.100.1", "198.51.100.2"])
+    for (const result of ["true", "false"]) {
+      for (const visitor of ["198.51.100.1", "198.51.100.2"]) {
         expect(
           await send("old-application", "/auth", {
             "CF-Connecting-IP": "10.0.0.1",
             "X-Forwarded-For": visitor,
           }),
         ).toBe(result);
+      }
+    }
   });
 });

@@ -111,7 +111,9 @@ describe.each(["embedded", "connected"])("%s", { timeout: 60_000 }, (setup) => {
 
   it("rejects the calls that Cloudflare refuses", async () => {
     expect(await createClient(setup)("/batch/unrelated")).toBe("5");
-    if (setup === "connected") await expectLogged(/service-call-limit/);
+    if (setup === "connected") {
+      await expectLogged(/service-call-limit/);
+    }
     await takeViolations();
   });
 

@@ -105,7 +105,9 @@ export const query = (fields: Readonly<Record<string, unknown>>): string =>
 
 export async function repeat<T>(count: number, step: (index: number) => Promise<T>): Promise<T[]> {
   const results: T[] = [];
-  for (let index = 0; index < count; index++) results.push(await step(index));
+  for (let index = 0; index < count; index++) {
+    results.push(await step(index));
+  }
   return results;
 }
 

@@ -22,9 +22,15 @@ it("too many announcements send new clients to their owners, and the log and the
   expect(await fetchMetrics(cluster)).toContain('onecount_shedding{rule="site"} 0');
 
   const bots = Array.from({ length: 6 }, () => newAddress());
-  for (const ip of bots) for (let sent = 0; sent < 3; sent++) await send(cluster, "LHR", "/", ip);
+  for (const ip of bots) {
+    for (let sent = 0; sent < 3; sent++) {
+      await send(cluster, "LHR", "/", ip);
+    }
+  }
   await until("an owner to decide a first request", isDecidedBy("owner"));
-  for (const ip of bots) expect((await send(cluster, "TYO", "/", ip)).status).toBe(429);
+  for (const ip of bots) {
+    expect((await send(cluster, "TYO", "/", ip)).status).toBe(429);
+  }
 
   const readLog = () => lines.filter((line) => line.includes('"shedding-'));
   await until("the log line", async () => readLog().length > 0);

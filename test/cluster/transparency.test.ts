@@ -66,14 +66,16 @@ const ADDED_TO_REQUEST = ["x-over", "x-near-limit", "x-onecount-passed", "host"]
 
 const path = JSON.stringify(join(import.meta.dirname, "..", "fixtures", "transparency-worker.js"));
 const workers: Record<string, WorkerSpec> = {};
-for (const STYLE of STYLES)
-  for (const LIMITER of ["none", "rules", "callbacks"])
+for (const STYLE of STYLES) {
+  for (const LIMITER of ["none", "rules", "callbacks"]) {
     workers[`${STYLE}-${LIMITER}`] = {
       code: `export * from ${path}; export { default } from ${path};`,
       variables: { STYLE, LIMITER, RULES, KEY_SECRET: "a secret for the transparency test" },
       compatibilityFlags: LIMITER === "callbacks" ? [] : ["disable_request_signal"],
       ...(STYLE === "gateway" && { origin: "object-none" }),
     };
+  }
+}
 const faults: string[] = [];
 const urls = await startWorkers(workers, {
   externalAddress: await startOrigin(),

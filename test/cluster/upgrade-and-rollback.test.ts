@@ -106,7 +106,9 @@ describe.skipIf(SOURCE_0_2 === undefined).each(OLD_CONFIGURATIONS)(
           onOutput: (line) => log.push(line),
         },
       );
-      for (const name of Object.keys(workers.urls)) await post(name, "/clock", clockOffset);
+      for (const name of Object.keys(workers.urls)) {
+        await post(name, "/clock", clockOffset);
+      }
     }
 
     async function post<Body = Result>(
@@ -213,8 +215,9 @@ describe.skipIf(SOURCE_0_2 === undefined).each(OLD_CONFIGURATIONS)(
         ["limit", "auth", "ann", { cost: 2, window: "7d" }],
         ["limit", "auth", "ann", { cost: 3, window: 7_200 }],
         ["block", "auth", "eve", "7d", { window: "7d" }],
-      ])
+      ]) {
         expect(await call("old", ...args)).not.toHaveProperty("error");
+      }
       await logIn("old");
       await useApiKey("old");
       const reserve = async (rule: string, options: object) =>
@@ -245,7 +248,9 @@ describe.skipIf(SOURCE_0_2 === undefined).each(OLD_CONFIGURATIONS)(
     it("the current build settles the old release's reservations", async () => {
       receipts.newSlot = (await call("new", "reserve", "slots", "reserved", { hold: "1h" })).receipt;
       expect(summarize(await call("new", "reserve", "slots", "reserved"))).toBe("limit");
-      for (const name of ["api", "week"]) expect(await call("new", "settle", receipts[name], 2)).toBe(true);
+      for (const name of ["api", "week"]) {
+        expect(await call("new", "settle", receipts[name], 2)).toBe(true);
+      }
       expect(await call("new", "settle", receipts.slot, 0)).toBe(true);
       expect(summarize(await call("new", "peek", "api", "reserved"))).toBe("8/10");
       expect(summarize(await call("new", "peek", "auth", "reserved", { window: "7d" }))).toBe("8/10");
@@ -264,8 +269,9 @@ describe.skipIf(SOURCE_0_2 === undefined).each(OLD_CONFIGURATIONS)(
         ["limit", "api", "topped-up"],
         ["limit", "keyed", "bare"],
         ["limit", "auth", "ann", { window: "7d" }],
-      ])
+      ]) {
         expect(await call("new", ...args)).not.toHaveProperty("error");
+      }
       await logIn("new");
       await useApiKey("new");
       expect(await readClients("new")).toEqual(AFTER_UPGRADE);

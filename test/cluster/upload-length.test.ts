@@ -44,14 +44,17 @@ it.each(["exact", "inexact", "banning"])(
       status: 411,
       detail: expect.stringContaining("Content-Length"),
     });
-    for (const _ of [1, 2]) expect((await upload(path, { "Content-Length": 400 })).status).toBe(200);
+    for (const _ of [1, 2]) {
+      expect((await upload(path, { "Content-Length": 400 })).status).toBe(200);
+    }
   },
 );
 
 it("charges the bytes of a body whose length only the runtime knows", async () => {
   const statuses: number[] = [];
-  for (const _ of [1, 2, 3])
+  for (const _ of [1, 2, 3]) {
     statuses.push((await upload("/exact?user=rebuilt", { "x-rebuild": "1" })).status);
+  }
   expect(statuses).toEqual([200, 200, 429]);
 });
 

@@ -7,7 +7,9 @@ export const VIOLATIONS_FILE = join(tmpdir(), `onecount-violations-${process.pid
 
 /** Returns the violations since the last call. A test that provokes one takes it, and so does not fail. */
 export function takeViolations(): readonly string[] {
-  if (!existsSync(VIOLATIONS_FILE)) return [];
+  if (!existsSync(VIOLATIONS_FILE)) {
+    return [];
+  }
   // Another process may append at any moment. After the rename it begins a new file.
   const taken = `${VIOLATIONS_FILE}.taken`;
   renameSync(VIOLATIONS_FILE, taken);

@@ -74,10 +74,15 @@ async function sendMessages(
   await new Promise<void>((resolve, reject) => {
     socket.onclose = () => reject(new Error("the connection was closed"));
     socket.onmessage = ({ data }) => {
-      if (replies.push(JSON.parse(data)) === messages.length) resolve();
-      else if (!isPipelined) send(replies.length);
+      if (replies.push(JSON.parse(data)) === messages.length) {
+        resolve();
+      } else if (!isPipelined) {
+        send(replies.length);
+      }
     };
-    for (const number of isPipelined ? messages.keys() : [0]) send(number);
+    for (const number of isPipelined ? messages.keys() : [0]) {
+      send(number);
+    }
   });
   socket.close();
   return replies;

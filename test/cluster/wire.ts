@@ -60,7 +60,9 @@ export function sendOnWire(url: string, { body, ...options }: WireRequest = {}):
         resolve({ status, statusText, headers, body: Buffer.concat(chunks), isComplete: incoming.complete }),
       );
     });
-    if (body !== undefined) outgoing.write(body);
+    if (body !== undefined) {
+      outgoing.write(body);
+    }
     outgoing.end();
   });
 }
@@ -68,7 +70,9 @@ export function sendOnWire(url: string, { body, ...options }: WireRequest = {}):
 /** Returns the status of a GET request. For thousands of requests, this takes much less CPU time than `fetch`. */
 export async function getStatus(url: string, headers: OutgoingHttpHeaders): Promise<number> {
   const { status, isComplete } = await sendOnWire(url, { headers, agent: KEEP_ALIVE });
-  if (!isComplete) throw new Error(`the connection to ${url} broke`);
+  if (!isComplete) {
+    throw new Error(`the connection to ${url} broke`);
+  }
   return status;
 }
 
@@ -130,8 +134,12 @@ export async function startOrigin(): Promise<string> {
       body === undefined || "Transfer-Encoding" in headers ? {} : { "Content-Length": body.length };
     outgoing.sendDate = false;
     outgoing.writeHead(status, { ...length, ...headers });
-    if (!Array.isArray(body)) return void outgoing.end(body);
-    for (const part of body) await setImmediate(outgoing.write(part));
+    if (!Array.isArray(body)) {
+      return void outgoing.end(body);
+    }
+    for (const part of body) {
+      await setImmediate(outgoing.write(part));
+    }
     outgoing.end();
   });
   await once(server.listen(0, "127.0.0.1"), "listening");

@@ -50,7 +50,9 @@ it.runIf(inject("isInstalled"))("Auth.js checks 5 of 20 guesses, and other users
     await Promise.all(Array.from({ length: 20 }, () => signIn(client, "wrong", headers)));
     expect(await signIn(client, "right", headers)).toBe(false);
     expect(await countChecks()).toBe(5);
-    for (let login = 0; login < 7; login += 1) expect(await signIn(9, "right", headers)).toBe(true);
+    for (let login = 0; login < 7; login += 1) {
+      expect(await signIn(9, "right", headers)).toBe(true);
+    }
     expect(await countChecks()).toBe(7);
   }
 });

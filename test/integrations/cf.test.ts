@@ -81,7 +81,9 @@ describe.runIf(inject("isInstalled"))("cf", { timeout: 600_000 }, () => {
       { deploy },
     );
     await expectSafeDeployment(folder, output, name, deploy);
-    if (command === "init") await runShell(folder, `npx cf workers types && ${bin("tsc")}`);
+    if (command === "init") {
+      await runShell(folder, `npx cf workers types && ${bin("tsc")}`);
+    }
     expect((await onecount(folder, "init", ...flags.split(" "))).stdout).toContain("Nothing to change");
   });
 

@@ -40,7 +40,9 @@ describe.runIf(inject("isInstalled"))("with the real packages", () => {
     for (let client = 1, elapsed = Number.POSITIVE_INFINITY; elapsed >= 9_000; client += 1) {
       const start = Date.now();
       responses = [];
-      while (responses.length < 4) responses.push(await signIn(`203.0.113.${client}`));
+      while (responses.length < 4) {
+        responses.push(await signIn(`203.0.113.${client}`));
+      }
       elapsed = Date.now() - start;
     }
     expect(responses.map(({ status }) => status)).toEqual([401, 401, 401, 429]);
@@ -127,7 +129,9 @@ describe.runIf(inject("isInstalled"))("with the real packages", () => {
     const client = await connect("203.0.113.1");
     const report = { name: "create_report", arguments: { topic: "sales" } };
     const results = [];
-    while (results.length < 4) results.push(await client.callTool(report));
+    while (results.length < 4) {
+      results.push(await client.callTool(report));
+    }
     expect(results.map(({ isError = false }) => isError)).toEqual([false, false, false, true]);
     expect(results[3]?.content[0]?.text).toMatch(/^Rate limit exceeded\. Try again in [1-9]\d* seconds\.$/);
     expect(await client.callTool({ name: "search", arguments: { query: "sales" } })).toEqual({

@@ -64,8 +64,8 @@ it.runIf(inject("isInstalled")).each([
     });
     const { url } = await startWorker(folder);
 
-    for (const prefix of ["agents", "parties"])
-      for (const origin of [url, "https://hub", "https://object"])
+    for (const prefix of ["agents", "parties"]) {
+      for (const origin of [url, "https://hub", "https://object"]) {
         for (const room of ["weur", "invented", "weur/watch", "weur/live", "weur/listWindows"]) {
           const target = `${url}/${prefix}/key-owner/${room}?schema=99`;
           const headers = { "X-Forwarded-Origin": origin };
@@ -76,6 +76,8 @@ it.runIf(inject("isInstalled")).each([
             expect.stringContaining("Onecount"),
           ]);
         }
+      }
+    }
     expect(await (await fetch(`${url}/rows`)).json()).toBe(0);
 
     const { stdout, stderr, code } = await onecount(folder, "check");

@@ -23,8 +23,9 @@ export async function setup(project: TestProject): Promise<() => void> {
     cleanUp();
     throw new Error(stderr);
   }
-  if (status !== 0)
+  if (status !== 0) {
     console.log(`SKIPPED: the integration tests (their packages could not be installed)\n${stderr}`);
+  }
   project.provide("isInstalled", status === 0);
   return cleanUp;
 }

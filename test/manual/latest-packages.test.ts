@@ -93,13 +93,14 @@ describe("the testing guide's tests compile and pass", () => {
   });
 
   it("with Jest", async () => {
-    for (const [name, text] of Object.entries(files).filter(([name]) => name !== "vitest.config.ts"))
+    for (const [name, text] of Object.entries(files).filter(([name]) => name !== "vitest.config.ts")) {
       writeFiles(project, {
         [name]: text.replace(
           '} from "vitest";',
           ', afterAll } from "@jest/globals"; afterAll(resetLimiters);',
         ),
       });
+    }
     expect(await run(`${readBlock(page, "Use Jest", -1).trim()} 2>&1 && npx tsc`)).toMatch(
       /Tests: +3 passed/,
     );
@@ -129,8 +130,11 @@ describe("the LLM guide charges the real tokens, and nothing for a failure befor
     }
 
     // Together, these requests reserve more than the budget.
-    for (const prompt of ["refuse", "fail before output"])
-      for (let count = 0; count < 25; count += 1) await chat(prompt.padEnd(3_000));
+    for (const prompt of ["refuse", "fail before output"]) {
+      for (let count = 0; count < 25; count += 1) {
+        await chat(prompt.padEnd(3_000));
+      }
+    }
     expect(await chat("Tell me a joke")).toContain("Knock knock");
     await expect.poll(readUsed, { timeout: 30_000 }).toBe(MODEL_TOKENS);
 

@@ -43,11 +43,15 @@ export async function startModel(): Promise<string> {
         .writeHead(200, { "Content-Type": "text/event-stream" })
         .end(events.map((event) => `data: ${JSON.stringify(event)}\n\n`).join(""));
     const body = await text(request);
-    if (body.includes("refuse"))
+    if (body.includes("refuse")) {
       response.writeHead(503, { "Retry-After-Ms": "1" }).end(JSON.stringify(error));
-    else if (body.includes("fail before output")) stream(...start, error);
-    else if (body.includes("fail after output")) stream(...start, output, error);
-    else stream(...start, output, ...end);
+    } else if (body.includes("fail before output")) {
+      stream(...start, error);
+    } else if (body.includes("fail after output")) {
+      stream(...start, output, error);
+    } else {
+      stream(...start, output, ...end);
+    }
   }).listen(0, "127.0.0.1");
   await once(server, "listening");
   onTestFinished(() => server.close().closeAllConnections());

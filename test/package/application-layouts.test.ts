@@ -60,8 +60,9 @@ beforeAll(async () => {
     "shared/limiter.ts": LIMITER,
     "wrangler.jsonc": buildConfig("layouts", { compatibility_date: "2026-08-01" }),
   });
-  for (const path of ["node_modules/onecount/package.json", "node_modules/onecount/dist"])
+  for (const path of ["node_modules/onecount/package.json", "node_modules/onecount/dist"]) {
     cpSync(join(inject("projects"), path), join(folder, "shared", path), { recursive: true });
+  }
   worker = await startInWorkerd(folder);
 }, 120_000);
 afterAll(() => worker?.stop());
@@ -102,7 +103,9 @@ it.each(["/items/a", "/batch"])("limits the calls that %s makes to its own route
 });
 
 it("frees a slot that is settled in a WebSocket's close listener", async () => {
-  for (let index = 0; index < 8; index += 1) await openAndClose("/recipe", "203.0.113.1");
+  for (let index = 0; index < 8; index += 1) {
+    await openAndClose("/recipe", "203.0.113.1");
+  }
 });
 
 it("names that recipe if a middleware holds the slot of a WebSocket", async () => {

@@ -23,7 +23,9 @@ async function sendSevenRequests(send: (ip: string) => Promise<Reply>): Promise<
     client = `203.0.113.${attempt}`;
     replies.splice(0, 1, await send(client));
   }
-  while (replies.length < 7) replies.push(await send(client));
+  while (replies.length < 7) {
+    replies.push(await send(client));
+  }
   return replies;
 }
 

@@ -30,8 +30,9 @@ function describeCase(title: string, program: Program, testCase: Case, freshSetu
       deployment = await deploy(program, testCase);
     });
     afterEach(({ task }) => {
-      if (task.result?.state === "fail")
+      if (task.result?.state === "fail") {
         console.log([`SEED=${SEED} COMBINATIONS=${COMBINATIONS}`, ...deployment.logs.slice(-10)].join("\n"));
+      }
       expect(deployment.logs.filter((line) => /limiter-fault|bad-config/.test(line))).toEqual([]);
     });
     afterAll(() => deployment?.stop());
@@ -45,14 +46,19 @@ function describeCase(title: string, program: Program, testCase: Case, freshSetu
           COMBINATIONS,
         );
 
-      if (bystanderKey)
+      if (bystanderKey) {
         it(`leaves a named bystander untouched (${setup})`, () => start().checkNamedBystander());
-      if (honest) it(`serves an honest client (${setup})`, () => start().checkHonest());
+      }
+      if (honest) {
+        it(`serves an honest client (${setup})`, () => start().checkHonest());
+      }
       it(`does no work for a limited client (${setup})`, () => start().checkLimited(vary("limited")));
-      if (!withoutBan)
+      if (!withoutBan) {
         it(`does no work for a banned client (${setup})`, () => start().checkBanned(vary("banned")));
-      if ((freshSetups ?? setups).includes(setup) && !getsIpAllowance && !waitsForSlots)
+      }
+      if ((freshSetups ?? setups).includes(setup) && !getsIpAllowance && !waitsForSlots) {
         it(`keeps a fresh client within its limit (${setup})`, () => start().checkFresh(vary("fresh")));
+      }
     }
   });
 }
@@ -63,12 +69,16 @@ it("every complete sample and example has a case in bypass/sample-cases.ts", () 
   );
 });
 
-for (const [name, program] of PROGRAMS)
-  for (const testCase of [SAMPLE_CASES[name] ?? []].flat())
+for (const [name, program] of PROGRAMS) {
+  for (const testCase of [SAMPLE_CASES[name] ?? []].flat()) {
     describeCase(`${name}, rule ${testCase.rule}`, program, testCase, SAMPLES_FRESH);
+  }
+}
 
-for (const testCase of LOGIN_BATCH_CASES)
+for (const testCase of LOGIN_BATCH_CASES) {
   describeCase(`attempt in a batch, rule ${testCase.rule}`, findLoginProgram(), testCase);
+}
 
-for (const [name, { code, ...testCase }] of Object.entries(READING_CASES))
+for (const [name, { code, ...testCase }] of Object.entries(READING_CASES)) {
   describeCase(`request reading: ${name}`, { main: "index.js", files: { "index.js": code } }, testCase);
+}

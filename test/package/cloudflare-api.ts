@@ -76,7 +76,9 @@ async function recordUpload(
   if (code !== "" && code !== "export default { fetch() {} }") {
     uploads.push({ name, code, exports: metadata.exports, bindings, missingWorkers });
     undeployed.delete(name);
-    if (!metadata.keep_bindings?.includes("plain_text")) variables.delete(name);
+    if (!metadata.keep_bindings?.includes("plain_text")) {
+      variables.delete(name);
+    }
   }
   const added = bindings.filter(({ type }) => type === "secret_text").map((each) => [each.name, each.text]);
   // A deployment never deletes a secret.
@@ -90,7 +92,9 @@ function respondForVersions(path: string, variables: Record<string, string> = {}
     { id: "newer", metadata: { created_on: "2026-10-02T00:00:00Z" } },
     { id: "older", metadata: { created_on: "2026-10-01T00:00:00Z" } },
   ];
-  if (path.endsWith("/versions")) return succeed(isScript ? { items: versions } : versions);
+  if (path.endsWith("/versions")) {
+    return succeed(isScript ? { items: versions } : versions);
+  }
   const bindings = path.endsWith("/older")
     ? []
     : Object.entries(variables).map(([name, text]) => ({ name, type: "plain_text", text }));
@@ -99,27 +103,38 @@ function respondForVersions(path: string, variables: Record<string, string> = {}
 
 async function respondForWorkers(state: AccountState, path: string, request: Request): Promise<Response> {
   const [, name] = /\/workers\/(?:scripts|services|workers)\/([^/]+)/.exec(path) ?? [];
-  if (name === undefined) return succeed(path.endsWith("/subdomain") ? { subdomain: "example" } : []);
-  if (request.method === "PATCH" && /\/(?:secrets-bulk|settings)$/.test(path) && state.undeployed.has(name))
+  if (name === undefined) {
+    return succeed(path.endsWith("/subdomain") ? { subdomain: "example" } : []);
+  }
+  if (request.method === "PATCH" && /\/(?:secrets-bulk|settings)$/.test(path) && state.undeployed.has(name)) {
     return refuse(400, path.endsWith("/settings") ? 10214 : 10215, "Deploy the latest version first.");
-  if (request.headers.get("content-type")?.startsWith("multipart/"))
+  }
+  if (request.headers.get("content-type")?.startsWith("multipart/")) {
     await recordUpload(state, name, await request.formData());
+  }
   const secrets = state.secrets.get(name);
-  if (secrets === undefined) return refuse(404, 10007, "This Worker does not exist on your account.");
+  if (secrets === undefined) {
+    return refuse(404, 10007, "This Worker does not exist on your account.");
+  }
   if (path.endsWith("/secrets-bulk")) {
     const body = (await request.json()) as { secrets: Record<string, { text: string }> };
-    for (const [secret, { text }] of Object.entries(body.secrets)) secrets[secret] = text;
+    for (const [secret, { text }] of Object.entries(body.secrets)) {
+      secrets[secret] = text;
+    }
   }
-  if (path.endsWith("/secrets"))
+  if (path.endsWith("/secrets")) {
     return request.method === "GET"
       ? succeed(Object.keys(secrets).map((secret) => ({ name: secret, type: "secret_text" })))
       : refuse(405, 10405, "`secret put` could replace a secret, so no printed step may use it.");
-  if (request.method === "GET" && path.includes("/versions"))
+  }
+  if (request.method === "GET" && path.includes("/versions")) {
     return respondForVersions(path, state.variables.get(name));
-  if (path.includes("/workers/services/"))
+  }
+  if (path.includes("/workers/services/")) {
     return succeed({
       default_environment: { script: { tag: `tag-${name}`, last_deployed_from: "wrangler" } },
     });
+  }
   return succeed({
     ...SUBDOMAIN,
     id: ID,
@@ -135,7 +150,9 @@ async function respondForWorkers(state: AccountState, path: string, request: Req
 /** Every Pages project exists, and has all static files already. */
 async function respondForPages(state: AccountState, path: string, request: Request): Promise<Response> {
   const [, name] = /\/pages\/projects\/([^/]+)/.exec(path) ?? [];
-  if (name === undefined) return succeed([]);
+  if (name === undefined) {
+    return succeed([]);
+  }
   if (request.method === "POST") {
     // The Functions are a Worker's upload inside the deployment's form.
     const bundle = await new Response((await request.formData()).get("_worker.bundle")).text();

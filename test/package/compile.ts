@@ -27,7 +27,9 @@ export async function generateTypes(folder: string): Promise<void> {
   const config = readdirSync(folder).find((name) => name.startsWith("wrangler.")) ?? "";
   const [date = ""] = /\d{4}-\d\d-\d\d/.exec(readFileSync(join(folder, config), "utf8")) ?? [];
   const earlier = join(inject("projects"), `runtime-types-${date}`);
-  if (existsSync(earlier)) writeFileSync(file, readFileSync(earlier));
+  if (existsSync(earlier)) {
+    writeFileSync(file, readFileSync(earlier));
+  }
   expect(await run(folder, bin("wrangler"), "types")).toMatchObject({ code: 0 });
   // Renaming is atomic, so other test processes never read a partial file.
   copyFileSync(file, `${file}.copy`);
@@ -60,7 +62,9 @@ export function compileWith(
   const project = join(dirname(folder), `${group.map((one) => basename(one)).join("-")}.json`);
   const name = [compiler, project, ...options].join(" ");
   const cached = outputCache.get(name);
-  if (cached !== undefined) return cached;
+  if (cached !== undefined) {
+    return cached;
+  }
   const include = group.map((one) => join(one, "src"));
   writeFileSync(project, JSON.stringify({ extends: join(folder, "tsconfig.json"), include }));
   const output =

@@ -62,12 +62,19 @@ it.each([
   };
 
   const before = await deploy();
-  for (const [ip, plan] of Object.entries(PLANS))
-    for (let sent = 0; sent < 3; sent++) await send(`${before}/`, ip, { "x-plan": plan });
+  for (const [ip, plan] of Object.entries(PLANS)) {
+    for (let sent = 0; sent < 3; sent++) {
+      await send(`${before}/`, ip, { "x-plan": plan });
+    }
+  }
   await callAdminApi(before, "block", { rule: "site", key: BANNED, seconds: WEEK_SECONDS });
-  for (let sent = 0; sent < 2; sent++) await send(`${before}/login`, ATTACKER);
+  for (let sent = 0; sent < 2; sent++) {
+    await send(`${before}/login`, ATTACKER);
+  }
 
-  if (usesUrl) replaceInFile(config, "100", "150");
+  if (usesUrl) {
+    replaceInFile(config, "100", "150");
+  }
   expect(await onecount("convert", ...(usesUrl ? ["--url", `${before}/_onecount`] : []))).toMatchObject({
     code: 0,
   });

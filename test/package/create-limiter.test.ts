@@ -52,7 +52,9 @@ it("enforces the limit, and the dashboard lists the rules of both limiters", asy
   let text = "";
   for await (const chunk of body?.pipeThrough(new TextDecoderStream()) ?? []) {
     text += chunk;
-    if (text.includes("\n\n")) break;
+    if (text.includes("\n\n")) {
+      break;
+    }
   }
   expect(text).toMatch(/"kind":"hello".*"name":"site".*"name":"login"/);
 });

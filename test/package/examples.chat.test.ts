@@ -39,7 +39,9 @@ it("delivers a duplicated message once, and rejects a sender's eleventh request"
   const last = new Promise<void>((resolve) => {
     socket.onmessage = ({ data }) => {
       frames.push(...JSON.parse(data).map(({ text }: { text: string }) => text));
-      if (frames.at(-1) === "9") resolve();
+      if (frames.at(-1) === "9") {
+        resolve();
+      }
     };
   });
   const statuses: number[] = [];
@@ -105,7 +107,9 @@ it("allows ten sign-ups from one IP address, and rejects further ones", async ()
   const signUpAs = async (name: string) =>
     (await post("/enter", { name, password: "one for all of them" }, headers)).status;
   const statuses: number[] = [];
-  for (let name = 1; name <= 12; name += 1) statuses.push(await signUpAs(`many-${name}`));
+  for (let name = 1; name <= 12; name += 1) {
+    statuses.push(await signUpAs(`many-${name}`));
+  }
   expect(statuses).toEqual([...Array(10).fill(201), 429, 429]);
 });
 
@@ -140,8 +144,9 @@ it("rejects invalid input, cross-origin requests and messages sent in another us
     { number: "1" },
     { window: 5 },
   ];
-  for (const fields of invalidFields)
+  for (const fields of invalidFields) {
     expect((await post("/cho/to/cho", { ...message, ...fields }, { Cookie })).status).toBe(400);
+  }
   expect((await post("/enter", { name: "no spaces", password: "12345678" })).status).toBe(400);
   expect((await post("/enter", { name: "ann", password: "not that one" })).status).toBe(403);
   expect((await fetch(`${worker.url}/enter`, { method: "POST", body: "{" })).status).toBe(400);

@@ -119,8 +119,9 @@ it.each([
 });
 
 it("responds with 400 to a form that is too large to be counted by its account name", async () => {
-  for (const spaces of [5_000, 70_000])
+  for (const spaces of [5_000, 70_000]) {
     expect((await logIn("ann", `${PASSWORD}${" ".repeat(spaces)}`, "203.0.113.8")).status).toBe(400);
+  }
 });
 
 it("rejects cross-site login attempts without counting them against the visitor", async () => {

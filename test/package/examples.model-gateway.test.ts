@@ -62,8 +62,9 @@ it("charges each API key its exact token usage, and forwards streams without buf
   const stream = await requestCompletion(url, "bob", 321, { stream: true });
   expect([stream.status, getRemaining(stream)]).toEqual([200, 10_000 - 1_234]);
   const chunks: string[] = [];
-  for await (const chunk of (stream.body as ReadableStream).pipeThrough(new TextDecoderStream()))
+  for await (const chunk of (stream.body as ReadableStream).pipeThrough(new TextDecoderStream())) {
     chunks.push(chunk);
+  }
   expect(chunks.length).toBeGreaterThan(1);
   const completionRequest = { stream: true, stream_options: { include_usage: true } };
   expect(chunks.join("")).toBe(
@@ -85,13 +86,15 @@ it.each<[string, string, object, number | undefined]>([
   for (let attempt = 1; attempt <= 4; attempt += 1) {
     const client = new AbortController();
     const completionRequest = requestCompletion(gateway.url, key, 2_000, extra, client.signal);
-    if (chunks === undefined)
+    if (chunks === undefined) {
       await expect
         .poll(() => gateway.printed().match(/request hangs/g), { timeout: 60_000 })
         .toHaveLength(attempt);
-    else {
+    } else {
       const reader = (await completionRequest).body?.getReader();
-      for (let read = 0; read < chunks; read += 1) await reader?.read();
+      for (let read = 0; read < chunks; read += 1) {
+        await reader?.read();
+      }
     }
     client.abort();
     await completionRequest.catch(() => undefined);
@@ -119,8 +122,9 @@ it("allows a rejected client again after the time in Retry-After", async () => {
   onTestFinished(stop);
   // Two responses in one window exceed the limit. On a slow machine, they may fall into different windows.
   let response = await requestCompletion(url, "ann", 9_900);
-  for (let extra = 9; response.status === 200 && extra > 0; extra -= 1)
+  for (let extra = 9; response.status === 200 && extra > 0; extra -= 1) {
     response = await requestCompletion(url, "ann", 9_900);
+  }
   expect(response.status).toBe(429);
   const seconds = Number(response.headers.get("Retry-After"));
   expect(seconds).toBeGreaterThan(0);

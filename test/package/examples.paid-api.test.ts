@@ -62,8 +62,9 @@ it("the commands in the example's README print the documented results", async ()
     '["hello-world","two-words"]',
     '{"applied":true}\n{"applied":false}',
     "10,498 of 10,500",
-  ])
+  ]) {
     expect(stdout).toContain(text);
+  }
   const getInvoice = async () => JSON.parse((await send("GET", "/admin/accounts/ann/invoice")).text);
   await expect.poll(getInvoice, { timeout: 90_000, interval: 1_000 }).toMatchObject({
     final: false,
@@ -78,7 +79,9 @@ it("adds no credits for a webhook that is unsigned, forged, expired or unpaid", 
   expect((await send("POST", "/webhooks/payments", "{}", {})).status).toBe(400);
   expect([await deliver({}, "guessed"), await deliver({}, "local", 600)]).toEqual([400, 400]);
   expect(await deliver({ client_reference_id: "nobody" })).toBe(400);
-  for (const credits of ["-5", "1.5", "many"]) expect(await deliver({ metadata: { credits } })).toBe(400);
+  for (const credits of ["-5", "1.5", "many"]) {
+    expect(await deliver({ metadata: { credits } })).toBe(400);
+  }
   expect(await deliver({ payment_status: "unpaid" })).toBe(200);
   expect(await readPage(key)).toContain("1,000 of 1,000");
   expect(await deliver({})).toBe(200);
@@ -92,7 +95,9 @@ it("adds the credits of a purchase that a coupon has paid in full", async () => 
     payment_intent: null,
     payment_status: "no_payment_required",
   };
-  for (const _ of [1, 2]) expect(await sendEvent("checkout.session.completed", session)).toBe(200);
+  for (const _ of [1, 2]) {
+    expect(await sendEvent("checkout.session.completed", session)).toBe(200);
+  }
   expect(await readPage(key)).toContain("1,500 of 1,500");
 });
 
@@ -101,7 +106,9 @@ it("removes the credits for the refunded share of a purchase, in whatever order 
   await sendEvent("checkout.session.completed", createSession("eve", "2"));
   expect(await Promise.all([400, 100, 400].map((cents) => sendRefund("2", cents)))).toEqual([200, 200, 200]);
   expect(await readPage(key)).toContain("1,300 of 1,300");
-  for (const cents of [1_000, 400]) await sendRefund("2", cents);
+  for (const cents of [1_000, 400]) {
+    await sendRefund("2", cents);
+  }
   expect(await readPage(key)).toContain("1,000 of 1,000");
 
   expect(await sendRefund("3", 500)).toBe(200);
@@ -146,8 +153,9 @@ it("charges nothing for invalid requests, and responds to bad input with a clien
     [404, "GET", "/admin/accounts/nobody/invoice"],
     [404, "DELETE", "/admin/accounts/cho/keys/unknown"],
   ];
-  for (const [status, ...request] of cases)
+  for (const [status, ...request] of cases) {
     expect([(await send(...request)).status, request]).toEqual([status, request]);
+  }
   expect(await readPage(key)).toContain("1,000 of 1,000");
   expect((await send("DELETE", `/admin/accounts/cho/keys/${id}`)).status).toBe(204);
   expect((await send("POST", "/v1/slugs", { titles: ["a"] }, customer)).status).toBe(401);

@@ -36,8 +36,11 @@ const getRegistryUrl = (): string => `http://127.0.0.1:${(registry.address() as 
 it("an example installs onecount only from the local tarball, and never from the registry", async () => {
   const folder = copyExample("plain", "without-tarball/plain");
   const { dependencies, devDependencies } = JSON.parse(readFileSync(join(folder, "package.json"), "utf8"));
-  for (const [other, range] of Object.entries<string>({ ...dependencies, ...devDependencies }))
-    if (other !== PACKAGE_NAME) versions[other] = range.replace("^", "");
+  for (const [other, range] of Object.entries<string>({ ...dependencies, ...devDependencies })) {
+    if (other !== PACKAGE_NAME) {
+      versions[other] = range.replace("^", "");
+    }
+  }
   const install = () =>
     run(folder, "npm", "install", "--package-lock-only", "--no-audit", `--registry=${getRegistryUrl()}`);
 

@@ -57,7 +57,9 @@ describe.each(Object.entries(GUARANTEES))("the example %s", (name, guarantees) =
   it("passes `onecount check --strict`, which prints the expected guarantees", async () => {
     const checked = await onecount(copyExample(name, `${name}-check`), "check", "--strict");
     expect(checked).toMatchObject({ code: 0, stderr: "" });
-    for (const guarantee of guarantees) expect(checked.stdout).toContain(guarantee);
+    for (const guarantee of guarantees) {
+      expect(checked.stdout).toContain(guarantee);
+    }
   });
 });
 
@@ -73,7 +75,9 @@ it("the examples depend on the major versions that the tests use", () => {
     const { dependencies, devDependencies } = read(`examples/${name}/package.json`);
     expect(dependencies.onecount).toBe(`file:../onecount-${manifest.version}.tgz`);
     for (const [dependency, range] of Object.entries({ ...dependencies, ...devDependencies })) {
-      if (dependency === "onecount") continue;
+      if (dependency === "onecount") {
+        continue;
+      }
       // The examples use the TypeScript release that this repository installs as `typescript-api`.
       const installedName = dependency === "typescript" ? "typescript-api" : dependency;
       const major = /\d+/.exec(String(manifest.devDependencies[installedName]))?.[0];

@@ -139,8 +139,9 @@ const MISTAKES =
 const isWrapped = ({ main, isPages }: LoginProject): boolean => main === undefined && !isPages;
 
 export function copyTemplates(folder: string, templates: readonly string[]): void {
-  for (const name of templates)
+  for (const name of templates) {
     cpSync(join(ROOT, "test/package/templates", name), folder, { recursive: true });
+  }
 }
 
 export function readLoginSample(name: string): string {
@@ -190,7 +191,9 @@ function pasteRecipe(folder: string, project: LoginProject): void {
       `import { limiter } from "../${modules}/limiter";`,
     );
     writeModule(folder, project, "limiter", limiter);
-  } else addRules(getModulePath(folder, project, "limiter"));
+  } else {
+    addRules(getModulePath(folder, project, "limiter"));
+  }
 }
 
 /** Starts servers with empty counters, and passes the last one's URL to `check`. Returns their output. */
@@ -210,7 +213,9 @@ async function withServers(
   const servers: DevServer[] = [];
   const getOutput = (): string => servers.map((server) => server.printed()).join("\n");
   try {
-    for (const line of lines) servers.push(await startServer(folder, "sh", "-c", line));
+    for (const line of lines) {
+      servers.push(await startServer(folder, "sh", "-c", line));
+    }
     await check(servers.at(-1)?.url ?? "");
     return getOutput();
   } catch (error) {
@@ -228,8 +233,12 @@ const buildSite = (folder: string, { build = "npm run build" }: LoginProject): P
 async function buildBaseline(folder: string, project: LoginProject): Promise<Upload> {
   // A generator writes today's date, which the installed runtime may not support yet.
   editFile(join(folder, "wrangler.jsonc"), /\d{4}-\d\d-\d\d/, "2026-12-01");
-  for (const [name, code] of Object.entries(PLACEHOLDERS)) writeModule(folder, project, name, code);
-  if (project.scaffold !== undefined) await runScripts(folder, project.scaffold);
+  for (const [name, code] of Object.entries(PLACEHOLDERS)) {
+    writeModule(folder, project, name, code);
+  }
+  if (project.scaffold !== undefined) {
+    await runScripts(folder, project.scaffold);
+  }
   await buildSite(folder, project);
   rmSync(getModulePath(folder, project, "limiter"));
   return measureUpload(folder);
@@ -251,7 +260,9 @@ async function addLogin(folder: string, project: LoginProject): Promise<void> {
 function observeWorker(folder: string, project: LoginProject): void {
   const { isPages, main = isPages ? "limiter/index.js" : "worker.js" } = project;
   editFile(join(folder, main), /export \{ KeyOwner \} from (\S+);/, OBSERVED_OWNER);
-  if (isWrapped(project)) editFile(join(folder, main), /^export default ([^;]+);/m, FROM_SYDNEY);
+  if (isWrapped(project)) {
+    editFile(join(folder, main), /^export default ([^;]+);/m, FROM_SYDNEY);
+  }
 }
 
 async function checkInWorkerd(folder: string, project: LoginProject): Promise<void> {
@@ -259,13 +270,21 @@ async function checkInWorkerd(folder: string, project: LoginProject): Promise<vo
   const commands = isPages ? [START_LIMITER, "npx wrangler pages dev"] : ["npx wrangler dev"];
   const site = new LoginSite();
   const output = await withServers(folder, commands, async (url) => {
-    if (isWrapped(project)) await site.checkRouteCalls(url);
+    if (isWrapped(project)) {
+      await site.checkRouteCalls(url);
+    }
     await site.checkForm(url);
     await site.checkLimits();
-    if (check !== undefined) await site[check]();
-    if (hasMiddleware) await site.checkMiddleware({ 200: 5, 429: 2 });
+    if (check !== undefined) {
+      await site[check]();
+    }
+    if (hasMiddleware) {
+      await site.checkMiddleware({ 200: 5, 429: 2 });
+    }
     await site.checkSiteBan(!isPages);
-    if (!isPages) await site.checkPathRules();
+    if (!isPages) {
+      await site.checkPathRules();
+    }
   });
   assert.doesNotMatch(output, MISTAKES);
   if (isWrapped(project)) {
@@ -284,15 +303,21 @@ async function checkInWorkerd(folder: string, project: LoginProject): Promise<vo
 /** @param command starts the framework's own server */
 async function checkOwnServer(folder: string, project: LoginProject, command: string): Promise<void> {
   const { hostFlag = "--host", isPages, hasMiddleware } = project;
-  if (isPages) writeModule(folder, project, "limiter", PLATFORM_CLIENT);
+  if (isPages) {
+    writeModule(folder, project, "limiter", PLATFORM_CLIENT);
+  }
   const site = new LoginSite();
   const commands = [...(isPages ? [START_LIMITER] : []), `${command} ${hostFlag} 127.0.0.1`];
   const output = await withServers(folder, commands, async (url) => {
     await site.checkForm(url);
     await site.checkLimits();
-    if (hasMiddleware) await site.checkMiddleware({ 200: 7 });
+    if (hasMiddleware) {
+      await site.checkMiddleware({ 200: 7 });
+    }
   });
-  if (hasMiddleware) assert.match(output, /cannot count in the edge runtime/);
+  if (hasMiddleware) {
+    assert.match(output, /cannot count in the edge runtime/);
+  }
 }
 
 export async function testLogin(folder: string, name: string, project: LoginProject): Promise<void> {
@@ -302,7 +327,9 @@ export async function testLogin(folder: string, name: string, project: LoginProj
     const before = await buildBaseline(folder, project);
     report("its scripts pass before init");
     await addLogin(folder, project);
-    if (scaffold !== undefined) await runScripts(folder, scaffold);
+    if (scaffold !== undefined) {
+      await runScripts(folder, scaffold);
+    }
     await buildSite(folder, project);
     report(`its scripts pass after init: ${await checkUpload(folder, before, hasDashboard)}`);
     if (scaffold !== undefined) {

@@ -72,8 +72,12 @@ const OUTPUTS = [".svelte-kit", ".next", ".open-next", ".nuxt", ".output", ".wra
  * `wrangler types --check` and the linter of Next.js fail after one.
  */
 export async function runScripts(folder: string, { prepare, update, checks }: Scaffold): Promise<void> {
-  for (const name of OUTPUTS) rmSync(join(folder, name), { recursive: true, force: true });
-  for (const line of [prepare ?? [], update, checks].flat()) await runShell(folder, line);
+  for (const name of OUTPUTS) {
+    rmSync(join(folder, name), { recursive: true, force: true });
+  }
+  for (const line of [prepare ?? [], update, checks].flat()) {
+    await runShell(folder, line);
+  }
 }
 
 /** Commits a project, replaces it with a clone, and runs the checks there. Only the installed packages are kept. */
@@ -85,7 +89,10 @@ export async function checkFreshClone(folder: string, { prepare, checks }: Scaff
   await runShell(original, `git init -q && git add -A && ${git} commit -qm Site && git clone -q . ${folder}`);
   assert.doesNotMatch(await runShell(folder, "git ls-files"), /\.dev\.vars/);
   renameSync(join(original, "node_modules"), join(folder, "node_modules"));
-  for (const path of [original, join(folder, "node_modules/.cache")])
+  for (const path of [original, join(folder, "node_modules/.cache")]) {
     rmSync(path, { recursive: true, force: true });
-  for (const line of [prepare ?? [], checks].flat()) await runShell(folder, line);
+  }
+  for (const line of [prepare ?? [], checks].flat()) {
+    await runShell(folder, line);
+  }
 }

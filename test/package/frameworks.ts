@@ -91,7 +91,9 @@ type Outcome = "passed" | "failed" | "skipped";
 /** Runs a command that depends on third-party packages. Its error skips the project. A timeout says nothing about them, and fails it. */
 async function runOrSkip(what: string, cwd: string, line: string): Promise<Outcome> {
   const { code, stdout, stderr, isKilled } = await run(cwd, "sh", "-ec", line);
-  if (code === 0) return "passed";
+  if (code === 0) {
+    return "passed";
+  }
   const summary = isKilled
     ? `FAILED: ${what} (timed out)`
     : `SKIPPED: ${what} (its packages are unavailable)`;
@@ -106,10 +108,13 @@ async function generateProject(
   { generator, template, login }: Project,
 ): Promise<Outcome> {
   const outcome = generator === undefined ? "passed" : await runGenerator(folder, name, generator);
-  if (login !== undefined) copyTemplates(join(folder, name), login.templates);
-  else if (generator === undefined) {
+  if (login !== undefined) {
+    copyTemplates(join(folder, name), login.templates);
+  } else if (generator === undefined) {
     copyTemplates(join(folder, name), [template ?? name]);
-    if (template !== undefined) replaceInFile(join(folder, name, "package.json"), template, name);
+    if (template !== undefined) {
+      replaceInFile(join(folder, name, "package.json"), template, name);
+    }
   }
   return outcome;
 }
@@ -125,13 +130,17 @@ async function runGenerator(
     tools,
     `npm install --prefix ${tools} --ignore-scripts ${packageSpec}`,
   );
-  if (installed !== "passed") return installed;
+  if (installed !== "passed") {
+    return installed;
+  }
   const what =
     fallback === undefined
       ? name
       : `the generator of ${name}, which starts from templates/${fallback} instead`;
   const outcome = await runOrSkip(what, folder, `${tools}/node_modules/.bin/${command}`);
-  if (outcome !== "skipped" || fallback === undefined) return outcome;
+  if (outcome !== "skipped" || fallback === undefined) {
+    return outcome;
+  }
   copyTemplates(join(folder, name), [fallback]);
   return "passed";
 }
@@ -144,14 +153,18 @@ async function testInit(
 ): Promise<void> {
   const startedAt = performance.now();
   const output = await runShell(created, `npx --no-install onecount init ${flags}`);
-  if (flags !== "") pasteEdits(created, output);
+  if (flags !== "") {
+    pasteEdits(created, output);
+  }
   // Otherwise Vite creates this folder, which makes a running `wrangler dev` restart.
   mkdirSync(join(created, "node_modules"), { recursive: true });
   await tryCommands(created, output);
   const seconds = ((performance.now() - startedAt) / 1_000).toFixed(1);
   console.log(`${name}: ${seconds} s to the first 429`);
   await nextSteps?.(created);
-  for (const line of checks) await runShell(created, line);
+  for (const line of checks) {
+    await runShell(created, line);
+  }
 }
 
 /** Copies a project, and links its installed packages into the copy. */
@@ -161,7 +174,9 @@ function copyProject(folder: string, name: string): string {
   cpSync(join(folder, name), copy, { recursive: true, filter: isSource });
   for (const packages of ["node_modules", join(name, "node_modules")]) {
     const link = join(`${folder}-before`, packages);
-    if (existsSync(join(folder, packages)) && !existsSync(link)) symlinkSync(join(folder, packages), link);
+    if (existsSync(join(folder, packages)) && !existsSync(link)) {
+      symlinkSync(join(folder, packages), link);
+    }
   }
   return copy;
 }
@@ -170,12 +185,17 @@ function copyProject(folder: string, name: string): string {
 async function testProject(folder: string, name: string, project: Project): Promise<Outcome> {
   const before = copyProject(folder, name);
   try {
-    if (project.login === undefined) await testInit(join(folder, name), name, project);
-    else await testLogin(join(folder, name), name, project.login);
+    if (project.login === undefined) {
+      await testInit(join(folder, name), name, project);
+    } else {
+      await testLogin(join(folder, name), name, project.login);
+    }
     return "passed";
   } catch (error) {
     try {
-      for (const line of project.checks) await runShell(before, line);
+      for (const line of project.checks) {
+        await runShell(before, line);
+      }
     } catch (baselineError) {
       console.log(`SKIPPED: ${name} (it fails without the limiter, too): ${getErrorMessage(baselineError)}`);
       return "skipped";
@@ -198,11 +218,16 @@ async function testProjects(
   const outcomes: Outcome[] = [];
   for (const [name, project] of projects) {
     const outcome = await generateProject(folder, name, project);
-    if (outcome === "passed") created.push([name, project]);
-    else outcomes.push(outcome);
+    if (outcome === "passed") {
+      created.push([name, project]);
+    } else {
+      outcomes.push(outcome);
+    }
   }
   const [first] = created;
-  if (first === undefined) return outcomes;
+  if (first === undefined) {
+    return outcomes;
+  }
   const [name, { isInstalled, login }] = first;
   let installFolder = join(folder, name);
   let install = `npm install --no-audit --no-fund ${tarball} ${login?.scaffold?.packages ?? ""}`;
@@ -213,7 +238,9 @@ async function testProjects(
     install += " --workspaces";
   }
   const installed = await runOrSkip(created.map(([name]) => name).join(", "), installFolder, install);
-  if (installed !== "passed") return [...outcomes, ...created.map(() => installed)];
+  if (installed !== "passed") {
+    return [...outcomes, ...created.map(() => installed)];
+  }
   // Each test spends much of its time waiting, so two run concurrently.
   const testRemaining = async (): Promise<void> => {
     for (let next = created.shift(); next !== undefined; next = created.shift()) {
@@ -236,13 +263,17 @@ A named project that has to be skipped is an error.
 `;
 
 // The commands have their own process groups, which get no Ctrl-C. They end when this process exits in the usual way.
-for (const signal of ["SIGINT", "SIGTERM"]) process.once(signal, () => process.exit(1));
+for (const signal of ["SIGINT", "SIGTERM"]) {
+  process.once(signal, () => process.exit(1));
+}
 
 await runCli(async () => {
   const names = Object.keys(PROJECTS);
   const { positionals } = parseOptions({}, HELP, names.length);
   const unknown = positionals.find((name) => !names.includes(name));
-  if (unknown !== undefined) fail(`unknown project ${quote(unknown)}; expected one of ${names.join(", ")}`);
+  if (unknown !== undefined) {
+    fail(`unknown project ${quote(unknown)}; expected one of ${names.join(", ")}`);
+  }
   const folder = mkdtempSync(join(tmpdir(), "onecount-frameworks-"));
   try {
     const tarball = process.env.TEST_TARBALL ?? (await pack(folder));
@@ -253,8 +284,9 @@ await runCli(async () => {
     const others = all.filter(([, { isInstalled }]) => !isInstalled);
     const testStandalone = async (): Promise<Outcome[]> => {
       const outcomes: Outcome[] = [];
-      for (const one of standalone)
+      for (const one of standalone) {
         outcomes.push(...(await testProjects(join(folder, `alone-${one[0]}`), [one], tarball)));
+      }
       return outcomes;
     };
     const runs = [testStandalone(), testProjects(join(folder, "together"), others, tarball)];

@@ -66,8 +66,9 @@ function completeExample(declarations: string, example: string): string {
   const ruleType = declarations.includes("rules-option")
     ? "Extract<RulesOption, readonly unknown[]>[number]"
     : "RuleDefinition";
-  if (example.startsWith("{"))
+  if (example.startsWith("{")) {
     return `${imports.join("\n")}\nconst fields: Partial<${ruleType}> = ${example};`;
+  }
   const isModule = /^(import|export) /m.test(example);
   return [...imports, isModule ? example : `async function example() {\n${example}\n}`].join("\n");
 }

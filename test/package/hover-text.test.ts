@@ -9,7 +9,9 @@ import { createStrictProject } from "./compile.ts";
 /** Completes a field's example to a valid rule. */
 function buildExampleRule(example: string): object {
   const { name: _, ...fields } = parse(example);
-  if ("hold_max" in fields) return { limit: 100, algorithm: "concurrent", ...fields };
+  if ("hold_max" in fields) {
+    return { limit: 100, algorithm: "concurrent", ...fields };
+  }
   return { limit: 100, window: "1m", ...("burst" in fields && { algorithm: "token-bucket" }), ...fields };
 }
 
@@ -93,7 +95,9 @@ describe("the API of createLimiter", () => {
       .find((each) => each.getText().includes(`"${entry}"`));
     const module = statement && checker.getSymbolAtLocation(statement.moduleSpecifier);
     const symbol = module && checker.tryGetMemberInModuleExports(name, module);
-    if (symbol === undefined) throw new Error(`${entry} does not export ${name}`);
+    if (symbol === undefined) {
+      throw new Error(`${entry} does not export ${name}`);
+    }
     return symbol.flags & ts.SymbolFlags.Alias ? checker.getAliasedSymbol(symbol) : symbol;
   }
 

@@ -20,8 +20,9 @@ export async function runShell(folder: string, line: string): Promise<string> {
 /** Makes the printed edit of the configuration. */
 export function pasteEdits(folder: string, output: string): void {
   const routing = findBlock(output, 'Add this to "assets"');
-  if (routing !== undefined)
+  if (routing !== undefined) {
     replaceInFile(join(folder, "wrangler.jsonc"), '"assets": {', `"assets": {${routing},`);
+  }
 }
 
 /** Runs the printed commands on free ports. Expects a 429, and that a ban in the dashboard works, if there is one. */
@@ -55,7 +56,9 @@ export async function tryCommands(folder: string, output: string): Promise<void>
       printed,
       /bad-config|weak-secret|degraded-start|missing-plugin|misplaced-limiter|service-unreachable|ineffective-call/,
     );
-    if (page === undefined) return;
+    if (page === undefined) {
+      return;
+    }
     const [, token = ""] = /^ADMIN_TOKEN=(.+)/m.exec(readFileSync(join(folder, file), "utf8")) ?? [];
     await tryBan(locate(page), token, locate(demo));
   } finally {
@@ -65,7 +68,9 @@ export async function tryCommands(folder: string, output: string): Promise<void>
 
 async function tryBan(url: string, token: string, demo: string): Promise<void> {
   const program = findChromium(process.env);
-  if (program === undefined) return console.log(`SKIPPED: a ban in the dashboard (${NO_CHROMIUM})`);
+  if (program === undefined) {
+    return console.log(`SKIPPED: a ban in the dashboard (${NO_CHROMIUM})`);
+  }
   const isRejected = async (ip: string): Promise<boolean> =>
     (await getStatuses(1, demo, { headers: { "CF-Connecting-IP": ip } })).includes(429);
   const browser = await startChromium(program);

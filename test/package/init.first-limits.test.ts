@@ -33,7 +33,9 @@ it("the rule of --path /login, edited to 5 per 15 minutes, allows 5 of 9 attempt
   onTestFinished(stop);
   const attempt = { method: "POST", headers: { "CF-Connecting-IP": "203.0.113.7" } };
   const statuses: number[] = [];
-  for (const name of "abcabcabc") statuses.push(...(await getStatuses(1, `${urls[name]}/login`, attempt)));
+  for (const name of "abcabcabc") {
+    statuses.push(...(await getStatuses(1, `${urls[name]}/login`, attempt)));
+  }
   expect(statuses).toEqual([...repeat(200, 5), ...repeat(429, 4)]);
 });
 

@@ -76,7 +76,9 @@ it.each([
     for (const text of ["second", "third"]) {
       const start = printed().length;
       rmSync(join(folder, deleted), { recursive: true });
-      if (!copiesConfig) await waitFor(() => printed().slice(start), "Waiting for a build");
+      if (!copiesConfig) {
+        await waitFor(() => printed().slice(start), "Waiting for a build");
+      }
       build(text);
       await waitFor(readPage, text);
     }
@@ -97,8 +99,9 @@ it("a site deploys from a subfolder, and again after the steps of Remove Onecoun
   build();
   expect(await deploy()).toContain("KeyOwner");
 
-  for (const file of ["worker.js", "wrap-worker.mjs", "src/lib/server/limiter.js"])
+  for (const file of ["worker.js", "wrap-worker.mjs", "src/lib/server/limiter.js"]) {
     rmSync(join(folder, file));
+  }
   const exports = { KeyOwner: { type: "durable-object", state: "deleted" } };
   createProject(name, { "wrangler.json": JSON.stringify({ ...SETTINGS, main: SVELTEKIT_OUTPUT, exports }) });
   expect(readRepositoryFile("docs/operations/removing.md")).toMatch(

@@ -79,7 +79,9 @@ describe.skipIf(typeof k6 === "string" && !process.env.K6)("the k6 script", () =
 
   /** Runs the script as a new client. */
   async function runScript(path: string, changes: Record<string, string | undefined> = {}) {
-    if (typeof k6 === "string") throw new Error(k6);
+    if (typeof k6 === "string") {
+      throw new Error(k6);
+    }
     clients += 1;
     const settings = {
       URL: `${server?.url}${path}`,

@@ -50,15 +50,21 @@ async function guess(body: string | URLSearchParams | FormData, type?: string): 
 const URL_ENCODED = "application/x-www-form-urlencoded";
 const multipart = (...accounts: readonly string[]): FormData => {
   const form = new FormData();
-  for (const account of accounts) form.append("account", account);
+  for (const account of accounts) {
+    form.append("account", account);
+  }
   form.append("password", "guess");
   return form;
 };
 
 it("a `keyOf` that reads the form allows five login attempts per account, however the form is encoded", async () => {
   const results: string[] = [];
-  for (const account of ["ann", "Ann", " ANN"]) results.push(await guess(new URLSearchParams({ account })));
-  for (let attempt = 0; attempt < 4; attempt += 1) results.push(await guess(multipart("ann")));
+  for (const account of ["ann", "Ann", " ANN"]) {
+    results.push(await guess(new URLSearchParams({ account })));
+  }
+  for (let attempt = 0; attempt < 4; attempt += 1) {
+    results.push(await guess(multipart("ann")));
+  }
   expect(results).toEqual([...Array(LIMIT).fill("401 ann"), "429", "429"]);
   expect(await guess(multipart("bob"))).toBe("401 bob");
 

@@ -99,8 +99,9 @@ export const check = (rule: import("onecount/core").RuleName<typeof limiter>) =>
 /** Returns the compiler's messages by line. Indented lines belong to the message before them. */
 function groupByLine(output: string): ReadonlyMap<number, string> {
   const messages = new Map<number, string>();
-  for (const [, line, message] of output.matchAll(/^\S+\((\d+),\d+\): error (.*(?:\n .*)*)/gm))
+  for (const [, line, message] of output.matchAll(/^\S+\((\d+),\d+\): error (.*(?:\n .*)*)/gm)) {
     messages.set(Number(line), `${messages.get(Number(line)) ?? ""}${message}\n`);
+  }
   return messages;
 }
 
@@ -119,7 +120,9 @@ describe.each<Compiler>(isFull ? ["typescript", "typescript-api"] : ["typescript
     ({ words, index }) => {
       const messages = groupByLine(compile("mistakes", MISTAKES.map(([code]) => code).join("\n")));
       const message = messages.get(PRELUDE.split("\n").length + index) ?? "no error";
-      for (const word of words) expect(message).toContain(word);
+      for (const word of words) {
+        expect(message).toContain(word);
+      }
     },
   );
 });
@@ -180,8 +183,9 @@ it('windows of "1 h" and "1 minute" are enforced, in code and in the option `rul
   });
   const worker = await startInWorkerd(folder);
   try {
-    for (const path of ["/hour", "/minute", "/option"])
+    for (const path of ["/hour", "/minute", "/option"]) {
       expect(await getStatuses(5, worker.url + path), path).toEqual([200, 200, 429, 429, 429]);
+    }
     expect(worker.printed()).not.toContain("bad-config");
   } finally {
     await worker.stop();

@@ -79,7 +79,8 @@ it("the rule for responses counts only failed logins", async () => {
 it("the rule for Basic authentication counts wrong passwords, but not the challenges before right ones", async () => {
   const url = await start("basic", ORIGIN, readRules("Basic authentication"));
   const download = (count: number, headers = {}) => getStatuses(count, `${url}/files/a`, { headers });
-  for (let round = 0; round < 7; round += 1)
+  for (let round = 0; round < 7; round += 1) {
     expect([await download(1), await download(1, { Authorization: "Basic right" })]).toEqual([[401], [200]]);
+  }
   expect(await download(6, { Authorization: "Basic wrong" })).toEqual([...repeat(5, 401), 429]);
 });

@@ -7,13 +7,17 @@ type Tally = Record<string, number>;
 
 function tally(results: readonly (string | number)[]): Tally {
   const counts: Tally = {};
-  for (const result of results) counts[result] = (counts[result] ?? 0) + 1;
+  for (const result of results) {
+    counts[result] = (counts[result] ?? 0) + 1;
+  }
   return counts;
 }
 
 async function sendInSeries(count: number, send: Send): Promise<Tally> {
   const results: (string | number)[] = [];
-  while (results.length < count) results.push(await send(results.length));
+  while (results.length < count) {
+    results.push(await send(results.length));
+  }
   return tally(results);
 }
 
@@ -71,7 +75,9 @@ export class LoginSite {
   async checkForm(url: string): Promise<void> {
     this.#origin = new URL(url).origin;
     // A development server compiles each route at its first request, and may then reload its modules.
-    for (const path of ["/login", "/quota"]) await this.#get(path, 200);
+    for (const path of ["/login", "/quota"]) {
+      await this.#get(path, 200);
+    }
     const browser = await startChromium(findChromium(process.env) ?? assert.fail(NO_CHROMIUM));
     try {
       const page = await browser.newPage();
@@ -127,8 +133,9 @@ export class LoginSite {
 
   /** The page `/about` calls `/api/items` on the server. Its visitors must not share that path's limit. */
   async checkOwnCalls(): Promise<void> {
-    for (let client = 50; client < 62; client += 1)
+    for (let client = 50; client < 62; client += 1) {
       assert.match((await this.#get("/about", client)).text, /API status 200/);
+    }
   }
 
   /** A route bans its visitor. Without a wrapper, the ban applies only where the site calls the limiter. */
@@ -136,7 +143,9 @@ export class LoginSite {
     assert.equal((await this.#get("/trap", 5)).status, 200);
     // The wrapper's limiter learns of the ban from its hub.
     const signal = AbortSignal.timeout(30_000);
-    while (hasWrapper && (await this.#get("/login", 5)).status !== 429) signal.throwIfAborted();
+    while (hasWrapper && (await this.#get("/login", 5)).status !== 429) {
+      signal.throwIfAborted();
+    }
     assert.equal(await this.#logIn(5, "e", "right"), hasWrapper ? 429 : "Too many");
   }
 

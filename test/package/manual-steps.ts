@@ -39,8 +39,9 @@ export async function runInit(project: string, shell: Shell = bash): Promise<voi
   writeFiles(project, { "tsconfig.json": tsconfig });
   await runScript(project, code(findSectionBlocks(QUICK_START, "2. Run `init`")[0]), shell);
   expect(Object.keys(shown)).toEqual(["src/index.ts", "wrangler.jsonc"]);
-  for (const [file, text] of Object.entries(shown))
+  for (const [file, text] of Object.entries(shown)) {
     expect(readFileSync(join(project, file), "utf8")).toBe(text);
+  }
 }
 
 type Rules = Record<string, { mode?: string }>;
@@ -53,8 +54,9 @@ function editRules(project: string, edit: (rules: Rules) => void): void {
 
 /** Adds the rules that a section shows for wrangler.jsonc. */
 function addRules(project: string, blocks: readonly Block[]): void {
-  for (const block of blocks.filter(({ language }) => language === "jsonc"))
+  for (const block of blocks.filter(({ language }) => language === "jsonc")) {
     editRules(project, (rules) => Object.assign(rules, parse(block.code).vars.RULES));
+  }
 }
 
 /** Makes the edits of "Add your limits", and runs its tests and checks. */
@@ -63,8 +65,9 @@ export async function addLimits(
   install: (command: string) => unknown,
   shell: Shell = bash,
 ): Promise<void> {
-  for (const heading of ["1. Limit a route", "2. Limit a user"])
+  for (const heading of ["1. Limit a route", "2. Limit a user"]) {
     addRules(project, findSectionBlocks(ADD_LIMITS, heading));
+  }
   writeFiles(project, extractFiles(ADD_LIMITS));
   const [installTools = "", ...commands] = lines(findSectionBlocks(ADD_LIMITS, "3. Test the limits").at(-1));
   await install(installTools);
@@ -79,7 +82,9 @@ export async function tryWorker(
 ): Promise<string> {
   const commands = lines(start);
   const command = `${commands.pop()} --port 0 --inspector-port 0 --ip 127.0.0.1`;
-  for (const line of commands) await runScript(project, line, shell);
+  for (const line of commands) {
+    await runScript(project, line, shell);
+  }
   // Readers have these features of Wrangler turned on, and no preloaded script.
   const features = [
     "X_LOCAL_EXPLORER=true",
@@ -102,7 +107,9 @@ export async function goLive(project: string, shell: Shell = bash): Promise<void
   editRules(project, (rules) => delete rules.demo);
   expect(await runScript(project, code(prepare.at(-1)), shell)).toContain("/_onecount/live/");
   editRules(project, (rules) => {
-    for (const rule of Object.values(rules)) rule.mode = "shadow";
+    for (const rule of Object.values(rules)) {
+      rule.mode = "shadow";
+    }
   });
   await runScript(project, "npx --no-install onecount check --strict");
   const [upload, deploy] = findSectionBlocks(goingLive, "2. Deploy");

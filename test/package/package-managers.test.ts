@@ -35,8 +35,11 @@ beforeAll(async () => {
   // Without its install script, Bun's binary is only in the package for this platform.
   const [bun] =
     code === 0 && readdirSync(modules).includes("@oven") ? readdirSync(join(modules, "@oven")) : [];
-  if (bun === undefined) console.log(`SKIPPED: pnpm, Yarn and Bun (they could not be installed)\n${stderr}`);
-  else binaries = [join(modules, "@oven", bun, "bin"), join(modules, ".bin")];
+  if (bun === undefined) {
+    console.log(`SKIPPED: pnpm, Yarn and Bun (they could not be installed)\n${stderr}`);
+  } else {
+    binaries = [join(modules, "@oven", bun, "bin"), join(modules, ".bin")];
+  }
 }, TIMEOUT_MS);
 
 /** Creates an empty package, and returns a function that runs a shell command in it. */

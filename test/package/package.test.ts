@@ -30,7 +30,9 @@ describe("the package", () => {
     ]);
     // The dashboard's script runs only in browsers, and needs no source map.
     const scripts = files().filter((file) => /^dist\/(?!page\/).*\.js$/.test(file));
-    for (const script of scripts) expect(files()).toContain(`${script}.map`);
+    for (const script of scripts) {
+      expect(files()).toContain(`${script}.map`);
+    }
     const hasText = (name: string) =>
       "sourcesContent" in JSON.parse(readFileSync(join(getPackageFolder(), name), "utf8"));
     expect(["dist/hono.js.map", "dist/cli.js.map"].map(hasText)).toEqual([true, false]);
@@ -65,8 +67,9 @@ describe("the package", () => {
     const names = readdirSync(join(inject("projects"), "node_modules"));
     expect(names).not.toContain("valibot");
     const licenses = readFileSync(join(getPackageFolder(), "dist/LICENSES.txt"), "utf8");
-    for (const bundled of ["valibot", "msgpackr", "itty-router"])
+    for (const bundled of ["valibot", "msgpackr", "itty-router"]) {
       expect(licenses).toContain(`${bundled}\n\n`);
+    }
     expect(licenses).not.toContain("@msgpack/msgpack");
   });
 
@@ -107,7 +110,9 @@ describe("the package", () => {
   it("has a file for each of its exports and binaries", () => {
     const { exports, bin: bins } = JSON.parse(readFileSync(join(getPackageFolder(), "package.json"), "utf8"));
     const targets = listTargets([exports, bins]);
-    for (const target of targets) expect([...files(), "."]).toContain(join(target));
+    for (const target of targets) {
+      expect([...files(), "."]).toContain(join(target));
+    }
   });
 });
 

@@ -50,7 +50,9 @@ async function setUp(name: string, settings: object, flags: string) {
 async function followCheck(account: Account, folder: string, shell: Shell): Promise<void> {
   const { stdout } = await onecount(folder, "check");
   const [, advice = ""] = /KEY_SECRET is a secret.*\((.+)\)/.exec(stdout) ?? [];
-  for (const command of advice.split(", and ")) await runStep(account, command, { shell });
+  for (const command of advice.split(", and ")) {
+    await runStep(account, command, { shell });
+  }
 }
 
 /** The setups take turns in the installed shells, because each Wrangler process takes seconds. */
@@ -85,8 +87,9 @@ it("a Pages project is deployed after the limiters of all its environments", asy
   await runStep(account, joinFirstSteps(output, "npx wrangler pages deploy"));
   expect(account.uploads).toMatchObject([...limiters, "shop"].map((name) => ({ name, missingWorkers: [] })));
   expect(getBindings(account, "shop")).toHaveProperty("LIMITER");
-  for (const name of limiters)
+  for (const name of limiters) {
     expect(account.secrets.get(name)).toEqual({ KEY_SECRET: readSavedSecret(account, name) });
+  }
 }, 600_000);
 
 describe("a live Worker gains only Onecount's bindings", { timeout: 600_000 }, () => {
@@ -220,7 +223,9 @@ OPEN_NEXT_DEPLOY=true exec wrangler $(echo "$*" | sed 's/ -- / /')
 
 it("the secret goes to the Worker that the command names, even if `.env` selects another", async () => {
   const account = await startAccount(createShop("dotenv", WORKER, { ".env": "CLOUDFLARE_ENV=staging\n" }));
-  for (const name of ["shop", "shop-staging"]) account.secrets.set(name, {});
+  for (const name of ["shop", "shop-staging"]) {
+    account.secrets.set(name, {});
+  }
   await runStep(account, "npx --no-install onecount secrets KEY_SECRET --upload");
   expect(Object.fromEntries(account.secrets)).toEqual({
     shop: { KEY_SECRET: readSavedSecret(account, "shop") },

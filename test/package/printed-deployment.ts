@@ -64,8 +64,12 @@ export interface ExpectedDeployment {
 export function describeSetup(name: string, flags: string, env?: string): ExpectedDeployment {
   const getName = (suffix: string): string => `${name}${suffix}${env === undefined ? "" : `-${env}`}`;
   const [site, limiter, objects] = [getName(""), getName("-limiter"), getName("-limiter-objects")];
-  if (flags.includes("--service")) return { env, site, workers: [limiter, site], limiters: [limiter] };
-  if (flags.includes("--proxy")) return { env, site, workers: [site, limiter], limiters: [limiter] };
+  if (flags.includes("--service")) {
+    return { env, site, workers: [limiter, site], limiters: [limiter] };
+  }
+  if (flags.includes("--proxy")) {
+    return { env, site, workers: [site, limiter], limiters: [limiter] };
+  }
   return {
     env,
     site,
@@ -105,8 +109,9 @@ export async function expectPrintedDeployments(
         const isLimiter = limiters.includes(name);
         expect(missingWorkers).toEqual([]);
         expect(binds("RULES") && code.includes(ENGINE), `${name} has the limiter`).toBe(isLimiter);
-        if (name === workers.at(-1) && !isLimiter)
+        if (name === workers.at(-1) && !isLimiter) {
           expect(binds("LIMITER") && code.includes(CLIENT), `${name} calls the limiter`).toBe(true);
+        }
         secrets.set(name, isLimiter ? readSavedSecret(account, name) : undefined);
       }
       expect(new Map([...account.secrets].map(([name, { KEY_SECRET }]) => [name, KEY_SECRET]))).toEqual(
@@ -166,7 +171,9 @@ export async function expectSafeDeployment(
 ): Promise<void> {
   const account = await startAccount(folder);
   const { uploads, secrets } = account;
-  for (const suffix of ["", "-limiter", "-limiter-objects"]) secrets.set(name + suffix, {});
+  for (const suffix of ["", "-limiter", "-limiter-objects"]) {
+    secrets.set(name + suffix, {});
+  }
   const { later } = findDeployment(output, deploy);
   const expected: string[] = [];
   for (const command of later.split(" &&\n")) {

@@ -72,7 +72,9 @@ it.for(SHELLS)(
     await runInit(project, shell);
     await tryWorker(project, findSectionBlocks(QUICK_START, "3. See a 429"), shell);
     await addLimits(project, (command) => linkTools(project, command), shell);
-    if (isFull) await goLive(project, shell);
+    if (isFull) {
+      await goLive(project, shell);
+    }
 
     // With rules in code, a misspelled rule name is a type error.
     const [inCode] = findSectionBlocks(readRepositoryFile("docs/guides/other-setups.md"), "Rules in code");

@@ -59,7 +59,9 @@ async function compare(rule: string, calls: readonly Call[]): Promise<unknown> {
       body: JSON.stringify({ rule, calls: unique }),
     });
     const results = await response.json();
-    if (Math.floor(Date.now() / 60_000) === minute) return results;
+    if (Math.floor(Date.now() / 60_000) === minute) {
+      return results;
+    }
   }
 }
 

@@ -26,7 +26,9 @@ describe.skipIf(source === undefined)("the examples of version 0.1.0", () => {
   it("compile", () => {
     const names = ["chat", "login", "model-gateway", "nightly-job", "recipes"];
     const folders = names.map((name) => copyExample(name, "types"));
-    for (const folder of folders) expect(compile(folder, folders)).toBe("");
+    for (const folder of folders) {
+      expect(compile(folder, folders)).toBe("");
+    }
   });
 
   it("login: keyOf reads the form, only failures count, and onDenied renders the page", async () => {
@@ -51,7 +53,9 @@ describe.skipIf(source === undefined)("the examples of version 0.1.0", () => {
     const provider = createServer(async (request, response) => {
       const { stream } = (await json(request)) as { stream: boolean };
       response.setHeader("Content-Type", stream ? "text/event-stream" : "application/json");
-      if (!stream) return void response.end('{"usage":{"total_tokens":100}}');
+      if (!stream) {
+        return void response.end('{"usage":{"total_tokens":100}}');
+      }
       const timer = setInterval(() => response.write("data: {}\n\n"), 20);
       response.on("close", () => clearInterval(timer));
     }).listen(0, "127.0.0.1");
@@ -72,8 +76,9 @@ describe.skipIf(source === undefined)("the examples of version 0.1.0", () => {
         headers: { Authorization: "Bearer ann" },
         body: JSON.stringify({ stream, max_tokens: 6_000 }),
       });
-    for (let request = 0; request < 3; request += 1)
+    for (let request = 0; request < 3; request += 1) {
       expect(await (await complete(false)).json()).toEqual({ usage: { total_tokens: 100 } });
+    }
     const abandoned = await complete(true);
     expect(abandoned.status).toBe(200);
     await abandoned.body?.cancel();

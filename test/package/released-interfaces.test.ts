@@ -17,7 +17,9 @@ import { ROOT, run } from "./tools.ts";
 const RELEASES = [OLDER_RELEASE, RELEASE, RELEASE_0_1, RELEASE_0_2].map(
   (release) => [release, releasedSource(release)] as const,
 );
-if (releasedSource() === undefined) console.warn(NO_HISTORY);
+if (releasedSource() === undefined) {
+  console.warn(NO_HISTORY);
+}
 
 interface Manifest {
   readonly exports: Record<string, unknown>;
@@ -56,8 +58,9 @@ describe.skipIf(releasedSource() === undefined).each(RELEASES)(
 
     it("all of its entry points, binaries and npm scripts still exist", () => {
       const [released, current] = [readManifest(before), readManifest(ROOT)];
-      for (const part of ["exports", "bin"] as const)
+      for (const part of ["exports", "bin"] as const) {
         expect(Object.keys(current[part])).toEqual(expect.arrayContaining(Object.keys(released[part])));
+      }
       expect([...Object.keys(current.scripts), ...REMOVED_SCRIPTS]).toEqual(
         expect.arrayContaining(Object.keys(released.scripts)),
       );
@@ -67,8 +70,9 @@ describe.skipIf(releasedSource() === undefined).each(RELEASES)(
       const getFolder = (name: string): string => join(inject("projects"), release, name);
       const folders = BASIC_EXAMPLES.map(getFolder);
       beforeAll(() => {
-        for (const name of BASIC_EXAMPLES)
+        for (const name of BASIC_EXAMPLES) {
           cpSync(join(before, "examples", name), getFolder(name), { recursive: true });
+        }
       });
 
       it.each(BASIC_EXAMPLES)("%s compiles with today's package, and enforces its limit", async (name) => {

@@ -25,7 +25,9 @@ import { importFromSource, RELEASE_0_2, SOURCE_0_2 } from "../release-0.2.ts";
 import { type Compiler, compileWith, createStrictProject } from "./compile.ts";
 import { ROOT } from "./tools.ts";
 
-if (releasedSource() === undefined) console.warn(NO_HISTORY);
+if (releasedSource() === undefined) {
+  console.warn(NO_HISTORY);
+}
 
 const COMPILERS: readonly Compiler[] = isFull ? ["typescript", "typescript-api"] : ["typescript"];
 
@@ -134,13 +136,14 @@ async function expectBehavior(folder: string, special: unknown): Promise<void> {
   };
   const { urls, stop } = await runWorkers({ site: { code, variables } });
   try {
-    for (const rule of ["plain", "hono", "itty"])
+    for (const rule of ["plain", "hono", "itty"]) {
       for (const [headers, expected] of listExchanges(rule)) {
         const response = await fetch(`${urls.site}/${rule}`, { headers });
         expect(`${response.status} ${await response.text()}`, `${rule} ${JSON.stringify(headers)}`).toBe(
           expected,
         );
       }
+    }
     expect(await (await fetch(`${urls.site}/special`)).json()).toEqual(special);
   } finally {
     await stop();

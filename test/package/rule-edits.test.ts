@@ -75,8 +75,9 @@ async function call(action: string, list: List, field: Field, key: string, field
 /** Works on eight fields at a time, because a busy machine would not create hundreds of objects within the API's time limit. */
 async function mapFields<T>(work: (field: Field) => Promise<T>): Promise<readonly T[]> {
   const results: T[] = [];
-  for (let at = 0; at < FIELDS.length; at += 8)
+  for (let at = 0; at < FIELDS.length; at += 8) {
     results.push(...(await Promise.all(FIELDS.slice(at, at + 8).map(work))));
+  }
   return results;
 }
 

@@ -105,20 +105,27 @@ class Project {
 
 async function writeState(): Promise<void> {
   const url = `${worker?.url}`;
-  for (const [ip, plan] of Object.entries(PLANS))
-    for (let sent = 0; sent < 3; sent++) await send(`${url}/api`, ip, { "x-plan": plan });
+  for (const [ip, plan] of Object.entries(PLANS)) {
+    for (let sent = 0; sent < 3; sent++) {
+      await send(`${url}/api`, ip, { "x-plan": plan });
+    }
+  }
   await callAdminApi(url, "block", { rule: "api", key: BANNED, seconds: WEEK_SECONDS });
   await callAdminApi(url, "override", { rule: "api", key: OVERRIDDEN, limit: 700, seconds: WEEK_SECONDS });
-  for (let sent = 0; sent < 2; sent++) await send(`${url}/login`, ATTACKER);
+  for (let sent = 0; sent < 2; sent++) {
+    await send(`${url}/login`, ATTACKER);
+  }
 }
 
 /** Sends one more request for each client. @param used how many each has sent before */
 async function expectState(used: number): Promise<void> {
   const url = `${worker?.url}`;
-  for (const [ip, plan] of Object.entries(PLANS))
+  for (const [ip, plan] of Object.entries(PLANS)) {
     expect((await send(`${url}/api`, ip, { "x-plan": plan })).status).toBe(200);
-  for (const plan of ["", "pro"])
+  }
+  for (const plan of ["", "pro"]) {
     expect((await send(`${url}/api`, BANNED, { "x-plan": plan })).status).toBe(429);
+  }
   // An owner takes 400 ms to collect a client's count, so the clients are inspected concurrently.
   const [overridden, [attacker]] = await Promise.all([
     callAdminApi(url, "inspect", { rule: "api", key: OVERRIDDEN }),
@@ -133,7 +140,9 @@ async function expectState(used: number): Promise<void> {
 }
 
 const denyOne = ({ RULES: rules }: { RULES: Record<string, unknown>[] }): void => {
-  for (const rule of rules) rule.deny = ["198.51.100.7"];
+  for (const rule of rules) {
+    rule.deny = ["198.51.100.7"];
+  }
 };
 
 describe.skipIf(RELEASED === undefined)(`state that ${RELEASE_0_1} wrote`, { timeout: 120_000 }, () => {
@@ -238,7 +247,9 @@ describe.skipIf(RELEASED === undefined)(`state that ${RELEASE_0_1} wrote`, { tim
     await expectState(3);
     const url = `${worker?.url}`;
     await send(`${url}/`, "192.0.3.9", { "x-now": formatTime(Date.parse(mergeAt) + 1_000) });
-    for (const plan of ["", "pro", "acme-eu"]) await send(`${url}/api`, "192.0.3.2", { "x-plan": plan });
+    for (const plan of ["", "pro", "acme-eu"]) {
+      await send(`${url}/api`, "192.0.3.2", { "x-plan": plan });
+    }
     const accounts = await callAdminApi(url, "inspect", { rule: "api", key: "192.0.3.2" });
     expect(new Set(accounts.map(({ count }) => count))).toEqual(new Set([3]));
   });
@@ -367,8 +378,9 @@ describe("a new project", { timeout: 120_000 }, () => {
     const project = new Project("same-name", { RULE_IDS: {} }, buildTwoLimiters(""));
     await project.deploy("packed");
     const statuses: number[] = [];
-    for (const path of ["high", "high", "high", "low", "low", "low"])
+    for (const path of ["high", "high", "high", "low", "low", "low"]) {
       statuses.push((await send(`${worker?.url}/${path}`, ATTACKER)).status);
+    }
     expect(statuses).toEqual([200, 200, 200, 200, 200, 429]);
     await vi.waitFor(() => expect(worker?.printed()).toContain("a different rule in another limiter"));
     expect(await project.run("ids", "--url")).toMatchObject({
@@ -380,7 +392,9 @@ describe("a new project", { timeout: 120_000 }, () => {
   it("logs that two rules with the same name share a counter if their limiters are created inside handlers", async () => {
     const project = new Project("in-handlers", { RULE_IDS: {} }, buildTwoLimiters("() =>"));
     await project.deploy("packed");
-    for (const path of ["high", "low"]) await send(`${worker?.url}/${path}`, ATTACKER);
+    for (const path of ["high", "low"]) {
+      await send(`${worker?.url}/${path}`, ATTACKER);
+    }
     await vi.waitFor(() => expect(worker?.printed()).toContain("share one counter"));
     expect(await project.run("ids", "--url")).toMatchObject({
       code: 1,

@@ -96,7 +96,9 @@ describe("in workerd", () => {
     const { urls, stop } = await runWorkers({ site: { ...defaults, ...spec } });
     try {
       const bodies: string[] = [];
-      while (bodies.length < 3) bodies.push(await (await fetch(urls.site + path)).text());
+      while (bodies.length < 3) {
+        bodies.push(await (await fetch(urls.site + path)).text());
+      }
       return bodies;
     } finally {
       await stop();

@@ -88,7 +88,9 @@ it("a sample that quotes a file has that file's lines, in the same order", () =>
       .filter((line) => line !== "" && !line.startsWith("//"))
       .filter((line) => {
         const found = original.indexOf(line, next);
-        if (found !== -1) next = found + 1;
+        if (found !== -1) {
+          next = found + 1;
+        }
         return found === -1;
       })
       .map((line) => `${location}: ${source} does not have: ${line}`);

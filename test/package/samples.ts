@@ -60,12 +60,18 @@ export const needsOwnProject = ({ code, source }: Sample): boolean =>
 /** Returns why a sample cannot run on its own in workerd, or `undefined` if it can. */
 export function explainNotRunnable(sample: Sample): string | undefined {
   const { code, source } = sample;
-  if (needsOwnProject(sample)) return `it needs the project of ${source}`;
-  if (/^(export )?declare (const|let|function|class)\b/m.test(code)) return "it declares values without code";
-  if (/ from "(vitest|wrangler|cloudflare:test|node:|\.+\/rules\.mjs)/.test(code))
+  if (needsOwnProject(sample)) {
+    return `it needs the project of ${source}`;
+  }
+  if (/^(export )?declare (const|let|function|class)\b/m.test(code)) {
+    return "it declares values without code";
+  }
+  if (/ from "(vitest|wrangler|cloudflare:test|node:|\.+\/rules\.mjs)/.test(code)) {
     return "it runs in Vitest or Node";
-  if (/@ts-(ignore|expect-error).*\nimport /.test(code))
+  }
+  if (/@ts-(ignore|expect-error).*\nimport /.test(code)) {
     return "it imports the output of a framework's build";
+  }
   return undefined;
 }
 

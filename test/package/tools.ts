@@ -47,12 +47,16 @@ export interface CommandResult {
 const running = new Set<ChildProcess>();
 
 process.on("exit", () => {
-  for (const child of running) signalProcessGroup(child, "SIGKILL");
+  for (const child of running) {
+    signalProcessGroup(child, "SIGKILL");
+  }
 });
 
 function signalProcessGroup({ pid }: ChildProcess, signal: NodeJS.Signals): void {
   try {
-    if (pid !== undefined) process.kill(-pid, signal);
+    if (pid !== undefined) {
+      process.kill(-pid, signal);
+    }
   } catch {
     // The process group has already exited.
   }
@@ -113,7 +117,9 @@ export function copyExample(name: string, copy: string = name, projects = inject
 /** Replaces every occurrence of a text in a file. Throws if there is none. */
 export function replaceInFile(file: string, from: string, to: string): void {
   const text = readFileSync(file, "utf8");
-  if (!text.includes(from)) throw new Error(`${file} does not have ${JSON.stringify(from)}`);
+  if (!text.includes(from)) {
+    throw new Error(`${file} does not have ${JSON.stringify(from)}`);
+  }
   writeFileSync(file, text.replaceAll(from, to));
 }
 
@@ -188,7 +194,9 @@ export async function startServer(cwd: string, command: string, ...args: string[
     const onOutput = (chunk: Buffer): void => {
       printed += chunk;
       const ready = /(?:ready (?:on )?|\bLocal:? +)(http:\/\/\S+)/i.exec(printed)?.[1];
-      if (ready !== undefined) resolve(ready);
+      if (ready !== undefined) {
+        resolve(ready);
+      }
     };
     child.stdout.on("data", onOutput);
     child.stderr.on("data", onOutput);
@@ -210,7 +218,9 @@ export async function startServer(cwd: string, command: string, ...args: string[
     printed: () => printed,
     async waitForOutput(text) {
       const signal = AbortSignal.timeout(60_000);
-      while (!printed.includes(text)) await once(child.stdout, "data", { signal });
+      while (!printed.includes(text)) {
+        await once(child.stdout, "data", { signal });
+      }
     },
     stop: () => stopProcessGroup(child, exited),
   };
@@ -218,7 +228,9 @@ export async function startServer(cwd: string, command: string, ...args: string[
 
 /** Stops a process and its child processes. */
 async function stopProcessGroup(child: ChildProcess, exited: Promise<void>): Promise<void> {
-  if (!running.has(child)) return;
+  if (!running.has(child)) {
+    return;
+  }
   signalProcessGroup(child, "SIGTERM");
   const timer = setTimeout(() => signalProcessGroup(child, "SIGKILL"), 5_000);
   await exited;

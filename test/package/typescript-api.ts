@@ -26,9 +26,13 @@ export function checkInProcess(configFile: string, flags: readonly string[]): st
     jsDocParsingMode: ts.JSDocParsingMode.ParseForTypeErrors,
     getCurrentDirectory: () => folder,
     getSourceFile(file, ...rest) {
-      if (!file.includes("/node_modules/")) return uncached.getSourceFile(file, ...rest);
+      if (!file.includes("/node_modules/")) {
+        return uncached.getSourceFile(file, ...rest);
+      }
       const key = `${settings} ${file}`;
-      if (!installedFiles.has(key)) installedFiles.set(key, uncached.getSourceFile(file, ...rest));
+      if (!installedFiles.has(key)) {
+        installedFiles.set(key, uncached.getSourceFile(file, ...rest));
+      }
       return installedFiles.get(key);
     },
   };

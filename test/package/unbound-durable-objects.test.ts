@@ -40,7 +40,9 @@ async function readDashboard(): Promise<string> {
   let events = "";
   for await (const text of (await call("v1/live")).body?.pipeThrough(new TextDecoderStream()) ?? []) {
     events += text;
-    if (events.split('"kind":"limited"').length > REGIONS.length && events.includes('"standing":true')) break;
+    if (events.split('"kind":"limited"').length > REGIONS.length && events.includes('"standing":true')) {
+      break;
+    }
   }
   return events;
 }
@@ -56,7 +58,9 @@ it("KeyOwner alone provides counters, manual bans, metrics, usage and the dashbo
   expect((await call("v1/block", block)).status).toBe(200);
   expect(await sendRequests(1, "203.0.113.2")).toEqual([429]);
   const events = await readDashboard();
-  for (const part of ['"who":"Anna"', '"key":"ip=203.0.113.1"']) expect(events).toContain(part);
+  for (const part of ['"who":"Anna"', '"key":"ip=203.0.113.1"']) {
+    expect(events).toContain(part);
+  }
   // Metrics, history and usage arrive with the isolate's next reports.
   await vi.waitFor(
     async () => {

@@ -144,5 +144,7 @@ it("shows a customer's monthly quota on an account page", async () => {
   const used = await readAccount("ann");
   expect([unused, used]).toMatchObject([{ limit: 100, remaining: 100 }, { limit: 1_000 }]);
   // The counter resets if the month ends during the test.
-  if (getMonthEnd() === reset) expect([unused, used]).toMatchObject([{ reset }, { remaining: 992, reset }]);
+  if (getMonthEnd() === reset) {
+    expect([unused, used]).toMatchObject([{ reset }, { remaining: 992, reset }]);
+  }
 });

@@ -11,16 +11,21 @@ const [, script = ""] = process.argv;
 const program = existsSync(script) ? realpathSync(script) : undefined;
 
 // The launcher passes its own flags on. With a large initial heap, Wrangler loads without a full garbage collection.
-if (program === join(PACKAGES, "wrangler/bin/wrangler.js"))
+if (program === join(PACKAGES, "wrangler/bin/wrangler.js")) {
   process.execArgv.push("--min-semi-space-size=64", "--initial-old-space-size=512");
-if (program === join(PACKAGES, "wrangler/wrangler-dist/cli.js")) deferApiClient();
+}
+if (program === join(PACKAGES, "wrangler/wrangler-dist/cli.js")) {
+  deferApiClient();
+}
 
 /** Loads Cloudflare's API client on first use. It has hundreds of modules, and a local command rarely needs them. */
 function deferApiClient() {
   const file = require.resolve("cloudflare", { paths: [program] });
   const placeholder = Object.assign(new Module(file), { loaded: true });
   const load = () => {
-    if (require.cache[file] === placeholder) delete require.cache[file];
+    if (require.cache[file] === placeholder) {
+      delete require.cache[file];
+    }
     return require(file).Cloudflare;
   };
   // Wrangler constructs a client for every command.

@@ -29,8 +29,12 @@ export class ClusterDriver implements ScenarioDriver {
   }
 
   async fault(fault: ScenarioFault): Promise<void> {
-    if (!("owner" in fault)) return this.#cluster.fault(fault);
-    if (fault.owner !== "killed") throw new Error(`an owner in the cluster cannot be ${fault.owner}`);
+    if (!("owner" in fault)) {
+      return this.#cluster.fault(fault);
+    }
+    if (fault.owner !== "killed") {
+      throw new Error(`an owner in the cluster cannot be ${fault.owner}`);
+    }
     return this.#cluster.fault({ kill: "owner", rule: this.#rule, key: `ip=${this.#ip}` });
   }
 

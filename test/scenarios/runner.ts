@@ -49,7 +49,9 @@ export class ScenarioRunner {
   /** Sends sequential requests. */
   async send(pop: PopName, times = 1): Promise<void> {
     const results: string[] = [];
-    for (let sent = 0; sent < times; sent += 1) results.push(await this.#driver.request(pop));
+    for (let sent = 0; sent < times; sent += 1) {
+      results.push(await this.#driver.request(pop));
+    }
     this.#write(`${pop}: ${formatRuns(results)}`);
   }
 
@@ -104,8 +106,11 @@ function formatRuns(results: readonly string[]): string {
   const runs: { readonly result: string; times: number }[] = [];
   for (const result of results) {
     const last = runs.at(-1);
-    if (last?.result === result) last.times += 1;
-    else runs.push({ result, times: 1 });
+    if (last?.result === result) {
+      last.times += 1;
+    } else {
+      runs.push({ result, times: 1 });
+    }
   }
   return runs.map(({ result, times }) => (times === 1 ? result : `${times} × ${result}`)).join(", ");
 }

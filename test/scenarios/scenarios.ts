@@ -43,9 +43,15 @@ export const SCENARIOS: readonly Scenario[] = [
       await runner.recordOwnerPresence();
       await runner.send("LHR");
       await runner.waitForCount(6);
-      for (const pop of ["CHI", "TYO"] as const) await runner.waitForClaim(pop);
-      for (const pop of ["TYO", "LHR", "CDG", "CHI"] as const) await runner.send(pop);
-      for (const pop of ["LHR", "CDG", "CHI", "TYO"] as const) await runner.sendUntil(pop, "429 blocked");
+      for (const pop of ["CHI", "TYO"] as const) {
+        await runner.waitForClaim(pop);
+      }
+      for (const pop of ["TYO", "LHR", "CDG", "CHI"] as const) {
+        await runner.send(pop);
+      }
+      for (const pop of ["LHR", "CDG", "CHI", "TYO"] as const) {
+        await runner.sendUntil(pop, "429 blocked");
+      }
       await runner.waitForCount(10);
     },
     transcript: [
@@ -211,7 +217,9 @@ export const SCENARIOS: readonly Scenario[] = [
     row: "owner",
     async run(runner) {
       await runner.send("LHR", 4);
-      for (const pop of ["CDG", "TYO"] as const) await runner.waitForClaim(pop);
+      for (const pop of ["CDG", "TYO"] as const) {
+        await runner.waitForClaim(pop);
+      }
       await runner.fault({ owner: "killed" });
       await runner.send("LHR", 6);
       await runner.waitForCount(10);
@@ -293,7 +301,9 @@ export const SCENARIOS: readonly Scenario[] = [
       await runner.waitForClaim("LHR");
       await runner.send("CDG", 3);
       await runner.send("LHR", 3);
-      for (const pop of ["LHR", "CDG", "TYO"] as const) await runner.sendUntil(pop, "429 blocked");
+      for (const pop of ["LHR", "CDG", "TYO"] as const) {
+        await runner.sendUntil(pop, "429 blocked");
+      }
       await runner.waitForCount(10);
     },
     transcript: [

@@ -54,24 +54,31 @@ export class SimulatorDriver implements ScenarioDriver {
     // Lets all parallel requests start before time advances.
     await Promise.resolve();
     for (let steps = 0; !(await isSettled(decided)); steps += 1) {
-      if (steps > STEPS_MAX || !this.#world.step()) throw new Error(`a request at ${pop} is never decided`);
+      if (steps > STEPS_MAX || !this.#world.step()) {
+        throw new Error(`a request at ${pop} is never decided`);
+      }
     }
     return this.#formatResult(await decided);
   }
 
   #formatResult({ decision }: Request): string {
-    if (decision !== undefined)
+    if (decision !== undefined) {
       return `${decision.admitted ? 200 : getDenialStatus(decision)} ${decision.how}`;
+    }
     const status = getBadConfigStatus(this.#scenario.invalidRules?.failClosed === true);
     return status === undefined ? "200 unlimited" : `${status} none`;
   }
 
   async owner(): Promise<OwnerState | undefined> {
     const owner = this.#owner();
-    if (owner === undefined) return undefined;
+    if (owner === undefined) {
+      return undefined;
+    }
     const accounts = owner.current?.accounts ?? new Accounts();
     // As in production, an inspection restores the owner from its rows.
-    for (const [name, row] of owner.rows) accounts.load(name, row);
+    for (const [name, row] of owner.rows) {
+      accounts.load(name, row);
+    }
     return accounts.inspect(owner.clock.now())[0];
   }
 
@@ -84,19 +91,28 @@ export class SimulatorDriver implements ScenarioDriver {
     if ("cut" in fault) {
       const [pop, end] = fault.cut;
       const { toOwner, fromOwner, toHub, fromHub } = this.#isolate(pop as PopName).links;
-      for (const link of end === "owner" ? [toOwner, fromOwner] : [toHub, fromHub]) link.cut = true;
-    } else if ("skewMs" in fault) this.#isolate(fault.pop).clock.step(fault.skewMs);
-    else if ("next" in fault)
+      for (const link of end === "owner" ? [toOwner, fromOwner] : [toHub, fromHub]) {
+        link.cut = true;
+      }
+    } else if ("skewMs" in fault) {
+      this.#isolate(fault.pop).clock.step(fault.skewMs);
+    } else if ("next" in fault) {
       this.#nextCallFault.arm(this.#world, this.#isolate(fault.link[0] as PopName), fault.next);
-    else this.#injectOwnerFault(fault.owner);
+    } else {
+      this.#injectOwnerFault(fault.owner);
+    }
   }
 
   #injectOwnerFault(kind: "killed" | "evicted" | "duplicated"): void {
     const owner = this.#owner();
-    if (owner?.current === undefined) throw new Error("there is no owner");
-    if (kind === "killed") owner.end(owner.current);
-    else if (kind === "evicted") owner.sleep();
-    else {
+    if (owner?.current === undefined) {
+      throw new Error("there is no owner");
+    }
+    if (kind === "killed") {
+      owner.end(owner.current);
+    } else if (kind === "evicted") {
+      owner.sleep();
+    } else {
       owner.duplicate();
       this.#world.reachesStale = () => true;
     }
@@ -104,14 +120,18 @@ export class SimulatorDriver implements ScenarioDriver {
 
   async heal(): Promise<void> {
     for (const { links, clock } of this.#world.isolates) {
-      for (const link of [links.toOwner, links.fromOwner, links.toHub, links.fromHub]) link.cut = false;
+      for (const link of [links.toOwner, links.fromOwner, links.toHub, links.fromHub]) {
+        link.cut = false;
+      }
       clock.step(0);
     }
   }
 
   async until(what: string, check: () => Promise<boolean>): Promise<void> {
     for (let polls = 0; polls < POLLS_MAX; polls += 1) {
-      if (await check()) return;
+      if (await check()) {
+        return;
+      }
       this.#world.runUntil(this.#world.scheduler.now + POLL_MS);
     }
     throw new Error(`timed out waiting for ${what}`);
@@ -126,7 +146,9 @@ export class SimulatorDriver implements ScenarioDriver {
   }
 
   #heartbeat(): void {
-    for (const isolate of this.#world.isolates) isolate.listen();
+    for (const isolate of this.#world.isolates) {
+      isolate.listen();
+    }
     this.#world.scheduler.after(HEARTBEAT_MS, () => this.#heartbeat());
   }
 }
@@ -143,7 +165,9 @@ class NextCallFault extends Observer {
   }
 
   #take(isolate: Isolate | undefined, next: "lost" | "overloaded" | "reset"): boolean {
-    if (isolate === undefined || isolate !== this.#isolate || next !== this.#next) return false;
+    if (isolate === undefined || isolate !== this.#isolate || next !== this.#next) {
+      return false;
+    }
     this.#isolate = undefined;
     return true;
   }
@@ -154,7 +178,9 @@ class NextCallFault extends Observer {
 
   override onReplySent(): void {
     const isolate = this.#isolate;
-    if (isolate === undefined || !this.#take(isolate, "lost")) return;
+    if (isolate === undefined || !this.#take(isolate, "lost")) {
+      return;
+    }
     // The link is cut only for the reply that is sent now.
     isolate.links.fromOwner.cut = true;
     isolate.world.scheduler.after(0, () => {
@@ -166,13 +192,17 @@ class NextCallFault extends Observer {
 function buildRule({ rule }: Scenario): Rule {
   const parsed = parseRules([{ ...RULE, ...rule, name: "scenario", match: { path: "/**" } }]);
   const [first] = parsed.ok ? parsed.rules : [];
-  if (first === undefined) throw new Error("the scenario's rule is invalid");
+  if (first === undefined) {
+    throw new Error("the scenario's rule is invalid");
+  }
   return first;
 }
 
 function getPlace(code: string): WorldPlace {
   const city = findCity(code);
-  if (city === undefined) throw new Error(`no city ${code}`);
+  if (city === undefined) {
+    throw new Error(`no city ${code}`);
+  }
   const { latitude, longitude, continent } = city;
   return { code, latitude, longitude, region: getRegion(continent, longitude) };
 }

@@ -66,7 +66,9 @@ export class CommandOutput {
   /** Records an error in the way that `runCli` prints it. */
   fail(error: unknown): this {
     this.finish(1);
-    if (!(error instanceof Error && "exitCode" in error)) throw error;
+    if (!(error instanceof Error && "exitCode" in error)) {
+      throw error;
+    }
     this.stderr += `onecount: ${error.message}\n`;
     return this;
   }

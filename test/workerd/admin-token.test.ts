@@ -147,10 +147,11 @@ describe("with the token", () => {
   it("calls to /v1/limit connect the isolate to its hub, so that it receives bans", async () => {
     const worker = await freshWorker({ RULES: [createRule()], ADMIN_TOKEN: TOKEN });
     const body = JSON.stringify({ rule: "test", key: "a" });
-    for (let call = 0; call < 2; call += 1)
+    for (let call = 0; call < 2; call += 1) {
       await (
         await worker.fetch("/_onecount/v1/limit", { method: "POST", headers: validHeaders, body })
       ).text();
+    }
     expect([worker.ownerCalls(), worker.hubCalls()]).toEqual([0, 1]);
   });
 });
@@ -209,10 +210,11 @@ describe("API_PREFIX", () => {
       API_PREFIX: prefix,
       ORIGIN,
     });
-    for (const path of ["/", "/v1", "/v2/rules", "/healthz/", "/x"])
+    for (const path of ["/", "/v1", "/v2/rules", "/healthz/", "/x"]) {
       expect([path, await (await worker.fetch(path, { headers: validHeaders })).text()]).toEqual([
         path,
         "origin",
       ]);
+    }
   });
 });

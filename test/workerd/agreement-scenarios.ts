@@ -83,7 +83,7 @@ export const SCENARIOS: Readonly<Record<string, (runtime: Runtime) => Promise<vo
     let finish = (): void => {};
     const finished = new Promise<void>((resolve) => (finish = resolve));
     const running: Promise<Response>[] = [];
-    while (running.length < 2)
+    while (running.length < 2) {
       await new Promise<void>((onStart) =>
         running.push(
           send(first, async () => {
@@ -92,6 +92,7 @@ export const SCENARIOS: Readonly<Record<string, (runtime: Runtime) => Promise<vo
           }),
         ),
       );
+    }
     const [{ owner }] = await Promise.all([first.nextCommand(), first.limiter.peek("api", "running")]);
     await runtime.reset("KEY_OWNER", owner);
     const { status, headers } = await send(second, async () => {});
@@ -206,8 +207,9 @@ export const SCENARIOS: Readonly<Record<string, (runtime: Runtime) => Promise<vo
         )
       ).status;
     const preflight = { method: "OPTIONS", headers: { "Access-Control-Request-Method": "GET" } };
-    for (const status of [200, 200, 200, 429])
+    for (const status of [200, 200, 200, 429]) {
       expect([await send(preflight), await send({})]).toEqual([200, status]);
+    }
   },
 
   async "a waiting reservation is rejected when its request is aborted"(runtime) {

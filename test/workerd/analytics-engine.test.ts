@@ -63,8 +63,9 @@ describe("the data point of a claim", () => {
       counted: 3,
       until: NEVER,
     };
-    for (const event of ["claim", "block", "release"] as const)
+    for (const event of ["claim", "block", "release"] as const) {
       writer.onAccountEvent({ ...claim, event }, epochMs(Date.now()));
+    }
     expect(points).toEqual([
       { blobs: ["claim", "test", "LHR", "owner", claim.key], doubles: [3, 1], indexes: ["test"] },
     ]);

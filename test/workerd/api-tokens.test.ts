@@ -32,7 +32,9 @@ function send(worker: Caller, name: string | undefined, route: string, body?: ob
 /** Returns `200`, or the status and the code of an error. */
 async function getOutcome(...args: Parameters<typeof send>): Promise<string> {
   const response = await send(...args);
-  if (!response.ok) return `${response.status} ${(await response.json<{ code: string }>()).code}`;
+  if (!response.ok) {
+    return `${response.status} ${(await response.json<{ code: string }>()).code}`;
+  }
   await response.body?.cancel();
   return "200";
 }
@@ -122,8 +124,9 @@ describe("the routes", () => {
 
     const notFound = await serializeResponse(await send(worker, undefined, "GET /nothing"));
     expect(notFound).toMatch(/^\[404,/);
-    for (const name of [undefined, "wrong"])
+    for (const name of [undefined, "wrong"]) {
       expect(await serializeResponse(await send(worker, name, route, body))).toBe(notFound);
+    }
   });
 
   it.each(TABLE)(
@@ -133,9 +136,12 @@ describe("the routes", () => {
       for (const COUNT_TOKEN_RULES of ["mail", "login"]) {
         const worker = await createWorker({ COUNT_TOKEN_RULES });
         const isPermitted = permitted.includes(COUNT) && (!namesRule || COUNT_TOKEN_RULES === "mail");
-        for (const name of [COUNT, `${COUNT}_NEXT`])
+        for (const name of [COUNT, `${COUNT}_NEXT`]) {
           expect(await getOutcome(worker, name, route, body)).toBe(isPermitted ? "200" : FORBIDDEN);
-        if (!isPermitted) expect(worker.ownerCalls()).toBe(0);
+        }
+        if (!isPermitted) {
+          expect(worker.ownerCalls()).toBe(0);
+        }
       }
     },
   );
@@ -262,8 +268,9 @@ describe("a rotation", () => {
   it("gives the two values different ids in the audit log", async () => {
     const lines = captureLog("log");
     const worker = await createWorker();
-    for (const name of [ADMIN, `${ADMIN}_NEXT`])
+    for (const name of [ADMIN, `${ADMIN}_NEXT`]) {
       await send(worker, name, "POST /v1/block", { ...ann, seconds: 600 });
+    }
     expect(new Set(lines.filter(({ event }) => event === "audit").map(({ by }) => by)).size).toBe(2);
   });
 });

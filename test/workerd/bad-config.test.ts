@@ -8,11 +8,14 @@ import { createRule, freshWorker } from "./fresh-worker.ts";
 let lines: Record<string, unknown>[];
 beforeEach(() => {
   lines = [];
-  for (const level of ["info", "warn", "error"] as const)
+  for (const level of ["info", "warn", "error"] as const) {
     vi.spyOn(console, level).mockImplementation((line: string) => {
       const { event, problems, leftOut } = JSON.parse(line);
-      if (event === "bad-config") lines.push({ problems, leftOut });
+      if (event === "bad-config") {
+        lines.push({ problems, leftOut });
+      }
     });
+  }
 });
 
 const ONE = createRule({ limit: 1, threshold: 1 });

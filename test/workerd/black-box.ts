@@ -14,7 +14,9 @@ interface Fetchable<Init> {
 /** Sends `count` requests one after another, and returns their statuses. */
 export async function getStatuses<Init>(app: Fetchable<Init>, count: number, init?: Init): Promise<number[]> {
   const statuses: number[] = [];
-  while (statuses.length < count) statuses.push((await app.fetch("/", init)).status);
+  while (statuses.length < count) {
+    statuses.push((await app.fetch("/", init)).status);
+  }
   return statuses;
 }
 
@@ -23,8 +25,9 @@ export type LogLine = Readonly<Record<string, unknown>>;
 /** Returns an array that receives every line logged at these levels until the test ends. */
 export function captureLog(...levels: readonly ("log" | "info" | "warn" | "error")[]): LogLine[] {
   const lines: LogLine[] = [];
-  for (const level of levels)
+  for (const level of levels) {
     vi.spyOn(console, level).mockImplementation((line: string) => void lines.push(JSON.parse(line)));
+  }
   return lines;
 }
 
@@ -51,7 +54,9 @@ export async function connect<Message>(
   const { headers, webSocket: socket } = await hub.fetch(`https://hub${path}`, {
     headers: { Upgrade: "websocket" },
   });
-  if (socket === null) throw new Error("no socket");
+  if (socket === null) {
+    throw new Error("no socket");
+  }
   const messages: Message[] = [];
   let notify = () => {};
   socket.addEventListener("message", ({ data }) => {
@@ -61,7 +66,9 @@ export async function connect<Message>(
   socket.binaryType = "arraybuffer";
   socket.accept();
   const next = async (matches: (message: Message) => boolean = () => true): Promise<Message> => {
-    while (!messages.some(matches)) await new Promise<void>((resolve) => (notify = resolve));
+    while (!messages.some(matches)) {
+      await new Promise<void>((resolve) => (notify = resolve));
+    }
     return messages.splice(messages.findIndex(matches), 1)[0] as Message;
   };
   return { socket, headers, next };
@@ -70,6 +77,8 @@ export async function connect<Message>(
 /** Decodes a message from a hub to an isolate. */
 export function decodeFeedFrame(data: string | Uint8Array): FeedFrame {
   const frame = decodeFeed(data);
-  if (!frame.ok) throw new Error("expected a feed frame");
+  if (!frame.ok) {
+    throw new Error("expected a feed frame");
+  }
   return frame.value;
 }

@@ -31,7 +31,9 @@ describe.each(Object.entries(FRAMEWORKS))("%s", (_name, createFetch) => {
     expect([await sendAs("ann"), await sendAs("ann"), await sendAs("ann"), await sendAs("bob")]).toEqual([
       200, 200, 429, 200,
     ]);
-    for (let times = 0; times < 3; times += 1) expect(await sendAs("monitor")).toBe(200);
+    for (let times = 0; times < 3; times += 1) {
+      expect(await sendAs("monitor")).toBe(200);
+    }
   });
 
   it("charges the cost that a synchronous or asynchronous costAfter returns", async () => {
@@ -113,7 +115,9 @@ it("gives callbacks the same form data as the handler, and undefined for a body 
     new Blob(["a=b"], { type: "multipart/form-data" }),
   ];
   const seen: unknown[] = [];
-  for (const body of bodies) seen.push(await (await app.fetch("/", post(body))).json());
+  for (const body of bodies) {
+    seen.push(await (await app.fetch("/", post(body))).json());
+  }
   expect(read).toEqual(seen);
   expect(seen.map((form) => form !== "none")).toEqual([true, true, false, false, false]);
 });
@@ -182,7 +186,9 @@ describe("a response whose body the limiter reads", () => {
     const body = () =>
       new ReadableStream({
         start(controller) {
-          for (const chunk of chunks) controller.enqueue(chunk);
+          for (const chunk of chunks) {
+            controller.enqueue(chunk);
+          }
           controller.close();
         },
       });
@@ -234,7 +240,9 @@ describe("an event stream", () => {
           controller.enqueue(
             event({ text: "x".repeat(1_000), usage: produced === chunkCount ? { total_tokens: 33 } : null }),
           );
-          if (produced === chunkCount) controller.close();
+          if (produced === chunkCount) {
+            controller.close();
+          }
         },
       },
       { highWaterMark: 0 },
@@ -249,7 +257,7 @@ describe("an event stream", () => {
     expect(new TextDecoder().decode((await reader.read()).value)).toContain("data: ");
     // A few chunks are buffered, and the handler produces no more until they are read.
     expect(produced).toBeLessThan(5);
-    while (!(await reader.read()).done);
+    while (!(await reader.read()).done) {}
     expect(Number(getRemaining(await app.fetch("/")))).toBe(100 - 33 - 2);
   });
 

@@ -3,8 +3,9 @@ import { afterEach, beforeEach, vi } from "vitest";
 
 const lines: string[] = [];
 const print = console.log;
-for (const level of ["debug", "log", "info", "warn", "error"] as const)
+for (const level of ["debug", "log", "info", "warn", "error"] as const) {
   console[level] = (...parts: unknown[]) => void lines.push(parts.map(String).join(" "));
+}
 
 beforeEach(({ onTestFailed }) => {
   lines.length = 0;

@@ -21,7 +21,9 @@ type FetchInit = Parameters<Awaited<ReturnType<typeof freshWorker>>["fetch"]>[1]
 async function sendEach(count: number, ...clients: FetchInit[]): Promise<number[][]> {
   const worker = await freshWorker({ RULES });
   const all: number[][] = [];
-  for (const client of clients) all.push(await getStatuses(worker, count, client));
+  for (const client of clients) {
+    all.push(await getStatuses(worker, count, client));
+  }
   return all;
 }
 
@@ -116,8 +118,9 @@ describe("preflights", () => {
     ]);
     const worker = await freshWorker({ RULES });
     const statuses = [];
-    for (const _ of "12345")
+    for (const _ of "12345") {
       statuses.push([(await worker.fetch("/", preflight)).status, (await worker.fetch("/", {})).status]);
+    }
     expect(statuses).toEqual([
       [200, 200],
       [200, 200],

@@ -48,7 +48,7 @@ describe("a rejection", () => {
   it("has no headers of the previous rejection, even if the application has changed that one", async () => {
     const worker = await freshWorker({ RULES, DEBUG_HEADERS: "false" });
     await worker.fetch("/");
-    for (const origin of [APP, "https://other.example", null])
+    for (const origin of [APP, "https://other.example", null]) {
       for (let repeat = 0; repeat < 4; repeat++) {
         const { status, headers } = await worker.fetch("/", origin === null ? {} : from(origin, "same-site"));
         expect([status, headers.get("Access-Control-Allow-Origin"), headers.get("Set-Cookie")]).toEqual([
@@ -58,6 +58,7 @@ describe("a rejection", () => {
         ]);
         headers.set("Set-Cookie", "session=1");
       }
+    }
   });
 
   it("is readable by any origin, and with credentials only by same-site origins", async () => {
@@ -112,7 +113,9 @@ describe("a rejection", () => {
       const response = await (await freshWorker(variables)).fetch("/", from(APP));
       expect(response.status).toBe(status);
       expect(readCors(response)).toMatchObject({ by: "*", vary: "Origin" });
-      if (status === 503) expect(readCors(response).exposed).toContain("retry-after");
+      if (status === 503) {
+        expect(readCors(response).exposed).toContain("retry-after");
+      }
     }
   });
 

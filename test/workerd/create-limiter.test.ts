@@ -90,16 +90,18 @@ describe("at startup", () => {
     [["login", { timeoutMs: 0 }], /timeoutMs/],
   ])("a middleware with the arguments %j throws", (args, message) => {
     const limiter = createLimiter({ rules: { login: rule, api: rule } });
-    for (const create of [rateLimit, ittyRateLimit])
+    for (const create of [rateLimit, ittyRateLimit]) {
       expect(() => Reflect.apply(create, undefined, [limiter, ...args])).toThrow(message);
+    }
     expect(() => Reflect.apply(limiter.protect, undefined, [handler, ...args])).toThrow(message);
   });
 
   it("a middleware without a limiter throws", () => {
-    for (const create of [rateLimit, ittyRateLimit])
+    for (const create of [rateLimit, ittyRateLimit]) {
       expect(() => Reflect.apply(create, undefined, ["login"])).toThrow(
         /expected a limiter from createLimiter/,
       );
+    }
   });
 });
 
@@ -230,15 +232,17 @@ describe("with an unreachable owner", () => {
       local.reset,
       local.reserve,
     ];
-    for (const call of calls)
+    for (const call of calls) {
       await expect(call("api", "k")).rejects.toMatchObject({ name: "LimiterError", code: "unavailable" });
+    }
     const closed = createBroken("closed");
-    for (const cost of [1, 0])
+    for (const cost of [1, 0]) {
       expect(await closed.limit("api", "k", { cost })).toMatchObject({
         success: false,
         reason: "unavailable",
         retryAfter: 1,
       });
+    }
   });
 });
 

@@ -42,8 +42,9 @@ it("credits follow a token that is first sent without Bearer", async () => {
     body: JSON.stringify({ rule: "spelled", key: "k1", amount: 2, carryOver: true }),
   });
   const statuses: number[] = [];
-  for (const authorization of ["k1", "Bearer k1", "Bearer k1"])
+  for (const authorization of ["k1", "Bearer k1", "Bearer k1"]) {
     statuses.push((await worker.fetch("/", { headers: { authorization } })).status);
+  }
   expect(statuses).toEqual([200, 200, 429]);
 });
 

@@ -29,7 +29,9 @@ function createApp(options: Options<unknown, Request>, bindings: Record<string, 
 /** Returns how many requests are allowed before the first rejection. */
 async function countAllowed(app: App): Promise<number> {
   let allowed = 0;
-  while (allowed < 20 && (await app.fetch()).status === 200) allowed += 1;
+  while (allowed < 20 && (await app.fetch()).status === 200) {
+    allowed += 1;
+  }
   return allowed;
 }
 

@@ -94,11 +94,13 @@ describe("with a token and the ASSETS binding, the dashboard", () => {
   it("shadows no path of the origin, and is not served with an empty API prefix", async () => {
     const ORIGIN = { fetch: async () => new Response("origin") };
     const worker = await freshWorker({ RULES, ADMIN_TOKEN, ORIGIN });
-    for (const path of ["/", "/page.js", "/index.html", "/live/", "/_onecountx/live/"])
+    for (const path of ["/", "/page.js", "/index.html", "/live/", "/_onecountx/live/"]) {
       expect([path, await (await worker.fetch(path)).text()]).toEqual([path, "origin"]);
+    }
     const bare = await freshWorker({ RULES, ADMIN_TOKEN, ORIGIN, API_PREFIX: "" });
-    for (const path of ["/live", "/live/", "/live/page.js"])
+    for (const path of ["/live", "/live/", "/live/page.js"]) {
       expect([path, await (await bare.fetch(path)).text()]).toEqual([path, "origin"]);
+    }
   });
 });
 
@@ -110,11 +112,12 @@ describe("the dashboard is not served", () => {
   ])("if %s: its paths respond like an unknown path", async (_why, overrides) => {
     const worker = await freshWorker({ RULES, ...overrides });
     const notFound = await serializeResponse(await worker.fetch("/_onecount/nothing"));
-    for (const path of ["/live", "/live/", "/live/page.js", "/live/index.html"])
+    for (const path of ["/live", "/live/", "/live/page.js", "/live/index.html"]) {
       expect([path, await serializeResponse(await worker.fetch(`/_onecount${path}`))]).toEqual([
         path,
         notFound,
       ]);
+    }
   });
 
   it("without ASSETS, and then the API sends no CORS headers", async () => {
@@ -141,11 +144,12 @@ describe("the dashboard is not served", () => {
     expect(env.ASSETS).toBeDefined();
     const worker = await freshWorker({ RULES, ADMIN_TOKEN });
     const notFound = await serializeResponse(await worker.fetch("/_onecount/nothing"));
-    for (const path of ["/live/none.js", "/live/../page.js", "/live//page.js", "/live/%2e%2e/page.js"])
+    for (const path of ["/live/none.js", "/live/../page.js", "/live//page.js", "/live/%2e%2e/page.js"]) {
       expect([path, await serializeResponse(await worker.fetch(`/_onecount${path}`))]).toEqual([
         path,
         notFound,
       ]);
+    }
     expect(await serializeResponse(await worker.fetch("/_onecount/live/", { method: "POST" }))).toEqual(
       notFound,
     );

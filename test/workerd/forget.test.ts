@@ -31,8 +31,9 @@ it("a hub erases one client's rejections, manual changes and timeline, and keeps
     return episodes.map(({ hash }) => hash);
   };
   await report(1, createDenial(ANN), createDenial(BOB));
-  for (const hash of [ANN, BOB])
+  for (const hash of [ANN, BOB]) {
     await hub.changed({ at: Date.now(), by: "a", what: "block", rule: "login", hash, key: hash });
+  }
   expect(await hub.forget([ANN])).toBe(2);
   expect(await hub.forget([ANN])).toBe(0);
   // Isolates resend their counts for as long as the rejections continue.
@@ -49,7 +50,9 @@ it("a hub erases one client's rejections, manual changes and timeline, and keeps
 
 it("both collectors erase a client's usage, and neither replication nor a late report restores it", async () => {
   const [a, b] = ["a", "b"].map((which) => env.KEY_OWNER.getByName(`usage:${which}:forgetting`));
-  if (a === undefined || b === undefined) throw new Error("no collectors");
+  if (a === undefined || b === undefined) {
+    throw new Error("no collectors");
+  }
   const now = toEpochHour(epochMs(Date.now()));
   const part = (seq: number, hour: number) => ({
     source: "isolate",

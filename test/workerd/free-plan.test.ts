@@ -64,8 +64,9 @@ describe("when the Free plan's daily quota is used up", () => {
     const metrics = await worker.fetch("/_onecount/metrics", { headers });
     // workerd logs a warning if `text()` is called for an unknown content type.
     const text = new TextDecoder().decode(await metrics.arrayBuffer());
-    for (const region of REGIONS)
+    for (const region of REGIONS) {
       expect(text).toContain(`\nonecount_hub_up{region="${region}",cause="free-plan"} 0\n`);
+    }
     expect(text).not.toContain("Exceeded");
   });
 
@@ -81,7 +82,9 @@ describe("when the Free plan's daily quota is used up", () => {
       text += value;
       const events = text.split("\n\n");
       text = events.pop() ?? "";
-      for (const event of events) applyMessage(state, JSON.parse(event.replace("data: ", "")) as LiveMessage);
+      for (const event of events) {
+        applyMessage(state, JSON.parse(event.replace("data: ", "")) as LiveMessage);
+      }
     }
     await reader.cancel();
     const [sentence, ...others] = describeHubErrors(state);

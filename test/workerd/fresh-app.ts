@@ -20,8 +20,9 @@ type Fetch = (request: Request, env: unknown, ctx: ExecutionContext) => Response
  */
 function echo(request: Request): Response {
   const { pathname, searchParams } = new URL(request.url);
-  if (pathname === "/stream")
+  if (pathname === "/stream") {
     return new Response(new Blob(["a"]).stream().pipeThrough(new TransformStream()));
+  }
   const status = Number(searchParams.get("status") ?? 200);
   return Response.json({ path: pathname, over: request.headers.get("x-over") }, { status });
 }

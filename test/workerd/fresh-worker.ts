@@ -24,10 +24,14 @@ export async function freshWorker(overrides: Partial<Record<keyof Env, unknown>>
     new Proxy(namespace, {
       get(target, name) {
         const value: unknown = Reflect.get(target, name, target);
-        if (typeof value !== "function") return value;
+        if (typeof value !== "function") {
+          return value;
+        }
         return (...args: unknown[]) => {
           // `idFromName` is computed locally, so it is not a call to an object.
-          if (name !== "idFromName") calls[kind] += 1;
+          if (name !== "idFromName") {
+            calls[kind] += 1;
+          }
           return Reflect.apply(value, target, args);
         };
       },
@@ -46,7 +50,9 @@ export async function freshWorker(overrides: Partial<Record<keyof Env, unknown>>
   return {
     async fetch(path, { ip = "203.0.113.9", ...init } = {}) {
       const headers = new Headers(init.headers);
-      if (ip !== null) headers.set("CF-Connecting-IP", ip);
+      if (ip !== null) {
+        headers.set("CF-Connecting-IP", ip);
+      }
       const request = new Request(`http://localhost${path}`, { ...init, headers } as RequestInit);
       return proxy.fetch(request, bindings, createExecutionContext());
     },

@@ -30,7 +30,9 @@ describe.each([
     const worker = await freshWorker({ RULES, HEADERS });
     const responses = [await worker.fetch("/"), await worker.fetch("/"), await worker.fetch("/")];
     expect(responses.map(({ status }) => status)).toEqual([200, 200, 429]);
-    for (const response of responses) expect(listQuotaHeaders(response)).toEqual(names);
+    for (const response of responses) {
+      expect(listQuotaHeaders(response)).toEqual(names);
+    }
   });
 
   it("sends no quota headers if no rule matches, and Retry-After with a rejection", async () => {
@@ -63,7 +65,9 @@ describe("near", () => {
       ORIGIN,
     });
     const responses: Response[] = [];
-    while (responses.length < 7) responses.push(await worker.fetch("/"));
+    while (responses.length < 7) {
+      responses.push(await worker.fetch("/"));
+    }
     expect(responses.map(listQuotaHeaders)).toEqual([[], [], DRAFT, DRAFT, DRAFT, DRAFT, DRAFT]);
     expect(responses[2]?.headers.get("RateLimit")).toMatch(/^"wide";r=97;t=\d+, "test";r=3;t=\d+$/);
   });

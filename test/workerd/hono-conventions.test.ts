@@ -31,10 +31,11 @@ describe("a key function that reads the body", () => {
     const limit = rateLimit(create(), "guesses", { key: (_c, { body }) => readEmail(body) });
     const app = start(new Hono().post("/", first, limit, ok));
     const statuses: number[] = [];
-    for (const [host, email] of ["ann", "ann", "bob"].entries())
+    for (const [host, email] of ["ann", "ann", "bob"].entries()) {
       statuses.push(
         (await app.fetch("/", { method: "POST", ip: `203.0.113.${host}`, body: encode(email) })).status,
       );
+    }
     return statuses;
   }
 

@@ -34,7 +34,9 @@ beforeEach(() => {
     const getInside: GetByName = (name, options) => {
       inside.push(`${where} ${name}`);
       // The Worker of an earlier test may still deliver usage.
-      if (where === (env as { JURISDICTION?: string }).JURISDICTION) hints.push(options?.locationHint);
+      if (where === (env as { JURISDICTION?: string }).JURISDICTION) {
+        hints.push(options?.locationHint);
+      }
       return Reflect.apply(getByName, this, [name, options]);
     };
     return { getByName: getInside, idFromName: env.KEY_OWNER.idFromName.bind(this) };
@@ -58,7 +60,9 @@ it.each([
     Object.assign(env, { JURISDICTION });
     const worker = await freshWorker({ JURISDICTION, ADMIN_TOKEN, RULES });
     // Enough requests for a claim and a block, which the owner announces to the hubs.
-    for (let times = 0; times < 8; times += 1) await worker.fetch("/");
+    for (let times = 0; times < 8; times += 1) {
+      await worker.fetch("/");
+    }
     const call = async (path: string, body?: object): Promise<number> => {
       const init = body === undefined ? { headers } : { headers, method: "POST", body: JSON.stringify(body) };
       const { status } = await worker.fetch(`/_onecount${path}`, init);
@@ -84,11 +88,12 @@ it.each([
     });
     const expected = [...REGIONS, "accuracy:", `usage:a:${JURISDICTION}`, `usage:b:${JURISDICTION}`];
     await vi.waitFor(() => {
-      for (const name of expected)
+      for (const name of expected) {
         expect(
           inside.some((call) => call.startsWith(`${JURISDICTION} ${name}`)),
           name,
         ).toBe(true);
+      }
     });
     // The client's owner.
     expect(inside).toContainEqual(expect.stringMatching(/ [0-9a-f]{16}\.[0-9a-f]{32}$/));
@@ -107,7 +112,9 @@ it.each(["EU", "", "de"])(
   "with the invalid value %o, no object is called, and the error lists the valid values",
   async (JURISDICTION) => {
     const worker = await freshWorker({ JURISDICTION, ADMIN_TOKEN, RULES });
-    for (let times = 0; times < 8; times += 1) expect((await worker.fetch("/")).status).toBe(200);
+    for (let times = 0; times < 8; times += 1) {
+      expect((await worker.fetch("/")).status).toBe(200);
+    }
     const response = await worker.fetch("/_onecount/v1/rules", { headers });
     expect(response.status).toBe(503);
     const { detail } = await response.json<{ detail: string }>();

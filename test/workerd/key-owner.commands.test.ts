@@ -25,13 +25,17 @@ const encodeAction = (action: CommandAction) => encodeCommand({ rule: policy, ke
 
 async function sendCommand(owner: Owner, action: CommandAction): Promise<CommandReply> {
   const reply = decodeCommandReply(await owner.command(encodeAction(action)));
-  if (!reply.ok) throw new Error(`no reply: ${JSON.stringify(reply)}`);
+  if (!reply.ok) {
+    throw new Error(`no reply: ${JSON.stringify(reply)}`);
+  }
   return reply.value;
 }
 /** Sends a command, and throws unless it succeeds. */
 async function applyCommand(owner: Owner, action: CommandAction): Promise<CommandResult> {
   const reply = await sendCommand(owner, action);
-  if (!("result" in reply)) throw new Error(reply.error);
+  if (!("result" in reply)) {
+    throw new Error(reply.error);
+  }
   return reply.result;
 }
 const countRows = (owner: Owner): Promise<number> =>

@@ -37,7 +37,9 @@ type Owner = ReturnType<typeof newOwner>;
 async function createOwnerWith(rows: Readonly<Record<string, unknown>>): Promise<Owner> {
   const owner = newOwner();
   await runInDurableObject(owner, async (_instance, { storage }) => {
-    for (const [name, row] of Object.entries(rows)) storage.kv.put(name, row);
+    for (const [name, row] of Object.entries(rows)) {
+      storage.kv.put(name, row);
+    }
     await storage.setAlarm(Date.now() + 86_400_000);
   });
   await evictDurableObject(owner);
@@ -214,7 +216,9 @@ it("an owner that is rolled back to older code recovers its count from a running
   };
   const worker = await freshWorker({ RULES: [createRule({ limit: 6, threshold: 2 })], KEY_OWNER });
   const statuses: number[] = [];
-  for (let request = 1; request <= 4; request += 1) statuses.push((await worker.fetch("/")).status);
+  for (let request = 1; request <= 4; request += 1) {
+    statuses.push((await worker.fetch("/")).status);
+  }
   expect(ownerNames.size).toBe(1);
   // Background lease requests would otherwise overwrite the row again.
   await Promise.all(calls);
@@ -222,11 +226,15 @@ it("an owner that is rolled back to older code recovers its count from a running
     const owner = env.KEY_OWNER.getByName(name);
     await runInDurableObject(owner, (_instance, { storage }) => {
       const [stored] = Array.from(storage.kv.list({ prefix: "account:" }), ([row]) => row);
-      if (stored !== undefined) storage.kv.put(stored, createFutureRow());
+      if (stored !== undefined) {
+        storage.kv.put(stored, createFutureRow());
+      }
     });
     await evictDurableObject(owner);
   }
-  for (let request = 5; request <= 8; request += 1) statuses.push((await worker.fetch("/")).status);
+  for (let request = 5; request <= 8; request += 1) {
+    statuses.push((await worker.fetch("/")).status);
+  }
   expect(statuses).toEqual([200, 200, 200, 200, 200, 200, 429, 429]);
   expect(errors).toHaveLength(1);
 });

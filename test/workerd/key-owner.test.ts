@@ -60,8 +60,9 @@ describe("KeyOwner", () => {
     const rule = { ...policy, limit: 20, grid: { ...policy.grid, lengthMs: durationMs(1_000) } };
     // Eight isolates reject ten requests per second each.
     for (const seq of [1, 2]) {
-      for (const name of "abcdefgh")
+      for (const name of "abcdefgh") {
         await requestLease(owner, { source: `${name}.1`, rule, seq, fallback: [0, 20 * seq] });
+      }
       vi.setSystemTime(Date.now() + 2_000);
     }
     expect((await requestLease(owner, { source: "new.1", rule })).share).toBeCloseTo(20 / 80);
@@ -92,7 +93,9 @@ describe("KeyOwner", () => {
         const { length } = put.mock.calls;
         put.mockRestore();
         const getGranted = (reply: PromiseSettledResult<Uint8Array>): number => {
-          if (reply.status === "rejected") throw reply.reason;
+          if (reply.status === "rejected") {
+            throw reply.reason;
+          }
           const read = decodeReply(reply.value, [createLeaseRequest()]);
           const [first] = read.ok ? read.replies : [];
           return first?.kind === "granted" ? first.credit : Number.NaN;

@@ -61,7 +61,9 @@ describe("the log", () => {
     };
     const rules = [createRule({ limit: 50, threshold: 1 })];
     const worker = await freshWorker({ KEY_OWNER, RULES: rules });
-    for (let sent = 0; sent < 3; sent += 1) await worker.fetch("/", { ip: IP });
+    for (let sent = 0; sent < 3; sent += 1) {
+      await worker.fetch("/", { ip: IP });
+    }
     const reason = { cause: "unreachable", error: "Error: gone" };
     expect(lines).toEqual([{ event: "degraded-start", ...common, key: hash, ...reason, docs }]);
     isReachable = true;
@@ -76,7 +78,9 @@ describe("the log", () => {
     const KEY_OWNER = { getByName: () => ({ ask: () => Promise.reject(new Error("gone")) }) };
     const rules = [createRule({ limit: 50, threshold: 2, deadline: "50ms" })];
     const worker = await freshWorker({ KEY_OWNER, RULES: rules });
-    for (let sent = 0; sent < 2; sent += 1) await worker.fetch("/", { ip: IP });
+    for (let sent = 0; sent < 2; sent += 1) {
+      await worker.fetch("/", { ip: IP });
+    }
     await worker.fetch("/", { ip: "203.0.113.20" });
     expect(lines).toMatchObject([{ event: "degraded-start" }]);
     ahead = DEGRADED_RECOVERY;
@@ -87,7 +91,9 @@ describe("the log", () => {
   it("reports all configuration problems in one line", async () => {
     const broken = { ...env, RULES: [{ name: "bad", limit: -1, window: "0s" }] } as unknown as Env;
     const configuration = new ConfigLoader();
-    for (let request = 0; request < 3; request += 1) await configuration.for(broken);
+    for (let request = 0; request < 3; request += 1) {
+      await configuration.for(broken);
+    }
     expect(lines).toEqual([
       {
         event: "bad-config",
@@ -109,7 +115,9 @@ describe("the log", () => {
     };
     const weak = { ...env, KEY_OWNER, KEY_SECRET: "", ADMIN_TOKEN: "x" } as unknown as Env;
     const isolate = new ConfigLoader({ hasApi: true });
-    for (let request = 0; request < 3; request += 1) await isolate.for(weak);
+    for (let request = 0; request < 3; request += 1) {
+      await isolate.for(weak);
+    }
     const problems = [
       expect.stringMatching(/^KEY_SECRET is not set: /),
       expect.stringMatching(/^ADMIN_TOKEN has fewer than 16 characters/),

@@ -148,7 +148,9 @@ describe.each(Object.entries(FRAMEWORKS))("%s", (_name, createFetch) => {
     // The lease request and the key's label both read the key again.
     const rules = [createRule({ name: "a", threshold: 1 }), createRule({ name: "b", threshold: 1 })];
     const app = freshApp(createFetch({ rules, keyOf, costOf }), { KEY_DISPLAY: "plain" });
-    for (const path of ["/1", "/2"]) expect((await app.fetch(path)).status).toBe(200);
+    for (const path of ["/1", "/2"]) {
+      expect((await app.fetch(path)).status).toBe(200);
+    }
     expect(calls.toSorted()).toEqual(["cost 1", "cost 2", "key a 1", "key a 2", "key b 1", "key b 2"]);
   });
 
@@ -157,7 +159,9 @@ describe.each(Object.entries(FRAMEWORKS))("%s", (_name, createFetch) => {
     const rules = [createRule({ limit: 3, threshold: 2, cost: 2 })];
     const app = freshApp(createFetch({ rules, costOf }));
     const statuses: number[] = [];
-    for (const path of ["/huge", "/"]) statuses.push((await app.fetch(path)).status);
+    for (const path of ["/huge", "/"]) {
+      statuses.push((await app.fetch(path)).status);
+    }
     expect(statuses).toEqual([429, 200]);
     // The response reports the remaining quota, but no time to retry.
     const denied = await app.fetch("/huge");
@@ -215,15 +219,18 @@ describe.each(Object.entries(FRAMEWORKS))("%s", (_name, createFetch) => {
     const app = freshApp(createFetch(ONE), { KEY_OWNER: undefined, REGION_HUB: undefined });
     // A Worker whose configuration declares no class has empty exports.
     const fetch = (): Promise<Response> => withExports({}, () => app.fetch()) as Promise<Response>;
-    for (let request = 0; request < 3; request += 1) expect((await fetch()).status).toBe(200);
+    for (let request = 0; request < 3; request += 1) {
+      expect((await fetch()).status).toBe(200);
+    }
     expect(errors).toMatchObject([{ event: "bad-config" }]);
     const message = String(errors[0]?.problems);
     for (const part of [
       '\n"exports": { "KeyOwner": { "type": "durable-object", "storage": "sqlite" } }\n',
       '\n{ "tag": "v2", "new_sqlite_classes": ["KeyOwner"] }\n',
       'export { KeyOwner } from "onecount";',
-    ])
+    ]) {
       expect(message).toContain(part);
+    }
     expect(message).not.toContain("compatibility_date");
   });
 
@@ -266,8 +273,9 @@ describe("withRateLimit", () => {
     const app = new Hono<{ Bindings: { GREETING: string } }>();
     app.get("/", (c) => c.text(c.env.GREETING));
     const limited = withRateLimit(app, ONE);
-    for (let request = 0; request < 3; request += 1)
+    for (let request = 0; request < 3; request += 1) {
       expect(await (await limited.request("/", {}, { GREETING: "hello" })).text()).toBe("hello");
+    }
   });
 
   it("propagates the handler's errors", async () => {
@@ -295,8 +303,9 @@ describe("rateLimit for itty-router", () => {
     const errors = captureLog("error");
     const router = Router({ ...rateLimit(ONE) });
     router.all("*", () => new Response("hello"));
-    for (let request = 0; request < 3; request += 1)
+    for (let request = 0; request < 3; request += 1) {
       expect((await router.fetch(new Request("https://site.example/"), env)).status).toBe(200);
+    }
     expect(errors.map((line) => JSON.stringify(line))).toEqual([
       expect.stringContaining("Call the handler with (request, env, ctx)"),
     ]);

@@ -234,9 +234,10 @@ describe("createKeyOwner", () => {
 
   it("rejects anything but a list of Durable Object halves", () => {
     expect(() => createKeyOwner(metricsObjects as never)).toThrow("createKeyOwner: expected an array");
-    for (const wrong of [{ name: "usage" }, undefined])
+    for (const wrong of [{ name: "usage" }, undefined]) {
       expect(() => createKeyOwner([metricsObjects, wrong as never])).toThrow(
         "createKeyOwner: plugins[1]: expected the Durable Object half",
       );
+    }
   });
 });

@@ -60,7 +60,9 @@ it("whatever spelling of an IP address a command accepts, the client's next requ
       clients += 1;
       const ip = isIPv6 ? `2001:db8:${clients}::a` : `198.${18 + (clients >> 8)}.${clients & 255}.7`;
       const key = prefix + spell(ip) + suffix;
-      if ((await ban(command, rule, key)) !== undefined) return;
+      if ((await ban(command, rule, key)) !== undefined) {
+        return;
+      }
       accepted += 1;
       expect(await isRejected(rule, ip), `${command} ${rule} ${JSON.stringify(key)}`).toBe(true);
     },

@@ -15,7 +15,9 @@ import { createRule } from "./fresh-worker.ts";
 const HOUR_MS = 3_600_000;
 const getStatuses = async (app: App, ...paths: readonly string[]): Promise<number[]> => {
   const statuses: number[] = [];
-  for (const path of paths) statuses.push((await app.fetch(path)).status);
+  for (const path of paths) {
+    statuses.push((await app.fetch(path)).status);
+  }
   return statuses;
 };
 
@@ -103,7 +105,9 @@ describe("a caller of the service binding", () => {
   it("can still spend the remaining quota after a cost that was too large", async () => {
     const costs = [8, 5, 2, 1];
     const results: boolean[] = [];
-    for (const cost of costs) results.push((await limiter.limit({ rule, key: "a", cost })).admitted);
+    for (const cost of costs) {
+      results.push((await limiter.limit({ rule, key: "a", cost })).admitted);
+    }
     expect(results).toEqual([true, false, true, false]);
   });
 
@@ -115,11 +119,15 @@ describe("a caller of the service binding", () => {
     const checks = keys.map(async (key, at) => {
       const rule = `named-${at}`;
       const others = ["user", "*", `x${key}`];
-      for (const one of [key, ...others]) await limiter.limit({ rule, key: one, cost: 4 });
+      for (const one of [key, ...others]) {
+        await limiter.limit({ rule, key: one, cost: 4 });
+      }
       expect((await limiter.peek({ rule, key })).remaining).toBe(6);
       await limiter.reset(rule, key);
       expect((await limiter.peek({ rule, key })).remaining).toBe(10);
-      for (const other of others) expect((await limiter.peek({ rule, key: other })).remaining).toBe(6);
+      for (const other of others) {
+        expect((await limiter.peek({ rule, key: other })).remaining).toBe(6);
+      }
     });
     await Promise.all(checks);
   });

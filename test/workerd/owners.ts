@@ -41,13 +41,17 @@ export const reportSpent = (cost: number, agoMs = 0): Pick<LeaseRequest, "spent"
 export async function getReply(owner: Owner, fields: Partial<LeaseRequest>): Promise<LeaseReply> {
   const requests = [createLeaseRequest(fields)];
   const decoded = decodeReply(await owner.ask(encodeFrame(fields)), requests);
-  if (!decoded.ok) throw new Error(`no reply: ${JSON.stringify(decoded)}`);
+  if (!decoded.ok) {
+    throw new Error(`no reply: ${JSON.stringify(decoded)}`);
+  }
   return decoded.replies[0] as LeaseReply;
 }
 
 /** Sends a lease request, and throws unless the reply is a grant. The grant may be zero. */
 export async function requestLease(owner: Owner, fields: Partial<LeaseRequest>): Promise<GrantReply> {
   const reply = await getReply(owner, fields);
-  if (reply.kind !== "granted") throw new Error(reply.kind);
+  if (reply.kind !== "granted") {
+    throw new Error(reply.kind);
+  }
   return reply;
 }

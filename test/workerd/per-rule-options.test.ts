@@ -13,7 +13,9 @@ describe.each(Object.entries(FRAMEWORKS))("%s", (_, createFetch) => {
   const start = (options: PerRuleOptions) => freshApp(createFetch({ rules, ...options } as Options));
   const send = async (app: ReturnType<typeof start>, count: number, path = "/"): Promise<Response[]> => {
     const responses: Response[] = [];
-    while (responses.length < count) responses.push(await app.fetch(path));
+    while (responses.length < count) {
+      responses.push(await app.fetch(path));
+    }
     return responses;
   };
 
@@ -62,6 +64,8 @@ describe.each(Object.entries(FRAMEWORKS))("%s", (_, createFetch) => {
     expect((await start(callbacks).fetch()).headers.get("RateLimit")).toMatch(
       /"requests";r=7;.*"tokens";r=99997;/,
     );
-    for (const callback of Object.values(callbacks)) expect(callback).toHaveBeenCalledOnce();
+    for (const callback of Object.values(callbacks)) {
+      expect(callback).toHaveBeenCalledOnce();
+    }
   });
 });

@@ -43,7 +43,9 @@ function createClient(getApp: () => App, rule: Record<string, unknown> = {}) {
   };
   const sendMany = async (count: number): Promise<number[]> => {
     const statuses: number[] = [];
-    while (statuses.length < count) statuses.push((await send()).status);
+    while (statuses.length < count) {
+      statuses.push((await send()).status);
+    }
     return statuses;
   };
   return { bindings, send, sendMany };

@@ -25,10 +25,14 @@ const CASES: Readonly<Record<string, [Record<string, unknown>, RequestInit[]]>> 
 async function normalize(response: Response): Promise<unknown> {
   const headers = Object.fromEntries(response.headers);
   const body = await response.text();
-  if (response.ok) delete headers["content-type"];
+  if (response.ok) {
+    delete headers["content-type"];
+  }
   // The end of a window depends on each Worker's secret. In a response without a window, the times must be equal.
   const hasWindow = "ratelimit-policy" in headers;
-  if (hasWindow) delete headers["x-should-retry"];
+  if (hasWindow) {
+    delete headers["x-should-retry"];
+  }
   for (const [name, value] of Object.entries(headers)) {
     const isEnd = hasWindow && /retry-after|reset/.test(name);
     headers[name] = isEnd

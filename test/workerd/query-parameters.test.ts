@@ -42,7 +42,8 @@ it("a usage query with a misspelled field is refused, and the error lists the fi
   for (const response of [
     await worker.fetch(`/_onecount/v1/usage?${new URLSearchParams(query)}`, { headers }),
     await worker.fetch("/_onecount/v1/usage", { method: "POST", headers, body: JSON.stringify(query) }),
-  ])
+  ]) {
     expect([response.status, await response.json()]).toMatchObject([400, { detail }]);
+  }
   await expect((await freshBinding({ RULES })).usage(query)).rejects.toMatchObject({ message: detail });
 });

@@ -18,7 +18,9 @@ it("the origin gets x-near-limit once warn_at is reached, and a forged header is
   const received: (string | null)[] = [];
   const fetch = async ({ headers }: Request) => new Response(`${received.push(headers.get("x-near-limit"))}`);
   const worker = await freshWorker({ RULES: [createRule({ warn_at: 0.8 })], ORIGIN: { fetch } });
-  for (let sent = 0; sent < 6; sent += 1) await worker.fetch("/", { headers: { "x-near-limit": "forged" } });
+  for (let sent = 0; sent < 6; sent += 1) {
+    await worker.fetch("/", { headers: { "x-near-limit": "forged" } });
+  }
   expect(received).toEqual([null, null, null, "test", "test"]);
 });
 
@@ -40,7 +42,9 @@ it("a warning for a failing queue is retried with exponential backoff for a day,
       new WarningSender(state, { ...bindings, ENFORCE: false }).add("account", warning, epochMs(now)),
     ).toBeUndefined();
     now = new WarningSender(state, bindings).add("account", warning, epochMs(now));
-    while (now !== undefined) now = new WarningSender(state, bindings).retryDue(epochMs(now));
+    while (now !== undefined) {
+      now = new WarningSender(state, bindings).retryDue(epochMs(now));
+    }
     return tries;
   });
   expect(seconds).toEqual([0, ...Array.from({ length: 15 }, (_, doubled) => 10 * 2 ** doubled)]);
@@ -93,8 +97,9 @@ it("a delivered warning is deleted, but the client's next warning is kept", asyn
       const send = () => new Promise<void>((resolve) => deliveries.push(resolve));
       const warnings = new WarningSender(state, { WARN_QUEUE: { send } } as unknown as Env);
       const now = epochMs(Date.now());
-      for (const id of ["one", "two"])
+      for (const id of ["one", "two"]) {
         warnings.add("account", { id, rule: "api", key: "k", used: 4, limit: 5, at: now }, now);
+      }
       const stored: boolean[] = [];
       for (const deliver of deliveries) {
         deliver();

@@ -119,7 +119,9 @@ describe("a hub", () => {
     expect((await first.next()).reportEveryMs).toBe(2_000);
     const last = await open();
     expect((await last.next()).reportEveryMs).toBe(2_000);
-    for (const { socket } of [first, last, ...others]) socket.close();
+    for (const { socket } of [first, last, ...others]) {
+      socket.close();
+    }
   });
 
   it("rejects a malformed report with an error in schema 1, which every release can read", async () => {
@@ -163,7 +165,9 @@ describe("a hub's dashboard stream", () => {
     );
     let update = await page.next("news");
     // The message for the first announcement may arrive a second time.
-    if (update.news[0]?.version === 1) update = await page.next("news");
+    if (update.news[0]?.version === 1) {
+      update = await page.next("news");
+    }
     expect([update.standing, update.news]).toEqual([
       false,
       [{ ...expected, version: 2, blockedUntil: time }],

@@ -60,7 +60,9 @@ describe.each([
     await hub.announce(encodeAnnouncements([createClaim(1, 2)]));
     let frame = await subscriber.next();
     // A flush may first repeat an announcement from the snapshot, which is harmless.
-    if (frame.news[0]?.version === 1) frame = await subscriber.next();
+    if (frame.news[0]?.version === 1) {
+      frame = await subscriber.next();
+    }
     expect(frame.news).toEqual([expect.objectContaining({ version: 2 })]);
     subscriber.socket.close();
   });
@@ -122,7 +124,9 @@ describe.each([
       ...storage.kv.list({ prefix: "blocked:" }),
     ]);
     expect(rows.map(([name]) => name.at(-1))).toEqual(["1", "5"]);
-    for (const { socket } of [subscriber, newcomer, returning]) socket.close();
+    for (const { socket } of [subscriber, newcomer, returning]) {
+      socket.close();
+    }
   });
 
   it("caches the changed list of bans before it hibernates, even if no isolate connects", async () => {

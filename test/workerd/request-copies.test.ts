@@ -17,7 +17,9 @@ const createHono = (respond: Respond, readsFirst: boolean) =>
   getFetch(
     new Hono()
       .use(async (c, next) => {
-        if (readsFirst) await c.req.text();
+        if (readsFirst) {
+          await c.req.text();
+        }
         await next();
       })
       .use(rateLimiter(options))
@@ -50,8 +52,9 @@ it.each([
   const requests = [1, 2].map(() =>
     Object.assign(new Request("https://site.example/", init), { user: "ann" }),
   );
-  for (const request of requests)
+  for (const request of requests) {
     expect(await (await fetch(request, bindings, createExecutionContext())).text()).toBe("form");
+  }
   client.abort();
   const [untagged, tagged] = seen as [Request, Request & { user?: string }];
   expect(untagged === requests[0]).toBe(true);

@@ -30,8 +30,9 @@ it.each<[string, () => Promise<Response | undefined>]>([
   const { fetch } = withRateLimit(handler as () => Promise<Response>, { headers: "draft-10" });
   const app = freshApp(fetch as never, { RULES: [createRule({ limit: 100 })] });
   const remaining = [];
-  for (const ip of ["203.0.113.1", "203.0.113.1", "203.0.113.2"])
+  for (const ip of ["203.0.113.1", "203.0.113.1", "203.0.113.2"]) {
     remaining.push((await app.fetch("/", { ip })).headers.get("RateLimit")?.match(/r=(\d+)/)?.[1]);
+  }
   expect(remaining).toEqual(["99", "98", "99"]);
 });
 

@@ -42,7 +42,9 @@ describe("a Worker whose owners run another release", () => {
       let calls = 0;
       const ask = async (frame: Uint8Array): Promise<Uint8Array> => {
         // If the hub is slow, an empty call wakes the owner first.
-        if (frame.length > 0) calls += 1;
+        if (frame.length > 0) {
+          calls += 1;
+        }
         return encode({ error: "unknown-schema", speaks }, SCHEMA_MIN);
       };
       const rules = [createRule({ threshold: 1, on_failure: "closed" })];
@@ -92,7 +94,9 @@ describe("an owner's announcement", () => {
     const getByName = (region: string) => ({
       async announce(frame: Uint8Array): Promise<number | undefined> {
         expect(decodeAnnouncements(frame).ok).toBe(true);
-        if (region === REGIONS[0]) received.calls += 1;
+        if (region === REGIONS[0]) {
+          received.calls += 1;
+        }
         return reply();
       },
     });
@@ -114,7 +118,9 @@ describe("an owner's announcement", () => {
     let calls = 0;
     const { announcer } = createHubs(() => {
       calls += 1;
-      if (calls === 1) throw new Error("no hub");
+      if (calls === 1) {
+        throw new Error("no hub");
+      }
       return LEASE_SCHEMA;
     });
     expect(await announcer.announce([createAnnouncement(1)])).toBe(false);

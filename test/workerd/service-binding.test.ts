@@ -70,8 +70,9 @@ describe.each([false, true])("the fields limit and ip, with exact: %s", (exact) 
 it("reports an invalid limit or IP address", async () => {
   const binding = await freshBinding({});
   const call = { rule: "login", key: newKey() };
-  for (const limit of [-1, 1.5, Number.NaN, 2 ** 53, "5" as never])
+  for (const limit of [-1, 1.5, Number.NaN, 2 ** 53, "5" as never]) {
     await expect(binding.limit({ ...call, limit })).rejects.toThrow("limit: expected an integer from 0 to");
+  }
   await expect(binding.limit({ ...call, ip: 1 as never })).rejects.toThrow("ip: expected an IP address");
   const warn = vi.spyOn(console, "warn").mockImplementation(() => {});
   expect(await binding.limit({ ...call, ip: "unknown", limit: 0 })).toMatchObject({ success: false });
@@ -279,8 +280,9 @@ describe("errors of the service binding", () => {
       () => binding.inspect("login", "a"),
       () => binding.reset("login", "a"),
       () => binding.block("login", "a", 5),
-    ])
+    ]) {
       await expect(call()).rejects.toMatchObject(unavailable);
+    }
     // The attempted changes are logged with an unknown outcome.
     expect(log.mock.calls.map(([line]) => JSON.parse(String(line)) as object)).toMatchObject([
       { what: "reset", outcome: "unknown" },
@@ -300,10 +302,11 @@ describe("errors of the service binding", () => {
       () => broken.override("bad", "a", null),
       () => broken.claims(),
       () => broken.rules(),
-    ])
+    ]) {
       await expect(call()).rejects.toThrow(
         'the limiter is not configured: rule "bad", limit: expected an integer from 0 to 10000000000000, got -1',
       );
+    }
   });
 });
 

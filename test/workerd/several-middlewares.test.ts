@@ -21,7 +21,9 @@ type Router = Parameters<typeof getFetch>[0];
 async function countAllowed(router: Router): Promise<number> {
   const app = freshApp(getFetch(router));
   let allowed = 0;
-  for (let index = 0; index < 8; index += 1) allowed += Number((await (await app.fetch()).text()) === "ok");
+  for (let index = 0; index < 8; index += 1) {
+    allowed += Number((await (await app.fetch()).text()) === "ok");
+  }
   return allowed;
 }
 

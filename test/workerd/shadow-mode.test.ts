@@ -27,7 +27,9 @@ async function start({ fields, variables, mode }: Setup) {
   const name = `r${crypto.randomUUID().slice(0, 8)}`;
   let isReachable = true;
   const getByName = (owner: string) => {
-    if (!isReachable) throw new Error("unreachable");
+    if (!isReachable) {
+      throw new Error("unreachable");
+    }
     return env.KEY_OWNER.getByName(owner);
   };
   const bindings = {
@@ -58,7 +60,9 @@ async function start({ fields, variables, mode }: Setup) {
   /** Sends a request through one middleware for each of these rules, and returns the handler's result. */
   async function send(...names: string[]): Promise<unknown> {
     const app = new Hono();
-    for (const rule of names) app.use(rateLimit(limiter, rule, { key: () => "k" }));
+    for (const rule of names) {
+      app.use(rateLimit(limiter, rule, { key: () => "k" }));
+    }
     app.get("/", (c) => c.json(getLimitResult(c)));
     return (await app.request("/", {}, bindings, createExecutionContext())).json();
   }
@@ -94,8 +98,9 @@ describe.each<[string, Setup]>([
 
   it("getLimitResult reports the remaining quota", async () => {
     const { name, send } = await start(setup);
-    for (const remaining of [2, 1, 0, 0])
+    for (const remaining of [2, 1, 0, 0]) {
       expect(await send(name)).toMatchObject({ success: true, rule: name, limit: 3, remaining });
+    }
   });
 });
 
@@ -112,8 +117,9 @@ it("getLimitResult ignores a candidate under ENFORCE = false", async () => {
 
 it("a temporary change to off counts no reservation", async () => {
   const { name, limiter } = await start({ mode: "off" });
-  for (const cost of [2, 2])
+  for (const cost of [2, 2]) {
     expect(await limiter.reserve(name, "k", { cost })).toMatchObject({ ...ALLOWED, remaining: 3 });
+  }
 });
 
 it("a temporary change to shadow mode allows every call while the owner is unreachable", async () => {
@@ -128,8 +134,9 @@ it("a temporary change to shadow mode allows every call while the owner is unrea
     reservation,
     await limiter.peek(name, "k"),
     await limiter.limit(name, "k", { cost: 0 }),
-  ])
+  ]) {
     expect(result).toMatchObject({ ...ALLOWED, source: "fallback" });
+  }
 });
 
 it("block and reset report the decision of the allow and deny lists", async () => {
@@ -147,7 +154,11 @@ it("a ban from code outlasts a longer automatic ban that was imposed under ENFOR
   const [name = ""] = Object.keys(rules);
   const bindings = { ...env, RULES: undefined, KEY_SECRET: crypto.randomUUID() };
   const trial = createLimiter({ rules, env: { ...bindings, ENFORCE: "false" } });
-  for (const key of ["banned", "other"]) for (let sent = 0; sent < 4; sent += 1) await trial.limit(name, key);
+  for (const key of ["banned", "other"]) {
+    for (let sent = 0; sent < 4; sent += 1) {
+      await trial.limit(name, key);
+    }
+  }
   await trial.block(name, "banned", "1h");
   vi.spyOn(Date, "now").mockReturnValue(Date.now() + 600_000);
   const enforcing = createLimiter({ rules, env: bindings });

@@ -20,15 +20,18 @@ describe("action = tag", () => {
     const responses = [await worker.fetch("/"), await worker.fetch("/"), await worker.fetch("/")];
     expect(responses.map(({ status }) => status)).toEqual([200, 200, 200]);
     expect(received.map((headers) => headers.get("x-over-limit"))).toEqual([null, "test", "test"]);
-    for (const { headers } of responses)
+    for (const { headers } of responses) {
       expect([headers.has("x-over-limit"), headers.has("RateLimit")]).toEqual([false, false]);
+    }
   });
 
   it("removes a forged tag header in any letter case, below and above the limit", async () => {
     const { worker, received } = await createWorker([
       createRule({ ...one, action: { kind: "tag", header: "X-Busy" } }),
     ]);
-    for (const name of ["x-busy", "X-BUSY"]) await worker.fetch("/", { headers: { [name]: "forged" } });
+    for (const name of ["x-busy", "X-BUSY"]) {
+      await worker.fetch("/", { headers: { [name]: "forged" } });
+    }
     expect(received.map((headers) => headers.get("x-busy"))).toEqual([null, "test"]);
   });
 
@@ -55,7 +58,9 @@ describe("action = tag", () => {
       createRule({ ...one, name: "b", limit: 2, action: tag }),
       createRule({ name: "wide", limit: 100 }),
     ]);
-    for (let sent = 0; sent < 3; sent += 1) await worker.fetch("/");
+    for (let sent = 0; sent < 3; sent += 1) {
+      await worker.fetch("/");
+    }
     expect(received.map((headers) => headers.get("x-over-limit"))).toEqual([null, "a", "a, b"]);
   });
 
@@ -75,8 +80,9 @@ describe("action = tag", () => {
     );
     const { fetch } = freshApp(app.fetch as never);
     const statuses: number[] = [];
-    for (const key of ["a", "b", "b", "a", "c"])
+    for (const key of ["a", "b", "b", "a", "c"]) {
       statuses.push((await fetch("/", { headers: { "X-API-Key": key } })).status);
+    }
     expect(statuses).toEqual([200, 200, 429, 429, 200]);
   });
 
@@ -88,8 +94,9 @@ describe("action = tag", () => {
       [createRule({ ...one, ...fields, action: { kind: "tag" } })],
       vars,
     );
-    for (let sent = 0; sent < 3; sent += 1)
+    for (let sent = 0; sent < 3; sent += 1) {
       await worker.fetch("/", { headers: { "x-over-limit": "forged" } });
+    }
     expect(received.map((headers) => headers.has("x-over-limit"))).toEqual([false, false, false]);
   });
 });

@@ -25,9 +25,12 @@ describe("the trace context", () => {
     ["no rule matches", [createRule({ match: { path: "/other" } })]],
   ])("reaches the origin unchanged if %s", async (_, RULES) => {
     const { worker, received } = await withOrigin({ RULES });
-    for (let sent = 0; sent < 2; sent += 1) await worker.fetch("/", { headers: TRACE });
-    for (const headers of received)
+    for (let sent = 0; sent < 2; sent += 1) {
+      await worker.fetch("/", { headers: TRACE });
+    }
+    for (const headers of received) {
       expect([headers.get("traceparent"), headers.get("tracestate")]).toEqual(Object.values(TRACE));
+    }
     expect(received.length).toBe(2);
   });
 });
@@ -39,8 +42,9 @@ describe("SERVER_TIMING = true", () => {
   it("reports how each request was decided, and the duration in milliseconds", async () => {
     const { worker } = await withOrigin({ ...on, RULES });
     const timings: (string | null)[] = [];
-    for (let sent = 0; sent < 6; sent += 1)
+    for (let sent = 0; sent < 6; sent += 1) {
       timings.push((await worker.fetch("/")).headers.get("Server-Timing"));
+    }
     const decided = (how: string) =>
       expect.stringMatching(new RegExp(`^onecount;desc="${how}";dur=\\d+(\\.\\d)?$`));
     expect(timings).toEqual(["credit", "credit", "owner", "owner", "owner", "blocked"].map(decided));

@@ -60,7 +60,9 @@ describe.each(Object.entries(APPS))("%s", (_name, createApp) => {
     const getProblems = watchProblems();
     const bodies = [ERROR_STREAMS.chat, OPENAI_CHAT.events.join("")];
     const app = createApp(() => stream(bodies.shift() ?? ""));
-    for (const _ of [1, 2]) await (await app.fetch()).text();
+    for (const _ of [1, 2]) {
+      await (await app.fetch()).text();
+    }
     await vi.waitFor(async () => expect(await getCharged(app)).toBe(100));
     expect(getProblems()).toEqual([]);
   });
@@ -68,7 +70,9 @@ describe.each(Object.entries(APPS))("%s", (_name, createApp) => {
   it("logs once that streams report no usage", async () => {
     const getProblems = watchProblems();
     const app = createApp(() => stream(NO_USAGE));
-    for (const _ of [1, 2]) await (await app.fetch()).text();
+    for (const _ of [1, 2]) {
+      await (await app.fetch()).text();
+    }
     await vi.waitFor(async () => expect(await getCharged(app)).toBe(16_000));
     expect(getProblems()).toEqual([expect.stringMatching(/^tokens: .* was charged/)]);
   });

@@ -18,9 +18,12 @@ const getRemaining = ({ headers }: Response): number =>
 
 function respond({ url }: { readonly url: string }): Response {
   const headers = { "Content-Length": "300" };
-  if (url.endsWith("/204") || url.endsWith("/304"))
+  if (url.endsWith("/204") || url.endsWith("/304")) {
     return new Response(null, { status: Number(url.slice(-3)), headers });
-  if (url.endsWith("/endless")) return new Response(new ReadableStream());
+  }
+  if (url.endsWith("/endless")) {
+    return new Response(new ReadableStream());
+  }
   return new Response("x".repeat(300), url.endsWith("/undeclared") ? {} : { headers });
 }
 

@@ -25,12 +25,16 @@ const run = (
     for (const hour of hours) {
       meter.record(0, "key=ann", undefined, 1, epochMs((START + hour) * HOUR_MS));
       for (const text of meter.getPendingMessages(epochMs((START + hour) * HOUR_MS))) {
-        if (getLink(hour) === "down") continue;
+        if (getLink(hour) === "down") {
+          continue;
+        }
         const parts = parseRuleParts(text)?.parts ?? [];
         // A hub acknowledges only the source of a message's first part.
         const source = parts[0]?.source ?? "";
         const stored = collector.ingest(parts, START + hour)[source] ?? 0;
-        if (getLink(hour) === "up") meter.onMessage(stringifyUsageAck({ [`api ${source}`]: stored }));
+        if (getLink(hour) === "up") {
+          meter.onMessage(stringifyUsageAck({ [`api ${source}`]: stored }));
+        }
       }
     }
     const rows = collector.read({ from: START, to: START + 240, by: "hour" });
@@ -65,7 +69,9 @@ it("usage counts once if only the acknowledgements are lost for four days", asyn
 
 it("an isolate stops sending usage that no collector accepts any more", () => {
   const meter = new UsageMeter(rules, "isolate", new Uint32Array(8));
-  for (const hour of [0, 96]) meter.record(0, "key=ann", undefined, 1, epochMs((START + hour) * HOUR_MS));
+  for (const hour of [0, 96]) {
+    meter.record(0, "key=ann", undefined, 1, epochMs((START + hour) * HOUR_MS));
+  }
   expect(meter.getPendingMessages(epochMs((START + 96) * HOUR_MS)).map(parseRuleParts)).toMatchObject([
     { parts: [{ hour: START + 96 }] },
   ]);

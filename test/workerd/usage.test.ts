@@ -58,12 +58,13 @@ it("a collector that is addressed by id refuses usage", async () => {
 
 it("a report by day adds up the hours that only one collector has", async () => {
   const from = (Math.floor(Date.now() / HOUR_MS / 24) - 5) * 24;
-  for (const [index, id] of ["a", "b"].entries())
+  for (const [index, id] of ["a", "b"].entries()) {
     await runInDurableObject(env.KEY_OWNER.getByName(`usage:${id}:missed`), (_object, { storage }) => {
       const collector = new Collector(storage.sql);
       collector.ingest([{ source: id, seq: 1, hour: from + index, rows: [["k1", 100, 0]] }], from + index);
       collector.flush(from + 4 * 24);
     });
+  }
   const report = await fetchUsageReport(env as never, "missed", { from, to: from + 24, by: "day" });
   expect(report).toMatchObject({ usage: [{ allowed: 200 }], differs: [report.from] });
 });

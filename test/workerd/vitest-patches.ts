@@ -20,7 +20,9 @@ function reuseLoadedModules(runner: Runner): void {
   const load = runner.import.bind(runner);
   let worker: unknown;
   runner.import = async (id, options) => {
-    if (!id.endsWith("/worker/index.ts")) return load(id, options);
+    if (!id.endsWith("/worker/index.ts")) {
+      return load(id, options);
+    }
     worker ??= await load(id, options);
     return worker;
   };
@@ -28,7 +30,9 @@ function reuseLoadedModules(runner: Runner): void {
   const { invoke } = runner.transport;
   let isFetchingModule = false;
   runner.transport.invoke = (method, args) => {
-    if (method === "fetchModule" && args[0]?.includes("/chunk-") && args[2]?.cached) return { cache: true };
+    if (method === "fetchModule" && args[0]?.includes("/chunk-") && args[2]?.cached) {
+      return { cache: true };
+    }
     isFetchingModule = true;
     const result = invoke(method, args);
     isFetchingModule = false;
@@ -59,10 +63,11 @@ function extendPollTimeouts(): void {
 function refuseFakeTimers(): void {
   const { useFakeTimers } = vi;
   vi.useFakeTimers = (options) => {
-    if (options?.toFake?.join() !== "Date")
+    if (options?.toFake?.join() !== "Date") {
       throw new Error(
         'In workerd, only { toFake: ["Date"] } is safe. A test of timers belongs in test/virtual.',
       );
+    }
     return useFakeTimers(options);
   };
 }
@@ -72,7 +77,9 @@ if (!Reflect.has(globalThis, "isPatched")) {
   Reflect.set(globalThis, "isPatched", true);
   // The runner is private to Vitest. If an update moves it, the tests only become slower.
   const runner: Runner | undefined = Reflect.get(globalThis, "__vitest_mocker__")?.moduleRunner;
-  if (runner !== undefined) reuseLoadedModules(runner);
+  if (runner !== undefined) {
+    reuseLoadedModules(runner);
+  }
   extendPollTimeouts();
   refuseFakeTimers();
 }

@@ -16,7 +16,9 @@ let keepAlive: ReturnType<typeof setTimeout> | undefined;
  * This timer does so instead, during each call and shortly after it.
  */
 function keepProcessAlive(): void {
-  if (keepAlive !== undefined) clearRealTimeout(keepAlive);
+  if (keepAlive !== undefined) {
+    clearRealTimeout(keepAlive);
+  }
   keepAlive = setRealTimeout(() => pendingCalls > 0 && keepProcessAlive(), LINGER_MS);
 }
 
@@ -47,7 +49,11 @@ export function createMemoryNamespace(ObjectClass: KeyOwnerClass, env: Env): Env
         socket.accept();
       },
       getWebSockets(tag?: string): MemorySocket[] {
-        for (const socket of sockets.keys()) if (!socket.isOpen) sockets.delete(socket);
+        for (const socket of sockets.keys()) {
+          if (!socket.isOpen) {
+            sockets.delete(socket);
+          }
+        }
         return [...sockets].flatMap(([socket, tags]) =>
           tag === undefined || tags.includes(tag) ? socket : [],
         );
@@ -64,8 +70,9 @@ export function createMemoryNamespace(ObjectClass: KeyOwnerClass, env: Env): Env
       ? new Request(...(args as [string, RequestInit]))
       : structuredClone(args));
     const object = objects.get(name) ?? startObject(name);
-    if (Array.isArray(input))
+    if (Array.isArray(input)) {
       return structuredClone(await Reflect.apply(Reflect.get(object, method), object, input));
+    }
     return input.headers.has("Upgrade") ? withWebSockets(() => object.fetch(input)) : object.fetch(input);
   }
 

@@ -14,7 +14,9 @@ export function startRuntime(): WorkersModule {
   addMissingGlobals();
   const hooks = installHooks();
   hooks.createObjects = (env) => createMemoryNamespace(KeyOwner, env);
-  if (!hooks.isInTest) warnMisplacedOnce(hooks, IN_MEMORY_WARNING);
+  if (!hooks.isInTest) {
+    warnMisplacedOnce(hooks, IN_MEMORY_WARNING);
+  }
   // In Node, background work needs nothing to keep it running.
   return { env: getProcess()?.env ?? {}, waitUntil: (work) => void work.catch(console.error) };
 }

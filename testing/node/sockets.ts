@@ -12,7 +12,9 @@ export class MemorySocket {
 
   constructor(peer?: MemorySocket) {
     this.#peer = peer;
-    if (peer !== undefined) peer.#peer = this;
+    if (peer !== undefined) {
+      peer.#peer = this;
+    }
   }
 
   get isOpen(): boolean {
@@ -24,19 +26,25 @@ export class MemorySocket {
   }
 
   accept(): void {
-    for (const dispatch of this.#held ?? []) void Promise.resolve().then(dispatch);
+    for (const dispatch of this.#held ?? []) {
+      void Promise.resolve().then(dispatch);
+    }
     this.#held = undefined;
   }
 
   send(message: string | Uint8Array): void {
-    if (this.#peer === undefined) throw new TypeError("the WebSocket is closed");
+    if (this.#peer === undefined) {
+      throw new TypeError("the WebSocket is closed");
+    }
     const data = typeof message === "string" ? message : new Uint8Array(message).buffer;
     this.#peer.#receive("message", { data });
   }
 
   close(code = 1005): void {
     const peer = this.#peer;
-    if (peer === undefined) return;
+    if (peer === undefined) {
+      return;
+    }
     this.#peer = undefined;
     peer.#peer = undefined;
     peer.#receive("close", { code });
@@ -52,10 +60,17 @@ export class MemorySocket {
 
   #receive(type: string, event: Parameters<SocketListener>[0]): void {
     const dispatch = (): void => {
-      for (const [wanted, listener] of this.#listeners) if (wanted === type) listener(event);
+      for (const [wanted, listener] of this.#listeners) {
+        if (wanted === type) {
+          listener(event);
+        }
+      }
     };
-    if (this.#held === undefined) void Promise.resolve().then(dispatch);
-    else this.#held.push(dispatch);
+    if (this.#held === undefined) {
+      void Promise.resolve().then(dispatch);
+    } else {
+      this.#held.push(dispatch);
+    }
   }
 }
 
@@ -72,7 +87,9 @@ export function withWebSockets<Result>(handle: () => Result): Result {
   const { Response: NodeResponse } = globalThis as unknown as { Response: typeof Response };
   function createResponse(body: BodyInit | null, init: ResponseInit = {}): Response {
     const { status, webSocket, ...rest } = init;
-    if (status !== 101) return new NodeResponse(body, init);
+    if (status !== 101) {
+      return new NodeResponse(body, init);
+    }
     return Object.defineProperties(new NodeResponse(null, rest), {
       status: { value: status },
       webSocket: { value: webSocket },

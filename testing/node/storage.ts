@@ -32,8 +32,9 @@ class MemoryKv {
 
 function openDatabase(): NodeDatabase {
   const sqlite = getBuiltinModule<{ DatabaseSync: new (path: string) => NodeDatabase }>("node:sqlite");
-  if (sqlite === undefined)
+  if (sqlite === undefined) {
     throw new Error("usage records need node:sqlite, which Node has from version 22.13");
+  }
   return new sqlite.DatabaseSync(":memory:");
 }
 

@@ -30,7 +30,9 @@ export const getNativeWorkers = (): WorkersModule | undefined => workers;
 export const getHotContext = (): undefined => undefined;
 
 export async function loadWorkers(): Promise<WorkersModule | undefined> {
-  if (workers !== undefined || isWorkerd) return workers;
+  if (workers !== undefined || isWorkerd) {
+    return workers;
+  }
   // The import is dynamic because the runtime needs the classes that extend those above.
   const { startRuntime } = await import("./runtime.ts");
   return startRuntime();

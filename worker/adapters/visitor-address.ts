@@ -6,13 +6,18 @@ import type { Call } from "../operations/call.ts";
  * address that it reports may be a proxy's.
  */
 export function findVisitorAddress(reported: string, { requester }: Call): string {
-  if (requester?.attributes === undefined) return reported;
-  const { attributes } = requester;
-  if (attributes.client === null || attributes.client === attributes.header("cf-connecting-ip"))
+  if (requester?.attributes === undefined) {
     return reported;
+  }
+  const { attributes } = requester;
+  if (attributes.client === null || attributes.client === attributes.header("cf-connecting-ip")) {
+    return reported;
+  }
   const visitor = new ClientAddress().read(attributes.client);
   const network = visitor.format(IPV6_PREFIX_DEFAULT) as string;
-  if (network === new ClientAddress().read(reported).format(IPV6_PREFIX_DEFAULT)) return reported;
+  if (network === new ClientAddress().read(reported).format(IPV6_PREFIX_DEFAULT)) {
+    return reported;
+  }
   return network.endsWith("/64") ? expandNetwork(network) : network;
 }
 

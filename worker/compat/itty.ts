@@ -11,8 +11,9 @@ export function createIttyLimit(
   [first = {}, ...rest]: readonly unknown[],
   preset: readonly Plugin[],
 ): Stages {
-  if (isRouteFactory(first) || typeof first === "string" || rest.length > 0)
+  if (isRouteFactory(first) || typeof first === "string" || rest.length > 0) {
     return createRouteHandler(createRoute(first, rest));
+  }
   const { before, finalize } = createStages(
     createMiddleware(first as PerRuleOptions<unknown, IRequest>, preset),
   );

@@ -9,7 +9,9 @@ export function createAmbiguousKeyWarning(rules: readonly Rule[]): AmbiguousKeyW
   const logged = new Set<string>();
   return (ruleIndex, part) => {
     const { name } = rules[ruleIndex] as Rule;
-    if (logged.has(name)) return;
+    if (logged.has(name)) {
+      return;
+    }
     logged.add(name);
     writeLog("warn", () => ({
       event: "ambiguous-key",

@@ -18,7 +18,9 @@ export class MissingPlugin extends BadRequest {}
 /** Throws `MissingPlugin` if a Durable Object failed because it lacks a plug-in. */
 export function throwIfPluginMissing(error: unknown): undefined {
   const message = parseMissingPluginError(error);
-  if (message !== undefined) throw new MissingPlugin(message);
+  if (message !== undefined) {
+    throw new MissingPlugin(message);
+  }
 }
 
 /** A Durable Object was unreachable or too slow, so the call may or may not have taken effect. */

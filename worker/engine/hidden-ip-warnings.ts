@@ -18,7 +18,9 @@ export class HiddenIpWarnings {
   readonly #logged = new Set<HiddenIpCause>();
 
   warnOnce(cause: HiddenIpCause): void {
-    if (this.#logged.has(cause)) return;
+    if (this.#logged.has(cause)) {
+      return;
+    }
     this.#logged.add(cause);
     writeLog("warn", () => ({ event: "hidden-address", problem: PROBLEMS[cause] }));
   }

@@ -13,7 +13,9 @@ export class KeyLabels {
   /** @param setting the variable `KEY_DISPLAY` */
   constructor(setting: string | undefined) {
     const display = parseKeyDisplay(setting);
-    if (display === "hash") return;
+    if (display === "hash") {
+      return;
+    }
     this.#display = display === "plain" ? (text) => text : maskKey;
     // The cast is safe, because the limiter passes a `CountedRequest` to everything that requests labels.
     this.getLabel = (requested, ruleIndex) =>

@@ -13,8 +13,9 @@ export async function loadKeySecrets(env: Env): Promise<KeySecrets> {
     isSecretBinding(env.TRUSTED_PROXIES) ? readSecret(env, "TRUSTED_PROXIES") : env.TRUSTED_PROXIES,
   ]);
   const [key, proxies] = results;
-  if (key.status === "fulfilled" && proxies.status === "fulfilled")
+  if (key.status === "fulfilled" && proxies.status === "fulfilled") {
     return { ok: true, keySecret: key.value, trustedProxies: proxies.value };
+  }
   const errors: Error[] = results.flatMap((result) => (result.status === "rejected" ? [result.reason] : []));
   return { ok: false, problems: errors.map(({ message }) => message) };
 }

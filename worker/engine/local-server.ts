@@ -12,7 +12,9 @@ declare const process: { readonly env: { readonly NODE_ENV?: string } };
 export function isLocalServer(env: Env, exported: WorkerExports | undefined): boolean {
   try {
     // The bundler replaces this expression. If it does not, `process` may be undefined.
-    if (process.env.NODE_ENV !== "development") return false;
+    if (process.env.NODE_ENV !== "development") {
+      return false;
+    }
 
     // Only Cloudflare's own runtime has jurisdictions. This call contacts no object.
     (env.KEY_OWNER ?? asNamespace<Env["KEY_OWNER"]>(exported?.KeyOwner))?.jurisdiction("eu");

@@ -20,7 +20,9 @@ export function readLocation(request: Request): RequestLocation {
   const cf: Partial<IncomingRequestCfProperties> | undefined = request.cf;
   const longitude = typeof cf?.longitude === "string" ? Number(cf.longitude) : undefined;
   const colo = typeof cf?.colo === "string" ? cf.colo : UNKNOWN_POP;
-  if (pop === undefined || pop === UNKNOWN_POP) pop = colo;
+  if (pop === undefined || pop === UNKNOWN_POP) {
+    pop = colo;
+  }
   return { colo, continent: cf?.continent, longitude };
 }
 

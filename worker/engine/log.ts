@@ -19,7 +19,9 @@ export function writeLog(level: "warn" | "error", event: () => LogEvent): void {
       () => ({ ...event(), docs: MESSAGES_PAGE }),
       epochMs(Date.now()),
     );
-    if (line !== undefined) console[level](escapeUnsafe(line));
+    if (line !== undefined) {
+      console[level](escapeUnsafe(line));
+    }
   } catch {
     // A failure to log must not change the decision.
   }
@@ -32,5 +34,7 @@ export function logFault(error: unknown): void {
 
 /** Logs the problems of a configuration, if there are any. */
 export function logConfigProblems(problems: readonly string[]): void {
-  if (problems.length > 0) writeLog("error", () => ({ event: "bad-config", problems }));
+  if (problems.length > 0) {
+    writeLog("error", () => ({ event: "bad-config", problems }));
+  }
 }

@@ -9,7 +9,9 @@ const reported = new WeakMap<object, Set<string>>();
 /** @param scope each problem is logged once for this object */
 export function warnMisplacedOnce(scope: object, problem: string): void {
   const problems = reported.get(scope) ?? new Set();
-  if (problems.has(problem)) return;
+  if (problems.has(problem)) {
+    return;
+  }
   reported.set(scope, problems.add(problem));
   writeLog("warn", () => ({ event: "misplaced-limiter", problem }));
 }

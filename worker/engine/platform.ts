@@ -57,7 +57,9 @@ const RECORDED_FRAMES = 10;
  * compile the whole Worker again, which takes about 14 ms.
  */
 export function isStarting(frames: number = RECORDED_FRAMES): boolean {
-  if (frames > 0) return isStarting(frames - 1);
+  if (frames > 0) {
+    return isStarting(frames - 1);
+  }
   try {
     crypto.getRandomValues(new Uint8Array(1));
     return false;

@@ -32,8 +32,9 @@ export function parsePlugins(option: unknown, preset: readonly Plugin[] = []): P
       : `options, plugins[${index}]: expected a plug-in such as usage from "onecount/usage", or an observer with a name and an ` +
         "onDecision function. Values such as usageObjects belong in createKeyOwner",
   );
-  if (option !== undefined && !Array.isArray(option))
+  if (option !== undefined && !Array.isArray(option)) {
     problems.push("options, plugins: expected an array, such as [usage]");
+  }
   const all = [...new Set([...preset, ...listed])];
   const builtIn = all.filter(isBuiltIn);
   return {

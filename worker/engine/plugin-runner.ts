@@ -88,22 +88,27 @@ export class PluginRunner {
         this.#logFault(name, error);
       }
     }
-    if (this.#observers.length > 0) this.#notifyObservers(decision, request, now, ctx);
+    if (this.#observers.length > 0) {
+      this.#notifyObservers(decision, request, now, ctx);
+    }
   }
 
   /** Delivers any other event: `emit((hooks) => hooks.onFault?.())`. */
   emit(deliver: (hooks: IsolateHooks) => void): void {
-    for (const { name, hooks } of this.#attached)
+    for (const { name, hooks } of this.#attached) {
       try {
         deliver(hooks);
       } catch (error) {
         this.#logFault(name, error);
       }
+    }
   }
 
   recordAuditEvents(events: readonly AuditEvent[]): void {
     this.emit(({ audit }) => {
-      for (const event of events) audit?.record(event);
+      for (const event of events) {
+        audit?.record(event);
+      }
     });
   }
 
@@ -114,12 +119,13 @@ export class PluginRunner {
   #notifyObservers(decision: Decision, request: CountedRequest, now: EpochMs, ctx: WaitUntilContext): void {
     try {
       const copied = Promise.resolve(buildDecisionEvent(this.#clients, decision, request, now));
-      for (const observer of this.#observers)
+      for (const observer of this.#observers) {
         ctx.waitUntil(
           copied
             .then((event) => observer.onDecision(event, this.#observerEnv))
             .catch((error: unknown) => this.#logFault(observer.name, error)),
         );
+      }
     } catch (error) {
       this.#logFault("observers", error);
     }
@@ -151,7 +157,9 @@ export class PluginRunner {
       },
       add: (ruleIndex, user, cost, now) => {
         try {
-          if (user !== UNKNOWN_USER) meter.add(ruleIndex, user, cost, now);
+          if (user !== UNKNOWN_USER) {
+            meter.add(ruleIndex, user, cost, now);
+          }
         } catch (error) {
           this.#logFault("usage", error);
         }
@@ -160,7 +168,9 @@ export class PluginRunner {
   }
 
   #logFault(plugin: string, error: unknown): void {
-    if (this.#failed.has(plugin)) return;
+    if (this.#failed.has(plugin)) {
+      return;
+    }
     this.#failed.add(plugin);
     writeLog("error", () => ({ event: "plugin-failed", plugin, ...describeFault(error) }));
   }

@@ -7,9 +7,10 @@ export function onReload(discard: () => void): void {
   getTestHooks()?.onReset(discard);
   const hot = getHotContext();
   // A request during the update can still use an old limiter, so its state is discarded again afterwards.
-  for (const event of ["vite:beforeUpdate", "vite:afterUpdate"])
+  for (const event of ["vite:beforeUpdate", "vite:afterUpdate"]) {
     hot?.on(event, function listener(): void {
       hot.off(event, listener);
       discard();
     });
+  }
 }

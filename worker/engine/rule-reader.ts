@@ -41,7 +41,9 @@ export function readVariable(
   limiters: readonly Settings[] = startupSettings,
 ): unknown {
   const rules = extractRules(env.RULES);
-  if (!isRuleTable(rules)) return rules;
+  if (!isRuleTable(rules)) {
+    return rules;
+  }
   const isInCode = ({ definitions = {} }: Settings, name: string): boolean =>
     Object.hasOwn(definitions, name);
   const entries = Object.entries(rules).filter(
@@ -88,11 +90,14 @@ export function readRules(
 ): ParsedRules {
   const parse = createParser(env, settings, ids, names);
   const position = startupSettings.indexOf(settings);
-  for (const earlier of position < 0 ? startupSettings : startupSettings.slice(0, position))
+  for (const earlier of position < 0 ? startupSettings : startupSettings.slice(0, position)) {
     parse(earlier, true);
+  }
   const parsed = position < 0 ? findSharedNames(parse(settings, false)) : parse(settings, false);
   const { costAfterRules = [] } = settings;
-  if (costAfterRules.length === 0) return parsed;
+  if (costAfterRules.length === 0) {
+    return parsed;
+  }
   const rules = parsed.rules.map((rule) =>
     costAfterRules.includes(EVERY_RULE) || costAfterRules.includes(getConfiguredName(rule))
       ? withCostFromCode(rule)

@@ -31,8 +31,12 @@ ${BINDING}
 Add this migration too, unless one already creates the class:`;
 
 export function describeMissingObjects(): string {
-  if (lacksWorkersModule) return NODE_BUNDLE_HINT;
-  if (hasFlag("disallow_importable_env")) return HIDDEN_ENV_HINT;
+  if (lacksWorkersModule) {
+    return NODE_BUNDLE_HINT;
+  }
+  if (hasFlag("disallow_importable_env")) {
+    return HIDDEN_ENV_HINT;
+  }
   // From the compatibility date 2025-11-17, a Worker can reach its own Durable Objects through its exports.
   return `${hasFlag("enable_ctx_exports") ? DECLARE_CLASS_HINT : ADD_BINDING_HINT}
 

@@ -26,8 +26,9 @@ export class UnreadCostWarnings {
   /** @param rawCost for the cause `invalid`: the cost, or `undefined` if the response has none */
   report({ name, costAfter }: Rule, cause: UnreadCause, rawCost?: string): void {
     this.#count?.();
-    if (cause !== "invalid") this.warnOnce(name, cause, `${PROBLEMS[cause]}. The reserved cost was charged`);
-    else if (costAfter !== undefined) {
+    if (cause !== "invalid") {
+      this.warnOnce(name, cause, `${PROBLEMS[cause]}. The reserved cost was charged`);
+    } else if (costAfter !== undefined) {
       const found = rawCost === undefined ? "nothing" : quote(rawCost);
       const problem = `${formatCostSource(costAfter)}: expected an integer from 0 to ${costAfter.max}, got ${found}. The maximum was charged`;
       this.warnOnce(name, cause, problem);
@@ -36,7 +37,9 @@ export class UnreadCostWarnings {
 
   warnOnce(rule: string, cause: string, problem: string): void {
     const id = `${cause} ${rule}`;
-    if (!this.#logged.has(id)) writeLog("warn", () => ({ event: "unread-cost", rule, problem }));
+    if (!this.#logged.has(id)) {
+      writeLog("warn", () => ({ event: "unread-cost", rule, problem }));
+    }
     this.#logged.add(id);
   }
 }

@@ -16,13 +16,17 @@ const LENGTH: symbol | undefined = Object.getOwnPropertySymbols(ReadableStream.p
 export function getBodyLength(message: Request | Response): number | undefined {
   const { body, headers } = message;
   // The request proxy of itty-router turns `null` into `undefined`.
-  if (!body) return 0;
+  if (!body) {
+    return 0;
+  }
   if (LENGTH !== undefined) {
     const length: unknown = Reflect.get(body, LENGTH);
     return typeof length === "bigint" ? Number(length) : undefined;
   }
   // Without the getter, only the header of a received, uncompressed body can be trusted.
-  if (message.url === "" || headers.has("Content-Encoding")) return undefined;
+  if (message.url === "" || headers.has("Content-Encoding")) {
+    return undefined;
+  }
   const declared = Number(headers.get("Content-Length") ?? Number.NaN);
   return Number.isSafeInteger(declared) ? declared : undefined;
 }

@@ -24,7 +24,9 @@ type StubConstructor = new (receive: StreamReceiver) => (stream: ReadableStream)
 /** Whether the runtime might forward this body without decompressing it. No API tells for certain. */
 export function mayBeForwardedCompressed({ headers }: Response, body: ReadableStream): boolean {
   const encoding = headers.get("Content-Encoding");
-  if (encoding !== "gzip" && encoding !== "br") return false;
+  if (encoding !== "gzip" && encoding !== "br") {
+    return false;
+  }
   try {
     // Fetched bodies are byte streams. Streams that code has transformed usually are not.
     body.getReader({ mode: "byob" }).releaseLock();
@@ -42,7 +44,9 @@ export async function splitCompressed(
   try {
     native = await passOverRpc(body);
   } catch (error) {
-    if (body.locked) throw error;
+    if (body.locked) {
+      throw error;
+    }
     return undefined;
   }
   const [forClient, forReader] = native.tee();

@@ -16,8 +16,12 @@ const isInMetrics = ({ decision, config, isRetracted }: MiddlewarePass): boolean
 /** Keeps the more important of this decision and the earlier one. In a tie the later, more specific middleware wins. */
 export function keepOneDecision(current: MiddlewarePass): void {
   let result = current.previous;
-  while (result !== undefined && !isInMetrics(result.requestContext)) result = result.previous;
-  if (result === undefined || !isInMetrics(current)) return;
+  while (result !== undefined && !isInMetrics(result.requestContext)) {
+    result = result.previous;
+  }
+  if (result === undefined || !isInMetrics(current)) {
+    return;
+  }
   const earlier = result.requestContext;
   const dropped =
     getPriority(current.decision as Decision) < getPriority(earlier.decision as Decision) ? current : earlier;

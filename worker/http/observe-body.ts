@@ -52,12 +52,18 @@ export function observeBody(
   let hasEnded = false;
   const combined: BodyObserver = {
     read(bytes) {
-      for (const observer of observers) observer.read(bytes);
+      for (const observer of observers) {
+        observer.read(bytes);
+      }
     },
     end(isComplete) {
-      if (hasEnded) return;
+      if (hasEnded) {
+        return;
+      }
       hasEnded = true;
-      for (const observer of observers) observer.end(isComplete);
+      for (const observer of observers) {
+        observer.end(isComplete);
+      }
       events.onEnd(isComplete);
     },
   };
@@ -67,7 +73,7 @@ export function observeBody(
   }
   signal.addEventListener("abort", () => combined.end(false));
   const length = getBodyLength(response);
-  if (length === undefined && mayBeForwardedCompressed(response, body))
+  if (length === undefined && mayBeForwardedCompressed(response, body)) {
     return splitCompressed(body).then(
       (streams) => {
         if (streams === undefined) {
@@ -83,8 +89,11 @@ export function observeBody(
         throw error;
       },
     );
+  }
   const relayed = relay(body, length, combined);
-  if (length === undefined) return new Response(relayed, response);
+  if (length === undefined) {
+    return new Response(relayed, response);
+  }
   const { readable, writable } = new FixedLengthStream(length);
   relayed.pipeTo(writable).catch(() => undefined);
   return new Response(readable, response);
@@ -107,7 +116,9 @@ async function readCopy(
     observer.end(false);
     reader.cancel().catch(() => undefined);
   };
-  if (signal.aborted) return stop();
+  if (signal.aborted) {
+    return stop();
+  }
   signal.addEventListener("abort", stop);
   const timers = reportsDisconnects()
     ? []
@@ -116,15 +127,20 @@ async function readCopy(
         startTimer(stop, needsContent ? UNATTENDED_READ_MAX : CLIENT_KNOWN_FOR),
       ];
   try {
-    for (let chunk = await reader.read().catch(endIfEmpty); !chunk.done; chunk = await reader.read())
+    for (let chunk = await reader.read().catch(endIfEmpty); !chunk.done; chunk = await reader.read()) {
       observer.read(chunk.value);
+    }
     observer.end(true);
   } catch (error) {
     // For example, a range of a compressed file cannot be decompressed.
-    if (isDecompressionFailure(error)) events.onUnreadable(String(error));
+    if (isDecompressionFailure(error)) {
+      events.onUnreadable(String(error));
+    }
     stop();
   } finally {
-    for (const timer of timers) stopTimer(timer);
+    for (const timer of timers) {
+      stopTimer(timer);
+    }
   }
 }
 
@@ -137,7 +153,9 @@ const reportsDisconnects = (): boolean =>
  * the limiter.
  */
 function canCopy(response: Response): boolean {
-  if (response.bodyUsed || response.body?.locked) return false;
+  if (response.bodyUsed || response.body?.locked) {
+    return false;
+  }
   try {
     new Response(null, response);
     return true;
@@ -158,11 +176,15 @@ function relay(body: ReadableStream, length: number | undefined, observer: BodyO
         for (let chunk = await reader.read(); !chunk.done; chunk = await reader.read()) {
           const bytes = copyBytes(chunk.value);
           // Handlers may write empty chunks, which a byte stream does not accept.
-          if (bytes.byteLength === 0) continue;
+          if (bytes.byteLength === 0) {
+            continue;
+          }
           observer.read(bytes);
           relayedBytes += bytes.byteLength;
           // A client that knows the length may disconnect after the last byte, before the stream closes.
-          if (relayedBytes === length) observer.end(true);
+          if (relayedBytes === length) {
+            observer.end(true);
+          }
           controller.enqueue(bytes);
           return;
         }
@@ -185,7 +207,9 @@ function relay(body: ReadableStream, length: number | undefined, observer: BodyO
 
 /** An origin may label an empty body as compressed. The runtime forwards such a body, but fails to decompress it. */
 function endIfEmpty(error: unknown): ReadableStreamReadResult {
-  if (isCompressedStreamTruncated(error)) return { done: true };
+  if (isCompressedStreamTruncated(error)) {
+    return { done: true };
+  }
   throw error;
 }
 
@@ -194,9 +218,14 @@ function endIfEmpty(error: unknown): ReadableStreamReadResult {
  * this copies it.
  */
 function copyBytes(chunk: unknown): Uint8Array {
-  if (ArrayBuffer.isView(chunk))
+  if (ArrayBuffer.isView(chunk)) {
     return new Uint8Array(chunk.buffer, chunk.byteOffset, chunk.byteLength).slice();
-  if (chunk instanceof ArrayBuffer) return new Uint8Array(chunk.slice(0));
-  if (typeof chunk === "string") return new TextEncoder().encode(chunk);
+  }
+  if (chunk instanceof ArrayBuffer) {
+    return new Uint8Array(chunk.slice(0));
+  }
+  if (typeof chunk === "string") {
+    return new TextEncoder().encode(chunk);
+  }
   throw new TypeError("A response body can only contain bytes and strings.");
 }

@@ -18,7 +18,10 @@ function isRepeated(values: HeaderValues): boolean {
 
 /** Returns the headers for the constructor of `Response`. Neither the argument nor the result may be changed afterwards. */
 export function reuseHeaders(values: HeaderValues): HeaderValues | Headers {
-  if (isRepeated(values)) lastHeaders ??= new Headers(values);
-  else [lastValues, lastHeaders] = [values, undefined];
+  if (isRepeated(values)) {
+    lastHeaders ??= new Headers(values);
+  } else {
+    [lastValues, lastHeaders] = [values, undefined];
+  }
   return lastHeaders ?? values;
 }

@@ -74,9 +74,14 @@ export function peekRequestBody<Context>(
   let source: Request | Response = request;
   const load = async (): ReturnType<typeof readBytes> => {
     const cached = cache?.readCachedBody(context as Context);
-    if (cached !== undefined) source = await cached;
-    else if (request.bodyUsed || request.body?.locked) return void onGone?.();
-    if (Number(request.headers.get("Content-Length")) > SMALL_BODY_MAX) return TOO_LARGE;
+    if (cached !== undefined) {
+      source = await cached;
+    } else if (request.bodyUsed || request.body?.locked) {
+      return void onGone?.();
+    }
+    if (Number(request.headers.get("Content-Length")) > SMALL_BODY_MAX) {
+      return TOO_LARGE;
+    }
     // If a body breaks off, the runtime fails only this copy, and the handler can still read what has arrived.
     return readBytes(source.body && (cached ? source : request.clone()).body).catch(() => TOO_LARGE);
   };
@@ -85,7 +90,9 @@ export function peekRequestBody<Context>(
     createSmallBody(async () => {
       bytes ??= load().catch(() => undefined);
       const result = await bytes;
-      if (result === TOO_LARGE) onTooLarge?.();
+      if (result === TOO_LARGE) {
+        onTooLarge?.();
+      }
       return result ?? undefined;
     }, getType);
   return { ...watch(), watch };
@@ -103,7 +110,9 @@ async function readBytes(body: ReadableStream | null): Promise<Awaited<BodyBytes
   const reader = body?.getReader();
   for (let next = await reader?.read(); next?.done === false; next = await reader?.read()) {
     buffer.read(next.value);
-    if (buffer.contents !== undefined) continue;
+    if (buffer.contents !== undefined) {
+      continue;
+    }
     // Cancel this copy, so that the runtime does not keep the rest in memory for it. In Node, the promise
     // resolves only when the original has been read too.
     reader?.cancel().catch(() => {});
@@ -169,14 +178,20 @@ export class ResponseBodyCapture {
   );
 
   read(chunk: Uint8Array): void {
-    if (this.isWanted) this.buffer.read(chunk);
-    for (const observer of this.observers) observer.read(chunk);
+    if (this.isWanted) {
+      this.buffer.read(chunk);
+    }
+    for (const observer of this.observers) {
+      observer.read(chunk);
+    }
   }
 
   /** @param isComplete false if the body was cut short */
   end(isComplete: boolean): void {
     this.isComplete = isComplete;
     this.#resolve(isComplete ? this.buffer.contents : undefined);
-    for (const observer of this.observers) observer.end(isComplete);
+    for (const observer of this.observers) {
+      observer.end(isComplete);
+    }
   }
 }

@@ -25,8 +25,9 @@ export type DecideAttempt<Decided = DecidedAttempt> = (
 type Attempt = (keys: unknown, work: () => unknown, options: AttemptOptions) => Promise<AttemptResult>;
 
 function checkFunction(name: string, value: unknown): void {
-  if (typeof value !== "function")
+  if (typeof value !== "function") {
     throw new LimiterError("invalid-argument", `${name}: expected a function, got ${formatValue(value)}`);
+  }
 }
 
 export function createAttempt(decide: DecideAttempt): Attempt {
@@ -36,7 +37,9 @@ export function createAttempt(decide: DecideAttempt): Attempt {
     checkOptionNames(options, ["failed", "request"], "options", "invalid-argument");
 
     const { rejection, settle } = await decide(keys, { request: options.request });
-    if (rejection !== undefined) return { value: undefined, rejection };
+    if (rejection !== undefined) {
+      return { value: undefined, rejection };
+    }
 
     let status: number | undefined;
     try {

@@ -13,9 +13,12 @@ export function checkOptionNames(
   code: LimiterError["code"] = "invalid-config",
   format: (value: unknown) => string = formatValue,
 ): void {
-  if (!isTable(options))
+  if (!isTable(options)) {
     throw new LimiterError(code, `${subject}: expected an object, got ${format(options)}`);
-  for (const name of Object.keys(options))
-    if (!names.includes(name))
+  }
+  for (const name of Object.keys(options)) {
+    if (!names.includes(name)) {
       throw new LimiterError(code, `${subject}: expected one of ${names.join(", ")}, got ${format(name)}`);
+    }
+  }
 }

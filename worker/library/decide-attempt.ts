@@ -33,10 +33,14 @@ export async function decideAttempt(
 
   const decide = async (session: CallSession): Promise<LocalAttempt> => {
     const calls = resolve(session);
-    for (const call of calls) countAsOrdinary(session, call);
+    for (const call of calls) {
+      countAsOrdinary(session, call);
+    }
 
     const { result, decision } = await limit({ ...session, isAttempt: true }, calls);
-    if (!result.success || decision?.reservedCharges === undefined) return withoutReservations(result);
+    if (!result.success || decision?.reservedCharges === undefined) {
+      return withoutReservations(result);
+    }
 
     // Only the request's signal is read, so an attempt without a client gets one that is never aborted.
     const { request = new Request("http://attempt/"), env, config, background } = session;

@@ -16,15 +16,18 @@ export function parseKeys(
   options: RequestOption,
 ): { readonly target: CallTarget; readonly resolve: (session: CallSession) => readonly Call[] } {
   const parts = Object.entries(isTable(keys) ? keys : {}).flatMap(([rule, value]) => {
-    if (value === undefined) return [];
+    if (value === undefined) {
+      return [];
+    }
     const part = (isTable(value) && !isRequest(value) ? value : { key: value }) as unknown as KeyOptions;
     checkOptions(part, ["key", ...COUNT_FIELDS], "invalid-argument", rule);
     return [{ rule, ...part }];
   });
 
   const [first, ...others] = parts;
-  if (first === undefined)
+  if (first === undefined) {
     throw createArgumentError("keys", "an object with a key for at least one rule", keys);
+  }
 
   const target = toTarget(
     first.rule,

@@ -34,28 +34,36 @@ function validateOptions<Env, Context>(options: RouteOptions<Env, Context>): voi
   checkOptionNames(options, [...CALLBACK_NAMES, "rules", "onDenied", "timeoutMs"], subject);
   const { rules = {}, timeoutMs, ...callbacks } = options;
   const [problem] = findTimeoutProblems(timeoutMs);
-  if (problem !== undefined) throw createConfigError(problem);
-  if (!isTable(rules))
+  if (problem !== undefined) {
+    throw createConfigError(problem);
+  }
+  if (!isTable(rules)) {
     throw createConfigError(
       `rules: expected an object with functions for each rule, got ${formatValue(rules)}`,
     );
-  for (const [name, own = {}] of Object.entries(rules))
+  }
+  for (const [name, own = {}] of Object.entries(rules)) {
     checkOptionNames(own, CALLBACK_NAMES, `${subject} of rule ${formatValue(name)}`);
+  }
   for (const [name, value] of [callbacks, ...Object.values(rules)].flatMap((own) =>
     Object.entries(own ?? {}),
-  ))
-    if (value !== undefined && typeof value !== "function")
+  )) {
+    if (value !== undefined && typeof value !== "function") {
       throw createConfigError(`${name}: expected a function, got ${formatValue(value)}`);
+    }
+  }
 }
 
 function parseNames(names: unknown, listed: readonly string[]): readonly string[] {
   const named: unknown[] = [names].flat();
-  if (!named.every((name) => typeof name === "string"))
+  if (!named.every((name) => typeof name === "string")) {
     throw createConfigError(`expected the name of a rule or a list of names, got ${formatValue(names)}`);
+  }
   const stray = listed.find((name) => !named.includes(name));
-  if (stray !== undefined)
+  if (stray !== undefined) {
     throw createConfigError(
       `rules: expected one of the middleware's rules (${named.join(", ")}), got ${formatValue(stray)}`,
     );
+  }
   return named;
 }

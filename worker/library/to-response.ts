@@ -45,15 +45,23 @@ const isRefusal = ({ reason, limit, forbidden }: LimitResult): boolean =>
 
 function buildBody(result: LimitResult): string {
   const { reason, rule } = result;
-  if (reason === "unavailable") return buildUnavailableBody(describeOutage(rule));
-  if (isRefusal(result)) return buildForbiddenBody(describeRefusal(rule));
+  if (reason === "unavailable") {
+    return buildUnavailableBody(describeOutage(rule));
+  }
+  if (isRefusal(result)) {
+    return buildForbiddenBody(describeRefusal(rule));
+  }
   return buildQuotaExceededBody(rule, describeExcess(result));
 }
 
 /** A result has no window, so the text cannot state the rule's rate. */
 function describeExcess({ reason, retryAfter, credits }: LimitResult): string {
   const retry = retryAfter > 0 ? describeRetry(retryAfter) : "";
-  if (reason === "blocked") return retry ? `You are blocked.${retry}` : "You are blocked permanently.";
-  if (credits !== undefined) return describeMissingCredits(credits) + retry;
+  if (reason === "blocked") {
+    return retry ? `You are blocked.${retry}` : "You are blocked permanently.";
+  }
+  if (credits !== undefined) {
+    return describeMissingCredits(credits) + retry;
+  }
   return `Rate limit exceeded.${reason === "too-large" ? COST_TOO_LARGE : retry}`;
 }

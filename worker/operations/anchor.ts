@@ -11,9 +11,13 @@ import { BadRequest } from "../engine/errors.ts";
  * for an invalid one.
  */
 export function resolveAnchor({ name, calendar }: Rule, anchor: unknown): ClientCalendar | undefined {
-  if (anchor === undefined || anchor === null) return undefined;
+  if (anchor === undefined || anchor === null) {
+    return undefined;
+  }
   const anchored = calendar && parseAnchor(anchor, calendar);
-  if (anchored !== undefined) return anchored;
+  if (anchored !== undefined) {
+    return anchored;
+  }
   const expected = calendar
     ? EXPECTED_ANCHOR
     : `no value, because the rule ${quote(name)} has no calendar window such as "month"`;
@@ -22,9 +26,13 @@ export function resolveAnchor({ name, calendar }: Rule, anchor: unknown): Client
 
 /** Parses a time in the formats of an anchor. A string without `Z` or an offset is a local time in `timeZone`. */
 export function parseTime(name: string, value: unknown, timeZone = "UTC"): EpochMs | undefined {
-  if (value === undefined) return undefined;
+  if (value === undefined) {
+    return undefined;
+  }
   const time = parseAnchor(value, { unit: "month", timeZone: "UTC" })?.anchor;
-  if (time === undefined) throw new BadRequest(`${name}: expected ${EXPECTED_ANCHOR}, got ${quote(value)}`);
+  if (time === undefined) {
+    throw new BadRequest(`${name}: expected ${EXPECTED_ANCHOR}, got ${quote(value)}`);
+  }
   // An offset follows the time of day, which has a colon.
   const isLocal = typeof value === "string" && !/:.*[Z+-]/.test(value);
   return isLocal ? toUnixTime(timeZone, time) : epochMs(time);

@@ -38,7 +38,9 @@ export interface AuditEntry extends Omit<ManualChange, "key" | "rule"> {
 }
 
 export function writeAuditLog(entry: AuditEntry, outcome: "done" | "partial" | "unknown"): void {
-  if (getTestHooks()?.isInTest) return;
+  if (getTestHooks()?.isInTest) {
+    return;
+  }
   console.log(
     escapeUnsafe(JSON.stringify({ event: "audit", at: new Date().toISOString(), ...entry, outcome })),
   );
@@ -57,10 +59,14 @@ export async function runAudited<Result>(
   try {
     const result = await change;
     const fields = describe(result);
-    if (fields !== undefined) writeAuditLog({ ...entry, ...fields }, "done");
+    if (fields !== undefined) {
+      writeAuditLog({ ...entry, ...fields }, "done");
+    }
     return result;
   } catch (error) {
-    if (!(error instanceof BadRequest)) writeAuditLog(entry, "unknown");
+    if (!(error instanceof BadRequest)) {
+      writeAuditLog(entry, "unknown");
+    }
     throw error;
   }
 }

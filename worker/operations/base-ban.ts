@@ -12,18 +12,30 @@ import { loadUngroupedEntry } from "./ungrouped-keys.ts";
  */
 export async function isBanned(scope: Scope, call: Call, isExact: boolean): Promise<boolean> {
   const request = resolveCall(scope, call).with({ limit: "unknown" });
-  if (request.checkAccessLists() !== undefined) return false;
+  if (request.checkAccessLists() !== undefined) {
+    return false;
+  }
   // Only a site-wide ban applies under a rule that is not enforced.
-  if (!request.handle.isEnforced) return (await request.findNetworkBans(scope.background)).length > 0;
+  if (!request.handle.isEnforced) {
+    return (await request.findNetworkBans(scope.background)).length > 0;
+  }
   await loadUngroupedEntry(scope, request, isExact);
-  if ((await request.findNetworkBans(scope.background)).length > 0) return true;
+  if ((await request.findNetworkBans(scope.background)).length > 0) {
+    return true;
+  }
   const known = request.readBan(epochMs(Date.now()));
-  if (known === "banned") return true;
-  if (known === "none" || (known === "unknown" && !isExact)) return false;
+  if (known === "banned") {
+    return true;
+  }
+  if (known === "none" || (known === "unknown" && !isExact)) {
+    return false;
+  }
   try {
     return Boolean((await sendToOwner(scope, request, READ_STATE)).bannedUntil);
   } catch (error) {
-    if (error instanceof Unavailable) return false;
+    if (error instanceof Unavailable) {
+      return false;
+    }
     throw error;
   }
 }

@@ -8,8 +8,12 @@ import { writeLog } from "../engine/log.ts";
 const logged = new Set<string>();
 
 export function warnOnce(event: "plan-mismatch" | "ineffective-call", { name }: Rule, problem: string): void {
-  if (logged.has(name + problem)) return;
-  if (logged.size === 0) getTestHooks()?.onReset(() => logged.clear());
+  if (logged.has(name + problem)) {
+    return;
+  }
+  if (logged.size === 0) {
+    getTestHooks()?.onReset(() => logged.clear());
+  }
   logged.add(name + problem);
   writeLog("warn", () => ({ event, rule: name, problem }));
 }

@@ -70,7 +70,9 @@ export function describeBans(
   bans: readonly FoundBan[],
   { kind }: CommandAction,
 ): string | undefined {
-  if (bans.length === 0 || kind === "block") return undefined;
+  if (bans.length === 0 || kind === "block") {
+    return undefined;
+  }
   const { bannedNetworks: networks = [], siteBans: siteWide = [] } = listBans(bans);
   const noun = networks.length > 1 ? "networks" : "network";
   return [
@@ -119,8 +121,12 @@ export function toAction({ caller }: Scope, order: ClientCommand): CommandAction
     const keepsLonger = !(order.replace ?? caller.frontEnd.replacesLongerBan);
     return { kind: "block", until: toEnd(order.seconds), keepsLonger };
   }
-  if (order.kind !== "override") return { kind: order.kind === "inspect" ? "peek" : order.kind };
-  if (order.limit === null) return { kind: "override", limit: null };
+  if (order.kind !== "override") {
+    return { kind: order.kind === "inspect" ? "peek" : order.kind };
+  }
+  if (order.limit === null) {
+    return { kind: "override", limit: null };
+  }
   return { kind: "override", ...toOverrideLimit(order.limit), until: toEnd(order.seconds) };
 }
 

@@ -12,7 +12,9 @@ import type { Counter } from "./counter.ts";
  */
 export async function pickAccount(scope: Scope, candidates: Candidates, isRemoval = false): Promise<Counter> {
   const [first, ...others] = candidates;
-  if (others.length === 0) return first;
+  if (others.length === 0) {
+    return first;
+  }
   // A key function names its clients `key=…`. Of the values of the rule's own key, the bearer token comes last.
   const hasFunction = first.handle.hasKeyFunction;
   const expected = others.filter(({ key }) =>
@@ -26,8 +28,9 @@ export async function pickAccount(scope: Scope, candidates: Candidates, isRemova
   );
   const used = peeked.filter(({ account }) => account.claimedBy !== "" && account.count > 0);
   // The spellings of a header share their credits, but the first candidate is the key from code.
-  if (used.length > 1 && used.some(({ request }) => request === first))
+  if (used.length > 1 && used.some(({ request }) => request === first)) {
     first.handle.limiter.unusedCredits.reportTwoCounters(first.rule);
+  }
   const funded = peeked.filter(({ account }) => isRemoval && account.credits !== undefined);
   const positive = funded.filter(({ account }) => (account.credits ?? 0) > 0);
   return pickInUse([positive, funded].find(({ length }) => length > 0) ?? peeked, ({ account }) =>
@@ -46,7 +49,9 @@ export async function adjustOnce(
   picked: Counter,
   action: Adjustment,
 ): Promise<readonly [Counter, CommandResult]> {
-  if (action.id === undefined) return [picked, await sendToOwner(scope, picked, action)];
+  if (action.id === undefined) {
+    return [picked, await sendToOwner(scope, picked, action)];
+  }
   /** Returns `undefined` if the candidate has only the mark. */
   const visit = async (request: Counter, prefersMark: boolean) => {
     const send = async (isMark: boolean) => {
@@ -54,7 +59,9 @@ export async function adjustOnce(
       return isMark ? undefined : ([request, account] as const);
     };
     return send(prefersMark).catch((error: unknown) => {
-      if (!(error instanceof RefusedCommand && error.refusal === "key-reused")) throw error;
+      if (!(error instanceof RefusedCommand && error.refusal === "key-reused")) {
+        throw error;
+      }
       return send(!prefersMark);
     });
   };
@@ -62,7 +69,9 @@ export async function adjustOnce(
     const isPassed = index < candidates.indexOf(picked);
     const found = await visit(request, isPassed);
     // Version 0.3.0 adjusted every candidate, and described the one in use.
-    if (found) return (isPassed && (await visit(picked, true))) || found;
+    if (found) {
+      return (isPassed && (await visit(picked, true))) || found;
+    }
   }
   const last = candidates.at(-1) as Counter;
   return [last, await sendToOwner(scope, last, action)];

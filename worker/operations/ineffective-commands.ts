@@ -12,7 +12,9 @@ export const SITE_ALLOW_LIST = "the site-wide allow list";
 
 /** Returns the name of the allow list that a client is on. */
 export function findAllowList(call: ScreenedCall): string | undefined {
-  if (!checkCallAccess(call)) return undefined;
+  if (!checkCallAccess(call)) {
+    return undefined;
+  }
   const isOnSiteList = checkCallAccess({ ...call, rule: { ...call.rule, allow: [], deny: [] } });
   return isOnSiteList ? SITE_ALLOW_LIST : "the rule's allow list";
 }
@@ -57,20 +59,31 @@ export function findBypass(
   if (isClient) {
     const isOwnClient =
       range && isWithinClient(range, rule) && (`${rule.key}` === "ip" || target.key.startsWith("ip="));
-    if (range && !isOwnClient && !target.isLookup)
+    if (range && !isOwnClient && !target.isLookup) {
       return `no network was ${kind === "block" ? "banned" : "changed"}: the call applies only to this exact key. For a network, call block or unban with network: true`;
+    }
     const allowList = setsEntry ? findAllowList(target) : undefined;
-    if (allowList !== undefined) return describeAllowedClient(allowList);
-    if (kind !== "block" && target.checkAccessLists() === false)
+    if (allowList !== undefined) {
+      return describeAllowedClient(allowList);
+    }
+    if (kind !== "block" && target.checkAccessLists() === false) {
       return "the client is on the rule's deny list, so it is still rejected";
+    }
   }
-  if (kind !== "block") return undefined;
+  if (kind !== "block") {
+    return undefined;
+  }
   const [coveringList] = range ? listOverlaps(rule, range.text, "whole") : [];
-  if (coveringList !== undefined) return `the network is on ${coveringList}, so the ban rejects nothing`;
-  if (handle.isEnforced) return undefined;
+  if (coveringList !== undefined) {
+    return `the network is on ${coveringList}, so the ban rejects nothing`;
+  }
+  if (handle.isEnforced) {
+    return undefined;
+  }
   // A rule that only tags requests tags those of a banned client.
-  if (rule.action.kind === "tag")
+  if (rule.action.kind === "tag") {
     return isClient ? undefined : "the rule only tags requests, so it ignores banned networks";
+  }
   return "the rule is not enforced, because of its mode or ENFORCE, so the ban rejects nothing yet";
 }
 

@@ -36,8 +36,9 @@ export class MessageOrder {
       const finish = (): void => {
         entry.isDecided = true;
         this.#releaseReady();
-        if (this.#queue.length <= TIMERS_MAX || previous?.isDecided === false)
+        if (this.#queue.length <= TIMERS_MAX || previous?.isDecided === false) {
           void this.#watchExpiry(entry, released);
+        }
       };
       decision.then(finish, finish);
     });

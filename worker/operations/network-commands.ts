@@ -59,15 +59,24 @@ export function listNetworkTargets(
   const { rule } = first;
   const network = byHash ? undefined : parseNetwork(key);
   if (kind === "override" || kind === "reset" || !(byHash ? isNetworkHash(key) : network)) {
-    if (isStated) throw new BadRequest(`key: expected a network such as 198.51.100.0/24, got ${quote(key)}`);
+    if (isStated) {
+      throw new BadRequest(`key: expected a network such as 198.51.100.0/24, got ${quote(key)}`);
+    }
     return [];
   }
   // Code may pass on a value that a client has chosen, such as a user name. That must not affect other clients.
-  if (!(isStated ?? (caller.frontEnd.isOperator || byHash || confirm))) return [];
-  if (network && !isStated && isOneClient(first, key, network)) return [];
-  if (kind === "block" && !confirm) assertNotWide(network);
-  if (!rules.all.some((other) => other.name === (rule.baseRuleName ?? name)))
+  if (!(isStated ?? (caller.frontEnd.isOperator || byHash || confirm))) {
+    return [];
+  }
+  if (network && !isStated && isOneClient(first, key, network)) {
+    return [];
+  }
+  if (kind === "block" && !confirm) {
+    assertNotWide(network);
+  }
+  if (!rules.all.some((other) => other.name === (rule.baseRuleName ?? name))) {
     throw new BadRequest("window: the ban of a network applies to all windows, so leave this option out");
+  }
   return rules
     .listByName(rule.baseRuleName ?? name)
     .filter((counter) => counter.rule.plan?.name === undefined)
@@ -84,10 +93,16 @@ export function listNetworkTargets(
 /** True if a range names a client's counter, so that the client's own ban serves instead of a network's. */
 function isOneClient(handle: RuleHandle, key: string, network: Network): boolean {
   const { rule } = handle;
-  if (!isWithinClient(network, rule)) return false;
+  if (!isWithinClient(network, rule)) {
+    return false;
+  }
   const bans = handle.limiter.networks.findByRange(rule, network, Date.now());
-  if (bans.at(-1)?.network === network.text) return false;
-  if (key.startsWith(IP_PREFIX)) return true;
+  if (bans.at(-1)?.network === network.text) {
+    return false;
+  }
+  if (key.startsWith(IP_PREFIX)) {
+    return true;
+  }
   // A rule that matches no requests is for calls, which can count by any key.
   return `${rule.key}` === "ip" && !handle.hasKeyFunction && rule.match.paths.length > 0;
 }
@@ -119,7 +134,9 @@ export async function commandNetworks(
         isMissingMethod(error) ? commandOlderHubs(env, region, commands) : Promise.reject(error),
       ),
     ).catch(() => undefined);
-    if (reply !== undefined) return reply;
+    if (reply !== undefined) {
+      return reply;
+    }
   }
   throw new Unavailable("the hubs did not reply, or run an older release; repeat the call");
 }
@@ -134,7 +151,9 @@ async function commandOlderHubs(
     commands.map(({ kind, ...fields }) => ({ until: 0, keepsLonger: kind === "read", ...fields })),
   );
   const copies = listChangedBans(commands, results);
-  if (copies.length > 0) await Promise.all(REGIONS.map((other) => getHub(env, other).changeNetworks(copies)));
+  if (copies.length > 0) {
+    await Promise.all(REGIONS.map((other) => getHub(env, other).changeNetworks(copies)));
+  }
   return { results, missed: [] };
 }
 
@@ -170,8 +189,9 @@ export function toNetworkAccount(
 
 /** Throws if a network is too wide to ban without confirmation. */
 export function assertNotWide(network: Network | undefined): void {
-  if (network?.isWide)
+  if (network?.isWide) {
     throw new BadRequest(
       `key: ${describeWideNetwork(network)}. To ban it, pass confirm: true, or --force in the CLI`,
     );
+  }
 }

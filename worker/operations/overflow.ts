@@ -21,7 +21,9 @@ const mustAskFirst = ({ handle, rule }: Counter): boolean =>
 
 /** In an outage, the final attempt follows `on_failure`. */
 const ignoreOutage = (error: unknown): undefined => {
-  if (!(error instanceof Unavailable)) throw error;
+  if (!(error instanceof Unavailable)) {
+    throw error;
+  }
 };
 
 /** Allows the call if the quota of at least one request remains. */
@@ -35,16 +37,22 @@ export async function decideOrTakeRest(
   if (request.cost > minimum && mustAskFirst(request)) {
     const { remaining = 0 } =
       (await sendToOwner(scope, request, { kind: "peek", cost: 1 }).catch(ignoreOutage)) ?? {};
-    if (remaining >= minimum) attempt = request.with({ cost: Math.min(request.cost, remaining) });
+    if (remaining >= minimum) {
+      attempt = request.with({ cost: Math.min(request.cost, remaining) });
+    }
   }
   for (;;) {
     const isRetried = (decision: Decision): boolean =>
       !decision.admitted && (attempt !== request || getUnused(decision, attempt) >= minimum);
     const decision = await decide(scope, [attempt, ...others], undefined, isRetried);
-    if (decision === undefined || !isRetried(decision)) return decision;
+    if (decision === undefined || !isRetried(decision)) {
+      return decision;
+    }
     const cost = getUnused(decision, attempt);
     // A rejection is recorded with the call's whole cost.
-    if (cost < minimum) return decide(scope, [request, ...others]);
+    if (cost < minimum) {
+      return decide(scope, [request, ...others]);
+    }
     attempt = attempt.with({ cost });
   }
 }
@@ -60,16 +68,22 @@ export async function decideOrDrain(
     const isRetried = ({ admitted, quotas }: Decision): boolean =>
       !admitted && request.cost > 1 && quotas.length > 0;
     const decision = await decide(scope, [request, ...others], undefined, isRetried);
-    if (decision === undefined || !isRetried(decision)) return decision;
+    if (decision === undefined || !isRetried(decision)) {
+      return decision;
+    }
   }
-  if (request.cost > 1 && request.isCounted) await drain(scope, request).catch(ignoreOutage);
+  if (request.cost > 1 && request.isCounted) {
+    await drain(scope, request).catch(ignoreOutage);
+  }
   return decide(scope, [request, ...others]);
 }
 
 /** A reservation charges the counter, and is neither reported nor recorded as usage unless its caller asks for that. */
 async function drain(scope: Scope, request: Counter): Promise<void> {
   const { remaining = 0, credits = 0 } = await sendToOwner(scope, request, { kind: "peek", cost: 1 });
-  if (remaining >= request.cost || remaining <= credits) return;
+  if (remaining >= request.cost || remaining <= credits) {
+    return;
+  }
   const [ticket, cost] = [createId(), remaining - credits];
   await acquireSlot(scope.env, request.rule, request.named, { ticket, cost, ctx: scope.background });
   await sendToOwner(scope, request, { kind: "settle", ticket });

@@ -83,7 +83,9 @@ export function findSiteBans({ siteBans }: Limiter, key: string, entry: SiteEntr
 /** Returns how each rule names the client or the network of a site-wide command. A hash belongs to one rule at most. */
 export function listRuleCalls({ rules }: Scope, key: string): readonly ClientCall[] {
   const [, rule, hash] = CLIENT_HASH.exec(key) ?? [];
-  if (rule && hash) return [{ rule, key: hash, byHash: true }];
+  if (rule && hash) {
+    return [{ rule, key: hash, byHash: true }];
+  }
   const text = parseClient(key)?.format(128) ?? parseNetwork(key)?.text;
   const names = new Set(rules.all.map(({ name, baseRuleName }) => baseRuleName ?? name));
   return text ? [...names].map((name) => ({ rule: name, key: IP_PREFIX + text })) : [];
@@ -104,10 +106,13 @@ const toTarget = ({ siteBans }: Limiter, entry: SiteEntry): SiteTarget => ({
  */
 function toSiteKey({ siteBans, keyLabels }: Limiter, key: string): string {
   const client = parseAddress(key);
-  if (client === undefined) return key;
+  if (client === undefined) {
+    return key;
+  }
   const text = IP_PREFIX + client.format(DEFAULT_HASHING.ipv6Prefix);
-  if (isWorkersIp(client) || keyLabels.formatLabel(text) !== text)
+  if (isWorkersIp(client) || keyLabels.formatLabel(text) !== text) {
     return formatHashedKey(DEFAULT_HASHING, siteBans.hasher.hash(client.toKey(DEFAULT_HASHING.ipv6Prefix)));
+  }
   return text.includes("/") ? text : `${text}/${text.includes(":") ? 128 : 32}`;
 }
 
@@ -117,27 +122,34 @@ export function resolveSiteTarget(
   key: string,
   { kind, confirm, network: isStated }: NetworkOption & { readonly kind: string },
 ): SiteTarget {
-  if (KEY_HASH_PATTERN.test(key) && isNetworkHash(key))
+  if (KEY_HASH_PATTERN.test(key) && isNetworkHash(key)) {
     return { ruleVersion: SITE_VERSION_PREFIX + key.slice(12, 16), hash: key };
+  }
   const { limiter } = getHandle(scope);
   const entry = parseSiteKey(toSiteKey(limiter, key));
-  if (entry === undefined)
+  if (entry === undefined) {
     throw new BadRequest(
       `key: a site-wide ban expects an IP address, a network such as 198.51.100.0/24, worker:ZONE, or RULE:HASH for a client that a rule counts by IP address, got ${quote(key)}`,
     );
+  }
   const range = parseNetwork(key);
   // Code may pass on a value that a client has chosen. That must not affect a whole network.
   const mayBeNetwork = kind === "inspect" || (isStated ?? (scope.caller.frontEnd.isOperator || confirm));
-  if (range && !isOneClient(key) && !mayBeNetwork)
+  if (range && !isOneClient(key) && !mayBeNetwork) {
     throw new BadRequest(`key: ${range.text} is a network. To change its ban, pass network: true`);
-  if (kind === "block" && !confirm) assertNotWide(range);
+  }
+  if (kind === "block" && !confirm) {
+    assertNotWide(range);
+  }
   return toTarget(limiter, entry);
 }
 
 /** Converts `RULE:HASH` to the key of its ban. If plans have their own counters, the hash belongs to the one in use. */
 async function resolveClientHash(scope: Scope, key: string): Promise<string> {
   const [, name, hash] = CLIENT_HASH.exec(key) ?? [];
-  if (name === undefined || hash === undefined) return key;
+  if (name === undefined || hash === undefined) {
+    return key;
+  }
   const counters = scope.rules
     .listCounters(name)
     .map((handle) => new Counter(handle, { key: hash, byHash: true }));
@@ -152,7 +164,9 @@ async function resolveClientHash(scope: Scope, key: string): Promise<string> {
     })),
   );
   const { counter, rank } = pickInUse(ranked, (one) => one.rank);
-  if (rank === 0) throw new BadRequest(`key: no client of the rule ${quote(name)} is known by this hash`);
+  if (rank === 0) {
+    throw new BadRequest(`key: no client of the rule ${quote(name)} is known by this hash`);
+  }
   return formatHashedKey(counter.rule, hash);
 }
 
@@ -170,14 +184,17 @@ export function toSiteCommand(
 
 /** Returns why a new ban does not reject all of the client's requests. It does not quote the key, because it is logged. */
 export function findSiteBypass(scope: Pick<Scope, "rules">, key: string): string | undefined {
-  if (!getHandle(scope).limiter.siteBans.isEnforced)
+  if (!getHandle(scope).limiter.siteBans.isEnforced) {
     return "ENFORCE is false, so the ban rejects nothing yet";
+  }
   const client = parseAddress(key.split("/")[0] as string);
-  if (client && !client.alias && isWorkersIp(client) && !key.includes("/"))
+  if (client && !client.alias && isWorkersIp(client) && !key.includes("/")) {
     return "the Workers of all other zones share this address. Ban one as worker:ZONE, or all by adding /128";
+  }
   const { all } = scope.rules;
-  if (isOnSiteAllowList(all, key))
+  if (isOnSiteAllowList(all, key)) {
     return `the address is on ${SITE_ALLOW_LIST}, so the ban does not apply to it`;
+  }
 
   const allowing = all.filter(({ allow }) => findOverlap(allow, key) !== undefined);
   const names = [...new Set(allowing.map(({ name, baseRuleName }) => baseRuleName ?? name))];
@@ -194,10 +211,14 @@ export function findSiteBypass(scope: Pick<Scope, "rules">, key: string): string
 
 /** Returns how much of a site-wide ban an allow list covers. The ban of an IPv6 address applies to its /64. */
 function findOverlap(list: readonly string[] | undefined, key: string): "whole" | "part" | undefined {
-  if (list === undefined) return undefined;
+  if (list === undefined) {
+    return undefined;
+  }
   const ranges = getIpRanges(list);
   const client = parseAddress(key);
-  if (client !== undefined && ranges.has(client)) return "whole";
+  if (client !== undefined && ranges.has(client)) {
+    return "whole";
+  }
   return ranges.findOverlap(parseNetwork(key)?.text ?? client?.format(DEFAULT_HASHING.ipv6Prefix) ?? "");
 }
 
@@ -225,7 +246,9 @@ function listEntries(limiter: Limiter, client: ClientAddress, own: SiteTarget): 
 /** Returns the hubs' bans of exactly the client that an IP address names: on the whole site, and as a network under a rule. */
 export async function listOwnBans(scope: Scope, key: string): Promise<readonly NetworkSelector[]> {
   const client = parseClient(key);
-  if (client === undefined) return [];
+  if (client === undefined) {
+    return [];
+  }
 
   const { handles } = scope.rules;
   const limiters = new Set(handles.map(({ limiter }) => limiter));
@@ -255,14 +278,17 @@ export async function commandSite(
   order: ClientCommand,
 ): Promise<ClientOutcome> {
   const { kind } = order;
-  if (kind === "reset" || kind === "override")
+  if (kind === "reset" || kind === "override") {
     throw new BadRequest(`rule: ${quote(WHOLE_SITE)} has only bans, so ${kind} needs the name of a rule`);
+  }
   const { background, caller } = scope;
   const handle = getHandle(scope);
   const { limiter } = handle;
   const { siteBans } = limiter;
   const { who } = call;
-  if (kind !== "block") await limiter.catchUp(background);
+  if (kind !== "block") {
+    await limiter.catchUp(background);
+  }
   const key = await resolveClientHash(scope, call.key);
   const label = key === call.key ? undefined : call.key;
   const own = resolveSiteTarget(scope, key, order);
@@ -277,8 +303,9 @@ export async function commandSite(
     scope,
     targets.map((target) => toSiteCommand(scope, target, { ...action, ...stamp })),
   ).then((reply) => {
-    if (kind === "block" && reply.results[0]?.ban === undefined)
+    if (kind === "block" && reply.results[0]?.ban === undefined) {
       throw new BadRequest(own.network ? TOO_MANY_NETWORKS : "key: no site-wide ban has this hash");
+    }
     return reply;
   });
   const change = {
@@ -306,14 +333,17 @@ export async function commandSite(
   const isOwn = (shown: string): boolean => entries.some((one) => one.account.key === shown);
   const isLift = kind !== "block" && kind !== "inspect";
   if (kind !== "inspect") {
-    for (const one of entries) caller.publish?.({ ...change, key: one.hash }, one.account.key);
+    for (const one of entries) {
+      caller.publish?.({ ...change, key: one.hash }, one.account.key);
+    }
     // What remains after a lift is read from this isolate's list.
-    if (entry && (isLift || caller.frontEnd.waitsForBan))
+    if (entry && (isLift || caller.frontEnd.waitsForBan)) {
       await limiter.waitForHub(
         (now) => findBans(entry).some(({ network }) => isOwn(network)) === (account.bannedUntil ?? 0) > now,
         Date.now() + ANNOUNCEMENT_WAIT_MS,
         background,
       );
+    }
   }
   const wider = entry ? findBans(entry).filter(({ network }) => !isOwn(network)) : [];
   const bypass =

@@ -21,6 +21,8 @@ export function reportUnappliedFields(
     hasCustomKey: rule.key[0] === "all" && counter.resolved.text.startsWith(CUSTOM_PREFIX),
   };
   const fields = listUnappliedFields(rule, shape);
-  for (const { problem } of fields) warnOnce("ineffective-call", rule, problem);
+  for (const { problem } of fields) {
+    warnOnce("ineffective-call", rule, problem);
+  }
   return fields[0]?.problem;
 }

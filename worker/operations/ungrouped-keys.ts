@@ -21,10 +21,14 @@ export function loadUngroupedEntry(
 ): Promise<unknown> | undefined {
   const { handle, rule } = request;
   const key = isExact && findUngroupedKey(handle.extractor, request.key);
-  if (!key) return undefined;
+  if (!key) {
+    return undefined;
+  }
   const ungrouped = request.with({ key, isLookup: true, limit: "unknown" });
   handle.limiter.listen(scope.background);
-  if (ungrouped.readBan(epochMs(Date.now())) !== "unknown") return undefined;
+  if (ungrouped.readBan(epochMs(Date.now())) !== "unknown") {
+    return undefined;
+  }
   const loading = sendToOwner(scope, ungrouped, READ_STATE).then(
     ({ bannedUntil, override }) => (bannedUntil || override) && ungrouped.markListed(),
     () => undefined,

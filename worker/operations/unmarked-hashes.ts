@@ -41,7 +41,9 @@ async function isKnownHash(scope: Scope, { rule, key }: Call, read: CommandActio
 async function isHash(scope: Scope, call: Call): Promise<boolean> {
   const hashLookup = isKnownHash(scope, call, SURVEY);
   const [keyLookup] = await Promise.allSettled([isKnownKey(scope, call, SURVEY), hashLookup]);
-  if (keyLookup.status === "rejected") throw keyLookup.reason;
+  if (keyLookup.status === "rejected") {
+    throw keyLookup.reason;
+  }
   return !keyLookup.value && hashLookup;
 }
 
@@ -63,8 +65,12 @@ async function checkForHash(
   repeatLater: () => Promise<unknown>,
 ): Promise<boolean> {
   const isStored = isKnownHash(scope, call, READ_STATE).catch(() => false);
-  if ((await sent).some(isInUse)) return false;
-  if (await isStored) return isHash(scope, call);
+  if ((await sent).some(isInUse)) {
+    return false;
+  }
+  if (await isStored) {
+    return isHash(scope, call);
+  }
   const repeated = isHash(scope, call).then((isConfirmed) => isConfirmed && repeatLater());
   scope.background.waitUntil(repeated.catch(() => {}));
   return false;

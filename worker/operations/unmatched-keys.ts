@@ -32,34 +32,49 @@ function findDoubt({ caller }: Scope, candidates: Candidates, operation: Operati
   const { handle, rule, key, requester, isLookup, byHash } = first;
   const { countsRequests, extractor } = handle;
   // Under a rule for calls, `peek` predicts `limit`, which uses the same key.
-  if (operation === "peek" && !countsRequests) return undefined;
-  if (byHash)
+  if (operation === "peek" && !countsRequests) {
+    return undefined;
+  }
+  if (byHash) {
     return operation === "block" ? "A hash applies only under the rule that it was shown for" : undefined;
-  if (ALTERED.test(key)) return "If it is masked or shortened, pass the whole key or the client's hash";
+  }
+  if (ALTERED.test(key)) {
+    return "If it is masked or shortened, pass the whole key or the client's hash";
+  }
   const { isOperator } = caller.frontEnd;
   // `unmarked-hashes.ts` finds the client of a whole hash, without making a new entry wait for that.
-  if (isOperator && setsEntry(operation) && KEY_HASH_PATTERN.test(key)) return undefined;
-  if (HASH.test(key) && operation !== "peek")
+  if (isOperator && setsEntry(operation) && KEY_HASH_PATTERN.test(key)) {
+    return undefined;
+  }
+  if (HASH.test(key) && operation !== "peek") {
     return 'If it is a hash, pass all 32 digits with by: "hash", or --hash in the CLI';
+  }
   const expected = `The rule expects ${describeKeyFormat(extractor)}`;
-  if (first.isMisleading) return expected;
-  if (isLookup && key.startsWith(CUSTOM_PREFIX)) return undefined;
+  if (first.isMisleading) {
+    return expected;
+  }
+  if (isLookup && key.startsWith(CUSTOM_PREFIX)) {
+    return undefined;
+  }
   // Only a lookup reads `host=Example.com` as the host of requests.
   const known = isLookup || hasPossibleValues(extractor, key) ? candidates.map((one) => one.key) : [];
-  if (!requester && listDecodedKeys(extractor, key, known).length > 0)
+  if (!requester && listDecodedKeys(extractor, key, known).length > 0) {
     return "If its values are still encoded as in a request, decode them";
+  }
 
   const counters = candidates.map((candidate) => candidate.resolved.text);
   const isAddress = looksLikeIpAddress(key) || counters.some((text) => /^ip=[^&]*$/.test(text));
   // Quota is often granted before a client's first request, but an operator rarely bans a client that has sent none. A
   // rule for calls takes any key, and a program's ban should not wait for that check.
   const needsUsage = isOperator && (key.startsWith("[") || (operation === "block" && countsRequests));
-  if (countsRequests && key === EMPTY_KEY)
+  if (countsRequests && key === EMPTY_KEY) {
     return "A request with an empty value is counted by its IP address";
-  if (!countsRequests || handle.hasKeyFunction)
+  }
+  if (!countsRequests || handle.hasKeyFunction) {
     return isAddress || needsUsage
       ? `If ${countsRequests ? "the key function returns" : "your code passes"} another key, such as a user id or a list, use that key${isAddress && operation === "block" ? ", or ban the address as a network" : ""}`
       : undefined;
+  }
   const isCustom = counters.every((text) => text.startsWith(CUSTOM_PREFIX));
   const isInDoubt = `${rule.key}` === "ip" ? isCustom && needsUsage : !requester && (isCustom || isAddress);
   return isInDoubt ? expected : undefined;
@@ -79,12 +94,16 @@ export async function warnIfUnmatched(
   const isUsed = ({ credits: _, ...account }: CommandResult): boolean =>
     rankUse(operation === "set-count" ? { ...account, count: 0, found: false } : account) > 0;
   const doubt = !accounts.some(isUsed) && findDoubt(scope, candidates, operation);
-  if (!doubt || candidates.some((one) => one.hasCounted)) return undefined;
+  if (!doubt || candidates.some((one) => one.hasCounted)) {
+    return undefined;
+  }
   // A ban and an override do not wait for the isolates' reports, so their replies lack the usage of a client below the threshold.
   const surveys = (setsEntry(operation) ? candidates : []).map((candidate) =>
     sendToOwner(scope, candidate, { kind: "peek" }).then(isUsed, () => false),
   );
-  if ((await Promise.all(surveys)).includes(true)) return undefined;
+  if ((await Promise.all(surveys)).includes(true)) {
+    return undefined;
+  }
   const warning = `no usage is known for this key. ${doubt}`;
   // An application may read or reset an unused counter at each login, which must not fill the log.
   const isChange = !["peek", "inspect", "refund"].includes(operation);

@@ -24,11 +24,19 @@ export function convertKey(key: BindingKey): string {
 
 /** Converts a call's key, and drops a plan or an anchor that is `null`. */
 export function convertValues<Request>(request: WithBindingValues<Request>): Request {
-  if (!isTable(request)) return request as Request;
+  if (!isTable(request)) {
+    return request as Request;
+  }
   const { key, plan, anchor } = request as Record<string, unknown>;
-  if (typeof (key ?? "") === "string" && plan !== null && anchor !== null) return request as Request;
+  if (typeof (key ?? "") === "string" && plan !== null && anchor !== null) {
+    return request as Request;
+  }
   const converted: Record<string, unknown> = { ...request, key: convertKey(key as BindingKey) };
-  for (const name of ["plan", "anchor"]) if (converted[name] === null) delete converted[name];
+  for (const name of ["plan", "anchor"]) {
+    if (converted[name] === null) {
+      delete converted[name];
+    }
+  }
   return converted as Request;
 }
 
@@ -36,6 +44,8 @@ export function convertValues<Request>(request: WithBindingValues<Request>): Req
 export function findLocation(input: unknown): object | undefined {
   const { all, location } = Object(input);
   const found = Array.isArray(all) ? all.find((entry) => entry?.location != null)?.location : location;
-  if (found == null || isTable(found)) return found ?? undefined;
+  if (found == null || isTable(found)) {
+    return found ?? undefined;
+  }
   throw new BadRequest(`location: expected request.cf, got ${quote(found)}`);
 }

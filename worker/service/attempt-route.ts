@@ -27,22 +27,30 @@ export class AttemptRoute {
   }
 
   readonly runTask: RunTask = async (task) => {
-    if (task.kind === "function") return this.#getKey(task.rule);
-    if (task.kind === "onDenied") this.#rejection = task.result;
+    if (task.kind === "function") {
+      return this.#getKey(task.rule);
+    }
+    if (task.kind === "onDenied") {
+      this.#rejection = task.result;
+    }
     return { response: toResponseHead(new Response()) };
   };
 
   /** A key function can return neither a list nor a cost. A refusal keeps the work from running. */
   #getKey(rule: string): TaskResult {
     const key = this.#keys[rule];
-    if (typeof key === "string" || Number.isFinite(key)) return { value: key };
+    if (typeof key === "string" || Number.isFinite(key)) {
+      return { value: key };
+    }
     this.#hasUnsupportedKey = true;
     return { isRefused: true };
   }
 
   /** Returns the result that `onDenied` has received. Throws if a key has caused the rejection. */
   getRejection(): LimitResult | undefined {
-    if (!this.#hasUnsupportedKey) return this.#rejection;
+    if (!this.#hasUnsupportedKey) {
+      return this.#rejection;
+    }
     throw new LimiterError("invalid-config", "attempt: upgrade the limiter's Worker to use such a key");
   }
 }

@@ -45,16 +45,26 @@ class CallGroup {
 
   run<Result>(work: Work<Result>): Promise<Result> {
     this.#calls += 1;
-    if (this.#calls <= DIRECT_CALLS) return work(this.#direct);
-    if (this.#pause && Date.now() < this.#pause.until) return Promise.reject(this.#pause.error);
-    if (!this.#shared?.isAvailable) this.#shared = this.#replaceInvocation();
+    if (this.#calls <= DIRECT_CALLS) {
+      return work(this.#direct);
+    }
+    if (this.#pause && Date.now() < this.#pause.until) {
+      return Promise.reject(this.#pause.error);
+    }
+    if (!this.#shared?.isAvailable) {
+      this.#shared = this.#replaceInvocation();
+    }
     return this.#shared.run(work, this.#direct);
   }
 
   #replaceInvocation(): SharedInvocation {
-    if (this.#shared?.isForeign) this.#invocations = 0;
+    if (this.#shared?.isForeign) {
+      this.#invocations = 0;
+    }
     // Otherwise each pause between a WebSocket's messages would use up an invocation.
-    if (this.#shared?.hasExpired) this.#idleMs = doubleWait(this.#idleMs);
+    if (this.#shared?.hasExpired) {
+      this.#idleMs = doubleWait(this.#idleMs);
+    }
     return new SharedInvocation(this.#openOrPause(), this.#idleMs);
   }
 
@@ -103,15 +113,21 @@ let adjacent: { readonly calls: RequestCalls } | undefined;
 async function offerToAdjacentCalls(calls: RequestCalls): Promise<void> {
   const offer = { calls };
   adjacent = offer;
-  for (let turn = 0; turn < ADJACENT_MICROTASKS && adjacent === offer; turn += 1) await undefined;
-  if (adjacent === offer) adjacent = undefined;
+  for (let turn = 0; turn < ADJACENT_MICROTASKS && adjacent === offer; turn += 1) {
+    await undefined;
+  }
+  if (adjacent === offer) {
+    adjacent = undefined;
+  }
 }
 
 /** @param owner a `Request`, or an execution context that belongs to a single request */
 export function findCalls(owner: object | undefined): RequestCalls {
   const holder: { [CALLS]?: RequestCalls } | undefined = owner;
   const calls = holder?.[CALLS] ?? adjacent?.calls ?? new RequestCalls();
-  if (holder && Object.isExtensible(holder)) holder[CALLS] = calls;
+  if (holder && Object.isExtensible(holder)) {
+    holder[CALLS] = calls;
+  }
   return calls;
 }
 

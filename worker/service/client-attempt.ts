@@ -27,15 +27,20 @@ export async function decideRemoteAttempt(
     attempt = await askLimiter(connection, keys, options, release);
     return attempt;
   } catch (error) {
-    if (error instanceof LimiterError) throw error;
+    if (error instanceof LimiterError) {
+      throw error;
+    }
     // A client may have chosen the key, so its size causes neither an error nor a free attempt.
-    if (error instanceof TooLargeError)
+    if (error instanceof TooLargeError) {
       return { rejection: { ...createFallbackResult(false, keys), reason: "too-large", retryAfter: 0 } };
+    }
 
     const result = handleFailure(connection, "limitAll", [keys], error);
     return result.success ? {} : { rejection: result };
   } finally {
-    if (attempt?.settle === undefined) release();
+    if (attempt?.settle === undefined) {
+      release();
+    }
   }
 }
 
@@ -72,8 +77,12 @@ async function askLimiter(
 
   if (verdict.kind !== "allowed") {
     dispose(next);
-    if (verdict.kind === "threw") throw new LimiterError(...verdict.error);
-    if (verdict.kind === "misconfigured") throw new SetupError(verdict.problem);
+    if (verdict.kind === "threw") {
+      throw new LimiterError(...verdict.error);
+    }
+    if (verdict.kind === "misconfigured") {
+      throw new SetupError(verdict.problem);
+    }
     const rejection = verdict.kind === "returned" ? (verdict.value as LimitResult) : route.getRejection();
     return { rejection: rejection ?? createFallbackResult(false, keys) };
   }

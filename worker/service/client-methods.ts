@@ -54,7 +54,9 @@ async function call(connection: Connection, method: Method, args: unknown[]): Pr
       ? reserve(connection, encoded)
       : getValue(connection, encoded).finally(keepAlive());
   } catch (error) {
-    if (error instanceof BatchTooLargeError) return handleFailure(connection, method, args, error);
+    if (error instanceof BatchTooLargeError) {
+      return handleFailure(connection, method, args, error);
+    }
     throw error instanceof TooLargeError
       ? new LimiterError("invalid-argument", `${method}: ${error.message}`)
       : error;
@@ -72,7 +74,9 @@ async function reserve(connection: Connection, encoded: EncodedCall): Promise<ob
   try {
     const granted = (await getValue(connection, encoded)) as { readonly receipt?: string };
     const { receipt, ...result } = granted;
-    if (release === undefined || receipt === undefined) return addSettlement(connection, granted);
+    if (release === undefined || receipt === undefined) {
+      return addSettlement(connection, granted);
+    }
     // The limiter has granted the reservation before it heard of the disconnect.
     await call(connection, "settle", [receipt, 0]);
     return addSettlement(connection, { ...result, success: false, reason: "limit" } as object);
@@ -90,7 +94,9 @@ async function getValue(connection: Connection, encoded: EncodedCall): Promise<u
   } catch (error) {
     return handleFailure(connection, method, args, error);
   }
-  if (result.kind === "threw") throw new LimiterError(...result.error);
+  if (result.kind === "threw") {
+    throw new LimiterError(...result.error);
+  }
   return result.value;
 }
 
@@ -102,18 +108,23 @@ export function handleFailure(
   error: unknown,
 ): LimitResult {
   const isAllowed = connection.decideAfterFailure(error);
-  if (method === "limit" || method === "limitAll") return createFallbackResult(isAllowed, args[0]);
+  if (method === "limit" || method === "limitAll") {
+    return createFallbackResult(isAllowed, args[0]);
+  }
   throw new LimiterError("unavailable", String(error));
 }
 
 /** Throws if the arguments cannot be sent. */
 export function encodeCall({ routes }: Connection, method: Method, args: unknown[]): EncodedCall {
   const options = Object(args[method === "limitAll" ? 1 : 2]);
-  if (options.connection !== undefined)
+  if (options.connection !== undefined) {
     throw new LimiterError("invalid-argument", "connection does not work with connectLimiter");
+  }
   let request: Request | undefined;
   const checkCapacity = (): void => {
-    if (DECIDING_METHODS.includes(method)) findCalls(request).pending.checkCapacity();
+    if (DECIDING_METHODS.includes(method)) {
+      findCalls(request).pending.checkCapacity();
+    }
   };
   const { value, length } = encode(args, (found) => {
     // The option `request` comes after the key, and takes precedence.

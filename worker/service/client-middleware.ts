@@ -50,12 +50,18 @@ export class ClientMiddleware implements Gate<object, object> {
     const { names, options } = parseRouteArguments(args);
     this.#connection = connection;
     this.#route = JSON.stringify(names ? [names, options] : [options], (name, value) => {
-      if (typeof value !== "function") return value;
+      if (typeof value !== "function") {
+        return value;
+      }
       // It changes how the rules are compiled, so the limiter's Worker would have to know it at startup.
-      if (name === "costAfter") throw createConfigError("costAfter does not work with connectLimiter");
+      if (name === "costAfter") {
+        throw createConfigError("costAfter does not work with connectLimiter");
+      }
       return { $: this.#functions.push({ name, run: value }) - 1 };
     });
-    if (this.#hasFunctions && connection.routes.size < ROUTES_MAX) connection.routes.add(this.#route);
+    if (this.#hasFunctions && connection.routes.size < ROUTES_MAX) {
+      connection.routes.add(this.#route);
+    }
     middlewareCount += 1;
     this.#id = middlewareCount;
   }
@@ -100,7 +106,9 @@ export class ClientMiddleware implements Gate<object, object> {
     passes: readonly Pass[],
     tasks: TaskRunner | undefined,
   ): Promise<Decision> {
-    if (passes.some((pass) => this.#hasDecided(pass.arrival, arrival))) return { verdict: UNCOUNTED };
+    if (passes.some((pass) => this.#hasDecided(pass.arrival, arrival))) {
+      return { verdict: UNCOUNTED };
+    }
     const calls = findCalls(getOwnContext(arrival));
     calls.pending.checkCapacity();
     const entry = this.#buildEntry(arrival);
@@ -109,7 +117,9 @@ export class ClientMiddleware implements Gate<object, object> {
       const ask = async (send: Send): Promise<Decision> => {
         const first = await awaitReply(() => send("enter", entry));
         const verdict = await awaitResult(first as FirstReply<Verdict>, arrival.request, tasks?.run);
-        if (verdict.kind === "misconfigured") throw new SetupError(verdict.problem);
+        if (verdict.kind === "misconfigured") {
+          throw new SetupError(verdict.problem);
+        }
         const { next } = first;
         return { verdict, link: next && { service, next } };
       };
@@ -137,16 +147,23 @@ export class ClientMiddleware implements Gate<object, object> {
   }
 
   readonly #decideAfterFailure = (error: unknown): Decision => {
-    if (error instanceof TooLargeError) return deny({ status: 413 });
-    if (this.#connection.decideAfterFailure(error)) return { verdict: UNCOUNTED };
+    if (error instanceof TooLargeError) {
+      return deny({ status: 413 });
+    }
+    if (this.#connection.decideAfterFailure(error)) {
+      return { verdict: UNCOUNTED };
+    }
     return deny({ status: 503, headers: { "Retry-After": `${RETRY_SECONDS}` } });
   };
 
   #reject(verdict: Denied | DeniedByApplication, context: object, tasks: TaskRunner | undefined): Response {
-    if (verdict.kind === "denied-by-application")
+    if (verdict.kind === "denied-by-application") {
       return setHeaders(tasks?.response as Response, verdict.headers);
+    }
     const response = new Response(...verdict.denial);
-    if (verdict.isException && tasks?.exception) this.router?.throwDenial(tasks.exception, response, context);
+    if (verdict.isException && tasks?.exception) {
+      this.router?.throwDenial(tasks.exception, response, context);
+    }
     return response;
   }
 }

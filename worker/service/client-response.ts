@@ -10,10 +10,14 @@ const BACKLOG_MAX = 16 << 20;
 
 /** The handler may still use its response, so only a copy is changed. */
 export function setHeaders(response: Response, headers: HeaderList = []): Response {
-  if (headers.length === 0) return response;
+  if (headers.length === 0) {
+    return response;
+  }
   try {
     const copy = new Response(response.body, response);
-    for (const [name, value] of headers) copy.headers.set(name, value);
+    for (const [name, value] of headers) {
+      copy.headers.set(name, value);
+    }
     return copy;
   } catch {
     // The constructor refuses some responses that `fetch` can return, such as one with status 999.
@@ -38,7 +42,9 @@ const trySend = <Step extends keyof Steps>(
 export async function relayResponse(given: Response, signal: AbortSignal, relay: Relay): Promise<Response> {
   const { headers, needs } = (await trySend(relay, "finish", toResponseHead(given))) ?? {};
   const response = setHeaders(given, headers);
-  if (needs) return relayBody(response, signal, relay, needs === "content" ? new BodyCopy() : undefined);
+  if (needs) {
+    return relayBody(response, signal, relay, needs === "content" ? new BodyCopy() : undefined);
+  }
   relay.close();
   return response;
 }
@@ -59,7 +65,9 @@ async function relayBody(
     async onEnd(isComplete) {
       stopTimer(timer);
       // Unlike RPC, the proxy does not keep calls in order.
-      if (isProxied(relay.next)) await reading;
+      if (isProxied(relay.next)) {
+        await reading;
+      }
       await trySend(relay, "end", isComplete && !copy?.isCut);
       relay.close();
     },
@@ -87,11 +95,15 @@ class BodyCopy {
   read(bytes: Uint8Array): void {
     try {
       this.isCut ||= (this.#controller?.desiredSize as number) <= 0;
-      if (!this.isCut) this.#controller?.enqueue(bytes.slice());
+      if (!this.isCut) {
+        this.#controller?.enqueue(bytes.slice());
+      }
     } catch {
       this.isCut = true;
     }
-    if (this.isCut) this.end();
+    if (this.isCut) {
+      this.end();
+    }
   }
 
   end(): void {

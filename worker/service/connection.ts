@@ -38,12 +38,14 @@ export class Connection {
     const hooks = getTestHooks();
     const bindings = this.#lastEnv ?? (hooks ? await loadWorkers() : getNativeWorkers())?.env;
     const service = Object(bindings)[this.#binding] ?? (await hooks?.getService?.());
-    if (service === undefined)
+    if (service === undefined) {
       throw new SetupError(`Add the service binding ${this.#binding}. In Node, pass env to connectLimiter`);
-    if (typeof service.exchange !== "function")
+    }
+    if (typeof service.exchange !== "function") {
       throw new SetupError(
         `${this.#binding} must be a service binding, in a Worker with the flag rpc or a compatibility date from 2024-04-03`,
       );
+    }
     return service;
   }
 
@@ -58,8 +60,9 @@ export class Connection {
 
   #log({ event, error, fix }: Failure): void {
     const kind = fix === undefined ? "outage" : event;
-    if (Date.now() - (this.#failedAt.get(kind) ?? 0) > OUTAGE_GAP_MS)
+    if (Date.now() - (this.#failedAt.get(kind) ?? 0) > OUTAGE_GAP_MS) {
       console.error(JSON.stringify({ event, binding: this.#binding, error, fix }));
+    }
     this.#failedAt.set(kind, Date.now());
   }
 }

@@ -23,26 +23,30 @@ export interface Failure {
 
 export function describeFailure(cause: unknown): Failure {
   const error = String(cause);
-  if (cause instanceof SetupError)
+  if (cause instanceof SetupError) {
     return { event: "service-unreachable", error: "the setup is wrong", fix: cause.message };
-  if (cause instanceof BatchTooLargeError)
+  }
+  if (cause instanceof BatchTooLargeError) {
     return {
       event: "service-call-limit",
       error,
       fix: "Start fewer calls together",
     };
+  }
   // If calls are not known to come from one request, only the text distinguishes a refusal from an outage.
-  if (cause instanceof RefusedError || isInvocationLimitReached(error) || isCallLimitReached(error))
+  if (cause instanceof RefusedError || isInvocationLimitReached(error) || isCallLimitReached(error)) {
     return {
       event: "service-call-limit",
       error,
       fix: "Pass request to each call, or start the calls together",
     };
-  if (isMissingMethod(error))
+  }
+  if (isMissingMethod(error)) {
     return {
       event: "service-unreachable",
       error,
       fix: "Bind the entrypoint that serveLimiter(limiter) returns",
     };
+  }
   return { event: "service-unreachable", error };
 }

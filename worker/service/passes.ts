@@ -53,9 +53,11 @@ export function recordOriginal(pass: Pass): void {
   const holder: WithOriginal = getOwnContext(pass.arrival) ?? {};
   const original = holder[ORIGINAL];
   const { request } = pass.arrival;
-  if (original === undefined) holder[ORIGINAL] = { request, latest: pass };
-  else if (original && (original.latest === pass.previous || original.latest.arrival.request === request))
+  if (original === undefined) {
+    holder[ORIGINAL] = { request, latest: pass };
+  } else if (original && (original.latest === pass.previous || original.latest.arrival.request === request)) {
     original.latest = pass;
+  }
 }
 
 /** Lists the middlewares that have allowed this request and still wait for its response, the latest first. */
@@ -63,9 +65,13 @@ export function listPasses(arrival: Arrival): readonly Pass[] {
   const { context, request } = arrival;
   const attached = (context as WithPass)[REMOTE_RESULT] ?? (request as WithPass)[REMOTE_RESULT];
   const passes: Pass[] = [];
-  for (let pass = attached ?? continueOriginal(arrival); pass; pass = pass.previous)
-    if (pass.hasEnded || (attached && isSentAgain(pass.arrival, arrival))) passes.length = 0;
-    else passes.push(pass);
+  for (let pass = attached ?? continueOriginal(arrival); pass; pass = pass.previous) {
+    if (pass.hasEnded || (attached && isSentAgain(pass.arrival, arrival))) {
+      passes.length = 0;
+    } else {
+      passes.push(pass);
+    }
+  }
   return passes;
 }
 
@@ -82,7 +88,9 @@ const isCopy = (request: Request, original: Request): boolean =>
 function continueOriginal(arrival: Arrival): Pass | undefined {
   const holder: WithOriginal = getOwnContext(arrival) ?? {};
   const original = holder[ORIGINAL];
-  if (!original || original.latest.hasEnded || !isCopy(arrival.request, original.request)) return undefined;
+  if (!original || original.latest.hasEnded || !isCopy(arrival.request, original.request)) {
+    return undefined;
+  }
   // Further copies count. Otherwise a batch endpoint would run any number of calls for the price of one.
   holder[ORIGINAL] = null;
   return original.latest;

@@ -13,8 +13,9 @@ export class PendingCalls {
 
   /** Throws if the request may not start another call now. */
   checkCapacity(): void {
-    if (this.#length >= LENGTH_MAX)
+    if (this.#length >= LENGTH_MAX) {
       throw new BatchTooLargeError(`expected at most ${LENGTH_MAX} characters in the calls of one request`);
+    }
   }
 
   /** Counts a call until it has ended. */

@@ -7,7 +7,9 @@ import type { ReducedRequest } from "./protocol.ts";
 /** True if the key comes from a part that the reduced request lacks. */
 export function isKeyRemoved(key: string, { url, headers }: Request, reduced: ReducedRequest): boolean {
   const kept = new Map(reduced.headers);
-  if ([...headers].some(([name, value]) => value === key && !kept.has(name))) return true;
+  if ([...headers].some(([name, value]) => value === key && !kept.has(name))) {
+    return true;
+  }
   // An escape may hide the key.
   return reduced.url !== url && (url.includes("%") || url.toLowerCase().includes(key.toLowerCase()));
 }

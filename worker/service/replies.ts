@@ -44,7 +44,9 @@ export function awaitReply<Reply>(send: () => Reply | PromiseLike<Reply>, holdMs
       try {
         const reply = await send();
         // The limiter then releases what it has reserved.
-        if (isLate) dispose(Object(reply).next);
+        if (isLate) {
+          dispose(Object(reply).next);
+        }
         resolve(reply);
       } catch (error) {
         reject(error);
@@ -64,16 +66,19 @@ export async function awaitResult<Result extends Verdict | MethodResult>(
   request: Request | undefined,
   runTask?: RunTask,
 ): Promise<Result> {
-  if (first.kind !== "pending") return first;
+  if (first.kind !== "pending") {
+    return first;
+  }
   const next = first.next as Send;
   const poller = new Poller(next, request?.signal);
   try {
     return await new Promise<Result>((resolve, reject) => {
       const startTasks = ({ tasks }: Pending): void => {
-        for (const [id, task] of tasks)
+        for (const [id, task] of tasks) {
           runTask?.(task)
             .then((result) => next("resolve", id, result))
             .catch(reject);
+        }
       };
       poller.run<Result>(first, startTasks).then(resolve, reject);
     });
@@ -97,7 +102,9 @@ class Poller {
   constructor(next: Send, signal: AbortSignal | undefined) {
     this.#next = next;
     this.#signal = signal;
-    if (signal) onAbort(signal, this.#end);
+    if (signal) {
+      onAbort(signal, this.#end);
+    }
   }
 
   async run<Result>(first: Pending, onPending: (reply: Pending) => void): Promise<Result> {
@@ -106,7 +113,9 @@ class Poller {
     while (reply.kind === "pending" && !this.#isStopped) {
       onPending(reply);
       reply = await (isProxied(this.#next) ? this.#pollProxy() : this.#poll(holdMs));
-      if (reply.kind === "pending" && reply.tasks.length === 0) holdMs *= 2;
+      if (reply.kind === "pending" && reply.tasks.length === 0) {
+        holdMs *= 2;
+      }
     }
     return reply as Result;
   }
@@ -125,7 +134,9 @@ class Poller {
   async #pollProxy(): Promise<Verdict | MethodResult | Pending> {
     const next = this.#next;
     await new Promise<void>((resolve) => startTimer(resolve, PROXY_POLL_INTERVAL_MS));
-    if (this.#signal?.aborted) await awaitReply(() => next("abort"));
+    if (this.#signal?.aborted) {
+      await awaitReply(() => next("abort"));
+    }
     return awaitReply(() => next("poll", 0));
   }
 }

@@ -12,17 +12,25 @@ export async function serveAttempt(
   let isDisposed = false;
 
   const toVerdict = (result: MethodResult): AttemptVerdict => {
-    if (result.kind === "threw") return result;
+    if (result.kind === "threw") {
+      return result;
+    }
     attempt = result.value as LocalAttempt;
-    if (attempt.rejection !== undefined) return { kind: "returned", value: attempt.rejection };
+    if (attempt.rejection !== undefined) {
+      return { kind: "returned", value: attempt.rejection };
+    }
 
-    if (isDisposed) attempt.abandon?.();
+    if (isDisposed) {
+      attempt.abandon?.();
+    }
     return attempt.settle ? { kind: "allowed", needsResponse: true, isReserved: true } : UNCOUNTED;
   };
 
   const reply = await session.start(decide(session).then(toVerdict), FIRST_HOLD_MS);
   const hasFurtherSteps = reply.kind === "pending" || (reply.kind === "allowed" && reply.needsResponse);
-  if (!hasFurtherSteps) return reply;
+  if (!hasFurtherSteps) {
+    return reply;
+  }
 
   const next = session.createNext(
     {

@@ -61,7 +61,9 @@ export class Session<Result extends Verdict | MethodResult> {
     const progress = new Promise<Result | undefined>((resolve, reject) => {
       this.#endWait = resolve;
       this.#work?.then(resolve, reject);
-      if (this.#unsentTasks.length > 0) resolve(undefined);
+      if (this.#unsentTasks.length > 0) {
+        resolve(undefined);
+      }
     });
     const result = await withTimeout(progress, holdMs);
     return result ?? { kind: "pending", tasks: this.#unsentTasks.splice(0) };

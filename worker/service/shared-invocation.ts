@@ -33,7 +33,9 @@ export class SharedInvocation {
   /** Code can use one `Request` object in several requests. The runtime refuses to copy another request's stub. */
   get isForeign(): boolean {
     try {
-      if (this.#next && !isProxied(this.#next)) dispose(Object(this.#next).dup?.());
+      if (this.#next && !isProxied(this.#next)) {
+        dispose(Object(this.#next).dup?.());
+      }
       return false;
     } catch {
       return true;
@@ -44,24 +46,33 @@ export class SharedInvocation {
   async run<Result>(work: Work<Result>, direct: Send): Promise<Result> {
     this.#callsLeft -= 1;
     this.#running += 1;
-    if (this.#idleTimer !== undefined) stopTimer(this.#idleTimer);
+    if (this.#idleTimer !== undefined) {
+      stopTimer(this.#idleTimer);
+    }
     try {
       // The timeout of the first call may have ended together with another request.
-      if (this.#next === undefined) await awaitReply(() => this.#opened);
+      if (this.#next === undefined) {
+        await awaitReply(() => this.#opened);
+      }
       return await work(this.isForeign ? direct : (this.#next as Send));
     } catch (error) {
       this.#callsLeft = 0;
       throw error;
     } finally {
       this.#running -= 1;
-      if (this.#running === 0 && !this.isForeign) this.#awaitNextCall();
+      if (this.#running === 0 && !this.isForeign) {
+        this.#awaitNextCall();
+      }
     }
   }
 
   /** If the request ends first, the runtime disposes of the stub. */
   #awaitNextCall(): void {
-    if (this.#callsLeft === 0) this.#close();
-    else this.#idleTimer = startTimer(() => this.#expire(), this.#idleMs);
+    if (this.#callsLeft === 0) {
+      this.#close();
+    } else {
+      this.#idleTimer = startTimer(() => this.#expire(), this.#idleMs);
+    }
   }
 
   #expire(): void {

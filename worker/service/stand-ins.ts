@@ -46,7 +46,9 @@ export class StandInRequest extends Request {
   }
 
   override get body(): ReadableStream | null {
-    if (this.#head.length === 0) return null;
+    if (this.#head.length === 0) {
+      return null;
+    }
     this.#body ??= createBody(this.#head.length);
     return this.#body;
   }
@@ -58,9 +60,15 @@ export class StandInRequest extends Request {
 
 /** Replaces the heads of requests among a method's arguments. The client has limited their depth. */
 export function reviveRequests(value: unknown, connection: { readonly signal: AbortSignal }): unknown {
-  if (Object(value) !== value || value instanceof Date) return value;
-  if (Array.isArray(value)) return value.map((item) => reviveRequests(item, connection));
-  if (value instanceof Map) return new StandInRequest(value.get("request"), connection);
+  if (Object(value) !== value || value instanceof Date) {
+    return value;
+  }
+  if (Array.isArray(value)) {
+    return value.map((item) => reviveRequests(item, connection));
+  }
+  if (value instanceof Map) {
+    return new StandInRequest(value.get("request"), connection);
+  }
   return Object.fromEntries(
     Object.entries(value as object).map(([name, item]) => [name, reviveRequests(item, connection)]),
   );

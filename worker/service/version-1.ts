@@ -36,16 +36,23 @@ export async function exchangeVersion1(send: Send, step: string, input: unknown)
     return convertReply(first);
   }
   const runTasks = async (reply: AnyReply): Promise<AnyReply> => {
-    if (reply.kind !== "pending" || reply.tasks.length === 0) return reply;
-    for (const [id, task] of reply.tasks)
+    if (reply.kind !== "pending" || reply.tasks.length === 0) {
+      return reply;
+    }
+    for (const [id, task] of reply.tasks) {
       void runTask(task, kept as Invoke)
         .catch((error) => ({ error: String(error) }))
         .then((result) => next("resolve", id, result));
+    }
     return runTasks(await next("poll", FIRST_HOLD_MS));
   };
   const nextVersion1 = async (name: string, ...args: unknown[]): Promise<unknown> => {
-    if (name === "enter") return exchangeVersion1(next, name, args[0]);
-    if (name === "finish") return next(name, args[0] ? convertHead(args[0] as never) : undefined);
+    if (name === "enter") {
+      return exchangeVersion1(next, name, args[0]);
+    }
+    if (name === "finish") {
+      return next(name, args[0] ? convertHead(args[0] as never) : undefined);
+    }
     const reply = await (next as UntypedSend)(name, ...args);
     return reply && convertReply(await runTasks(reply));
   };
@@ -80,18 +87,29 @@ const convertEntry = (entry: Entry): Entry => ({ ...entry, head: convertHead(ent
 
 /** A request is an object with `Headers`. The client has limited the depth. */
 function convertArguments(value: unknown): unknown {
-  if (Object(value) !== value || value instanceof Date) return value;
-  if (Array.isArray(value)) return value.map(convertArguments);
-  if (Object(value).headers instanceof Headers) return new Map([["request", convertHead(Object(value))]]);
+  if (Object(value) !== value || value instanceof Date) {
+    return value;
+  }
+  if (Array.isArray(value)) {
+    return value.map(convertArguments);
+  }
+  if (Object(value).headers instanceof Headers) {
+    return new Map([["request", convertHead(Object(value))]]);
+  }
   return Object.fromEntries(
     Object.entries(value as object).map(([name, item]) => [name, convertArguments(item)]),
   );
 }
 
 function convertReply(reply: AnyReply): object {
-  if (reply.kind === "misconfigured") throw new Error(reply.problem);
-  if (reply.kind === "pending") return { isPending: true };
-  if (reply.kind === "allowed" && reply.taggedHeaders)
+  if (reply.kind === "misconfigured") {
+    throw new Error(reply.problem);
+  }
+  if (reply.kind === "pending") {
+    return { isPending: true };
+  }
+  if (reply.kind === "allowed" && reply.taggedHeaders) {
     return { ...reply, taggedHeaders: toHeaders(reply.taggedHeaders) };
+  }
   return reply;
 }

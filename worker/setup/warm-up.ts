@@ -36,7 +36,9 @@ const DUMMY_FRAME = `\x92\x03\x84\xa4feed\xd9\x24${"0".repeat(36)}\xa5after\0\xa
 const DUMMY_SOCKET = {
   accept(): void {},
   addEventListener(type: string, listener: (event: { data: Uint8Array }) => void): void {
-    if (type === "message") listener({ data: Uint8Array.from(DUMMY_FRAME, (byte) => byte.charCodeAt(0)) });
+    if (type === "message") {
+      listener({ data: Uint8Array.from(DUMMY_FRAME, (byte) => byte.charCodeAt(0)) });
+    }
   },
 };
 
@@ -71,7 +73,9 @@ let hasStarted = false;
 
 /** Call it at module scope. Only the first limiter is prepared. The others then find most code compiled. */
 export function warmUp(loader: ConfigLoader): void {
-  if (hasStarted) return;
+  if (hasStarted) {
+    return;
+  }
   hasStarted = true;
   BACKGROUND.waitUntil(prepare(loader));
 }
@@ -79,13 +83,17 @@ export function warmUp(loader: ConfigLoader): void {
 async function prepare(loader: ConfigLoader): Promise<void> {
   const { ambient } = await loadPlatform();
   // After startup, the work would count against some request.
-  if (ambient === undefined || !isStarting()) return;
+  if (ambient === undefined || !isStarting()) {
+    return;
+  }
   loader.prepare(ambient.env as Env);
   skipTimeoutsWhile(isStarting);
   await decideDummyRequest();
   // Under other rules, an isolate's first request rarely waits for an owner. The dummy request cannot do so, because
   // a sender treats the time 0, at which the clock stands during startup, as NEVER.
-  if (loader.preparedRules.some(({ threshold }) => threshold === 1)) runDummyExchange();
+  if (loader.preparedRules.some(({ threshold }) => threshold === 1)) {
+    runDummyExchange();
+  }
 }
 
 async function decideDummyRequest(): Promise<void> {

@@ -30,10 +30,13 @@ export function checkAnalytics(
   code: CodeAnalysis,
 ): { readonly warnings: readonly Warning[]; readonly notes: readonly string[] } {
   const datasets = listUndecidedDatasets(scopes);
-  if (datasets.length === 0) return { warnings: [], notes: [] };
+  if (datasets.length === 0) {
+    return { warnings: [], notes: [] };
+  }
   // Another package may still use the binding.
-  if (!listApplicationModules(code).some(({ text }) => USE.test(text)))
+  if (!listApplicationModules(code).some(({ text }) => USE.test(text))) {
     return { warnings: [], notes: [`Onecount ${WRITES}. ${ANALYTICS_ADVICE}.`] };
+  }
   const text = `Onecount ${WRITES}, and your code uses that binding too. ${ANALYTICS_ADVICE}. To share the dataset, set it to "true"`;
   return {
     warnings: datasets.map(({ at }) => ({ kind: "shared-dataset", rule: "", field: "", text, at })),

@@ -38,9 +38,13 @@ const DEFAULT_ASSETS: Assets = {
 /** @param file the Worker's configuration */
 export function readServedAssets(assets: Assets | undefined, file: string): ServedAssets | undefined {
   const [folder, tool] = [dirname(file), getTool(file)];
-  if (assets?.workerFirst === true) return undefined;
+  if (assets?.workerFirst === true) {
+    return undefined;
+  }
   const files = assets?.directory === undefined ? undefined : listFiles(join(folder, assets.directory));
-  if (!usesVitePlugin(folder)) return assets && { tool, assets, files };
+  if (!usesVitePlugin(folder)) {
+    return assets && { tool, assets, files };
+  }
   // The Vite plugin deploys index.html and the folder `public`, even if the configuration has no `assets`.
   const home = join(folder, "index.html");
   const sources = new Map([
@@ -48,7 +52,9 @@ export function readServedAssets(assets: Assets | undefined, file: string): Serv
     ...(listFiles(join(folder, "public")) ?? []),
     ...(isFile(home) ? [["/", home] as const] : []),
   ]);
-  if (assets === undefined && sources.size === 0) return undefined;
+  if (assets === undefined && sources.size === 0) {
+    return undefined;
+  }
   return { tool, assets: assets ?? DEFAULT_ASSETS, files: sources };
 }
 
@@ -80,7 +86,9 @@ function toUrlPath(file: string): string {
  * take precedence.
  */
 export function isWorkerFirst({ workerFirst }: Assets, path: string): boolean {
-  if (typeof workerFirst === "boolean") return workerFirst;
+  if (typeof workerFirst === "boolean") {
+    return workerFirst;
+  }
   const matchesAny = (patterns: readonly string[]): boolean =>
     patterns.some((pattern) => globToRegExp(pattern).test(path));
   const exclusions = workerFirst.filter((pattern) => pattern.startsWith("!"));
@@ -109,7 +117,9 @@ export const isOnAllTraffic = (rule: Rule): boolean => {
 
 /** Warns if a rule for specific paths matches requests that never reach the Worker. */
 export function findAssetWarnings(rule: Rule, served: ServedAssets | undefined): readonly Finding[] {
-  if (served === undefined || coversAllPaths(rule)) return [];
+  if (served === undefined || coversAllPaths(rule)) {
+    return [];
+  }
   const { tool, assets, files } = served;
   const patterns = rule.match.paths.map((path) => ({ path, alternatives: expandPattern(path) }));
   const tests = patterns.flatMap(({ alternatives }) => alternatives.map(compilePathMatcher));
@@ -138,14 +148,17 @@ export function findAssetWarnings(rule: Rule, served: ServedAssets | undefined):
     assets.directory !== undefined &&
     tests.some((covers) => covers("/")) &&
     !isWorkerFirst(assets, "/")
-  )
+  ) {
     return warn(
       `index.html in ${assets.directory} is served at / before the Worker runs${formatFix(served, "/")}`,
     );
+  }
   const unlisted = patterns.find(({ alternatives }) =>
     alternatives.some((segments) => isHiddenByFallback(assets, toExamplePath(segments))),
   );
-  if (unlisted === undefined) return [];
+  if (unlisted === undefined) {
+    return [];
+  }
   return warn(
     `${unlisted.path} never reaches the Worker. With ${tool.setting("not_found_handling")}, static assets answer every path that is not listed in ${tool.setting("run_worker_first")}`,
   );
@@ -169,7 +182,9 @@ const toExamplePath = (segments: readonly string[]): string =>
 
 /** Returns the note about static assets that applies to all rules. */
 export function getAssetNotes(served: ServedAssets | undefined): readonly string[] {
-  if (served === undefined) return [];
+  if (served === undefined) {
+    return [];
+  }
   const { directory } = served.assets;
   const files = directory === undefined ? "static assets" : `the static assets in ${directory}`;
   return [

@@ -10,7 +10,9 @@ export function findBetterAuthWarnings(code: CodeAnalysis): readonly Warning[] {
   const caller = getModules(code).find((module) => /\bcreateBetterAuthStorage\b/.test(module.code));
   const installed = caller && findInstalledPackage(dirname(caller.path), "better-auth");
   const version = installed && readManifest(installed).version;
-  if (typeof version !== "string" || isAtLeast(version, MIN_BETTER_AUTH)) return [];
+  if (typeof version !== "string" || isAtLeast(version, MIN_BETTER_AUTH)) {
+    return [];
+  }
   const text = `${OLD_BETTER_AUTH}, and ${version} is installed. Upgrade it. Otherwise its requests fail`;
   return [{ kind: "better-auth-version", rule: "", field: "", text, at: ["main"] }];
 }

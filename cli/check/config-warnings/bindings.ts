@@ -60,8 +60,9 @@ export function findBindingProblems(
   const needed = new Set([...(isInOtherWorker ? [] : [OWNER]), ...own.map(({ wanted }) => wanted)]);
   const isOldWrangler = wrangler !== undefined && !isAtLeast(wrangler, EXPORTS_WRANGLER);
   const needsMigrations = isOldWrangler || (prefersMigrations && scope.declared.by.length === 0);
-  if (isOldWrangler && needed.size > 0 && scope.declared.by.join() === "exports")
+  if (isOldWrangler && needed.size > 0 && scope.declared.by.join() === "exports") {
     return [buildOldWranglerProblem(scope, wrangler)];
+  }
   return [
     ...(tool === undefined ? [] : findDateProblems(scope, tool)),
     ...findMigrationProblems(scope),
@@ -77,7 +78,9 @@ function findDateProblems(
   { compatibilityDate: date, compatibilityDateAt: at }: Scope,
   tool: Tool,
 ): readonly BindingProblem[] {
-  if (date === undefined || isCompatibilityDate(date)) return [];
+  if (date === undefined || isCompatibilityDate(date)) {
+    return [];
+  }
   const found = date instanceof Date ? "a date without quotes" : quote(date);
   const message = `${tool.setting("compatibility_date")}: expected an existing date in the form "YYYY-MM-DD", got ${found}`;
   return [{ binding: "compatibility_date", message, at, additions: [] }];
@@ -91,7 +94,9 @@ function findMigrationProblems({ declared, exportsAt, migrationsAt }: Scope): re
     message: `the migrations ${mistake}, so Wrangler rejects them`,
     additions: [],
   }));
-  if (declared.by.length < 2) return mistakes;
+  if (declared.by.length < 2) {
+    return mistakes;
+  }
   const message =
     'Wrangler rejects a configuration that has both "migrations" and "exports". Remove the migrations';
   const additions = declared.unexported.map((name) => ({
@@ -108,7 +113,9 @@ function findClassProblems(
   name: string,
   expectedClass: string,
 ): readonly BindingProblem[] {
-  if (className === expectedClass) return [];
+  if (className === expectedClass) {
+    return [];
+  }
   const message = `the Durable Object binding ${name} must name the class ${expectedClass}`;
   return [{ binding: name, message, at: [...at, "class_name"], additions: [] }];
 }
@@ -152,7 +159,9 @@ function findDeclarationProblems(
 /** Returns an unused migration tag, following the common pattern v1, v2 and so on. */
 function nextTag(tags: readonly unknown[]): string {
   let number = tags.length + 1;
-  while (tags.includes(`v${number}`)) number += 1;
+  while (tags.includes(`v${number}`)) {
+    number += 1;
+  }
   return `v${number}`;
 }
 

@@ -21,7 +21,9 @@ function findInScope({ cache }: Scope, { entrypoints }: CodeAnalysis): readonly 
   const declared = [...cache.entrypoints.keys()].filter((name) => !internal.includes(name));
   return [...new Set(["default", ...declared, ...limited])].flatMap((name) => {
     const setting = cache.entrypoints.get(name) ?? cache.all;
-    if (setting?.enabled !== true) return [];
+    if (setting?.enabled !== true) {
+      return [];
+    }
     const entrypoint = name === "default" ? "the default entrypoint" : `the entrypoint ${quote(name)}`;
     const text =
       `Workers Cache is enabled for ${entrypoint}. Cache hits skip the limiter, and a response without Cache-Control is ` +

@@ -15,7 +15,9 @@ export const findCorsWarnings = (scopes: readonly Scope[]): readonly Warning[] =
     const { allowsAnyOrigin, origins, invalid: unparsed } = parseCorsOrigins(vars[NAME]);
     const patterns = [...origins].filter((origin) => PATTERN_SYNTAX.test(origin));
     const invalid = [...unparsed, ...patterns];
-    if (invalid.length === 0) return [];
+    if (invalid.length === 0) {
+      return [];
+    }
     const effect =
       allowsAnyOrigin || origins.size > patterns.length
         ? "Only the other entries apply to its rejections"

@@ -10,16 +10,22 @@ export function getEnvironmentNotes(
   ruleSets: readonly ConfiguredRuleSet[],
 ): readonly string[] {
   const topLevel = isTable(config.vars) ? config.vars.RULES : undefined;
-  if (!isRuleTable(topLevel)) return [];
+  if (!isRuleTable(topLevel)) {
+    return [];
+  }
   // A rule without `match` applies only where code names it, and the warning `unknown-rule` covers that.
   const names = Object.entries(topLevel).flatMap(([name, rule]) => (isTable(rule) && rule.match ? name : []));
   return [...new Set(ruleSets.flatMap(({ env }) => env ?? []))].flatMap((env) => {
     const own = ruleSets.filter((ruleSet) => ruleSet.env === env && ruleSet.isPreview !== true);
     const rules = own.flatMap((ruleSet) => ruleSet.rules);
     // Invalid rules, and an environment without any, are reported elsewhere.
-    if (rules.length === 0 || own.some(({ problems }) => problems.length > 0)) return [];
+    if (rules.length === 0 || own.some(({ problems }) => problems.length > 0)) {
+      return [];
+    }
     const missing = names.filter((name) => !rules.some((rule) => rule.name === name));
-    if (missing.length === 0) return [];
+    if (missing.length === 0) {
+      return [];
+    }
     const listed = `${missing.length > 1 ? "rules" : "rule"} ${missing.map((name) => quote(name)).join(", ")}`;
     return `the environment ${quote(env)} lacks the top-level ${listed}. It inherits no variables, so repeat in its RULES each rule that should apply there`;
   });

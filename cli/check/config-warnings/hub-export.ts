@@ -8,7 +8,9 @@ export function findHubExportProblems(
   { declared }: Scope,
   { withoutHub }: CodeAnalysis,
 ): readonly BindingProblem[] {
-  if (withoutHub === undefined || !declared.classes.has("RegionHub")) return [];
+  if (withoutHub === undefined || !declared.classes.has("RegionHub")) {
+    return [];
+  }
   const message = `the configuration declares the class RegionHub, but ${withoutHub} does not export it, so a deploy fails. Export RegionHub from the same module as KeyOwner, or create it with createRegionHub`;
   return [{ binding: "exports", message, at: ["main"], additions: [] }];
 }

@@ -50,12 +50,14 @@ const formatProxySecretNote = (scope: Deployment): string =>
 export function getWebhookNotes(rules: readonly Rule[], { checked }: Scopes): readonly string[] {
   const ruleWithWarnAt = rules.find(({ warnAt }) => warnAt !== undefined);
   const hooks = checked.filter((scope) => scope.vars.WARN_URL || isInSecretsStore(scope, "WARN_URL"));
-  if (ruleWithWarnAt === undefined)
+  if (ruleWithWarnAt === undefined) {
     return hooks.length === 0 ? [] : ["nothing is sent to WARN_URL, because no rule here has warn_at"];
-  if (hooks.length === 0)
+  }
+  if (hooks.length === 0) {
     return [
       `the rule ${quote(ruleWithWarnAt.name)} has warn_at, but WARN_URL is not set here. Without WARN_URL or the queue WARN_QUEUE, only the header x-near-limit reports the warning`,
     ];
+  }
   const unsigned = hooks.filter(
     (scope) => scope.vars.WARN_SECRET === undefined && !isInSecretsStore(scope, "WARN_SECRET"),
   );
@@ -98,7 +100,9 @@ export function getFreePlanNotes(rules: readonly Rule[]): readonly string[] {
   const costlyRule = rules.find(
     (rule) => rule.threshold === 1 && rule.limit > 0 && rule.isCandidate !== true && isOnAllTraffic(rule),
   );
-  if (costlyRule === undefined) return [];
+  if (costlyRule === undefined) {
+    return [];
+  }
   return [
     `the rule ${quote(costlyRule.name)} is exact on all traffic. At ${formatNumber(FREE_PLAN.requests)} requests a day, it can use up the Free plan's Durable Object requests and row writes. A rule that is not exact usually needs less`,
   ];

@@ -20,10 +20,11 @@ export function findPreviewWarnings(selected: readonly Scope[], all: readonly Sc
         { kind, rule: "KEY_OWNER", field: "", text: `${problem}. ${ADVICE}`, at: preview.at },
       ];
       const worker = getObjectsWorker(preview);
-      if (worker === undefined)
+      if (worker === undefined) {
         return deployed.some(getObjectsWorker) && !preview.declared.classes.has("KeyOwner")
           ? warn("unlimited", "previews have no Durable Objects, because they inherit no bindings")
           : [];
+      }
       return deployed.some((scope) => (getObjectsWorker(scope) ?? scope.workerName) === worker)
         ? warn(
             "shared-objects",

@@ -17,11 +17,14 @@ export const findProxyWarnings = (scopes: readonly Scope[]): readonly Warning[] 
     const value = vars[NAME];
     const similarName =
       value === undefined ? Object.keys(vars).find((name) => SIMILAR_NAME.test(name)) : undefined;
-    if (similarName !== undefined)
+    if (similarName !== undefined) {
       return warn("without-effect", similarName, `the limiter does not read it; did you mean ${NAME}?`);
+    }
     const entries = parseTrustedProxies(value).proxies === undefined ? [] : String(value).split(/[\s,]+/);
     const matchAll = entries.find((entry) => /^[\da-f.:]+\/0$/i.test(entry));
-    if (matchAll === undefined) return [];
+    if (matchAll === undefined) {
+      return [];
+    }
     const text = `${matchAll} trusts every client, so a client gets a new counter for each IP address that it forges. List the proxy's IP ranges, or a secret that it sends`;
     return warn("key-chosen", NAME, text);
   });

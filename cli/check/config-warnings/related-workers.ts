@@ -52,37 +52,47 @@ export function checkRelatedWorkers(source: ConfigFile, scopes: readonly Scope[]
   for (const scope of linked) {
     const warn = (text: string): number =>
       warnings.push({ kind: "unlimited", rule: "RULES", field: "", text, at: scope.at });
-    for (const { file, config } of neighbors)
+    for (const { file, config } of neighbors) {
       for (const other of readScopes(config)) {
         const { workerName, isPreview, routes, hasWorkersDev, enablesPreviewUrls, declared, vars } = other;
-        if (isPreview || workerName === undefined) continue;
+        if (isPreview || workerName === undefined) {
+          continue;
+        }
         if (workerName === getOrigin(scope)) {
-          if (routes.length > 0 && scope.routes.length === 0)
+          if (routes.length > 0 && scope.routes.length === 0) {
             warn(
               `${quote(workerName)} has routes (${routes.join(", ")}) and the limiter in front of it has none, so those requests are not limited. Add routes for the paths that you want to limit`,
             );
-          else if (!scope.hasWorkersDev && scope.routes.length === 0)
+          } else if (!scope.hasWorkersDev && scope.routes.length === 0) {
             warn(
               `the limiter in front of ${quote(workerName)} has no routes and no workers.dev URL, so no request reaches it. Add routes`,
             );
-          if (hasWorkersDev)
+          }
+          if (hasWorkersDev) {
             notes.push(
               `clients can bypass the limiter at the workers.dev URL of ${quote(workerName)}. Set ${getTool(file).setting("workers_dev")} to false in ${file}`,
             );
+          }
           // A Worker with a Durable Object class has no Version URLs.
-          if (enablesPreviewUrls && declared.classes.size === 0)
+          if (enablesPreviewUrls && declared.classes.size === 0) {
             notes.push(
               `clients can bypass the limiter at the Version URLs of ${quote(workerName)}. Set ${getTool(file).setting("preview_urls")} to false in ${file}`,
             );
+          }
         }
-        if (workerName !== getObjectsWorker(scope)) continue;
-        if (!declared.classes.has("KeyOwner"))
+        if (workerName !== getObjectsWorker(scope)) {
+          continue;
+        }
+        if (!declared.classes.has("KeyOwner")) {
           warn(
             `KEY_OWNER refers to the Worker ${quote(workerName)}, but ${file} does not declare the class KeyOwner`,
           );
-        if (vars.JURISDICTION !== scope.vars.JURISDICTION)
+        }
+        if (vars.JURISDICTION !== scope.vars.JURISDICTION) {
           warn(`JURISDICTION must have the same value in ${file}, which has the Durable Objects`);
+        }
       }
+    }
   }
   return { warnings, notes };
 }

@@ -84,15 +84,17 @@ export function checkService(
   const checkScope = (scope: Scope): Warnings => {
     const { env: siteEnv, isPreview, limiterService } = scope;
     const subject = `${isPreview ? "a preview of " : ""}${siteEnv === undefined ? "the top level" : `the environment ${siteEnv}`}`;
-    if (limiterService === undefined)
+    if (limiterService === undefined) {
       return warn(
         site.file,
         `${subject} has no binding ${binding}, so its calls fail. Bindings are not inherited`,
       );
+    }
     const { service } = limiterService;
     const target = readScopes(source.config).find(({ workerName }) => workerName === service);
-    if (target === undefined)
+    if (target === undefined) {
       return warn(site.file, `${source.file} does not deploy ${quote(service)}, which ${subject} binds`);
+    }
     const rules = report.rules.filter((rule) => rule.env === target.env && rule.previews !== true);
     const isKnown = ({ rule }: BindingCall): boolean =>
       rules.some((each) => getConfiguredName(each) === rule);
@@ -180,7 +182,9 @@ function getDevScriptNotes(site: ConfigFile, limiter: ConfigFile): readonly stri
     ({ action, configs, cwd }) =>
       action === "dev" && (configs.includes(resolve(limiter.file)) || cwd === resolve(dirname(limiter.file))),
   );
-  if (dev === undefined || isStarted) return [];
+  if (dev === undefined || isStarted) {
+    return [];
+  }
   return [
     `\`npm run ${dev.script}\` does not start ${limiter.file}. To limit local requests, also run: ${formatCommand(".", limiter.file, "dev")}`,
   ];
@@ -196,6 +200,8 @@ export function adviseOnUnusedBinding({ config }: ConfigFile): string | undefine
       declared.classes.has("KeyOwner") ||
       objects.some(({ name }) => name === "KEY_OWNER"),
   );
-  if (bound === undefined || hasOwnSetup) return undefined;
+  if (bound === undefined || hasOwnSetup) {
+    return undefined;
+  }
   return `\nThis Worker binds the limiter of ${quote(bound.service)}. To use it, call connectLimiter from "onecount/service" instead of\ncreateLimiter, and remove the export of KeyOwner.`;
 }

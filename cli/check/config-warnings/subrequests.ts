@@ -6,7 +6,9 @@ import type { Warning } from "../warnings.ts";
 /** The paths of the warnings are relative to the top level of the configuration. */
 export const findSubrequestWarnings = (scopes: readonly Scope[]): readonly Warning[] =>
   scopes.flatMap(({ subrequests: { value, at } }) => {
-    if (typeof value !== "number" || value >= SUBREQUESTS_MIN) return [];
+    if (typeof value !== "number" || value >= SUBREQUESTS_MIN) {
+      return [];
+    }
     const text =
       `${at.join(".")} is ${value}, but in a busy isolate one request makes up to ${BACKGROUND_CALLS_MAX} calls to Durable Objects ` +
       "for other clients. Beyond the limit, your handler's own calls fail too, and clients can be rejected under their limit. " +

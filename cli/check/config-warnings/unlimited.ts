@@ -26,7 +26,9 @@ export function findUnlimitedWarnings(
     const { env, isPreview, at, vars } = scope;
     // If environments have rules, the top level needs none, and is often never deployed. With cf and Vite, it is production.
     const isProduction = format === "cf" && usesVitePlugin(dirname(file));
-    if (env === undefined && !isPreview && !isProduction) return findTopLevelDeploys(file);
+    if (env === undefined && !isPreview && !isProduction) {
+      return findTopLevelDeploys(file);
+    }
     const needed = [
       ...(vars.RULES === undefined ? ["RULES"] : []),
       ...(canReachOwner(scope) ? [] : ["KEY_OWNER"]),
@@ -53,7 +55,9 @@ const findTopLevelDeploys = (file: string): readonly Warning[] =>
 /** Without RPC, a Worker can call neither the Durable Objects nor a limiter in another Worker. */
 export function findRpcWarnings(scope: Scope): readonly Warning[] {
   const isDisabled = scope.compatibilityFlags.includes("no_rpc");
-  if (!isDisabled && !needsRpcFlag(scope)) return [];
+  if (!isDisabled && !needsRpcFlag(scope)) {
+    return [];
+  }
   const text = `the limiter needs RPC, which is off in ${scope.env === undefined ? "this Worker" : `the environment ${quote(scope.env)}`}. ${isDisabled ? "Remove the compatibility flag no_rpc" : "Add the compatibility flag rpc"}`;
   return [{ kind: "unlimited", rule: "RULES", field: "", text, at: scope.compatibilityDateAt }];
 }
@@ -94,7 +98,9 @@ export const findAssetsOnlyWarnings = (scopes: readonly Scope[]): readonly Warni
 
 /** A deployed Worker runs on Cloudflare's runtime, so only local development and tests are affected. */
 export function findOldWranglerWarnings(wrangler: string | undefined): readonly Warning[] {
-  if (wrangler === undefined || isAtLeast(wrangler, MIN_WRANGLER)) return [];
+  if (wrangler === undefined || isAtLeast(wrangler, MIN_WRANGLER)) {
+    return [];
+  }
   const text = `Onecount needs Wrangler ${MIN_WRANGLER} or later, and ${wrangler} is installed. Its local runtime may be unable to reach the Durable Objects`;
   return [{ kind: "unlimited", rule: "RULES", field: "", text, at: [] }];
 }
@@ -111,29 +117,37 @@ export function findUnrunnableWarnings(
   const { usesPackage, forwards } = code;
   const [main] = getModules(code);
   const folder = dirname(file);
-  if (config.pages_build_output_dir !== undefined && scopes.some(({ declared }) => declared.classes.size > 0))
+  if (
+    config.pages_build_output_dir !== undefined &&
+    scopes.some(({ declared }) => declared.classes.size > 0)
+  ) {
     return warn(
       "pages_build_output_dir",
       "nothing is rate limited, because a Pages project cannot define Durable Objects",
     );
-  if (main === undefined) return [];
+  }
+  if (main === undefined) {
+    return [];
+  }
   // A Worker that has the class itself gets an error for not exporting it.
   const hasOtherObjects = scopes.some(({ objects }) =>
     objects.some(({ name, scriptName }) => name === "KEY_OWNER" && scriptName !== undefined),
   );
-  if (usesPackage !== true)
+  if (usesPackage !== true) {
     return hasOtherObjects && forwards !== true
       ? warn(
           "main",
           "no module of this Worker imports Onecount, so nothing is rate limited unless a dependency applies the rules",
         )
       : [];
+  }
   const noBundle = getTool(file).setting("no_bundle");
-  if (scopes.some(({ isBundled }) => !isBundled) && !usesVitePlugin(folder))
+  if (scopes.some(({ isBundled }) => !isBundled) && !usesVitePlugin(folder)) {
     return warn(
       "no_bundle",
       `with ${noBundle} the Worker cannot import Onecount, and fails to start. Remove ${noBundle}`,
     );
+  }
   // A scheduled job or a queue consumer may use rules by name.
   const wrapsHandler = /(?:\bwithRateLimit|\.protect)\s*[(<]/.test(main.text);
   return wrapsHandler && recognizeHandler(main.path, folder) === "no-fetch"
@@ -149,7 +163,9 @@ export function findCustomDomainWarnings(
   { forwards }: CodeAnalysis,
   scopes: readonly Scope[],
 ): readonly Warning[] {
-  if (forwards !== true) return [];
+  if (forwards !== true) {
+    return [];
+  }
   return scopes.filter(callsItself).map(({ customDomains, at }) => ({
     kind: "calls-itself",
     rule: "RULES",

@@ -31,7 +31,9 @@ export function findTypeProblems(
   code: CodeAnalysis,
 ): readonly Omit<RuleProblem, "rule">[] {
   return Object.entries(VARIABLE_TABLE).flatMap(([field, kind]) => {
-    if (!isRead(field, code) || isIgnoredBinding(field, vars)) return [];
+    if (!isRead(field, code) || isIgnoredBinding(field, vars)) {
+      return [];
+    }
     const advice = kind === DATASET ? `. ${ANALYTICS_ADVICE}` : "";
     const fields = BINDING_FIELDS.get(field === "TRUSTED_PROXIES" ? SECRET : kind);
     const allowed =
@@ -43,7 +45,9 @@ export function findTypeProblems(
       .filter(({ name, kind }) => name === field && kind !== "unsafe.bindings" && !fields?.includes(kind))
       .map(({ kind, at }) => ({ field, found: `a binding in ${kind}`, allowed, at }));
     const value = vars[field];
-    if (value === undefined || value === null || kind.accepts(value)) return wrong;
+    if (value === undefined || value === null || kind.accepts(value)) {
+      return wrong;
+    }
     const found = typeof value === "object" && !Array.isArray(value) ? "an object" : describeType(value);
     return [...wrong, { field, found, allowed: kind.allowed + advice, at: [...at, "vars", field] }];
   });
@@ -51,7 +55,9 @@ export function findTypeProblems(
 
 /** A host Worker may use a name for its own purposes, unless the part of the package that reads it is in use. */
 function isRead(name: string, { forwards, hasApi }: CodeAnalysis): boolean {
-  if (name === "ORIGIN" || name === "ASSETS") return forwards === true;
+  if (name === "ORIGIN" || name === "ASSETS") {
+    return forwards === true;
+  }
   return hasApi !== false || !API_VARIABLES.includes(name);
 }
 

@@ -36,15 +36,18 @@ export function findScopeVariableProblems(scope: Scope, code: CodeAnalysis): rea
     .map((problem) => ({ rule: VARS, ...problem }));
   const problems = [...wrongValues, ...wrongTypes];
   const duplicateKey = typeof vars.RULES === "string" ? findDuplicateKey(vars.RULES) : undefined;
-  if (duplicateKey === undefined) return problems;
+  if (duplicateKey === undefined) {
+    return problems;
+  }
   const found = `${JSON.stringify(duplicateKey)} twice in one object`;
   const allowed = "each field once. Only the last value would be used";
   return [...problems, { rule: VARS, field: "RULES", found, allowed, at: [...at, VARS, "RULES"] }];
 }
 
 function findWebhookProblems(url: unknown): readonly VariableProblem[] {
-  if (url === undefined || url === "" || (typeof url === "string" && /^https?:\/\/[^\s/]+\S*$/.test(url)))
+  if (url === undefined || url === "" || (typeof url === "string" && /^https?:\/\/[^\s/]+\S*$/.test(url))) {
     return [];
+  }
   return [{ name: "WARN_URL", found: quote(url), allowed: 'a URL such as "https://example.com/warnings"' }];
 }
 

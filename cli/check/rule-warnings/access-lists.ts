@@ -13,7 +13,9 @@ export function findAccessListWarnings({ allow, deny, action, mode }: Rule): rea
   const coveredBy = findCoveringEntries(allow, deny);
   return deny.flatMap((entry, index) => {
     const allowEntry = coveredBy.get(entry);
-    if (allowEntry === undefined) return [];
+    if (allowEntry === undefined) {
+      return [];
+    }
     const where = allowEntry === entry ? "also in allow" : `within ${JSON.stringify(allowEntry)} in allow`;
     const text = `${JSON.stringify(entry)} is ${where}, which takes precedence; remove it from one of the lists`;
     return [{ kind: "deny-allowed", at: ["deny", index], text }];
@@ -36,14 +38,21 @@ function findCoveringEntries(allow: readonly string[], deny: readonly string[]):
   for (const entry of deny) {
     const header = normalizeHeaderEntry(entry);
     const allowEntry = header === undefined ? undefined : headers.get(header);
-    if (allowEntry !== undefined) coveredBy.set(entry, allowEntry);
+    if (allowEntry !== undefined) {
+      coveredBy.set(entry, allowEntry);
+    }
   }
   const openRanges: ListedRange[] = [];
   for (const entry of [...parseRanges(allow, true), ...parseRanges(deny, false)].sort(compareOuterFirst)) {
-    while (openRanges.length > 0 && compare(openRanges.at(-1)?.last ?? [], entry.first) < 0) openRanges.pop();
+    while (openRanges.length > 0 && compare(openRanges.at(-1)?.last ?? [], entry.first) < 0) {
+      openRanges.pop();
+    }
     const enclosing = openRanges.at(-1);
-    if (entry.isAllowed) openRanges.push(entry);
-    else if (enclosing !== undefined) coveredBy.set(entry.raw, enclosing.raw);
+    if (entry.isAllowed) {
+      openRanges.push(entry);
+    } else if (enclosing !== undefined) {
+      coveredBy.set(entry.raw, enclosing.raw);
+    }
   }
   return coveredBy;
 }

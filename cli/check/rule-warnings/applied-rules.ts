@@ -68,22 +68,33 @@ export class AppliedRules {
     if (
       limiters === undefined ||
       ruleSets.some(({ problems, variables }) => problems.length + variables.length > 0)
-    )
+    ) {
       return;
+    }
     const all = ruleSets.flatMap(listWrittenRules);
-    for (const { name } of all) this.#applications.set(name, []);
+    for (const { name } of all) {
+      this.#applications.set(name, []);
+    }
     const uses = limiters.flatMap((limiter) => {
       const rules = all.filter(({ ruleSet }) => ruleSet.limiters.includes(limiter));
       return limiter.uses.map((use) => ({ limiter, rules, use }));
     });
-    for (const { limiter, rules, use } of uses) this.#addUse(limiter, rules, use);
-    for (const { rules, use } of uses) for (const written of rules) this.#checkCall(use, written);
+    for (const { limiter, rules, use } of uses) {
+      this.#addUse(limiter, rules, use);
+    }
+    for (const { rules, use } of uses) {
+      for (const written of rules) {
+        this.#checkCall(use, written);
+      }
+    }
     const isUnreached = ({ rule }: UsageWarning): boolean =>
       !this.find(rule)?.some(({ kind }) => kind === "middleware" || kind === "unknown");
     this.warnings.push(...this.#unreached.filter(isUnreached));
     // Without a middleware, the rules of a list are meant for calls, and never needed `match = false`.
     const hasMiddleware = limiters.some(({ uses }) => uses.some(({ kind }) => kind === "middleware"));
-    for (const written of all) this.#checkApplied(written, hasMiddleware);
+    for (const written of all) {
+      this.#checkApplied(written, hasMiddleware);
+    }
   }
 
   /** Returns `undefined` if the code was not examined. */
@@ -94,7 +105,9 @@ export class AppliedRules {
   #addUse(limiter: SourceLimiter, rules: readonly WrittenRule[], use: RuleUse): void {
     const { kind, name, location } = use;
     this.#checkNames(limiter, rules, use);
-    if (kind === "operation") return;
+    if (kind === "operation") {
+      return;
+    }
     const implicit = use.appliesMatching === true ? findOnlyRule(limiter, rules) : undefined;
     const isNamed = (written: WrittenRule): boolean => use.rules?.includes(written.name) === true;
     const applied = rules.filter(
@@ -104,18 +117,24 @@ export class AppliedRules {
       this.#applications
         .get(written.name)
         ?.push(application.kind === "middleware" ? this.#checkReach(use, written, application) : application);
-      if (kind !== "call") this.#inMiddleware.add(written.name);
+      if (kind !== "call") {
+        this.#inMiddleware.add(written.name);
+      }
     };
     for (const written of rules) {
-      if (applied.includes(written)) add(written, { kind, name, ...location });
-      else if (use.rules === undefined) add(written, { kind: "unknown", name, ...location });
-      else if (written === implicit) {
+      if (applied.includes(written)) {
+        add(written, { kind, name, ...location });
+      } else if (use.rules === undefined) {
+        add(written, { kind: "unknown", name, ...location });
+      } else if (written === implicit) {
         add(written, { kind, name, ...location, implicit: true });
         const text = `it has no match, but is the limiter's only rule, so this middleware applies it to every request. That stops when you add a second rule. To limit every request, give it match = { path = "/**" }, or name it in the middleware. If only calls use it, give it match = false`;
         this.#warn("implicit-rule", written.name, location, text);
       }
     }
-    if (implicit !== undefined && !applied.includes(implicit)) applied.push(implicit);
+    if (implicit !== undefined && !applied.includes(implicit)) {
+      applied.push(implicit);
+    }
     for (const written of applied) {
       this.#checkCallbacks(use, written, applied.length > 1);
       this.#checkMount(use, written);
@@ -128,20 +147,27 @@ export class AppliedRules {
     application: Application,
   ): Application {
     const reach = findReach(placements, rule.match);
-    if (reach.kind === "unknown") return { ...application, kind: "unknown", isOrderUnknown: true };
-    if (reach.kind === "reached")
+    if (reach.kind === "unknown") {
+      return { ...application, kind: "unknown", isOrderUnknown: true };
+    }
+    if (reach.kind === "reached") {
       return reach.skippedRoutes.length === 0
         ? application
         : { ...application, skippedRoutes: reach.skippedRoutes };
+    }
     const warnings = rules?.includes(name) === true ? this.warnings : this.#unreached;
     warnings.push({ kind: "middleware-unreachable", rule: name, field: "", text: reach.text, location });
     return { ...application, kind: "unreachable" };
   }
 
   #checkMount({ mountPrefix, location }: RuleUse, { name, rule }: WrittenRule): void {
-    if (mountPrefix === undefined) return;
+    if (mountPrefix === undefined) {
+      return;
+    }
     const path = rule.match.paths.find((each) => `${each}/`.startsWith(`${mountPrefix}/`));
-    if (path === undefined) return;
+    if (path === undefined) {
+      return;
+    }
     const text = `Hono's mount removes ${quote(mountPrefix)} from the path before this middleware runs, so ${quote(path)} does not match. Write ${quote(path.slice(mountPrefix.length) || "/")}, or put the middleware on the outer application`;
     this.#warn("match-mounted", name, location, text);
   }
@@ -151,12 +177,18 @@ export class AppliedRules {
   }
 
   #checkNames({ unreadableNames }: SourceLimiter, rules: readonly WrittenRule[], use: RuleUse): void {
-    if (unreadableNames === undefined) return;
+    if (unreadableNames === undefined) {
+      return;
+    }
     const names = [...new Set([...rules.map(({ name }) => name), ...unreadableNames])];
     const candidates = rules.flatMap(({ ruleSet }) => ruleSet.rules.map(({ name }) => name));
     for (const name of use.rules ?? []) {
-      if (names.includes(name) || candidates.includes(name)) continue;
-      if (name === WHOLE_SITE && ["block", "unban", "listBlocks"].includes(use.name)) continue;
+      if (names.includes(name) || candidates.includes(name)) {
+        continue;
+      }
+      if (name === WHOLE_SITE && ["block", "unban", "listBlocks"].includes(use.name)) {
+        continue;
+      }
       const nearest = findNearestWord(name, names);
       const effect = use.kind === "middleware" ? "does not apply it" : "fails";
       const advice =
@@ -179,7 +211,9 @@ export class AppliedRules {
       this.#warn("key-overridden", name, callbacks.key, text);
     }
     const costAfter = own?.costAfter ?? callbacks?.costAfter;
-    if (costAfter === undefined || (rule.atOnce !== true && rule.costAfter === undefined)) return;
+    if (costAfter === undefined || (rule.atOnce !== true && rule.costAfter === undefined)) {
+      return;
+    }
     const reason = rule.atOnce ? "is a concurrency limit" : "has its own cost from the response";
     const advice =
       hasOthers && own?.costAfter === undefined
@@ -196,15 +230,22 @@ export class AppliedRules {
   /** Reports the fields that cannot apply to a call. Such a field may be meant for a middleware that has the rule too. */
   #checkCall({ shapes, location }: RuleUse, { name, rule }: WrittenRule): void {
     const shape = shapes?.get(name);
-    if (shape === undefined) return;
-    for (const { field, problem } of listUnappliedFields(rule, shape))
-      if (field === "key" || !this.#inMiddleware.has(name))
+    if (shape === undefined) {
+      return;
+    }
+    for (const { field, problem } of listUnappliedFields(rule, shape)) {
+      if (field === "key" || !this.#inMiddleware.has(name)) {
         this.#warn("unapplied-field", name, location, problem);
-      else this.notes.push(`${formatPlace(location)}: rule ${quote(name)}: ${problem}`);
+      } else {
+        this.notes.push(`${formatPlace(location)}: rule ${quote(name)}: ${problem}`);
+      }
+    }
   }
 
   #checkApplied({ name, rule, fields, ruleSet, index }: WrittenRule, hasMiddleware: boolean): void {
-    if (fields.match === false || this.#inMiddleware.has(name)) return;
+    if (fields.match === false || this.#inMiddleware.has(name)) {
+      return;
+    }
     const warn = (kind: WarningCode, field: string, advice: string): void => {
       const text = rule.stableId
         ? advice
@@ -238,7 +279,9 @@ function findOnlyRule(
   rules: readonly WrittenRule[],
 ): WrittenRule | undefined {
   const first = rules.find(({ ruleSet }) => ruleSet.table !== undefined);
-  if (creator !== "createLimiter" || unreadableNames?.length !== 0) return undefined;
+  if (creator !== "createLimiter" || unreadableNames?.length !== 0) {
+    return undefined;
+  }
   return findImplicitRule(first?.ruleSet.table ?? {}) === undefined ? undefined : first;
 }
 
@@ -251,11 +294,14 @@ export function formatApplications(applications: readonly Application[]): string
       `${place.name} (${formatPlace(place)})${place.implicit ? " to every request" : ""}${place.skippedRoutes ? ` except on the routes above it (${formatRoutes(place.skippedRoutes)})` : ""}`,
   );
   const [first] = applications;
-  if (first === undefined) return "HTTP API or service binding only";
-  if (unknown === undefined)
+  if (first === undefined) {
+    return "HTTP API or service binding only";
+  }
+  if (unknown === undefined) {
     return known.length === 0
       ? `not applied: its requests do not reach ${first.name} (${formatPlace(first)})`
       : `applied by ${places.join(", ")}`;
+  }
   const reason = `${explainUnknown(unknown)} (${formatPlace(unknown)})`;
   return known.length === 0
     ? `unknown where it applies: ${reason}`
@@ -263,7 +309,11 @@ export function formatApplications(applications: readonly Application[]): string
 }
 
 function explainUnknown({ name, isOrderUnknown }: Application): string {
-  if (isOrderUnknown) return `routes may respond before ${name} runs`;
-  if (name === SERVE_LIMITER) return "the code that calls connectLimiter was not read";
+  if (isOrderUnknown) {
+    return `routes may respond before ${name} runs`;
+  }
+  if (name === SERVE_LIMITER) {
+    return "the code that calls connectLimiter was not read";
+  }
   return name === "" ? "a limiter's use cannot be followed" : "a rule name is not a constant";
 }

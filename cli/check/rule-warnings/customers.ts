@@ -20,14 +20,18 @@ export function findCustomerWarnings(
   customers: CodeAnalysis["customers"],
 ): readonly Finding[] {
   // With `match: false`, the rule applies only to callers that name it.
-  if (!isTable(raw) || raw.match === false) return [];
+  if (!isTable(raw) || raw.match === false) {
+    return [];
+  }
   const isByCode = isTable(raw.limits) && raw.limits.by === "code";
   if (customers === "none" && isByCode) {
     const text =
       "no module selects a plan, so every client gets the rule's default limit. Pass the option customerOf to the middleware";
     return [{ kind: "without-effect", at: ["limits", "by"], text }];
   }
-  if (customers !== "under-every-rule" || isByCode || !rule.key.every(isSharedPart)) return [];
+  if (customers !== "under-every-rule" || isByCode || !rule.key.every(isSharedPart)) {
+    return [];
+  }
   const text =
     "customerOf ignores the rule name, so each customer gets a separate counter under this rule too, and nothing limits the total. Return undefined for this rule";
   return [{ kind: "total-by-customer", at: ["key"], text }];

@@ -37,27 +37,35 @@ export const explainRuleOptions = (rule: RuleTuning): readonly string[] => [
 ];
 
 function explainAutoThreshold({ threshold, excessMax }: RuleTuning): readonly string[] {
-  if (excessMax === undefined) return [];
-  if (threshold === 1)
+  if (excessMax === undefined) {
+    return [];
+  }
+  if (threshold === 1) {
     return [
       `threshold = auto: excess_max = ${excessMax} leaves no local allowance, so the threshold is 1 and the owner counts every client from its first request`,
     ];
+  }
   return [
     `threshold = auto: ${threshold} while up to ${MIN_ISOLATE_ESTIMATE} isolates see a claimed client, and lower with more isolates; one widely spread client lowers it for all clients`,
   ];
 }
 
 function explainGrace({ grace, threshold }: RuleTuning): readonly string[] {
-  if (grace === 0) return [];
+  if (grace === 0) {
+    return [];
+  }
   return [
     `grace = ${grace}: reaching the threshold adds no latency; each isolate may allow ${threshold - 1} + ${grace} before the owner replies, which the guarantee includes`,
   ];
 }
 
 function explainLease({ lease: fraction, limit, window, burst }: RuleTuning): readonly string[] {
-  if (fraction === 0) return [];
-  if (getMaxLeased(limit, window, burst) === 0)
+  if (fraction === 0) {
+    return [];
+  }
+  if (getMaxLeased(limit, window, burst) === 0) {
     return [`lease = ${fraction}: has no effect, because the limit or the burst is too small for leases`];
+  }
   const amount =
     fraction === "auto" ? "the quota that it is likely to use" : `${fraction} of the remaining quota`;
   return [
@@ -66,15 +74,20 @@ function explainLease({ lease: fraction, limit, window, burst }: RuleTuning): re
 }
 
 function explainStrict({ strict: isolates }: RuleTuning): readonly string[] {
-  if (isolates === 0) return [];
+  if (isolates === 0) {
+    return [];
+  }
   return [`strict = ${isolates}: means exact = true, for any number of isolates; write that instead`];
 }
 
 function explainSpread(rule: RuleTuning): readonly string[] {
-  if (rule.spread !== "auto") return [];
+  if (rule.spread !== "auto") {
+    return [];
+  }
   const plan = getSpreadPlan(rule);
-  if (plan === undefined)
+  if (plan === undefined) {
     return ["spread = auto: has no effect with a threshold of 1, because the owner counts every request"];
+  }
   const { reports, probability } = plan;
   const missed = getMissProbability(plan, rule.limit);
   const odds =
@@ -85,14 +98,18 @@ function explainSpread(rule: RuleTuning): readonly string[] {
 }
 
 function explainWarnAt({ warnAt }: RuleTuning): readonly string[] {
-  if (warnAt === undefined) return [];
+  if (warnAt === undefined) {
+    return [];
+  }
   return [
     `warn_at = ${warnAt}: your handler gets the header x-near-limit; a warning is sent only if the Worker has WARN_QUEUE, or WARN_URL and the secret WARN_SECRET`,
   ];
 }
 
 function explainWaiting({ waitMax }: RuleTuning): readonly string[] {
-  if (waitMax === undefined) return [];
+  if (waitMax === undefined) {
+    return [];
+  }
   return [`over = wait: requests over the limit are queued for up to ${formatDuration(waitMax)}`];
 }
 

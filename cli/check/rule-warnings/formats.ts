@@ -16,7 +16,9 @@ function findUncoveredPath({ match }: Rule): string | undefined {
   return match.paths.find((path) =>
     expandPattern(path).some((segments) => {
       const last = segments.at(-1);
-      if (last === undefined || !isLiteral(last) || last.includes(".")) return false;
+      if (last === undefined || !isLiteral(last) || last.includes(".")) {
+        return false;
+      }
       const jsonPath = `/${segments.map((segment) => (isLiteral(segment) ? segment : "x")).join("/")}.json`;
       return !tests.some((covers) => covers(jsonPath));
     }),
@@ -28,10 +30,14 @@ export function buildFormatSuffixNotes(rules: readonly Rule[]): readonly string[
   const found = new Map<string, string>();
   for (const rule of rules) {
     const path = found.has(rule.name) ? undefined : findUncoveredPath(rule);
-    if (path !== undefined) found.set(rule.name, path);
+    if (path !== undefined) {
+      found.set(rule.name, path);
+    }
   }
   const [first] = found;
-  if (first === undefined) return [];
+  if (first === undefined) {
+    return [];
+  }
   const [name, path] = first;
   const others = found.size === 1 ? "" : ` and ${found.size - 1} more`;
   return [

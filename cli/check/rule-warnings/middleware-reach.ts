@@ -23,39 +23,54 @@ export function findReach(placements: readonly Placement[], match: Rule["match"]
 }
 
 function checkPlacement(placement: Placement, { paths, methods }: Rule["match"]): Reach {
-  if (placement.kind === "direct") return REACHED;
-  if (placement.kind === "unknown") return { kind: "unknown" };
-  if (placement.kind === "discarded")
+  if (placement.kind === "direct") {
+    return REACHED;
+  }
+  if (placement.kind === "unknown") {
+    return { kind: "unknown" };
+  }
+  if (placement.kind === "discarded") {
     return unreachable(
       "the result of this call is not used, so it limits nothing. Export the result, or add it to your router",
     );
+  }
   const { scope, mayHavePrefix } = placement;
   const isMatched = ({ method, path }: Route): boolean =>
     (methods?.some((other) => mayShareMethod(method, other)) ?? true) &&
     (mayHavePrefix || paths.length === 0 || paths.some((other) => maySharePath(path, other)));
-  if (!scope.some(isMatched))
+  if (!scope.some(isMatched)) {
     return unreachable(
       `this middleware runs only for ${formatRoutes(scope.map(formatRoute))}, which the rule does not match. Correct the route or the rule's match`,
     );
+  }
   const isCovered = (route: Route): boolean =>
     isMatched(route) &&
     scope.some(({ method, path }) => mayShareMethod(method, route.method) && maySharePath(path, route.path));
   const before = placement.before.filter(isCovered);
   const skippedRoutes = before.filter(({ responds }) => responds).map(formatRoute);
   // A route above the middleware is a common way to exempt it, so one route below is enough.
-  if (placement.after.some(isCovered)) return { kind: "reached", skippedRoutes };
-  if (placement.unordered.some(isCovered)) return { kind: "unknown" };
-  if (skippedRoutes.length > 0)
+  if (placement.after.some(isCovered)) {
+    return { kind: "reached", skippedRoutes };
+  }
+  if (placement.unordered.some(isCovered)) {
+    return { kind: "unknown" };
+  }
+  if (skippedRoutes.length > 0) {
     return unreachable(
       `this middleware limits no route, because it is added after the handlers that respond (${formatRoutes(skippedRoutes)}). Move it before them`,
     );
-  if (before.length > 0) return { kind: "unknown" };
+  }
+  if (before.length > 0) {
+    return { kind: "unknown" };
+  }
   const parent = scope.find(({ path }) =>
     [...placement.before, ...placement.after].some((route) =>
       route.path.startsWith(path.replace(/\/?$/, "/")),
     ),
   );
-  if (parent === undefined || parent.path.includes("*")) return REACHED;
+  if (parent === undefined || parent.path.includes("*")) {
+    return REACHED;
+  }
   return unreachable(
     `this middleware runs only for the path ${quote(parent.path)}, not for the routes below it. Add "/*" to its path`,
   );
@@ -71,8 +86,12 @@ function maySharePath(first: string, second: string): boolean {
   const [left, right] = [split(first), split(second)];
   for (let index = 0; index < Math.max(left.length, right.length); index++) {
     const [a = "", b = ""] = [left[index], right[index]];
-    if (/[*?+{\\%]/.test(a + b)) return true;
-    if (a === "" || b === "" || (a !== b && !(a + b).includes(":"))) return false;
+    if (/[*?+{\\%]/.test(a + b)) {
+      return true;
+    }
+    if (a === "" || b === "" || (a !== b && !(a + b).includes(":"))) {
+      return false;
+    }
   }
   return true;
 }

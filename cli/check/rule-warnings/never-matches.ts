@@ -76,7 +76,9 @@ function checkConditions(
     Object.entries(expected).flatMap(([name, values]) =>
       values.flatMap((value) => {
         const fieldPath = [...at, field, name];
-        if (value === "*") return [];
+        if (value === "*") {
+          return [];
+        }
         return [
           ...checkLiteralAsterisk(value, fieldPath, WILDCARD_ADVICE),
           ...(field === "headers" ? checkWhitespace : checkEscapes)(value, fieldPath),
@@ -112,8 +114,9 @@ const WILDCARD_ADVICE = 'Use "*" alone for any value, or { like = "…" } for a 
 /** Warns about a value that this part of a request can never have. */
 function checkValue(part: string | undefined, value: string, at: ProblemPath): readonly Finding[] {
   const quoted = JSON.stringify(value);
-  if (part === "method" && !METHODS.includes(value))
+  if (part === "method" && !METHODS.includes(value)) {
     return [createFinding(at, `${quoted} is not a known HTTP method${formatDidYouMean(value, METHODS)}`)];
+  }
   if (part === "country" && !isCountry(value)) {
     const country = suggestCountry(value);
     const hint = country === undefined ? "" : `; did you mean ${JSON.stringify(country)}?`;
@@ -129,7 +132,9 @@ function checkValue(part: string | undefined, value: string, at: ProblemPath): r
     at,
     "List each value, or put the pattern under limits.like",
   );
-  if (part === "host" && wildcardFindings.length === 0) return checkHost(value, value, at);
+  if (part === "host" && wildcardFindings.length === 0) {
+    return checkHost(value, value, at);
+  }
   return part?.startsWith("header:")
     ? [...wildcardFindings, ...checkWhitespace(value, at)]
     : wildcardFindings;
@@ -138,7 +143,9 @@ function checkValue(part: string | undefined, value: string, at: ProblemPath): r
 /** @param name the part of `raw` that is compared with the request's hostname or its suffix */
 function checkHost(raw: string, name: string, at: ProblemPath): readonly Finding[] {
   const host = normalizeHost(name);
-  if (host === name) return [];
+  if (host === name) {
+    return [];
+  }
   const hint = host === undefined ? "" : `. Use ${JSON.stringify(raw.slice(0, -name.length) + host)}`;
   return [createFinding(at, `${JSON.stringify(raw)} is not a hostname that a request can have${hint}`)];
 }
@@ -184,13 +191,14 @@ const checkLiteralAsterisk = (text: string, at: ProblemPath, advice: string): re
 const checkAccessList = (list: readonly string[], field: string): readonly Finding[] =>
   list.flatMap((entry, index) => {
     const at = [field, index];
-    if (field === "allow" && /^\S*[.:]\S*\/0$/.test(entry))
+    if (field === "allow" && /^\S*[.:]\S*\/0$/.test(entry)) {
       return [
         createFinding(
           at,
           `${JSON.stringify(entry)} exempts every IP address of that version. Use a narrower range`,
         ),
       ];
+    }
     const header = parseHeaderEntry(entry);
     return header === undefined
       ? []

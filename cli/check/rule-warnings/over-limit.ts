@@ -16,7 +16,9 @@ export const findOverLimitWarnings = (rule: Rule, raw: unknown): readonly Findin
 function findBanWarnings({ blockFor, blockAgain = [] }: Rule): readonly Finding[] {
   const lengths = [blockFor ?? 0, ...blockAgain];
   return blockAgain.flatMap((length, previousIndex) => {
-    if (length >= (lengths[previousIndex] ?? 0)) return [];
+    if (length >= (lengths[previousIndex] ?? 0)) {
+      return [];
+    }
     const text = `a repeat offender is banned for ${formatDuration(length)}, which is shorter than the previous ban. List the shortest ban first`;
     return [{ kind: "block-shrinks", at: ["block_for"], text }];
   });
@@ -24,7 +26,9 @@ function findBanWarnings({ blockFor, blockAgain = [] }: Rule): readonly Finding[
 
 /** An owner first learns of a client at the threshold, so it cannot warn earlier. */
 function findWarnAtWarnings({ warnAt, limit, threshold }: Rule): readonly Finding[] {
-  if (warnAt === undefined || limit === 0 || (threshold - 1) / limit < warnAt) return [];
+  if (warnAt === undefined || limit === 0 || (threshold - 1) / limit < warnAt) {
+    return [];
+  }
   const text = `each isolate allows ${threshold - 1} of ${limit} before it contacts the Durable Object, so the warning comes late or never. Lower threshold, or raise warn_at`;
   return [{ kind: "warns-late", at: ["warn_at"], text }];
 }
@@ -34,23 +38,28 @@ function findWaitWarnings(rule: Rule, raw: unknown): readonly Finding[] {
   const warn = (kind: WarningCode, field: string, text: string): readonly Finding[] => [
     { kind, at: [field], text },
   ];
-  if (waitMax === undefined)
+  if (waitMax === undefined) {
     return isTable(raw) && raw.wait_max !== undefined
       ? warn("without-effect", "wait_max", 'has no effect without over = "wait". Set both or neither')
       : [];
-  if (rule.action.kind === "tag")
+  }
+  if (rule.action.kind === "tag") {
     return warn(
       "without-effect",
       "over",
       'has no effect with action.kind = "tag", which never delays a request. Remove it',
     );
-  if (threshold > 1 || lease !== 0)
+  }
+  if (threshold > 1 || lease !== 0) {
     return warn(
       "wait-overtaken",
       "over",
       "requests that an isolate allows on its own overtake queued requests. Remove threshold and lease",
     );
-  if (window <= waitMax || ALGORITHMS[algorithm].refillsEvenly || !isEnforced(rule)) return [];
+  }
+  if (window <= waitMax || ALGORITHMS[algorithm].refillsEvenly || !isEnforced(rule)) {
+    return [];
+  }
   const text = `after a burst no quota is available for ${formatDuration(window)}, but requests wait at most ${formatDuration(waitMax)}, so most get a 429. Shorten the window, or set algorithm to "token-bucket"`;
   return warn("wait-too-short", "over", text);
 }

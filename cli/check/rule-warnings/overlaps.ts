@@ -41,7 +41,9 @@ function isDisjoint(not: Conditions, match: Rule["match"]): boolean {
     const excluded: readonly unknown[] | undefined = not[field];
     return excluded !== undefined && match[field]?.every((value) => !excluded.includes(value));
   });
-  if (hasDisjointList || not.paths === undefined) return hasDisjointList;
+  if (hasDisjointList || not.paths === undefined) {
+    return hasDisjointList;
+  }
   const patterns = match.paths.flatMap((path) => expandPattern(path));
   return not.paths
     .flatMap((path) => expandPattern(path, true))
@@ -50,8 +52,12 @@ function isDisjoint(not: Conditions, match: Rule["match"]): boolean {
 
 /** Both arguments are the segments of a pattern. */
 function isDisjointPath(excluded: readonly string[], pattern: readonly string[]): boolean {
-  if (pattern.every(isLiteral)) return !compilePathMatcher(excluded)(`/${pattern.join("/")}`);
-  if (excluded.every(isLiteral)) return !compilePathMatcher(pattern)(`/${excluded.join("/")}`);
+  if (pattern.every(isLiteral)) {
+    return !compilePathMatcher(excluded)(`/${pattern.join("/")}`);
+  }
+  if (excluded.every(isLiteral)) {
+    return !compilePathMatcher(pattern)(`/${excluded.join("/")}`);
+  }
   const at = pattern.findIndex((segment, index) => !isLiteral(segment) || segment !== excluded[index]);
   return isLiteral(pattern[at] as string) && isLiteral(excluded[at] as string);
 }
@@ -66,7 +72,9 @@ const PREFIX_PATTERN = /^([\w.~/-]*\/)\*{1,2}$/;
 
 function pathCovers(wide: string, narrow: string): boolean {
   const [wider, path] = [wide.toLowerCase(), narrow.toLowerCase()];
-  if (wider === path || wider === "*" || wider === "/**") return true;
+  if (wider === path || wider === "*" || wider === "/**") {
+    return true;
+  }
   const prefix = PREFIX_PATTERN.exec(wider)?.[1];
   return prefix !== undefined && (path.startsWith(prefix) || `${path}/` === prefix || prefix === "/");
 }

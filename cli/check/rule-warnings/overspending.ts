@@ -15,22 +15,29 @@ const LONG_WINDOW_MS = 7 * 86_400_000;
  * @param choosesCosts true if the Worker's code may reserve its own estimate of a request's cost
  */
 export function findOverspendingWarnings(rule: Rule, raw: unknown, choosesCosts = false): readonly Finding[] {
-  if (!isTable(raw) || !isEnforced(rule)) return [];
+  if (!isTable(raw) || !isEnforced(rule)) {
+    return [];
+  }
   return [...findInexactQuota(rule, raw), ...(choosesCosts ? [] : findMissingHold(rule, raw))];
 }
 
 function findInexactQuota(rule: Rule, raw: RawRule): readonly Finding[] {
   const allowance = getLocalAllowance(rule);
-  if (rule.window < LONG_WINDOW_MS || allowance === 0 || raw.exact === false) return [];
+  if (rule.window < LONG_WINDOW_MS || allowance === 0 || raw.exact === false) {
+    return [];
+  }
   // Only the deprecated list form leaves such a quota inexact, and editing it there could reset its counters.
-  if (rule.calendar !== undefined && hasDefaultAccuracy(raw)) return [];
+  if (rule.calendar !== undefined && hasDefaultAccuracy(raw)) {
+    return [];
+  }
   const text = `each new isolate may allow ${allowance} beyond this quota, and a client reaches many isolates in such a long window. Set exact = true, without a threshold, or accept the extra requests with exact = false`;
   return [{ kind: "quota-inexact", at: ["window"], text }];
 }
 
 function findMissingHold({ costAfter }: Rule, { cost }: RawRule): readonly Finding[] {
-  if (costAfter === undefined || !("field" in costAfter) || !isTable(cost) || cost.hold !== undefined)
+  if (costAfter === undefined || !("field" in costAfter) || !isTable(cost) || cost.hold !== undefined) {
     return [];
+  }
   const text =
     "a request reserves only 1 unit, so a client that disconnects before the response reports its cost pays only 1. Set cost.hold to the largest possible cost";
   return [{ kind: "hold-missing", at: ["cost"], text }];

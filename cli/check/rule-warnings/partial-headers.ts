@@ -43,9 +43,13 @@ const HEADERS: ReadonlyMap<string, CompoundHeader> = new Map(
 /** The text lacks advice, which depends on the field. */
 export function findPartialHeader(name: string, value: string): Suspicion | undefined {
   const header = HEADERS.get(name.toLowerCase());
-  if (header === undefined || value === "" || value.includes("*") || isPattern(value)) return undefined;
+  if (header === undefined || value === "" || value.includes("*") || isPattern(value)) {
+    return undefined;
+  }
   const { example, partial, whole = /[,;]/ } = header;
-  if (whole.test(value)) return undefined;
+  if (whole.test(value)) {
+    return undefined;
+  }
   return {
     level: partial?.test(value) === true ? "warning" : "note",
     text: `${JSON.stringify(value)} must equal the whole header, but clients send values such as ${JSON.stringify(example)}`,

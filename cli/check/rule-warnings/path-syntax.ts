@@ -43,11 +43,12 @@ export function findForeignSyntax(path: string): Suspicion | undefined {
   const unescaped = path.replace(/\\./g, (pair) => (/[dws]/i.test(pair) ? pair : "~"));
   for (const [syntax, level, advice] of SYNTAXES) {
     const [found] = syntax.exec(unescaped) ?? [];
-    if (found !== undefined)
+    if (found !== undefined) {
       return {
         level,
         text: `${JSON.stringify(path)} is matched literally, including ${JSON.stringify(found)}. ${advice}`,
       };
+    }
   }
   return undefined;
 }

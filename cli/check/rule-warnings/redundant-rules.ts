@@ -32,7 +32,9 @@ import { coversConditions, coversRule } from "./overlaps.ts";
 
 /** True if `rule` never acts because `other` always rejects the client first. */
 export function isMadeRedundantBy(rule: Rule, other: Rule): boolean {
-  if (!isEnforced(other) || rule.mode === "shadow" || rejectsWithoutCounting(rule)) return false;
+  if (!isEnforced(other) || rule.mode === "shadow" || rejectsWithoutCounting(rule)) {
+    return false;
+  }
   return countsAtLeastAsMuch(other, rule) && isAtLeastAsStrict(other, rule) && reachesLimitFirst(other, rule);
 }
 
@@ -42,7 +44,9 @@ export function isMadeRedundantBy(rule: Rule, other: Rule): boolean {
  */
 export function isCappedBy(rule: Rule, other: Rule): boolean {
   const isWider = !coversConditions({ paths: rule.match.paths }, { paths: other.match.paths });
-  if (!isWider || !isEnforced(other) || rule.mode === "shadow" || rule.atOnce !== other.atOnce) return false;
+  if (!isWider || !isEnforced(other) || rule.mode === "shadow" || rule.atOnce !== other.atOnce) {
+    return false;
+  }
   const not = listExceptions(other.match).filter(
     ({ headers = {} }) => !Object.keys(headers).some((name) => /prefetch|purpose$/.test(name)),
   );
@@ -84,8 +88,12 @@ const isAtLeastAsStrict = (other: Rule, rule: Rule): boolean =>
   LENIENCY[other.onFailure] <= LENIENCY[rule.onFailure];
 
 function reachesLimitFirst(other: Rule, rule: Rule): boolean {
-  if (!ALGORITHMS[rule.algorithm].refillsEvenly) return rule.limit >= getMaxAllowedInWindow(other, rule);
-  if (!ALGORITHMS[other.algorithm].refillsEvenly || other.burst > rule.burst) return false;
+  if (!ALGORITHMS[rule.algorithm].refillsEvenly) {
+    return rule.limit >= getMaxAllowedInWindow(other, rule);
+  }
+  if (!ALGORITHMS[other.algorithm].refillsEvenly || other.burst > rule.burst) {
+    return false;
+  }
   // Compares two rates by cross-multiplication, because limit times window is exact below 2^53.
   return other.limit * rule.window <= rule.limit * other.window;
 }
@@ -98,7 +106,9 @@ const isSameCalendar = (calendar: Calendar, other: Calendar | undefined): boolea
 /** Returns the maximum cost that `other` allows in one window of `rule`. */
 function getMaxAllowedInWindow(other: Rule, rule: Rule): number {
   const { calendar } = other;
-  if (calendar !== undefined && isSameCalendar(calendar, rule.calendar)) return other.limit;
+  if (calendar !== undefined && isSameCalendar(calendar, rule.calendar)) {
+    return other.limit;
+  }
   const windowRatio =
     rule.window / (calendar === undefined ? other.window : MIN_WINDOW_LENGTH[calendar.unit]);
   const nested = rule.window % other.window === 0 || other.window % rule.window === 0;

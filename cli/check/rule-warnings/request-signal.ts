@@ -24,7 +24,9 @@ export function findSignalWarnings(
   scope: Deployment | undefined,
   file?: string,
 ): readonly Warning[] {
-  if (scope === undefined || hasSignal(scope)) return [];
+  if (scope === undefined || hasSignal(scope)) {
+    return [];
+  }
   const text = `without the compatibility flag ${FLAG}, a queued request is still served after its client has disconnected, and delays the clients behind it. Add "${FLAG}" to ${scope.tool.setting("compatibility_flags")}${file === undefined ? "" : ` in ${file}`}`;
   return rules
     .filter(({ rules: [rule] }) => rule.waitMax !== undefined && isEnforced(rule))

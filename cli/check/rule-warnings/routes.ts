@@ -46,7 +46,9 @@ export function findRouteWarnings(
   rules: readonly RuleWithPlans[],
   scope: Scope | undefined,
 ): readonly Warning[] {
-  if (scope === undefined || !isRestricted(scope)) return [];
+  if (scope === undefined || !isRestricted(scope)) {
+    return [];
+  }
   const routes = scope.routes.map(splitRoute);
   return rules.flatMap(({ name, at, rules: [{ match }] }) => {
     const isReached = routes.some(
@@ -54,7 +56,9 @@ export function findRouteWarnings(
         match.paths.some((other) => mayShareRequests(path, other)) &&
         (match.hosts?.some((other) => mayShareHosts(host, other)) ?? true),
     );
-    if (isReached || match.paths.length === 0) return [];
+    if (isReached || match.paths.length === 0) {
+      return [];
+    }
     const text = `none of the Worker's routes (${scope.routes.join(", ")}) matches these requests, so only calls through a service binding can reach the rule. Add a route, or correct the rule`;
     return [{ kind: "not-routed", rule: name, field: "match", text, at: [at, "match"] }];
   });

@@ -21,16 +21,24 @@ export function groupRuleVariants(rules: readonly Rule[]): readonly RuleWithPlan
   const groups: { at: number; name: string; rules: [Rule, ...Rule[]]; candidate: Rule | undefined }[] = [];
   for (const rule of rules) {
     const last = groups.at(-1);
-    if (last !== undefined && rule.isCandidate) last.candidate = rule;
-    else if (last?.name === rule.name) last.rules.push(rule);
-    else groups.push({ at: groups.length, name: rule.name, rules: [rule], candidate: undefined });
+    if (last !== undefined && rule.isCandidate) {
+      last.candidate = rule;
+    } else if (last?.name === rule.name) {
+      last.rules.push(rule);
+    } else {
+      groups.push({ at: groups.length, name: rule.name, rules: [rule], candidate: undefined });
+    }
   }
   return groups;
 }
 
 /** The name of a variant: `plan "pro"`, `no plan`, `candidate`; empty for the rule itself. */
 export function formatVariantName({ plan, isCandidate }: Pick<Rule, "plan" | "isCandidate">): string {
-  if (isCandidate) return "candidate";
-  if (plan === undefined) return "";
+  if (isCandidate) {
+    return "candidate";
+  }
+  if (plan === undefined) {
+    return "";
+  }
   return plan.name === undefined ? "no plan" : `plan ${JSON.stringify(plan.name)}`;
 }

@@ -27,19 +27,26 @@ const SHORT_WINDOW_MAX_MS = 3_600_000;
  * it gets no warnings.
  */
 export function findIdWarnings({ scope, rules, source }: ConfiguredRuleSet): readonly Warning[] {
-  if (scope === undefined) return [];
+  if (scope === undefined) {
+    return [];
+  }
   return groupRuleVariants(rules).flatMap(({ name, at, rules: [rule] }): readonly Warning[] => {
     const state = rule.stableId === true || scope.isPreview ? undefined : describeLastingState(rule);
-    if (state === undefined) return [];
+    if (state === undefined) {
+      return [];
+    }
     const text = `it has ${state} but no stable id, so almost any edit of the rule resets its counters, bans and overrides. Before you edit it, run: npx --no-install onecount ${source.text === undefined ? "ids" : "convert"}`;
     return [{ kind: "no-stable-id", rule: name, field: "", text, at: [at] }];
   });
 }
 
 function describeLastingState({ window, calendar, blockFor, usage, atOnce }: Rule): string | undefined {
-  if (window > SHORT_WINDOW_MAX_MS && atOnce !== true)
+  if (window > SHORT_WINDOW_MAX_MS && atOnce !== true) {
     return `a long window (${calendar?.unit ?? formatDuration(window)})`;
-  if (blockFor !== undefined) return "bans (block_for)";
+  }
+  if (blockFor !== undefined) {
+    return "bans (block_for)";
+  }
   return usage === true ? "usage records" : undefined;
 }
 
@@ -59,13 +66,16 @@ export function checkEntries(
   { isComplete, format, now }: { isComplete: boolean; format: ConfigFile["format"]; now: EpochMs },
 ): EntryFindings {
   const { ids } = parseRuleIds(scope.vars.RULE_IDS, now);
-  if (ids === undefined || ruleSets.some(({ problems }) => problems.length > 0))
+  if (ids === undefined || ruleSets.some(({ problems }) => problems.length > 0)) {
     return { warnings: [], notes: [] };
+  }
   const rules = ruleSets.flatMap(({ tables, rules }) => identifyCounters(tables, rules));
   const warnings: Warning[] = [];
   const notes = scope.objects.some(({ scriptName }) => scriptName !== undefined) ? [SHARED_OBJECTS_NOTE] : [];
   for (const [name, entry] of ids.entries) {
-    if (entry === undefined) continue;
+    if (entry === undefined) {
+      continue;
+    }
     const warn = (kind: WarningCode, text: string) =>
       warnings.push({
         kind,
@@ -82,18 +92,20 @@ export function checkEntries(
           (other) =>
             `If it was renamed to ${quote(other.name)}, this entry keeps its counters: ${formatEntryLine(other.name, entry, format)}. `,
         );
-      if (isComplete)
+      if (isComplete) {
         warn(
           "unused-id",
           `no rule is named ${quote(name)}. ${renamed.join("")}If the rule was removed, delete its entry`,
         );
+      }
     } else if (hashShape(rule.shape) !== entry.shape) {
       warn(
         "outdated-id",
         `the rule ${quote(name)} counts differently than when its entry was written (key, ipv4_prefix, ipv6_prefix, window, hold_max, time_zone, algorithm, align or owners). Deploying that change resets its counters, bans and overrides. If that is intended, delete the entry`,
       );
-    } else if (entry.plans.size > 0)
+    } else if (entry.plans.size > 0) {
       notes.push(`RULE_IDS, rule ${quote(name)}: ${explainPlans(rule, entry, now)}`);
+    }
   }
   return { warnings, notes };
 }
@@ -103,15 +115,17 @@ const SHARED_OBJECTS_NOTE =
 
 function explainPlans(rule: CounterIdentity, { mergeAt }: RuleIdEntry, now: EpochMs): string {
   const { calendar } = rule.shape;
-  if (mergeAt !== undefined && mergeAt > now)
+  if (mergeAt !== undefined && mergeAt > now) {
     return `its plans share one counter from ${formatTime(mergeAt)} on. Deploy before then`;
+  }
   if (mergeAt !== undefined) {
     const next =
       calendar === undefined ? "a later time" : `"${formatTime(getCalendarWindow(calendar, now).end)}"`;
     return `merge_at (${formatTime(mergeAt)}) has passed. If the entry was deployed before then, you can delete "plans" and "merge_at". If not, a deploy resets the counters of its plans, so set merge_at to ${next}`;
   }
-  if (variesPerRequest(rule.plansBy))
+  if (variesPerRequest(rule.plansBy)) {
     return `its plans keep their counters. Plans by ${rule.plansBy} never share one, so deleting "plans" from the entry would only reset them`;
+  }
   const lost = rule.hasBans ? "counters and automatic bans" : "counters";
   const harmless =
     calendar === undefined

@@ -34,22 +34,30 @@ export const sellsOnlyCredits = ({ rules }: RuleWithPlans, addsCredits: boolean 
   rules.every((rule) => rule.limit === 0 && ALGORITHMS[rule.algorithm].hasFixedWindows);
 
 function describeFailClosed(rule: Rule): string | undefined {
-  if (rule.onFailure !== "closed" || rule.limit === 0 || getLocalAllowance(rule) === 0) return undefined;
+  if (rule.onFailure !== "closed" || rule.limit === 0 || getLocalAllowance(rule) === 0) {
+    return undefined;
+  }
   return 'has on_failure = "closed" but is not exact, so each isolate still allows a client\'s first requests during an outage. To reject those too, set exact = true';
 }
 
 function describeSiteWideCount(rule: Rule): string | undefined {
-  if (rule.count === undefined || !isOnAllTraffic(rule)) return undefined;
+  if (rule.count === undefined || !isOnAllTraffic(rule)) {
+    return undefined;
+  }
   return "has count on all traffic. Each request reserves quota until its response is known, so the limit also caps a client's parallel requests. Narrow its match, or keep the limit above the number of requests that a page sends at once";
 }
 
 /** A ban does not reset the counter, so a client can be over its limit for longer than it is banned. */
 function describeShortBan(rule: Rule): string | undefined {
   const { blockFor, blockAgain = [], window, limit, cost, algorithm, atOnce, action } = rule;
-  if (blockFor === undefined || atOnce === true || limit === 0 || action.kind === "tag") return undefined;
+  if (blockFor === undefined || atOnce === true || limit === 0 || action.kind === "tag") {
+    return undefined;
+  }
   const { refillsEvenly, hasFixedWindows } = ALGORITHMS[algorithm];
   const recoveryMs = refillsEvenly ? durationMs(Math.ceil((window * cost) / limit / 1_000) * 1_000) : window;
-  if (blockFor >= recoveryMs) return undefined;
+  if (blockFor >= recoveryMs) {
+    return undefined;
+  }
   const recovery = refillsEvenly
     ? "one request has refilled"
     : hasFixedWindows

@@ -37,10 +37,14 @@ export function findUnreachableLimitInCode(
       : [];
   };
   const routeUses = listPlainUses(route);
-  if (routeUses.length === 0) return [];
+  if (routeUses.length === 0) {
+    return [];
+  }
   const wider = all.filter((other) => {
     // The exception may be this very route.
-    if (!hasMatch(route) && listExceptions(other.rules[0].match).some(({ paths }) => paths)) return false;
+    if (!hasMatch(route) && listExceptions(other.rules[0].match).some(({ paths }) => paths)) {
+      return false;
+    }
     const uses = listPlainUses(other);
     const isSiteWide = uses.some(
       ({ name, appliesMatching }) => name === "protect" || (appliesMatching && hasMatch(other)),
@@ -75,7 +79,9 @@ function describeCap({ limit, match }: Rule, cap: Rule): string {
 
 /** The exception needs all conditions of the route. Otherwise some requests would have no limit at all. */
 function describeException({ paths, not: _, ...conditions }: Rule["match"]): string {
-  if (Object.keys(conditions).length > 0) return "the conditions of this rule's match";
+  if (Object.keys(conditions).length > 0) {
+    return "the conditions of this rule's match";
+  }
   return paths[0] === UNKNOWN_ROUTE
     ? "its path"
     : `{ path = ${JSON.stringify(paths.length === 1 ? paths[0] : paths)} }`;

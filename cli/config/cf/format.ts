@@ -27,8 +27,12 @@ export const formatKey = (key: string): string => (/^[a-z_$][\w$]*$/i.test(key) 
  * @param indent the indentation of the value's line, or `undefined` to keep the value on one line
  */
 export function formatValue(value: unknown, at: readonly string[], style: Style, indent?: string): string {
-  if (Array.isArray(value)) return `[${value.map((item) => formatValue(item, [], style)).join(", ")}]`;
-  if (!isTable(value)) return JSON.stringify(value);
+  if (Array.isArray(value)) {
+    return `[${value.map((item) => formatValue(item, [], style)).join(", ")}]`;
+  }
+  if (!isTable(value)) {
+    return JSON.stringify(value);
+  }
   const helper = at.length === 3 && at[0] === "worker" ? HELPERS[at[1] ?? ""] : undefined;
   if (helper !== undefined && style.helpers.includes(helper)) {
     const { type, ...options } = value;
@@ -42,11 +46,15 @@ export function formatValue(value: unknown, at: readonly string[], style: Style,
     Object.entries(value).map(
       ([key, item]) => `${formatKey(key)}: ${formatValue(item, [...at, key], style, inner)}`,
     );
-  if (Object.keys(value).length === 0) return "{}";
+  if (Object.keys(value).length === 0) {
+    return "{}";
+  }
   const inline = `{ ${formatFields().join(", ")} }`;
   // The fields of `worker` and the tables of rules get more entries later.
   const mayGrow = at.length <= 2 || (at.length === 4 && Object.values(value).some(isTable));
-  if (indent === undefined || (inline.length <= WIDTH_MAX && !mayGrow)) return inline;
+  if (indent === undefined || (inline.length <= WIDTH_MAX && !mayGrow)) {
+    return inline;
+  }
   const inner = indent + style.step;
   return `{\n${formatFields(inner)
     .map((field) => `${inner}${field},\n`)

@@ -89,10 +89,18 @@ export function toWranglerConfig(
 /** Returns the key path in `worker` for a path in one deployment of Wrangler's form. */
 export function toCfPath(path: ProblemPath): readonly string[] {
   const [field, ...rest] = path.map(String);
-  if (field === undefined) return [];
-  if (field === "main") return ["entrypoint"];
-  if (field === "exports") return [field, ...rest];
-  if (field !== "vars") return [field, ...rest].map(toCamelCase);
+  if (field === undefined) {
+    return [];
+  }
+  if (field === "main") {
+    return ["entrypoint"];
+  }
+  if (field === "exports") {
+    return [field, ...rest];
+  }
+  if (field !== "vars") {
+    return [field, ...rest].map(toCamelCase);
+  }
   return ["env", ...rest.slice(0, 1), ...(rest.length > 1 ? ["value", ...rest.slice(1)] : [])];
 }
 
@@ -119,13 +127,16 @@ export function toCfChange(change: ConfigChange, worker: Config): ConfigChange {
       return bind(name, { type: "durable-object", worker: script_name, exportName: class_name });
   }
   const [field, variable = "", ...rest] = at;
-  if (field !== "vars")
+  if (field !== "vars") {
     return {
       ...change,
       at: toCfPath(at),
       value: field === "exports" ? value : renameKeys(value, toCamelCase),
     };
-  if (variable in Object(worker.env)) return { ...change, at: ["env", variable, "value", ...rest] };
+  }
+  if (variable in Object(worker.env)) {
+    return { ...change, at: ["env", variable, "value", ...rest] };
+  }
   const whole = nestUnderKeys(rest, isItem ? [value] : value);
   return bind(variable, { type: typeof whole === "string" ? "text" : "json", value: whole });
 }

@@ -30,8 +30,9 @@ const isContextField = (path: NodePath | undefined, name: keyof CfContext): bool
 /** Lists the strings that the program compares its mode with. */
 export function listModes(program: NodePath): readonly string[] {
   const compared = listNodes(program).flatMap((path) => {
-    if (isContextField(getChild(path, "discriminant"), "mode"))
+    if (isContextField(getChild(path, "discriminant"), "mode")) {
       return getChildren(path, "cases").flatMap((branch) => getChildren(branch, "test"));
+    }
     const sides = /^[!=]==?$/.test(String(path.node.operator))
       ? [...getChildren(path, "left"), ...getChildren(path, "right")]
       : [];
@@ -48,7 +49,9 @@ function resolveValue(start: NodePath, context: CfContext): NodePath {
   let path = unwrap(start);
   for (let step = 0; step < STEPS_MAX; step++) {
     const next = findNextValue(path, context);
-    if (next === undefined) break;
+    if (next === undefined) {
+      break;
+    }
     path = unwrap(next);
   }
   return path;
@@ -62,7 +65,9 @@ function findNextValue(path: NodePath, context: CfContext): NodePath | undefined
       ? getChild(declaration, "init")
       : undefined;
   }
-  if (/^define(?:Config|Worker)$/.test(getName(getChild(path, "callee")))) return getChild(path, "arguments");
+  if (/^define(?:Config|Worker)$/.test(getName(getChild(path, "callee")))) {
+    return getChild(path, "arguments");
+  }
   const body = path.node.type.includes("Function") ? getChild(path, "body") : undefined;
   return body?.node.type === "BlockStatement" ? findReturned([body], context) : body;
 }
@@ -77,16 +82,21 @@ function findReturned([first, ...rest]: readonly NodePath[], context: CfContext)
     case "BlockStatement":
       return findReturned([...getChildren(first, "body"), ...rest], context);
     case "IfStatement": {
-      if (!isContextField(getChild(first, "test"), "isPreview")) return undefined;
+      if (!isContextField(getChild(first, "test"), "isPreview")) {
+        return undefined;
+      }
       const branch = getChildren(first, context.isPreview ? "consequent" : "alternate");
       return findReturned([...branch, ...rest], context);
     }
     case "SwitchStatement": {
-      if (!isContextField(getChild(first, "discriminant"), "mode")) return undefined;
+      if (!isContextField(getChild(first, "discriminant"), "mode")) {
+        return undefined;
+      }
       const cases = getChildren(first, "cases");
       const labels = cases.map((branch) => getChild(branch, "test"));
-      if (labels.some((label) => label !== undefined && label.node.type !== "StringLiteral"))
+      if (labels.some((label) => label !== undefined && label.node.type !== "StringLiteral")) {
         return undefined;
+      }
       const modes = labels.map((label) => label?.node.value);
       const start = modes.indexOf(modes.includes(context.mode) ? context.mode : undefined);
       const taken = start === -1 ? [] : cases.slice(start);
@@ -122,20 +132,25 @@ export function findSetting(
     const value = resolveValue(getChild(holder, "value") ?? holder, context);
     const key = at[depth];
     const inner = key === undefined ? undefined : findMember(value, key);
-    if (inner === undefined) return { value, holder, missing: at.slice(depth) };
+    if (inner === undefined) {
+      return { value, holder, missing: at.slice(depth) };
+    }
     holder = inner;
   }
   return undefined;
 }
 
 function findMember(value: NodePath, key: string): NodePath | undefined {
-  if (value.node.type === "ArrayExpression") return getChildren(value, "elements")[Number(key)];
+  if (value.node.type === "ArrayExpression") {
+    return getChildren(value, "elements")[Number(key)];
+  }
   const callee = getChild(value, "callee");
   // `bindings.json(x)` is `{ type: "json", value: x }`.
-  if (callee !== undefined)
+  if (callee !== undefined) {
     return key === "value" && /^(?:json|text)$/.test(getName(getChild(callee, "property")))
       ? getChild(value, "arguments")
       : undefined;
+  }
   return [...getChildren(value, "properties")]
     .reverse()
     .find((property) => property.node.computed === false && getName(getChild(property, "key")) === key);

@@ -16,7 +16,7 @@ type Table = Readonly<Record<string, unknown>>;
 export function applyConfigChange(config: Table, { at, value, isItem }: ConfigChange): Table {
   const [key = "", ...rest] = at;
   const current = config[key];
-  if (rest.length > 0)
+  if (rest.length > 0) {
     return {
       ...config,
       [key]: applyConfigChange(isTable(current) ? current : {}, {
@@ -25,7 +25,10 @@ export function applyConfigChange(config: Table, { at, value, isItem }: ConfigCh
         ...(isItem && { isItem }),
       }),
     };
-  if (!isItem) return { ...config, [key]: value };
+  }
+  if (!isItem) {
+    return { ...config, [key]: value };
+  }
   return { ...config, [key]: [...(Array.isArray(current) ? current : []), value] };
 }
 

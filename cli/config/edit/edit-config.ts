@@ -33,8 +33,12 @@ export function editConfigFile(
   { file, format, text, config }: ConfigFile,
   changes: readonly ConfigChange[],
 ): string | undefined {
-  if (format !== "cf") return editConfig(text ?? renderConfig(config, format), format, changes);
-  if (text !== undefined) return editCfConfig(file, text, changes);
+  if (format !== "cf") {
+    return editConfig(text ?? renderConfig(config, format), format, changes);
+  }
+  if (text !== undefined) {
+    return editCfConfig(file, text, changes);
+  }
   // Only a second Worker gets a new configuration of this kind.
   return renderCfConfig(changes.reduce(applyConfigChange, config), formatGuardStatement(String(config.name)));
 }
@@ -43,7 +47,9 @@ export function editConfigFile(
 function renderConfig(config: Table, format: keyof typeof FORMATS): string {
   const changes = Object.entries(config).map(([key, value]) => ({ at: [key], value }));
   const text = editConfig(format === "json" ? "{}" : "", format, changes);
-  if (text === undefined) throw new Error("a new configuration could not be formatted");
+  if (text === undefined) {
+    throw new Error("a new configuration could not be formatted");
+  }
   return text.endsWith("\n") ? text : `${text}\n`;
 }
 
@@ -60,7 +66,9 @@ export function editConfig(
   let expected = read(text);
   for (const change of changes) {
     const next = tryEdit(() => edit(changed, change));
-    if (next === undefined) return undefined;
+    if (next === undefined) {
+      return undefined;
+    }
     changed = next;
     expected = applyConfigChange(expected, change);
   }
@@ -75,7 +83,9 @@ function tryEdit(edit: () => string | undefined): string | undefined {
   try {
     return edit();
   } catch (error) {
-    if (error instanceof ParseError || error instanceof TomlError) return undefined;
+    if (error instanceof ParseError || error instanceof TomlError) {
+      return undefined;
+    }
     throw error;
   }
 }

@@ -42,7 +42,9 @@ const hasBom = (bytes: Buffer): boolean => bytes.toString("utf8", 0, 3) === BOM;
 export function writeChanges(changes: readonly FileChange[]): () => void {
   const undoSteps: (() => void)[] = [];
   const undo = (): void => {
-    for (const step of undoSteps.splice(0).reverse()) step();
+    for (const step of undoSteps.splice(0).reverse()) {
+      step();
+    }
   };
   let currentPath = "";
   try {
@@ -75,9 +77,13 @@ function stageFile({ file, before, after, secrets }: FileChange, undoSteps: (() 
     return path;
   };
   if (before === undefined) {
-    if (lstatSync(file, { throwIfNoEntry: false }) !== undefined) throw new Error("it already exists");
+    if (lstatSync(file, { throwIfNoEntry: false }) !== undefined) {
+      throw new Error("it already exists");
+    }
     const folder = mkdirSync(dirname(file), { recursive: true });
-    if (folder !== undefined) undoSteps.push(() => rmSync(folder, { recursive: true, force: true }));
+    if (folder !== undefined) {
+      undoSteps.push(() => rmSync(folder, { recursive: true, force: true }));
+    }
     const temporary = writeTemporary(file, after, secrets === undefined ? 0o666 : 0o600);
     return () => {
       renameSync(temporary, file);
@@ -89,12 +95,16 @@ function stageFile({ file, before, after, secrets }: FileChange, undoSteps: (() 
   accessSync(target, constants.W_OK);
   const old = readFileSync(target);
   const bom = hasBom(old) ? BOM : "";
-  if (old.toString("utf8") !== bom + before) throw new Error("another program has changed it");
+  if (old.toString("utf8") !== bom + before) {
+    throw new Error("another program has changed it");
+  }
   const { mode, uid, gid } = statSync(target);
   // The text may contain secrets, so the file is private until it has the target's owner.
   const temporary = writeTemporary(target, bom + after, 0o600);
   const written = statSync(temporary);
-  if (written.uid !== uid || written.gid !== gid) chownSync(temporary, uid, gid);
+  if (written.uid !== uid || written.gid !== gid) {
+    chownSync(temporary, uid, gid);
+  }
   chmodSync(temporary, mode);
   return () => {
     renameSync(temporary, target);

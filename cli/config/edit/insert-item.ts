@@ -27,7 +27,9 @@ export function insertItem(
   render: (indent: string | undefined) => string,
 ): readonly TextEdit[] {
   const { open, close, last } = brackets;
-  if (last === undefined) return insertFirstItem(text, brackets, syntax, render);
+  if (last === undefined) {
+    return insertFirstItem(text, brackets, syntax, render);
+  }
   const comma = findTrailingComma(text, last.end, close, syntax);
   const rest = text.slice(comma ?? last.end, close);
   const end = comma === undefined ? "" : ",";
@@ -86,7 +88,9 @@ function findTrailingComma(
 ): number | undefined {
   let offset = from;
   while (offset < close) {
-    if (text[offset] === ",") return offset;
+    if (text[offset] === ",") {
+      return offset;
+    }
     offset = Math.max(offset + 1, skipFiller(text, offset, filler));
   }
   return undefined;
@@ -98,7 +102,9 @@ function skipFiller(text: string, from: number, filler: RegExp): number {
   for (;;) {
     filler.lastIndex = offset;
     const match = filler.exec(text);
-    if (match === null || match[0] === "") return offset;
+    if (match === null || match[0] === "") {
+      return offset;
+    }
     offset += match[0].length;
   }
 }

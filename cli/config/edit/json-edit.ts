@@ -12,12 +12,16 @@ export const FILLER: RegExp = /[ \t]+|\/\/[^\r\n]*|\/\*[\s\S]*?\*\//y;
 /** Returns the edited text, or `undefined` if the change does not fit the file's structure. */
 export function editJson(text: string, { at, value, isItem }: ConfigChange): string | undefined {
   const root = parseTree(text, [], { allowTrailingComma: true });
-  if (root === undefined) return undefined;
+  if (root === undefined) {
+    return undefined;
+  }
   const syntax: ListSyntax = { filler: FILLER, step: detectIndentStep(text, root), mayBreak: true };
   const firstMissing = at.findIndex((_key, index) => !findNodeAtLocation(root, at.slice(0, index + 1)));
   const existingDepth = firstMissing === -1 ? at.length : firstMissing;
   const node = findNodeAtLocation(root, at.slice(0, existingDepth));
-  if (node === undefined) return undefined;
+  if (node === undefined) {
+    return undefined;
+  }
   const lineEnd = detectLineEnding(text);
   const render =
     (item: unknown, name = "") =>
@@ -31,10 +35,14 @@ export function editJson(text: string, { at, value, isItem }: ConfigChange): str
         { start: node.offset, end: node.offset + node.length, text: render(value)(indent) },
       ]);
     }
-    if (node.type !== "array") return undefined;
+    if (node.type !== "array") {
+      return undefined;
+    }
     return applyEdits(text, insertItem(text, getBrackets(node), syntax, render(value)));
   }
-  if (node.type !== "object") return undefined;
+  if (node.type !== "object") {
+    return undefined;
+  }
   const inner = nestUnderKeys(rest, isItem ? [value] : value);
   return applyEdits(
     text,
@@ -64,12 +72,16 @@ function detectIndentStep(text: string, root: Node): string {
  */
 function formatJson(value: unknown, indent: string | undefined, step: string, prefixLength = 0): string {
   const inline = formatInlineJson(value);
-  if (indent === undefined || typeof value !== "object" || value === null) return inline;
+  if (indent === undefined || typeof value !== "object" || value === null) {
+    return inline;
+  }
   const width = indent.replaceAll("\t", "  ").length + prefixLength + inline.length;
   const isDeeplyNested = Object.values(value).some(
     (item) => isNonEmptyObject(item) && Object.values(item).some(isNonEmptyObject),
   );
-  if (width < LINE_WIDTH && !isDeeplyNested) return inline;
+  if (width < LINE_WIDTH && !isDeeplyNested) {
+    return inline;
+  }
   const inner = indent + step;
   const [open, close, items] = Array.isArray(value)
     ? ["[", "]", value.map((item) => formatJson(item, inner, step))]
@@ -88,8 +100,12 @@ const isNonEmptyObject = (value: unknown): value is object =>
   typeof value === "object" && value !== null && Object.keys(value).length > 0;
 
 export function formatInlineJson(value: unknown): string {
-  if (Array.isArray(value)) return `[${value.map(formatInlineJson).join(", ")}]`;
-  if (!isNonEmptyObject(value)) return JSON.stringify(value);
+  if (Array.isArray(value)) {
+    return `[${value.map(formatInlineJson).join(", ")}]`;
+  }
+  if (!isNonEmptyObject(value)) {
+    return JSON.stringify(value);
+  }
   const items = Object.entries(value).map(
     ([key, item]) => `${JSON.stringify(key)}: ${formatInlineJson(item)}`,
   );

@@ -23,8 +23,9 @@ export function applyEdits(text: string, edits: readonly TextEdit[]): string {
   // given.
   const sorted = edits.map((edit, index) => ({ ...edit, index }));
   sorted.sort((a, b) => b.start - a.start || b.index - a.index);
-  for (const { start, end = start, text: added } of sorted)
+  for (const { start, end = start, text: added } of sorted) {
     changed = changed.slice(0, start) + added + changed.slice(end);
+  }
   return changed;
 }
 

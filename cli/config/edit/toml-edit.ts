@@ -34,7 +34,9 @@ export function editToml(text: string, change: ConfigChange): string | undefined
   const isNonEmptyTable = isTable(added) && Object.keys(added).length > 0;
   const isBlock = isNonEmptyTable || (Array.isArray(added) && added.length > 0 && added.every(isTable));
   const line = isBlock ? undefined : insertKeyValue(text, { root, tables, entries }, at, added);
-  if (line !== undefined) return applyEdits(text, [line]);
+  if (line !== undefined) {
+    return applyEdits(text, [line]);
+  }
   // If the field's table does not exist yet, create the table with that field.
   const block = isBlock
     ? formatTomlBlock(at, added)
@@ -78,9 +80,12 @@ function insertKeyValue(
     const relativeKeys = at.slice(last.place.length - last.node.key.keys.length);
     return { start: findLineEnd(text, end), text: lineEnd + getIndentAt(text, start) + line(relativeKeys) };
   }
-  if (table !== undefined)
+  if (table !== undefined) {
     return { start: findLineEnd(text, table.key.range[1]), text: lineEnd + line(at.slice(-1)) };
-  if (parent.length > 0) return undefined;
+  }
+  if (parent.length > 0) {
+    return undefined;
+  }
   // Top-level fields must precede all table headers.
   return { start: 0, text: line(at) + lineEnd + (text === "" ? "" : lineEnd) };
 }
@@ -116,19 +121,24 @@ function editInlineValue(
     return (item: string) => insertItem(text, brackets, syntax, () => item);
   };
   if (rest.length === 0) {
-    if (!isItem) return [{ start: open, end, text: formatTomlValue(value) }];
+    if (!isItem) {
+      return [{ start: open, end, text: formatTomlValue(value) }];
+    }
     return node.type === "TOMLArray"
       ? createInserter(node.elements, true)(formatTomlValue(value))
       : undefined;
   }
-  if (node.type !== "TOMLInlineTable") return undefined;
+  if (node.type !== "TOMLInlineTable") {
+    return undefined;
+  }
   const inner = node.body.find(({ key }) => startsWith(rest, getKeyNames(key)));
-  if (inner !== undefined)
+  if (inner !== undefined) {
     return editInlineValue(text, inner.value, rest.slice(inner.key.keys.length), {
       at: [],
       value,
       ...(isItem && { isItem }),
     });
+  }
   const item = `${rest.map(formatTomlKey).join(".")} = ${formatTomlValue(isItem ? [value] : value)}`;
   return createInserter(node.body, false)(item);
 }
@@ -148,7 +158,9 @@ function findBlockOffset(text: string, at: readonly string[], tables: readonly A
     maxShared === 0
       ? undefined
       : tables.filter((candidate) => countSharedKeys(candidate) === maxShared).at(-1);
-  if (table === undefined) return text.trimEnd().length;
+  if (table === undefined) {
+    return text.trimEnd().length;
+  }
   const end = findLineEnd(text, (table.body.at(-1) ?? table.key).range[1]);
   // Comments below a table belong to it, unless the next header follows them directly.
   const [comments = ""] = /^(?:\r?\n[ \t]*#[^\r\n]*)*/.exec(text.slice(end)) ?? [];

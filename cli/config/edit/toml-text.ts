@@ -5,7 +5,9 @@ export const formatTomlKey = (key: string): string => (/^[\w-]+$/.test(key) ? ke
 
 /** Formats a value on one line. */
 export function formatTomlValue(value: unknown): string {
-  if (Array.isArray(value)) return `[${value.map(formatTomlValue).join(", ")}]`;
+  if (Array.isArray(value)) {
+    return `[${value.map(formatTomlValue).join(", ")}]`;
+  }
   if (isTable(value)) {
     const items = Object.entries(value).map(
       ([key, item]) => `${formatTomlKey(key)} = ${formatTomlValue(item)}`,
@@ -18,8 +20,9 @@ export function formatTomlValue(value: unknown): string {
 
 /** Formats a table with its header, or an array of tables. */
 export function formatTomlBlock(at: readonly string[], value: unknown): string {
-  if (Array.isArray(value))
+  if (Array.isArray(value)) {
     return value.map((item) => formatTable(`[[${formatHeader(at)}]]`, item)).join("\n\n");
+  }
   return formatTable(`[${formatHeader(at)}]`, value);
 }
 

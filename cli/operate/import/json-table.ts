@@ -13,13 +13,16 @@ const toCell = (value: unknown): string =>
 export function readJsonTable(json: unknown): Table | undefined {
   // Cloudflare's API wraps each page of a list.
   const items: unknown = isTable(json) ? json.result : json;
-  if (!Array.isArray(items)) return undefined;
+  if (!Array.isArray(items)) {
+    return undefined;
+  }
   const isLastPage = !Object(json).result_info?.cursors?.after;
   const objects = items.map((item): Record<string, unknown> => (isTable(item) ? item : { key: item }));
   const names = [...new Set(objects.flatMap(Object.keys))];
   const columns = findColumns(names);
-  if (items.length > 0 && !columns.has("key"))
+  if (items.length > 0 && !columns.has("key")) {
     throw new FileProblem('has no field "ip" or "key" in its items');
+  }
   const records = objects.map((item, index) => ({
     number: index + 1,
     cells: names.map((name) => toCell(item[name])),
@@ -50,8 +53,9 @@ export function readJsonLines(text: string): Table | undefined {
     .split(/\r\n?|\n/)
     .flatMap((line, index) => (line.trim() ? { line, number: index + 1 } : []));
   const first = parseObject(lines[0]?.line ?? "");
-  if (first === undefined || (lines.length === 1 && !findColumns(Object.keys(first)).has("key")))
+  if (first === undefined || (lines.length === 1 && !findColumns(Object.keys(first)).has("key"))) {
     return undefined;
+  }
   const parsed = lines.map(({ line, number }) => ({ number, item: parseObject(line) }));
   // Spamhaus ends its lists with such a line.
   const metadata = parsed.filter(({ item }) => item?.type === "metadata");

@@ -4,7 +4,9 @@ import { isAddress, type Row, type Table } from "./rows.ts";
 
 /** Returns `undefined` if no line starts with such a directive. */
 export function readNginxTable(text: string): Table | undefined {
-  if (!/^[ \t]*deny[ \t]+[^\s;]+[ \t]*;/m.test(text)) return undefined;
+  if (!/^[ \t]*deny[ \t]+[^\s;]+[ \t]*;/m.test(text)) {
+    return undefined;
+  }
   const rows = text.split(/\r\n?|\n/).flatMap((line, index) =>
     line
       .replace(/#.*/, "")
@@ -19,7 +21,9 @@ export function readNginxTable(text: string): Table | undefined {
 
 function readDirective(directive: string): Omit<Row, "number"> {
   const [, name, key = ""] = /^(allow|deny)\s+"?([^\s"]+)"?$/.exec(directive) ?? [];
-  if (name === "deny" && isAddress(key)) return { fields: { key } };
+  if (name === "deny" && isAddress(key)) {
+    return { fields: { key } };
+  }
   const problem =
     name === "allow"
       ? "is an allow directive. Put its address on the rule's allow list"

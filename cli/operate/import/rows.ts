@@ -50,7 +50,9 @@ const normalizeName = (name: string): string => name.toLowerCase().replace(/[^\p
 
 export function getField(columnName: string): Field | undefined {
   const name = normalizeName(columnName);
-  if (ADDRESS_NAME.test(name)) return "key";
+  if (ADDRESS_NAME.test(name)) {
+    return "key";
+  }
   return (Object.keys(FIELD_NAMES) as Field[]).find((field) => FIELD_NAMES[field].test(name));
 }
 
@@ -67,11 +69,14 @@ export function findColumns(names: readonly string[]): Map<Field, number> {
     const matching = [...names.entries()].filter(([, name]) => getField(name) === field);
     const exact = matching.filter(([, name]) => normalizeName(name) === field);
     const [first, second] = exact.length > 0 ? exact : matching;
-    if (first !== undefined && second !== undefined)
+    if (first !== undefined && second !== undefined) {
       throw new FileProblem(
         `has the columns ${quote(first[1])} and ${quote(second[1])}, and either could be the ${field === "until" ? "end" : field}. Name only the right one "${field}"`,
       );
-    if (first !== undefined) columns.set(field, first[0]);
+    }
+    if (first !== undefined) {
+      columns.set(field, first[0]);
+    }
   }
   return columns;
 }
@@ -109,28 +114,40 @@ export function readRows(
       !ROW_NUMBER_NAME.test(normalizeName(names[column] ?? "")) &&
       records.every(({ cells }) => /^[\d,. ']*$/.test(cells[column] ?? "")),
   );
-  if (numeric !== undefined && !isMostlyAddresses && !columns.has("limit"))
+  if (numeric !== undefined && !isMostlyAddresses && !columns.has("limit")) {
     throw new FileProblem(
       `has numbers in the column ${describe(numeric)}. Name that column "limit" to set overrides, or delete it to ban these clients`,
     );
+  }
 
   const findProblem = (key: string, cells: readonly string[]): string | undefined => {
     const allowed = ignored.map((column) => cells[column] ?? "").find((cell) => ALLOWED.test(cell));
-    if (allowed !== undefined) return `is marked ${quote(allowed)}, so it is not banned`;
-    if (ignored.some((column) => !names[column] && isOnlyAddress(cells[column] ?? "")))
+    if (allowed !== undefined) {
+      return `is marked ${quote(allowed)}, so it is not banned`;
+    }
+    if (ignored.some((column) => !names[column] && isOnlyAddress(cells[column] ?? ""))) {
       return "has several IP addresses. Put each one on its own line";
-    if (cells.some((cell) => cell.split("\n").slice(1).some(isAddress)))
+    }
+    if (cells.some((cell) => cell.split("\n").slice(1).some(isAddress))) {
       return "has a quotation mark that encloses the following lines";
+    }
     // Further cells are harmless only after an IP address, which cannot contain the separator.
     const mayOverflow = names.length === 0 || (expectsAddresses && Math.max(...used) === keyColumn);
-    if (!mayOverflow && cells.slice(names.length).some(Boolean))
+    if (!mayOverflow && cells.slice(names.length).some(Boolean)) {
       return "has more cells than the header. Put quotation marks around a value that contains the separator";
-    if (isAddress(key) || hasPrefix(key)) return undefined;
-    if (key === "") return "has no key";
-    if (SUMMARY_LABEL.test(key))
+    }
+    if (isAddress(key) || hasPrefix(key)) {
+      return undefined;
+    }
+    if (key === "") {
+      return "has no key";
+    }
+    if (SUMMARY_LABEL.test(key)) {
       return `looks like a summary row. If it is a client, write ${quote(`key=${key}`)}`;
-    if (expectsAddresses)
+    }
+    if (expectsAddresses) {
       return `expected an IP address, got ${quote(key)}. Put key= before a key of another kind`;
+    }
     return names.length === 0 && /\s/.test(key)
       ? `${quote(key)} has a blank, so it may be a title. If it is a key, add the header row "key"`
       : undefined;
@@ -160,6 +177,8 @@ const isOnlyAddress = (text: string): boolean => unwrapAddress(text, 0) !== unde
 /** Removes the text after an IP address, unless that text continues a range or a list. Other keys need ` #` before a comment. */
 function removeComment(text: string, isPlainList: boolean): string {
   const [, first = "", rest = ""] = /^([^\s#;]+?)(\s*(?:#|;|\/\/).*|\s+[\p{L}(].*)$/u.exec(text) ?? [];
-  if (isAddress(first) && !isAddress(rest.replace(/^\s*(?:;|to\b)/, ""))) return first;
+  if (isAddress(first) && !isAddress(rest.replace(/^\s*(?:;|to\b)/, ""))) {
+    return first;
+  }
   return isPlainList ? text.replace(/\s+#.*/, "") : text;
 }

@@ -38,20 +38,22 @@ export function readTextTable(text: string): Table {
     .map((one) => splitCells(source, one))
     .map((candidate) => ({ ...candidate, score: rate(candidate.records, isComment) }))
     .reduce((best, candidate) => (candidate.score > best.score ? candidate : best));
-  if (brokenLine !== undefined)
+  if (brokenLine !== undefined) {
     throw new FileProblem(
       `has a quotation mark that is not closed, in the row that starts on line ${brokenLine}`,
     );
+  }
 
   const header = findHeader(records, isComment);
   const names = header?.cells ?? [];
   const content = records.filter((record) => !isComment(record) && `${record.cells}` !== `${names}`);
   const columns = findColumns(names);
   const keyColumn = columns.get("key") ?? findAddressColumn(content);
-  if (keyColumn === undefined && content.some(({ cells }) => cells.slice(1).some(Boolean)))
+  if (keyColumn === undefined && content.some(({ cells }) => cells.slice(1).some(Boolean))) {
     throw new FileProblem(
       'has several columns, but no IP addresses and no column named "key". Add a header row, such as key,rule,until',
     );
+  }
   columns.set("key", keyColumn ?? 0);
   const start = header?.number ?? findFirstLine(content, keyColumn);
   const titles = content.filter(({ number }) => number < start);
@@ -80,13 +82,17 @@ function splitCells(source: string, separator: string): Candidate {
       relax_quotes: true,
       on_record(raw: string[], { lines }) {
         const cells = raw.map(cleanCell);
-        if (cells.some(Boolean)) records.push({ number, cells });
+        if (cells.some(Boolean)) {
+          records.push({ number, cells });
+        }
         number = lines + 1;
         return null;
       },
     });
   } catch (error) {
-    if (!(error instanceof CsvError)) throw error;
+    if (!(error instanceof CsvError)) {
+      throw error;
+    }
     return { separator, records, brokenLine: number };
   }
   return { separator, records };
@@ -107,7 +113,9 @@ function findHeader(records: readonly Cells[], isComment: (record: Cells) => boo
   let [header, mostKnown]: [Cells | undefined, number] = [undefined, 0];
   for (const [index, record] of records.slice(0, TITLE_ROWS_MAX).entries()) {
     const { cells } = record;
-    if (!isComment(record) && cells.some(isAddress)) break;
+    if (!isComment(record) && cells.some(isAddress)) {
+      break;
+    }
     const fields = cells.map(getField);
     const known = fields.filter(Boolean).length;
     // A title such as `Author,Dana` may stand above the IP addresses.
@@ -118,7 +126,9 @@ function findHeader(records: readonly Cells[], isComment: (record: Cells) => boo
     const isPlausible = isComment(record)
       ? cells.length > 1 && fields.includes("key")
       : cells.length > 1 || records.slice(0, index).every(({ cells: [first = ""] }) => /[\s#]/.test(first));
-    if (isPlausible && !isMisplaced && known > mostKnown) [header, mostKnown] = [record, known];
+    if (isPlausible && !isMisplaced && known > mostKnown) {
+      [header, mostKnown] = [record, known];
+    }
   }
   return header;
 }
@@ -126,9 +136,11 @@ function findHeader(records: readonly Cells[], isComment: (record: Cells) => boo
 /** Returns the first of the columns with the most IP addresses, if at least half of the rows have one there. */
 function findAddressColumn(records: readonly Cells[]): number | undefined {
   const counts: number[] = [];
-  for (const { cells } of records)
-    for (const [column, cell] of cells.entries())
+  for (const { cells } of records) {
+    for (const [column, cell] of cells.entries()) {
       counts[column] = (counts[column] ?? 0) + Number(isAddress(cell));
+    }
+  }
   const most = counts.reduce((max, count) => Math.max(max, count), 0);
   // A single word may be a key, so it counts against the addresses.
   const phrases = records

@@ -16,14 +16,19 @@ const DATE_AND_TIME =
 
 export function parseEnd(text: string): End {
   const value = text.toLowerCase().replace(/\s+/g, " ");
-  if (/^(?:forever|never|permanent)$/.test(value)) return "forever";
+  if (/^(?:forever|never|permanent)$/.test(value)) {
+    return "forever";
+  }
   const duration = parseDuration(value);
-  if (duration !== undefined && duration > 0) return Math.ceil(duration / 1_000);
+  if (duration !== undefined && duration > 0) {
+    return Math.ceil(duration / 1_000);
+  }
   const time = /^1\d{9}(?:\d{3})?$/.test(value) ? Number(value.padEnd(13, "0")) : parseTime(value, text);
-  if (time === undefined)
+  if (time === undefined) {
     throw new RowProblem(
       `until: expected a date such as 2027-01-31, a duration such as 7d, or forever, got ${quote(text)}`,
     );
+  }
   return new Date(time).toISOString();
 }
 
@@ -33,11 +38,14 @@ function parseTime(value: string, original: string): number | undefined {
   const [, dateText = "", hour = "0", minute = "00", second = "", half, zone = "Z"] =
     DATE_AND_TIME.exec(value) ?? [];
   const date = splitDate(dateText);
-  if (date === "ambiguous")
+  if (date === "ambiguous") {
     throw new RowProblem(
       `until: the day and the month of ${quote(original)} could be either way round. Write the date as YYYY-MM-DD`,
     );
-  if (date === undefined || (half !== undefined && Number(hour) > 12)) return undefined;
+  }
+  if (date === undefined || (half !== undefined && Number(hour) > 12)) {
+    return undefined;
+  }
   const hours = half === undefined ? hour : (Number(hour) % 12) + (half === "pm" ? 12 : 0);
   const offset = zone.length === 3 ? `${zone}:00` : zone;
   return parseDate(`${date.map(pad).join("-")}T${pad(hours)}:${minute}${second}${offset}`);
@@ -47,7 +55,9 @@ function parseTime(value: string, original: string): number | undefined {
 export function parseLimitCell(text: string, hasDecimalComma: boolean): number {
   const grouped = hasDecimalComma ? /^\d{1,3}(?:[\s'’_]\d{3})+$/ : /^\d{1,3}(?:[\s'’_,]\d{3})+$/;
   const whole = text.replace(/[.,]00?$/, "");
-  if (/^\d+$/.test(whole) || grouped.test(whole)) return Number(whole.replace(/\D/g, ""));
+  if (/^\d+$/.test(whole) || grouped.test(whole)) {
+    return Number(whole.replace(/\D/g, ""));
+  }
   throw new RowProblem(
     `limit: expected a whole number without separators, such as 50000, got ${quote(text)}`,
   );

@@ -18,7 +18,9 @@ export const unmaskAddress = (text: string): string => text.replace(/(?<=[.:])[x
  * masked address is returned as it is, for `MaskDetector`.
  */
 export function parseIpAddress(text: string): string | undefined {
-  if (isIP(isMaskedAddress(text) ? unmaskAddress(text) : text) !== 0) return text;
+  if (isIP(isMaskedAddress(text) ? unmaskAddress(text) : text) !== 0) {
+    return text;
+  }
   const bare = /^\[([^\]]+)\](?::\d+)?$/.exec(text)?.[1] ?? /^([\d.]+):\d+$/.exec(text)?.[1];
   return bare !== undefined && isIP(bare) !== 0 ? bare : undefined;
 }
@@ -66,6 +68,8 @@ export type ClientOrigin = Pick<LogEntry, "client" | "forwarded">;
 export function parseClientOrigin(text: string): ClientOrigin | undefined {
   const lastComma = text.lastIndexOf(",");
   const client = parseIpAddress(text.slice(lastComma + 1).trim());
-  if (client === undefined) return undefined;
+  if (client === undefined) {
+    return undefined;
+  }
   return lastComma < 0 ? { client } : { client, forwarded: text };
 }

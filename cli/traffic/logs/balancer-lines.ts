@@ -59,14 +59,20 @@ export function createBalancerFormats(position: ClientPosition | undefined): rea
     name,
     read(line): ParseResult | undefined {
       const groups: Readonly<Record<string, string | undefined>> | undefined = pattern.exec(line)?.groups;
-      if (groups === undefined) return undefined;
+      if (groups === undefined) {
+        return undefined;
+      }
       const time = parseLoggedTime(groups.time ?? "");
-      if (typeof time === "string") return time;
+      if (typeof time === "string") {
+        return time;
+      }
       const { client: rawClient = "", request = "", status = "", method, target = "" } = groups;
       // The HAProxy pattern has already removed the port, because its IPv6 addresses are ambiguous with one.
       const origin =
         position === "last" ? parseLastQuotedClient(line) : parseClientOrigin(copyString(rawClient));
-      if (origin === undefined) return rawClient === "-" ? 'the client field is "-"' : NO_CLIENT;
+      if (origin === undefined) {
+        return rawClient === "-" ? 'the client field is "-"' : NO_CLIENT;
+      }
       const host =
         omitPlaceholder(groups.host)?.replace(/:\d+$/, "") ?? getUrlHost(request.split(" ")[1] ?? "");
       const agent = omitPlaceholder(groups.agent);

@@ -55,19 +55,24 @@ export class ClientResolver {
    */
   push(entries: readonly LogEntry[], isLast: boolean): readonly LogEntry[] {
     if (this.#isBehindProxy === undefined) {
-      for (const entry of entries) this.#sample(entry);
+      for (const entry of entries) {
+        this.#sample(entry);
+      }
       const connections = [...this.#connections.values()];
       const forwardingCount = connections.filter((forwards) => forwards).length;
       if (forwardingCount > 0) {
         // One client can forge the header, but it cannot make most other clients send one.
-        if (isLast || this.#sampled >= PROXY_SAMPLE_SIZE)
+        if (isLast || this.#sampled >= PROXY_SAMPLE_SIZE) {
           this.#isBehindProxy = forwardingCount > connections.length / 2;
+        }
         this.#buffered = this.#buffered.concat(entries);
         return this.#isBehindProxy === undefined
           ? []
           : this.#buffered.splice(0).map((entry) => this.#resolveEntry(entry));
       }
-      if (this.#sampled >= PROXY_SAMPLE_SIZE) this.#isBehindProxy = false;
+      if (this.#sampled >= PROXY_SAMPLE_SIZE) {
+        this.#isBehindProxy = false;
+      }
     }
     return entries.map((entry) => this.#resolveEntry(entry));
   }
@@ -85,7 +90,9 @@ export class ClientResolver {
           `Most requests come from ${sender}, with many other IP addresses in X-Forwarded-For. It is either a proxy or a client ` +
           "that forges the header. Both a Worker and the replay count it as one client, unless TRUSTED_PROXIES lists it.",
       );
-    if (forwarders.length === 0) return warnings;
+    if (forwarders.length === 0) {
+      return warnings;
+    }
     return [
       ...warnings,
       this.#isBehindProxy === true
@@ -98,21 +105,29 @@ export class ClientResolver {
   #sample(entry: LogEntry): void {
     const { client } = entry;
     this.#sampled += 1;
-    if (this.#connections.get(client) === true || isPrivate(client) || isCloudflare(client)) return;
+    if (this.#connections.get(client) === true || isPrivate(client) || isCloudflare(client)) {
+      return;
+    }
     const isTrusted = this.#trusted !== undefined && this.#resolveClient(entry) !== client;
-    if (!isTrusted) this.#connections.set(client, forwardsForAnother(entry));
+    if (!isTrusted) {
+      this.#connections.set(client, forwardsForAnother(entry));
+    }
   }
 
   #resolveEntry(entry: LogEntry): LogEntry {
     this.#resolved += 1;
-    if (entry.forwarded === undefined && this.#trusted === undefined) return entry;
+    if (entry.forwarded === undefined && this.#trusted === undefined) {
+      return entry;
+    }
     const { forwarded = "", ...rest } = entry;
     const client = copyString(this.#resolveClient(entry));
     if (this.#resolved <= PROXY_SAMPLE_SIZE) {
       const stats = this.#clientStats.get(client) ?? { requests: 0, named: new Set() };
       this.#clientStats.set(client, stats);
       stats.requests += 1;
-      if (stats.named.size < FORWARDED_CLIENTS_MIN) stats.named.add(forwarded.split(",", 1).join());
+      if (stats.named.size < FORWARDED_CLIENTS_MIN) {
+        stats.named.add(forwarded.split(",", 1).join());
+      }
     }
     return { ...rest, client };
   }
@@ -126,7 +141,9 @@ export class ClientResolver {
     const isFromOwnProxy = this.#isBehindProxy === true && forwardsForAnother(entry);
     const found = resolve(isFromOwnProxy ? INTERNAL_ADDRESS : entry.client, forwarded, INTERNAL_PROXIES);
     const workerPeer = found === INTERNAL_ADDRESS && isFromOwnProxy ? entry.client : found;
-    if (this.#trusted === undefined) return workerPeer;
+    if (this.#trusted === undefined) {
+      return workerPeer;
+    }
     // Drop the entries that servers behind the Worker appended to the list.
     const hops = forwarded.split(",").map((hop) => hop.trim());
     const peerIndex = hops.lastIndexOf(workerPeer);

@@ -65,7 +65,9 @@ export function createCommonLogFormat(position: ClientPosition | undefined): Lin
     name: "common or combined log format (nginx, Apache)",
     read(line): ParseResult | undefined {
       const match = LINE.exec(line);
-      if (match === null) return undefined;
+      if (match === null) {
+        return undefined;
+      }
       // Destructuring by index avoids the iterator protocol.
       const {
         1: head = "",
@@ -77,8 +79,12 @@ export function createCommonLogFormat(position: ClientPosition | undefined): Lin
         7: rest = "",
       } = match;
       const time = parseTime(stamp);
-      if (typeof time === "string") return time;
-      if (head !== lastHead) parsedHead = parseClientAndHost(head, position);
+      if (typeof time === "string") {
+        return time;
+      }
+      if (head !== lastHead) {
+        parsedHead = parseClientAndHost(head, position);
+      }
       lastHead = head;
       const list = rest === "" ? undefined : omitPlaceholder(FORWARDED.exec(rest)?.[1]);
       const forwardedFor = list === undefined ? undefined : forwarded.get(list);
@@ -87,10 +93,11 @@ export function createCommonLogFormat(position: ClientPosition | undefined): Lin
       const client =
         origin?.client ??
         (position === undefined && forwardedFor ? parseClientOrigin(forwardedFor.list)?.client : undefined);
-      if (client === undefined)
+      if (client === undefined) {
         return position === "last"
           ? "the last quoted field is not an IP address"
           : describeClientProblem(head);
+      }
       const entry: Writable<LogEntry> = {
         at: time.at,
         wholeSecond: time.wholeSecond,
@@ -98,15 +105,27 @@ export function createCommonLogFormat(position: ClientPosition | undefined): Lin
         request: requests.get(request),
       };
       const forwardedList = origin?.forwarded ?? (position === undefined ? forwardedFor?.list : undefined);
-      if (forwardedList !== undefined) entry.forwarded = forwardedList;
+      if (forwardedList !== undefined) {
+        entry.forwarded = forwardedList;
+      }
       const host = parsedHead.host ?? (hostField === undefined ? undefined : hosts.get(hostField).name);
-      if (host !== undefined) entry.host = host;
-      if (status !== undefined && status !== "-") entry.status = Number(status);
+      if (host !== undefined) {
+        entry.host = host;
+      }
+      if (status !== undefined && status !== "-") {
+        entry.status = Number(status);
+      }
       if (agent !== undefined) {
         const { userAgent, headers } = agents.get(agent);
-        if (userAgent !== undefined) entry.userAgent = userAgent;
-        if (headers !== undefined) entry.headers = headers;
-        if (forwardedFor !== undefined) entry.headers = { ...headers, "x-forwarded-for": forwardedFor.list };
+        if (userAgent !== undefined) {
+          entry.userAgent = userAgent;
+        }
+        if (headers !== undefined) {
+          entry.headers = headers;
+        }
+        if (forwardedFor !== undefined) {
+          entry.headers = { ...headers, "x-forwarded-for": forwardedFor.list };
+        }
       }
       return entry;
     },
@@ -122,15 +141,17 @@ function parseClientAndHost(head: string, position: ClientPosition | undefined):
     return { client: copyString(head.slice(0, end)), host: undefined };
   }
   const list = /^(?:[^\s,]+, ?)+[^\s,]+/.exec(head)?.[0];
-  if (list !== undefined)
+  if (list !== undefined) {
     return { client: undefined, ...parseClientOrigin(copyString(list)), host: undefined };
+  }
   const [first = "", second = ""] = head.split(" ", 2);
   const firstAddress = parseIpAddress(copyString(first));
   // The field after the client is an ident response or "-", never an IP address. If it is one, it is the
   // client.
   const secondAddress = parseIpAddress(copyString(second));
-  if (secondAddress === undefined || (position === "first" && firstAddress !== undefined))
+  if (secondAddress === undefined || (position === "first" && firstAddress !== undefined)) {
     return { client: firstAddress, host: undefined };
+  }
   // A bare IP address in the first field may be a proxy's. With a port, it is the virtual host.
   const isHost = firstAddress === undefined || firstAddress !== first;
   return { client: secondAddress, host: isHost ? HOST.exec(copyString(first))?.[1] : undefined };
@@ -138,7 +159,9 @@ function parseClientAndHost(head: string, position: ClientPosition | undefined):
 
 function describeClientProblem(head: string): string {
   const [first = ""] = head.split(" ", 1);
-  if (first === "-") return 'the client field is "-"';
+  if (first === "-") {
+    return 'the client field is "-"';
+  }
   return /^[a-z\d-]+(?:\.[a-z\d-]+)+$/i.test(first)
     ? "the client is a host name, not an IP address"
     : NO_CLIENT;
@@ -149,8 +172,12 @@ function parseRefererAndAgent(quotedPair: string): AgentHeaders {
   // Copy the string: user agents are compared for every request, and comparing a sliced string is slow.
   const userAgent = omitPlaceholder(agent && copyString(agent));
   const headers: Record<string, string> = {};
-  if (userAgent !== undefined) headers["user-agent"] = userAgent;
-  if (referer !== undefined && omitPlaceholder(referer) !== undefined) headers.referer = referer;
+  if (userAgent !== undefined) {
+    headers["user-agent"] = userAgent;
+  }
+  if (referer !== undefined && omitPlaceholder(referer) !== undefined) {
+    headers.referer = referer;
+  }
   return {
     userAgent,
     headers: userAgent === undefined && headers.referer === undefined ? undefined : headers,

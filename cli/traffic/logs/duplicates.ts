@@ -17,14 +17,23 @@ export class DuplicateFilter {
 
   /** Returns the reason for skipping a record, or `undefined` to keep it. */
   getSkipReason(record: RecordMetadata): string | undefined {
-    if (record.$metadata?.type === "cf-worker")
+    if (record.$metadata?.type === "cf-worker") {
       return "a Worker's console output, whose request has a separate record";
+    }
     const model = record.$workers?.executionModel ?? record.executionModel;
-    if (model === "durableObject") return "a call to a Durable Object";
-    if (record.WorkerSubrequest === true) return "a subrequest sent by a Worker";
+    if (model === "durableObject") {
+      return "a call to a Durable Object";
+    }
+    if (record.WorkerSubrequest === true) {
+      return "a subrequest sent by a Worker";
+    }
     const { proxy, requestId } = record;
-    if (typeof proxy !== "object" || typeof requestId !== "string") return undefined;
-    if (this.#newer.has(requestId) || this.#older.has(requestId)) return "a duplicate of an earlier request";
+    if (typeof proxy !== "object" || typeof requestId !== "string") {
+      return undefined;
+    }
+    if (this.#newer.has(requestId) || this.#older.has(requestId)) {
+      return "a duplicate of an earlier request";
+    }
     if (this.#newer.size >= CACHE_ENTRIES_MAX) {
       this.#older = this.#newer;
       this.#newer = new Set();

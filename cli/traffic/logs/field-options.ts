@@ -22,10 +22,15 @@ export function resolveFieldOverrides({
 }: FieldOptions): Readonly<Partial<Record<Field, string>>> {
   const allowed = Object.keys(FIELDS).filter((field) => field !== "line");
   for (const [field, name] of Object.entries(fields)) {
-    if (!allowed.includes(field))
+    if (!allowed.includes(field)) {
       fail(`--fields ${quote(`${field}=${name}`)}: expected one of ${allowed.join(", ")}`);
-    if (name === "") fail(`--fields ${quote(`${field}=`)}: expected the field's name in the log after =`);
+    }
+    if (name === "") {
+      fail(`--fields ${quote(`${field}=`)}: expected the field's name in the log after =`);
+    }
   }
-  if (client === "") fail('--client "": expected the name of a field, such as x-forwarded-for');
+  if (client === "") {
+    fail('--client "": expected the name of a field, such as x-forwarded-for');
+  }
   return { ...fields, ...(client !== undefined && { client }) };
 }

@@ -80,7 +80,9 @@ export class FieldExtractor {
   }
 
   set(name: FieldNode, value: FieldValue): void {
-    if (name.slot !== undefined) this.#values[name.slot] ??= value;
+    if (name.slot !== undefined) {
+      this.#values[name.slot] ??= value;
+    }
     if (name.header !== undefined && name.header !== "__proto__") {
       this.headers ??= {};
       this.headers[name.header] ??= String(value);
@@ -90,7 +92,9 @@ export class FieldExtractor {
   /** Returns the reason for skipping a record that lacks this field. */
   describeMissing(field: "time" | "client" | "method" | "path"): string {
     const name = this.#overrides[field];
-    if (name !== undefined) return `the ${field} field ${quote(name)} is missing`;
+    if (name !== undefined) {
+      return `the ${field} field ${quote(name)} is missing`;
+    }
     return `no ${field} field was recognized: select one with --fields ${field}=NAME`;
   }
 
@@ -102,7 +106,9 @@ export class FieldExtractor {
     for (const slot of this.#slots[field]) {
       const value = this.#values[slot];
       const found = value === undefined || value === "-" ? undefined : read(value);
-      if (found !== undefined) return found;
+      if (found !== undefined) {
+        return found;
+      }
     }
     return undefined;
   }
@@ -132,13 +138,20 @@ export class FieldExtractor {
       const value = (object as Readonly<Record<string, unknown>>)[key];
       const name = parent.inner.get(key) ?? this.#resolveNode(parent, key);
       if (typeof value === "string" || typeof value === "number") {
-        if (value !== "") this.set(name, value);
+        if (value !== "") {
+          this.set(name, value);
+        }
       } else if (typeof value === "object" && value !== null) {
-        if (Array.isArray(value)) this.#readArray(value, name);
-        else if (name.isOpened) inner.push([value, name]);
+        if (Array.isArray(value)) {
+          this.#readArray(value, name);
+        } else if (name.isOpened) {
+          inner.push([value, name]);
+        }
       }
     }
-    for (const [value, name] of inner) this.#readObject(value, name);
+    for (const [value, name] of inner) {
+      this.#readObject(value, name);
+    }
   }
 
   /**
@@ -146,19 +159,24 @@ export class FieldExtractor {
    */
   #readArray(list: readonly unknown[], name: FieldNode): void {
     if (!name.isHeaders) {
-      if ((name.slot !== undefined || name.header !== undefined) && typeof list[0] === "string")
+      if ((name.slot !== undefined || name.header !== undefined) && typeof list[0] === "string") {
         this.set(name, list.join(", "));
+      }
       return;
     }
     for (const item of list) {
       const { name: key, value } = (item ?? {}) as { name?: unknown; value?: unknown };
-      if (typeof key === "string" && typeof value === "string") this.set(this.#resolveNode(name, key), value);
+      if (typeof key === "string" && typeof value === "string") {
+        this.set(this.#resolveNode(name, key), value);
+      }
     }
   }
 
   #resolveNode(parent: FieldNode, key: string): FieldNode {
     const cached = parent.inner.get(key);
-    if (cached !== undefined) return cached;
+    if (cached !== undefined) {
+      return cached;
+    }
     const dot = key.length > NAME_CHARS_MAX ? -1 : key.indexOf(".");
     if (dot > 0 && dot < key.length - 1 && !parent.isHeaders) {
       return this.#resolveNode(this.#resolveNode(parent, key.slice(0, dot)), key.slice(dot + 1));
@@ -190,8 +208,9 @@ const identity = (value: FieldValue): FieldValue => value;
  * or its header.
  */
 function matchesOverride(override: readonly string[], { parts, header }: FieldPath): boolean {
-  if (override.length === 1 && header !== undefined && normalizeFieldName(header) === override[0])
+  if (override.length === 1 && header !== undefined && normalizeFieldName(header) === override[0]) {
     return true;
+  }
   return (
     override.length <= parts.length &&
     override.every((part, index) => part === parts[parts.length - override.length + index])

@@ -36,14 +36,18 @@ export class JsonRecordParser {
 
   read(text: string): ParseResult | readonly ParseResult[] {
     const record = parseLenientJson(text);
-    if (record === undefined) return "invalid JSON";
+    if (record === undefined) {
+      return "invalid JSON";
+    }
     return isObject(record) ? this.#readRecord(record) : "JSON that is not an object";
   }
 
   /** Parses a single record, without searching it for a list of records. */
   readObject(record: Json): ParseResult {
     const skipReason = this.#duplicates.getSkipReason(record);
-    if (skipReason !== undefined) return skipReason;
+    if (skipReason !== undefined) {
+      return skipReason;
+    }
     this.#fields.load(record);
     const parsed = buildLogEntry(this.#fields);
     if (typeof parsed !== "string") {
@@ -52,9 +56,13 @@ export class JsonRecordParser {
     }
     for (const name of EMBEDDED_LINE_FIELDS) {
       const line = record[name];
-      if (typeof line !== "string" || line.length < 10) continue;
+      if (typeof line !== "string" || line.length < 10) {
+        continue;
+      }
       const embedded = this.#readLine(line.trimEnd());
-      if (typeof embedded !== "string") return embedded;
+      if (typeof embedded !== "string") {
+        return embedded;
+      }
     }
     const format = detectJsonFormat(record);
     return format?.refusal === undefined ? parsed : `${format.name}: ${format.refusal}`;
@@ -62,9 +70,13 @@ export class JsonRecordParser {
 
   #readRecord(record: Json): ParseResult | readonly ParseResult[] {
     const parsed = this.readObject(record);
-    if (typeof parsed !== "string") return parsed;
+    if (typeof parsed !== "string") {
+      return parsed;
+    }
     const list = findRecordList(record, LIST_DEPTH_MAX);
-    if (list === undefined) return parsed;
+    if (list === undefined) {
+      return parsed;
+    }
     const results = list.map((item) =>
       isObject(item) ? this.readObject(item) : "a list item that is not an object",
     );
@@ -80,7 +92,9 @@ function parseLenientJson(text: string): unknown {
   try {
     return JSON.parse(text);
   } catch {
-    if (!text.includes("\\x")) return undefined;
+    if (!text.includes("\\x")) {
+      return undefined;
+    }
   }
   const repaired = text.replace(/(?:\\x[\dA-Fa-f]{2})+|\\\\/g, (part) =>
     part === "\\\\"
@@ -101,10 +115,14 @@ const isObject = (value: unknown): value is Json =>
 function findRecordList(record: Json, depth: number): readonly unknown[] | undefined {
   const values = Object.values(record);
   const list = values.find((value): value is unknown[] => Array.isArray(value) && isObject(value[0]));
-  if (list !== undefined || depth === 0) return list;
+  if (list !== undefined || depth === 0) {
+    return list;
+  }
   for (const value of values) {
     const inner = isObject(value) ? findRecordList(value, depth - 1) : undefined;
-    if (inner !== undefined) return inner;
+    if (inner !== undefined) {
+      return inner;
+    }
   }
   return undefined;
 }

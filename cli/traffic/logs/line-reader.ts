@@ -53,15 +53,26 @@ export class LineReader {
     this.#lineCount++;
     const first = line.charCodeAt(0);
     // "{"
-    if (first === 0x7b) return this.readRecord(line);
+    if (first === 0x7b) {
+      return this.readRecord(line);
+    }
     // "#" starts a comment in W3C logs.
-    if (first === 0x23) return this.#readComment(line);
-    if (line.length > LINE_CHARS_MAX) return `longer than ${LINE_CHARS_MAX} characters`;
-    if (this.#table !== undefined) return this.#readRow(line, this.#table);
+    if (first === 0x23) {
+      return this.#readComment(line);
+    }
+    if (line.length > LINE_CHARS_MAX) {
+      return `longer than ${LINE_CHARS_MAX} characters`;
+    }
+    if (this.#table !== undefined) {
+      return this.#readRow(line, this.#table);
+    }
     const parsed = this.#readText(line);
-    if (typeof parsed !== "string" || this.#formatName !== undefined || this.#lineCount > TITLE_LINES_MAX)
+    if (typeof parsed !== "string" || this.#formatName !== undefined || this.#lineCount > TITLE_LINES_MAX) {
       return parsed;
-    if (/^sep=.$/i.test(line)) return undefined;
+    }
+    if (/^sep=.$/i.test(line)) {
+      return undefined;
+    }
     this.#table = TableParser.fromHeader(line, new FieldExtractor(this.#overrides));
     return this.#table === undefined ? parsed : undefined;
   }
@@ -69,22 +80,31 @@ export class LineReader {
   /** Parses a complete JSON record. */
   readRecord(text: string): ParseResult | readonly ParseResult[] {
     const parsed = this.#records.read(text);
-    if (typeof parsed !== "string") this.#formatName ??= this.#records.format;
+    if (typeof parsed !== "string") {
+      this.#formatName ??= this.#records.format;
+    }
     return parsed;
   }
 
   #readComment(line: string): ParseResult | undefined {
-    if (!/^#[A-Z][\w-]*:/.test(line)) return "a comment";
+    if (!/^#[A-Z][\w-]*:/.test(line)) {
+      return "a comment";
+    }
     // A restarted server writes its header again, possibly with different fields.
-    if (line.startsWith("#Fields:"))
+    if (line.startsWith("#Fields:")) {
       this.#table = TableParser.fromHeader(line, new FieldExtractor(this.#overrides));
+    }
     return undefined;
   }
 
   #readRow(line: string, table: TableParser): ParseResult | undefined {
-    if (line === table.header) return undefined;
+    if (line === table.header) {
+      return undefined;
+    }
     const parsed = table.read(copyString(line));
-    if (typeof parsed !== "string") this.#formatName ??= table.name;
+    if (typeof parsed !== "string") {
+      this.#formatName ??= table.name;
+    }
     return parsed;
   }
 
@@ -93,17 +113,23 @@ export class LineReader {
     for (let index = 0; index < this.#formats.length; index++) {
       const format = this.#formats[index] as LineFormat;
       const parsed = format.read(line);
-      if (parsed === undefined) continue;
+      if (parsed === undefined) {
+        continue;
+      }
       if (typeof parsed === "string") {
         problem ??= parsed;
         continue;
       }
       this.#formatName ??= format.name;
-      if (index > 0) this.#formats.unshift(...this.#formats.splice(index, 1));
+      if (index > 0) {
+        this.#formats.unshift(...this.#formats.splice(index, 1));
+      }
       return parsed;
     }
     const unwrapped = this.#depth < WRAPPERS_MAX ? this.#readWrapped(line) : undefined;
-    if (unwrapped !== undefined && typeof unwrapped !== "string") return unwrapped;
+    if (unwrapped !== undefined && typeof unwrapped !== "string") {
+      return unwrapped;
+    }
     return problem ?? unwrapped ?? describeUnsupportedFormat(line) ?? "not a known log format or JSON";
   }
 
@@ -114,7 +140,9 @@ export class LineReader {
       return this.#readInner(`{"ts":${JSON.stringify(time)},"logger":"${logger}",${fields.slice(1)}`);
     }
     const inner = unwrap(line);
-    if (inner === undefined) return undefined;
+    if (inner === undefined) {
+      return undefined;
+    }
     const parsed = this.#readInner(inner.line);
     return typeof parsed === "string" || inner.pop === undefined ? parsed : { ...parsed, pop: inner.pop };
   }
@@ -122,7 +150,9 @@ export class LineReader {
   #readInner(line: string): ParseResult {
     this.#depth++;
     try {
-      if (!line.startsWith("{")) return this.#readText(line);
+      if (!line.startsWith("{")) {
+        return this.#readText(line);
+      }
       const parsed = this.readRecord(line);
       return Array.isArray(parsed) ? "a list of records within a line" : (parsed as ParseResult);
     } finally {

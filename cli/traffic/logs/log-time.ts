@@ -50,10 +50,14 @@ const SIMPLE_ISO_TIME = /^\d{4}-\d{2}-(?:0[1-9]|1\d|2[0-8])T\d{2}:\d{2}:\d{2}(?:
  */
 export function parseTime(text: string): LoggedTime | undefined {
   const plain = SIMPLE_ISO_TIME.test(text) ? Date.parse(text) : Number.NaN;
-  if (!Number.isNaN(plain)) return { at: epochMs(plain), wholeSecond: text.length === 20 };
+  if (!Number.isNaN(plain)) {
+    return { at: epochMs(plain), wholeSecond: text.length === 20 };
+  }
   for (const { pattern, order } of DATES) {
     const match = pattern.exec(text);
-    if (match === null) continue;
+    if (match === null) {
+      continue;
+    }
     const date = order.map((group) => match[group] ?? "");
     return buildTime(date, match.slice(4));
   }
@@ -67,10 +71,14 @@ function buildTime([year, month, day]: readonly string[], groups: readonly strin
   const [hour = "0", minute = "0", second = "0", fraction, meridiem, zone] = groups;
   const monthIndex = /^\d/.test(month ?? "") ? Number(month) - 1 : MONTHS.indexOf(month ?? "");
   const hours = to24Hours(Number(hour), meridiem);
-  if (monthIndex < 0 || hours === undefined || Number(minute) > 59 || Number(second) > 59) return undefined;
+  if (monthIndex < 0 || hours === undefined || Number(minute) > 59 || Number(second) > 59) {
+    return undefined;
+  }
   const date = Date.UTC(Number(year), monthIndex, Number(day));
   // `Date` rolls February 31 over to March 3.
-  if (new Date(date).getUTCDate() !== Number(day) || monthIndex > 11) return undefined;
+  if (new Date(date).getUTCDate() !== Number(day) || monthIndex > 11) {
+    return undefined;
+  }
   const ms = fraction === undefined ? 0 : Number(fraction.padEnd(3, "0").slice(0, 3));
   const clock = ((hours * 60 + Number(minute) - parseZoneOffsetMinutes(zone)) * 60 + Number(second)) * 1_000;
   return { at: epochMs(date + clock + ms), wholeSecond: fraction === undefined };
@@ -87,13 +95,17 @@ export function createCommonTimeParser(): (stamp: string) => LoggedTime | string
   let zone = "";
   let midnight: LoggedTime | string = "";
   return (stamp) => {
-    if (!COMMON_TIME.test(stamp)) return parseLoggedTime(stamp);
+    if (!COMMON_TIME.test(stamp)) {
+      return parseLoggedTime(stamp);
+    }
     if (date === "" || !stamp.startsWith(date) || !stamp.endsWith(zone)) {
       date = stamp.slice(0, 11);
       zone = stamp.slice(21);
       midnight = parseLoggedTime(`${date}:00:00:00 ${zone}`);
     }
-    if (typeof midnight === "string") return midnight;
+    if (typeof midnight === "string") {
+      return midnight;
+    }
     const seconds =
       3_600 * readTwoDigits(stamp, 12) + 60 * readTwoDigits(stamp, 15) + readTwoDigits(stamp, 18);
     return { at: epochMs(midnight.at + 1_000 * seconds), wholeSecond: true };
@@ -104,14 +116,20 @@ const readTwoDigits = (text: string, at: number): number =>
   10 * (text.charCodeAt(at) - 48) + text.charCodeAt(at + 1) - 48;
 
 function to24Hours(hour: number, meridiem: string | undefined): number | undefined {
-  if (meridiem === undefined) return hour < 24 ? hour : undefined;
-  if (hour < 1 || hour > 12) return undefined;
+  if (meridiem === undefined) {
+    return hour < 24 ? hour : undefined;
+  }
+  if (hour < 1 || hour > 12) {
+    return undefined;
+  }
   return (hour % 12) + (meridiem.toUpperCase() === "PM" ? 12 : 0);
 }
 
 function parseZoneOffsetMinutes(zone: string | undefined): number {
   const [, sign, hours, minutes] = /^([+-])(\d{2}):?(\d{2})$/.exec(zone ?? "") ?? [];
-  if (sign === undefined) return 0;
+  if (sign === undefined) {
+    return 0;
+  }
   return (sign === "-" ? -1 : 1) * (Number(hours) * 60 + Number(minutes));
 }
 
@@ -141,18 +159,25 @@ export function parseEpoch(value: number): LoggedTime | undefined {
 
 /** Parses a log's time field. Returns the reason as a string if the value is unusable. */
 export function parseLoggedTime(value: string | number): LoggedTime | string {
-  if (typeof value === "number") return parseEpoch(value) ?? "an invalid timestamp";
+  if (typeof value === "number") {
+    return parseEpoch(value) ?? "an invalid timestamp";
+  }
   const text = value.startsWith("[") ? value.slice(1, -1) : value;
   const time = parseTime(text);
-  if (time !== undefined) return /\d:\d{2}:\d{2}/.test(text) ? time : "a timestamp without seconds";
+  if (time !== undefined) {
+    return /\d:\d{2}:\d{2}/.test(text) ? time : "a timestamp without seconds";
+  }
   // A spreadsheet in a German locale writes a decimal comma: 1768202820,12.
   if (/^\d+([.,]\d+)?$/.test(text)) {
     const epochTime = parseEpoch(Number(text.replace(",", ".")));
-    if (epochTime === undefined) return "an invalid timestamp";
+    if (epochTime === undefined) {
+      return "an invalid timestamp";
+    }
     return { ...epochTime, wholeSecond: epochTime.wholeSecond && !/[.,]/.test(text) };
   }
-  if (/^\d+([.,]\d+)?E\+?\d+$/i.test(text))
+  if (/^\d+([.,]\d+)?E\+?\d+$/i.test(text)) {
     return "a timestamp that a spreadsheet rounded, such as 1.7682E+18";
+  }
   if (AMBIGUOUS_DATE.test(text)) {
     return "an ambiguous date such as 01/12/2026: write it as 2026-01-12";
   }

@@ -18,21 +18,27 @@ export class MaskDetector {
 
   /** Returns the entry. If its IP address has placeholders, as in `198.51.100.x`, they become zeros. */
   normalize(entry: LogEntry): LogEntry {
-    if (!isMaskedAddress(entry.client)) return entry;
+    if (!isMaskedAddress(entry.client)) {
+      return entry;
+    }
     this.#placeholders += 1;
     return { ...entry, client: unmaskAddress(entry.client) };
   }
 
   /** Samples only the requests at the start of the log. */
   record({ client }: LogEntry): void {
-    if (this.#sampled++ < PROXY_SAMPLE_SIZE) this.#clients.add(client);
+    if (this.#sampled++ < PROXY_SAMPLE_SIZE) {
+      this.#clients.add(client);
+    }
   }
 
   getWarning(): string | undefined {
     const networks = [...this.#clients].filter((client) => /(?:\.0|::|:0)$/.test(client));
     const isTruncated =
       networks.length >= NETWORKS_MIN && networks.length >= NETWORK_SHARE_MIN * this.#clients.size;
-    if (!isTruncated && this.#placeholders === 0) return undefined;
+    if (!isTruncated && this.#placeholders === 0) {
+      return undefined;
+    }
     const finding =
       this.#placeholders > 0
         ? `The IP address is masked in ${formatNumber(this.#placeholders)} of the requests. The masked part was read as 0.`

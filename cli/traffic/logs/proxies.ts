@@ -18,24 +18,31 @@ export class ProxyDetector {
 
   /** Samples only the requests at the start of the log. */
   record({ client }: LogEntry): void {
-    if (this.#sampled >= PROXY_SAMPLE_SIZE) return;
+    if (this.#sampled >= PROXY_SAMPLE_SIZE) {
+      return;
+    }
     this.#sampled++;
     this.#requests.set(client, (this.#requests.get(client) ?? 0) + 1);
   }
 
   /** Returns warnings to print with the result. */
   getWarnings(): readonly string[] {
-    if (this.#sampled === 0) return [];
+    if (this.#sampled === 0) {
+      return [];
+    }
     const clients = [...this.#requests].sort(([, a], [, b]) => b - a);
     const getShare = (counted: readonly (readonly [string, number])[]): number =>
       counted.reduce((sum, [, count]) => sum + count, 0) / this.#sampled;
     const cloudflareShare = getShare(clients.filter(([client]) => isCloudflare(client)));
-    if (cloudflareShare > 0.5)
+    if (cloudflareShare > 0.5) {
       return [
         `${formatPercent(cloudflareShare)} of the requests come from Cloudflare's IP addresses. ${ADVICE}`,
       ];
+    }
     const topClients = clients.slice(0, TOP_CLIENTS);
-    if (this.#sampled < REQUESTS_MIN || getShare(topClients) < PROXY_SHARE_MIN) return [];
+    if (this.#sampled < REQUESTS_MIN || getShare(topClients) < PROXY_SHARE_MIN) {
+      return [];
+    }
     const significant = topClients.filter(([, count]) => count >= this.#sampled / 100);
     const names = significant.map(([client]) => client).join(", ");
     const kind = significant.every(([client]) => isPrivate(client))

@@ -29,7 +29,11 @@ export async function readLogs(
 ): Promise<LogSummary> {
   const fields = resolveFieldOverrides(options);
   // Check all paths first, so that a typo in the last one does not fail the command an hour later.
-  for (const path of paths) if (path !== STDIN) requireFile(path);
+  for (const path of paths) {
+    if (path !== STDIN) {
+      requireFile(path);
+    }
+  }
   const files: FileSummary[] = [];
   let lines = 0;
   for (const path of paths) {
@@ -39,7 +43,9 @@ export async function readLogs(
     lines += file.lines;
     files.push(file);
   }
-  if (files.every(({ parsed }) => parsed === 0)) fail(files.map(explainNoRequests).join("; "));
+  if (files.every(({ parsed }) => parsed === 0)) {
+    fail(files.map(explainNoRequests).join("; "));
+  }
   return { files };
 }
 
@@ -48,7 +54,9 @@ const EMPTY = "empty";
 
 function requireFile(path: string): void {
   try {
-    if (statSync(path).isDirectory()) throw Object.assign(new Error(), { code: "EISDIR" });
+    if (statSync(path).isDirectory()) {
+      throw Object.assign(new Error(), { code: "EISDIR" });
+    }
   } catch (error) {
     fail(formatFileError(path, error));
   }
@@ -77,13 +85,23 @@ async function readFile(
   };
   const lineSplitter = createSplitter((line, lineNumber, isRecord) => {
     lastLine = lineNumber;
-    if (line === undefined) tally.recordSkipped(`longer than ${RECORD_CHARS_MAX} characters`, "", lineNumber);
-    if (line === undefined || !/\S/.test(line)) return;
+    if (line === undefined) {
+      tally.recordSkipped(`longer than ${RECORD_CHARS_MAX} characters`, "", lineNumber);
+    }
+    if (line === undefined || !/\S/.test(line)) {
+      return;
+    }
     const parsed = isRecord ? reader.readRecord(line) : reader.read(line);
-    if (parsed === undefined) return;
-    if (Array.isArray(parsed))
-      for (const result of parsed as readonly ParseResult[]) collect(result, line, lineNumber);
-    else collect(parsed as ParseResult, line, lineNumber);
+    if (parsed === undefined) {
+      return;
+    }
+    if (Array.isArray(parsed)) {
+      for (const result of parsed as readonly ParseResult[]) {
+        collect(result, line, lineNumber);
+      }
+    } else {
+      collect(parsed as ParseResult, line, lineNumber);
+    }
   });
   const flush = async (isLast: boolean): Promise<void> => {
     const ready = clientResolver.push(entries, isLast);
@@ -92,7 +110,9 @@ async function readFile(
       proxies.record(entry);
       masks.record(entry);
       const done = onEntry(entry);
-      if (done !== undefined) await done;
+      if (done !== undefined) {
+        await done;
+      }
     }
     onProgress(tally.parsed + tally.leftOut);
   };

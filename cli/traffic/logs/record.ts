@@ -13,12 +13,17 @@ import { isMethod, type LoggedRequest, parseRequestLine, toSendableRequest } fro
  */
 export function buildLogEntry(fields: FieldExtractor): ParseResult {
   const time = extractTime(fields);
-  if (typeof time === "string") return time;
+  if (typeof time === "string") {
+    return time;
+  }
   const origin = extractOrigin(fields);
-  if (origin === undefined)
+  if (origin === undefined) {
     return fields.getFirst("client") === undefined ? fields.describeMissing("client") : NO_CLIENT;
+  }
   const parsed = extractRequest(fields);
-  if (typeof parsed === "string") return parsed;
+  if (typeof parsed === "string") {
+    return parsed;
+  }
   const entry: Writable<LogEntry> = {
     at: time.at,
     wholeSecond: time.wholeSecond,
@@ -26,19 +31,33 @@ export function buildLogEntry(fields: FieldExtractor): ParseResult {
     request: parsed.request,
   };
   const forwarded = origin.forwarded ?? fields.getForwardedFor();
-  if (forwarded !== undefined) entry.forwarded = forwarded;
+  if (forwarded !== undefined) {
+    entry.forwarded = forwarded;
+  }
   const host = parsed.host ?? extractHost(fields);
-  if (host !== undefined) entry.host = host;
+  if (host !== undefined) {
+    entry.host = host;
+  }
   const agent = fields.getFirst("agent");
-  if (agent !== undefined) entry.userAgent = String(agent);
+  if (agent !== undefined) {
+    entry.userAgent = String(agent);
+  }
   const status = Number(fields.getFirst("status"));
-  if (status >= 100 && status <= 599) entry.status = status;
+  if (status >= 100 && status <= 599) {
+    entry.status = status;
+  }
   const country = String(fields.getFirst("country") ?? "").toUpperCase();
   // XX means that the country is unknown.
-  if (/^[A-Z]{2}$/.test(country) && country !== "XX") entry.country = country;
+  if (/^[A-Z]{2}$/.test(country) && country !== "XX") {
+    entry.country = country;
+  }
   const pop = extractPop(fields);
-  if (pop !== undefined) entry.pop = pop;
-  if (fields.headers !== undefined) entry.headers = fields.headers;
+  if (pop !== undefined) {
+    entry.pop = pop;
+  }
+  if (fields.headers !== undefined) {
+    entry.headers = fields.headers;
+  }
   return entry;
 }
 
@@ -47,13 +66,19 @@ function extractTime(fields: FieldExtractor): LoggedTime | string {
   let problem: string | undefined;
   const found = fields.find("time", (value) => {
     const time = parseLoggedTime(value);
-    if (typeof time !== "string") return time;
+    if (typeof time !== "string") {
+      return time;
+    }
     problem ??= time;
     return undefined;
   });
-  if (found !== undefined) return found;
+  if (found !== undefined) {
+    return found;
+  }
   const [date, clock] = [fields.getByName("date"), fields.getByName("time")];
-  if (date === undefined || clock === undefined) return problem ?? fields.describeMissing("time");
+  if (date === undefined || clock === undefined) {
+    return problem ?? fields.describeMissing("time");
+  }
   return parseLoggedTime(`${date} ${clock}`);
 }
 
@@ -72,16 +97,22 @@ interface RequestAndHost {
 function extractRequest(fields: FieldExtractor): RequestAndHost | string {
   const line = fields.getFirst("line");
   const text = line === undefined ? undefined : String(line);
-  if (text?.includes(" "))
+  if (text?.includes(" ")) {
     return { request: parseRequestLine(text), host: getUrlHost(text.split(" ")[1] ?? "") };
+  }
   const method = fields.getFirst("method") ?? (text !== undefined && isMethod(text) ? text : undefined);
   const path = text?.startsWith("/") ? text : extractPath(fields);
   // An empty request line means that the client sent nothing. A missing one means that the log does not
   // record requests.
-  if (path === undefined && method === undefined && text !== undefined)
+  if (path === undefined && method === undefined && text !== undefined) {
     return { request: parseRequestLine(text) };
-  if (path === undefined) return fields.describeMissing("path");
-  if (method === undefined) return fields.describeMissing("method");
+  }
+  if (path === undefined) {
+    return fields.describeMissing("path");
+  }
+  if (method === undefined) {
+    return fields.describeMissing("method");
+  }
   const { target, host } = parseTarget(path);
   const query = fields.getFirst("query");
   const fullTarget =
@@ -102,9 +133,13 @@ function extractPath(fields: FieldExtractor): string | undefined {
 
 /** Accepts a path without its leading slash, and a URL without its scheme. */
 function parseTarget(path: string): { target: string; host?: string | undefined } {
-  if (path.startsWith("/") || path === "*") return { target: path };
+  if (path.startsWith("/") || path === "*") {
+    return { target: path };
+  }
   const host = getUrlHost(path);
-  if (host !== undefined) return { target: path, host };
+  if (host !== undefined) {
+    return { target: path, host };
+  }
   const bare = /^((?:[a-z\d-]+\.)+[a-z]{2,}|localhost)(?::\d+)?(\/.*)$/i.exec(path);
   return bare === null ? { target: `/${path}` } : { target: bare[2] ?? "/", host: bare[1] };
 }

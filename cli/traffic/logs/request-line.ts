@@ -44,20 +44,28 @@ const MALFORMED: LoggedRequest = { method: "GET", target: "/", changed: "malform
 /** Parses `GET /path HTTP/1.1`. The version may be missing, as in HTTP/0.9. */
 export function parseRequestLine(line: string): LoggedRequest {
   const match = REQUEST_LINE.exec(line);
-  if (match?.[1] === undefined || match[2] === undefined) return MALFORMED;
+  if (match?.[1] === undefined || match[2] === undefined) {
+    return MALFORMED;
+  }
   return toSendableRequest(match[1], stripVersion(match[2]));
 }
 
 function stripVersion(rest: string): string {
   let end = VERSION.exec(rest)?.index;
-  if (end === undefined) return rest;
-  while (rest[end - 1] === " ") end -= 1;
+  if (end === undefined) {
+    return rest;
+  }
+  while (rest[end - 1] === " ") {
+    end -= 1;
+  }
   return rest.slice(0, end);
 }
 
 /** Builds a replayable request from a method and a target. */
 export function toSendableRequest(method: string, target: string): LoggedRequest {
-  if (!TOKEN.test(method)) return MALFORMED;
+  if (!TOKEN.test(method)) {
+    return MALFORMED;
+  }
   const isSupported = METHODS.has(method);
   // A request to a proxy has an absolute URL. A server uses only its path and query (RFC 9112 §3.2.2).
   const origin = target.startsWith("/") ? target : ABSOLUTE.exec(target)?.[1];
@@ -66,8 +74,12 @@ export function toSendableRequest(method: string, target: string): LoggedRequest
     return isSupported ? { method, target: path } : { method: "GET", target: path, changed: "unsendable" };
   }
   // `OPTIONS *` and `CONNECT host:port` are valid HTTP, but have no path.
-  if (target === "*" && method === "OPTIONS") return { method, target: "/", changed: "unsendable" };
-  if (method === "CONNECT") return { method: "GET", target: "/", changed: "unsendable" };
+  if (target === "*" && method === "OPTIONS") {
+    return { method, target: "/", changed: "unsendable" };
+  }
+  if (method === "CONNECT") {
+    return { method: "GET", target: "/", changed: "unsendable" };
+  }
   return MALFORMED;
 }
 
@@ -76,7 +88,9 @@ export function toSendableRequest(method: string, target: string): LoggedRequest
  * characters.
  */
 function encodeTarget(target: string): string {
-  if (/^[\x21\x22\x24-\x7e]*$/.test(target)) return target;
+  if (/^[\x21\x22\x24-\x7e]*$/.test(target)) {
+    return target;
+  }
   return target.replace(/[^\x21-\x7e]+|#/gu, (part) =>
     Array.from(
       Buffer.from(part, "utf8"),
@@ -98,9 +112,13 @@ const NAMED_ESCAPES: Readonly<Record<string, string>> = {
  * are decoded as UTF-8.
  */
 export function unescapeLogged(text: string): string {
-  if (!text.includes("\\")) return text;
+  if (!text.includes("\\")) {
+    return text;
+  }
   return text.replace(/(?:\\x[0-9A-Fa-f]{2})+|\\(.)/g, (whole: string, single: string | undefined) => {
-    if (single !== undefined) return NAMED_ESCAPES[single] ?? single;
+    if (single !== undefined) {
+      return NAMED_ESCAPES[single] ?? single;
+    }
     return Buffer.from(whole.replaceAll("\\x", ""), "hex").toString("utf8");
   });
 }

@@ -59,14 +59,18 @@ export async function* readLogBytes(path: string, describePosition: () => string
         rejectBinaryFormats(path, head, layers);
         break;
       }
-      if (compression.decompress === undefined) rejectCompression(path, compression);
+      if (compression.decompress === undefined) {
+        rejectCompression(path, compression);
+      }
       layers.push(compression);
       bytes = compression.decompress(bytes);
     }
     yield* bytes;
   } catch (error) {
     // Only I/O and decompression errors have a `code`. Rethrow all others.
-    if (!(error instanceof Error && "code" in error)) throw error;
+    if (!(error instanceof Error && "code" in error)) {
+      throw error;
+    }
     fail(describeReadError(path, error, layers.at(-1), describePosition()));
   }
 }
@@ -101,8 +105,9 @@ function rejectBinaryFormats(path: string, head: Buffer, layers: readonly Compre
       `${formatLogName(path)} is a tar archive. Extract it first: ${extract} | npx --no-install onecount replay -`,
     );
   }
-  if (head.toString("latin1", 0, 4) === "PAR1")
+  if (head.toString("latin1", 0, 4) === "PAR1") {
     fail(`${formatLogName(path)} is a Parquet file. Export it as CSV or JSON.`);
+  }
 }
 
 /** Returns the first bytes of a stream, and a stream that still yields all of its bytes. */
@@ -112,7 +117,9 @@ async function peek(bytes: AsyncIterable<Buffer>): Promise<{ head: Buffer; all: 
   let length = 0;
   while (length < HEAD_BYTES) {
     const { value, done } = await rest.next();
-    if (done) break;
+    if (done) {
+      break;
+    }
     first.push(value);
     length += value.length;
   }
@@ -121,7 +128,9 @@ async function peek(bytes: AsyncIterable<Buffer>): Promise<{ head: Buffer; all: 
       yield* first;
       for (;;) {
         const { value, done } = await rest.next();
-        if (done) return;
+        if (done) {
+          return;
+        }
         yield value;
       }
     } finally {
@@ -138,8 +147,9 @@ function describeReadError(
   position: string,
 ): string {
   const code = String(error.code);
-  if (compression === undefined || !/^(?:Z_|ZSTD)/i.test(code))
+  if (compression === undefined || !/^(?:Z_|ZSTD)/i.test(code)) {
     return formatFileError(formatLogName(path), error);
+  }
   const suffix = compression.name === "gzip" ? "gz" : "zst";
   const isTruncated = code === "Z_BUF_ERROR";
   return `cannot read ${formatLogName(path)}: the .${suffix} file is ${isTruncated ? "truncated" : "corrupt"} (after ${position})`;

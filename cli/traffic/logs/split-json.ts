@@ -55,30 +55,44 @@ export class JsonSplitter implements Splitter {
   push(text: string): void {
     this.#buffer += text;
     while (this.#offset < this.#buffer.length) {
-      if (this.#state === "json") this.#step(this.#buffer.charCodeAt(this.#offset++));
-      else if (this.#state === "string") this.#skipString();
-      else this.#skipLine();
+      if (this.#state === "json") {
+        this.#step(this.#buffer.charCodeAt(this.#offset++));
+      } else if (this.#state === "string") {
+        this.#skipString();
+      } else {
+        this.#skipLine();
+      }
     }
     this.#trimBuffer();
   }
 
   end(): void {
-    if (this.#state === "stray") this.#endStray();
-    else if (this.#open.length > this.#wrapperDepth) this.#abortRecord(this.#offset);
+    if (this.#state === "stray") {
+      this.#endStray();
+    } else if (this.#open.length > this.#wrapperDepth) {
+      this.#abortRecord(this.#offset);
+    }
   }
 
   #step(code: number): void {
-    if (code === 0x20 || code === 0x09 || code === 0x0d) return;
+    if (code === 0x20 || code === 0x09 || code === 0x0d) {
+      return;
+    }
     if (code === LINE_END) {
       this.#lineNumber++;
       this.#isLineStart = true;
       return;
     }
     const isBetweenRecords = this.#open.length === this.#wrapperDepth;
-    if (code === OPEN_OBJECT || code === OPEN_ARRAY) this.#begin(code === OPEN_ARRAY);
-    else if (code === CLOSE_OBJECT || code === CLOSE_ARRAY) this.#close(code === CLOSE_ARRAY);
-    else if (isBetweenRecords && code !== COMMA && !this.#isInWrapperObject()) this.#beginStray();
-    else if (code === QUOTE) this.#state = "string";
+    if (code === OPEN_OBJECT || code === OPEN_ARRAY) {
+      this.#begin(code === OPEN_ARRAY);
+    } else if (code === CLOSE_OBJECT || code === CLOSE_ARRAY) {
+      this.#close(code === CLOSE_ARRAY);
+    } else if (isBetweenRecords && code !== COMMA && !this.#isInWrapperObject()) {
+      this.#beginStray();
+    } else if (code === QUOTE) {
+      this.#state = "string";
+    }
     this.#previousChar = code;
     this.#isLineStart = false;
   }
@@ -89,7 +103,9 @@ export class JsonSplitter implements Splitter {
     // A nested object must follow a colon. Otherwise the previous record was truncated.
     if (!isArray && !isBetweenRecords && parent?.isArray === false && this.#previousChar !== COLON) {
       this.#abortRecord(this.#offset - 1);
-      if (!this.#isLineStart) return;
+      if (!this.#isLineStart) {
+        return;
+      }
       this.#state = "json";
     }
     if (this.#open.length >= JSON_DEPTH_MAX) {
@@ -99,22 +115,28 @@ export class JsonSplitter implements Splitter {
       return;
     }
     // An array that starts between records is a wrapper around more records.
-    if (isArray && this.#open.length === this.#wrapperDepth && !this.#isInWrapperObject())
+    if (isArray && this.#open.length === this.#wrapperDepth && !this.#isInWrapperObject()) {
       this.#wrapperDepth++;
+    }
     this.#open.push({ isArray, start: this.#offset - 1, lineNumber: this.#lineNumber });
   }
 
   #close(isArray: boolean): void {
     const ended = this.#open.at(-1);
     if (ended?.isArray !== isArray) {
-      if (this.#open.length > this.#wrapperDepth) this.#abortRecord(this.#offset);
-      else this.#beginStray();
+      if (this.#open.length > this.#wrapperDepth) {
+        this.#abortRecord(this.#offset);
+      } else {
+        this.#beginStray();
+      }
       return;
     }
     this.#open.pop();
-    if (this.#open.length < this.#wrapperDepth) this.#wrapperDepth = this.#open.length;
-    else if (this.#open.length === this.#wrapperDepth && !isArray && !this.#isInWrapperObject())
+    if (this.#open.length < this.#wrapperDepth) {
+      this.#wrapperDepth = this.#open.length;
+    } else if (this.#open.length === this.#wrapperDepth && !isArray && !this.#isInWrapperObject()) {
       this.#emit(ended, this.#offset);
+    }
   }
 
   #emit({ start, lineNumber }: OpenBracket, end: number): void {
@@ -134,21 +156,31 @@ export class JsonSplitter implements Splitter {
       const code = text.charCodeAt(at);
       // The escaped character may be in the next chunk. The offset then points past the buffer, so it is
       // still skipped.
-      if (code === BACKSLASH && text.charCodeAt(at + 1) !== LINE_END) at++;
-      else if (code === QUOTE || code === LINE_END) break;
+      if (code === BACKSLASH && text.charCodeAt(at + 1) !== LINE_END) {
+        at++;
+      } else if (code === QUOTE || code === LINE_END) {
+        break;
+      }
     }
     this.#offset = at;
-    if (at >= text.length) return;
+    if (at >= text.length) {
+      return;
+    }
     this.#state = "json";
     // A JSON string cannot contain a line break.
-    if (text.charCodeAt(at) === LINE_END) this.#abortRecord(at);
-    else this.#offset++;
+    if (text.charCodeAt(at) === LINE_END) {
+      this.#abortRecord(at);
+    } else {
+      this.#offset++;
+    }
   }
 
   /** Emits the incomplete record, and skips the rest of its line. */
   #abortRecord(end: number): void {
     const record = this.#open[this.#wrapperDepth];
-    if (record !== undefined) this.#emit(record, end);
+    if (record !== undefined) {
+      this.#emit(record, end);
+    }
     this.#open.length = this.#wrapperDepth;
     this.#state = "broken";
   }
@@ -161,8 +193,12 @@ export class JsonSplitter implements Splitter {
   #skipLine(): void {
     const end = this.#buffer.indexOf("\n", this.#offset);
     this.#offset = end < 0 ? this.#buffer.length : end;
-    if (end < 0) return;
-    if (this.#state === "stray") this.#endStray();
+    if (end < 0) {
+      return;
+    }
+    if (this.#state === "stray") {
+      this.#endStray();
+    }
     this.#state = "json";
   }
 
@@ -179,11 +215,15 @@ export class JsonSplitter implements Splitter {
       this.#discardBefore(start);
       return;
     }
-    if (!isStray && this.#descendIntoArray()) return;
+    if (!isStray && this.#descendIntoArray()) {
+      return;
+    }
     if (isStray) {
       this.#onText(undefined, this.#lineNumber, false);
       this.#state = "broken";
-    } else this.#isTooLong = true;
+    } else {
+      this.#isTooLong = true;
+    }
     this.#discardBefore(this.#offset);
   }
 
@@ -191,7 +231,9 @@ export class JsonSplitter implements Splitter {
     this.#buffer = this.#buffer.slice(start);
     this.#offset -= start;
     this.#strayFrom -= start;
-    for (const open of this.#open) open.start -= start;
+    for (const open of this.#open) {
+      open.start -= start;
+    }
   }
 
   /**
@@ -201,7 +243,9 @@ export class JsonSplitter implements Splitter {
   #descendIntoArray(): boolean {
     const index = this.#open.findIndex(({ isArray }, index) => index >= this.#wrapperDepth && isArray);
     const list = this.#open[index];
-    if (list === undefined) return false;
+    if (list === undefined) {
+      return false;
+    }
     this.#open.length = index + 1;
     this.#wrapperDepth = index + 1;
     this.#state = "json";

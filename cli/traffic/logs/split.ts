@@ -19,9 +19,13 @@ export function createSplitter(onText: SplitCallback): Splitter {
   };
   return {
     push(text) {
-      if (delegate !== undefined) return delegate.push(text);
+      if (delegate !== undefined) {
+        return delegate.push(text);
+      }
       head += text;
-      if (head.length >= HEAD_CHARS) selectSplitter();
+      if (head.length >= HEAD_CHARS) {
+        selectSplitter();
+      }
     },
     end() {
       (delegate ?? selectSplitter()).end();
@@ -34,11 +38,15 @@ export function createSplitter(onText: SplitCallback): Splitter {
  * line breaks. A single complete record on its own line is enough to rule that out.
  */
 function hasRecordsAcrossLines(head: string): boolean {
-  if (/^\s*\[\s*\{/.test(head)) return true;
+  if (/^\s*\[\s*\{/.test(head)) {
+    return true;
+  }
   const lines = head.split(/\r\n?|\n/).filter((line) => line.trim() !== "");
   const open = lines.findIndex((line) => line.startsWith("{"));
   // npm and Wrangler may print a few lines before the records.
-  if (open < 0 || (open > 0 && lines[open] !== "{")) return false;
+  if (open < 0 || (open > 0 && lines[open] !== "{")) {
+    return false;
+  }
   return !lines.some((line) => line.startsWith("{") && isJson(line));
 }
 
@@ -72,21 +80,30 @@ class LineSplitter implements Splitter {
     const lines = text.split(this.#lineEnd);
     lines[0] = this.#rest + (lines[0] ?? "");
     this.#rest = lines.pop() ?? "";
-    for (const line of lines) this.#emitLine(line);
-    if (this.#rest.length <= RECORD_CHARS_MAX) return;
+    for (const line of lines) {
+      this.#emitLine(line);
+    }
+    if (this.#rest.length <= RECORD_CHARS_MAX) {
+      return;
+    }
     this.#isTooLong = true;
     this.#rest = "";
   }
 
   end(): void {
-    if (this.#rest !== "" || this.#isTooLong) this.#emitLine(this.#rest);
+    if (this.#rest !== "" || this.#isTooLong) {
+      this.#emitLine(this.#rest);
+    }
   }
 
   #emitLine(line: string): void {
     this.#lineNumber++;
     const isTooLong = this.#isTooLong || line.length > RECORD_CHARS_MAX;
     this.#isTooLong = false;
-    if (isTooLong) this.#onText(undefined, this.#lineNumber, false);
-    else this.#onText(line.endsWith("\r") ? line.slice(0, -1) : line, this.#lineNumber, false);
+    if (isTooLong) {
+      this.#onText(undefined, this.#lineNumber, false);
+    } else {
+      this.#onText(line.endsWith("\r") ? line.slice(0, -1) : line, this.#lineNumber, false);
+    }
   }
 }

@@ -42,7 +42,9 @@ export class TableParser {
 
   read(row: string): ParseResult {
     const cells = this.#split(row);
-    if (cells === undefined) return "an unterminated quote";
+    if (cells === undefined) {
+      return "an unterminated quote";
+    }
     // With an extra or a missing separator, all later values would land in the wrong columns.
     if (
       cells.length < this.#columns.length ||
@@ -53,7 +55,9 @@ export class TableParser {
     this.#fields.clear();
     for (const [index, name] of this.#columns.entries()) {
       const cell = cells[index]?.trim();
-      if (cell !== undefined && cell !== "" && cell !== "-") this.#fields.set(name, cell);
+      if (cell !== undefined && cell !== "" && cell !== "-") {
+        this.#fields.set(name, cell);
+      }
     }
     return buildLogEntry(this.#fields);
   }
@@ -66,11 +70,16 @@ function parseCsvHeader(line: string, fields: FieldExtractor): TableLayout | und
     if (
       columns.length < 3 ||
       !columns.every((column) => /^[@$\p{L}][^:{}"]*$/u.test(column) || column === "")
-    )
+    ) {
       continue;
+    }
     fields.clear();
-    for (const column of columns) fields.set(fields.resolveColumn(column), column);
-    if (fields.getFirst("time") === undefined || fields.getFirst("client") === undefined) continue;
+    for (const column of columns) {
+      fields.set(fields.resolveColumn(column), column);
+    }
+    if (fields.getFirst("time") === undefined || fields.getFirst("client") === undefined) {
+      continue;
+    }
     return { name: "CSV", columns, split: (row) => splitRow(row, separator) };
   }
   return undefined;
@@ -97,20 +106,30 @@ function parseW3cHeader(line: string): TableLayout {
 
 /** Splits a CSV row (RFC 4180) into cells. A quoted cell may contain separators and doubled quotes. */
 export function splitRow(row: string, separator: string): readonly string[] | undefined {
-  if (!row.includes('"')) return row.split(separator);
+  if (!row.includes('"')) {
+    return row.split(separator);
+  }
   const cells: string[] = [];
   for (let at = 0; at <= row.length; ) {
     // Hand-typed tables often have a space after the separator.
-    while (row[at] === " ") at++;
+    while (row[at] === " ") {
+      at++;
+    }
     let end = row.indexOf(separator, at);
     if (row[at] === '"') {
       end = findClosingQuote(row, at + 1);
-      if (end < 0) return undefined;
+      if (end < 0) {
+        return undefined;
+      }
       cells.push(row.slice(at + 1, end).replaceAll('""', '"'));
       end++;
-      if (end < row.length && !row.startsWith(separator, end)) return undefined;
+      if (end < row.length && !row.startsWith(separator, end)) {
+        return undefined;
+      }
     } else {
-      if (end < 0) end = row.length;
+      if (end < 0) {
+        end = row.length;
+      }
       cells.push(row.slice(at, end));
     }
     at = end + 1;
@@ -120,7 +139,9 @@ export function splitRow(row: string, separator: string): readonly string[] | un
 
 function findClosingQuote(row: string, from: number): number {
   let end = row.indexOf('"', from);
-  while (end >= 0 && row[end + 1] === '"') end = row.indexOf('"', end + 2);
+  while (end >= 0 && row[end + 1] === '"') {
+    end = row.indexOf('"', end + 2);
+  }
   return end;
 }
 

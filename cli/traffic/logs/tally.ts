@@ -18,7 +18,9 @@ export class LineTally {
     const reason = this.#reasons.get(key) ?? { problem: key, count: 0, shown: [] };
     this.#reasons.set(key, reason);
     reason.count++;
-    if (reason.shown.length < EXAMPLES_PER_REASON) reason.shown.push({ lineNumber, text: escapeLine(line) });
+    if (reason.shown.length < EXAMPLES_PER_REASON) {
+      reason.shown.push({ lineNumber, text: escapeLine(line) });
+    }
   }
 
   /** The reasons for skipping, with the most frequent first. */

@@ -25,7 +25,9 @@ export interface Unwrapped {
 export function unwrap(line: string): Unwrapped | undefined {
   for (const pattern of PREFIXES) {
     const prefix = pattern.exec(line)?.[0];
-    if (prefix === undefined) continue;
+    if (prefix === undefined) {
+      continue;
+    }
     const pop = FASTLY.exec(prefix)?.[1]?.toUpperCase();
     return { line: line.slice(prefix.length), ...(pop !== undefined && { pop }) };
   }

@@ -20,8 +20,11 @@ async function* decodeFrames(bytes: AsyncIterable<Buffer>): AsyncGenerator<Buffe
   const pullChunk = async (): Promise<void> => {
     const { value, done } = await source.next();
     pulling = undefined;
-    if (done) isEnd = true;
-    else pending.push(value);
+    if (done) {
+      isEnd = true;
+    } else {
+      pending.push(value);
+    }
   };
   while (!isEnd || pending.length > 0) {
     const decoder = zlib.createZstdDecompress();
@@ -37,8 +40,9 @@ async function* decodeFrames(bytes: AsyncIterable<Buffer>): AsyncGenerator<Buffe
         if (next !== undefined) {
           fedChunks++;
           yield next;
-        } else if (isEnd) return;
-        else {
+        } else if (isEnd) {
+          return;
+        } else {
           pulling ??= pullChunk();
           await pulling;
         }
@@ -48,9 +52,14 @@ async function* decodeFrames(bytes: AsyncIterable<Buffer>): AsyncGenerator<Buffe
     // The frame has ended. A chunk that is still being read belongs to the next frame.
     await pulling;
     let consumedBytes = decoder.bytesWritten - releasedBytes;
-    while (pending[0] !== undefined && consumedBytes >= pending[0].length)
+    while (pending[0] !== undefined && consumedBytes >= pending[0].length) {
       consumedBytes -= pending.shift()?.length ?? 0;
-    if (pending[0] !== undefined) pending[0] = pending[0].subarray(consumedBytes);
-    if (pending.length === 0 && !isEnd) await pullChunk();
+    }
+    if (pending[0] !== undefined) {
+      pending[0] = pending[0].subarray(consumedBytes);
+    }
+    if (pending.length === 0 && !isEnd) {
+      await pullChunk();
+    }
   }
 }

@@ -52,7 +52,9 @@ export class Population {
       const distributions = this.#groups.get(group) ?? createDistributions();
       this.#groups.set(group, distributions);
       const peaks = client.getPeaks(group);
-      for (const window of WINDOW_NAMES) distributions[window].add(peaks[window], weight, describe);
+      for (const window of WINDOW_NAMES) {
+        distributions[window].add(peaks[window], weight, describe);
+      }
     }
   }
 
@@ -128,8 +130,12 @@ export class ClientClassifier {
     let client = this.#clients.get(key);
     if (client === undefined) {
       const weight = this.#getWeight(key);
-      if (weight === 0) return;
-      if (this.#clients.size >= this.#trackedMax) this.#evictLeastActive();
+      if (weight === 0) {
+        return;
+      }
+      if (this.#clients.size >= this.#trackedMax) {
+        this.#evictLeastActive();
+      }
       client = new ClientActivity(name, entry, weight);
       this.#clients.set(key, client);
     }
@@ -137,7 +143,9 @@ export class ClientClassifier {
   }
 
   end(): void {
-    for (const client of this.#clients.values()) this.#classify(client);
+    for (const client of this.#clients.values()) {
+      this.#classify(client);
+    }
     this.#clients.clear();
     this.#trimSuspects();
   }
@@ -156,8 +164,12 @@ export class ClientClassifier {
       toEvict
     ] as number;
     for (const [key, client] of this.#clients) {
-      if (toEvict === 0) break;
-      if (client.requests > median) continue;
+      if (toEvict === 0) {
+        break;
+      }
+      if (client.requests > median) {
+        continue;
+      }
       toEvict -= 1;
       this.cutAt = Math.max(this.cutAt, client.requests);
       this.#clients.delete(key);
@@ -172,8 +184,12 @@ export class ClientClassifier {
 
   #classify(client: ClientActivity): void {
     const { name, requests, agent, address } = client;
-    if (isCloudflare(address)) this.hidden += client.weight * requests;
-    if (client.logins >= ATTACK_LOGINS_MIN) this.#attackedEndpoints |= client.endpoints;
+    if (isCloudflare(address)) {
+      this.hidden += client.weight * requests;
+    }
+    if (client.logins >= ATTACK_LOGINS_MIN) {
+      this.#attackedEndpoints |= client.endpoints;
+    }
     const crawler = identifyCrawler(agent, address);
     const reasons = findSuspicionReasons(client, this.#profile, crawler);
     if (reasons.length > 0) {
@@ -182,8 +198,12 @@ export class ClientClassifier {
       this.suspectCount += 1;
       return;
     }
-    if (crawler?.proof !== "verified") this.#addLegitimate(client, crawler);
-    if (crawler === undefined || crawler.proof === "elsewhere") return;
+    if (crawler?.proof !== "verified") {
+      this.#addLegitimate(client, crawler);
+    }
+    if (crawler === undefined || crawler.proof === "elsewhere") {
+      return;
+    }
     const key = `${crawler.name.toLowerCase()} ${crawler.proof === "verified" ? crawler.network : ""}`;
     const stats = this.crawlers.get(key) ?? { crawler, requests: 0, addresses: new Population() };
     this.crawlers.set(key, stats);
@@ -193,13 +213,20 @@ export class ClientClassifier {
 
   #addLegitimate(client: ClientActivity, crawler: Crawler | undefined): void {
     // A client that only failed, or that probed, says nothing about what the site's users need.
-    if (client.served === 0 || (client.probes > 0 && !loadsAssets(client))) return;
+    if (client.served === 0 || (client.probes > 0 && !loadsAssets(client))) {
+      return;
+    }
     const isBrowserLike = crawler === undefined && behavesLikeBrowser(client, this.#profile);
     const isUser = isBrowserLike || client.requests >= PROGRAM_REQUESTS_MIN;
-    if (isUser && !mayBeLoginBot(client, this.#profile)) this.legitimate.add(client);
-    for (const group of client.groups) this.usedGroups.add(group);
+    if (isUser && !mayBeLoginBot(client, this.#profile)) {
+      this.legitimate.add(client);
+    }
+    for (const group of client.groups) {
+      this.usedGroups.add(group);
+    }
     this.#visitedEndpoints |= client.endpoints;
-    if ((isBrowserLike && client.served > 1) || client.servedCalls >= API_USER_CALLS_MIN)
+    if ((isBrowserLike && client.served > 1) || client.servedCalls >= API_USER_CALLS_MIN) {
       this.#usedEndpoints |= client.endpoints;
+    }
   }
 }

@@ -67,37 +67,69 @@ export class ClientActivity {
     const { status = 200, userAgent } = entry;
     this.requests += 1;
     const isServed = isSuccessful(entry);
-    if (isServed) this.served += 1;
-    if (isServed || (classification.isLogin && isFailedLogin(entry)))
+    if (isServed) {
+      this.served += 1;
+    }
+    if (isServed || (classification.isLogin && isFailedLogin(entry))) {
       this.endpoints |= classification.endpoints;
-    if (classification.isLogin) this.logins += 1;
-    if (classification.isLogin && isFailedLogin(entry)) this.wrongLogins += 1;
-    if (classification.isProbe) this.probes += 1;
-    if (entry.headers?.referer !== undefined) this.referred += 1;
+    }
+    if (classification.isLogin) {
+      this.logins += 1;
+    }
+    if (classification.isLogin && isFailedLogin(entry)) {
+      this.wrongLogins += 1;
+    }
+    if (classification.isProbe) {
+      this.probes += 1;
+    }
+    if (entry.headers?.referer !== undefined) {
+      this.referred += 1;
+    }
     if (userAgent !== this.#lastAgent) {
       this.agentChanges += 1;
       this.#lastAgent = userAgent;
     }
     this.#recordActiveHour(Math.floor(second / 3_600));
     for (const { place, counted } of groups) {
-      if (counted?.includes(status) === false) continue;
+      if (counted?.includes(status) === false) {
+        continue;
+      }
       const tracker = this.#trackers[place];
-      if (tracker === undefined) this.#trackers[place] = new PeakTracker(second);
-      else tracker.add(second);
+      if (tracker === undefined) {
+        this.#trackers[place] = new PeakTracker(second);
+      } else {
+        tracker.add(second);
+      }
     }
     if (kind === "file") {
-      if (isServed) this.servedFiles += 1;
-      else if (status === NOT_FOUND) this.missingFiles += 1;
+      if (isServed) {
+        this.servedFiles += 1;
+      } else if (status === NOT_FOUND) {
+        this.missingFiles += 1;
+      }
       return;
     }
-    if (kind === "call") this.calls += 1;
-    else this.pages += 1;
-    if (kind === "call" && isServed) this.servedCalls += 1;
-    if (this.paths.length < DISTINCT_PATHS_MAX && !this.paths.includes(path)) this.paths.push(path);
-    if (status >= 500 && WRITE_METHODS.includes(entry.request.method)) this.crashedWrites += 1;
-    if (status < 400 || status >= 500 || status === TOO_MANY_REQUESTS) return;
+    if (kind === "call") {
+      this.calls += 1;
+    } else {
+      this.pages += 1;
+    }
+    if (kind === "call" && isServed) {
+      this.servedCalls += 1;
+    }
+    if (this.paths.length < DISTINCT_PATHS_MAX && !this.paths.includes(path)) {
+      this.paths.push(path);
+    }
+    if (status >= 500 && WRITE_METHODS.includes(entry.request.method)) {
+      this.crashedWrites += 1;
+    }
+    if (status < 400 || status >= 500 || status === TOO_MANY_REQUESTS) {
+      return;
+    }
     this.failed += 1;
-    if (AUTH_FAILURE_STATUSES.includes(status) || entry.request.method !== "GET") this.rejected += 1;
+    if (AUTH_FAILURE_STATUSES.includes(status) || entry.request.method !== "GET") {
+      this.rejected += 1;
+    }
   }
 
   getPeaks(group: RequestGroup): Peaks {
@@ -110,7 +142,9 @@ export class ClientActivity {
   }
 
   #recordActiveHour(hour: number): void {
-    if (hour === this.#lastHour) return;
+    if (hour === this.#lastHour) {
+      return;
+    }
     this.#streakHours = hour === this.#lastHour + 1 ? this.#streakHours + 1 : 1;
     this.#lastHour = hour;
     this.hoursAwake = Math.max(this.hoursAwake, this.#streakHours);

@@ -41,12 +41,15 @@ export function formatRulesSnippet(
   { format, at, isList }: RulesDestination,
   rules: readonly RawRule[],
 ): string {
-  if (rules.length === 0) return "";
+  if (rules.length === 0) {
+    return "";
+  }
   const entries = Object.entries(toRulesByName(rules));
-  if (format === "toml")
+  if (format === "toml") {
     return isList
       ? formatTomlBlock(at, rules)
       : entries.map(([name, rule]) => formatTomlBlock([...at, name], rule)).join("\n\n");
+  }
   const items = isList
     ? rules.map(formatInlineJson)
     : entries.map(([name, rule]) => `${JSON.stringify(name)}: ${formatInlineJson(rule)}`);

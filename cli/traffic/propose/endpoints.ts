@@ -59,7 +59,9 @@ const BACKGROUND_PATH =
 export function getRequestKey(entry: LogEntry): string {
   const { target } = entry.request;
   const key = getEndpointKey(entry);
-  if (!target.includes("?")) return key;
+  if (!target.includes("?")) {
+    return key;
+  }
   const login = LOGIN_QUERY.exec(target)?.[1];
   const option = target.includes("option=") ? "?option" : "";
   return login === undefined ? key + option : `${key}?${login}${option}`;
@@ -73,23 +75,37 @@ export function findEndpoints(entry: LogEntry): readonly Endpoint[] {
   const path = getEntryPath(entry).toLowerCase().replace(/\/+/g, "/").replace(/\/$/, "");
   const found: Endpoint[] = [];
   const add = (kind: Endpoint["kind"], ...patterns: string[]): void => {
-    for (const pattern of patterns) found.push({ kind, pattern });
+    for (const pattern of patterns) {
+      found.push({ kind, pattern });
+    }
   };
   const isPlain = PLAIN_PATH.test(path);
-  if (isPlain && LOGIN_PATH.test(path)) add("login", path);
-  else if (isPlain && /\/administrator(?:\/index\.php)?$/.test(path))
+  if (isPlain && LOGIN_PATH.test(path)) {
+    add("login", path);
+  } else if (isPlain && /\/administrator(?:\/index\.php)?$/.test(path)) {
     add("login-joomla", `${path.replace(/\/index\.php$/, "")}{/index.php}?`);
-  else {
+  } else {
     const query = LOGIN_QUERY.exec(entry.request.target)?.[1];
-    if (query !== undefined) add("login-query", decodeURIComponent(query));
-    if (query?.startsWith("title=") || path.endsWith("/load.php")) add("login-query", ...WIKI_LOGINS);
+    if (query !== undefined) {
+      add("login-query", decodeURIComponent(query));
+    }
+    if (query?.startsWith("title=") || path.endsWith("/load.php")) {
+      add("login-query", ...WIKI_LOGINS);
+    }
   }
   const blog = WORDPRESS_FILE.exec(path)?.[1];
-  if (blog !== undefined) add("login", `${blog}/wp-login.php`, `${blog}/xmlrpc.php`);
-  if (isPlain && path.endsWith("/wp-login.php")) add("login", path.replace("wp-login.php", "xmlrpc.php"));
+  if (blog !== undefined) {
+    add("login", `${blog}/wp-login.php`, `${blog}/xmlrpc.php`);
+  }
+  if (isPlain && path.endsWith("/wp-login.php")) {
+    add("login", path.replace("wp-login.php", "xmlrpc.php"));
+  }
   const api = API_PATH.exec(path)?.[1];
-  if (api !== undefined) add("api", `/${api}/*`);
-  else if (isPlain && BACKGROUND_PATH.test(path)) add("api", path);
+  if (api !== undefined) {
+    add("api", `/${api}/*`);
+  } else if (isPlain && BACKGROUND_PATH.test(path)) {
+    add("api", path);
+  }
   return found;
 }
 

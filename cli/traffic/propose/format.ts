@@ -59,7 +59,9 @@ function toCrawlerItems(crawlers: readonly CrawlerSummary[]): readonly ProposalI
       ],
     }));
   const unverified = crawlers.filter(({ networks }) => networks.length === 0).map(({ name }) => name);
-  if (unverified.length === 0) return verified;
+  if (unverified.length === 0) {
+    return verified;
+  }
   const line =
     "They count as ordinary clients. To exempt one, add the networks that its operator publishes to allow.";
   return [

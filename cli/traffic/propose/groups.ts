@@ -221,7 +221,8 @@ const classifyByGroups = (groups: readonly RequestGroup[]): GroupClassification 
 
 export function hashString(text: string): number {
   let hash = 0;
-  for (let index = 0; index < text.length; index++)
+  for (let index = 0; index < text.length; index++) {
     hash = Math.imul(hash ^ text.charCodeAt(index), 0x01000193);
+  }
   return hash;
 }

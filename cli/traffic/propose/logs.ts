@@ -36,7 +36,9 @@ export async function proposeFromLogs(
         ),
     );
     const proposer = new Proposer(survey, requests);
-    for (const entry of log) proposer.add(entry);
+    for (const entry of log) {
+      proposer.add(entry);
+    }
     const proposal = proposer.buildProposal(destination, { files });
     const counts = `Log: ${formatLineCounts(files)}.`;
     return { ...proposal, notes: [counts, ...describeLogProblems(files), ...proposal.notes] };

@@ -39,7 +39,9 @@ export class PeakTracker {
       this.#unmeasuredFrom = Math.min(this.#unmeasuredFrom, last);
       return;
     }
-    if (last >= COMPACT_AT_LENGTH) this.#compact(second);
+    if (last >= COMPACT_AT_LENGTH) {
+      this.#compact(second);
+    }
     this.#pairs.push(second, 1);
   }
 
@@ -50,16 +52,21 @@ export class PeakTracker {
 
   #measure(): void {
     const pairs = this.#pairs;
-    if (this.#unmeasuredFrom === pairs.length) return;
+    if (this.#unmeasuredFrom === pairs.length) {
+      return;
+    }
     const peaks = { ...this.#peaks };
     for (const window of WINDOW_NAMES) {
       const length = WINDOWS[window];
       let peak = peaks[window];
       for (let start = 0, end = 0, sum = 0; end < pairs.length; end += 2) {
         sum += pairs[end + 1] as number;
-        for (; (pairs[start] as number) <= (pairs[end] as number) - length; start += 2)
+        for (; (pairs[start] as number) <= (pairs[end] as number) - length; start += 2) {
           sum -= pairs[start + 1] as number;
-        if (end >= this.#unmeasuredFrom && sum > peak) peak = sum;
+        }
+        if (end >= this.#unmeasuredFrom && sum > peak) {
+          peak = sum;
+        }
       }
       peaks[window] = peak;
     }
@@ -86,12 +93,16 @@ function mergeOldPairs(pairs: number[], now: number): number {
     const second = pairs[index] as number;
     const count = pairs[index + 1] as number;
     const length = WINDOW_SECONDS.find((seconds) => now - second < seconds);
-    if (length === undefined) continue;
+    if (length === undefined) {
+      continue;
+    }
     const bucketSeconds = Math.ceil(length / BUCKETS_PER_WINDOW);
     // The previous bucket may be a longer one, whose requests must not move into a shorter window.
     const isSameBucket =
       now - previous < length && Math.floor(previous / bucketSeconds) === Math.floor(second / bucketSeconds);
-    if (!isSameBucket) end += 2;
+    if (!isSameBucket) {
+      end += 2;
+    }
     pairs[end - 1] = count + (isSameBucket ? (pairs[end - 1] as number) : 0);
     pairs[end - 2] = second;
     previous = second;

@@ -64,8 +64,9 @@ export class Proposer {
     const classification = this.#classify(entry);
     const address = toClientKey(client);
     this.#byAddress.add(address, address, entry, classification, this.#second);
-    if (this.#profile.apiKey === undefined || !classification.groups.some(({ group }) => group === "api"))
+    if (this.#profile.apiKey === undefined || !classification.groups.some(({ group }) => group === "api")) {
       return;
+    }
     // A request without an API key is counted by its IP address, as the rule would count it.
     const key = getKeyPart(entry, this.#profile.apiKey);
     const name = key === undefined ? address : `an API key used by ${address}`;
@@ -142,11 +143,17 @@ function createClientSampler(requests: TopCounter): (key: string) => number {
     const client = toClientKey(address);
     const total =
       client === address ? addressRequests : addressRequests + (networks.get(client) ?? requests.get(client));
-    if (client !== address) networks.set(client, total);
-    if (total > MINOR_CLIENT_REQUESTS_MAX) busy.add(client);
+    if (client !== address) {
+      networks.set(client, total);
+    }
+    if (total > MINOR_CLIENT_REQUESTS_MAX) {
+      busy.add(client);
+    }
   }
   const weight = Math.ceil((requests.size - busy.size) / MINOR_CLIENTS_SAMPLE);
-  if (weight <= 1) return () => 1;
+  if (weight <= 1) {
+    return () => 1;
+  }
   return (key) => (busy.has(key) ? 1 : (hashString(key) >>> 8) % weight === 0 ? weight : 0);
 }
 

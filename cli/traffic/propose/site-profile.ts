@@ -71,8 +71,12 @@ export const isFailedLogin = ({ request, status = 200 }: LogEntry): boolean =>
 /** Returns a request's value for a key part such as `header:x-api-key`. */
 export function getKeyPart({ headers, request: { target } }: LogEntry, part: string): string | undefined {
   const name = part.slice(part.indexOf(":") + 1);
-  if (part.startsWith("header:")) return headers?.[name];
-  if (!target.includes(`${name}=`)) return undefined;
+  if (part.startsWith("header:")) {
+    return headers?.[name];
+  }
+  if (!target.includes(`${name}=`)) {
+    return undefined;
+  }
   return new URLSearchParams(target.slice(target.indexOf("?") + 1)).get(name) ?? undefined;
 }
 
@@ -135,18 +139,30 @@ export class SiteProfiler {
     this.#features.hasAgents ||= entry.userAgent !== undefined;
     this.#features.hasReferers ||= entry.headers?.referer !== undefined;
     const isServed = isSuccessful(entry);
-    if (!isServed && !isFailedLogin(entry)) return;
+    if (!isServed && !isFailedLogin(entry)) {
+      return;
+    }
     const { endpoints, ids, isApi, isAsset } = this.#describe(entry);
     for (let index = 0; index < ids.length; index++) {
       const counts = this.#getCounts(ids[index] as string, endpoints[index] as Endpoint);
-      if (isServed) counts.served += 1;
-      if (request.method === "POST") counts[isServed ? "servedPosts" : "failedPosts"] += 1;
+      if (isServed) {
+        counts.served += 1;
+      }
+      if (request.method === "POST") {
+        counts[isServed ? "servedPosts" : "failedPosts"] += 1;
+      }
     }
-    if (!isServed) return;
+    if (!isServed) {
+      return;
+    }
     this.#served += 1;
-    if (isApi) this.#recordApiCall(entry);
-    else if (isAsset) this.#features.hasAssets = true;
-    else if (ids.length === 0) this.#features.hasForms ||= WRITE_METHODS.includes(request.method);
+    if (isApi) {
+      this.#recordApiCall(entry);
+    } else if (isAsset) {
+      this.#features.hasAssets = true;
+    } else if (ids.length === 0) {
+      this.#features.hasForms ||= WRITE_METHODS.includes(request.method);
+    }
   }
 
   get site(): SiteProfile {
@@ -174,10 +190,14 @@ export class SiteProfiler {
 
   #getCounts(id: string, endpoint: Endpoint): EndpointCounts {
     const known = this.#endpoints.get(id);
-    if (known !== undefined) return known;
-    if (this.#endpoints.size >= TRACKED_ENDPOINTS_MAX)
-      for (const rare of this.#rankEndpoints().slice(TRACKED_ENDPOINTS_MAX / 2))
+    if (known !== undefined) {
+      return known;
+    }
+    if (this.#endpoints.size >= TRACKED_ENDPOINTS_MAX) {
+      for (const rare of this.#rankEndpoints().slice(TRACKED_ENDPOINTS_MAX / 2)) {
         this.#endpoints.delete(getEndpointId(rare.endpoint));
+      }
+    }
     const pattern = copyString(endpoint.pattern);
     const counts = { endpoint: { ...endpoint, pattern }, served: 0, servedPosts: 0, failedPosts: 0 };
     this.#endpoints.set(copyString(id), counts);
@@ -191,14 +211,20 @@ export class SiteProfiler {
   }
 
   #recordApiCall(entry: LogEntry): void {
-    if (this.#sampledCalls >= API_SAMPLE_SIZE) return;
+    if (this.#sampledCalls >= API_SAMPLE_SIZE) {
+      return;
+    }
     this.#sampledCalls += 1;
     this.#apiClients.set(copyString(entry.client), isBrowser(entry.userAgent));
     for (const key of this.#keys) {
       const value = getKeyPart(entry, key.part);
-      if (value === undefined) continue;
+      if (value === undefined) {
+        continue;
+      }
       key.calls += 1;
-      if (key.values.size < DISTINCT_KEYS_MIN) key.values.add(value);
+      if (key.values.size < DISTINCT_KEYS_MIN) {
+        key.values.add(value);
+      }
     }
   }
 }

@@ -65,14 +65,18 @@ export function findSuspicionReasons(
   profile: SiteProfile,
   crawler: Crawler | undefined,
 ): readonly SuspicionReason[] {
-  if (client.requests < REQUESTS_MIN) return [];
+  if (client.requests < REQUESTS_MIN) {
+    return [];
+  }
   const isBrowserLike = behavesLikeBrowser(client, profile);
   const sufficientReasons = toReasons({
     failures: describeFailures(client, isBrowserLike),
     repetition: crawler?.proof === "verified" ? undefined : describeRepetition(client, profile),
   });
   const isPlausible = crawler === undefined ? isBrowserLike : crawler.proof !== "elsewhere";
-  if (isPlausible && sufficientReasons.length === 0) return [];
+  if (isPlausible && sufficientReasons.length === 0) {
+    return [];
+  }
   const primaryReasons = toReasons({
     pace: describeRate(client, profile, SUSPICIOUS_RATES),
     breadth: describeBreadth(client, profile),
@@ -102,8 +106,12 @@ export const loadsAssets = ({ servedFiles, pages }: ClientActivity): boolean =>
  */
 export function behavesLikeBrowser(client: ClientActivity, profile: SiteProfile): boolean {
   const { requests, served, referred, agent } = client;
-  if (loadsAssets(client)) return true;
-  if (served < requests / 10) return false;
+  if (loadsAssets(client)) {
+    return true;
+  }
+  if (served < requests / 10) {
+    return false;
+  }
   return profile.hasReferers ? referred >= requests / 2 : !profile.hasAssets && isBrowser(agent);
 }
 
@@ -115,25 +123,31 @@ const mostlyLogsIn = ({ logins, pages, calls }: ClientActivity): boolean => logi
  * suspect, but hundreds of such clients would look like a site on which everybody logs in.
  */
 export function mayBeLoginBot(client: ClientActivity, profile: SiteProfile): boolean {
-  if (client.logins === 0 || client.servedFiles > 0 || !profile.hasAssets) return false;
+  if (client.logins === 0 || client.servedFiles > 0 || !profile.hasAssets) {
+    return false;
+  }
   return mostlyLogsIn(client) || (client.servedCalls === 0 && !behavesLikeBrowser(client, profile));
 }
 
 function describeFailures(client: ClientActivity, isBrowserLike: boolean): string | undefined {
   const { logins, wrongLogins, failed, rejected, crashedWrites, pages, calls, paths, probes } = client;
-  if (wrongLogins >= BRUTE_FORCE_ATTEMPTS_MIN && wrongLogins >= 0.8 * logins)
+  if (wrongLogins >= BRUTE_FORCE_ATTEMPTS_MIN && wrongLogins >= 0.8 * logins) {
     return `${formatNumber(wrongLogins)} of ${formatCount(logins, "login")} failed`;
+  }
   const failedMin = isBrowserLike ? 2 * REQUESTS_MIN : REQUESTS_MIN;
   const mostlyFails = failed >= failedMin && failed >= (pages + calls) / 2;
   const failsInBulk =
     failed >= MASS_FAILURES_MIN && failed >= (pages + calls) / 5 && paths.length === DISTINCT_PATHS_MAX;
-  if (failsInBulk || (mostlyFails && (paths.length >= PROBED_PATHS_MIN || rejected >= failedMin)))
+  if (failsInBulk || (mostlyFails && (paths.length >= PROBED_PATHS_MIN || rejected >= failedMin))) {
     return `${formatNumber(failed)} of ${formatCount(pages + calls, "request")} got a 4xx response`;
+  }
   // Reads are left out, because a monitor keeps polling during an outage.
-  if (crashedWrites >= MASS_FAILURES_MIN && crashedWrites >= (pages + calls) / 2)
+  if (crashedWrites >= MASS_FAILURES_MIN && crashedWrites >= (pages + calls) / 2) {
     return `${formatNumber(crashedWrites)} of ${formatCount(pages + calls, "request")} were writes that got a 5xx response`;
-  if (client.missingFiles >= MASS_FAILURES_MIN && client.missingFiles >= 4 * client.servedFiles)
+  }
+  if (client.missingFiles >= MASS_FAILURES_MIN && client.missingFiles >= 4 * client.servedFiles) {
     return `${formatCount(client.missingFiles, "request")} for static files that do not exist`;
+  }
   return probes >= PROBES_MIN
     ? `${formatCount(probes, "request")} for secrets or known vulnerabilities`
     : undefined;
@@ -142,15 +156,21 @@ function describeFailures(client: ClientActivity, isBrowserLike: boolean): strin
 function describeRepetition(client: ClientActivity, profile: SiteProfile): string | undefined {
   const { logins, paths } = client;
   for (const group of logins < BRUTE_FORCE_ATTEMPTS_MIN ? [] : client.groups) {
-    if (!GROUP_DEFINITIONS[group].isLogin) continue;
+    if (!GROUP_DEFINITIONS[group].isLogin) {
+      continue;
+    }
     const peaks = client.getPeaks(group);
-    if (peaks["1d"] >= BRUTE_FORCE_ATTEMPTS_MIN && mostlyLogsIn(client))
+    if (peaks["1d"] >= BRUTE_FORCE_ATTEMPTS_MIN && mostlyLogsIn(client)) {
       return `${formatCount(logins, "login attempt")}, and little else`;
-    if (peaks["10m"] >= LOGIN_FLOOD_MIN) return `${formatCount(peaks["10m"], "login attempt")} in 10 minutes`;
+    }
+    if (peaks["10m"] >= LOGIN_FLOOD_MIN) {
+      return `${formatCount(peaks["10m"], "login attempt")} in 10 minutes`;
+    }
   }
   const rate = client.getPeaks("pages")["1m"];
-  if (rate >= REPEATED_RATE_MIN && paths.length <= REPEATED_PATHS_MAX)
+  if (rate >= REPEATED_RATE_MIN && paths.length <= REPEATED_PATHS_MAX) {
     return `${formatCount(rate, "request")} a minute to only ${formatCount(paths.length, "path")}`;
+  }
   return describeRate(client, profile, FLOOD_RATES);
 }
 
@@ -161,7 +181,9 @@ function describeRate(
 ): string | undefined {
   for (const [group, window, minRequests, noun] of thresholds) {
     const peak = group === "api" && !isApiOfPages ? 0 : client.getPeaks(group)[window];
-    if (peak >= minRequests) return formatRate(peak, 1_000 * WINDOWS[window]).replace(" ", ` ${noun} `);
+    if (peak >= minRequests) {
+      return formatRate(peak, 1_000 * WINDOWS[window]).replace(" ", ` ${noun} `);
+    }
   }
   return undefined;
 }
@@ -193,9 +215,14 @@ function describeUserAgent(
   profile: SiteProfile,
   crawler: Crawler | undefined,
 ): string | undefined {
-  if (crawler?.proof === "elsewhere")
+  if (crawler?.proof === "elsewhere") {
     return `claims to be ${crawler.name}, but is outside that crawler's published networks`;
-  if (agentChanges > requests / 2) return `changed ${formatNumber(agentChanges)} times`;
-  if (agent === undefined) return profile.hasAgents ? "none" : undefined;
+  }
+  if (agentChanges > requests / 2) {
+    return `changed ${formatNumber(agentChanges)} times`;
+  }
+  if (agent === undefined) {
+    return profile.hasAgents ? "none" : undefined;
+  }
   return isBrowser(agent) ? undefined : formatLogText(agent);
 }

@@ -50,9 +50,13 @@ export type Crawler = { readonly name: string } & (
 
 export function identifyCrawler(agent: string | undefined, address: string): Crawler | undefined {
   const name = SEARCH_ENGINE.exec(agent ?? "")?.[0];
-  if (name === undefined) return undefined;
+  if (name === undefined) {
+    return undefined;
+  }
   const networks = CRAWLER_NETWORKS.get(name.toLowerCase());
-  if (networks === undefined || isPrivate(address)) return { name, proof: "unknown" };
+  if (networks === undefined || isPrivate(address)) {
+    return { name, proof: "unknown" };
+  }
   const network = networks.find(({ has }) => has(address))?.text;
   return network === undefined ? { name, proof: "elsewhere" } : { name, proof: "verified", network };
 }

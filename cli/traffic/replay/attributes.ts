@@ -85,12 +85,20 @@ function getLoggedHeader(
   { client, userAgent, host, headers, request }: LogEntry,
   name: string,
 ): string | null {
-  if (name === "CF-Connecting-IP") return client;
+  if (name === "CF-Connecting-IP") {
+    return client;
+  }
   const lower = name.toLowerCase();
   const value = headers?.[lower];
-  if (value !== undefined) return value;
-  if (lower === "user-agent") return userAgent ?? null;
-  if (lower === "host") return host ?? null;
+  if (value !== undefined) {
+    return value;
+  }
+  if (lower === "user-agent") {
+    return userAgent ?? null;
+  }
+  if (lower === "host") {
+    return host ?? null;
+  }
   // Treat OPTIONS as a CORS preflight, because hardly any other client sends that method.
   return lower === "access-control-request-method" && request.method === "OPTIONS" ? "GET" : null;
 }

@@ -217,30 +217,37 @@ function buildDecisionRows({ tallies, requests }: ReplayResult): readonly Decisi
 function buildNotes({ selected, seen }: ReplayResult, rules: readonly RuleReport[]): readonly string[] {
   const notes: string[] = [];
   for (const [name, { tally }] of selected.wanted.flatMap((byName) => [...byName])) {
-    if (!tally.clientCount.isExact)
+    if (!tally.clientCount.isExact) {
       notes.push(`Rule ${name}: the number of rejected clients is an estimate.`);
-    if (tally.clients.isCut)
+    }
+    if (tally.clients.isCut) {
       notes.push(
         `Rule ${name}: there were too many rejected clients to track, so only those with the most rejections were kept.`,
       );
-    if (tally.nearest.isCut)
+    }
+    if (tally.nearest.isCut) {
       notes.push(
         `Rule ${name}: there were too many clients near the limit to track, so only the closest were kept.`,
       );
+    }
   }
-  if (!seen.clients.isExact)
+  if (!seen.clients.isExact) {
     notes.push(`The number of clients, ${formatNumber(seen.clients.size)}, is an estimate.`);
-  if (seen.limited > 0)
+  }
+  if (seen.limited > 0) {
     notes.push(
       `${formatCount(seen.limited, "request")} in the log had status 429. Another rate limiter was active, and clients may send more without it.`,
     );
-  if (seen.malformed > 0)
+  }
+  if (seen.malformed > 0) {
     notes.push(
       `${formatNumber(seen.malformed)} of the requests were not valid HTTP, and were counted as GET /.`,
     );
-  if (rules.some(({ dormant }) => dormant !== undefined))
+  }
+  if (rules.some(({ dormant }) => dormant !== undefined)) {
     notes.push(
       "Each rule that is not enforced, such as a shadow rule, was replayed as if it were, together with the enforced rules.",
     );
+  }
   return notes;
 }

@@ -63,28 +63,45 @@ export class ClientHistory {
   add(entry: LogEntry, result: RequestResult, window: DurationMs): void {
     const { at, userAgent } = entry;
     const isDenied = result === "denied";
-    if (this.requests === 0) this.first = at;
+    if (this.requests === 0) {
+      this.first = at;
+    }
     this.requests += 1;
     this.last = at;
-    if (isDenied) this.denied += 1;
+    if (isDenied) {
+      this.denied += 1;
+    }
     this.timeline.add(at, isDenied);
     const { asked: label, deed: groupLabel } = requestLabels.get(getEndpointKey(entry));
     this.paths.add(label);
-    if (userAgent !== undefined) this.agents.add(userAgent.slice(0, CHARS_MAX));
-    if (result === "charged") this.#charge(at, groupLabel);
-    else if (isDenied) this.#deny(at, groupLabel, window);
+    if (userAgent !== undefined) {
+      this.agents.add(userAgent.slice(0, CHARS_MAX));
+    }
+    if (result === "charged") {
+      this.#charge(at, groupLabel);
+    } else if (isDenied) {
+      this.#deny(at, groupLabel, window);
+    }
   }
 
   #charge(at: EpochMs, groupLabel: string): void {
     this.#charged.push({ at, deed: groupLabel });
-    if (this.#charged.length > 2 * CHARGED_MAX) this.#charged.splice(0, CHARGED_MAX);
+    if (this.#charged.length > 2 * CHARGED_MAX) {
+      this.#charged.splice(0, CHARGED_MAX);
+    }
   }
 
   #deny(at: EpochMs, groupLabel: string, window: DurationMs): void {
-    if (this.denied === 1) this.firstDenied = at;
+    if (this.denied === 1) {
+      this.firstDenied = at;
+    }
     this.lastDenied = at;
     this.deniedPaths.add(groupLabel);
-    for (const charged of this.#charged) if (at - charged.at <= window) this.usedBy.add(charged.deed);
+    for (const charged of this.#charged) {
+      if (at - charged.at <= window) {
+        this.usedBy.add(charged.deed);
+      }
+    }
     this.#charged = [];
   }
 }
@@ -124,8 +141,12 @@ export class HistoryCollector {
 
   add(entry: LogEntry, number: number): void {
     // Fast path: nearly all requests come from other clients.
-    if (this.#addresses?.has(toClientKey(entry.client)) === false) return;
-    for (const collect of this.#collectors) collect(entry, number);
+    if (this.#addresses?.has(toClientKey(entry.client)) === false) {
+      return;
+    }
+    for (const collect of this.#collectors) {
+      collect(entry, number);
+    }
   }
 }
 
@@ -146,7 +167,9 @@ function createCollector(
     for (const index of ruleIndexes) {
       const tracked = trackedByIndex[index];
       const history = tracked?.stories.get(keys.getKeyText(index));
-      if (tracked === undefined || history === undefined) continue;
+      if (tracked === undefined || history === undefined) {
+        continue;
+      }
       const rule = rules[index] as Rule;
       const isFree =
         tracked.denied.has(number) ||

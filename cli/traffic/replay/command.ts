@@ -33,16 +33,22 @@ export async function emitReport<Result extends ReplayReport>(
   format: (report: Result) => string,
   createReport: () => Promise<Result>,
 ): Promise<string> {
-  if (html !== undefined) assertWritableFolder(html);
+  if (html !== undefined) {
+    assertWritableFolder(html);
+  }
   const report = await createReport();
-  if (html !== undefined) writePage(html, renderReportPage(report));
+  if (html !== undefined) {
+    writePage(html, renderReportPage(report));
+  }
   return json ? formatJson(report) : format(report);
 }
 
 /** Checks the output folder first, so that the user does not see this error only after a long replay. */
 function assertWritableFolder(file: string): void {
   const folder = dirname(file);
-  if (!existsSync(folder)) fail(`cannot write ${file}: the directory ${folder} does not exist`);
+  if (!existsSync(folder)) {
+    fail(`cannot write ${file}: the directory ${folder} does not exist`);
+  }
   try {
     accessSync(folder, constants.W_OK);
   } catch {

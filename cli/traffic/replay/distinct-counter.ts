@@ -26,17 +26,27 @@ export class DistinctCounter {
   }
 
   add(text: string): void {
-    if (text === this.#last) return;
+    if (text === this.#last) {
+      return;
+    }
     this.#last = text;
     // The seeds need not be secret: an attacker who crafts colliding clients only distorts one statistic of
     // this log.
     halfSipHash64(0x6f6e6563, 0x6f756e74, encodeText(text), hashOutput);
     const low = (hashOutput[0] as number) >>> 0;
-    if (low % this.#modulus !== 0) return;
+    if (low % this.#modulus !== 0) {
+      return;
+    }
     this.#sample.add(((hashOutput[1] as number) >>> (32 - HIGH_BITS)) * WORD + low);
-    if (this.#sample.size <= this.#max) return;
+    if (this.#sample.size <= this.#max) {
+      return;
+    }
     this.#modulus *= 2;
-    for (const hash of this.#sample) if ((hash % WORD) % this.#modulus !== 0) this.#sample.delete(hash);
+    for (const hash of this.#sample) {
+      if ((hash % WORD) % this.#modulus !== 0) {
+        this.#sample.delete(hash);
+      }
+    }
   }
 
   get size(): number {

@@ -29,13 +29,17 @@ export const formatPercent = (part: number, whole: number): string => {
 
 /** Describes which requests share a counter under a rule. */
 export function formatKeyScope({ key }: RuleReport): string {
-  if (key.join() === "all") return "for all clients together";
+  if (key.join() === "all") {
+    return "for all clients together";
+  }
   return `for each ${key.map((part) => (part === "ip" ? "IP address" : part.replace(":", " "))).join(" and ")}`;
 }
 
 /** Summarizes what a rule would do, in one sentence. */
 export function formatVerdict(rule: RuleReport): string {
-  if (rule.requests === 0) return "matches no requests";
+  if (rule.requests === 0) {
+    return "matches no requests";
+  }
   if (rule.denied === 0) {
     const [closest] = rule.nearest;
     const near =
@@ -78,7 +82,9 @@ export const buildPathList = (title: string, paths: readonly RequestCount[], tot
 
 /** Lists a client's rejected requests with their time range, and the requests that used up its quota. */
 export function buildDenialLists(denials: DenialReport | undefined): readonly PathList[] {
-  if (denials === undefined) return [];
+  if (denials === undefined) {
+    return [];
+  }
   const { first, last, paths, pathCount, usedBy, usedByCount } = denials;
   const when =
     first === last
@@ -102,7 +108,8 @@ export const getCaveats = ({ gaps, notes, log }: ReplayReport): readonly string[
 
 /** Names a client's most frequent request if it is the majority, and otherwise the number of paths. */
 export function formatMainActivity({ requests, paths: [top], pathCount }: ClientReport): string {
-  if (top !== undefined && top.requests > requests / 2)
+  if (top !== undefined && top.requests > requests / 2) {
     return `${top.requests < requests ? "mostly " : ""}${formatLogText(top.text)}`;
+  }
   return `${pathCount < DISTINCT_PATHS_MAX ? "" : "at least "}${formatCount(pathCount, "different path")}`;
 }

@@ -28,16 +28,20 @@ export interface AdaptedRule {
 export function adaptRuleToLog(rule: Rule, fields: AvailableFields): AdaptedRule {
   const gaps: LogGap[] = [];
   const addGap = (lacks: readonly string[], instead: string): void => {
-    if (lacks.length > 0) gaps.push({ rule: rule.name, lacks: escapeUnsafe(lacks.join(" and ")), instead });
+    if (lacks.length > 0) {
+      gaps.push({ rule: rule.name, lacks: escapeUnsafe(lacks.join(" and ")), instead });
+    }
   };
   if (rule.atOnce === true) {
     addGap(["request durations"], "this concurrency limit was not replayed");
     return { rule: undefined, gaps };
   }
-  if (rule.match.paths.length === 0)
+  if (rule.match.paths.length === 0) {
     addGap(["where your code applies a rule by name"], "this rule, which has no match, counted no requests");
-  if (rule.waitMax !== undefined)
+  }
+  if (rule.waitMax !== undefined) {
     addGap(["how long clients would wait"], "requests that would be queued were counted as rejected");
+  }
   const { not, ...match } = rule.match;
   const conditions = dropMissingConditions(match, fields);
   addGap(conditions.lacks, "that condition was ignored");
@@ -52,7 +56,9 @@ export function adaptRuleToLog(rule: Rule, fields: AvailableFields): AdaptedRule
   if (plan !== undefined) {
     // Clients without a plan are counted by the first of the rule's variants, so the variants for named plans
     // are dropped.
-    if (rule.plan?.name !== undefined) return { rule: undefined, gaps: [] };
+    if (rule.plan?.name !== undefined) {
+      return { rule: undefined, gaps: [] };
+    }
     addGap([plan], "every client got the default limit");
   }
   const lists = [rule.allow, rule.deny].map((list) => list.filter((item) => !isMissing(item, fields)));
@@ -90,12 +96,17 @@ function adaptCharging(rule: Rule, fields: AvailableFields, addGap: AddGap): Par
     addGap([formatCostSource(costAfter)], `each request was charged ${rule.cost}`);
     changed.costAfter = undefined;
   }
-  if (count === undefined) return changed as Partial<Rule>;
+  if (count === undefined) {
+    return changed as Partial<Rule>;
+  }
   const { headers, ...byStatus } = count;
   const { status } = byStatus;
-  if (headers !== undefined)
+  if (headers !== undefined) {
     addGap(["response headers"], "responses were counted regardless of their headers");
-  if (status !== undefined && !fields.status) addGap(["status codes"], "every request was counted");
+  }
+  if (status !== undefined && !fields.status) {
+    addGap(["status codes"], "every request was counted");
+  }
   changed.count = status !== undefined && fields.status ? byStatus : undefined;
   return changed as Partial<Rule>;
 }
@@ -131,7 +142,9 @@ const describeHeader = (name: string): string => `the header ${name}`;
  */
 function findMissingPart(part: string, fields: AvailableFields): string | undefined {
   const kind = findPartKind(part);
-  if (kind === undefined) return "the plans that your code selects";
+  if (kind === undefined) {
+    return "the plans that your code selects";
+  }
   const name = part.slice(kind.length + 1);
   const missing: Readonly<Record<KeyPartKind, string | false>> = {
     all: false,

@@ -28,7 +28,9 @@ export function html(template: TemplateStringsArray, ...parts: readonly Template
 }
 
 function toMarkup(part: TemplateValue): string {
-  if (part instanceof Html) return part.markup;
+  if (part instanceof Html) {
+    return part.markup;
+  }
   return typeof part === "object" ? part.map(({ markup }) => markup).join("") : escapeHtml(String(part));
 }
 

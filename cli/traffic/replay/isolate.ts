@@ -70,14 +70,20 @@ export class ReplayIsolate extends VirtualRuntime {
     const { match, countings } = this.#environment;
     const keys = new ParsedRequest(countings, attributes, this.#isOverLimit);
     let set = refuseAmbiguousKeys(match(attributes, keys.client), keys);
-    if (set.refusedBy === undefined && keys.isPreflight)
+    if (set.refusedBy === undefined && keys.isPreflight) {
       set = RuleSet.empty(this.clients.rules, true).withRules(
         set.indexes.filter((index) => !keys.isFreePreflight(index)),
       );
-    if (set.isEmpty) return;
+    }
+    if (set.isEmpty) {
+      return;
+    }
     const pending: InFlightRequest = { ruleIndexes: set.indexes, keys, answer: response, done };
-    if (set.refusedBy !== undefined) done(createRefusal(set.refusedBy), set.indexes, keys);
-    else this.#proceed(this.requests.decide(set, keys, this.now()), pending);
+    if (set.refusedBy !== undefined) {
+      done(createRefusal(set.refusedBy), set.indexes, keys);
+    } else {
+      this.#proceed(this.requests.decide(set, keys, this.now()), pending);
+    }
   }
 
   now(): EpochMs {
@@ -104,10 +110,19 @@ export class ReplayIsolate extends VirtualRuntime {
             this.now(),
           );
     const { spreadSamples } = this.requests;
-    if (spreadSamples.length > 0)
-      for (const sample of spreadSamples.splice(0)) this.#environment.onSpreadSample(sample);
-    for (const client of outcome.due) this.flush(client);
-    if (decided !== outcome) for (const client of decided.due) this.flush(client);
+    if (spreadSamples.length > 0) {
+      for (const sample of spreadSamples.splice(0)) {
+        this.#environment.onSpreadSample(sample);
+      }
+    }
+    for (const client of outcome.due) {
+      this.flush(client);
+    }
+    if (decided !== outcome) {
+      for (const client of decided.due) {
+        this.flush(client);
+      }
+    }
     done(decided, ruleIndexes, keys);
   }
 

@@ -42,20 +42,46 @@ export class LogProfile implements AvailableFields {
   unsendable = 0;
 
   add({ at, client, host, status, country, pop, userAgent, headers, request }: LogEntry): void {
-    if (at < this.last) this.sorted = false;
-    if (at < this.first) this.first = at;
-    if (at > this.last) this.last = at;
-    if (this.busiest.add(client)) this.clients.add(client);
-    if (host !== undefined) this.host = true;
-    if (status !== undefined) this.status = true;
-    if (status === TOO_MANY_REQUESTS) this.limited += 1;
-    if (country !== undefined) this.country = true;
-    if (userAgent !== undefined) this.#userAgent = true;
-    if (pop !== undefined && this.pops.size < NAMES_MAX) this.pops.add(pop);
-    if (request.changed === "malformed") this.malformed += 1;
-    else if (request.changed !== undefined) this.unsendable += 1;
-    if (headers !== this.#lastHeaders && this.#headers.size < NAMES_MAX)
-      for (const name in headers) this.#headers.add(name);
+    if (at < this.last) {
+      this.sorted = false;
+    }
+    if (at < this.first) {
+      this.first = at;
+    }
+    if (at > this.last) {
+      this.last = at;
+    }
+    if (this.busiest.add(client)) {
+      this.clients.add(client);
+    }
+    if (host !== undefined) {
+      this.host = true;
+    }
+    if (status !== undefined) {
+      this.status = true;
+    }
+    if (status === TOO_MANY_REQUESTS) {
+      this.limited += 1;
+    }
+    if (country !== undefined) {
+      this.country = true;
+    }
+    if (userAgent !== undefined) {
+      this.#userAgent = true;
+    }
+    if (pop !== undefined && this.pops.size < NAMES_MAX) {
+      this.pops.add(pop);
+    }
+    if (request.changed === "malformed") {
+      this.malformed += 1;
+    } else if (request.changed !== undefined) {
+      this.unsendable += 1;
+    }
+    if (headers !== this.#lastHeaders && this.#headers.size < NAMES_MAX) {
+      for (const name in headers) {
+        this.#headers.add(name);
+      }
+    }
     this.#lastHeaders = headers;
   }
 

@@ -72,7 +72,9 @@ export function parseReplayArgs(args: string[], usage: string): ReplayCliOptions
   );
   const parsed = toReplayOptions(values, positionals, usage);
   // A log may be sorted newest first, so its first request is no usable default for `--from`.
-  if (values.for !== undefined && values.from === undefined) fail("--for needs a start time: add --from");
+  if (values.for !== undefined && values.from === undefined) {
+    fail("--for needs a start time: add --from");
+  }
   return parsed;
 }
 
@@ -83,7 +85,9 @@ export function toReplayOptions(
   logs: readonly string[],
   usage: string,
 ): ReplayCliOptions {
-  if (logs.length === 0) fail(`no log file given. Usage: ${usage} LOG (see --help)`);
+  if (logs.length === 0) {
+    fail(`no log file given. Usage: ${usage} LOG (see --help)`);
+  }
   return {
     logs,
     fields: toFieldOptions(values),
@@ -110,8 +114,9 @@ export const toFieldOptions = ({
 function parseFieldNames(text: string): Readonly<Record<string, string>> {
   const pairs = text.split(",").map((pair) => {
     const [, field, name] = /^\s*(\w+)=(.+?)\s*$/.exec(pair) ?? [];
-    if (field === undefined || name === undefined)
+    if (field === undefined || name === undefined) {
       return fail(`--fields ${quote(text)}: expected FIELD=NAME pairs such as time=when,path=page`);
+    }
     return [field, name];
   });
   return Object.fromEntries(pairs);

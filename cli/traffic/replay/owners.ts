@@ -46,8 +46,9 @@ export class ReplayOwners {
     this.#lastCallId += 1;
     this.#calls.set(this.#lastCallId, onReply);
     const step = handleLeaseRequest(account, request, this.#lastCallId, now);
-    if (step === "stale")
+    if (step === "stale") {
       throw new Error("A lease request cannot be stale, because the replay has a single owner");
+    }
     if (existing === undefined) {
       this.#accounts.set(name, account);
       this.#scheduleEviction(name, account);
@@ -64,19 +65,30 @@ export class ReplayOwners {
   }
 
   #applyStep(account: Account, { store, replies, announcement }: AccountStep): void {
-    if (store) account.epochUnwritten = false;
-    for (const { calls, reply } of replies)
+    if (store) {
+      account.epochUnwritten = false;
+    }
+    for (const { calls, reply } of replies) {
       for (const call of calls) {
         const onReply = this.#calls.get(call);
         this.#calls.delete(call);
-        if (onReply !== undefined) this.#scheduler.after(0, () => onReply(reply));
+        if (onReply !== undefined) {
+          this.#scheduler.after(0, () => onReply(reply));
+        }
       }
-    if (announcement !== undefined) this.#scheduler.after(0, () => this.#announce(announcement));
+    }
+    if (announcement !== undefined) {
+      this.#scheduler.after(0, () => this.#announce(announcement));
+    }
     const wakeAt = getNextWakeAt(account);
-    if (wakeAt === NEVER) return;
+    if (wakeAt === NEVER) {
+      return;
+    }
     this.#scheduler.at(Math.max(this.#scheduler.now + 1, wakeAt), () => {
       const due = getNextWakeAt(account);
-      if (due !== NEVER && due <= this.#now()) this.#applyStep(account, servePending(account, this.#now()));
+      if (due !== NEVER && due <= this.#now()) {
+        this.#applyStep(account, servePending(account, this.#now()));
+      }
     });
   }
 
@@ -86,8 +98,11 @@ export class ReplayOwners {
       Math.max(this.#scheduler.now + EVICT_CHECK_INTERVAL, this.#getUsageExpiry(account)),
       () => {
         const isNeeded = account.waiting.length > 0 || this.#getUsageExpiry(account) > this.#now();
-        if (isNeeded) this.#scheduleEviction(name, account);
-        else this.#accounts.delete(name);
+        if (isNeeded) {
+          this.#scheduleEviction(name, account);
+        } else {
+          this.#accounts.delete(name);
+        }
       },
     );
   }

@@ -39,9 +39,13 @@ export class EntryPacker {
     const previous = new Array<unknown>(VALUES_PER_ENTRY).fill(undefined);
     const put = (value: unknown): void => {
       const column = next % VALUES_PER_ENTRY;
-      if (value === undefined) indexes[next] = UNDEFINED_INDEX;
-      else if (value === previous[column]) indexes[next] = indexes[next - VALUES_PER_ENTRY] as number;
-      else indexes[next] = this.#indexes.get(value) ?? this.#intern(value, blockValues);
+      if (value === undefined) {
+        indexes[next] = UNDEFINED_INDEX;
+      } else if (value === previous[column]) {
+        indexes[next] = indexes[next - VALUES_PER_ENTRY] as number;
+      } else {
+        indexes[next] = this.#indexes.get(value) ?? this.#intern(value, blockValues);
+      }
       previous[column] = value;
       next += 1;
     };
@@ -76,7 +80,9 @@ export class EntryPacker {
     for (let index = 0; index < count; index++) {
       const request: Writable<LoggedRequest> = { method: take(), target: take() };
       const changed = take<LoggedRequest["changed"]>();
-      if (changed !== undefined) request.changed = changed;
+      if (changed !== undefined) {
+        request.changed = changed;
+      }
       const at = times[index] as EpochMs;
       entries.push({
         at,
@@ -100,7 +106,9 @@ export class EntryPacker {
       blockValues.set(value, ~blockValues.size);
       return -blockValues.size;
     }
-    if (this.#indexes.size >= this.#dictionaryMax) return known;
+    if (this.#indexes.size >= this.#dictionaryMax) {
+      return known;
+    }
     this.#indexes.set(value, this.#dictionary.length);
     return this.#dictionary.push(value) - 1;
   }

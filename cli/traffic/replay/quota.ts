@@ -17,7 +17,9 @@ const TRIAL_LIMITS_MAX = 16;
 export function parseTrialLimits(text: string): readonly TrialLimit[] {
   const quotas = text.split(",").map(parseTrialLimit);
   const valid = quotas.filter((quota) => quota !== undefined);
-  if (valid.length === quotas.length && valid.length <= TRIAL_LIMITS_MAX) return valid;
+  if (valid.length === quotas.length && valid.length <= TRIAL_LIMITS_MAX) {
+    return valid;
+  }
   return fail(
     `--limit ${quote(text)}: expected up to ${TRIAL_LIMITS_MAX} positive integers separated by commas, each with an optional window, such as 10,20 or 100/1m,1000/day`,
   );
@@ -26,9 +28,15 @@ export function parseTrialLimits(text: string): readonly TrialLimit[] {
 function parseTrialLimit(text: string): TrialLimit | undefined {
   const [limitText = "", window, extra] = text.trim().split("/");
   const limit = parseDigits(limitText);
-  if (!(limit >= 1) || extra !== undefined) return undefined;
-  if (window === undefined) return { limit };
-  if (CALENDAR_UNITS.some((unit) => unit === window)) return { limit, window };
+  if (!(limit >= 1) || extra !== undefined) {
+    return undefined;
+  }
+  if (window === undefined) {
+    return { limit };
+  }
+  if (CALENDAR_UNITS.some((unit) => unit === window)) {
+    return { limit, window };
+  }
   const length = parseDuration(window);
   return length === undefined ? undefined : { limit, window: formatDuration(length) };
 }

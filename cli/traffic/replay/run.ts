@@ -98,7 +98,9 @@ export async function runReplay(
           progress,
         ),
     );
-    if (log.count === 0) fail(`no requests in that time range: the log covers ${formatRange(range)}`);
+    if (log.count === 0) {
+      fail(`no requests in that time range: the log covers ${formatRange(range)}`);
+    }
     const trials = planTrials(setup, seen, options.quotas, options.rule, live !== undefined);
     const axis = createTimeAxis(seen.first, seen.last);
     const all = [...trials.deployed, ...trials.others];
@@ -139,11 +141,17 @@ function createEntryHandler(
 ): (entry: LogEntry) => void {
   let { from } = options;
   return (entry) => {
-    if (length !== undefined) from ??= entry.at;
+    if (length !== undefined) {
+      from ??= entry.at;
+    }
     range.first = Math.min(range.first, entry.at);
     range.last = Math.max(range.last, entry.at);
-    if (from !== undefined && entry.at < from) return;
-    if (from !== undefined && length !== undefined && entry.at >= after(from, length)) return;
+    if (from !== undefined && entry.at < from) {
+      return;
+    }
+    if (from !== undefined && length !== undefined && entry.at >= after(from, length)) {
+      return;
+    }
     seen.add(entry);
     survey?.add(entry);
     log.add(entry);
@@ -151,7 +159,9 @@ function createEntryHandler(
 }
 
 function* iterateEntries(log: SortedLog): Generator<LogEntry> {
-  for (const [entry] of spreadEvenly(log)) yield entry;
+  for (const [entry] of spreadEvenly(log)) {
+    yield entry;
+  }
 }
 
 async function decideAll(
@@ -165,19 +175,23 @@ async function decideAll(
   const isolateByPop = new Map(Array.from(seen.pops, (pop, index) => [pop, index % isolates]));
   const common = { secret, isolates, clients: seen.clients.size, start: seen.first, worlds: trials.length };
   const simulations = trials.map(({ rules }) => new ReplaySimulation({ rules, ...common }));
-  if (simulations.length === 0) return;
+  if (simulations.length === 0) {
+    return;
+  }
   let now = epochMs(0);
   await forEachWithProgress(
     { entries: spreadEvenly(log), count: log.count },
     "decided",
     ([entry, at], number) => {
       // Time must not go back: logs may mix whole-second timestamps with finer ones.
-      if (at > now) now = at;
+      if (at > now) {
+        now = at;
+      }
       const attributes = toRequestAttributes(entry);
       const response = toResponseAttributes(entry);
       const isolate = isolateByPop.get(entry.pop ?? "") ?? 0;
       const request = { number, at: entry.at };
-      for (let index = 0; index < simulations.length; index++)
+      for (let index = 0; index < simulations.length; index++) {
         (simulations[index] as ReplaySimulation).request(
           attributes,
           response,
@@ -185,9 +199,12 @@ async function decideAll(
           now,
           (decision, indexes, keys) => (tallies[index] as TrialTally).add(request, decision, indexes, keys),
         );
+      }
     },
   );
-  for (const simulation of simulations) simulation.end();
+  for (const simulation of simulations) {
+    simulation.end();
+  }
 }
 
 /** Requests, sorted by time. */
@@ -223,7 +240,9 @@ const forEachWithProgress = <Entry>(
       for (const entry of entries) {
         visit(entry, number);
         number += 1;
-        if (number % YIELD_EVERY !== 0) continue;
+        if (number % YIELD_EVERY !== 0) {
+          continue;
+        }
         progress(number);
         await setImmediate();
       }

@@ -40,7 +40,9 @@ export class VirtualScheduler {
     const sequence = this.#lastSequence;
     while (index > 0) {
       const parent = (index - 1) >> 1;
-      if ((this.#times[parent] as number) <= due) break;
+      if ((this.#times[parent] as number) <= due) {
+        break;
+      }
       this.#move(parent, index);
       index = parent;
     }
@@ -51,7 +53,9 @@ export class VirtualScheduler {
   step(): boolean {
     const time = this.#times[0];
     const task = this.#tasks[0];
-    if (time === undefined || task === undefined) return false;
+    if (time === undefined || task === undefined) {
+      return false;
+    }
     this.now = time;
     this.#removeFirst();
     task();
@@ -60,7 +64,9 @@ export class VirtualScheduler {
 
   /** Runs all tasks that are due up to `time`, and advances the clock to that time. */
   runUntil(time: number): void {
-    while (this.nextAt <= time) this.step();
+    while (this.nextAt <= time) {
+      this.step();
+    }
     this.now = Math.max(this.now, time);
   }
 
@@ -69,13 +75,21 @@ export class VirtualScheduler {
     const sequence = this.#sequences.pop() as number;
     const task = this.#tasks.pop() as () => void;
     const size = this.#times.length;
-    if (size === 0) return;
+    if (size === 0) {
+      return;
+    }
     let index = 0;
     for (;;) {
       let child = 2 * index + 1;
-      if (child >= size) break;
-      if (child + 1 < size && this.#isBefore(child + 1, child)) child += 1;
-      if (!this.#precedes(child, time, sequence)) break;
+      if (child >= size) {
+        break;
+      }
+      if (child + 1 < size && this.#isBefore(child + 1, child)) {
+        child += 1;
+      }
+      if (!this.#precedes(child, time, sequence)) {
+        break;
+      }
       this.#move(child, index);
       index = child;
     }
@@ -111,7 +125,9 @@ export class VirtualScheduler {
 export function once(task: () => void): () => void {
   let hasRun = false;
   return () => {
-    if (hasRun) return;
+    if (hasRun) {
+      return;
+    }
     hasRun = true;
     task();
   };

@@ -57,11 +57,19 @@ export class OverallTally {
 
   add({ client, pop }: LogEntry, number: number): void {
     const isDenied = this.#tallies.some(({ denied }) => denied.has(number));
-    if (isDenied) this.denied += 1;
+    if (isDenied) {
+      this.denied += 1;
+    }
     const stats = this.clients.get(client);
-    if (stats === undefined) return;
+    if (stats === undefined) {
+      return;
+    }
     stats.requests += 1;
-    if (isDenied) stats.denied += 1;
-    if (pop !== undefined) stats.pops.add(pop);
+    if (isDenied) {
+      stats.denied += 1;
+    }
+    if (pop !== undefined) {
+      stats.pops.add(pop);
+    }
   }
 }

@@ -46,7 +46,9 @@ export class ReplaySimulation {
   constructor({ rules, secret, isolates, clients, start, worlds = 1 }: SimulationOptions) {
     this.#scheduler = new VirtualScheduler(start);
     this.#owners = new ReplayOwners(this.#scheduler, (announcement) => {
-      for (const isolate of this.#isolates) isolate.hear(announcement);
+      for (const isolate of this.#isolates) {
+        isolate.hear(announcement);
+      }
     });
     const hashers = rules.map((rule) => new KeyHasher(secret, rule.version));
     const environment: IsolateEnvironment = {
@@ -94,7 +96,9 @@ export class ReplaySimulation {
   ): void {
     this.#scheduler.runUntil(now);
     (this.#isolates[isolate] as ReplayIsolate).request(attributes, response, done);
-    if (this.#scheduler.nextAt <= now) this.#scheduler.runUntil(now);
+    if (this.#scheduler.nextAt <= now) {
+      this.#scheduler.runUntil(now);
+    }
   }
 
   /** Advances the clock until all waiting requests are decided. */

@@ -64,7 +64,9 @@ export class SortedLog {
   add(entry: LogEntry): void {
     this.#run.push(entry);
     this.count += 1;
-    if (this.#run.length >= this.#flushAt) this.#flushRun();
+    if (this.#run.length >= this.#flushAt) {
+      this.#flushRun();
+    }
   }
 
   /** Yields all entries by time. Entries with the same time keep their input order. */
@@ -73,13 +75,17 @@ export class SortedLog {
       yield* sortByTime(this.#run);
       return;
     }
-    if (this.#run.length > 0) this.#flushRun();
+    if (this.#run.length > 0) {
+      this.#flushRun();
+    }
     const cursors = new CursorHeap(this.#runs.map(createCursor));
     for (let cursor = cursors.first; cursor !== undefined; cursor = cursors.first) {
       const { second } = cursors;
       // Usually no other run overlaps, so stay in this run without updating the heap.
       do {
-        if (cursor.next === cursor.entries.length) this.#readBlock(cursor);
+        if (cursor.next === cursor.entries.length) {
+          this.#readBlock(cursor);
+        }
         yield cursor.entries[cursor.next] as LogEntry;
         advance(cursor);
       } while (cursor.at !== Number.POSITIVE_INFINITY && (second === undefined || isBefore(cursor, second)));
@@ -89,7 +95,9 @@ export class SortedLog {
 
   /** Closes the temporary file. */
   close(): void {
-    if (this.#file !== undefined) closeSync(this.#file);
+    if (this.#file !== undefined) {
+      closeSync(this.#file);
+    }
     this.#file = undefined;
   }
 
@@ -114,8 +122,9 @@ export class SortedLog {
   #append(block: Buffer): void {
     this.#file ??= openTemporaryFile();
     try {
-      for (let done = 0; done < block.length; )
+      for (let done = 0; done < block.length; ) {
         done += writeSync(this.#file, block, done, block.length - done, this.#bytesWritten + done);
+      }
     } catch (error) {
       fail(
         `cannot write a temporary file to ${tmpdir()}: ${getErrorMessage(error)} (set TMPDIR to use another directory)`,
@@ -127,8 +136,9 @@ export class SortedLog {
   #readBlock(cursor: Cursor): void {
     const { offset, bytes, count } = cursor.blocks[cursor.block] as Block;
     const block = Buffer.allocUnsafeSlow(bytes);
-    for (let done = 0; done < bytes; )
+    for (let done = 0; done < bytes; ) {
       done += readSync(this.#file as number, block, done, bytes - done, offset + done);
+    }
     cursor.entries = this.#packer.unpack(block, count);
     cursor.block += 1;
     cursor.next = 0;
@@ -199,17 +209,25 @@ class CursorHeap {
     const [first] = heap as [Cursor];
     if (first.at === Number.POSITIVE_INFINITY) {
       const last = heap.pop() as Cursor;
-      if (heap.length === 0) return;
+      if (heap.length === 0) {
+        return;
+      }
       heap[0] = last;
     }
     const cursor = heap[0] as Cursor;
     for (let index = 0; ; ) {
       let child = 2 * index + 1;
       const [left, right] = [heap[child], heap[child + 1]];
-      if (left === undefined) break;
-      if (right !== undefined && isBefore(right, left)) child += 1;
+      if (left === undefined) {
+        break;
+      }
+      if (right !== undefined && isBefore(right, left)) {
+        child += 1;
+      }
       const smaller = heap[child] as Cursor;
-      if (!isBefore(smaller, cursor)) break;
+      if (!isBefore(smaller, cursor)) {
+        break;
+      }
       heap[index] = smaller;
       heap[child] = cursor;
       index = child;

@@ -6,7 +6,9 @@ import { parseTime } from "../logs/log-time.ts";
 
 export function parseFromOption(text: string): EpochMs {
   const time = parseTime(text.replace(/^\[(.*)\]$/, "$1"));
-  if (time !== undefined) return time.at;
+  if (time !== undefined) {
+    return time.at;
+  }
   return fail(
     `--from ${quote(text)}: expected a time such as 2026-01-12T07:27:00Z or "12/Jan/2026:07:27:00 +0000"`,
   );
@@ -14,6 +16,8 @@ export function parseFromOption(text: string): EpochMs {
 
 export function parseForOption(text: string): DurationMs {
   const length = parseDuration(text);
-  if (length !== undefined && length > 0) return length;
+  if (length !== undefined && length > 0) {
+    return length;
+  }
   return fail(`--for ${quote(text)}: expected a duration such as 30s, 5m or 1h`);
 }

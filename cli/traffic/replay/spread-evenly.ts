@@ -16,13 +16,20 @@ export function* spreadEvenly(log: Iterable<LogEntry>): Generator<readonly [LogE
   for (const entry of log) {
     const first = batch[0];
     if (first !== undefined && (first.at !== entry.at || batch.length === BATCH_MAX)) {
-      for (let index = 0; index < batch.length; index++) yield withSpreadTime(batch, index);
+      for (let index = 0; index < batch.length; index++) {
+        yield withSpreadTime(batch, index);
+      }
       batch = [];
     }
-    if (entry.wholeSecond) batch.push(entry);
-    else yield [entry, entry.at];
+    if (entry.wholeSecond) {
+      batch.push(entry);
+    } else {
+      yield [entry, entry.at];
+    }
   }
-  for (let index = 0; index < batch.length; index++) yield withSpreadTime(batch, index);
+  for (let index = 0; index < batch.length; index++) {
+    yield withSpreadTime(batch, index);
+  }
 }
 
 function withSpreadTime(entries: readonly LogEntry[], index: number): readonly [LogEntry, at: EpochMs] {

@@ -80,10 +80,16 @@ export class RuleTally {
 
   /** @param fraction how much of the limit the client has used */
   recordUsage(fraction: number, getClient: () => string): void {
-    if (fraction > this.peak) this.peak = fraction;
-    if (fraction < NEAR_LIMIT_FRACTION) return;
+    if (fraction > this.peak) {
+      this.peak = fraction;
+    }
+    if (fraction < NEAR_LIMIT_FRACTION) {
+      return;
+    }
     const client = getClient();
-    if (!this.clients.has(client)) this.nearest.raise(client, fraction);
+    if (!this.clients.has(client)) {
+      this.nearest.raise(client, fraction);
+    }
   }
 }
 
@@ -111,31 +117,43 @@ export class TrialTally {
   ): void {
     const { admitted, how, quotas } = decision;
     this.decisions.set(how, (this.decisions.get(how) ?? 0) + 1);
-    if (!admitted) this.denied.add(request.number);
+    if (!admitted) {
+      this.denied.add(request.number);
+    }
     for (const index of indexes) {
       const tally = this.#byIndex[index];
-      if (tally === undefined) continue;
+      if (tally === undefined) {
+        continue;
+      }
       const rule = this.#rules[index] as Rule;
       tally.requests += 1;
-      if (how === "owner" || how === "degraded")
+      if (how === "owner" || how === "degraded") {
         tally.recordOwnerDecision(request, rule, keys.getKeyText(index));
+      }
       if (admitted) {
         tally.timeline.add(request.at, false);
         const quota = quotas.find((candidate) => candidate.rule === rule);
-        if (quota !== undefined)
+        if (quota !== undefined) {
           tally.recordUsage(1 - quota.remaining / getCapacity(rule), () => keys.getKeyText(index));
-      } else if (rule !== decision.rule) tally.deniedByOthers += 1;
-      else tally.recordDenial(request, keys.getKeyText(index));
+        }
+      } else if (rule !== decision.rule) {
+        tally.deniedByOthers += 1;
+      } else {
+        tally.recordDenial(request, keys.getKeyText(index));
+      }
     }
     // A rule that rejects a client through its deny list may be missing from `indexes`.
-    if (decision.isDenyListed === true && !indexes.some((index) => this.#rules[index] === decision.rule))
+    if (decision.isDenyListed === true && !indexes.some((index) => this.#rules[index] === decision.rule)) {
       this.#recordDenyListHit(request, decision.rule, keys);
+    }
   }
 
   #recordDenyListHit(request: NumberedRequest, rule: Rule, keys: Pick<CountedRequest, "getKeyText">): void {
     const index = this.#rules.indexOf(rule);
     const tally = this.#byIndex[index];
-    if (tally === undefined) return;
+    if (tally === undefined) {
+      return;
+    }
     tally.requests += 1;
     tally.recordDenial(request, keys.getKeyText(index));
   }

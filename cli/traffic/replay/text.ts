@@ -61,11 +61,12 @@ function formatDeniedClient({ key, requests, denied, denials, agents }: ClientRe
   const lines = [
     `${formatClientName(key)}: ${formatNumber(denied)} of ${formatCount(requests, "request")} rejected`,
   ];
-  for (const { title, paths, others } of buildDenialLists(denials))
+  for (const { title, paths, others } of buildDenialLists(denials)) {
     lines.push(
       `  ${title}`,
       ...[...paths.map(formatRequestCount), ...(others === "" ? [] : [`  … ${others}`])].map(indent),
     );
+  }
   return indent([...lines, ...agents.map(({ text }) => `  ${formatLogText(text)}`)].join("\n"));
 }
 

@@ -26,17 +26,25 @@ export class TopCounter {
   /** Adds to a string's value. Returns true if the string is new. */
   add(text: string, value = 1): boolean {
     const previous = this.#values.get(text);
-    if (previous === undefined) this.#insert(text, value);
-    else previous.value += value;
+    if (previous === undefined) {
+      this.#insert(text, value);
+    } else {
+      previous.value += value;
+    }
     return previous === undefined;
   }
 
   /** Sets a value unless it is higher already. */
   raise(text: string, value: number): void {
     const previous = this.#values.get(text);
-    if (value <= (previous?.value ?? 0)) return;
-    if (previous === undefined) this.#insert(text, value);
-    else previous.value = value;
+    if (value <= (previous?.value ?? 0)) {
+      return;
+    }
+    if (previous === undefined) {
+      this.#insert(text, value);
+    } else {
+      previous.value = value;
+    }
   }
 
   has(text: string): boolean {
@@ -61,7 +69,9 @@ export class TopCounter {
   }
 
   *[Symbol.iterator](): Iterator<readonly [text: string, value: number]> {
-    for (const [text, { value }] of this.#values) yield [text, value];
+    for (const [text, { value }] of this.#values) {
+      yield [text, value];
+    }
   }
 
   /** Returns the entries with the highest values. Ties are in insertion order. */
@@ -72,15 +82,21 @@ export class TopCounter {
 
   #insert(text: string, value: number): void {
     this.#values.set(copyString(text), { value });
-    if (this.#values.size <= this.#max) return;
+    if (this.#values.size <= this.#max) {
+      return;
+    }
     this.isCut = true;
     const median = Array.from(this.#values.values(), (entry) => entry.value).sort((a, b) => a - b)[
       this.#max >> 1
     ] as number;
     let toDrop = this.#max >> 1;
     for (const [key, { value: count }] of this.#values) {
-      if (count > median) continue;
-      if (toDrop > 0) this.#values.delete(key);
+      if (count > median) {
+        continue;
+      }
+      if (toDrop > 0) {
+        this.#values.delete(key);
+      }
       toDrop -= 1;
     }
   }

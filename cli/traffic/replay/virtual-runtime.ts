@@ -46,7 +46,9 @@ export abstract class VirtualRuntime {
 
   hear(announcement: Announcement): void {
     const client = applyAnnouncement(this.clients, announcement, this.now(), this.jitter());
-    if (client !== undefined) this.flush(client);
+    if (client !== undefined) {
+      this.flush(client);
+    }
   }
 
   /** Sends the lease requests that are due for a client. */
@@ -59,22 +61,30 @@ export abstract class VirtualRuntime {
    */
   protected wait(waiting: WaitingRequest, onOutcome: (outcome: Decision | WaitingRequest) => void): void {
     const resume = once(() => {
-      if (this.alive) onOutcome(this.requests.resume(waiting, this.now(), this.jitter()));
+      if (this.alive) {
+        onOutcome(this.requests.resume(waiting, this.now(), this.jitter()));
+      }
     });
     waiting.waiter.wake = () => this.#scheduler.after(0, resume);
     this.#scheduler.after(
       waiting.waiter.state === "waiting" ? between(this.now(), waiting.until) : 0,
       resume,
     );
-    for (const client of waiting.due) this.flush(client);
+    for (const client of waiting.due) {
+      this.flush(client);
+    }
   }
 
   #sendIfNeeded(client: Client, context: SendContext): void {
-    if (this.alive && client.sender.isNeeded(this.now())) this.#run(client, context);
+    if (this.alive && client.sender.isNeeded(this.now())) {
+      this.#run(client, context);
+    }
   }
 
   #run(client: Client, context: SendContext): void {
-    if (!this.alive) return;
+    if (!this.alive) {
+      return;
+    }
     for (;;) {
       const step = client.sender.next(context, this.now(), this.jitter());
       if (step.kind === "send") {
@@ -82,8 +92,9 @@ export abstract class VirtualRuntime {
         continue;
       }
       // A reply that arrives after the deadline is still used, and may leave usage to report.
-      if (step.kind === "done") context.resume = () => this.#sendIfNeeded(client, context);
-      else {
+      if (step.kind === "done") {
+        context.resume = () => this.#sendIfNeeded(client, context);
+      } else {
         context.resume = once(() => this.#run(client, context));
         this.#scheduler.after(between(this.now(), step.until), context.resume);
       }

@@ -20,7 +20,9 @@ export class Counter extends DurableObject<Quota> {
     const window = Math.floor(Date.now() / (1_000 * this.env.WINDOW_S));
     const last = this.#row ?? this.ctx.storage.kv.get<Row>("row");
     const count = last?.window === window ? last.count : 0;
-    if (count >= this.env.LIMIT) return false;
+    if (count >= this.env.LIMIT) {
+      return false;
+    }
     this.#row = { window, count: count + 1 };
     // The platform holds back the reply until the write is confirmed, as it does for Onecount.
     this.ctx.storage.kv.put("row", this.#row);

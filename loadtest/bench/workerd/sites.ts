@@ -62,13 +62,19 @@ const binding =
 
 /** Returns the function that the handler calls, for the limiters that are not middleware. */
 function createLimitCall(): ((key: string) => Promise<{ readonly success: boolean }>) | undefined {
-  if (LIMITER === "object") return async (key) => ({ success: await COUNTER.getByName(key).hit() });
+  if (LIMITER === "object") {
+    return async (key) => ({ success: await COUNTER.getByName(key).hit() });
+  }
   if (LIMITER === "call" || LIMITER === "call-bindings") {
     const limiter = createLimiter();
     return (key) => limiter.limit("site", key);
   }
-  if (binding !== undefined) return (key) => binding.limit({ key });
-  if (LIMITER !== "upstash") return undefined;
+  if (binding !== undefined) {
+    return (key) => binding.limit({ key });
+  }
+  if (LIMITER !== "upstash") {
+    return undefined;
+  }
   // With pipelining, one request would wait for another's I/O, which Workers do not allow.
   const redis = new Redis({ url: UPSTASH, token: "local", enableAutoPipelining: false });
   const limiter = Ratelimit.slidingWindow(LIMIT, `${WINDOW_S} s`);
@@ -78,8 +84,12 @@ function createLimitCall(): ((key: string) => Promise<{ readonly success: boolea
 const call = createLimitCall();
 
 function plain(): ExportedHandler {
-  if (onecount !== undefined) return onecount.protect({ fetch: page });
-  if (call === undefined) return { fetch: page };
+  if (onecount !== undefined) {
+    return onecount.protect({ fetch: page });
+  }
+  if (call === undefined) {
+    return { fetch: page };
+  }
   return {
     fetch: async (request) => ((await call(getClientIp(request))).success ? page(request) : reject()),
   };
@@ -87,10 +97,15 @@ function plain(): ExportedHandler {
 
 function createHonoLimiter(): MiddlewareHandler | undefined {
   const keyGenerator = ({ req }: { readonly req: { readonly raw: Request } }): string => getClientIp(req.raw);
-  if (onecount !== undefined) return honoRateLimit(onecount);
-  if (binding !== undefined) return honoRateLimiter({ binding, keyGenerator });
-  if (LIMITER !== "memory")
+  if (onecount !== undefined) {
+    return honoRateLimit(onecount);
+  }
+  if (binding !== undefined) {
+    return honoRateLimiter({ binding, keyGenerator });
+  }
+  if (LIMITER !== "memory") {
     return call && (async (c, next) => ((await call(keyGenerator(c))).success ? next() : reject()));
+  }
   // The memory store sets a timer, which a Worker may do only during a request.
   let middleware: MiddlewareHandler | undefined;
   return (c, next) => {
@@ -101,7 +116,9 @@ function createHonoLimiter(): MiddlewareHandler | undefined {
 
 function hono(): object {
   const [app, limiter] = [new Hono(), createHonoLimiter()];
-  if (limiter !== undefined) app.use(limiter);
+  if (limiter !== undefined) {
+    app.use(limiter);
+  }
   return app.get("/orders/:id", (c) => c.json({ path: c.req.path }));
 }
 

@@ -32,9 +32,13 @@ export default {
   /** `POST /kill/ann` */
   async fetch(request, { PERSON }): Promise<Response> {
     const refusal = findRefusal(request);
-    if (refusal !== undefined) return new Response(refusal, { status: 403 });
+    if (refusal !== undefined) {
+      return new Response(refusal, { status: 403 });
+    }
     const name = /^\/kill\/([a-z0-9-]+)$/.exec(new URL(request.url).pathname)?.[1];
-    if (request.method !== "POST" || name === undefined) return new Response(null, { status: 404 });
+    if (request.method !== "POST" || name === undefined) {
+      return new Response(null, { status: 404 });
+    }
     // The call fails, because the object aborts.
     await PERSON.getByName(name)
       .crash()

@@ -6,7 +6,9 @@ import { bindings, type PopEnv } from "./bindings.ts";
 export default {
   fetch(request, env, ctx) {
     const file = env.FILES[new URL(request.url).pathname];
-    if (file !== undefined) return new Response(file.body, { headers: file.headers });
+    if (file !== undefined) {
+      return new Response(file.body, { headers: file.headers });
+    }
     const arrived = toEdgeRequest(env.POP, request) as typeof request;
     return worker.fetch?.(arrived, bindings, ctx) ?? new Response(null, { status: 404 });
   },

@@ -52,9 +52,13 @@ const TYPES: Readonly<Record<string, string>> = {
 /** Serves a file of the dashboard as the deployed Worker would. */
 async function servePageFile(name: string, env: CoreEnv): Promise<Response> {
   const type = TYPES[name.slice(name.lastIndexOf(".") + 1)];
-  if (type === undefined) return problem(404, NOT_FOUND_MESSAGE);
+  if (type === undefined) {
+    return problem(404, NOT_FOUND_MESSAGE);
+  }
   const file = await env.PAGE.fetch(`http://page/${name}`);
-  if (!file.ok) return problem(404, NOT_FOUND_MESSAGE);
+  if (!file.ok) {
+    return problem(404, NOT_FOUND_MESSAGE);
+  }
   return noStore(new Response(file.body, { headers: { ...CLUSTER_PAGE_HEADERS, "content-type": type } }));
 }
 
@@ -103,8 +107,9 @@ async function inspectOwner(env: CoreEnv, name: string): Promise<CommandResult[]
   // Each attempt uses a new stub, because a stub may stay broken after its object was reset.
   const inspect = () => env.KEY_OWNER.getByName(name).inspect();
   const rows = await inspect().catch(inspect);
-  if (rows.length === 0 && placement?.callsRunning === 0 && placement.callsStarted === callsBefore)
+  if (rows.length === 0 && placement?.callsRunning === 0 && placement.callsStarted === callsBefore) {
     owners.delete(name);
+  }
   return rows.map((row) => ({
     rule: row.rule,
     key: row.key,
@@ -126,7 +131,9 @@ async function inspectOwner(env: CoreEnv, name: string): Promise<CommandResult[]
 
 async function injectFault(...[request, env]: Handler): Promise<Response> {
   const parsed = parseFault(await request.text(), popNames);
-  if (!parsed.ok) return problem(400, parsed.problem);
+  if (!parsed.ok) {
+    return problem(400, parsed.problem);
+  }
   const { fault } = parsed;
   switch (fault.kind) {
     case "kill":
@@ -147,8 +154,11 @@ async function injectFault(...[request, env]: Handler): Promise<Response> {
       getLink(fault.link).arm(fault.next);
       return Response.json({ next: fault.next, link: fault.link });
     case "skew":
-      if (fault.pop === undefined) await setClocks(env, fault.skewMs);
-      else await getInspection(env, fault.pop).skew(fault.skewMs);
+      if (fault.pop === undefined) {
+        await setClocks(env, fault.skewMs);
+      } else {
+        await getInspection(env, fault.pop).skew(fault.skewMs);
+      }
       return Response.json({ skewMs: fault.skewMs, pop: fault.pop });
     case "heal":
       restoreAll();
@@ -168,7 +178,9 @@ async function killOwner(env: CoreEnv, rule: string, key: string): Promise<Respo
     Array.from(owners.keys(), async (name) => ({ name, rows: await inspectOwner(env, name) })),
   );
   const owner = found.find(({ rows }) => rows.some((row) => row.rule === rule && row.key === key));
-  if (owner === undefined) return problem(404, `no owner of ${quote(key)} under the rule ${quote(rule)}`);
+  if (owner === undefined) {
+    return problem(404, `no owner of ${quote(key)} under the rule ${quote(rule)}`);
+  }
   // The abort also rejects this call, so a rejection means success.
   await env.KEY_OWNER.getByName(owner.name)
     .die()

@@ -15,17 +15,22 @@ export async function sendAll(env: CoreEnv, send: SendRequest): Promise<SendTraf
   const outcomes: Promise<Outcome>[] = [];
   const startedAt = Date.now();
   for (let index = 0; index < send.count; index += 1) {
-    if (send.perSecond === undefined) await outcomes.at(-1);
-    else {
+    if (send.perSecond === undefined) {
+      await outcomes.at(-1);
+    } else {
       const due = startedAt + (1_000 * index) / send.perSecond;
-      if (due > Date.now()) await scheduler.wait(due - Date.now());
+      if (due > Date.now()) {
+        await scheduler.wait(due - Date.now());
+      }
     }
     outcomes.push(sendOne(env, send, getClientAddress(send.ip, index % send.clients)));
   }
   const all = await Promise.all(outcomes);
   const admitted = all.filter((outcome) => outcome.admitted).length;
   const decisions: Record<string, number> = {};
-  for (const { decision } of all) decisions[decision] = (decisions[decision] ?? 0) + 1;
+  for (const { decision } of all) {
+    decisions[decision] = (decisions[decision] ?? 0) + 1;
+  }
   return { sent: all.length, admitted, denied: all.length - admitted, decisions };
 }
 

@@ -11,7 +11,9 @@ export { Origin } from "./origin.ts";
 export default {
   async fetch(request: Request, env: CoreEnv): Promise<Response> {
     const refusal = findRefusal(request);
-    if (refusal !== undefined) return problem(403, refusal);
+    if (refusal !== undefined) {
+      return problem(403, refusal);
+    }
     const { pathname } = new URL(request.url);
     const isAdmin = ["/healthz", "/metrics"].includes(pathname) || pathname.startsWith("/v1/");
     return isAdmin ? callAdminApi(request, env) : router.fetch(request, env);
@@ -22,7 +24,8 @@ export default {
 function callAdminApi(request: Request, env: CoreEnv): Promise<Response> {
   const [pop] = env.CLUSTER.pops;
   const forwarded = new Request(request);
-  if (forwarded.headers.get("authorization") === `Bearer ${env.PAGE_INFO.token}`)
+  if (forwarded.headers.get("authorization") === `Bearer ${env.PAGE_INFO.token}`) {
     forwarded.headers.set("authorization", `Bearer ${env.ADMIN_TOKEN}`);
+  }
   return getInspection(env, pop?.name ?? "").fetch(forwarded);
 }

@@ -21,13 +21,17 @@ export const buildCfProperties = ({ name, city }: Pop): Record<string, string | 
  */
 export function toEdgeRequest(pop: Pop, request: Request<unknown, CfProperties>): Request {
   // Such a request cannot be copied, so the Worker gets the original.
-  if (parseForwardableTarget(request) === undefined) return request;
+  if (parseForwardableTarget(request) === undefined) {
+    return request;
+  }
   const edgeRequest = new Request(request, {
     cf: { ...request.cf, ...buildCfProperties(pop) } as RequestInitCfProperties,
   });
   if (!edgeRequest.headers.has("cf-connecting-ip")) {
     const peer: unknown = (request.cf as { clientIp?: unknown } | undefined)?.clientIp;
-    if (typeof peer === "string") edgeRequest.headers.set("cf-connecting-ip", withoutPort(peer));
+    if (typeof peer === "string") {
+      edgeRequest.headers.set("cf-connecting-ip", withoutPort(peer));
+    }
   }
   return edgeRequest;
 }

@@ -63,13 +63,17 @@ export interface PopEnv {
 /** Returns the entrypoint through which the core service inspects a POP. */
 export function getInspection(env: CoreEnv, pop: string): PopInspection {
   const inspection = env[`POP_${pop}`];
-  if (inspection === undefined) throw new Error(`no POP ${pop} in this cluster`);
+  if (inspection === undefined) {
+    throw new Error(`no POP ${pop} in this cluster`);
+  }
   return inspection;
 }
 
 /** Returns the binding through which the core service sends client requests to a POP. */
 export function getPopFetcher(env: CoreEnv, pop: string): Fetcher {
   const fetcher = env[`CLIENTS_${pop}`];
-  if (fetcher === undefined) throw new Error(`no POP ${pop} in this cluster`);
+  if (fetcher === undefined) {
+    throw new Error(`no POP ${pop} in this cluster`);
+  }
   return fetcher;
 }

@@ -27,7 +27,9 @@ export class HubLink extends WorkerEntrypoint<HubsEnv, { readonly pop: string }>
     const oneWayMs = popToHubMs(pop, region);
     const exchange = new Exchange(link);
     await exchange.travel(oneWayMs);
-    if (exchange.lost) throw new LinkError(link);
+    if (exchange.lost) {
+      throw new LinkError(link);
+    }
     const response = await this.env.REGION_HUB.getByName(region).fetch(request);
     await exchange.travel(oneWayMs);
     const hubSide = response.webSocket;
@@ -36,7 +38,9 @@ export class HubLink extends WorkerEntrypoint<HubsEnv, { readonly pop: string }>
       hubSide?.close(1011, "link cut");
       throw new LinkError(link);
     }
-    if (hubSide === null) return response;
+    if (hubSide === null) {
+      return response;
+    }
     const isWatch = new URL(request.url).pathname === "/watch";
     return relay(response, hubSide, { pop, link, oneWayMs, isWatch });
   }
@@ -134,10 +138,14 @@ export class HubLink extends WorkerEntrypoint<HubsEnv, { readonly pop: string }>
     const link = getLink([pop, "hub"]);
     const exchange = new Exchange(link);
     await exchange.travel(popToHubMs(pop, region));
-    if (exchange.lost) throw new LinkError(link);
+    if (exchange.lost) {
+      throw new LinkError(link);
+    }
     const result = await call(this.env.REGION_HUB.getByName(region));
     await exchange.travel(popToHubMs(pop, region));
-    if (exchange.lost) throw new LinkError(link);
+    if (exchange.lost) {
+      throw new LinkError(link);
+    }
     return result;
   }
 }
@@ -170,10 +178,14 @@ function relay(
   // POP then reconnects, and receives what it has missed.
   let broken = false;
   const onLoss = async (): Promise<void> => {
-    if (broken) return;
+    if (broken) {
+      return;
+    }
     broken = true;
     await waitUntilRestored(link);
-    for (const socket of [hubSide, popSide]) close(socket, 1011, "link cut");
+    for (const socket of [hubSide, popSide]) {
+      close(socket, 1011, "link cut");
+    }
   };
   pump(hubSide, popSide, link, oneWayMs, onLoss);
   pump(popSide, hubSide, link, oneWayMs, onLoss);
@@ -194,15 +206,20 @@ function pump(
   const enqueue = (action: () => void | Promise<void>): void => {
     const due = Date.now() + oneWayMs + link.delayMs;
     tail = tail.then(async () => {
-      if (due > Date.now()) await scheduler.wait(due - Date.now());
+      if (due > Date.now()) {
+        await scheduler.wait(due - Date.now());
+      }
       await action();
     });
   };
   from.addEventListener("message", ({ data }) => {
     const exchange = new Exchange(link);
     enqueue(() => {
-      if (exchange.lost) void onLoss();
-      else if (to.readyState === WebSocket.OPEN) to.send(data);
+      if (exchange.lost) {
+        void onLoss();
+      } else if (to.readyState === WebSocket.OPEN) {
+        to.send(data);
+      }
     });
   });
   from.addEventListener("close", ({ code, reason }) => enqueue(() => close(to, code, reason)), {
@@ -212,8 +229,11 @@ function pump(
 
 function close(socket: WebSocket, code: number, reason: string): void {
   try {
-    if (UNSENDABLE_CODES.includes(code)) socket.close();
-    else socket.close(code, reason);
+    if (UNSENDABLE_CODES.includes(code)) {
+      socket.close();
+    } else {
+      socket.close(code, reason);
+    }
   } catch {
     // The other end has already closed the socket.
   }

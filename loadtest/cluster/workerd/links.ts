@@ -28,7 +28,9 @@ export class Link {
   }
 
   break(): void {
-    if (this.cut) return;
+    if (this.cut) {
+      return;
+    }
     this.cut = true;
     this.cuts += 1;
   }
@@ -57,7 +59,9 @@ const links = new Map<string, Link>();
 export function getLink([pop, end]: LinkName): Link {
   const name = `${pop}–${end}`;
   const known = links.get(name);
-  if (known !== undefined) return known;
+  if (known !== undefined) {
+    return known;
+  }
   const link = new Link(name);
   links.set(name, link);
   return link;
@@ -65,7 +69,9 @@ export function getLink([pop, end]: LinkName): Link {
 
 /** Restores every link, and removes all added delays. */
 export function restoreAll(): void {
-  for (const link of links.values()) link.restore();
+  for (const link of links.values()) {
+    link.restore();
+  }
 }
 
 /** A lost call fails with this error once the link is restored. */
@@ -98,13 +104,17 @@ export class Exchange {
   /** Waits for the one-way latency, plus any injected delay. */
   async travel(oneWayMs: number): Promise<void> {
     const ms = oneWayMs + this.#link.delayMs;
-    if (ms > 0) await scheduler.wait(Math.max(0, Math.round(ms - TIMER_OVERHEAD_MS)));
+    if (ms > 0) {
+      await scheduler.wait(Math.max(0, Math.round(ms - TIMER_OVERHEAD_MS)));
+    }
   }
 
   /** Like `travel`, but a lost call hangs until the link is restored, and then fails with `LinkError`. */
   async travelOrHang(oneWayMs: number): Promise<void> {
     await this.travel(oneWayMs);
-    if (!this.lost) return;
+    if (!this.lost) {
+      return;
+    }
     await waitUntilRestored(this.#link);
     throw new LinkError(this.#link);
   }
@@ -115,5 +125,7 @@ export class Exchange {
  * resolve another request's promise.
  */
 export async function waitUntilRestored(link: Link): Promise<void> {
-  while (link.cut) await scheduler.wait(RESTORE_POLL_MS);
+  while (link.cut) {
+    await scheduler.wait(RESTORE_POLL_MS);
+  }
 }

@@ -29,7 +29,9 @@ let announcements = 0;
 export const getAnnouncementCount = (): number => announcements;
 
 const getName = (ctx: DurableObjectState): string => {
-  if (ctx.id.name === undefined) throw new Error("the cluster's Durable Objects must be addressed by name");
+  if (ctx.id.name === undefined) {
+    throw new Error("the cluster's Durable Objects must be addressed by name");
+  }
   return ctx.id.name;
 };
 
@@ -88,18 +90,24 @@ export class ClusterKeyOwner extends KeyOwner {
     const exchange = new Exchange(link);
     const fault = link.disarm();
     await exchange.travelOrHang(toOwnerMs(pop, owner));
-    if (fault === "overloaded") throw new Error(OVERLOADED);
+    if (fault === "overloaded") {
+      throw new Error(OVERLOADED);
+    }
     const placement = placeOwner(owner, pop);
     placement.callsStarted += 1;
     placement.callsRunning += 1;
     try {
       const reply = call();
-      if (fault === "reset") this.die();
+      if (fault === "reset") {
+        this.die();
+      }
       return await reply;
     } finally {
       placement.callsRunning -= 1;
       await exchange.travelOrHang(toOwnerMs(pop, owner));
-      if (fault === "lost") await loseReply(link);
+      if (fault === "lost") {
+        await loseReply(link);
+      }
     }
   }
 
@@ -108,7 +116,9 @@ export class ClusterKeyOwner extends KeyOwner {
     await super.alarm();
     const owner = getName(this.ctx);
     const keepsNothing = (await this.ctx.storage.getAlarm()) === null;
-    if (keepsNothing && owners.get(owner)?.callsRunning === 0) owners.delete(owner);
+    if (keepsNothing && owners.get(owner)?.callsRunning === 0) {
+      owners.delete(owner);
+    }
   }
 
   /** Drops the object's memory as a crash would. Every call in it is rejected with `durableObjectReset`. */
@@ -122,7 +132,9 @@ function withDistantHubs(owner: string, env: OwnerEnv): OwnerEnv {
   const distant = {
     getByName: (region: string) => ({
       fetch: (url: string, call: RequestInit): Promise<Response> => {
-        if (region === COUNTED_REGION) announcements += 1;
+        if (region === COUNTED_REGION) {
+          announcements += 1;
+        }
         // An owner that only an alarm or an inspection has woken may have no location. Its calls then have no
         // latency.
         const pop = owners.get(owner)?.pop;
@@ -140,7 +152,9 @@ export class ClusterRegionHub extends RegionHub {
   override async fetch(request: Request): Promise<Response> {
     const pop = request.headers.get(FROM_HEADER);
     const ms = pop === null ? 0 : ownerToHubMs(pop, getName(this.ctx));
-    if (ms > 0) await scheduler.wait(ms);
+    if (ms > 0) {
+      await scheduler.wait(ms);
+    }
     return super.fetch(request);
   }
 

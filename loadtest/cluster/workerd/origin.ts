@@ -17,14 +17,19 @@ export class Origin extends WorkerEntrypoint<unknown, { readonly pop: string }> 
     const status = Number(searchParams.get("status") ?? 200);
     const isValid = Number.isInteger(status) && status >= 200 && status <= 599;
     const headers = new Headers({ "Content-Type": "application/json" });
-    for (const [name, value] of searchParams)
-      if (/^x-[\w-]+$/.test(name)) headers.set(name, encodeURI(value));
+    for (const [name, value] of searchParams) {
+      if (/^x-[\w-]+$/.test(name)) {
+        headers.set(name, encodeURI(value));
+      }
+    }
     const tokens = searchParams.get("tokens");
     const text = JSON.stringify({ pop: this.ctx.props.pop, path: pathname });
     const ms = Math.min(MS_MAX, Number(searchParams.get("ms") ?? 0));
     // Responses with these statuses have no body.
     const isEmpty = [204, 205, 304].includes(status);
-    if (tokens !== null) headers.set("Content-Type", "text/event-stream");
+    if (tokens !== null) {
+      headers.set("Content-Type", "text/event-stream");
+    }
     const [first, last] =
       tokens === null
         ? [text, ""]
@@ -54,7 +59,9 @@ function streamSlowly(first: string, last: string, ms: number): ReadableStream<U
           return;
         }
         stop();
-        if (last !== "") write(last);
+        if (last !== "") {
+          write(last);
+        }
         controller.close();
       };
       timer = setInterval(tick, Math.min(ms, KEEPALIVE_MS));

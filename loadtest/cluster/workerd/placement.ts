@@ -25,7 +25,9 @@ export const owners = new Map<string, OwnerPlacement>();
 /** Returns the record of an owner that `pop` has called. The first caller decides the owner's location. */
 export function placeOwner(owner: string, pop: string): OwnerPlacement {
   const known = owners.get(owner);
-  if (known !== undefined) return known;
+  if (known !== undefined) {
+    return known;
+  }
   const placement = { pop, callsStarted: 0, callsRunning: 0 };
   owners.set(owner, placement);
   return placement;
@@ -35,14 +37,18 @@ const oneWayMs = (a: City, b: City): number => estimateRoundTripMs(a, b, setup.d
 
 function getPopCity(name: string): City {
   const pop = popsByName.get(name);
-  if (pop === undefined) throw new Error(`no POP ${name} in this cluster`);
+  if (pop === undefined) {
+    throw new Error(`no POP ${name} in this cluster`);
+  }
   return pop.city;
 }
 
 function getHubCity(region: string): City {
   const known = REGIONS.find((name) => name === region);
   const city = known && findCity(HUB_CITIES[known]);
-  if (city === undefined) throw new Error(`no region ${region}: a hub is named by its location hint`);
+  if (city === undefined) {
+    throw new Error(`no region ${region}: a hub is named by its location hint`);
+  }
   return city;
 }
 

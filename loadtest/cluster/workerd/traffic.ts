@@ -21,10 +21,14 @@ let running = 0;
 /** Records that a call from a POP has reached an owner. */
 export function callStarted(pop: string, frame: Uint8Array): void {
   const counts = callsByPop.get(pop);
-  if (counts === undefined) return;
+  if (counts === undefined) {
+    return;
+  }
   counts.calls += 1;
   const ids = listRequestIds(frame);
-  if (ids === counts.last) counts.repeated += 1;
+  if (ids === counts.last) {
+    counts.repeated += 1;
+  }
   counts.last = ids;
   running += 1;
 }

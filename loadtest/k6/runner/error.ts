@@ -16,6 +16,7 @@ export function restrictTo<T extends object>(name: string, known: T): T {
 /** Throws a `RunnerError` if `given` has a property that is not in `known`. */
 export function rejectUnknownFields(what: string, given: object, known: readonly string[]): void {
   const other = Object.keys(given).find((name) => !known.includes(name));
-  if (other !== undefined)
+  if (other !== undefined) {
     throw new RunnerError(`the built-in runner has no ${what} ${other}: run this script with k6`);
+  }
 }

@@ -31,7 +31,9 @@ export async function runLoad(
   let [started, dropped] = [0, 0];
   for (const at of arrivals) {
     await until(start + at, signal);
-    if (signal.aborted || failures.length > 0) break;
+    if (signal.aborted || failures.length > 0) {
+      break;
+    }
     if (running.size >= vus) {
       dropped += 1;
       continue;
@@ -46,6 +48,8 @@ export async function runLoad(
   const grace = until(performance.now() + graceMs, AbortSignal.any([done.signal, signal]));
   await Promise.race([Promise.all(running), grace]);
   done.abort();
-  if (failures.length > 0) throw failures[0];
+  if (failures.length > 0) {
+    throw failures[0];
+  }
   return { dropped, interrupted: running.size };
 }

@@ -20,7 +20,9 @@ export class Series {
   add(value: number): void {
     this.samples += 1;
     this.sum += this.kind === "rate" ? Number(value !== 0) : value;
-    if (this.kind === "trend") this.values.push(value);
+    if (this.kind === "trend") {
+      this.values.push(value);
+    }
   }
 
   clear(): void {
@@ -31,13 +33,23 @@ export class Series {
 
   /** Computes `count`, `rate`, `avg`, `min`, `med`, `max` or `p(N)`. Without samples it returns 0, as k6 does. */
   aggregate(name: string, seconds: number): number {
-    if (this.kind === "counter" && name === "count") return this.sum;
-    if (this.kind === "counter" && name === "rate") return seconds === 0 ? 0 : this.sum / seconds;
-    if (this.kind === "rate" && name === "rate") return this.samples === 0 ? 0 : this.sum / this.samples;
+    if (this.kind === "counter" && name === "count") {
+      return this.sum;
+    }
+    if (this.kind === "counter" && name === "rate") {
+      return seconds === 0 ? 0 : this.sum / seconds;
+    }
+    if (this.kind === "rate" && name === "rate") {
+      return this.samples === 0 ? 0 : this.sum / this.samples;
+    }
     if (this.kind === "trend") {
-      if (name === "avg") return this.samples === 0 ? 0 : this.sum / this.samples;
+      if (name === "avg") {
+        return this.samples === 0 ? 0 : this.sum / this.samples;
+      }
       const share = SHARES[name] ?? Number(/^p\((\d+(?:\.\d+)?)\)$/.exec(name)?.[1] ?? Number.NaN) / 100;
-      if (share >= 0 && share <= 1) return this.#quantile(share);
+      if (share >= 0 && share <= 1) {
+        return this.#quantile(share);
+      }
     }
     throw new RunnerError(`the built-in runner cannot compute ${name} for a ${this.kind}`);
   }
@@ -66,18 +78,27 @@ export class Registry {
 
   declare(name: string, kind: Kind): void {
     const known = this.series.get(name);
-    if (known === undefined) this.series.set(name, new Series(kind));
-    else if (known.kind !== kind) throw new RunnerError(`metric ${name} is a ${known.kind} and a ${kind}`);
+    if (known === undefined) {
+      this.series.set(name, new Series(kind));
+    } else if (known.kind !== kind) {
+      throw new RunnerError(`metric ${name} is a ${known.kind} and a ${kind}`);
+    }
   }
 
   /** Returns the series for `name` or `name{tag:value,…}`, which collects from now on. Throws for an unknown metric. */
   watch(selector: string): Series {
     const [, name = "", inner] = /^([^{]+)(?:\{(.*)\})?$/.exec(selector) ?? [];
     const whole = this.series.get(name);
-    if (whole === undefined) throw new RunnerError(`there is no metric ${selector}`);
-    if (inner === undefined) return whole;
+    if (whole === undefined) {
+      throw new RunnerError(`there is no metric ${selector}`);
+    }
+    if (inner === undefined) {
+      return whole;
+    }
     const known = this.series.get(selector);
-    if (known !== undefined) return known;
+    if (known !== undefined) {
+      return known;
+    }
     const series = new Series(whole.kind);
     this.#tagged.push({ name, tags: parseTags(inner), series });
     this.series.set(selector, series);
@@ -85,15 +106,20 @@ export class Registry {
   }
 
   clear(): void {
-    for (const series of this.series.values()) series.clear();
+    for (const series of this.series.values()) {
+      series.clear();
+    }
   }
 
   add(name: string, value: number | boolean, tags: Tags = {}): void {
     this.series.get(name)?.add(Number(value));
     for (const tagged of this.#tagged) {
-      if (tagged.name !== name) continue;
-      if (Object.entries(tagged.tags).every(([tag, wanted]) => tags[tag] === wanted))
+      if (tagged.name !== name) {
+        continue;
+      }
+      if (Object.entries(tagged.tags).every(([tag, wanted]) => tags[tag] === wanted)) {
         tagged.series.add(Number(value));
+      }
     }
   }
 }

@@ -31,7 +31,9 @@ export const disconnect = (): void => agent.destroy();
 
 async function asyncRequest(method: string, url: string, body: null, params: Params = {}): Promise<Response> {
   rejectUnknownFields("parameter", params, ["headers", "tags"]);
-  if (body !== null) throw new RunnerError("the built-in runner sends no bodies");
+  if (body !== null) {
+    throw new RunnerError("the built-in runner sends no bodies");
+  }
   const started = performance.now();
   const response = await exchange(method, url, params.headers ?? {}).catch(
     (error: unknown): Response => ({ status: 0, error: getErrorMessage(error), headers: {}, body: null }),
@@ -54,9 +56,11 @@ function exchange(method: string, url: string, headers: Readonly<Record<string, 
     outgoing.on("timeout", () => outgoing.destroy(new Error("request timeout")));
     outgoing.on("error", (error: NodeJS.ErrnoException) => {
       // The server closed an idle connection before it read the request. k6 retries in that case too.
-      if (outgoing.reusedSocket && error.code === "ECONNRESET")
+      if (outgoing.reusedSocket && error.code === "ECONNRESET") {
         exchange(method, url, headers).then(resolve, reject);
-      else reject(error);
+      } else {
+        reject(error);
+      }
     });
     outgoing.end();
   });

@@ -46,7 +46,9 @@ export async function runBuiltin(
   signal: AbortSignal,
 ): Promise<BuiltinOutcome> {
   Object.assign(globalThis, { __ENV: env });
-  if (runs === 0) resolveK6();
+  if (runs === 0) {
+    resolveK6();
+  }
   clearSession();
   runs += 1;
   // Node evaluates a module once for each URL, and this run's options may differ from the last one's.
@@ -82,7 +84,9 @@ function resolveK6(): void {
   registerHooks({
     resolve(specifier, context, next) {
       const file = MODULES[specifier];
-      if (file !== undefined) return { url: new URL(file, import.meta.url).href, shortCircuit: true };
+      if (file !== undefined) {
+        return { url: new URL(file, import.meta.url).href, shortCircuit: true };
+      }
       return next(specifier, context);
     },
   });
@@ -109,7 +113,9 @@ async function runScenario(
       await iterations.run(iteration, body);
     } catch (error) {
       // As in k6, an error ends only the iteration. An unsupported feature ends the whole run.
-      if (error instanceof RunnerError) throw error;
+      if (error instanceof RunnerError) {
+        throw error;
+      }
       console.error(`iteration ${iteration}: ${getErrorMessage(error)}`);
     }
     registry.add("iterations", 1);
@@ -118,6 +124,10 @@ async function runScenario(
     progress(ended);
   };
   const { dropped, interrupted } = await runLoad(scenario, iterate, signal);
-  if (dropped > 0) registry.add("dropped_iterations", dropped);
-  if (interrupted > 0) console.error(`${interrupted} iterations were interrupted`);
+  if (dropped > 0) {
+    registry.add("dropped_iterations", dropped);
+  }
+  if (interrupted > 0) {
+    console.error(`${interrupted} iterations were interrupted`);
+  }
 }

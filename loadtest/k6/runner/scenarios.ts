@@ -26,11 +26,13 @@ export interface Scenario {
 
 /** Throws a `RunnerError` for an unsupported executor or field. */
 export function parseScenario({ executor, ...given }: Scenario): Load {
-  if (!Object.hasOwn(FIELDS, executor))
+  if (!Object.hasOwn(FIELDS, executor)) {
     throw new RunnerError(`the built-in runner has no executor ${executor}`);
+  }
   rejectUnknownFields("field", given, FIELDS[executor]);
-  if (executor === "shared-iterations")
+  if (executor === "shared-iterations") {
     return { arrivals: [0], vus: 1, graceMs: parseDuration(given.maxDuration) + GRACE_MS };
+  }
   const arrivals =
     executor === "constant-arrival-rate"
       ? constantArrivals(given.rate, parseDuration(given.duration))

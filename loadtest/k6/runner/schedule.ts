@@ -11,14 +11,17 @@ const UNIT_MS: Readonly<Record<string, number>> = { ms: 1, s: 1_000, m: 60_000, 
 /** Parses a k6 duration such as `1500ms`, `90s` or `5m`. Throws a `RunnerError` for anything else. */
 export function parseDuration(text: string): number {
   const [, value, unit = ""] = /^(\d+(?:\.\d+)?)(ms|s|m|h)$/.exec(text) ?? [];
-  if (value === undefined)
+  if (value === undefined) {
     throw new RunnerError(`expected a duration such as 90s, got ${JSON.stringify(text)}`);
+  }
   return Number(value) * (UNIT_MS[unit] ?? 1);
 }
 
 /** Yields the start times in ms for a constant rate per second. The first is 0, and the end is excluded. */
 export function* constantArrivals(rate: number, durationMs: number): Generator<number> {
-  for (let number = 0; (number * 1_000) / rate < durationMs; number += 1) yield (number * 1_000) / rate;
+  for (let number = 0; (number * 1_000) / rate < durationMs; number += 1) {
+    yield (number * 1_000) / rate;
+  }
 }
 
 /**
@@ -46,7 +49,9 @@ export function* rampingArrivals(startRate: number, stages: readonly Stage[]): G
 
 /** Solves `from·t + slope·t²/2 = area` for t. */
 function solveForTime(from: number, slope: number, area: number): number {
-  if (slope === 0) return area / from;
+  if (slope === 0) {
+    return area / from;
+  }
   // This form avoids subtracting two similar numbers. Rounding can make the radicand negative at the end of a ramp to
   // 0.
   return (2 * area) / (from + Math.sqrt(Math.max(0, from * from + 2 * slope * area)));

@@ -5,9 +5,15 @@ import { Registry } from "./metrics.ts";
 /** A process runs only one script, so the metrics are global. */
 export const registry = new Registry();
 
-for (const name of ["http_reqs", "iterations", "dropped_iterations"]) registry.declare(name, "counter");
-for (const name of ["http_req_failed", "checks"]) registry.declare(name, "rate");
-for (const name of ["http_req_duration", "iteration_duration"]) registry.declare(name, "trend");
+for (const name of ["http_reqs", "iterations", "dropped_iterations"]) {
+  registry.declare(name, "counter");
+}
+for (const name of ["http_req_failed", "checks"]) {
+  registry.declare(name, "rate");
+}
+for (const name of ["http_req_duration", "iteration_duration"]) {
+  registry.declare(name, "trend");
+}
 
 /** The checks by name, in the order of their first use. */
 export const checks = new Map<string, { passes: number; fails: number }>();

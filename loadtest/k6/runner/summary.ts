@@ -24,7 +24,9 @@ const formatSection = (title: string, lines: readonly string[]): string =>
   lines.length === 0 ? "" : [title, ...lines.map((line) => `  ${line}`)].join("\n");
 
 function formatVerdicts(verdicts: readonly ThresholdResult[]): readonly string[] {
-  if (verdicts.length === 0) return [];
+  if (verdicts.length === 0) {
+    return [];
+  }
   const rows = verdicts.map(({ metric, text, condition, found, passed }) => [
     mark(passed),
     metric,
@@ -43,8 +45,9 @@ function formatMetrics(seconds: number): readonly string[] {
 }
 
 function formatSeries(name: string, series: Series, seconds: number): string {
-  if (series.kind === "counter")
+  if (series.kind === "counter") {
     return `${formatNumber(series.sum)}  ${formatRate(series.aggregate("rate", seconds))}/s`;
+  }
   if (series.kind === "rate") {
     return `${(100 * series.aggregate("rate", seconds)).toFixed(2)} %  ${series.sum} of ${series.samples}`;
   }

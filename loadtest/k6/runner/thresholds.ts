@@ -20,7 +20,9 @@ export interface Condition {
 function parseCondition(text: string): Condition {
   const found = /^\s*([a-z]+(?:\([\d.]+\))?)\s*(<=|>=|==|<|>)\s*(-?\d+(?:\.\d+)?)\s*$/.exec(text);
   const [, aggregate = "", operator = "", value = ""] = found ?? [];
-  if (isOperator(operator)) return { aggregate, operator, value: Number(value) };
+  if (isOperator(operator)) {
+    return { aggregate, operator, value: Number(value) };
+  }
   throw new RunnerError(`the built-in runner cannot read the threshold ${JSON.stringify(text)}`);
 }
 

@@ -31,19 +31,29 @@ export type Next =
 /** Chooses what to do after these steps, which are in chronological order. */
 function chooseNext(steps: readonly Step[], target = TARGET_SHARE): Next {
   const latest = steps.at(-1);
-  if (latest === undefined) return { kind: "step", rate: RATE_FIRST };
+  if (latest === undefined) {
+    return { kind: "step", rate: RATE_FIRST };
+  }
   const passed = steps.filter((step) => step.passed && step.share < target).sort((a, b) => a.rate - b.rate);
   const low = passed.at(-1);
   const high = steps
     .filter((step) => step !== low && step.rate > (low?.rate ?? 0))
     .sort((a, b) => a.rate - b.rate)[0];
-  if (latest.passed && Math.abs(latest.share - target) <= TOLERANCE)
+  if (latest.passed && Math.abs(latest.share - target) <= TOLERANCE) {
     return { kind: "hold", rate: backOffIfNearFailure(latest.rate, steps), reached: true };
-  if (high === undefined) return extrapolate(low ?? latest, passed.at(-2), steps.length, target);
-  if (high.passed) return { kind: "hold", rate: interpolate(low, high, target), reached: true };
-  if (low === undefined) return { kind: "failed" };
-  if (high.rate / low.rate <= CAPACITY_PRECISION || steps.length >= STEPS_MAX)
+  }
+  if (high === undefined) {
+    return extrapolate(low ?? latest, passed.at(-2), steps.length, target);
+  }
+  if (high.passed) {
+    return { kind: "hold", rate: interpolate(low, high, target), reached: true };
+  }
+  if (low === undefined) {
+    return { kind: "failed" };
+  }
+  if (high.rate / low.rate <= CAPACITY_PRECISION || steps.length >= STEPS_MAX) {
     return { kind: "hold", rate: Math.ceil(CAPACITY_SHARE * low.rate), reached: false };
+  }
   return { kind: "step", rate: Math.round((low.rate + high.rate) / 2) };
 }
 
@@ -55,7 +65,9 @@ const backOffIfNearFailure = (rate: number, steps: readonly Step[]): number =>
 
 /** Extrapolates from the last two steps, or from zero and the only step. */
 function extrapolate(low: Step, before: Step | undefined, done: number, target: number): Next {
-  if (done >= STEPS_MAX) return { kind: "hold", rate: low.rate, reached: false };
+  if (done >= STEPS_MAX) {
+    return { kind: "hold", rate: low.rate, reached: false };
+  }
   const [fromRate, fromShare] = before === undefined ? [0, 0] : [before.rate, before.share];
   const perRate = (low.share - fromShare) / (low.rate - fromRate);
   const wanted = perRate > 0 ? low.rate + (target - low.share) / perRate : Number.POSITIVE_INFINITY;
@@ -77,7 +89,9 @@ export async function calibrate(
   const steps: Step[] = [];
   for (;;) {
     const found = chooseNext(steps, target);
-    if (found.kind !== "step") return { steps, found };
+    if (found.kind !== "step") {
+      return { steps, found };
+    }
     steps.push(await tryRate(found.rate));
   }
 }

@@ -20,7 +20,9 @@ export async function withDisconnects<T>(
   const startClients = async (): Promise<void> => {
     while (!done.signal.aborted) {
       const pop = pops[clients.length % pops.length];
-      if (pop !== undefined) clients.push(disconnectWhileWaiting(pop, getClientAddress(clients.length)));
+      if (pop !== undefined) {
+        clients.push(disconnectWhileWaiting(pop, getClientAddress(clients.length)));
+      }
       await pause(EVERY_MS, undefined, { signal: done.signal }).catch(() => undefined);
     }
   };
@@ -47,7 +49,9 @@ async function disconnectWhileWaiting(pop: Pop, address: string): Promise<boolea
     await response.arrayBuffer();
   };
   try {
-    for (let number = 1; number < SOAK_LOGIN.threshold; number += 1) await send();
+    for (let number = 1; number < SOAK_LOGIN.threshold; number += 1) {
+      await send();
+    }
     await send(AbortSignal.timeout(DISCONNECT_AFTER_MS));
     return false;
   } catch (error) {

@@ -18,7 +18,9 @@ export async function fillHubs(pops: readonly Pop[]): Promise<void> {
       const client = next;
       next += 1;
       const pop = pops[client % pops.length];
-      if (pop !== undefined) await reachThreshold(pop, getClientAddress(client));
+      if (pop !== undefined) {
+        await reachThreshold(pop, getClientAddress(client));
+      }
     }
   };
   await Promise.all(Array.from({ length: CONCURRENCY }, runClients));

@@ -128,7 +128,9 @@ function formatMemory({ memory, resident }: SoakReport): readonly string[] {
     ...isolate.minutes.map(formatMegabytes),
     isolate.growth === null ? "" : formatGrowth(isolate.growth),
   ]);
-  if (resident.length > 0) rows.push(["", "process", ...resident.map(formatMegabytes), ""]);
+  if (resident.length > 0) {
+    rows.push(["", "process", ...resident.map(formatMegabytes), ""]);
+  }
   return rows.length === 0 ? [] : formatTable(rows, 2).split("\n");
 }
 

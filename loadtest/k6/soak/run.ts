@@ -103,10 +103,12 @@ async function findRate(cluster: Cluster, plan: Plan, steps: Step[], runScript: 
     steps.push(step);
     return step;
   }, CALIBRATION_SHARE * TARGET_SHARE);
-  if (found.kind === "failed")
+  if (found.kind === "failed") {
     return fail(`this machine cannot sustain the lowest rate. Choose one with --rate`);
-  if (!found.reached)
+  }
+  if (!found.reached) {
     console.error(`the cluster's capacity is exhausted below a utilization of ${percent(TARGET_SHARE)}`);
+  }
   return found.rate;
 }
 
@@ -117,7 +119,9 @@ async function drain(cluster: Cluster): Promise<{ readonly waiting: number; read
     const { pops } = await cluster.waiting();
     const waiting = pops.reduce((sum, pop) => sum + pop.waiting, 0);
     const out = pops.reduce((sum, pop) => sum + pop.out, 0);
-    if (waiting + out === 0 || performance.now() > giveUpAt) return { waiting, out };
+    if (waiting + out === 0 || performance.now() > giveUpAt) {
+      return { waiting, out };
+    }
     await pause(POLL_INTERVAL_MS);
   }
 }

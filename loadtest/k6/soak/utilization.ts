@@ -24,7 +24,9 @@ type Threads = ReadonlyMap<string, number>;
 /** Returns the utilization of the busiest thread between two samples, from 0 to 1. */
 function getThreadUtilization(before: Threads, after: Threads, passedMs: number): number {
   let highest = 0;
-  for (const [thread, spent] of after) highest = Math.max(highest, spent - (before.get(thread) ?? spent));
+  for (const [thread, spent] of after) {
+    highest = Math.max(highest, spent - (before.get(thread) ?? spent));
+  }
   return passedMs > 0 ? Math.min(1, highest / (1e6 * passedMs)) : 0;
 }
 

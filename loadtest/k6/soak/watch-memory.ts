@@ -17,8 +17,9 @@ export async function watchMemory<T>(
   startMs: number,
   work: () => Promise<T>,
 ): Promise<{ readonly result: T; readonly samples: readonly MemorySample[] }> {
-  if (cluster.inspectorUrl === undefined)
+  if (cluster.inspectorUrl === undefined) {
     throw new ClusterError("this cluster has no inspector, so its memory cannot be read");
+  }
   const heaps = await Heaps.open(cluster.inspectorUrl);
   const done = new AbortController();
   const samples: MemorySample[] = [];
@@ -26,7 +27,9 @@ export async function watchMemory<T>(
   const read = async (): Promise<void> => {
     for (;;) {
       await until(startedAt + READ_EVERY_MS * samples.length, done.signal);
-      if (done.signal.aborted) return;
+      if (done.signal.aborted) {
+        return;
+      }
       const atMs = performance.now() - startedAt;
       samples.push({ atMs, heaps: await heaps.read(), resident: readResidentBytes(cluster.workerdPid) });
     }

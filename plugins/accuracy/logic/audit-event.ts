@@ -13,8 +13,12 @@ import type { EpochMs } from "../../../shared/time.ts";
 export function buildAuditEvent(part: RulePart, isDenied: boolean, now: EpochMs): AuditEvent | undefined {
   const { index, limits, hi, lo, cost, settled, client } = part;
   const { rule, capacity, change, codeLimit } = limits;
-  if (dependsOnResponse(rule) || rule.waitMax !== undefined) return undefined;
-  if (getClientWindow(part).calendar?.anchor !== undefined || cost > capacity) return undefined;
+  if (dependsOnResponse(rule) || rule.waitMax !== undefined) {
+    return undefined;
+  }
+  if (getClientWindow(part).calendar?.anchor !== undefined || cost > capacity) {
+    return undefined;
+  }
   const admitted = settled?.how === "degraded" ? "unowned" : "admitted";
   // The exact count models a rule's automatic bans, but not escalating bans.
   const isModelled = rule.blockFor !== undefined && rule.blockAgain === undefined;

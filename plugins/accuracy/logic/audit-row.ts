@@ -88,7 +88,9 @@ const serializeCount = ({ slots, penaltyUntil }: AuditCount): StoredKey["exact"]
 /** Returns `undefined` if the bytes are corrupt or were written by a newer release. */
 export function decodeAudit(bytes: unknown): AuditState | undefined {
   const decoded = decode(stateSchema, bytes);
-  if (!decoded.ok) return undefined;
+  if (!decoded.ok) {
+    return undefined;
+  }
   const { keys, sources, demands, ...rest } = decoded.value;
   return {
     ...rest,

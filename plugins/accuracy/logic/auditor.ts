@@ -82,9 +82,14 @@ export class Auditor {
 
   constructor(state?: AuditState) {
     this.#state = state;
-    for (const key of state?.keys.values() ?? [])
-      for (const { rows } of key.windows.values()) this.#rowCount += rows.length;
-    if (state !== undefined) this.#nextAt = NEVER;
+    for (const key of state?.keys.values() ?? []) {
+      for (const { rows } of key.windows.values()) {
+        this.#rowCount += rows.length;
+      }
+    }
+    if (state !== undefined) {
+      this.#nextAt = NEVER;
+    }
   }
 
   get state(): AuditState | undefined {
@@ -98,25 +103,37 @@ export class Auditor {
 
   /** Adds a report. Duplicates are ignored. */
   addReport(report: AccuracyReport, now: EpochMs): void {
-    if (this.isDuplicate(report)) return;
+    if (this.isDuplicate(report)) {
+      return;
+    }
     const state = this.#ensureState(report, now);
     const source = this.#registerSource(state, report, now);
-    if (report.lostUntil !== undefined) this.#markIncomplete(state, report.lostUntil);
-    for (const window of report.windows) this.#addWindow(state, source.number, window, now);
+    if (report.lostUntil !== undefined) {
+      this.#markIncomplete(state, report.lostUntil);
+    }
+    for (const window of report.windows) {
+      this.#addWindow(state, source.number, window, now);
+    }
     // At the key limit, search for evictable keys immediately.
-    if (state.keys.size >= AUDIT_KEYS_MAX) this.#nextAt = NEVER;
+    if (state.keys.size >= AUDIT_KEYS_MAX) {
+      this.#nextAt = NEVER;
+    }
     this.advance(now);
   }
 
   /** Replays the rows and closes the windows that are old enough. */
   advance(now: EpochMs): void {
     const state = this.#state;
-    if (state === undefined || now < this.#nextAt) return;
+    if (state === undefined || now < this.#nextAt) {
+      return;
+    }
     const horizon = after(now, durationMs(-AUDIT_WAIT));
     this.#nextAt = Number.POSITIVE_INFINITY;
     for (const [tag, key] of state.keys) {
       this.#replay(state, tag, key, horizon);
-      if (key.windows.size === 0 && this.#canEvict(state, key, horizon)) state.keys.delete(tag);
+      if (key.windows.size === 0 && this.#canEvict(state, key, horizon)) {
+        state.keys.delete(tag);
+      }
     }
   }
 
@@ -168,9 +185,13 @@ export class Auditor {
     const created = { number: state.sourcesNumbered, seq, seenAt: now };
     state.sources.set(source, created);
     for (const [id, { seenAt }] of state.sources) {
-      if (state.sources.size <= AUDIT_SOURCES_MAX) break;
+      if (state.sources.size <= AUDIT_SOURCES_MAX) {
+        break;
+      }
       // Keep an isolate that may still retry a report. Otherwise that report would be counted twice.
-      if (after(seenAt, MESSAGE_AGE_MAX) <= now) state.sources.delete(id);
+      if (after(seenAt, MESSAGE_AGE_MAX) <= now) {
+        state.sources.delete(id);
+      }
     }
     return created;
   }
@@ -178,12 +199,16 @@ export class Auditor {
   /** Records that observations before `until` may be incomplete. */
   #markIncomplete(state: AuditState, until: EpochMs): void {
     state.trustedFrom = later(state.trustedFrom, until);
-    for (const key of state.keys.values()) key.trustedFrom = later(key.trustedFrom, until);
+    for (const key of state.keys.values()) {
+      key.trustedFrom = later(key.trustedFrom, until);
+    }
   }
 
   #addWindow(state: AuditState, source: number, observed: ObservedWindow, now: EpochMs): void {
     const key = this.#ensureKey(state, observed, now);
-    if (key === undefined) return;
+    if (key === undefined) {
+      return;
+    }
     const grid = getKeyAlignment(state, key, observed.window);
     const { rows, complete } = observed;
     const start = windowStart(grid, observed.window);
@@ -191,14 +216,19 @@ export class Auditor {
     // A row is late if rows with a later time may already have been replayed.
     const isLate = rows.some(([step]) => after(start, durationMs(step * state.stepMs)) < horizon);
     const fits = this.#rowCount + rows.length <= AUDIT_ROWS_MAX;
-    if (isLate || !complete || !fits)
+    if (isLate || !complete || !fits) {
       key.trustedFrom = later(key.trustedFrom, windowEnd(grid, observed.window));
-    if (windowEnd(grid, observed.window) <= horizon) return;
+    }
+    if (windowEnd(grid, observed.window) <= horizon) {
+      return;
+    }
     const window = key.windows.get(observed.window) ?? createAuditedWindow();
     key.windows.set(observed.window, window);
     window.sources.add(source);
     this.#nextAt = Math.min(this.#nextAt, after(start, AUDIT_WAIT));
-    if (isLate || !fits) return;
+    if (isLate || !fits) {
+      return;
+    }
     window.rows.push(...rows);
     this.#rowCount += rows.length;
   }
@@ -209,7 +239,9 @@ export class Auditor {
     now: EpochMs,
   ): AuditedKey | undefined {
     const known = state.keys.get(tag);
-    if (known !== undefined) return known;
+    if (known !== undefined) {
+      return known;
+    }
     if (state.keys.size >= AUDIT_KEYS_MAX) {
       // The key may be added later, in the middle of its window.
       state.trustedFrom = later(state.trustedFrom, now);
@@ -242,7 +274,9 @@ export class Auditor {
       state.demands.record(tag, peakDemand, earlier(horizon, windowEnd(grid, index)));
       if (hasEnded) {
         const totals = closeWindow(keyPolicy, key, index, window);
-        if (totals !== undefined) state.totals = mergeTotals(state.totals, totals);
+        if (totals !== undefined) {
+          state.totals = mergeTotals(state.totals, totals);
+        }
         key.windows.delete(index);
       } else {
         const next = window.rows.length > 0 ? after(later(horizon, start), stepMs) : windowEnd(grid, index);

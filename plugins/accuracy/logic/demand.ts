@@ -45,18 +45,31 @@ export class DemandTracker {
 
   /** Records a client's demand within one window. */
   record(tag: string, demand: number, now: EpochMs): void {
-    if (demand === 0 || !this.#isTracked(tag)) return;
+    if (demand === 0 || !this.#isTracked(tag)) {
+      return;
+    }
     const peaks = this.#clients.get(tag) ?? [];
-    while ((peaks.at(-1)?.[1] ?? Infinity) <= demand) peaks.pop();
+    while ((peaks.at(-1)?.[1] ?? Infinity) <= demand) {
+      peaks.pop();
+    }
     peaks.push([now, demand]);
-    if (peaks.length > PEAKS_MAX) peaks.splice(1, 1);
+    if (peaks.length > PEAKS_MAX) {
+      peaks.splice(1, 1);
+    }
     this.#clients.set(tag, peaks);
-    if (this.#clients.size <= DEMANDS_MAX) return;
+    if (this.#clients.size <= DEMANDS_MAX) {
+      return;
+    }
     this.#dropExpired(now);
-    if (this.#clients.size <= DEMANDS_MAX) return;
+    if (this.#clients.size <= DEMANDS_MAX) {
+      return;
+    }
     this.#divisor *= 2;
-    for (const trackedTag of this.#clients.keys())
-      if (!this.#isTracked(trackedTag)) this.#clients.delete(trackedTag);
+    for (const trackedTag of this.#clients.keys()) {
+      if (!this.#isTracked(trackedTag)) {
+        this.#clients.delete(trackedTag);
+      }
+    }
   }
 
   /** Tags are hashes, so their first digits select a random but stable subset. */
@@ -67,8 +80,11 @@ export class DemandTracker {
   #dropExpired(now: EpochMs): void {
     for (const [tag, peaks] of this.#clients) {
       const unexpired = peaks.filter(([at]) => after(at, DEMAND_RETENTION) > now);
-      if (unexpired.length === 0) this.#clients.delete(tag);
-      else this.#clients.set(tag, unexpired);
+      if (unexpired.length === 0) {
+        this.#clients.delete(tag);
+      } else {
+        this.#clients.set(tag, unexpired);
+      }
     }
   }
 

@@ -89,9 +89,13 @@ export class Observations {
     const rule = this.#rules[ruleIndex];
     const buffer = this.#buffers[ruleIndex];
     // An auditor replays requests under a single limit, which is the rule's own.
-    if (rule === undefined || buffer === undefined || rule.sharesId === true) return;
+    if (rule === undefined || buffer === undefined || rule.sharesId === true) {
+      return;
+    }
     // Observations are grouped by window, and only the owner knows when these windows start.
-    if (rule.align === "first-request") return;
+    if (rule.align === "first-request") {
+      return;
+    }
     const grid = getWindowAlignment(rule, lo, at);
     const window = windowAt(grid, at);
     const open = this.#ensureWindow(buffer, hex32(hi) + hex32(lo), grid.offsetMs, window);
@@ -99,8 +103,12 @@ export class Observations {
       buffer.lostUntil = later(buffer.lostUntil, windowEnd(grid, window));
       return;
     }
-    if (isOverridden) this.#markIncomplete(open);
-    if (!open.complete) return;
+    if (isOverridden) {
+      this.#markIncomplete(open);
+    }
+    if (!open.complete) {
+      return;
+    }
     const stepMs = getStepMs(rule);
     const lastStep = Math.ceil(grid.lengthMs / stepMs) - 1;
     const step = Math.min(lastStep, Math.max(0, Math.floor((at - windowStart(grid, window)) / stepMs)));
@@ -115,9 +123,14 @@ export class Observations {
       open.rows.set(id, row);
       this.#rowCount += 1;
     }
-    if (outcome === "denied") row[3] += 1;
-    else row[2] += 1;
-    if (outcome === "unowned") row[4] += 1;
+    if (outcome === "denied") {
+      row[3] += 1;
+    } else {
+      row[2] += 1;
+    }
+    if (outcome === "unowned") {
+      row[4] += 1;
+    }
   }
 
   #ensureWindow(
@@ -128,8 +141,12 @@ export class Observations {
   ): OpenWindow | undefined {
     const id = `${key} ${window}`;
     const known = buffer.open.get(id);
-    if (known !== undefined) return known;
-    if (this.#windowCount >= OBSERVED_WINDOWS_MAX) return undefined;
+    if (known !== undefined) {
+      return known;
+    }
+    if (this.#windowCount >= OBSERVED_WINDOWS_MAX) {
+      return undefined;
+    }
     this.#windowCount += 1;
     const open: OpenWindow = { key, offsetMs, window, complete: true, rows: new Map() };
     buffer.open.set(id, open);
@@ -160,10 +177,16 @@ export class Observations {
   takeReport(ruleIndex: number, now: EpochMs): Uint8Array | undefined {
     const buffer = this.#buffers[ruleIndex];
     const rule = this.#rules[ruleIndex];
-    if (buffer === undefined || rule === undefined) return undefined;
+    if (buffer === undefined || rule === undefined) {
+      return undefined;
+    }
     this.#expire(buffer, now);
-    if (buffer.inFlight !== undefined) return buffer.inFlight.bytes;
-    if (buffer.open.size === 0 && buffer.lostUntil === NEVER) return undefined;
+    if (buffer.inFlight !== undefined) {
+      return buffer.inFlight.bytes;
+    }
+    if (buffer.open.size === 0 && buffer.lostUntil === NEVER) {
+      return undefined;
+    }
     const windows = Array.from(buffer.open.values(), (open) => ({ ...open, rows: listRows(open) }));
     buffer.seq += 1;
     const bytes = encodeReport({
@@ -176,7 +199,9 @@ export class Observations {
     });
     buffer.inFlight = { bytes, createdAt: now, lostUntil: buffer.lostUntil };
     buffer.lostUntil = NEVER;
-    for (const open of buffer.open.values()) this.#rowCount -= open.rows.size;
+    for (const open of buffer.open.values()) {
+      this.#rowCount -= open.rows.size;
+    }
     this.#windowCount -= buffer.open.size;
     buffer.open.clear();
     return bytes;
@@ -185,18 +210,23 @@ export class Observations {
   /** Called when the auditor has acknowledged a report. */
   onAcknowledged(ruleIndex: number, bytes: Uint8Array): void {
     const buffer = this.#buffers[ruleIndex];
-    if (buffer?.inFlight?.bytes === bytes) buffer.inFlight = undefined;
+    if (buffer?.inFlight?.bytes === bytes) {
+      buffer.inFlight = undefined;
+    }
   }
 
   /** Called when the auditor cannot decode a report. */
   onRefused(ruleIndex: number, bytes: Uint8Array, now: EpochMs): void {
     const buffer = this.#buffers[ruleIndex];
-    if (buffer?.inFlight?.bytes === bytes) this.#dropReport(buffer, now);
+    if (buffer?.inFlight?.bytes === bytes) {
+      this.#dropReport(buffer, now);
+    }
   }
 
   #expire(buffer: RuleBuffer, now: EpochMs): void {
-    if (buffer.inFlight !== undefined && after(buffer.inFlight.createdAt, OBSERVED_TTL) <= now)
+    if (buffer.inFlight !== undefined && after(buffer.inFlight.createdAt, OBSERVED_TTL) <= now) {
       this.#dropReport(buffer, now);
+    }
   }
 
   #dropReport(buffer: RuleBuffer, now: EpochMs): void {

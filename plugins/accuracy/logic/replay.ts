@@ -62,8 +62,12 @@ export function recordBatch(
     algorithm.shrink(slots, AUDIT_SLOTS_MAX, policy);
   }
   const { blockForMs } = policy;
-  if (blockForMs === undefined || admitted === requests || count.penaltyUntil > at) return;
-  if (getRemainingAt(policy, slots, earliest) < 1) count.penaltyUntil = after(at, blockForMs);
+  if (blockForMs === undefined || admitted === requests || count.penaltyUntil > at) {
+    return;
+  }
+  if (getRemainingAt(policy, slots, earliest) < 1) {
+    count.penaltyUntil = after(at, blockForMs);
+  }
 }
 
 /**
@@ -104,7 +108,9 @@ function isBanned(
   { penaltyUntil }: AuditCount,
   { at, stepMs, wasAdmitted }: RequestBatch,
 ): boolean {
-  if (!wasAdmitted) return after(penaltyUntil, stepMs) > at;
+  if (!wasAdmitted) {
+    return after(penaltyUntil, stepMs) > at;
+  }
   return penaltyUntil >= after(at, stepMs) && after(penaltyUntil, durationMs(-blockForMs)) < at;
 }
 

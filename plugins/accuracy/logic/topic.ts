@@ -17,8 +17,11 @@ export const createObservationTopic = (observations: Observations): OutboundTopi
       return body === undefined ? [] : [{ method: "observe", body, ruleIndex }];
     }),
   onReply({ ruleIndex, body }, reply, now) {
-    if (reply?.value === true) observations.onAcknowledged(ruleIndex, body);
-    else if (reply !== undefined) observations.onRefused(ruleIndex, body, now);
+    if (reply?.value === true) {
+      observations.onAcknowledged(ruleIndex, body);
+    } else if (reply !== undefined) {
+      observations.onRefused(ruleIndex, body, now);
+    }
     return undefined;
   },
 });

@@ -29,12 +29,15 @@ export async function fetchCreditPage(
       if (outgoing !== undefined) {
         // Credits belong to their source until they arrive.
         const { status } = await fetchAccount(call, { ...entry, ...outgoing.to });
-        if (!status?.log?.received.includes(outgoing.id))
+        if (!status?.log?.received.includes(outgoing.id)) {
           balance = withdraw(deposit(balance, outgoing.lots, epochMs(Date.now())), outgoing.owed);
+        }
       }
       // Importing the entry finishes its transfer, even if it has no credits.
       const isUnfinished = inactive && (isOpen || outgoing !== undefined);
-      if (balance.lots.length + balance.owed === 0 && !isUnfinished) return [];
+      if (balance.lots.length + balance.owed === 0 && !isUnfinished) {
+        return [];
+      }
       const { until: _, ...client } = toListEntry(source, entry);
       const lots = balance.lots.map(({ amount, until }) => ({
         amount,

@@ -45,17 +45,24 @@ export async function importNetworks(
   addFailure: AddFailure,
   found: Set<Position>,
 ): Promise<readonly (string | undefined)[]> {
-  if (jobs.length === 0) return [];
+  if (jobs.length === 0) {
+    return [];
+  }
   const commands = jobs.map(({ command }) => command);
   const reply = await commandNetworks(importer, commands);
-  if (!reply.results.some(({ ban }) => ban)) throw new BadRequest(TOO_MANY_NETWORKS);
+  if (!reply.results.some(({ ban }) => ban)) {
+    throw new BadRequest(TOO_MANY_NETWORKS);
+  }
   for (const [index, { position }] of jobs.entries()) {
-    if (reply.results[index]?.found) found.add(position);
-    if (reply.results[index]?.ban === undefined)
+    if (reply.results[index]?.found) {
+      found.add(position);
+    }
+    if (reply.results[index]?.ban === undefined) {
       addFailure(
         position,
         new Unavailable("the hub runs an older release that stores fewer networks; retry in a few minutes"),
       );
+    }
   }
   const isFull = reply.free === 0 && commands.some(({ kind }) => kind === "ban");
   return [describeMissed(reply), isFull ? LIST_FULL : undefined, reply.evicted ? BANS_EVICTED : undefined];

@@ -28,12 +28,16 @@ export async function runOnTarget(
   { targets, client }: BalanceJob,
   run: (target: Target) => Promise<BalanceOutcome>,
 ): Promise<BalanceOutcome> {
-  if (targets.length === 1) return run(targets[0]);
+  if (targets.length === 1) {
+    return run(targets[0]);
+  }
   const candidates = listCandidates(importer, client, true);
   const picked = await pickAccount(importer, candidates);
   const outcome = await run(targets[candidates.indexOf(picked)] ?? targets[0]);
   const { state, notice = { code: "account", message: "the key can mean several counters" } } = outcome;
-  if (state !== "imported") return outcome;
+  if (state !== "imported") {
+    return outcome;
+  }
   const message = `${notice.message}. The credits went to ${quote(picked.resolved.text)}`;
   return { state, notice: { ...notice, message } };
 }
@@ -46,11 +50,16 @@ export async function runByClient<Item extends { readonly position: Position }>(
   run: (job: Item) => Promise<void>,
 ): Promise<void> {
   const byClient = new Map<string, Item[]>();
-  for (const job of jobs) byClient.set(getHash(job), [...(byClient.get(getHash(job)) ?? []), job]);
+  for (const job of jobs) {
+    byClient.set(getHash(job), [...(byClient.get(getHash(job)) ?? []), job]);
+  }
   const queue = byClient.values();
   const work = async (): Promise<void> => {
-    for (const clientJobs of queue)
-      for (const job of clientJobs) await run(job).catch((error: unknown) => addFailure(job.position, error));
+    for (const clientJobs of queue) {
+      for (const job of clientJobs) {
+        await run(job).catch((error: unknown) => addFailure(job.position, error));
+      }
+    }
   };
   await Promise.all(Array.from({ length: CONCURRENCY }, work));
 }
@@ -73,15 +82,18 @@ export async function runJobs(
     async ({ position, rule, key, action }) => {
       // An owner announces a removal itself.
       if (!("until" in action)) {
-        if ((await callOwner(env, rule, key, action, undefined, FEW_RETRIES)).result.found)
+        if ((await callOwner(env, rule, key, action, undefined, FEW_RETRIES)).result.found) {
           found.add(position);
+        }
         return;
       }
       const { news } = await callOwner(env, rule, key, action, undefined, {
         ...FEW_RETRIES,
         returnsNews: true,
       });
-      if (news === undefined) throw new Unavailable(OTHER_RELEASE);
+      if (news === undefined) {
+        throw new Unavailable(OTHER_RELEASE);
+      }
       announcements.push(...news);
     },
   );
@@ -92,7 +104,9 @@ export async function announceToHubs(
   { env }: Importer,
   announcements: readonly Announcement[],
 ): Promise<void> {
-  if (announcements.length === 0) return;
+  if (announcements.length === 0) {
+    return;
+  }
   // With `byHand`, each hub would also send the newest 2,048 bans in full to every new isolate.
   const frame = encodeAnnouncements(
     announcements.map(({ byHand: _, ...rest }) => ({ ...rest, imported: true })),
@@ -103,5 +117,7 @@ export async function announceToHubs(
     ),
   );
   const failed = results.find((result) => result.status === "rejected");
-  if (failed !== undefined) throw failed.reason;
+  if (failed !== undefined) {
+    throw failed.reason;
+  }
 }

@@ -79,9 +79,13 @@ export function planEntry(
   const entry: Entry = parseInput(list === "blocks" ? blockEntrySchema : overrideEntrySchema, item, EXPECTED);
   const until = parseEnd(list, entry.until);
   // An owner refuses an entry that has ended by its own clock.
-  if (until <= Date.now() + CLOCK_SKEW_MAX) return [];
+  if (until <= Date.now() + CLOCK_SKEW_MAX) {
+    return [];
+  }
   const createAction = (handle: RuleHandle): CommandAction => {
-    if (undo) return list === "blocks" ? { kind: "unban" } : { kind: "override", limit: null };
+    if (undo) {
+      return list === "blocks" ? { kind: "unban" } : { kind: "override", limit: null };
+    }
     const author = entry.who ?? (entry.by ? undefined : who);
     const created = handle.createStamp(entry.by ?? importer.by, author, entry.reason ?? undefined);
     const stamp = { ...created, at: entry.at ?? created.at };
@@ -149,14 +153,17 @@ function planSiteBan(
   order: { readonly kind: string; readonly confirm: boolean },
   createAction: (handle: RuleHandle) => CommandAction,
 ): NetworkCommand {
-  if (order.kind === "override") throw new BadRequest(`rule: ${quote(WHOLE_SITE)} has only bans`);
+  if (order.kind === "override") {
+    throw new BadRequest(`rule: ${quote(WHOLE_SITE)} has only bans`);
+  }
   const handle = importer.rules.handles[0] as RuleHandle;
   const key = entry.key ?? entry.network ?? "";
   const target = resolveSiteTarget(importer, key, order);
   // An address is hashed anew, so only a key that is a hash depends on the secret.
   const isHash = isHashedSiteVersion(target.ruleVersion) && parseAddress(key) === undefined;
-  if (isHash && entry.hashId && entry.hashId !== handle.limiter.siteBans.hashId)
+  if (isHash && entry.hashId && entry.hashId !== handle.limiter.siteBans.hashId) {
     throw new BadRequest("the entry's address was hashed with another KEY_SECRET");
+  }
   return toSiteCommand(importer, target, createAction(handle));
 }
 
@@ -168,7 +175,9 @@ export function planBalance(
 ): Omit<BalanceJob, "position"> {
   const entry = parseInput(creditEntrySchema, item, EXPECTED);
   const found = findTargets(importer, entry, true);
-  for (const [{ rule }] of found) assertAdjustable(rule, "add-credits");
+  for (const [{ rule }] of found) {
+    assertAdjustable(rule, "add-credits");
+  }
   const [handle] = found[0] as (typeof found)[number];
   const { rule } = handle;
   const stamp = { ...handle.createStamp(entry.by ?? importer.by, entry.who ?? undefined), at: entry.at };
@@ -179,9 +188,12 @@ export function planBalance(
       const wholeLabel = label && lookUp(handle, label)?.hash === hash ? label : undefined;
       return { ruleVersion: rule.version, rule: rule.name, key: hash, label, wholeLabel, stamp };
     });
-  if (first === undefined)
+  if (first === undefined) {
     throw new BadRequest('"key" and "hash" name different clients; remove the one that is wrong');
-  if (previousSecret !== undefined) assertPreviousKey(importer, entry, previousSecret);
+  }
+  if (previousSecret !== undefined) {
+    assertPreviousKey(importer, entry, previousSecret);
+  }
   const client = { rule: entry.rule, key: entry.key ?? "" };
   return { ...entry, hash: entry.hash ?? undefined, targets: [first, ...others], client };
 }
@@ -192,23 +204,33 @@ function assertPreviousKey(
   { rule, key, hash, hashId }: Omit<Entry, "until">,
   secret: Uint32Array,
 ): void {
-  if (!key || !hash || !hashId || !isHashedWith(rules, secret, rule, hashId)) return;
-  if (listPreviousHashes(rules, secret, rule, [key]).some((previous) => previous.hash === hash)) return;
+  if (!key || !hash || !hashId || !isHashedWith(rules, secret, rule, hashId)) {
+    return;
+  }
+  if (listPreviousHashes(rules, secret, rule, [key]).some((previous) => previous.hash === hash)) {
+    return;
+  }
   throw new BadRequest(
     '"key" did not have this "hash" under KEY_SECRET_PREVIOUS, so the credits belong to another client',
   );
 }
 
 function parseEnd(list: ListName, value: number | string): EpochMs {
-  if (value === "forever") return FOREVER;
+  if (value === "forever") {
+    return FOREVER;
+  }
   const until = typeof value === "number" ? value : parseDate(value);
-  if (until === undefined || until < UNIX_MS_MIN)
+  if (until === undefined || until < UNIX_MS_MIN) {
     throw new BadRequest(`until: expected ${END_FORMAT}, got ${quote(value)}`);
-  if (isForever(until)) return FOREVER;
+  }
+  if (isForever(until)) {
+    return FOREVER;
+  }
   const days = (list === "blocks" ? BLOCK_SECONDS_MAX : OVERRIDE_SECONDS_MAX) / 86_400;
-  if (until > Date.now() + days * 86_400_000)
+  if (until > Date.now() + days * 86_400_000) {
     throw new BadRequest(
       `until: expected "forever" or a time within the next ${days} days, got ${quote(value)}`,
     );
+  }
   return epochMs(until);
 }

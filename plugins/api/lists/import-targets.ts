@@ -26,28 +26,38 @@ export function findTargets(
   const { key, hash, hashId, label } = entry;
   const counters = rules.listCounters(entry.rule);
   const named = counters.find((counter) => counter.hashId === hashId);
-  if (key)
+  if (key) {
     return (named ? [named] : counters).flatMap((counter) => {
       const alternatives = counter.listAlternatives(key, true);
       // A single command only warns about such a key. In a long list it would go unnoticed. An exported key
       // is taken as it is.
-      if (!hash && alternatives.length === 0 && new Counter(counter, { key, isLookup: true }).isMisleading)
+      if (!hash && alternatives.length === 0 && new Counter(counter, { key, isLookup: true }).isMisleading) {
         throw createKeyError(counter, key);
+      }
       return [key, ...alternatives].map((candidate) => {
         const found = lookUp(counter, candidate)?.named;
-        if (found === undefined) throw createKeyError(counter, key);
-        if (!hash) assertVisible(key);
+        if (found === undefined) {
+          throw createKeyError(counter, key);
+        }
+        if (!hash) {
+          assertVisible(key);
+        }
         const allowList = !hash && !ignoresAllowList && findAllowList({ rule: counter.rule, key: candidate });
-        if (allowList) throw new BadRequest(`key: ${describeAllowedClient(allowList)}`);
+        if (allowList) {
+          throw new BadRequest(`key: ${describeAllowedClient(allowList)}`);
+        }
         return [counter, found] as const;
       });
     });
-  if (!hash || !hashId)
+  }
+  if (!hash || !hashId) {
     throw new BadRequest('expected "key", or the "hash" and "hashId" of an exported entry');
-  if (named === undefined)
+  }
+  if (named === undefined) {
     throw new BadRequest(
       `the entry has no "key", and its hash was computed with another KEY_SECRET or another id of the rule ${quote(entry.rule)}. After a change of KEY_SECRET, export --inactive --keys FILE fills in the keys`,
     );
+  }
   const shown = label ? named.limiter.keyLabels.formatLabel(label) : undefined;
   return [[named, { ...parseKeyHash(hash), label: shown, change: named.change }]];
 }
@@ -58,8 +68,9 @@ const INVISIBLE = /[\u00a0\u00ad\u2000-\u200b\u200e\u200f\u2028-\u202f\u205f-\u2
 /** A key with an invisible character looks right in every list, but belongs to no client. */
 function assertVisible(key: string): void {
   const code = INVISIBLE.exec(key)?.[0].charCodeAt(0).toString(16).toUpperCase().padStart(4, "0");
-  if (code !== undefined)
+  if (code !== undefined) {
     throw new BadRequest(
       `key: ${quote(key)} has ${code === "00A0" ? "a no-break space" : "an invisible character"} (U+${code}). Remove it, or use block or override if the client's key really has it`,
     );
+  }
 }

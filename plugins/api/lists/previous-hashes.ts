@@ -50,7 +50,9 @@ function hashKeys(handle: RuleHandle, secret: Uint32Array, keys: readonly string
 
   return [...new Set(candidates)].flatMap((candidate) => {
     const resolved = lookUp(handle, candidate)?.resolved;
-    if (resolved === undefined) return [];
+    if (resolved === undefined) {
+      return [];
+    }
 
     // The explicit form names this counter alone. A few cannot be imported, such as that of the path `/100%`.
     const { text } = resolved;
@@ -82,7 +84,9 @@ function hashAddresses(
   return keys.flatMap((text) => {
     const address = text.split("/")[0] as string;
     const client = parseAddress(address);
-    if (client === undefined) return [];
+    if (client === undefined) {
+      return [];
+    }
 
     // If the old ban covered another range than the ban of an address does, the new one has to name that network.
     const [bits, usualBits] =

@@ -45,7 +45,9 @@ export class Timelines {
   /** Records that an isolate reported the client. Only the first report creates an event. */
   recordSeen({ rule, tag }: Pick<ReportedKey, "rule" | "tag">, pop: string, now: EpochMs): void {
     const name = `${rule}.${tag}`;
-    if (this.#timelines.has(name) || this.#seen.has(name)) return;
+    if (this.#timelines.has(name) || this.#seen.has(name)) {
+      return;
+    }
     this.#seen.set(name, { at: now, what: "seen", pop, epoch: 0, until: null });
     dropOldest(this.#seen);
   }
@@ -53,18 +55,22 @@ export class Timelines {
   /** Records an announcement, unless a newer one is known. */
   recordAnnouncement(announcement: RetainedAnnouncement, now: EpochMs): void {
     // An inspection is not an event in the client's history.
-    if (announcement.passive) return;
+    if (announcement.passive) {
+      return;
+    }
     const timeline = this.#touch(`${announcement.ruleVersion}.${getTagDigits(announcement.key)}`);
     const isExpired = later(timeline.claimedUntil, timeline.blockedUntil) <= now;
     const { epoch, version } = announcement;
-    if (!isExpired && (epoch < timeline.epoch || (epoch === timeline.epoch && version <= timeline.version)))
+    if (!isExpired && (epoch < timeline.epoch || (epoch === timeline.epoch && version <= timeline.version))) {
       return;
+    }
     const { claimedUntil } = announcement;
     const blockedUntil = later(announcement.overLimitUntil, announcement.bannedUntil);
     const pop = announcement.claimedBy ?? null;
-    if (!isExpired && epoch > timeline.epoch && timeline.epoch > 0)
+    if (!isExpired && epoch > timeline.epoch && timeline.epoch > 0) {
       appendEvent(timeline, { at: now, what: "moved", pop, epoch, until: null });
-    if (claimedUntil > now && timeline.claimedUntil <= now)
+    }
+    if (claimedUntil > now && timeline.claimedUntil <= now) {
       appendEvent(timeline, {
         at: now,
         what: announcement.found ? "found" : "claimed",
@@ -72,18 +78,26 @@ export class Timelines {
         epoch,
         until: claimedUntil,
       });
+    }
     const wasBlocked = timeline.blockedUntil > now;
-    if (blockedUntil > now && !wasBlocked)
+    if (blockedUntil > now && !wasBlocked) {
       appendEvent(timeline, { at: now, what: "blocked", pop: null, epoch, until: blockedUntil });
-    if (blockedUntil <= now && (wasBlocked || announcement.released === true))
+    }
+    if (blockedUntil <= now && (wasBlocked || announcement.released === true)) {
       appendEvent(timeline, { at: now, what: "released", pop: null, epoch, until: null });
+    }
     Object.assign(timeline, { epoch, version, claimedUntil, blockedUntil });
   }
 
   /** Deletes a client's timeline under all versions of its rule. */
   delete(tag: string): void {
-    for (const map of [this.#timelines, this.#seen])
-      for (const name of map.keys()) if (name.endsWith(`.${tag}`)) map.delete(name);
+    for (const map of [this.#timelines, this.#seen]) {
+      for (const name of map.keys()) {
+        if (name.endsWith(`.${tag}`)) {
+          map.delete(name);
+        }
+      }
+    }
   }
 
   /** @param tag the first 16 digits of the key's hash */
@@ -109,7 +123,9 @@ export class Timelines {
 
 function dropOldest(map: Map<string, unknown>): void {
   for (const oldest of map.keys()) {
-    if (map.size <= TIMELINES_MAX) break;
+    if (map.size <= TIMELINES_MAX) {
+      break;
+    }
     map.delete(oldest);
   }
 }
@@ -117,5 +133,7 @@ function dropOldest(map: Map<string, unknown>): void {
 /** Appends an event. The first event is never dropped, because it shows when the client first appeared. */
 function appendEvent(timeline: TimelineState, event: TimelineEvent): void {
   timeline.events.push(event);
-  if (timeline.events.length > TIMELINE_EVENTS_MAX) timeline.events.splice(1, 1);
+  if (timeline.events.length > TIMELINE_EVENTS_MAX) {
+    timeline.events.splice(1, 1);
+  }
 }

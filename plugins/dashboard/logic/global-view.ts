@@ -95,15 +95,18 @@ export class GlobalView {
   onMessage(message: LiveMessage): void {
     const at = message.kind === "hello" ? message.now : message.at;
     // After a pause, hubs may have deleted the clients that have got quota meanwhile. A new stream has the whole set.
-    if (message.kind === "hello" && at - this.#receivedAt > LIMITED_FOR)
+    if (message.kind === "hello" && at - this.#receivedAt > LIMITED_FOR) {
       this.#limitedSet = new LimitedClientSet();
+    }
     this.#receivedAt = at;
 
     switch (message.kind) {
       case "hello":
         this.#rules = new Map(message.rules.map((rule) => [rule.version, rule]));
         this.#variants = new Map(message.rules.map((rule) => [rule.variantId ?? rule.version, rule]));
-        if (message.now - this.#countedAt <= RECONNECT_GAP_MS) break;
+        if (message.now - this.#countedAt <= RECONNECT_GAP_MS) {
+          break;
+        }
         this.#lastCounts.clear();
         this.#denied = [];
         this.#beganAt = message.now;
@@ -134,15 +137,20 @@ export class GlobalView {
         (sum, number, index) => sum + (OUTCOMES[index]?.admitted ? 0 : number),
         0,
       );
-      if (name !== undefined) denied.set(name, (denied.get(name) ?? 0) + rejected);
+      if (name !== undefined) {
+        denied.set(name, (denied.get(name) ?? 0) + rejected);
+      }
     }
     const previous = this.#lastCounts.get(region) ?? { since: at, at, denied };
     this.#lastCounts.set(region, previous);
-    if (at - previous.since >= WARM_UP_MS)
+    if (at - previous.since >= WARM_UP_MS) {
       for (const [name, sum] of denied) {
         const delta = sum - (previous.denied.get(name) ?? 0);
-        if (delta > 0) this.#denied.push([previous.at, at, name, delta]);
+        if (delta > 0) {
+          this.#denied.push([previous.at, at, name, delta]);
+        }
       }
+    }
     Object.assign(previous, { at, denied });
     this.#denied = this.#denied.filter(([, to]) => to > at - 2 * RATE_WINDOW_MS);
     this.#countedAt = at;
@@ -160,7 +168,9 @@ export class GlobalView {
   #isRuleRelaxed({ at, texts: [version = ""], ruleLimit }: LimitedSetEntry, now: number): boolean {
     const variantId = ruleLimit?.variantId ?? version;
     const rule = this.#variants.get(variantId);
-    if (rule === undefined || at + LIMITED_FOR > now) return false;
+    if (rule === undefined || at + LIMITED_FOR > now) {
+      return false;
+    }
 
     const change = this.#ruleChanges.get(variantId);
     const { limit = rule.limit, mode = rule.mode } = change !== undefined && change.until > now ? change : {};
@@ -179,8 +189,12 @@ export class GlobalView {
    */
   findRelief(hash: string | null, rejectedAt: number, now: number): "quota" | "rule" | undefined {
     const entry = hash === null ? undefined : this.#limitedSet.get(hash);
-    if (entry === undefined) return undefined;
-    if (hasEndedEarly(entry)) return entry.at >= rejectedAt ? "quota" : undefined;
+    if (entry === undefined) {
+      return undefined;
+    }
+    if (hasEndedEarly(entry)) {
+      return entry.at >= rejectedAt ? "quota" : undefined;
+    }
     return this.#isRuleRelaxed(entry, now) && rejectedAt + LIMITED_FOR <= now ? "rule" : undefined;
   }
 
@@ -202,8 +216,9 @@ export class GlobalView {
     const isKnown = windowMs >= RATE_WINDOW_MS / 2;
     for (const [from, to, rule, requests] of isKnown ? this.#denied : []) {
       const fraction = Math.max(0, to - Math.max(from, now - windowMs)) / Math.max(1, to - from);
-      if (fraction > 0)
+      if (fraction > 0) {
         deniedBy.set(rule, (deniedBy.get(rule) ?? 0) + (1_000 * fraction * requests) / windowMs);
+      }
     }
     const sum = Array.from(deniedBy.values()).reduce((total, rate) => total + rate, 0);
     return {
@@ -250,7 +265,9 @@ export class GlobalView {
   }
 
   #dropReportedChanges(now: number): void {
-    if (this.#ownChanges.length === 0) return;
+    if (this.#ownChanges.length === 0) {
+      return;
+    }
     const reported = this.#listReportedChanges();
     const isReported = ({ change: own, sentAt }: OwnChange): boolean =>
       reported.some(
@@ -285,7 +302,9 @@ export class GlobalView {
       const previous = active.get(id);
       active.delete(id);
       const until = getChangeEnd(change);
-      if (until <= now || isOver === true) continue;
+      if (until <= now || isOver === true) {
+        continue;
+      }
       const common = clients === undefined ? undefined : (JSON.parse(hash) as CommonAttributes);
       const isContinuation =
         clients !== undefined && previous !== undefined && change.at - previous.at < GROUP_CHANGE_MS;

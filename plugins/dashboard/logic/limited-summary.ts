@@ -42,8 +42,11 @@ function groupByText(
   for (const member of members) {
     const text = member.texts[index] ?? "";
     const group = groups.get(text);
-    if (group === undefined) groups.set(text, [member]);
-    else group.push(member);
+    if (group === undefined) {
+      groups.set(text, [member]);
+    } else {
+      group.push(member);
+    }
   }
   return groups;
 }
@@ -138,7 +141,9 @@ function selectIndividuals(
   now: EpochMs,
 ): ReadonlyMap<LimitedSetEntry, OutlierReason | undefined> {
   const byDenied = members.toSorted((a, b) => b.denied - a.denied);
-  if (members.length <= INDIVIDUALS_MAX) return new Map(byDenied.map((member) => [member, undefined]));
+  if (members.length <= INDIVIDUALS_MAX) {
+    return new Map(byDenied.map((member) => [member, undefined]));
+  }
   const bySince = members.toSorted((a, b) => a.since - b.since);
   const middle = members.length >> 1;
   const medianDenied = byDenied[middle]?.denied ?? 0;
@@ -151,14 +156,23 @@ function selectIndividuals(
     ["longest", bySince.filter(({ since }) => now - since >= OUTLIER_FACTOR * medianMs)],
   ];
   const selected = new Map<LimitedSetEntry, OutlierReason | undefined>();
-  for (const [reason, candidates] of reasons)
-    for (const member of candidates.slice(0, OUTLIERS_MAX))
-      if (!selected.has(member)) selected.set(member, reason);
+  for (const [reason, candidates] of reasons) {
+    for (const member of candidates.slice(0, OUTLIERS_MAX)) {
+      if (!selected.has(member)) {
+        selected.set(member, reason);
+      }
+    }
+  }
   // If a rule has only a few limited clients, list them instead of grouping them.
-  for (const ruleMembers of byRule.values())
-    if (ruleMembers.length < GROUP_MIN)
-      for (const member of ruleMembers)
-        if (selected.size < INDIVIDUALS_MAX && !selected.has(member)) selected.set(member, undefined);
+  for (const ruleMembers of byRule.values()) {
+    if (ruleMembers.length < GROUP_MIN) {
+      for (const member of ruleMembers) {
+        if (selected.size < INDIVIDUALS_MAX && !selected.has(member)) {
+          selected.set(member, undefined);
+        }
+      }
+    }
+  }
   return selected;
 }
 
@@ -172,7 +186,9 @@ function buildGroups(members: readonly LimitedSetEntry[]): readonly ClientGroup[
       const [attribute, value, sharing] =
         groups.length < GROUPS_PER_RULE_MAX ? findMostCommon(group, common) : NO_MATCH;
       const minSize = group === remaining ? GROUP_MIN : COMMON_FRACTION * group.length;
-      if (attribute === undefined || sharing.length < minSize) break;
+      if (attribute === undefined || sharing.length < minSize) {
+        break;
+      }
       common[attribute] = value;
       group = sharing;
     }
@@ -200,9 +216,14 @@ function findMostCommon(members: readonly LimitedSetEntry[], known: CommonAttrib
   let best = NO_MATCH;
   // On a tie, the first attribute wins.
   for (const [index, attribute] of GROUP_ATTRIBUTES.entries()) {
-    if (known[attribute] !== undefined) continue;
-    for (const [value, sharing] of groupByText(members, 1 + index))
-      if (value !== "" && sharing.length > best[2].length) best = [attribute, value, sharing];
+    if (known[attribute] !== undefined) {
+      continue;
+    }
+    for (const [value, sharing] of groupByText(members, 1 + index)) {
+      if (value !== "" && sharing.length > best[2].length) {
+        best = [attribute, value, sharing];
+      }
+    }
   }
   return best;
 }

@@ -23,10 +23,15 @@ function describeAction(
   name: string,
   results: readonly RuleResult[],
 ): string {
-  if (kind === "unban" && results.every(({ found }) => found === false)) return `Found no ban of ${name}`;
-  if (seconds !== undefined && results.some(({ warning }) => warning))
+  if (kind === "unban" && results.every(({ found }) => found === false)) {
+    return `Found no ban of ${name}`;
+  }
+  if (seconds !== undefined && results.some(({ warning }) => warning)) {
     return `Stored ${kind === "block" ? "a ban" : "an override"} for ${name}`;
-  if (kind !== "override") return `${DONE_TEXTS[kind]} ${name}`;
+  }
+  if (kind !== "override") {
+    return `${DONE_TEXTS[kind]} ${name}`;
+  }
   return limit == null
     ? `Removed the override of ${name}`
     : `Set the limit of ${name} to ${formatCount(limit)}`;
@@ -35,8 +40,12 @@ function describeAction(
 /** A warning already names any ban that still applies. */
 function describeRemainder({ kind }: OperatorAction, result: RuleResult, now: number): string | undefined {
   const { warning, blockedUntil = 0, overrideLimit } = result;
-  if (warning !== undefined || kind === "block") return warning;
-  if (blockedUntil > now) return `the client is still rejected ${formatUntil(blockedUntil, now)}`;
+  if (warning !== undefined || kind === "block") {
+    return warning;
+  }
+  if (blockedUntil > now) {
+    return `the client is still rejected ${formatUntil(blockedUntil, now)}`;
+  }
   return kind !== "override" && overrideLimit === 0
     ? "the client's override still rejects every request"
     : undefined;
@@ -51,8 +60,9 @@ export function buildNotice(
   const rulesByWarning = new Map<string, string[]>();
   for (const result of results) {
     const warning = describeRemainder(action, result, now);
-    if (warning !== undefined)
+    if (warning !== undefined) {
       rulesByWarning.set(warning, [...(rulesByWarning.get(warning) ?? []), result.rule]);
+    }
   }
   const warnings = Array.from(
     rulesByWarning,

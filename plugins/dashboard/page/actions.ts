@@ -35,11 +35,12 @@ async function executeOne(
   const { kind: what, ...fields } = { ...action, ...getAuthor(store) };
   const result = await executeAction(store.requireAccess(), client, { kind: what, ...fields });
   const { rule, key, hash } = client;
-  if (hash !== null)
+  if (hash !== null) {
     store.state.everywhere.addOwnChange(
       { ...toChangeFields(fields), what, rule, key, hash, at: store.now, by: "you" },
       sentAt,
     );
+  }
   return result;
 }
 
@@ -53,9 +54,12 @@ function describeKnownBan(
     ({ rule, hash }) => rule === client.rule && hash === client.hash,
   )?.networkBan;
   const describe = (reason: string): string => `the client is still rejected, because ${reason}`;
-  if (ban && !(ban.isSiteWide && isOneClient(ban.network)))
+  if (ban && !(ban.isSiteWide && isOneClient(ban.network))) {
     return describe(`its network ${ban.network} is banned`);
-  if (!isSiteLift) return ban && describe("it is banned on the whole site");
+  }
+  if (!isSiteLift) {
+    return ban && describe("it is banned on the whole site");
+  }
   return new AnnouncedBans(state, now).getEnd(client)
     ? describe(`it is banned under ${client.rule}`)
     : undefined;
@@ -82,7 +86,9 @@ export async function changeClient(
   const results = await Promise.allSettled(
     clients.map(async (entry) => {
       let result: ActionResult = { effectiveAt: 0, warning: undefined };
-      for (const action of getActions(entry.rule)) result = await executeOne(store, entry, action);
+      for (const action of getActions(entry.rule)) {
+        result = await executeOne(store, entry, action);
+      }
       const remaining =
         lastAction.kind === "block"
           ? undefined
@@ -98,10 +104,11 @@ export async function changeClient(
     result.status === "rejected" ? `${clients[index]?.rule}: ${getErrorMessage(result.reason)}` : [],
   );
   const succeeded = results.length - failures.length;
-  if (failures.length > 0)
+  if (failures.length > 0) {
     throw new Error(
       `${succeeded > 0 ? `Done under ${succeeded} of ${results.length} rules. ` : ""}${failures.join("; ")}`,
     );
+  }
   const changes = results.flatMap((result) => (result.status === "fulfilled" ? result.value : []));
   const shown = changes[0]?.key;
   const name = formatKey(shownAs?.key ?? (shown === `ip=${client.key}` ? shown : client.key));

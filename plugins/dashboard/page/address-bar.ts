@@ -37,13 +37,21 @@ export function parseUrlState(fragment: string): UrlState {
 
 export function formatUrlState({ view, range, client, at, only }: UrlState): string {
   const query = new URLSearchParams();
-  if (view !== undefined) query.set("view", view);
-  if (range !== undefined) query.set("range", range);
+  if (view !== undefined) {
+    query.set("view", view);
+  }
+  if (range !== undefined) {
+    query.set("range", range);
+  }
   if (client !== undefined && client.hash !== null) {
     query.set("rule", client.rule);
     query.set("client", client.hash);
   }
-  if (at !== undefined) query.set("at", new Date(at).toISOString().slice(0, 16).concat("Z"));
-  if (only !== undefined) query.set("only", only);
+  if (at !== undefined) {
+    query.set("at", new Date(at).toISOString().slice(0, 16).concat("Z"));
+  }
+  if (only !== undefined) {
+    query.set("only", only);
+  }
   return query.size === 0 ? "" : `#${query}`;
 }

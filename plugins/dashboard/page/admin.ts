@@ -138,7 +138,9 @@ export async function fetchBanWarning(
   access: ApiAccess,
   client: SelectedClient,
 ): Promise<string | undefined> {
-  if (isByHash(client)) return undefined;
+  if (isByHash(client)) {
+    return undefined;
+  }
   const response = (await postJson(access, "inspect", toApiClient(client))) as OperatorActionResponse;
   return response.bannedNetworks || response.siteBans ? response.warning : undefined;
 }
@@ -167,7 +169,9 @@ export async function changeRule(
     `${access.base}v1/rules/${encodeURIComponent(rule)}`,
     buildPostInit(access, body),
   );
-  if (response.status === 409) return (await response.json()) as UnconfirmedRuleChange;
+  if (response.status === 409) {
+    return (await response.json()) as UnconfirmedRuleChange;
+  }
   await readJson(response);
   return undefined;
 }
@@ -196,7 +200,9 @@ export const fetchHistory = async <T>(
 export async function fetchRoute({ base, token }: ApiAccess, route: string): Promise<Response> {
   const headers = { authorization: `Bearer ${token}` };
   const response = await fetch(`${base}v1/${route}`, { cache: "no-store", headers });
-  if (!response.ok) await readJson(response);
+  if (!response.ok) {
+    await readJson(response);
+  }
   return response;
 }
 
@@ -207,7 +213,9 @@ export async function fetchJson(url: string, init: RequestInit = {}): Promise<un
 
 async function readJson(response: Response): Promise<unknown> {
   const text = await response.text();
-  if (response.ok) return JSON.parse(text);
+  if (response.ok) {
+    return JSON.parse(text);
+  }
   throw new Error(parseErrorDetail(text) ?? `the Worker responded with ${response.status}`);
 }
 

@@ -19,12 +19,14 @@ export class AnnouncedBans {
     inNetworks: readonly ClientDenialPeriod[] = [],
   ) {
     this.#now = now;
-    for (const { rule, hash, networkBan } of inNetworks)
+    for (const { rule, hash, networkBan } of inNetworks) {
       this.#ends.set(rule, (this.#ends.get(rule) ?? new Map()).set(hash, networkBan?.until));
+    }
     for (const { rule: version, hash, bannedUntil = 0 } of claims.values()) {
       const rule = rules.get(version)?.name;
-      if (rule !== undefined && bannedUntil > (this.getEnd({ rule, hash }) ?? now))
+      if (rule !== undefined && bannedUntil > (this.getEnd({ rule, hash }) ?? now)) {
         this.#ends.set(rule, (this.#ends.get(rule) ?? new Map()).set(hash, bannedUntil));
+      }
     }
   }
 
@@ -40,7 +42,9 @@ export class AnnouncedBans {
    */
   countInGroup({ everywhere: globalView }: State, group: GroupLine, lines: readonly LimitedLine[]): number {
     const ends = this.#ends.get(group.rule);
-    if (ends === undefined) return 0;
+    if (ends === undefined) {
+      return 0;
+    }
     const individuals = new Set(
       lines.flatMap((line) => (line.kind === "client" ? (line.row.hash ?? []) : [])),
     );

@@ -57,7 +57,9 @@ export async function fetchList(
     const body = (await response.json()) as Record<ListName, readonly ListEntry[]> & {
       cursor: string | null;
     };
-    for (const row of body[name].map(fromEntry)) rows.set(row.id, row);
+    for (const row of body[name].map(fromEntry)) {
+      rows.set(row.id, row);
+    }
     cursor = body.cursor;
   }
   return { rows: [...rows.values()], isComplete: cursor === null };
@@ -103,7 +105,9 @@ export function buildBanRows(
   const except = new Set(singles.map(({ hash }) => hash));
   const groups = changes.flatMap((change): readonly BanRow[] => {
     const { rule, common } = change;
-    if (common === undefined) return [];
+    if (common === undefined) {
+      return [];
+    }
     const similar = state.everywhere.listGroupHashes(rule, common, except, now);
     const reasons = new Set(similar.flatMap((hash) => rows.get(`${rule} ${hash}`)?.reason ?? []));
     const reason = [...reasons].join("; ") || undefined;
@@ -125,8 +129,9 @@ export function addReadableKeys(state: State, rows: readonly BanRow[]): readonly
     periods.flatMap((period) => period.siteKeys?.slice(0, 2).map((key) => [key, period] as const) ?? []),
   );
   return rows.map((row) => {
-    if (row.rule === WHOLE_SITE && "client" in row.target)
+    if (row.rule === WHOLE_SITE && "client" in row.target) {
       return { ...row, shownAs: bySiteKey.get(row.target.client.key) ?? row.shownAs };
+    }
     const client = getUnreadable(row);
     return client
       ? { ...row, target: { client: { ...client, key: keys.get(client.hash) ?? client.key } } }

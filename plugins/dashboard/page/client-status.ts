@@ -54,17 +54,27 @@ export function describeClientStatus(
     (account?.bannedUntil ?? new AnnouncedBans({ rules, claims }, now).getEnd(client) ?? 0) > now;
   const by =
     row?.blocked !== undefined ? `, banned by ${formatAuthor(row.blocked)}` : isBanned ? ", now banned" : "";
-  if (row?.blocked !== undefined && row.denied === 0)
+  if (row?.blocked !== undefined && row.denied === 0) {
     return `banned by ${formatAuthor(row.blocked)} since ${formatTimeOfDay(row.since, now)}${formatNextTry(until, now)}`;
-  if (row !== undefined)
+  }
+  if (row !== undefined) {
     return `rejected by ${client.rule} ${formatTimes(row.denied)} since ${formatTimeOfDay(row.since, now)}${by}${formatNextTry(until, now)}`;
+  }
   const isLimited = client.hash !== null && globalView.isLimited(client.hash, now);
-  if (account === undefined && isLimited) return `limited by ${client.rule}`;
-  if (account === undefined) return "not rejected recently; its counter is unreachable";
+  if (account === undefined && isLimited) {
+    return `limited by ${client.rule}`;
+  }
+  if (account === undefined) {
+    return "not rejected recently; its counter is unreachable";
+  }
   const rule = Array.from(rules.values()).find(({ name }) => name === client.rule);
   const used =
     `${formatCount(account.count)} of ${formatCount(account.limit)} ${rule === undefined ? "" : formatCurrentWindow(rule)}`.trim();
-  if (isBanned) return `banned under ${client.rule}, ${used}${formatNextTry(until, now)}`;
-  if (until > now || isLimited) return `limited by ${client.rule}, ${used}${formatNextTry(until, now)}`;
+  if (isBanned) {
+    return `banned under ${client.rule}, ${used}${formatNextTry(until, now)}`;
+  }
+  if (until > now || isLimited) {
+    return `limited by ${client.rule}, ${used}${formatNextTry(until, now)}`;
+  }
   return `${account.count > 0 ? "allowed" : "not limited"}, ${used}`;
 }

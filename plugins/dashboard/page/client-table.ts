@@ -91,7 +91,9 @@ export function buildTableRows(
   const limited = lines.map((line) =>
     line.kind === "client" ? buildLimitedRow(line, changes) : buildGroupRow(line, changes, state, lines),
   );
-  if (snapshot === undefined) return limited;
+  if (snapshot === undefined) {
+    return limited;
+  }
   const listed = new Set(limited.map(({ id }) => id));
   const grouped = state.everywhere.listLimitedHashes(snapshot.now);
   // Clients come busiest first, so only the first ones of each rule can be the nearest to its limit.
@@ -99,8 +101,12 @@ export function buildTableRows(
   const others: TableRow[] = [];
   for (const client of snapshot.clients) {
     const [id, count] = [getId(client), taken.get(client.version) ?? 0];
-    if (count >= UNLIMITED_ROWS_MAX && !changes.latest.has(id)) continue;
-    if (listed.has(id) || grouped.has(client.hash ?? "")) continue;
+    if (count >= UNLIMITED_ROWS_MAX && !changes.latest.has(id)) {
+      continue;
+    }
+    if (listed.has(id) || grouped.has(client.hash ?? "")) {
+      continue;
+    }
     taken.set(client.version, count + 1);
     others.push(buildBusyRow(client, state, changes, snapshot));
   }

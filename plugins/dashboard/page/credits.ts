@@ -7,7 +7,9 @@ import { formatTimeOfDay } from "./phrases.ts";
 /** `400 left, 100 spent in this period, 50 valid until 14:30`. Returns `undefined` for a client without credits. */
 export function describeCredits(account: CommandResult, now: number): string | undefined {
   const { credits, creditsSpent, creditLots: [next] = [] } = account;
-  if (credits === undefined) return undefined;
+  if (credits === undefined) {
+    return undefined;
+  }
   const facts = [
     credits < 0 ? `${formatCount(-credits)} owed` : `${formatCount(credits)} left`,
     creditsSpent && `${formatCount(creditsSpent)} spent in this period`,

@@ -16,10 +16,14 @@ const RECENT_MS = 60_000;
 /** Returns `undefined` if the demand is unknown. */
 export function getForecast(row: LimitedRow, now: number): UnblockForecast | undefined {
   const { quota: clientQuota, perSecond, denied, since, last, blocked } = row;
-  if (clientQuota === undefined || isConcurrencyLimit(clientQuota.algorithm)) return undefined;
+  if (clientQuota === undefined || isConcurrencyLimit(clientQuota.algorithm)) {
+    return undefined;
+  }
   // A region's `perSecond` is not updated until its next report, which may be long after the client has
   // stopped.
-  if (last <= now - RECENT_MS) return undefined;
+  if (last <= now - RECENT_MS) {
+    return undefined;
+  }
   const isSteady = last - since >= STEADY_MS;
   const deniedPerSecond = perSecond > 0 ? perSecond : isSteady ? (1_000 * denied) / (last - since) : 0;
   return deniedPerSecond > 0
@@ -35,7 +39,9 @@ export function describeDemand(row: LimitedRow, now: number): string {
 
 /** Describes the expected effect of unblocking the client. */
 export function describeForecast(row: LimitedRow, { demand, allowedForMs }: UnblockForecast): string {
-  if (row.quota === undefined) return "";
+  if (row.quota === undefined) {
+    return "";
+  }
   const summary = `This client sends ${formatApproxRate(demand, row.quota)}, and its limit is ${formatCount(row.quota.limit)}.`;
   return allowedForMs === null
     ? `${summary} At this rate it stays under the limit.`

@@ -65,7 +65,9 @@ export class Demo {
   async runStep(): Promise<void> {
     const steps = [() => this.#countLocally(), () => this.#claim(), () => this.#forwardAndBlock()];
     const step = steps[this.results.length];
-    if (step !== undefined) this.results.push(await step());
+    if (step !== undefined) {
+      this.results.push(await step());
+    }
   }
 
   async #countLocally(): Promise<string> {
@@ -74,8 +76,12 @@ export class Demo {
     await this.#options.cluster.wake();
     await this.#send(1, first);
     for (let index = 1; index <= atFirst; index += 1) {
-      if (index <= atSecond) await this.#send(1, second);
-      if (index < atFirst) await this.#send(1, first);
+      if (index <= atSecond) {
+        await this.#send(1, second);
+      }
+      if (index < atFirst) {
+        await this.#send(1, first);
+      }
     }
     const { owner } = await this.#waitFor(() => true);
     const ownerText =
@@ -95,11 +101,15 @@ export class Demo {
     const { limit } = this.#options.rule;
     const rotation = this.#pops.toReversed();
     for (let index = 0; this.requests.at(-1)?.isAllowed; index += 1) {
-      if (index > limit) throw new Error("The client's window has ended. Start the demo again.");
+      if (index > limit) {
+        throw new Error("The client's window has ended. Start the demo again.");
+      }
       await this.#send(3, rotation[index % rotation.length] ?? "");
     }
     await this.#waitFor(({ blockedAt }) => blockedAt.length === rotation.length);
-    for (const pop of rotation) await this.#send(3, pop);
+    for (const pop of rotation) {
+      await this.#send(3, pop);
+    }
     const rejecting = this.requests.flatMap(({ pop, decision }) => (decision === "blocked" ? pop : []));
     const local =
       rejecting.length === 0
@@ -123,8 +133,9 @@ export class Demo {
     const [decision = "unlimited"] = Object.keys(decisions);
     this.requests.push({ step, pop, decision, isAllowed: admitted > 0 });
     this.#options.onChange();
-    if (decision === "degraded")
+    if (decision === "degraded") {
       throw new Error(`${pop} could not reach the owner. Restore all links, and start the demo again.`);
+    }
     await sleep(this.#options.pauseMs);
   }
 
@@ -135,7 +146,9 @@ export class Demo {
       await cluster.wake();
       this.clientState = await cluster.fetchClientState(rule.rule, `ip=${this.ip}`);
       onChange();
-      if (isReached(this.clientState)) return this.clientState;
+      if (isReached(this.clientState)) {
+        return this.clientState;
+      }
       await sleep(POLL_MS);
     }
     throw new Error(

@@ -81,7 +81,9 @@ export function mergeHistory(
 ): void {
   mergeTraffic(history.minutes, minutes);
   mergeTraffic(history.hours, hours);
-  for (const period of periods) addPeriod(history, period);
+  for (const period of periods) {
+    addPeriod(history, period);
+  }
   evictOldPeriods(history);
 }
 
@@ -115,7 +117,9 @@ function isSamePeriod(a: DenialPeriodView, b: DenialPeriodView): boolean {
 function mergeReports(a: DenialPeriodView, b: DenialPeriodView): DenialPeriodView {
   const [older, newer] = a.last <= b.last ? [a, b] : [b, a];
   const pops = { ...older.pops };
-  for (const [pop, denied] of Object.entries(newer.pops)) pops[pop] = Math.max(pops[pop] ?? 0, denied);
+  for (const [pop, denied] of Object.entries(newer.pops)) {
+    pops[pop] = Math.max(pops[pop] ?? 0, denied);
+  }
   return {
     ...older,
     ...newer,
@@ -134,13 +138,18 @@ function mergeReports(a: DenialPeriodView, b: DenialPeriodView): DenialPeriodVie
 /** Evicts the oldest periods above PERIODS_MAX. */
 function evictOldPeriods(history: CachedHistory): void {
   const all = [...history.episodes.values()].flat();
-  if (all.length <= PERIODS_MAX) return;
+  if (all.length <= PERIODS_MAX) {
+    return;
+  }
   const older = all.sort((a, b) => b.last - a.last).splice(PERIODS_MAX - WORST_PERIODS_MAX);
   const evicted = new Set(older.sort((a, b) => b.denied - a.denied).slice(WORST_PERIODS_MAX));
   for (const entry of evicted) {
     const remaining = history.episodes.get(getClientId(entry))?.filter((other) => !evicted.has(other)) ?? [];
-    if (remaining.length > 0) history.episodes.set(getClientId(entry), remaining);
-    else history.episodes.delete(getClientId(entry));
+    if (remaining.length > 0) {
+      history.episodes.set(getClientId(entry), remaining);
+    } else {
+      history.episodes.delete(getClientId(entry));
+    }
     history.forgottenAt = Math.max(history.forgottenAt, entry.last);
   }
 }
@@ -153,15 +162,18 @@ export function applyLimitedMessage(state: State, message: LimitedClients): void
   state.memory.set(message.region, history);
   for (const id of new Set(before.map(getClientId))) {
     const known = history.episodes.get(id);
-    if (known !== undefined)
+    if (known !== undefined) {
       history.episodes.set(
         id,
         known.map((entry) => ({ ...entry, perSecond: 0 })),
       );
+    }
   }
   // Evicting first ensures that all current clients are retained.
   evictOldPeriods(history);
-  for (const period of message.clients) addPeriod(history, period, true);
+  for (const period of message.clients) {
+    addPeriod(history, period, true);
+  }
 }
 
 const listReportedPeriods = ({ memory: history }: State): readonly DenialPeriodView[] =>
@@ -198,9 +210,11 @@ export function listDenialPeriods(
     const last = known.at(-1);
     const isNew = last !== undefined && entry.since >= (last.letInAt ?? Infinity);
     // Regions see a client at slightly different times.
-    if (last !== undefined && !isNew && entry.since <= last.last + GAP_MS)
+    if (last !== undefined && !isNew && entry.since <= last.last + GAP_MS) {
       known.splice(-1, 1, combineRegions(last, entry, state));
-    else known.push(combineRegions(undefined, entry, state));
+    } else {
+      known.push(combineRegions(undefined, entry, state));
+    }
   }
   return [...byClient.values()].flat().sort((a, b) => b.since - a.since);
 }
@@ -211,7 +225,9 @@ function combineRegions(
   state: State,
 ): ClientDenialPeriod {
   const pops = new Map(known?.pops);
-  for (const [pop, denied] of Object.entries(reported.pops)) pops.set(pop, (pops.get(pop) ?? 0) + denied);
+  for (const [pop, denied] of Object.entries(reported.pops)) {
+    pops.set(pop, (pops.get(pop) ?? 0) + denied);
+  }
   const others = reported.others.flatMap(([version, hash]): [string, string][] => {
     const rule = state.rules.get(version)?.name;
     return rule === undefined || rule === reported.name ? [] : [[rule, hash]];
@@ -340,14 +356,17 @@ export function listLimitedNow(state: State, now: number): readonly LimitedRow[]
     const isBanned = period.networkBan !== undefined || asActiveBan(change) !== undefined;
     // The announcement of a block is outdated under a relaxed rule. Otherwise it is newer than the relief.
     const hasQuota = !isBanned && (relief === "rule" || (relief === "quota" && until === 0));
-    if (hasEnded || hasQuota) return [];
+    if (hasEnded || hasQuota) {
+      return [];
+    }
     if (
       last + RECENT_MS <= now &&
       until === 0 &&
       !period.networkBan?.isSiteWide &&
       asActiveBan(change) === undefined
-    )
+    ) {
       return [];
+    }
     // The id must not change when the start of the period moves back.
     return [
       { ...period, id: `${rule} ${hash}`, quota: getQuota(period), until, blocked: asActiveBan(change) },
@@ -361,8 +380,12 @@ export function listLimitedNow(state: State, now: number): readonly LimitedRow[]
   });
   for (const change of changes) {
     const { rule, hash, key, at } = change;
-    if (rule === WHOLE_SITE && rows.some(({ siteKeys }) => siteKeys?.includes(key))) continue;
-    if (known.has(`${rule} ${hash}`) || asActiveBan(findLastChange(rule, hash)) !== change) continue;
+    if (rule === WHOLE_SITE && rows.some(({ siteKeys }) => siteKeys?.includes(key))) {
+      continue;
+    }
+    if (known.has(`${rule} ${hash}`) || asActiveBan(findLastChange(rule, hash)) !== change) {
+      continue;
+    }
     known.add(`${rule} ${hash}`);
     const noDenials = { denied: 0, perSecond: 0, pops: [], about: null, others: [] };
     const version = rules.get(rule)?.version ?? "";

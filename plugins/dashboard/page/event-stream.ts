@@ -22,15 +22,22 @@ export class EventStreamReader {
     ) {
       const line = this.#buffer.slice(0, end.index);
       this.#buffer = this.#buffer.slice(end.index + end[0].length);
-      if (line !== "") this.#parseField(line);
-      else if (this.#data.length > 0) events.push(this.#data.splice(0).join("\n"));
+      if (line !== "") {
+        this.#parseField(line);
+      } else if (this.#data.length > 0) {
+        events.push(this.#data.splice(0).join("\n"));
+      }
     }
-    if (this.#buffer.length > CHARACTERS_MAX) throw new Error("an event is too long");
+    if (this.#buffer.length > CHARACTERS_MAX) {
+      throw new Error("an event is too long");
+    }
     return events;
   }
 
   #parseField(line: string): void {
     const data = /^data(?:: ?(.*))?$/s.exec(line);
-    if (data !== null) this.#data.push(data[1] ?? "");
+    if (data !== null) {
+      this.#data.push(data[1] ?? "");
+    }
   }
 }

@@ -25,11 +25,19 @@ export function roundToTwoDigits(number: number): number {
 
 /** A duration: `85 ms`, `2.4 s`, `3 min`. */
 export function formatApproxDuration(ms: number): string {
-  if (ms < 999.5) return `${Math.round(ms)} ms`;
-  if (ms < 9_950) return `${(ms / 1_000).toFixed(1)} s`;
-  if (ms < 99_500) return `${Math.round(ms / 1_000)} s`;
+  if (ms < 999.5) {
+    return `${Math.round(ms)} ms`;
+  }
+  if (ms < 9_950) {
+    return `${(ms / 1_000).toFixed(1)} s`;
+  }
+  if (ms < 99_500) {
+    return `${Math.round(ms / 1_000)} s`;
+  }
   const minutes = Math.round(ms / 60_000);
-  if (minutes < 100 && minutes !== 60) return `${minutes} min`;
+  if (minutes < 100 && minutes !== 60) {
+    return `${minutes} min`;
+  }
   const hours = Math.round(minutes / 60);
   return hours < 48 ? `${hours} h` : `${formatCount(hours / 24)} days`;
 }

@@ -29,18 +29,25 @@ export function buildHeadline(
   isPast = false,
   banned = 0,
 ): Headline {
-  if (clients === undefined) return { text: "Loading limited clients…", rule: undefined };
+  if (clients === undefined) {
+    return { text: "Loading limited clients…", rule: undefined };
+  }
   const rateText = `${formatRate(deniedPerSecond)} rejected/s`;
   if (clients === 0) {
-    if (banned > 0) return { text: `${pluralize(banned, "client")} banned · ${rateText}`, rule: undefined };
+    if (banned > 0) {
+      return { text: `${pluralize(banned, "client")} banned · ${rateText}`, rule: undefined };
+    }
     // Denials are reported a little earlier than the clients they belong to.
-    if (deniedPerSecond > 0)
+    if (deniedPerSecond > 0) {
       return {
         text: `${rateText} · ${isPast ? "no clients were recorded" : "identifying the clients…"}`,
         rule: undefined,
       };
+    }
     const byRule = ruleFilter === undefined ? "" : ` by ${ruleFilter}`;
-    if (isPast) return { text: `No clients were limited${byRule} at this time.`, rule: undefined };
+    if (isPast) {
+      return { text: `No clients were limited${byRule} at this time.`, rule: undefined };
+    }
     return isAtLeast
       ? {
           text: `No limited clients are known${byRule && ` under ${ruleFilter}`}, but some regions are not reporting.`,
@@ -54,8 +61,12 @@ export function buildHeadline(
   const text = `${countText} ${clients === 1 ? "client" : "clients"} ${verb}${banned > 0 ? `, ${formatCount(banned)} more banned` : ""} · ${rateText}`;
   const [topRule] = rules;
   const fraction = (topRule?.clients ?? 0) / clients;
-  if (ruleFilter !== undefined) return { text: `${text} · by`, rule: ruleFilter };
-  if (topRule === undefined || fraction < MOST_FRACTION) return { text, rule: undefined };
+  if (ruleFilter !== undefined) {
+    return { text: `${text} · by`, rule: ruleFilter };
+  }
+  if (topRule === undefined || fraction < MOST_FRACTION) {
+    return { text, rule: undefined };
+  }
   const quantifier = rules.length === 1 ? "all" : fraction >= NEARLY_ALL_FRACTION ? "nearly all" : "most";
   return { text: `${text} · ${clients === 1 ? "by" : `${quantifier} by`}`, rule: topRule.rule };
 }

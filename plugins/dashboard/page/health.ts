@@ -29,10 +29,13 @@ export function describeConnection(
   browserNow: number,
 ): StreamHealth {
   const ageNote = idleMs === undefined ? "" : ` The data is ${formatSeconds(idleMs)} old.`;
-  if (status.kind === "refused")
+  if (status.kind === "refused") {
     return { kind: "stale", label: "Disconnected", problem: "The token was refused. Reload the page." };
+  }
   const isLive = (idleMs ?? Infinity) < (status.kind === "live" ? STALE_MS : HANDOVER_MS);
-  if (isLive) return { kind: "live", label: "Live" };
+  if (isLive) {
+    return { kind: "live", label: "Live" };
+  }
   if (status.kind === "waiting") {
     const retry = `Reconnecting in ${formatSeconds(status.until - browserNow)}.`;
     return { kind: "stale", label: "Stale", problem: `Connection lost: ${status.why}.${ageNote} ${retry}` };
@@ -56,7 +59,9 @@ export function describeOutages(state: State, now: number): readonly string[] {
   return Array.from(byRule, ([version, { pops, since }]) => {
     const rule = state.rules.get(version);
     const outage = `The Durable Objects of the rule ${rule?.name ?? version} have been unreachable from ${formatList([...pops])} since ${formatTimeOfDay(since, now)}.`;
-    if (rule === undefined) return outage;
+    if (rule === undefined) {
+      return outage;
+    }
     const fallbackText = {
       local: `Each isolate there enforces the limit of ${formatQuota(rule)} locally.`,
       open: "The rule fails open there: requests that need a Durable Object are allowed.",
@@ -71,7 +76,9 @@ export function describeOverloads({ limited }: State, now: number): readonly str
   const overloads = [...limited.values()].flatMap(({ region, overload }) =>
     overload !== undefined && now - overload.until < OVERLOAD_SHOWN_FOR ? { region, ...overload } : [],
   );
-  if (overloads.length === 0) return [];
+  if (overloads.length === 0) {
+    return [];
+  }
   const regions = formatList(overloads.map(({ region }) => region));
   const since = formatTimeOfDay(Math.min(...overloads.map((overload) => overload.since)), now);
   const until = formatTimeOfDay(Math.max(...overloads.map((overload) => overload.until)), now);

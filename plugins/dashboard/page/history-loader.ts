@@ -58,7 +58,9 @@ export class HistoryLoader {
     this.#from = 0;
     this.#coveredGaps = undefined;
     // The Worker's time is unknown before the first message.
-    if (this.#nextAt === 0) return;
+    if (this.#nextAt === 0) {
+      return;
+    }
     this.#nextAt = now();
     this.refreshIfDue();
   }
@@ -66,14 +68,18 @@ export class HistoryLoader {
   /** Called for each message from the Worker. Loads new history at most once a minute. */
   refreshIfDue(): void {
     const now = this.#options.now();
-    if (now < this.#nextAt) return;
+    if (now < this.#nextAt) {
+      return;
+    }
     this.#nextAt = now + MINUTE_MS;
     // A minute may have been loaded before it was over.
     this.#cellsByTime.clear();
 
     const { traffic, periods } = this.#options.state.gaps;
     const gaps = traffic + periods;
-    if (gaps !== this.#coveredGaps) void this.#refresh(gaps, now);
+    if (gaps !== this.#coveredGaps) {
+      void this.#refresh(gaps, now);
+    }
   }
 
   async #refresh(gaps: number, now: number): Promise<void> {
@@ -102,7 +108,9 @@ export class HistoryLoader {
       mergeHistory(history, view);
     }
     this.#isReady = true;
-    if (from === 0) await this.#backfillChart(now);
+    if (from === 0) {
+      await this.#backfillChart(now);
+    }
     return REGIONS.every((region) => byRegion[region] !== undefined);
   }
 
@@ -140,10 +148,16 @@ export class HistoryLoader {
   }
 
   async #loadCells(time: number): Promise<void> {
-    if (this.#requestedTime !== time) return;
+    if (this.#requestedTime !== time) {
+      return;
+    }
     const cells = await this.#fetchCells(time).catch(() => undefined);
-    if (this.#requestedTime === time) this.#requestedTime = undefined;
-    if (cells === undefined) return;
+    if (this.#requestedTime === time) {
+      this.#requestedTime = undefined;
+    }
+    if (cells === undefined) {
+      return;
+    }
     this.#cellsByTime.set(time, cells);
     this.#options.onUpdate();
   }

@@ -88,7 +88,9 @@ export function getCurrentOverview(
   const isKnown = hasTotals || rows.length > 0 || now - state.beganAt > HUB_REPLY_MS;
   const summary = hasTotals ? totals : summarizeRows(rows, now);
   const listMembers = (group: ClientGroup): readonly LimitedRow[] => {
-    if (!hasTotals) return filterByGroup(rows, group);
+    if (!hasTotals) {
+      return filterByGroup(rows, group);
+    }
     const hashes = new Set(state.everywhere.listGroupHashes(group.rule, group.common, new Set(), now));
     return rows.filter(({ rule, hash }) => rule === group.rule && hashes.has(hash ?? ""));
   };
@@ -185,10 +187,14 @@ function createRowLookup(
     );
   return (client) => {
     const known = byClient.get(getClientId(client));
-    if (known !== undefined) return known;
+    if (known !== undefined) {
+      return known;
+    }
     pastRows ??= loadPastRows();
     const pastRow = pastRows.get(getClientId(client));
-    if (pastRow !== undefined && pastRow.since >= client.since - HUB_REPLY_MS) return pastRow;
+    if (pastRow !== undefined && pastRow.since >= client.since - HUB_REPLY_MS) {
+      return pastRow;
+    }
     const { rule, hash, since, denied } = client;
     // A denial period can span several blocks. Its latest rejection then belongs to the current one.
     const latest = pastRow !== undefined && pastRow.last >= since - HUB_REPLY_MS ? pastRow : undefined;
@@ -226,7 +232,9 @@ function toSetEntries(rows: readonly LimitedRow[]): readonly LimitedSetEntry[] {
   return rows.map(({ rule, hash, key, others = [], about, since, last, denied }, index): LimitedSetEntry => {
     const names = [hash ?? key, ...others.map(([, other]) => other)];
     const id = names.map((name) => ids.get(name)).find((known) => known !== undefined) ?? index;
-    for (const name of names) ids.set(name, id);
+    for (const name of names) {
+      ids.set(name, id);
+    }
     const network = /^(ip=\d+\.\d+\.\d+)\.[\d*]+$/.exec(key)?.[1];
     const attributes = [about?.path, about?.agent, network && `${network}.*`, about?.country];
     return {

@@ -23,4 +23,6 @@ setInterval(() => store.tick(), TICK_MS);
 if (cluster === undefined) {
   watchVisibility({ onHidden: () => store.disconnect(), onVisible: () => store.connect() });
   store.renderNow();
-} else store.signIn(cluster.info.token);
+} else {
+  store.signIn(cluster.info.token);
+}

@@ -42,8 +42,11 @@ export function buildModel(state: State, { client, ruleFilter, past }: Selection
   const limited = listLimitedNow(state, now);
   const current = getCurrentOverview(state, limited, now, ruleFilter);
   const rules = new Map<string, LiveRule>();
-  for (const rule of state.rules.values())
-    if (!rules.has(rule.name) || rule.plan === undefined) rules.set(rule.name, rule);
+  for (const rule of state.rules.values()) {
+    if (!rules.has(rule.name) || rule.plan === undefined) {
+      rules.set(rule.name, rule);
+    }
+  }
   const shown = past && {
     ...getPastOverview(state, past.at, past.at + past.lengthMs, ruleFilter),
     deniedPerSecond: (1_000 * (past.rejected ?? 0)) / past.lengthMs,

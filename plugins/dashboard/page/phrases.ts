@@ -27,7 +27,9 @@ export function formatCurrentWindow(window: Window): string {
 /** `20 per minute`, `100 per 10m`, `3 at once`. */
 export function formatQuota(rule: Window & Pick<LiveRule, "limit" | "algorithm">): string {
   const { limit, windowMs, algorithm } = rule;
-  if (isConcurrencyLimit(algorithm)) return `${formatCount(limit)} at once`;
+  if (isConcurrencyLimit(algorithm)) {
+    return `${formatCount(limit)} at once`;
+  }
   return `${formatCount(limit)} per ${getWindowUnit(rule) ?? formatDuration(durationMs(windowMs))}`;
 }
 
@@ -56,8 +58,12 @@ const HALF_YEAR_MS = 365 * HALF_DAY_MS;
 /** `23:52`. A time that could be mistaken for today is `Mon 23:52`, `Dec 26 23:52` or `Dec 26, 2031`. */
 export function formatTimeOfDay(at: number, now: number): string {
   const distanceMs = Math.abs(now - at);
-  if (distanceMs < HALF_DAY_MS) return timeFormat.format(at);
-  if (distanceMs > HALF_YEAR_MS) return `${formatDate(at)}, ${new Date(at).getFullYear()}`;
+  if (distanceMs < HALF_DAY_MS) {
+    return timeFormat.format(at);
+  }
+  if (distanceMs > HALF_YEAR_MS) {
+    return `${formatDate(at)}, ${new Date(at).getFullYear()}`;
+  }
   return `${distanceMs < SIX_DAYS_MS ? dayFormat.format(at) : formatDate(at)} ${timeFormat.format(at)}`;
 }
 

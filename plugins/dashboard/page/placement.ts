@@ -24,7 +24,9 @@ export function spreadPoints(
   for (let round = 0; round < ROUNDS; round += 1) {
     const isSecondHalf = round > ROUNDS / 2;
     for (const [index, point] of points.entries()) {
-      for (const other of points.slice(index + 1)) pushApart(point, other, spacing);
+      for (const other of points.slice(index + 1)) {
+        pushApart(point, other, spacing);
+      }
       const origin = origins[index] ?? point;
       // In the second half points only move apart, because moving back could make them overlap again.
       if (!isSecondHalf) {
@@ -43,7 +45,9 @@ function pushApart(a: { x: number; y: number }, b: { x: number; y: number }, spa
   const dx = (b.x - a.x) / spacing.x;
   const dy = (b.y - a.y) / spacing.y;
   const distance = Math.hypot(dx, dy);
-  if (distance >= 1) return;
+  if (distance >= 1) {
+    return;
+  }
   const [ux, uy] = distance === 0 ? [1, 0] : [dx / distance, dy / distance];
   const half = (1 - distance) / 2;
   a.x -= half * ux * spacing.x;

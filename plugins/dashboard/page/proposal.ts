@@ -68,7 +68,9 @@ export function buildProposal(
   customers: readonly number[],
 ): { readonly words: string; readonly line: string } {
   const { peaks, clients, share: fraction } = demand;
-  if (rule.plan !== undefined || clients === 0) return { words: "", line: "" };
+  if (rule.plan !== undefined || clients === 0) {
+    return { words: "", line: "" };
+  }
   const { name, windowMs, mode, calendar } = rule;
   const { limit, basis } = proposeLimit(name, demand);
   const describeOutliers = (demands: readonly number[], kind: string): string | false => {

@@ -45,7 +45,9 @@ export class RuleTraffic {
   }
 
   onMessage(message: LiveMessage): void {
-    if (message.kind !== "counts") return;
+    if (message.kind !== "counts") {
+      return;
+    }
     for (const [rule, history] of this.#rules) {
       mergeTraffic(history.getRegion(message.region).minutes, selectMinutes(message.minutes ?? [], rule));
     }
@@ -53,7 +55,9 @@ export class RuleTraffic {
 
   /** Loads the history of the rules that are new, or for which the stream has missed some minutes. */
   refreshIfDue(rules: readonly string[]): void {
-    if (this.#isLoading) return;
+    if (this.#isLoading) {
+      return;
+    }
     this.#isLoading = true;
     void this.#refresh(rules)
       .catch(() => undefined)
@@ -67,8 +71,9 @@ export class RuleTraffic {
     for (const rule of rules) {
       const history = this.#rules.get(rule) ?? new RuleHistory();
       this.#rules.set(rule, history);
-      if (history.coveredGaps !== state.gaps.traffic && history.nextAt <= now())
+      if (history.coveredGaps !== state.gaps.traffic && history.nextAt <= now()) {
         await this.#load(rule, history);
+      }
     }
   }
 
@@ -80,7 +85,9 @@ export class RuleTraffic {
     const views = await query<HistoryView>(`from=${history.from}&rule=${encodeURIComponent(rule)}`);
     for (const [region, view] of Object.entries(views)) {
       // Hubs of older releases ignore the rule.
-      if (view.rule !== rule) continue;
+      if (view.rule !== rule) {
+        continue;
+      }
       mergeHistory(history.getRegion(region), { ...view, episodes: [] });
       history.isLoaded = true;
     }

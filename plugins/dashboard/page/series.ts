@@ -41,33 +41,47 @@ export class Series {
   advanceTo(now: number): void {
     this.#newest = Math.max(this.#newest, Math.floor((now - REPORT_DELAY_MS) / 1_000));
     for (const [region, at] of this.#reportedAt) {
-      if (now - at <= REPORT_DELAY_MS) continue;
+      if (now - at <= REPORT_DELAY_MS) {
+        continue;
+      }
       this.#reportedAt.delete(region);
-      for (const pop of this.#ratesByRegion.get(region)?.keys() ?? []) this.#setRate(region, pop, 0);
+      for (const pop of this.#ratesByRegion.get(region)?.keys() ?? []) {
+        this.#setRate(region, pop, 0);
+      }
     }
   }
 
   /** Adds the requests between two reports of a region. The first report only sets the starting point. */
   add(before: Counts | undefined, counts: Counts): void {
     this.#newest = Math.max(this.#newest, Math.floor(counts.at / 1_000));
-    if (before === undefined || counts.at <= before.at) return;
+    if (before === undefined || counts.at <= before.at) {
+      return;
+    }
     this.#reportedAt.set(counts.region, counts.at);
     const sum = new Float64Array(COLUMNS);
     const old = new Map(before.pops.map((pop) => [pop.pop, pop]));
     for (const { pop, rules } of counts.pops) {
       const known = old.get(pop);
       // A new POP's counts include earlier requests, so its first report is skipped.
-      if (known === undefined) continue;
+      if (known === undefined) {
+        continue;
+      }
       let all = 0;
       for (const [version, numbers] of Object.entries(rules)) {
-        if (!this.#isCounted(version)) continue;
+        if (!this.#isCounted(version)) {
+          continue;
+        }
         for (const [index, number] of numbers.entries()) {
           // A counter can shrink when an isolate is evicted.
           const delta = Math.max(0, number - (known.rules[version]?.[index] ?? 0));
           const column = OUTCOME_COLUMNS[index];
-          if (column === undefined) continue;
+          if (column === undefined) {
+            continue;
+          }
           sum[column] = (sum[column] ?? 0) + delta;
-          if (ADMITTED[index] === false) sum[DENIED] = (sum[DENIED] ?? 0) + delta;
+          if (ADMITTED[index] === false) {
+            sum[DENIED] = (sum[DENIED] ?? 0) + delta;
+          }
           all += delta;
         }
       }
@@ -80,7 +94,9 @@ export class Series {
     const regionRates = this.#ratesByRegion.get(region) ?? new Map<string, number>();
     this.#ratesByRegion.set(region, regionRates.set(pop, perSecond));
     let sum = 0;
-    for (const rates of this.#ratesByRegion.values()) sum += rates.get(pop) ?? 0;
+    for (const rates of this.#ratesByRegion.values()) {
+      sum += rates.get(pop) ?? 0;
+    }
     this.rates.set(pop, sum);
   }
 
@@ -90,12 +106,14 @@ export class Series {
    */
   backfill(at: number, until: number, numbers: readonly number[]): void {
     const seconds = Math.max(1, (until - at) / 1_000);
-    for (let second = Math.floor(at / 1_000); second * 1_000 < until; second += 1)
-      if (!this.#seconds.has(second))
+    for (let second = Math.floor(at / 1_000); second * 1_000 < until; second += 1) {
+      if (!this.#seconds.has(second)) {
         this.#seconds.set(
           second,
           Float64Array.from(numbers, (number) => number / seconds),
         );
+      }
+    }
   }
 
   /** Divides numbers among the seconds of an interval. */
@@ -104,14 +122,20 @@ export class Series {
     for (let second = first; second * 1_000 < to; second += 1) {
       const overlap = Math.min(to, (second + 1) * 1_000) - Math.max(from, second * 1_000);
       const fraction = overlap / (to - from);
-      if (fraction <= 0) continue;
+      if (fraction <= 0) {
+        continue;
+      }
       const bucket = this.#seconds.get(second) ?? new Float64Array(COLUMNS);
-      for (let column = 0; column < COLUMNS; column += 1)
+      for (let column = 0; column < COLUMNS; column += 1) {
         bucket[column] = (bucket[column] ?? 0) + fraction * (sum[column] ?? 0);
+      }
       this.#seconds.set(second, bucket);
     }
-    for (const second of this.#seconds.keys())
-      if (second <= this.#newest - SERIES_SECONDS) this.#seconds.delete(second);
+    for (const second of this.#seconds.keys()) {
+      if (second <= this.#newest - SERIES_SECONDS) {
+        this.#seconds.delete(second);
+      }
+    }
   }
 
   /**
@@ -141,8 +165,9 @@ export class Series {
     const sums = new Float64Array(COLUMNS);
     for (let second = this.#newest - seconds; second < this.#newest; second += 1) {
       const bucket = this.#seconds.get(second);
-      for (let column = 0; column < COLUMNS; column += 1)
+      for (let column = 0; column < COLUMNS; column += 1) {
         sums[column] = (sums[column] ?? 0) + (bucket?.[column] ?? 0);
+      }
     }
     const [credit = 0, owner = 0, blocked = 0, degraded = 0, denied = 0] = sums;
     return {

@@ -20,8 +20,9 @@ export function getSiteKey(
   if (
     address !== undefined &&
     (parseNetwork(address) || (!address.includes("*") && looksLikeIpAddress(address)))
-  )
+  ) {
     return address;
+  }
   const isHashedAddress = isAddress ?? (key === hash ? settings?.countsAddresses : address !== undefined);
   return hash !== null && isHashedAddress ? `${rule}:${hash}` : undefined;
 }

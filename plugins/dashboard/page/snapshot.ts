@@ -96,12 +96,14 @@ export function buildOverview(
   const resolver = new ClientIdResolver(state);
   const drafts = collectClients(state, resolver, now);
   const deniedAt = new Map<string, string[]>();
-  for (const { clients } of state.limited.values())
-    for (const { name, key, hash, pops } of clients)
+  for (const { clients } of state.limited.values()) {
+    for (const { name, key, hash, pops } of clients) {
       deniedAt.set(resolver.getClientId(name, key, hash), [
         ...(deniedAt.get(resolver.getClientId(name, key, hash)) ?? []),
         ...Object.keys(pops),
       ]);
+    }
+  }
   const selectedId = selected && resolver.getClientId(selected.rule, selected.key, selected.hash);
   const all = Array.from(drafts.values(), (draft): ClientRow => {
     const reported = buildClientRow(draft, now);
@@ -109,7 +111,9 @@ export function buildOverview(
     // An isolate that missed the announcement still reports the block, and no owner announces a relaxed rule.
     const isBlockOutdated = relief === "rule" || (relief === "quota" && !draft.news?.blockedUntil);
     const row = isBlockOutdated ? { ...reported, blockedUntil: 0 } : reported;
-    if (row.id !== selectedId && !deniedAt.has(row.id)) return row;
+    if (row.id !== selectedId && !deniedAt.has(row.id)) {
+      return row;
+    }
     const where = [...new Set([...row.where, ...(deniedAt.get(row.id) ?? [])])];
     // If the owner was queried, its count replaces the sum over the isolates.
     const ownerCount = row.id === selectedId ? getOwnerCount(state.client) : undefined;
@@ -158,14 +162,22 @@ class ClientIdResolver {
 
   constructor(state: State) {
     this.#rules = state.rules;
-    for (const { rule, key, hash } of state.claims.values()) this.#learn(this.getRuleName(rule), key, hash);
-    for (const { keys } of state.keys.values())
-      for (const { rule, key, hash } of keys)
-        if (hash !== null) this.#learn(this.getRuleName(rule), key, hash);
+    for (const { rule, key, hash } of state.claims.values()) {
+      this.#learn(this.getRuleName(rule), key, hash);
+    }
+    for (const { keys } of state.keys.values()) {
+      for (const { rule, key, hash } of keys) {
+        if (hash !== null) {
+          this.#learn(this.getRuleName(rule), key, hash);
+        }
+      }
+    }
   }
 
   #learn(rule: string, key: string, hash: string): void {
-    if (HASH.test(key)) return;
+    if (HASH.test(key)) {
+      return;
+    }
     const name = `${rule} ${key}`;
     const known = this.#hashes.get(name);
     this.#hashes.set(name, known === undefined || known === hash ? hash : null);
@@ -205,7 +217,9 @@ function collectClients(state: State, resolver: ClientIdResolver, now: number): 
     }
     known.hash ??= hash;
     // Readable text replaces a hash, whichever message it came from.
-    if (HASH.test(known.key) && !HASH.test(key)) known.key = key;
+    if (HASH.test(known.key) && !HASH.test(key)) {
+      known.key = key;
+    }
     return known;
   };
   for (const { keys } of state.keys.values()) {
@@ -216,11 +230,15 @@ function collectClients(state: State, resolver: ClientIdResolver, now: number): 
         // Counts of earlier windows are dropped, except for blocks, which can outlast their window.
         draft.counts = draft.counts.filter(({ blockedUntil }) => (blockedUntil ?? 0) > now);
       }
-      if (count.window === draft.window || (count.blockedUntil ?? 0) > now) draft.counts.push(count);
+      if (count.window === draft.window || (count.blockedUntil ?? 0) > now) {
+        draft.counts.push(count);
+      }
     }
   }
   for (const announcement of state.claims.values()) {
-    if (Math.max(announcement.claimedUntil ?? 0, announcement.blockedUntil ?? 0) <= now) continue;
+    if (Math.max(announcement.claimedUntil ?? 0, announcement.blockedUntil ?? 0) <= now) {
+      continue;
+    }
     ensureDraft(announcement.rule, announcement.key, announcement.hash).news = announcement;
   }
   return drafts;
@@ -243,13 +261,17 @@ function buildClientRow(
     if (count.window === window && (count.resetAt ?? Infinity) > now) {
       atPop.used += count.used;
       used += count.used;
-      if (count.used > 0 || typeof count.limit === "number") codeLimits.add(count.limit);
+      if (count.used > 0 || typeof count.limit === "number") {
+        codeLimits.add(count.limit);
+      }
       topUp = Math.max(topUp, count.topUp ?? 0);
       ahead += count.ahead ?? 0;
       threshold = Math.min(threshold, count.threshold ?? Infinity);
     }
     atPop.claimed ||= count.claimed;
-    if ((count.blockedUntil ?? 0) <= now) continue;
+    if ((count.blockedUntil ?? 0) <= now) {
+      continue;
+    }
     atPop.blockedUntil = Math.max(atPop.blockedUntil, count.blockedUntil ?? 0);
     atPop.blockedSince = Math.min(atPop.blockedSince, count.blockedSince ?? Infinity);
   }
@@ -306,32 +328,47 @@ function buildRuleRows(
 ): RuleRow[] {
   const countBy = (clients: readonly ClientRow[]): Map<string, number> => {
     const counts = new Map<string, number>();
-    for (const { rule } of clients) counts.set(rule, (counts.get(rule) ?? 0) + 1);
+    for (const { rule } of clients) {
+      counts.set(rule, (counts.get(rule) ?? 0) + 1);
+    }
     return counts;
   };
   const [claims, blocks] = [countBy(claimed), countBy(blocked)];
   const rows = new Map<string, RuleRow>();
   for (const rule of state.rules.values()) {
     const { name } = rule;
-    if (!rows.has(name))
+    if (!rows.has(name)) {
       rows.set(name, { ...rule, claimed: claims.get(name) ?? 0, blocked: blocks.get(name) ?? 0 });
+    }
   }
   return [...rows.values()];
 }
 
 function collectPops(state: State): Set<string> {
   const pops = new Set<string>();
-  for (const counts of state.counts.values()) for (const { pop } of counts.pops) pops.add(pop);
-  for (const { keys } of state.keys.values()) for (const { pop } of keys) pops.add(pop);
+  for (const counts of state.counts.values()) {
+    for (const { pop } of counts.pops) {
+      pops.add(pop);
+    }
+  }
+  for (const { keys } of state.keys.values()) {
+    for (const { pop } of keys) {
+      pops.add(pop);
+    }
+  }
   return pops;
 }
 
 function buildFlows(claimed: readonly ClientRow[]): Flow[] {
   const flows = new Map<string, Flow>();
   for (const { pops, claimedBy } of claimed) {
-    if (claimedBy === null) continue;
+    if (claimedBy === null) {
+      continue;
+    }
     for (const from of pops.keys()) {
-      if (from === claimedBy) continue;
+      if (from === claimedBy) {
+        continue;
+      }
       const name = `${from} ${claimedBy}`;
       flows.set(name, { from, to: claimedBy, clients: (flows.get(name)?.clients ?? 0) + 1 });
     }

@@ -101,16 +101,22 @@ function applyAnnouncements(
     const id = getClaimId(announcement);
     const known = state.claims.get(id);
     // Each region reports the same announcement, at different times.
-    if (known !== undefined && !isNewer(announcement, known)) return false;
+    if (known !== undefined && !isNewer(announcement, known)) {
+      return false;
+    }
     state.claims.delete(id);
     state.claims.set(id, announcement);
     return true;
   });
   for (const [id, { claimedUntil, blockedUntil }] of state.claims) {
     const isExpired = Math.max(claimedUntil ?? 0, blockedUntil ?? 0) <= state.now;
-    if (isExpired || state.claims.size > CLAIMS_MAX) state.claims.delete(id);
+    if (isExpired || state.claims.size > CLAIMS_MAX) {
+      state.claims.delete(id);
+    }
   }
-  if (isSnapshot) return [];
+  if (isSnapshot) {
+    return [];
+  }
   state.announcements += fresh.length;
   return fresh;
 }

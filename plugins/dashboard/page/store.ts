@@ -117,14 +117,18 @@ export class Store {
 
   /** The history of a rule, or of all rules. Returns `undefined` while it is loading. */
   getTraffic(rule: string | undefined): readonly RegionTraffic[] | undefined {
-    if (rule !== undefined) return this.ruleTraffic.get(rule);
+    if (rule !== undefined) {
+      return this.ruleTraffic.get(rule);
+    }
     return this.history.isReady ? [...this.state.memory.values()] : undefined;
   }
 
   /** The bars of the selected range and rule. Returns `undefined` while they are loading. */
   getBars(): readonly Bar[] | undefined {
     const { range, ruleFilter } = this.ui;
-    if (range === "2m") return this.state.counts.size === 0 ? undefined : buildLiveBars(this.state.series);
+    if (range === "2m") {
+      return this.state.counts.size === 0 ? undefined : buildLiveBars(this.state.series);
+    }
     const traffic = this.getTraffic(ruleFilter);
     return traffic && buildBars(traffic, RANGES[range], this.now);
   }
@@ -142,7 +146,9 @@ export class Store {
     const before = this.ui;
     this.ui = { ...before, ...change };
     const { client, ruleFilter } = this.ui;
-    if (ruleFilter !== before.ruleFilter) this.history.setRuleFilter(ruleFilter);
+    if (ruleFilter !== before.ruleFilter) {
+      this.history.setRuleFilter(ruleFilter);
+    }
     if (client !== before.client) {
       this.state.client = null;
       this.connect();
@@ -201,7 +207,9 @@ export class Store {
   /** Updates the URL, so that a shared link shows the same view. */
   #writeUrl(): void {
     const fragment = this.#formatUrl(this.ui);
-    if (fragment !== location.hash) history.replaceState(null, "", fragment);
+    if (fragment !== location.hash) {
+      history.replaceState(null, "", fragment);
+    }
   }
 
   signIn(token: string): void {
@@ -213,22 +221,27 @@ export class Store {
 
   /** Returns the API's address and token. Throws after the token was refused. */
   requireAccess(): ApiAccess {
-    if (this.access === undefined) throw new Error("The token is missing. Enter it again.");
+    if (this.access === undefined) {
+      throw new Error("The token is missing. Enter it again.");
+    }
     return this.access;
   }
 
   /** Opens the stream, and closes the previous one. */
   connect(): void {
     this.disconnect();
-    if (this.access === undefined) return;
+    if (this.access === undefined) {
+      return;
+    }
     this.#stop = openLiveStream({
       ...buildLiveRequest(this.access, this.ui.client),
       token: this.access.token,
       onMessage: (message) => this.#onMessage(message),
       onStatus: (status) => {
         this.#status = status;
-        if (status.kind === "refused" && this.cluster === undefined)
+        if (status.kind === "refused" && this.cluster === undefined) {
           [this.access, this.isTokenRefused] = [undefined, true];
+        }
         this.renderSoon();
       },
     });
@@ -240,8 +253,11 @@ export class Store {
 
   #onMessage(message: LiveMessage): void {
     this.#lastMessageAt = Date.now();
-    for (const { claimedBy } of applyMessage(this.state, message))
-      if (claimedBy !== null) this.announcements.set(claimedBy, (this.announcements.get(claimedBy) ?? 0) + 1);
+    for (const { claimedBy } of applyMessage(this.state, message)) {
+      if (claimedBy !== null) {
+        this.announcements.set(claimedBy, (this.announcements.get(claimedBy) ?? 0) + 1);
+      }
+    }
     this.#clockOffsetMs = this.state.now - this.#lastMessageAt;
     const { client } = this.ui;
     // The URL needs the hash of a client that was selected by its key.

@@ -25,7 +25,9 @@ export class StreamGaps {
   onMessage(message: LiveMessage, previousAt: number): void {
     switch (message.kind) {
       case "hello":
-        for (const region of this.#connected) this.#onLost(region, previousAt);
+        for (const region of this.#connected) {
+          this.#onLost(region, previousAt);
+        }
         break;
       case "silent":
         this.#onLost(message.region, previousAt);
@@ -34,7 +36,9 @@ export class StreamGaps {
         this.#onCounts(message);
         break;
       case "limited":
-        if (hasMissedPeriods(this.#limited.get(message.region), message)) this.periods += 1;
+        if (hasMissedPeriods(this.#limited.get(message.region), message)) {
+          this.periods += 1;
+        }
         this.#limited.set(message.region, message);
         break;
     }
@@ -42,12 +46,16 @@ export class StreamGaps {
 
   #onLost(region: string, at: number): void {
     this.#connected.delete(region);
-    if (!this.#lostAt.has(region)) this.#lostAt.set(region, at);
+    if (!this.#lostAt.has(region)) {
+      this.#lostAt.set(region, at);
+    }
   }
 
   #onCounts({ region, at, minutes }: Counts): void {
     const lostForMs = at - (this.#lostAt.get(region) ?? at);
-    if (minutes === undefined || lostForMs > MINUTES_REPEATED_FOR) this.traffic += 1;
+    if (minutes === undefined || lostForMs > MINUTES_REPEATED_FOR) {
+      this.traffic += 1;
+    }
 
     this.#lostAt.delete(region);
     this.#connected.add(region);
@@ -56,8 +64,12 @@ export class StreamGaps {
 
 /** The stream lists only a region's worst open periods. The final state of a period is only in the history. */
 function hasMissedPeriods(before: LimitedClients | undefined, { clients, changes }: LimitedClients): boolean {
-  if (clients.length >= LIMITED_SHOWN_MAX) return true;
-  if (before === undefined) return false;
+  if (clients.length >= LIMITED_SHOWN_MAX) {
+    return true;
+  }
+  if (before === undefined) {
+    return false;
+  }
 
   const open = new Set(clients.map(getClientId));
   const hasPeriodEnded = before.clients.some((period) => !open.has(getClientId(period)));

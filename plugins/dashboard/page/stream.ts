@@ -51,12 +51,18 @@ async function runWithReconnect(options: StreamOptions, signal: AbortSignal): Pr
       beganAt = Date.now();
       options.onStatus({ kind: "live" });
     });
-    if (signal.aborted) return;
-    if (reason === REFUSED) return options.onStatus({ kind: "refused" });
+    if (signal.aborted) {
+      return;
+    }
+    if (reason === REFUSED) {
+      return options.onStatus({ kind: "refused" });
+    }
     // Every stream ends after some time, so the end of a long-lived stream is not a failure.
     const wasStable = beganAt > 0 && Date.now() - beganAt > STABLE_AFTER_MS;
     beganAt = 0;
-    if (wasStable) failures = 0;
+    if (wasStable) {
+      failures = 0;
+    }
     // The jitter spreads out the reconnections of pages that lost the same Worker.
     const delayMs = Math.min(BACKOFF_MAX_MS, BACKOFF_FIRST_MS * 2 ** failures) * (0.5 + Math.random() / 2);
     failures += 1;
@@ -89,7 +95,9 @@ async function readConnection(
       // Without a valid token, every path of the API answers 404. With one, a 404 can mean that the selected
       // client's rule no longer exists.
       const isRefused = response.status !== 404 || detail === undefined || detail === NOT_FOUND_MESSAGE;
-      if ([401, 403, 404].includes(response.status) && isRefused) return REFUSED;
+      if ([401, 403, 404].includes(response.status) && isRefused) {
+        return REFUSED;
+      }
       return detail ?? `the Worker responded with ${response.status}`;
     }
     const events = new EventStreamReader();
@@ -99,8 +107,12 @@ async function readConnection(
       clearTimeout(watchdog);
       watchdog = setTimeout(end, IDLE_TIMEOUT_MS);
       for (const data of events.read(chunk)) {
-        if (signal.aborted) return "stopped";
-        if (isFirst) onFirst();
+        if (signal.aborted) {
+          return "stopped";
+        }
+        if (isFirst) {
+          onFirst();
+        }
         isFirst = false;
         onMessage(JSON.parse(data) as LiveMessage);
       }
@@ -118,7 +130,9 @@ async function readConnection(
 /** Some browsers cannot iterate over streams. */
 async function* readChunks(stream: ReadableStream<string>): AsyncGenerator<string> {
   const reader = stream.getReader();
-  for (let next = await reader.read(); !next.done; next = await reader.read()) yield next.value;
+  for (let next = await reader.read(); !next.done; next = await reader.read()) {
+    yield next.value;
+  }
 }
 
 const sleep = (ms: number, signal: AbortSignal): Promise<void> =>

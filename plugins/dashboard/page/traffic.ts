@@ -68,7 +68,9 @@ export function mergeTraffic(known: RegionTraffic["minutes"], spans: readonly Sp
 
   for (const [at, sum] of sums) {
     const [knownRequests] = known.get(at) ?? [0];
-    if (sum[0] >= knownRequests) known.set(at, sum);
+    if (sum[0] >= knownRequests) {
+      known.set(at, sum);
+    }
   }
 }
 
@@ -82,16 +84,25 @@ export function buildBars(regions: Iterable<RegionTraffic>, { barMs, bars }: Tim
   }));
   const add = (at: number, [requests, rejected]: readonly [number, number]): void => {
     const sum = sums[Math.floor((at - first) / barMs)];
-    if (sum === undefined) return;
+    if (sum === undefined) {
+      return;
+    }
     sum.requests += requests;
     sum.rejected += rejected;
   };
   const isHourly = barMs >= HOUR_MS;
   for (const { minutes, hours } of regions) {
-    if (isHourly) for (const [at, numbers] of hours) add(at, numbers);
+    if (isHourly) {
+      for (const [at, numbers] of hours) {
+        add(at, numbers);
+      }
+    }
     // A hub sums up an hour only after the hour has ended.
-    for (const [at, numbers] of minutes)
-      if (!isHourly || !hours.has(floorTime(at, HOUR_MS))) add(at, numbers);
+    for (const [at, numbers] of minutes) {
+      if (!isHourly || !hours.has(floorTime(at, HOUR_MS))) {
+        add(at, numbers);
+      }
+    }
   }
   return sums;
 }

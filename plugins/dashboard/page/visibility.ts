@@ -20,12 +20,12 @@ export function watchVisibility({
   let hasTimedOut = false;
   document.addEventListener("visibilitychange", () => {
     clearTimeout(timer);
-    if (document.hidden)
+    if (document.hidden) {
       timer = setTimeout(() => {
         hasTimedOut = true;
         onHidden();
       }, HIDDEN_TIMEOUT_MS);
-    else if (hasTimedOut) {
+    } else if (hasTimedOut) {
       hasTimedOut = false;
       onVisible();
     }

@@ -26,10 +26,15 @@ export class CodeLimits {
 
   record(request: KeyAndCost, ruleIndex: number): void {
     const limit = request.getLimit?.(ruleIndex) ?? "rule";
-    if (limit === "rule" && this.#versions.size === 0) return;
+    if (limit === "rule" && this.#versions.size === 0) {
+      return;
+    }
     const { version } = this.#clients.rules[ruleIndex] as Rule;
-    if (typeof limit === "number") this.#versions.add(version);
-    else if (limit !== "rule" || !this.#versions.has(version)) return;
+    if (typeof limit === "number") {
+      this.#versions.add(version);
+    } else if (limit !== "rule" || !this.#versions.has(version)) {
+      return;
+    }
     const hasher = this.#clients.hashers[ruleIndex] as KeyHasher;
     hasher.tag(request.getKey(ruleIndex));
     if (this.#limits.size > CODE_LIMITS_MAX) {
@@ -45,7 +50,9 @@ export class CodeLimits {
     const limit =
       this.#limits.get(tagToId(clients.table.getTag(slot))) ??
       clients.getRecordAt(slot)?.lease.limits.codeLimit;
-    if (limit !== undefined) return limit === "rule" ? undefined : limit;
+    if (limit !== undefined) {
+      return limit === "rule" ? undefined : limit;
+    }
     return this.#isComplete || !this.#versions.has(getRuleAt(clients, slot).version) ? undefined : null;
   }
 }

@@ -110,16 +110,24 @@ export class DenialTracker {
     const isOpen = known !== undefined && after(known.last, DENIAL_PERIOD_GAP) > now;
     const period = isOpen ? known : { ...getIdentity(), since: now, last: now, denied: 0 };
     // A client that is rejected repeatedly is already at the end of the map.
-    if (period !== this.#newest) this.#moveToEnd(id, period);
+    if (period !== this.#newest) {
+      this.#moveToEnd(id, period);
+    }
     period.last = now;
     period.retryAt = retryAt;
     period.denied += 1;
-    if (limit !== period.limit) period.limit = limit;
-    if (networkBan !== period.networkBan) period.networkBan = networkBan;
+    if (limit !== period.limit) {
+      period.limit = limit;
+    }
+    if (networkBan !== period.networkBan) {
+      period.networkBan = networkBan;
+    }
     // Scrapers change their path with each request. Reading the details at powers of two keeps them recent at
     // little cost.
     const details = (period.denied & (period.denied - 1)) === 0 ? getDetails() : undefined;
-    if (details !== undefined) period.about = details;
+    if (details !== undefined) {
+      period.about = details;
+    }
   }
 
   #moveToEnd(id: number, period: OpenDenialPeriod): void {
@@ -127,7 +135,9 @@ export class DenialTracker {
     this.#periods.delete(id);
     this.#periods.set(id, period);
     for (const oldest of this.#periods.keys()) {
-      if (this.#periods.size <= DENIED_TRACKED_MAX) break;
+      if (this.#periods.size <= DENIED_TRACKED_MAX) {
+        break;
+      }
       this.#periods.delete(oldest);
     }
   }
@@ -139,8 +149,11 @@ export class DenialTracker {
 
   /** Returns the open denial periods, most denials first. */
   listOpen(now: EpochMs): readonly DeniedClient[] {
-    for (const [id, { last }] of this.#periods)
-      if (after(last, DENIAL_PERIOD_GAP) <= now) this.#periods.delete(id);
+    for (const [id, { last }] of this.#periods) {
+      if (after(last, DENIAL_PERIOD_GAP) <= now) {
+        this.#periods.delete(id);
+      }
+    }
     return [...this.#periods.values()].sort((a, b) => b.denied - a.denied).slice(0, DENIED_REPORTED_MAX);
   }
 }

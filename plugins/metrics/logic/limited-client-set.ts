@@ -134,7 +134,9 @@ export class LimitedClientSet {
     const hasChanged =
       Math.abs(until - known.until) >= RENEW_MS || ruleLimit?.limit !== known.ruleLimit?.limit;
     const isDue = now - known.at >= RENEW_MS || (known.denied & (known.denied - 1)) === 0;
-    if (hasChanged || isDue) Object.assign(known, update);
+    if (hasChanged || isDue) {
+      Object.assign(known, update);
+    }
   }
 
   get(hash: KeyHash): Readonly<LimitedSetEntry> | undefined {
@@ -147,10 +149,14 @@ export class LimitedClientSet {
    */
   setLimitedUntil(hash: KeyHash, until: EpochMs, now: EpochMs, isManualBan = false): void {
     const known = this.#entries.get(hashToId(hash));
-    if (known === undefined) return;
+    if (known === undefined) {
+      return;
+    }
 
     Object.assign(known, { at: now, until, newAt: later(now, this.#deltaAt) });
-    if (isManualBan) known.ruleLimit = undefined;
+    if (isManualBan) {
+      known.ruleLimit = undefined;
+    }
   }
 
   /** Records that a client has quota again, although no isolate has reported its rejection yet. */
@@ -204,11 +210,15 @@ export class LimitedClientSet {
       const entryId = hashToId(hash);
       const known = this.#entries.get(entryId);
       const isStale = known !== undefined && known.at >= incoming.at && known.level <= incoming.level;
-      if (isStale || !shouldKeep(hash, incoming.since)) continue;
+      if (isStale || !shouldKeep(hash, incoming.since)) {
+        continue;
+      }
       // An entry that ended before this one began belongs to another denial period.
       if (known !== undefined && known.until > incoming.since) {
         const { at: knownAt, until, ruleLimit } = known;
-        if (knownAt > incoming.at) Object.assign(incoming, { at: knownAt, until, ruleLimit });
+        if (knownAt > incoming.at) {
+          Object.assign(incoming, { at: knownAt, until, ruleLimit });
+        }
         incoming.since = earlier(known.since, incoming.since);
         incoming.denied = Math.max(known.denied, denied);
         incoming.regular = Math.max(known.regular, regular);
@@ -228,19 +238,27 @@ export class LimitedClientSet {
     const limits: number[] = [];
     const ended: number[] = [];
     for (const entry of this.#entries.values()) {
-      if (entry.newAt < since) continue;
-      if (hasEndedEarly(entry)) ended.push(hashes.length);
+      if (entry.newAt < since) {
+        continue;
+      }
+      if (hasEndedEarly(entry)) {
+        ended.push(hashes.length);
+      }
       hashes.push(entry.hash);
       // Times are sent as differences, because clocks differ.
       const times = [now - entry.at, entry.until - now, now - entry.since].map((ms) => Math.max(0, ms));
       numbers.push(entry.id, entry.level, ...times, entry.denied, entry.regular);
       for (const [index, text] of entry.texts.entries()) {
         // The rule comes first, and is sent even beyond the limit.
-        if (!texts.has(text) && (index === 0 || texts.size < TEXTS_MAX)) texts.set(text, texts.size);
+        if (!texts.has(text) && (index === 0 || texts.size < TEXTS_MAX)) {
+          texts.set(text, texts.size);
+        }
         numbers.push(texts.get(text) ?? 0);
       }
       const { variantId = "", limit = 0 } = entry.ruleLimit ?? {};
-      if (!texts.has(variantId)) texts.set(variantId, texts.size);
+      if (!texts.has(variantId)) {
+        texts.set(variantId, texts.size);
+      }
       limits.push(texts.get(variantId) ?? 0, limit);
     }
     return {
@@ -263,16 +281,24 @@ export class LimitedClientSet {
   }
 
   #put(entryId: number, entry: LimitedSetEntry, now: EpochMs): void {
-    if (!this.#isSampled(entry.id)) return;
+    if (!this.#isSampled(entry.id)) {
+      return;
+    }
     this.#entries.set(entryId, entry);
     // Sweeping only at twice the maximum size keeps a full set from being scanned for every new client.
-    if (this.#entries.size <= 2 * LIMITED_SET_MAX) return;
+    if (this.#entries.size <= 2 * LIMITED_SET_MAX) {
+      return;
+    }
     this.#sweep(now);
     while (this.#entries.size > LIMITED_SET_MAX) {
       this.#level += 1;
-      for (const [otherId, entry] of this.#entries)
-        if (this.#isSampled(entry.id)) entry.level = Math.max(entry.level, this.#level);
-        else this.#entries.delete(otherId);
+      for (const [otherId, entry] of this.#entries) {
+        if (this.#isSampled(entry.id)) {
+          entry.level = Math.max(entry.level, this.#level);
+        } else {
+          this.#entries.delete(otherId);
+        }
+      }
     }
   }
 
@@ -288,10 +314,14 @@ export class LimitedClientSet {
         later(entry.until, after(entry.newAt, LIMITED_FOR)),
         after(entry.at, ENTRY_RETENTION),
       );
-      if (expiresAt <= now && !retained.has(entry)) this.#entries.delete(entryId);
+      if (expiresAt <= now && !retained.has(entry)) {
+        this.#entries.delete(entryId);
+      }
     }
 
     // Clients that are denied again get the lower level. The others keep their weight.
-    if (this.#entries.size < LIMITED_SET_MAX / 4 && this.#level > 0) this.#level -= 1;
+    if (this.#entries.size < LIMITED_SET_MAX / 4 && this.#level > 0) {
+      this.#level -= 1;
+    }
   }
 }

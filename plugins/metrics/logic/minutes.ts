@@ -51,18 +51,24 @@ export class MinuteCells {
       for (const [index, { decision, admitted }] of OUTCOMES.entries()) {
         const delta = Math.max(0, (counts[index] ?? 0) - (previousCounts.get(version)?.[index] ?? 0));
         cell[(2 + DECISION_COLUMNS.indexOf(decision)) as 2] += delta;
-        if (!admitted) cell[6] += delta;
+        if (!admitted) {
+          cell[6] += delta;
+        }
       }
       this.#add(cell);
     }
   }
 
   add(cells: Uint8Array): void {
-    for (const cell of decodeCells(cells)) this.#add(cell);
+    for (const cell of decodeCells(cells)) {
+      this.#add(cell);
+    }
   }
 
   #add([pop, rule, ...numbers]: Cell): void {
-    if (numbers.every((number) => number === 0)) return;
+    if (numbers.every((number) => number === 0)) {
+      return;
+    }
     const cellKey = `${pop}\n${rule}`;
     const isFull = this.#cells.size >= CELLS_MAX && !this.#cells.has(cellKey);
     const cell: Cell = this.#cells.get(isFull ? `\n${rule}` : cellKey) ?? [
@@ -74,7 +80,9 @@ export class MinuteCells {
       0,
       0,
     ];
-    for (const [index, number] of numbers.entries()) cell[(2 + index) as 2] += number;
+    for (const [index, number] of numbers.entries()) {
+      cell[(2 + index) as 2] += number;
+    }
     this.#cells.set(isFull ? `\n${rule}` : cellKey, cell);
   }
 
@@ -88,7 +96,9 @@ export class MinuteCells {
 export function sumCells(cells: readonly Cell[], rule?: string): [requests: number, denied: number] {
   const sum: [number, number] = [0, 0];
   for (const [, name, credit, owner, blocked, degraded, denied] of cells) {
-    if (rule !== undefined && name !== rule) continue;
+    if (rule !== undefined && name !== rule) {
+      continue;
+    }
     sum[0] += credit + owner + blocked + degraded;
     sum[1] += denied;
   }

@@ -175,17 +175,22 @@ export function formatOpenMetrics(
     samples.set(name, known);
   };
   for (const [region, metrics, , cause = "deadline"] of regions) {
-    if (metrics === undefined) add("onecount_hub_up", "", { region, cause }, 0);
-    else {
+    if (metrics === undefined) {
+      add("onecount_hub_up", "", { region, cause }, 0);
+    } else {
       add("onecount_hub_up", "", { region }, 1);
       addRegion(add, region, metrics);
     }
   }
-  for (const stats of accuracy) addAccuracy(add, stats);
-  for (const { rule, plan = "", limit = "", mode = "", until } of changes)
+  for (const stats of accuracy) {
+    addAccuracy(add, stats);
+  }
+  for (const { rule, plan = "", limit = "", mode = "", until } of changes) {
     add("onecount_rule_changed_until_seconds", "", { rule, plan, limit: `${limit}`, mode }, until / 1_000);
-  for (const [rule, isShedding] of isSheddingByRule)
+  }
+  for (const [rule, isShedding] of isSheddingByRule) {
     add("onecount_shedding", "", { rule }, Number(isShedding));
+  }
   add("onecount_build", "_info", { version: VERSION, schema: String(SCHEMA) }, 1);
   const lines = METRICS.flatMap((family) => formatFamily(family, samples.get(family.name) ?? []));
   return `${[...lines, "# EOF"].join("\n")}\n`;
@@ -196,7 +201,9 @@ type AddSample = (name: MetricName, suffix: string, labels: MetricLabels, value:
 function addRegion(add: AddSample, region: Region, metrics: RegionMetrics): void {
   // Most combinations never occur, so zero counters are left out.
   const addNonZero = (name: MetricName, labels: MetricLabels, value = 0): void => {
-    if (value > 0) add(name, "_total", labels, value);
+    if (value > 0) {
+      add(name, "_total", labels, value);
+    }
   };
   for (const { name: rule, mode, counts, degraded, further = [] } of metrics.rules) {
     OUTCOMES.forEach(({ decision, admitted }, index) => {
@@ -210,9 +217,12 @@ function addRegion(add: AddSample, region: Region, metrics: RegionMetrics): void
     // Existing dashboards read this counter, so it is written even at 0.
     add("onecount_kept_back", "_total", { rule, mode, region }, further[DENIED_BY_RESERVE] ?? 0);
   }
-  for (const [rule, threshold] of metrics.thresholds ?? [])
+  for (const [rule, threshold] of metrics.thresholds ?? []) {
     add("onecount_threshold", "", { rule, region }, threshold);
-  for (const [rule, found] of metrics.found ?? []) addNonZero("onecount_found", { rule, region }, found);
+  }
+  for (const [rule, found] of metrics.found ?? []) {
+    addNonZero("onecount_found", { rule, region }, found);
+  }
   add("onecount_unlimited", "_total", { region }, metrics.unlimited);
   add("onecount_faults", "_total", { region }, metrics.faults);
   add("onecount_unread_costs", "_total", { region }, metrics.unreadCosts ?? 0);

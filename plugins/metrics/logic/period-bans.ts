@@ -14,7 +14,9 @@ interface BanSource {
 
 /** Lists the keys that a site-wide ban of the client can have: that of its address, and that of its hash under each rule. */
 export function listSiteKeys({ rule, hash, others, siteKey }: RejectedClient): readonly string[] {
-  if (siteKey === undefined) return [];
+  if (siteKey === undefined) {
+    return [];
+  }
   const prefixes = siteKey.slice(-4);
   const hashes = [[rule, hash] as const, ...others];
   return [siteKey, ...hashes.map(([version, one]) => `hash=${version}${getTagDigits(one)}${prefixes}`)];
@@ -33,7 +35,9 @@ export function findCurrentBan(hub: BanSource, client: RejectedClient, now: numb
   let longest = client.networkBan && update(client.networkBan);
   for (const network of listSiteKeys(client)) {
     const ban = update({ network, until: 0, isSiteWide: true });
-    if (ban.until > Math.max(now, longest?.until ?? 0)) longest = ban;
+    if (ban.until > Math.max(now, longest?.until ?? 0)) {
+      longest = ban;
+    }
   }
   return longest;
 }

@@ -102,9 +102,15 @@ export class Reporter {
    */
   getInterval(now: EpochMs): DurationMs | undefined {
     const { requests, hasChanges } = this.#tally.diffSince(this.#inFlight?.snapshot ?? this.#acked);
-    if (this.isWatched(now) && (hasChanges || this.#isDirty)) return durationMs(0);
-    if (!hasChanges) return undefined;
-    if (requests >= REPORT_BUSY_REQUESTS) return REPORT_INTERVAL_MIN;
+    if (this.isWatched(now) && (hasChanges || this.#isDirty)) {
+      return durationMs(0);
+    }
+    if (!hasChanges) {
+      return undefined;
+    }
+    if (requests >= REPORT_BUSY_REQUESTS) {
+      return REPORT_INTERVAL_MIN;
+    }
     const canWait =
       this.#storedReports >= REPORTS_PROMPT &&
       this.#unacked.length === 0 &&
@@ -127,13 +133,17 @@ export class Reporter {
 
   #build(now: EpochMs): UnackedReport {
     const isIdle = this.#unacked.length === 0 && between(this.#ackedBuiltAt, now) > REPORT_IDLE_MAX;
-    if (this.#acked !== undefined && isIdle) this.#startNewTally();
+    if (this.#acked !== undefined && isIdle) {
+      this.#startNewTally();
+    }
     this.#seq += 1;
     this.#isDirty = false;
     const since = this.#inFlight?.builtAt ?? this.#ackedBuiltAt;
     const { paidByLease, ...status } = this.#getStatus(this.isWatched(now), now, since);
     this.#tally.updateEvictions(status.replacements);
-    if (paidByLease !== undefined) this.#tally.drainPaidByLease(paidByLease);
+    if (paidByLease !== undefined) {
+      this.#tally.drainPaidByLease(paidByLease);
+    }
     const snapshot = this.#tally.snapshot();
     const report = { source: this.source, seq: this.#seq, ...status, ...this.#tally.toReading(snapshot) };
     const built = { seq: this.#seq, frame: encodeReport(report), snapshot, builtAt: now };
@@ -143,7 +153,9 @@ export class Reporter {
 
   /** Starts a new tally with the counts that the hub has not stored. */
   #startNewTally(): void {
-    if (this.#acked !== undefined) this.#tally.subtract(this.#acked);
+    if (this.#acked !== undefined) {
+      this.#tally.subtract(this.#acked);
+    }
     this.#acked = undefined;
     this.#generation += 1;
     this.#seq = 0;
@@ -187,18 +199,26 @@ export class Reporter {
 
   /** If the hub has archived this tally, the next tally starts with the counts that were not stored. */
   #onReceipt({ source, seq, putAway = false }: Receipt): void {
-    if (source !== this.source || this.#unacked.length === 0) return;
+    if (source !== this.source || this.#unacked.length === 0) {
+      return;
+    }
     const stored = this.#unacked.find((pending) => pending.seq === seq);
     // The receipt is a duplicate, or refers to a report that was never sent.
-    if (stored === undefined && !putAway) return;
+    if (stored === undefined && !putAway) {
+      return;
+    }
     this.#unacked = putAway ? [] : this.#unacked.filter((pending) => pending.seq > seq);
-    if (putAway || (this.#inFlight?.seq ?? 0) <= seq) this.#inFlight = undefined;
+    if (putAway || (this.#inFlight?.seq ?? 0) <= seq) {
+      this.#inFlight = undefined;
+    }
     if (stored !== undefined) {
       this.#storedReports += 1;
       this.#acked = stored.snapshot;
       this.#ackedBuiltAt = stored.builtAt;
     }
-    if (putAway) this.#startNewTally();
+    if (putAway) {
+      this.#startNewTally();
+    }
   }
 
   /** Records that a dashboard is open until `until`. Until then, the isolate reports at each of its turns. */

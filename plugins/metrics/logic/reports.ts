@@ -116,19 +116,31 @@ export class Reports {
    */
   restore(stored: Iterable<LastReport>, base: unknown, now: EpochMs): void {
     const decoded = decode(baseSchema, base);
-    if (decoded.ok) this.#restoreBase(decoded.value);
+    if (decoded.ok) {
+      this.#restoreBase(decoded.value);
+    }
     // The stored times may come from another clock, so they are capped at `now`.
     const inOrder = [...stored].sort((a, b) => a.seenAt - b.seenAt);
-    for (const { report, seenAt } of inOrder)
-      if (!this.#archived.has(report.source))
+    for (const { report, seenAt } of inOrder) {
+      if (!this.#archived.has(report.source)) {
         this.#reporters.set(report.source, { report, seenAt: earlier(seenAt, now) });
+      }
+    }
   }
 
   #restoreBase(base: Base): void {
-    for (const row of base.rows) this.#rows.set(getRowKey(row), row);
-    for (const [pop, unlimited] of base.unlimited) this.#unlimited.set(pop, unlimited);
-    for (const [source, seq] of base.putAway) this.#archived.set(source, seq);
-    for (const name of SUMS) this.#sums[name] = base[name] ?? 0;
+    for (const row of base.rows) {
+      this.#rows.set(getRowKey(row), row);
+    }
+    for (const [pop, unlimited] of base.unlimited) {
+      this.#unlimited.set(pop, unlimited);
+    }
+    for (const [source, seq] of base.putAway) {
+      this.#archived.set(source, seq);
+    }
+    for (const name of SUMS) {
+      this.#sums[name] = base[name] ?? 0;
+    }
     this.#latencyBuckets = base.asks;
   }
 
@@ -148,7 +160,9 @@ export class Reports {
    * `putAway`, and the isolate starts a new tally.
    */
   addReport(report: Report, now: EpochMs): boolean {
-    if (!this.isNewReport(report)) return false;
+    if (!this.isNewReport(report)) {
+      return false;
+    }
     this.#reporters.delete(report.source);
     // The busiest clients come first in a report.
     const maxKeys = Math.max(1, Math.floor(KEYS_RETAINED_MAX / (this.#reporters.size + 1)));
@@ -185,7 +199,9 @@ export class Reports {
   findReceipt(source: string): Receipt | undefined {
     const last = this.#reporters.get(source)?.report.seq;
     const archivedSeq = this.#archived.get(source);
-    if (archivedSeq !== undefined) return { source, seq: archivedSeq, putAway: true };
+    if (archivedSeq !== undefined) {
+      return { source, seq: archivedSeq, putAway: true };
+    }
     return last === undefined ? undefined : { source, seq: last };
   }
 
@@ -196,13 +212,17 @@ export class Reports {
   compact(now: EpochMs): CompactionResult {
     const archived: string[] = [];
     for (const [source, { report, seenAt }] of this.#reporters) {
-      if (this.#reporters.size <= REPORTERS_MAX && after(seenAt, REPORTER_RETENTION) > now) break;
+      if (this.#reporters.size <= REPORTERS_MAX && after(seenAt, REPORTER_RETENTION) > now) {
+        break;
+      }
       this.#archive(report);
       this.#reporters.delete(source);
       archived.push(source);
     }
     for (const oldest of this.#archived.keys()) {
-      if (this.#archived.size <= ARCHIVED_REPORTERS_MAX) break;
+      if (this.#archived.size <= ARCHIVED_REPORTERS_MAX) {
+        break;
+      }
       this.#archived.delete(oldest);
     }
     return { archived, base: archived.length > 0 };
@@ -210,9 +230,13 @@ export class Reports {
 
   #archive(report: Report): void {
     this.#archived.set(report.source, report.seq);
-    for (const rule of report.rules) this.#addRow({ pop: report.pop, ...rule });
+    for (const rule of report.rules) {
+      this.#addRow({ pop: report.pop, ...rule });
+    }
     this.#unlimited.set(report.pop, (this.#unlimited.get(report.pop) ?? 0) + report.unlimited);
-    for (const name of SUMS) this.#sums[name] += report[name] ?? 0;
+    for (const name of SUMS) {
+      this.#sums[name] += report[name] ?? 0;
+    }
     this.#latencyBuckets = addVectors(this.#latencyBuckets, report.asks);
   }
 
@@ -233,7 +257,11 @@ export class Reports {
     }
     const reports = Array.from(this.#reporters.values(), ({ report }) => report);
     const sums: Sums = { ...this.#sums };
-    for (const report of reports) for (const name of SUMS) sums[name] += report[name] ?? 0;
+    for (const report of reports) {
+      for (const name of SUMS) {
+        sums[name] += report[name] ?? 0;
+      }
+    }
     return {
       rules: Array.from(rules.values(), ({ pop: _, ...row }) => row),
       unlimited: sumValues([...this.#unlimited.values(), ...reports.map(({ unlimited }) => unlimited)]),
@@ -247,9 +275,11 @@ export class Reports {
   /** Returns the lowest automatic threshold in effect, by rule. */
   #getLowestThresholds(now: EpochMs): ReadonlyMap<string, number> {
     const lowest = new Map<string, number>();
-    for (const { thresholds = [] } of this.#getRecentReports(now))
-      for (const [rule, threshold] of thresholds)
+    for (const { thresholds = [] } of this.#getRecentReports(now)) {
+      for (const [rule, threshold] of thresholds) {
         lowest.set(rule, Math.min(lowest.get(rule) ?? threshold, threshold));
+      }
+    }
     return lowest;
   }
 
@@ -280,9 +310,15 @@ export class Reports {
       const { rules } = ensurePop(row.pop);
       rules[row.version] = addVectors(rules[row.version] ?? Array<number>(OUTCOME_COUNT).fill(0), row.counts);
     }
-    for (const [pop, unlimited] of this.#unlimited) ensurePop(pop).unlimited += unlimited;
-    for (const { report } of this.#reporters.values()) ensurePop(report.pop).unlimited += report.unlimited;
-    for (const { pop } of this.#getRecentReports(now)) ensurePop(pop).isolates += 1;
+    for (const [pop, unlimited] of this.#unlimited) {
+      ensurePop(pop).unlimited += unlimited;
+    }
+    for (const { report } of this.#reporters.values()) {
+      ensurePop(report.pop).unlimited += report.unlimited;
+    }
+    for (const { pop } of this.#getRecentReports(now)) {
+      ensurePop(pop).isolates += 1;
+    }
     return [...pops.values()];
   }
 
@@ -295,8 +331,11 @@ export class Reports {
 
   *#allRows(): Iterable<CountsRow> {
     yield* this.#rows.values();
-    for (const { report } of this.#reporters.values())
-      for (const rule of report.rules) yield { pop: report.pop, ...rule };
+    for (const { report } of this.#reporters.values()) {
+      for (const rule of report.rules) {
+        yield { pop: report.pop, ...rule };
+      }
+    }
   }
 
   #getRecentReports(now: EpochMs): readonly Report[] {
@@ -330,6 +369,8 @@ const mergeRows = (known: CountsRow, added: CountsRow): CountsRow => ({
 
 const sumValues = (values: Iterable<number>): number => {
   let total = 0;
-  for (const value of values) total += value;
+  for (const value of values) {
+    total += value;
+  }
   return total;
 };

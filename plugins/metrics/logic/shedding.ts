@@ -14,12 +14,14 @@ export function mergeShedding(
   rules: readonly DeployedRule[],
 ): ReadonlyMap<string, SheddingPeriod> {
   const merged = new Map<string, SheddingPeriod>();
-  for (const period of periods.toSorted((a, b) => b.until - a.until))
+  for (const period of periods.toSorted((a, b) => b.until - a.until)) {
     for (const name of findRuleNames(period, rules)) {
       const latest = merged.get(name) ?? period;
-      if (period.until >= latest.since)
+      if (period.until >= latest.since) {
         merged.set(name, { ...latest, since: earlier(latest.since, period.since) });
+      }
     }
+  }
   return merged;
 }
 
@@ -28,7 +30,9 @@ function findRuleNames(
   rules: readonly DeployedRule[],
 ): readonly string[] {
   const matches = rules.filter(({ version }) => version === ruleVersion || ruleVersion === UNKNOWN_RULE);
-  if (matches.length > 0) return matches.map(({ name }) => name);
+  if (matches.length > 0) {
+    return matches.map(({ name }) => name);
+  }
   // A window that a call passes has its own version, and a name such as `auth.10s`.
   return rules.some(({ name }) => rule.startsWith(`${name}.`)) ? [rule] : [];
 }

@@ -44,7 +44,9 @@ export class Tally {
    */
   countDecision(decision: Decision, ruleIndex: number = this.rules.indexOf(decision.rule), by = 1): void {
     this.#add(ruleIndex * OUTCOME_COUNT + getOutcomeIndex(decision.how, decision.admitted), by);
-    if (decision.cause === undefined) return;
+    if (decision.cause === undefined) {
+      return;
+    }
     const cause = DEGRADED_CAUSES.indexOf(decision.cause);
     this.#add(this.#degradedOffset + ruleIndex * DEGRADED_CAUSES.length + cause, by);
   }
@@ -91,8 +93,9 @@ export class Tally {
 
   /** Adds the requests paid from a lease, by rule, and resets the given array to 0. */
   drainPaidByLease(paid: Float64Array): void {
-    for (const [index, requests] of paid.entries())
+    for (const [index, requests] of paid.entries()) {
       this.#add(this.#extraOffset + index * EXTRA_COUNTER_COUNT + PAID_BY_LEASE, requests);
+    }
     paid.fill(0);
   }
 
@@ -129,9 +132,13 @@ export class Tally {
     let hasChanges = false;
     for (let index = 0; index < this.#counts.length; index++) {
       const delta = (this.#counts[index] as number) - (snapshot?.counts[index] ?? 0);
-      if (delta <= 0) continue;
+      if (delta <= 0) {
+        continue;
+      }
       hasChanges = true;
-      if (index < this.#degradedOffset || index === this.#scalarOffset + UNLIMITED) requests += delta;
+      if (index < this.#degradedOffset || index === this.#scalarOffset + UNLIMITED) {
+        requests += delta;
+      }
     }
     return { requests, hasChanges };
   }
@@ -141,7 +148,9 @@ export class Tally {
     const rows = new Map<string, RuleCounts>();
     for (const [index, { version, name, mode }] of this.rules.entries()) {
       const outcomes = sliceCounts(counts, index * OUTCOME_COUNT, OUTCOME_COUNT);
-      if (outcomes.every((count) => count === 0)) continue;
+      if (outcomes.every((count) => count === 0)) {
+        continue;
+      }
       const causes = sliceCounts(
         counts,
         this.#degradedOffset + index * DEGRADED_CAUSES.length,

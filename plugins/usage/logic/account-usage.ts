@@ -92,8 +92,11 @@ function findGrant(
   source: string,
   seq: number | undefined,
 ): { readonly cost: number; readonly hour: number } | undefined {
-  for (const [grantSource, grantSeq, cost, hour] of grants)
-    if (grantSource === source && grantSeq === seq) return { cost, hour };
+  for (const [grantSource, grantSeq, cost, hour] of grants) {
+    if (grantSource === source && grantSeq === seq) {
+      return { cost, hour };
+    }
+  }
   return undefined;
 }
 
@@ -108,7 +111,9 @@ export const getRecordedCost = (usage: AccountUsage, { source, seq }: LeaseReque
 export function correctGrant(usage: AccountUsage, request: LeaseRequest, now: EpochMs): AccountUsage {
   const [seq, spent = 0] = request.usageSpent ?? [];
   const grant = findGrant(usage, request.source, seq);
-  if (grant === undefined || grant.cost <= spent) return usage;
+  if (grant === undefined || grant.cost <= spent) {
+    return usage;
+  }
   const corrected = addUsage(usage, usage.rule, grant.hour, spent - grant.cost, now);
   return { ...corrected, grants: listOtherGrants(usage, request.source) };
 }
@@ -127,10 +132,16 @@ export function recordGrant(
 ): AccountUsage {
   const wanted = request.want.reduce((sum, cost) => sum + cost, 0);
   const cost = Math.min(wanted, reply.credit - request.spent - request.kept);
-  if (cost <= 0) return usage;
+  if (cost <= 0) {
+    return usage;
+  }
   const state = getBook(usage, usage.rule)?.state;
-  if (state === undefined) return countOffer(usage, now);
-  if (state !== "open" || isPeriodStartHour(calendar, now)) return usage;
+  if (state === undefined) {
+    return countOffer(usage, now);
+  }
+  if (state !== "open" || isPeriodStartHour(calendar, now)) {
+    return usage;
+  }
   const hour = toEpochHour(now);
   const others = listOtherGrants(usage, request.source);
   const grant: RecordedGrant = [request.source, request.seq, cost, hour];
@@ -140,7 +151,9 @@ export function recordGrant(
 function countOffer(usage: AccountUsage, now: EpochMs): AccountUsage {
   const [, firstOfferAt] = usage.offers;
   const [count, since] = now - firstOfferAt < DAY ? usage.offers : [0, Math.floor(now)];
-  if (count + 1 < OFFERS_MIN) return { ...usage, offers: [count + 1, since] };
+  if (count + 1 < OFFERS_MIN) {
+    return { ...usage, offers: [count + 1, since] };
+  }
   return { ...setBook(usage, usage.rule, openBook(undefined, now)), offers: [0, 0] };
 }
 
@@ -151,7 +164,9 @@ export function addReservation(
   now: EpochMs,
   expiresAt?: EpochMs,
 ): AccountUsage {
-  if (usage.reservations.some(([other]) => other === ticket)) return usage;
+  if (usage.reservations.some(([other]) => other === ticket)) {
+    return usage;
+  }
   const added: OpenReservation = expiresAt === undefined ? [ticket, cost] : [ticket, cost, expiresAt];
   const [, oldestCost = 0, oldestExpiry] = usage.reservations.at(-RESERVATIONS_MAX) ?? [];
   return {
@@ -169,7 +184,9 @@ export function recordExpiredSlots(usage: AccountUsage, now: EpochMs): AccountUs
   const isExpired = ([, , expiresAt]: OpenReservation): boolean =>
     expiresAt !== undefined && expiresAt <= now;
   const expired = usage.reservations.filter(isExpired);
-  if (expired.length === 0) return usage;
+  if (expired.length === 0) {
+    return usage;
+  }
   const total = expired.reduce((sum, [, cost]) => sum + cost, 0);
   const reservations = usage.reservations.filter((reservation) => !isExpired(reservation));
   return addUsage({ ...usage, reservations }, usage.rule, toEpochHour(now), total, now);
@@ -182,7 +199,9 @@ export function recordSettlement(
   now: EpochMs,
 ): AccountUsage {
   const reservation = usage.reservations.find(([other]) => other === ticket);
-  if (reservation === undefined) return usage;
+  if (reservation === undefined) {
+    return usage;
+  }
   const [, reservedCost] = reservation;
   const finalCost = atOnce && cost !== 0 ? reservedCost : (cost ?? reservedCost);
   const logs = isPeriodStartHour(calendar, now) ? [usage.rule, getPeriodStartLog(usage.rule)] : [usage.rule];

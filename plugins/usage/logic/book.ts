@@ -31,7 +31,9 @@ const getNextVersion = (book: Book | undefined, now: EpochMs): number =>
 
 /** Returns a book that can take usage. If collectors do not know of it, a delivery is due at once. */
 export function openBook(book: Book | undefined, now: EpochMs): Book {
-  if (book !== undefined && book.state !== "closing") return book;
+  if (book !== undefined && book.state !== "closing") {
+    return book;
+  }
   const version = getNextVersion(book, now);
   return { id: version, version, state: "opening", dueAt: now, entries: [] };
 }
@@ -60,8 +62,12 @@ export const prepareDelivery = (book: Book, now: EpochMs): Book =>
 
 /** Returns the book after both collectors have stored the snapshot `sent`, or `undefined` if it is closed. */
 export function confirmDelivery(book: Book, sent: Book, dueAt: EpochMs): Book | undefined {
-  if (book.id !== sent.id) return book;
-  if (book.state === "closing") return undefined;
+  if (book.id !== sent.id) {
+    return book;
+  }
+  if (book.state === "closing") {
+    return undefined;
+  }
   const delivered = new Map(sent.entries.map(([id, , cost]) => [id, cost]));
   const entries = book.entries.filter(([id, , cost]) => delivered.get(id) !== cost);
   return { ...book, state: "open", dueAt, entries };
@@ -74,7 +80,10 @@ export function subtractEntries(
 ): ReadonlyMap<number, number> {
   const counted = new Map(earlier.map(([id, , cost]) => [id, cost]));
   const costs = new Map<number, number>();
-  for (const [id, hour, cost] of entries)
-    if (cost !== counted.get(id)) costs.set(hour, (costs.get(hour) ?? 0) + cost - (counted.get(id) ?? 0));
+  for (const [id, hour, cost] of entries) {
+    if (cost !== counted.get(id)) {
+      costs.set(hour, (costs.get(hour) ?? 0) + cost - (counted.get(id) ?? 0));
+    }
+  }
   return costs;
 }

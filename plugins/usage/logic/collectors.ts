@@ -18,7 +18,9 @@ export function getPeerCollector(
   name: string,
 ): { readonly name: string; readonly id: CollectorId; readonly log: string } | undefined {
   const [, id, rule] = /^usage:([ab]):(.+)$/s.exec(name) ?? [];
-  if (id === undefined || rule === undefined) return undefined;
+  if (id === undefined || rule === undefined) {
+    return undefined;
+  }
   const other = id === "a" ? "b" : "a";
   return { name: getCollectorName(rule, other), id: other, log: rule };
 }

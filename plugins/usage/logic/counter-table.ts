@@ -36,17 +36,25 @@ export class CounterTable {
     const mask = index.length - 1;
     for (let probe = lo & mask; ; probe = (probe + 1) & mask) {
       const entry = index[probe] as number;
-      if (entry === 0) return -1;
-      if (((entry ^ hi) & ~SLOT_MASK) !== 0) continue;
+      if (entry === 0) {
+        return -1;
+      }
+      if (((entry ^ hi) & ~SLOT_MASK) !== 0) {
+        continue;
+      }
       const slot = (entry & SLOT_MASK) - 1;
-      if (numbers[slot * WIDTH + HIGH] === (hi | 0) && numbers[slot * WIDTH + LOW] === (lo | 0)) return slot;
+      if (numbers[slot * WIDTH + HIGH] === (hi | 0) && numbers[slot * WIDTH + LOW] === (lo | 0)) {
+        return slot;
+      }
     }
   }
 
   /** Creates a slot for a new client. There are 65,535 slots. */
   insert(hi: number, lo: number, name: UsageIdentity): number {
     const slot = this.#names.push(name) - 1;
-    if (slot * WIDTH === this.#numbers.length) this.#grow();
+    if (slot * WIDTH === this.#numbers.length) {
+      this.#grow();
+    }
     this.#numbers[slot * WIDTH + HIGH] = hi | 0;
     this.#numbers[slot * WIDTH + LOW] = lo | 0;
     this.#addToIndex(hi, lo, slot);
@@ -56,7 +64,9 @@ export class CounterTable {
   #addToIndex(hi: number, lo: number, slot: number): void {
     const mask = this.#index.length - 1;
     let probe = lo & mask;
-    while (this.#index[probe] !== 0) probe = (probe + 1) & mask;
+    while (this.#index[probe] !== 0) {
+      probe = (probe + 1) & mask;
+    }
     this.#index[probe] = (hi & ~SLOT_MASK) | (slot + 1);
   }
 
@@ -65,8 +75,9 @@ export class CounterTable {
     this.#numbers = new Float64Array(2 * numbers.length);
     this.#numbers.set(numbers);
     this.#index = new Int32Array(2 * this.#index.length);
-    for (let offset = 0; offset < numbers.length; offset += WIDTH)
+    for (let offset = 0; offset < numbers.length; offset += WIDTH) {
       this.#addToIndex(numbers[offset + HIGH] as number, numbers[offset + LOW] as number, offset / WIDTH);
+    }
   }
 
   add(slot: number, cost: number, isAdmitted: boolean): void {
@@ -80,7 +91,9 @@ export class CounterTable {
     for (const [slot, name] of this.#names.entries()) {
       const offset = slot * WIDTH;
       const [admitted = 0, denied = 0] = [numbers[offset + ADMITTED], numbers[offset + DENIED]];
-      if (admitted + denied === 0) continue;
+      if (admitted + denied === 0) {
+        continue;
+      }
       numbers[offset + ADMITTED] = 0;
       numbers[offset + DENIED] = 0;
       yield [name, capCount(admitted), capCount(denied)];

@@ -49,19 +49,25 @@ export class Ledger {
    * is skipped, because the other collector may have both.
    */
   acceptNewParts(parts: readonly UsagePart[], currentHour: number): readonly UsagePart[] {
-    for (const [source, [, hour]] of this.#sources)
-      if (isHourExpired(hour, currentHour)) this.#sources.delete(source);
+    for (const [source, [, hour]] of this.#sources) {
+      if (isHourExpired(hour, currentHour)) {
+        this.#sources.delete(source);
+      }
+    }
     const inOrder = [...parts].sort((a, b) => a.seq - b.seq);
     return inOrder.filter((part) => {
-      if (part.seq !== this.getAckedSeq(part.source) + 1 || isHourExpired(part.hour, currentHour))
+      if (part.seq !== this.getAckedSeq(part.source) + 1 || isHourExpired(part.hour, currentHour)) {
         return false;
+      }
       this.#sources.set(part.source, [part.seq, part.hour]);
       return true;
     });
   }
 
   count({ hour, rows }: UsagePart): void {
-    for (const [key, admitted, denied, label] of rows) this.#add(hour, key, admitted, denied, label);
+    for (const [key, admitted, denied, label] of rows) {
+      this.#add(hour, key, admitted, denied, label);
+    }
   }
 
   /** True if a client has counts of that hour that are not in the final table yet. */

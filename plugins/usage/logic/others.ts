@@ -16,9 +16,14 @@ export function foldIntoOthers(
   let [admitted, denied] = [0, 0];
   for (const row of rows) {
     const [key, rowAdmitted, rowDenied] = row;
-    if (key !== OTHERS && keepsOwnRow(key)) result.push(row);
-    else [admitted, denied] = [admitted + rowAdmitted, denied + rowDenied];
+    if (key !== OTHERS && keepsOwnRow(key)) {
+      result.push(row);
+    } else {
+      [admitted, denied] = [admitted + rowAdmitted, denied + rowDenied];
+    }
   }
-  if (admitted + denied > 0) result.push([OTHERS, capCount(admitted), capCount(denied)]);
+  if (admitted + denied > 0) {
+    result.push([OTHERS, capCount(admitted), capCount(denied)]);
+  }
   return result;
 }

@@ -75,14 +75,20 @@ export class UsageBuffer {
       this.#hour = toEpochHour(now);
       this.#hourEndsAt = (this.#hour + 1) * HOUR_MS;
     }
-    if (!this.#hasOpenPart) this.#since = Math.max(Math.floor(now), this.#cutAt + 1);
+    if (!this.#hasOpenPart) {
+      this.#since = Math.max(Math.floor(now), this.#cutAt + 1);
+    }
     return this.#counters.find(hi, lo);
   }
 
   /** Creates a slot for a client that `find` has just missed. */
   insert(hi: number, lo: number, name: UsageIdentity): number {
-    if (this.#counters.size >= CLIENTS_MAX && !this.#isBacklogged) this.#closePart();
-    if (this.#counters.size < CLIENTS_MAX) return this.#counters.insert(hi, lo, name);
+    if (this.#counters.size >= CLIENTS_MAX && !this.#isBacklogged) {
+      this.#closePart();
+    }
+    if (this.#counters.size < CLIENTS_MAX) {
+      return this.#counters.insert(hi, lo, name);
+    }
     const othersSlot = this.#counters.find(0, 0);
     return othersSlot < 0 ? this.#counters.insert(0, 0, { key: OTHERS }) : othersSlot;
   }
@@ -108,7 +114,9 @@ export class UsageBuffer {
   }
 
   #closePart(): void {
-    if (!this.#hasOpenPart) return;
+    if (!this.#hasOpenPart) {
+      return;
+    }
     const allRows = Array.from(
       this.#counters.drain(),
       ([{ key, label }, admitted, denied]): UsagePartRow =>
@@ -126,7 +134,9 @@ export class UsageBuffer {
     this.#hasOpenPart = false;
     // Reset the table to evict one-off clients. A backlogged isolate keeps them, so that it tracks no new
     // ones.
-    if (this.#counters.size >= CLIENTS_MAX / 2 && !this.#isBacklogged) this.#counters = new CounterTable();
+    if (this.#counters.size >= CLIENTS_MAX / 2 && !this.#isBacklogged) {
+      this.#counters = new CounterTable();
+    }
   }
 
   /** Closes the open part, so that usage from before an erasure is reported separately from later usage. */
@@ -141,18 +151,24 @@ export class UsageBuffer {
       this.#source = `${this.#isolate}.${this.#hour}`;
       this.#seq = 0;
     }
-    if (this.#seq === 0) this.#confirmedHour = this.#hour;
+    if (this.#seq === 0) {
+      this.#confirmedHour = this.#hour;
+    }
   }
 
   /** Drops the parts that no collector accepts any more: an expired part, and the later parts of its source. */
   #dropExpiredSources(currentHour: number): void {
     const expired = this.#unacked.filter(({ hour }) => isHourExpired(hour, currentHour));
-    if (expired.length === 0) return;
+    if (expired.length === 0) {
+      return;
+    }
     const sources = new Set(expired.map(({ source }) => source));
     this.#onExpired(this.#unacked.filter(({ source }) => sources.has(source)));
     this.#unacked = this.#unacked.filter(({ source }) => !sources.has(source));
     // The current source now has a gap, so its next part would never be accepted.
-    if (sources.has(this.#source)) this.#confirmedHour = 0;
+    if (sources.has(this.#source)) {
+      this.#confirmedHour = 0;
+    }
   }
 
   /** True if usage from before an hour has not been acknowledged. */
@@ -175,7 +191,9 @@ export class UsageBuffer {
    * @param currentHour defaults to the hour of the last usage
    */
   takePartsToSend(currentHour: number = this.#hour): readonly UsagePart[] {
-    if (!this.#isBacklogged) this.#closePart();
+    if (!this.#isBacklogged) {
+      this.#closePart();
+    }
     this.#dropExpiredSources(currentHour);
     this.#hasUnsentCut = false;
     let rowCount = 0;
@@ -188,8 +206,9 @@ export class UsageBuffer {
   /** Drops a source's parts up to this sequence number, which a collector has stored. */
   acknowledge(seq: number, source: string = this.#source): void {
     const isStored = (part: UsagePart): boolean => part.source === source && part.seq <= seq;
-    if (source === this.#source)
+    if (source === this.#source) {
       this.#confirmedHour = this.#unacked.findLast(isStored)?.hour ?? this.#confirmedHour;
+    }
     this.#unacked = this.#unacked.filter((part) => !isStored(part));
   }
 

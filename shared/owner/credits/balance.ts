@@ -18,8 +18,11 @@ export function appendLots(first: Lots, second: Lots): Lots {
   const lots = [...first];
   for (const lot of second) {
     const last = lots.at(-1);
-    if (last?.until === lot.until) lots[lots.length - 1] = { ...last, amount: last.amount + lot.amount };
-    else lots.push(lot);
+    if (last?.until === lot.until) {
+      lots[lots.length - 1] = { ...last, amount: last.amount + lot.amount };
+    } else {
+      lots.push(lot);
+    }
   }
   return lots;
 }
@@ -27,8 +30,11 @@ export function appendLots(first: Lots, second: Lots): Lots {
 /** Sorts the lots by expiry time, and joins those with the same. */
 function mergeLots(first: Lots, second: Lots): Lots {
   const amounts = new Map<EpochMs, number>();
-  for (const { amount, until } of [...first, ...second])
-    if (amount > 0) amounts.set(until, amount + (amounts.get(until) ?? 0));
+  for (const { amount, until } of [...first, ...second]) {
+    if (amount > 0) {
+      amounts.set(until, amount + (amounts.get(until) ?? 0));
+    }
+  }
   return Array.from(amounts, ([until, amount]) => ({ amount, until })).sort((a, b) => a.until - b.until);
 }
 
@@ -39,8 +45,12 @@ export function splitLots(lots: Lots, amount: number): readonly [first: Lots, re
   for (const lot of lots) {
     const taken = Math.min(lot.amount, missing);
     missing -= taken;
-    if (taken > 0) first.push({ ...lot, amount: taken });
-    if (taken < lot.amount) rest.push(taken > 0 ? { ...lot, amount: lot.amount - taken } : lot);
+    if (taken > 0) {
+      first.push({ ...lot, amount: taken });
+    }
+    if (taken < lot.amount) {
+      rest.push(taken > 0 ? { ...lot, amount: lot.amount - taken } : lot);
+    }
   }
   return [first, rest];
 }

@@ -42,8 +42,12 @@ function restoreCredits(account: Account, { holds, ...credits }: v.InferOutput<t
   account.credits = credits;
   if (holds === undefined) {
     // Each reservation gets what the earlier ones have left.
-    for (const slot of reserved) slot.isNotified = false;
-    for (const slot of reserved) holdCredits(account, slot);
+    for (const slot of reserved) {
+      slot.isNotified = false;
+    }
+    for (const slot of reserved) {
+      holdCredits(account, slot);
+    }
     return;
   }
   const held = new Map(holds.slots);
@@ -60,7 +64,9 @@ export function appendCreditRecord(
   records: readonly IdempotencyRecord[] | undefined,
   account: Account,
 ): readonly IdempotencyRecord[] | undefined {
-  if (account.credits === undefined) return records;
+  if (account.credits === undefined) {
+    return records;
+  }
   const until = later(getCreditsExpiry(account), getIdempotencyExpiry(account));
   return [...(records ?? []), [RECORD_ID, encodeCredits(account, account.credits), 0, until]];
 }
@@ -72,10 +78,16 @@ export function appendCreditRecord(
  */
 export function extractCreditRecord(account: Account, isCharged: boolean): boolean {
   const record = takeRecord(account, RECORD_ID);
-  if (record === undefined) return true;
+  if (record === undefined) {
+    return true;
+  }
   const parsed = v.safeParse(recordSchema, tryParseJson(record));
-  if (!parsed.success) return false;
+  if (!parsed.success) {
+    return false;
+  }
   restoreCredits(account, parsed.output);
-  if (!isCharged) acceptCounter(account, false);
+  if (!isCharged) {
+    acceptCounter(account, false);
+  }
   return true;
 }

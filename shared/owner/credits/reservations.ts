@@ -25,7 +25,9 @@ export function holdCredits(account: Account, slot: QueueSlot): void {
     const own = Math.max(0, period.own - Math.max(0, period.leased - period.returnable));
     const heldPrice = getPrice(account, credits, { ...period, own }, slot.cost);
     const [held, forLeases] = splitLots(listWithdrawn(credits, price), heldPrice);
-    if (heldPrice > 0) slot.credits = held;
+    if (heldPrice > 0) {
+      slot.credits = held;
+    }
     account.credits = replacePeriod({ ...credits, ...withdraw(credits, price) }, period, {
       ...period,
       own: period.own - sumLots(forLeases),
@@ -41,7 +43,9 @@ export function holdCredits(account: Account, slot: QueueSlot): void {
  * quota back, and the reservation holds the credits that have stood in. Otherwise a cancellation might not return them.
  */
 export function correctHolds(account: Account, reported: readonly Spending[], now: EpochMs): void {
-  if (account.credits === undefined) return;
+  if (account.credits === undefined) {
+    return;
+  }
   const { start } = account.credits.periods.at(-1) as CreditPeriod;
   const getEarlierCost = ({ heldAt }: QueueSlot): number =>
     sumCosts(reported.filter(({ at }) => start <= at && at <= heldAt));
@@ -51,13 +55,17 @@ export function correctHolds(account: Account, reported: readonly Spending[], no
   const slots = account.leases.queue.all.filter(
     (slot) => slot.isNotified && !mayHaveFit(slot) && getEarlierCost(slot) > 0,
   );
-  if (slots.length > 0) chargeCredits(account, now);
+  if (slots.length > 0) {
+    chargeCredits(account, now);
+  }
   let moved = 0;
   for (const slot of slots.reverse()) {
     const period = account.credits.periods.at(-1) as CreditPeriod;
     const { own, paid, leased, returnable } = period;
     const amount = Math.min(getEarlierCost(slot) - moved, getOwnShare(slot), returnable - leased);
-    if (amount <= 0) continue;
+    if (amount <= 0) {
+      continue;
+    }
     const [earlierLots, recent] = splitLots(paid, sumLots(paid) - returnable);
     const [standIns, kept] = splitLots(recent, amount);
     slot.credits = appendLots(slot.credits ?? [], standIns);
@@ -81,8 +89,11 @@ export function settleHolds(account: Account, ended: readonly EndedSlot[], now: 
     cost: one.cost,
     at: settleHold(account, one, now),
   }));
-  for (const period of (account.credits as Credits).periods)
-    if (ended.some(({ slot }) => contains(period, slot.heldAt))) spendOwnQuotaFirst(account, period, now);
+  for (const period of (account.credits as Credits).periods) {
+    if (ended.some(({ slot }) => contains(period, slot.heldAt))) {
+      spendOwnQuotaFirst(account, period, now);
+    }
+  }
   return charges;
 }
 
@@ -92,10 +103,13 @@ function settleHold(account: Account, { slot, cost, at }: EndedSlot, now: EpochM
   const [spent, unused] = splitLots(slot.credits ?? [], price);
   account.credits = { ...credits, ...deposit(credits, unused, now) };
   const period = credits.periods.find((candidate) => contains(candidate, slot.heldAt));
-  if (period === undefined) return slot.heldAt;
+  if (period === undefined) {
+    return slot.heldAt;
+  }
   const isCurrent = period === credits.periods.at(-1);
-  if (isCurrent && cost > 0)
+  if (isCurrent && cost > 0) {
     getAlgorithm(account.policy).add(account.slots, { at, cost }, account.policy, now);
+  }
   const usage = measure(account, { ...period, logged: period.logged + cost }, isCurrent);
   account.credits = replacePeriod(account.credits, period, {
     ...period,
@@ -115,7 +129,9 @@ function spendOwnQuotaFirst(account: Account, period: CreditPeriod, now: EpochMs
   // The client would lose quota for expired credits, and get nothing back.
   const valid = recent.filter(({ until }) => until > now);
   const amount = Math.min(limit - getOwnUsage(account, period), counted - own, sumLots(valid));
-  if (amount <= 0) return;
+  if (amount <= 0) {
+    return;
+  }
   const [returned, kept] = splitLots(
     [...recent].sort((a, b) => b.until - a.until),
     amount,
@@ -136,7 +152,9 @@ export function releaseLot(account: Account, amount: number, until: EpochMs): vo
   const isRemoved = (lot: { readonly until: EpochMs }): boolean => lot.until === until;
   for (const slot of account.leases.queue.all) {
     const { credits } = account;
-    if (credits === undefined || slot.credits === undefined) continue;
+    if (credits === undefined || slot.credits === undefined) {
+      continue;
+    }
     const missing = Math.max(0, amount - sumLots(credits.lots.filter(isRemoved)));
     const [substitutes] = splitLots(
       credits.lots.filter((lot) => !isRemoved(lot)),
@@ -149,7 +167,9 @@ export function releaseLot(account: Account, amount: number, until: EpochMs): vo
       NEVER,
     ).lots;
     let balance = deposit(credits, [{ amount: swapped, until }], NEVER);
-    for (const lot of substitutes) balance = withdraw(balance, lot.amount, lot.until);
+    for (const lot of substitutes) {
+      balance = withdraw(balance, lot.amount, lot.until);
+    }
     account.credits = { ...credits, ...balance };
   }
 }

@@ -55,7 +55,9 @@ export function updateTransferLog(account: Account, changes: Partial<TransferLog
 /** Returns until when the account's credits or its log are needed, or NEVER if it has neither. */
 export function getBalanceExpiry(account: Account): EpochMs {
   const { transfers } = account;
-  if (transfers?.isOpen || transfers?.outgoing) return FOREVER;
+  if (transfers?.isOpen || transfers?.outgoing) {
+    return FOREVER;
+  }
   return later(getCreditsExpiry(account), transfers ? after(transfers.changedAt, CREDIT_REFUND_TTL) : NEVER);
 }
 
@@ -63,16 +65,22 @@ export function getBalanceExpiry(account: Account): EpochMs {
 export function encodeRecords(account: Account, now: EpochMs): readonly IdempotencyRecord[] | undefined {
   const [keysUntil, until] = [getIdempotencyExpiry(account), getBalanceExpiry(account)];
   const records = keysUntil > now ? encodePurchases(account.idempotency ?? []) : undefined;
-  if (account.transfers === undefined || until <= now) return records;
+  if (account.transfers === undefined || until <= now) {
+    return records;
+  }
   return [...(records ?? []), [RECORD_ID, JSON.stringify(account.transfers), 0, later(until, keysUntil)]];
 }
 
 /** Moves the log from a decoded account's records to its field `transfers`. Returns false if it is unreadable. */
 export function extractTransferLog(account: Account): boolean {
   const record = account.idempotency?.find(([id]) => id === RECORD_ID);
-  if (record === undefined) return true;
+  if (record === undefined) {
+    return true;
+  }
   const parsed = v.safeParse(transferLogSchema, tryParseJson(record[1]));
-  if (parsed.success) account.transfers = parsed.output;
+  if (parsed.success) {
+    account.transfers = parsed.output;
+  }
   account.idempotency = account.idempotency?.filter((other) => other !== record);
   return parsed.success;
 }

@@ -53,7 +53,9 @@ export function convertLegacyCounters(
   { window, current, previous, fill, fillAt }: LegacyCounters,
   policy: RulePolicy,
 ): Spending[] {
-  if (ALGORITHMS[policy.algorithm].refillsEvenly) return fill > 0 ? [{ at: fillAt, cost: fill }] : [];
+  if (ALGORITHMS[policy.algorithm].refillsEvenly) {
+    return fill > 0 ? [{ at: fillAt, cost: fill }] : [];
+  }
   return [...spreadOverWindow(previous, window - 1, policy), ...spreadOverWindow(current, window, policy)];
 }
 

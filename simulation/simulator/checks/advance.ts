@@ -14,10 +14,16 @@ export function advance(world: World, ms: number, isOver: () => boolean = () => 
   const from = scheduler.now;
   const until = from + ms;
   while (scheduler.now < until && !isOver()) {
-    for (const isolate of world.isolates) isolate.listen();
+    for (const isolate of world.isolates) {
+      isolate.listen();
+    }
     const isIdle = scheduler.now > from + BUSY_MS && scheduler.now < until - BUSY_MS;
     const pause = isIdle ? until - BUSY_MS : Math.min(until, scheduler.now + HEARTBEAT_MS);
-    while (scheduler.nextAt <= pause && !isOver()) world.step();
-    if (!isOver()) scheduler.runUntil(pause);
+    while (scheduler.nextAt <= pause && !isOver()) {
+      world.step();
+    }
+    if (!isOver()) {
+      scheduler.runUntil(pause);
+    }
   }
 }

@@ -28,70 +28,114 @@ export class ObserverGroup extends Observer {
   }
 
   override onArrival(...args: Parameters<Observer["onArrival"]>): void {
-    for (const observer of this.#all) observer.onArrival(...args);
+    for (const observer of this.#all) {
+      observer.onArrival(...args);
+    }
   }
   override onDecision(...args: Parameters<Observer["onDecision"]>): void {
-    for (const observer of this.#all) observer.onDecision(...args);
+    for (const observer of this.#all) {
+      observer.onDecision(...args);
+    }
   }
   override onLeaseRequestSent(...args: Parameters<Observer["onLeaseRequestSent"]>): void {
-    for (const observer of this.#all) observer.onLeaseRequestSent(...args);
+    for (const observer of this.#all) {
+      observer.onLeaseRequestSent(...args);
+    }
   }
   override onLeaseRequestsReceived(...args: Parameters<Observer["onLeaseRequestsReceived"]>): void {
-    for (const observer of this.#all) observer.onLeaseRequestsReceived(...args);
+    for (const observer of this.#all) {
+      observer.onLeaseRequestsReceived(...args);
+    }
   }
   override onServed(...args: Parameters<Observer["onServed"]>): void {
-    for (const observer of this.#all) observer.onServed(...args);
+    for (const observer of this.#all) {
+      observer.onServed(...args);
+    }
   }
   override onReplySent(...args: Parameters<Observer["onReplySent"]>): void {
-    for (const observer of this.#all) observer.onReplySent(...args);
+    for (const observer of this.#all) {
+      observer.onReplySent(...args);
+    }
   }
   override onCommandSent(...args: Parameters<Observer["onCommandSent"]>): void {
-    for (const observer of this.#all) observer.onCommandSent(...args);
+    for (const observer of this.#all) {
+      observer.onCommandSent(...args);
+    }
   }
   override onRuleChangeMade(...args: Parameters<Observer["onRuleChangeMade"]>): void {
-    for (const observer of this.#all) observer.onRuleChangeMade(...args);
+    for (const observer of this.#all) {
+      observer.onRuleChangeMade(...args);
+    }
   }
   override onRuleChangeReceived(...args: Parameters<Observer["onRuleChangeReceived"]>): void {
-    for (const observer of this.#all) observer.onRuleChangeReceived(...args);
+    for (const observer of this.#all) {
+      observer.onRuleChangeReceived(...args);
+    }
   }
   override onCommandExecuted(...args: Parameters<Observer["onCommandExecuted"]>): void {
-    for (const observer of this.#all) observer.onCommandExecuted(...args);
+    for (const observer of this.#all) {
+      observer.onCommandExecuted(...args);
+    }
   }
   override onQueued(...args: Parameters<Observer["onQueued"]>): void {
-    for (const observer of this.#all) observer.onQueued(...args);
+    for (const observer of this.#all) {
+      observer.onQueued(...args);
+    }
   }
   override onDequeued(...args: Parameters<Observer["onDequeued"]>): void {
-    for (const observer of this.#all) observer.onDequeued(...args);
+    for (const observer of this.#all) {
+      observer.onDequeued(...args);
+    }
   }
   override onSlotGranted(...args: Parameters<Observer["onSlotGranted"]>): void {
-    for (const observer of this.#all) observer.onSlotGranted(...args);
+    for (const observer of this.#all) {
+      observer.onSlotGranted(...args);
+    }
   }
   override onCommandDurable(...args: Parameters<Observer["onCommandDurable"]>): void {
-    for (const observer of this.#all) observer.onCommandDurable(...args);
+    for (const observer of this.#all) {
+      observer.onCommandDurable(...args);
+    }
   }
   override onAccountLoaded(...args: Parameters<Observer["onAccountLoaded"]>): void {
-    for (const observer of this.#all) observer.onAccountLoaded(...args);
+    for (const observer of this.#all) {
+      observer.onAccountLoaded(...args);
+    }
   }
   override onRowStored(...args: Parameters<Observer["onRowStored"]>): void {
-    for (const observer of this.#all) observer.onRowStored(...args);
+    for (const observer of this.#all) {
+      observer.onRowStored(...args);
+    }
   }
   override onReplyReceived(...args: Parameters<Observer["onReplyReceived"]>): void {
-    for (const observer of this.#all) observer.onReplyReceived(...args);
+    for (const observer of this.#all) {
+      observer.onReplyReceived(...args);
+    }
   }
   override onAnnouncementReceived(...args: Parameters<Observer["onAnnouncementReceived"]>): void {
-    for (const observer of this.#all) observer.onAnnouncementReceived(...args);
+    for (const observer of this.#all) {
+      observer.onAnnouncementReceived(...args);
+    }
   }
   override onAnnouncementsAccepted(...args: Parameters<Observer["onAnnouncementsAccepted"]>): void {
-    for (const observer of this.#all) observer.onAnnouncementsAccepted(...args);
+    for (const observer of this.#all) {
+      observer.onAnnouncementsAccepted(...args);
+    }
   }
   override onHubRestarted(...args: Parameters<Observer["onHubRestarted"]>): void {
-    for (const observer of this.#all) observer.onHubRestarted(...args);
+    for (const observer of this.#all) {
+      observer.onHubRestarted(...args);
+    }
   }
   override note(...args: Parameters<Observer["note"]>): void {
-    for (const observer of this.#all) observer.note(...args);
+    for (const observer of this.#all) {
+      observer.note(...args);
+    }
   }
   override onStep(): void {
-    for (const observer of this.#all) observer.onStep();
+    for (const observer of this.#all) {
+      observer.onStep();
+    }
   }
 }
 
@@ -140,14 +184,20 @@ export class Checks extends ObserverGroup {
   }
 
   afterRecovery(): void {
-    for (const checker of this.#checkers) checker.afterRecovery();
+    for (const checker of this.#checkers) {
+      checker.afterRecovery();
+    }
   }
 
   afterIdle(): void {
-    for (const checker of this.#checkers) checker.afterIdle();
+    for (const checker of this.#checkers) {
+      checker.afterIdle();
+    }
   }
 
   afterReturn(requests: readonly Request[]): void {
-    for (const checker of this.#checkers) checker.afterReturn(requests);
+    for (const checker of this.#checkers) {
+      checker.afterReturn(requests);
+    }
   }
 }

@@ -49,16 +49,22 @@ export class BansEnforced extends Checker {
 
   override onCommandExecuted({ name, clock }: Owner, done: ExecutedCommand): void {
     const until = getBanEnd(done);
-    if (done.account === undefined || until === undefined) return;
+    if (done.account === undefined || until === undefined) {
+      return;
+    }
     const before = this.#until.get(done.account) ?? NEVER;
     const { action } = done.command;
-    if (action.kind === "block") this.#manualBanEnd.set(done.account, until);
+    if (action.kind === "block") {
+      this.#manualBanEnd.set(done.account, until);
+    }
     const isManual = before === this.#manualBanEnd.get(done.account);
-    if (action.kind === "override" && before > clock.now() && until !== before && isManual)
+    if (action.kind === "override" && before > clock.now() && until !== before && isManual) {
       this.fail(`${name} had a manual ban until ${before}, which an override changed to ${until}`);
+    }
     // A waiting request may be rejected immediately, and cause a new ban.
-    if (until === NEVER && before > clock.now() && done.account.bannedUntil === before)
+    if (until === NEVER && before > clock.now() && done.account.bannedUntil === before) {
       this.fail(`${name} still bans a client until ${before} after a ${done.command.action.kind}`);
+    }
     this.#until.set(done.account, until);
   }
 
@@ -70,8 +76,9 @@ export class BansEnforced extends Checker {
     const mayBeLifted =
       this.#changeIds.get(account) !== account.change?.id && this.#manualBanEnd.get(account) !== before;
     this.#changeIds.set(account, account.change?.id);
-    if (before > clock.now() && bannedUntil !== before && !mayBeLifted)
+    if (before > clock.now() && bannedUntil !== before && !mayBeLifted) {
       this.fail(`${name} changed the end of a ban from ${before} to ${bannedUntil}`);
+    }
   }
 
   override onReplyReceived(isolate: Isolate, leaseRequest: LeaseRequest, reply: LeaseReply): void {
@@ -80,17 +87,22 @@ export class BansEnforced extends Checker {
     // An isolate ignores a reply that is outdated, or that belongs to an evicted record.
     const isReceived =
       record?.source === leaseRequest.source && record.sender.call?.request.seq === reply.seq;
-    if (history !== undefined && isReceived && reply.kind === "granted")
+    if (history !== undefined && isReceived && reply.kind === "granted") {
       this.#recordStatus(isolate, history, reply, reply.credit > leaseRequest.credit);
+    }
   }
 
   override onAnnouncementReceived(isolate: Isolate, announcement: Announcement): void {
     const history = this.truth.byAccount(`${announcement.ruleVersion}.${announcement.key}`);
-    if (history === undefined) return;
+    if (history === undefined) {
+      return;
+    }
     // A full table may have no slot for an unknown client.
     const { table } = isolate.clients;
     const isSure = this.truth.findRecord(isolate, history) !== undefined || table.size < table.capacity;
-    if (isSure) this.#recordStatus(isolate, history, announcement);
+    if (isSure) {
+      this.#recordStatus(isolate, history, announcement);
+    }
   }
 
   /**
@@ -111,8 +123,9 @@ export class BansEnforced extends Checker {
     const statusVersion = { epoch, version };
     if (known !== undefined && isOlder(statusVersion, known)) {
       // A grant between two statuses shows that they belong to two bans, with an unblock between them.
-      if (isGranted && isOlder(known.first, statusVersion))
+      if (isGranted && isOlder(known.first, statusVersion)) {
         all.set(history, { ...known, at: known.lastAt, first: known });
+      }
       return;
     }
     const until = barredMs > 0 ? after(isolate.now(), barredMs) : NEVER;
@@ -130,14 +143,19 @@ export class BansEnforced extends Checker {
       const history = this.truth.of(index, client);
       const received = this.#received.get(isolate)?.get(history);
       // A request that arrived earlier may have been granted before the ban.
-      if (received?.generation !== this.truth.countEvictions(isolate, history)) continue;
+      if (received?.generation !== this.truth.countEvictions(isolate, history)) {
+        continue;
+      }
       const isOver = received.until <= isolate.now() || received.overAt <= this.truth.world.scheduler.now;
-      if (isOver || at <= received.at) continue;
-      if (history.admissions.at(-1)?.isCovered === true)
+      if (isOver || at <= received.at) {
+        continue;
+      }
+      if (history.admissions.at(-1)?.isCovered === true) {
         this.fail(
           `${isolate.name} allowed ${client}, which is banned under ${history.rule.name} for ` +
             `${received.until - isolate.now()} ms more, according to a message that it has received`,
         );
+      }
     }
   }
 }

@@ -9,6 +9,8 @@ interface Limit {
 
 /** Returns the largest cost that a rule or a policy can grant at once. */
 export function getCapacity({ algorithm, limit, burst = limit, none }: Limit): number {
-  if (none === true) return 0;
+  if (none === true) {
+    return 0;
+  }
   return algorithm === "token-bucket" ? burst : limit;
 }

@@ -63,18 +63,21 @@ export class ClaimsCovered extends Checker {
 
   override onAnnouncementsAccepted(hub: Hub, announcements: readonly RetainedAnnouncement[]): void {
     const claims = this.#claims.get(hub);
-    if (claims === undefined) return;
+    if (claims === undefined) {
+      return;
+    }
     const from = hub.clock.now();
     for (const item of announcements) {
       const { ruleVersion, key, cutoff } = item;
       claims.set(`${ruleVersion}.${key}`, { ruleVersion, key, from, end: getClaimEnd(item) });
-      if (cutoff !== undefined)
+      if (cutoff !== undefined) {
         claims.set(ruleVersion, {
           ruleVersion,
           key: undefined,
           from,
           end: from + cutoff.forMs + cutoff.claimMs,
         });
+      }
     }
     this.#checkHub(hub);
   }
@@ -82,13 +85,18 @@ export class ClaimsCovered extends Checker {
   override onHubRestarted(hub: Hub, hasLostWrite: boolean): void {
     this.#hasLostWrite ||= hasLostWrite;
     const claims = this.#claims.get(hub);
-    for (const [name, { from, end }] of claims ?? [])
-      if (hasLostWrite || end - from <= WRITTEN_MS + hub.clock.setBackMs) claims?.delete(name);
+    for (const [name, { from, end }] of claims ?? []) {
+      if (hasLostWrite || end - from <= WRITTEN_MS + hub.clock.setBackMs) {
+        claims?.delete(name);
+      }
+    }
     this.#checkHub(hub);
   }
 
   override onCommandExecuted(_owner: Owner, { account }: ExecutedCommand): void {
-    if (account !== undefined) this.#announcedEnds.set(account, getAnnouncedEnd(account));
+    if (account !== undefined) {
+      this.#announcedEnds.set(account, getAnnouncedEnd(account));
+    }
   }
 
   override onServed(owner: Owner, account: Account): void {
@@ -97,21 +105,28 @@ export class ClaimsCovered extends Checker {
     const isNew = end > now && end !== this.#announcedEnds.get(account);
     this.#announcedEnds.set(account, end);
     // An exact rule and a listed client have no local allowance anyway.
-    if (!isNew || !isWithheld || isExactPolicy(policy) || getManualState(account, now) !== undefined) return;
+    if (!isNew || !isWithheld || isExactPolicy(policy) || getManualState(account, now) !== undefined) {
+      return;
+    }
     const { tally } = this.truth.world;
     const name = getAccountName({ rule: policy, key });
     let covering = 0;
     for (const [hub, claims] of this.#claims) {
       const from = hub.clock.now();
       const claim = { ruleVersion: policy.version, key: undefined, from, end: from + end - now };
-      if (!isCovered(this.#connect(hub), claim, getSlackMs(hub))) continue;
+      if (!isCovered(this.#connect(hub), claim, getSlackMs(hub))) {
+        continue;
+      }
       claims.set(name, claim);
       covering += 1;
     }
     tally.withholdingWorlds = 1;
-    if (covering < this.#claims.size) tally.partlySheddingWorlds = 1;
-    if (covering === 0 && !this.#hasLostWrite)
+    if (covering < this.#claims.size) {
+      tally.partlySheddingWorlds = 1;
+    }
+    if (covering === 0 && !this.#hasLostWrite) {
       this.fail(`${owner.name} withheld a claim of ${end - now} ms, but no hub sheds for that long`);
+    }
   }
 
   /** A connected isolate has nothing but its lease for a client whose claim its hub covers. */
@@ -119,18 +134,26 @@ export class ClaimsCovered extends Checker {
     const { world, propagationMs } = this.truth;
     const settledAt = world.scheduler.now - propagationMs;
     const region = world.places[isolate.place]?.region;
-    if (!this.#nothingFails || region === undefined || this.truth.getLastDisconnectedAt(isolate) > settledAt)
+    if (
+      !this.#nothingFails ||
+      region === undefined ||
+      this.truth.getLastDisconnectedAt(isolate) > settledAt
+    ) {
       return;
+    }
     const [{ clients }, now] = [isolate, isolate.now()];
     for (const index of rules) {
       const { account, key, rule } = this.truth.of(index, client);
       const claim = this.#claims.get(world.hub(region))?.get(account);
-      if (claim === undefined || claim.from > settledAt || claim.end - END_PRECISION_MS <= now) continue;
+      if (claim === undefined || claim.from > settledAt || claim.end - END_PRECISION_MS <= now) {
+        continue;
+      }
       const { hi, lo } = parseTag(key);
       const slot = clients.table.lookup(hi, lo);
       const leased = slot < 0 ? 0 : (clients.getRecordAt(slot)?.lease.balance.getSpendable(now) ?? 0);
-      if (slot >= 0 && getAvailableAt(clients, slot, now) > Math.max(0, leased))
+      if (slot >= 0 && getAvailableAt(clients, slot, now) > Math.max(0, leased)) {
         this.fail(`${isolate.name} has a local allowance for ${client}, which is claimed under ${rule.name}`);
+      }
     }
   }
 
@@ -138,11 +161,15 @@ export class ClaimsCovered extends Checker {
     const [known, now, slackMs] = [this.#connect(hub), hub.clock.now(), getSlackMs(hub)];
     for (const [name, claim] of this.#claims.get(hub) ?? []) {
       const { ruleVersion, key, end } = claim;
-      if (end - slackMs <= now) continue;
-      if (key !== undefined && known.getEnd(ruleVersion, getListTag(key)) <= now)
+      if (end - slackMs <= now) {
+        continue;
+      }
+      if (key !== undefined && known.getEnd(ruleVersion, getListTag(key)) <= now) {
         this.truth.world.tally.droppingWorlds = 1;
-      if (!isCovered(known, claim, slackMs))
+      }
+      if (!isCovered(known, claim, slackMs)) {
         this.fail(`a hub does not tell new isolates that ${name} counts as claimed for ${end - now} ms more`);
+      }
     }
   }
 
@@ -151,8 +178,12 @@ export class ClaimsCovered extends Checker {
     const { claimTable, shedding = [] } = hub.peekFirstFrame();
     const known = new KnownClaims();
     known.onFrame(claimTable, hub.clock.now());
-    for (const rule of shedding) known.shed(rule, hub.clock.now());
-    if (shedding.length > 0) this.truth.world.tally.sheddingWorlds = 1;
+    for (const rule of shedding) {
+      known.shed(rule, hub.clock.now());
+    }
+    if (shedding.length > 0) {
+      this.truth.world.tally.sheddingWorlds = 1;
+    }
     return known;
   }
 }

@@ -29,11 +29,16 @@ interface Quota {
  * affect bans.
  */
 export function getBanEnd({ command: { action }, reply, account }: ExecutedCommand): EpochMs | undefined {
-  if ("error" in reply) return undefined;
-  if (action.kind === "block") return action.until;
+  if ("error" in reply) {
+    return undefined;
+  }
+  if (action.kind === "block") {
+    return action.until;
+  }
   // A higher limit lifts an automatic ban. `BansEnforced` checks that it lifts no manual one.
-  if (action.kind === "override" && account && (account.policy.blockForMs ?? account.change) !== undefined)
+  if (action.kind === "override" && account && (account.policy.blockForMs ?? account.change) !== undefined) {
     return account.bannedUntil;
+  }
   return isReleaseAction(action) || action.kind === "unban" ? NEVER : undefined;
 }
 
@@ -50,8 +55,12 @@ export class CommandHistory {
 
   /** @param aheadMs how far the owner's clock is ahead */
   take(action: CommandAction, { at, granted }: Reset, aheadMs: number): void {
-    if (isReleaseAction(action)) this.resets.push({ at, granted });
-    if (action.kind !== "override") return;
+    if (isReleaseAction(action)) {
+      this.resets.push({ at, granted });
+    }
+    if (action.kind !== "override") {
+      return;
+    }
     const { limit } = action;
     const before = this.#quotas.filter((one) => one.at < at);
     const back = { ...this.#rules, at: limit === null ? at : action.until - aheadMs };

@@ -89,7 +89,9 @@ export class ClientHistory {
   /** Returns the virtual time from which usage counts in an isolate with this clock. */
   getWindowStart(clock: Clock, time: number): number {
     const { window, calendar } = this.rule;
-    if (calendar === undefined) return time - window;
+    if (calendar === undefined) {
+      return time - window;
+    }
     return getCalendarWindow(calendar, epochMs(Math.floor(time + clock.aheadMs))).start - clock.aheadMs;
   }
 
@@ -99,7 +101,9 @@ export class ClientHistory {
    */
   listPeriodRestarts({ steps }: Clock): readonly number[] {
     const { calendar } = this.rule;
-    if (calendar === undefined) return [];
+    if (calendar === undefined) {
+      return [];
+    }
     const getWindow = (time: number): number => getCalendarWindow(calendar, epochMs(Math.floor(time))).index;
     return steps
       .filter(({ at, before, since }) => getWindow(at + since) < getWindow(at + before))
@@ -159,8 +163,11 @@ export class GroundTruth extends Observer {
 
   override onStep(): void {
     const { isolates, scheduler } = this.world;
-    for (const isolate of isolates)
-      if (!isolate.isConnected) this.#getLastDisconnectedAt.set(isolate, scheduler.now);
+    for (const isolate of isolates) {
+      if (!isolate.isConnected) {
+        this.#getLastDisconnectedAt.set(isolate, scheduler.now);
+      }
+    }
   }
 
   override onCommandSent(rule: number, client: string, _action: CommandAction): void {
@@ -188,17 +195,22 @@ export class GroundTruth extends Observer {
 
   override onCommandDurable({ clock }: Owner, done: ExecutedCommand): void {
     const { command, reply } = done;
-    if ("result" in reply)
+    if ("result" in reply) {
       this.byAccount(getAccountName(command))?.orders.take(command.action, done, clock.aheadMs);
+    }
   }
 
   of(ruleIndex: number, client: string): ClientHistory {
     const name = `${ruleIndex} ${client}`;
     const known = this.#byClient.get(name);
-    if (known !== undefined) return known;
+    if (known !== undefined) {
+      return known;
+    }
     const rule = this.world.rules[ruleIndex];
     const hasher = this.world.hashers[ruleIndex];
-    if (rule === undefined || hasher === undefined) throw new RangeError(`there is no rule ${ruleIndex}`);
+    if (rule === undefined || hasher === undefined) {
+      throw new RangeError(`there is no rule ${ruleIndex}`);
+    }
     hasher.tag(client);
     const history = new ClientHistory(
       rule,
@@ -234,7 +246,11 @@ export class GroundTruth extends Observer {
 
   /** An isolate's record of a client, if it has one. */
   findRecord({ clients }: Isolate, { rule, key }: ClientHistory): Client | undefined {
-    for (const client of clients.records()) if (client.key === key && client.rule === rule) return client;
+    for (const client of clients.records()) {
+      if (client.key === key && client.rule === rule) {
+        return client;
+      }
+    }
     return undefined;
   }
 
@@ -273,7 +289,9 @@ export class GroundTruth extends Observer {
 
   override onArrival(request: Request): void {
     const { isolate, client, rules } = request;
-    if (!this.#forgotten.has(isolate)) this.#forgotten.set(isolate, this.#watch(isolate));
+    if (!this.#forgotten.has(isolate)) {
+      this.#forgotten.set(isolate, this.#watch(isolate));
+    }
     for (const index of rules) {
       const history = this.of(index, client);
       history.requests.push({
@@ -304,7 +322,9 @@ export class GroundTruth extends Observer {
         asked.until = this.world.scheduler.now;
         asked.isAdmitted = isCounted;
       }
-      if (!isCounted) continue;
+      if (!isCounted) {
+        continue;
+      }
       history.admissions.push({
         at: this.world.scheduler.now,
         cost: history.getCost(request),

@@ -55,28 +55,37 @@ export class DecidedInTime extends Checker {
   override onDecision(request: Request, { how, cause, degraded = [] }: Decision): void {
     const { client, isolate, at } = request;
     const late = degraded.find(({ deadline }) => deadline === "auto" || deadline >= this.#maxReplyMs);
-    if (this.#nothingFails && cause === "deadline" && late !== undefined)
+    if (this.#nothingFails && cause === "deadline" && late !== undefined) {
       this.fail(`${isolate.name} timed out on the owner of ${client} under ${late.name}, without any fault`);
-    if (this.#nothingFails && cause === "claim-budget")
+    }
+    if (this.#nothingFails && cause === "claim-budget") {
       this.fail(
         `${isolate.name} exhausted its claim budget for ${client}, although there are only a few clients`,
       );
+    }
     const setBackMs = isolate.clock.setBackMs - (this.#waiting.get(request) ?? 0);
     this.#waiting.delete(request);
     const waited = this.truth.world.scheduler.now - at;
-    if (waited > (this.#maxWaitMs + setBackMs) * SLOW_CLOCK_FACTOR)
+    if (waited > (this.#maxWaitMs + setBackMs) * SLOW_CLOCK_FACTOR) {
       this.fail(
         `${client} waited ${Math.round(waited)} ms at ${isolate.name} (${how}), at most ${this.#maxWaitMs} ms`,
       );
+    }
   }
 
   override afterRecovery(): void {
-    for (const { isolate, client } of this.#waiting.keys())
-      if (isolate.alive) this.fail(`${client} still waits at ${isolate.name}`);
-    for (const { clients, name } of this.truth.world.isolates)
-      for (const { sender } of clients.records())
-        if (sender.waiting > 0)
+    for (const { isolate, client } of this.#waiting.keys()) {
+      if (isolate.alive) {
+        this.fail(`${client} still waits at ${isolate.name}`);
+      }
+    }
+    for (const { clients, name } of this.truth.world.isolates) {
+      for (const { sender } of clients.records()) {
+        if (sender.waiting > 0) {
           this.fail(`${name} keeps ${sender.waiting} waiters of requests that were decided`);
+        }
+      }
+    }
   }
 }
 
@@ -92,7 +101,9 @@ export class UsageReported extends Checker {
   readonly #charged = new Map<string, number>();
 
   override onServed(_owner: Owner, { leases }: Account): void {
-    for (const [source, { spent }] of leases.all) this.#charged.set(source, spent);
+    for (const [source, { spent }] of leases.all) {
+      this.#charged.set(source, spent);
+    }
   }
 
   override onLeaseRequestSent(_isolate: Isolate, leaseRequest: LeaseRequest): void {
@@ -101,8 +112,11 @@ export class UsageReported extends Checker {
   }
 
   override afterRecovery(): void {
-    for (const history of this.truth.all())
-      for (const isolate of this.truth.world.isolates) this.#compare(history, isolate);
+    for (const history of this.truth.all()) {
+      for (const isolate of this.truth.world.isolates) {
+        this.#compare(history, isolate);
+      }
+    }
   }
 
   #compare(history: ClientHistory, isolate: Isolate): void {
@@ -115,8 +129,9 @@ export class UsageReported extends Checker {
       last === undefined ||
       account === undefined ||
       record.sender.cause !== undefined
-    )
+    ) {
       return;
+    }
     const { rule, client, admissions } = history;
     const { leaseRequest } = last;
     const generation = this.truth.getGeneration(isolate, history);
@@ -139,14 +154,16 @@ export class UsageReported extends Checker {
     const unreported = Math.min(own(0, since), leaseRequest.spent + own(last.admissions, since) - counted);
     const allowance =
       isolate.clients.getClaimEnd(record.slot) > isolate.now() || rule.strict > 0 ? 0 : rule.threshold - 1;
-    if (unreported > allowance)
+    if (unreported > allowance) {
       this.fail(
         `the owner of ${client} under ${rule.name} does not count ${unreported} that ${isolate.name} allowed`,
       );
+    }
     // A request that was merged with a later one counts for longer, but never for two windows.
     const held = record.lease.balance.getUsedOrReserved(isolate.now()) - own(0, now - 2 * rule.window);
-    if (held > 0)
+    if (held > 0) {
       this.fail(`${isolate.name} reserves ${held} of ${client}'s lease under ${rule.name} for no request`);
+    }
   }
 
   #findAccount(history: ClientHistory): Account | undefined {
@@ -161,19 +178,25 @@ export class IdleStateDeleted extends Checker {
 
   override afterIdle(): void {
     for (const { name, rows, current } of this.truth.world.owners.values()) {
-      if (rows.size > 0) this.fail(`${name} keeps ${rows.size} rows of long-idle clients`);
+      if (rows.size > 0) {
+        this.fail(`${name} keeps ${rows.size} rows of long-idle clients`);
+      }
       const accounts = current?.accounts.size ?? 0;
-      if (accounts > 0) this.fail(`${name} keeps ${accounts} accounts of long-idle clients`);
+      if (accounts > 0) {
+        this.fail(`${name} keeps ${accounts} accounts of long-idle clients`);
+      }
     }
   }
 
   override afterReturn(requests: readonly Request[]): void {
     for (const { client, isolate, decision } of requests) {
-      if (decision === undefined) this.fail(`${client} returned to ${isolate.name} and was left waiting`);
-      else if (!decision.admitted && decision.how !== "degraded")
+      if (decision === undefined) {
+        this.fail(`${client} returned to ${isolate.name} and was left waiting`);
+      } else if (!decision.admitted && decision.how !== "degraded") {
         this.fail(
           `${client} returned to ${isolate.name} after a long idle time and was rejected (${decision.how})`,
         );
+      }
     }
   }
 }

@@ -29,8 +29,9 @@ export class ManualBansEnforced extends Checker {
     const history = this.truth.byAccount(getAccountName(done.command));
     // A ban that outlasts an override may be an automatic one, which a rule change can lift.
     const until = done.command.action.kind === "override" ? undefined : getBanEnd(done);
-    if (history !== undefined && until !== undefined)
+    if (history !== undefined && until !== undefined) {
       this.#blocks.set(history, { from: this.truth.world.scheduler.now, until: until - clock.aheadMs });
+    }
   }
 
   override onDecision(request: Request, decision: Decision): void {
@@ -38,15 +39,18 @@ export class ManualBansEnforced extends Checker {
     for (const index of this.truth.listChargedRules(request, decision)) {
       const history = this.truth.of(index, client);
       const block = this.#blocks.get(history);
-      if (block === undefined || this.truth.world.scheduler.now >= block.until) continue;
+      if (block === undefined || this.truth.world.scheduler.now >= block.until) {
+        continue;
+      }
       // A request that arrived earlier may have been granted before the ban.
       const isReceived =
         at > block.from + this.truth.propagationMs && this.truth.getLastDisconnectedAt(isolate) < block.from;
-      if (isReceived && history.admissions.at(-1)?.isCovered === true)
+      if (isReceived && history.admissions.at(-1)?.isCovered === true) {
         this.fail(
           `${isolate.name} allowed ${client}, which was banned manually under ${history.rule.name} ` +
             `${Math.round(at - block.from)} ms before`,
         );
+      }
     }
   }
 
@@ -54,16 +58,23 @@ export class ManualBansEnforced extends Checker {
   override afterReturn(requests: readonly Request[]): void {
     const { world, propagationMs } = this.truth;
     const client = requests[0]?.client;
-    if (client === undefined) return;
+    if (client === undefined) {
+      return;
+    }
     const until = after(
       epochMs(Math.ceil(world.scheduler.now)),
       durationMs(Math.ceil(2 * propagationMs + HOLDS_MS)),
     );
     const rules = world.rules.map((_, index) => index);
-    for (const rule of rules) world.command(0, rule, client, { kind: "block", until }, () => {});
+    for (const rule of rules) {
+      world.command(0, rule, client, { kind: "block", until }, () => {});
+    }
     advance(world, 2 * propagationMs);
-    for (const isolate of world.isolates)
-      for (const rule of rules) isolate.request({ client, cost: 1, rules: [rule] }, () => {});
+    for (const isolate of world.isolates) {
+      for (const rule of rules) {
+        isolate.request({ client, cost: 1, rules: [rule] }, () => {});
+      }
+    }
     advance(world, until - world.scheduler.now);
   }
 }

@@ -34,8 +34,11 @@ export class MaxOvershoot extends Checker {
     const { client } = request;
     for (const index of this.truth.listChargedRules(request, decision)) {
       const history = this.truth.of(index, client);
-      if (history.rule.algorithm === "token-bucket") this.#checkBucket(history);
-      else this.#check(history, this.#since(history));
+      if (history.rule.algorithm === "token-bucket") {
+        this.#checkBucket(history);
+      } else {
+        this.#check(history, this.#since(history));
+      }
     }
   }
 
@@ -45,7 +48,9 @@ export class MaxOvershoot extends Checker {
     const { now } = this.truth.world.scheduler;
     const grid = history.getAlignmentAt(now);
     const clockErrorMs = this.truth.getErrorSince(history, now - 2 * rule.window) + CLOCK_ROUNDING_MS;
-    if (rule.algorithm === "sliding-window") return now - rule.window + clockErrorMs;
+    if (rule.algorithm === "sliding-window") {
+      return now - rule.window + clockErrorMs;
+    }
     const clock = this.truth.findOwner(history)?.clock;
     const getWindow = (at: number, aheadMs: number): number => windowAt(grid, epochMs(at + aheadMs));
     const aheadMs = clock?.aheadMs ?? 0;
@@ -72,16 +77,24 @@ export class MaxOvershoot extends Checker {
     let sum = 0;
     let isBackdated = false;
     for (const one of admissions.toReversed()) {
-      if (one.at < since) break;
-      if (!one.isCovered || one.cameAt < since) continue;
+      if (one.at < since) {
+        break;
+      }
+      if (!one.isCovered || one.cameAt < since) {
+        continue;
+      }
       sum += one.cost;
       isBackdated ||= this.#isDatedBeforeReset(history, one);
       const before = isolates.size;
-      if (isolates.add(one) > before && limits.length < quotas.length)
-        for (const { capacity } of this.truth.listLimits(history, one.isolate, one.cameAt, one.at))
+      if (isolates.add(one) > before && limits.length < quotas.length) {
+        for (const { capacity } of this.truth.listLimits(history, one.isolate, one.cameAt, one.at)) {
           limit = Math.max(limit, capacity + granted);
+        }
+      }
       const max = limit + (isolates.size - (isBackdated ? 0 : 1)) * getUnreportedAllowance(rule);
-      if (sum <= max) continue;
+      if (sum <= max) {
+        continue;
+      }
       const ms = this.truth.world.scheduler.now - one.at;
       this.fail(
         `${client} was allowed ${sum} within ${ms.toFixed(1)} ms by ${isolates.size} isolates, at most ${max} ` +
@@ -95,7 +108,9 @@ export class MaxOvershoot extends Checker {
   #isDatedBeforeReset({ rule, orders, admissions }: ClientHistory, request: AllowedRequest): boolean {
     const unitMs = 2 ** getPrecision(rule).bits;
     const reset = orders.resetBefore(request.at);
-    if (reset === undefined || request.waited || request.at - reset.at >= unitMs) return false;
+    if (reset === undefined || request.waited || request.at - reset.at >= unitMs) {
+      return false;
+    }
     return admissions.some(
       ({ isolate, at }) => isolate === request.isolate && at <= reset.at && request.at - at < unitMs,
     );
@@ -115,7 +130,9 @@ export class MaxOvershoot extends Checker {
   #afterReset(history: ClientHistory, since: number): { readonly since: number; readonly granted: number } {
     const { now } = this.truth.world.scheduler;
     const reset = history.orders.resetBefore(now);
-    if (reset === undefined) return { since, granted: 0 };
+    if (reset === undefined) {
+      return { since, granted: 0 };
+    }
     const end = reset.at + this.truth.getErrorSince(history, reset.at) + CLOCK_ROUNDING_MS;
     // A grant may be used for one window, even if the interval starts just after the reset.
     const usableSince = (end <= since ? since : reset.at) - history.rule.window;
@@ -141,14 +158,19 @@ export class MaxOvershoot extends Checker {
     const highest = { limit: 0, capacity: 0 };
     let sum = 0;
     for (const one of admissions.toSorted((a, b) => b.cameAt - a.cameAt)) {
-      if (one.cameAt < since) break;
-      if (!one.isCovered) continue;
+      if (one.cameAt < since) {
+        break;
+      }
+      if (!one.isCovered) {
+        continue;
+      }
       sum += one.cost;
-      if (isChanged)
+      if (isChanged) {
         for (const { limit, capacity } of this.truth.listLimits(history, one.isolate, one.cameAt, now)) {
           highest.limit = Math.max(highest.limit, limit);
           highest.capacity = Math.max(highest.capacity, capacity);
         }
+      }
       const ordered = this.#quotas(history, one.cameAt - window);
       const quotas = isChanged ? [highest, ...ordered.filter(({ isOverride }) => isOverride)] : ordered;
       const limit = Math.max(...quotas.map((quota) => quota.limit));
@@ -161,7 +183,9 @@ export class MaxOvershoot extends Checker {
       const allowances = isolates.add(one) * getUnreportedAllowance(rule) * (Math.ceil(windows) + 1);
       const flowed = isChanged ? limit * (now - one.cameAt) : orders.flowed(one.cameAt, now);
       const max = burst + (flowed + limit * clockErrorMs) / window + allowances;
-      if (sum <= max) continue;
+      if (sum <= max) {
+        continue;
+      }
       this.fail(
         `${client} was allowed ${sum} within ${(now - one.cameAt).toFixed(1)} ms by ${isolates.size} isolates, ` +
           `at most ${max.toFixed(2)} (limit ${limit}, burst ${burst}, threshold ${rule.threshold}, grace ${rule.grace})`,
@@ -183,10 +207,14 @@ class IsolateCounter {
   }
 
   add({ isolate, generation }: AllowedRequest): number {
-    if (!this.#seen.has(isolate) && this.#countsTwice(isolate)) this.size += 1;
+    if (!this.#seen.has(isolate) && this.#countsTwice(isolate)) {
+      this.size += 1;
+    }
     const isolates = this.#seen.get(isolate) ?? new Set();
     this.#seen.set(isolate, isolates);
-    if (!isolates.has(generation)) this.size += 1;
+    if (!isolates.has(generation)) {
+      this.size += 1;
+    }
     isolates.add(generation);
     return this.size;
   }

@@ -28,13 +28,16 @@ export class NoFalseRejections extends Checker {
     const history = this.truth.byAccount(getAccountName(done.command));
     const until = getBanEnd(done);
     const { now } = this.truth.world.scheduler;
-    if (history !== undefined && until !== undefined)
+    if (history !== undefined && until !== undefined) {
       this.#bannedUntilByClient.set(history, Math.max(now, until - clock.aheadMs));
+    }
   }
 
   override onServed({ clock }: Owner, { policy, key, bannedUntil, leases }: Account): void {
     const history = this.truth.byAccount(`${policy.version}.${key}`);
-    if (history === undefined) return;
+    if (history === undefined) {
+      return;
+    }
     const { now } = this.truth.world.scheduler;
     const until = now + between(clock.now(), bannedUntil);
     this.#bannedUntilByClient.set(history, Math.max(until, this.#bannedUntilByClient.get(history) ?? 0));
@@ -44,15 +47,22 @@ export class NoFalseRejections extends Checker {
       (one) => this.truth.getLastDisconnectedAt(one) < connectedSince,
     );
     let cost = 0;
-    for (const { isLost, unused, granted } of leases.all.values())
-      if (isLost && !isReceived) cost += unused + (granted?.cost ?? 0);
+    for (const { isLost, unused, granted } of leases.all.values()) {
+      if (isLost && !isReceived) {
+        cost += unused + (granted?.cost ?? 0);
+      }
+    }
     const lost = this.#lost.get(history) ?? [];
     this.#lost.set(history, lost);
-    if (lost.at(-1)?.cost !== cost) lost.push({ at: now, cost });
+    if (lost.at(-1)?.cost !== cost) {
+      lost.push({ at: now, cost });
+    }
   }
 
   override onDecision(request: Request, { admitted, how, rule }: Decision): void {
-    if (admitted || how === "degraded") return;
+    if (admitted || how === "degraded") {
+      return;
+    }
     const index = request.rules.find((one) => this.truth.world.rules[one] === rule) ?? 0;
     const history = this.truth.of(index, request.client);
     const cost = history.getCost(request);
@@ -62,9 +72,13 @@ export class NoFalseRejections extends Checker {
       .quotas(since, now)
       .flatMap((one) => (one.isOverride ? one : this.truth.listLimits(history, request.isolate, now, now)));
     const max = Math.min(...quotas.map(({ capacity }) => capacity));
-    if (cost > max || (this.#bannedUntilByClient.get(history) ?? 0) > since) return;
+    if (cost > max || (this.#bannedUntilByClient.get(history) ?? 0) > since) {
+      return;
+    }
     // The isolate may have missed the announcement that ended the block.
-    if (how === "blocked" && this.truth.getLastDisconnectedAt(request.isolate) > since) return;
+    if (how === "blocked" && this.truth.getLastDisconnectedAt(request.isolate) > since) {
+      return;
+    }
     // The count grows only when a request arrives, or when an isolate does not respond to a revocation.
     const moments = [
       since,
@@ -72,11 +86,12 @@ export class NoFalseRejections extends Checker {
       ...(this.#lost.get(history) ?? []).map(({ at }) => at),
     ].filter((at) => at >= since);
     const counted = Math.max(...moments.map((then) => this.#countedAt(history, request, then)));
-    if (counted + cost <= max)
+    if (counted + cost <= max) {
       this.fail(
         `${request.client} was rejected with a cost of ${cost} (${how}) at ${request.isolate.name} under ${rule.name}, although the limit is ${max} ` +
           `and at most ${counted} counted in the last ${Math.ceil(this.truth.propagationMs)} ms`,
       );
+    }
   }
 
   /** Returns the cost that was allowed, undecided or lost at that time. */
@@ -85,8 +100,11 @@ export class NoFalseRejections extends Checker {
     // A request that another rule rejected may have been granted here. The owner learns one round trip later that the
     // grant is unused.
     const backMs = 2 * this.truth.maxLatencyMs;
-    for (const { request, cost, from, until, isAdmitted } of history.requests)
-      if (from <= then && until + (isAdmitted ? 0 : backMs) > then && request !== except) open += cost;
+    for (const { request, cost, from, until, isAdmitted } of history.requests) {
+      if (from <= then && until + (isAdmitted ? 0 : backMs) > then && request !== except) {
+        open += cost;
+      }
+    }
     const lost = this.#lost.get(history)?.findLast(({ at }) => at <= then)?.cost ?? 0;
     return countUsageAt(history, then, this.truth.maxLatencyMs) + open + lost;
   }
@@ -106,8 +124,12 @@ function countUsageAt(history: ClientHistory, then: number, lateMs: number): num
     let missing = 0;
     let last = 0;
     for (const { at, cost } of admissions) {
-      if (at > then) break;
-      if (at <= resetAt) continue;
+      if (at > then) {
+        break;
+      }
+      if (at <= resetAt) {
+        continue;
+      }
       missing = Math.max(0, missing - flowed(last, at) / rule.window) + cost;
       last = at;
     }

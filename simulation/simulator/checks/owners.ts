@@ -31,7 +31,9 @@ export class GrantsWithinLimit extends Checker {
 
   override onAccountLoaded(_owner: Owner, account: Account): void {
     const known = this.#of(account);
-    for (const [source, share] of account.leases.all) known.set(source, getCeiling(share));
+    for (const [source, share] of account.leases.all) {
+      known.set(source, getCeiling(share));
+    }
   }
 
   override onLeaseRequestsReceived(accounts: Accounts, leaseRequests: readonly LeaseRequest[]): void {
@@ -42,25 +44,33 @@ export class GrantsWithinLimit extends Checker {
       ]),
     );
     // Several lease requests of one isolate may arrive together, in any order. The newest one applies.
-    for (const leaseRequest of [...leaseRequests].sort((one, other) => one.seq - other.seq))
-      for (const account of accounts.values())
+    for (const leaseRequest of [...leaseRequests].sort((one, other) => one.seq - other.seq)) {
+      for (const account of accounts.values()) {
         if (
           getAccountName(leaseRequest) === getName(account) &&
           leaseRequest.seq > (account.leases.all.get(leaseRequest.source)?.seq ?? 0)
-        )
+        ) {
           this.#of(account).set(leaseRequest.source, leaseRequest.credit);
+        }
+      }
+    }
   }
 
   override onCommandExecuted({ name, clock }: Owner, done: ExecutedCommand): void {
     // Isolates go on spending their leases after any command, so the owner has to go on counting them.
     const leased = sumLeases(done.account, clock.now());
-    if (leased < done.leased)
+    if (leased < done.leased) {
       this.fail(
         `${name} counts leases of ${leased} instead of ${done.leased} after a ${done.command.action.kind}`,
       );
-    for (const record of done.account?.leases.all.values() ?? []) this.#leases.delete(record);
+    }
+    for (const record of done.account?.leases.all.values() ?? []) {
+      this.#leases.delete(record);
+    }
     const until = getBanEnd(done);
-    if (done.account !== undefined && until !== undefined) this.#lastBanEnd.set(done.account, until);
+    if (done.account !== undefined && until !== undefined) {
+      this.#lastBanEnd.set(done.account, until);
+    }
   }
 
   override onServed({ clock }: Owner, account: Account): void {
@@ -71,7 +81,9 @@ export class GrantsWithinLimit extends Checker {
       const credit = getCeiling(share);
       const before =
         known.get(source) ?? this.#statedCeilings.get(`${getName(account)} ${source}`) ?? share.spent;
-      if (credit > before) isGranted = true;
+      if (credit > before) {
+        isGranted = true;
+      }
       known.set(source, credit);
       this.#checkLease(source, share);
     }
@@ -84,19 +96,21 @@ export class GrantsWithinLimit extends Checker {
     const rule = this.truth.byAccount(getName(account))?.rule;
     const counted = countUsage(account, rule === undefined || dependsOnResponse(rule), now);
     const max = isBanned ? 0 : getCapacity(getQuota(account));
-    if (isGranted && counted > max)
+    if (isGranted && counted > max) {
       this.fail(
         `the owner of ${this.truth.byAccount(getName(account))?.client} under ${account.policy.name} made a grant, ` +
           `although usage and leases total ${counted} of ${max}`,
       );
+    }
   }
 
   /** The sum of the leases comes from the owner's own records, so it cannot show that the owner has forgotten one. */
   #checkLease(source: string, record: LeaseRecord): void {
     const { seq, unused } = record;
     const before = this.#leases.get(record);
-    if (before?.seq === seq && unused < before.unused)
+    if (before?.seq === seq && unused < before.unused) {
       this.fail(`the lease of ${source} fell from ${before.unused} to ${unused} without a report`);
+    }
     this.#leases.set(record, { seq, unused });
   }
 
@@ -141,7 +155,9 @@ function countUsage(account: Account, awaitsResponse: boolean, now: EpochMs): nu
     for (const one of periods) {
       const begins = last;
       // A debt of more than one window is forgiven, but only while that limit is in force.
-      if (one.until > now) missing = Math.min(missing, debtNow);
+      if (one.until > now) {
+        missing = Math.min(missing, debtNow);
+      }
       const max = Math.max(missing, one.burst + one.limit, debtNow);
       // The owner's clock may have been set back since. That limit is then assumed to be still in force.
       const until = one.until > now ? Number.POSITIVE_INFINITY : one.until;
@@ -150,7 +166,9 @@ function countUsage(account: Account, awaitsResponse: boolean, now: EpochMs): nu
         missing = Math.min(max, missing + cost);
       }
       fill(one.limit, Math.min(until, now));
-      if (until > now) break;
+      if (until > now) {
+        break;
+      }
     }
     return Math.ceil(missing - 1e-6);
   }
@@ -167,23 +185,32 @@ export class WriteAhead extends Checker {
 
   override onReplySent({ name, rows }: Owner, leaseRequest: LeaseRequest, reply: LeaseReply): void {
     // This is the reply to a later lease request of the same isolate, and is checked with that request.
-    if (reply.kind !== "granted" || reply.seq !== leaseRequest.seq) return;
+    if (reply.kind !== "granted" || reply.seq !== leaseRequest.seq) {
+      return;
+    }
     // The ceiling that the isolate stated itself does not depend on the owner's row.
-    if (reply.credit <= leaseRequest.credit) return;
+    if (reply.credit <= leaseRequest.credit) {
+      return;
+    }
     const row = decodeRow(rows.get(getAccountName(leaseRequest)));
     // A newer instance of the owner has taken over, or a newer lease request has arrived. Either makes this reply
     // obsolete.
-    if (row !== undefined && row.epoch - 1 > reply.epoch) return;
+    if (row !== undefined && row.epoch - 1 > reply.epoch) {
+      return;
+    }
     const share = row?.leases.all.get(leaseRequest.source);
-    if (share !== undefined && share.seq > leaseRequest.seq) return;
+    if (share !== undefined && share.seq > leaseRequest.seq) {
+      return;
+    }
     // A reset removes from the row what was reserved for a request at that time.
     const forgiven = row !== undefined && row.forgivenUntil > NEVER ? leaseRequest.kept : 0;
     const credit = share === undefined ? 0 : getCeiling(share) + forgiven;
-    if (row?.epoch !== reply.epoch + 1 || credit < reply.credit)
+    if (row?.epoch !== reply.epoch + 1 || credit < reply.credit) {
       this.fail(
         `${name} sent ${leaseRequest.source} a ceiling of ${reply.credit} in epoch ${reply.epoch}, but its row has ` +
           `${row === undefined ? "nothing" : `${credit} in epoch ${row.epoch - 1}`}`,
       );
+    }
   }
 
   override onServed({ name, clock }: Owner, account: Account): void {
@@ -191,10 +218,11 @@ export class WriteAhead extends Checker {
     const back = decodeRow(encodeRow(account, now));
     const expected = { ...getDurableState(account, now), epoch: account.epoch + 1 };
     const found = back && getDurableState(back, now);
-    if (!isDeepStrictEqual(found, expected))
+    if (!isDeepStrictEqual(found, expected)) {
       this.fail(
         `${name} would be restored as ${JSON.stringify(found)} instead of ${JSON.stringify(expected)}`,
       );
+    }
   }
 }
 

@@ -13,7 +13,8 @@ export class Progress extends Checker {
     const { now } = this.truth.world.scheduler;
     this.#steps = now === this.#now ? this.#steps + 1 : 0;
     this.#now = now;
-    if (this.#steps > STEPS_MAX)
+    if (this.#steps > STEPS_MAX) {
       this.fail(`${STEPS_MAX} steps without time passing: a task keeps rescheduling itself`);
+    }
   }
 }

@@ -28,7 +28,9 @@ export class RetryAfter extends Checker {
     const { world } = this.truth;
     const client = requests[0]?.client;
     const isolates = world.isolates.filter(({ unlimited }) => !unlimited);
-    if (client === undefined || isolates.some(({ idle }) => idle)) return;
+    if (client === undefined || isolates.some(({ idle }) => idle)) {
+      return;
+    }
     const draw = (): Isolate => isolates[drawBelow(world.random, isolates.length)] as Isolate;
     advance(world, 2 * Math.max(...world.rules.map(({ window }) => window)));
     world.rules.forEach((rule, index) => {
@@ -45,21 +47,26 @@ export class RetryAfter extends Checker {
       });
       advance(world, SETTLE_MS);
       // The owner also learns too late of requests that `on_failure` allowed.
-      if (burst.some(({ decision }) => decision?.how === "degraded")) return;
+      if (burst.some(({ decision }) => decision?.how === "degraded")) {
+        return;
+      }
       const cost = 1 + drawBelow(world.random, Math.min(3, getCapacity(rule)));
       const isolate = anyone();
       const { decision } = this.#send(isolate, client, index, cost);
-      if (decision === undefined || decision.admitted || decision.how === "degraded") return;
+      if (decision === undefined || decision.admitted || decision.how === "degraded") {
+        return;
+      }
       const waitMs = between(isolate.now(), decision.retryAt);
       advance(world, waitMs);
       const again = this.#send(isolate, client, index, cost);
       // A deadline may be shorter than the round trip to the owner.
-      if (again.decision?.admitted !== true && again.decision?.how !== "degraded")
+      if (again.decision?.admitted !== true && again.decision?.how !== "degraded") {
         this.fail(
           `${client} was rejected with a cost of ${cost} at ${isolate.name} under ${rule.name}, retried after the stated ${waitMs} ms, ` +
             `and was ${again.decision === undefined ? "left waiting" : `rejected (${again.decision.how})`}; ` +
             `${burst.filter((one) => one.decision?.admitted).length} had been allowed before`,
         );
+      }
     });
   }
 

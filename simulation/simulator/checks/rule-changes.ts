@@ -29,15 +29,19 @@ export class RuleChangesApplied extends Checker {
     if (
       !this.#nothingFails ||
       this.truth.getLastDisconnectedAt(isolate) + this.truth.maxLatencyMs + CLOCK_ROUNDING_MS > at
-    )
+    ) {
       return;
+    }
     for (const changes of this.truth.ruleChanges) {
       const due = changes.made.findLast((one) => one.at + DELIVERY_MS <= at);
-      if (due === undefined || due.change.keptUntil <= at + CLOCK_ROUNDING_MS) continue;
-      if ((changes.getReceived(isolate, at)?.id ?? 0) < due.change.id)
+      if (due === undefined || due.change.keptUntil <= at + CLOCK_ROUNDING_MS) {
+        continue;
+      }
+      if ((changes.getReceived(isolate, at)?.id ?? 0) < due.change.id) {
         this.fail(
           `${isolate.name} has not received a change that was made ${Math.round(at - due.at)} ms ago`,
         );
+      }
     }
   }
 
@@ -45,15 +49,19 @@ export class RuleChangesApplied extends Checker {
     const received = this.truth
       .byAccount(getAccountName(leaseRequest))
       ?.changes.getReceived(isolate, this.truth.world.scheduler.now);
-    if (again || received === undefined || received.keptUntil <= isolate.now() + isolate.clock.setBackMs)
+    if (again || received === undefined || received.keptUntil <= isolate.now() + isolate.clock.setBackMs) {
       return;
-    if ((leaseRequest.change?.id ?? 0) < received.id)
+    }
+    if ((leaseRequest.change?.id ?? 0) < received.id) {
       this.fail(`${isolate.name} sent a lease request with an older change than it has received`);
+    }
   }
 
   override onServed({ name }: Owner, account: Account): void {
     const id = account.change?.id ?? 0;
-    if (id < (this.#newest.get(account) ?? 0)) this.fail(`${name} reverted to an older change`);
+    if (id < (this.#newest.get(account) ?? 0)) {
+      this.fail(`${name} reverted to an older change`);
+    }
     this.#newest.set(account, id);
   }
 
@@ -62,14 +70,20 @@ export class RuleChangesApplied extends Checker {
       reply.kind === "granted" &&
       reply.seq === leaseRequest.seq &&
       (reply.changeId ?? 0) < (leaseRequest.change?.id ?? 0)
-    )
+    ) {
       this.fail(`${name} replied to ${leaseRequest.source} with an older change than the request had`);
+    }
   }
 
   override onDecision({ isolate, client }: Request, { admitted, rule }: Decision): void {
     const { rules, scheduler } = this.truth.world;
     const received = this.truth.ruleChanges[rules.indexOf(rule)]?.getReceived(isolate, scheduler.now);
-    if (!admitted && received?.mode !== undefined && received.until > isolate.now() + isolate.clock.setBackMs)
+    if (
+      !admitted &&
+      received?.mode !== undefined &&
+      received.until > isolate.now() + isolate.clock.setBackMs
+    ) {
       this.fail(`${isolate.name} rejected ${client} under ${rule.name}, whose mode is ${received.mode}`);
+    }
   }
 }

@@ -43,7 +43,9 @@ export class SpendingWithinLease extends Checker {
   readonly #sources = new Map<Isolate, Map<string, readonly string[]>>();
 
   override onLeaseRequestSent(isolate: Isolate, leaseRequest: LeaseRequest, again: boolean): void {
-    if (again) return;
+    if (again) {
+      return;
+    }
     if (leaseRequest.seq === 1) {
       const sources = this.#sources.get(isolate) ?? new Map<string, readonly string[]>();
       this.#sources.set(isolate, sources);
@@ -69,9 +71,13 @@ export class SpendingWithinLease extends Checker {
 
   override onReplyReceived(_isolate: Isolate, { source }: LeaseRequest, reply: LeaseReply): void {
     const state = this.#state.get(source);
-    if (state?.seq !== reply.seq) return;
+    if (state?.seq !== reply.seq) {
+      return;
+    }
     state.seq = 0;
-    if (reply.kind !== "granted" || reply.epoch < state.epoch) return;
+    if (reply.kind !== "granted" || reply.epoch < state.epoch) {
+      return;
+    }
     state.credit = reply.credit;
     state.until = after(state.sentAt, durationMs(reply.creditMs));
     state.epoch = reply.epoch;
@@ -86,9 +92,13 @@ export class SpendingWithinLease extends Checker {
       const state = this.#findPayer(request, history, record?.source);
       if (state !== undefined) {
         state.spent += history.getCost(request);
-        if (one?.isCovered === true) state.paid += history.getCost(request);
+        if (one?.isCovered === true) {
+          state.paid += history.getCost(request);
+        }
       }
-      if (one?.isCovered !== true) continue;
+      if (one?.isCovered !== true) {
+        continue;
+      }
       const now = isolate.now();
       // A reservation stays valid for its request, however long that request waits for another rule.
       const isGranted = request.waited && state !== undefined && state.paid <= state.credit;
@@ -96,7 +106,9 @@ export class SpendingWithinLease extends Checker {
       const isInFlight = !request.waited && record?.sender.isInFlight(now) === true;
       const localUsage = sumLocalUsage(history, one, request.waited ? request.at : Number.POSITIVE_INFINITY);
       const max = getUnreportedAllowance(history.rule);
-      if (isGranted || isLeased || (!isInFlight && localUsage <= max)) continue;
+      if (isGranted || isLeased || (!isInFlight && localUsage <= max)) {
+        continue;
+      }
       this.fail(
         `${isolate.name} spent ${history.getCost(request)} of ${client}'s quota under ${history.rule.name}: ` +
           `${state === undefined ? "it had no lease" : `${state.spent} of ${state.credit}`}, ` +
@@ -113,8 +125,9 @@ export class SpendingWithinLease extends Checker {
   ): SourceState | undefined {
     const { cost = 0, isCovered = false } = history.admissions.at(-1) ?? {};
     const current = source === undefined ? undefined : this.#state.get(source);
-    if (!waited || !isCovered || (current !== undefined && current.paid + cost <= current.credit))
+    if (!waited || !isCovered || (current !== undefined && current.paid + cost <= current.credit)) {
       return current;
+    }
     const former = this.#sources.get(isolate)?.get(history.account) ?? [];
     const all = former.map((one) => this.#state.get(one));
     return all.findLast((state) => state !== undefined && state.paid + cost <= state.credit) ?? current;
@@ -136,15 +149,17 @@ function sumLocalUsage(history: ClientHistory, last: AllowedRequest, before: num
   // The local allowance starts again when the clock is put back into a period that had ended.
   const since = Math.max(start, ...history.listPeriodRestarts(clock).filter((at) => at <= before));
   let sum = 0;
-  for (const { at, isolate, generation, cost, isCovered } of admissions)
+  for (const { at, isolate, generation, cost, isCovered } of admissions) {
     if (
       isolate === last.isolate &&
       generation <= last.generation &&
       (generation >= 0 || isCovered) &&
       at > since &&
       at <= before
-    )
+    ) {
       sum += cost;
+    }
+  }
   return last.at <= before ? sum : sum + last.cost;
 }
 
@@ -156,7 +171,9 @@ export class ExactReports extends Checker {
 
   override onLeaseRequestSent(isolate: Isolate, leaseRequest: LeaseRequest, again: boolean): void {
     const history = this.truth.byAccount(getAccountName(leaseRequest));
-    if (again || history === undefined) return;
+    if (again || history === undefined) {
+      return;
+    }
     const { admissions, rule, client } = history;
     const before = this.#reports.get(leaseRequest.source);
     this.#reports.set(leaseRequest.source, { spent: leaseRequest.spent, from: admissions.length });
@@ -175,9 +192,10 @@ export class ExactReports extends Checker {
     const least = sum(
       ({ at, waited }) => (before !== undefined || at >= since) && (generation === 0 || !waited),
     );
-    if (leaseRequest.spent > max || leaseRequest.spent < least)
+    if (leaseRequest.spent > max || leaseRequest.spent < least) {
       this.fail(
         `${leaseRequest.source} reported ${leaseRequest.spent} for ${client} under ${rule.name}, but had allowed ${max}`,
       );
+    }
   }
 }

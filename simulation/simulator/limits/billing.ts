@@ -46,9 +46,12 @@ export class Billing {
         this.#world.scheduler.at(time, () => this.#send(client, adjustment, ATTEMPTS));
       };
       deliver(at);
-      for (let left = drawBelow(random, 3); left > 0; left -= 1)
+      for (let left = drawBelow(random, 3); left > 0; left -= 1) {
         deliver(at + random() * pick(random, [0, 50, plan.lengthMs]));
-      if (random() < 0.2) deliver(at + random() * plan.lengthMs, { ...action, amount: amount + plan.unit });
+      }
+      if (random() < 0.2) {
+        deliver(at + random() * plan.lengthMs, { ...action, amount: amount + plan.unit });
+      }
     }
   }
 
@@ -56,16 +59,21 @@ export class Billing {
     const [world, random] = [this.#world, this.#random];
     const isolate = pick(random, world.isolates);
     isolate.listen();
-    if (isolate.unlimited) return;
+    if (isolate.unlimited) {
+      return;
+    }
     // A webhook does not always know the customer's plan.
     const index = random() < 0.5 ? 0 : this.#customers.choose(isolate, client).index;
     let hasReply = false;
     this.#operator.send(isolate, client, index, action, (reply) => {
       hasReply = typeof reply !== "string";
     });
-    if (attempts > 1)
+    if (attempts > 1) {
       world.scheduler.after(TIMEOUT_MS, () => {
-        if (!hasReply) this.#send(client, action, attempts - 1);
+        if (!hasReply) {
+          this.#send(client, action, attempts - 1);
+        }
       });
+    }
   }
 }

@@ -43,7 +43,9 @@ export class Customers {
     this.#failureRate = plan.hasNumbers ? pick(random, [0, 0.05, 0.3]) : 0;
     const hasPlans = plan.versions.some(({ rules }) => rules.length > 1);
     const drawEntitlement = (): Entitlement => {
-      if (plan.hasNumbers && random() < 0.7) return random() < 0.1 ? 0 : plan.unit * drawLimit(random);
+      if (plan.hasNumbers && random() < 0.7) {
+        return random() < 0.1 ? 0 : plan.unit * drawLimit(random);
+      }
       return hasPlans && random() < 0.8 ? pick(random, PLAN_NAMES) : null;
     };
     const drawPeriods = (): Period[] => {
@@ -61,13 +63,21 @@ export class Customers {
 
   /** Chooses as `worker/http/middleware/rule-overrides.ts` does. A plan that the isolate's version does not have gets the rule's limit. */
   choose(isolate: Isolate, client: string): Choice {
-    if (this.#random() < this.#failureRate) return { index: 0, limit: "unknown" };
+    if (this.#random() < this.#failureRate) {
+      return { index: 0, limit: "unknown" };
+    }
     const { scheduler, tally } = this.#world;
     const cacheMs = this.#cacheMs.get(isolate) ?? this.#random() * this.#cacheMsMax;
-    if (!this.#hasReplicas) this.#cacheMs.set(isolate, cacheMs);
+    if (!this.#hasReplicas) {
+      this.#cacheMs.set(isolate, cacheMs);
+    }
     const entitlement = this.#getEntitlement(client, scheduler.now - cacheMs);
-    if (entitlement !== this.#getEntitlement(client, scheduler.now)) tally.features.disagree += 1;
-    if (typeof entitlement === "number") return { index: 0, limit: entitlement };
+    if (entitlement !== this.#getEntitlement(client, scheduler.now)) {
+      tally.features.disagree += 1;
+    }
+    if (typeof entitlement === "number") {
+      return { index: 0, limit: entitlement };
+    }
     const index = isolate.clients.rules.findIndex(({ plan }) => plan?.name === entitlement);
     return { index: Math.max(0, index), limit: "rule" };
   }

@@ -26,7 +26,9 @@ export function scheduleDeploys(
   });
 
   const replace = (isolate: Isolate): void => {
-    if (!isolate.alive || isolate.clients.rules === live.rules) return;
+    if (!isolate.alive || isolate.clients.rules === live.rules) {
+      return;
+    }
     world.evict(isolate);
     const { name } = injector.createIsolate(isolate.place);
     world.observer.note(
@@ -37,26 +39,36 @@ export function scheduleDeploys(
   const deploy = (version: Version): void => {
     live = version;
     const isGradual = random() < 0.6;
-    if (isGradual) tally.features.gradual += 1;
+    if (isGradual) {
+      tally.features.gradual += 1;
+    }
     world.observer.note(
       () => `version ${plan.versions.indexOf(version)} is deployed: ${JSON.stringify(version.rules)}`,
     );
-    for (const isolate of world.isolates)
+    for (const isolate of world.isolates) {
       scheduler.after(isGradual ? random() * GRADUAL_MS : 0, () => replace(isolate));
+    }
     // A single isolate would never run beside another version.
-    if (isGradual) injector.createIsolate(drawBelow(random, plan.places.length));
+    if (isGradual) {
+      injector.createIsolate(drawBelow(random, plan.places.length));
+    }
   };
 
   const later = plan.versions.slice(1);
-  for (const [index, version] of later.entries())
+  for (const [index, version] of later.entries()) {
     scheduler.at(from + ((index + random()) / later.length) * plan.lengthMs, () => {
       const previous = live;
-      for (const feature of ["deploy", ...version.edits] as const) tally.features[feature] += 1;
+      for (const feature of ["deploy", ...version.edits] as const) {
+        tally.features[feature] += 1;
+      }
       deploy(version);
-      if (random() >= 0.4) return;
+      if (random() >= 0.4) {
+        return;
+      }
       scheduler.after(random() * ROLLBACK_MS, () => {
         tally.features.rollback += 1;
         deploy(previous);
       });
     });
+  }
 }

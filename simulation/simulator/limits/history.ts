@@ -70,7 +70,9 @@ export class History extends Observer {
 
   getLedger(client: string): Ledger {
     const known = this.#byClient.get(client);
-    if (known !== undefined) return known;
+    if (known !== undefined) {
+      return known;
+    }
     const hasher = this.world.hashers[0] as KeyHasher;
     const ledger = new Ledger(client, hasher.hash(client), { hi: hasher.hi, lo: hasher.lo });
     this.#byClient.set(client, ledger);
@@ -132,8 +134,9 @@ export class History extends Observer {
   getPeriod({ tag }: Ledger, time: number): { start: number; end: number } {
     // The anchor is in UTC, and a run is too short to reach another boundary.
     const anchor = this.world.anchored?.anchor;
-    if (anchor !== undefined)
+    if (anchor !== undefined) {
       return time < anchor ? { start: 0, end: anchor } : { start: anchor, end: Number.POSITIVE_INFINITY };
+    }
     const grid = getWindowAlignment(this.shape, tag.lo, epochMs(time));
     const start = windowStart(grid, windowAt(grid, epochMs(time)));
     return { start, end: start + grid.lengthMs };
@@ -143,7 +146,9 @@ export class History extends Observer {
   getWindowStart(ledger: Ledger): number {
     const { shape, now } = this;
     const drift = this.getDrift(ledger, now - 2 * shape.window);
-    if (shape.algorithm !== "fixed-window") return now - shape.window + drift;
+    if (shape.algorithm !== "fixed-window") {
+      return now - shape.window + drift;
+    }
     const { aheadMs = 0, steps = [] } = this.getOwner(ledger)?.clock ?? {};
     const getStart = (time: number): number => this.getPeriod(ledger, time).start;
     const jumps = steps.filter(({ at, before, since }) => getStart(at + before) !== getStart(at + since));
@@ -191,7 +196,9 @@ export class History extends Observer {
 
   override onStep(): void {
     this.network.onStep();
-    for (const isolate of this.world.isolates) this.#aliveAt.set(isolate, this.now);
+    for (const isolate of this.world.isolates) {
+      this.#aliveAt.set(isolate, this.now);
+    }
   }
 
   override onRuleChangeMade(change: RuleChange): void {
@@ -208,7 +215,9 @@ export class History extends Observer {
 
   override onArrival(request: Request): void {
     const { isolate, client, cost, limit = "rule", rules, at } = request;
-    if (!this.#evictions.has(isolate)) this.#countEvictions(isolate);
+    if (!this.#evictions.has(isolate)) {
+      this.#countEvictions(isolate);
+    }
     const rule = isolate.clients.rules[rules[0] as number] as Rule;
     const never = Number.POSITIVE_INFINITY;
     const entry: Entry = {
@@ -230,9 +239,15 @@ export class History extends Observer {
     ledger.statements.push(entry);
     this.#entries.set(request, entry);
     const { features } = this.world.tally;
-    if (rule.sharesId === true) features.plan += 1;
-    if (limit !== "rule") features[limit === "unknown" ? "unknown" : "number"] += 1;
-    if (limit === 0) features.zero += 1;
+    if (rule.sharesId === true) {
+      features.plan += 1;
+    }
+    if (limit !== "rule") {
+      features[limit === "unknown" ? "unknown" : "number"] += 1;
+    }
+    if (limit === 0) {
+      features.zero += 1;
+    }
   }
 
   /** An isolate that evicts a client has its local allowance again, which the bound allows for. */
@@ -258,13 +273,17 @@ export class History extends Observer {
 
   override onSlotGranted(ticket: string): void {
     const entry = this.#byTicket.get(ticket);
-    if (entry?.queue === "waiting") entry.grantedAt ||= this.now;
+    if (entry?.queue === "waiting") {
+      entry.grantedAt ||= this.now;
+    }
   }
 
   override onDequeued(request: Request, how: Entry["queue"]): void {
     const entry = this.getEntry(request);
     entry.queue = how;
-    if (how !== "granted") entry.grantedAt = 0;
+    if (how !== "granted") {
+      entry.grantedAt = 0;
+    }
   }
 
   override onDecision(request: Request, { admitted, retryAt, how }: Decision): void {
@@ -279,15 +298,20 @@ export class History extends Observer {
       ? (this.#evictions.get(isolate)?.get(`${hi} ${lo}`) ?? 0)
       : -ledger.entries.indexOf(entry) - 1;
     // A shadow rule does not count a request that it would have rejected.
-    if (!admitted || retryAt !== NEVER) return;
+    if (!admitted || retryAt !== NEVER) {
+      return;
+    }
     entry.charged = entry.cost;
     ledger.allowed.push(entry);
-    if (how === "degraded") entry.paidBy = "fallback";
-    else if (entry.queue === "granted") {
+    if (how === "degraded") {
+      entry.paidBy = "fallback";
+    } else if (entry.queue === "granted") {
       entry.paidBy = "slot";
       entry.knownAt = this.now;
       this.world.tally.features.slot += 1;
-    } else this.#classify(ledger, entry);
+    } else {
+      this.#classify(ledger, entry);
+    }
   }
 
   #classify(ledger: Ledger, entry: Entry): void {
@@ -306,27 +330,37 @@ export class History extends Observer {
     const recent = this.getLocalWindow(ledger, entry);
     // A request with an anchor has no local allowance.
     entry.paidBy = this.world.anchored === undefined && sumCharged(recent) <= allowance ? "local" : "owner";
-    if (entry.paidBy === "local") return;
+    if (entry.paidBy === "local") {
+      return;
+    }
     const grant = this.#lastGrants.get(`${isolate.name} ${ledger.client}`);
     entry.grantedAt = grant?.sentAt ?? 0;
     entry.grantReceivedAt = grant?.receivedAt;
     // Credit is a ceiling for all that an isolate has spent, so the owner counts the earlier requests too.
-    for (const other of recent) other.knownAt = Math.min(other.knownAt, this.now);
+    for (const other of recent) {
+      other.knownAt = Math.min(other.knownAt, this.now);
+    }
   }
 
   override onLeaseRequestSent(isolate: Isolate, leaseRequest: LeaseRequest, again: boolean): void {
     const ledger = this.findLedger(leaseRequest.key);
-    if (again || ledger === undefined) return;
+    if (again || ledger === undefined) {
+      return;
+    }
     this.#leaseRequests.set(`${leaseRequest.source} ${leaseRequest.seq}`, { isolate, ledger, at: this.now });
     this.#awaited.set(leaseRequest.source, leaseRequest.seq);
   }
 
   override onReplySent(_owner: Owner, leaseRequest: LeaseRequest, reply: LeaseReply): void {
     const sent = this.findSentRequest(leaseRequest);
-    if (sent === undefined || reply.kind !== "granted" || reply.seq !== leaseRequest.seq) return;
+    if (sent === undefined || reply.kind !== "granted" || reply.seq !== leaseRequest.seq) {
+      return;
+    }
     const { isolate, ledger } = sent;
     const last = ledger.holdings.findLast((holding) => holding.isolate === isolate);
-    if (last !== undefined) last.reportedAt = this.now;
+    if (last !== undefined) {
+      last.reportedAt = this.now;
+    }
     ledger.holdings.push({
       isolate,
       cost: reply.credit - leaseRequest.spent,
@@ -341,20 +375,25 @@ export class History extends Observer {
       sent === undefined ||
       reply.kind !== "granted" ||
       this.#awaited.get(leaseRequest.source) !== reply.seq
-    )
+    ) {
       return;
+    }
     this.#awaited.delete(leaseRequest.source);
     const { ledger, at } = sent;
-    if (reply.credit > leaseRequest.credit)
+    if (reply.credit > leaseRequest.credit) {
       this.#lastGrants.set(`${isolate.name} ${ledger.client}`, { sentAt: at, receivedAt: this.now });
-    if (typeof leaseRequest.codeLimit === "number" && leaseRequest.want.length > 0)
+    }
+    if (typeof leaseRequest.codeLimit === "number" && leaseRequest.want.length > 0) {
       ledger.numberStoredAt = Math.min(ledger.numberStoredAt, this.now);
+    }
   }
 
   override onRowStored(_owner: Owner, _name: string, row: Uint8Array): void {
     const account = this.shape.algorithm === "token-bucket" ? decodeRow(row) : undefined;
     const ledger = account && this.findLedger(account.key);
-    if (account === undefined || ledger === undefined) return;
+    if (account === undefined || ledger === undefined) {
+      return;
+    }
     ledger.replacedLimits.set(ledger.storedLimit, this.now);
     ledger.storedLimit = getLimitValue(account).limit;
   }
@@ -363,16 +402,26 @@ export class History extends Observer {
     const { command, reply, at } = done;
     const { action, key } = command;
     const ledger = this.findLedger(key);
-    if (ledger === undefined || "error" in reply) return;
-    if (action.kind === "refund") this.#addRefund(ledger, action.cost, done);
-    if (action.kind === "unblock") ledger.resets.push(at);
+    if (ledger === undefined || "error" in reply) {
+      return;
+    }
+    if (action.kind === "refund") {
+      this.#addRefund(ledger, action.cost, done);
+    }
+    if (action.kind === "unblock") {
+      ledger.resets.push(at);
+    }
     if (action.kind === "adjust" && !ledger.adjustments.has(action.id)) {
       ledger.adjustments.set(action.id, done);
       this.#addAdjustment(ledger, action, done, clock.aheadMs);
     }
-    if (action.kind !== "override") return;
+    if (action.kind !== "override") {
+      return;
+    }
     const last = ledger.overrides.at(-1);
-    if (last !== undefined) last.replacedAt = this.now;
+    if (last !== undefined) {
+      last.replacedAt = this.now;
+    }
     const until = action.limit === null ? at : action.until - clock.aheadMs;
     ledger.overrides.push({
       limit: action.limit ?? undefined,
@@ -390,8 +439,9 @@ export class History extends Observer {
   /** @param aheadMs how far the owner's clock is ahead */
   #addAdjustment(ledger: Ledger, { type, amount }: Adjustment, done: ExecutedCommand, aheadMs: number): void {
     const { at } = done;
-    if (type === "refund") this.#addRefund(ledger, amount, done);
-    else if (type === "set-count") {
+    if (type === "refund") {
+      this.#addRefund(ledger, amount, done);
+    } else if (type === "set-count") {
       ledger.resets.push(at);
       ledger.setCounts.push({ at, storedAt: this.now, cost: amount });
     } else {

@@ -31,11 +31,15 @@ export class LimitOracle {
 
   addChange(change: RuleChange, at: number): void {
     this.made.push({ change, at });
-    for (const changes of this.#findChanges(change)) changes.made.push({ change, at });
+    for (const changes of this.#findChanges(change)) {
+      changes.made.push({ change, at });
+    }
   }
 
   deliverChange(isolate: Isolate, change: RuleChange, at: number): void {
-    for (const changes of this.#findChanges(change)) changes.recordDelivery(isolate, change, at);
+    for (const changes of this.#findChanges(change)) {
+      changes.recordDelivery(isolate, change, at);
+    }
   }
 
   #findChanges({ ruleVersion }: RuleChange): readonly ChangeHistory[] {
@@ -46,13 +50,21 @@ export class LimitOracle {
 
   /** The numbers from code that may apply, with `undefined` for none. A request with an unknown limit gets an earlier one. */
   getNumbers(ledger: Ledger, { limit }: Statement): readonly (number | undefined)[] {
-    if (limit !== "unknown" && limit !== "stored") return [limit === "rule" ? undefined : limit];
+    if (limit !== "unknown" && limit !== "stored") {
+      return [limit === "rule" ? undefined : limit];
+    }
     const numbers = new Set<number | undefined>();
-    for (const other of ledger.statements)
-      if (typeof other.limit === "number") numbers.add(other.limit);
-      else if (other.limit === "rule" || other.from <= ledger.numberStoredAt) numbers.add(undefined);
+    for (const other of ledger.statements) {
+      if (typeof other.limit === "number") {
+        numbers.add(other.limit);
+      } else if (other.limit === "rule" || other.from <= ledger.numberStoredAt) {
+        numbers.add(undefined);
+      }
+    }
     // A manual override takes the place of the stored number.
-    if (ledger.overrides.length > 0) numbers.add(undefined);
+    if (ledger.overrides.length > 0) {
+      numbers.add(undefined);
+    }
     return [...numbers];
   }
 
@@ -111,8 +123,12 @@ export class LimitOracle {
 export function getTopUpRange({ topUps }: Ledger, span: Span): readonly [min: number, max: number] {
   let [min, max] = [0, 0];
   for (const { amount, storedAt, until, joinedUntil } of topUps) {
-    if (storedAt < span.from && until - span.errorMs > span.until) min += amount;
-    if (joinedUntil + span.errorMs >= span.from) max += amount;
+    if (storedAt < span.from && until - span.errorMs > span.until) {
+      min += amount;
+    }
+    if (joinedUntil + span.errorMs >= span.from) {
+      max += amount;
+    }
   }
   return [min, max];
 }

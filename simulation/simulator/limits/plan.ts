@@ -66,12 +66,15 @@ export function drawLimitPlan(random: Random, options: PlanOptions): LimitPlan {
   const allowed = random() < 0.5 ? options.faults.filter((one) => HARMLESS.includes(one)) : options.faults;
   const faults = new Set<Fault>(allowed.filter(() => random() < 0.4));
   let draft = drawDraft(random);
-  if (options.limits === "billing") draft = { ...draft, ...drawBillingFields(draft, random) };
+  if (options.limits === "billing") {
+    draft = { ...draft, ...drawBillingFields(draft, random) };
+  }
   const versions: [Version, ...Version[]] = [{ rules: parseDraft(draft), edits: [] }];
   for (let left = drawBelow(random, DEPLOYS_MAX + 1); left > 0; left -= 1) {
     const before = draft;
-    for (let edits = 1 + drawBelow(random, 2); edits > 0; edits -= 1)
+    for (let edits = 1 + drawBelow(random, 2); edits > 0; edits -= 1) {
       draft = { ...draft, ...pick(random, EDITS)(draft, random) };
+    }
     const edits = EDITED_FIELDS.filter((field) => draft[field] !== before[field]);
     versions.push({ rules: parseDraft(draft), edits });
   }
@@ -103,13 +106,17 @@ const drawLease = (random: Random): Draft["lease"] => pick(random, ["auto", "aut
 
 function addPlan({ limits }: Pick<Draft, "limits">, random: Random): Pick<Draft, "limits"> {
   const name = PLAN_NAMES.find((one) => !(one in limits));
-  if (name === undefined) return { limits };
+  if (name === undefined) {
+    return { limits };
+  }
   return { limits: { ...limits, [name]: random() < 0.1 ? 0 : drawLimit(random) } };
 }
 
 function drawDraft(random: Random): Draft {
   let plans = { limits: {} };
-  for (let left = pick(random, [0, 0, 1, 2]); left > 0; left -= 1) plans = addPlan(plans, random);
+  for (let left = pick(random, [0, 0, 1, 2]); left > 0; left -= 1) {
+    plans = addPlan(plans, random);
+  }
   const over = random() < 0.2 ? "wait" : "deny";
   return {
     algorithm: pick<Algorithm>(random, ["fixed-window", "sliding-window", "sliding-window", "token-bucket"]),
@@ -183,6 +190,8 @@ function parseDraft({ burstRatio, threshold, lease, over, limits, unit, ...draft
     ...(plans.length > 0 && { limits: { by: "code", ...Object.fromEntries(plans) } }),
   };
   const parsed = parseRules(JSON.stringify([written]), undefined, new RuleIds());
-  if (!parsed.ok) throw new Error(parsed.problems.map(formatProblem).join("; "));
+  if (!parsed.ok) {
+    throw new Error(parsed.problems.map(formatProblem).join("; "));
+  }
   return parsed.rules as Version["rules"];
 }

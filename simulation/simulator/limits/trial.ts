@@ -100,8 +100,12 @@ export function runLimitTrial({ seed, print, observer, ...options }: TrialOption
   world.observer = new ObserverGroup([...others, history, ...createCheckers(history, report)]);
 
   const runUntil = (time: number): boolean => {
-    while (world.scheduler.nextAt <= time && violations.length === 0) world.step();
-    if (violations.length === 0) world.scheduler.runUntil(time);
+    while (world.scheduler.nextAt <= time && violations.length === 0) {
+      world.step();
+    }
+    if (violations.length === 0) {
+      world.scheduler.runUntil(time);
+    }
     return violations.length === 0;
   };
   try {
@@ -109,22 +113,36 @@ export function runLimitTrial({ seed, print, observer, ...options }: TrialOption
     const end = from + plan.lengthMs;
     const injector = new FaultInjector(world, plan, getStream("faults"));
     scheduleDeploys(world, plan, injector, from, getStream("deploys"));
-    for (let place = 0; place < plan.places.length; place += 1)
-      for (let count = 0; count < plan.isolatesPerPlace; count += 1) injector.createIsolate(place);
+    for (let place = 0; place < plan.places.length; place += 1) {
+      for (let count = 0; count < plan.isolatesPerPlace; count += 1) {
+        injector.createIsolate(place);
+      }
+    }
     const customers = new Customers(world, plan, from, getStream("customers"));
     scheduleRequests(world, plan, customers, from, getStream("requests"));
     const operator = new Operator(world, history, customers, getStream("operator"));
     operator.schedule(plan, from, plan.lift);
-    if (isBilling) new Billing(world, operator, customers, getStream("payments")).schedule(plan, from);
-    if (plan.unit > 1) world.tally.features.large += 1;
-    for (let at = from; at < end + DRAIN_MS; at += HEARTBEAT_MS)
+    if (isBilling) {
+      new Billing(world, operator, customers, getStream("payments")).schedule(plan, from);
+    }
+    if (plan.unit > 1) {
+      world.tally.features.large += 1;
+    }
+    for (let at = from; at < end + DRAIN_MS; at += HEARTBEAT_MS) {
       world.scheduler.at(at, () => {
-        for (const isolate of world.isolates) isolate.listen();
+        for (const isolate of world.isolates) {
+          isolate.listen();
+        }
       });
-    if (runUntil(end)) injector.clearFaults();
-    if (runUntil(end + DRAIN_MS))
-      for (const { client, isolate } of history.getUndecided())
+    }
+    if (runUntil(end)) {
+      injector.clearFaults();
+    }
+    if (runUntil(end + DRAIN_MS)) {
+      for (const { client, isolate } of history.getUndecided()) {
         report("decided-in-time", `${client} still waits at ${isolate.name}`);
+      }
+    }
   } catch (error) {
     report("assertion", getErrorMessage(error));
   }
@@ -164,7 +182,9 @@ function scheduleRequests(
       const position = random();
       world.scheduler.at(at + random() * 30, () => {
         const isolate = world.isolates[Math.floor(position * world.isolates.length)];
-        if (isolate === undefined) return;
+        if (isolate === undefined) {
+          return;
+        }
         const { index, limit } = customers.choose(isolate, client);
         isolate.request({ client, cost, rules: [index], limit }, () => {});
       });

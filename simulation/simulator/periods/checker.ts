@@ -50,17 +50,22 @@ export class PeriodChecker extends Observer {
       this.#ledger.set(request, now);
       const from = this.#getStart(now + margin) + margin;
       const certain = this.#sum(({ at }, allowedAt) => at >= from && allowedAt <= now);
-      if (certain > limit) this.#report("period-limit", `${certain} allowed under a limit of ${limit}`);
+      if (certain > limit) {
+        this.#report("period-limit", `${certain} allowed under a limit of ${limit}`);
+      }
     }
     if (![...this.#plan.faults].every((fault) => HARMLESS.includes(fault) && fault !== "idle")) {
-      if (!decision.admitted) this.#ledger.delete(request);
+      if (!decision.admitted) {
+        this.#ledger.delete(request);
+      }
       return;
     }
     if (!decision.admitted) {
       const from = this.#getStart(request.at - margin) - margin - this.#delayMs;
       const possible = this.#sum((_, allowedAt) => allowedAt >= from);
-      if (possible <= limit)
+      if (possible <= limit) {
         this.#report("period-no-false-rejections", `rejected at ${possible} of ${limit}`);
+      }
       this.#ledger.delete(request);
     }
     this.#checkReset(request, decision, now);
@@ -68,13 +73,16 @@ export class PeriodChecker extends Observer {
 
   #checkReset({ at }: Request, { quotas: [quota] }: Decision, now: number): void {
     const { boundaries } = this.#plan;
-    if (boundaries === undefined || quota === undefined) return;
+    if (boundaries === undefined || quota === undefined) {
+      return;
+    }
     const end =
       this.#rule.align === "first-request"
         ? this.#getFirstAllowedAt(now) + this.#rule.window
         : (boundaries.find((boundary) => boundary > at - DELAY_MS) as number);
-    if (end > now + DELAY_MS && Math.abs(quota.resetAt - end) > DELAY_MS)
+    if (end > now + DELAY_MS && Math.abs(quota.resetAt - end) > DELAY_MS) {
       this.#report("period-end", `the period ends at ${toIso(end)}, not at ${toIso(quota.resetAt)}`);
+    }
   }
 
   /** Returns when the current period's first request was allowed. */
@@ -90,8 +98,11 @@ export class PeriodChecker extends Observer {
 
   #sum(counts: (request: Request, allowedAt: number) => boolean): bigint {
     let sum = 0n;
-    for (const [request, allowedAt] of this.#ledger)
-      if (counts(request, allowedAt)) sum += BigInt(request.cost);
+    for (const [request, allowedAt] of this.#ledger) {
+      if (counts(request, allowedAt)) {
+        sum += BigInt(request.cost);
+      }
+    }
     return sum;
   }
 }

@@ -56,12 +56,19 @@ export function runPeriodTrial({
   world.observer = new ObserverGroup([...transcript, new PeriodChecker(world, plan, report)]);
   try {
     const injector = new FaultInjector(world, plan, getStream("faults"));
-    for (let place = 0; place < places.length; place += 1)
-      for (let count = 0; count < plan.isolatesPerPlace; count += 1) injector.createIsolate(place);
+    for (let place = 0; place < places.length; place += 1) {
+      for (let count = 0; count < plan.isolatesPerPlace; count += 1) {
+        injector.createIsolate(place);
+      }
+    }
     const random = getStream("requests");
-    for (const burst of bursts) scheduleBurst(world, plan, injector, burst, random);
+    for (const burst of bursts) {
+      scheduleBurst(world, plan, injector, burst, random);
+    }
     const end = (bursts.at(-1) as Burst).at + DRAIN_MS;
-    while (world.scheduler.nextAt <= end && violations.length === 0) world.step();
+    while (world.scheduler.nextAt <= end && violations.length === 0) {
+      world.step();
+    }
   } catch (error) {
     report("assertion", getErrorMessage(error));
   }
@@ -85,7 +92,9 @@ function scheduleBurst(
       world.evict(evicted);
       injector.createIsolate(evicted.place);
     }
-    for (const isolate of world.isolates) isolate.listen();
+    for (const isolate of world.isolates) {
+      isolate.listen();
+    }
   });
   for (let count = 0; count < plan.requests; count += 1) {
     const cost = random() < 0.2 ? 1 : 1 + drawBelow(random, Math.ceil(limit / 6));

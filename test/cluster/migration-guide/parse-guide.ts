@@ -6,7 +6,9 @@ const PAGE = readFileSync(new URL("../../../docs/guides/migrating.md", import.me
 /** Returns the section on migrating from this package. */
 export function getSection(name: string): string {
   const [, after] = PAGE.split(`\n## From ${name}\n`);
-  if (after === undefined) throw new Error(`there is no section "From ${name}"`);
+  if (after === undefined) {
+    throw new Error(`there is no section "From ${name}"`);
+  }
   return after.split("\n## ")[0] ?? "";
 }
 
@@ -21,7 +23,9 @@ export const listPrograms = (page: string, language = "ts"): readonly string[] =
  */
 export function parseTable(page: string, ...columns: readonly string[]): readonly (readonly string[])[] {
   const [, after] = page.split(`\n| ${columns.join(" | ")} |\n`);
-  if (after === undefined) throw new Error(`there is no table of ${columns.join(", ")}`);
+  if (after === undefined) {
+    throw new Error(`there is no table of ${columns.join(", ")}`);
+  }
   const [, ...rows] = (after.split("\n\n")[0] ?? "").trimEnd().split("\n");
   return rows.map((row) =>
     row

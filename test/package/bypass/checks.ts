@@ -76,8 +76,9 @@ export class Checks {
     const first = await this.#send(this.#ordinary);
     const others = this.#repeatOrdinary(allowed).slice(1);
     // A disconnect must not return the quota of work that has begun. It rightly ends a WebSocket or a batch.
-    if (first.status !== 101 && batch === undefined)
+    if (first.status !== 101 && batch === undefined) {
       others[0] = { ...this.#ordinary, disconnects: "during-work" };
+    }
     const served = [first, ...(await this.#sendAll(others))];
     expect(countRuns(served), "the work runs up to the limit").toBe(allowed);
     await this.#expectNoWork(variations, servesPreflights);
@@ -112,7 +113,9 @@ export class Checks {
 
   async #expectBystanderServed(): Promise<void> {
     const { request, bystander, batch = 1 } = this.#case;
-    if (bystander === false) return;
+    if (bystander === false) {
+      return;
+    }
     const { runs, status } = await this.#site.send(toRawRequest({ ...request, ...bystander }), BYSTANDER_IP);
     await this.#site.flush();
     expect(runs, `the bystander got ${status}`).toHaveLength(batch);
@@ -133,7 +136,9 @@ export class Checks {
       await this.#site.restart("fresh");
       const varied = await this.#sendAll(pending.splice(0, this.#repeatOrdinary(allowed).length), parallel);
       // A request without a response may still wait for its owner, and would take a jump of the clock for an outage.
-      if (countRuns(varied) === 0 && varied.every(({ status }) => status !== 0)) continue;
+      if (countRuns(varied) === 0 && varied.every(({ status }) => status !== 0)) {
+        continue;
+      }
       const rest = await this.#sendAll(this.#repeatOrdinary(allowed - countRuns(varied) + 1), parallel);
       expectRuns([...varied, ...rest], allowed);
     }
@@ -174,7 +179,9 @@ export class Checks {
     // The bystander's own request shows that the test reads the right account.
     await this.#expectBystanderServed();
     expect(await readAccount()).not.toEqual(before);
-    if (isPaid) expect(await this.#awaitUsage()).toBe(1);
+    if (isPaid) {
+      expect(await this.#awaitUsage()).toBe(1);
+    }
   }
 
   /** Usage is reported in order, so the record of the bystander's own request arrives last. */

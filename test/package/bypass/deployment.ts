@@ -129,7 +129,9 @@ function describeWorkers(
     isBound: false,
   });
   const embedded = describe("embedded");
-  if (embeddedOnly) return { embedded };
+  if (embeddedOnly) {
+    return { embedded };
+  }
   return {
     embedded,
     connectLimiter: { ...describe("application"), limiter: "limiter" },
@@ -154,8 +156,11 @@ export async function deploy(program: Program, testCase: Case): Promise<Deployme
     externalAddress: `127.0.0.1:${(origin.address() as AddressInfo).port}`,
     onOutput(line) {
       const [, id, value] = /probe (?:work|echo) ([\w-]+) ?(\w*)/.exec(line) ?? [];
-      if (id === undefined) logs.push(line);
-      else probe.emit(id, value === "true");
+      if (id === undefined) {
+        logs.push(line);
+      } else {
+        probe.emit(id, value === "true");
+      }
     },
   });
   return {
@@ -186,12 +191,16 @@ function connectSite(ports: readonly number[], probe: EventEmitter, { rule }: Ca
     const id = randomUUID();
     const leavesDuringWork = request.disconnects === "during-work";
     const headers: Header[] = [["CF-Connecting-IP", ip], ["X-Request-Id", id], ...request.headers];
-    if (leavesDuringWork) headers.push(["X-Probe-Slow", "1"]);
+    if (leavesDuringWork) {
+      headers.push(["X-Probe-Slow", "1"]);
+    }
     const { socket, status } = sendRaw(port, { ...request, headers });
     const runs: boolean[] = [];
     probe.on(id, (isLimited) => {
       runs.push(isLimited);
-      if (leavesDuringWork && !socket.destroyed) socket.resetAndDestroy();
+      if (leavesDuringWork && !socket.destroyed) {
+        socket.resetAndDestroy();
+      }
     });
     return { request, status: await status, runs };
   }

@@ -36,15 +36,20 @@ export function findPrograms(): Map<string, Program> {
   for (const sample of samples.filter(({ code }) => isComplete(code))) {
     const section = `${sample.page}: ${findHeading(sample)}`;
     let name = section;
-    for (let number = 2; programs.has(name); number += 1) name = `${section} (${number})`;
+    for (let number = 2; programs.has(name); number += 1) {
+      name = `${section} (${number})`;
+    }
     const files = samples.filter(({ page }) => page === sample.page).map(({ file, code }) => [file, code]);
     programs.set(name, { main: sample.file, files: Object.fromEntries(files) });
   }
   for (const source of globSync("examples/*/src", { cwd: ROOT }).sort()) {
     const paths = globSync(`${dirname(source)}/{src,public}/**/*.{js,ts}`, { cwd: ROOT }).sort();
     const files = Object.fromEntries(paths.map((path) => [path, readRepositoryFile(path)]));
-    for (const [main, code] of Object.entries(files))
-      if (isComplete(code)) programs.set(main, { main, files });
+    for (const [main, code] of Object.entries(files)) {
+      if (isComplete(code)) {
+        programs.set(main, { main, files });
+      }
+    }
   }
   return programs;
 }

@@ -26,10 +26,15 @@ export const WEBSOCKET_HEADERS: Readonly<Record<string, string>> = {
 
 function serialize({ method, target, host, headers, body, isChunked, isTruncated }: RawRequest): Buffer {
   const lines = [`${method} ${target} HTTP/1.1`, `Host: ${host}`, ...headers.map((pair) => pair.join(": "))];
-  if (isChunked) lines.push("Transfer-Encoding: chunked");
-  else if (body !== "") lines.push(`Content-Length: ${body.length + (isTruncated ? 1 : 0)}`);
+  if (isChunked) {
+    lines.push("Transfer-Encoding: chunked");
+  } else if (body !== "") {
+    lines.push(`Content-Length: ${body.length + (isTruncated ? 1 : 0)}`);
+  }
   const chunks = [body.slice(0, 3), body.slice(3)].filter((chunk) => chunk !== "");
-  if (!isTruncated) chunks.push("");
+  if (!isTruncated) {
+    chunks.push("");
+  }
   const framed = isChunked
     ? chunks.map((chunk) => `${chunk.length.toString(16)}\r\n${chunk}\r\n`).join("")
     : body;
@@ -40,9 +45,14 @@ function serialize({ method, target, host, headers, body, isChunked, isTruncated
 export function sendRaw(port: number, request: RawRequest): { socket: Socket; status: Promise<number> } {
   const socket = connect(port, "127.0.0.1").setEncoding("latin1");
   socket.write(serialize(request), (error) => {
-    if (error || socket.destroyed) return;
-    if (request.disconnects === "after-sending") socket.resetAndDestroy();
-    else if (request.isTruncated) socket.end();
+    if (error || socket.destroyed) {
+      return;
+    }
+    if (request.disconnects === "after-sending") {
+      socket.resetAndDestroy();
+    } else if (request.isTruncated) {
+      socket.end();
+    }
   });
   const status = new Promise<number>((resolve) => {
     let received = "";
@@ -50,10 +60,16 @@ export function sendRaw(port: number, request: RawRequest): { socket: Socket; st
     socket.on("data", (text) => {
       received += text;
       const code = /^HTTP\/1\.1 (?!100)(\d{3})/m.exec(received)?.[1];
-      if (code === undefined) return;
-      if (socket.writableEnded) socket.destroy();
+      if (code === undefined) {
+        return;
+      }
+      if (socket.writableEnded) {
+        socket.destroy();
+      }
       // A reset frees the local port at once. A long run would otherwise use up all ports.
-      else if (code !== "101") socket.resetAndDestroy();
+      else if (code !== "101") {
+        socket.resetAndDestroy();
+      }
       resolve(Number(code));
     });
   });

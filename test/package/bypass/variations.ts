@@ -228,8 +228,9 @@ export function varyRequest(original: RawRequest, random: Random, count: number)
 /** Returns the client's request with the bystander's parameters or headers as second values. */
 export function nameBystander(own: RawRequest, other: RawRequest): RawRequest[] {
   const [, query] = other.target.split("?");
-  if (query !== undefined)
+  if (query !== undefined) {
     return ["&", "#&"].map((separator) => ({ ...own, target: own.target + separator + query }));
+  }
   const values = new Map(other.headers);
   const merge = (join: (mine: string, theirs: string) => string[]): RawRequest => ({
     ...own,

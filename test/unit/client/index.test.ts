@@ -12,7 +12,9 @@ async function startClient(respond: Responder, options: { timeoutMs?: number; pa
   const requests: { line: string; authorization: string | undefined; body: unknown }[] = [];
   const origin = await serve(async (request, response) => {
     let body = "";
-    for await (const chunk of request) body += chunk;
+    for await (const chunk of request) {
+      body += chunk;
+    }
     const { authorization } = request.headers;
     requests.push({
       line: `${request.method} ${request.url}`,

@@ -44,9 +44,12 @@ it("stores the newest manual bans up to its capacity, and no automatic bans", ()
   const kv = new MemoryRows();
   const { receive } = start(kv);
   const more = 100;
-  for (let client = 0; client < BLOCKS_STORED_MAX + more; client += 1)
+  for (let client = 0; client < BLOCKS_STORED_MAX + more; client += 1) {
     receive(createBan(client, { byHand: true }));
-  for (let client = 10_000; client < 20_000; client += 1) receive(createBan(client, {}));
+  }
+  for (let client = 10_000; client < 20_000; client += 1) {
+    receive(createBan(client, {}));
+  }
   expect(countRows(kv)).toBe(BLOCKS_STORED_MAX);
   const { listBanned } = start(kv, 1);
   expect(listBanned().toSorted((a, b) => a - b)).toEqual(
@@ -58,8 +61,9 @@ it("a delayed announcement does not restore a ban that was lifted", () => {
   const kv = new MemoryRows();
   const { receive } = start(kv);
   const { barredMs: _, ...lifted } = createBan(1, { version: 2, released: true });
-  for (const announcement of [createBan(1, { byHand: true }), lifted, createBan(1, { byHand: true })])
+  for (const announcement of [createBan(1, { byHand: true }), lifted, createBan(1, { byHand: true })]) {
     receive(announcement);
+  }
   expect([countRows(kv), start(kv, 1).listBanned()]).toEqual([0, []]);
 });
 

@@ -55,7 +55,9 @@ class TestHub {
     const { claimTable, shedding = [] } = this.connect(ms) ?? {};
     const known = new KnownClaims();
     known.onFrame(claimTable, at(ms));
-    for (const one of shedding) known.shed(one, at(ms));
+    for (const one of shedding) {
+      known.shed(one, at(ms));
+    }
     return (client: number, whenMs = ms, rule = "a") =>
       known.getEnd(rule, getListTag(getKey(client))) > at(whenMs) || known.isShedding(rule, at(whenMs));
   }
@@ -89,7 +91,9 @@ describe.each([
 
   it("is deleted when it is lifted, and by the alarm after its end", () => {
     const hub = new TestHub();
-    for (const client of [1, 2]) hub.announce(client, 0, lasting());
+    for (const client of [1, 2]) {
+      hub.announce(client, 0, lasting());
+    }
     hub.announce(1, 1_000, {});
     const isForwarded = hub.wakeUp(20_000);
     expect([isForwarded(1), isForwarded(2)]).toEqual([false, true]);
@@ -119,8 +123,9 @@ it("stores no claim that suspends no allowance", () => {
 it("writes one row a second in a flood, and sends a bounded frame that keeps revocations", () => {
   const hub = new TestHub();
   const count = 10_000;
-  for (let client = 1; client <= count; client += 1)
+  for (let client = 1; client <= count; client += 1) {
     hub.announce(client, client, { ...claim(), recall: client === 9_000 ? ["isolate.1"] : [] });
+  }
   expect(hub.put.mock.calls.length).toBeLessThanOrEqual(WRITE_BURST + 10);
   const [fresh, returning, current] = [
     hub.connect(count),
@@ -162,7 +167,9 @@ it("forgets no claim, however full it is", () => {
 
 it("sets no cutoff because of an import", () => {
   const hub = new TestHub();
-  for (let client = 0; client < 1_000; client++) hub.announce(client, 0, { imported: true });
+  for (let client = 0; client < 1_000; client++) {
+    hub.announce(client, 0, { imported: true });
+  }
   expect(hub.claims.listShedding(at(0))).toEqual([]);
 });
 

@@ -70,8 +70,9 @@ class CountingRows implements Kv {
 function fill(count: number) {
   const kv = new CountingRows();
   const store = new ListStore({ kv }, at(0));
-  for (let client = 0; client < count; client += 1)
+  for (let client = 0; client < count; client += 1) {
     store.record(retainAnnouncement(announce(client), at(0)), at(0));
+  }
   return { kv, store };
 }
 

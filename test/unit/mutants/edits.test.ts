@@ -7,6 +7,8 @@ import { applyEdits } from "./mutate.ts";
 it.each([...ALL_MUTANTS, ...MODEL_CHECKER_MUTANTS, ...CONTROLS])(
   "the edits of the mutant $name apply",
   async ({ edits }) => {
-    for (const { file } of edits) expect(await applyEdits(file, edits)).not.toBe(await applyEdits(file, []));
+    for (const { file } of edits) {
+      expect(await applyEdits(file, edits)).not.toBe(await applyEdits(file, []));
+    }
   },
 );

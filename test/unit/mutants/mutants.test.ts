@@ -57,8 +57,12 @@ async function runMutant(
     ...(limits !== undefined && { limits }),
   };
   const result = await runOnThread({ edits, caughtBy, seeds: [...seeds], plan });
-  if ("error" in result) throw result.error;
-  for (const checker of result.checkers) found.add(checker);
+  if ("error" in result) {
+    throw result.error;
+  }
+  for (const checker of result.checkers) {
+    found.add(checker);
+  }
   return result.checkers;
 }
 
@@ -73,7 +77,7 @@ const listMutantsFor = (checker: string): readonly Mutant[] =>
   );
 
 describe("a mutant", () => {
-  for (const mutant of ALL_MUTANTS)
+  for (const mutant of ALL_MUTANTS) {
     it(
       `${mutant.name}: is caught by ${mutant.caughtBy.join(" or ")}`,
       async () => {
@@ -81,6 +85,7 @@ describe("a mutant", () => {
       },
       SLOW_MS,
     );
+  }
 
   it.each(CONTROLS)(
     "that breaks no invariant triggers no checker: $name",
@@ -96,8 +101,13 @@ describe("a mutant", () => {
       const names = [...main.names, ...LIMIT_CHECKERS, ...CREDIT_CHECKERS, ...PERIOD_CHECKERS];
       // The previous tests have already triggered every checker. If this test runs alone, it has to run the mutants
       // itself.
-      for (const name of names)
-        for (const mutant of listMutantsFor(name)) if (!found.has(name)) await findFailingCheckers(mutant);
+      for (const name of names) {
+        for (const mutant of listMutantsFor(name)) {
+          if (!found.has(name)) {
+            await findFailingCheckers(mutant);
+          }
+        }
+      }
       expect(names.filter((name) => !found.has(name))).toEqual([]);
     },
     10 * SLOW_MS,

@@ -26,8 +26,12 @@ async function findFailingCheckers({
   const checkers = new Set<string>();
   for (const seed of seeds) {
     const { violation } = runTrial({ seed, ...plan });
-    if (violation !== undefined) checkers.add(violation.checker);
-    if (caughtBy.some((name) => checkers.has(name))) break;
+    if (violation !== undefined) {
+      checkers.add(violation.checker);
+    }
+    if (caughtBy.some((name) => checkers.has(name))) {
+      break;
+    }
   }
   return [...checkers];
 }

@@ -48,8 +48,9 @@ export async function applyEdits(file: string, edits: readonly Edit[]): Promise<
   let source = await readFile(join(ROOT, file), "utf8");
   for (const { find, replace } of edits.filter((edit) => edit.file === file)) {
     const parts = source.split(find);
-    if (parts.length !== 2)
+    if (parts.length !== 2) {
       throw new Error(`${file} must contain this text once, not ${parts.length - 1} times: ${find}`);
+    }
     source = parts.join(replace);
   }
   return source;
@@ -64,8 +65,13 @@ async function compileEdited(file: string, edits: readonly Edit[]): Promise<Body
 function findAffected(files: Iterable<string>, sources: ReadonlyMap<string, Source>): ReadonlySet<string> {
   const touched = new Set(files);
   // The loop also visits the files that it adds.
-  for (const file of touched)
-    for (const [other, { imports }] of sources) if (imports.includes(file)) touched.add(other);
+  for (const file of touched) {
+    for (const [other, { imports }] of sources) {
+      if (imports.includes(file)) {
+        touched.add(other);
+      }
+    }
+  }
   return touched;
 }
 
@@ -79,19 +85,27 @@ export async function loadMutant(edits: readonly Edit[]): Promise<typeof runTria
   const all = await sources;
   const bodies = new Map<string, Body>();
   for (const { file } of edits) {
-    if (!all.has(file)) throw new Error(`no trial imports ${file}`);
-    if (!bodies.has(file)) bodies.set(file, await compileEdited(file, edits));
+    if (!all.has(file)) {
+      throw new Error(`no trial imports ${file}`);
+    }
+    if (!bodies.has(file)) {
+      bodies.set(file, await compileEdited(file, edits));
+    }
   }
   const touched = findAffected(bodies.keys(), all);
   const changed = new Map<string, { exports: unknown }>();
   const load = (file: string): unknown => {
     const loaded = touched.has(file) ? changed : unchanged;
     const known = loaded.get(file);
-    if (known !== undefined) return known.exports;
+    if (known !== undefined) {
+      return known.exports;
+    }
     const module = { exports: {} };
     loaded.set(file, module);
     const body = bodies.get(file) ?? all.get(file)?.body;
-    if (body === undefined) throw new Error(`there is no ${file}`);
+    if (body === undefined) {
+      throw new Error(`there is no ${file}`);
+    }
     body((name) => (name.startsWith(".") ? load(join(dirname(file), name)) : requireHere(name)), module);
     return module.exports;
   };

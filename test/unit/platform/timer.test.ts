@@ -52,7 +52,9 @@ it("a late timer does not delay the other waits", async () => {
 
 it("a large batch is spread over several timers, between which replies can arrive", async () => {
   vi.useFakeTimers();
-  for (let wait = 0; wait < 1_000; wait += 1) void sleep(5);
+  for (let wait = 0; wait < 1_000; wait += 1) {
+    void sleep(5);
+  }
   await vi.advanceTimersByTimeAsync(0);
   expect(vi.getTimerCount()).toBeGreaterThan(10);
   expect(vi.getTimerCount()).toBeLessThan(100);

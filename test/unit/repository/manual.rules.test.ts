@@ -27,7 +27,9 @@ const PARSERS: Readonly<Record<string, (code: string) => unknown>> = {
   jsonc(code) {
     const errors: ParseError[] = [];
     const value = parseJsonc(code, errors, { allowTrailingComma: true });
-    if (errors.length > 0) throw new Error(`invalid JSON at offset ${errors[0]?.offset}`);
+    if (errors.length > 0) {
+      throw new Error(`invalid JSON at offset ${errors[0]?.offset}`);
+    }
     return value;
   },
 };
@@ -45,8 +47,12 @@ const parseBlocks = () =>
 
 /** Finds the rules in a Wrangler configuration, a rules file or a bare list. Responses can list rules too, without a window. */
 function findRules(value: unknown): unknown[] {
-  if (typeof value !== "object" || value === null) return [];
-  if (Array.isArray(value)) return value.some((rule) => rule?.name && rule.window) ? [value] : [];
+  if (typeof value !== "object" || value === null) {
+    return [];
+  }
+  if (Array.isArray(value)) {
+    return value.some((rule) => rule?.name && rule.window) ? [value] : [];
+  }
   return Object.entries(value).flatMap(([key, inner]) =>
     key === "RULES" || (key === "rules" && "$schema" in value) ? [inner] : findRules(inner),
   );
@@ -71,7 +77,9 @@ it("every block of rules is valid, and has no warning", () => {
   const results = parseBlocks().flatMap(({ location, value }) =>
     findRules(value).map((raw) => {
       const parsed = "env" in Object(value) ? parseLimiterRules(RULES_IN_CODE, raw) : parseRules(raw);
-      if (!parsed.ok) throw new Error(`${location}: ${JSON.stringify(parsed.problems)}`);
+      if (!parsed.ok) {
+        throw new Error(`${location}: ${JSON.stringify(parsed.problems)}`);
+      }
       const rules = groupRuleVariants(parsed.rules);
       return [rules.map(({ name }) => name).join(), ...findRuleWarnings(rules).map(({ kind }) => kind)];
     }),
@@ -90,10 +98,13 @@ const getKey = ({ key }: SyntaxNode): string | undefined => key?.name ?? key?.va
 
 /** Returns the names of the rules in a syntax tree that have no `match`. */
 function findUnmatchedRules(node: unknown): string[] {
-  if (typeof node !== "object" || node === null) return [];
+  if (typeof node !== "object" || node === null) {
+    return [];
+  }
   const fields = (node as SyntaxNode).value?.properties?.map(getKey) ?? [];
-  if (!fields.includes("limit") || !(fields.includes("window") || fields.includes("hold_max")))
+  if (!fields.includes("limit") || !(fields.includes("window") || fields.includes("hold_max"))) {
     return Object.values(node).flatMap(findUnmatchedRules);
+  }
   // A spread has no key, and supplies the fields that several rules share.
   return fields.includes("match") || fields.includes(undefined) ? [] : [String(getKey(node))];
 }

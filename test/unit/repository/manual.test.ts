@@ -65,7 +65,9 @@ describe("the configurations and guides that users copy", () => {
   it("turn off invocation logs, which contain clients' IP addresses", () => {
     const withLogging = [...configurations, ...samples].filter(([, text]) => text.includes("observability"));
     expect(withLogging.map(([source]) => source)).toEqual(["wrangler.toml", "docs/operations/monitoring.md"]);
-    for (const [, text] of withLogging) expect(text).toMatch(/^invocation_logs = false$/m);
+    for (const [, text] of withLogging) {
+      expect(text).toMatch(/^invocation_logs = false$/m);
+    }
   });
 
   it("mention KEY_SECRET wherever a Worker is first deployed", () => {
@@ -74,11 +76,14 @@ describe("the configurations and guides that users copy", () => {
       "docs/guides/proxy.md",
       "docs/operations/going-live.md",
       "examples/README.md",
-    ])
+    ]) {
       expect([page, read(page)]).toEqual([page, expect.stringContaining("KEY_SECRET")]);
-    for (const [file, text] of configurations)
-      if (file.startsWith("examples/"))
+    }
+    for (const [file, text] of configurations) {
+      if (file.startsWith("examples/")) {
         expect(text).toMatch(/^\[secrets\]\nrequired = \["KEY_SECRET"(, "\w+")*\]$/m);
+      }
+    }
   });
 });
 

@@ -23,8 +23,12 @@ function isBalanced(expr: string): boolean {
   const open: string[] = [];
   const pairs: Record<string, string> = { ")": "(", "]": "[", "}": "{" };
   for (const character of expr.replace(/"[^"]*"/g, "")) {
-    if ("([{".includes(character)) open.push(character);
-    if (character in pairs && open.pop() !== pairs[character]) return false;
+    if ("([{".includes(character)) {
+      open.push(character);
+    }
+    if (character in pairs && open.pop() !== pairs[character]) {
+      return false;
+    }
   }
   return open.length === 0;
 }
@@ -109,7 +113,9 @@ describe("the Prometheus alerts", () => {
     expect(text).not.toContain("\t");
     for (const line of text.split("\n")) {
       const [, value] = /^\s+(?:- )?[a-z]+: (.+)$/.exec(line) ?? [];
-      if (value !== undefined) expect(value).not.toMatch(/^[{[&*!|%@`]|: | #/);
+      if (value !== undefined) {
+        expect(value).not.toMatch(/^[{[&*!|%@`]|: | #/);
+      }
     }
   });
 });

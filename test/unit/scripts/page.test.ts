@@ -31,6 +31,7 @@ it("the dashboard loads nothing from other origins, and has no inline scripts or
 
 it("the dashboard includes the locations of the cluster's cities, by airport code and by city code", () => {
   const script = readFileSync(join(folder, "page.js"), "utf8");
-  for (const code of ["LHR", "CHI", "TYO", "SYD"])
+  for (const code of ["LHR", "CHI", "TYO", "SYD"]) {
     expect(script).toContain(`${code}:["${findCity(code)?.name}",`);
+  }
 });

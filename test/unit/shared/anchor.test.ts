@@ -170,8 +170,9 @@ describe("an anchor", () => {
     const forms = [new Date(instant), Date.parse(instant) + 0.5, instant, "2026-07-30T18:00:00.000000-04:00"];
     // PostgreSQL prints the first offset, and `strftime` the second.
     forms.push("2026-07-30 22:00:00+00", "2026-07-31T03:30:00+0530", "2026-07-30 18:00-04");
-    for (const form of [...forms, "2026-07-31", "2026-07-31T00:00", "2026-07-31 00:00:00"])
+    for (const form of [...forms, "2026-07-31", "2026-07-31T00:00", "2026-07-31 00:00:00"]) {
       expect(parse(form), String(form)).toBe(Date.UTC(2026, 6, 31));
+    }
   });
 
   it.each<unknown>([

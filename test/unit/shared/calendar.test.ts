@@ -49,7 +49,9 @@ describe("a calendar window", () => {
     const midnight = Date.parse("2010-11-07T02:30Z");
     const minutes = Array.from({ length: 180 }, (_, minute) => epochMs(midnight + (minute - 60) * 60_000));
     const found = minutes.map((at) => [at, getCalendarWindow(calendar, at)] as const);
-    for (const [at, { start, end }] of found) expect(at >= start && at < end).toBe(true);
+    for (const [at, { start, end }] of found) {
+      expect(at >= start && at < end).toBe(true);
+    }
     expect(new Set(found.map(([, { index }]) => index)).size).toBe(2);
   });
 });

@@ -31,11 +31,14 @@ function listHeaderFlags(
   const decisions: Decision[] = [];
   while (decisions.at(-1)?.admitted !== false) {
     const sent = decisions.length;
-    if (sent > 10 * rule.limit)
+    if (sent > 10 * rule.limit) {
       throw new Error(`${JSON.stringify(rule)} rejects nothing at ${pace} times its rate`);
+    }
     const arrival = { client: "ip=a", rules: [0], cost: 1 };
     all[sent % isolates]?.request(arrival, ({ decision }) => decisions.push(decision as Decision));
-    while (decisions.length === sent) world.step();
+    while (decisions.length === sent) {
+      world.step();
+    }
     world.runUntil(world.scheduler.now + WINDOW_MS / rule.limit / pace);
   }
   return decisions.slice(0, -1).map(({ quotas }) => quotas.some(isNearLimit));
@@ -50,8 +53,8 @@ it.each([
 ])(
   "at least two responses before the first rejection have quota headers, at %i isolates with %j and limits of %j",
   (isolates, fields, limits) => {
-    for (const algorithm of ["fixed-window", "sliding-window", "token-bucket"])
-      for (const limit of limits)
+    for (const algorithm of ["fixed-window", "sliding-window", "token-bucket"]) {
+      for (const limit of limits) {
         for (const pace of PACES) {
           const rule = { limit, algorithm, ...fields };
           const hasHeaders = listHeaderFlags(rule, isolates, pace);
@@ -59,6 +62,8 @@ it.each([
           expect(hasHeaders.slice(0, Math.ceil(limit / 2) - 1), label).not.toContain(true);
           expect(hasHeaders.filter(Boolean).length, label).toBeGreaterThanOrEqual(2);
         }
+      }
+    }
   },
 );
 

@@ -111,8 +111,9 @@ describe("the RateLimit and RateLimit-Policy headers", () => {
       formatPolicyHeader(quotas),
       formatRateLimitHeader(quotas, NOW),
       formatDraft12Header(quotas, NOW),
-    ])
+    ]) {
       expect(listNames(field)).toEqual(expected);
+    }
     // The second rule has the same name if it is the only one that matches.
     expect(listNames(formatRateLimitHeader(quotas.slice(1, 2), NOW))).toEqual(expected.slice(1, 2));
   });

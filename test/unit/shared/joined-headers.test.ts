@@ -14,7 +14,9 @@ function merge(
   origin: Record<string, string>,
 ): Record<string, string | null> {
   const headers = new Headers(origin);
-  for (const [name, value] of Object.entries(joinHeaders(limiter, headers, NOW))) headers.set(name, value);
+  for (const [name, value] of Object.entries(joinHeaders(limiter, headers, NOW))) {
+    headers.set(name, value);
+  }
   return Object.fromEntries(headers);
 }
 
@@ -41,11 +43,12 @@ describe("merging RateLimit and RateLimit-Policy with the origin's headers", () 
       "ratelimit-policy": "Site;q=10;w=1",
       ratelimit: "Site;a=19;w=1",
     });
-    for (const RateLimit of ["Site;a=20;w=1", "Site;a=21;w=1", "Site"])
+    for (const RateLimit of ["Site;a=20;w=1", "Site;a=21;w=1", "Site"]) {
       expect(merge(LIMITER_HEADERS, { ...policy, RateLimit })).toEqual({
         "ratelimit-policy": LIMITER_HEADERS["RateLimit-Policy"],
         ratelimit: LIMITER_HEADERS.RateLimit,
       });
+    }
   });
 
   it("leaves the origin's header unchanged if it is not a valid list", () => {

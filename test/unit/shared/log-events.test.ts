@@ -43,11 +43,12 @@ describe("a flood of events", () => {
   it("does not build the events that are suppressed", () => {
     const log = createLog();
     let built = 0;
-    for (let line = 0; line < 1_000; line += 1)
+    for (let line = 0; line < 1_000; line += 1) {
       log.formatLine(() => {
         built += 1;
         return claim;
       }, T0);
+    }
     expect(built).toBe(LOG_BURST);
   });
 });
@@ -57,7 +58,9 @@ describe("an owner", () => {
   /** Sends a lease request, and returns the events that the owner logs. */
   const listLogEvents = (owner: TestOwner, fields: Partial<LeaseRequest>, ms = 0) => {
     const result = owner.receive(fields, ms);
-    if (result === "stale") throw new Error(result);
+    if (result === "stale") {
+      throw new Error(result);
+    }
     return result.changes.map(({ event, pop, until }) => [event, pop, until === 0 ? 0 : until - OWNER_T0]);
   };
 

@@ -22,9 +22,13 @@ it.each([2, 4, 8])("a list of %i entries merges the same pairs as a full search"
     expected = expected.filter(({ at }) => at > now - WINDOW);
     insertSpending(expected, { at: now, cost });
     const reported = expected.findIndex(({ at }) => at > reportedUntil);
-    if (expected.length > size) mergeSmallestPair(expected, reported < 2 ? undefined : reported);
+    if (expected.length > size) {
+      mergeSmallestPair(expected, reported < 2 ? undefined : reported);
+    }
     expect(recent.list(now).reverse()).toEqual(expected);
-    if (random() > 0.05) continue;
+    if (random() > 0.05) {
+      continue;
+    }
     reportedUntil = epochMs(Math.max(reportedUntil, now - drawBelow(random, 30)));
     recent.markReported(reportedUntil);
   }

@@ -63,7 +63,9 @@ describe("a duration", () => {
   it("in seconds with three decimals is exact for every millisecond of a minute", () => {
     for (let ms = 0; ms < 60_000; ms += 1) {
       const text = `${Math.floor(ms / 1000)}.${String(ms % 1000).padStart(3, "0")}s`;
-      if (parseDuration(text) !== ms) expect(parseDuration(text), text).toBe(ms);
+      if (parseDuration(text) !== ms) {
+        expect(parseDuration(text), text).toBe(ms);
+      }
     }
   });
 });

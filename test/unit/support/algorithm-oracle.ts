@@ -91,7 +91,9 @@ export const untilEnd =
 
 /** `expect` is slower than the rest of the test, so it is called only on a mismatch. */
 function expectSame(actual: number, expected: number, what: string): void {
-  if (actual !== expected) expect(actual, what).toBe(expected);
+  if (actual !== expected) {
+    expect(actual, what).toBe(expected);
+  }
 }
 
 /** Applies the events to the algorithm and to a log, and compares the two after each event. */
@@ -116,14 +118,17 @@ function compare(policy: RulePolicy, events: readonly UsageEvent[], oracle: Orac
         break;
       case "stepBack":
         // Only for token buckets: the other algorithms have already dropped expired usage.
-        if (isBucket) now = later(-event.parts);
+        if (isBucket) {
+          now = later(-event.parts);
+        }
         break;
       case "report":
         spend(now, event.cost);
         break;
       case "request":
-        if (event.cost <= getCapacity(policy) - algorithm.count(slots, leases, policy, now))
+        if (event.cost <= getCapacity(policy) - algorithm.count(slots, leases, policy, now)) {
           spend(now, event.cost);
+        }
         break;
       case "late":
         spend(later(-event.parts), event.cost);
@@ -146,12 +151,13 @@ function compare(policy: RulePolicy, events: readonly UsageEvent[], oracle: Orac
         1,
         "the counter is low enough at that time",
       );
-      if (then > now)
+      if (then > now) {
         expectSame(
           Number(oracle(all, policy, epochMs(then - 1)) > max),
           1,
           "the counter is too high 1 ms earlier",
         );
+      }
     }
   }
 }

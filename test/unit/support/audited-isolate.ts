@@ -64,10 +64,14 @@ export class AuditedIsolate {
       );
       outcome.waiter.wake = () => scheduler.after(0, resume);
       scheduler.after(Math.max(0, between(isolate.now(), outcome.until)), resume);
-      for (const client of outcome.due) isolate.flush(client);
+      for (const client of outcome.due) {
+        isolate.flush(client);
+      }
       return;
     }
-    for (const client of outcome.due) isolate.flush(client);
+    for (const client of outcome.due) {
+      isolate.flush(client);
+    }
     const { auditEvents, spreadSamples } = this.#requests;
     done({ ...outcome, auditEvents: auditEvents.splice(0), spreadSamples: spreadSamples.splice(0) });
   }
@@ -82,8 +86,10 @@ export class AuditedIsolate {
       },
       cost,
     );
-    while (result === undefined && this.#world.step());
-    if (result === undefined) throw new Error("the request was never decided");
+    while (result === undefined && this.#world.step()) {}
+    if (result === undefined) {
+      throw new Error("the request was never decided");
+    }
     return result;
   }
 }

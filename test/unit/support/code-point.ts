@@ -11,7 +11,9 @@ const toCharacter = (index: number): string =>
 function toIndex(character: unknown): number {
   const code = String(character).codePointAt(0) ?? 0;
   const index = code < FIRST_SURROGATE ? code : code - SURROGATES;
-  if (toCharacter(index) !== character) throw new Error("expected one code point");
+  if (toCharacter(index) !== character) {
+    throw new Error("expected one code point");
+  }
   return index;
 }
 

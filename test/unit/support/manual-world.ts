@@ -175,7 +175,9 @@ export class ManualWorld {
 
   node(index: number): Node {
     const node = this.nodes[index];
-    if (node === undefined) throw new Error(`no node ${index}`);
+    if (node === undefined) {
+      throw new Error(`no node ${index}`);
+    }
     return node;
   }
 
@@ -213,14 +215,18 @@ export class ManualWorld {
     const { node } = request;
     if (outcome.kind === "waiting") {
       request.pending = outcome;
-      for (const client of outcome.due) node.known.add(client);
+      for (const client of outcome.due) {
+        node.known.add(client);
+      }
       node.waiting.add(request);
       return;
     }
     request.decision = outcome;
     request.decidedAt = this.now;
     node.waiting.delete(request);
-    for (const client of outcome.due) node.known.add(client);
+    for (const client of outcome.due) {
+      node.known.add(client);
+    }
   }
 
   /**
@@ -229,13 +235,17 @@ export class ManualWorld {
    */
   respond(request: Request, charge: boolean | number): void {
     const { node, decision } = request;
-    if (decision === undefined) throw new Error("the request is not decided");
+    if (decision === undefined) {
+      throw new Error("the request is not decided");
+    }
     request.decision = node.requests.onResponse(
       decision,
       (_, held) => (typeof charge === "number" ? charge : charge ? held : 0),
       this.readClock(node),
     );
-    for (const client of request.decision.due) node.known.add(client);
+    for (const client of request.decision.due) {
+      node.known.add(client);
+    }
     this.#resume(node);
     this.send(node);
   }
@@ -249,7 +259,9 @@ export class ManualWorld {
         pending !== undefined && request.decision === undefined;
         { pending } = request
       ) {
-        if (pending.waiter.state === "waiting" && pending.until > now) break;
+        if (pending.waiter.state === "waiting" && pending.until > now) {
+          break;
+        }
         this.#recordOutcome(request, node.requests.resume(pending, now, 0.5));
       }
     }
@@ -261,20 +273,25 @@ export class ManualWorld {
    */
   send(node: Node): void {
     const now = this.readClock(node);
-    for (const client of node.known)
+    for (const client of node.known) {
       for (
         let call = takeDueCall(client.sender, now);
         call !== undefined;
         call = takeDueCall(client.sender, now)
-      )
-        if (call.attempts === 1)
+      ) {
+        if (call.attempts === 1) {
           this.network.push({ kind: "lease-request", node, client, leaseRequest: call.request });
+        }
+      }
+    }
   }
 
   /** Advances the time and runs the timers of isolates and owners. It delivers no messages. */
   tick(ms: number): void {
     const end = epochMs(this.now + ms);
-    while (this.now < end) this.#step(end);
+    while (this.now < end) {
+      this.#step(end);
+    }
   }
 
   /** Like `tick`, but delivers every message as soon as it is sent. */
@@ -292,7 +309,9 @@ export class ManualWorld {
     this.now = epochMs(Math.min(end, this.#findNextTimer()));
     for (const owner of this.#pendingOwners) {
       const now = this.readClock(owner);
-      if (owner.accounts.nextWakeAt <= now) this.#applyEffects(owner, owner.accounts.servePending(now));
+      if (owner.accounts.nextWakeAt <= now) {
+        this.#applyEffects(owner, owner.accounts.servePending(now));
+      }
     }
     for (const node of this.nodes) {
       this.#resume(node);
@@ -305,12 +324,20 @@ export class ManualWorld {
   #findNextTimer(): number {
     let next = Number.POSITIVE_INFINITY;
     const consider = (at: EpochMs, { skewMs }: { readonly skewMs: number }): void => {
-      if (at !== NEVER && at - skewMs > this.now) next = Math.min(next, at - skewMs);
+      if (at !== NEVER && at - skewMs > this.now) {
+        next = Math.min(next, at - skewMs);
+      }
     };
-    for (const owner of this.#pendingOwners) consider(owner.accounts.nextWakeAt, owner);
+    for (const owner of this.#pendingOwners) {
+      consider(owner.accounts.nextWakeAt, owner);
+    }
     for (const node of this.nodes) {
-      for (const { pending } of node.waiting) consider(pending?.until ?? NEVER, node);
-      for (const { sender } of node.known) consider(sender.getNextActionAt(this.readClock(node)), node);
+      for (const { pending } of node.waiting) {
+        consider(pending?.until ?? NEVER, node);
+      }
+      for (const { sender } of node.known) {
+        consider(sender.getNextActionAt(this.readClock(node)), node);
+      }
     }
     return next;
   }
@@ -322,7 +349,9 @@ export class ManualWorld {
     const index = this.network.findIndex(
       (message) => message.kind === kind && (at ?? message.node.index) === message.node.index,
     );
-    if (index < 0) throw new Error(`no ${kind} is in flight`);
+    if (index < 0) {
+      throw new Error(`no ${kind} is in flight`);
+    }
     return this.network.splice(index, 1)[0] as MessageByKind<K>;
   }
 
@@ -334,10 +363,13 @@ export class ManualWorld {
       this.#handleLeaseRequest(message);
       return;
     }
-    if (message.kind === "reply") message.client.sender.onReply(message.reply, now, 0.5);
-    else {
+    if (message.kind === "reply") {
+      message.client.sender.onReply(message.reply, now, 0.5);
+    } else {
       const client = applyAnnouncement(node.clients, message.announcement, now, 0.5);
-      if (client !== undefined) node.known.add(client);
+      if (client !== undefined) {
+        node.known.add(client);
+      }
     }
     this.#resume(node);
     this.send(node);
@@ -352,19 +384,29 @@ export class ManualWorld {
 
   /** Delivers the messages that are in flight now, and drops those that do not match. Their replies stay in flight. */
   deliverInFlight(matches: (message: Message) => boolean = () => true): void {
-    for (const message of this.network.splice(0)) if (matches(message)) this.deliver(message);
+    for (const message of this.network.splice(0)) {
+      if (matches(message)) {
+        this.deliver(message);
+      }
+    }
   }
 
   /** Delivers messages in order until the network is empty. */
   deliverAll(): void {
-    for (let next = this.network.shift(); next !== undefined; next = this.network.shift()) this.deliver(next);
+    for (let next = this.network.shift(); next !== undefined; next = this.network.shift()) {
+      this.deliver(next);
+    }
   }
 
   // ── Owners ────────────────────────────────────────────────────────────────────────────────────
 
   /** Returns the first owner under a rule. */
   owner(rule: Rule | undefined = this.rules[0]): Owner {
-    for (const [name, owner] of this.owners) if (name.startsWith(rule?.version ?? "")) return owner;
+    for (const [name, owner] of this.owners) {
+      if (name.startsWith(rule?.version ?? "")) {
+        return owner;
+      }
+    }
     throw new Error("the rule has no owner yet");
   }
 
@@ -378,14 +420,18 @@ export class ManualWorld {
     for (const [name, owner] of this.owners) {
       const rows = owner.row === undefined ? [] : [[name, owner.row] as const];
       const { expired } = owner.accounts.sweep(rows, this.readClock(owner));
-      if (expired.length > 0) owner.row = undefined;
+      if (expired.length > 0) {
+        owner.row = undefined;
+      }
     }
     return [...this.owners.values()].every(({ row, accounts }) => row === undefined && accounts.size === 0);
   }
 
   account(owner: Owner = this.owner()): Account {
     const [account] = owner.accounts.values();
-    if (account === undefined) throw new Error("the owner has no account");
+    if (account === undefined) {
+      throw new Error("the owner has no account");
+    }
     return account;
   }
 
@@ -407,7 +453,9 @@ export class ManualWorld {
   #loadOwner(name: string): Owner {
     const owner = this.owners.get(name) ?? { accounts: new Accounts(), row: undefined, skewMs: 0 };
     this.owners.set(name, owner);
-    if (owner.row !== undefined) owner.accounts.load(name, owner.row);
+    if (owner.row !== undefined) {
+      owner.accounts.load(name, owner.row);
+    }
     return owner;
   }
 
@@ -416,25 +464,39 @@ export class ManualWorld {
     const call = this.#calls.size;
     this.#calls.set(call, { node, client });
     const effects = owner.accounts.handleLeaseRequests([{ request, call }], this.readClock(owner));
-    if (effects !== "stale") this.#applyEffects(owner, effects);
-    else {
+    if (effects !== "stale") {
+      this.#applyEffects(owner, effects);
+    } else {
       this.stale += 1;
       this.kill(owner);
     }
   }
 
   #applyEffects(owner: Owner, { rows, replies, announcements }: OwnerEffects): void {
-    for (const row of rows.values()) owner.row = row;
-    if (owner.accounts.nextWakeAt === NEVER) this.#pendingOwners.delete(owner);
-    else this.#pendingOwners.add(owner);
-    for (const { calls, reply } of replies)
+    for (const row of rows.values()) {
+      owner.row = row;
+    }
+    if (owner.accounts.nextWakeAt === NEVER) {
+      this.#pendingOwners.delete(owner);
+    } else {
+      this.#pendingOwners.add(owner);
+    }
+    for (const { calls, reply } of replies) {
       for (const call of calls) {
         const from = this.#calls.get(call);
-        if (from !== undefined) this.network.push({ kind: "reply", ...from, reply });
+        if (from !== undefined) {
+          this.network.push({ kind: "reply", ...from, reply });
+        }
       }
-    if (!this.#announces) return;
-    for (const announcement of announcements)
-      for (const node of this.nodes) this.network.push({ kind: "announcement", node, announcement });
+    }
+    if (!this.#announces) {
+      return;
+    }
+    for (const announcement of announcements) {
+      for (const node of this.nodes) {
+        this.network.push({ kind: "announcement", node, announcement });
+      }
+    }
   }
 }
 

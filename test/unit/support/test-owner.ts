@@ -60,14 +60,18 @@ export class TestOwner {
   /** Handles a lease request, and returns the reply. Throws unless the reply is of the kind `granted`. */
   getReply(fields: Partial<LeaseRequest>, ms = 0): GrantReply {
     const outcome = this.receive(fields, ms);
-    if (outcome === "stale" || outcome.reply?.kind !== "granted") throw new Error(JSON.stringify(outcome));
+    if (outcome === "stale" || outcome.reply?.kind !== "granted") {
+      throw new Error(JSON.stringify(outcome));
+    }
     return outcome.reply;
   }
 
   /** Handles a lease request, and returns the announcement that it causes. */
   getAnnouncement(fields: Partial<LeaseRequest>, ms = 0): Announcement | undefined {
     const outcome = this.receive(fields, ms);
-    if (outcome === "stale") throw new Error(outcome);
+    if (outcome === "stale") {
+      throw new Error(outcome);
+    }
     return outcome.announcement;
   }
 
@@ -89,7 +93,9 @@ export class TestOwner {
   /** Runs a command, and returns its result. Throws if the command is refused. */
   result(action: CommandAction, ms = 0): CommandResult {
     const { reply } = this.command(action, ms);
-    if (!("result" in reply)) throw new Error(reply.error);
+    if (!("result" in reply)) {
+      throw new Error(reply.error);
+    }
     return reply.result;
   }
 
@@ -99,8 +105,9 @@ export class TestOwner {
       let next = this.accounts.nextWakeAt;
       next !== NEVER && next <= at(ms);
       next = this.accounts.nextWakeAt
-    )
+    ) {
       this.#applyEffects(this.accounts.servePending(next), 0);
+    }
     return this;
   }
 
@@ -129,7 +136,9 @@ export class TestOwner {
 
   get account(): Account {
     const [account] = this.accounts.values();
-    if (account === undefined) throw new Error("the owner has no account");
+    if (account === undefined) {
+      throw new Error("the owner has no account");
+    }
     return account;
   }
 

@@ -35,8 +35,12 @@ it("bans the client in four isolates for the full 30 s, across two owner restart
   const callsBefore = site.network.calls({ method: "ask" }).length;
   for (let second = 1; second < 30; second += 1) {
     await site.advanceTo(end - BAN_MS + second * SECOND);
-    if (second === 7 || second === 19) site.resetObjects("owner");
-    if (second === 13) site.resetObjects("hub");
+    if (second === 7 || second === 19) {
+      site.resetObjects("owner");
+    }
+    if (second === 13) {
+      site.resetObjects("hub");
+    }
     expect([second, await fetchStatuses(), await getBanEnd()]).toEqual([second, [429, 429, 429, 429], end]);
   }
   // An occasional report confirms the ban. Rejections themselves cause no calls to the owner.

@@ -49,7 +49,9 @@ it("exports 10,000 overrides, and imports them into an empty deployment, which e
     for (const { key, limit } of queue) {
       // Without its override, a cost of 4 would be allowed locally, and a cost of 100 would be rejected locally.
       const { success, ...result } = await isolate.code("limit", "api", key, { cost: limit < 4 ? 4 : 100 });
-      if (success !== limit > 4 || result.limit !== limit) wrong.push({ key, success, ...result });
+      if (success !== limit > 4 || result.limit !== limit) {
+        wrong.push({ key, success, ...result });
+      }
     }
   };
   await Promise.all(Array.from({ length: 20 }, check));

@@ -57,8 +57,9 @@ describe("createLimiter", () => {
     const ban = { success: false, reason: "blocked", retryAfter: 0 };
     expect(await code("block", "api", "eve", "forever", { who: "abuse team" })).toMatchObject(ban);
     expect(await code("block", "api", "eve", "1h")).toMatchObject(ban);
-    for (const method of ["limit", "peek", "reserve"])
+    for (const method of ["limit", "peek", "reserve"]) {
       expect(await code(method, "api", "eve")).toMatchObject(ban);
+    }
     expect(await code("override", "api", "ann", 2, "forever")).toMatchObject({
       success: true,
       limit: 2,
@@ -121,10 +122,13 @@ describe("a list", () => {
     const pages: (string | null)[][] = [];
     for (let cursor: string | null = null; pages.length === 0 || cursor !== null; ) {
       const page = await client.listOverrides({ rule: "api", limit: 3, cursor });
-      if (page.kind === "failed") throw new Error(page.message);
+      if (page.kind === "failed") {
+        throw new Error(page.message);
+      }
       pages.push(page.overrides.map(({ key }) => key));
-      for (const { rule, hash } of page.overrides)
+      for (const { rule, hash } of page.overrides) {
         expect(await client.removeOverride(rule, hash, { by: "hash" })).toEqual({ kind: "done" });
+      }
       cursor = page.cursor;
     }
     expect(pages.map((page) => page.length)).toEqual([3, 3, 1]);
@@ -175,8 +179,9 @@ describe("a list", () => {
     });
     const erased = (await list("blocks", "rule=api")).find(({ key }) => key === "key=person-ann");
     expect((await api("forget", { key: "person-ann" })).body.found.rules).toEqual(["api"]);
-    for (const name of ["blocks", "overrides"] as const)
+    for (const name of ["blocks", "overrides"] as const) {
       expect(await list(name, "rule=api")).toMatchObject([{ key: "key=person-bob" }]);
+    }
     expect(getSite().objects("hub")).toHaveLength(REGIONS.length);
     expect(listRows("hub").join()).not.toContain(erased.hash);
   });
@@ -286,8 +291,9 @@ describe("a permanent entry", () => {
         expect([response.status, response.headers.get("Retry-After")]).toEqual([429, null]);
         // A reset in the year 9999 would overflow a client's timer, which then fires at once.
         expect(response.headers.get("RateLimit") ?? "").not.toMatch(/t=\d{9}/);
-        if (ip === banned)
+        if (ip === banned) {
           expect(await response.json()).toMatchObject({ detail: "You are blocked permanently." });
+        }
       }
     },
   );

@@ -23,7 +23,9 @@ async function start(env = {}) {
   const run = async (line: string): Promise<string> => (await ends.cli(...line.split(" "))).stdout;
   /** Returns the hash of a client that has exceeded its limit. */
   const exceed = async (): Promise<string> => {
-    for (let sent = 0; sent < 6; sent += 1) await send("/web");
+    for (let sent = 0; sent < 6; sent += 1) {
+      await send("/web");
+    }
     return (await ends.http("find", { key: IP, rule: "web" })).found[0].hash;
   };
   return { site, operator, pop, send, run, exceed, ...ends };
@@ -96,11 +98,16 @@ it.each(["hash", "address", "network"] as const)(
     const hash = await exceed();
     const key = { hash: `web:${hash}`, address: IP, network: "198.51.100.0/24" }[by];
     await run(`block --all-rules ${key} --for 1h`);
-    if (by === "network") await send("/web");
+    if (by === "network") {
+      await send("/web");
+    }
     await site.advance(MINUTE);
-    for (const line of ["list", `inspect web ${hash} --hash`])
+    for (const line of ["list", `inspect web ${hash} --hash`]) {
       expect(await run(line), line).toMatch(new RegExp(`banned until .* ${hash}`));
-    if (by === "hash") expect(await run("list blocks")).toContain(key);
+    }
+    if (by === "hash") {
+      expect(await run("list blocks")).toContain(key);
+    }
     await run(`unban --all-rules ${key}`);
     expect(await send("/web")).toBe(200);
     expect(await run("list")).not.toContain("banned until");
@@ -113,7 +120,9 @@ it.each([12, 16, 20])(
     const { run, send, exceed } = await start();
     const hash = await exceed();
     await run(`block --all-rules web:${hash} --for 1h`);
-    for (let sent = 0; sent < seconds; sent += 1) await send("/web");
+    for (let sent = 0; sent < seconds; sent += 1) {
+      await send("/web");
+    }
     expect(await run("list")).toMatch(new RegExp(`banned until .* ${hash}`));
   },
 );

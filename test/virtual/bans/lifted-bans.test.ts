@@ -24,7 +24,9 @@ it.each(["unban", "unblock"])(
     const headers = { Origin: "https://app.example", "Access-Control-Request-Method": "POST" };
     const send = (ip: string, count: number) =>
       getStatuses(isolate, count, { method: "OPTIONS", headers, ip });
-    for (const ip of ["203.0.113.1", "203.0.113.2"]) await send(ip, 7);
+    for (const ip of ["203.0.113.1", "203.0.113.2"]) {
+      await send(ip, 7);
+    }
     await site.advance(HOUR);
     expect(await send("203.0.113.1", 1)).toEqual([429]);
     expect(await callApi(isolate, route, { rule: "api", key: "203.0.113.1" })).toMatchObject({ found: true });

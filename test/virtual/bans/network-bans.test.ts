@@ -60,14 +60,20 @@ it.each([
       reason: "blocked",
     });
     for (let starts = 0; starts < 2; starts += 1) {
-      for (const ip of members) expect(await visit(ip)).toEqual(REJECTED);
-      for (const ip of neighbors) expect(await visit(ip)).toEqual(ALLOWED);
+      for (const ip of members) {
+        expect(await visit(ip)).toEqual(REJECTED);
+      }
+      for (const ip of neighbors) {
+        expect(await visit(ip)).toEqual(ALLOWED);
+      }
       expect(await listNetworks()).toEqual([network]);
       await site.redeploy();
       await startIsolates();
     }
     await site.advance(HOUR);
-    for (const ip of members) expect(await visit(ip)).toEqual(ALLOWED);
+    for (const ip of members) {
+      expect(await visit(ip)).toEqual(ALLOWED);
+    }
     expect(await listNetworks()).toEqual([]);
     await site.advance(2 * DAY);
     expect(site.objects("hub").filter(({ storage }) => storage.rows.has("network-bans"))).toEqual([]);
@@ -106,8 +112,9 @@ it("rejects calls too, and reports the latest end of nested bans", async () => {
 });
 
 it("does not warn about a ban that works", async () => {
-  for (const rule of ["user", "site"])
+  for (const rule of ["user", "site"]) {
     expect((await run(`block ${rule} 198.51.100.0/26 --for 1h`)).stdout).not.toContain("Warning");
+  }
   expect(site.logs("ineffective-call")).toEqual([]);
 });
 
@@ -120,7 +127,9 @@ it.each([
   ["inspect site 198.51.100.128/25", expect.stringMatching(/^KEY +RULE +STATUS$/)],
   [`inspect ${MEMBER}`, expect.stringContaining("USED")],
 ])("names the banned network after %s, even in a new isolate", async (line, headline) => {
-  for (const key of [NETWORK, "198.51.100.8", "198.51.101.0/24"]) await run(`block site ${key} --for 1h`);
+  for (const key of [NETWORK, "198.51.100.8", "198.51.101.0/24"]) {
+    await run(`block site ${key} --for 1h`);
+  }
   const { stdout } = await runCommand(line.split(" "), getApiTarget(site.startIsolate()));
   expect(stdout.split("\n")[0]).toEqual(headline);
   expect(stdout).toContain(`is in the banned network ${NETWORK}.`);
@@ -145,7 +154,9 @@ it("spares the allow list, other rules and rules in shadow mode", async () => {
   expect((await run(`block trial ${NETWORK} --for 1h`)).stdout).toContain("not enforced");
   expect(await visit(MEMBER)).toEqual(REJECTED);
   expect(await visit("198.51.100.99")).toEqual(ALLOWED);
-  for (const path of ["/api", "/trial"]) expect(await visit(MEMBER, path)).toEqual(ALLOWED);
+  for (const path of ["/api", "/trial"]) {
+    expect(await visit(MEMBER, path)).toEqual(ALLOWED);
+  }
 });
 
 it("does not take an API key for a network, unless the code confirms it", async () => {
@@ -174,8 +185,9 @@ it("does not let a user name lift a network's ban", async () => {
 
 it("does not let a user name hide a banned address in a key list", async () => {
   await london.limiter.block("site", NETWORK, "1h", { confirm: true });
-  for (const name of ["192.0.2.1", "a:b"])
+  for (const name of ["192.0.2.1", "a:b"]) {
     expect(await london.limiter.limit("site", [name, MEMBER])).toMatchObject({ reason: "blocked" });
+  }
 });
 
 it("treats a range of the rule's own prefix as one client", async () => {
@@ -184,7 +196,9 @@ it("treats a range of the rule's own prefix as one client", async () => {
   expect(await listNetworks()).toEqual([undefined, undefined]);
   await london.limiter.block("site", `${MEMBER}/32`, "1h");
   await site.advance(SECOND);
-  for (const path of ["/", "/subnet"]) expect(await visit(MEMBER, path)).toEqual(REJECTED);
+  for (const path of ["/", "/subnet"]) {
+    expect(await visit(MEMBER, path)).toEqual(REJECTED);
+  }
 });
 
 it.each(["198.50.0.0/15", "2001:db8::/31", "0.0.0.0/0"])("asks before it bans %s", async (key) => {
@@ -335,8 +349,9 @@ it("says in each kind of result that a command lacks its effect", async () => {
     "not enforced",
   );
   await run(`block site ${NETWORK} --for 1h`);
-  for (const caller of [london.limiter, london.service, createApiClient(london)])
+  for (const caller of [london.limiter, london.service, createApiClient(london)]) {
     expect(await caller.unban("site", MEMBER)).toMatchObject(warns(`banned network ${NETWORK}`));
+  }
 });
 
 it("records the rejections in the usage", async () => {

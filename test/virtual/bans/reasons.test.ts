@@ -78,11 +78,13 @@ it.each(Object.entries(SETTERS))("%s stores a reason with each kind of entry", a
 });
 
 it.each(Object.entries(SETTERS))("%s refuses an empty or long reason, and sets nothing", async (_, set) => {
-  for (const reason of ["", "x".repeat(201)])
-    for (const limit of [undefined, 50])
+  for (const reason of ["", "x".repeat(201)]) {
+    for (const limit of [undefined, 50]) {
       expect(JSON.stringify(await set("api", ADDRESS, reason, limit))).toContain(
         "reason: expected a string of 1 to 200 characters",
       );
+    }
+  }
   expect(await readReasons()).toEqual({});
 });
 
@@ -150,11 +152,12 @@ it("sends a reason to no isolate, client or log", async () => {
   await advance(SECOND);
 
   // The isolate in CDG is new, so it gets the announcements when it connects.
-  for (const pop of ["LHR", "CDG"])
+  for (const pop of ["LHR", "CDG"]) {
     for (const ip of ["192.0.2.1", "192.0.2.2", "192.0.2.2", "192.0.2.3"]) {
       const response = await at(pop).fetch("/", { ip });
       results.push([...response.headers], await response.text(), await at(pop).code("peek", "api", ip));
     }
+  }
 
   const { network, lines } = getSite();
   const frames = network.calls({ method: "frame-out" }).map(({ args }) => args);

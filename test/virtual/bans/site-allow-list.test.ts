@@ -29,7 +29,9 @@ async function start({ env, allow, usesService }: Setup = { allow: ALLOW }) {
 
     const handle = async (request: Request): Promise<Response> => {
       const { pathname, searchParams } = new URL(request.url);
-      if (pathname !== "/email") return new Response("ok");
+      if (pathname !== "/email") {
+        return new Response("ok");
+      }
       const window = (searchParams.get("window") ?? undefined) as "1m" | undefined;
       const { success } = await used.limit("emails", searchParams.get("user") ?? "ann", { request, window });
       return new Response(null, { status: success ? 200 : 429 });
@@ -41,8 +43,9 @@ async function start({ env, allow, usesService }: Setup = { allow: ALLOW }) {
 
   async function sendThree(path: string, ip: string, headers = {}): Promise<number[]> {
     const statuses = [];
-    for (let sent = 0; sent < 3; sent += 1)
+    for (let sent = 0; sent < 3; sent += 1) {
       statuses.push((await isolate.fetch(path, { ip, headers })).status);
+    }
     return statuses;
   }
   return { site, sendThree, ...createFrontEnds(() => isolate) };
@@ -61,8 +64,11 @@ describe.each<[string, Setup]>([
 ])("with %s", (_, setup) => {
   it("the office passes middlewares and calls, and uses up no quota", async () => {
     const { sendThree } = await start(setup);
-    for (const path of ["/web", "/keys", "/email", "/email?window=1m"])
-      for (const ip of [OFFICE, "2001:db8::7"]) expect(await sendThree(path, ip), path).toEqual(EXEMPT);
+    for (const path of ["/web", "/keys", "/email", "/email?window=1m"]) {
+      for (const ip of [OFFICE, "2001:db8::7"]) {
+        expect(await sendThree(path, ip), path).toEqual(EXEMPT);
+      }
+    }
 
     expect(await sendThree("/email", "203.0.113.1")).toEqual(LIMITED);
     expect(await sendThree("/email?window=1m", "203.0.113.1")).toEqual(LIMITED);
@@ -73,7 +79,9 @@ describe.each<[string, Setup]>([
     const names = ["x-forwarded-for", "x-real-ip", "true-client-ip", "cf-connecting-ipv6", "x-api-key"];
     const forged = Object.fromEntries(names.map((name) => [name, OFFICE]));
 
-    for (const ip of NEIGHBORS) expect(await sendThree("/web", ip, forged), ip).toEqual(LIMITED);
+    for (const ip of NEIGHBORS) {
+      expect(await sendThree("/web", ip, forged), ip).toEqual(LIMITED);
+    }
     expect(await sendThree("/keys", "203.0.113.1", forged)).toEqual(LIMITED);
     expect(await sendThree(`/email?user=${OFFICE}`, "203.0.113.1", forged)).toEqual(LIMITED);
   });
@@ -119,7 +127,9 @@ it.each([
 ])("setting the list resets no counter of rules %s", async (_, options) => {
   const site = await deploy(options);
   const send = async (ip: string) => (await site.startIsolate().fetch("/web", { ip })).status;
-  for (const ip of [OFFICE, OFFICE, "203.0.113.1", "203.0.113.1"]) expect(await send(ip)).toBe(200);
+  for (const ip of [OFFICE, OFFICE, "203.0.113.1", "203.0.113.1"]) {
+    expect(await send(ip)).toBe(200);
+  }
   await site.advance(5 * SECOND);
 
   await site.redeploy({ env: { ONECOUNT_ALLOW: ALLOW } });
@@ -130,8 +140,9 @@ it("inspect says that an address is on a list", async () => {
   const { cli } = await start();
   await cli("block", "--all-rules", "198.51.100.0/24", "--for", "1d");
 
-  for (const args of [[OFFICE], ["web", OFFICE], ["*", OFFICE]])
+  for (const args of [[OFFICE], ["web", OFFICE], ["*", OFFICE]]) {
     expect((await cli("inspect", ...args)).stdout.match(/is on the site-wide allow list/g)).toHaveLength(1);
+  }
   expect((await cli("inspect", "partner", "192.0.2.7")).stdout).toContain("is on the rule's allow list");
   expect((await cli("inspect", "198.51.100.144")).stdout).not.toContain("is on the site-wide allow list");
 });
@@ -153,10 +164,12 @@ it.each([
 
 it("a ban next to the lists has no warning", async () => {
   const { cli } = await start();
-  for (const rule of ["*", "partner"])
-    for (const key of ["198.51.100.0/25", "198.51.100.144/28", "192.0.2.8", "2001:db8:0:1::7"])
+  for (const rule of ["*", "partner"]) {
+    for (const key of ["198.51.100.0/25", "198.51.100.144/28", "192.0.2.8", "2001:db8:0:1::7"]) {
       expect(await cli("block", rule, key, "--for", "1d")).toMatchObject({
         code: 0,
         stdout: expect.not.stringContaining("Warning"),
       });
+    }
+  }
 });

@@ -78,8 +78,9 @@ it("applies to every call that has the request or its address", async () => {
   await ends.code("block", "*", request, "1h");
   const { code, binding, http } = createFrontEnds(() => site.startIsolate("ORD"));
   const rejected = { success: false, reason: "blocked", rule: "calls" };
-  for (const method of ["limit", "peek", "reserve"])
+  for (const method of ["limit", "peek", "reserve"]) {
     expect(await code(method, "calls", "ann", { request }), method).toMatchObject(rejected);
+  }
   expect(await code("limit", "calls", "ann", { request, window: "10s" })).toMatchObject(rejected);
   expect(await binding("limit", { rule: "calls", key: "ann", ip: IP })).toMatchObject(rejected);
   expect((await http("limit", { rule: "calls", key: IP })).decision).toMatchObject(rejected);
@@ -134,8 +135,9 @@ it("shows no address that the settings hide, and is found and lifted by that add
   expect(site.logs()).toContainEqual(expect.objectContaining({ what: "block", rule: "*", who: "Anna" }));
 
   expect((await ends.cli("inspect", IP)).stdout).toMatch(/^\S+ +\* .*banned/m);
-  for (const client of [{ key: IP }, { key: hash, by: "hash" }])
+  for (const client of [{ key: IP }, { key: hash, by: "hash" }]) {
     expect((await ends.http("inspect", { rule: "web", ...client })).siteBans).not.toHaveLength(0);
+  }
   expect((await ends.cli("unban", "web", IP)).stdout).toContain("it is still banned");
   expect(await ends.http("unban", { rule: "*", key: IP })).toMatchObject({ found: true });
   expect(await observe()).toEqual(ALLOWED);
@@ -146,8 +148,9 @@ it("is lifted by the hash in the list", async () => {
   await ends.code("block", "*", IP, "1h");
   await ends.code("block", "*", "198.51.0.0/16", "1h", { network: true });
   expect(await observe()).toEqual(BANNED);
-  for (const { rule, hash } of (await ends.code("listBlocks")).blocks)
+  for (const { rule, hash } of (await ends.code("listBlocks")).blocks) {
     expect(await ends.code("unban", rule, hash, { by: "hash" })).toMatchObject({ found: true });
+  }
   expect(await observe()).toEqual(ALLOWED);
 });
 

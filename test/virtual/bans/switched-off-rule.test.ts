@@ -23,14 +23,17 @@ describe.each(["off", "shadow"])("in the mode %s", (mode) => {
   ] as const)("the %s bans a client only for its %i earlier requests (%#)", async (way, earlier, rules) => {
     const site = await deploy({ rules, env: { ADMIN_TOKEN } });
     const quiet = site.startIsolate();
-    for (let sent = 0; sent < earlier; sent += 1) await WAYS[way](quiet);
+    for (let sent = 0; sent < earlier; sent += 1) {
+      await WAYS[way](quiet);
+    }
     await site.advance(90 * SECOND);
     await callApi(site.startIsolate(), "/v1/rules/login", { mode, seconds: 600, confirm: true });
     await site.advance(MINUTE);
     expect(await WAYS[way](quiet)).toBe(true);
     await site.advance(HOUR);
     await site.resetObjects();
-    for (const isolate of [site.startIsolate(), quiet])
+    for (const isolate of [site.startIsolate(), quiet]) {
       expect(await WAYS[way](isolate)).toBe(earlier <= login.limit);
+    }
   });
 });

@@ -41,16 +41,20 @@ it("reports an import that fills the list, accepts further bans, and restores th
   const { stdout } = await runCommand(["export"], getApiTarget(pop));
   const copy = await start();
   await runCommand(["import", writeInput(stdout)], getApiTarget(copy.pop));
-  for (const one of [site, copy.site])
+  for (const one of [site, copy.site]) {
     expect(await listBanned(one, range(0, 8))).toEqual([0, 1, 2, 3, 4, 6, 7]);
+  }
 });
 
 it("evicts the ban that ends first, and never a permanent one", async () => {
   const { site, pop } = await start();
-  for (const [client, length] of (["forever", "3h", "1h", "2h", "4h", "1m"] as const).entries())
+  for (const [client, length] of (["forever", "3h", "1h", "2h", "4h", "1m"] as const).entries()) {
     await pop.limiter.block("*", getAddress(client), length);
+  }
   expect(await listBanned(site, range(0, 6))).toEqual([0, 1, 3, 4, 5]);
-  for (const client of range(6, 4)) await pop.limiter.block("*", getAddress(client), "forever");
+  for (const client of range(6, 4)) {
+    await pop.limiter.block("*", getAddress(client), "forever");
+  }
   await expect(pop.limiter.block("*", getAddress(10), "1h")).rejects.toThrow("at most 5");
   expect(await listBanned(site, range(0, 11))).toEqual([0, 6, 7, 8, 9]);
 });
@@ -58,7 +62,9 @@ it("evicts the ban that ends first, and never a permanent one", async () => {
 it("keeps an operator's ban until its end if code has banned the same address for longer", async () => {
   const { site, pop } = await start();
   await ban(pop, getAddress(0));
-  for (const client of [0, 1]) await pop.limiter.block("*", getAddress(client), "2h");
+  for (const client of [0, 1]) {
+    await pop.limiter.block("*", getAddress(client), "2h");
+  }
   await importBans(pop, [1], () => site.now + HOUR);
   await visit(pop, "/trap", ...range(2, 7));
   expect(await listBanned(site, range(0, 4))).toEqual([0, 1]);
@@ -79,8 +85,9 @@ it("keeps an operator's ban that the evicting hub has not received yet", async (
 it("bounds the stored bans while hubs cannot reach each other, and afterwards", async () => {
   const { site, pop } = await start();
   const heal = site.network.fail({ from: "hub", to: "hub" });
-  for (const [index, one] of [pop, site.startIsolate("NRT"), site.startIsolate("ORD")].entries())
+  for (const [index, one] of [pop, site.startIsolate("NRT"), site.startIsolate("ORD")].entries()) {
     await visit(one, "/trap", ...range(20 * index, 20));
+  }
   expect(site.objects("weur")[0]?.storage.kv.get("network-bans")).toHaveProperty("bans.length", 10);
   heal();
   await site.advance(HOUR);

@@ -17,7 +17,9 @@ function limitBandwidth({ network }: Deployment): () => number {
     return undefined;
   });
   network.getCapacity = ({ name }) => {
-    if (name !== "weur") return 500;
+    if (name !== "weur") {
+      return 500;
+    }
     const eventMs = 2 + (sent - paid) / HUB_BYTES_PER_MS;
     paid = sent;
     return SECOND / eventMs;
@@ -77,7 +79,9 @@ it("writes few rows while old bans end as fast as new ones come", async () => {
   await importBans(pop, range(10_000, 5_000), (index) => firstEnd + index * SECOND);
   await site.advanceTo(firstEnd);
   site.platform.takeMeter();
-  for (const bot of range(0, 8)) await Promise.all([visit(pop, "/trap", bot), site.advance(SECOND)]);
+  for (const bot of range(0, 8)) {
+    await Promise.all([visit(pop, "/trap", bot), site.advance(SECOND)]);
+  }
   const { hub } = site.platform.takeMeter();
   expect(hub.rowsWritten / 8).toBeLessThan(32);
 });

@@ -36,7 +36,9 @@ it("costs what the manual says", async () => {
   const site = await deploy({ program });
   const pop = site.startIsolate();
   for (const bot of range(0, 11)) {
-    if (bot === 1) site.platform.takeMeter();
+    if (bot === 1) {
+      site.platform.takeMeter();
+    }
     await pop.fetch(TRAP, { method: "POST", ip: getAddress(bot) });
     await site.advance(MINUTE);
   }

@@ -41,7 +41,9 @@ async function visit(pop: string, user: string, plan = "free"): Promise<number[]
 describe("a top-up", () => {
   it("serves a rejected customer again at every POP, and shows in the headers", async () => {
     await code("limit", "api", "ann", { cost: 5 });
-    for (const pop of POPS) expect(await visit(pop, "ann")).toEqual([429, 5, 0]);
+    for (const pop of POPS) {
+      expect(await visit(pop, "ann")).toEqual([429, 5, 0]);
+    }
     expect(await code("topUp", "api", "ann", 3, { idempotencyKey: "pay-1" })).toMatchObject({
       success: true,
       duplicate: false,
@@ -49,7 +51,9 @@ describe("a top-up", () => {
       remaining: 3,
     });
     await advance(SECOND);
-    for (const [index, pop] of POPS.entries()) expect(await visit(pop, "ann")).toEqual([200, 8, 2 - index]);
+    for (const [index, pop] of POPS.entries()) {
+      expect(await visit(pop, "ann")).toEqual([200, 8, 2 - index]);
+    }
     expect(await visit("LHR", "ann")).toEqual([429, 8, 0]);
   });
 
@@ -79,7 +83,9 @@ describe("a top-up", () => {
   });
 
   it("counts the requests that isolates allowed locally", async () => {
-    for (const pop of POPS) await at(pop).code("limit", "leased", "dan");
+    for (const pop of POPS) {
+      await at(pop).code("limit", "leased", "dan");
+    }
     expect(await code("peek", "leased", "dan")).toMatchObject({ remaining: 997 });
     expect(await code("topUp", "leased", "dan", 500)).toMatchObject({ limit: 1_500, remaining: 1_497 });
     expect(await code("reserve", "leased", "dan", { cost: 1_200 })).toMatchObject({

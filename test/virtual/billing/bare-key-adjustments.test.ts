@@ -7,7 +7,9 @@ const BEARER = "header:authorization=Bearer k1";
 
 async function startCustomer() {
   const shop = await deployTokenShop({}, { limit: 10, exact: true });
-  for (let sent = 0; sent < 3; sent++) await shop.send("Bearer k1");
+  for (let sent = 0; sent < 3; sent++) {
+    await shop.send("Bearer k1");
+  }
   return shop;
 }
 

@@ -13,7 +13,9 @@ describe("a move", () => {
     const { buy, spend, rotate, edit, move, getBalance, exportCredits } = await deployShop();
     const isRotation = change === "a second rotation";
     const keys = ["ann", "bob", "cy"];
-    for (const key of keys) await buy(key, 100);
+    for (const key of keys) {
+      await buy(key, 100);
+    }
     await (isRotation ? rotate(1) : edit({ ...TOKYO, owners: 2 }));
     await move();
     await Promise.all([buy("ann", 900), spend("bob", 90), spend("cy", 100)]);
@@ -29,10 +31,14 @@ describe("a move", () => {
       constants: { PAGE_SIZE_MAX: 1 },
     });
     const keys = ["ann", "bob"];
-    for (const key of keys) await buy(key, 100);
+    for (const key of keys) {
+      await buy(key, 100);
+    }
     const first = await http("credits?limit=1");
     const second = await http(`credits?limit=1&cursor=${first.cursor}`);
-    for (const key of keys) await spend(key, 30);
+    for (const key of keys) {
+      await spend(key, 30);
+    }
     await edit(TOKYO);
     expect(await importCredits([...first.credits, ...second.credits])).toEqual({
       imported: 2,
@@ -65,12 +71,15 @@ describe("a move", () => {
     const { buy, edit, move, exportCredits, importInterrupted } = await deployShop();
     // Two reads precede the five steps.
     const counts = [3, 4, 5, 6];
-    for (const count of counts) await buy(`after-${count}`, 100);
+    for (const count of counts) {
+      await buy(`after-${count}`, 100);
+    }
     await edit(TOKYO);
-    for (const entry of await exportCredits())
+    for (const entry of await exportCredits()) {
       expect((await importInterrupted([entry], Number(entry.key?.at(-1)))).failed).toMatchObject([
         { code: "unavailable" },
       ]);
+    }
     await edit(next);
     expect((await move()).failed).toEqual([]);
     expect((await exportCredits(false)).map((entry) => sumEntries([entry]))).toEqual([100, 100, 100, 100]);
@@ -82,7 +91,9 @@ describe("a move", () => {
     const seen = new Set<string | undefined>();
     site.network.inject({ to: "owner", method: "command" }, ({ args }) => {
       const command = decodeCommand(args[0] as Uint8Array);
-      if (!command.ok || command.value.call?.isRepeat) return undefined;
+      if (!command.ok || command.value.call?.isRepeat) {
+        return undefined;
+      }
       seen.add(command.value.action.kind);
       return { losesReply: true };
     });
@@ -119,7 +130,9 @@ describe("a webhook that is sent again before the move", () => {
     await deliver();
     for (const [index, secret] of [1, 0, 1, 2].entries()) {
       await rotate(secret);
-      if (index !== 2) await deliver();
+      if (index !== 2) {
+        await deliver();
+      }
       await move();
       await deliver();
       expect(await getBalance("ann")).toBe(70 - index);
@@ -167,7 +180,9 @@ describe("customers with the same masked key", () => {
   it("fit in one import", async () => {
     const { buy, redeploy, exportCredits, importCredits } = await deployShop();
     await redeploy(MASKED);
-    for (let number = 0; number < 30; number += 1) await buy(`customer-${number}`, 1);
+    for (let number = 0; number < 30; number += 1) {
+      await buy(`customer-${number}`, 1);
+    }
     expect(await importCredits(await exportCredits(false))).toMatchObject({ failed: [] });
   });
 });

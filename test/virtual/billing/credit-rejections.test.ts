@@ -14,7 +14,9 @@ it.each([
   });
   await isolate.limiter.topUp("api", CLIENT_IP, 12, { carryOver: true });
   const send = () => isolate.fetch("/", { ip: CLIENT_IP, headers: { "x-cost": "5" } });
-  for (let spent = 0; spent < limit + 10; spent += 5) expect((await send()).status).toBe(200);
+  for (let spent = 0; spent < limit + 10; spent += 5) {
+    expect((await send()).status).toBe(200);
+  }
   expect(await (await send()).json()).toMatchObject({ status: 429, detail: expect.stringMatching(detail) });
 });
 
@@ -25,6 +27,7 @@ it("a pay-as-you-go customer in a banned network is blocked, rather than out of 
   await limiter.block("api", "198.51.100.0/24", "1h", { network: true });
   await site.advance(1_000);
   const request = new Request("https://example.com/", { headers: { "CF-Connecting-IP": "198.51.100.7" } });
-  for (const method of ["peek", "reserve", "limit"] as const)
+  for (const method of ["peek", "reserve", "limit"] as const) {
     expect((await limiter[method]("api", "ann", { request })).reason, method).toBe("blocked");
+  }
 });

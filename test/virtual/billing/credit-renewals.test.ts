@@ -28,8 +28,9 @@ async function startLongRequest(ms: number) {
 it("a running request keeps its credits reserved after its busy owner restarts", async () => {
   const { site, second, running } = await startLongRequest(10 * MINUTE);
   // These calls keep the owner in memory, and write nothing.
-  for (let seconds = 0; seconds < 330; seconds += 5)
+  for (let seconds = 0; seconds < 330; seconds += 5) {
     await Promise.all([second.limiter.peek("work", IP), site.advance(5 * SECOND)]);
+  }
   site.resetObjects("owner");
   expect((await second.fetch("/")).headers.get("Retry-After")).toBe("1");
   await running;

@@ -60,7 +60,9 @@ it("a payment that is sent again stays a duplicate at the counter that its credi
 it("a chargeback reaches the spelling that has the credits", async () => {
   const { buy, send, drain } = await deployTokenShop();
   await buy("k1", 10);
-  for (const header of ["Bearer k1", "k1"]) await send(header);
+  for (const header of ["Bearer k1", "k1"]) {
+    await send(header);
+  }
   await buy("k1", -5);
   expect(await drain("k1")).toBe(3);
 });
@@ -70,8 +72,9 @@ it("another token, or another scheme, takes nothing", async () => {
   await buy("k1", 10);
   await buy("ann", 10);
   await spend("ann", 1);
-  for (const header of ["K1", "Bearer k2", "Token k1", "Bearer Bearer k1", "ann", "Bearer ann", "key=ann"])
+  for (const header of ["K1", "Bearer k2", "Token k1", "Bearer Bearer k1", "ann", "Bearer ann", "key=ann"]) {
     expect(await send(header), header).toBe(false);
+  }
 });
 
 it.each([
@@ -79,8 +82,12 @@ it.each([
   ["override", [0, "1h"]],
 ] as const)("after %s, a counter neither gives nor takes credits", async (command, values) => {
   const { code, buy, send } = await deployTokenShop();
-  for (const key of ["k1", "k2"]) await buy(key, 10);
-  for (const key of [BEARER, "header:authorization=k2"]) await code(command, "api", key, ...values);
+  for (const key of ["k1", "k2"]) {
+    await buy(key, 10);
+  }
+  for (const key of [BEARER, "header:authorization=k2"]) {
+    await code(command, "api", key, ...values);
+  }
   expect([await send("k1"), await send("k2"), await send("Bearer k2")]).toEqual([false, false, true]);
 });
 
@@ -101,7 +108,9 @@ it.runIf(isFull)("endless moves do not grow an account", async () => {
   await buy("k1", 1_000, PAYMENT);
   const alternate = async (rounds: number): Promise<number> => {
     for (let round = 0; round < rounds; round += 1) {
-      for (const header of SPELLINGS) await send(header);
+      for (const header of SPELLINGS) {
+        await send(header);
+      }
       await site.advance(MINUTE);
     }
     return JSON.stringify(site.objects("owner").map(({ storage }) => [...storage.rows])).length;

@@ -47,7 +47,9 @@ interface Fields {
 }
 
 function toFlags({ amount = 0, cost, expiresAt, chargedAt }: Fields): string[] {
-  if (cost !== undefined) return [String(cost), "--charged-at", String(chargedAt)];
+  if (cost !== undefined) {
+    return [String(cost), "--charged-at", String(chargedAt)];
+  }
   const expiry = expiresAt === undefined ? [] : ["--expires-at", expiresAt];
   return [String(Math.abs(amount)), amount < 0 ? "--take-back" : "--carry-over", ...expiry];
 }
@@ -104,7 +106,9 @@ describe("credits", () => {
     const outputs = [await inspect("prepaid")];
     await code("limit", "prepaid", "spender");
     outputs.push(await inspect("prepaid"));
-    for (const rule of ["prepaid", "api"]) await buy(rule, "spender", 2);
+    for (const rule of ["prepaid", "api"]) {
+      await buy(rule, "spender", 2);
+    }
     expect(await inspect("prepaid")).toContain("not blocked");
     await code("limit", "prepaid", "spender", { cost: 2 });
     outputs.push(await inspect("prepaid"));
@@ -181,7 +185,9 @@ describe("credits", () => {
     await advance(SECOND);
     expect((await visit("nobody")).source).toBe("local");
     const results = [];
-    for (let sent = 0; sent < 6; sent += 1) results.push(await visit("ann"));
+    for (let sent = 0; sent < 6; sent += 1) {
+      results.push(await visit("ann"));
+    }
     expect(results.map(({ success, credits }) => success && credits)).toEqual([4, 3, 2, 1, 0, false]);
     expect(results.at(-1)).toMatchObject({ reason: "denied", retryAfter: 0 });
   });

@@ -82,7 +82,9 @@ describe.each(["createLimiter", "connectLimiter"])("with %s", (setup) => {
   it.each([5, 900])("a handler that takes %i s uses quota, and then credits", async (seconds) => {
     const { site, abandon, limiter } = await start(createWorker);
     await limiter.topUp("mail", IP, 5, { carryOver: true });
-    for (let mail = 0; mail < 3; mail += 1) await abandon(`/mail?seconds=${seconds}`);
+    for (let mail = 0; mail < 3; mail += 1) {
+      await abandon(`/mail?seconds=${seconds}`);
+    }
     await site.advance(5 * MINUTE);
     expect((await limiter.peek("mail", IP)).remaining).toBe(3);
   });

@@ -12,8 +12,9 @@ async function spendCredits(...requests: ["london" | "chicago" | "tokyo", number
   const { site, isolate } = await deployRule({ window: "month", limit: 100, limits: { pro: 30_000 } });
   const pops = { london: isolate, chicago: site.startIsolate("ORD"), tokyo: site.startIsolate("NRT") };
   await pops.london.limiter.topUp("api", "ann", CREDITS, { carryOver: true });
-  for (const { limiter } of [pops.chicago, pops.tokyo, ...Array(20).fill(pops.london)])
+  for (const { limiter } of [pops.chicago, pops.tokyo, ...Array(20).fill(pops.london)]) {
     await limiter.limit("api", "ann", { plan: "pro", cost: 10 });
+  }
   await Promise.all(
     requests.map(async ([pop, delay, options]) => {
       await site.advance(delay);

@@ -23,7 +23,9 @@ it.each(Object.entries(WAYS))("the credits pay once for %s", async (_, send) => 
   await buy("k1", 10, PAYMENT);
   expect(await send(idle)).toBe(true);
   expect(await buy("k1", 10, PAYMENT)).toMatchObject({ duplicate: true });
-  for (let sent = 1; sent < 12; sent += 1) expect(await send(idle)).toBe(sent < 10);
+  for (let sent = 1; sent < 12; sent += 1) {
+    expect(await send(idle)).toBe(sent < 10);
+  }
 });
 
 it.each(Object.entries(WAYS))("first requests at several isolates all pass with %s", async (_, send) => {

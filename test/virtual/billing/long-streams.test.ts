@@ -104,8 +104,9 @@ it.each(["field", "reserve"])(
     await advance(3 * MINUTE);
     await expectUsed(rule, "dan", RESERVED);
     // A reservation that was still open would be rejected with a retry after one second.
-    if (rule === "field")
+    if (rule === "field") {
       expect(Number((await fetch("/field?key=dan")).headers.get("Retry-After"))).toBeGreaterThan(86_400);
+    }
   },
 );
 

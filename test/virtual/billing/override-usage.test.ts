@@ -11,8 +11,9 @@ it.each([{}, { exact: true }, { count: { status: [200] } }])(
     });
     const { limiter, fetch } = site.startIsolate();
     await fetch("/", { method: "PATCH" });
-    for (let sent = 0; sent < 10; sent += 1)
+    for (let sent = 0; sent < 10; sent += 1) {
       await fetch("/", { method: "POST", headers: { "X-HTTP-Method-Override": "PATCH" } });
+    }
     for (const ms of [2 * MINUTE, 2 * DAY]) {
       await site.advance(ms);
       expect((await limiter.usage("api", "203.0.113.1")).allowed).toBe(11);

@@ -11,8 +11,9 @@ it("a repeated refund reports the counter that the client has used since", async
   const refund = (cost = 1) =>
     site.startIsolate().limiter.refund("api", "k1", { cost, idempotencyKey: "r1" });
   await refund();
-  for (let sent = 0; sent < 2; sent++)
+  for (let sent = 0; sent < 2; sent++) {
     await site.startIsolate().fetch("/", { headers: { "x-api-key": "k1" } });
+  }
   expect(await refund()).toMatchObject({ duplicate: true, remaining: 4 });
   await expect(refund(2)).rejects.toThrow(/idempotency/i);
 });
@@ -23,10 +24,12 @@ it.each([undefined, "r1"])(
     const site = await deploy({ rules });
     const { limiter } = site.startIsolate();
     await limiter.setCount("api", "k1", 4);
-    for (let sent = 0; sent < (idempotencyKey ? 2 : 1); sent++)
+    for (let sent = 0; sent < (idempotencyKey ? 2 : 1); sent++) {
       await limiter.refund("api", "k1", { cost: 3, idempotencyKey });
-    for (const key of ["k1", "header:x-api-key=k1"])
+    }
+    for (const key of ["k1", "header:x-api-key=k1"]) {
       expect(await limiter.limit("api", key)).toMatchObject({ remaining: 4 });
+    }
   },
 );
 
@@ -41,8 +44,12 @@ it.each([
     const site = await deploy({ rules: { api: { ...rules.api, match: false, limit: 20 } } });
     const isolate = site.startIsolate();
     const request = isolate.createRequest("/", { headers: { "x-api-key": "k1" } });
-    if (setOn !== undefined) await isolate.limiter.setCount("api", "k1", 4);
-    if (setOn === "yesterday") await site.advance(DAY);
+    if (setOn !== undefined) {
+      await isolate.limiter.setCount("api", "k1", 4);
+    }
+    if (setOn === "yesterday") {
+      await site.advance(DAY);
+    }
     await isolate.run(async ({ limiter }) => {
       await (await limiter.reserve("api", "k1", { cost: byKey })).settle();
       await (await limiter.reserve("api", request, { cost: byHeader })).settle();

@@ -8,7 +8,8 @@ it.each(["fixed-window", "sliding-window", "token-bucket"] as const)(
     const { limiter } = site.startIsolate();
     await limiter.limit("api", "ann");
     await limiter.refund("api", "ann");
-    for (const remaining of [4, 3, 2, 1, 0])
+    for (const remaining of [4, 3, 2, 1, 0]) {
       expect(await limiter.limit("api", "ann")).toMatchObject({ success: true, remaining });
+    }
   },
 );

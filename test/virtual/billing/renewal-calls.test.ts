@@ -18,7 +18,9 @@ function worker({ createLimiter, rules, sleep }: Scope) {
     const minutes = new URL(request.url).searchParams.get("minutes");
     const body = new ReadableStream({
       async start(controller) {
-        if (minutes === null) return;
+        if (minutes === null) {
+          return;
+        }
         await sleep(Number(minutes) * MINUTE);
         controller.enqueue(new TextEncoder().encode('{"tokens":100}'));
         controller.close();

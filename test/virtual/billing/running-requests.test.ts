@@ -49,7 +49,9 @@ describe.each([
 ])("under %s", (_, rule, credits) => {
   async function startTwo(seconds: number) {
     const started = await start(rule);
-    if (credits > 0) await started.first.limiter.topUp("work", IP, credits, { carryOver: true });
+    if (credits > 0) {
+      await started.first.limiter.topUp("work", IP, credits, { carryOver: true });
+    }
     await started.site.advance(3 * SECOND);
     return { ...started, running: startRequests(started.first, 2, `seconds=${seconds}`) };
   }
@@ -151,8 +153,9 @@ it.each([
     block_for: "1h",
     count: { status: [401] },
   });
-  for (let sent = 0; sent < 4; sent++)
+  for (let sent = 0; sent < 4; sent++) {
     await Promise.all([first.fetch("/login?status=401"), site.advance(15 * SECOND)]);
+  }
   await Promise.all([
     first.fetch(`/login?seconds=3&status=${status}`),
     site.advance(1_500).then(() => second.fetch("/login")),
@@ -172,7 +175,9 @@ it("reservations neither send the quota warning nor use it up", async () => {
   await site.advance(15 * SECOND);
   await Promise.all([second.fetch("/"), running, site.advance(MINUTE)]);
   expect(warnings).toHaveLength(0);
-  for (let sent = 0; sent < 3; sent++) await first.fetch("/?cost=8000");
+  for (let sent = 0; sent < 3; sent++) {
+    await first.fetch("/?cost=8000");
+  }
   await site.advance(MINUTE);
   expect(warnings).toHaveLength(1);
 });
@@ -202,7 +207,9 @@ it.each([
 it("reservations that have used up a lease are not taken for a lost lease", async () => {
   const cost = { by: "response-header:x-cost", hold: 1, max: 1_000 };
   const { site, first, second } = await start({ limit: 32, window: "day", cost });
-  for (let sent = 0; sent < 12; sent++) await Promise.all([first.fetch("/?cost=1"), site.advance(200)]);
+  for (let sent = 0; sent < 12; sent++) {
+    await Promise.all([first.fetch("/?cost=1"), site.advance(200)]);
+  }
   const running = startRequests(first, 1, "cost=0&seconds=50");
   await site.advance(35 * SECOND);
   await second.fetch("/?cost=19");

@@ -103,10 +103,11 @@ it("a query whose result would not fit in memory is refused with advice to short
   const last = toEpochHour(epochMs(site.now));
   const rows = Array.from({ length: isFull ? 30_000 : 30 }, (_, at) => [at.toString(16), 1, 0]);
   site.network.fail({ to: "usage:b:api" });
-  for (let seq = 1; seq <= 4; seq += 1)
+  for (let seq = 1; seq <= 4; seq += 1) {
     await isolate
       .object("usage:a:api")
       .used(JSON.stringify([{ source: "a", seq, hour: last - 4 + seq, rows }]));
+  }
   const query = (from: string) => isolate.service.usage({ rule: "api", from, by: "hour" });
   await expect(query("2027-01-05T08:00Z")).rejects.toThrow("a shorter range");
   expect((await query("2027-01-05T12:00Z")).usage).toHaveLength(rows.length);

@@ -22,7 +22,9 @@ it.each([
 it("an invoice is not final while the collectors cannot compare their records, and says since when", async () => {
   const { site, send, expectTotals } = await deployUsage({ start: "2027-01-31T22:05Z" });
   const heal = site.network.fail({ method: "usageSince" });
-  for (const collector of ["a", "b"] as const) await send("ann", 100, collector);
+  for (const collector of ["a", "b"] as const) {
+    await send("ann", 100, collector);
+  }
   await site.advance(2 * HOUR);
   const { limiter, service } = site.startIsolate();
   expect(await limiter.usage("api", "ann", JANUARY)).toMatchObject({
@@ -40,7 +42,9 @@ it("the hours on which the collectors disagree need not fit into one reply", asy
   const { site, send, expectTotals } = await deployUsage({ constants: { USAGE_RESULT_ROWS_MAX: 5 } });
   site.network.fail({ method: "usageSince" });
   for (const collector of ["a", "b", "a", "b"] as const) {
-    for (const key of ["ann", "bob", "cy"]) await send(key, 10, collector);
+    for (const key of ["ann", "bob", "cy"]) {
+      await send(key, 10, collector);
+    }
     await site.advance(HOUR);
   }
   await expectTotals(["month", "period", "day"]);
@@ -60,7 +64,9 @@ it.each(listSeeds(cases(10)))(
           pick(random, [undefined, "a", "b"]),
         );
         await site.advance(pick(random, [0, 0, HOUR]));
-        if (random() < 0.2) site.resetObjects("collector");
+        if (random() < 0.2) {
+          site.resetObjects("collector");
+        }
       }
       await site.advance(pick(random, [0, HOUR, DAY]));
       heal?.();

@@ -47,7 +47,9 @@ const waitForReports = (): Promise<void> => site.advance(30 * SECOND);
 /** Returns the lines that the command `usage` prints. */
 async function runUsageCommand(...args: string[]): Promise<string[]> {
   const { code, stdout, stderr } = await runCommand(["usage", ...args], getApiTarget(isolate));
-  if (code !== 0) throw new Error(stderr);
+  if (code !== 0) {
+    throw new Error(stderr);
+  }
   return stdout.trim().split(/\r?\n/);
 }
 

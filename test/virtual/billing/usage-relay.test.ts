@@ -29,7 +29,9 @@ async function run(isolateCount: number, gapMs: number) {
     await sleep(50);
     const parts = parseUsageParts(text);
     for (const { source, seq, rows } of parts) {
-      if (!storedParts.has(`${source} ${seq}`)) totals.stored += rows[0]?.[1] ?? 0;
+      if (!storedParts.has(`${source} ${seq}`)) {
+        totals.stored += rows[0]?.[1] ?? 0;
+      }
       storedParts.add(`${source} ${seq}`);
     }
     return stringifyUsageAck(Object.fromEntries(parts.map(({ source, seq }) => [source, seq])));
@@ -49,15 +51,17 @@ async function run(isolateCount: number, gapMs: number) {
   for (let index = 0; index < isolateCount; index += 1) {
     const meter = new UsageMeter(rules, `isolate-${index}`, new Uint32Array(8));
     const outbox = new Outbox([createUsageChannel(env, meter)]);
-    for (let at = index * 1_337; at < DURATION_MS; at += gapMs)
+    for (let at = index * 1_337; at < DURATION_MS; at += gapMs) {
       setTimeout(() => {
         const now = epochMs(Date.now());
         totals.requests += 1;
         meter.record(0, "key=ann", undefined, 1, now);
         // A session stands for a connection to the hub, which a later request renews.
-        if ((at - index * 1_337) % 20_000 === 0)
+        if ((at - index * 1_337) % 20_000 === 0) {
           outbox.startSession("weur", epochMs(now + 27_000), now, { waitUntil: () => undefined });
+        }
       }, at);
+    }
   }
   await vi.advanceTimersByTimeAsync(DURATION_MS + 30_000);
   expect(totals.stored).toBe(totals.requests);

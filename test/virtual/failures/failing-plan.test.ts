@@ -10,12 +10,18 @@ async function start(limit = 20, credits = 0) {
       const { fetch } = limiter.protect(() => new Response("ok"), "api", {
         key: () => "ann",
         async plan(_, { request: { url } }) {
-          if (url.endsWith("throws")) throw new Error("database");
-          if (url.endsWith("slow")) await sleep(1_200);
+          if (url.endsWith("throws")) {
+            throw new Error("database");
+          }
+          if (url.endsWith("slow")) {
+            await sleep(1_200);
+          }
           return url.endsWith("free") ? undefined : "pro";
         },
         limit(_, { request: { url } }) {
-          if (url.endsWith("no-number")) throw new Error("database");
+          if (url.endsWith("no-number")) {
+            throw new Error("database");
+          }
           return url.endsWith("number") ? 60 : undefined;
         },
       });
@@ -25,7 +31,9 @@ async function start(limit = 20, credits = 0) {
   const first = site.startIsolate();
   const send = async (path: string, count: number, isolate = first): Promise<number> =>
     (await getStatuses([isolate], path, { count })).filter((status) => status === 200).length;
-  if (credits) await first.limiter.topUp("api", "ann", credits, { carryOver: true, plan: "pro" });
+  if (credits) {
+    await first.limiter.topUp("api", "ann", credits, { carryOver: true, plan: "pro" });
+  }
   await send("/", 30);
   await site.advance(MINUTE);
   return { site, send, limiter: first.limiter };

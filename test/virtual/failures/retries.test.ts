@@ -83,7 +83,9 @@ it.each(["fail", "loseReplies"] as const)(
   "a hub lists and records a ban once after the fault %s",
   async (fault) => {
     const { site, network, isolate } = await start();
-    for (const method of ["announce", "changed"]) network[fault]({ to: "weur", method, times: 1 });
+    for (const method of ["announce", "changed"]) {
+      network[fault]({ to: "weur", method, times: 1 });
+    }
     await callApi(isolate, "/v1/blocks/api/ann", { seconds: 600 }, "PUT");
     await site.advance(SECOND);
     expect((await callApi(isolate, "/v1/blocks")).body.blocks).toHaveLength(1);

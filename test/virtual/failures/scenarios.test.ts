@@ -53,8 +53,9 @@ async function createDriver({ rule, invalidRules }: Scenario, idleMs = 0): Promi
 
   /** Like the cluster's heartbeat, this stands in for the traffic that keeps isolates connected to their hubs. */
   async function connect(): Promise<void> {
-    for (const isolate of isolates)
+    for (const isolate of isolates) {
       await isolate.run(({ connectToHub }, ctx) => connectToHub(isolate.createRequest(), isolate.env, ctx));
+    }
     await site.advance(500);
   }
 
@@ -79,15 +80,21 @@ async function createDriver({ rule, invalidRules }: Scenario, idleMs = 0): Promi
     }
     if ("next" in fault) {
       const link = { from: fault.link[0], to: fault.link[1], times: 1 };
-      if (fault.next === "reset") return resetDuringCall(link.from);
+      if (fault.next === "reset") {
+        return resetDuringCall(link.from);
+      }
       return fault.next === "lost" ? network.loseReplies(link) : network.fail(link, createOverloadError());
     }
-    if (fault.owner === "killed") return site.resetObjects("owner");
+    if (fault.owner === "killed") {
+      return site.resetObjects("owner");
+    }
     // For a caller, a duplicate is like a reset: it receives the call but cannot write, and the next instance replies.
     return fault.owner === "evicted" ? site.advance(MINUTE) : resetDuringCall("LHR");
   }
 
-  for (const idleUntil = site.now + idleMs; site.now <= idleUntil; ) await connect();
+  for (const idleUntil = site.now + idleMs; site.now <= idleUntil; ) {
+    await connect();
+  }
   return {
     async request(pop) {
       const response = await getIsolate(pop).fetch();
@@ -103,8 +110,9 @@ async function createDriver({ rule, invalidRules }: Scenario, idleMs = 0): Promi
     fault: async (fault) => void (await inject(fault)),
     heal: async () => network.heal(),
     async until(what, check) {
-      for (const startedAt = site.now; !(await check()); await site.advance(100))
+      for (const startedAt = site.now; !(await check()); await site.advance(100)) {
         expect(site.now - startedAt, `the wait for ${what}`).toBeLessThan(30_000);
+      }
     },
   };
 }

@@ -18,7 +18,9 @@ describe.each(["fail", "cut"] as const)("a minute after an outage in which calls
     expect(await limitBoth()).toMatchObject([{ source: "fallback" }, { source: "fallback" }]);
     await site.advance(4 * SECOND);
     heal();
-    for (let count = 0; count < 3; count += 1) await paris.limiter.limit("quota", "ann");
+    for (let count = 0; count < 3; count += 1) {
+      await paris.limiter.limit("quota", "ann");
+    }
     await site.advance(MINUTE);
     expect(await limitBoth()).toMatchObject([
       { success: true, source: "owner" },

@@ -22,8 +22,9 @@ async function leaveLease(pop: string) {
   await reader.fetch("/");
   const holder = site.startIsolate(pop);
   async function keepBusy(seconds: number) {
-    for (let second = 0; second < seconds; second++)
+    for (let second = 0; second < seconds; second++) {
       await Promise.all([holder.fetch("/page"), site.advance(SECOND)]);
+    }
   }
   for (let sent = 1; sent < SPENT; sent++) {
     await holder.fetch("/");

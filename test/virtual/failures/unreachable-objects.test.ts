@@ -53,7 +53,9 @@ it.each([0, "auto"] as const)(
     expect(responses.filter(({ status, tookMs }) => status !== 200 || tookMs > DEADLINE_MS)).toEqual([]);
     const waited = responses.filter(({ tookMs }) => tookMs > 0).map(({ sentAt }) => sentAt);
     // A client with a large enough lease may not wait at all.
-    if (lease === 0) expect(waited.length).toBeGreaterThan(0);
+    if (lease === 0) {
+      expect(waited.length).toBeGreaterThan(0);
+    }
     expect(Math.max(0, ...waited) - Math.min(...waited)).toBeLessThanOrEqual(DEADLINE_MS);
     await site.advance(MINUTE);
     expect(await getCount(london)).toBe(95);
@@ -82,17 +84,23 @@ it.runIf(isFull)(
         next += 1;
         // The first request of an isolate sends the lease request. Some of those disconnect, too.
         const connection = new AbortController();
-        if (next % 3 === 1) void site.advance(1 + (next % 7)).then(() => connection.abort());
+        if (next % 3 === 1) {
+          void site.advance(1 + (next % 7)).then(() => connection.abort());
+        }
         const response = await getInTurn(isolates, next)
           .fetch("/", { signal: connection.signal })
           .catch(() => undefined);
-        if (!connection.signal.aborted) expect(response?.status).toBe(200);
+        if (!connection.signal.aborted) {
+          expect(response?.status).toBe(200);
+        }
         outcomes[response === undefined ? "aborted" : "completed"] += 1;
       }
     };
     await Promise.all(Array.from({ length: 100 }, client));
     expect(outcomes.aborted).toBeGreaterThan(0);
-    for (const isolate of isolates) expect(readDecision(await isolate.fetch())).toBe("owner");
+    for (const isolate of isolates) {
+      expect(readDecision(await isolate.fetch())).toBe("owner");
+    }
     await site.advance(MINUTE);
     expect(await getCount(isolates[0])).toBeGreaterThanOrEqual(outcomes.completed + isolates.length);
   },
@@ -117,13 +125,14 @@ describe("the HTTP API of a POP that cannot reach owners or its hub", () => {
     ]);
     expect(site.now - cutAt).toBeLessThanOrEqual(5 * SECOND);
     const detail = expect.stringMatching(/could not be reached within 5s\. .* can be repeated$/);
-    for (const { status, headers, body } of others)
+    for (const { status, headers, body } of others) {
       expect([status, headers.get("Content-Type"), headers.get("Retry-After"), body.detail]).toEqual([
         503,
         "application/problem+json",
         "1",
         detail,
       ]);
+    }
     expect([decided.status, peeked.status, rules.status]).toEqual([200, 200, 200]);
     const degraded = { admitted: false, how: "degraded", retryAfterSeconds: 1 };
     expect(decided.body).toMatchObject({ decisions: [degraded, { admitted: false, how: "blocked" }] });

@@ -16,7 +16,9 @@ it.each([
     const statuses: number[] = [];
     for (const requests of [perRun, perRun, perRun, limit - 3 * perRun + 1]) {
       const isolate = site.startIsolate();
-      for (let sent = 0; sent < requests; sent += 1) statuses.push((await isolate.fetch("/")).status);
+      for (let sent = 0; sent < requests; sent += 1) {
+        statuses.push((await isolate.fetch("/")).status);
+      }
       await site.advance(SECOND);
       await site.redeploy();
     }

@@ -100,7 +100,9 @@ it.each(["with", "without"])(
   "an isolate %s a connection reports requests from different continents to one hub, so that none counts twice",
   async (connection) => {
     const { site, isolate } = await deployRule(RULE);
-    if (connection === "without") site.network.fail(CONNECT);
+    if (connection === "without") {
+      site.network.fail(CONNECT);
+    }
     for (const continent of ["OC", "AF", "SA"]) {
       await getStatuses(isolate, 5, {
         cf: { colo: undefined, longitude: undefined, continent },

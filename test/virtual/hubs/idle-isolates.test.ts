@@ -27,8 +27,9 @@ describe.each(["core", "index"] as const)("with the entry %s", (entry) => {
     const site = await deploySite(rules);
     const fired = countTimers(site);
     const isolate = site.startIsolate();
-    for (let minute = 1; minute <= 20; minute += 1)
+    for (let minute = 1; minute <= 20; minute += 1) {
       await Promise.all([isolate.fetch(path, { ip: `192.0.2.${minute}` }), site.advance(MINUTE)]);
+    }
     expect(fired.count).toBeGreaterThan(0);
     expect(fired.count / 20).toBeLessThanOrEqual(13);
   });
@@ -45,8 +46,9 @@ describe.each(["core", "index"] as const)("with the entry %s", (entry) => {
   it("requests that come every ten seconds share their connections", async () => {
     const site = await deploySite(API);
     const isolate = site.startIsolate();
-    for (let sent = 0; sent < 60; sent += 1)
+    for (let sent = 0; sent < 60; sent += 1) {
       await Promise.all([isolate.fetch("/about"), site.advance(10 * SECOND)]);
+    }
     expect(site.network.calls({ method: "connect" }).length).toBeLessThanOrEqual(22);
   });
 

@@ -53,13 +53,17 @@ it.each([
   async (limit, window) => {
     const { site, isolate } = await deployRule({ limit, window });
     const quiet = site.startIsolates(20);
-    for (const [index, { fetch }] of quiet.entries()) await fetch("/", { ip: `192.0.2.${index}` });
+    for (const [index, { fetch }] of quiet.entries()) {
+      await fetch("/", { ip: `192.0.2.${index}` });
+    }
     await site.advance(40 * SECOND);
     expect((await getStatuses(isolate, limit + 1)).at(-1)).toBe(429);
     let allowed = 0;
     for (let round = 0; round < 5; round++) {
       await site.advance(SECOND);
-      for (const { fetch } of quiet) allowed += Number((await fetch()).ok);
+      for (const { fetch } of quiet) {
+        allowed += Number((await fetch()).ok);
+      }
     }
     expect(allowed).toBeLessThanOrEqual(quiet.length);
   },

@@ -33,15 +33,18 @@ it.each([
     await first.limiter.limit("api", "abuser", { cost: allowed });
     for (let batch = 0; batch < batches; batch++) {
       const { limiter } = site.startIsolate();
-      for (let user = 0; user < 100; user++)
+      for (let user = 0; user < 100; user++) {
         await limiter.limit("api", `${batch}-${user}`, { cost: ((30 + (user % 31)) * limit) / 100 });
+      }
       await site.advance(2 * SECOND);
     }
     expect(site.logs("claim")).toHaveLength(1);
     for (let sent = 0; sent < 50; sent++) {
       // The hubs hibernate.
       await site.advance(MINUTE);
-      if ((await site.startIsolate().limiter.limit("api", "abuser")).success) allowed += 1;
+      if ((await site.startIsolate().limiter.limit("api", "abuser")).success) {
+        allowed += 1;
+      }
     }
     expect(allowed).toBe(limit);
   },

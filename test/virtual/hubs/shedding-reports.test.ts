@@ -52,12 +52,16 @@ async function openDashboard(site: Deployment): Promise<Model> {
   const reader = (body as ReadableStream).pipeThrough(new TextDecoderStream()).getReader();
   let text = "";
   void (async () => {
-    for (let chunk = await reader.read(); !chunk.done; chunk = await reader.read()) text += chunk.value;
+    for (let chunk = await reader.read(); !chunk.done; chunk = await reader.read()) {
+      text += chunk.value;
+    }
   })();
   await site.advance(5 * SECOND);
   await reader.cancel();
   const state = createState();
-  for (const [json] of text.matchAll(/\{.*\}$/gm)) applyMessage(state, JSON.parse(json));
+  for (const [json] of text.matchAll(/\{.*\}$/gm)) {
+    applyMessage(state, JSON.parse(json));
+  }
   return buildModel(state, { client: undefined, ruleFilter: undefined, past: undefined }, site.now);
 }
 
@@ -83,7 +87,9 @@ it("reports one start and one end of a flood, even if the hubs restart and get n
 it("does not log a short pause", async () => {
   const { site } = await deploySmall();
   await flood(site);
-  while ((await readGauges(site)).includes("api 1")) await site.advance(20 * SECOND);
+  while ((await readGauges(site)).includes("api 1")) {
+    await site.advance(20 * SECOND);
+  }
   await flood(site);
   expect(await readGauges(site)).toContain("api 1");
   await site.advance(HOUR);
@@ -122,8 +128,9 @@ it("stores nothing until the claims overflow, and names their rule even if anoth
 
 it("reports a full list for as long as it is full, although no isolate connects", async () => {
   const { site, isolate } = await deploySmall();
-  for (let client = 0; client <= SMALL_HUBS.LIST_TAGS_MAX; client++)
+  for (let client = 0; client <= SMALL_HUBS.LIST_TAGS_MAX; client++) {
     await isolate.limiter.block("api", `10.0.0.${client}`, 7_200);
+  }
   await site.advance(1.9 * HOUR);
   expect([readLog(site), await readGauges(site)]).toEqual([[START], ["api 1", "other 0"]]);
   await site.advance(HOUR / 2);

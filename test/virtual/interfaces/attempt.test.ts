@@ -19,7 +19,9 @@ async function inTurn(
   run: (index: number) => Promise<string>,
 ): Promise<Record<string, number>> {
   const outcomes: string[] = [];
-  for (let index = 0; index < count; index += 1) outcomes.push(await run(index));
+  for (let index = 0; index < count; index += 1) {
+    outcomes.push(await run(index));
+  }
   return tally(outcomes);
 }
 

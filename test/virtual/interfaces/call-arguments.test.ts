@@ -31,7 +31,9 @@ async function start(way: (typeof WAYS)[number], rule: object) {
     );
   /** Calls the method with its arguments, or else the route with its input. */
   const call = async (method: unknown[], route: string, input: object) => {
-    if (way === "embedded" || way === "connected") return code(...method);
+    if (way === "embedded" || way === "connected") {
+      return code(...method);
+    }
     const reply = await ways[way](route, input);
     return { ...reply, ...reply.decision };
   };
@@ -66,7 +68,9 @@ describe.each(WAYS)("%s", (way) => {
     await settle(done.receipt, 0);
     const receipts = [await reserve(HOUR), await reserve(HOUR)].flatMap(({ receipt }) => receipt ?? []);
     await site.resetObjects();
-    for (const receipt of [...receipts, ...receipts]) await settle(receipt, 0);
+    for (const receipt of [...receipts, ...receipts]) {
+      await settle(receipt, 0);
+    }
     expect(await getUsage()).toBe(1);
   });
 
@@ -88,8 +92,11 @@ describe.each(WAYS)("%s", (way) => {
     const { site, isolate, ways, code, call } = await start(way, DAILY);
     const request = isolate.createRequest("/", { ip });
     const key = JSON.stringify([`ip=${ip}`, item]);
-    if (way === "binding") await ways.binding("block", "api", key, 3_600);
-    else await call(["block", "api", key, "1h"], "block", { rule: "api", key, seconds: 3_600 });
+    if (way === "binding") {
+      await ways.binding("block", "api", key, 3_600);
+    } else {
+      await call(["block", "api", key, "1h"], "block", { rule: "api", key, seconds: 3_600 });
+    }
     await site.advance(MINUTE);
     const { limiter } = site.startIsolate();
     expect((await limiter.limit("api", [request, item])).reason).toBe("blocked");

@@ -48,7 +48,9 @@ afterEach(() => expect(JSON.stringify(getSite().lines)).not.toMatch(/bad-config|
 
 async function repeat(count: number, ...call: unknown[]) {
   const results = [];
-  while (results.length < count) results.push(await code(...call));
+  while (results.length < count) {
+    results.push(await code(...call));
+  }
   return results;
 }
 
@@ -136,11 +138,15 @@ describe("limit", () => {
   it("reports the end of the month for a calendar quota, also if it is unused", async () => {
     const results = [await code("peek", "api", key), await code("limit", "api", key)];
     expect(results).toMatchObject([{ remaining: 100 }, { remaining: 99, source: "owner" }]);
-    for (const { reset } of results) expect(reset).toBe(Date.parse("2027-02-01"));
+    for (const { reset } of results) {
+      expect(reset).toBe(Date.parse("2027-02-01"));
+    }
   });
 
   it("counts a Request, its IP address and the middleware's requests together", async () => {
-    for (let sent = 0; sent < 2; sent += 1) await fetch("/login", { ip });
+    for (let sent = 0; sent < 2; sent += 1) {
+      await fetch("/login", { ip });
+    }
     await code("limit", "login", ip);
     expect(await at("CDG").code("limit", "login", createRequest(ip))).toMatchObject({ remaining: 1 });
   });
@@ -159,8 +165,9 @@ describe("limit", () => {
   });
 
   it("accepts every key that a client can cause", async () => {
-    for (const key of ["", 0, "x".repeat(100_000), "\ud800", "__proto__"])
+    for (const key of ["", 0, "x".repeat(100_000), "\ud800", "__proto__"]) {
       expect(countAllowed(await repeat(6, "limit", "login", key))).toBe(5);
+    }
   });
 
   it("names the reason of a rejection", async () => {
@@ -193,7 +200,9 @@ describe("limit", () => {
 
   it("reads the variable RULES in addition to the rules in code", async () => {
     expect(await code("limit", "from-vars", ip)).toMatchObject({ success: true, limit: 2 });
-    for (const status of [200, 429]) expect((await fetch("/vars", { ip })).status).toBe(status);
+    for (const status of [200, 429]) {
+      expect((await fetch("/vars", { ip })).status).toBe(status);
+    }
   });
 
   it.each([
@@ -222,8 +231,9 @@ describe("limit", () => {
 describe("the option window", () => {
   it("has its own counter in all isolates, whatever its spelling", async () => {
     const results = [];
-    for (const [index, window] of [3_600, "1h", "60 minutes", "1 h"].entries())
+    for (const [index, window] of [3_600, "1h", "60 minutes", "1 h"].entries()) {
       results.push(await at(POPS[index] ?? "LHR").code("limit", "bounded", key, { limit: 3, window }));
+    }
     expect(results.map(({ success }) => success)).toEqual([true, true, true, false]);
     expect(results[3]).toMatchObject({ rule: "bounded", limit: 3, quotas: [{ rule: "bounded" }] });
     expect(results[3]?.retryAfter).toBeLessThanOrEqual(3_601);
@@ -300,8 +310,9 @@ describe("reset, refund and block", () => {
 
   it("block shortens a longer ban only with replace", async () => {
     await code("block", "login", key, 3_000);
-    for (const seconds of [1, 0])
+    for (const seconds of [1, 0]) {
       expect((await code("block", "login", key, seconds)).retryAfter).toBeGreaterThan(2_000);
+    }
     expect((await code("block", "login", key, "2h")).retryAfter).toBeGreaterThan(6_000);
     expect((await code("block", "login", key, 60, { replace: true })).retryAfter).toBeLessThanOrEqual(61);
     await code("reset", "login", key);

@@ -138,7 +138,9 @@ async function start(fields = {}) {
     env: { ADMIN_TOKEN, RULES: { api: { ...RULE, ...fields } } },
   });
   const pop = site.startIsolate();
-  for (const network of NETWORKS) await pop.limiter.block("api", network, "1d", { confirm: true });
+  for (const network of NETWORKS) {
+    await pop.limiter.block("api", network, "1d", { confirm: true });
+  }
   await pop.run((app) => app.limitMessage({}, app.env, { rule: "api", key: "first" }));
   await site.advance(SECOND);
   return pop;
@@ -156,10 +158,15 @@ describe.each([
         for (const [role, ip] of Object.entries(clients)) {
           const create = (): Input =>
             KEYS[kind](pop.createRequest("/", { ip, headers: { "x-api-key": `of ${ip}` } }), ip);
-          if (role === "client") await pop.limiter.block("api", create().key, "1d");
+          if (role === "client") {
+            await pop.limiter.block("api", create().key, "1d");
+          }
           const [first, second] = [await send(pop, create()), await send(pop, create())];
-          if (first.success) seen[role] = second.success ? "exempt" : "counted";
-          else seen[role] = first.reason === "denied" ? "denied" : "rejected";
+          if (first.success) {
+            seen[role] = second.success ? "exempt" : "counted";
+          } else {
+            seen[role] = first.reason === "denied" ? "denied" : "rejected";
+          }
         }
         // An adapter reports no reason, and a user's name alone has no address.
         const deny = name.endsWith("adapter") ? "rejected" : "denied";
@@ -185,8 +192,9 @@ it("gives a user name that looks like an IP address neither its exemption nor it
     expect(await sendTwice([name, request])).toEqual([undefined, "limit"]);
     expect(await sendTwice(name, { request })).toEqual([undefined, "limit"]);
   }
-  for (const key of [[allow, other], [other, allow], ["login", allow], `["${allow}`])
+  for (const key of [[allow, other], [other, allow], ["login", allow], `["${allow}`]) {
     expect(await sendTwice(key)).toEqual([undefined, "limit"]);
+  }
   expect(await sendTwice([allow, deny])).toEqual(["denied", "denied"]);
   expect(await sendTwice([allow, network])).toEqual(["blocked", "blocked"]);
   expect(await sendTwice([allow, "ann"])).toEqual([undefined, undefined]);

@@ -18,8 +18,9 @@ describe("results", () => {
       await client.peek({ rule, key }),
       (await binding("inspect", rule, key))[0],
       (await http("inspect", { rule, key })).decision,
-    ])
+    ]) {
       expect(result).toMatchObject(expected);
+    }
   });
 
   it("report the same wait in block, limit, peek, reserve and Retry-After", async () => {
@@ -31,9 +32,12 @@ describe("results", () => {
       (await http("block", { rule, key, seconds: 600 })).decision?.retryAfter,
       Number((await visit(rule, { "CF-Connecting-IP": key })).headers.get("Retry-After")),
     ];
-    for (const method of ["limit", "peek", "reserve"]) waits.push((await code(method, rule, key)).retryAfter);
-    for (const method of ["limit", "peek", "acquire"])
+    for (const method of ["limit", "peek", "reserve"]) {
+      waits.push((await code(method, rule, key)).retryAfter);
+    }
+    for (const method of ["limit", "peek", "acquire"]) {
       waits.push((await binding(method, { rule, key })).retryAfter);
+    }
     // Each wait is the rest of the ban. Messages carry durations, which can add a rounded second.
     const elapsed = Math.ceil((now() - startedAt) / 1_000);
     expect(waits.filter((wait) => !(wait >= 600 - elapsed && wait <= 601))).toEqual([]);
@@ -99,7 +103,9 @@ describe("the audit log", () => {
   /** Returns the lines that the calls write, without their times. */
   async function readAudit(calls: readonly (() => Promise<unknown>)[]): Promise<object[]> {
     const before = getSite().logs("audit").length;
-    for (const call of calls) await call();
+    for (const call of calls) {
+      await call();
+    }
     expect(getSite().logs("audit")).toHaveLength(before + calls.length);
     return getSite()
       .logs("audit")

@@ -37,10 +37,11 @@ it.each([
   while (sources.length < 40) {
     sources.push(await (await isolate.fetch("/report")).text());
     await site.advance(SECOND);
-    if (sources.length === 10)
+    if (sources.length === 10) {
       expect(site.network.calls({ from: isolate, method: "connect" }).map(({ to }) => to.name)).toEqual([
         "oc",
       ]);
+    }
   }
   expect(sources).toEqual(Array(40).fill("local"));
   expect(site.logs()).toEqual([]);

@@ -9,8 +9,9 @@ describe("the algorithm", () => {
     async (algorithm) => {
       const site = await deploy({ rules: { api: { algorithm, limit: 4, window: "1h" } } });
       const isolates = site.startIsolates(4);
-      for (const { limiter } of isolates)
+      for (const { limiter } of isolates) {
         expect(await limiter.limit("api", "ann")).toMatchObject({ success: true });
+      }
       const rejected = await isolates[0].limiter.limit("api", "ann");
       expect(rejected).toMatchObject({ success: false, reason: "limit" });
       await site.advance(rejected.retryAfter * SECOND);

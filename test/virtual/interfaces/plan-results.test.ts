@@ -34,10 +34,13 @@ it("a refund reports the client's plan, unless it names another", async () => {
 it("a peek without the client's plan is logged once", async () => {
   await code("limit", "api", "ann", { plan: "pro" });
   await code("peek", "api", "bob");
-  for (const options of [{ plan: "pro" }, { plan: "free" }, { limit: 5 }])
+  for (const options of [{ plan: "pro" }, { plan: "free" }, { limit: 5 }]) {
     await code("peek", "api", "ann", options);
+  }
   expect(listWarnings()).toEqual([]);
-  for (const _ of [1, 2]) expect(await code("peek", "api", "ann")).toMatchObject({ limit: 10, remaining: 9 });
+  for (const _ of [1, 2]) {
+    expect(await code("peek", "api", "ann")).toMatchObject({ limit: 10, remaining: 9 });
+  }
   expect(listWarnings()).toMatchObject([{ rule: "api", problem: expect.stringContaining("no plan") }]);
 });
 

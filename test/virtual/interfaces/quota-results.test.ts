@@ -116,7 +116,9 @@ describe.each([
       },
     };
     const { isolate, getRemaining } = await start(rules, options, respond);
-    while (statuses.length > 0) await (await isolate.fetch()).text();
+    while (statuses.length > 0) {
+      await (await isolate.fetch()).text();
+    }
     expect(calls).toEqual(["successes 200", "errors 500"]);
     expect([await getRemaining("successes"), await getRemaining("errors")]).toEqual([800, 500]);
   });

@@ -12,7 +12,9 @@ it.each([
   const observer = { name: "count", onDecision: (event: unknown) => void seen.push(event) };
   const worker = ({ createLimiter, rules }: Scope) => createLimiter({ rules, plugins: [observer] });
   const { service } = (await deploy({ worker, ...options })).startIsolate();
-  for (let sent = 0; sent < 10; sent += 1) await service.limit({ rule: "api", key: "ann" });
+  for (let sent = 0; sent < 10; sent += 1) {
+    await service.limit({ rule: "api", key: "ann" });
+  }
   expect(seen).toHaveLength(10);
 });
 

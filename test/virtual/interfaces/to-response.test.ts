@@ -67,7 +67,9 @@ describe.each(SETUPS)("%s", (setup) => {
     const { toResponse } = setup === "service" ? isolate.onecount.load("service") : isolate.onecount;
     await prepare?.(isolate.limiter);
     await site.advance(3 * SECOND);
-    if (isOutage) site.network.cut({ to: "owner" });
+    if (isOutage) {
+      site.network.cut({ to: "owner" });
+    }
 
     const expected = await isolate.run(({ limiter }, ctx) =>
       limiter
@@ -101,6 +103,7 @@ it("throws for anything but a rejection", async () => {
   expect(() => onecount.toResponse(allowed)).toThrow(
     "toResponse: expected a rejected result, got an allowed one",
   );
-  for (const value of [undefined, { rejection: allowed }])
+  for (const value of [undefined, { rejection: allowed }]) {
     expect(() => onecount.toResponse(value as never)).toThrow("expected a rejected result");
+  }
 });

@@ -9,7 +9,9 @@ const RULES = {
 
 async function sendInSequence(send: SendMessage, rule: string, count: number): Promise<Reply[]> {
   const replies: Reply[] = [];
-  while (replies.length < count) replies.push(await send(rule));
+  while (replies.length < count) {
+    replies.push(await send(rule));
+  }
   return replies;
 }
 

@@ -10,9 +10,13 @@ async function start(rule: object, way: (typeof WAYS)[number] = "middleware") {
     worker({ createLimiter, rules }) {
       const limiter = createLimiter({ rules });
       const call = async (request: Request) => {
-        if (way === "limit") return limiter.limit("api", request);
+        if (way === "limit") {
+          return limiter.limit("api", request);
+        }
         const reservation = await limiter.reserve("api", request);
-        if (reservation.receipt) await limiter.settle(reservation.receipt);
+        if (reservation.receipt) {
+          await limiter.settle(reservation.receipt);
+        }
         return reservation;
       };
       const fetch =
@@ -27,8 +31,11 @@ async function start(rule: object, way: (typeof WAYS)[number] = "middleware") {
   /** Returns how many requests are served, each from another IP address. */
   const count = async (path: string, headers = {}, times = 6, method = "GET"): Promise<number> => {
     let served = 0;
-    for (let sent = 0; sent < times; sent += 1)
-      if ((await fetch(path, { method, headers, ip: `192.0.2.${sent}` })).status === 200) served += 1;
+    for (let sent = 0; sent < times; sent += 1) {
+      if ((await fetch(path, { method, headers, ip: `192.0.2.${sent}` })).status === 200) {
+        served += 1;
+      }
+    }
     return served;
   };
   return { site, limiter, fetch, count };
@@ -73,8 +80,9 @@ describe.each(WAYS)("through %s", (way) => {
   it.each(["ip", "skip", "deny"])("a doubled cookie under missing = %s", async (missing) => {
     const { site, count } = await start({ key: ["cookie:session"], missing }, way);
     let served = 0;
-    for (let sent = 0; sent < 6; sent += 1)
+    for (let sent = 0; sent < 6; sent += 1) {
       served += await count("/", { cookie: `session=k1; session=${sent}` }, 1);
+    }
     expect(served).toBe(missing === "deny" ? 0 : 3);
     const advice = { rule: "api", problem: expect.stringMatching(/cookie:session.*key function/) };
     expect(site.logs("ambiguous-key")).toMatchObject(missing === "deny" ? [] : [advice]);
@@ -100,8 +108,9 @@ it.each([
   await limiter.block("api", new Request("https://example.com/", { headers }), "1d");
   await site.advance(SECOND);
   const statuses: number[] = [];
-  for (let customer = 0; customer <= 10; customer += 1)
+  for (let customer = 0; customer <= 10; customer += 1) {
     statuses.push((await fetch("/", { headers: getHeaders(customer), ip: `192.0.2.${customer}` })).status);
+  }
   expect(statuses).toEqual([429, ...Array(10).fill(200)]);
 });
 
@@ -134,7 +143,9 @@ it("a key from code settles which value counts", async () => {
   const { fetch, limiter } = site.startIsolate();
   const request = new Request("https://example.com/?key=k1&key=x");
   expect((await limiter.limit("api", "k1", { request })).success).toBe(true);
-  for (const status of [200, 429]) expect((await fetch(`/?key=k1&key=${status}`)).status).toBe(status);
+  for (const status of [200, 429]) {
+    expect((await fetch(`/?key=k1&key=${status}`)).status).toBe(status);
+  }
 });
 
 it("commands for a refused request change none of its values, and its refund returns nothing", async () => {
@@ -143,7 +154,9 @@ it("commands for a refused request change none of its values, and its refund ret
     headers: { "CF-Connecting-IP": "192.0.2.0" },
   });
   await count("/?key=k2");
-  for (let sent = 0; sent < 3; sent += 1) await count("/", {}, 1);
+  for (let sent = 0; sent < 3; sent += 1) {
+    await count("/", {}, 1);
+  }
   await limiter.refund("api", request);
   expect(await count("/", {}, 1)).toBe(0);
   await limiter.reset("api", request);

@@ -71,7 +71,9 @@ it("a paced client is not rejected after more isolates are evicted than its buck
       statuses.add((await isolate.fetch("/")).status);
       await site.advance(200);
     }
-    for (const isolate of isolates) isolate.evict();
+    for (const isolate of isolates) {
+      isolate.evict();
+    }
   }
   expect([...statuses]).toEqual([200]);
 });

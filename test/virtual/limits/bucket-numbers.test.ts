@@ -62,7 +62,9 @@ describe.each([
       },
     });
     const isolate = site.startIsolate();
-    if (override !== undefined) await isolate.limiter.override("api", "ann", override, "1h");
+    if (override !== undefined) {
+      await isolate.limiter.override("api", "ann", override, "1h");
+    }
     const response = await isolate.fetch();
     const numbers = names
       .map((name) => response.headers.get(name))

@@ -92,8 +92,9 @@ describe("calendar windows", () => {
 
   it("enforces a monthly quota on a client that stays below the usual threshold in every isolate", async () => {
     let allowed = 0;
-    for (const pop of POPS)
+    for (const pop of POPS) {
       allowed += Number((await at(pop).code("limit", "occasional", "ann", { cost: 3 })).success);
+    }
     expect(allowed).toBe(3);
   });
 });
@@ -210,10 +211,11 @@ describe("an anchor", () => {
 describe("large numbers", () => {
   it("5 GB a day in bytes is exact at the boundary, across isolates", async () => {
     const chunks = [2 ** 32 + 1, 500_000_000, 200_000_000, 5 * GB - 2 ** 32 - 700_000_002];
-    for (const [index, pop] of POPS.entries())
+    for (const [index, pop] of POPS.entries()) {
       expect(await at(pop).code("limit", "bytes", "ann", { cost: chunks[index] })).toMatchObject({
         success: true,
       });
+    }
     expect(await at("CDG").code("limit", "bytes", "ann", { cost: 2 })).toMatchObject({
       success: false,
       remaining: 1,
@@ -222,7 +224,9 @@ describe("large numbers", () => {
       success: true,
       remaining: 0,
     });
-    for (const pop of POPS) expect((await at(pop).code("limit", "bytes", "ann")).success).toBe(false);
+    for (const pop of POPS) {
+      expect((await at(pop).code("limit", "bytes", "ann")).success).toBe(false);
+    }
     expect(await http("inspect", { rule: "bytes", key: "ann" })).toMatchObject({
       accounts: [{ count: 5 * GB }],
     });
@@ -239,7 +243,9 @@ describe("large numbers", () => {
   });
 
   it("usage records add large costs exactly", async () => {
-    for (const cost of [MAX - 2, 1]) await code("limit", "metered", "ann", { cost });
+    for (const cost of [MAX - 2, 1]) {
+      await code("limit", "metered", "ann", { cost });
+    }
     await advance(MINUTE);
     expect(
       await http("usage", { rule: "metered", key: "ann", from: "2096-02-01" }).then(JSON.stringify),
@@ -278,8 +284,9 @@ describe("large numbers", () => {
   });
 
   it("a middleware rejects a cost that is too large, and logs a limit that is too large", async () => {
-    for (const cost of [1e20, "Infinity"])
+    for (const cost of [1e20, "Infinity"]) {
       expect(await visit("custom", { user: "dan", cost })).toMatchObject({ status: 429 });
+    }
     expect(await visit("custom", { user: "eve", limit: 1e20, cost: 10 })).toMatchObject({
       status: 200,
       q: MAX,

@@ -8,7 +8,9 @@ const ONCE = { match: { path: "/**" }, limit: 1, window: "10m" } as const;
 /** Sends four requests, with 1 to 4 in place of `#`, and returns how many are allowed. */
 async function countClients(pattern: string, send: (ip: string) => Promise<boolean>): Promise<number> {
   let allowed = 0;
-  for (const digit of "1234") allowed += Number(await send(pattern.replace("#", digit)));
+  for (const digit of "1234") {
+    allowed += Number(await send(pattern.replace("#", digit)));
+  }
   return allowed;
 }
 
@@ -22,10 +24,11 @@ it.each([
   ['a","2001:db8::#', {}, 4],
 ])("%s in a key list, with %j, is %i clients", async (pattern, fields, clients) => {
   const { limiter } = (await deploy({ rules: { once: { ...ONCE, ...fields } } })).startIsolate();
-  for (const user of ["ann", "bob"])
+  for (const user of ["ann", "bob"]) {
     expect(await countClients(pattern, async (ip) => (await limiter.limit("once", [ip, user])).success)).toBe(
       clients,
     );
+  }
 });
 
 it.each([

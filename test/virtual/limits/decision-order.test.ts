@@ -139,7 +139,9 @@ describe("on_failure decides once the rule's deadline has passed", () => {
       },
     });
     const isolate = site.startIsolate();
-    if (hasCredits) await isolate.limiter.topUp("api", "ann", 100, { carryOver: true });
+    if (hasCredits) {
+      await isolate.limiter.topUp("api", "ann", 100, { carryOver: true });
+    }
     await isolate.fetch("/");
     await site.advance(20 * SECOND);
     site.network.cut({ to: "owner" });

@@ -25,8 +25,9 @@ async function start(
   /** Returns how often the work runs for 10 requests. */
   const count = async (method: string, headers: object, path = "/", target = isolate): Promise<number> => {
     const before = runs;
-    for (let sent = 0; sent < 10; sent += 1)
+    for (let sent = 0; sent < 10; sent += 1) {
       await target.fetch(path, { method, headers: { ...PREFLIGHT, ...headers } });
+    }
     return runs - before;
   };
   return { site, limiter: isolate.limiter, count };
@@ -73,8 +74,11 @@ describe.each(["X-Api-Key", "Authorization", "Cookie"])("with the standard crede
     const { site, limiter, count } = await start({}, (limiter, work) =>
       limiter.protect((request: Request) => (request.headers.has(name) ? work(request) : new Response())),
     );
-    if (state === "banned") await limiter.block("api", "203.0.113.1", "1d");
-    else expect(await count("POST", { [name]: "k1" })).toBe(3);
+    if (state === "banned") {
+      await limiter.block("api", "203.0.113.1", "1d");
+    } else {
+      expect(await count("POST", { [name]: "k1" })).toBe(3);
+    }
     await site.advance(SECOND);
     expect(await count("OPTIONS", { [name]: "k1" })).toBe(0);
   });
@@ -115,8 +119,9 @@ describe.each([
     const { site, limiter, count } = await start(rule, wrap);
     await limiter.block("api", "k1", "1d");
     await site.advance(5 * SECOND);
-    for (const path of ["/?key=k1", "/?key=%6b1", "/?key=k1&key=x"])
+    for (const path of ["/?key=k1", "/?key=%6b1", "/?key=k1&key=x"]) {
       expect(await count("OPTIONS", headers, path, site.startIsolate())).toBe(0);
+    }
     expect(await count("OPTIONS", headers, "/?key=k2")).toBe(10);
   });
 });

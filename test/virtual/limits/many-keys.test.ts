@@ -10,12 +10,16 @@ const times = <T>(length: number, create: (index: number) => T): T[] =>
 
 function count(outcomes: readonly (string | number)[]): Record<string, number> {
   const counts: Record<string, number> = {};
-  for (const outcome of outcomes) counts[outcome] = (counts[outcome] ?? 0) + 1;
+  for (const outcome of outcomes) {
+    counts[outcome] = (counts[outcome] ?? 0) + 1;
+  }
   return counts;
 }
 
 function getOutcome({ success, source, reason }: LimitResult): string {
-  if (reason === "unavailable") return reason;
+  if (reason === "unavailable") {
+    return reason;
+  }
   return `${success ? "allowed" : "rejected"}${source === "fallback" ? " by fallback" : ""}`;
 }
 
@@ -103,7 +107,9 @@ describe("in an isolate that cannot take more waiting requests", () => {
       const site = await deploy({ rules: { mail }, constants });
       const send = async (isolate: Isolate<DefaultWorker>, ip: string, key: string): Promise<number> => {
         const request = isolate.createRequest("/", { ip, headers: { "x-key": key } });
-        if (api === "middleware") return (await isolate.fetch(request)).status;
+        if (api === "middleware") {
+          return (await isolate.fetch(request)).status;
+        }
         const { success, reason } = await isolate.limiter.limit("mail", key, { request });
         return success ? 200 : reason === "unavailable" ? 503 : 429;
       };
@@ -124,7 +130,9 @@ it("new keys that fill an isolate's records do not cost a busy client its lease"
   const isolate = (await deploy({ rules, constants: { HOT_KEYS_MAX: 16 } })).startIsolate();
   const outcomes: string[] = [];
   for (let sent = 0; sent < 100; sent++) {
-    if (sent === 20) await runJob(isolate, 60);
+    if (sent === 20) {
+      await runJob(isolate, 60);
+    }
     outcomes.push(
       getOutcome(await isolate.limiter.limit("api", "ann", { request: isolate.createRequest() })),
     );

@@ -19,8 +19,11 @@ it.each<[string, (scope: Scope) => unknown]>([
   const site = await deploy({ worker, rules: { site: RULE } });
   const isolates = site.startIsolates(4);
   const statuses: number[] = [];
-  for (let round = 0; round < 30; round += 1)
-    for (const isolate of isolates) statuses.push((await isolate.fetch("/")).status);
+  for (let round = 0; round < 30; round += 1) {
+    for (const isolate of isolates) {
+      statuses.push((await isolate.fetch("/")).status);
+    }
+  }
   expect(statuses.slice(0, RULE.limit)).toEqual(Array(RULE.limit).fill(200));
   expect(statuses.filter((status) => status !== 429).length).toBeLessThanOrEqual(35);
 });

@@ -39,9 +39,11 @@ describe("calls with a window", () => {
     async () => {
       const windows = Array.from({ length: 60 }, (_, index) => 86_401 + index);
       const successes: boolean[][] = windows.map(() => []);
-      for (let round = 0; round < 3; round += 1)
-        for (const [index, window] of windows.entries())
+      for (let round = 0; round < 3; round += 1) {
+        for (const [index, window] of windows.entries()) {
           successes[index]?.push((await first.limit("many", "bob", { window, limit: 2 })).success);
+        }
+      }
       expect(successes).toEqual(windows.map(() => [true, true, false]));
 
       // This window has no connection to the hub, and its limit would otherwise be counted locally at first.
@@ -63,8 +65,9 @@ describe("calls with a window", () => {
     await first.block("api", "bob", "1h");
     const banned = { success: false, rule: "api", reason: "blocked" };
     expect(await second.limit("api", "bob", options)).toMatchObject(banned);
-    for (const method of ["limit", "peek", "reserve"] as const)
+    for (const method of ["limit", "peek", "reserve"] as const) {
       expect(await first[method]("api", "bob", options)).toMatchObject(banned);
+    }
     expect(await first.limit("api", "eve", options)).toMatchObject({ success: true });
     await first.unban("api", "bob");
     expect(await first.limit("api", "bob", options)).toMatchObject({
@@ -86,8 +89,9 @@ describe("calls with a window", () => {
 
   it("can be changed over HTTP, where forget finds them, but not counted", async () => {
     const client = { rule: "api.8d", key: "frank" };
-    for (const path of ["limit", "peek", "acquire"])
+    for (const path of ["limit", "peek", "acquire"]) {
       expect(JSON.stringify(await operate(path, client))).toMatch(/Only the limiter's methods count/);
+    }
     await operate("set-count", { ...client, count: 3 });
     await site.advance(5 * SECOND);
     expect(await operate("forget", { key: "frank" })).toMatchObject({ found: { rules: ["api.8d"] } });
@@ -108,8 +112,9 @@ describe("calls with a window", () => {
   });
 
   it.runIf(isFull)("have their bans listed however many windows there are", async () => {
-    for (let index = 0; index < 270; index += 1)
+    for (let index = 0; index < 270; index += 1) {
       await first.limit("many", "tenant", { window: 100_000 + index });
+    }
     await first.block("many", "mallory", "1h", { window: "20d" });
     await site.advance(5 * SECOND);
     expect(await operate("blocks?rule=many")).toMatchObject({ blocks: [{ rule: "many.20d" }] });

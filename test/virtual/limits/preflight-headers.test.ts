@@ -9,8 +9,9 @@ it.each(["Cf-Access-Client-Id", "Cf-Aig-Authorization"])(
   async (name) => {
     const rules = { api: { match: { path: "/" }, key: [`header:${name}`], limit: 3, window: "month" } };
     const isolate = (await deploy({ rules: rules as never })).startIsolate();
-    for (let sent = 0; sent < 3; sent += 1)
+    for (let sent = 0; sent < 3; sent += 1) {
       await isolate.fetch("/", { method: "OPTIONS", headers: { ...PREFLIGHT, [name]: "k1" } });
+    }
     expect((await isolate.fetch("/", { method: "POST", headers: { [name]: "k1" } })).status).toBe(429);
   },
 );

@@ -41,7 +41,9 @@ it.each([{ not: { methods: ["OPTIONS"] } }, { methods: ["PUT"] }])(
 
 it("a flood is rejected for at most a minute, and only for its IP address", async () => {
   const { site, fetch } = await start({});
-  for (let sent = 0; sent < 600; sent += 1) expect((await fetch("/", PREFLIGHT)).status).toBe(200);
+  for (let sent = 0; sent < 600; sent += 1) {
+    expect((await fetch("/", PREFLIGHT)).status).toBe(200);
+  }
   const rejected = await fetch("/", PREFLIGHT);
   expect([rejected.status, rejected.headers.get("Retry-After")]).toEqual([429, "60"]);
   expect(await rejected.text()).toContain("600 requests per minute");

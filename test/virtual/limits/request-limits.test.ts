@@ -14,7 +14,9 @@ type Limit = string | number | undefined;
 
 /** With the variable RULES, this is the deployable Worker. */
 function createWorker({ createLimiter, load, rules, env }: Scope): object {
-  if (env.RULES !== undefined) return load("worker").default;
+  if (env.RULES !== undefined) {
+    return load("worker").default;
+  }
   return createLimiter({ rules, plugins: [load("api").api] }).protect(() => new Response(null), "api", {
     key: ({ headers }) => headers.get("x-key"),
     plan: ({ headers }) => headers.get("x-plan"),
@@ -44,7 +46,9 @@ function startIsolate(rule: object, env: object = {}) {
     /** Sends requests one after another, and returns how many were allowed. */
     async countAllowed(requests: number, limit?: Limit, key?: string): Promise<number> {
       let allowed = 0;
-      for (let sent = 0; sent < requests; sent += 1) allowed += Number((await send(limit, key)).ok);
+      for (let sent = 0; sent < requests; sent += 1) {
+        allowed += Number((await send(limit, key)).ok);
+      }
       return allowed;
     },
     command: (what: string, fields: object = {}) =>
@@ -64,7 +68,9 @@ describe("plans", () => {
   it("share one counter, so a customer who upgrades twice gets the highest limit once", async () => {
     const isolate = startIsolate(rule);
     const allowed = [];
-    for (const plan of ["small", "medium", "large"]) allowed.push(await isolate.countAllowed(32, plan));
+    for (const plan of ["small", "medium", "large"]) {
+      allowed.push(await isolate.countAllowed(32, plan));
+    }
     expect(allowed).toEqual([30, 10, 20]);
     expect(await isolate.command("inspect")).toMatchObject({
       accounts: [{ plan: "large", limit: 60, count: 60 }],
@@ -103,7 +109,9 @@ describe("when a limit of 40,000 falls, leases are revoked", () => {
     const engines = await Promise.all(isolates.map((isolate) => isolate.getEngine()));
     await Promise.all(isolates.map((isolate) => isolate.countAllowed(40, limit)));
     await site.advance(50);
-    for (const engine of engines) expect(countLeased(engine, site.now)).toBeGreaterThan(100);
+    for (const engine of engines) {
+      expect(countLeased(engine, site.now)).toBeGreaterThan(100);
+    }
   }
   const countEverywhere = async (isolates: readonly Isolate[], limit?: number) =>
     sum(await Promise.all(isolates.map((isolate) => isolate.countAllowed(25, limit))));
@@ -140,7 +148,9 @@ describe("a token bucket's burst follows its limit", () => {
 
   it.each(["an override", "a number", "a plan"])("for %s", async (source) => {
     const isolate = startIsolate({ ...rule, limits: { by: "code", pro: 20 } });
-    if (source === "an override") await isolate.command("override", { limit: 20, seconds: 600 });
+    if (source === "an override") {
+      await isolate.command("override", { limit: 20, seconds: 600 });
+    }
     const limit = { "a number": 20, "a plan": "pro" }[source];
     expect(await isolate.countAllowed(35, limit)).toBe(30);
   });
@@ -156,7 +166,9 @@ describe("a number from code", () => {
   it("holds for more new customers than an isolate may claim at once", async () => {
     const isolate = startIsolate({ ...MONTHLY, limit: 10, threshold: 1 });
     // All requests arrive at once, so the budget for claims does not refill.
-    for (let at = 0; at < 220; at += 1) void isolate.send(100, `customer ${at}`);
+    for (let at = 0; at < 220; at += 1) {
+      void isolate.send(100, `customer ${at}`);
+    }
     const allowed = await Promise.all([isolate.countAllowed(15, 5_000), isolate.countAllowed(15, 2, "bob")]);
     expect(allowed).toEqual([15, 2]);
   });

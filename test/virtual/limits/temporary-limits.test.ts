@@ -50,8 +50,11 @@ describe.each(["limit", "peek", "reserve"] as const)("%s", (method) => {
     async function start(used: number) {
       const { site, isolate } = await deployRule(MONTHLY);
       const { limiter } = isolate;
-      if (kind === "a top-up") await limiter.topUp("api", "ann", 14);
-      else await limiter.override("api", "ann", 20, OVERRIDE_SECONDS);
+      if (kind === "a top-up") {
+        await limiter.topUp("api", "ann", 14);
+      } else {
+        await limiter.override("api", "ann", 20, OVERRIDE_SECONDS);
+      }
       await limiter.limit("api", "ann", { cost: used });
       await site.advance(SECOND);
       return { site, limiter, send: (cost: number) => limiter[method]("api", "ann", { cost }) };

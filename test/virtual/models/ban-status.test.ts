@@ -74,7 +74,9 @@ it.each(listSeeds(cases(12)))("a client has one status, with SEED=%i", async (se
     ];
     const entries = kinds.flatMap((text) => {
       const [rule, kind] = text.split(" ") as [string, keyof Client | "hash"];
-      if (kind !== "hash" && client[kind] === undefined) return [];
+      if (kind !== "hash" && client[kind] === undefined) {
+        return [];
+      }
       return { rule, kind, id: `${rule} ${kind === "hash" ? `#${client.address}` : client[kind]}` };
     });
     const active = entries.filter(({ id }) => bans.has(id));
@@ -93,11 +95,15 @@ it.each(listSeeds(cases(12)))("a client has one status, with SEED=%i", async (se
     automaticBans.delete(id);
     if (!isLift) {
       bans.add(id);
-      if (isShort) shortBans.add(id);
+      if (isShort) {
+        shortBans.add(id);
+      }
       const hours = isShort ? 2 : 7 * 24;
       if (way === "import") {
         const send = () => http(way, { blocks: [{ rule, key, until: "forever" }] });
-        if ((await send()).imported === 1) return;
+        if ((await send()).imported === 1) {
+          return;
+        }
         // An import reports an entry that a hub has missed, and the operator repeats it.
         check("a failed import", heal, true);
         heal?.();
@@ -106,26 +112,38 @@ it.each(listSeeds(cases(12)))("a client has one status, with SEED=%i", async (se
         // Only a reachable owner bans a client.
         heal?.();
         automaticBans.add(id);
-        for (let sent = 0; sent < 12; sent += 1) await operator.fetch("/login", buildRequest(client));
-      } else if (way === "block")
+        for (let sent = 0; sent < 12; sent += 1) {
+          await operator.fetch("/login", buildRequest(client));
+        }
+      } else if (way === "block") {
         check(way, showsBan((await http(way, { rule, key, seconds: hours * 3_600 })).accounts), true);
-      else
+      } else {
         check(
           way,
           (await code("block", rule, key, `${hours}h`, { network: key.includes("/") })).reason,
           true,
         );
+      }
       return;
     }
     bans.delete(id);
-    if (rule === "*" && kind === "address")
-      for (const own of [client.range, `#${client.address}`]) bans.delete(`* ${own}`);
-    if (rule === "api" && kind === "range") bans.delete(`api ${client.address}`);
+    if (rule === "*" && kind === "address") {
+      for (const own of [client.range, `#${client.address}`]) {
+        bans.delete(`* ${own}`);
+      }
+    }
+    if (rule === "api" && kind === "range") {
+      bans.delete(`api ${client.address}`);
+    }
     const { accounts, warning } = await http("unban", { rule, key });
     const remains = (rule === "*" ? NAMES : [rule]).some((name) => isBanned(name, client));
     if (kind === "hash") {
-      if (remains) check("the warning of unban", warning, true);
-    } else if (kind !== "network") check("unban", showsBan(accounts), remains);
+      if (remains) {
+        check("the warning of unban", warning, true);
+      }
+    } else if (kind !== "network") {
+      check("unban", showsBan(accounts), remains);
+    }
   }
 
   async function compare(client: Client): Promise<void> {
@@ -143,8 +161,9 @@ it.each(listSeeds(cases(12)))("a client has one status, with SEED=%i", async (se
         showsBan(found.find((one: Status) => one.rule === rule).accounts),
         expected,
       );
-      for (const isolate of [pop, site.startIsolate("ORD")])
+      for (const isolate of [pop, site.startIsolate("ORD")]) {
         check(`/${rule}`, (await isolate.fetch(`/${rule}`, buildRequest(client))).status === 429, expected);
+      }
     }
     const { blocks } = await http("blocks");
     check(
@@ -174,7 +193,9 @@ it.each(listSeeds(cases(12)))("a client has one status, with SEED=%i", async (se
   async function expire(): Promise<void> {
     steps.push("three hours pass");
     await site.advance(3 * HOUR);
-    for (const id of shortBans) bans.delete(id);
+    for (const id of shortBans) {
+      bans.delete(id);
+    }
     shortBans.clear();
   }
 
@@ -184,7 +205,9 @@ it.each(listSeeds(cases(12)))("a client has one status, with SEED=%i", async (se
     "restart during the change": () => {
       let isRestarted = false;
       return site.network.inject({ from: "hub", method: "changeNetworks" }, ({ to }) => {
-        if (!isRestarted) site.resetObjects(to);
+        if (!isRestarted) {
+          site.resetObjects(to);
+        }
         isRestarted = true;
         return undefined;
       });
@@ -200,7 +223,9 @@ it.each(listSeeds(cases(12)))("a client has one status, with SEED=%i", async (se
     const heal = inject();
     await change(client, heal);
     heal?.();
-    if (random() < 0.15) await expire();
+    if (random() < 0.15) {
+      await expire();
+    }
     await wait(name === "none" ? 10 : 70);
     await compare(client);
   }

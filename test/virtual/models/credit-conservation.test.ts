@@ -21,7 +21,9 @@ const STEPS = 60;
 
 it.each(listSeeds(3))("credits are conserved (SEED=%i)", async (seed) => {
   const trial = new Trial(await deployShop({ seed }, RULE), seed);
-  for (let step = 0; step < STEPS; step += 1) await trial.runStep();
+  for (let step = 0; step < STEPS; step += 1) {
+    await trial.runStep();
+  }
   await trial.finish();
 });
 

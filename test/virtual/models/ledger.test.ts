@@ -17,7 +17,9 @@ it.each(listSeeds(cases(80)))("a client is charged for what ran, once, with SEED
   const site = await deploy({ seed, worker: createWorker, rules, env: { ADMIN_TOKEN } });
   const traffic = new Traffic(site, random, drawn);
   onTestFailed(() => console.log([JSON.stringify(rules), ...traffic.history].join("\n")));
-  for (let step = 0; step < 40; step += 1) await traffic.step();
+  for (let step = 0; step < 40; step += 1) {
+    await traffic.step();
+  }
   await traffic.finish();
   await site.advance(2 * MINUTE);
   for (const rule of drawn) {

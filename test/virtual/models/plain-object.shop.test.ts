@@ -31,10 +31,14 @@ async function runShop(seed: number, isPlain: boolean): Promise<object[]> {
   const results: object[] = [];
   for (const step of testCase.steps) {
     const { command, customer, network, hasKey, cost, count, pop } = step;
-    if (command !== undefined) await operator.run((shop) => shop.operate(step));
+    if (command !== undefined) {
+      await operator.run((shop) => shop.operate(step));
+    }
     // Idle objects hibernate in this time.
     await site.advance(15 * SECOND);
-    if (pop !== undefined && !isPlain) isolate = site.startIsolate(POPS[pop]);
+    if (pop !== undefined && !isPlain) {
+      isolate = site.startIsolate(POPS[pop]);
+    }
     const headers = {
       "x-cost": String(cost),
       ...(hasKey && { authorization: testCase.keyPrefix + customer }),

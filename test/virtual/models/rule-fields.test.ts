@@ -48,14 +48,18 @@ async function run(
       isolate.worker.handle = () => new Response();
       await isolate.fetch("/");
       await site.advance(SECOND / 10);
-    } else if (results.length > 0) isolate = site.startIsolate();
+    } else if (results.length > 0) {
+      isolate = site.startIsolate();
+    }
     const callsBefore = listOwnerCalls().length;
     results.push(await send(isolate, step).catch((error) => `error ${errors.push(error.message)}`));
     await site.advance(SECOND / 10);
     callsOwner.push(listOwnerCalls().length > callsBefore);
   }
   const owners = new Set(listOwnerCalls().map(({ to }) => to)).size;
-  if (observes !== undefined) await site.advance(2 * MINUTE);
+  if (observes !== undefined) {
+    await site.advance(2 * MINUTE);
+  }
   const { fetchApi, http } = createFrontEnds(() => site.startIsolate());
   const observers = {
     "owner calls": () => callsOwner,
@@ -107,26 +111,37 @@ it.each(FIELDS)("%s applies to each way in, or is reported, or is a listed diffe
     const listed = FIELD_DIFFERENCES.filter(({ subjects }) => subjects.includes(subject)).flatMap(
       ({ ways }) => ways,
     );
-    for (const name of listed)
+    for (const name of listed) {
       needsListing.set(`${subject}, ${name}`, needsListing.get(`${subject}, ${name}`) ?? false);
+    }
     let dependsOnField = false;
     for (const state of isFull ? (["connected", "new"] as const) : (["connected"] as const)) {
       const expected = await run(testCase, set, sendToMiddleware, state);
       dependsOnField ||= !isSame(expected, await run(testCase, otherwise, sendToMiddleware, state));
       for (const [name, way] of ways) {
         const actual = await run(testCase, set, way.send, state);
-        if (isSame(expected, actual) || isReported(field, actual)) continue;
+        if (isSame(expected, actual) || isReported(field, actual)) {
+          continue;
+        }
         const excuses = listed.filter((one) => one === "any" || way.names.includes(one));
-        for (const excuse of excuses) needsListing.set(`${subject}, ${excuse}`, true);
-        if (excuses.length === 0)
+        for (const excuse of excuses) {
+          needsListing.set(`${subject}, ${excuse}`, true);
+        }
+        if (excuses.length === 0) {
           failures.push(
             `${JSON.stringify(set)}, ${name}, ${state}: ${JSON.stringify(actual)} instead of ${JSON.stringify(expected)}`,
           );
+        }
       }
     }
-    if (!dependsOnField) failures.push(`${JSON.stringify(set)} does not change the middleware's result`);
+    if (!dependsOnField) {
+      failures.push(`${JSON.stringify(set)} does not change the middleware's result`);
+    }
   }
-  for (const [entry, isNeeded] of needsListing)
-    if (isFull && !isNeeded) failures.push(`${entry} no longer differs`);
+  for (const [entry, isNeeded] of needsListing) {
+    if (isFull && !isNeeded) {
+      failures.push(`${entry} no longer differs`);
+    }
+  }
   expect(failures).toEqual([]);
 });

@@ -4,9 +4,10 @@ import { PROGRAMS } from "./slow-handlers/programs.ts";
 import { chooseScenario, run, SEEDS } from "./slow-handlers/run.ts";
 
 describe.each(SEEDS)("seed %i", (seed) => {
-  for (const [index, [name, program]] of Object.entries(PROGRAMS).entries())
+  for (const [index, [name, program]] of Object.entries(PROGRAMS).entries()) {
     it(name, async () => {
       const scenario = chooseScenario(program, index, seed);
       expect(await run(program, scenario), JSON.stringify(scenario)).toEqual([]);
     });
+  }
 });

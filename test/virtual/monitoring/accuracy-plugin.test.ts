@@ -96,7 +96,9 @@ describe("the auditor of a rule", () => {
     async (reports, maxRows) => {
       const { auditor, report } = await newAuditor();
       await site.advanceTo(T0 + MINUTE + 1_000);
-      for (let seq = 1; seq <= reports; seq += 1) await report({ seq, windows: [createObservation(1)] });
+      for (let seq = 1; seq <= reports; seq += 1) {
+        await report({ seq, windows: [createObservation(1)] });
+      }
       await report({ seq: 3, windows: [createObservation(1)] });
       const rows = listRows().filter((name) => name.startsWith("audit:"));
       expect(rows.length).toBeLessThanOrEqual(maxRows);
@@ -164,7 +166,9 @@ describe("an isolate", () => {
   const listReports = (): AccuracyReport[] =>
     site.network.calls({ method: "observe" }).map(({ args }) => {
       const report = decodeReport(args[0] as Uint8Array);
-      if (!report.ok) throw new Error(report.error);
+      if (!report.ok) {
+        throw new Error(report.error);
+      }
       return report.value;
     });
 
@@ -210,11 +214,12 @@ describe("an isolate", () => {
     const { worker, rule, audited } = await startReporter(rules);
     const tokyo = site.startIsolate("NRT", { rules });
     // Some requests are granted at the end of a window, and their replies arrive in the next.
-    for (let sent = 0; sent < 80; sent += 1)
+    for (let sent = 0; sent < 80; sent += 1) {
       await Promise.all([
         (sent === 0 ? worker : tokyo).fetch("/", { ip: audited[0] as string }),
         site.advance(sent % 2 === 0 ? 500 : 2_470),
       ]);
+    }
     await site.advance(2 * MINUTE);
     const [totals] = await caller.run(() =>
       caller.onecount.load("internals").fetchAccuracy(caller.env as never, [rule]),

@@ -25,7 +25,11 @@ const { at, advance, now } = deployForEachTest({
 async function sendBurst(ip: string): Promise<number> {
   let allowed = 0;
   const sendToPop = async (pop: string): Promise<void> => {
-    for (let sent = 0; sent < 2 * LIMIT; sent += 1) if ((await at(pop).fetch("/", { ip })).ok) allowed += 1;
+    for (let sent = 0; sent < 2 * LIMIT; sent += 1) {
+      if ((await at(pop).fetch("/", { ip })).ok) {
+        allowed += 1;
+      }
+    }
   };
   await Promise.all(POPS.map(sendToPop));
   return allowed;

@@ -43,8 +43,10 @@ it("the connections close if they are established after the timeout", () =>
 it("the connections close if the dashboard does not read their messages", () =>
   withStream(async (_, site) => {
     await expectViewers(site, REGIONS.length);
-    for (const [{ server }, tags] of site.objects("hub").flatMap((hub) => [...hub.tagsByConnection]))
-      for (let sent = 0; sent < 100 && tags.includes("live"); sent++)
+    for (const [{ server }, tags] of site.objects("hub").flatMap((hub) => [...hub.tagsByConnection])) {
+      for (let sent = 0; sent < 100 && tags.includes("live"); sent++) {
         server.send(`{"kind":"beat","at":${sent}}`);
+      }
+    }
     await expectViewers(site, 0);
   }));

@@ -46,7 +46,9 @@ async function followStream(client: string | object = "") {
     for (let chunk = await reader.read(); !chunk.done; chunk = await reader.read()) {
       const events = (text + chunk.value).split("\n\n");
       text = events.pop() ?? "";
-      for (const event of events) messages.push(JSON.parse(event.replace(/^data: /, "")));
+      for (const event of events) {
+        messages.push(JSON.parse(event.replace(/^data: /, "")));
+      }
     }
   }
   void read();
@@ -56,7 +58,9 @@ async function followStream(client: string | object = "") {
     messages,
     getState() {
       const state = createState();
-      for (const message of messages) applyMessage(state, message);
+      for (const message of messages) {
+        applyMessage(state, message);
+      }
       return state;
     },
     listRows() {
@@ -82,7 +86,9 @@ it("streams a watched client's usage per POP, its account and its timeline, incl
     rules: [{ name: "demo", limit: 10 }, {}, {}, {}, {}],
   });
 
-  for (const pop of ["CDG", "LHR", "CDG", "LHR"]) await at(pop).fetch("/demo", { ip });
+  for (const pop of ["CDG", "LHR", "CDG", "LHR"]) {
+    await at(pop).fetch("/demo", { ip });
+  }
   // The requests are counted locally, and shown before any isolate has claimed the client.
   const getUsageAt = (pop: string) =>
     page.messages
@@ -94,8 +100,12 @@ it("streams a watched client's usage per POP, its account and its timeline, incl
   // LHR claims the client. Until CDG has reported its two requests, the owner would allow them on top of the limit.
   await at("LHR").fetch("/demo", { ip });
   await advance(SECOND);
-  for (const pop of POPS) await at(pop).fetch("/demo", { ip: "192.0.2.1" });
-  for (let sent = 0; sent < 6; sent++) await at("LHR").fetch("/demo", { ip });
+  for (const pop of POPS) {
+    await at(pop).fetch("/demo", { ip: "192.0.2.1" });
+  }
+  for (let sent = 0; sent < 6; sent++) {
+    await at("LHR").fetch("/demo", { ip });
+  }
   const isBlocked = (pop: string) => (getUsageAt(pop)?.blockedUntil ?? 0) > now();
   await advance(UPDATE_MS);
   expect(POPS.filter(isBlocked)).toEqual(POPS);
@@ -142,7 +152,9 @@ async function openDashboard() {
   const view = new GlobalView();
   let read = 0;
   const getView = (): GlobalView => {
-    for (const message of stream.messages.slice(read)) view.onMessage(message);
+    for (const message of stream.messages.slice(read)) {
+      view.onMessage(message);
+    }
     read = stream.messages.length;
     return view;
   };
@@ -152,7 +164,9 @@ async function openDashboard() {
 it("shows a limited client whose repeated blocks are not announced", async () => {
   for (let round = 0; round < 4; round++) {
     await advance(130 * SECOND);
-    for (const pop of ["LHR", "CDG"]) await at(pop).fetch("/poll", { ip });
+    for (const pop of ["LHR", "CDG"]) {
+      await at(pop).fetch("/poll", { ip });
+    }
   }
   const page = await openDashboard();
   expect(getSite().network.calls({ to: "weur", method: "announce" })).toHaveLength(2);
@@ -165,11 +179,13 @@ async function attack(): Promise<void> {
   const headers = { "User-Agent": "botnet/1" };
   const runBot = async (bot: number): Promise<void> => {
     const ip = `198.18.0.${bot}`;
-    for (const offset of [0, 0, 1])
+    for (const offset of [0, 0, 1]) {
       await at(POPS[(bot + offset) % 4] ?? "").fetch("/search", { ip, headers });
+    }
   };
-  for (let from = 0; from < BOTS; from += 40)
+  for (let from = 0; from < BOTS; from += 40) {
     await Promise.all(Array.from({ length: 40 }, (_, index) => runBot(from + index)));
+  }
   await advance(UPDATE_MS);
 }
 
@@ -177,7 +193,9 @@ describe.runIf(isFull)("an attack", () => {
   it("is shown as one group, apart from a rejected customer, and a bulk ban stays active until a bulk unblock", async () => {
     const page = await openDashboard();
     const headers = { "x-api-key": "acme-prod" };
-    for (let sent = 0; sent < 20; sent += 1) await at("LHR").fetch("/api", { ip: "192.0.2.1", headers });
+    for (let sent = 0; sent < 20; sent += 1) {
+      await at("LHR").fetch("/api", { ip: "192.0.2.1", headers });
+    }
     await attack();
     expect(page.totals().rules.find(({ rule }) => rule === "search")).toMatchObject({ clients: BOTS });
     const { groups, listed, isEstimate } = page.totals();
@@ -219,7 +237,9 @@ it.each([2, 20])("shows none of %i requests once their fixed window has ended", 
   const listUsage = (): number[] =>
     buildOverview(page.getState(), undefined, now(), "fixed").clients.flatMap(({ used }) => used || []);
   await advance(50 * SECOND - (now() % (60 * SECOND)));
-  for (let sent = 0; sent < count; sent += 1) await at("LHR").fetch("/fixed", { ip });
+  for (let sent = 0; sent < count; sent += 1) {
+    await at("LHR").fetch("/fixed", { ip });
+  }
   await advance(UPDATE_MS);
   expect(listUsage()).toEqual([count]);
   await advance(2 * UPDATE_MS);
@@ -236,7 +256,9 @@ it.each([5, 120])(
     const page = await followStream();
     const { limiter } = getSite().startIsolate<DefaultWorker>();
     await limiter.block("search", "203.0.113.0/24", "1h", { network: true });
-    for (let sent = 0; sent < 2; sent += 1) await at("LHR").fetch("/search", { ip });
+    for (let sent = 0; sent < 2; sent += 1) {
+      await at("LHR").fetch("/search", { ip });
+    }
     await advance(seconds * SECOND);
     expect(listNetworkBanned(page.getState(), now())).toHaveLength(1);
     await limiter.unban("search", "203.0.113.0/24", { network: true });
@@ -258,7 +280,9 @@ describe("a limit that the call passes", () => {
     { exact: false, used: 55, limit: 100, status: "allowed" },
   ])("is in the client's row: %j", async ({ exact, ...row }) => {
     await deployRule(exact);
-    for (let sent = 0; sent < row.used; sent += 1) await call(row.limit);
+    for (let sent = 0; sent < row.used; sent += 1) {
+      await call(row.limit);
+    }
     await call(undefined, "CDG", "bob");
     const page = await followStream();
     expect(page.listRows()).toMatchObject([row, { used: 1, limit: 50 }]);
@@ -285,8 +309,12 @@ describe("a limit that the call passes", () => {
 
   it.runIf(isFull)("is omitted once the isolate has forgotten it", async () => {
     await deployRule();
-    for (let sent = 0; sent < 2; sent += 1) await call(30);
-    for (let client = 0; client <= CODE_LIMITS_MAX; client += 1) await call(30, "LHR", `user-${client}`);
+    for (let sent = 0; sent < 2; sent += 1) {
+      await call(30);
+    }
+    for (let client = 0; client <= CODE_LIMITS_MAX; client += 1) {
+      await call(30, "LHR", `user-${client}`);
+    }
     const page = await followStream();
     expect(buildOverview(page.getState(), undefined, now()).clients[0]).toMatchObject({
       used: 2,
@@ -315,9 +343,11 @@ describe("a limit that the call passes", () => {
   ])("is in a group's row if its members share it: %j", async (limits, limit) => {
     await deployRule(true);
     const page = await followStream();
-    for (let client = 0; client < 40; client += 1)
-      for (let sent = 0; sent < 3; sent += 1)
+    for (let client = 0; client < 40; client += 1) {
+      for (let sent = 0; sent < 3; sent += 1) {
         await call(limits[client % limits.length], "LHR", `user-${client}`);
+      }
+    }
     await advance(UPDATE_MS);
     expect(
       page
@@ -335,7 +365,9 @@ it.each([
 ])("a client's row includes its top-up: %j", async ({ used, carryOver }) => {
   await deployEmpty({ rules: { api: { limit: 10, window: "month" } } });
   await at("LHR").code("topUp", "api", "ann", 20, { idempotencyKey: "pay-1", carryOver });
-  for (let sent = 0; sent < used; sent += 1) await at("LHR").code("limit", "api", "ann");
+  for (let sent = 0; sent < used; sent += 1) {
+    await at("LHR").code("limit", "api", "ann");
+  }
   const page = await followStream();
   expect(page.listRows()).toMatchObject([{ used, limit: 30, status: "allowed" }]);
   await page.stop();
@@ -352,10 +384,14 @@ it.each([
     await deployEmpty({ rules: { api: { limit: 5, ...rule } } });
     for (let round = 0; round < rounds; round += 1) {
       await advance(65 * SECOND);
-      for (let sent = 0; sent < 7; sent += 1) await at("LHR").fetch("/", { ip });
+      for (let sent = 0; sent < 7; sent += 1) {
+        await at("LHR").fetch("/", { ip });
+      }
     }
     await advance(seconds * SECOND);
-    if (restartsHub) getSite().resetObjects("hub");
+    if (restartsHub) {
+      getSite().resetObjects("hub");
+    }
     const page = await followStream();
     const [row] = page.listRows();
     const { status, headers } = await at("LHR").fetch("/", { ip });

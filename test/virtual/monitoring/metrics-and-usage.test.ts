@@ -46,7 +46,9 @@ async function sumMetric(name: string, rule: string, label = "rule"): Promise<Re
   const text = await (await fetchApi("/metrics")).text();
   const sums: Record<string, number> = {};
   for (const line of text.split("\n")) {
-    if (!line.startsWith(`${name}{`) || !line.includes(`rule="${rule}"`)) continue;
+    if (!line.startsWith(`${name}{`) || !line.includes(`rule="${rule}"`)) {
+      continue;
+    }
     const value = new RegExp(`${label}="([^"]*)"`).exec(line)?.[1] ?? "";
     sums[value] = (sums[value] ?? 0) + Number(line.slice(line.lastIndexOf(" ")));
   }
@@ -56,12 +58,13 @@ async function sumMetric(name: string, rule: string, label = "rule"): Promise<Re
 it("metrics count every request exactly once, although hubs crash and links are cut", async () => {
   const seen: Record<string, number> = {};
   const burst = async (network: number): Promise<void> => {
-    for (const [index, ip] of createIps(network, 5).entries())
+    for (const [index, ip] of createIps(network, 5).entries()) {
       for (let round = 0; round < 8; round++) {
         const decision = getDecision(await at(POPS[(round + index) % 4] ?? "").fetch("/api", { ip }));
         await advance(200);
         seen[decision] = (seen[decision] ?? 0) + 1;
       }
+    }
   };
   const site = getSite();
   const faults = [
@@ -79,7 +82,9 @@ it("metrics count every request exactly once, although hubs crash and links are 
   }
   // An isolate needs a request to reconnect.
   for (let round = 0; round < 3; round += 1) {
-    for (const pop of POPS) await at(pop).fetch("/metered");
+    for (const pop of POPS) {
+      await at(pop).fetch("/metered");
+    }
     await advance(MINUTE / 2);
   }
   expect(await sumMetric("onecount_decisions_total", "api", "decision")).toEqual(seen);
@@ -87,10 +92,14 @@ it("metrics count every request exactly once, although hubs crash and links are 
 
 it("a client below the threshold at every POP is claimed after three reports, and appears in the metrics", async () => {
   const ip = "203.0.113.7";
-  for (const pop of POPS) expect(getDecision(await at(pop).fetch("/spread", { ip }))).toBe("credit");
+  for (const pop of POPS) {
+    expect(getDecision(await at(pop).fetch("/spread", { ip }))).toBe("credit");
+  }
   await advance(2 * SECOND);
   // No POP has any local allowance left.
-  for (const pop of POPS) expect(getDecision(await at(pop).fetch("/spread", { ip }))).toBe("owner");
+  for (const pop of POPS) {
+    expect(getDecision(await at(pop).fetch("/spread", { ip }))).toBe("owner");
+  }
   await advance(MINUTE);
   expect(await sumMetric("onecount_found_total", "spread")).toEqual({ spread: 1 });
   expect((await api("inspect", { rule: "spread", key: ip })).body.accounts).toMatchObject([{ count: 8 }]);
@@ -100,7 +109,9 @@ it("a client below the threshold at every POP is claimed after three reports, an
 async function getUsage(rule: string): Promise<Record<string, readonly [admitted: number, denied: number]>> {
   await advance(USAGE_DELAY_MS);
   const result = await client.usage({ rule });
-  if (result.kind === "failed") throw new Error(result.message);
+  if (result.kind === "failed") {
+    throw new Error(result.message);
+  }
   expect(result.differs).toEqual([]);
   return Object.fromEntries(result.usage.map(({ key, admitted, denied }) => [key, [admitted, denied]]));
 }
@@ -115,11 +126,14 @@ it("usage includes the decisions of all POPs, costs from responses, and amounts 
     const admitted = (await Promise.all(sent)).filter(({ status }) => status === 200).length;
     expected[`ip=${ip}`] = [admitted, sent.length - admitted];
   }
-  for (const cost of [120, 700]) await at("LHR").fetch(`/chat?x-tokens=${cost}`, { ip: clients[0] ?? "" });
+  for (const cost of [120, 700]) {
+    await at("LHR").fetch(`/chat?x-tokens=${cost}`, { ip: clients[0] ?? "" });
+  }
   expect(await client.record("tokens", "=SUM(A1)", 7)).toEqual({ kind: "done" });
   const tokens = { [`ip=${clients[0]}`]: [820, 0], "key==SUM(A1)": [7, 0] };
-  for (const [rule, all] of Object.entries({ tokens, metered: expected }))
+  for (const [rule, all] of Object.entries({ tokens, metered: expected })) {
     expect(await getUsage(rule)).toEqual(all);
+  }
   const csv = await fetchApi("/v1/usage?rule=tokens&format=csv");
   expect(csv.headers.get("Content-Type")).toBe("text/csv; charset=utf-8");
   expect((await csv.text()).split("\r\n")[0]).toBe("key,from,admitted,denied,pending,differs");
@@ -132,9 +146,11 @@ it.runIf(isFull)(
     const dashboard = await fetchApi("/v1/live");
     void dashboard.body?.pipeTo(new WritableStream());
     const [ann, bob] = ["203.0.113.1", "203.0.113.2"];
-    for (const ip of [ann, bob])
-      for (let times = 0; times < 24; times += 1)
+    for (const ip of [ann, bob]) {
+      for (let times = 0; times < 24; times += 1) {
         await at(times % 2 ? "LHR" : "CDG").fetch("/metered", { ip });
+      }
+    }
     /** Returns the API paths whose response mentions the client. */
     const findClient = async (ip: string): Promise<readonly string[]> => {
       const paths = ["usage?rule=metered", "claims", "history?from=0"];
@@ -145,7 +161,9 @@ it.runIf(isFull)(
     const override = { rule: "metered", key: ann, limit: 7, seconds: 600, who: "Eve" };
     await api("override", override);
     await advance(USAGE_DELAY_MS);
-    for (const ip of [ann, bob]) expect((await findClient(ip)).length).toBeGreaterThanOrEqual(2);
+    for (const ip of [ann, bob]) {
+      expect((await findClient(ip)).length).toBeGreaterThanOrEqual(2);
+    }
     const { status, body } = await api("forget", { key: ann, who: "Eve" });
     const anyNumber = expect.any(Number);
     expect([status, body]).toEqual([
@@ -174,7 +192,9 @@ it.runIf(isFull)(
     expect(getSite().logs("audit").at(-1)).toEqual({ ...audit, outcome: "done" });
     // Waits for two more rounds of reports, about another client.
     for (const denied of [8, 12]) {
-      for (const pop of POPS) await at(pop).fetch("/metered", { ip: bob });
+      for (const pop of POPS) {
+        await at(pop).fetch("/metered", { ip: bob });
+      }
       expect((await getUsage("metered"))[`ip=${bob}`]).toEqual([20, denied]);
     }
     expect(await findClient(ann)).toEqual([]);

@@ -22,13 +22,14 @@ async function start(options: object = {}) {
 
   /** Sends two requests to `api` and one to `login` every five seconds. */
   async function browse(ms: number): Promise<void> {
-    for (const until = site.now + ms; site.now < until; )
+    for (const until = site.now + ms; site.now < until; ) {
       await Promise.all([
         london.fetch("/api/items"),
         chicago.fetch("/api/items"),
         london.fetch("/login"),
         site.advance(5 * SECOND),
       ]);
+    }
   }
 
   /** The requests of the last hour that the overview shows: in total, and under each rule. */

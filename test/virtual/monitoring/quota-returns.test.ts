@@ -149,7 +149,9 @@ it("does not tell isolates that a top-up is a full quota", async () => {
   await exhaust(ANN);
   await code("topUp", "api", ANN, 3);
   const statuses = [];
-  for (let sent = 0; sent < 5; sent += 1) statuses.push(await send(ANN));
+  for (let sent = 0; sent < 5; sent += 1) {
+    statuses.push(await send(ANN));
+  }
   expect(statuses).toEqual([200, 200, 200, 429, 429]);
 });
 

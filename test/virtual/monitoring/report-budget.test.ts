@@ -16,11 +16,12 @@ async function startRegion(rule: object = {}) {
   const isolates = Array.from({ length: ISOLATES }, () => site.startIsolate());
   let sent = 0;
   const run = async (seconds: number, senders = isolates): Promise<void> => {
-    for (let second = 0; second < seconds; second++)
+    for (let second = 0; second < seconds; second++) {
       for (const [index, { fetch }] of senders.entries()) {
         await Promise.all([fetch("/", { ip: `192.0.2.${index}` }), site.advance(SECOND / senders.length)]);
         sent += 1;
       }
+    }
   };
   const openDashboard = (): Promise<void> =>
     isolate.run(async (_, ctx) => {
@@ -68,10 +69,13 @@ it("usage records are spread over their interval, but not delayed", async () => 
   const sentBefore = countSent();
   await run(11);
   expect(Math.max(...countMessages(site, 11))).toBeLessThan(ISOLATES / 2);
-  for (const evicted of isolates) evicted.evict();
+  for (const evicted of isolates) {
+    evicted.evict();
+  }
   await site.advance(5 * SECOND);
   let recorded = 0;
-  for (const index of isolates.keys())
+  for (const index of isolates.keys()) {
     recorded += (await isolate.limiter.usage("api", `192.0.2.${index}`)).allowed;
+  }
   expect(recorded).toBeGreaterThanOrEqual(sentBefore);
 });

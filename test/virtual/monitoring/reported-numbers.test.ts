@@ -13,8 +13,9 @@ it.each(["clock", "key"] as const)(
     const [london, , , tokyo] = site.startIsolates(4);
     for (let host = 0; host < 8; host += 1) {
       const resets = new Set<string | null>();
-      for (const isolate of [london, london, tokyo, tokyo])
+      for (const isolate of [london, london, tokyo, tokyo]) {
         resets.add((await isolate.fetch("/", { ip: `203.0.113.${host}` })).headers.get("X-RateLimit-Reset"));
+      }
       expect(resets.size).toBe(1);
     }
   },
@@ -55,7 +56,9 @@ it("a 429 states the limit in units if a function sets the cost", async () => {
       ),
   });
   const isolate = site.startIsolate();
-  for (let sent = 0; sent < 2; sent += 1) await isolate.fetch("/");
+  for (let sent = 0; sent < 2; sent += 1) {
+    await isolate.fetch("/");
+  }
   expect(await (await isolate.fetch("/")).text()).toContain("Rate limit exceeded: 10 units per hour.");
 });
 
@@ -80,7 +83,9 @@ it.each(["one limiter", "two limiters"])(
       },
     });
     const isolate = site.startIsolate();
-    for (let sent = 0; sent < 10; sent += 1) await isolate.fetch("/");
+    for (let sent = 0; sent < 10; sent += 1) {
+      await isolate.fetch("/");
+    }
     await site.advance(MINUTE);
     const metrics: string = (await callApi(isolate, "/metrics")).body;
     const sum = (labels: string): number =>
@@ -97,12 +102,15 @@ it.each(["an unknown", "a banned"])("erasing %s client does not list it under a 
     env: { ADMIN_TOKEN },
   });
   const isolate = site.startIsolate();
-  if (kind === "a banned") await isolate.limiter.block("credits", "ann", "1m");
+  if (kind === "a banned") {
+    await isolate.limiter.block("credits", "ann", "1m");
+  }
   expect((await callApi(isolate, "/v1/forget", { key: "ann" })).status).toBe(200);
   expect((await callApi(isolate, "/v1/claims?rule=credits")).body).toMatchObject({ claims: [] });
   await site.advance(HOUR);
-  if (kind === "an unknown")
+  if (kind === "an unknown") {
     expect(site.objects("owner").flatMap(({ storage }) => [...storage.rows.keys()])).toEqual([]);
+  }
   expect(await isolate.limiter.limit("credits", "ann")).toMatchObject({ success: false });
 });
 

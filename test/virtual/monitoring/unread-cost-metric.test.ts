@@ -25,14 +25,17 @@ it("counts each unread usage, and logs it once for a rule", async () => {
   const isolate = site.startIsolate();
   // A settlement without an argument keeps the reservation on purpose.
   await isolate.run(async ({ limiter }) => (await limiter.reserve("reserve", "ann")).settle());
-  for (const path of ["/", "/", "/readable"]) await (await isolate.fetch(path)).text();
-  for (let call = 0; call < 3; call += 1)
+  for (const path of ["/", "/", "/readable"]) {
+    await (await isolate.fetch(path)).text();
+  }
+  for (let call = 0; call < 3; call += 1) {
     await isolate.run(async ({ limiter, trackTokenUsage }) => {
       const reservation = await limiter.reserve("reserve", "ann", { cost: 8_000 });
       const { response, usage } = await trackTokenUsage(callModel());
       await response.text();
       await reservation.settle((await usage)?.totalTokens);
     });
+  }
   await site.advance(MINUTE);
 
   const metrics: string = (await callApi(isolate, "/metrics")).body;

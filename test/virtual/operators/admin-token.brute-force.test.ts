@@ -28,7 +28,9 @@ async function deployApi(env: object = {}) {
       responses.add(
         JSON.stringify([response.status, response.statusText, [...response.headers], await response.text()]),
       );
-      if (site.now - since >= GUESS_DELAY) delays += 1;
+      if (site.now - since >= GUESS_DELAY) {
+        delays += 1;
+      }
     }
     return delays;
   }
@@ -98,7 +100,9 @@ describe("a brute-force attacker", () => {
     for await (const chunk of (await fetchApi(isolate, "live")).body ?? []) {
       received += new TextDecoder().decode(chunk);
       // A hub's first message is a complete snapshot.
-      if (received.includes('"news":[{')) break;
+      if (received.includes('"news":[{')) {
+        break;
+      }
     }
     expect(received).toContain('"news":[{');
     expect(received).not.toContain(GUESS_RULE_VERSION);
@@ -106,7 +110,9 @@ describe("a brute-force attacker", () => {
 
   it("is not included in the metrics that isolates report to hubs", async () => {
     const { site, isolate, send } = await deployApi();
-    for (let last = 0; last < cases(200); last += 1) await send(5, { ip: `198.51.100.${last}` });
+    for (let last = 0; last < cases(200); last += 1) {
+      await send(5, { ip: `198.51.100.${last}` });
+    }
     await isolate.drain();
     expect(["report", "frame-in"].map((method) => site.network.calls({ method }).length)).toEqual([0, 0]);
   });

@@ -10,7 +10,9 @@ const getStatus = async (key: string, rule = "api") => (await visit(rule, { "x-a
 /** Returns a new API key that has made this many requests. */
 async function useKey(requests: number, rule = "api"): Promise<string> {
   const key = createKey();
-  for (let sent = 0; sent < requests; sent += 1) expect(await getStatus(key, rule)).toBe(200);
+  for (let sent = 0; sent < requests; sent += 1) {
+    expect(await getStatus(key, rule)).toBe(200);
+  }
   return key;
 }
 
@@ -153,8 +155,9 @@ describe("a bare API key", () => {
   it("is rejected by peek as by limit, if only the counter of calls is banned", async () => {
     const key = await useKey(1);
     await http("block", { rule: "api", key: `key=${key}`, seconds: 600 });
-    for (const method of ["peek", "limit"])
+    for (const method of ["peek", "limit"]) {
       expect(await code(method, "api", key)).toMatchObject({ reason: "blocked" });
+    }
   });
 
   it("has its own counter in limit, separate from that of requests, and code cannot address another client as key=…", async () => {
@@ -184,8 +187,9 @@ describe("credits for a bare key", () => {
     expect(await readBalances(key)).toEqual([0, 0, 5]);
     expect(await code("peek", "bearer", key)).toMatchObject({ credits: 5 });
     let allowed = 0;
-    for (let sent = 0; sent < 12; sent += 1)
+    for (let sent = 0; sent < 12; sent += 1) {
       allowed += Number((await visit("bearer", { Authorization: `Bearer ${key}` })).ok);
+    }
     expect(allowed).toBe(10);
     const input = { rule: "bearer", key, amount: 1, carryOver: true };
     expect([await http("top-up", input), await binding("topUp", input)]).toMatchObject([
@@ -199,7 +203,9 @@ describe("credits for a bare key", () => {
     const [called, sent] = [createKey(), createKey()];
     await code("limit", "bearer", called);
     await visit("bearer", { Authorization: sent });
-    for (const key of [called, sent]) await buy("bearer", key, 5, "payment");
+    for (const key of [called, sent]) {
+      await buy("bearer", key, 5, "payment");
+    }
     expect([await readBalances(called), await readBalances(sent)]).toEqual([
       [5, 0, 0],
       [0, 5, 0],

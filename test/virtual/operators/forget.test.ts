@@ -15,7 +15,9 @@ const { at, advance } = deployForAllTests({
 const { http } = at("LHR");
 
 async function visit(pop: string, path: string, ip: string, times: number): Promise<void> {
-  for (let sent = 0; sent < times; sent += 1) await at(pop).fetch(path, { ip });
+  for (let sent = 0; sent < times; sent += 1) {
+    await at(pop).fetch(path, { ip });
+  }
 }
 
 async function sumUsage(key: string): Promise<number> {
@@ -26,7 +28,9 @@ async function sumUsage(key: string): Promise<number> {
 it("bills usage after the erasure, and drops earlier usage that was still in flight", async () => {
   const [ann, bob] = ["203.0.113.1", "203.0.113.2"];
   const visitBoth = async (pop: string, times: number) => {
-    for (const ip of [ann, bob]) await visit(pop, "/billed", ip, times);
+    for (const ip of [ann, bob]) {
+      await visit(pop, "/billed", ip, times);
+    }
   };
   await visitBoth("CDG", 5);
   await visitBoth("LHR", 6);

@@ -29,7 +29,9 @@ it.each(["forwarded", "leased", "shared"])(
     let sent = 0;
     // Under the first rule, the twelve requests exceed the limit. They are allowed just as without inspections.
     for (let round = 0; round < 3; round += 1) {
-      for (const pop of POPS) expect(getDecision(await at(pop).fetch(`/${rule}`, { ip }))).toBe("credit");
+      for (const pop of POPS) {
+        expect(getDecision(await at(pop).fetch(`/${rule}`, { ip }))).toBe("credit");
+      }
       sent += POPS.length;
       expect(await inspect(rule, sent)).toMatchObject({
         key: `ip=${ip}`,
@@ -42,7 +44,9 @@ it.each(["forwarded", "leased", "shared"])(
     expect(await http("claims")).toMatchObject({ claims: [] });
 
     // ORD reaches the threshold, and then a quarter of the limit.
-    for (let more = 0; more < 2; more += 1) await at("ORD").fetch(`/${rule}`, { ip });
+    for (let more = 0; more < 2; more += 1) {
+      await at("ORD").fetch(`/${rule}`, { ip });
+    }
     await advance(SECOND);
     expect((await http("inspect", { rule, key: ip })).accounts[0]).toMatchObject({
       claimed: true,
@@ -53,10 +57,15 @@ it.each(["forwarded", "leased", "shared"])(
 );
 
 it("an inspection does not claim a client whose owner knows only a part of its usage", async () => {
-  for (let sent = 0; sent < 4; sent += 1) await at("LHR").fetch("/large", { ip });
+  for (let sent = 0; sent < 4; sent += 1) {
+    await at("LHR").fetch("/large", { ip });
+  }
   await inspect("large", 4);
-  for (const pop of ["CDG", "ORD", "NRT"])
-    for (let sent = 0; sent < 3; sent += 1) await at(pop).fetch("/large", { ip });
+  for (const pop of ["CDG", "ORD", "NRT"]) {
+    for (let sent = 0; sent < 3; sent += 1) {
+      await at(pop).fetch("/large", { ip });
+    }
+  }
   // The total is above the quarter of the limit from which the owner would claim the client.
   await inspect("large", 13);
   expect(await inspect("large", 13)).toMatchObject({ claimedBy: "LHR", sources: 1 });

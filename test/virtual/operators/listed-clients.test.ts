@@ -16,7 +16,9 @@ async function exceedLimit(pop: string) {
   });
   const [operator, isolate] = [site.startIsolate("LHR"), site.startIsolate(pop)];
   const send = async () => (await isolate.fetch("/api", { ip: IP })).status;
-  for (let sent = 0; sent < 7; sent += 1) await send();
+  for (let sent = 0; sent < 7; sent += 1) {
+    await send();
+  }
   const list = async (...args: string[]) => {
     const { stdout, stderr } = await runCommand(["list", ...args], getApiTarget(operator));
     return stdout + stderr;

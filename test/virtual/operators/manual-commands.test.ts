@@ -39,7 +39,9 @@ const { at, advance, now, getSite } = deployForAllTests({
 /** Starts new isolates. Each connects to its hub with its first request, for longer than a test lasts. */
 async function connectAllPops(): Promise<void> {
   getSite().evictIsolates();
-  for (const pop of POPS) await at(pop).fetch("/quiet", { ip: `192.0.2.${tests}` });
+  for (const pop of POPS) {
+    await at(pop).fetch("/quiet", { ip: `192.0.2.${tests}` });
+  }
   await advance(SECOND);
 }
 
@@ -54,7 +56,7 @@ const [ALLOWED, BLOCKED] = ["allowed", "429 blocked"].map((response) => POPS.map
 
 async function exhaustQuota(path: string, ip: string): Promise<void> {
   await connectAllPops();
-  while ((await at("LHR").fetch(path, { ip })).status !== 429);
+  while ((await at("LHR").fetch(path, { ip })).status !== 429) {}
   await advance(SECOND);
 }
 
@@ -157,12 +159,15 @@ it.each(["exact", "quiet", "bucket"])(
     await connectAllPops();
     await sendCommand("POST override", rule, ip, { limit: 3, seconds: 600 });
     const quotas = [];
-    for (const pop of ["LHR", "CDG", "NRT"]) quotas.push(await getQuota(pop, rule, ip));
+    for (const pop of ["LHR", "CDG", "NRT"]) {
+      quotas.push(await getQuota(pop, rule, ip));
+    }
     expect(quotas).toEqual([2, 1, 0].map((remaining) => ({ status: 200, limit: 3, remaining })));
     expect(await getQuota("ORD", rule, ip)).toEqual({ status: 429, limit: 3, remaining: 0 });
     await advance(SECOND);
-    for (const pop of POPS)
+    for (const pop of POPS) {
       expect(await getQuota(pop, rule, ip)).toEqual({ status: 429, limit: 3, remaining: 0 });
+    }
     await sendCommand("POST override", rule, ip, { limit: 60, seconds: 600 });
     expect(await getQuota("NRT", rule, ip)).toMatchObject({ status: 200, limit: 60 });
   },
@@ -170,8 +175,9 @@ it.each(["exact", "quiet", "bucket"])(
 
 it("a cost above the remaining quota is rejected with that quota at every POP, and is allowed after an unblock", async () => {
   expect(await getQuota("LHR", "priced", ip, 5)).toEqual({ status: 200, limit: 8, remaining: 3 });
-  for (const pop of POPS)
+  for (const pop of POPS) {
     expect(await getQuota(pop, "priced", ip, 6)).toEqual({ status: 429, limit: 8, remaining: 3 });
+  }
   expect(await getQuota("NRT", "priced", ip, 2)).toEqual({ status: 200, limit: 8, remaining: 1 });
   await sendCommand("POST unblock", "priced", ip);
   expect(await getQuota("NRT", "priced", ip, 6)).toMatchObject({ status: 200 });

@@ -37,7 +37,9 @@ interface Found {
 
 it("finds a client by its IP address under every rule that can count it", async () => {
   const worker = await createWorker();
-  for (let sent = 0; sent < 4; sent += 1) await worker.fetch("/login", { ip: "203.0.113.21" });
+  for (let sent = 0; sent < 4; sent += 1) {
+    await worker.fetch("/login", { ip: "203.0.113.21" });
+  }
   await worker.drain();
   const response = await fetchApi(worker, "find", { key: "203.0.113.21" });
   const { found } = (await response.json()) as { readonly found: readonly Found[] };
@@ -78,13 +80,17 @@ async function waitForMessage<Kind extends LiveMessage["kind"]>(
   let text = "";
   for (;;) {
     const { value, done } = (await reader?.read()) ?? { done: true };
-    if (done) throw new Error("the stream ended");
+    if (done) {
+      throw new Error("the stream ended");
+    }
     text += new TextDecoder().decode(value);
     const events = text.split("\n\n");
     text = events.pop() ?? "";
     for (const event of events) {
       const message = JSON.parse(event.slice("data: ".length)) as Message<Kind>;
-      if (message.kind !== kind || !matches(message)) continue;
+      if (message.kind !== kind || !matches(message)) {
+        continue;
+      }
       await reader?.cancel();
       return message;
     }
@@ -94,8 +100,9 @@ async function waitForMessage<Kind extends LiveMessage["kind"]>(
 it("reports how often a client was rejected, with request details if DENIED_DETAILS is set", async () => {
   const worker = await createWorker({ DENIED_DETAILS: "true", KEY_DISPLAY: "masked" });
   const headers = { "User-Agent": "<b>curl</b>" };
-  for (let sent = 0; sent < 9; sent += 1)
+  for (let sent = 0; sent < 9; sent += 1) {
     await worker.fetch("/login?password=secret", { ip: "203.0.113.22", headers });
+  }
   const isDenied = ({ denied, key }: { denied: number; key: string }) =>
     denied === 7 && key === "ip=203.0.113.*";
   const { clients } = await waitForLimited(worker, (message) => message.clients.some(isDenied));
@@ -107,7 +114,9 @@ it("reports how often a client was rejected, with request details if DENIED_DETA
 
 it("stores no request details of a rejected client without DENIED_DETAILS", async () => {
   const worker = await createWorker();
-  for (let sent = 0; sent < 5; sent += 1) await worker.fetch("/login", { ip: "203.0.113.23" });
+  for (let sent = 0; sent < 5; sent += 1) {
+    await worker.fetch("/login", { ip: "203.0.113.23" });
+  }
   const { clients } = await waitForLimited(worker, (message) =>
     message.clients.some(({ denied }) => denied === 3),
   );
@@ -118,7 +127,9 @@ it("distinguishes a client that was allowed long before its first rejection from
   const worker = await createWorker({ DENIED_DETAILS: "true" });
   const send = async (agent: string, ip: string, times: number): Promise<void> => {
     const headers = { "User-Agent": agent };
-    for (let sent = 0; sent < times; sent += 1) await worker.fetch("/login", { ip, headers });
+    for (let sent = 0; sent < times; sent += 1) {
+      await worker.fetch("/login", { ip, headers });
+    }
   };
   await send("customer", "203.0.113.31", 2);
   await site.advance(20 * MINUTE);
@@ -128,7 +139,9 @@ it("distinguishes a client that was allowed long before its first rejection from
   const roster = new LimitedClientSet();
   await waitForMessage(worker, "roster", (message) => {
     roster.merge(message, epochMs(site.now));
-    for (const { texts, regular } of roster.listLimited(epochMs(site.now))) regulars.set(texts[2], regular);
+    for (const { texts, regular } of roster.listLimited(epochMs(site.now))) {
+      regulars.set(texts[2], regular);
+    }
     return regulars.has("customer") && regulars.has("newcomer");
   });
   expect([regulars.get("customer"), regulars.get("newcomer")]).toEqual([1, 0]);
@@ -148,8 +161,9 @@ it("reports the author of a change in the log and on the dashboard", async () =>
 
 it("records the number of requests per minute, by POP and rule", async () => {
   const worker = await createWorker();
-  for (let sent = 0; sent < 40; sent += 1)
+  for (let sent = 0; sent < 40; sent += 1) {
     await worker.fetch("/login", { ip: "203.0.113.25", cf: { colo: "ZRH", continent: "SA" } });
+  }
   const getHistory = async <T>(query: string): Promise<Readonly<Record<string, T>>> =>
     ((await (await fetchApi(worker, `history?${query}`)).json()) as { regions: Record<string, T> }).regions;
   const sum = async (): Promise<number> =>

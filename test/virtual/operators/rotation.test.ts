@@ -68,8 +68,12 @@ it("restores bans, site-wide bans, overrides and credits from a file of keys", a
   await advance(SECOND);
 
   expect(await getStatus("/api", "192.0.2.1", "mallory")).toBe(429);
-  for (const ip of [...addresses, "198.51.100.200"]) expect(await getStatus("/web", ip), ip).toBe(429);
-  for (const ip of ["203.0.113.67", "198.51.101.7"]) expect(await getStatus("/web", ip), ip).toBe(200);
+  for (const ip of [...addresses, "198.51.100.200"]) {
+    expect(await getStatus("/web", ip), ip).toBe(429);
+  }
+  for (const ip of ["203.0.113.67", "198.51.101.7"]) {
+    expect(await getStatus("/web", ip), ip).toBe(200);
+  }
   expect(await code("peek", "jobs", "a&b", { window: "1h" })).toMatchObject({ limit: 3 });
   expect(await code("peek", "api", "ann")).toMatchObject({ credits: 500 });
   expect((await cli("list", "bans")).stdout).toContain("scraper");
@@ -125,7 +129,8 @@ it("refuses bad input", async () => {
     "--keys, line 2: expected one key",
   );
 
-  for (const keys of ["ann", [""], Array(101).fill("ann")])
+  for (const keys of ["ann", [""], Array(101).fill("ann")]) {
     expect(await api("previous-hashes", { rule: "jobs", keys })).toMatchObject({ status: 400 });
+  }
   expect(await http("previous-hashes", { rule: "removed", keys: ["ann"] })).toEqual({ hashes: [] });
 });

@@ -98,8 +98,9 @@ describe("a change", () => {
     await applyChange(london, "listed", { mode: "off" });
     await site.advance(SECOND);
     await expectLimit(isolates, "/listed", undefined);
-    for (const ip of [denied, IP])
+    for (const ip of [denied, IP]) {
       expect(await getStatuses(isolates, "/listed", { ip })).toEqual([200, 200, 200, 200]);
+    }
     expect(site.objects("owner")).toHaveLength(owners);
     for (const call of ["limit", "peek", "acquire"]) {
       const { body } = await callApi(london, `/v1/${call}`, { rule: "listed", key: IP, cost: 9 });

@@ -16,8 +16,9 @@ function worker({ createLimiter, load, sleep }: Scope) {
     }),
     stream: limiter.protect((request: Request) => {
       async function start(controller: ReadableStreamDefaultController): Promise<void> {
-        for (let event = 0; event < 180; event++)
+        for (let event = 0; event < 180; event++) {
           await sleep(SECOND).then(() => limiter.limit("calls", "ann", { request }));
+        }
         controller.close();
       }
       return new Response(new ReadableStream({ start }));
@@ -36,8 +37,9 @@ it.each([
   let cancelled = 0;
   for (const requests of [12, 20, 35, 50, 70]) {
     const isolate = site.startIsolate();
-    for (let sent = 0; sent < requests; sent++)
+    for (let sent = 0; sent < requests; sent++) {
       await Promise.all([isolate.fetch(`/${rule}`), site.advance(SECOND)]);
+    }
     await site.advance(2 * MINUTE);
     cancelled += isolate.cancelledInvocations;
   }

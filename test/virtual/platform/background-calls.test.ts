@@ -47,11 +47,12 @@ async function start() {
   site.network.callsPerInvocation = CALLS_MAX;
   async function sendAll(call: Call, ips = IPS, gapMs = 4): Promise<void> {
     const results: Promise<unknown>[] = [];
-    for (let round = 0; round < REQUESTS; round += 1)
+    for (let round = 0; round < REQUESTS; round += 1) {
       for (const ip of ips) {
         results.push(call(isolate, ip));
         await site.advance(gapMs);
       }
+    }
     await Promise.all(results);
   }
   async function leaseToAll(call: Call): Promise<void> {
@@ -134,7 +135,9 @@ it.runIf(isFull).each(["a middleware", "a call without a request"] as const)(
   "with %s, steady traffic keeps its leases",
   async (name) => {
     const { site, sendAll } = await start();
-    for (let count = 0; count < 9; count += 1) await sendAll(CALLS[name]);
+    for (let count = 0; count < 9; count += 1) {
+      await sendAll(CALLS[name]);
+    }
     expect(site.network.calls({ from: "isolate", to: "owner" }).length).toBeLessThan(10 * IPS.length);
   },
 );
@@ -144,8 +147,9 @@ it("without another request, the connected one still returns all leases", async 
   site.network.callsPerInvocation = 10 * CALLS_MAX;
   const request = isolate.createRequest();
   await isolate.run(async ({ limiter }) => {
-    for (let round = 0; round < REQUESTS; round += 1)
+    for (let round = 0; round < REQUESTS; round += 1) {
       await Promise.all(IPS.map((ip) => limiter.limit("api", ip, { request })));
+    }
   });
   expect(countLeased(await getEngine(isolate), site.now)).toBeGreaterThanOrEqual(IPS.length);
   await expectAllReturned();

@@ -64,7 +64,9 @@ it("a cancelled message holds up later messages of its connection only until it 
   await site.advance(1);
   isolate.cancelInvocations();
   const decided: number[] = [];
-  for (const number of [1, 2, 3]) void send("local").then(() => decided.push(number));
+  for (const number of [1, 2, 3]) {
+    void send("local").then(() => decided.push(number));
+  }
   await site.advance(WAIT_MAX / 2);
   expect(decided).toEqual([]);
   await site.advance(WAIT_MAX);

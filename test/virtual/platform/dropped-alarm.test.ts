@@ -19,7 +19,9 @@ it.each(["ann", "bob"])(
     );
     await site.advance(HOUR);
     expect(site.takeErrors()).toHaveLength(7);
-    for (const outage of outages) outage.mockRestore();
+    for (const outage of outages) {
+      outage.mockRestore();
+    }
     expect(storages.map(({ rows, alarm }) => [rows.size, alarm])).toEqual([[1, null]]);
 
     await site.startIsolate().limiter.peek("login", key);
@@ -32,7 +34,9 @@ it("does not keep an expired counter for as long as another client's ban", async
   const site = await deploy({ rules: { login: { ...rules.login, owners: 1 } } });
   await site.startIsolate().limiter.limit("login", "ann");
   site.evictIsolates();
-  for (const { storage } of site.objects("owner")) storage.alarm = null;
+  for (const { storage } of site.objects("owner")) {
+    storage.alarm = null;
+  }
   await site.advance(HOUR);
 
   await site.startIsolate().limiter.block("login", "bob", "24h");
@@ -49,12 +53,16 @@ it("resumes the daily cleanup of hubs", async () => {
       .flatMap(({ storage }) => [...storage.rows.keys()].filter((name) => name.startsWith("list:"))).length;
   await limiter.block("login", "ann", "1h");
   await site.advance(MINUTE);
-  for (const { storage } of site.objects("hub")) storage.alarm = null;
+  for (const { storage } of site.objects("hub")) {
+    storage.alarm = null;
+  }
   await site.advance(2 * DAY);
   expect(countBans()).toBeGreaterThan(0);
 
   // The owner announces to every hub that this client is over the limit.
-  for (let request = 0; request < 10; request++) await limiter.limit("login", "bob");
+  for (let request = 0; request < 10; request++) {
+    await limiter.limit("login", "bob");
+  }
   await limiter.reset("login", "bob");
   await site.advance(DAY + MINUTE);
   expect(countBans()).toBe(0);

@@ -31,7 +31,9 @@ it.each([false, true])("forget erases a client, with usage = %s", async (usage) 
   await site.advance(MINUTE);
   expect(await callApi(isolate, "forget", { key: "ann" })).toMatchObject({ found: { rules: ["api"] } });
   expect(await limiter.peek("api", "ann")).toMatchObject({ remaining: 100 });
-  if (usage) expect(await limiter.usage("api", "ann")).toMatchObject({ allowed: 0 });
+  if (usage) {
+    expect(await limiter.usage("api", "ann")).toMatchObject({ allowed: 0 });
+  }
   expect(site.logs("nameless-object")).toEqual([]);
 });
 

@@ -86,7 +86,9 @@ describe.each([
     }).catch(() => {});
     await site.advance(12);
     expect(arrived).not.toHaveBeenCalled();
-    if (isReset) site.resetObjects("runner");
+    if (isReset) {
+      site.resetObjects("runner");
+    }
     await site.advance(SECOND);
     expect(arrived).toHaveBeenCalledTimes(isReset ? 0 : 1);
   });
@@ -99,7 +101,9 @@ describe.each([
           Object.assign(KeyOwner.prototype, {
             push(this: { ctx: DurableObjectState }): void {
               this.ctx.storage.kv.put("row", 1);
-              for (const socket of this.ctx.getWebSockets()) socket.send(new Uint8Array([0xc1]));
+              for (const socket of this.ctx.getWebSockets()) {
+                socket.send(new Uint8Array([0xc1]));
+              }
             },
           });
           return { KeyOwner };
@@ -114,7 +118,9 @@ describe.each([
       .catch(() => {});
     await site.advance(14);
     expect(site.logs("unreadable-frame")).toEqual([]);
-    if (isReset) site.resetObjects("hub");
+    if (isReset) {
+      site.resetObjects("hub");
+    }
     await site.advance(SECOND);
     expect(site.logs("unreadable-frame")).toHaveLength(isReset ? 0 : 1);
   });
@@ -181,7 +187,9 @@ describe("an invocation", () => {
     await isolate.run(async ({ sleep }, ctx) => {
       await sleep(MINUTE);
       const work = sleep(ms).then(timer);
-      if (isKept) ctx.waitUntil(work);
+      if (isKept) {
+        ctx.waitUntil(work);
+      }
     });
     await site.advance(HOUR);
     expect(timer).toHaveBeenCalledTimes(times);
@@ -190,7 +198,9 @@ describe("an invocation", () => {
   it("spins on a timer below a millisecond, which is reported", async () => {
     const { isolate } = await deployRunner();
     const spinning = isolate.run(async ({ sleep, now }) => {
-      for (const end = now() + 5; now() < end; ) await sleep(0.9);
+      for (const end = now() + 5; now() < end; ) {
+        await sleep(0.9);
+      }
     });
     await expect(spinning).rejects.toThrow("busy loop");
   });
@@ -247,7 +257,9 @@ it("a seed repeats every message exactly", async () => {
   async function record(seed: number): Promise<string> {
     const { site } = await deployRule({ limit: 10, window: "1m" }, { seed });
     const isolates = site.startIsolates(4);
-    for (let round = 0; round < 6; round += 1) await Promise.all(isolates.map((isolate) => isolate.fetch()));
+    for (let round = 0; round < 6; round += 1) {
+      await Promise.all(isolates.map((isolate) => isolate.fetch()));
+    }
     await site.advance(MINUTE);
     return JSON.stringify(site.network.calls().map(({ at, to, args }) => [at, to.name, args]));
   }

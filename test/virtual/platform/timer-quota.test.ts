@@ -28,7 +28,9 @@ it.each(isFull ? (["cut", "fail"] as const) : (["cut"] as const))(
     let clockReads = 0;
     const isolate = site.startIsolate("LHR", { clockOffsetMs: () => clockReads++ / 100 });
     const results = await isolate.run(({ limiter, sleep }) => {
-      for (let timer = 0; timer < 7_000; timer += 1) void sleep(MINUTE);
+      for (let timer = 0; timer < 7_000; timer += 1) {
+        void sleep(MINUTE);
+      }
       return Promise.all(Array.from({ length: 5_200 }, (_, user) => limiter.limit("mail", `${user}`)));
     });
     expect(results.filter(({ success }) => success)).toHaveLength(5_200);
@@ -49,7 +51,9 @@ it.each([
     await isolate.limiter.limit("mail", "bob");
     await site.advance(SECOND);
     site.network.inject({ to: "owner" }, () => {
-      if (callTimes.length < 20) callTimes.push(site.now);
+      if (callTimes.length < 20) {
+        callTimes.push(site.now);
+      }
       return {};
     });
     const result = await isolate.run(async ({ limiter }) => ({

@@ -20,7 +20,9 @@ async function start(jobs: Rules[string]) {
 /** Waits for a slot, and returns its receipt. */
 async function acquire(client: RateLimiterClient, fields: object = {}): Promise<string> {
   const slot = await client.acquire({ ...JOB, waitMs: MINUTE, ...fields });
-  if (slot.kind !== "admitted") throw new Error(JSON.stringify(slot));
+  if (slot.kind !== "admitted") {
+    throw new Error(JSON.stringify(slot));
+  }
   return slot.receipt ?? "";
 }
 
@@ -43,9 +45,11 @@ it(`${CALLS} calls from four POPs are paced to ${LIMIT} per 4 s, across a restar
     await site.advance((index * 17) % 50);
     const settled = await getClient(index).settle(receipt);
     // A restart of the owner may lose its reply. The caller then retries, and the slot may be settled already.
-    if (settled.kind === "failed" && hasRestarted)
+    if (settled.kind === "failed" && hasRestarted) {
       expect((await getClient(index).settle(receipt)).kind).toBe("settled");
-    else expect(settled).toEqual({ kind: "settled", isFound: true });
+    } else {
+      expect(settled).toEqual({ kind: "settled", isFound: true });
+    }
   });
   await site.advance(1.2 * WINDOW_MS);
   hasRestarted = true;

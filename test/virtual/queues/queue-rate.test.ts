@@ -33,7 +33,9 @@ async function send(
       method: async () => (await limiter.limit("hooks", "ann")).success,
       "service binding": async () => (await service.limit({ rule: "hooks", key: "ann" })).success,
     }[via ?? "middleware"];
-    if (await isAllowed()) times.push(site.now - start);
+    if (await isAllowed()) {
+      times.push(site.now - start);
+    }
   };
   await Promise.all(Array.from({ length: perSecond * seconds }, (_, index) => request(index)));
   return times;

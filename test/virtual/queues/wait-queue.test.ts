@@ -189,8 +189,9 @@ it.each([
     const { site, post } = await deployQueue(3, { ...fields, wait_max: "6s", exact: true });
     // These requests leave the window one second apart.
     const start = site.now;
-    for (let sent = 0; sent < earlier; sent += 1)
+    for (let sent = 0; sent < earlier; sent += 1) {
       await site.advanceTo(start + sent * SECOND).then(() => post(0));
+    }
 
     const results = await Promise.all(
       Array.from({ length: 24 }, async (_, index) => {

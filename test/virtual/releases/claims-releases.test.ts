@@ -14,7 +14,9 @@ describe.skipIf(source === undefined)("with version 0.4.0", () => {
     const isolates = site.startIsolates(12);
     const statuses = [];
     for (let round = 0; round < 3; round++) {
-      for (const isolate of isolates) statuses.push(...(await getStatuses(isolate, 1)));
+      for (const isolate of isolates) {
+        statuses.push(...(await getStatuses(isolate, 1)));
+      }
       await site.advance(3 * SECOND);
     }
     expect(statuses.filter((status) => status === 200)).toHaveLength(20);

@@ -29,7 +29,9 @@ describe.skipIf(source === undefined)("after an upgrade from 0.3.0", () => {
     expect(before.length).toBeGreaterThan(1);
     expect(listIds(parseRules, rule)).toEqual(before);
     expect(listIds(parseRules, { ...rule, ...equivalent })).toEqual(before);
-    for (const id of listIds(parseRules, { ...rule, ipv4_prefix: 24 })) expect(before).not.toContain(id);
+    for (const id of listIds(parseRules, { ...rule, ipv4_prefix: 24 })) {
+      expect(before).not.toContain(id);
+    }
   });
 
   it("a key list stays banned until the same key is unbanned, and then counts by network", async () => {
@@ -37,8 +39,9 @@ describe.skipIf(source === undefined)("after an upgrade from 0.3.0", () => {
     await site.startIsolate().limiter.block("login", KEY, "1d");
     await site.advance(MINUTE);
     await site.redeploy({ source: undefined });
-    for (const method of ["limit", "peek", "reserve"] as const)
+    for (const method of ["limit", "peek", "reserve"] as const) {
       expect(await site.startIsolate().limiter[method]("login", KEY)).toMatchObject({ reason: "blocked" });
+    }
     expect(await site.startIsolate().limiter.limit("login", KEY, { window: "5m" })).toMatchObject({
       reason: "blocked",
     });

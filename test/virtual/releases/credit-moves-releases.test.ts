@@ -43,7 +43,9 @@ describe.skipIf(OLD.source === undefined)("with version 0.3.0", () => {
       await redeploy(OLD);
       await exportCredits();
       await buy("ann", 5, { idempotencyKey: "payment" });
-      if (isRepeated) await importCredits(file);
+      if (isRepeated) {
+        await importCredits(file);
+      }
       await redeploy(NEW);
       await importCredits(file);
       expect(await getBalance("ann")).toBe(105);
@@ -57,7 +59,9 @@ describe.skipIf(OLD.source === undefined)("with version 0.3.0", () => {
   it("the copies that its move has left are reported, and the latest balances move", async () => {
     const { buy, spend, rotate, redeploy, move, getBalance } = await deployShop(OLD);
     const keys = ["ann", "bob", "cy"];
-    for (const key of keys) await buy(key, 100);
+    for (const key of keys) {
+      await buy(key, 100);
+    }
     await rotate(1);
     await buy("ann", 900);
     await move();
@@ -76,7 +80,9 @@ describe.skipIf(OLD.source === undefined)("with version 0.3.0", () => {
       const { site, buy, spend, http, rotate, redeploy, move, exportCredits, importCredits, getBalance } =
         await deployShop(OLD);
       await buy("ann", 100);
-      if (event === "a prune") await http("override", { rule: "api", key: "ann", limit: 1, seconds: 3_600 });
+      if (event === "a prune") {
+        await http("override", { rule: "api", key: "ann", limit: 1, seconds: 3_600 });
+      }
       await rotate(1);
       await move();
       await buy("ann", 900);

@@ -15,5 +15,7 @@ it.skipIf(source === undefined)("a joined receipt of version 0.8.0 settles each 
   await site.redeploy({ source: undefined });
   const { limiter } = site.startIsolate();
   expect(await limiter.settle(receipt as string, 3)).toBe(true);
-  for (const key of ["k1", "k2"]) expect((await limiter.peek("api", `query:key=${key}`)).remaining).toBe(7);
+  for (const key of ["k1", "k2"]) {
+    expect((await limiter.peek("api", `query:key=${key}`)).remaining).toBe(7);
+  }
 });

@@ -39,7 +39,9 @@ it.skipIf(source === undefined).each([
     await site.redeployObjects({ source: objects });
     const observeOld = await connect();
     await site.redeployWorkers({ source: undefined });
-    for (const [route, entry] of ENTRIES) await http(route, { ...entry, seconds: "forever", reason: REASON });
+    for (const [route, entry] of ENTRIES) {
+      await http(route, { ...entry, seconds: "forever", reason: REASON });
+    }
     const observeNew = await connect();
     expect([await observeOld(), await observeNew()]).toEqual([STATUSES, STATUSES]);
     expect(await countEntries()).toBe(ENTRIES.length);

@@ -21,7 +21,7 @@ describe.skipIf(SOURCES.old === undefined)("next to version 0.3.0", () => {
   ] as const)(
     "a top-up and a refund never act twice if the %s object's reply is lost, and the %s object takes over",
     async (first, second) => {
-      for (const method of ["topUp", "refund"])
+      for (const method of ["topUp", "refund"]) {
         for (const lostCall of [1, 2]) {
           const { site, limiter } = await start(first);
           let calls = 0;
@@ -39,6 +39,7 @@ describe.skipIf(SOURCES.old === undefined)("next to version 0.3.0", () => {
           heal();
           expect(remaining).toContain((await limiter.peek("api", "ann")).remaining);
         }
+      }
     },
   );
 

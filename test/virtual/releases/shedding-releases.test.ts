@@ -18,7 +18,9 @@ describe.skipIf(releasedSource(RELEASE_0_5) === undefined).each([
       const { site, isolate } = await deployRule(RULE, NEW);
       await site[method](OLD);
       const isolates = [isolate, ...Array.from({ length: 23 }, () => site.startIsolate())];
-      for (const [index, { fetch }] of isolates.entries()) await fetch("/", { ip: `192.0.2.${index}` });
+      for (const [index, { fetch }] of isolates.entries()) {
+        await fetch("/", { ip: `192.0.2.${index}` });
+      }
       await site.advance(30 * SECOND);
       expect(await countReported(isolate)).toBe(isolates.length);
       expect(site.lines.filter(({ level }) => level === "error")).toEqual([]);

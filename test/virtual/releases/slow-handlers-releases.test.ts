@@ -12,7 +12,9 @@ const UNRENEWED_MS = 95 * SECOND;
 
 describe.skipIf(old === undefined).each(SEEDS)("seed %i", (seed) => {
   for (const [index, [name, program]] of Object.entries(PROGRAMS).entries()) {
-    if (!usesMiddleware(program)) continue;
+    if (!usesMiddleware(program)) {
+      continue;
+    }
     const scenario = chooseScenario(program, index, seed);
     const hasOldOwners = (seed + index) % 5 < 2;
     it(`${name}, with ${hasOldOwners ? "owners" : "isolates"} of 0.8.0`, async () => {

@@ -12,7 +12,9 @@ export function setUpLimiter(
   { createLimiter, load, env, rules }: Scope,
 ): Limiter {
   const served = createLimiter({ rules });
-  if (setup === "embedded") return served;
+  if (setup === "embedded") {
+    return served;
+  }
 
   const { connectLimiter, serveLimiter } = load("service");
   const entrypoint = new (serveLimiter(served))({ waitUntil() {} } as never, env as never) as object;
@@ -29,7 +31,9 @@ export function createLogin(setup: (typeof SETUPS)[number], scope: Scope) {
     const check = async (): Promise<boolean> => {
       checks.started += 1;
       await scope.sleep(ms);
-      if (password === "throw") throw new RangeError("database");
+      if (password === "throw") {
+        throw new RangeError("database");
+      }
       return password === "right";
     };
 
@@ -37,7 +41,9 @@ export function createLogin(setup: (typeof SETUPS)[number], scope: Scope) {
     try {
       result = await limiter.attempt(keys as never, check, { failed: (isRight) => !isRight, request });
     } catch (error) {
-      if (error instanceof RangeError) return "threw";
+      if (error instanceof RangeError) {
+        return "threw";
+      }
       throw error;
     }
     return result.rejection?.reason ?? (result.value ? "in" : "wrong");

@@ -13,8 +13,12 @@ interface Target {
 }
 
 async function loadCommand(name: string | undefined) {
-  if (name === "check") return (await import("../../../cli/check/command.ts")).check;
-  if (!isOperatorCommand(name)) throw new Error(`The command ${name} does not call a Worker`);
+  if (name === "check") {
+    return (await import("../../../cli/check/command.ts")).check;
+  }
+  if (!isOperatorCommand(name)) {
+    throw new Error(`The command ${name} does not call a Worker`);
+  }
   return (await import("../../../cli/operate/commands.ts")).OPERATOR_COMMANDS[name];
 }
 
@@ -34,11 +38,15 @@ export async function runCommand([name, ...args]: readonly string[], { url, toke
   try {
     result.code = Number((await command(args, `onecount ${name}`)) ?? 0);
   } catch (error) {
-    if (!(error instanceof Error && "exitCode" in error)) throw error;
+    if (!(error instanceof Error && "exitCode" in error)) {
+      throw error;
+    }
     result.code = Number(error.exitCode);
     write("stderr", error.message);
   } finally {
-    for (const spy of spies) spy.mockRestore();
+    for (const spy of spies) {
+      spy.mockRestore();
+    }
     vi.unstubAllGlobals().unstubAllEnvs();
   }
   return result;

@@ -17,7 +17,9 @@ export async function deployShop(options: DeploymentOptions<unknown> = {}, rule:
   });
   let isolate: Isolate | undefined;
   const frontEnds = createFrontEnds(() => {
-    if (isolate?.hasEnded !== false) isolate = site.startIsolate();
+    if (isolate?.hasEnded !== false) {
+      isolate = site.startIsolate();
+    }
     return isolate as Isolate;
   });
   const { code, http } = frontEnds;
@@ -70,13 +72,17 @@ export async function deployTokenShop(options: DeploymentOptions<unknown> = {}, 
   });
   let usual = shop.site.startIsolate();
   const send = async (authorization: string, isolate?: typeof usual): Promise<boolean> => {
-    if (usual.hasEnded) usual = shop.site.startIsolate();
+    if (usual.hasEnded) {
+      usual = shop.site.startIsolate();
+    }
     return (await (isolate ?? usual).fetch("/", { headers: { authorization } })).ok;
   };
   /** Returns how many requests are allowed before the first rejection. */
   const drain = async (authorization: string): Promise<number> => {
     let allowed = 0;
-    for (; allowed < 200 && (await send(authorization)); allowed += 1) await shop.site.advance(5 * SECOND);
+    for (; allowed < 200 && (await send(authorization)); allowed += 1) {
+      await shop.site.advance(5 * SECOND);
+    }
     return allowed;
   };
   return { ...shop, send, drain };

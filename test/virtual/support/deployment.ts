@@ -137,7 +137,9 @@ export class Deployment<W = DefaultWorker> {
   /** @param pop `LHR`, `CDG`, `ORD`, `NRT`, or any other place */
   startIsolate<Own = W>(pop: string | Pop = "LHR", options: IsolateOptions<Own> = {}): Isolate<Own> {
     const place = typeof pop === "string" ? POPS.find(({ colo }) => colo === pop) : pop;
-    if (place === undefined) throw new Error(`There is no POP ${pop}`);
+    if (place === undefined) {
+      throw new Error(`There is no POP ${pop}`);
+    }
     const version = this.#changeVersion<Own>(options);
     const env = this.#createEnv(version);
     const loadWorker = (globals: Globals): LoadedWorker<Own> => {
@@ -193,7 +195,11 @@ export class Deployment<W = DefaultWorker> {
   }
 
   evictIsolates(selector?: Selector): void {
-    for (const isolate of this.#isolates) if (isSelected(isolate, selector)) isolate.evict();
+    for (const isolate of this.#isolates) {
+      if (isSelected(isolate, selector)) {
+        isolate.evict();
+      }
+    }
   }
 
   /** Lists the objects that have been called. Each has `name`, `isAwake`, `storage.rows` and `storage.alarm`. */
@@ -203,7 +209,9 @@ export class Deployment<W = DefaultWorker> {
 
   /** Pending calls fail, sockets close, timers stop, and writes that are not yet durable are lost. */
   resetObjects(selector?: Selector): void {
-    for (const object of this.objects(selector)) object.reset();
+    for (const object of this.objects(selector)) {
+      object.reset();
+    }
   }
 
   /** Returns the JSON log lines, of all events or of one. */
@@ -223,7 +231,9 @@ export class Deployment<W = DefaultWorker> {
   close(): void {
     this.#driver.stop();
     const errors = this.takeErrors();
-    if (errors.length > 0) throw errors[0];
+    if (errors.length > 0) {
+      throw errors[0];
+    }
   }
 
   #changeVersion<Own>(changes: Version<Own>): Version<Own> {
@@ -261,7 +271,9 @@ export class Deployment<W = DefaultWorker> {
       (...parts: unknown[]) =>
         this.lines.push({ level, text: parts.map(formatLogPart).join(" ") });
     const setTimeout = (run: () => void, ms?: number): unknown => {
-      if (clock.isInTask) return clock.setTimeout(run, ms);
+      if (clock.isInTask) {
+        return clock.setTimeout(run, ms);
+      }
       const error = new Error(
         "The Worker's code was called outside an invocation. Wrap the call in isolate.run().",
       );
@@ -281,15 +293,20 @@ export class Deployment<W = DefaultWorker> {
   }
 
   #fetch(respond: Version<unknown>["fetch"], request: Request): Promise<Response> {
-    if (respond === undefined) return Promise.reject(createConnectionError());
+    if (respond === undefined) {
+      return Promise.reject(createConnectionError());
+    }
     const caller = this.platform.clock.current;
     caller.hold?.();
     this.#openRequests.add(request);
     return new Promise<Response>((resolve, reject) => {
       request.signal.addEventListener("abort", () => reject(request.signal.reason));
       const send = (): void => void Promise.resolve(request).then(respond).then(resolve, reject);
-      if (caller.parent instanceof VirtualObject) caller.parent.passOutputGate(send);
-      else send();
+      if (caller.parent instanceof VirtualObject) {
+        caller.parent.passOutputGate(send);
+      } else {
+        send();
+      }
     }).finally(() => {
       this.#openRequests.delete(request);
       caller.release?.();

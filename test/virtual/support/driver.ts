@@ -38,7 +38,9 @@ export class Driver {
         this.#tasksWithoutProgress = 0;
       });
     });
-    if (!this.#isRunning) void this.#run();
+    if (!this.#isRunning) {
+      void this.#run();
+    }
     return result;
   }
 
@@ -61,7 +63,9 @@ export class Driver {
       await realWork;
       await repeatStep(() => {
         const canStep = this.#waits.size > 0 && this.#realWork === undefined;
-        if (canStep) this.#step();
+        if (canStep) {
+          this.#step();
+        }
         return canStep;
       });
     }
@@ -72,16 +76,21 @@ export class Driver {
     const { clock, onError } = this.#platform;
     const before = clock.now;
     try {
-      if (!clock.step(this.#hangsAt)) this.#failAll("nothing ends it within two days of virtual time");
+      if (!clock.step(this.#hangsAt)) {
+        this.#failAll("nothing ends it within two days of virtual time");
+      }
     } catch (error) {
       onError(error);
     }
     this.#tasksWithoutProgress = clock.now === before ? this.#tasksWithoutProgress + 1 : 0;
-    if (this.#tasksWithoutProgress > BUSY_LOOP_TASKS)
+    if (this.#tasksWithoutProgress > BUSY_LOOP_TASKS) {
       this.#failAll("a busy loop keeps the clock from moving");
+    }
   }
 
   #failAll(reason: string): void {
-    for (const fail of this.#waits) fail(reason);
+    for (const fail of this.#waits) {
+      fail(reason);
+    }
   }
 }

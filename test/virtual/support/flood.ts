@@ -24,7 +24,9 @@ export async function useUp(isolate: Pick<Isolate, "fetch">): Promise<void> {
 export async function countAllowedElsewhere(site: Deployment): Promise<number> {
   await site.advance(SECOND);
   const statuses: number[] = [];
-  for (const isolate of site.startIsolates(12)) statuses.push(...(await getStatuses(isolate, 2)));
+  for (const isolate of site.startIsolates(12)) {
+    statuses.push(...(await getStatuses(isolate, 2)));
+  }
   return statuses.filter((status) => status === 200).length;
 }
 

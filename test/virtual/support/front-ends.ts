@@ -41,7 +41,9 @@ export function createFrontEnds(getIsolate: () => Isolate) {
     /** Returns how many of `count` calls of `limit` in a row succeed. */
     async countAllowed(rule: string, key: string, count: number): Promise<number> {
       let allowed = 0;
-      for (let sent = 0; sent < count; sent += 1) allowed += Number((await code("limit", rule, key)).success);
+      for (let sent = 0; sent < count; sent += 1) {
+        allowed += Number((await code("limit", rule, key)).success);
+      }
       return allowed;
     },
     /** Returns the entries on all pages of a list. */
@@ -50,7 +52,9 @@ export function createFrontEnds(getIsolate: () => Isolate) {
       for (let cursor = ""; ; ) {
         const { body } = await api(`${name}?${query}${cursor}`);
         entries.push(...body[name]);
-        if (body.cursor === null) return entries;
+        if (body.cursor === null) {
+          return entries;
+        }
         cursor = `&cursor=${body.cursor}`;
       }
     },
@@ -77,7 +81,9 @@ function useDeployment(options: Options, lifetime: "test" | "file") {
     isolates = new Map();
   }
   beforeEach(async () => {
-    if (lifetime === "test") return deployEmpty();
+    if (lifetime === "test") {
+      return deployEmpty();
+    }
     shared ??= [new Deployment({ ...options, env }, await getBundle(options)), new Map()];
     [site, isolates] = shared;
     onTestFinished(() => shared?.[0].close());
@@ -91,7 +97,9 @@ function useDeployment(options: Options, lifetime: "test" | "file") {
     /** Each POP has one isolate. It starts with its first call, and again after an eviction. */
     at: (pop: string): FrontEnds =>
       createFrontEnds(() => {
-        if (isolates.get(pop)?.hasEnded !== false) isolates.set(pop, site.startIsolate(pop));
+        if (isolates.get(pop)?.hasEnded !== false) {
+          isolates.set(pop, site.startIsolate(pop));
+        }
         return isolates.get(pop) as Isolate;
       }),
   };

@@ -52,12 +52,16 @@ export class Invocation implements Actor {
 
   end(): void {
     this.hasEnded = true;
-    for (const listener of this.#listeners.splice(0)) listener();
+    for (const listener of this.#listeners.splice(0)) {
+      listener();
+    }
   }
 
   /** Waits for the promise callbacks that are due, because they may add work. */
   #endIfIdle(): void {
-    if (!this.hasResponded || this.hasPendingWork) return;
+    if (!this.hasResponded || this.hasPendingWork) {
+      return;
+    }
     this.#clock.at(this.#clock.now, this, () => this.hasPendingWork || this.end());
   }
 }

@@ -105,7 +105,9 @@ export class Isolate<W = unknown> implements Actor {
     const target = input instanceof Request ? input : new URL(input, "https://site.example").href;
     const request = new Request(target, { duplex: "half", ...init } as RequestInit);
     const { headers } = request;
-    if (ip !== null) headers.set("CF-Connecting-IP", ip ?? headers.get("CF-Connecting-IP") ?? "203.0.113.1");
+    if (ip !== null) {
+      headers.set("CF-Connecting-IP", ip ?? headers.get("CF-Connecting-IP") ?? "203.0.113.1");
+    }
     const { colo, continent, latitude, longitude } = this.place;
     return Object.assign(request, {
       cf: { colo, continent, latitude: String(latitude), longitude: String(longitude), asn: 64_500, ...cf },
@@ -116,17 +118,24 @@ export class Isolate<W = unknown> implements Actor {
   readonly fetch = (input: string | URL | Request = "/", options: RequestOptions = {}): Promise<Response> => {
     const { clock } = this.#platform;
     const clientSignal = options.signal ?? (input instanceof Request ? input.signal : undefined);
-    if (clientSignal?.aborted) return Promise.reject(clientSignal.reason);
+    if (clientSignal?.aborted) {
+      return Promise.reject(clientSignal.reason);
+    }
     const connection = new AbortController();
     const request = this.createRequest(input, { ...options, signal: connection.signal });
     return this.#invoke(`${request.method} ${request.url}`, async (invocation, ctx, reject) => {
       const disconnect = (): void => {
-        if (!invocation.hasEnded) clock.runAs(invocation, () => connection.abort(clientSignal?.reason));
+        if (!invocation.hasEnded) {
+          clock.runAs(invocation, () => connection.abort(clientSignal?.reason));
+        }
         invocation.finishResponse();
         reject(request.signal.reason);
       };
-      if (clientSignal?.aborted) disconnect();
-      else clientSignal?.addEventListener("abort", disconnect);
+      if (clientSignal?.aborted) {
+        disconnect();
+      } else {
+        clientSignal?.addEventListener("abort", disconnect);
+      }
       try {
         const response = await (this.worker as Handler).fetch(request, this.env, ctx);
         return receiveResponse(response, invocation, this.#driver, connection.signal, disconnect);
@@ -145,14 +154,18 @@ export class Isolate<W = unknown> implements Actor {
 
   /** Ends all invocations as the CPU limit does: no `finally` runs, and the isolate keeps its state. */
   cancelInvocations(): void {
-    for (const invocation of this.#invocations) invocation.end();
+    for (const invocation of this.#invocations) {
+      invocation.end();
+    }
   }
 
   #invoke<T>(
     description: string,
     handle: (invocation: Invocation, ctx: ExecutionContext, reject: (error: unknown) => void) => Promise<T>,
   ): Promise<T> {
-    if (this.hasEnded) return Promise.reject(new Error("The isolate was evicted"));
+    if (this.hasEnded) {
+      return Promise.reject(new Error("The isolate was evicted"));
+    }
     const { clock, onError } = this.#platform;
     const invocation = new Invocation(this, clock);
     const ctx = {
@@ -163,9 +176,12 @@ export class Isolate<W = unknown> implements Actor {
     const result = new Promise<T>((resolve, reject) => {
       invocation.onEnd(() => {
         this.#invocations.delete(invocation);
-        if (invocation.hasPendingWork) this.cancelledInvocations += 1;
-        if (!invocation.hasResponded)
+        if (invocation.hasPendingWork) {
+          this.cancelledInvocations += 1;
+        }
+        if (!invocation.hasResponded) {
           reject(new Error(this.hasEnded ? "The isolate was evicted" : "The invocation was cancelled"));
+        }
       });
       clock.at(clock.now, invocation, () => handle(invocation, ctx, reject).then(resolve, reject));
     });

@@ -46,7 +46,9 @@ export function useShop() {
 
   /** Sends requests until one is rejected. */
   async function exhaust(user: string, rule = "api"): Promise<void> {
-    for (let sent = 0; (await send(user, rule)) === 200; sent += 1) expect(sent).toBeLessThan(50);
+    for (let sent = 0; (await send(user, rule)) === 200; sent += 1) {
+      expect(sent).toBeLessThan(50);
+    }
   }
 
   async function openDashboard() {
@@ -59,9 +61,13 @@ export function useShop() {
       for (let chunk = await own.read(); !chunk.done; chunk = await own.read()) {
         const events = (text + chunk.value).split("\n\n");
         text = events.pop() ?? "";
-        for (const event of events) applyMessage(state, JSON.parse(event.replace(/^data: /, "")));
+        for (const event of events) {
+          applyMessage(state, JSON.parse(event.replace(/^data: /, "")));
+        }
       }
-      if (own === reader) await follow();
+      if (own === reader) {
+        await follow();
+      }
     }
 
     async function follow(): Promise<void> {

@@ -41,7 +41,9 @@ export interface Message {
 }
 
 export function isSelected(actor: Actor, selector: Selector | undefined): boolean {
-  if (selector === undefined || selector === actor) return true;
+  if (selector === undefined || selector === actor) {
+    return true;
+  }
   return actor instanceof VirtualObject
     ? selector === actor.role || selector === actor.name
     : selector === "isolate" || selector === (actor.place as Pop).colo;

@@ -24,8 +24,9 @@ export async function getStatuses(
   { count = isolates.length, ...options }: RequestOptions & { readonly count?: number } = {},
 ): Promise<number[]> {
   const statuses: number[] = [];
-  for (let sent = 0; sent < count; sent += 1)
+  for (let sent = 0; sent < count; sent += 1) {
     statuses.push((await getInTurn(isolates, sent).fetch(path, options)).status);
+  }
   return statuses;
 }
 

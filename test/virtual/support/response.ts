@@ -38,10 +38,11 @@ export function receiveResponse(
     for (let chunk = await reader.read(); !chunk.done; chunk = await reader.read()) {
       chunks.push(chunk.value);
       wakeClient();
-      if (chunks.length >= BUFFERED_CHUNKS)
+      if (chunks.length >= BUFFERED_CHUNKS) {
         await new Promise<void>((resolve) => {
           wakeWorker = resolve;
         });
+      }
     }
   }
   async function pull(controller: ReadableStreamDefaultController): Promise<void> {
@@ -51,14 +52,21 @@ export function receiveResponse(
       });
       await driver.wait(arrival, "The response body");
     }
-    if (chunks.length > 0) controller.enqueue(chunks.shift());
-    else if (end?.error === undefined) controller.close();
-    else controller.error(end.error);
+    if (chunks.length > 0) {
+      controller.enqueue(chunks.shift());
+    } else if (end?.error === undefined) {
+      controller.close();
+    } else {
+      controller.error(end.error);
+    }
     wakeWorker();
   }
 
-  if (signal.aborted) cancel();
-  else signal.addEventListener("abort", cancel);
+  if (signal.aborted) {
+    cancel();
+  } else {
+    signal.addEventListener("abort", cancel);
+  }
   invocation.onEnd(() => end ?? finish({ error: new Error("The isolate was evicted") }));
   pump()
     .then(

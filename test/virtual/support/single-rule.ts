@@ -55,7 +55,9 @@ export async function getStatuses(
   path = "/",
 ): Promise<number[]> {
   const statuses: number[] = [];
-  while (statuses.length < count) statuses.push((await isolate.fetch(path, options)).status);
+  while (statuses.length < count) {
+    statuses.push((await isolate.fetch(path, options)).status);
+  }
   return statuses;
 }
 
@@ -76,7 +78,9 @@ export async function getEngine<W>(isolate: Isolate<W>): Promise<Limiter> {
   const [config] = await isolate.run(() =>
     isolate.onecount.load("internals").loadWorkerConfigs(isolate.env as never),
   );
-  if (config === undefined) throw new Error("The isolate has no working limiter");
+  if (config === undefined) {
+    throw new Error("The isolate has no working limiter");
+  }
   return config.limiter;
 }
 

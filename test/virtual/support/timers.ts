@@ -8,7 +8,9 @@ export function countTimers({ platform: { clock } }: { readonly platform: Platfo
   function setTimeout(run: () => void, ms?: number) {
     const isInWorker = clock.current instanceof Invocation;
     return setTimer(() => {
-      if (isInWorker) fired.count += 1;
+      if (isInWorker) {
+        fired.count += 1;
+      }
       run();
     }, ms);
   }

@@ -15,7 +15,9 @@ export const getAddress = (index: number): string => `11.${index >> 16}.${(index
 function createWorker({ createLimiter, load, rules }: Scope): DefaultWorker {
   const limiter = createLimiter({ rules, plugins: [load("api").api] });
   const { fetch } = limiter.protect(async (request: Request) => {
-    if (!request.url.endsWith("/trap")) return new Response("ok");
+    if (!request.url.endsWith("/trap")) {
+      return new Response("ok");
+    }
     await limiter.block("*", request, "1d");
     return new Response(null, { status: 403 });
   });
@@ -37,7 +39,9 @@ export async function visit(
   ...clients: readonly number[]
 ): Promise<number[]> {
   const statuses: number[] = [];
-  for (const client of clients) statuses.push((await isolate.fetch(path, { ip: getAddress(client) })).status);
+  for (const client of clients) {
+    statuses.push((await isolate.fetch(path, { ip: getAddress(client) })).status);
+  }
   return statuses;
 }
 

@@ -31,7 +31,7 @@ export async function deployUsage(options: DeploymentOptions<DefaultWorker> = {}
       await site.advanceTo("2027-02-01T02:00Z");
       const isolate = site.startIsolate();
       for (const [key, total] of Object.entries(totals)) {
-        for (const by of views)
+        for (const by of views) {
           for (const filter of ["", `&key=${key}`]) {
             const query = new URLSearchParams({ rule: "api", ...JANUARY, by });
             const { usage }: UsageReport = (await callApi(isolate, `/v1/usage?${query}${filter}`)).body;
@@ -39,6 +39,7 @@ export async function deployUsage(options: DeploymentOptions<DefaultWorker> = {}
               usage.reduce((all, row) => all + (row.key === `key=${key}` ? row[field] : 0), 0);
             expect({ allowed: sum("allowed"), rejected: sum("rejected") }, `${key} by ${by}`).toEqual(total);
           }
+        }
         expect(await isolate.limiter.usage("api", key, JANUARY)).toMatchObject({ ...total, final: true });
       }
     },

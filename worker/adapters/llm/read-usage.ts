@@ -26,16 +26,22 @@ export function createUsageObserver(onEnd: (usage: TokenUsage | undefined) => vo
  */
 export function readTokenUsage(body: SmallBody): Promise<TokenUsage | undefined> {
   const capture = (body as { [CAPTURE]?: ResponseBodyCapture } | null | undefined)?.[CAPTURE];
-  if (capture === undefined)
+  if (capture === undefined) {
     throw new TypeError(
       "readTokenUsage: expected the body that costAfter receives. For a Response, use trackTokenUsage.",
     );
+  }
   return new Promise((resolve) => {
     const sent = capture.buffer.contents;
-    if (sent === undefined) return resolve(undefined);
+    if (sent === undefined) {
+      return resolve(undefined);
+    }
     const observer = createUsageObserver(resolve);
     observer.read(sent);
-    if (capture.isComplete === undefined) capture.observers.push(observer);
-    else observer.end(capture.isComplete);
+    if (capture.isComplete === undefined) {
+      capture.observers.push(observer);
+    } else {
+      observer.end(capture.isComplete);
+    }
   });
 }

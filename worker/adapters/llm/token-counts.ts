@@ -79,15 +79,17 @@ export class TokenCounts {
   /** Returns false if the object has no counts. Throws if a count is invalid. */
   add(usage: UsageObject): boolean {
     const groups = GROUPS.map((kinds) => readCounts(usage, kinds));
-    for (const counts of groups)
+    for (const counts of groups) {
       this.#counts = Object.values(counts).some((count) => count > 0)
         ? { ...this.#counts, ...counts }
         : { ...counts, ...this.#counts };
-    if (Array.isArray(usage.iterations))
+    }
+    if (Array.isArray(usage.iterations)) {
       this.#iterations = usage.iterations.map((iteration: UsageObject) => ({
         type: iteration.type,
         counts: readCounts(iteration, GROUPS.flat()),
       }));
+    }
     return groups.some((counts) => Object.keys(counts).length > 0);
   }
 
@@ -111,9 +113,13 @@ export class TokenCounts {
   #getBilled(kind: Kind): number {
     const hasFallback = this.#iterations.some(({ type }) => type === "fallback_message");
     let [attempts, extra] = [0, 0];
-    for (const { type, counts } of this.#iterations)
-      if (type === "compaction" || type === "advisor_message") extra += counts[kind] ?? 0;
-      else if (!hasFallback || type !== "message" || counts.output !== 0) attempts += counts[kind] ?? 0;
+    for (const { type, counts } of this.#iterations) {
+      if (type === "compaction" || type === "advisor_message") {
+        extra += counts[kind] ?? 0;
+      } else if (!hasFallback || type !== "message" || counts.output !== 0) {
+        attempts += counts[kind] ?? 0;
+      }
+    }
     return Math.max(this.#counts[kind] ?? 0, attempts) + extra;
   }
 }
@@ -123,12 +129,17 @@ function readCounts(usage: UsageObject, kinds: readonly Kind[]): CountsByKind {
     | UsageObject
     | undefined;
   const counts: CountsByKind = {};
-  for (const kind of kinds)
+  for (const kind of kinds) {
     for (const name of NAMES[kind]) {
       const count = counts[kind] ?? usage[name] ?? details?.[name];
-      if (count === undefined || count === null) continue;
-      if (!Number.isSafeInteger(count) || (count as number) < 0) throw new RangeError(name);
+      if (count === undefined || count === null) {
+        continue;
+      }
+      if (!Number.isSafeInteger(count) || (count as number) < 0) {
+        throw new RangeError(name);
+      }
       counts[kind] = count as number;
     }
+  }
   return counts;
 }

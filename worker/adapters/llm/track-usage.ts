@@ -26,9 +26,13 @@ export interface TrackedResponse {
  * return tracked.response;
  */
 export async function trackTokenUsage(response: Response): Promise<TrackedResponse> {
-  if (!(response instanceof Response)) throw new TypeError("trackTokenUsage: expected a Response.");
+  if (!(response instanceof Response)) {
+    throw new TypeError("trackTokenUsage: expected a Response.");
+  }
   const unreported = response.status >= 400 ? NO_TOKENS : undefined;
-  if (response.body === null) return { response, usage: Promise.resolve(unreported) };
+  if (response.body === null) {
+    return { response, usage: Promise.resolve(unreported) };
+  }
   const observers: BodyObserver[] = [];
   const usage = new Promise<TokenUsage | undefined>((resolve) =>
     observers.push(createUsageObserver((reported) => resolve(reported ?? unreported))),

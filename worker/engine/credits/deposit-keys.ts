@@ -12,11 +12,14 @@ export const BEARER = `${AUTHORIZATION}Bearer `;
  * @param text a key in its explicit form
  */
 export function listDepositKeys(extractor: KeyExtractor, text: string): readonly string[] {
-  if (text.startsWith(CUSTOM_PREFIX))
+  if (text.startsWith(CUSTOM_PREFIX)) {
     return listAlternativeKeys(extractor, unescapeKeyValue(text.slice(CUSTOM_PREFIX.length)), false, false)
       .flatMap((key) => resolveLookupKey(extractor, key)?.text ?? [])
       .filter((key) => key !== text);
-  if (extractor.parts.length > 1 || !text.startsWith(AUTHORIZATION)) return [];
+  }
+  if (extractor.parts.length > 1 || !text.startsWith(AUTHORIZATION)) {
+    return [];
+  }
   const [own, other] = text.startsWith(BEARER) ? [BEARER, AUTHORIZATION] : [AUTHORIZATION, BEARER];
   const token = text.slice(own.length);
   return token.includes(" ") ? [] : [other + token];

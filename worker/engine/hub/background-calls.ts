@@ -87,7 +87,11 @@ export class BackgroundCalls {
 
   /** Sends what is due for these clients while this request has calls to spare, and leaves the rest to other requests. */
   offer(clients: readonly Client[], ctx: WaitUntilContext): void {
-    for (const client of clients) if (client.sender.isNeeded(epochMs(Date.now()))) this.#waiting.add(client);
+    for (const client of clients) {
+      if (client.sender.isNeeded(epochMs(Date.now()))) {
+        this.#waiting.add(client);
+      }
+    }
     this.#takeOver(ctx);
   }
 
@@ -98,28 +102,40 @@ export class BackgroundCalls {
    */
   flush(clients: readonly Client[], ctx: WaitUntilContext): void {
     this.offer(clients, ctx);
-    if (this.#waiting.size > 0)
+    if (this.#waiting.size > 0) {
       ctx.waitUntil(
         sleep(HANDOVER_MS).then(() => {
-          for (const client of clients) if (client.sender.cause === undefined) this.#send(client, ctx);
+          for (const client of clients) {
+            if (client.sender.cause === undefined) {
+              this.#send(client, ctx);
+            }
+          }
         }),
       );
+    }
   }
 
   /** Called for every request. Returns true if `help` should be called. */
   onRequest(now: EpochMs, ctx: WaitUntilContext): boolean {
     // One invocation can have any number of contexts of the kind "other".
-    if (this.#waiting.size > 0 && ctx.kind !== "other") this.#takeOver(ctx, SMALL_SHARE);
-    if (this.#connected === undefined || this.#clients.recordCount <= countSpareCalls(this.#connected))
+    if (this.#waiting.size > 0 && ctx.kind !== "other") {
+      this.#takeOver(ctx, SMALL_SHARE);
+    }
+    if (this.#connected === undefined || this.#clients.recordCount <= countSpareCalls(this.#connected)) {
       return false;
-    if (--this.#requestsUntilScan <= 0) this.#listPending(now);
+    }
+    if (--this.#requestsUntilScan <= 0) {
+      this.#listPending(now);
+    }
     return this.#countUncovered(now, "replaceAt") > 0;
   }
 
   /** Makes this request a helper, for as long as it could hold a connection. */
   async help({ minMs, overlapMs }: WatchTiming, since: EpochMs, ctx: WaitUntilContext): Promise<void> {
     const share = getShare(ctx);
-    if (share === this.#connected || this.#helpers.has(share)) return;
+    if (share === this.#connected || this.#helpers.has(share)) {
+      return;
+    }
     const stayMs = minMs + overlapMs;
     const endsAt = since + stayMs;
     share.since = since;
@@ -127,17 +143,23 @@ export class BackgroundCalls {
     this.#helpers.set(share, { replaceAt: since + stayMs / 2, endsAt });
     // The polls are counted, because the clock may be set back.
     for (let polls = stayMs / HELPER_POLL_MS; polls > 0 && Date.now() < endsAt; polls -= 1) {
-      if (share.calls >= share.max || this.#pendingCount === 0) break;
+      if (share.calls >= share.max || this.#pendingCount === 0) {
+        break;
+      }
       await sleep(HELPER_POLL_MS);
       this.#takeOver(ctx);
     }
     this.#helpers.delete(share);
     const now = epochMs(Date.now());
-    if (this.#countUncovered(now, "endsAt") <= 0) return;
+    if (this.#countUncovered(now, "endsAt") <= 0) {
+      return;
+    }
     const pending = this.#listPending(now);
     const count = Math.min(countSpareCalls(share), this.#countUncovered(now, "endsAt"));
     const uncovered = pending.slice(0, Math.max(0, count));
-    for (const { lease } of uncovered) lease.scheduleReturn(now);
+    for (const { lease } of uncovered) {
+      lease.scheduleReturn(now);
+    }
     this.flush(uncovered, ctx);
   }
 
@@ -156,9 +178,13 @@ export class BackgroundCalls {
   /** Counts the pending clients for which no request has a call. Each helper counts until its given time. */
   #countUncovered(now: EpochMs, until: "replaceAt" | "endsAt"): number {
     let calls = countSpareCalls(this.#connected as Share);
-    for (const [share, times] of this.#helpers)
-      if (now >= times.endsAt) this.#helpers.delete(share);
-      else if (now < times[until] && share !== this.#connected) calls += countSpareCalls(share);
+    for (const [share, times] of this.#helpers) {
+      if (now >= times.endsAt) {
+        this.#helpers.delete(share);
+      } else if (now < times[until] && share !== this.#connected) {
+        calls += countSpareCalls(share);
+      }
+    }
     return this.#pendingCount - calls;
   }
 
@@ -166,7 +192,9 @@ export class BackgroundCalls {
   #takeOver(ctx: WaitUntilContext, max?: number): void {
     const share = getShare(ctx);
     for (const client of this.#waiting) {
-      if (share.calls >= (max ?? share.max)) return;
+      if (share.calls >= (max ?? share.max)) {
+        return;
+      }
       share.calls += 1;
       this.#send(client, ctx);
     }
@@ -176,6 +204,8 @@ export class BackgroundCalls {
     const now = epochMs(Date.now());
     // Even a late request makes one call, because there may be no other request.
     const maxMs = Math.max(HANDOVER_MS, getShare(ctx).since + SEND_MAX_MS - now);
-    if (canCall(ctx, now) && this.#waiting.delete(client)) this.#owners.flush(client, ctx, maxMs);
+    if (canCall(ctx, now) && this.#waiting.delete(client)) {
+      this.#owners.flush(client, ctx, maxMs);
+    }
   }
 }

@@ -21,7 +21,9 @@ const respondedBy = new WeakMap<Handler, number>();
  * still has an open stream or WebSocket.
  */
 function mayBeCancelledSoon(handler: Handler): boolean {
-  if (!handler.hasEnded) return false;
+  if (!handler.hasEnded) {
+    return false;
+  }
   const since = respondedBy.get(handler) ?? Date.now();
   respondedBy.set(handler, since);
   return Date.now() - since <= WAIT_UNTIL_MAX_MS;
@@ -50,7 +52,9 @@ export class Background implements WaitUntilContext {
   }
 
   get kind(): ContextKind {
-    if (this.#uncheckedRequest !== undefined && !isIncoming(this.#uncheckedRequest)) this.#kind = "other";
+    if (this.#uncheckedRequest !== undefined && !isIncoming(this.#uncheckedRequest)) {
+      this.#kind = "other";
+    }
     this.#uncheckedRequest = undefined;
     return this.#handler !== undefined && mayBeCancelledSoon(this.#handler) ? "other" : this.#kind;
   }

@@ -148,7 +148,9 @@ export class Outbox {
     ctx: WaitUntilContext,
     brief: boolean = false,
   ): FlushSession {
-    if (this.#hub !== undefined && this.#hub !== hub) this.#sender?.onHubChange();
+    if (this.#hub !== undefined && this.#hub !== hub) {
+      this.#sender?.onHubChange();
+    }
     this.#hub = hub;
     return this.#startSession(hub, endsAt, now, ctx, brief);
   }
@@ -159,8 +161,12 @@ export class Outbox {
    */
   ensureFlushing(region: Region, now: EpochMs, ctx: WaitUntilContext): void {
     this.#decidedAt = now;
-    if (this.#session !== undefined && isCancelled(this.#session, now)) this.#abandon();
-    if (!this.#sender?.scheduler.needsContext(now) || !canCall(ctx, now)) return;
+    if (this.#session !== undefined && isCancelled(this.#session, now)) {
+      this.#abandon();
+    }
+    if (!this.#sender?.scheduler.needsContext(now) || !canCall(ctx, now)) {
+      return;
+    }
     const brief = isBrief(ctx);
     this.#startSession(
       this.#hub ?? region,
@@ -188,7 +194,9 @@ export class Outbox {
       aliveAt: now,
       pollsBy: after(now, POLL_INTERVAL),
     };
-    if (!brief || this.#session === undefined) this.#pollAt = after(now, POLL_INTERVAL);
+    if (!brief || this.#session === undefined) {
+      this.#pollAt = after(now, POLL_INTERVAL);
+    }
     this.#session = session;
     this.#sender?.scheduler.begin(now, endsAt);
     ctx.waitUntil(this.#run(session));
@@ -199,11 +207,15 @@ export class Outbox {
     let isIdle = false;
     for (let now = NEVER; now < session.endsAt; ) {
       await this.#waitForPoll(session, isIdle);
-      if (session !== this.#session) return;
+      if (session !== this.#session) {
+        return;
+      }
 
       now = epochMs(Date.now());
       session.aliveAt = now;
-      if (session.socket === undefined && !canCall(session.background, now)) return this.#abandon();
+      if (session.socket === undefined && !canCall(session.background, now)) {
+        return this.#abandon();
+      }
 
       this.#sender?.sendDue(session, this.#hub !== undefined, now);
       session.onPoll?.();
@@ -226,7 +238,9 @@ export class Outbox {
   }
 
   #isIdle(session: FlushSession, now: EpochMs): boolean {
-    if (between(this.#decidedAt, now) < IDLE_AFTER || session.isConnectionIdle?.() !== true) return false;
+    if (between(this.#decidedAt, now) < IDLE_AFTER || session.isConnectionIdle?.() !== true) {
+      return false;
+    }
     return this.#sender?.scheduler.isIdle(now) ?? true;
   }
 
@@ -244,6 +258,8 @@ export class Outbox {
   /** Called when a session's connection has closed. */
   onDisconnect(session: FlushSession): void {
     session.socket = undefined;
-    if (session === this.#session) this.#sender?.scheduler.onDisconnect();
+    if (session === this.#session) {
+      this.#sender?.scheduler.onDisconnect();
+    }
   }
 }

@@ -46,13 +46,16 @@ export async function countCall<T>(ctx: WaitUntilContext, call: () => Promise<T>
   try {
     return await call();
   } catch (error) {
-    if (isCallLimitReached(error)) markExhausted(budget, error);
+    if (isCallLimitReached(error)) {
+      markExhausted(budget, error);
+    }
     throw error;
   }
 }
 
 function markExhausted(budget: CallBudget, cause: unknown): void {
-  if (budget.exhaustedUntil === NEVER)
+  if (budget.exhaustedUntil === NEVER) {
     writeLog("error", () => ({ event: "call-limit", error: String(cause) }));
+  }
   budget.exhaustedUntil = after(epochMs(Date.now()), EXHAUSTED_FOR);
 }

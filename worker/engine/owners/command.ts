@@ -135,12 +135,16 @@ export async function callOwner(
   const reply = await deliver(env, getOwnerName(rule, hash), buildCommand, ctx, options);
   if (reply.ok && !("speaks" in reply.value)) {
     if ("result" in reply.value) {
-      if (isComplete(reply.value.result, action)) return reply.value;
-    } else if (reply.value.error === "outcome-unknown")
+      if (isComplete(reply.value.result, action)) {
+        return reply.value;
+      }
+    } else if (reply.value.error === "outcome-unknown") {
       throw new NoReply(`${OWNER} did not confirm the call`);
+    }
     // Only an owner of an older release finds a permanent entry too long.
-    else if (reply.value.error !== "until-too-far" || !("until" in action) || action.until !== FOREVER)
+    else if (reply.value.error !== "until-too-far" || !("until" in action) || action.until !== FOREVER) {
       throw new RefusedCommand(reply.value.error);
+    }
   }
   throw new Unavailable(OTHER_RELEASE);
 }
@@ -151,7 +155,9 @@ export async function callOwner(
  * blocked.
  */
 function isComplete({ retryAt, found }: CommandResult, action: CommandAction): boolean {
-  if (action.kind === "unblock") return found !== undefined;
+  if (action.kind === "unblock") {
+    return found !== undefined;
+  }
   return action.kind !== "peek" || action.cost === undefined || retryAt !== undefined;
 }
 
@@ -176,14 +182,20 @@ async function deliver(
   // by a deployment before the retry arrives.
   const isGuarded = needsDeduplication(command.action);
   const attempt = (isRepeat: boolean): Promise<Decoded<CommandReply>> => {
-    if (isRepeat) command = buildCommand(true);
+    if (isRepeat) {
+      command = buildCommand(true);
+    }
     return send(isGuarded ? encodeGuardedCommand(command) : encodeCommand(command));
   };
   const waitsFor = waitsUntil === undefined ? undefined : owner;
   const reply = await callWithRetries(attempt, { until, waitsFor, signal }).catch(fail);
-  if (!reply.ok || !("speaks" in reply.value)) return reply;
+  if (!reply.ok || !("speaks" in reply.value)) {
+    return reply;
+  }
   // A newer owner may have executed an earlier attempt, just before a rollback.
-  if (isGuarded && command.call?.isRepeat) throw new NoReply(`${OWNER} did not confirm the call`);
+  if (isGuarded && command.call?.isRepeat) {
+    throw new NoReply(`${OWNER} did not confirm the call`);
+  }
   const { speaks } = reply.value;
   const isOlder = speaks >= SCHEMA_MIN && (speaks < SCHEMA || (isGuarded && speaks === SCHEMA));
   return isOlder ? send(encodeCommand(command, speaks)).catch(fail) : reply;
@@ -203,15 +215,20 @@ export async function callWithTimeout<T>(target: string, call: () => Promise<T>)
 async function requireReply<T>(call: Promise<T>, timeoutMs: number): Promise<T> {
   // The reply is boxed, because a method may return `undefined`.
   const reply = await withTimeout(Promise.all([call]), timeoutMs);
-  if (reply === undefined) throw new CallTimeout();
+  if (reply === undefined) {
+    throw new CallTimeout();
+  }
   return reply[0];
 }
 
 function throwNoReply(target: string, cause: unknown): never {
   throwIfPluginMissing(cause);
-  if (isCallLimitReached(cause)) throw new NoReply("this invocation has reached Cloudflare's limit on calls");
-  if (cause instanceof CallTimeout)
+  if (isCallLimitReached(cause)) {
+    throw new NoReply("this invocation has reached Cloudflare's limit on calls");
+  }
+  if (cause instanceof CallTimeout) {
     throw new NoReply(`${target} could not be reached within ${formatDuration(COMMAND_TIMEOUT)}`);
+  }
   const [error, at] = [String(cause), Date.now()];
   if (error !== lastLogged.error || at - lastLogged.at >= LOG_INTERVAL_MS) {
     lastLogged = { error, at };
@@ -231,7 +248,9 @@ export async function forbidRepeat<T>(call: Promise<T>, risk: string): Promise<T
     return await call;
   } catch (error) {
     // An owner of another release has refused the call, so its outcome is known.
-    if (!(error instanceof NoReply)) throw error;
+    if (!(error instanceof NoReply)) {
+      throw error;
+    }
     throw new Unavailable(
       `${error.problem}. The call may have taken effect. Do not repeat it: ${risk}`,
       false,

@@ -39,13 +39,19 @@ export class DeferredRequests {
     decide: (now: EpochMs) => Decision | WaitingRequest,
   ): Promise<Decision | WaitingRequest> {
     const slot = this.#backlog.acquire(this.#getSource(requested, ctx), epochMs(Date.now()));
-    if (slot === undefined) return first;
+    if (slot === undefined) {
+      return first;
+    }
     let outcome: Decision | WaitingRequest = first;
     while (outcome.kind === "decided" && outcome.deferredPart !== undefined) {
       const waitedMs = between(since, epochMs(Date.now()));
-      if (waitedMs >= BACKLOG_WAIT_MAX) break;
+      if (waitedMs >= BACKLOG_WAIT_MAX) {
+        break;
+      }
       // Return what other rules had reserved.
-      for (const client of outcome.due) this.#owners.flush(client, ctx);
+      for (const client of outcome.due) {
+        this.#owners.flush(client, ctx);
+      }
       await sleep(RETRY_MIN_MS + getPollInterval(waitedMs));
       outcome = decide(epochMs(Date.now()));
     }

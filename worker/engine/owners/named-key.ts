@@ -27,7 +27,8 @@ export interface NamedKey {
 
 /** Resolves a key from its displayed hash. Throws `BadRequest` if the hash is malformed. */
 export function parseKeyHash(hash: string): NamedKey {
-  if (!KEY_HASH_PATTERN.test(hash))
+  if (!KEY_HASH_PATTERN.test(hash)) {
     throw new BadRequest(`key: expected a hash of 32 hex digits, got ${quote(hash)}`);
+  }
   return { hash, tagLo: parseTag(hash).lo, label: undefined };
 }

@@ -94,7 +94,9 @@ export class OwnerTransport {
     const delayMs = between(now, route.enqueue(pending, now));
     // Yield even without a delay, so that lease requests from the same event join the batch.
     await (delayMs > 0 ? sleep(delayMs) : undefined);
-    if (!route.has(pending)) return;
+    if (!route.has(pending)) {
+      return;
+    }
     now = epochMs(Date.now());
     let batch = route.takeBatch(now, now);
     while (batch !== undefined) {
@@ -104,13 +106,17 @@ export class OwnerTransport {
         items.map(({ call }) => call),
         ctx,
       );
-      for (const [index, { deliver }] of items.entries()) deliver(outcomes[index] ?? FAILED);
+      for (const [index, { deliver }] of items.entries()) {
+        deliver(outcomes[index] ?? FAILED);
+      }
       now = epochMs(Date.now());
       // If this request can make no more calls, another takes over: the sender of each pending lease request
       // has its own timer.
       batch = canCall(ctx, now) ? route.takeBatch(since, now, ticket) : undefined;
     }
-    if (route.isEmpty) this.#routes.delete(name);
+    if (route.isEmpty) {
+      this.#routes.delete(name);
+    }
   }
 
   /**

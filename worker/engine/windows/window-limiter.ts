@@ -48,8 +48,11 @@ export class WindowLimiter extends Limiter {
   override keepHubConnected(request: Request | undefined, now: EpochMs, ctx: WaitUntilContext): void {
     this.#base.keepHubConnected(request, now, ctx);
     this.#inheritChange(now);
-    if (this.hasHub) super.keepHubConnected(request, now, ctx);
-    else this.clients.invalidateBlocks(now);
+    if (this.hasHub) {
+      super.keepHubConnected(request, now, ctx);
+    } else {
+      this.clients.invalidateBlocks(now);
+    }
   }
 
   override catchUp(ctx: WaitUntilContext): Promise<void> | undefined {
@@ -68,7 +71,9 @@ export class WindowLimiter extends Limiter {
 
   override flushOutbox(now: EpochMs, ctx: WaitUntilContext): void {
     this.#base.flushOutbox(now, ctx);
-    if (this.hasHub) super.flushOutbox(now, ctx);
+    if (this.hasHub) {
+      super.flushOutbox(now, ctx);
+    }
   }
 }
 
@@ -81,7 +86,9 @@ const removeLocalQuota = ({ excessMax: _, ...rule }: Rule): Rule => ({
 
 function forwardUsage(base: Limiter, baseIndex: number, rules: readonly Rule[]): Meter | undefined {
   const { meter, clients } = base;
-  if (meter === undefined) return undefined;
+  if (meter === undefined) {
+    return undefined;
+  }
   // A candidate has its own records. It follows its rule's plans in both limiters.
   const toBaseIndex = (index: number): number => baseIndex + (rules[index]?.isCandidate ? index : 0);
   const toBase = (keyAndCost: KeyAndCost, part: RulePart): [KeyAndCost, RulePart] => {

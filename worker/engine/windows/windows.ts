@@ -64,14 +64,20 @@ export class Windows {
    */
   find(name: string, hasHub = false): Limiter | undefined {
     const existing = this.connected.get(name) ?? this.#recent.get(name);
-    if (existing !== undefined) return existing;
+    if (existing !== undefined) {
+      return existing;
+    }
     const { ruleTable, limiter, bindings } = this.#config;
     const [, baseRuleName = "", window = ""] = /^(.+)\.(\w+)$/.exec(name) ?? [];
     const definition = getDefinition(ruleTable, baseRuleName);
     const baseIndex = limiter.rules.findIndex((rule) => rule.name === baseRuleName);
-    if (definition?.window === undefined || baseIndex < 0 || !isWindow(window)) return undefined;
+    if (definition?.window === undefined || baseIndex < 0 || !isWindow(window)) {
+      return undefined;
+    }
     const parsed = parseRuleTable({ [name]: { ...definition, window } }, readIds(bindings).ids);
-    if (!parsed.ok) throw new BadRequest(parsed.problems.map(formatProblem).join("\n"));
+    if (!parsed.ok) {
+      throw new BadRequest(parsed.problems.map(formatProblem).join("\n"));
+    }
     const { enforceOff, siteAllow = [] } = limiter.rules[baseIndex] as Rule;
     const rules = parsed.rules.map((rule) => ({ ...rule, baseRuleName, ...(enforceOff && { enforceOff }) }));
     return new WindowLimiter(this.#config, baseIndex, addSiteAllowList(rules, siteAllow), hasHub);
@@ -80,12 +86,17 @@ export class Windows {
   /** Like `find`, for a call. It keeps the limiter for later calls, and has the hub store the name. */
   use(name: string, ctx: WaitUntilContext): Limiter | undefined {
     const limiter = this.find(name, this.connected.size < CONNECTED_MAX);
-    if (limiter === undefined) return undefined;
-    if (limiter.hasHub) this.connected.set(name, limiter);
-    else {
+    if (limiter === undefined) {
+      return undefined;
+    }
+    if (limiter.hasHub) {
+      this.connected.set(name, limiter);
+    } else {
       this.#recent.delete(name);
       this.#recent.set(name, limiter);
-      if (this.#recent.size > RECENT_MAX) this.#recent.delete(this.#recent.keys().next().value as string);
+      if (this.#recent.size > RECENT_MAX) {
+        this.#recent.delete(this.#recent.keys().next().value as string);
+      }
     }
     this.store(name, ctx);
     return limiter;
@@ -94,8 +105,12 @@ export class Windows {
   /** Has the hubs store a window's name. */
   store(name: string, ctx: WaitUntilContext): void {
     const resendAt = this.#sent.get(name);
-    if (resendAt !== undefined && resendAt > Date.now()) return;
-    if (this.#sent.size >= SENT_MAX) this.#sent.clear();
+    if (resendAt !== undefined && resendAt > Date.now()) {
+      return;
+    }
+    if (this.#sent.size >= SENT_MAX) {
+      this.#sent.clear();
+    }
     this.#sent.set(name, Date.now() + RESEND_MS);
     const stored = callWithTimeout(HUB, async () => this.#getHub().addWindow(name));
     ctx.waitUntil(
@@ -114,7 +129,9 @@ export class Windows {
     const { listed, used } = await callWithTimeout(HUB, () =>
       call().catch((error: unknown) => {
         // A hub of version 0.2.0 stores no windows.
-        if (!isMissingMethod(error)) throw error;
+        if (!isMissingMethod(error)) {
+          throw error;
+        }
         return { listed: [], used: [] };
       }),
     );

@@ -14,7 +14,9 @@ type LimitHandler<Env> = (
 
 /** Distinguishes a class from a fetch function. Both checks also work through a Proxy. */
 export function isClass(handler: unknown): boolean {
-  if (typeof handler !== "function") return false;
+  if (typeof handler !== "function") {
+    return false;
+  }
   const isDerived = "prototype" in (Object.getPrototypeOf(handler) ?? {});
   return isDerived || typeof handler.prototype?.fetch === "function";
 }
@@ -33,7 +35,9 @@ export function limitEntrypoint<Env>(
       super(...args);
       const [ctx, env] = args;
       const original = this.fetch;
-      if (typeof original !== "function") return;
+      if (typeof original !== "function") {
+        return;
+      }
       // The runtime creates an entrypoint for each request, so a call during that request is the handler's
       // own `this.fetch()`. A Durable Object serves many requests at once, and each of its calls counts.
       const servesOneRequest = !("storage" in Object(ctx));
@@ -41,7 +45,9 @@ export function limitEntrypoint<Env>(
       const fetch = (request: Request, ...rest: unknown[]): Response | Promise<Response> => {
         const call: FetchMethod = (allowedRequest) =>
           Reflect.apply(original, this, [allowedRequest, ...rest]);
-        if (isHandling) return call(request);
+        if (isHandling) {
+          return call(request);
+        }
         const handle: FetchMethod = async (allowedRequest) => {
           isHandling = servesOneRequest;
           try {

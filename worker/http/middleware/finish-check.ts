@@ -20,7 +20,9 @@ export class FinishStageCheck {
 
   /** Counts a request that needs the stage. Returns true if the stage is missing. */
   onRequest(now: EpochMs): boolean {
-    if (this.#isPresent) return false;
+    if (this.#isPresent) {
+      return false;
+    }
     this.#firstAt ??= now;
     this.#requests += 1;
     return this.#requests >= UNFINISHED_MIN && between(this.#firstAt, now) >= UNFINISHED_FOR;

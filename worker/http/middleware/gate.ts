@@ -37,8 +37,11 @@ export function copyRequest(request: Request, headers: Headers): Request {
   // An earlier middleware may have read the body. Hono caches what was read.
   const isBodyConsumed = request.bodyUsed || request.body?.locked === true;
   const copy = new Request(request, isBodyConsumed ? { headers, body: null } : { headers });
-  for (const name of Reflect.ownKeys(request))
-    if (!(name in copy)) Reflect.set(copy, name, Reflect.get(request, name));
+  for (const name of Reflect.ownKeys(request)) {
+    if (!(name in copy)) {
+      Reflect.set(copy, name, Reflect.get(request, name));
+    }
+  }
   return copy;
 }
 

@@ -6,7 +6,9 @@ export function readCachedBody({ req }: Context): Promise<Response> | undefined 
   // Despite their types, most entries are promises. Only older versions of Hono have `json`.
   const { arrayBuffer, blob, text, json, formData } = req.bodyCache;
   const cached: unknown = arrayBuffer ?? blob ?? text ?? formData ?? json?.then(JSON.stringify);
-  if (cached === undefined) return undefined;
+  if (cached === undefined) {
+    return undefined;
+  }
   const type = req.header("Content-Type") ?? "";
   return Promise.resolve(cached).then((body) =>
     body instanceof FormData

@@ -20,7 +20,8 @@ export const finishStageCheck: FinishStageCheck = new FinishStageCheck();
 export const finishRateLimit: ResponseHandler = async (response: unknown, request: IRequest) => {
   finishStageCheck.onStageSeen();
   let result = response;
-  for (const finalize of (request as WithUnfinished)[UNFINISHED]?.splice(0) ?? [])
+  for (const finalize of (request as WithUnfinished)[UNFINISHED]?.splice(0) ?? []) {
     result = (await finalize(result, request)) ?? result;
+  }
   return result;
 };

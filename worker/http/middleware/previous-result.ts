@@ -27,16 +27,20 @@ export function findPreviousResult(
     // Code can send one `Request` object many times, as tests do. Each time is another request.
     const isSentAgain =
       earlier.middleware === middleware && (dispatch === undefined || earlier.dispatch !== dispatch);
-    if (earlier.hasEnded || (isSentAgain && !isFromRuntime(earlier.request))) previous = result.previous;
+    if (earlier.hasEnded || (isSentAgain && !isFromRuntime(earlier.request))) {
+      previous = result.previous;
+    }
   }
-  if (!ctx) return previous;
+  if (!ctx) {
+    return previous;
+  }
   const holder = ctx as WithOriginal;
   const original = holder[ORIGINAL];
   if (original && Object.isExtensible(ctx)) {
     const { latest } = original;
-    if (request === latest.request || (previous !== undefined && previous === latest.result))
+    if (request === latest.request || (previous !== undefined && previous === latest.result)) {
       original.latest = current;
-    else if (previous === undefined && !latest.hasEnded && isCopy(request, original.request)) {
+    } else if (previous === undefined && !latest.hasEnded && isCopy(request, original.request)) {
       // Further copies count. Otherwise a batch endpoint would run any number of calls for the price of one.
       holder[ORIGINAL] = null;
       return latest.result;
@@ -48,8 +52,9 @@ export function findPreviousResult(
 /** Records the request if it is the first of its execution context. */
 export function recordOriginal(latest: RequestContext, ctx: object | undefined): void {
   const holder = ctx as WithOriginal;
-  if (Object.isExtensible(ctx) && holder[ORIGINAL] === undefined)
+  if (Object.isExtensible(ctx) && holder[ORIGINAL] === undefined) {
     holder[ORIGINAL] = { request: latest.request, latest };
+  }
 }
 
 /** Middlewares such as Hono's `methodOverride` continue an incoming request with a new `Request` for the same path. */

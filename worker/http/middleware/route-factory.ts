@@ -15,7 +15,9 @@ export interface RouteFactory {
 export const isRouteFactory = (value: unknown): value is RouteFactory => CREATE_ROUTE in Object(value);
 
 export function createRoute<Env, Context>(limiter: unknown, args: readonly unknown[]): Gate<Env, Context> {
-  if (isRouteFactory(limiter)) return limiter[CREATE_ROUTE](args);
+  if (isRouteFactory(limiter)) {
+    return limiter[CREATE_ROUTE](args);
+  }
   throw new TypeError(
     `rateLimit: expected a limiter from createLimiter as the first argument, got ${formatValue(limiter)}`,
   );

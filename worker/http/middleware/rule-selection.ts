@@ -28,7 +28,9 @@ export function getMatcher(limiter: Limiter, selection: RuleSelection): Matcher 
   matchers.set(limiter.noRules, cache);
   const id = `${selection.keepsOthers} ${selection.named} ${selection.skipped}`;
   const match = cache.get(id) ?? compileSelection(limiter, selection);
-  if (cache.size < MATCHERS_MAX) cache.set(id, match);
+  if (cache.size < MATCHERS_MAX) {
+    cache.set(id, match);
+  }
   return match;
 }
 
@@ -37,8 +39,12 @@ function compileSelection(
   { named, keepsOthers, skipped }: RuleSelection,
 ): Matcher {
   const selectPaths = (name: string, paths: readonly string[]): readonly string[] => {
-    if (skipped.includes(name)) return [];
-    if (named.includes(name)) return paths.length === 0 ? [EVERY_PATH] : paths;
+    if (skipped.includes(name)) {
+      return [];
+    }
+    if (named.includes(name)) {
+      return paths.length === 0 ? [EVERY_PATH] : paths;
+    }
     return keepsOthers ? paths : [];
   };
   const copies = rules.map((rule) => ({

@@ -12,16 +12,22 @@ type Callee = "object" | "worker";
 function countCall(context: RuntimeContext, callee: Callee, method: string): Error | undefined {
   counters.calls += 1;
   context.calls += 1;
-  if (context.calls === CALLS_MAX + 1)
+  if (context.calls === CALLS_MAX + 1) {
     reportViolation("call-limit", `one request made more than ${CALLS_MAX} calls; the last was ${method}()`);
-  if (context.calls > CALLS_MAX) return new Error("Too many API requests by single Worker invocation.");
-  if (callee === "object") return undefined;
+  }
+  if (context.calls > CALLS_MAX) {
+    return new Error("Too many API requests by single Worker invocation.");
+  }
+  if (callee === "object") {
+    return undefined;
+  }
   context.workerCalls += 1;
-  if (context.workerCalls === INVOCATIONS_MAX)
+  if (context.workerCalls === INVOCATIONS_MAX) {
     reportViolation(
       "invocation-limit",
       `one request invoked more than ${INVOCATIONS_MAX} Workers; the last call was ${method}()`,
     );
+  }
   return context.workerCalls >= INVOCATIONS_MAX ? new Error("Subrequest depth limit exceeded.") : undefined;
 }
 
@@ -29,11 +35,15 @@ function limitCalls<Stub extends object>(stub: Stub, callee: Callee): Stub {
   return new Proxy(stub, {
     get(_, name) {
       const value: unknown = Reflect.get(stub, name);
-      if (typeof value !== "function" || typeof name !== "string" || name in Object.prototype) return value;
+      if (typeof value !== "function" || typeof name !== "string" || name in Object.prototype) {
+        return value;
+      }
       const apply = (_method: unknown, _this: unknown, args: unknown[]): unknown => {
         const context = contexts.getStore();
         const error = context && countCall(context, callee, name);
-        if (error !== undefined) return Promise.reject(error);
+        if (error !== undefined) {
+          return Promise.reject(error);
+        }
         const result = Reflect.apply(value, stub, args);
         const sync = (): void => context?.clock.sync();
         result?.then?.(sync, sync);
@@ -49,9 +59,12 @@ const limited = new WeakSet<object>();
 /** All namespaces share their methods, including those of `exports` and of `jurisdiction()`. */
 function limitNamespaces(namespace: object): void {
   let prototype: object | null = Object.getPrototypeOf(namespace);
-  while (prototype !== null && !Object.hasOwn(prototype, "getByName"))
+  while (prototype !== null && !Object.hasOwn(prototype, "getByName")) {
     prototype = Object.getPrototypeOf(prototype);
-  if (prototype === null || limited.has(prototype)) return;
+  }
+  if (prototype === null || limited.has(prototype)) {
+    return;
+  }
   limited.add(prototype);
   for (const name of ["get", "getByName"]) {
     const getStub = Reflect.get(prototype, name);
@@ -66,11 +79,18 @@ function limitNamespaces(namespace: object): void {
  * @param objectBindings service bindings that stand in for a Durable Object
  */
 export function limitBindings(env: object, exports: object, objectBindings: readonly string[]): void {
-  if (limited.has(env)) return;
+  if (limited.has(env)) {
+    return;
+  }
   limited.add(env);
-  for (const value of [...Object.values(env), ...Object.values(exports)])
-    if (Object(value) === value) limitNamespaces(value);
-  for (const [name, value] of Object.entries(env))
-    if (Object.prototype.toString.call(value) === "[object Fetcher]")
+  for (const value of [...Object.values(env), ...Object.values(exports)]) {
+    if (Object(value) === value) {
+      limitNamespaces(value);
+    }
+  }
+  for (const [name, value] of Object.entries(env)) {
+    if (Object.prototype.toString.call(value) === "[object Fetcher]") {
       Reflect.set(env, name, limitCalls(value, objectBindings.includes(name) ? "object" : "worker"));
+    }
+  }
 }

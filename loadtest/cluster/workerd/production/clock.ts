@@ -38,7 +38,9 @@ export class Clock {
 
   now(): number {
     // Code that runs after the end of a turn was started by I/O.
-    if (this.#turnEnd === undefined) this.sync();
+    if (this.#turnEnd === undefined) {
+      this.sync();
+    }
     return this.#now;
   }
 
@@ -60,11 +62,12 @@ export class Clock {
 
   /** A timer that continues a busy loop is reported and never fires, as if the request had reached its CPU limit. */
   schedule(callback: () => void, delayMs: unknown): Timer {
-    if (this.#timers.length >= PENDING_MAX)
+    if (this.#timers.length >= PENDING_MAX) {
       throw new DOMException(
         "You have exceeded the number of active timeouts you may set.",
         "QuotaExceededError",
       );
+    }
     const wholeMs = Math.max(0, Math.trunc(Number(delayMs)) || 0);
     const at = this.now() + wholeMs;
     const timer = { at, callback, chainLength: wholeMs === 0 ? this.#chainLength + 1 : 0 };
@@ -78,14 +81,20 @@ export class Clock {
     }
     const index = this.#timers.findLastIndex((other) => other.at <= at) + 1;
     this.#timers.splice(index, 0, timer);
-    if (index === 0) this.#arm();
+    if (index === 0) {
+      this.#arm();
+    }
     return timer;
   }
 
   cancel(timer: Timer): void {
     const index = this.#timers.indexOf(timer);
-    if (index >= 0) this.#timers.splice(index, 1);
-    if (index === 0) this.#arm();
+    if (index >= 0) {
+      this.#timers.splice(index, 1);
+    }
+    if (index === 0) {
+      this.#arm();
+    }
   }
 
   #arm(): void {
@@ -97,7 +106,9 @@ export class Clock {
   #fire(): void {
     const timer = this.#timers.shift();
     this.#arm();
-    if (timer === undefined) return;
+    if (timer === undefined) {
+      return;
+    }
     this.#beginTurn(timer.at);
     this.#chainLength = timer.chainLength;
     counters.timers += 1;

@@ -18,5 +18,7 @@ export const contexts = new AsyncLocalStorage<RuntimeContext>();
 /** An event has reached a context. */
 export function beginEvent(context: RuntimeContext): void {
   context.clock.sync();
-  if (context.lifetime === undefined) Object.assign(context, { calls: 0, workerCalls: 0 });
+  if (context.lifetime === undefined) {
+    Object.assign(context, { calls: 0, workerCalls: 0 });
+  }
 }

@@ -28,7 +28,9 @@ Reflect.set(globalThis, "productionRules", {
   /** Cancels the current request this long after its response. */
   cancelAfter(ms: number): void {
     const lifetime = contexts.getStore()?.lifetime;
-    if (lifetime !== undefined) lifetime.gracePeriodMs = ms;
+    if (lifetime !== undefined) {
+      lifetime.gracePeriodMs = ms;
+    }
   },
 });
 
@@ -42,14 +44,19 @@ const createContext = (lifetime?: Lifetime): RuntimeContext => ({
 function runRequest(ctx: ExecutionContext, event: unknown, handle: () => unknown): unknown {
   const lifetime = new Lifetime(ctx);
   const respond = (result?: unknown): void => lifetime.respond(result);
-  if (event instanceof Request) event.signal.addEventListener("abort", () => respond());
+  if (event instanceof Request) {
+    event.signal.addEventListener("abort", () => respond());
+  }
   let result: unknown;
   try {
     result = contexts.run(createContext(lifetime), handle);
     return result;
   } finally {
-    if (result instanceof Promise) result.then(respond, () => respond());
-    else respond(result);
+    if (result instanceof Promise) {
+      result.then(respond, () => respond());
+    } else {
+      respond(result);
+    }
   }
 }
 
@@ -66,10 +73,13 @@ function runObjectEvent(object: object, handle: () => unknown): unknown {
 function listMethods(target: object): ReadonlyMap<string, Method> {
   const bases = [null, Object.prototype, DurableObject.prototype, WorkerEntrypoint.prototype];
   const methods = new Map<string, Method>();
-  for (let level = target; !bases.includes(level); level = Object.getPrototypeOf(level))
-    for (const [name, { value }] of Object.entries(Object.getOwnPropertyDescriptors(level)))
-      if (typeof value === "function" && name !== "constructor" && !methods.has(name))
+  for (let level = target; !bases.includes(level); level = Object.getPrototypeOf(level)) {
+    for (const [name, { value }] of Object.entries(Object.getOwnPropertyDescriptors(level))) {
+      if (typeof value === "function" && name !== "constructor" && !methods.has(name)) {
         methods.set(name, value);
+      }
+    }
+  }
   return methods;
 }
 
@@ -79,11 +89,15 @@ function instrumentClass(
   { objectBindings = [], playsNetwork = false }: EmulationOptions,
 ): void {
   const isEntrypoint = prototype instanceof WorkerEntrypoint;
-  if (isEntrypoint && playsNetwork) return;
+  if (isEntrypoint && playsNetwork) {
+    return;
+  }
   for (const [name, method] of listMethods(prototype)) {
     function value(this: { ctx: ExecutionContext; env?: object }, ...args: unknown[]): unknown {
       const handle = (): unknown => method.apply(this, args);
-      if (contexts.getStore() !== undefined) return handle();
+      if (contexts.getStore() !== undefined) {
+        return handle();
+      }
       limitBindings(this.env ?? {}, exports, objectBindings);
       return isEntrypoint ? runRequest(this.ctx, args[0], handle) : runObjectEvent(this, handle);
     }
@@ -94,7 +108,9 @@ function instrumentClass(
 function instrumentHandlers(handlers: object, { objectBindings = [] }: EmulationOptions): object {
   const wrapped = ["fetch", "scheduled", "queue", "email", "tail"].flatMap((name) => {
     const method: unknown = Reflect.get(handlers, name);
-    if (typeof method !== "function") return [];
+    if (typeof method !== "function") {
+      return [];
+    }
     const handler = (event: unknown, env: object, ctx: ExecutionContext): unknown => {
       limitBindings(env, exports, objectBindings);
       return runRequest(ctx, event, () => method.call(handlers, event, env, ctx));
@@ -106,10 +122,14 @@ function instrumentHandlers(handlers: object, { objectBindings = [] }: Emulation
 
 /** Instruments the exported classes of a module, and returns the default export to use in place of its own. */
 export function instrument(module: Readonly<Record<string, unknown>>, options: EmulationOptions): unknown {
-  if (options.playsNetwork === true) treatWaitsAsIo();
-  for (const value of new Set(Object.values(module)))
-    if (typeof value === "function" && value.prototype !== undefined)
+  if (options.playsNetwork === true) {
+    treatWaitsAsIo();
+  }
+  for (const value of new Set(Object.values(module))) {
+    if (typeof value === "function" && value.prototype !== undefined) {
       instrumentClass(value.prototype, options);
+    }
+  }
   const { default: main = {} } = module;
   return typeof main === "function" || options.playsNetwork === true
     ? main

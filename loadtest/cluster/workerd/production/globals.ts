@@ -15,15 +15,20 @@ function replaceTimer(name: "setTimeout" | "setInterval"): void {
   const start = globalThis[name].bind(globalThis) as (...args: unknown[]) => number;
   const replacement = (callback: Callback, delayMs: unknown = 0, ...args: unknown[]): number => {
     const clock = contexts.getStore()?.clock;
-    if (clock === undefined) return start(callback, delayMs, ...args);
+    if (clock === undefined) {
+      return start(callback, delayMs, ...args);
+    }
     const pending = timers.get(clock) ?? new Map<number, Timer>();
     timers.set(clock, pending);
     lastId -= 1;
     const id = lastId;
     const runInCaller = AsyncLocalStorage.snapshot();
     const fire = (): void => {
-      if (name === "setInterval") pending.set(id, clock.schedule(fire, delayMs));
-      else pending.delete(id);
+      if (name === "setInterval") {
+        pending.set(id, clock.schedule(fire, delayMs));
+      } else {
+        pending.delete(id);
+      }
       runInCaller(() => callback(...args));
     };
     pending.set(id, clock.schedule(fire, delayMs));
@@ -38,8 +43,11 @@ function clearTimer(id: number | null | undefined): void {
   const pending = clock && timers.get(clock);
   const timer = pending?.get(id ?? 0);
   pending?.delete(id ?? 0);
-  if (timer === undefined) native.clearTimeout(id ?? null);
-  else clock?.cancel(timer);
+  if (timer === undefined) {
+    native.clearTimeout(id ?? null);
+  } else {
+    clock?.cancel(timer);
+  }
 }
 
 function replaceClocks(): void {

@@ -32,14 +32,19 @@ export class Lifetime {
 
   /** The handler has returned `result` or thrown, or the client has disconnected. */
   respond(result?: unknown): void {
-    if (this.#hasResponded) return;
+    if (this.#hasResponded) {
+      return;
+    }
     this.#hasResponded = true;
     const response = result instanceof Response ? result : undefined;
     if (response?.webSocket) {
       // A socket that is passed on from elsewhere has no end in this request.
-      for (const type of ["close", "error"] as const)
+      for (const type of ["close", "error"] as const) {
         otherEnds.get(response.webSocket)?.addEventListener(type, () => this.#cancelLater());
-    } else if (!response?.headers.get("Content-Type")?.startsWith("text/event-stream")) this.#cancelLater();
+      }
+    } else if (!response?.headers.get("Content-Type")?.startsWith("text/event-stream")) {
+      this.#cancelLater();
+    }
   }
 
   /** A pending timer does not keep a request alive, so this one fires only if something else does. */

@@ -74,7 +74,9 @@ function useList(name: ListName): { readonly list?: LoadedList; readonly error?:
   // This runs after every render, and the dashboard renders at least once a second.
   useEffect(() => {
     const startedAt = performance.now();
-    if (version === last.version || startedAt < last.nextAt) return;
+    if (version === last.version || startedAt < last.nextAt) {
+      return;
+    }
     Object.assign(last, { version, nextAt: Infinity });
     void fetchList(store.requireAccess(), name, store.ui.ruleFilter)
       .then(
@@ -102,7 +104,9 @@ function ListCard({ name }: { readonly name: ListName }): VNode {
   );
   const formatLimit = ({ rule: ruleName, limit = 0 }: BanRow): string => {
     const rule = model.rules.get(ruleName);
-    if (rule === undefined) return formatCount(limit);
+    if (rule === undefined) {
+      return formatCount(limit);
+    }
     return isUnlimited(limit, rule) ? "No limit" : formatQuota({ ...rule, limit });
   };
   const columns: readonly Column<BanRow>[] = [
@@ -220,7 +224,7 @@ function Target({ row }: { readonly row: BanRow }): VNode {
   const { store } = useDashboard();
   const target = row.shownAs ? { client: row.shownAs } : row.target;
   // A network has no counter or timeline to open.
-  if ("client" in target && isNetworkHash(target.client.hash ?? ""))
+  if ("client" in target && isNetworkHash(target.client.hash ?? "")) {
     return (
       <span class="name-cell">
         <Key text={target.client.key} />
@@ -229,7 +233,8 @@ function Target({ row }: { readonly row: BanRow }): VNode {
         </Pill>
       </span>
     );
-  if ("client" in target)
+  }
+  if ("client" in target) {
     return (
       <span class="name-cell">
         <button type="button" class="row-button" onClick={() => store.openClient(target.client)}>
@@ -237,6 +242,7 @@ function Target({ row }: { readonly row: BanRow }): VNode {
         </button>
       </span>
     );
+  }
   const attributes = formatCommonAttributes(target.common);
   return (
     <>
@@ -261,14 +267,17 @@ function RemoveButton({ row, name }: { readonly row: BanRow; readonly name: List
         )
       : changeGroup(store, { what: "unban", rule, common: target.common }, target.hashes, () => undefined);
   const onClick = (): void => {
-    if (step === "Removing…") return;
+    if (step === "Removing…") {
+      return;
+    }
     setStep(step === "Remove" ? "Confirm" : "Removing…");
-    if (step === "Confirm")
+    if (step === "Confirm") {
       void remove()
         .catch((error: unknown) =>
           store.update({ notice: { text: `Not removed: ${getErrorMessage(error)}`, isError: true } }),
         )
         .then(() => setStep("Remove"));
+    }
   };
   return (
     <button

@@ -69,7 +69,9 @@ export function BarChart(props: BarChartProps): VNode {
       End: last,
     };
     const move = moves[event.key];
-    if (move === undefined) return;
+    if (move === undefined) {
+      return;
+    }
     event.preventDefault();
     moveTo(clamp(current + move));
   };

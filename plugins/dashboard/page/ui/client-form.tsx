@@ -81,8 +81,12 @@ export function ClientForm({
   const scope = chosenScope ?? defaultScope;
   const others = (client.others ?? []).map(([rule, hash]) => ({ rule, hash, key: hash }));
   const getActions = (rule: string): readonly [...OperatorAction[], OperatorAction] => {
-    if (kind === "block") return [{ kind, seconds, ...reason, ...(scope === "site" && { confirm: true }) }];
-    if (kind === "override") return [{ kind, seconds, limit: Number(limit), ...reason }];
+    if (kind === "block") {
+      return [{ kind, seconds, ...reason, ...(scope === "site" && { confirm: true }) }];
+    }
+    if (kind === "override") {
+      return [{ kind, seconds, limit: Number(limit), ...reason }];
+    }
     const exemption: OperatorAction = {
       kind: "override",
       seconds,

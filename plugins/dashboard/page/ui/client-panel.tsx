@@ -45,7 +45,9 @@ const ACTIONS: readonly (readonly [OperatorActionKind, string])[] = [
 
 /** A client from the page's URL is known only by its hash, until a message contains its readable key. */
 function resolveClient({ store: { state }, model }: Dashboard, client: SelectedClient): SelectedClient {
-  if (client.key !== client.hash && client.others !== undefined) return client;
+  if (client.key !== client.hash && client.others !== undefined) {
+    return client;
+  }
   const known = listDenialPeriods(state, new Set([client.hash])).find(({ rule }) => rule === client.rule);
   const readable = known?.key ?? model.snapshot.chosen?.key ?? state.client?.accounts[0]?.key;
   const key = client.key === client.hash ? (readable ?? client.key) : client.key;
@@ -64,11 +66,12 @@ function useAddressBan(
   const lastChangeAt = listManualChanges(store.state)[0]?.at;
   useEffect(() => {
     let isLatest = true;
-    if (key !== undefined)
+    if (key !== undefined) {
       fetchSiteBanEnd(store.requireAccess(), key).then(
         (until) => isLatest && setBan({ key, until }),
         () => undefined,
       );
+    }
     return () => {
       isLatest = false;
     };

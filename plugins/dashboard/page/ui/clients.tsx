@@ -100,7 +100,7 @@ export function ClientsView(): VNode {
 
 function Name({ row: { target, reason } }: { readonly row: TableRow }): VNode {
   const { store } = useDashboard();
-  if ("client" in target)
+  if ("client" in target) {
     return (
       <span class="name-cell">
         <button type="button" class="row-button who" onClick={() => store.openClient(target.client)}>
@@ -109,6 +109,7 @@ function Name({ row: { target, reason } }: { readonly row: TableRow }): VNode {
         {reason && <Pill tone={reason === "regular" ? "accent" : "neutral"}>{REASONS[reason][0]}</Pill>}
       </span>
     );
+  }
   const { group } = target;
   const attributes = formatCommonAttributes(group.common);
   return (
@@ -201,8 +202,9 @@ function clickRowButton({ target }: MouseEvent): void {
     !(target instanceof Element) ||
     target.closest("button") !== null ||
     getSelection()?.isCollapsed === false
-  )
+  ) {
     return;
+  }
   target.closest("tbody tr")?.querySelector("button")?.click();
 }
 

@@ -140,7 +140,9 @@ export function Select<T>({ label, isLabelHidden, value, options, onChange }: Se
   );
   const select = (index: number): void => {
     const option = options[index];
-    if (option !== undefined) onChange(option[0]);
+    if (option !== undefined) {
+      onChange(option[0]);
+    }
   };
   return (
     <div class="field">
@@ -224,10 +226,14 @@ export function sortRows<Row>(
   sorting: Sorting | undefined,
 ): readonly Row[] {
   const getValue = columns.find(({ name }) => name === sorting?.column)?.getSortValue;
-  if (getValue === undefined) return rows;
+  if (getValue === undefined) {
+    return rows;
+  }
   return rows.toSorted((first, second) => {
     const [a, b] = [getValue(first), getValue(second)];
-    if (a === undefined || b === undefined) return Number(a === undefined) - Number(b === undefined);
+    if (a === undefined || b === undefined) {
+      return Number(a === undefined) - Number(b === undefined);
+    }
     const order = typeof a === "string" ? a.localeCompare(String(b), "en", { numeric: true }) : a - Number(b);
     return sorting?.isAscending ? order : -order;
   });

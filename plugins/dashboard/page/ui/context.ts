@@ -14,7 +14,9 @@ export const DashboardContext = createContext<Dashboard | undefined>(undefined);
 
 export function useDashboard(): Dashboard {
   const dashboard = useContext(DashboardContext);
-  if (dashboard === undefined) throw new Error("useDashboard needs a DashboardContext");
+  if (dashboard === undefined) {
+    throw new Error("useDashboard needs a DashboardContext");
+  }
   return dashboard;
 }
 
@@ -24,7 +26,9 @@ export function useWidth(): readonly [RefObject<HTMLDivElement | null>, number] 
   const [width, setWidth] = useState(0);
   useLayoutEffect(() => {
     const element = ref.current;
-    if (element === null) return undefined;
+    if (element === null) {
+      return undefined;
+    }
     setWidth(element.clientWidth);
     const observer = new ResizeObserver(() => setWidth(element.clientWidth));
     observer.observe(element);
@@ -49,7 +53,9 @@ export function useTask(): Task {
     isRunning: task.isRunning,
     error: task.error,
     run(action) {
-      if (task.isRunning) return;
+      if (task.isRunning) {
+        return;
+      }
       setTask({ isRunning: true });
       action().then(
         () => setTask({ isRunning: false }),
@@ -69,7 +75,9 @@ export function useFocusOnMount<T extends HTMLElement>(): RefObject<T | null> {
     return () =>
       queueMicrotask(() => {
         const element = previous.current;
-        if (document.activeElement === document.body && element instanceof HTMLElement) element.focus();
+        if (document.activeElement === document.body && element instanceof HTMLElement) {
+          element.focus();
+        }
       });
   }, []);
   return ref;

@@ -172,7 +172,9 @@ function Steps({ cluster, rule, demo, onStart }: StepsProps): VNode {
   const isOver = done === steps.length || task.error !== undefined;
   const run = (): void =>
     task.run(() => {
-      if (demo !== undefined && !isOver) return demo.runStep();
+      if (demo !== undefined && !isOver) {
+        return demo.runStep();
+      }
       const pauseMs = matchMedia("(prefers-reduced-motion: reduce)").matches ? 0 : REQUEST_PAUSE_MS;
       const started = new Demo({ cluster, rule, pauseMs, onChange: () => store.renderNow() });
       onStart(started);

@@ -28,7 +28,9 @@ const LABELS: Readonly<
 
 /** Describes whether the group looks like an attack, or like legitimate clients whose limit is too low. */
 function describeRegulars({ clients, regulars }: GroupLine): string {
-  if (regulars === 0) return "All of these clients are new, which suggests an attack.";
+  if (regulars === 0) {
+    return "All of these clients are new, which suggests an attack.";
+  }
   const summary = `${formatCount(regulars)} of these clients ${regulars === 1 ? "was" : "were"} allowed for a long time before.`;
   return regulars > clients / 2 ? `${summary} The limit may be too low.` : summary;
 }
@@ -108,7 +110,9 @@ function GroupForm({ what, group: { rule, common, clients }, onClose }: GroupFor
     const individuals = new Set(everywhere.getTotals(model.now).listed.map(({ hash }) => hash));
     return everywhere.listGroupHashes(rule, common, individuals, model.now);
   });
-  if (hashes.length === 0) return <p class="callout">None of these clients is limited any more.</p>;
+  if (hashes.length === 0) {
+    return <p class="callout">None of these clients is limited any more.</p>;
+  }
   const isBan = what === "block";
   const [, verb, effect] = LABELS[what];
   const title = `${verb} ${pluralize(hashes.length, "client")}`;

@@ -39,7 +39,9 @@ interface Arc {
 /** Returns the arcs from the POPs that forward a client's requests to its owner. */
 export function buildForwardArcs(badges: readonly PopBadge[]): readonly Arc[] {
   const owner = badges.find(({ isOwner }) => isOwner)?.pop;
-  if (owner === undefined) return [];
+  if (owner === undefined) {
+    return [];
+  }
   return badges
     .filter(
       ({ pop, isForwarding, weight }) =>
@@ -67,8 +69,9 @@ export function TrafficMap({ pastRates, followsClient, onPop }: TrafficMapProps)
   const client = followsClient ? store.ui.client : undefined;
   const badges = pops.filter(Boolean).map((pop): PopBadge => {
     const rate = rates.get(pop) ?? 0;
-    if (client === undefined)
+    if (client === undefined) {
       return { pop, weight: rate, count: formatRate(rate), label: `${formatRate(rate)} requests per second` };
+    }
     const { used = 0, claimed = false, blockedUntil = 0 } = chosen?.pops.get(pop) ?? {};
     return {
       pop,

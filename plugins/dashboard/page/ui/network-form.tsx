@@ -27,8 +27,9 @@ export function NetworkForm({ onClose }: { onClose(): void }): VNode {
     const asNetwork =
       address && (address.includes("/") ? address : `${address}/${address.includes(":") ? 128 : 32}`);
     const key = network?.text ?? (address && rule === WHOLE_SITE ? text.trim() : asNetwork);
-    if (key === undefined)
+    if (key === undefined) {
       throw new Error("Enter an IP address, or a network such as 198.51.100.0/24 or 2001:db8::/48.");
+    }
     await changeClient(store, [{ rule, key, hash: null }], () => [
       { kind: "block", seconds, ...reason, ...(network?.isWide && { confirm: true }) },
     ]);

@@ -309,7 +309,9 @@ function AccuracyCard(): VNode | null {
   const { ruleFilter } = store.ui;
   const stats =
     store.state.accuracy?.rules.filter(({ rule }) => ruleFilter === undefined || rule === ruleFilter) ?? [];
-  if (stats.length === 0) return null;
+  if (stats.length === 0) {
+    return null;
+  }
   return (
     <Card title="Accuracy" hint="The limiter compared with an exact counter, for 1 % of clients">
       <Table

@@ -15,7 +15,9 @@ export function Panel({ title, subtitle, children }: PanelProps): VNode {
   const heading = useFocusOnMount<HTMLHeadingElement>();
   useEffect(() => {
     const closeOnEscape = ({ key }: KeyboardEvent): void => {
-      if (key === "Escape" && document.querySelector("dialog[open]") === null) store.closePanel();
+      if (key === "Escape" && document.querySelector("dialog[open]") === null) {
+        store.closePanel();
+      }
     };
     addEventListener("keydown", closeOnEscape);
     return () => removeEventListener("keydown", closeOnEscape);

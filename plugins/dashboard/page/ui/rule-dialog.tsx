@@ -114,7 +114,9 @@ export function RuleDialog({
     };
     const unconfirmed = await changeRule(store.requireAccess(), target.rule, body);
     setWarning(unconfirmed);
-    if (unconfirmed !== undefined) return;
+    if (unconfirmed !== undefined) {
+      return;
+    }
     dialog.current?.close();
     store.update({
       notice: { text: `${kind === "end" ? "Reverted" : "Changed"} ${formatTarget(target)} for all clients.` },

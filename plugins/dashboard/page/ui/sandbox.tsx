@@ -64,8 +64,9 @@ export function useSender(cluster: Cluster) {
       const text = await action();
       const [key, { client }] = [`ip=${request.ip}`, store.ui];
       setHasSent(true);
-      if (target?.isByAddress && (client?.key !== key || client.rule !== target.rule))
+      if (target?.isByAddress && (client?.key !== key || client.rule !== target.rule)) {
         store.update({ client: { rule: target.rule, key, hash: null } });
+      }
       return text;
     });
   return {
@@ -167,8 +168,9 @@ export function FaultsCard({
     return `Disconnected ${[...cuts].join(", ")}.`;
   };
   const restart = async (): Promise<string> => {
-    if (client === undefined)
+    if (client === undefined) {
       throw new Error("Run the demo or send some requests first, so that a client has an owner.");
+    }
     await cluster.fault({ kill: "owner", rule: client.rule, key: client.key });
     return `Restarted the owner of ${formatKey(client.key)}. It continues from its stored counter.`;
   };

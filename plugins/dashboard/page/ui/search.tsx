@@ -42,11 +42,17 @@ export function useSearch(): Search {
     latest.current += 1;
     const id = latest.current;
     setResult(text === "" ? undefined : { message: "Searching…" });
-    if (text === "") return;
+    if (text === "") {
+      return;
+    }
     void search(dashboard, text).then((found) => {
-      if (id !== latest.current) return;
+      if (id !== latest.current) {
+        return;
+      }
       setResult(found);
-      if (found.best !== undefined) dashboard.store.openClient(found.best.client);
+      if (found.best !== undefined) {
+        dashboard.store.openClient(found.best.client);
+      }
     });
   };
   return { result, run };
@@ -86,32 +92,39 @@ async function search({ store }: Dashboard, text: string): Promise<SearchResult>
     });
   // Prefer the rule that rejects the client.
   const best = exact.find(({ status }) => !/^(?:allowed|not)\b/.test(status)) ?? exact[0];
-  if (best !== undefined)
+  if (best !== undefined) {
     return {
       message: `${formatKey(text)}: ${best.status}.`,
       best,
       ...(exact.length > 1 && { matches: exact }),
     };
+  }
 
-  if (found.some(({ accounts }) => accounts[0]?.bannedUntil))
+  if (found.some(({ accounts }) => accounts[0]?.bannedUntil)) {
     return { message: `${formatKey(text)}: banned. See Bans and overrides.` };
+  }
 
   const needle = text.toLowerCase();
   const similar = new Map<string, SelectedClient>();
-  for (const client of [...periods, ...snapshot.clients, ...limited])
-    if (client.key.toLowerCase().includes(needle) || client.hash?.startsWith(needle))
+  for (const client of [...periods, ...snapshot.clients, ...limited]) {
+    if (client.key.toLowerCase().includes(needle) || client.hash?.startsWith(needle)) {
       similar.set(`${client.rule} ${client.hash ?? client.key}`, client);
+    }
+  }
   const matches = [...similar.values()].slice(0, MATCHES_MAX).map((client) => {
     const isLimited = limited.some(({ hash }) => hash === client.hash);
     return isLimited ? toMatch(client) : { client, status: "" };
   });
-  if (matches.length > 0)
+  if (matches.length > 0) {
     return {
       message: `${pluralize(similar.size, "matching client")}:`,
       matches,
       best: similar.size === 1 ? matches[0] : undefined,
     };
-  if (error !== undefined) return { message: `The search failed: ${error}` };
+  }
+  if (error !== undefined) {
+    return { message: `The search failed: ${error}` };
+  }
   return {
     message: found.every(({ accounts }) => accounts.length > 0)
       ? `${formatKey(text)}: no recent requests. Check the spelling, or enter the whole key.`

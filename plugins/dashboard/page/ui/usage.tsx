@@ -56,7 +56,7 @@ export function UsageView(): VNode {
     usage && (ruleFilter ?? name) === name ? name : [],
   );
   const rule = rules.includes(selected) ? selected : rules[0];
-  if (rule === undefined)
+  if (rule === undefined) {
     return (
       <div class="card">
         {store.state.beganAt === 0 ? (
@@ -75,6 +75,7 @@ export function UsageView(): VNode {
         )}
       </div>
     );
+  }
   const today = new Date(model.now);
   const getMonthStart = (ago: number): number => Date.UTC(today.getUTCFullYear(), today.getUTCMonth() - ago);
   const [from, to] = [getMonthStart(monthsAgo), getMonthStart(monthsAgo - 1)];
@@ -145,7 +146,9 @@ function summarize({ usage, differs, pending = 0 }: UsageReport, from: number, t
   const byKey = new Map<string, ClientUsage>();
   for (const { key, from: start, admitted, denied } of usage) {
     const day = days[Math.floor((Date.parse(start) - from) / DAY_MS)];
-    if (day === undefined) continue;
+    if (day === undefined) {
+      continue;
+    }
     day.requests += admitted + denied;
     day.rejected += denied;
     const client = byKey.get(key) ?? { key, allowed: 0, rejected: 0 };
@@ -186,7 +189,7 @@ function Report({
     return () => clearInterval(timer);
   }, [store, route, from, to]);
   const problem = error && `Reason: ${error}. The dashboard tries again every 10 seconds.`;
-  if (summary === undefined || summary.clients.length === 0)
+  if (summary === undefined || summary.clients.length === 0) {
     return (
       <div class="card">
         {problem ? (
@@ -200,6 +203,7 @@ function Report({
         )}
       </div>
     );
+  }
   const { days, clients, isComplete, differingDays, pending } = summary;
   const allowed = clients.reduce((sum, client) => sum + client.allowed, 0);
   const rejected = clients.reduce((sum, client) => sum + client.rejected, 0);

@@ -25,16 +25,21 @@ export class Adjustments extends LimitChecker {
     const { action, key } = command;
     const { history } = this;
     const ledger = history.findLedger(key);
-    if (ledger === undefined || action.kind !== "adjust") return;
+    if (ledger === undefined || action.kind !== "adjust") {
+      return;
+    }
     const first = ledger.adjustments.get(action.id)?.command.action as Adjustment | undefined;
     const isReused = first !== undefined && first.amount !== action.amount;
     const subject = `${JSON.stringify(action)} for ${ledger.client}`;
     if ("error" in reply) {
       // A stale duplicate of the owner refuses without a write, and so without noticing that it is stale.
       const isExpected = reply.error === "key-reused" ? isReused : reply.error === "count-too-large";
-      if (!isExpected && history.world.tally.faults.stale === 0)
+      if (!isExpected && history.world.tally.faults.stale === 0) {
         this.fail(`${subject} was refused: ${reply.error}`);
-      if (isReused) history.world.tally.features.reused += 1;
+      }
+      if (isReused) {
+        history.world.tally.features.reused += 1;
+      }
       return;
     }
     const isDuplicate = ledger.adjustments.get(action.id) !== done;
@@ -48,7 +53,9 @@ export class Adjustments extends LimitChecker {
       (isDuplicate === (result.duplicate === true) ? undefined : `has duplicate: ${result.duplicate}`) ??
       this.#checkTopUp(ledger, result.topUp, history.getOwnerSpan(ledger, at)) ??
       (action.type === "set-count" && !isDuplicate ? checkCount(action.amount, result, held) : undefined);
-    if (problem !== undefined) this.fail(`${subject} ${problem}`);
+    if (problem !== undefined) {
+      this.fail(`${subject} ${problem}`);
+    }
   }
 
   #checkTopUp(ledger: Ledger, reported: number | undefined, span: Span): string | undefined {
@@ -63,23 +70,31 @@ export class Adjustments extends LimitChecker {
     const { history } = this;
     const sent = history.findSentRequest(leaseRequest);
     // A stale duplicate of the owner has not seen the latest top-ups.
-    if (sent === undefined || reply.kind !== "granted" || history.world.tally.faults.stale > 0) return;
+    if (sent === undefined || reply.kind !== "granted" || history.world.tally.faults.stale > 0) {
+      return;
+    }
     const { ledger, at } = sent;
     const problem = this.#checkTopUp(ledger, reply.topUp?.amount, history.getOwnerSpan(ledger, at));
-    if (problem !== undefined)
+    if (problem !== undefined) {
       this.fail(`the reply to ${leaseRequest.source} for ${ledger.client} ${problem}`);
+    }
   }
 
   override onDecision(request: Request, { admitted, how, quotas: [quota] }: Decision): void {
     const { history } = this;
     const entry = history.getEntry(request);
     const ledger = history.getLedger(request.client);
-    if (!history.nothingFails || !admitted || how !== "owner" || quota === undefined) return;
-    if (ledger.topUps.length === 0 || entry.limit === "unknown") return;
+    if (!history.nothingFails || !admitted || how !== "owner" || quota === undefined) {
+      return;
+    }
+    if (ledger.topUps.length === 0 || entry.limit === "unknown") {
+      return;
+    }
     const span = history.getSpan(ledger, entry.isolate, entry.from - history.network.propagationMs);
     const limits = history.oracle.getLimits(ledger, entry, span).map(({ limit }) => limit);
-    if (quota.limit < Math.min(...limits) || quota.limit > Math.max(...limits))
+    if (quota.limit < Math.min(...limits) || quota.limit > Math.max(...limits)) {
       this.fail(`${describeEntry(ledger, entry)} reports a limit of ${quota.limit} instead of ${limits}`);
+    }
   }
 }
 

@@ -8,7 +8,8 @@ export class Announcements extends LimitChecker {
 
   override onAnnouncementReceived({ name }: Isolate, { key, limit, overrideMs }: Announcement): void {
     const ledger = this.history.findLedger(key);
-    if (ledger?.overrides.length === 0 && (limit !== undefined || overrideMs !== undefined))
+    if (ledger?.overrides.length === 0 && (limit !== undefined || overrideMs !== undefined)) {
       this.fail(`${name} received an override of ${limit ?? 0} for ${ledger.client}, which has none`);
+    }
   }
 }

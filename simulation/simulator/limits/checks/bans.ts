@@ -66,8 +66,9 @@ export class Bans extends LimitChecker {
   override onLeaseRequestsReceived(_accounts: Accounts, leaseRequests: readonly LeaseRequest[]): void {
     for (const leaseRequest of leaseRequests) {
       const sent = this.history.findSentRequest(leaseRequest);
-      if (sent !== undefined)
+      if (sent !== undefined) {
         this.#addMessage(sent.ledger, listRecentRequests(sent), leaseRequest.change?.id);
+      }
     }
   }
 
@@ -77,15 +78,18 @@ export class Bans extends LimitChecker {
   ): void {
     const { history } = this;
     const ledger = history.findLedger(key);
-    if (ledger === undefined) return;
+    if (ledger === undefined) {
+      return;
+    }
     const isManual = action.kind === "block" || action.kind === "unblock" || action.kind === "unban";
     const isAdjusted =
       action.kind === "adjust" && action.type !== "refund" && "result" in reply && !reply.result.duplicate;
-    if (isManual || isAdjusted || action.kind === "override")
+    if (isManual || isAdjusted || action.kind === "override") {
       getList(this.#events, ledger).push({
         at: history.now,
         mayLift: ({ penalty }) => isManual || penalty !== undefined,
       });
+    }
     const isOfQueue = action.kind === "acquire" || action.kind === "settle";
     const senders = isOfQueue
       ? ledger.entries.filter(({ queue }) => queue !== undefined)
@@ -98,7 +102,9 @@ export class Bans extends LimitChecker {
     { command: { key, action }, reply, at }: ExecutedCommand,
   ): void {
     const ledger = this.history.findLedger(key);
-    if (ledger === undefined || action.kind !== "block" || "error" in reply) return;
+    if (ledger === undefined || action.kind !== "block" || "error" in reply) {
+      return;
+    }
     const until = action.until - clock.aheadMs;
     getList(this.#bans, ledger).push({
       statedAfter: at + 1e-3,
@@ -111,14 +117,24 @@ export class Bans extends LimitChecker {
 
   override onReplySent(_owner: Owner, leaseRequest: LeaseRequest, reply: LeaseReply): void {
     const sent = this.history.findSentRequest(leaseRequest);
-    if (sent === undefined || reply.kind !== "granted" || reply.seq !== leaseRequest.seq) return;
+    if (sent === undefined || reply.kind !== "granted" || reply.seq !== leaseRequest.seq) {
+      return;
+    }
     const { barredMs, penalty, quota, changeId, retryMs } = reply;
     // A lease request may wait at the owner, and is judged by its own limit again when it is answered.
-    if (leaseRequest.want.length > 0) this.#addMessage(sent.ledger, listRecentRequests(sent), undefined);
-    if (changeId !== undefined) getList(this.#knownChanges, sent.ledger).push(changeId);
-    if (barredMs === undefined || penalty === undefined || retryMs.length === 0) return;
+    if (leaseRequest.want.length > 0) {
+      this.#addMessage(sent.ledger, listRecentRequests(sent), undefined);
+    }
+    if (changeId !== undefined) {
+      getList(this.#knownChanges, sent.ledger).push(changeId);
+    }
+    if (barredMs === undefined || penalty === undefined || retryMs.length === 0) {
+      return;
+    }
     // A stale duplicate of the owner may still state a penalty that the real one has lifted.
-    if (this.history.world.tally.faults.stale > 0) return;
+    if (this.history.world.tally.faults.stale > 0) {
+      return;
+    }
     const limitInForce = reply.overrideMs === undefined ? (quota?.limit ?? 0) : 0;
     const ban = {
       statedAfter: sent.at,
@@ -143,19 +159,23 @@ export class Bans extends LimitChecker {
   override onDecision(request: Request): void {
     const { history } = this;
     const entry = history.getEntry(request);
-    if (entry.paidBy === undefined || entry.paidBy === "fallback") return;
+    if (entry.paidBy === undefined || entry.paidBy === "fallback") {
+      return;
+    }
     const ledger = history.getLedger(request.client);
     for (const ban of getList(this.#bans, ledger)) {
-      if (ban.until <= history.now || ban.until - history.getDrift(ledger, ban.statedAfter) <= history.now)
+      if (ban.until <= history.now || ban.until - history.getDrift(ledger, ban.statedAfter) <= history.now) {
         continue;
+      }
       const mustKnow = entry.grantedAt > ban.from || history.hasReceived(entry.isolate, ban.from, entry.from);
       // An isolate that has not seen the client's number goes by the rule, within its local allowance.
       const own =
         entry.limit === "unknown" && entry.paidBy === "local"
           ? [entry, { ...entry, limit: "rule" as const }]
           : [entry];
-      if (!mustKnow || this.#mayBeLifted(ledger, ban) || own.some((one) => this.#mayLift(ledger, one)(ban)))
+      if (!mustKnow || this.#mayBeLifted(ledger, ban) || own.some((one) => this.#mayLift(ledger, one)(ban))) {
         continue;
+      }
       const kind = ban.penalty === undefined ? "a manual ban" : `the penalty ${JSON.stringify(ban.penalty)}`;
       this.fail(
         `${describeEntry(ledger, entry)} was allowed ${Math.round(ban.until - history.now)} ms before the end of ${kind}`,

@@ -59,23 +59,28 @@ function listSpends(
   const set = ledger.getSetCount(then);
   const spends: Spend[] = set === undefined ? allowed : [...allowed, set];
   for (const entry of ledger.entries) {
-    if (entry === except || entry.from > then) continue;
+    if (entry === except || entry.from > then) {
+      continue;
+    }
     const { isolate, until, charged, cost, queue } = entry;
     // A rejected request may have been granted its cost, and the owner learns only later that it was not used.
     const endsAt = until + (charged > 0 ? 0 : 2 * lateMs);
     // The slot of an evicted isolate is charged when it expires.
     const slotEndsAt = entry.from + (entry.rule.waitMax ?? 0) + 2 * COMMAND_TIMEOUT;
-    if (queue !== undefined && history.isEvictedBefore(isolate, until + COMMAND_TIMEOUT))
+    if (queue !== undefined && history.isEvictedBefore(isolate, until + COMMAND_TIMEOUT)) {
       spends.push({ at: Math.min(then, slotEndsAt), cost });
-    else if (
+    } else if (
       endsAt > then &&
       (isolate.alive || until < Number.POSITIVE_INFINITY || entry.from > then - COMMAND_TIMEOUT)
-    )
+    ) {
       spends.push({ at: then, cost });
+    }
   }
-  for (const { isolate, cost, from, reportedAt } of ledger.holdings)
-    if (from <= then && reportedAt > then - lateMs && isUnreachable(history, isolate, from))
+  for (const { isolate, cost, from, reportedAt } of ledger.holdings) {
+    if (from <= then && reportedAt > then - lateMs && isUnreachable(history, isolate, from)) {
       spends.push({ at: Math.min(then, from + history.shape.window + REVOKE_TIMEOUT), cost });
+    }
+  }
   return spends.sort((a, b) => a.at - b.at);
 }
 
@@ -88,7 +93,9 @@ function subtractRefunds(history: History, ledger: Ledger, allowed: readonly Spe
   const { window, algorithm } = history.shape;
   const lateMs = getLateMs(history);
   // In a bucket, the refunded tokens may have flowed back already.
-  if (algorithm === "token-bucket") return;
+  if (algorithm === "token-bucket") {
+    return;
+  }
   let refundedBefore = 0;
   for (const { at, cost } of ledger.refunds.filter((refund) => refund.at <= then)) {
     const resetAt = ledger.getLastReset(then);
@@ -141,7 +148,9 @@ function countSpends(
 ): number {
   const { shape } = history;
   const lateMs = getLateMs(history);
-  if (shape.algorithm === "token-bucket") return countMissingTokens(history, ledger, spends, limit, then);
+  if (shape.algorithm === "token-bucket") {
+    return countMissingTokens(history, ledger, spends, limit, then);
+  }
   const start = getWindowStart(history, ledger, then);
   return spends.reduce((sum, { at, cost }) => (at >= start - lateMs ? sum + cost : sum), 0);
 }

@@ -51,9 +51,13 @@ export class Escalation extends LimitChecker {
   override onReplySent(_owner: Owner, leaseRequest: LeaseRequest, reply: LeaseReply): void {
     const { history } = this;
     const sent = history.findSentRequest(leaseRequest);
-    if (sent === undefined || reply.kind !== "granted" || reply.seq !== leaseRequest.seq) return;
+    if (sent === undefined || reply.kind !== "granted" || reply.seq !== leaseRequest.seq) {
+      return;
+    }
     const { penalty, retryMs } = reply;
-    if (penalty === undefined || !retryMs.some((ms) => ms > 0)) return;
+    if (penalty === undefined || !retryMs.some((ms) => ms > 0)) {
+      return;
+    }
     const isOwn = listWaiting(sent).some(
       (one) =>
         history.oracle.getStatedLimits(sent.ledger, one).includes(penalty.limit) &&
@@ -65,9 +69,11 @@ export class Escalation extends LimitChecker {
   /** All replies that leave together report a new penalty, so the request that earned it need not get the first one. */
   override onStep(): void {
     const rejections = this.#rejections.splice(0);
-    for (const rejection of rejections)
-      if (rejection.isOwn || !rejections.some((other) => other.isOwn && isSamePenalty(rejection, other)))
+    for (const rejection of rejections) {
+      if (rejection.isOwn || !rejections.some((other) => other.isOwn && isSamePenalty(rejection, other))) {
         this.#checkRejection(rejection);
+      }
+    }
   }
 
   #checkRejection({ sent, reply, penalty, isOwn }: Rejection): void {
@@ -92,13 +98,16 @@ export class Escalation extends LimitChecker {
       isDeepStrictEqual(penalty, last.penalty)
     ) {
       // A new penalty may happen to end with one that was lifted. Then both are possible.
-      if (mayBeFirst && step >= 0)
+      if (mayBeFirst && step >= 0) {
         this.#last.set(ledger, { ...last, until, forgottenAt: [...last.forgottenAt, forgottenAt] });
+      }
       return;
     }
     this.#last.set(ledger, earned);
     history.world.tally.features.penalty += 1;
-    if (step > 0) history.world.tally.features.escalation += 1;
+    if (step > 0) {
+      history.world.tally.features.escalation += 1;
+    }
 
     const possibleSteps = [...(last?.forgottenAt ?? []), ...(mayBeFirst ? [0] : [])].flatMap((time) =>
       [now - SAME_MS, now + SAME_MS].map((at) => getStep(lengths, time - at)),
@@ -109,10 +118,11 @@ export class Escalation extends LimitChecker {
       (possibleSteps.includes(step)
         ? undefined
         : `instead of step ${possibleSteps.join(" or ")} of [${lengths}]`);
-    if (problem !== undefined)
+    if (problem !== undefined) {
       this.fail(
         `${ledger.client} got the penalty ${JSON.stringify(penalty)} for ${barredMs} ms at ${isolate.name}, ${problem}`,
       );
+    }
   }
 
   /** @param waiting the requests of which one earned the penalty */
@@ -124,7 +134,9 @@ export class Escalation extends LimitChecker {
       oracle.getLimits(ledger, one, history.getSpan(ledger, one.isolate, since)),
     );
     // The rejected request is among the undecided ones, which count.
-    if (!wasFull(history, ledger, limits, 0, since)) return "but was under its limit";
+    if (!wasFull(history, ledger, limits, 0, since)) {
+      return "but was under its limit";
+    }
     return isOwn ? undefined : "which is not the request's limit or mode";
   }
 }

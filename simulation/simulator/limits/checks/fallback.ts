@@ -30,7 +30,9 @@ export class Fallback extends LimitChecker {
   readonly #known: KnownUsage[] = [];
 
   override onReplyReceived(isolate: Isolate, { key }: LeaseRequest, reply: LeaseReply): void {
-    if (reply.kind !== "granted") return;
+    if (reply.kind !== "granted") {
+      return;
+    }
     const { quota, topUp, remaining, resetMs } = reply;
     this.#add(isolate, key, (quota?.capacity ?? 0) + (topUp?.amount ?? 0) - remaining, resetMs);
     this.#addDebt(isolate, key, reply);
@@ -43,7 +45,9 @@ export class Fallback extends LimitChecker {
    */
   #addDebt(isolate: Isolate, key: string, { quota, remaining, resetMs }: GrantReply): void {
     const { algorithm, window } = this.history.shape;
-    if (algorithm !== "token-bucket" || quota === undefined || remaining > 0) return;
+    if (algorithm !== "token-bucket" || quota === undefined || remaining > 0) {
+      return;
+    }
     const allowed = sumCharged(this.history.findLedger(key)?.allowed ?? []);
     this.#add(isolate, key, Math.min(allowed, (resetMs * quota.limit) / window), resetMs);
   }
@@ -58,8 +62,9 @@ export class Fallback extends LimitChecker {
   }
 
   #add(isolate: Isolate, key: string, cost: number, ms = 0): void {
-    if (ms > 0)
+    if (ms > 0) {
       this.#known.push({ isolate, ledger: this.history.findLedger(key), cost, until: isolate.now() + ms });
+    }
   }
 
   override onDecision(request: Request, { how, admitted, cause }: Decision): void {
@@ -67,7 +72,9 @@ export class Fallback extends LimitChecker {
     const entry = history.getEntry(request);
     const ledger = history.getLedger(request.client);
     const isRefused = entry.limit === 0 && ledger.overrides.length === 0;
-    if (how !== "degraded" || (entry.rule.onFailure !== "local" && !isRefused)) return;
+    if (how !== "degraded" || (entry.rule.onFailure !== "local" && !isRefused)) {
+      return;
+    }
     const { oracle, now, shape } = history;
     const span = history.getSpan(ledger, entry.isolate, entry.from);
     const baseLimits = [
@@ -83,15 +90,18 @@ export class Fallback extends LimitChecker {
       const counted = history
         .getLocalWindow(ledger, entry)
         .filter((one) => one.generation <= 0 || one.until === one.from);
-      if (sumCharged(counted) > getMaxCapacity(limits))
+      if (sumCharged(counted) > getMaxCapacity(limits)) {
         this.fail(
           `${describeEntry(ledger, entry)} was allowed locally: ${sumCharged(counted)} of ${getMaxCapacity(limits)}`,
         );
+      }
     } else if (!admitted && cause !== "no-room" && entry.rule.onFailure === "local") {
       // An isolate merges the times of requests, so that a request may count for up to two windows.
       const since = now - 2 * shape.window - entry.isolate.clock.getErrorSince(0);
       const count = ledger.entries.reduce((sum, { isolate, until, charged, cost }) => {
-        if (isolate !== entry.isolate || until <= since) return sum;
+        if (isolate !== entry.isolate || until <= since) {
+          return sum;
+        }
         return sum + (until > now ? cost : charged);
       }, entry.cost);
       const known = this.#known
@@ -99,10 +109,11 @@ export class Fallback extends LimitChecker {
           (one) => one.isolate === entry.isolate && one.ledger === ledger && one.until > one.isolate.now(),
         )
         .reduce((max, { cost }) => Math.max(max, cost), 0);
-      if (count + known <= getMinCapacity(limits))
+      if (count + known <= getMinCapacity(limits)) {
         this.fail(
           `${describeEntry(ledger, entry)} was rejected locally: ${count + known} of ${getMinCapacity(limits)}`,
         );
+      }
     }
   }
 }

@@ -26,20 +26,36 @@ export class NoFalseRejections extends LimitChecker {
 
   override onCommandDurable(_owner: Owner, { command: { key, action }, reply, at }: ExecutedCommand): void {
     const ledger = this.history.findLedger(key);
-    if (ledger === undefined || "error" in reply) return;
+    if (ledger === undefined || "error" in reply) {
+      return;
+    }
     const bans = getList(this.#bans, ledger);
     // A top-up lifts a penalty.
-    if (action.kind === "adjust" && ledger.topUps.at(-1)?.from === at)
-      for (const ban of bans)
-        if (ban.penalty !== undefined && ban.from < at) ban.until = Math.min(ban.until, this.history.now);
-    if (action.kind !== "block" && action.kind !== "unblock" && action.kind !== "unban") return;
-    for (const ban of bans) if (ban.from < at) ban.until = Math.min(ban.until, this.history.now);
-    if (action.kind === "block") bans.push({ from: at, until: action.until, penalty: undefined });
+    if (action.kind === "adjust" && ledger.topUps.at(-1)?.from === at) {
+      for (const ban of bans) {
+        if (ban.penalty !== undefined && ban.from < at) {
+          ban.until = Math.min(ban.until, this.history.now);
+        }
+      }
+    }
+    if (action.kind !== "block" && action.kind !== "unblock" && action.kind !== "unban") {
+      return;
+    }
+    for (const ban of bans) {
+      if (ban.from < at) {
+        ban.until = Math.min(ban.until, this.history.now);
+      }
+    }
+    if (action.kind === "block") {
+      bans.push({ from: at, until: action.until, penalty: undefined });
+    }
   }
 
   override onReplySent(_owner: Owner, leaseRequest: LeaseRequest, reply: LeaseReply): void {
     const ledger = this.history.findSentRequest(leaseRequest)?.ledger;
-    if (ledger === undefined || reply.kind !== "granted" || reply.penalty === undefined) return;
+    if (ledger === undefined || reply.kind !== "granted" || reply.penalty === undefined) {
+      return;
+    }
     const { now } = this.history;
     getList(this.#bans, ledger).push({
       from: now,
@@ -52,12 +68,15 @@ export class NoFalseRejections extends LimitChecker {
     const { history } = this;
     for (const leaseRequest of leaseRequests) {
       const sent = history.findSentRequest(leaseRequest);
-      if (sent === undefined || leaseRequest.want.length === 0) continue;
+      if (sent === undefined || leaseRequest.want.length === 0) {
+        continue;
+      }
       const { ledger } = sent;
       const waiting = listWaiting(sent);
       for (const ban of getList(this.#bans, ledger)) {
-        if (ban.until <= history.now || !waiting.every((entry) => this.#mustLift(ledger, entry, ban)))
+        if (ban.until <= history.now || !waiting.every((entry) => this.#mustLift(ledger, entry, ban))) {
           continue;
+        }
         ban.until = history.now;
         history.world.tally.features.pardon += 1;
       }
@@ -65,13 +84,21 @@ export class NoFalseRejections extends LimitChecker {
   }
 
   #mustLift(ledger: Ledger, entry: Entry, { penalty, from }: Ban): boolean {
-    if (penalty === undefined) return false;
-    if (penalty.shadow === true && isEnforced(entry.rule)) return true;
+    if (penalty === undefined) {
+      return false;
+    }
+    if (penalty.shadow === true && isEnforced(entry.rule)) {
+      return true;
+    }
     const { oracle, network } = this.history;
     const span = this.history.getSpan(ledger, entry.isolate, from - network.propagationMs);
     // A manual override outranks the request's limit.
-    if (oracle.getOverrides(ledger, span).length > 0) return false;
-    if (this.#isRaisedByChange(ledger, entry, from)) return true;
+    if (oracle.getOverrides(ledger, span).length > 0) {
+      return false;
+    }
+    if (this.#isRaisedByChange(ledger, entry, from)) {
+      return true;
+    }
     // An isolate that has not seen the client's number goes by the rule.
     const limits = [
       ...oracle.getStatedLimits(ledger, entry),
@@ -84,7 +111,9 @@ export class NoFalseRejections extends LimitChecker {
   #isRaisedByChange(ledger: Ledger, entry: Entry, bannedAt: number): boolean {
     const { oracle } = this.history;
     const [last, ...earlier] = oracle.made.toReversed();
-    if (last?.change.limit === undefined || last.at < bannedAt || entry.limit !== "rule") return false;
+    if (last?.change.limit === undefined || last.at < bannedAt || entry.limit !== "rule") {
+      return false;
+    }
     const raised = last.change.limit;
     const before = [
       ...earlier.map(({ change }) => change.limit ?? 0),
@@ -99,18 +128,24 @@ export class NoFalseRejections extends LimitChecker {
   override onDecision(request: Request, { admitted, how }: Decision): void {
     const { history } = this;
     const entry = history.getEntry(request);
-    if (admitted || how === "degraded" || entry.queue === "full") return;
+    if (admitted || how === "degraded" || entry.queue === "full") {
+      return;
+    }
     const ledger = history.getLedger(request.client);
     const { isolate, cost } = entry;
     const since = history.now - history.network.propagationMs;
     // The isolate may have missed the announcement that ended the block.
-    if (how === "blocked" && history.network.getLastDisconnectedAt(isolate) > since) return;
-    if (getList(this.#bans, ledger).some((ban) => ban.until > since && !this.#mustLift(ledger, entry, ban)))
+    if (how === "blocked" && history.network.getLastDisconnectedAt(isolate) > since) {
       return;
+    }
+    if (getList(this.#bans, ledger).some((ban) => ban.until > since && !this.#mustLift(ledger, entry, ban))) {
+      return;
+    }
     const limits = history.oracle.getLimits(ledger, entry, history.getSpan(ledger, isolate, since));
-    if (!wasFull(history, ledger, limits, cost, since, entry))
+    if (!wasFull(history, ledger, limits, cost, since, entry)) {
       this.fail(
         `${describeEntry(ledger, entry)} was rejected (${how}) with remaining quota under ${JSON.stringify(limits)}`,
       );
+    }
   }
 }

@@ -17,7 +17,9 @@ export class OwnLimit extends LimitChecker {
   override onDecision(request: Request): void {
     const { history } = this;
     const entry = history.getEntry(request);
-    if (entry.paidBy !== "owner" && entry.paidBy !== "slot") return;
+    if (entry.paidBy !== "owner" && entry.paidBy !== "slot") {
+      return;
+    }
     const ledger = history.getLedger(request.client);
     const span = history.getSpan(ledger, entry.isolate, this.#getOldestKnowledge(entry));
     const limits = history.oracle.getLimits(ledger, entry, span);
@@ -25,14 +27,18 @@ export class OwnLimit extends LimitChecker {
       history.shape.algorithm === "token-bucket"
         ? this.#checkBucket(ledger, entry, limits, span)
         : this.#checkWindow(ledger, entry, limits);
-    if (problem !== undefined) this.fail(`${describeEntry(ledger, entry)} was allowed, ${problem}`);
-    else if (this.#isLeaseRevoked(ledger, entry))
+    if (problem !== undefined) {
+      this.fail(`${describeEntry(ledger, entry)} was allowed, ${problem}`);
+    } else if (this.#isLeaseRevoked(ledger, entry)) {
       this.fail(`${describeEntry(ledger, entry)} was paid from a lease that a set count had revoked`);
+    }
   }
 
   #isLeaseRevoked(ledger: Ledger, { isolate, from, grantReceivedAt }: Entry): boolean {
     const set = ledger.getSetCount(this.history.now);
-    if (set === undefined || grantReceivedAt === undefined) return false;
+    if (set === undefined || grantReceivedAt === undefined) {
+      return false;
+    }
     return grantReceivedAt < set.at && this.history.hasReceived(isolate, set.storedAt, from);
   }
 
@@ -64,7 +70,9 @@ export class OwnLimit extends LimitChecker {
           (isSameCredit(other) && other.knownAt <= history.now)),
     );
     const set = ledger.getSetCount(history.now);
-    if (set === undefined || set.at <= since || !allowed.includes(entry)) return allowed;
+    if (set === undefined || set.at <= since || !allowed.includes(entry)) {
+      return allowed;
+    }
     // A lease from before a set count may be spent until its isolate has received the revocation.
     const isRevoked =
       entry.paidBy === "owner" && history.hasReceived(entry.isolate, set.storedAt, entry.from);
@@ -121,7 +129,9 @@ const getRate = ({ storedLimit, replacedLimits }: Ledger, limit: number, at: num
 
 /** Returns the tokens that a bucket gains between two times, multiplied by the window. */
 function getRefill(ledger: Ledger, limit: number, from: number, until: number): number {
-  if (from >= until) return 0;
+  if (from >= until) {
+    return 0;
+  }
   const next = Math.min(until, ...[...ledger.replacedLimits.values()].filter((at) => at > from));
   return getRate(ledger, limit, from) * (next - from) + getRefill(ledger, limit, next, until);
 }
@@ -132,13 +142,16 @@ function getRefill(ledger: Ledger, limit: number, from: number, until: number): 
  */
 function sumRefunds({ refunds }: Ledger, counted: readonly Counted[], since: number): number {
   let [earlier, recent] = [0, 0];
-  for (const refund of refunds)
-    if (refund.at >= since) recent += refund.cost;
-    else
+  for (const refund of refunds) {
+    if (refund.at >= since) {
+      recent += refund.cost;
+    } else {
       earlier = Math.min(
         earlier + refund.cost,
         Math.max(earlier, sumCharged(counted.filter((one) => isCovered(one, refund)))),
       );
+    }
+  }
   return earlier + recent;
 }
 

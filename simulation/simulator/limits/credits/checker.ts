@@ -58,7 +58,9 @@ export class CreditChecker extends Observer {
 
   /** Call this once for each adjustment, before it is sent. */
   expect({ type, amount }: Adjustment): void {
-    if (type !== "remove-credits") this.#maxFunds += amount;
+    if (type !== "remove-credits") {
+      this.#maxFunds += amount;
+    }
   }
 
   override onDecision({ cost, limit, at }: Request, { admitted }: Decision): void {
@@ -68,30 +70,51 @@ export class CreditChecker extends Observer {
 
   override onLeaseRequestsReceived(_accounts: Accounts, leaseRequests: readonly LeaseRequest[]): void {
     const period = this.#getPeriod(this.#world.scheduler.now);
-    for (const { codeLimit } of leaseRequests)
-      if (typeof codeLimit === "number") this.#receivedLimits.set(period, codeLimit);
+    for (const { codeLimit } of leaseRequests) {
+      if (typeof codeLimit === "number") {
+        this.#receivedLimits.set(period, codeLimit);
+      }
+    }
   }
 
   override onCommandDurable(
     _owner: Owner,
     { command: { action, codeLimit }, reply, at }: ExecutedCommand,
   ): void {
-    if ("error" in reply) return;
-    if (this.#plan.isExact) this.#bookCharges(at);
-    if (action.kind === "peek") this.#audit(reply.result, codeLimit as number, at);
-    if (action.kind === "acquire" && this.#plan.isExact)
+    if ("error" in reply) {
+      return;
+    }
+    if (this.#plan.isExact) {
+      this.#bookCharges(at);
+    }
+    if (action.kind === "peek") {
+      this.#audit(reply.result, codeLimit as number, at);
+    }
+    if (action.kind === "acquire" && this.#plan.isExact) {
       this.#reserve(action, reply.result, codeLimit as number, at);
-    if (action.kind === "settle")
-      for (const wallet of this.#wallets)
+    }
+    if (action.kind === "settle") {
+      for (const wallet of this.#wallets) {
         wallet.settle(action.ticket, action.cost as number, this.#getPeriod(at), at);
-    if (action.kind !== "adjust" || this.#applied.has(action.id)) return;
+      }
+    }
+    if (action.kind !== "adjust" || this.#applied.has(action.id)) {
+      return;
+    }
     this.#applied.add(action.id);
     const { type, amount, expiresAt = FOREVER, chargedAt = at } = action;
-    if (type === "remove-credits" && expiresAt === FOREVER) this.#maxFunds -= amount;
-    for (const wallet of this.#wallets)
-      if (type === "add-credits") wallet.add(amount, expiresAt);
-      else if (type === "refund-charge") wallet.refund(amount, this.#getPeriod(chargedAt), at);
-      else if (expiresAt > at) wallet.takeBack(amount, expiresAt);
+    if (type === "remove-credits" && expiresAt === FOREVER) {
+      this.#maxFunds -= amount;
+    }
+    for (const wallet of this.#wallets) {
+      if (type === "add-credits") {
+        wallet.add(amount, expiresAt);
+      } else if (type === "refund-charge") {
+        wallet.refund(amount, this.#getPeriod(chargedAt), at);
+      } else if (expiresAt > at) {
+        wallet.takeBack(amount, expiresAt);
+      }
+    }
   }
 
   #reserve(
@@ -100,13 +123,16 @@ export class CreditChecker extends Observer {
     limit: number,
     now: number,
   ): void {
-    if (turn?.state === "waits") return;
+    if (turn?.state === "waits") {
+      return;
+    }
     const isHeld = turn?.state === "held";
     this.#wallets = this.#wallets.filter(
       (wallet) => wallet.reserve(ticket, cost, this.#getPeriod(now), limit) === isHeld,
     );
-    if (this.#wallets.length === 0)
+    if (this.#wallets.length === 0) {
       this.#report("credits", `a reservation of ${cost} was wrongly ${isHeld ? "granted" : "rejected"}`);
+    }
   }
 
   /** Books the charges since the last call of the API. They have one limit, and lie in at most two periods. */
@@ -127,7 +153,9 @@ export class CreditChecker extends Observer {
         listSplits(charges, (time) => this.#getPeriod(time) < last).flatMap(([before, after]) => {
           const copy = wallet.copy();
           copy.expire(first.from);
-          if (before > 0 || startedInPreviousPeriod) copy.setLimit(last - 1, first.limit);
+          if (before > 0 || startedInPreviousPeriod) {
+            copy.setLimit(last - 1, first.limit);
+          }
           copy.setLimit(last, first.limit);
           const fits = copy.charge(before, last - 1, first.limit) && copy.charge(after, last, first.limit);
           const hadQuota = ({ cost, from }: Charge): boolean =>
@@ -135,15 +163,18 @@ export class CreditChecker extends Observer {
           return fits && !rejections.some(hadQuota) ? [copy] : [];
         }),
       );
-      if (wallets.length === 0)
+      if (wallets.length === 0) {
         this.#report(
           "credits",
           `under a limit of ${first.limit} and with a balance of ${this.#wallets[0]?.balance}, the costs ${charges.map(({ cost }) => cost)} were allowed and ${rejections.map(({ cost }) => cost)} rejected`,
         );
+      }
       this.#wallets = wallets;
     }
     this.#receivedLimits.clear();
-    for (const wallet of this.#wallets) wallet.expire(now);
+    for (const wallet of this.#wallets) {
+      wallet.expire(now);
+    }
   }
 
   #audit({ credits = 0, remaining }: CommandResult, limit: number, now: number): void {
@@ -152,19 +183,21 @@ export class CreditChecker extends Observer {
         (rest, { cost, until }) => (until < now ? rest - cost : rest),
         this.#maxFunds,
       );
-      if (credits > max)
+      if (credits > max) {
         this.#report("credits", `the balance is ${credits}, but at most ${max} credits are unspent`);
+      }
       return;
     }
     const describe = (wallet: Wallet): string =>
       `${wallet.balance} credits and ${wallet.getRemaining(this.#getPeriod(now), limit)} remaining`;
     const found = `${credits} credits and ${remaining} remaining`;
     const matching = this.#wallets.filter((wallet) => describe(wallet) === found);
-    if (matching.length === 0)
+    if (matching.length === 0) {
       this.#report(
         "credits",
         `the owner has ${found}, instead of ${[...new Set(this.#wallets.map(describe))].join(", or ")}`,
       );
+    }
     this.#wallets = matching;
   }
 }

@@ -34,10 +34,13 @@ export class Payments {
     const purchases = this.#sent.filter(({ type }) => type === "add-credits");
     const kinds = ["buy", "buy", "take-back", "refund", "refund", "repeat", "reserve", "reserve"] as const;
     const kind = purchases.length === 0 ? "buy" : pick(random, kinds);
-    if (kind === "reserve") this.#reserve(from, limit);
-    else if (kind === "repeat") this.#send(pick(random, this.#sent), "unknown");
-    else if (kind === "take-back") this.#adjust({ ...pick(random, purchases), type: "remove-credits" });
-    else if (kind === "refund" && charges.length > 0) {
+    if (kind === "reserve") {
+      this.#reserve(from, limit);
+    } else if (kind === "repeat") {
+      this.#send(pick(random, this.#sent), "unknown");
+    } else if (kind === "take-back") {
+      this.#adjust({ ...pick(random, purchases), type: "remove-credits" });
+    } else if (kind === "refund" && charges.length > 0) {
       const { cost, until } = pick(random, charges);
       this.#adjust({ type: "refund-charge", amount: cost, chargedAt: epochMs(Math.floor(until)) });
     } else {
@@ -71,12 +74,16 @@ export class Payments {
     const times = { waitedMs: durationMs(0), waitMs: durationMs(0), holdMs: durationMs(60_000) };
     const settle = (): void =>
       this.#send({ kind: "settle", ticket, cost }, "unknown", ({ turn }) => {
-        if (turn?.state === "settled")
+        if (turn?.state === "settled") {
           this.#checker.charges.push({ cost, limit, from, until: scheduler.now, isSettlement: true });
+        }
       });
     this.#send({ kind: "acquire", ticket, cost: reserved, ...times }, limit, ({ turn }) => {
-      if (turn?.state === "held") scheduler.at(Math.max(scheduler.now, settleAt), settle);
-      else this.#send({ kind: "settle", ticket, cost: 0 }, "unknown");
+      if (turn?.state === "held") {
+        scheduler.at(Math.max(scheduler.now, settleAt), settle);
+      } else {
+        this.#send({ kind: "settle", ticket, cost: 0 }, "unknown");
+      }
     });
   }
 
@@ -89,7 +96,9 @@ export class Payments {
     const stated = buildLimitFields(rule, getWindowAlignment(rule, hasher.lo, isolate.now()), limit);
     world.observer.note(() => `${isolate.name} sends ${JSON.stringify(action)}`);
     world.send(isolate, rule, { ...stated, key, action }, (reply) => {
-      if (typeof reply !== "string" && "result" in reply) onResult?.(reply.result);
+      if (typeof reply !== "string" && "result" in reply) {
+        onResult?.(reply.result);
+      }
     });
   }
 }

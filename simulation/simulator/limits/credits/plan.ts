@@ -57,13 +57,17 @@ export function drawCreditPlan(random: Random, options: PlanOptions): CreditPlan
     deadline: "5s",
   };
   const parsed = parseRules(JSON.stringify([written]), undefined, new RuleIds());
-  if (!parsed.ok) throw new Error(parsed.problems.map(formatProblem).join("; "));
+  if (!parsed.ok) {
+    throw new Error(parsed.problems.map(formatProblem).join("; "));
+  }
   // Periods end either between two rounds, or during a burst.
   const firstEndMs = LEAD_MS + (1 + drawBelow(random, 4)) * ROUND.lengthMs + pick(random, [-100, 700]);
   // Without a quota of its own, every request that the customer gets shows in its balance.
   const drawLimit = (): number => (isExact ? pick(random, [0, 8, 20, 40, 60]) : 0);
   const limits = [drawLimit()];
-  while (limits.length < ROUNDS) limits.push(random() < 0.3 ? drawLimit() : (limits.at(-1) as number));
+  while (limits.length < ROUNDS) {
+    limits.push(random() < 0.3 ? drawLimit() : (limits.at(-1) as number));
+  }
   return {
     rules: parsed.rules,
     places: createPops(shuffled(places, random), pops ?? 1 + drawBelow(random, 3)),

@@ -50,27 +50,35 @@ export function runCreditTrial({ seed, print, ...options }: TrialOptions): Trial
   ]);
   try {
     const injector = new FaultInjector(world, plan, getStream("faults"));
-    for (let place = 0; place < places.length; place += 1)
-      for (let count = 0; count < plan.isolatesPerPlace; count += 1) injector.createIsolate(place);
+    for (let place = 0; place < places.length; place += 1) {
+      for (let count = 0; count < plan.isolatesPerPlace; count += 1) {
+        injector.createIsolate(place);
+      }
+    }
     const payments = new Payments(world, plan, checker, getStream("payments"));
     const random = getStream("requests");
     const client = plan.clients[0] as string;
     for (const [round, limit] of plan.limits.entries()) {
       const from = start + LEAD_MS + round * ROUND.lengthMs;
       scheduler.at(from - LEAD_MS, () => {
-        for (const isolate of world.isolates) isolate.listen();
+        for (const isolate of world.isolates) {
+          isolate.listen();
+        }
       });
-      for (let count = 0; count < plan.requests; count += 1)
+      for (let count = 0; count < plan.requests; count += 1) {
         scheduler.at(from + random() * ROUND.burstMs, () =>
           pick(random, world.isolates).request(
             { client, cost: 1 + drawBelow(random, 3), rules: [0], limit },
             () => {},
           ),
         );
+      }
       scheduler.at(from + ROUND.callAt, () => payments.call(from, limit));
       scheduler.at(from + ROUND.auditAt, () => payments.audit(limit));
     }
-    while (scheduler.nextAt <= start + LEAD_MS + plan.lengthMs && violations.length === 0) world.step();
+    while (scheduler.nextAt <= start + LEAD_MS + plan.lengthMs && violations.length === 0) {
+      world.step();
+    }
   } catch (error) {
     report("assertion", getErrorMessage(error));
   }

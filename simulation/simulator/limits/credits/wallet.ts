@@ -55,14 +55,19 @@ export class Wallet {
 
   #getOwnQuota(period: number, limit: number): number {
     let quota = limit - this.#getUsage(period).own;
-    for (const hold of this.#holds.values())
-      if (hold.period === period || !this.#hasCredits) quota -= hold.own;
+    for (const hold of this.#holds.values()) {
+      if (hold.period === period || !this.#hasCredits) {
+        quota -= hold.own;
+      }
+    }
     return Math.max(0, quota);
   }
 
   setLimit(period: number, limit: number): void {
     const usage = this.#getUsage(period);
-    if (limit > usage.limit) usage.final = usage.paid.length;
+    if (limit > usage.limit) {
+      usage.final = usage.paid.length;
+    }
     usage.limit = limit;
   }
 
@@ -75,9 +80,13 @@ export class Wallet {
   }
 
   add(amount: number, until: number): void {
-    for (let added = 0; added < amount; added += 1)
-      if (this.#owed > 0) this.#owed -= 1;
-      else this.#credits.push(until);
+    for (let added = 0; added < amount; added += 1) {
+      if (this.#owed > 0) {
+        this.#owed -= 1;
+      } else {
+        this.#credits.push(until);
+      }
+    }
     this.#credits.sort(soonestFirst);
   }
 
@@ -85,26 +94,40 @@ export class Wallet {
     for (let taken = 0; taken < amount; taken += 1) {
       const [removed] = this.#credits.splice(Math.max(0, this.#credits.indexOf(until)), 1);
       const held = [...this.#holds.values()].find(({ credits }) => credits.includes(until))?.credits;
-      if (removed === undefined) this.#owed += 1;
+      if (removed === undefined) {
+        this.#owed += 1;
+      }
       // If the credit is reserved, its reservation gets the other one.
-      else held?.splice(held.indexOf(until), 1, removed);
+      else {
+        held?.splice(held.indexOf(until), 1, removed);
+      }
     }
   }
 
   /** Returns false if the cost is more than remains. */
   charge(cost: number, period: number, limit: number): boolean {
     const usage = this.#getUsage(period);
-    if (cost > this.getRemaining(period, limit)) return false;
-    for (let charged = 0; charged < cost; charged += 1)
-      if (this.#getOwnQuota(period, limit) > 0) usage.own += 1;
-      else usage.paid.push(this.#credits.shift() as number);
+    if (cost > this.getRemaining(period, limit)) {
+      return false;
+    }
+    for (let charged = 0; charged < cost; charged += 1) {
+      if (this.#getOwnQuota(period, limit) > 0) {
+        usage.own += 1;
+      } else {
+        usage.paid.push(this.#credits.shift() as number);
+      }
+    }
     return true;
   }
 
   /** Returns false if the cost is more than remains. */
   reserve(ticket: string, cost: number, period: number, limit: number): boolean {
-    if (this.#holds.has(ticket)) return true;
-    if (cost > this.getRemaining(period, limit)) return false;
+    if (this.#holds.has(ticket)) {
+      return true;
+    }
+    if (cost > this.getRemaining(period, limit)) {
+      return false;
+    }
     const own = Math.min(cost, this.#getOwnQuota(period, limit));
     this.#holds.set(ticket, { period, own, credits: this.#credits.splice(0, cost - own) });
     return true;
@@ -112,13 +135,19 @@ export class Wallet {
 
   settle(ticket: string, cost: number, currentPeriod: number, now: number): void {
     const hold = this.#holds.get(ticket);
-    if (hold === undefined) return;
+    if (hold === undefined) {
+      return;
+    }
     const period = this.#hasCredits ? hold.period : currentPeriod;
     this.#holds.delete(ticket);
     const usage = this.#getUsage(period);
     usage.own += Math.min(cost, hold.own);
     usage.paid.push(...hold.credits.sort(soonestFirst).splice(0, Math.max(0, cost - hold.own)));
-    for (const until of hold.credits) if (until > now) this.add(1, until);
+    for (const until of hold.credits) {
+      if (until > now) {
+        this.add(1, until);
+      }
+    }
     // The period's own quota is spent first.
     while (
       this.#getOwnQuota(period, usage.limit) > 0 &&
@@ -134,8 +163,11 @@ export class Wallet {
     const usage = this.#getUsage(period);
     for (let refunded = 0; refunded < cost; refunded += 1) {
       const until = usage.paid.pop();
-      if (until === undefined) usage.own = Math.max(0, usage.own - 1);
-      else if (until > now) this.add(1, until);
+      if (until === undefined) {
+        usage.own = Math.max(0, usage.own - 1);
+      } else if (until > now) {
+        this.add(1, until);
+      }
     }
     usage.final = Math.min(usage.final, usage.paid.length);
   }

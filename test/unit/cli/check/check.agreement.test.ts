@@ -74,8 +74,12 @@ const anyRule: fc.Arbitrary<Table> = fc
 
 /** Returns a value of another type, which is invalid for the field. */
 function changeType(value: unknown): unknown {
-  if (typeof value === "number") return String(value);
-  if (typeof value === "string") return -1;
+  if (typeof value === "number") {
+    return String(value);
+  }
+  if (typeof value === "string") {
+    return -1;
+  }
   return Array.isArray(value) ? JSON.stringify(value) : [value];
 }
 

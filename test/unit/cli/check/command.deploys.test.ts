@@ -30,8 +30,9 @@ it("a new project gets a summary and one line per rule, and cost estimates only 
     "",
   ]);
   expect(notes).toEqual([expect.stringMatching(/^note: KEY_SECRET /)]);
-  for (const more of [["--verbose"], ["--busy", "0.1"]])
+  for (const more of [["--verbose"], ["--busy", "0.1"]]) {
     expect(check({}, ...more).stdout).toMatch(/ per million requests: .* rows written: \$/);
+  }
   expect(JSON.parse(check({}, "--json").stdout)).toMatchObject({ ok: true, add: [], cost: { rules: [{}] } });
 });
 
@@ -139,8 +140,9 @@ describe("classes and bindings", () => {
     expect(check({ "wrangler.jsonc": shop, "src/index.ts": code }).stderr).toContain(
       'src/index.ts does not export the class KeyOwner. Add: export { KeyOwner } from "onecount"',
     );
-    for (const line of ['export { KeyOwner } from "onecount";', 'export * from "./limits";'])
+    for (const line of ['export { KeyOwner } from "onecount";', 'export * from "./limits";']) {
       expect(check({ "src/index.ts": code + line }).status).toBe(0);
+    }
   });
 });
 
@@ -241,8 +243,9 @@ describe("static assets that are served before the Worker runs", () => {
       "public/login.html is served at /login before the Worker runs, ",
     );
     expect(checkAssets({ match: { path: "/docs/*" } })).toContain("(and so is 1 other matching file)");
-    for (const path of ["/api/*", "/log", "/_headers"])
+    for (const path of ["/api/*", "/log", "/_headers"]) {
       expect(checkAssets({ match: { path } }, {}, { "public/_headers": "" })).toContain(", all right\n");
+    }
   });
 
   it("cause no warning if run_worker_first includes them", () => {

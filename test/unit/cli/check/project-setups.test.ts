@@ -151,11 +151,12 @@ describe("notes about a rule", () => {
 
   it("replace the warning about a limit of 0 only if the rule can get credits", () => {
     const topUp = 'limiter.topUp("api", id, 5, { carryOver: true });';
-    for (const code of [topUp, 'import { api } from "onecount/api";'])
+    for (const code of [topUp, 'import { api } from "onecount/api";']) {
       expect(checkRule({ limit: 0, window: "month" }, code)).toMatchObject({
         status: 0,
         stdout: expect.stringContaining("that credits do not pay for"),
       });
+    }
     expect(checkRule({ limit: 0, window: "month" }).status).toBe(1);
     expect(checkRule({ limit: 0 }, topUp).status).toBe(1);
   });

@@ -134,8 +134,9 @@ test("every warning is one line of at most 251 characters without a final period
   for (const { text } of findWarnings(
     { threshold: 20, candidate: { limit: 20, window: "1m" } },
     { key: ["header:x"], missing: "skip", match: {}, cost: { by: "header:c", max: 2 } },
-  ))
+  )) {
     expect(text).toMatch(/^[^\n]{20,250}[^.]$/);
+  }
 });
 
 describe("a redundant rule", () => {

@@ -11,8 +11,9 @@ const FILES = ["wrangler.json", "wrangler.jsonc", "wrangler.toml"].flatMap((name
 
 /** Creates a folder with the subset of FILES that the bits of `choice` select. */
 function createLayout(choice: number): string {
-  for (const name of ["inner/other", ...FILES.filter((_, bit) => choice & (1 << bit))])
+  for (const name of ["inner/other", ...FILES.filter((_, bit) => choice & (1 << bit))]) {
     file(`${choice}/${name}`, name.endsWith("toml") ? "" : "{}");
+  }
   return `${folder}/${choice}/inner`;
 }
 

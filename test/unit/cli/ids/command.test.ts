@@ -88,7 +88,9 @@ window = "1m"
     expect(readFileSync(file, "utf8")).toBe(text);
     expect(await runIds()).toMatchObject({ status: 0, stderr: "" });
     const edited = readFileSync(file, "utf8");
-    for (const [comment] of text.matchAll(/(?:#|\/\/|\/\*) [^\r\n]*/g)) expect(edited).toContain(comment);
+    for (const [comment] of text.matchAll(/(?:#|\/\/|\/\*) [^\r\n]*/g)) {
+      expect(edited).toContain(comment);
+    }
     expect(listVersions()).toEqual(before);
     expect(getReport().rules.every(({ stableId }) => stableId)).toBe(true);
     expect((await runIds()).stdout).toContain("nothing to change");

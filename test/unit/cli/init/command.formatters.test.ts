@@ -196,8 +196,9 @@ it.each([
     for (const { folder, files, packages } of COPIES) {
       const scripts = { dev: "vite" };
       const manifest = { name: "shop", scripts, devDependencies: { [tool]: "*", ...packages } };
-      for (const [name, content] of Object.entries({ ...files, "package.json": manifest }))
+      for (const [name, content] of Object.entries({ ...files, "package.json": manifest })) {
         write({ [join(folder, name)]: content });
+      }
     }
     runTool(fix);
     const before = runTool(check);

@@ -169,7 +169,9 @@ it("leaves a project byte for byte as it was after a refusal, and otherwise pass
   const property = fc.asyncProperty(
     projects,
     async ({ settings, isToml, otherCode, obstacle, extra, args = [] }) => {
-      for (const name of readdirSync(".")) rmSync(name, { recursive: true });
+      for (const name of readdirSync(".")) {
+        rmSync(name, { recursive: true });
+      }
       const config = { ...SHOP, ...JSON.parse(JSON.stringify(settings)) };
       write({
         [isToml ? "wrangler.toml" : "wrangler.json"]: isToml ? stringify(config) : config,
@@ -181,7 +183,9 @@ it("leaves a project byte for byte as it was after a refusal, and otherwise pass
       const before = takeSnapshot();
       const { status } = await init(...args);
       statuses.add(status);
-      if (status !== 0) return void expect(takeSnapshot()).toEqual(before);
+      if (status !== 0) {
+        return void expect(takeSnapshot()).toEqual(before);
+      }
       expect(check()).toMatchObject({ status: 0 });
       const after = takeSnapshot();
       expect(after).not.toEqual(before);

@@ -102,7 +102,9 @@ describe("a project without rules", () => {
     expect(await init("--path", "/login")).toMatchObject({ status: 0 });
     const vars = readVars(file);
     expect(vars.length).toBeGreaterThan(1);
-    for (const each of vars) expect(each).toEqual({ RULES: { demo: DEMO, login: LOGIN } });
+    for (const each of vars) {
+      expect(each).toEqual({ RULES: { demo: DEMO, login: LOGIN } });
+    }
   });
 
   it("gets one TOML header for each rule", async () => {

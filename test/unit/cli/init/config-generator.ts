@@ -87,7 +87,9 @@ export function writeJsonc(config: Table, style: Style): string {
     Array.isArray(container) ? "" : JSON.stringify(key) + style.pick(": ", ":", " : ");
   const pickBlockComment = (key: string): string => style.pick("", "", ` /* ${style.comment(key)} */ `);
   const formatInline = (value: unknown): string => {
-    if (!isTable(value) && !Array.isArray(value)) return JSON.stringify(value);
+    if (!isTable(value) && !Array.isArray(value)) {
+      return JSON.stringify(value);
+    }
     const [open, close] = Array.isArray(value) ? "[]" : "{}";
     const items = Object.entries(value).map(
       ([key, item]) => formatName(value, key) + formatInline(item) + pickBlockComment(key),
@@ -97,7 +99,9 @@ export function writeJsonc(config: Table, style: Style): string {
   };
   const formatMultiline = (value: unknown, indent: string): string => {
     const isContainer = isTable(value) || Array.isArray(value);
-    if (!isContainer || (indent !== "" && style.pick(true, false))) return formatInline(value);
+    if (!isContainer || (indent !== "" && style.pick(true, false))) {
+      return formatInline(value);
+    }
     const [open, close] = Array.isArray(value) ? "[]" : "{}";
     const inner = indent + step;
     const entries = Object.entries(value);
@@ -118,11 +122,14 @@ export function writeToml(config: Table, style: Style): string {
     /^[\w-]+$/.test(key) ? style.pick(key, `"${key}"`) : `"${key}"`;
   const formatInline = (value: unknown): string => {
     if (Array.isArray(value)) {
-      if (value.length > 0 && style.pick(true, false, false))
+      if (value.length > 0 && style.pick(true, false, false)) {
         return `[\n${value.map((item) => `  ${formatInline(item)}, # ${style.comment("item")}\n`).join("")}]`;
+      }
       return `[${style.pick("", " ")}${value.map(formatInline).join(", ")}${style.pick("", " ")}]`;
     }
-    if (!isTable(value)) return JSON.stringify(value);
+    if (!isTable(value)) {
+      return JSON.stringify(value);
+    }
     const items = Object.entries(value).map(([key, item]) => `${formatKey(key)} = ${formatOneLine(item)}`);
     return items.length === 0 ? "{}" : `{ ${items.join(", ")} }`;
   };
@@ -139,16 +146,23 @@ export function writeToml(config: Table, style: Style): string {
       const isList = Array.isArray(value) && value.length > 0 && value.every(isTable);
       const form = isTable(value) || isList ? style.pick("header", "header", "inline", "dotted") : "inline";
       const header = fullPath.map(formatKey).join(".");
-      if (form === "header" && isList && keys.length === 1)
-        for (const item of value)
+      if (form === "header" && isList && keys.length === 1) {
+        for (const item of value) {
           below.push(`${above}[[${header}]]${beside}\n${formatTable(item, fullPath)}`);
-      else if (form === "header" && isTable(value) && keys.length === 1)
+        }
+      } else if (form === "header" && isTable(value) && keys.length === 1) {
         below.push(`${above}[${header}]${beside}\n${formatTable(value, fullPath)}`);
-      else if (form === "dotted" && isTable(value) && Object.keys(value).length > 0)
-        for (const [key, item] of Object.entries(value)) add([...keys, key], item);
-      else own.push(`${above}${name}${style.pick(" = ", "=")}${formatInline(value)}${beside}\n`);
+      } else if (form === "dotted" && isTable(value) && Object.keys(value).length > 0) {
+        for (const [key, item] of Object.entries(value)) {
+          add([...keys, key], item);
+        }
+      } else {
+        own.push(`${above}${name}${style.pick(" = ", "=")}${formatInline(value)}${beside}\n`);
+      }
     };
-    for (const [key, value] of Object.entries(entries)) add([key], value);
+    for (const [key, value] of Object.entries(entries)) {
+      add([key], value);
+    }
     return own.join("") + style.pick("", "\n") + below.join(style.pick("", "\n"));
   };
   return (

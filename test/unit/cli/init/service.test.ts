@@ -250,8 +250,9 @@ it("check finds a binding that cannot work", async () => {
     "does not export RateLimiter",
     "has no binding LIMITER",
     'does not deploy "shop-limiter-test"',
-  ])
+  ]) {
     expect(stdout).toContain(text);
+  }
   rmSync("limiter", { recursive: true });
   expect(check().stderr).toContain('are in the Worker "shop-limiter"');
 });

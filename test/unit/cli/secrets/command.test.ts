@@ -36,7 +36,9 @@ const readUpload = (): unknown => JSON.parse(readFileSync(UPLOAD, "utf8"));
 
 beforeEach(() => {
   enterProject();
-  for (const name of ["HOME", "USERPROFILE"]) vi.stubEnv(name, process.cwd());
+  for (const name of ["HOME", "USERPROFILE"]) {
+    vi.stubEnv(name, process.cwd());
+  }
   write({ "wrangler.json": CONFIG, "index.js": "export default {};", [UPLOAD]: { KEY_SECRET: "stale" } });
   installWrangler("[]");
 });

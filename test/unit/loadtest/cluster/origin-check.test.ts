@@ -14,8 +14,9 @@ describe("a request to the local cluster's control API", () => {
         { origin: `http://${host.toLowerCase()}` },
         { "sec-fetch-site": "same-origin" },
         { "sec-fetch-site": "none" },
-      ])
+      ]) {
         expect(getRefusal({ host, ...headers })).toBeUndefined();
+      }
     },
   );
 

@@ -16,6 +16,8 @@ it("any eight consecutive seeds cover every kind of fault", () => {
 it("an upgrade is the first fault of its run, and replaces every process", () => {
   for (const { size, faults } of PLANS) {
     expect(faults.slice(1).map(({ kind }) => kind)).not.toContain("upgrade");
-    if (faults[0]?.kind === "upgrade") expect(new Set(faults[0].members).size).toBe(size);
+    if (faults[0]?.kind === "upgrade") {
+      expect(new Set(faults[0].members).size).toBe(size);
+    }
   }
 });

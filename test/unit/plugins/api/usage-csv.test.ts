@@ -30,8 +30,9 @@ it("has no formula cell, whichever separator a spreadsheet expects", () => {
       const [cells] = parse(row) as [string[]];
       expect(cells).toHaveLength(6);
       // A spreadsheet that expects another separator finds the quotes malformed, and may ignore them.
-      for (const cell of [...cells, ...row.split(";"), ...row.split("\t")])
+      for (const cell of [...cells, ...row.split(";"), ...row.split("\t")]) {
         expect(cell).not.toMatch(/^[ "]*[=+\-@]/);
+      }
     }),
     { numRuns: 1_000 },
   );

@@ -83,13 +83,19 @@ describe("a client's denial period", () => {
     for (let second = 0; second < 90; second += 1) {
       hub.now = later(T0, second * 1_000);
       london.request(7, true, hub.now);
-      if (second % 3 === 0) paris.request(7, true, hub.now);
+      if (second % 3 === 0) {
+        paris.request(7, true, hub.now);
+      }
       for (const isolate of [london, paris]) {
         const report = isolate.report(hub.now);
         hub.receive(report);
-        if (second % 5 === 0) hub.receive(report);
+        if (second % 5 === 0) {
+          hub.receive(report);
+        }
       }
-      if (second === 40) hub.restart();
+      if (second === 40) {
+        hub.restart();
+      }
     }
     expect(listDenials(hub)).toEqual([{ key: "key=7", denied: 120, pops: { LHR: 90, CDG: 30 } }]);
     const [period] = hub.history.denialPeriods.listByRate(hub.now);
@@ -105,7 +111,9 @@ describe("a client's denial period", () => {
     const hub = new Hub(T0);
     const isolate = new Isolate("a", "LHR");
     const deny = (count: number): void => {
-      for (let index = 0; index < count; index += 1) isolate.request(7, true, hub.now);
+      for (let index = 0; index < count; index += 1) {
+        isolate.request(7, true, hub.now);
+      }
       hub.receive(isolate.report(hub.now));
     };
     deny(5);
@@ -126,7 +134,9 @@ describe("a client that an operator unblocked", () => {
       retainAnnouncement({ ...fields, claimedMs: durationMs(0), recall: [] }, hub.now),
       hub.now,
     );
-    for (const { denials } of isolates) denials.endOnUnblock(createTaggedHash(7));
+    for (const { denials } of isolates) {
+      denials.endOnUnblock(createTaggedHash(7));
+    }
   };
 
   it("starts a new denial period if it is rejected again, even within DENIAL_PERIOD_GAP", () => {
@@ -135,12 +145,18 @@ describe("a client that an operator unblocked", () => {
     for (let second = 0; second < 60; second += 1) {
       hub.now = later(T0, second * 1_000);
       isolate.request(7, true, hub.now);
-      if (second < 30 || second >= 50) hub.receive(isolate.report(hub.now));
+      if (second < 30 || second >= 50) {
+        hub.receive(isolate.report(hub.now));
+      }
       // One more report was still in flight.
       const late = second === 30 ? isolate.report(hub.now) : undefined;
-      if (second !== 30) continue;
+      if (second !== 30) {
+        continue;
+      }
       unblock(hub, [isolate]);
-      if (late !== undefined) hub.receive(late);
+      if (late !== undefined) {
+        hub.receive(late);
+      }
     }
     hub.now = later(T0, 63_000);
     isolate.request(7, true, hub.now);
@@ -179,8 +195,9 @@ describe("the history of manual changes", () => {
 
   it("is bounded, even if application code bans many clients", () => {
     const history = new HubHistory({ kv: new MemoryRows() });
-    for (let client = 0; client < ACTIVE_CHANGES_MAX + 10; client += 1)
+    for (let client = 0; client < ACTIVE_CHANGES_MAX + 10; client += 1) {
       history.recordChange(change("block", later(T0, client), { seconds: 86_400, hash: createHash(client) }));
+    }
     const changes = history.getChanges();
     expect([changes.length, changes.at(-1)?.hash]).toEqual([
       ACTIVE_CHANGES_MAX,
@@ -191,8 +208,9 @@ describe("the history of manual changes", () => {
   it("keeps a change while it is active, however many other changes follow", () => {
     const hub = new Hub(T0);
     hub.history.recordChange(change("override", T0, { seconds: 90 * 86_400, limit: 400 }));
-    for (let client = 0; client < 2 * CHANGES_MAX; client += 1)
+    for (let client = 0; client < 2 * CHANGES_MAX; client += 1) {
       hub.history.recordChange(change("unblock", later(T0, client), { hash: createHash(client) }));
+    }
     hub.now = later(T0, 89 * 24 * HOUR_MS);
     hub.deleteExpired();
     expect(hub.history.getChanges()).toMatchObject([{ what: "override", limit: 400 }]);
@@ -272,11 +290,21 @@ describe("the per-minute counts", () => {
     const seconds = 7 * 60;
     for (let second = 0; second < seconds; second += 1) {
       hub.now = later(T0, second * 1_000);
-      for (const isolate of isolates) isolate.request(1, second % 4 === 0, hub.now);
-      if (second % 3 === 2) for (const isolate of isolates) hub.receive(isolate.report(hub.now));
-      if (second % 50 === 49) hub.restart();
+      for (const isolate of isolates) {
+        isolate.request(1, second % 4 === 0, hub.now);
+      }
+      if (second % 3 === 2) {
+        for (const isolate of isolates) {
+          hub.receive(isolate.report(hub.now));
+        }
+      }
+      if (second % 50 === 49) {
+        hub.restart();
+      }
     }
-    for (const isolate of isolates) hub.receive(isolate.report(hub.now));
+    for (const isolate of isolates) {
+      hub.receive(isolate.report(hub.now));
+    }
     const { minutes } = hub.history.getHistory(0, hub.now);
     expect(minutes.reduce((sum, [, requests]) => sum + requests, 0)).toBe(2 * seconds);
     expect(minutes.reduce((sum, [, , denied]) => sum + denied, 0)).toBe((2 * seconds) / 4);
@@ -298,10 +326,13 @@ describe("the per-minute counts", () => {
       for (let minute = 0; minute < 1_440; minute += 1) {
         hub.now = later(T0, day * 24 * HOUR_MS + minute * MINUTE_MS);
         for (const [at, isolate] of isolates.entries()) {
-          for (let index = 0; index < 20 / isolates.length; index += 1) isolate.request(1, false, hub.now);
+          for (let index = 0; index < 20 / isolates.length; index += 1) {
+            isolate.request(1, false, hub.now);
+          }
           // Three new clients are rejected each minute, which exceeds the history's capacity within a day.
-          for (let index = at; index < 3; index += isolates.length)
+          for (let index = at; index < 3; index += isolates.length) {
             isolate.request(10_000 * day + 3 * minute + index, true, hub.now);
+          }
           hub.receive(isolate.report(hub.now));
         }
       }
@@ -324,8 +355,11 @@ describe("the per-minute counts", () => {
 
 describe("the clients with the most rejections", () => {
   const deny = (isolate: Isolate, clients: number, from: number, denials: number, now: EpochMs): void => {
-    for (let client = from; client < from + clients; client += 1)
-      for (let index = 0; index < denials; index += 1) isolate.request(client, true, now);
+    for (let client = from; client < from + clients; client += 1) {
+      for (let index = 0; index < denials; index += 1) {
+        isolate.request(client, true, now);
+      }
+    }
   };
 
   /**
@@ -377,7 +411,9 @@ describe("the clients with the most rejections", () => {
       return isolate;
     });
     for (let round = 0; round < 40; round += 1) {
-      for (const isolate of isolates.slice(1)) hub.receive(isolate.report(hub.now));
+      for (const isolate of isolates.slice(1)) {
+        hub.receive(isolate.report(hub.now));
+      }
       hub.now = later(hub.now, 1_000);
     }
     expect(countRetainedAfter(hub, 6_000)).toBe(5 + 10 + 3 * 85);

@@ -25,7 +25,9 @@ describe("labels", () => {
       checks += 1;
       return false;
     });
-    for (let slot = 0; slot < 100_000; slot += 1) labels.set(slot, String(slot));
+    for (let slot = 0; slot < 100_000; slot += 1) {
+      labels.set(slot, String(slot));
+    }
     expect(labels.size).toBe(100_000);
     expect(checks).toBeLessThan(200_000);
   });

@@ -47,15 +47,21 @@ class Isolate {
 
   /** Polls the scheduler from `from` to `to`, and sends the reports that are due. */
   advance(hub: Hub, from: EpochMs, to: EpochMs): void {
-    for (let at = from; at <= Math.min(to, this.#endsAt); at = after(at, POLL_INTERVAL))
-      for (const { body } of this.#scheduler.takeDue(at))
+    for (let at = from; at <= Math.min(to, this.#endsAt); at = after(at, POLL_INTERVAL)) {
+      for (const { body } of this.#scheduler.takeDue(at)) {
         hub.store.enqueue(readReport(body), this.#onReceipt, at);
-    if (to >= this.#endsAt) this.disconnect();
+      }
+    }
+    if (to >= this.#endsAt) {
+      this.disconnect();
+    }
   }
 
   /** A receipt is lost if the connection has closed. */
   #onReceipt = (receipt: Receipt): void => {
-    if (this.#endsAt !== NEVER) this.reporter.onReply(receipt);
+    if (this.#endsAt !== NEVER) {
+      this.reporter.onReply(receipt);
+    }
   };
 }
 
@@ -96,29 +102,40 @@ describe("reports that isolates send to a hub", () => {
       fc.property(events, (sequence) => {
         const hub = new Hub(epochMs(T0));
         // Use up the write budget, so that reports are stored only after it refills.
-        for (let spent = 0; spent < REPORT_ROWS_BURST; spent += 1)
+        for (let spent = 0; spent < REPORT_ROWS_BURST; spent += 1) {
           hub.store.enqueue(createNthReport(spent), () => {}, epochMs(T0));
+        }
         const isolates = ["a", "b", "c"].map((name) => new Isolate(name));
         let now = epochMs(T0);
         let sent = 0;
         const advance = (ms: number): void => {
           const next = epochMs(now + ms);
-          for (const node of isolates) node.advance(hub, now, next);
+          for (const node of isolates) {
+            node.advance(hub, now, next);
+          }
           now = next;
         };
         for (const event of sequence) {
-          if (event.kind === "time") advance(event.ms);
-          else if (event.kind === "restart") hub.restart(now);
-          else if (event.kind === "requests") {
-            for (let count = 0; count < event.count; count += 1)
+          if (event.kind === "time") {
+            advance(event.ms);
+          } else if (event.kind === "restart") {
+            hub.restart(now);
+          } else if (event.kind === "requests") {
+            for (let count = 0; count < event.count; count += 1) {
               isolates[event.isolate]?.tally.countUnlimited();
+            }
             sent += event.count;
-          } else if (event.kind === "connect") isolates[event.isolate]?.connect(hub, now);
-          else isolates[event.isolate]?.disconnect();
+          } else if (event.kind === "connect") {
+            isolates[event.isolate]?.connect(hub, now);
+          } else {
+            isolates[event.isolate]?.disconnect();
+          }
         }
         // Each isolate reconnects, the last time to receive its final receipt.
         for (let times = 0; times < 3; times += 1) {
-          for (const node of isolates) node.connect(hub, now);
+          for (const node of isolates) {
+            node.connect(hub, now);
+          }
           advance(27_000);
         }
         hub.restart(now);
@@ -143,7 +160,9 @@ describe("reports that isolates send to a hub", () => {
     hub.store.store({ ...createNthReport(1), ...counted, rules: [rule] }, epochMs(T0));
     const later = epochMs(T0 + REPORTER_RETENTION);
     // With fewer isolates, archiving would not be worth its write.
-    for (let n = 2; n <= 17; n += 1) hub.store.store(createNthReport(n), later);
+    for (let n = 2; n <= 17; n += 1) {
+      hub.store.store(createNthReport(n), later);
+    }
     expect(hub.reports.size).toBe(16);
     hub.restart(later);
     expect(hub.reports.getMetrics(later)).toMatchObject({ ...counted, rules: [rule] });
@@ -159,8 +178,9 @@ describe("reports that isolates send to a hub", () => {
     hub.store.resendReceipt("r1.1", onReceipt, epochMs(T0));
     expect(receipts).toEqual(["r1.1 1"]);
     // The write budget is used up, so the next report has to wait.
-    for (let number = 2; hub.storage.writes <= REPORT_ROWS_BURST; number += 1)
+    for (let number = 2; hub.storage.writes <= REPORT_ROWS_BURST; number += 1) {
       hub.store.enqueue(createNthReport(number), () => {}, epochMs(T0));
+    }
     hub.store.enqueue(createNthReport(99), () => {}, epochMs(T0));
     hub.store.resendReceipt("r99.1", onReceipt, epochMs(T0));
     expect(receipts).toEqual(["r1.1 1"]);
@@ -174,8 +194,9 @@ describe("reports that isolates send to a hub", () => {
   it("share one row write once the write budget is used up", () => {
     const hub = new Hub(epochMs(T0));
     const receipts: string[] = [];
-    for (let number = 0; number < 500; number += 1)
+    for (let number = 0; number < 500; number += 1) {
       hub.store.enqueue(createNthReport(number), ({ source }) => receipts.push(source), epochMs(T0));
+    }
     expect(hub.storage.writes).toBe(REPORT_ROWS_BURST);
     expect(receipts).toHaveLength(REPORT_ROWS_BURST);
     hub.store.enqueue(createNthReport(500), ({ source }) => receipts.push(source), epochMs(T0 + 20_000));
@@ -185,8 +206,9 @@ describe("reports that isolates send to a hub", () => {
 
   it("are migrated from the previous release's format, which has a row for each isolate", () => {
     const storage = new CountingStorage();
-    for (let number = 0; number < 3; number += 1)
+    for (let number = 0; number < 3; number += 1) {
       storage.put(`report:r${number}.1`, { at: T0, report: encodeReport(createNthReport(number, 7)) });
+    }
     const reports = new Reports();
     const store = new ReportStore({ kv: storage }, reports, epochMs(T0));
     expect(reports.getMetrics(epochMs(T0)).unlimited).toBe(21);

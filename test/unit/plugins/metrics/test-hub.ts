@@ -52,8 +52,9 @@ export class Hub {
   /** Receives a report over a connection. */
   receive(received: Report): void {
     const { denied: _, ...report } = received;
-    if (this.reports.isNewReport(report))
+    if (this.reports.isNewReport(report)) {
       this.history.addReport(this.reports.getLastReport(report.source), received, this.now);
+    }
     this.store.enqueue(report, () => undefined, this.now);
   }
 }
@@ -84,6 +85,8 @@ export const createReport = (source: string, counted: Partial<Report> = {}): Rep
 
 export function readReport(frame: unknown): Report {
   const decoded = decodeReport(frame);
-  if (!decoded.ok) throw new Error(decoded.error);
+  if (!decoded.ok) {
+    throw new Error(decoded.error);
+  }
   return decoded.value;
 }

@@ -51,8 +51,9 @@ const readTotal = ({ collector }: Site): number =>
 
 describe("both collectors end up with exact totals despite lost, duplicated and late deliveries, restarts and a partition", () => {
   it("in a thousand small worlds", () => {
-    for (let seed = 1; seed <= cases(1_000); seed += 1)
+    for (let seed = 1; seed <= cases(1_000); seed += 1) {
       expect(runUsageCollection(seededRandom(seed)), `seed ${seed}`).toBe(undefined);
+    }
   });
 
   it("with a million requests from ten thousand clients", () => {
@@ -79,7 +80,9 @@ describe("after a weekend without requests", () => {
     const sites = [createSite(), createSite()] as const;
     const deliver = (source: string, hour: number): void => {
       const part: UsagePart = { source, seq: 1, hour, rows: [["a", 1, 0]] };
-      for (const { collector } of sites) collector.ingest([part], hour);
+      for (const { collector } of sites) {
+        collector.ingest([part], hour);
+      }
     };
     deliver("early", FRIDAY);
     synchronize(sites, FRIDAY);
@@ -88,10 +91,14 @@ describe("after a weekend without requests", () => {
     for (let day = 0; day < 3; day += 1) {
       deliver(`of day ${day}`, MONDAY + 24 * day);
       synchronize(sites, MONDAY + 24 * day);
-      for (const { collector } of sites) collector.flush(MONDAY + 24 * day);
+      for (const { collector } of sites) {
+        collector.flush(MONDAY + 24 * day);
+      }
     }
     synchronize(sites, MONDAY + 48);
-    for (const { all } of sites) expect(all("SELECT * FROM usage_journal")).toEqual([]);
+    for (const { all } of sites) {
+      expect(all("SELECT * FROM usage_journal")).toEqual([]);
+    }
   });
 });
 
@@ -104,7 +111,7 @@ describe("monthly totals, which are summed day by day,", () => {
   /** Computes the same totals from the hourly data. */
   const sumFromHours = (site: Site, from = NOVEMBER, to = JANUARY) => {
     const sums = new Map<string, number>();
-    for (let day = from; day < to; day += 24)
+    for (let day = from; day < to; day += 24) {
       for (const [key, at, admitted] of site.collector.read({
         from: day,
         to: Math.min(to, day + 24),
@@ -113,6 +120,7 @@ describe("monthly totals, which are summed day by day,", () => {
         const name = `${at < DECEMBER ? NOVEMBER : DECEMBER} ${key}`;
         sums.set(name, (sums.get(name) ?? 0) + admitted);
       }
+    }
     return Array.from(sums, ([name, sum]) => `${name} ${sum}`).sort();
   };
   const perDay = (site: Site, clients: (day: number) => readonly string[], days = 35) => {
@@ -137,8 +145,9 @@ describe("monthly totals, which are summed day by day,", () => {
       [NOVEMBER, NOVEMBER + 24 * 33],
       [NOVEMBER + 5, NOVEMBER + 24 * 33 - 3],
       [NOVEMBER, NOVEMBER + 24 * 10],
-    ] as const)
+    ] as const) {
       expect(months(site, from, to)).toEqual(sumFromHours(site, from, to));
+    }
   });
 
   it("are deleted when the month's first day expires, and the remaining days still count", () => {
@@ -173,7 +182,9 @@ describe("monthly totals, which are summed day by day,", () => {
 it("no journal row exceeds 2 MB, however many clients are reported at once", () => {
   const site = createSite();
   const books = Array.from({ length: 5 }, (_, index) => new UsageBuffer(`isolate-${index}`));
-  for (const buffer of books) use(buffer, FRIDAY, 19_000, "é".repeat(128));
+  for (const buffer of books) {
+    use(buffer, FRIDAY, 19_000, "é".repeat(128));
+  }
   site.collector.ingest(
     books.flatMap((buffer) => buffer.takePartsToSend()),
     FRIDAY,
@@ -205,7 +216,9 @@ it("the sequence numbers of 70,000 isolates are stored in rows below 2 MB, and s
 it("a collector whose tables were dropped starts again", () => {
   const site = createSite();
   expect(site.collector.flush(FRIDAY)).toBe(false);
-  for (const table of ["usage", "usage_journal", "usage_state"]) site.all(`DROP TABLE ${table}`);
+  for (const table of ["usage", "usage_journal", "usage_state"]) {
+    site.all(`DROP TABLE ${table}`);
+  }
   site.collector.ingest([{ source: "a", seq: 1, hour: FRIDAY, rows: [["a", 1, 0]] }], FRIDAY);
   expect(readTotal(site)).toBe(1);
 });
@@ -225,9 +238,12 @@ describe("random keys beyond a maximum are counted as others", () => {
     }
 
     sendRound(at: number): void {
-      for (let one = 1; one <= this.#customers; one += 1) this.#count(one, `customer-${one}`, at);
-      for (let one = 0; this.rounds > 0 && one < this.#oneOffs; one += 1)
+      for (let one = 1; one <= this.#customers; one += 1) {
+        this.#count(one, `customer-${one}`, at);
+      }
+      for (let one = 0; this.rounds > 0 && one < this.#oneOffs; one += 1) {
         this.#count(1_000 + this.total, this.total.toString(16).padStart(16, "0"), at);
+      }
       this.rounds += 1;
     }
 
@@ -256,9 +272,12 @@ describe("random keys beyond a maximum are counted as others", () => {
         const hour = Math.floor(at / HOUR_MS);
         crowd.sendRound(at);
         const parts = crowd.buffer.takePartsToSend();
-        for (const { collector } of sites)
+        for (const { collector } of sites) {
           crowd.buffer.acknowledge(collector.ingest(parts, hour)[crowd.buffer.source] ?? 0);
-        if (at % HOUR_MS !== 0) continue;
+        }
+        if (at % HOUR_MS !== 0) {
+          continue;
+        }
         synchronize(sites, hour);
         for (const site of sites) {
           const [journal] = site.all("SELECT SUM(LENGTH(parts)) AS size FROM usage_journal");
@@ -271,8 +290,9 @@ describe("random keys beyond a maximum are counted as others", () => {
           site.collector = site.restart();
         }
       }
-      for (const { collector } of sites)
+      for (const { collector } of sites) {
         crowd.check(collector.read({ from: FRIDAY, to: FRIDAY + 24, by: "month" }));
+      }
     },
     3_600_000,
   );
@@ -290,7 +310,9 @@ describe("random keys beyond a maximum are counted as others", () => {
       parts.length > 0;
       parts = crowd.buffer.takePartsToSend()
     ) {
-      for (const part of parts) rows += part.rows.length;
+      for (const part of parts) {
+        rows += part.rows.length;
+      }
       crowd.buffer.acknowledge(site.collector.ingest(parts, FRIDAY)[crowd.buffer.source] ?? 0);
     }
     expect(rows).toBeLessThan(100_100);
@@ -309,7 +331,9 @@ describe("costs that add up to more than 2^53", () => {
         use(buffer, FRIDAY);
         const found = buffer.find(2, 2, epochMs(FRIDAY * HOUR_MS));
         const slot = found < 0 ? buffer.insert(2, 2, { key: "large" }) : found;
-        for (let request = 0; request < 1_000; request += 1) buffer.add(slot, LIMIT_MAX, isAllowed);
+        for (let request = 0; request < 1_000; request += 1) {
+          buffer.add(slot, LIMIT_MAX, isAllowed);
+        }
         const parts = transmit(buffer.takePartsToSend());
         expect(parts).toHaveLength(1);
         collector.ingest(parts, FRIDAY);
@@ -317,11 +341,12 @@ describe("costs that add up to more than 2^53", () => {
       }
       // The total is now beyond SQLite's integers too.
       collector.flush(FRIDAY);
-      for (const by of ["hour", "day", "month"] as const)
+      for (const by of ["hour", "day", "month"] as const) {
         expect(collector.read({ from: FRIDAY, to: FRIDAY + 2, by }).map(([, , allowed]) => allowed)).toEqual([
           1_100,
           isAllowed ? expect.any(Number) : 0,
         ]);
+      }
     },
   );
 
@@ -340,16 +365,18 @@ describe("costs that add up to more than 2^53", () => {
 
 it("an owner's book does not grow with the number of corrections", () => {
   let buffer: Book | undefined;
-  for (let index = 0; index < 100; index += 1)
+  for (let index = 0; index < 100; index += 1) {
     buffer = addToBook(buffer, 1, index % 2 === 0 ? 3 : -2, epochMs(1));
+  }
   expect(buffer?.entries.map(([, , cost]) => cost)).toEqual([150, -100]);
 });
 
 it("a collector catches up on a large backlog in several replies", () => {
   const sites = [createSite(), createSite()] as const;
   const rows = Array.from({ length: 1_000 }, (_, client) => [`${client}`, 1, 0, "x".repeat(200)] as const);
-  for (let seq = 1; seq <= 40; seq += 1)
+  for (let seq = 1; seq <= 40; seq += 1) {
     sites[0].collector.ingest([{ source: "a", seq, hour: FRIDAY, rows }], FRIDAY);
+  }
   synchronize(sites, FRIDAY);
   expect(readTotal(sites[1])).toBeLessThan(40_000);
   synchronize(sites, FRIDAY);
@@ -358,8 +385,9 @@ it("a collector catches up on a large backlog in several replies", () => {
 
 it("a report compares only the hours of its range", () => {
   const { collector } = createSite();
-  for (const seq of [1, 2, 3])
+  for (const seq of [1, 2, 3]) {
     collector.ingest([{ source: "a", seq, hour: FRIDAY + seq, rows: [["ann", 1, 0]] }], FRIDAY + seq);
+  }
   const checksums = collector.readChecksums({ from: FRIDAY + 2, to: FRIDAY + 3, by: "day" });
   expect(Object.keys(checksums)).toEqual([`${FRIDAY + 2}`]);
 });

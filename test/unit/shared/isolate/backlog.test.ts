@@ -20,10 +20,14 @@ it("leaves a fifth of the free slots to other sources, and never exceeds BACKLOG
 it("frees a slot once, when it is released or has expired", () => {
   const backlog = new Backlog();
   const slots = fill(backlog, 1);
-  for (const slot of slots.slice(0, 10)) backlog.release(slot);
+  for (const slot of slots.slice(0, 10)) {
+    backlog.release(slot);
+  }
   expect(fill(backlog, 1)).toHaveLength(10);
   expect(fill(backlog, 1, BACKLOG_WAIT_MAX - 1)).toHaveLength(0);
   expect(fill(backlog, 1, BACKLOG_WAIT_MAX)).toHaveLength(slots.length);
-  for (const slot of slots) backlog.release(slot);
+  for (const slot of slots) {
+    backlog.release(slot);
+  }
   expect(fill(backlog, 1, BACKLOG_WAIT_MAX)).toHaveLength(0);
 });

@@ -65,7 +65,9 @@ describe("an isolate that learns that a client was reset or unblocked", () => {
 
   it("allows a client that was over its limit, and charges nothing twice", () => {
     const world = new ManualWorld({ nodes: 2, rules: [ruleWith({ limit: 3, threshold: 1 })] });
-    for (let n = 0; n < 4; n += 1) world.requestAndDeliver(0);
+    for (let n = 0; n < 4; n += 1) {
+      world.requestAndDeliver(0);
+    }
     // The owner has announced the first rejection to all isolates.
     expect(world.request(1).decision).toMatchObject({ how: "blocked", retryAt: at(MINUTE) });
     world.command({ kind: "reset" });

@@ -19,8 +19,12 @@ function getRetryAt(
   first?: CommandAction,
 ): EpochMs | undefined {
   const world = new ManualWorld({ nodes: 2, rules: readRules([{ limit: 10, threshold: 1, ...rule }]) });
-  if (first !== undefined) world.command(first);
-  if (used > 0) world.requestAndDeliver(0, { cost: used });
+  if (first !== undefined) {
+    world.command(first);
+  }
+  if (used > 0) {
+    world.requestAndDeliver(0, { cost: used });
+  }
   world.command({ kind: "block", until });
   world.deliverAll();
   const { decision } = world.request(1, { cost });

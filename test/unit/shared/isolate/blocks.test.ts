@@ -23,8 +23,9 @@ function createState(
   ...all: readonly (readonly [notice: Notice, ms?: number, requestedMs?: number])[]
 ): BlockState {
   const blocks = new BlockState(new LocalLimits(ruleWith()));
-  for (const [notice, ms = 0, requestedMs = ms] of all)
+  for (const [notice, ms = 0, requestedMs = ms] of all) {
     blocks.applyNotice({ epoch: 1, version: 1, ...notice } as LimitStatus, at(requestedMs), true, at(ms));
+  }
   return blocks;
 }
 
@@ -88,7 +89,9 @@ describe("an isolate's cached block state", () => {
   it("remembers rejections for the last DENIALS_MAX costs only", () => {
     const blocks = createState([{ fullMs: 5_000 }]);
     const costs = Array.from({ length: 3 * DENIALS_MAX }, (_, n) => 2 + n);
-    for (const cost of costs) blocks.rememberDenial({ cost, retryAt: at(8_000), limits: blocks.limits });
+    for (const cost of costs) {
+      blocks.rememberDenial({ cost, retryAt: at(8_000), limits: blocks.limits });
+    }
     expect(costs.filter((cost) => blocks.getBlockedUntil(T0, cost) !== NEVER)).toEqual(
       costs.slice(-DENIALS_MAX),
     );

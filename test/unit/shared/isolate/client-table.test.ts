@@ -55,10 +55,14 @@ describe("the client table", () => {
           const slot = table.findOrCreate(0, 7, run, at);
           const spent = table.used(slot, at);
           const min = exact(history, windowMs, now);
-          if (!(spent >= min)) expect(spent).toBeGreaterThanOrEqual(min);
+          if (!(spent >= min)) {
+            expect(spent).toBeGreaterThanOrEqual(min);
+          }
           // Merged history entries are either close in time or small.
           const max = exact(history, windowMs, now - windowMs / 256 - 1) + 5 * (1 + limit / 64);
-          if (!(spent <= max)) expect(spent).toBeLessThanOrEqual(max);
+          if (!(spent <= max)) {
+            expect(spent).toBeLessThanOrEqual(max);
+          }
           const cost = 1 + drawBelow(random, 2);
           if (!table.add(slot, cost, at)) {
             records += 1;
@@ -88,18 +92,25 @@ describe("the client table", () => {
       const known = clients[drawBelow(random, index + 1)] ?? client;
       now = epochMs(now + drawBelow(random, 50));
       for (const table of [grown, large]) {
-        for (const item of [client, known])
+        for (const item of [client, known]) {
           table.add(table.findOrCreate(0, ...item, now), 1 + (index % 9), now);
+        }
         // An occasional eviction leaves a floor.
-        if (index % 40 === 39) table.remove(table.lookup(...client), now);
+        if (index % 40 === 39) {
+          table.remove(table.lookup(...client), now);
+        }
       }
-      if (index % 40 !== 20) continue;
+      if (index % 40 !== 20) {
+        continue;
+      }
       slotsByRecord.set(index, grown.lookup(...client));
       grown.link(grown.lookup(...client), index);
       for (const item of clients) {
         const [slot, same] = [grown.lookup(...item), large.lookup(...item)];
         expect(slot < 0).toBe(same < 0);
-        if (slot < 0) continue;
+        if (slot < 0) {
+          continue;
+        }
         expect(grown.used(slot, now)).toBe(large.used(same, now));
         // The growing table had fewer sets when the floors were set, so each floor covers more clients.
         expect(grown.floor(slot, now)).toBeGreaterThanOrEqual(large.floor(same, now));
@@ -108,7 +119,9 @@ describe("the client table", () => {
     expect([grown.size, grown.replacements]).toEqual([large.size, large.replacements]);
     expect(grown.size).toBeGreaterThan(500);
     expect(Math.max(...clients.map((item) => grown.lookup(...item)))).toBeGreaterThan(128 * SET_SIZE * 9);
-    for (const [record, slot] of slotsByRecord) expect(grown.getRecordIndex(slot)).toBe(record);
+    for (const [record, slot] of slotsByRecord) {
+      expect(grown.getRecordIndex(slot)).toBe(record);
+    }
   });
 
   it("does not renew an evicted client's allowance: new entries in its set start from the evicted usage", () => {
@@ -117,8 +130,9 @@ describe("the client table", () => {
     const slot = table.findOrCreate(0, 1, 1, at(0));
     table.add(slot, 3, at(0));
     // The set fills up with other clients, each with more usage.
-    for (let other = 2; other < 2 + SET_SIZE; other += 1)
+    for (let other = 2; other < 2 + SET_SIZE; other += 1) {
       table.add(table.findOrCreate(0, other, other, at(other)), 4, at(other));
+    }
     expect(table.isAt(slot, 1, 1)).toBe(false);
     const again = table.findOrCreate(0, 1, 1, at(1_000));
     expect(table.floor(again, at(1_000))).toBeGreaterThanOrEqual(3);
@@ -151,7 +165,9 @@ function createIsolate(sets: number, ...rules: readonly Rule[]) {
     spend: (client: number, ms = 0, cost = 1): boolean => {
       const charged = { getKey: () => `ip=${client}`, getCost: () => cost };
       const outcome = requests.decide(RuleSet.empty(rules).withRule(0), charged, at(ms));
-      if (outcome.kind === "waiting") outcome.client.sender.markUnreachable("deadline", at(ms), 0);
+      if (outcome.kind === "waiting") {
+        outcome.client.sender.markUnreachable("deadline", at(ms), 0);
+      }
       return outcome.kind === "decided" && outcome.how === "credit";
     },
     evict: (client: number, ms = 0): void => table.remove(find(client, ms), at(ms)),
@@ -200,17 +216,21 @@ it("an isolate allows at most threshold − 1 locally in any window, however oft
       const claimedUntil = new Map<number, number>();
       let ms = 0;
       for (const [version, event] of events.entries()) {
-        if (event.kind === "pass") ms += event.ms;
-        else if (event.kind === "announce") {
+        if (event.kind === "pass") {
+          ms += event.ms;
+        } else if (event.kind === "announce") {
           announce(event.client, ms, version + 1, windowMs);
           claimedUntil.set(event.client, ms + windowMs);
         } else if (spend(event.client, ms, event.cost)) {
           const history = allowedLocally.get(event.client) ?? [];
           allowedLocally.set(event.client, history);
           history.push({ at: ms, cost: event.cost });
-          if (exact(history, windowMs, ms) >= threshold)
+          if (exact(history, windowMs, ms) >= threshold) {
             throw new Error(`${event.client} exceeded its allowance`);
-          if ((claimedUntil.get(event.client) ?? 0) > ms) throw new Error(`${event.client} is claimed`);
+          }
+          if ((claimedUntil.get(event.client) ?? 0) > ms) {
+            throw new Error(`${event.client} is claimed`);
+          }
         }
       }
       expect([...table.slots()].length).toBeLessThanOrEqual(2 * SET_SIZE);
@@ -231,7 +251,9 @@ describe("the floor that an evicted client leaves in its set", () => {
 
   it("is the largest of the evicted counters, regardless of their order", () => {
     const { spend, evict } = createIsolate(1, ruleWith({ threshold: 4 }));
-    for (const client of [0, 0, 0, 1]) spend(client);
+    for (const client of [0, 0, 0, 1]) {
+      spend(client);
+    }
     evict(0);
     evict(1);
     expect(spend(0)).toBe(false);
@@ -249,7 +271,9 @@ describe("the floor that an evicted client leaves in its set", () => {
 
   it("excludes usage that had expired before the eviction", () => {
     const { spend, evict } = createIsolate(1, ruleWith({ threshold: 3 }));
-    for (const client of [0, 0, 1, 1]) spend(client);
+    for (const client of [0, 0, 1, 1]) {
+      spend(client);
+    }
     evict(0);
     spend(2, MINUTE);
     evict(2, MINUTE);
@@ -259,7 +283,9 @@ describe("the floor that an evicted client leaves in its set", () => {
 
   it("lowers the local allowance of other clients, but is not reported as their usage", () => {
     const { clients, spend, evict, find } = createIsolate(1, ruleWith({ threshold: 3 }));
-    for (const client of [0, 0]) spend(client);
+    for (const client of [0, 0]) {
+      spend(client);
+    }
     evict(0);
     expect([spend(1), getAvailableAt(clients, find(1), at(0))]).toEqual([false, 0]);
     expect(clients.getRecordAt(find(1))?.lease.startLeaseRequest([1], at(0))).toMatchObject({
@@ -282,15 +308,25 @@ describe("a full set", () => {
 
   it("evicts the previous window's heavy clients before those of the current window", () => {
     const { spend, used } = createIsolate(1, ruleWith({ threshold: 9 }));
-    for (const client of all) for (let n = 0; n < 8; n += 1) spend(client);
-    for (const client of all) expect(spend(10 + client, MINUTE)).toBe(true);
-    for (const client of all) expect(used(10 + client, MINUTE)).toBe(1);
+    for (const client of all) {
+      for (let n = 0; n < 8; n += 1) {
+        spend(client);
+      }
+    }
+    for (const client of all) {
+      expect(spend(10 + client, MINUTE)).toBe(true);
+    }
+    for (const client of all) {
+      expect(used(10 + client, MINUTE)).toBe(1);
+    }
   });
 
   it("reuses an entry without the previous client's rule, counter or record", () => {
     const rules = [ruleWith(), ruleWith({ version: "f".repeat(16) })];
     const { clients, table, announce, find } = createIsolate(1, ...rules);
-    for (const client of all) announce(client, 0);
+    for (const client of all) {
+      announce(client, 0);
+    }
     const slot = find(50, 0, 1);
     expect([table.getRuleIndex(slot), table.used(slot, at(0)), clients.getRecordAt(slot)]).toEqual([
       1,
@@ -312,8 +348,9 @@ describe("a full set", () => {
 
   it("does not evict clients with reservations until these expire", () => {
     const { clients, find } = createIsolate(1, ruleWith({ threshold: 3 }));
-    for (const client of all)
+    for (const client of all) {
       clients.openRecord(find(client), "", undefined, at(0))?.lease.reserve(1, at(WAIT_MAX));
+    }
     expect(find(99)).toBe(-1);
     expect(find(99, WAIT_MAX - 1)).toBe(-1);
     expect(find(99, WAIT_MAX)).toBeGreaterThanOrEqual(0);
@@ -321,7 +358,11 @@ describe("a full set", () => {
 
   it("evicts the client with the least usage first, and claimed clients last", () => {
     const { table, spend, announce, find, hasEntry } = createIsolate(1, ruleWith({ threshold: 9 }));
-    for (const client of all) for (let n = 0; n <= client; n += 1) spend(client);
+    for (const client of all) {
+      for (let n = 0; n <= client; n += 1) {
+        spend(client);
+      }
+    }
     announce(0, 0);
     find(20);
     expect([...all, 20].filter(hasEntry)).toEqual([0, 2, 3, 4, 5, 6, 7, 20]);

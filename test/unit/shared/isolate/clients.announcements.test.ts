@@ -53,7 +53,9 @@ describe("an isolate that receives announcements", () => {
     const world = new ManualWorld({ nodes: 2 });
     world.request(1);
     world.request(1);
-    for (let n = 0; n < 4; n += 1) world.request(0);
+    for (let n = 0; n < 4; n += 1) {
+      world.request(0);
+    }
     world.deliver(world.takeMessage("lease-request"));
     world.deliver(world.takeMessage("announcement", 1));
     expect(listStates(world.node(1), world.now)).toMatchObject([{ used: 2, credit: 2, claimed: true }]);
@@ -64,7 +66,9 @@ describe("an isolate that receives announcements", () => {
     expect(world.takeMessage("lease-request")).toMatchObject({
       leaseRequest: { source: "0000000000000001.1", spent: 2, credit: 2, want: [] },
     });
-    for (let ms = 0; ms < 600; ms += 50) world.pass(50);
+    for (let ms = 0; ms < 600; ms += 50) {
+      world.pass(50);
+    }
     // 3 from the claiming isolate, whose fourth request timed out, and these 2.
     expect(world.count()).toBe(5);
     world.pass(1_000);
@@ -74,7 +78,9 @@ describe("an isolate that receives announcements", () => {
 
   it("sends no report after a claim if it has no usage, and asks the owner for its first request", () => {
     const world = new ManualWorld({ nodes: 2 });
-    for (let n = 0; n < 4; n += 1) world.request(0);
+    for (let n = 0; n < 4; n += 1) {
+      world.request(0);
+    }
     world.deliverAll();
     world.tick(100);
     expect(world.network).toEqual([]);
@@ -151,7 +157,9 @@ describe("an isolate that receives announcements for more clients than it has re
     announce("here");
     const record = getRecord("here");
     expect(record).toBeDefined();
-    for (let n = 0; n < 200; n += 1) announce(`elsewhere ${n}`, { askFirstMs: claim.claimedMs });
+    for (let n = 0; n < 200; n += 1) {
+      announce(`elsewhere ${n}`, { askFirstMs: claim.claimedMs });
+    }
     expect(getRecord("here")).toBe(record);
     expect(getRecord("elsewhere 199")).toBeDefined();
     expect([getAvailable("elsewhere 0"), getAvailable("new"), clients.table.replacements]).toEqual([0, 3, 0]);

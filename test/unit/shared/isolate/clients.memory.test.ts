@@ -52,7 +52,9 @@ describe("an isolate that receives a claim for a new client every second", () =>
   it("opens a bounded number of records in a flood, and still knows every claim", () => {
     const clients = createClients();
     const count = ANNOUNCED_RECORDS_MAX + 100;
-    for (let client = 0; client < count; client += 1) announce(clients, client, at(0));
+    for (let client = 0; client < count; client += 1) {
+      announce(clients, client, at(0));
+    }
     expect(clients.recordCount).toBe(ANNOUNCED_RECORDS_MAX);
     const { hi, lo } = parseTag(getKey(count - 1));
     expect(clients.isAllowanceSuspended(clients.table.findOrCreate(0, hi, lo, at(0)), at(0))).toBe(true);
@@ -63,7 +65,9 @@ describe("an isolate that receives a claim for a new client every second", () =>
     announce(clients, 0, at(0));
     const record = getRecord(clients, 0);
     record?.sender.enqueue(1, at(0));
-    for (let other = 1; other < 600; other += 1) announce(clients, other, at((other * WAIT_MAX) / 600));
+    for (let other = 1; other < 600; other += 1) {
+      announce(clients, other, at((other * WAIT_MAX) / 600));
+    }
     expect(getRecord(clients, 0)).toBe(record);
     expect(getBacklog(clients, at(WAIT_MAX - 1)).waiting).toBe(1);
   });

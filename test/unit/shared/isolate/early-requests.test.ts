@@ -31,7 +31,9 @@ describe("a request under two exact rules", () => {
   it("waits for one round trip, and reports neither grant", () => {
     const world = createWorld({}, {});
     const request = world.request(0);
-    for (const _ of ["lease requests", "replies"]) world.deliverInFlight();
+    for (const _ of ["lease requests", "replies"]) {
+      world.deliverInFlight();
+    }
     expect(isAdmitted(request)).toBe(true);
     world.pass(120_000);
     expect([getCounts(world), getCalls(world)]).toEqual([[1, 1], 2]);
@@ -118,7 +120,9 @@ it("a request that is rejected before its early request is sent holds no quota",
   world.requestAndDeliver(1, { rules: [0] });
   world.pass(1_000);
   // These requests take a lease, and the next lease request of the second rule has to wait for that reply.
-  for (let sent = 0; sent < 3; sent += 1) world.requestAndDeliver(0, { rules: [1] });
+  for (let sent = 0; sent < 3; sent += 1) {
+    world.requestAndDeliver(0, { rules: [1] });
+  }
   world.request(0, { rules: [1] });
   world.tick(50);
   const rejected = world.request(0);

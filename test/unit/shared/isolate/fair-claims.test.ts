@@ -15,7 +15,9 @@ import { T0 } from "../../support/test-owner.ts";
 /** Takes claims at one instant until the budget is empty, and returns their number. */
 function drain(budget: Budget, at: number): number {
   let taken = 0;
-  while (taken <= CLAIMS_BURST && budget.take(epochMs(at))) taken += 1;
+  while (taken <= CLAIMS_BURST && budget.take(epochMs(at))) {
+    taken += 1;
+  }
   return taken;
 }
 
@@ -24,7 +26,9 @@ describe("the claim budget", () => {
     const budget = createClaimBudget();
     expect(drain(budget, T0)).toBe(CLAIMS_BURST);
     let taken = 0;
-    for (let ms = 1; ms <= 10_000; ms += 1) taken += drain(budget, T0 + ms);
+    for (let ms = 1; ms <= 10_000; ms += 1) {
+      taken += drain(budget, T0 + ms);
+    }
     // Floating-point sums may be one claim short at the end.
     expect(taken).toBeGreaterThanOrEqual(10 * CLAIMS_PER_SECOND - 1);
     expect(taken).toBeLessThanOrEqual(10 * CLAIMS_PER_SECOND);
@@ -51,7 +55,9 @@ it.each([
 ])("a flood from %s leaves part of the claim budget to others", (_, rules, network, share) => {
   const claims = new FairClaims(rules, 1);
   let taken = 0;
-  while (claims.take(0, network, T0)) taken += 1;
+  while (claims.take(0, network, T0)) {
+    taken += 1;
+  }
   expect(taken).toBe(share * CLAIMS_BURST);
   expect(claims.take(rules - 1, 8, T0)).toBe(true);
 });
@@ -65,7 +71,9 @@ describe("an isolate under a flood of clients", () => {
     const refused: string[] = [];
     for (let client = 0; client < count; client += 1) {
       const { decision } = world.request(0, { client: `${prefix}${client}`, cost: 2 });
-      if (decision?.cause === "claim-budget") refused.push(`${prefix}${client}`);
+      if (decision?.cause === "claim-budget") {
+        refused.push(`${prefix}${client}`);
+      }
       world.deliverAll();
     }
     return refused;
@@ -94,7 +102,9 @@ describe("an isolate under a flood of clients", () => {
   it("still contacts the owners of clients that are already claimed", () => {
     const world = new ManualWorld(flood);
     // The client stays claimed after the reset.
-    for (let sent = 0; sent <= 10; sent += 1) world.requestAndDeliver(1, { client: "elsewhere" });
+    for (let sent = 0; sent <= 10; sent += 1) {
+      world.requestAndDeliver(1, { client: "elsewhere" });
+    }
     world.command({ kind: "reset" }, "elsewhere");
     world.deliverAll();
     sendFlood(world, CLAIMS_BURST + 1);
@@ -137,11 +147,17 @@ describe("an isolate under a flood of clients", () => {
       world.request(client % 4, { client: `c${client}` });
       const second = world.requestAndDeliver(client % 4, { client: `c${client}` });
       // This client has nothing left to send. Otherwise the world would scan all clients at every step.
-      for (const node of world.nodes) node.known.clear();
+      for (const node of world.nodes) {
+        node.known.clear();
+      }
       const { how } = second.decision ?? {};
-      if (how === "owner" || how === "degraded") decided[how] += 1;
+      if (how === "owner" || how === "degraded") {
+        decided[how] += 1;
+      }
       // Five clients arrive per 6 ms, in both the full and the short run.
-      if (client % 5 === 4) world.tick(6);
+      if (client % 5 === 4) {
+        world.tick(6);
+      }
     }
     expect(decided.owner + decided.degraded).toBe(clients);
     expect(world.owners.size).toBe(decided.owner);

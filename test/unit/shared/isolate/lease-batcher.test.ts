@@ -34,7 +34,9 @@ describe("a lease batcher", () => {
 
   it("sends at most BATCH_MAX lease requests per call", () => {
     const batcher = new LeaseBatcher();
-    for (let n = 0; n < BATCH_MAX + 1; n += 1) batcher.enqueue(createItem(1_000), T0);
+    for (let n = 0; n < BATCH_MAX + 1; n += 1) {
+      batcher.enqueue(createItem(1_000), T0);
+    }
     const batch = batcher.takeBatch(T0, T0);
     expect(batch?.items.length).toBe(BATCH_MAX);
     expect(batcher.takeBatch(T0, T0, batch?.ticket)?.items.length).toBe(1);
@@ -63,8 +65,9 @@ describe("a lease batcher", () => {
     const batcher = new LeaseBatcher();
     const results: string[] = [];
     const late = createItem(1_001, () => results.push("late"));
-    for (const item of [late, createItem(1_000, ({ kind }) => results.push(`early ${kind}`))])
+    for (const item of [late, createItem(1_000, ({ kind }) => results.push(`early ${kind}`))]) {
       batcher.enqueue(item, T0);
+    }
     expect(batcher.takeBatch(at(1_000), at(1_000))?.items).toEqual([late]);
     expect(results).toEqual(["early failed"]);
   });
@@ -76,12 +79,16 @@ describe("a lease batcher", () => {
     // returns.
     for (let ms = 0; ms < 60_000; ms += 500) {
       for (let key = 0; key < keys; key += 1) {
-        if (batcher.enqueue(createItem(ms - (ms % 1_000) + 1_000), at(ms)) > at(ms)) continue;
+        if (batcher.enqueue(createItem(ms - (ms % 1_000) + 1_000), at(ms)) > at(ms)) {
+          continue;
+        }
         batcher.takeBatch(at(ms), at(ms));
       }
     }
     let held = 0;
-    while (!batcher.isEmpty) held += batcher.takeBatch(at(59_999), at(59_999))?.items.length ?? 0;
+    while (!batcher.isEmpty) {
+      held += batcher.takeBatch(at(59_999), at(59_999))?.items.length ?? 0;
+    }
     expect(held).toBeLessThanOrEqual(2 * keys);
     expect(held).toBeGreaterThan(keys);
   });

@@ -24,8 +24,9 @@ describe("an isolate", () => {
     const world = new ManualWorld({ nodes: 2, rules, announces: false });
     world.requestAndDeliver(1, { rules: [1] });
     const denied = world.request(0);
-    while (denied.decision === undefined)
+    while (denied.decision === undefined) {
       world.deliver(world.network.shift() ?? world.takeMessage("lease-request"));
+    }
     // The first rule's grant is returned, and the reply to that is lost.
     expect(world.network).toMatchObject([
       { kind: "lease-request", leaseRequest: { spent: 0, kept: 0, credit: 0 } },
@@ -44,7 +45,9 @@ describe("an isolate", () => {
     world.fail(world.takeMessage("lease-request"));
     world.tick(PROBE_UNREACHABLE_MAX);
     expect(world.takeMessage("lease-request")).toMatchObject({ leaseRequest: { spent: 5, confirmed: 0 } });
-    for (let ms = 0; ms < 2 * PROBE_UNREACHABLE_MAX; ms += 100) world.pass(100);
+    for (let ms = 0; ms < 2 * PROBE_UNREACHABLE_MAX; ms += 100) {
+      world.pass(100);
+    }
     world.request(0);
     expect(world.takeMessage("lease-request")).toMatchObject({
       leaseRequest: { spent: 5, confirmed: 5, want: [1] },
@@ -54,7 +57,9 @@ describe("an isolate", () => {
   it("does not mark usage as confirmed that was spent after the lease request was sent", () => {
     const world = new ManualWorld({ rules: [ruleWith({ limit: 80, threshold: 1, lease: "auto" })] });
     world.requestAndDeliver(0);
-    while (world.network.length === 0) world.request(0);
+    while (world.network.length === 0) {
+      world.request(0);
+    }
     const { leaseRequest } = world.network[0] as Extract<Message, { kind: "lease-request" }>;
     world.request(0);
     world.deliver(world.takeMessage("lease-request"));
@@ -68,7 +73,9 @@ describe("an isolate", () => {
 
   it("treats a client as new after two or more idle windows", () => {
     const world = new ManualWorld();
-    for (let n = 0; n < 5; n += 1) world.request(0);
+    for (let n = 0; n < 5; n += 1) {
+      world.request(0);
+    }
     world.deliverAll();
     for (const windows of [2, 3, 7]) {
       world.tick(windows * MINUTE);
@@ -94,7 +101,9 @@ describe("an isolate", () => {
     // By its own clock the next window has begun.
     world.tick(MINUTE - 1_500);
     const local = world.request(0);
-    for (const _ of [1, 2]) world.request(1);
+    for (const _ of [1, 2]) {
+      world.request(1);
+    }
     world.deliverAll();
     world.pass(100);
     expect([getOutcome(local), world.count()]).toEqual(["credit", 3]);
@@ -198,8 +207,11 @@ describe("an isolate", () => {
         for (const { at: node, cost } of sent) {
           const request = world.requestAndDeliver(node, { cost });
           world.pass(30);
-          if (isAdmitted(request)) count += cost;
-          else expect(count + cost).toBeGreaterThan(size.limit);
+          if (isAdmitted(request)) {
+            count += cost;
+          } else {
+            expect(count + cost).toBeGreaterThan(size.limit);
+          }
         }
         expect(count).toBeLessThanOrEqual(size.limit + 3 * (size.threshold - 1));
       }),
@@ -211,7 +223,9 @@ describe("an isolate", () => {
     const world = new ManualWorld({
       rules: [ruleWith({ limit: 4, threshold: 4, deadline: durationMs(200) })],
     });
-    for (let n = 0; n < 5; n += 1) world.request(0);
+    for (let n = 0; n < 5; n += 1) {
+      world.request(0);
+    }
     world.deliverAll();
     const { clients } = world.node(0);
     const entry = { rule: "login", used: 4, credit: 4, claimed: true, blockedUntil: after(T0, MINUTE) };

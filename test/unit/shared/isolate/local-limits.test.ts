@@ -33,7 +33,9 @@ import { ruleWith } from "../rules/rule-fixtures.ts";
 const GRID = { lengthMs: MINUTE, offsetMs: durationMs(0) };
 function parseRule(fields: object): Rule {
   const read = parseRules([{ name: "auto", limit: 400, window: "1m", threshold: "auto", ...fields }]);
-  if (!read.ok) throw new Error(read.problems.map(formatProblem).join("; "));
+  if (!read.ok) {
+    throw new Error(read.problems.map(formatProblem).join("; "));
+  }
   return read.rules[0] as Rule;
 }
 const getProblems = (fields: object): string => {
@@ -46,17 +48,20 @@ describe("the automatic local allowance", () => {
     getAutoLocalAllowance({ algorithm: algorithm as Algorithm, limit, excessMax }, sources);
 
   it("keeps the overshoot within excess_max for the known number of isolates", () => {
-    for (const limit of [1, 7, 20, 300, 5_000])
-      for (const excess of [0.01, 0.05, 0.3, 1])
+    for (const limit of [1, 7, 20, 300, 5_000]) {
+      for (const excess of [0.01, 0.05, 0.3, 1]) {
         for (let known = 2; known <= 40; known += 1) {
           const threshold = 1 + getAllowance(limit, excess, known);
           expect(threshold).toBeGreaterThanOrEqual(1);
           expect(threshold).toBeLessThanOrEqual(limit);
-          for (let sources = 1; sources <= known; sources += 1)
+          for (let sources = 1; sources <= known; sources += 1) {
             expect(getWindowBound({ limit, threshold, sources })).toBeLessThanOrEqual(
               limit + excess * limit + 1e-9,
             );
+          }
         }
+      }
+    }
   });
 
   it("is the largest that excess_max permits", () => {
@@ -153,7 +158,9 @@ describe("an owner", () => {
 
   it("counts an isolate for one more window after its last message", () => {
     const instance = owner({ algorithm: "fixed-window" });
-    for (const source of [A, B, C]) instance.getReply({ source });
+    for (const source of [A, B, C]) {
+      instance.getReply({ source });
+    }
     expect(instance.getReply({ source: A, seq: 2 }, MINUTE).sources).toBe(3);
     expect(instance.getReply({ source: A, seq: 3 }, 2 * MINUTE).sources).toBe(1);
   });
@@ -162,7 +169,9 @@ describe("an owner", () => {
     for (const fields of [{ threshold: 6 }, { excess_max: 0.001 }]) {
       expect(policy(fields).tellSources).toBeUndefined();
       const outcome = owner(fields).receive({ want: [1] });
-      if (outcome === "stale") throw new Error(outcome);
+      if (outcome === "stale") {
+        throw new Error(outcome);
+      }
       expect(outcome.reply).not.toHaveProperty("sources");
       expect(outcome.announcement ?? {}).not.toHaveProperty("sources");
     }
@@ -172,8 +181,9 @@ describe("an owner", () => {
     const instance = owner({ lease: 0 });
     const request = buildLeaseRequest({ rule: instance.rule, want: [1] });
     const outcome = instance.receive(request);
-    if (outcome === "stale" || outcome.reply === undefined || outcome.announcement === undefined)
+    if (outcome === "stale" || outcome.reply === undefined || outcome.announcement === undefined) {
       throw new Error("expected a reply and an announcement");
+    }
     expect(decodeLeaseRequests(encodeLeaseRequests([request]))).toMatchObject({
       value: [{ rule: { tellSources: true } }],
     });
@@ -194,7 +204,9 @@ describe("an isolate", () => {
       random: seededRandom(1),
     });
     const isolates = Array.from({ length: count }, () => world.createIsolate(0, options));
-    for (const isolate of isolates) isolate.listen();
+    for (const isolate of isolates) {
+      isolate.listen();
+    }
     advance(world, 1_000);
     return { world, isolates, isolate: isolates[0] as Isolate };
   }
@@ -204,7 +216,9 @@ describe("an isolate", () => {
   /** Returns how many consecutive requests of a client are allowed locally. */
   function getAllowance(isolate: Isolate, client: string): number {
     let count = 0;
-    while (isAllowedLocally(isolate, client)) count += 1;
+    while (isAllowedLocally(isolate, client)) {
+      count += 1;
+    }
     return count;
   }
   /** Returns an announcement about another client. */
@@ -226,7 +240,9 @@ describe("an isolate", () => {
     expect(getAllowance(first, "quiet")).toBe(5);
     expect([isAllowedLocally(last, "early"), isAllowedLocally(last, "later")]).toEqual([true, true]);
     for (let round = 0; round < 2; round += 1) {
-      for (const isolate of isolates) getAllowance(isolate, "busy");
+      for (const isolate of isolates) {
+        getAllowance(isolate, "busy");
+      }
       advance(world, 1_000);
     }
     expect([getAllowance(last, "new"), getAllowance(last, "early")]).toEqual([1, 0]);
@@ -287,7 +303,9 @@ describe("an isolate", () => {
   it("keeps the overshoot within excess_max once all 20 isolates know their number", () => {
     const { world, isolates } = createIsolates(AUTO, 20);
     for (let round = 0; round < 2; round += 1) {
-      for (const isolate of isolates) getAllowance(isolate, "first");
+      for (const isolate of isolates) {
+        getAllowance(isolate, "first");
+      }
       advance(world, 1_000);
     }
     const admitted = isolates.reduce((sum, isolate) => sum + getAllowance(isolate, "second"), 0);
@@ -376,9 +394,13 @@ describe("the simulator's trials", () => {
       expect(automatic.every(({ strict }) => strict === 0)).toBe(true);
       expect(plain.rules.every(({ excessMax }) => excessMax === undefined)).toBe(true);
       expect({ ...auto, rules: plain.rules }).toEqual(plain);
-      if (automatic.length === 0) expect(auto).toEqual(plain);
+      if (automatic.length === 0) {
+        expect(auto).toEqual(plain);
+      }
       // A short run executes only the first trial with an automatic threshold.
-      if (!isFull && (automatic.length === 0 || drawn > automatic.length)) continue;
+      if (!isFull && (automatic.length === 0 || drawn > automatic.length)) {
+        continue;
+      }
       const { plan, violation } = runTrial({ ...options, auto: "drawn" });
       expect(violation).toBeUndefined();
       expect(plan).toEqual(auto);

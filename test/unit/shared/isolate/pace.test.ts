@@ -17,7 +17,9 @@ function send(rule: object, { requests = 200, gapMs = MINUTE, nodes = 1, cost = 
   let mostLeased = 0;
   for (let sent = 0; sent < requests; sent += 1) {
     expect(isAdmitted(world.requestAndDeliver(sent % nodes, { cost }))).toBe(true);
-    if (world.owners.size > 0) mostLeased = Math.max(mostLeased, world.account().leases.totalLeased);
+    if (world.owners.size > 0) {
+      mostLeased = Math.max(mostLeased, world.account().leases.totalLeased);
+    }
     world.pass(gapMs);
   }
   const calls = world.nodes
@@ -98,7 +100,9 @@ it("a client needs twice as many requests after a lease that it did not use, and
       lease = pace.chooseLease([1], false, now);
       pace.record(1, now);
     }
-    for (let extra = 0; extra < more; extra += 1) pace.record(1, now);
+    for (let extra = 0; extra < more; extra += 1) {
+      pace.record(1, now);
+    }
     pace.onReturn();
     now = epochMs(now + 600 * MINUTE);
     return sent;

@@ -38,8 +38,12 @@ const countedAt = (rule: Rule, history: History, then: EpochMs): number =>
     : history.reduce((sum, { until, cost }) => (until > then ? sum + cost : sum), 0);
 
 function getExpiry(rule: Rule, at: EpochMs): EpochMs {
-  if (rule.algorithm === "sliding-window") return after(at, rule.window);
-  if (rule.calendar !== undefined) return getCalendarWindow(rule.calendar, at).end;
+  if (rule.algorithm === "sliding-window") {
+    return after(at, rule.window);
+  }
+  if (rule.calendar !== undefined) {
+    return getCalendarWindow(rule.calendar, at).end;
+  }
   const grid = getWindowAlignment(rule, 0, at);
   return windowEnd(grid, windowAt(grid, at));
 }
@@ -93,9 +97,13 @@ describe("the quota of an unclaimed client", () => {
 function survey(world: ManualWorld): Owner | undefined {
   const [owner] = world.owners.values();
   const account = owner?.accounts.values().next().value;
-  if (owner === undefined || account === undefined) return undefined;
+  if (owner === undefined || account === undefined) {
+    return undefined;
+  }
   const announcement = owner.accounts.buildSurvey({ key: account.key, rule: account.policy }, world.now);
-  for (const node of world.nodes) world.deliver({ kind: "announcement", node, announcement });
+  for (const node of world.nodes) {
+    world.deliver({ kind: "announcement", node, announcement });
+  }
   return owner;
 }
 
@@ -121,7 +129,9 @@ it("the reported quota follows resets and overrides", () => {
   }
   expect(reported()).toEqual([[100, 99]]);
   // A hub repeats the announcement to an isolate that reconnects.
-  if (announcement !== undefined) world.deliver(announcement);
+  if (announcement !== undefined) {
+    world.deliver(announcement);
+  }
   expect(reported()).toEqual([[100, 98]]);
   command({ kind: "override", limit: 50, until: at(10_000) });
   expect([reported(), reported()]).toEqual([[[50, 47]], [[50, 46]]]);
@@ -134,7 +144,9 @@ it("the reported quota under a concurrency limit includes the slots held at othe
   const world = new ManualWorld({ nodes: 2, rules: createRules(concurrency) });
   const left = [0, 1, 1].map((node) => {
     const request = world.request(node);
-    while (request.decision === undefined) world.pass(10);
+    while (request.decision === undefined) {
+      world.pass(10);
+    }
     return request.decision.quotas[0]?.remaining;
   });
   expect(left).toEqual([2, 1, 0]);
@@ -188,7 +200,9 @@ const toMs = (rule: Rule, parts: number): number => Math.floor((rule.window * pa
 
 /** `expect` is slower than the rest of the test, so it is called only on a mismatch. */
 function expectSame(reported: unknown, exact: unknown, what: string): void {
-  if (reported !== exact) expect(reported, what).toBe(exact);
+  if (reported !== exact) {
+    expect(reported, what).toBe(exact);
+  }
 }
 
 /** An owner rounds durations up to whole milliseconds. */
@@ -203,16 +217,21 @@ it("a single isolate reports the exact remaining quota, reset time and retry tim
       for (const { cost, parts } of sequence) {
         world.pass(toMs(rule, parts));
         const request = world.request(0, { cost });
-        while (request.decision === undefined) world.pass(10);
+        while (request.decision === undefined) {
+          world.pass(10);
+        }
         const { decision, decidedAt: now } = request;
-        if (decision.admitted) history.push({ at: now, cost, until: getExpiry(rule, now) });
+        if (decision.admitted) {
+          history.push({ at: now, cost, until: getExpiry(rule, now) });
+        }
         const [quota] = decision.quotas as [Quota];
         const left = getCapacity(rule) - countedAt(rule, history, now);
         expectSame(decision.admitted, decision.admitted || left >= cost, "the cost did fit");
         expectSame(quota.limit, rule.limit, "limit");
         expectSame(quota.remaining, left, "remaining");
-        if (decision.admitted) expectSameTime(quota.resetAt, findTimeAtMost(rule, history, 0, now), "reset");
-        else if (cost <= getCapacity(rule)) {
+        if (decision.admitted) {
+          expectSameTime(quota.resetAt, findTimeAtMost(rule, history, 0, now), "reset");
+        } else if (cost <= getCapacity(rule)) {
           expectSameTime(
             quota.resetAt,
             findTimeAtMost(rule, history, getCapacity(rule) - cost, now),
@@ -249,8 +268,9 @@ class ThreeIsolates {
     this.world.pass(ms);
     for (const [at, lastReply] of this.#lastReplies.entries()) {
       const [client] = this.world.node(at).known;
-      if (client === undefined || client.sender.seq === lastReply.seq || client.sender.call !== undefined)
+      if (client === undefined || client.sender.seq === lastReply.seq || client.sender.call !== undefined) {
         continue;
+      }
       this.#lastReplies[at] = { at: since, seq: client.sender.seq };
     }
   }
@@ -260,9 +280,13 @@ class ThreeIsolates {
     const before = this.#lastReplies[node] as { at: EpochMs };
     const request = this.world.request(node, { cost });
     this.pass(0);
-    while (request.decision === undefined) this.pass(10);
+    while (request.decision === undefined) {
+      this.pass(10);
+    }
     const { decision, decidedAt: now } = request;
-    if (decision.admitted) this.#history.push({ node, at: now, cost, until: getExpiry(this.#rule, now) });
+    if (decision.admitted) {
+      this.#history.push({ node, at: now, cost, until: getExpiry(this.#rule, now) });
+    }
     const [quota] = decision.quotas as [Quota];
     const exact = getCapacity(this.#rule) - countedAt(this.#rule, this.#history, now);
     const at = decision.how === "owner" ? now : before.at;
@@ -274,8 +298,9 @@ class ThreeIsolates {
     const max = exact + sum(others.filter((item) => item.at >= at)) + allowances + leased;
     // The isolate knows the time of other isolates' usage only to within the interval between two replies.
     const min = exact - sum(others.filter(({ until }) => until >= at && until <= now));
-    if (decision.admitted && (quota.remaining > Math.max(0, max) || quota.remaining < min))
+    if (decision.admitted && (quota.remaining > Math.max(0, max) || quota.remaining < min)) {
       expect([quota.remaining, now - at], `between ${min} and ${max}`).toEqual([exact, 0]);
+    }
     return decision;
   }
 
@@ -288,7 +313,9 @@ class ThreeIsolates {
   /** Asks all isolates for reports, and returns the owner's peek for a cost. */
   peek(cost: number): CommandResult | undefined {
     const owner = survey(this.world);
-    if (owner === undefined) return undefined;
+    if (owner === undefined) {
+      return undefined;
+    }
     this.pass(100);
     const { key, policy: rule } = this.world.account(owner);
     const { reply } = owner.accounts.executeCommand(
@@ -305,15 +332,22 @@ it("several isolates report a quota that is off by at most the others' unseen us
       const isolates = new ThreeIsolates(rule);
       for (const [step, { node, cost, parts }] of sequence.entries()) {
         isolates.pass(toMs(rule, parts));
-        if (step % 10 === resetAt) isolates.reset();
+        if (step % 10 === resetAt) {
+          isolates.reset();
+        }
         const peeked = step % 4 === 0 ? isolates.peek(cost) : undefined;
         const { left } = isolates;
         const { admitted, how, retryAt } = isolates.request(node, cost);
-        if (peeked === undefined) continue;
+        if (peeked === undefined) {
+          continue;
+        }
         expectSame(peeked.remaining, Math.max(0, left), "remaining quota from peek");
-        if (how === "owner") expectSame(admitted, peeked.retryAt === null, "decision");
-        if (how === "owner" && !admitted && cost <= getCapacity(rule))
+        if (how === "owner") {
+          expectSame(admitted, peeked.retryAt === null, "decision");
+        }
+        if (how === "owner" && !admitted && cost <= getCapacity(rule)) {
           expectSameTime(peeked.retryAt as EpochMs, retryAt, "retry time");
+        }
       }
     }),
     { numRuns: cases(300) },

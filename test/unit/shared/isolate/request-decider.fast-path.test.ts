@@ -94,12 +94,16 @@ it("a client gets the same decisions with a full record as with only a table ent
         );
         requests.push([one as Request, other as Request]);
         for (const world of [unclaimed, recorded]) {
-          if (fate === "arrive") world.deliverAll();
-          else if (fate === "are lost") world.network = [];
+          if (fate === "arrive") {
+            world.deliverAll();
+          } else if (fate === "are lost") {
+            world.network = [];
+          }
           world.tick(ms);
         }
-        for (const [first, second] of requests)
+        for (const [first, second] of requests) {
           expect(getComparableDecision(first)).toEqual(getComparableDecision(second));
+        }
         requests = requests.filter(([{ decision }]) => decision === undefined);
         expect(getStates(unclaimed)).toEqual(getStates(recorded));
         expect(getCounts(unclaimed)).toEqual(getCounts(recorded));
@@ -122,8 +126,11 @@ it("each rule of a request is charged once, although their entries evict each ot
 
 it("a new client gets its own quota when it reuses an evicted client's entry", () => {
   const world = new ManualWorld({ rules: [ruleWith({ limit: 9, threshold: 9 })], sets: 1 });
-  for (let client = 0; client < 7; client += 1)
-    for (let n = 0; n < 3; n += 1) world.request(0, { client: `busy ${client}` });
+  for (let client = 0; client < 7; client += 1) {
+    for (let n = 0; n < 3; n += 1) {
+      world.request(0, { client: `busy ${client}` });
+    }
+  }
   for (let client = 0; client < 20; client += 1) {
     world.tick(100);
     // The eighth entry has the least usage, so each new client evicts the previous new one.

@@ -49,9 +49,12 @@ function serve(
   for (let passed = 0; passed < ms; passed += LATENCY_MS) {
     world.deliverInFlight();
     for (const request of requests) {
-      if (isAdmitted(request) === true && !seen.has(request))
+      if (isAdmitted(request) === true && !seen.has(request)) {
         seen.set(request, after(world.now, durationMs(takes)));
-      if (finished.has(request) || (seen.get(request) ?? Number.POSITIVE_INFINITY) > world.now) continue;
+      }
+      if (finished.has(request) || (seen.get(request) ?? Number.POSITIVE_INFINITY) > world.now) {
+        continue;
+      }
       finished.add(request);
       world.respond(request, fails(request));
     }
@@ -89,7 +92,9 @@ describe("successful logins", () => {
     const world = createWorld();
     const requests = sendMany(world, 3);
     serve(world, requests, 500);
-    for (const { decision } of requests) expect(decision?.quotas).toMatchObject([{ remaining: LIMIT }]);
+    for (const { decision } of requests) {
+      expect(decision?.quotas).toMatchObject([{ remaining: LIMIT }]);
+    }
   });
 
   it("do not reset the counter of earlier failures", () => {
@@ -265,8 +270,9 @@ it.each([
     const charged = { getKey: () => "ip=c", getCost: () => 1 };
     for (let times = 0; times < 6; times += 1) {
       const outcome = requests.decide(set, times < 5 ? charged : { ...charged, getCost: () => 6 }, world.now);
-      if (outcome.kind === "decided" && outcome.reservedCharges)
+      if (outcome.kind === "decided" && outcome.reservedCharges) {
         requests.onResponse(outcome, (_rule, held) => held, world.now);
+      }
     }
     // A cost above the limit produces no sample.
     expect(requests.auditEvents).toHaveLength(Math.max(0, samples - 1));

@@ -49,7 +49,9 @@ describe("several rules on one request", () => {
 
   it("contact no owner if a later rule rejects the request locally", () => {
     const world = new ManualWorld({ rules: createRules({ threshold: 1 }, { limit: 1, threshold: 1 }) });
-    for (let n = 0; n < 2; n += 1) world.requestAndDeliver(0, { rules: [1] });
+    for (let n = 0; n < 2; n += 1) {
+      world.requestAndDeliver(0, { rules: [1] });
+    }
     expect(world.request(0).decision).toMatchObject({
       admitted: false,
       how: "blocked",
@@ -88,7 +90,9 @@ describe("several rules on one request", () => {
     const rules = createRules({ threshold: 1, limit: 100 }, { threshold: 10 });
     const world = new ManualWorld({ rules, sets: 1 });
     const request = world.request(0);
-    for (let n = 0; n < 7; n += 1) world.request(0, { client: `flood ${n}`, rules: [1] });
+    for (let n = 0; n < 7; n += 1) {
+      world.request(0, { client: `flood ${n}`, rules: [1] });
+    }
     world.deliverAll();
     expect(isAdmitted(request)).toBe(true);
     expect(getUsed(world, 1)).toEqual(getUsed(world, 1).map(() => 1));
@@ -97,8 +101,11 @@ describe("several rules on one request", () => {
 
   it("are each charged once if one rule's new entry evicts another entry in the same decision", () => {
     const world = new ManualWorld({ rules: createRules({ threshold: 10 }, { threshold: 10 }), sets: 1 });
-    for (let round = 0; round < 2; round += 1)
-      for (let n = 0; n < 8 - round; n += 1) world.request(0, { client: `busy ${n}`, cost: 2, rules: [0] });
+    for (let round = 0; round < 2; round += 1) {
+      for (let n = 0; n < 8 - round; n += 1) {
+        world.request(0, { client: `busy ${n}`, cost: 2, rules: [0] });
+      }
+    }
     expect(isAdmitted(world.request(0, { client: "new" }))).toBe(true);
     expect(getUsed(world, 1)).toEqual([1]);
   });

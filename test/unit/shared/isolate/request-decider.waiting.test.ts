@@ -18,12 +18,14 @@ import { MINUTE, T0 } from "../../support/test-owner.ts";
 /** Returns the client's usage at node 0 under a rule. */
 const getUsed = (world: ManualWorld, rule = 0): number => {
   const { clients } = world.node(0);
-  for (const slot of clients.table.slots())
-    if (clients.table.getRuleIndex(slot) === rule)
+  for (const slot of clients.table.slots()) {
+    if (clients.table.getRuleIndex(slot) === rule) {
       return (
         clients.getRecordAt(slot)?.lease.balance.getUsedOrReserved(world.now) ??
         clients.table.used(slot, world.now)
       );
+    }
+  }
   return 0;
 };
 
@@ -44,7 +46,9 @@ describe("when the owner does not reply in time", () => {
     const world = onFailure({ onFailure: "local" });
     expect(sendThreeOffline(world).map(getOutcome)).toEqual(["degraded", "degraded", "denied (degraded)"]);
     // The lease request in flight was lost. It times out, and the isolate then probes the owner.
-    for (let ms = 0; ms < 2 * PROBE_UNREACHABLE_MAX; ms += 100) world.pass(100);
+    for (let ms = 0; ms < 2 * PROBE_UNREACHABLE_MAX; ms += 100) {
+      world.pass(100);
+    }
     expect(world.count()).toBe(2);
   });
 
@@ -55,9 +59,13 @@ describe("when the owner does not reply in time", () => {
       const late = world.takeMessage("lease-request");
       world.fail(late);
       expect(request.decision).toMatchObject({ admitted: true, how: "degraded", cause: "unreachable" });
-      if (comes === "before") world.deliver(late);
+      if (comes === "before") {
+        world.deliver(late);
+      }
       world.pass(PROBE_UNREACHABLE_MAX);
-      if (comes === "after") world.deliver(late);
+      if (comes === "after") {
+        world.deliver(late);
+      }
       expect(world.count()).toBe(1);
     }
   });
@@ -102,7 +110,9 @@ describe("when the owner does not reply in time", () => {
 
   it("a request beyond WAITERS_MAX is deferred under a fail-closed rule", () => {
     const world = onFailure({ onFailure: "closed", limit: 10_000 });
-    for (let n = 0; n < WAITERS_MAX; n += 1) world.request(0);
+    for (let n = 0; n < WAITERS_MAX; n += 1) {
+      world.request(0);
+    }
     expect(world.request(0).decision).toMatchObject({
       admitted: false,
       how: "degraded",
@@ -182,7 +192,9 @@ describe("waiting requests", () => {
 
   it("hold no quota in the next window if their clients have disconnected", () => {
     const world = new ManualWorld({ rules: createRules({ limit: 5, threshold: 1 }) });
-    for (let n = 0; n < 4; n += 1) world.request(0);
+    for (let n = 0; n < 4; n += 1) {
+      world.request(0);
+    }
     world.node(0).waiting.clear(); // They are never resumed.
     world.deliverAll();
     expect(getUsed(world)).toBe(4);

@@ -32,7 +32,9 @@ it("exactly the reservations that are neither released nor due are counted", () 
     let now = 1;
     for (const { lifetime, elapsed, released } of steps) {
       held.push(reservations.add(createReservation(1, now + lifetime)));
-      for (const reservation of held.splice(released, 1)) reservations.release(reservation);
+      for (const reservation of held.splice(released, 1)) {
+        reservations.release(reservation);
+      }
       now += elapsed;
       expect(reservations.expire(epochMs(now))).toEqual(held.filter(({ until }) => until <= now));
       held = held.filter(({ until }) => until > now);

@@ -38,14 +38,18 @@ function createClient(fields: Partial<Rule> = {}, isConnected = true): Client {
   // An announcement names the client only by its hash.
   clients.openRecord(slot, KEY, undefined, T0);
   const client = clients.openRecord(slot, KEY, "ip=203.0.113.*", T0);
-  if (client === undefined) throw new Error("the client has no record");
+  if (client === undefined) {
+    throw new Error("the client has no record");
+  }
   return client;
 }
 const createSender = (fields: Partial<Rule> = {}): LeaseSender => createClient(fields).sender;
 
 function enqueue(sender: LeaseSender, cost: number, now: EpochMs): Waiter {
   const waiter = sender.enqueue(cost, now);
-  if (typeof waiter === "string") throw new Error(waiter);
+  if (typeof waiter === "string") {
+    throw new Error(waiter);
+  }
   return waiter;
 }
 
@@ -55,7 +59,9 @@ const nextStep = (sender: LeaseSender, ms: number, context = CONTEXT): SenderSte
   sender.next(context, at(ms), 0);
 function send(sender: LeaseSender, ms: number): SentLeaseRequest {
   const step = nextStep(sender, ms);
-  if (step.kind !== "send") throw new Error(`expected a send, got ${step.kind}`);
+  if (step.kind !== "send") {
+    throw new Error(`expected a send, got ${step.kind}`);
+  }
   return step.call;
 }
 
@@ -95,7 +101,9 @@ describe("a sender", () => {
     enqueue(sender, 1, T0);
     const first = send(sender, 0);
     expect(first.request).toMatchObject({ seq: 1, want: [1] });
-    for (const cost of [2, 3, 1]) enqueue(sender, cost, at(5));
+    for (const cost of [2, 3, 1]) {
+      enqueue(sender, cost, at(5));
+    }
     expect(sender.isNeeded(at(99))).toBe(true);
     expect(nextStep(sender, 99)).toEqual({ kind: "wait", until: at(100) });
     expect(sender.isNeeded(at(99))).toBe(false);
@@ -208,7 +216,9 @@ describe("a sender", () => {
 
   it("sends at most WANT_MAX costs per lease request, and the rest in the next one", () => {
     const sender = createSender();
-    for (let n = 0; n < WANT_MAX + 3; n += 1) enqueue(sender, 1, T0);
+    for (let n = 0; n < WANT_MAX + 3; n += 1) {
+      enqueue(sender, 1, T0);
+    }
     const call = send(sender, 0);
     expect(call.request.want.length).toBe(WANT_MAX);
     receiveReply(sender, call, 1);
@@ -217,7 +227,9 @@ describe("a sender", () => {
 
   it("lets at most WAITERS_MAX requests wait, including those in the lease request in flight", () => {
     const sender = createSender();
-    for (let n = 0; n < WAITERS_MAX; n += 1) enqueue(sender, 1, T0);
+    for (let n = 0; n < WAITERS_MAX; n += 1) {
+      enqueue(sender, 1, T0);
+    }
     expect(sender.enqueue(1, T0)).toBe("no-room");
     const call = send(sender, 0);
     expect(sender.enqueue(1, T0)).toBe("no-room");
@@ -227,7 +239,9 @@ describe("a sender", () => {
 
   it("empties a full queue once the contexts of all its requests have ended", () => {
     const sender = createSender();
-    for (let n = 0; n < WAITERS_MAX; n += 1) enqueue(sender, 1, T0);
+    for (let n = 0; n < WAITERS_MAX; n += 1) {
+      enqueue(sender, 1, T0);
+    }
     send(sender, 0);
     enqueue(sender, 1, at(60_000));
     expect([sender.waiting, sender.isNeeded(at(60_000))]).toEqual([1, true]);
@@ -264,7 +278,9 @@ describe("a sender", () => {
 
   it("resets its backoff after a reply", () => {
     const sender = createSender();
-    for (let n = 0; n < 6; n += 1) sender.markUnreachable("overloaded", T0, 0);
+    for (let n = 0; n < 6; n += 1) {
+      sender.markUnreachable("overloaded", T0, 0);
+    }
     expect(sender.getNextActionAt(T0)).toBeGreaterThan(at(PROBE_MIN));
     receiveReply(sender, sender.startCall(T0), 0);
     sender.markUnreachable("overloaded", T0, 0);
@@ -273,7 +289,9 @@ describe("a sender", () => {
 
   it("probes an unreachable owner at least every two seconds, however long the outage lasts", () => {
     const sender = createSender();
-    for (let n = 0; n < 2_000; n += 1) sender.markUnreachable("unreachable", T0, 0.999_999);
+    for (let n = 0; n < 2_000; n += 1) {
+      sender.markUnreachable("unreachable", T0, 0.999_999);
+    }
     expect(sender.getNextActionAt(T0)).toBe(at(PROBE_UNREACHABLE_MAX));
   });
 });
@@ -404,15 +422,18 @@ describe("a report without waiting requests", () => {
     const { hi, lo } = parseTag(KEY);
     clients.table.add(clients.table.findOrCreate(0, hi, lo, T0), 1, T0);
     const client = applyAnnouncement(clients, { ...claim, version: 1 }, T0, 0.5);
-    if (client === undefined) throw new Error("expected a client with a report");
+    if (client === undefined) {
+      throw new Error("expected a client with a report");
+    }
     return client.sender;
   };
 
   it("is due at the earliest requested time, and is included in the next lease request", () => {
     const lease = new LeaseState(new LocalLimits(ruleWith()));
     lease.spend(1, T0);
-    for (const [version, ms] of [40, 20, 30].entries())
+    for (const [version, ms] of [40, 20, 30].entries()) {
       lease.onAnnouncement({ ...claim, version }, false, durationMs(ms), T0);
+    }
     expect(lease.getReportDueAt(T0)).toBe(at(20));
     expect(lease.startLeaseRequest([1], at(5))).toMatchObject({ spent: 1 });
     expect(lease.getReportDueAt(at(5))).toBe(NEVER);
@@ -475,7 +496,9 @@ describe("a report without waiting requests", () => {
     }
     expect(getOutcome(world.request(0))).toBe("denied (blocked)");
     const [client] = world.node(0).known;
-    if (client === undefined) throw new Error("the isolate has no client");
+    if (client === undefined) {
+      throw new Error("the isolate has no client");
+    }
     // Quota is freed when the first request leaves the window.
     const due = client.sender.getNextActionAt(world.now);
     expect(due).toBeGreaterThan(world.now + CONTEXT_MAX);
@@ -490,8 +513,9 @@ it("a request whose owner keeps asking for a retry is decided by on_failure afte
   while (request.decision === undefined) {
     world.deliver(world.takeMessage("lease-request"));
     const message = world.takeMessage("reply");
-    if (message.reply.kind === "granted")
+    if (message.reply.kind === "granted") {
       world.deliver({ ...message, reply: { ...message.reply, credit: 0, retryMs: [NONE] } });
+    }
     world.network = world.network.filter(({ kind }) => kind === "lease-request");
     world.tick(150);
   }
@@ -505,7 +529,9 @@ it("an isolate returns a revoked lease without waiting for the reply to its repo
   world.requestAndDeliver(0);
   let spent = 1;
   // Much of the lease is spent, so a report is sent. It is delayed.
-  for (; world.network.length === 0; spent += 1) world.request(0);
+  for (; world.network.length === 0; spent += 1) {
+    world.request(0);
+  }
   expect(world.takeMessage("lease-request").leaseRequest.want).toEqual([]);
   const elsewhere = world.requestAndDeliver(1, { cost: 20 - spent });
   expect(isAdmitted(elsewhere)).toBe(true);
@@ -518,7 +544,9 @@ describe("a block in a reply", () => {
     ["is not trusted by an isolate that stays disconnected, which would miss its end", false, [], false],
   ])("%s", (_, isConnected, costs, isTrusted) => {
     const { sender, lease } = createClient({}, isConnected);
-    for (const cost of costs) enqueue(sender, cost, T0);
+    for (const cost of costs) {
+      enqueue(sender, cost, T0);
+    }
     const call = sender.startCall(T0);
     const retryMs = costs.map(() => MINUTE);
     receiveReply(sender, call, 10, { credit: call.request.spent, retryMs, barredMs: MINUTE, fullMs: MINUTE });

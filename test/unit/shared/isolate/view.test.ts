@@ -7,8 +7,11 @@ describe("the backlog", () => {
   /** Sends three requests per client. Two are in a lease request in flight, and one is queued. */
   const createBusyWorld = (count: number): ManualWorld => {
     const world = new ManualWorld({ rules: [ruleWith({ threshold: 1 })] });
-    for (let client = 0; client < count; client += 1)
-      for (let n = 0; n < 3; n += 1) world.request(0, { client: `c${client}`, cost: 1 });
+    for (let client = 0; client < count; client += 1) {
+      for (let n = 0; n < 3; n += 1) {
+        world.request(0, { client: `c${client}`, cost: 1 });
+      }
+    }
     return world;
   };
 

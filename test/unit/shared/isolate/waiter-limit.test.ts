@@ -52,7 +52,9 @@ describe("the waiter limit", () => {
     const waiters = fill(limit, T0);
     for (const state of ["granted", "denied", "failed"] as const) {
       const leaving = waiters.splice(0, 1_000);
-      for (const waiter of leaving) waiter.state = state;
+      for (const waiter of leaving) {
+        waiter.state = state;
+      }
     }
     // 1,096 of them are still waiting.
     expect(fill(limit, at(1)).length).toBe((WAITERS_MAX_ALL - 1_096) / 2);
@@ -61,7 +63,9 @@ describe("the waiter limit", () => {
   it("frees the capacity of waiters that are older than WAIT_MAX", () => {
     expect(WAIT_MAX).toBe(2 * DEADLINE_MAX);
     const limit = new WaiterLimit();
-    for (let key = 0; key < WAITERS_MAX_ALL; key += 1) limit.add(createWaiter(T0), T0);
+    for (let key = 0; key < WAITERS_MAX_ALL; key += 1) {
+      limit.add(createWaiter(T0), T0);
+    }
     expect(limit.canAdd(0, at(WAIT_MAX - 1))).toBe(false);
     expect(limit.canAdd(0, at(WAIT_MAX))).toBe(true);
   });
@@ -71,7 +75,9 @@ describe("the waiter limit", () => {
     const waiters = [0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13].flatMap(() => fill(limit, T0));
     expect(waiters.length).toBe(WAITERS_MAX_ALL);
     expect(limit.canAdd(0, at(1))).toBe(false);
-    for (const waiter of waiters) waiter.state = "granted";
+    for (const waiter of waiters) {
+      waiter.state = "granted";
+    }
     expect(limit.canAdd(0, at(1))).toBe(false);
     expect(limit.canAdd(0, at(2))).toBe(true);
   });
@@ -84,7 +90,9 @@ describe("the waiter limit", () => {
         const waiting: Waiter[][] = [[], [], [], [], [], []];
         for (const [ms, { key, enters, leave }] of moves.entries()) {
           const own = waiting[key] as Waiter[];
-          for (const waiter of own.splice(0, leave)) waiter.state = "failed";
+          for (const waiter of own.splice(0, leave)) {
+            waiter.state = "failed";
+          }
           for (let n = 0; n < enters && limit.canAdd(own.length, at(ms)); n += 1) {
             const waiter = createWaiter(at(ms));
             limit.add(waiter, at(ms));
@@ -102,12 +110,14 @@ describe("requests that wait in one isolate", () => {
   const rule = ruleWith({ threshold: 1, limit: 1_000_000, owners: 1, onFailure: "closed" });
   /** Sends a client's requests until one is decided without waiting. */
   const fillQueue = (world: ManualWorld, client: string): void => {
-    while (world.request(0, { client, cost: 2 }).decision === undefined);
+    while (world.request(0, { client, cost: 2 }).decision === undefined) {}
   };
 
   it("are capped over all clients: further ones are deferred, but a new client's request can still wait", () => {
     const world = new ManualWorld({ rules: [rule], sets: 64 });
-    for (let client = 0; client < 4; client += 1) fillQueue(world, `c${client}`);
+    for (let client = 0; client < 4; client += 1) {
+      fillQueue(world, `c${client}`);
+    }
     const left = (WAITERS_MAX_ALL - WAITERS_MAX) / 2 ** 3;
     expect(world.node(0).waiting.size).toBe(WAITERS_MAX_ALL - left);
     expect(world.request(0, { client: "c0" }).decision).toMatchObject({
@@ -119,7 +129,9 @@ describe("requests that wait in one isolate", () => {
 
   it("free their capacity once they are decided", () => {
     const world = new ManualWorld({ rules: [rule], sets: 64 });
-    for (let client = 0; client < 40; client += 1) fillQueue(world, `c${client}`);
+    for (let client = 0; client < 40; client += 1) {
+      fillQueue(world, `c${client}`);
+    }
     expect(world.node(0).waiting.size).toBe(WAITERS_MAX_ALL);
     expect(world.request(0, { client: "new" }).decision).toMatchObject({ how: "degraded" });
     world.deliverAll();

@@ -9,8 +9,9 @@ describe("a key's hash", () => {
 
   test("is the same in every isolate: 32 hex digits that never change", () => {
     const hash = "bfdb08e3602aeb846221166d76d1d165";
-    for (const secret of [SECRET, [...SECRET]])
+    for (const secret of [SECRET, [...SECRET]]) {
       expect(new KeyHasher(secret, VERSION).hash("ip=203.0.113.9")).toBe(hash);
+    }
   });
 
   test("starts with the tag by which isolates store the key: two signed 32-bit integers", () => {
@@ -34,8 +35,9 @@ describe("a key's hash", () => {
       new KeyHasher(SECRET, "0123456789abcdee").hash("ip=203.0.113.9"),
     ];
     // This also applies if all words of the secret are equal.
-    for (const version of ["a", "b"])
+    for (const version of ["a", "b"]) {
       hashes.push(new KeyHasher(new Uint32Array(8), version).hash("ip=203.0.113.9"));
+    }
     expect(new Set(hashes.flatMap(halves)).size).toBe(2 * hashes.length);
     for (let word = 0; word < 8; word++) {
       const secret = SECRET.map((value, at) => (at === word ? value ^ 1 : value));

@@ -174,12 +174,15 @@ describe("an account", () => {
 
   it("is not changed by inspections", () => {
     const [inspected, untouched] = [new TestOwner(), new TestOwner()];
-    for (const owner of [inspected, untouched]) owner.getReply({ spent: 1, credit: 1, recent: [ago(0, 1)] });
-    for (const windows of [0, 1, 3])
+    for (const owner of [inspected, untouched]) {
+      owner.getReply({ spent: 1, credit: 1, recent: [ago(0, 1)] });
+    }
+    for (const windows of [0, 1, 3]) {
       expect(inspected.inspect(windows * MINUTE)).toMatchObject({
         window: windowAt(inspected.rule.grid, T0) + windows,
         count: windows === 0 ? 1 : 0,
       });
+    }
     expect(inspected.account).toEqual(untouched.account);
   });
 

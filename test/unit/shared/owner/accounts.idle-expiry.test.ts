@@ -11,7 +11,9 @@ it("a disconnected isolate reports an idle client's old usage without a lease, s
   const world = new ManualWorld({ rules });
   const node = world.node(0);
   // The fourth request exceeds the local allowance, and is allowed because the owner is unreachable.
-  for (let sent = 0; sent < 3; sent += 1) world.request(0);
+  for (let sent = 0; sent < 3; sent += 1) {
+    world.request(0);
+  }
   const last = world.request(0);
   world.fail(world.takeMessage("lease-request"));
   expect(isAdmitted(last)).toBe(true);
@@ -21,8 +23,11 @@ it("a disconnected isolate reports an idle client's old usage without a lease, s
   world.network = [];
   world.tick(4 * WINDOW);
   node.clients.leasableSince = FOREVER;
-  for (const client of node.clients.records())
-    if (client.lease.returnLease(world.now)) node.known.add(client);
+  for (const client of node.clients.records()) {
+    if (client.lease.returnLease(world.now)) {
+      node.known.add(client);
+    }
+  }
   world.send(node);
   const report = world.takeMessage("lease-request");
   world.deliver(report);

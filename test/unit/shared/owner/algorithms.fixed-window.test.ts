@@ -25,7 +25,9 @@ describe("the fixed window", () => {
 
   it("keeps one entry per window, regardless of the amount and order of the reports", () => {
     const slots: Spending[] = [];
-    for (let ms = 0; ms < MINUTE; ms += 50) window.add(slots, { at: at(ms), cost: 2 }, policy, T0);
+    for (let ms = 0; ms < MINUTE; ms += 50) {
+      window.add(slots, { at: at(ms), cost: 2 }, policy, T0);
+    }
     window.add(slots, { at: at(MINUTE + 30), cost: 3 }, policy, T0);
     window.add(slots, { at: at(MINUTE + 10), cost: 1 }, policy, T0);
     window.add(slots, { at: at(20), cost: 5 }, policy, T0);

@@ -39,7 +39,9 @@ describe("the sliding window", () => {
         expect(found).toBe(oracle(slots, big, now));
         const next = window.whenAtMost(limit - 1, slots, [], big, now);
         expect(oracle(slots, big, next)).toBeLessThan(limit);
-        if (next > now) expect(oracle(slots, big, epochMs(next - 1))).toBeGreaterThanOrEqual(limit);
+        if (next > now) {
+          expect(oracle(slots, big, epochMs(next - 1))).toBeGreaterThanOrEqual(limit);
+        }
       }),
       { numRuns: cases(3_000) },
     );
@@ -66,8 +68,9 @@ describe("the sliding window", () => {
 
   it("rejects a client for at most one window, however much usage is reported late", () => {
     const slots: Spending[] = [];
-    for (const ms of [0, 1_000, 2_000])
+    for (const ms of [0, 1_000, 2_000]) {
       window.add(slots, { at: at(ms), cost: 1_000_000 }, policy, at(30_000));
+    }
     expect(window.whenAtMost(9, slots, [], policy, at(30_000))).toBe(at(MINUTE + 2_000));
   });
 
@@ -106,11 +109,15 @@ describe("the sliding window", () => {
           const spending = { at: epochMs(now - (pause % 10 === 0 ? 25 * pause : 0)), cost: 1 };
           history.push(spending);
           window.add(slots, spending, busy, now);
-          if (index % 10 > 0) continue;
+          if (index % 10 > 0) {
+            continue;
+          }
           for (const then of [now, epochMs(now + MINUTE / 2)]) {
             const found = window.count(slots, [], busy, then);
             const [min, max] = [then, epochMs(then - late)].map((at) => oracle(history, busy, at));
-            if (!(found >= (min ?? 0) && found <= (max ?? 0))) expect([min, found, max]).toEqual([]);
+            if (!(found >= (min ?? 0) && found <= (max ?? 0))) {
+              expect([min, found, max]).toEqual([]);
+            }
           }
         }
       }),

@@ -23,7 +23,9 @@ const referenceBucket: Oracle = (history, { limit, burst = limit, grid }, then) 
   let level = full;
   let now = 0;
   const fillUntil = (time: number): void => {
-    for (; now < time && level < full; now += 1) level = Math.min(full, level + limit);
+    for (; now < time && level < full; now += 1) {
+      level = Math.min(full, level + limit);
+    }
     now = Math.max(now, time);
   };
   for (const { at, cost } of history.toSorted((a, b) => a.at - b.at)) {
@@ -93,7 +95,9 @@ describe("the token bucket", () => {
           expect(BigInt(burst - bucket.count(slots, [], big, now))).toBe(floorDiv(level, wide));
           const next = bucket.whenAtMost(burst - 1, slots, [], big, now);
           expect(levelAt(next) >= wide).toBe(true);
-          if (next > now) expect(levelAt(next - 1) < wide).toBe(true);
+          if (next > now) {
+            expect(levelAt(next - 1) < wide).toBe(true);
+          }
           const later = epochMs(now + Math.round(pause * ((burst * length) / limit)));
           level = levelAt(later);
           now = later;
@@ -114,14 +118,18 @@ describe("the token bucket", () => {
         for (const [index, [cost, pause]] of steps.entries()) {
           now += pause;
           const report = { seq: index + 1, spent, credit: spent, recent: toRecent(granted, now) };
-          if (owner.getReply({ ...report, want: [cost] }, now).credit === spent) continue;
+          if (owner.getReply({ ...report, want: [cost] }, now).credit === spent) {
+            continue;
+          }
           spent += cost;
           granted.push({ at: now, cost });
           let sum = 0;
           for (const { at, cost } of granted.toReversed()) {
             sum += cost;
             const max = getCapacity(policy) * grid.lengthMs + limit * (now - at);
-            if (sum * grid.lengthMs > max) expect(sum * grid.lengthMs).toBeLessThanOrEqual(max);
+            if (sum * grid.lengthMs > max) {
+              expect(sum * grid.lengthMs).toBeLessThanOrEqual(max);
+            }
           }
         }
       }),
@@ -200,8 +208,9 @@ describe("the token bucket", () => {
     const slots: Spending[] = [];
     const endMs = 10 * 4 * USAGE_ENTRIES_MAX;
     // The client spends half of the burst, and then each token as it is refilled.
-    for (let ms = 0; ms <= endMs; ms += 10)
+    for (let ms = 0; ms <= endMs; ms += 10) {
       bucket.add(slots, { at: at(ms), cost: ms === 0 ? 3_000 : 1 }, busy, at(ms));
+    }
     bucket.add(slots, { at: at(1_005), cost: 100 }, busy, at(endMs));
     expect(getTokens(slots, endMs, busy)).toBe(2_900);
   });
@@ -213,8 +222,9 @@ describe("the token bucket", () => {
     const bucket = getAlgorithm(policy);
     const slots: Spending[] = [];
     const seconds = 2 * USAGE_ENTRIES_MAX;
-    for (let second = 0; second <= seconds; second += 1)
+    for (let second = 0; second <= seconds; second += 1) {
       bucket.add(slots, { at: at(1_000 * second), cost: 2 }, policy, at(1_000 * second));
+    }
     const count = (others: readonly Spending[]) => bucket.count(slots, others, policy, at(1_000 * seconds));
     expect(count([{ at: at(500), cost: 5 }]) - count([])).toBe(5);
   });

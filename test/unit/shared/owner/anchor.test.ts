@@ -37,9 +37,13 @@ function createWorld(fields: object = {}) {
   /** Sends a request at noon of a date. Owners lose their memory between requests. */
   function request(at: string | number, anchor?: unknown, cost = LIMIT) {
     goTo(at);
-    for (const owner of world.owners.values()) owner.sleep();
+    for (const owner of world.owners.values()) {
+      owner.sleep();
+    }
     const sent = isolate.request({ client: "ann", cost, rules: [0], calendar: toCalendar(anchor) }, () => {});
-    while (sent.decision === undefined) world.step();
+    while (sent.decision === undefined) {
+      world.step();
+    }
     const { admitted, quotas } = sent.decision;
     return { admitted, reset: new Date((quotas[0]?.resetAt ?? 0) + 1_000).toISOString().slice(0, 10) };
   }
@@ -56,7 +60,9 @@ function createWorld(fields: object = {}) {
     world.send(isolate, rule, { ...stated, key: world.hashers[0]?.hash("ann") ?? "", action }, (result) => {
       reply = result;
     });
-    while (reply === undefined) world.step();
+    while (reply === undefined) {
+      world.step();
+    }
     return reply;
   }
   return { request, command };
@@ -72,11 +78,13 @@ function countQuotas(getAnchor: (day: number, now: number) => unknown): number {
 describe("an anchor that keeps changing", () => {
   it.runIf(isFull)("gives one short period at most if it flips between two dates", () => {
     expect(countQuotas(() => "2026-01-01")).toBe(12);
-    for (const other of ["2026-01-02", "2026-01-15", "2026-01-31"])
-      for (const run of [1, 2, 17, 45])
+    for (const other of ["2026-01-02", "2026-01-15", "2026-01-31"]) {
+      for (const run of [1, 2, 17, 45]) {
         expect(countQuotas((day) => (Math.floor(day / run) % 2 ? other : "2026-01-01"))).toBeLessThanOrEqual(
           13,
         );
+      }
+    }
   });
 
   it("gives no additional period if it is always the current time", () => {
@@ -145,7 +153,9 @@ describe("a changed anchor", () => {
       amount: 0,
       id: date.replaceAll("-", "").repeat(2),
     });
-    for (const anchor of ["2027-01-03", "2027-01-04", "2027-01-05"]) command(anchor, restart(anchor), anchor);
+    for (const anchor of ["2027-01-03", "2027-01-04", "2027-01-05"]) {
+      command(anchor, restart(anchor), anchor);
+    }
     command("2027-01-06", restart("2027-01-03"), "2027-01-03");
     expect(request("2027-01-07").reset).toBe("2027-02-05");
   });
@@ -201,8 +211,12 @@ it.runIf(isFull)("the simulator draws every window, anchors and large limits, wi
     expect(violation, `seed ${seed}`).toBeUndefined();
     const { calendar, algorithm, limit } = plan.rules[0] as Rule;
     drawn.add(calendar?.unit ?? algorithm);
-    if (plan.changesAnchor) drawn.add("change");
-    if (limit === 10 ** 13 && tally.admitted > 0 && tally.admitted < tally.requests) drawn.add("large");
+    if (plan.changesAnchor) {
+      drawn.add("change");
+    }
+    if (limit === 10 ** 13 && tally.admitted > 0 && tally.admitted < tally.requests) {
+      drawn.add("large");
+    }
   }
   const expected = [
     "hour",

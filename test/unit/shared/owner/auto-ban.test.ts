@@ -118,6 +118,7 @@ it("block_for with a list of one duration equals that duration, and invalid list
   const read = (block_for: unknown) => parseRules([{ name: "a", limit: 5, window: "1m", block_for }]);
   const versions = ["1m", ["1m"], ["1m", "1h"], ["1m", "2h"]].map((item) => read(item).rules[0]?.version);
   expect(versions.map((item) => versions.indexOf(item))).toEqual([0, 0, 2, 3]);
-  for (const wrong of [[], ["1m", "1y"], Array(6).fill("1m")])
+  for (const wrong of [[], ["1m", "1y"], Array(6).fill("1m")]) {
     expect(read(wrong)).toMatchObject({ problems: [{ field: "block_for" }] });
+  }
 });

@@ -30,7 +30,9 @@ function createSite(fields: object, nothingFails = true) {
   const now = () => epochMs(Math.floor(world.scheduler.now));
   const made: RuleChange[] = [];
   const startIsolates = () => {
-    for (const place of places.keys()) world.createIsolate(place);
+    for (const place of places.keys()) {
+      world.createIsolate(place);
+    }
     advance(world, 1_000);
   };
   startIsolates();
@@ -66,9 +68,17 @@ function createSite(fields: object, nothingFails = true) {
       advance(world, 1_000);
     },
     killAll(): void {
-      for (const isolate of world.isolates) world.evict(isolate);
-      for (const hub of world.hubs) hub.die();
-      for (const owner of world.owners.values()) if (owner.current !== undefined) owner.end(owner.current);
+      for (const isolate of world.isolates) {
+        world.evict(isolate);
+      }
+      for (const hub of world.hubs) {
+        hub.die();
+      }
+      for (const owner of world.owners.values()) {
+        if (owner.current !== undefined) {
+          owner.end(owner.current);
+        }
+      }
       startIsolates();
     },
   };
@@ -82,12 +92,16 @@ describe.each([false, true])(
       const everywhere = (count: number) => places.map((_, place) => countAllowed(count, place));
       const applyChange = (...args: Parameters<typeof change>) => {
         change(...args);
-        if (isKilled) killAll();
+        if (isKilled) {
+          killAll();
+        }
       };
       expect(everywhere(6)).toEqual([6, 6, 6, 6]);
       applyChange({ limit: 10 });
       // New isolates have their local allowance, as under any limit.
-      if (isKilled) expect(Math.max(...everywhere(6))).toBe(5);
+      if (isKilled) {
+        expect(Math.max(...everywhere(6))).toBe(5);
+      }
       expect(everywhere(6)).toEqual([0, 0, 0, 0]);
       expect(send().quotas).toMatchObject([{ limit: 10, remaining: 0 }]);
       applyChange({}, 0);
@@ -127,7 +141,9 @@ describe("a temporary change to shadow mode", () => {
     change({ mode: "shadow" }, end === "expires" ? 90_000 : HOUR);
     expect(countAllowed(15)).toBe(15);
     advance(world, 90_000);
-    if (end === "is ended") change({}, 0);
+    if (end === "is ended") {
+      change({}, 0);
+    }
     expect([countAllowed(5), countAllowed(5, 1)]).toEqual([5, 5]);
     expect(getBanMinutes(send(), now())).toBe(10);
   });
@@ -166,7 +182,9 @@ describe("a change that expires while no request arrives", () => {
     const { until } = change({ limit: 10 });
     expect(countAllowed(11)).toBe(10);
     expect(Math.abs(send().retryAt - until)).toBeLessThan(10);
-    for (const object of [...world.hubs, ...world.owners.values()]) object.sleep();
+    for (const object of [...world.hubs, ...world.owners.values()]) {
+      object.sleep();
+    }
     world.runUntil(until + 10);
     expect(countAllowed(100)).toBe(90);
   });
@@ -240,8 +258,9 @@ it("a lowered limit drops no usage that counts under the deployed limit, even be
   const account = new Account({ rule: buildPolicy(rule, getWindowAlignment(rule, 0, now())), key: "" });
   account.change = { id: 1, until: epochMs(now() + HOUR), limit: 10 };
   const { add, count: counted } = getAlgorithm(account.policy);
-  for (let ms = 1; ms <= USAGE_ENTRIES_MAX + 50; ms += 1)
+  for (let ms = 1; ms <= USAGE_ENTRIES_MAX + 50; ms += 1) {
     add(account.slots, { at: epochMs(now() - ms), cost: 1 }, getQuota(account), now());
+  }
   expect(counted(account.slots, [], account.policy, now())).toBe(USAGE_ENTRIES_MAX + 50);
 });
 

@@ -25,12 +25,16 @@ function peekAndRequest(world: ManualWorld, cost: number): (number | null)[] {
   const account = world.account();
   const command = { rule: account.policy, key: account.key, action: { kind: "peek", cost } } as const;
   const { reply } = applyCommand(account, command, world.now);
-  if (!("result" in reply)) throw new Error(reply.error);
+  if (!("result" in reply)) {
+    throw new Error(reply.error);
+  }
   const peeked = reply.result.retryAt == null ? null : reply.result.retryAt - world.now;
   const request = world.requestAndDeliver(0, { cost });
   world.pass(10_000);
   const { decision, decidedAt } = request;
-  if (decision === undefined) throw new Error("the request was not decided");
+  if (decision === undefined) {
+    throw new Error("the request was not decided");
+  }
   return [peeked, decision.admitted ? null : decision.retryAt - decidedAt];
 }
 

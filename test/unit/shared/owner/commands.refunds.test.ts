@@ -94,8 +94,9 @@ describe("the owner", () => {
         steps.forEach(({ cost, isRefund }, index) => {
           const ms = 1_000 * index;
           count = Math.max(0, count + (isRefund ? -cost : cost));
-          if (isRefund) owner.command({ kind: "refund", cost }, ms);
-          else {
+          if (isRefund) {
+            owner.command({ kind: "refund", cost }, ms);
+          } else {
             spent += cost;
             owner.getReply({ seq: index + 2, spent, credit: spent, recent: [ago(0, cost)] }, ms);
           }
@@ -189,7 +190,9 @@ describe("an isolate", () => {
           } else {
             const request = world.requestAndDeliver(node, { cost });
             expect(isAdmitted(request)).toBe(count + cost <= 9);
-            if (count + cost <= 9) spent.push({ at: world.now, cost });
+            if (count + cost <= 9) {
+              spent.push({ at: world.now, cost });
+            }
           }
           world.pass(ms);
         }

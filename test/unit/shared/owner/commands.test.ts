@@ -139,7 +139,9 @@ describe("reset", () => {
     const owner = createExhaustedOwner();
     const blocks = new BlockState(new LocalLimits(ruleWith({ limit: 4 })));
     const { announcement: ban } = owner.command({ kind: "block", until: at(50_000) });
-    if (ban !== undefined) blocks.applyNotice(ban, T0, true, T0);
+    if (ban !== undefined) {
+      blocks.applyNotice(ban, T0, true, T0);
+    }
     expect(blocks.getBlockedUntil(T0)).toBe(at(MINUTE));
     owner.command({ kind: "reset" });
     blocks.applyNotice(
@@ -382,8 +384,9 @@ describe("override", () => {
   it("keeps a token bucket's counter correct after more overrides than the account remembers", () => {
     const owner = new TestOwner({ algorithm: "token-bucket", limit: 60, burst: 60 });
     owner.getReply({ spent: 12, credit: 12, recent: [ago(0, 12)] });
-    for (let second = 0; second < 30; second += 1)
+    for (let second = 0; second < 30; second += 1) {
       owner.command({ kind: "override", limit: 6, until: at(600_000) }, 1_000 * second);
+    }
     // 30 s at 6 per minute refilled 3. After that, each second refills 1.
     owner.command({ kind: "override", limit: null }, 30_000);
     expect([owner.inspect(30_000), owner.inspect(32_000)]).toMatchObject([{ count: 9 }, { count: 7 }]);
@@ -474,9 +477,11 @@ describe("a command", () => {
           for (const { source, pauseMs, local, want, by } of steps) {
             ms += pauseMs;
             const until = at(ms + 10_000);
-            if (by === "override") owner.command({ kind: by, limit: 1 + cost, until }, ms);
-            else if (by === "block") owner.command({ kind: by, until }, ms);
-            else {
+            if (by === "override") {
+              owner.command({ kind: by, limit: 1 + cost, until }, ms);
+            } else if (by === "block") {
+              owner.command({ kind: by, until }, ms);
+            } else {
               const { seq, spent } = report.get(source) ?? { seq: 0, spent: 0 };
               const now = spent + local;
               const recent = local > 0 ? [ago(0, local)] : [];

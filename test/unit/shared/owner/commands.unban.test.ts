@@ -60,8 +60,9 @@ describe("at the owner", () => {
     send(BAN);
     for (const { announcements } of [send(UNBAN), send(UNBAN)]) {
       expect(announcements).toHaveLength(1);
-      for (const field of ["released", "barredMs", "manual"])
+      for (const field of ["released", "barredMs", "manual"]) {
         expect(announcements[0]).not.toHaveProperty(field);
+      }
     }
   });
 
@@ -86,7 +87,9 @@ describe("at an isolate that has cached the ban", () => {
     world.requestAndDeliver(0, { cost: 30 });
     world.command(BAN);
     world.deliverAll();
-    for (const node of [0, 1]) expect(world.request(node).decision).toMatchObject({ how: "blocked" });
+    for (const node of [0, 1]) {
+      expect(world.request(node).decision).toMatchObject({ how: "blocked" });
+    }
     world.command(UNBAN);
     world.deliverAll();
     expect(world.request(0).decision).toMatchObject({ admitted: true, quotas: [{ remaining: 69 }] });
@@ -127,8 +130,10 @@ it.each([
     texts: [],
     regular: 0,
   }));
-  for (const action of [{ kind: "adjust", type: "set-count", amount } as const, BAN, UNBAN])
-    for (const announcement of send(action).announcements)
+  for (const action of [{ kind: "adjust", type: "set-count", amount } as const, BAN, UNBAN]) {
+    for (const announcement of send(action).announcements) {
       history.recordAnnouncement(retainAnnouncement(announcement, T0), T0);
+    }
+  }
   expect(history.limitedClients.listLimited(T0).map(({ until }) => until)).toEqual(ends);
 });

@@ -78,7 +78,9 @@ it("a reservation is forgotten a day after its expiry", () => {
 
 it("only the newest expired reservations are remembered", () => {
   const desk = createDesk({ window: "30d" });
-  for (let ticket = 0; ticket <= EXPIRED_SLOTS_MAX; ticket += 1) desk.acquire(ticket);
+  for (let ticket = 0; ticket <= EXPIRED_SLOTS_MAX; ticket += 1) {
+    desk.acquire(ticket);
+  }
   desk.advance(HOLD);
   expect([desk.settle(0, 0), desk.settle(1, 0)]).toEqual([{ state: "none" }, { state: "settled" }]);
   expect(desk.count).toBe(EXPIRED_SLOTS_MAX);

@@ -10,7 +10,9 @@ describe.each([false, true])("a charged grant (the owner restarts: %s)", (restar
       const owner = new TestOwner({ algorithm });
       const send = (fields: object, ms = 0) => {
         const reply = owner.getReply({ grants: [], ...fields }, ms);
-        if (restarts) owner.restart();
+        if (restarts) {
+          owner.restart();
+        }
         return reply;
       };
       expect(send({ want: [2, 3, 5] })).toMatchObject({ credit: 10, chargedAt: [T0] });
@@ -33,7 +35,9 @@ describe.each([false, true])("a charged grant (the owner restarts: %s)", (restar
 
     it("is refunded once for each release, however often that is reported", () => {
       const { owner, send } = grantAll();
-      for (const seq of [2, 3]) send({ seq, kept: 8, credit: 8, grants: [[1, 2, 8]] });
+      for (const seq of [2, 3]) {
+        send({ seq, kept: 8, credit: 8, grants: [[1, 2, 8]] });
+      }
       expect(owner.inspect().count).toBe(8);
       send({ seq: 4, spent: 5, credit: 5, recent: [ago(0, 5)], grants: [[1, 5, 0]] }, 1_000);
       expect([owner.inspect(1_000).count, owner.inspect(MINUTE).count]).toEqual([5, 0]);
@@ -93,8 +97,9 @@ describe("a token bucket", () => {
   it("refunds a grant whose entry has been merged, as far as it has not refilled", () => {
     const owner = new TestOwner({ algorithm: "token-bucket", limit: 1, burst: 2_000 });
     owner.getReply({ want: [1_000], grants: [] });
-    for (let spent = 0; spent < 520; spent += 1)
+    for (let spent = 0; spent < 520; spent += 1) {
       owner.getReply({ source: B, seq: spent + 1, spent, credit: spent, want: [1], grants: [] }, spent + 1);
+    }
     owner.getReply({ seq: 2, grants: [[1, 1_000, 0]] }, 1_000);
     expect(owner.inspect(1_000).count).toBe(520);
   });

@@ -107,34 +107,49 @@ function play(events: readonly Event[], rule: Partial<RulePolicy>): void {
     }
     slowest = Math.max(slowest, ms - sentMs);
     const { reply } = outcome;
-    if (reply?.kind !== "granted" || reply.seq !== sender.seq || sender.hasReply) return;
+    if (reply?.kind !== "granted" || reply.seq !== sender.seq || sender.hasReply) {
+      return;
+    }
     sender.hasReply = true;
     sender.epochSeen = reply.epoch;
     sender.confirmed = leaseRequest.spent ?? 0;
     const paid = reply.credit - sender.confirmed;
-    if (paid > 0) spend(sender, paid, ms);
+    if (paid > 0) {
+      spend(sender, paid, ms);
+    }
   };
   for (const next of events) {
-    if (next.kind === "pass") ms += next.ms;
-    else if (next.kind === "restart") owner.restart();
-    else if (next.kind === "arrive") {
+    if (next.kind === "pass") {
+      ms += next.ms;
+    } else if (next.kind === "restart") {
+      owner.restart();
+    } else if (next.kind === "arrive") {
       const message = sent[sent.length - 1 - (next.which % Math.max(1, sent.length))];
-      if (message !== undefined) arrive(message);
+      if (message !== undefined) {
+        arrive(message);
+      }
     } else {
       const isolate = isolates[next.who] as ModelIsolate;
-      if (next.kind === "spend") spend(isolate, next.cost, ms);
-      else sent.push(buildLeaseRequest(isolate, next.kind === "request" ? [next.cost] : [], owner.rule, ms));
+      if (next.kind === "spend") {
+        spend(isolate, next.cost, ms);
+      } else {
+        sent.push(buildLeaseRequest(isolate, next.kind === "request" ? [next.cost] : [], owner.rule, ms));
+      }
     }
   }
   // The network recovers, and each isolate reports twice, because a stale owner restarts on the first report.
-  for (const isolate of [...isolates, ...isolates]) arrive(buildLeaseRequest(isolate, [], owner.rule, ms));
+  for (const isolate of [...isolates, ...isolates]) {
+    arrive(buildLeaseRequest(isolate, [], owner.rule, ms));
+  }
   const history = isolates.flatMap((isolate) => isolate.history);
   const { count: counted } = getAlgorithm(owner.rule);
   const [min, max] = [ms, ms - slowest].map((then) => counted([], history, owner.rule, at(then)));
   // Everything that the owner has confirmed survives a restart.
   const { count } = owner.restart().inspect(ms);
   // No usage expires early. Usage in a delayed message may count for longer by that delay.
-  if (count < (min ?? 0) || count > (max ?? 0)) expect([min, count, max]).toEqual([]);
+  if (count < (min ?? 0) || count > (max ?? 0)) {
+    expect([min, count, max]).toEqual([]);
+  }
 }
 
 const grid = (lengthMs: number) => ({

@@ -17,8 +17,9 @@ function createOwnerWith(isolates: number): TestOwner {
   owner.getReply({ source: source(0), spent: 3, credit: 3, recent: [ago(0, 3)] });
   const report = { rule: owner.rule, spent: 1, credit: 1, recent: [ago(0, 1)] };
   // This skips encoding a row for each isolate.
-  for (let isolate = 1; isolate < isolates; isolate += 1)
+  for (let isolate = 1; isolate < isolates; isolate += 1) {
     handleLeaseRequest(owner.account, buildLeaseRequest({ source: source(isolate), ...report }), isolate, T0);
+  }
   return owner;
 }
 const newcomer = { source: source(9_999), want: [1] };

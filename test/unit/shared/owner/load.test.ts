@@ -28,7 +28,9 @@ describe("the load of an owner", () => {
 
 /** Sends simultaneous lease requests for another client that shares the owner. */
 function addLoad(owner: TestOwner, count: number, ms = 0): void {
-  for (let seq = 1; seq <= count; seq += 1) owner.receive({ key: "f".repeat(32), seq }, ms);
+  for (let seq = 1; seq <= count; seq += 1) {
+    owner.receive({ key: "f".repeat(32), seq }, ms);
+  }
 }
 
 /** Returns the lease size and the `busy` flag, under normal and under high load. */
@@ -51,8 +53,9 @@ describe("an owner under high load", () => {
     const max = getMaxLeased(100_000, durationMs(MINUTE));
     const usual = Math.ceil(max * LEASE_FRACTION);
     expect(getLeaseSizes(0.05)).toEqual({ normal: [5_000, undefined], busy: [5_000, true] });
-    for (const lease of [0.4, AUTO_LEASE_FRACTION])
+    for (const lease of [0.4, AUTO_LEASE_FRACTION]) {
       expect(getLeaseSizes(lease)).toEqual({ normal: [usual, undefined], busy: [max / 2, true] });
+    }
   });
 
   it("is reported as busy by inspections and command results", () => {

@@ -82,7 +82,9 @@ it.each(LATE_COPIES)(
   (_, seqs) => {
     const owner = new TestOwner({ algorithm: "token-bucket", burst: 10 });
     const raised = { want: [1], codeLimit: 600 };
-    for (const seq of seqs) owner.getReply({ ...raised, seq, spent: seq - 1, credit: seq - 1 });
+    for (const seq of seqs) {
+      owner.getReply({ ...raised, seq, spent: seq - 1, credit: seq - 1 });
+    }
     const cost = 10 - seqs.length;
     expect(owner.getReply({ source: B, want: [cost], codeLimit: null }).credit).toBe(cost);
     owner.receive({ ...raised, seq: 1 }, 1_000);
@@ -95,7 +97,9 @@ it.each(LATE_COPIES)(
 it.each(LATE_COPIES)("a late copy of a lease request that was %s lifts no automatic ban", (_, seqs) => {
   const owner = new TestOwner({ blockForMs: MINUTE });
   const raised = { source: B, rule: { ...owner.rule, limit: 1_000 } };
-  for (const seq of seqs) owner.getReply({ ...raised, seq });
+  for (const seq of seqs) {
+    owner.getReply({ ...raised, seq });
+  }
   expect(owner.getReply(exceed(10)).barredMs).toBe(MINUTE);
   owner.receive({ ...raised, seq: 1 }, 1_000);
   expect(owner.inspect(1_000).blockedUntil).toBe(at(MINUTE));

@@ -20,7 +20,9 @@ const acquire = (ticket: number, waitMs: number) =>
 function createQueue(tickets: readonly number[], ms: number): TestOwner {
   const owner = new TestOwner();
   owner.result({ kind: "adjust", type: "set-count", amount: 10 });
-  for (const ticket of tickets) expect(owner.result(acquire(ticket, 100), ms).turn?.state).toBe("waits");
+  for (const ticket of tickets) {
+    expect(owner.result(acquire(ticket, 100), ms).turn?.state).toBe("waits");
+  }
   return owner;
 }
 

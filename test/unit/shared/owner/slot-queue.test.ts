@@ -204,8 +204,9 @@ describe("the stored queue", () => {
     const owner = new TestOwner({ limit: 1 });
     owner.command(acquire(0));
     const { queue } = owner.account.leases;
-    for (let ticket = 1; ticket < QUEUE_SLOTS_MAX; ticket += 1)
+    for (let ticket = 1; ticket < QUEUE_SLOTS_MAX; ticket += 1) {
       queue.enqueue({ ...acquire(ticket), requestedAt: at(0) }, durationMs(3_000), at(0));
+    }
     expect(owner.result(acquire(QUEUE_SLOTS_MAX)).turn?.state).toBe("none");
     owner.command(acquire(1));
     expect(owner.restart().inspect().count).toBe(1);
@@ -295,10 +296,14 @@ it("slots are granted in the order of their requests, including large costs, and
 
 it("slots keep their order after an owner restart, whichever caller polls first", () => {
   const desk = createDesk({ limit: 1, window: durationMs(10_000) });
-  for (const ticket of [1, 2, 3, 4]) desk.acquire(ticket);
+  for (const ticket of [1, 2, 3, 4]) {
+    desk.acquire(ticket);
+  }
   desk.restart();
   desk.settle(1, 0);
-  for (const ticket of [4, 3]) expect(desk.acquire(ticket, { waitedMs: 50 })?.state).toBe("waits");
+  for (const ticket of [4, 3]) {
+    expect(desk.acquire(ticket, { waitedMs: 50 })?.state).toBe("waits");
+  }
   expect(desk.acquire(2, { waitedMs: 50 })).toEqual({ state: "held" });
   desk.settle(2, 0);
   desk.settle(3, 0);

@@ -22,7 +22,9 @@ describe("warn_at", () => {
         recent: [ago(0, cost)],
       });
       const effects = owner.restart().accounts.handleLeaseRequests([{ request, call }], at(ms));
-      if (effects === "stale") throw new Error(effects);
+      if (effects === "stale") {
+        throw new Error(effects);
+      }
       owner.row = [...effects.rows.values()][0] ?? owner.row;
       return effects.warnings.map(([, warning]) => [warning.used, warning.at - at(0)]);
     });

@@ -6,7 +6,11 @@ import { cases } from "../../../length.ts";
 /** A peak of 0 stands for a client that sent no request of this group. */
 function derive(peaks: readonly number[]): number {
   const distribution = new PeakDistribution<string>();
-  for (const peak of peaks) if (peak > 0) distribution.add(peak, 1, () => "");
+  for (const peak of peaks) {
+    if (peak > 0) {
+      distribution.add(peak, 1, () => "");
+    }
+  }
   return deriveLimit(distribution.buckets, peaks.length, { min: 30, headroom: 10 }).limit;
 }
 

@@ -159,14 +159,16 @@ describe("a message", () => {
   });
 
   it("that is empty or not a byte array is malformed", () => {
-    for (const bytes of [undefined, null, 3, "text", [3, []], new Uint8Array()])
+    for (const bytes of [undefined, null, 3, "text", [3, []], new Uint8Array()]) {
       expect(decodeLeaseRequests(bytes)).toMatchObject(malformed);
+    }
   });
 
   it("that is truncated at any byte is malformed", () => {
     const bytes = encodeLeaseRequests([sample(leaseRequest)]);
-    for (let length = 0; length < bytes.length; length += 1)
+    for (let length = 0; length < bytes.length; length += 1) {
       expect(decodeLeaseRequests(bytes.subarray(0, length)), `${length} bytes`).toMatchObject(malformed);
+    }
   });
 
   it("with a corrupt list length allocates no memory for that list", () => {
@@ -196,7 +198,9 @@ describe("a message", () => {
     const flips = fc.array(fc.tuple(fc.nat(600), fc.nat(255)), { minLength: 1, maxLength: 4 });
     const damaged = fc.tuple(messages, flips).map(([message, flips]) => {
       const copy = Uint8Array.from(message);
-      for (const [at, value] of flips) copy[at % copy.length] = value;
+      for (const [at, value] of flips) {
+        copy[at % copy.length] = value;
+      }
       return copy;
     });
     const request = buildLeaseRequest({ want: [1] });
@@ -209,8 +213,9 @@ describe("a message", () => {
           decodeFeed,
           decodeCommand,
           decodeCommandReply,
-        ])
+        ]) {
           expect(typeof read(bytes).ok).toBe("boolean");
+        }
         expect(() => [decodeRow(bytes), getUnreadableRowExpiry(bytes, NOW)]).not.toThrow();
       }),
       { numRuns: cases(2_000) },

@@ -41,12 +41,13 @@ describe("a refusal", () => {
   it.each([1, 2, LEASE_SCHEMA, LEASE_SCHEMA + 1])(
     "is decoded as an error for any supported schema that it names: %d",
     (speaks) => {
-      for (const error of ["unknown-schema", "malformed"])
+      for (const error of ["unknown-schema", "malformed"]) {
         expect(decodeReply(encode({ error, speaks }, 1), [buildLeaseRequest()])).toEqual({
           ok: false,
           error,
           speaks,
         });
+      }
     },
   );
 });
@@ -70,7 +71,8 @@ describe("a schema number", () => {
   });
 
   it("is read only from a byte array, and any other value is malformed", () => {
-    for (const value of [undefined, null, 0, "text", [1, []], { length: 3 }, new ArrayBuffer(4)])
+    for (const value of [undefined, null, 0, "text", [1, []], { length: 3 }, new ArrayBuffer(4)]) {
       expect(decodeEnvelope(value)).toBeUndefined();
+    }
   });
 });

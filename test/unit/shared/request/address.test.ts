@@ -43,8 +43,11 @@ test("normalizeIpAddress never throws, and accepts only what Node.js considers a
     fc.property(text, (header) => {
       const address = normalizeIpAddress(header);
       const trimmed = header.trim();
-      if (isIPv4(trimmed)) expect(address).toBe(trimmed);
-      else if (address !== undefined) expect(isIPv6(trimmed.replace(/%.*$/s, ""))).toBe(true);
+      if (isIPv4(trimmed)) {
+        expect(address).toBe(trimmed);
+      } else if (address !== undefined) {
+        expect(isIPv6(trimmed.replace(/%.*$/s, ""))).toBe(true);
+      }
     }),
     { numRuns: cases(5_000) },
   );

@@ -76,10 +76,11 @@ describe("X-Forwarded-For on a request from another network", () => {
       false,
     ],
   ])("%s", (_, client, headers, isTrusted) => {
-    for (const list of ["192.0.2.66, 203.0.113.9", `192.0.2.66, 203.0.113.9, ${client ?? "10.0.0.7"}`])
+    for (const list of ["192.0.2.66, 203.0.113.9", `192.0.2.66, 203.0.113.9, ${client ?? "10.0.0.7"}`]) {
       expect(resolveIp(client, { ...headers, "x-forwarded-for": list })).toBe(
         isTrusted ? "203.0.113.9" : client,
       );
+    }
   });
 });
 

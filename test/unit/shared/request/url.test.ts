@@ -51,7 +51,9 @@ describe("parseHostAndPath", () => {
     fc.assert(
       fc.property(url, (text) => {
         const result = parseHostAndPath(text);
-        if (result !== undefined) expect(result).toEqual(parseWithURL(text));
+        if (result !== undefined) {
+          expect(result).toEqual(parseWithURL(text));
+        }
       }),
       { numRuns: cases(20_000) },
     );

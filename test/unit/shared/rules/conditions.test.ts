@@ -259,8 +259,9 @@ test.each(["constructor", "__proto__", "toString"])(
   (name) => {
     const covers = (match: string, request: string): boolean =>
       !createTestMatcher(parseRule(JSON.parse(`{ "match": ${match} }`)))(JSON.parse(request)).isEmpty;
-    for (const field of ["headers", "query"])
+    for (const field of ["headers", "query"]) {
       expect(covers(`{ "${field}": { "${name}": "yes" } }`, "{}")).toBe(false);
+    }
     expect(
       covers(`{ "headers": { "${name}": "yes" } }`, `{ "headers": { "${name.toLowerCase()}": "yes" } }`),
     ).toBe(true);

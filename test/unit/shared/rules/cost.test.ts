@@ -19,6 +19,7 @@ it.each([
 });
 
 it("rounds a cost above the largest possible limit to that limit plus one", () => {
-  for (const cost of [LIMIT_MAX + 0.5, Number.MAX_VALUE, Number.POSITIVE_INFINITY])
+  for (const cost of [LIMIT_MAX + 0.5, Number.MAX_VALUE, Number.POSITIVE_INFINITY]) {
     expect(roundCost(cost)).toBe(LIMIT_MAX + 1);
+  }
 });

@@ -8,7 +8,9 @@ import { cases } from "../../../length.ts";
 function contains(texts: readonly string[], address: string | null): boolean {
   const ranges = texts.map((text) => {
     const range = parseIpRange(text);
-    if (range === undefined) throw new Error(text);
+    if (range === undefined) {
+      throw new Error(text);
+    }
     return range;
   });
   return new IpRanges(ranges).has(new ClientAddress().read(address));
@@ -93,10 +95,12 @@ describe("a set of IP ranges", () => {
           ranges6.some(
             (range) => range.value >> BigInt(128 - range.prefix) === value >> BigInt(128 - range.prefix),
           );
-        for (const { value } of queries4)
+        for (const { value } of queries4) {
           expect(contains(texts, formatIPv4(value))).toBe(containsIPv4(value));
-        for (const { value } of queries6)
+        }
+        for (const { value } of queries6) {
           expect(contains(texts, formatIPv6(value))).toBe(containsIPv6(value));
+        }
       }),
       { numRuns: cases(1_000) },
     );

@@ -310,8 +310,9 @@ describe("the rules that match a request", () => {
         .replace("r0", "r617")
         .replace(/:tenant|\*\*/, "t")
         .replace(":id", "7");
-      for (const spelling of [path, `${path};a=b`, `${path}%20`, path.replace("r617", "r617;x%20")])
+      for (const spelling of [path, `${path};a=b`, `${path}%20`, path.replace("r617", "r617;x%20")]) {
         expect(measureMatch(spelling)).toEqual({ found: [2], isCheap: true });
+      }
       expect(measureMatch("/a;b/c%2fd/e.")).toEqual({ found: [], isCheap: true });
     },
   );

@@ -29,7 +29,9 @@ describe("the owner of a key", () => {
     }
     expect(counts.size).toBe(64);
     // With a uniform distribution, each owner gets 250 of the 16,000 keys, with a standard deviation of 15.7.
-    for (const count of counts.values()) expect(Math.abs(count - 250)).toBeLessThan(5 * 15.7);
+    for (const count of counts.values()) {
+      expect(Math.abs(count - 250)).toBeLessThan(5 * 15.7);
+    }
   });
 
   test("does not depend on the part of the hash that aligns the key's windows", () => {

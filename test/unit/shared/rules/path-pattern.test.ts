@@ -30,8 +30,9 @@ const SLASHES = 4;
 function listSpellings(normalized: string): readonly string[] {
   const slashes = Array.from({ length: SLASHES }, (_, more) => "/".repeat(more + 1));
   let texts = [""];
-  for (const segment of normalized.split("/").filter((each) => each !== ""))
+  for (const segment of normalized.split("/").filter((each) => each !== "")) {
     texts = texts.flatMap((before) => slashes.map((slash) => before + slash + segment));
+  }
   return texts.flatMap((text) => ["", ...slashes].map((end) => text + end));
 }
 
@@ -76,16 +77,20 @@ describe("compared with the platform's URLPattern", () => {
       fc.property(pattern, path, (patternText, pathname) => {
         fc.pre(findPatternError(patternText) === undefined);
         const normalized = normalizePathStrict(pathname);
-        if (covers(patternText, pathname, true)) expect(covers(patternText, pathname)).toBe(true);
+        if (covers(patternText, pathname, true)) {
+          expect(covers(patternText, pathname)).toBe(true);
+        }
         // Skip patterns with adjacent slashes, or with optional parts between slashes, because those slashes are
         // merged.
         fc.pre(!/\/\/|\/\{|\}|\?|\\\//.test(patternText));
         const expected =
           matchesURLPattern(patternText, normalized) ||
           matchesURLPattern(patternText.replace(/\/$/, ""), normalized);
-        if (normalized !== "/") expect(covers(patternText, pathname, true)).toBe(expected);
-        else if (!expected && !matchesURLPattern(patternText, ""))
+        if (normalized !== "/") {
+          expect(covers(patternText, pathname, true)).toBe(expected);
+        } else if (!expected && !matchesURLPattern(patternText, "")) {
           expect(covers(patternText, pathname, true)).toBe(false);
+        }
       }),
       { numRuns: cases(5_000) },
     );
@@ -96,7 +101,9 @@ describe("compared with the platform's URLPattern", () => {
     fc.assert(
       fc.property(fc.string({ unit: character, maxLength: 10 }), (rest) => {
         const patternText = `/${rest}`;
-        if (findPatternError(patternText) === undefined) expect(isValid(patternText)).toBe(true);
+        if (findPatternError(patternText) === undefined) {
+          expect(isValid(patternText)).toBe(true);
+        }
       }),
       { numRuns: cases(5_000) },
     );
@@ -109,7 +116,9 @@ describe("compared with the platform's URLPattern", () => {
         const patternText = `/${rest}`;
         fc.pre(isValid(patternText));
         const problem = findPatternError(patternText);
-        if (problem !== undefined) expect(problem).toMatch(/repeated group|expand to more than/);
+        if (problem !== undefined) {
+          expect(problem).toMatch(/repeated group|expand to more than/);
+        }
       }),
       { numRuns: cases(5_000) },
     );
@@ -119,10 +128,12 @@ describe("compared with the platform's URLPattern", () => {
 test.each(["/:n", "/*a", "/a*"])("after %s at any offset, /** matches zero or more segments", (first) => {
   for (let length = 1; length < 70; length++) {
     const start = `/${"p".repeat(length)}`;
-    for (const after of ["/z/end", "/x/z/end", "/z/x/end", "/x/z/x/y/end"])
+    for (const after of ["/z/end", "/x/z/end", "/z/x/end", "/x/z/x/y/end"]) {
       expect(covers(`${start}${first}/**/z/**/end`, `${start}/a${after}`)).toBe(true);
-    for (const after of ["/end", "/zz/end", "/z/endx", "/z/x"])
+    }
+    for (const after of ["/end", "/zz/end", "/z/endx", "/z/x"]) {
       expect(covers(`${start}${first}/**/z/**/end`, `${start}/a${after}`)).toBe(false);
+    }
   }
 });
 
@@ -133,7 +144,9 @@ test("a pattern matches the same paths wherever its states fall in the matcher's
       fc.pre(findPatternError(patternText) === undefined);
       for (const narrow of [false, true]) {
         // A lone `*` matches every path, but it does not after a prefix.
-        if (narrow && expandPattern(patternText, true).some((segments) => segments.length < 2)) continue;
+        if (narrow && expandPattern(patternText, true).some((segments) => segments.length < 2)) {
+          continue;
+        }
         expect(covers(before + patternText, before + pathname, narrow)).toBe(
           covers(patternText, pathname, narrow),
         );

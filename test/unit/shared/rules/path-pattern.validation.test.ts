@@ -40,8 +40,9 @@ describe("validation of a path pattern", () => {
       ["match.path", { path }],
       ["match.path", { path: ["/x", path] }],
       ["match.not.path", { not: { path } }],
-    ] as const)
+    ] as const) {
       expect(listProblems([{ ...LOGIN, match }])).toEqual([`login|${field}|${quoted}, ${problem}`]);
+    }
   });
 
   test.each([
@@ -66,8 +67,9 @@ describe("a rule's version", () => {
       ["/**", "*", "/*", "/:n*", "//**/"],
       ["/a/:id", "/a/:name/", "/A/:id", "/a/{:id}"],
       ["/a/:id?", "/a{/:id}?", "/a{/:id/}?"],
-    ] as const)
+    ] as const) {
       expect(others.map(getVersion)).toEqual(others.map(() => getVersion(one)));
+    }
   });
 
   test("differs for similar-looking path patterns that match different paths", () => {

@@ -122,8 +122,12 @@ describe("key uniqueness", () => {
       const getKey = (client: string) => getRequestKey({ ipv6_prefix, key }, { client });
       const base = getKey("2001:db8:1:234:5678::1");
       expect(base.text).toBe(`ip=${text}${key.length > 1 ? "&method=GET" : ""}`);
-      for (const other of same) expect(getKey(other)).toEqual(base);
-      for (const other of others) expect(getKey(other).hash).not.toBe(base.hash);
+      for (const other of same) {
+        expect(getKey(other)).toEqual(base);
+      }
+      for (const other of others) {
+        expect(getKey(other).hash).not.toBe(base.hash);
+      }
       expect(getKey("203.0.113.9").text).toMatch(/^ip=203\.0\.113\.9/);
     }
   });
@@ -255,11 +259,16 @@ describe("clients without a distinct IP address", () => {
   });
 
   test("supplying the text of such a key gives the same key, but a bare zone is a custom key", () => {
-    for (const request of [fromZone("one.example"), { client: null, networkLocation: "as7018@41.88,-87.63" }])
-      for (const fields of [{}, { key: ["header:a"] }, { key: ["ip", "path"] }])
+    for (const request of [
+      fromZone("one.example"),
+      { client: null, networkLocation: "as7018@41.88,-87.63" },
+    ]) {
+      for (const fields of [{}, { key: ["header:a"] }, { key: ["ip", "path"] }]) {
         expect(getSuppliedKey(fields, getRequestKey(fields, request).text)).toEqual(
           getRequestKey(fields, request),
         );
+      }
+    }
     expect(getSuppliedKey({}, "worker:one.example")?.text).toBe("key=worker:one.example");
   });
 });

@@ -52,8 +52,9 @@ describe("under a token bucket", () => {
     const world = createWorld({ ...BUCKET, window: "1s" });
     const request = world.requestAndDeliver(0, { cost: 400 });
     for (let ms = 0; ms < 10_000; ms += 500) {
-      for (const { client, reservation } of request.decision?.reservedCharges ?? [])
+      for (const { client, reservation } of request.decision?.reservedCharges ?? []) {
         client.lease.renew(reservation, world.now);
+      }
       world.pass(500);
     }
     world.respond(world.requestAndDeliver(1), 0);
@@ -71,7 +72,9 @@ it.each([400, 700])(
     const keyAndCost = { getKey: () => "ip=c", getCost: () => 400 };
     const slotQuota = { rule, limit: 1, remaining: 600, resetAt: now };
     const decision = requests.decide(RuleSet.empty(rules).withRule(0), keyAndCost, now, [slotQuota]);
-    if (decision.kind === "waiting") throw new Error("a request with a slot does not wait");
+    if (decision.kind === "waiting") {
+      throw new Error("a request with a slot does not wait");
+    }
     requests.onResponse(decision, () => cost, now);
     expect(decision.reservedCharges?.[0]?.client.lease.usage.spent).toBe(0);
   },

@@ -75,7 +75,9 @@ it("agrees with JSON.parse wherever the body is split into chunks", () => {
   const path = fc.array(fc.constantFrom("a", "b", "ü"), { minLength: 1, maxLength: 3 });
   const lookUp = (object: JsonObject, [name = "", ...rest]: readonly string[]): unknown => {
     const next = Object.hasOwn(object, name) ? object[name] : undefined;
-    if (rest.length > 0) return isObject(next) ? lookUp(next, rest) : undefined;
+    if (rest.length > 0) {
+      return isObject(next) ? lookUp(next, rest) : undefined;
+    }
     return next === null || typeof next === "object" ? undefined : next;
   };
   const isObject = (candidate: unknown): candidate is JsonObject =>
@@ -96,7 +98,9 @@ it("agrees with JSON.parse wherever the body is split into chunks", () => {
           names.join("."),
         );
         expect(read === undefined ? undefined : JSON.parse(read)).toEqual(expected);
-        if (expected !== undefined) found += 1;
+        if (expected !== undefined) {
+          found += 1;
+        }
       },
     ),
     { seed: 24, numRuns: cases(5_000) },

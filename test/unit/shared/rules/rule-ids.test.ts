@@ -74,8 +74,9 @@ it("plans share the rule's id, and a candidate has its own", () => {
 it("an entry of RULE_IDS keeps the versions of the rule and of its plans, and a new plan shares the rule's", () => {
   const [base, pro, exact, pattern] = getVersions(parse(undefined, PLANS));
   const edited = { ...PLANS, limit: 1, limits: { ...PLANS.limits, pro: 900, added: 3 } };
-  for (const ids of [{ api: pin(PLANS) }, JSON.stringify({ api: pin(PLANS) })])
+  for (const ids of [{ api: pin(PLANS) }, JSON.stringify({ api: pin(PLANS) })]) {
     expect(getVersions(parse(ids, edited))).toEqual([base, pro, exact, base, pattern]);
+  }
 });
 
 it("plans merge their counters at the entry's merge_at time", () => {

@@ -310,7 +310,9 @@ test("every accepted rule has its limit, threshold and window within the allowed
       const parsed = parseRules([definition]);
       for (const { limit, window, threshold, algorithm } of parsed.ok ? parsed.rules : []) {
         expect(Number.isInteger(limit) && limit >= 0 && limit <= 10 ** 13).toBe(true);
-        if (algorithm === "token-bucket") expect(limit * window).toBeLessThanOrEqual(2 ** 51);
+        if (algorithm === "token-bucket") {
+          expect(limit * window).toBeLessThanOrEqual(2 ** 51);
+        }
         expect(Number.isInteger(threshold) && threshold >= 1 && threshold <= Math.max(1, limit)).toBe(true);
         expect(window >= 1_000 && window <= 366 * 86_400_000).toBe(true);
       }
@@ -367,13 +369,14 @@ describe("parseRules with arbitrary JSON", () => {
         // Like JSON.parse, define `__proto__` as an own property.
         .map((entries) => {
           const table: Record<string, unknown> = {};
-          for (const [name, value] of entries)
+          for (const [name, value] of entries) {
             Object.defineProperty(table, name, {
               value,
               enumerable: true,
               configurable: true,
               writable: true,
             });
+          }
           return table;
         }),
     ),
@@ -385,7 +388,9 @@ describe("parseRules with arbitrary JSON", () => {
       fc.property(fc.oneof(tree, fc.array(fc.oneof(rule, tree), { maxLength: 4 })), (input) => {
         for (const each of [input, JSON.stringify(input)]) {
           const parsed = parseRules(each);
-          if (parsed.ok) continue;
+          if (parsed.ok) {
+            continue;
+          }
           for (const problem of parsed.problems) {
             expect(formatProblem(problem)).toMatch(/^[^\p{C}\p{Zl}\p{Zp}]{1,1200}$/u);
             expect([problem.found, problem.allowed]).not.toContain("");

@@ -19,7 +19,9 @@ describe("the defaults of rules in code", () => {
     { limit: 100, burst: 5, window: "1m", algorithm: "token-bucket" },
     { limit: 2, algorithm: "concurrent", hold_max: "1m" },
   ])("%j is exact", (definition) => {
-    for (const rule of parse(definition)) expect(getLocalAllowance(rule)).toBe(0);
+    for (const rule of parse(definition)) {
+      expect(getLocalAllowance(rule)).toBe(0);
+    }
   });
 
   it.each([

@@ -51,7 +51,9 @@ test.skipIf(released === undefined)("random rules have the same versions as in t
   fc.assert(
     fc.property(anyRule, (rule) => {
       const before = getVersions(released?.parseRules ?? parseRules, [rule]);
-      if (before === undefined) return;
+      if (before === undefined) {
+        return;
+      }
       accepted += 1;
       expect(getVersions(parseRules, [rule])).toEqual(before);
     }),

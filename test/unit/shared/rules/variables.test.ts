@@ -20,14 +20,18 @@ describe("a boolean variable", () => {
 describe("an enum variable", () => {
   it("is valid if it is unset or has one of its allowed values", () => {
     expect(findVariableProblems({})).toEqual([]);
-    for (const [name, values] of Object.entries(ENUM_VARIABLES))
-      for (const value of values) expect(findVariableProblems({ [name]: value })).toEqual([]);
+    for (const [name, values] of Object.entries(ENUM_VARIABLES)) {
+      for (const value of values) {
+        expect(findVariableProblems({ [name]: value })).toEqual([]);
+      }
+    }
   });
 
   it("is reported with its allowed values if it has any other value", () => {
-    for (const [name, values] of Object.entries(ENUM_VARIABLES))
+    for (const [name, values] of Object.entries(ENUM_VARIABLES)) {
       expect(findVariableProblems({ [name]: "maybe" }).map(formatVariableProblem)).toEqual([
         `${name}: expected one of ${values.join(", ")}, got "maybe"`,
       ]);
+    }
   });
 });

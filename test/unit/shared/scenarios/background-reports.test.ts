@@ -13,7 +13,9 @@ it.each([
   (_, earlier, cost) => {
     const rules = readRules([{ ...RULE, limit: 100, deadline: "200ms", on_failure: "closed" }]);
     const world = new ManualWorld({ nodes: 2, rules, announces: false });
-    for (const node of earlier) world.requestAndDeliver(node);
+    for (const node of earlier) {
+      world.requestAndDeliver(node);
+    }
     // This request needs the lease of isolate 0, which never receives the revocation.
     const request = world.request(1, { cost });
     world.deliverInFlight();

@@ -44,9 +44,11 @@ describe.each(["bytes", "values"] as const)("with messages sent as %s", (wire) =
     const begin = world.scheduler.now + 5_000;
     const end = begin + 300 * CLIENTS;
     // Each isolate gets a request from another client twice per second.
-    for (const [number, isolate] of isolates.entries())
-      for (let at = world.scheduler.now + 100 * number; at < end; at += 500)
+    for (const [number, isolate] of isolates.entries()) {
+      for (let at = world.scheduler.now + 100 * number; at < end; at += 500) {
         world.scheduler.at(at, () => isAdmitted(isolate, `other ${at}`));
+      }
+    }
     const admitted: (boolean | undefined)[] = [];
     for (let number = 0; number < CLIENTS; number += 1) {
       const at = begin + 300 * number;
@@ -62,11 +64,15 @@ describe.each(["bytes", "values"] as const)("with messages sent as %s", (wire) =
     "a new isolate learns of bans from before its hub lost its memory (%s)",
     (how) => {
       const { world, say: sendCommand } = createWorld(wire);
-      for (const client of ["blocked", "unbanned"]) sendCommand(client, "block");
+      for (const client of ["blocked", "unbanned"]) {
+        sendCommand(client, "block");
+      }
       world.runUntil(world.scheduler.now + 1_000);
       sendCommand("unbanned", "unblock");
       world.runUntil(world.scheduler.now + 1_000);
-      for (const hub of world.hubs) hub[how]();
+      for (const hub of world.hubs) {
+        hub[how]();
+      }
       const isolate = world.createIsolate(1);
       isolate.listen();
       world.runUntil(world.scheduler.now + 1_000);

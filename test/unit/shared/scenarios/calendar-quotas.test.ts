@@ -34,15 +34,18 @@ function createWorldAt(now: EpochMs, fields: object = {}, nodes = 4): ManualWorl
 /** Sends a request, and delivers messages until it is decided. */
 function sendRequest(world: ManualWorld, node: number, cost = 1): Request {
   const request = world.request(node, { cost });
-  for (let times = 0; request.decision === undefined && times < 50; times += 1) world.pass(20);
+  for (let times = 0; request.decision === undefined && times < 50; times += 1) {
+    world.pass(20);
+  }
   return request;
 }
 
 /** Sends requests to the isolates in turn, and returns how many were allowed. */
 function countAllowed(world: ManualWorld, requests: number): number {
   let sum = 0;
-  for (let sent = 0; sent < requests; sent += 1)
+  for (let sent = 0; sent < requests; sent += 1) {
     sum += Number(isAdmitted(sendRequest(world, sent % world.nodes.length)));
+  }
   return sum;
 }
 
@@ -113,8 +116,9 @@ it("the latency of the owner's reply does not postpone the retry time", () => {
   world.deliverInFlight();
   const cached = world.request(1);
   expect([getOutcome(denied), getOutcome(cached)]).toEqual(["denied (owner)", "denied (blocked)"]);
-  for (const { decision } of [denied, cached])
+  for (const { decision } of [denied, cached]) {
     expect([decision?.retryAt, decision?.quotas[0]?.resetAt]).toEqual([END, END]);
+  }
 });
 
 describe("isolates that hold leases at the end of a month", () => {
@@ -122,15 +126,19 @@ describe("isolates that hold leases at the end of a month", () => {
 
   it("lose them at midnight, and the owner does not count them in the next month", () => {
     const world = createWorldAt(epochMs(END - 5_000), LEASING);
-    for (let times = 0; times < 40; times += 1) sendRequest(world, times % 2);
+    for (let times = 0; times < 40; times += 1) {
+      sendRequest(world, times % 2);
+    }
     const leased = [0, 1].map(
       (node) => [...world.node(node).clients.records()][0]?.lease.getLeased(world.now) ?? 0,
     );
     expect(Math.max(...leased)).toBeGreaterThan(5);
     goTo(world, END);
-    for (const { clients } of world.nodes)
-      for (const { lease } of clients.records())
+    for (const { clients } of world.nodes) {
+      for (const { lease } of clients.records()) {
         expect([lease.getLeased(END), lease.balance.getUsedOrReserved(END)]).toEqual([0, 0]);
+      }
+    }
     expect(world.count()).toBe(0);
   });
 
@@ -139,9 +147,15 @@ describe("isolates that hold leases at the end of a month", () => {
     const [rule] = world.rules as [Rule];
     const all: Request[] = [];
     for (let times = 0; world.now < END + 3_000; times += 1) {
-      for (const node of [0, 1, 2, 3]) all.push(world.request(node, { cost: 7 }), world.request(node));
-      if (times % 3 === 0) world.network.splice(0, 2);
-      if (times % 7 === 6) world.kill();
+      for (const node of [0, 1, 2, 3]) {
+        all.push(world.request(node, { cost: 7 }), world.request(node));
+      }
+      if (times % 3 === 0) {
+        world.network.splice(0, 2);
+      }
+      if (times % 7 === 6) {
+        world.kill();
+      }
       world.pass(10);
     }
     world.pass(30_000);
@@ -183,9 +197,13 @@ describe("a client below the threshold", () => {
 
   it("reports only the current month's usage when it reaches the threshold", () => {
     const world = createWorldAt(epochMs(END - 1_000), BELOW_THRESHOLD, 1);
-    for (let times = 0; times < 3; times += 1) world.request(0);
+    for (let times = 0; times < 3; times += 1) {
+      world.request(0);
+    }
     world.tick(2_000);
-    for (let times = 0; times < 5; times += 1) sendRequest(world, 0);
+    for (let times = 0; times < 5; times += 1) {
+      sendRequest(world, 0);
+    }
     world.pass(5_000);
     expect(world.count()).toBe(5);
   });

@@ -33,7 +33,9 @@ function admittedByWindow(sent: readonly Sent[]): number[] {
   const counts: number[] = [];
   for (const { request, at } of sent) {
     const window = Math.floor((at - T0) / MINUTE);
-    if (isAdmitted(request)) counts[window] = (counts[window] ?? 0) + 1;
+    if (isAdmitted(request)) {
+      counts[window] = (counts[window] ?? 0) + 1;
+    }
   }
   return counts;
 }
@@ -98,7 +100,9 @@ describe("a claim", () => {
   /** Exceeds the limit in one window, and then skips the given number of idle windows. */
   function createIdleWorld(idleWindows: number, rule: Partial<Rule> = {}): ManualWorld {
     const world = new ManualWorld({ nodes: NODES, rules: [ruleWith(rule)] });
-    for (let number = 0; number < 3 * LIMIT; number += 1) world.requestAndDeliver(number % NODES);
+    for (let number = 0; number < 3 * LIMIT; number += 1) {
+      world.requestAndDeliver(number % NODES);
+    }
     world.pass((idleWindows + 1) * MINUTE);
     return world;
   }
@@ -109,7 +113,9 @@ describe("a claim", () => {
     for (let number = 1; number <= requests; number += 1) {
       world.request(0);
       for (let next = world.network.shift(); next !== undefined; next = world.network.shift()) {
-        if (next.kind === "announcement") announcements.push(next.announcement);
+        if (next.kind === "announcement") {
+          announcements.push(next.announcement);
+        }
         world.deliver(next);
       }
     }
@@ -147,7 +153,9 @@ describe("a claim", () => {
 
   it("is not made below the threshold, and is announced under an exact rule only with a rejection", () => {
     const world = new ManualWorld({ nodes: NODES });
-    for (let number = 1; number < THRESHOLD; number += 1) world.request(0);
+    for (let number = 1; number < THRESHOLD; number += 1) {
+      world.request(0);
+    }
     expect(world.owners.size).toBe(0);
     const exact = new ManualWorld({ nodes: 2, rules: [ruleWith({ threshold: 1, limit: 1 })] });
     expect(collectAnnouncements(exact, 1)).toMatchObject([]);
@@ -159,7 +167,9 @@ describe("a claim", () => {
 
   it("is announced again if the owner restarted and the first announcement was lost", () => {
     const world = new ManualWorld({ nodes: NODES });
-    for (let number = 0; number < THRESHOLD; number += 1) world.request(0);
+    for (let number = 0; number < THRESHOLD; number += 1) {
+      world.request(0);
+    }
     world.deliver(world.takeMessage("lease-request"));
     world.deliver(world.takeMessage("reply"));
     world.network = [];
@@ -186,12 +196,16 @@ describe("the row", () => {
             ({ kind, node }) => kind !== "announcement" || node.index !== 2,
           );
           const message = world.network.shift();
-          if (message !== undefined) world.deliver(message);
+          if (message !== undefined) {
+            world.deliver(message);
+          }
         }
       };
       for (let number = 0; number < 3 * LIMIT; number += 1) {
         // A restart raises the epoch above that of a new account.
-        if (number === LIMIT) world.kill();
+        if (number === LIMIT) {
+          world.kill();
+        }
         world.request(number % 2);
         settleWithout2();
       }
@@ -200,12 +214,16 @@ describe("the row", () => {
       expect(world.account().epoch).toBe(2);
       for (;;) {
         const left = getAccountExpiry(world.account(), world.now) - world.now;
-        if (left <= 0) break;
+        if (left <= 0) {
+          break;
+        }
         world.tick(left);
         settleWithout2();
       }
       expect(world.sweep()).toBe(true);
-      for (let number = 0; number < THRESHOLD; number += 1) world.requestAndDeliver(2);
+      for (let number = 0; number < THRESHOLD; number += 1) {
+        world.requestAndDeliver(2);
+      }
       const request = world.requestAndDeliver(1);
       expect([world.account().epoch, world.stale]).toEqual([1, 0]);
       expect(isAdmitted(request)).toBe(true);

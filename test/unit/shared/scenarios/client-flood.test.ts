@@ -33,7 +33,9 @@ function getDecisions(flood: { readonly networks: number } | undefined): string[
     }
     // From the fourth second on, each legitimate client sends a request every 0.8 s.
     const rule = ms / 8;
-    if (ms < 4 * SECOND || !Number.isInteger(rule)) continue;
+    if (ms < 4 * SECOND || !Number.isInteger(rule)) {
+      continue;
+    }
     const arrival = {
       client: `ip=${rule % 100}`,
       network: `home ${rule % 100}`,

@@ -27,7 +27,9 @@ function createLondonWorld(rules: readonly object[]) {
   const request = (client = "ip=c", cost = 1) => {
     const sentAt = world.scheduler.now;
     isolate.request({ client, cost, rules: rules.map((_, index) => index) }, ({ decision }) => {
-      if (decision === undefined) throw new Error("the request was not decided");
+      if (decision === undefined) {
+        throw new Error("the request was not decided");
+      }
       const { now } = world.scheduler;
       decisions.push({ waitedMs: now - sentAt, retryInMs: decision.retryAt - isolate.now(), ...decision });
     });
@@ -51,7 +53,9 @@ const getLongestWait = (decisions: readonly RecordedDecision[]) =>
 it("while the owner is unreachable, no request waits longer than the rule's timeout", () => {
   const rule = { limit: 1_000, window: "1m", threshold: 1, deadline: "200ms", on_failure: "local" };
   const { world, decisions, send } = createLondonWorld([rule]);
-  for (const { toOwner } of world.links) toOwner.cut = true;
+  for (const { toOwner } of world.links) {
+    toOwner.cut = true;
+  }
   send(600, 3);
   expect(decisions).toHaveLength(600);
   expect(getLongestWait(decisions)).toBeLessThanOrEqual(201);
@@ -80,8 +84,11 @@ it("a rejection under one rule creates no owner for another rule that is below i
     { limit: 100, window: "1m", threshold: 50, spread: "off" },
     { limit: 1, window: "1m", threshold: 1 },
   ]);
-  for (let client = 0; client < 10; client += 1)
-    for (let sent = 0; sent < 2; sent += 1) request(`ip=${client}`);
+  for (let client = 0; client < 10; client += 1) {
+    for (let sent = 0; sent < 2; sent += 1) {
+      request(`ip=${client}`);
+    }
+  }
   world.runUntil(world.scheduler.now + 5_000);
   expect(countAllowed(decisions)).toBe(10);
   expect(world.owners.size).toBe(10);
@@ -126,13 +133,23 @@ it("a steady client causes no extra calls to the owner near the end of a fixed w
 it("a token bucket is not refilled completely when its owner was unreachable for longer than a window", () => {
   const rule = { algorithm: "token-bucket", limit: 1, window: "1s", burst: 10, threshold: 1 };
   const { world, decisions, request } = createLondonWorld([rule]);
-  for (let sent = 0; sent < 10; sent += 1) request();
-  while (decisions.length < 10) world.step();
-  for (const { toOwner } of world.links) toOwner.cut = true;
+  for (let sent = 0; sent < 10; sent += 1) {
+    request();
+  }
+  while (decisions.length < 10) {
+    world.step();
+  }
+  for (const { toOwner } of world.links) {
+    toOwner.cut = true;
+  }
   world.runUntil(world.scheduler.now + 2_500);
-  for (const { toOwner } of world.links) toOwner.cut = false;
+  for (const { toOwner } of world.links) {
+    toOwner.cut = false;
+  }
   world.runUntil(world.scheduler.now + 2_500);
-  for (let sent = 0; sent < 10; sent += 1) request();
+  for (let sent = 0; sent < 10; sent += 1) {
+    request();
+  }
   world.runUntil(world.scheduler.now + 1_000);
   expect([countAllowed(decisions), decisions.length]).toEqual([15, 20]);
 });
@@ -231,7 +248,9 @@ it("thirty isolates that only use their local allowance stop soon after the limi
   const isolates = places.map((_, place) => world.createIsolate(place, { table: { sets: 64 } }));
   let admitted = 0;
   for (let sent = 0; sent < 500; sent += 1) {
-    for (const isolate of isolates) isolate.listen();
+    for (const isolate of isolates) {
+      isolate.listen();
+    }
     isolates[(7 * sent) % 30]?.request({ client: "ip=c", rules: [0], cost: 1 }, ({ decision }) => {
       admitted += Number(decision?.admitted);
     });
@@ -261,7 +280,9 @@ it("if the first rule's owner is down, concurrent requests that wait for the sec
   const { world, decisions, request } = createLondonWorld([rule, { ...rule, limit: 100 }]);
   const [first] = world.rules;
   world.drawCrash = ({ name }) => (name.startsWith(first?.version ?? "") ? "before" : undefined);
-  for (let sent = 0; sent < 6; sent += 1) request();
+  for (let sent = 0; sent < 6; sent += 1) {
+    request();
+  }
   world.runUntil(world.scheduler.now + 5_000);
   expect([countAllowed(decisions), decisions.length]).toEqual([3, 6]);
 });
@@ -273,16 +294,18 @@ it("a client that was evicted from the client table gets no new local allowance 
   const leaseRequests: LeaseRequest[] = [];
   world.observer = new (class extends Observer {
     override onLeaseRequestSent(isolate: Isolate, leaseRequest: LeaseRequest): void {
-      if (isolate === crowded && leaseRequest.key === world.hashers[0]?.hash("ip=c"))
+      if (isolate === crowded && leaseRequest.key === world.hashers[0]?.hash("ip=c")) {
         leaseRequests.push(leaseRequest);
+      }
     }
   })();
   const sendTo = (isolate: Isolate | undefined, client: string, cost: number): void => {
     isolate?.request({ client, cost, rules: [0] }, () => {});
   };
   sendTo(other, "ip=c", 3);
-  for (const client of ["ip=c", ...Array.from({ length: 2 * SET_SIZE }, (_, index) => `ip=${index}`)])
+  for (const client of ["ip=c", ...Array.from({ length: 2 * SET_SIZE }, (_, index) => `ip=${index}`)]) {
     sendTo(crowded, client, 2);
+  }
   world.runUntil(world.scheduler.now + 1_000);
   expect(leaseRequests).toEqual([]);
   // As far as the owner knows, two units remain.

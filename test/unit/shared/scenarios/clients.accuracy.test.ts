@@ -21,7 +21,7 @@ import {
 } from "../../../../simulation/clients/window-boundaries.ts";
 import { cases, isFull } from "../../../length.ts";
 
-for (const { name, rules, draw } of SEQUENTIAL_CASES)
+for (const { name, rules, draw } of SEQUENTIAL_CASES) {
   it(`of sequential requests at one POP, exactly those that fit are allowed (${name})`, () => {
     const runs = [5, 20].flatMap((limit) =>
       PACES_MS.flatMap((paceMs) =>
@@ -33,9 +33,10 @@ for (const { name, rules, draw } of SEQUENTIAL_CASES)
     );
     expect(runs.filter(({ wrong }) => wrong > 0)).toEqual([]);
   });
+}
 
-for (const { name, rules, draw } of SINGLE_WINDOW_CASES)
-  for (const isolates of [1, 4])
+for (const { name, rules, draw } of SINGLE_WINDOW_CASES) {
+  for (const isolates of [1, 4]) {
     it(`no request is falsely rejected within a window (${name}, isolates: ${isolates})`, () => {
       const runs = (isFull ? [5, 20, 60] : [5, 20]).flatMap((limit) =>
         PATTERNS.flatMap((pattern) =>
@@ -49,6 +50,8 @@ for (const { name, rules, draw } of SINGLE_WINDOW_CASES)
       );
       expect(runs.filter(({ falseRejections }) => falseRejections > 0)).toEqual([]);
     });
+  }
+}
 
 it("a cheap request is not rejected because of an expensive one that waits and is then rejected", () => {
   const { rules, draw } = SINGLE_WINDOW_CASES.find(({ name }) => name === "costs 1 to 3") ?? {};
@@ -63,8 +66,8 @@ it("a cheap request is not rejected because of an expensive one that waits and i
   expect(failedRuns).toEqual([]);
 });
 
-for (const algorithm of ALGORITHMS)
-  for (const threshold of [1, 4])
+for (const algorithm of ALGORITHMS) {
+  for (const threshold of [1, 4]) {
     it(`bursts at window boundaries never exceed the maximum overshoot (${algorithm}, threshold ${threshold})`, () => {
       const runs = (["allowance", "all"] as const).flatMap((burst) =>
         [5, 20].flatMap((limit) =>
@@ -84,6 +87,8 @@ for (const algorithm of ALGORITHMS)
       );
       expect(runs.filter(({ excess }) => excess > 0)).toEqual([]);
     });
+  }
+}
 
 it("in bursts of eight requests across four POPs, no request waits longer than 0.5 s", () => {
   const pattern = { kind: "page", everyMs: 1_000 } as const;

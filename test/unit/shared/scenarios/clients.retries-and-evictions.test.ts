@@ -14,8 +14,8 @@ import { cases } from "../../../length.ts";
 /** Retry-After has whole seconds. */
 const SECOND_MS = 1_000;
 
-for (const algorithm of ALGORITHMS)
-  for (const maxCost of [1, 3])
+for (const algorithm of ALGORITHMS) {
+  for (const maxCost of [1, 3]) {
     it(`a retry at the time in Retry-After is allowed, and that time is at most 1 s late (${algorithm}, costs up to ${maxCost})`, () => {
       const runs = [1, 3, 5, 20, 60].flatMap((limit) =>
         [
@@ -31,6 +31,8 @@ for (const algorithm of ALGORITHMS)
       );
       expect(runs.filter(({ admitted, lateMs }) => !admitted || lateMs > SECOND_MS)).toEqual([]);
     });
+  }
+}
 
 it("when an isolate is evicted, the client loses at most the maximum lease, and few requests wait long", () => {
   const runs = [2, 4].flatMap((isolates) =>
@@ -64,9 +66,11 @@ function generateLog(): Log {
   const log: { client: string; at: number }[] = [];
   for (let client = 0; client < 40; client += 1) {
     const isScript = client % 10 === 0;
-    for (let at = random() * 60_000; at < 300_000; at += isScript ? 1_600 * random() : 90_000 * random())
-      for (let index = 0; index < (isScript ? 1 : 12); index += 1)
+    for (let at = random() * 60_000; at < 300_000; at += isScript ? 1_600 * random() : 90_000 * random()) {
+      for (let index = 0; index < (isScript ? 1 : 12); index += 1) {
         log.push({ client: `198.51.100.${client}`, at: at + 500 * random() });
+      }
+    }
   }
   return log.sort((a, b) => a.at - b.at);
 }

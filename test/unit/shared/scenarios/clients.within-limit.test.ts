@@ -13,7 +13,7 @@ import { cases } from "../../../length.ts";
 
 const windows = cases(STEADY_WINDOWS);
 
-for (const testCase of WITHIN_LIMIT_CASES)
+for (const testCase of WITHIN_LIMIT_CASES) {
   it(`a client with evenly spaced requests within its limit is never rejected (${testCase.name})`, () => {
     const clients = [1, 4, 10].flatMap((isolates) => [1, 3, 10].map((allowed) => ({ allowed, isolates })));
     const runs = [...clients, { allowed: 60, isolates: 4 }].map(({ allowed, isolates }) => {
@@ -23,6 +23,7 @@ for (const testCase of WITHIN_LIMIT_CASES)
     });
     expect(runs.filter(({ denied }) => denied > 0)).toEqual([]);
   });
+}
 
 it("a client at 80 % of its limit is never rejected, and few of its requests wait", () => {
   const runs = [1, 4].flatMap((isolates) =>

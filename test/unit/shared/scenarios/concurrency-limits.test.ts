@@ -30,12 +30,14 @@ function restartOwner(world: ManualWorld, random: () => number): void {
   world.network = world.network.filter(({ kind }) => kind !== "reply" || random() < 0.5);
   const isInFlight = (client: Client): boolean =>
     world.network.some((message) => message.kind !== "announcement" && message.client === client);
-  for (const node of world.nodes)
+  for (const node of world.nodes) {
     for (const client of node.known) {
       const { call } = client.sender;
-      if (call !== undefined && !isInFlight(client))
+      if (call !== undefined && !isInFlight(client)) {
         world.network.push({ kind: "lease-request", node, client, leaseRequest: call.request });
+      }
     }
+  }
 }
 
 /** Delivers the messages in flight, and advances the time by the latency. */
@@ -52,21 +54,27 @@ describe("a concurrency limit of 3", () => {
     const requests: Request[] = [];
     let [max, idle, longest] = [0, 0, 0];
     while (requests.length < 500 || inFlight.size > 0) {
-      if (requests.length < 500 && random() < 0.25) requests.push(world.request(requests.length % 4));
+      if (requests.length < 500 && random() < 0.25) {
+        requests.push(world.request(requests.length % 4));
+      }
       step(world);
-      for (const request of requests)
+      for (const request of requests) {
         if (
           isAdmitted(request) === true &&
           request.decision?.reservedCharges !== undefined &&
           !inFlight.has(request)
-        )
+        ) {
           inFlight.set(request, after(world.now, durationMs(Math.floor(100 * random()))));
+        }
+      }
       max = Math.max(max, inFlight.size);
       const isAnyWaiting = requests.some(({ decision }) => decision === undefined);
       idle = isAnyWaiting && inFlight.size < LIMIT ? idle + LATENCY_MS : 0;
       longest = Math.max(longest, idle);
       for (const [request, until] of inFlight) {
-        if (until > world.now) continue;
+        if (until > world.now) {
+          continue;
+        }
         inFlight.delete(request);
         world.respond(request, 0);
       }
@@ -86,15 +94,23 @@ describe("a concurrency limit of 3", () => {
     let max = 0;
     const isAnyWaiting = (): boolean => requests.some(({ decision }) => decision === undefined);
     for (let steps = 1; requests.length < 300 || inFlight.size > 0 || isAnyWaiting(); steps += 1) {
-      if (requests.length < 300 && random() < 0.5) requests.push(world.request(requests.length % 4));
-      if (steps % 50 === 0) restartOwner(world, random);
+      if (requests.length < 300 && random() < 0.5) {
+        requests.push(world.request(requests.length % 4));
+      }
+      if (steps % 50 === 0) {
+        restartOwner(world, random);
+      }
       step(world);
-      for (const request of requests)
-        if (request.decision?.reservedCharges !== undefined && !inFlight.has(request))
+      for (const request of requests) {
+        if (request.decision?.reservedCharges !== undefined && !inFlight.has(request)) {
           inFlight.set(request, epochMs(world.now + 100 * random()));
+        }
+      }
       max = Math.max(max, inFlight.size);
       for (const [request, until] of inFlight) {
-        if (until > world.now) continue;
+        if (until > world.now) {
+          continue;
+        }
         inFlight.delete(request);
         world.respond(request, 0);
       }
@@ -105,24 +121,36 @@ describe("a concurrency limit of 3", () => {
   it("passes a freed slot to another isolate within two round trips", () => {
     const world = createWorld(2);
     const [first, second, third] = [world.request(0), world.request(0), world.request(0)];
-    for (let steps = 0; steps < 20; steps += 1) step(world);
+    for (let steps = 0; steps < 20; steps += 1) {
+      step(world);
+    }
     expect([first, second, third].map(isAdmitted)).toEqual([true, true, true]);
     const waiting = world.request(1);
-    for (let steps = 0; steps < 100; steps += 1) step(world);
+    for (let steps = 0; steps < 100; steps += 1) {
+      step(world);
+    }
     expect(waiting.decision).toBeUndefined();
     world.respond(second, 0);
     const since = world.now;
-    while (waiting.decision === undefined) step(world);
+    while (waiting.decision === undefined) {
+      step(world);
+    }
     expect(isAdmitted(waiting)).toBe(true);
     expect(between(since, world.now)).toBeLessThanOrEqual(4 * LATENCY_MS);
   });
 
   it("rejects a request that has waited for seconds, with a retry time of at most a second", () => {
     const world = createWorld(2);
-    for (let times = 0; times < LIMIT; times += 1) world.request(0);
-    for (let steps = 0; steps < 20; steps += 1) step(world);
+    for (let times = 0; times < LIMIT; times += 1) {
+      world.request(0);
+    }
+    for (let steps = 0; steps < 20; steps += 1) {
+      step(world);
+    }
     const [here, there] = [world.request(0), world.request(1)];
-    for (let steps = 0; steps < 700; steps += 1) step(world);
+    for (let steps = 0; steps < 700; steps += 1) {
+      step(world);
+    }
     for (const { decision, decidedAt } of [here, there]) {
       expect(decision?.admitted).toBe(false);
       expect(between(decidedAt, decision?.retryAt ?? decidedAt)).toBeLessThanOrEqual(1_000);
@@ -135,18 +163,30 @@ describe("a concurrency limit of 3", () => {
   ])("frees the slot of a request %s after hold_max", (_, isLost) => {
     const world = createWorld(2);
     const since = world.now;
-    for (let times = 0; times < LIMIT; times += 1) world.request(0);
-    for (let steps = 0; steps < 20; steps += 1) step(world);
-    if (isLost) world.nodes[0]?.known.clear();
+    for (let times = 0; times < LIMIT; times += 1) {
+      world.request(0);
+    }
+    for (let steps = 0; steps < 20; steps += 1) {
+      step(world);
+    }
+    if (isLost) {
+      world.nodes[0]?.known.clear();
+    }
     let admittedAt = since;
     while (admittedAt === since && between(since, world.now) < 3 * HOLD_MAX) {
       const again = world.request(1);
       while (again.decision === undefined) {
-        if (isLost) world.network = world.network.filter(({ node }) => node.index === 1);
+        if (isLost) {
+          world.network = world.network.filter(({ node }) => node.index === 1);
+        }
         step(world);
       }
-      if (isAdmitted(again) === true) admittedAt = later(again.decidedAt, since);
-      for (let steps = 0; steps < 100; steps += 1) step(world);
+      if (isAdmitted(again) === true) {
+        admittedAt = later(again.decidedAt, since);
+      }
+      for (let steps = 0; steps < 100; steps += 1) {
+        step(world);
+      }
     }
     expect(between(since, admittedAt)).toBeGreaterThan(HOLD_MAX - 1_000);
     expect(between(since, admittedAt)).toBeLessThan(HOLD_MAX + 3_000);
@@ -160,6 +200,8 @@ it("a concurrency slot stays taken until hold_max, even after minutes without a 
   // No other request arrives for five minutes.
   world.tick(300_000);
   const other = world.request(1);
-  for (let ms = 0; other.decision === undefined && ms < 20_000; ms += 100) world.pass(100);
+  for (let ms = 0; other.decision === undefined && ms < 20_000; ms += 100) {
+    world.pass(100);
+  }
   expect(isAdmitted(other)).toBe(false);
 });

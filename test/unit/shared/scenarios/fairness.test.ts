@@ -42,7 +42,9 @@ class LatencyWorld extends ManualWorld {
     }
     const arrived = this.#inFlight.filter(({ at }) => at <= this.now);
     this.#inFlight = this.#inFlight.filter(({ at }) => at > this.now);
-    for (const { message } of arrived) this.deliver(message);
+    for (const { message } of arrived) {
+      this.deliver(message);
+    }
   }
 
   /** Sends a client's requests one after the other, with low latency. */
@@ -90,7 +92,9 @@ it("a client that a hub has claimed gets 10 of 60 concurrent requests at 30 isol
   const window = durationMs(10_000);
   const rules = createRules({ ...SLIDING, limit: 10, threshold: 4, lease: "auto", window });
   const world = new LatencyWorld({ nodes: 31, rules });
-  for (let sent = 0; sent < 4; sent += 1) world.request(0);
+  for (let sent = 0; sent < 4; sent += 1) {
+    world.request(0);
+  }
   const { leaseRequest, ...from } = world.takeMessage("lease-request");
   const seen = {
     ...leaseRequest,
@@ -134,7 +138,9 @@ it("the lease of a client that its isolate has evicted delays other requests by 
     rules: createRules({ ...SLIDING, limit: 10, lease: 0.5 }),
   });
   world.use([0]);
-  for (let other = 0; other < 60; other += 1) world.use([0], `other-${other}`);
+  for (let other = 0; other < 60; other += 1) {
+    world.use([0], `other-${other}`);
+  }
   world.use([0]);
   const since = world.now;
   const requests = Array.from({ length: 10 }, () => world.request(1));

@@ -49,7 +49,9 @@ describe("grace", () => {
 
   it("applies only to the first lease request under a rule without leases", () => {
     const world = new ManualWorld({ rules: [plain] });
-    for (let n = 0; n < 4; n += 1) world.request(0);
+    for (let n = 0; n < 4; n += 1) {
+      world.request(0);
+    }
     world.deliverAll();
     for (let n = 0; n < 2; n += 1) {
       expect(world.request(0).decision).toBeUndefined();
@@ -87,7 +89,9 @@ describe("grace", () => {
     use(world, 0, 40 / 4 - 1);
     world.tick(100);
     expect([...world.node(1).known]).toEqual([]);
-    while (world.count() < 30) use(world, 0, 1);
+    while (world.count() < 30) {
+      use(world, 0, 1);
+    }
     world.pass(100);
     // The local usage is reported by now and the allowance has ended, so exactly the limit is allowed.
     expect([...world.account().leases.all.values()].map(({ spent }) => spent)).toContain(1);

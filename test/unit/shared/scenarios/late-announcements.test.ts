@@ -12,11 +12,16 @@ class LateWorld extends ManualWorld {
   readonly #late: { readonly at: number; readonly announcement: Message }[] = [];
 
   deliverDue(): void {
-    for (let next = this.network.shift(); next !== undefined; next = this.network.shift())
-      if (next.kind === "announcement") this.#late.push({ at: this.now + LATE_MS, announcement: next });
-      else this.deliver(next);
-    while ((this.#late[0]?.at ?? this.now + 1) <= this.now)
+    for (let next = this.network.shift(); next !== undefined; next = this.network.shift()) {
+      if (next.kind === "announcement") {
+        this.#late.push({ at: this.now + LATE_MS, announcement: next });
+      } else {
+        this.deliver(next);
+      }
+    }
+    while ((this.#late[0]?.at ?? this.now + 1) <= this.now) {
       this.deliver(this.#late.shift()?.announcement as Message);
+    }
   }
 
   /** Sends a request to a node, and then advances the time. */
@@ -54,15 +59,23 @@ it.each([
     rules: readRules([{ name: "a", limit: 2, window: "6s", threshold: 1, grace: 0, deadline: "1s" }]),
   });
   const freeAt = world.now + 6_000;
-  for (const node of [0, 1]) expect(isAdmitted(world.requestAndDeliver(node))).toBe(true);
+  for (const node of [0, 1]) {
+    expect(isAdmitted(world.requestAndDeliver(node))).toBe(true);
+  }
   const rejected = world.request(0);
   const late: Message[] = [];
-  for (let next = world.network.shift(); next !== undefined; next = world.network.shift())
-    if (next.kind === kind) late.push(next);
-    else world.deliver(next);
+  for (let next = world.network.shift(); next !== undefined; next = world.network.shift()) {
+    if (next.kind === kind) {
+      late.push(next);
+    } else {
+      world.deliver(next);
+    }
+  }
   expect(late).not.toEqual([]);
   world.tick(800);
-  for (const message of late) world.deliver(message);
+  for (const message of late) {
+    world.deliver(message);
+  }
   expect(isAdmitted(rejected)).toBe(false);
 
   world.tick(freeAt + 10 - world.now);

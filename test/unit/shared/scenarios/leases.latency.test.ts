@@ -32,7 +32,9 @@ function simulate(rule: Rule, pace: number) {
   const world = new World({ rules: [rule], places, random: seededRandom(seedFor(1, "network")) });
   const random = seededRandom(seedFor(1, "client"));
   const isolates = places.map((_, place) => world.createIsolate(place));
-  for (const isolate of isolates) isolate.listen();
+  for (const isolate of isolates) {
+    isolate.listen();
+  }
   const start = world.scheduler.now + 2 * rule.window - (world.scheduler.now % rule.window);
   const took: number[] = [];
   const decidedAt: number[] = [];
@@ -112,7 +114,9 @@ test("a client over its limit stays within the maximum overshoot, and rarely wai
     expect(maxPerWindow).toBeLessThanOrEqual(LIMIT + 3 * (4 - 1 + 2));
     expect(inSecondWindow).toBeGreaterThanOrEqual(LIMIT - 20);
     expect(waited).toBeLessThan(algorithm === "fixed-window" ? 0.02 : 0.4);
-    if (algorithm === "fixed-window") expect(p99Ms).toBeLessThan(REVOKE_TIMEOUT);
+    if (algorithm === "fixed-window") {
+      expect(p99Ms).toBeLessThan(REVOKE_TIMEOUT);
+    }
   }
 });
 

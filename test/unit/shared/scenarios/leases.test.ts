@@ -46,7 +46,9 @@ describe("a lease", () => {
       const leased = shares.map((_share, at) => {
         send(world, at);
         // In a long window, a client gets no lease with its first request.
-        if (getAvailable(world, at) === 0) send(world, at);
+        if (getAvailable(world, at) === 0) {
+          send(world, at);
+        }
         return getAvailable(world, at);
       });
       expect([leased, getMaxLeased(80, durationMs(window))]).toEqual([shares, max]);
@@ -176,7 +178,9 @@ describe("a lease", () => {
       world.pass(gapMs);
       send(world, 0);
       for (let ms = 0; ms < 20_000; ms += 100) {
-        if (getAvailable(world, 0) === 0) return ms;
+        if (getAvailable(world, 0) === 0) {
+          return ms;
+        }
         world.pass(100);
       }
       return Number.POSITIVE_INFINITY;
@@ -231,7 +235,9 @@ describe("a lease", () => {
       send(world, 0);
       expect(getAvailable(world, 0)).toBeGreaterThan(0);
       // An unblock clears earlier usage, but leases still count.
-      if (isLifted) world.command({ kind: "unblock" });
+      if (isLifted) {
+        world.command({ kind: "unblock" });
+      }
       world.deliverAll();
       world.tick(1);
       const others = Array.from({ length: 10 }, () => send(world, 1));
@@ -245,7 +251,9 @@ describe("a lease", () => {
       const world = createWorld(leasing(80, { algorithm }), 2);
       world.tick(MINUTE - 10);
       send(world, 0);
-      for (let n = 0; n < 3; n += 1) world.request(0);
+      for (let n = 0; n < 3; n += 1) {
+        world.request(0);
+      }
       world.tick(20);
       const next = send(world, 0, 77);
       const isFixed = algorithm === "fixed-window";

@@ -32,7 +32,9 @@ it("a grant to an evicted isolate counts in its own month, and not in the next",
   world.requestAndDeliver(0, { cost: 1 });
   const granted = world.request(0, { cost: 599 });
   // The isolate is evicted before it can report that it has spent its grant.
-  for (const _ of ["lease request", "reply"]) world.deliverInFlight();
+  for (const _ of ["lease request", "reply"]) {
+    world.deliverInFlight();
+  }
   expect(isAdmitted(granted)).toBe(true);
   world.nodes[0]?.known.clear();
   // This needs the evicted isolate's lease, so the owner notices the eviction.
@@ -55,7 +57,9 @@ it("the counter includes the lease of an evicted isolate before any request need
     rules: readRules([{ limit: LIMIT, window: "month", threshold: 1 }]),
   });
   world.now = epochMs(Date.parse("2027-10-20T00:00Z"));
-  for (const _ of [1, 2]) world.requestAndDeliver(0, { cost: 1 });
+  for (const _ of [1, 2]) {
+    world.requestAndDeliver(0, { cost: 1 });
+  }
   const leased = world.account().leases.totalLeased;
   expect(leased).toBeGreaterThan(0);
   world.nodes[0]?.known.clear();
@@ -107,7 +111,9 @@ describe("a grant from the end of a month", () => {
     const { world, request } = grantBeforeMidnight(100);
     const replies = world.network.splice(0);
     world.tick(200);
-    for (const reply of replies) world.deliver(reply);
+    for (const reply of replies) {
+      world.deliver(reply);
+    }
     expect([isAdmitted(request), request.decidedAt > MIDNIGHT]).toEqual([true, true]);
     expect([requestElsewhere(world, LIMIT), requestElsewhere(world, 1)]).toEqual([true, false]);
   });
@@ -130,7 +136,9 @@ describe("a grant from the end of a month", () => {
       [149_000, { count: { status: [200] } }, 600],
     ])("made %i ms before the end under %j counts as %i in the next month", (beforeMs, fields, counted) => {
       const { world } = grantBeforeMidnight(beforeMs, fields);
-      if (restarts) world.kill();
+      if (restarts) {
+        world.kill();
+      }
       world.now = epochMs(MIDNIGHT);
       expect(requestElsewhere(world, LIMIT - counted + 1)).toBe(false);
       expect(requestElsewhere(world, LIMIT - counted)).toBe(true);

@@ -15,7 +15,9 @@ it("a retry at the stated time is allowed at once, however late the earlier gran
   world.tick(400);
   world.deliver(slowReply);
   // The isolate returns what it holds, as it does when its hub connection ends.
-  for (const client of world.node(0).known) client.lease.returnLease(world.now);
+  for (const client of world.node(0).known) {
+    client.lease.returnLease(world.now);
+  }
   world.send(world.node(0));
   world.pass(retryAt - world.now);
 

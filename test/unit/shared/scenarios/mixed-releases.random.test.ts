@@ -26,10 +26,13 @@ interface Admitted {
 function runSteps(fleet: Fleet, steps: readonly Step[]): readonly Admitted[] {
   const admitted: Admitted[] = [];
   for (const next of steps) {
-    if ("pass" in next) fleet.pass(next.pass);
-    else if ("deploy" in next) fleet.deploy(next.deploy);
-    else if (fleet.request(next.request, next.cost).admitted)
+    if ("pass" in next) {
+      fleet.pass(next.pass);
+    } else if ("deploy" in next) {
+      fleet.deploy(next.deploy);
+    } else if (fleet.request(next.request, next.cost).admitted) {
       admitted.push({ at: fleet.now, cost: next.cost });
+    }
   }
   return admitted;
 }
@@ -57,17 +60,19 @@ describe.skipIf(released === undefined).each(COMPATIBLE)("a mixed fleet with %s"
         fc.property(isolates, release, fc.array(step, { maxLength: 60 }), (isolates, owner, steps) => {
           const fleet = new Fleet({ released, rule, isolates, owner });
           const admitted = runSteps(fleet, steps);
-          if (algorithm === "token-bucket")
+          if (algorithm === "token-bucket") {
             expect(getMaxExcess(admitted, (ms) => (LIMIT * ms) / WINDOW)).toBeLessThanOrEqual(
               getCapacity(fleet.rule),
             );
-          else {
+          } else {
             const byWindow = new Map<number, number>();
             for (const { at, cost } of admitted) {
               const window = Math.floor(at / WINDOW);
               byWindow.set(window, (byWindow.get(window) ?? 0) + cost);
             }
-            for (const sum of byWindow.values()) expect(sum).toBeLessThanOrEqual(LIMIT);
+            for (const sum of byWindow.values()) {
+              expect(sum).toBeLessThanOrEqual(LIMIT);
+            }
             expect(getMaxExcess(admitted, (ms) => (ms < WINDOW ? 0 : Number.POSITIVE_INFINITY))).toBeLessThan(
               2 * LIMIT,
             );

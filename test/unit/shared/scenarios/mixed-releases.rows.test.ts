@@ -77,7 +77,9 @@ describe.skipIf(released === undefined).each(COMPATIBLE)(
             for (const ms of [0, wait]) {
               fleet.now = plus(fleet.now, ms);
               const [before, current] = getCounts(fleet);
-              if (current === before) continue;
+              if (current === before) {
+                continue;
+              }
               // An earlier release dates an unreported grant to its expiry, so it counts the grant for 600 ms longer.
               const { now } = fleet;
               fleet.now = plus(now, -600);
@@ -140,7 +142,9 @@ describe.skipIf(older === undefined)("a row that a schema 2 owner wrote", () => 
           granted.set(`${at}.${window}`, reply?.granted ?? 0);
           [stored = stored] = rows.values();
         }
-        if (stored === undefined) throw new Error("no row was stored");
+        if (stored === undefined) {
+          throw new Error("no row was stored");
+        }
         now = plus(now, wait);
         const again = new Accounts();
         again.load(`${policy.version}.${key}`, stored);
@@ -180,7 +184,9 @@ describe.skipIf(released === undefined || older === undefined)(
 
 const readCount = (row: Uint8Array, now: EpochMs): number => {
   const account = decodeRow(row);
-  if (account === undefined) throw new Error("the row cannot be decoded");
+  if (account === undefined) {
+    throw new Error("the row cannot be decoded");
+  }
   return getAlgorithm(account.policy).count(
     account.slots,
     account.leases.getAssumedUsage(now),

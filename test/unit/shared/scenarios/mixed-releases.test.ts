@@ -79,8 +79,9 @@ forEachRelease("isolates of the current code and of %s", (_commit, released) => 
         expect(fleet.countAllowed(2, 1)).toBe(1);
         expect(fleet.request(denied).admitted).toBe(false);
         const { calls } = fleet;
-        for (const at of isolates.keys())
+        for (const at of isolates.keys()) {
           expect(fleet.request(at)).toMatchObject({ admitted: false, how: "blocked" });
+        }
         expect(fleet.calls).toBe(calls);
       }
     },
@@ -174,7 +175,9 @@ forEachRelease("an owner that switches between the current code and %s", (_commi
     expect(fleet.request(1)).toMatchObject({ admitted: false, retryAt: until });
     fleet.pass(300_000);
     fleet.deploy(to);
-    for (const at of [0, 1]) expect(fleet.request(at)).toMatchObject({ admitted: false, retryAt: until });
+    for (const at of [0, 1]) {
+      expect(fleet.request(at)).toMatchObject({ admitted: false, retryAt: until });
+    }
     fleet.pass(300_001);
     expect(fleet.countAllowed(1, 5)).toBe(5);
   });
@@ -189,7 +192,9 @@ forEachRelease("an owner that switches between the current code and %s", (_commi
     expect(fleet.command({ kind: "peek" })).toMatchObject({
       result: { limit: 7, count: 6, blockedUntil: until, override: { limit: 7, until } },
     });
-    for (const at of [0, 1]) expect(fleet.request(at)).toMatchObject({ admitted: false, retryAt: until });
+    for (const at of [0, 1]) {
+      expect(fleet.request(at)).toMatchObject({ admitted: false, retryAt: until });
+    }
     fleet.command({ kind: "unblock" });
     expect([fleet.countAllowed(0, 1), fleet.countAllowed(1, 1)]).toEqual([1, 1]);
   });

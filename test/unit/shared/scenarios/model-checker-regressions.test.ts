@@ -69,14 +69,18 @@ it("a first request in a long window counts from its grant, when its reply is la
   const next = (action: Action): WorldEvent | undefined =>
     world.events(() => [forgottenAt]).find((event) => event.action === action);
   const play = (...actions: readonly Action[]): void => {
-    for (const action of actions) world.play(next(action) as WorldEvent);
+    for (const action of actions) {
+      world.play(next(action) as WorldEvent);
+    }
   };
   play("request", "arrive", "pass", "arrive", "end");
-  while (world.scheduler.now < forgottenAt)
+  while (world.scheduler.now < forgottenAt) {
     world.play((next("arrive") ?? next("wake") ?? next("pass")) as WorldEvent);
+  }
   play("request");
-  while (world.requests[1]?.decision === undefined)
+  while (world.requests[1]?.decision === undefined) {
     world.play((next("arrive") ?? next("wake") ?? next("pass")) as WorldEvent);
+  }
   expect(world.requests.map(({ decision }) => decision?.admitted)).toEqual([true, true]);
   expect(world.violation).toBeUndefined();
 });

@@ -82,22 +82,35 @@ function checkSchedule(
   skewsMs: readonly number[] = [],
 ): void {
   const world = new ManualWorld({ nodes: ISOLATES, rules, sets: 1 });
-  for (const [node, skewMs] of skewsMs.entries()) world.node(node).skewMs = skewMs;
+  for (const [node, skewMs] of skewsMs.entries()) {
+    world.node(node).skewMs = skewMs;
+  }
   const requestsByRule = rules.map((): Request[] => []);
   for (const step of steps) {
     if (step.kind === "request") {
       const request = world.request(step.node, step);
-      for (const rule of step.rules) requestsByRule[rule]?.push(request);
-    } else if (step.kind === "tick") world.tick(step.ms);
-    else if (step.kind === "deliver-all") world.deliverAll();
-    else if (step.kind === "restart") for (const owner of world.owners.values()) world.kill(owner);
-    else if ("index" in step && world.network.length > 0) {
+      for (const rule of step.rules) {
+        requestsByRule[rule]?.push(request);
+      }
+    } else if (step.kind === "tick") {
+      world.tick(step.ms);
+    } else if (step.kind === "deliver-all") {
+      world.deliverAll();
+    } else if (step.kind === "restart") {
+      for (const owner of world.owners.values()) {
+        world.kill(owner);
+      }
+    } else if ("index" in step && world.network.length > 0) {
       const index = step.index % world.network.length;
       const [message] = step.kind === "duplicate" ? [world.network[index]] : world.network.splice(index, 1);
-      if (step.kind !== "lose" && message !== undefined) world.deliver(message);
+      if (step.kind !== "lose" && message !== undefined) {
+        world.deliver(message);
+      }
     }
   }
-  for (const [index, rule] of rules.entries()) expectWithinBound(rule, requestsByRule[index] ?? []);
+  for (const [index, rule] of rules.entries()) {
+    expectWithinBound(rule, requestsByRule[index] ?? []);
+  }
 }
 
 describe("with lost, duplicated, reordered and delayed messages, and owner restarts", () => {
@@ -153,11 +166,17 @@ describe("with leases and grace", () => {
         const requests: Request[] = [];
         for (const { at, cost, fate, ms } of sequence) {
           requests.push(world.request(at, { cost }));
-          if (fate === "settle") world.deliverAll();
-          else if (fate === "swap") world.network.reverse();
-          else if (fate === "lose") world.network.shift();
-          else if (fate === "repeat" && world.network[0] !== undefined) world.deliver(world.network[0]);
-          else if (fate === "die" && world.owners.size > 0) world.kill();
+          if (fate === "settle") {
+            world.deliverAll();
+          } else if (fate === "swap") {
+            world.network.reverse();
+          } else if (fate === "lose") {
+            world.network.shift();
+          } else if (fate === "repeat" && world.network[0] !== undefined) {
+            world.deliver(world.network[0]);
+          } else if (fate === "die" && world.owners.size > 0) {
+            world.kill();
+          }
           world.tick(ms);
         }
         expectWithinBound(rule, requests);
@@ -175,8 +194,11 @@ describe("with leases and grace", () => {
         for (const { at, ms } of sequence) {
           const request = world.requestAndDeliver(at);
           world.pass(ms);
-          if (isAdmitted(request)) count += 1;
-          else expect(count + 1).toBeGreaterThan(size.limit);
+          if (isAdmitted(request)) {
+            count += 1;
+          } else {
+            expect(count + 1).toBeGreaterThan(size.limit);
+          }
         }
       }),
       { numRuns: cases(600) },

@@ -44,10 +44,18 @@ describe("a token bucket at several isolates", () => {
           const world = new ManualWorld({ nodes: SOURCES, rules: [rule], announces });
           const requests: Request[] = [];
           for (const { at, cost, pause, lose, kill } of steps) {
-            if (pause > 0) world.tick(pause);
-            if (kill) for (const owner of world.owners.values()) world.kill(owner);
+            if (pause > 0) {
+              world.tick(pause);
+            }
+            if (kill) {
+              for (const owner of world.owners.values()) {
+                world.kill(owner);
+              }
+            }
             requests.push(world.request(at, { cost }));
-            if (lose) world.network.shift();
+            if (lose) {
+              world.network.shift();
+            }
             world.deliverAll();
           }
           const admitted = requests.filter(isAdmitted).sort((a, b) => a.decidedAt - b.decidedAt);
@@ -57,7 +65,9 @@ describe("a token bucket at several isolates", () => {
               sum += request.cost;
               const windows = (decidedAt - request.decidedAt) / LENGTH;
               const max = getBucketBound({ ...sizes, sources: SOURCES, windows });
-              if (sum > max) expect(sum).toBeLessThanOrEqual(max);
+              if (sum > max) {
+                expect(sum).toBeLessThanOrEqual(max);
+              }
             }
           }
         }),

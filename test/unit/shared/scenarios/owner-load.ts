@@ -71,10 +71,16 @@ export function simulateLoad(load: Load): LoadResult {
   const stream = new RequestStream(load, world, isolates);
   if (load.addedDelay !== undefined) {
     stream.sendUntil(load.addedDelay.atMs);
-    for (const { toOwner } of world.links) toOwner.delayMs = load.addedDelay.ms;
+    for (const { toOwner } of world.links) {
+      toOwner.delayMs = load.addedDelay.ms;
+    }
   }
   stream.sendUntil(load.warmUpMs);
-  if (load.isUnreachable === true) for (const { toOwner } of world.links) toOwner.cut = true;
+  if (load.isUnreachable === true) {
+    for (const { toOwner } of world.links) {
+      toOwner.cut = true;
+    }
+  }
   const before = { ...world.tally };
   counter.from = world.scheduler.now;
   stream.maxWaiting = 0;
@@ -150,11 +156,16 @@ class DecisionCounter extends Observer {
   };
 
   override onDecision({ at, isolate }: Request, { how }: Decision): void {
-    if (at < this.from) return;
+    if (at < this.from) {
+      return;
+    }
     const waitedMs = isolate.world.scheduler.now - at;
     const { decidedBy } = this;
     decidedBy.longestWaitMs = Math.max(decidedBy.longestWaitMs, waitedMs);
-    if (how !== "degraded") decidedBy[how] += 1;
-    else decidedBy[waitedMs === 0 ? "degradedAtOnce" : "timedOut"] += 1;
+    if (how !== "degraded") {
+      decidedBy[how] += 1;
+    } else {
+      decidedBy[waitedMs === 0 ? "degradedAtOnce" : "timedOut"] += 1;
+    }
   }
 }

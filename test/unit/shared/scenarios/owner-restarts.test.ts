@@ -29,29 +29,33 @@ describe("a restarted owner", () => {
   it("announces nothing for a client under an exact rule, however much quota it has used", () => {
     const world = createWorld({ limit: 8, threshold: 1 });
     world.requestAndDeliver(0);
-    for (let sent = 1; sent < 8; sent += 1)
+    for (let sent = 1; sent < 8; sent += 1) {
       expect(requestAfterRestart(world, sent % 2)).toEqual({
         isAllowed: true,
         isAnnounced: false,
         isWritten: true,
       });
+    }
   });
 
   it("announces a client over its quota once, and then rejects it without a write", () => {
     const world = createWorld({ limit: 1, threshold: 1 });
     world.requestAndDeliver(0);
     expect(requestAfterRestart(world, 1)).toEqual({ isAllowed: false, isAnnounced: true, isWritten: true });
-    for (const node of [1, 1, 1])
+    for (const node of [1, 1, 1]) {
       expect(requestAfterRestart(world, node)).toEqual({
         isAllowed: false,
         isAnnounced: false,
         isWritten: false,
       });
+    }
   });
 
   it("does not repeat a claim in a long window", () => {
     const world = createWorld({ limit: 16, threshold: 2, grace: 0 }, 1);
-    for (let sent = 0; sent < 6; sent += 1) world.requestAndDeliver(0);
+    for (let sent = 0; sent < 6; sent += 1) {
+      world.requestAndDeliver(0);
+    }
     world.pass(60_000);
     expect(requestAfterRestart(world, 0)).toMatchObject({ isAllowed: true, isAnnounced: false });
   });

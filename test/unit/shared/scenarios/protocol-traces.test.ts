@@ -34,7 +34,9 @@ function createWorld(
   const all = Array.from({ length: isolates }, (_, at) =>
     world.createIsolate(far ? at : 0, { table: { sets } }),
   );
-  for (const isolate of all) isolate.listen();
+  for (const isolate of all) {
+    isolate.listen();
+  }
   const settle = (ms = SETTLED_MS) => world.runUntil(world.scheduler.now + ms);
   const send = (at: number, cost = 1, client = "ip=c"): Request =>
     (all[at] as Isolate).request({ client, cost, rules: [0] }, () => {});
@@ -50,9 +52,13 @@ describe("the mechanisms of the protocol", () => {
     const requests = [0, 1, 2].map((at) => {
       const request = send(at);
       // The isolate has not yet reported that it allowed the request.
-      while (request.decision === undefined) settle(1);
+      while (request.decision === undefined) {
+        settle(1);
+      }
       const instance = owner()?.current;
-      if (instance !== undefined) owner()?.end(instance);
+      if (instance !== undefined) {
+        owner()?.end(instance);
+      }
       return request;
     });
     expect(admitted(requests)).toEqual([true, true, false]);
@@ -66,7 +72,9 @@ describe("the mechanisms of the protocol", () => {
       return request;
     });
     const instance = owner()?.current;
-    if (instance !== undefined) owner()?.end(instance);
+    if (instance !== undefined) {
+      owner()?.end(instance);
+    }
     requests.push(send(1));
     settle();
     expect(admitted(requests)).toEqual([true, true, false]);
@@ -98,7 +106,9 @@ describe("the mechanisms of the protocol", () => {
     const { settle, send, isolates } = createWorld(2, 2, {}, { sets: 1 });
     const requests = [send(0), send(1)];
     settle();
-    for (let other = 0; other < 24; other += 1) send(0, 1, `ip=other-${other}`);
+    for (let other = 0; other < 24; other += 1) {
+      send(0, 1, `ip=other-${other}`);
+    }
     expect(isolates[0]?.clients.table.replacements).toBeGreaterThan(0);
     settle();
     requests.push(send(0));
@@ -120,12 +130,16 @@ describe("the mechanisms of the protocol", () => {
   it("a grant that arrives after its window has ended does not count in the next window", () => {
     const { world, settle, send } = createWorld(2, 2);
     const end = Math.ceil(world.scheduler.now / 60_000) * 60_000;
-    for (const { fromOwner } of world.links) fromOwner.delayMs = 150;
+    for (const { fromOwner } of world.links) {
+      fromOwner.delayMs = 150;
+    }
     world.runUntil(end - 100);
     const late = send(0);
     world.runUntil(end + 300);
     expect(late.decision).toMatchObject({ admitted: true });
-    for (const { fromOwner } of world.links) fromOwner.delayMs = 0;
+    for (const { fromOwner } of world.links) {
+      fromOwner.delayMs = 0;
+    }
     const next = [send(0), send(1), send(1)];
     settle();
     expect(admitted(next).filter((isAllowed) => isAllowed)).toHaveLength(2);
@@ -135,7 +149,9 @@ describe("the mechanisms of the protocol", () => {
     const { world, settle, send, isolates } = createWorld(5, 1);
     send(0);
     settle();
-    for (const { fromOwner } of world.links) fromOwner.delayMs = 150;
+    for (const { fromOwner } of world.links) {
+      fromOwner.delayMs = 150;
+    }
     send(0);
     settle(20);
     const until = epochMs(world.scheduler.now + 30_000);
@@ -153,7 +169,9 @@ describe("the mechanisms of the protocol", () => {
     world.command(0, 0, "ip=c", { kind: "block", until }, () => {});
     settle();
     expect(send(0).decision).toMatchObject({ how: "blocked" });
-    for (const { fromHub } of world.links) fromHub.cut = true;
+    for (const { fromHub } of world.links) {
+      fromHub.cut = true;
+    }
     world.command(0, 0, "ip=c", { kind: "unblock" }, () => {});
     settle();
     expect(send(0).decision).toMatchObject({ how: "blocked" });
@@ -165,7 +183,9 @@ describe("the mechanisms of the protocol", () => {
 
   it("deadline: a request queued behind a slow lease request gets a new deadline with its own lease request", () => {
     const { world, settle, send } = createWorld(5, 1, { deadline: "200ms", on_failure: "closed", lease: 0 });
-    for (const { fromOwner } of world.links) fromOwner.delayMs = 150;
+    for (const { fromOwner } of world.links) {
+      fromOwner.delayMs = 150;
+    }
     const first = send(0);
     settle(31);
     const behind = send(0);
@@ -177,24 +197,30 @@ describe("the mechanisms of the protocol", () => {
 
   it("a cost fits at the stated time and not 1 ms earlier, under every algorithm", () => {
     const wrong: string[] = [];
-    for (const name of ["fixed-window", "sliding-window", "token-bucket"] as const)
-      for (const lengthMs of [1_000, 1_001, 60_000])
-        for (let limit = 1; limit <= 12; limit += 1)
+    for (const name of ["fixed-window", "sliding-window", "token-bucket"] as const) {
+      for (const lengthMs of [1_000, 1_001, 60_000]) {
+        for (let limit = 1; limit <= 12; limit += 1) {
           for (let spent = 1; spent <= 2 * limit; spent += 1) {
             const grid = { lengthMs: durationMs(lengthMs), offsetMs: durationMs(0) };
             const policy = { ...POLICY, algorithm: name, limit, grid };
             const algorithm = getAlgorithm(policy);
             const slots: Parameters<typeof algorithm.add>[0] = [];
-            for (let unit = 0; unit < spent; unit += 1)
+            for (let unit = 0; unit < spent; unit += 1) {
               algorithm.add(slots, { at: epochMs(NOW + 7 * unit), cost: 1 }, policy, epochMs(NOW + 7 * unit));
+            }
             const now = epochMs(NOW + 7 * spent);
             const countedAt = (at: number) => algorithm.count(slots, [], policy, epochMs(at));
             const at = algorithm.whenAtMost(limit - 1, slots, [], policy, now);
-            if (countedAt(at) >= limit)
+            if (countedAt(at) >= limit) {
               wrong.push(`${name} ${limit} ${spent} ${lengthMs}: full at ${at - now}`);
-            if (at > now && countedAt(at - 1) < limit)
+            }
+            if (at > now && countedAt(at - 1) < limit) {
               wrong.push(`${name} ${limit} ${spent} ${lengthMs}: early`);
+            }
           }
+        }
+      }
+    }
     expect(wrong).toEqual([]);
   });
 });
@@ -224,7 +250,9 @@ function recordTranscript(rule: object, requests: readonly number[]): string {
     leaseAfter: 0,
   });
   const isolates = PLACES.map((_, place) => world.createIsolate(place));
-  for (const isolate of isolates) isolate.listen();
+  for (const isolate of isolates) {
+    isolate.listen();
+  }
   world.runUntil(world.scheduler.now + SETTLED_MS);
   world.observer = new Transcript(world, (line) => lines.push(line));
   for (const at of requests) {

@@ -138,13 +138,14 @@ const CASES = [
   ...BILLING_WORLDS.map(([seed, title]) => ({ kind: "billing", limits: "billing", seed, title })),
 ];
 
-for (const { kind, limits, seed, title } of CASES)
+for (const { kind, limits, seed, title } of CASES) {
   it(`${title} (${kind} world ${seed})`, () => {
     const world = WORLDS.find((stored) => stored.seed === seed && stored.limits === limits) as StoredWorld;
     const { violation, requestHash } = runStoredWorld(world);
     expect(requestHash, "the seed must still draw the same requests").toBe(world.requestHash);
     expect(violation).toBeUndefined();
   });
+}
 
 // Credit worlds cannot be stored.
 it.each([

@@ -33,7 +33,7 @@ describe.each([10, 20, 100, 1_000])("with a limit of %i per hour", (limit) => {
   );
 
   it("three evictions, each a second after a request, lose no quota", () => {
-    for (const seed of seeds)
+    for (const seed of seeds) {
       expect(
         runRepeatedEvictions(openSimulatedWorld, {
           limit,
@@ -46,6 +46,7 @@ describe.each([10, 20, 100, 1_000])("with a limit of %i per hour", (limit) => {
         lost: 0,
         overshoot: 0,
       });
+    }
   });
 });
 
@@ -58,11 +59,15 @@ describe.each(["sliding-window", "fixed-window"])("under a %s", (algorithm) => {
   it("the whole limit is available 1.07 windows after an eviction", () => {
     const client = createClient(["LHR", "CDG"], 1);
     const { world } = client;
-    for (let n = 0; n < 30; n += 1) client.sendAndWait(0);
+    for (let n = 0; n < 30; n += 1) {
+      client.sendAndWait(0);
+    }
     world.evict(0);
     world.runUntil(world.now + 1.07 * HOUR);
     const before = client.admitted.length;
-    for (let n = 0; n < 101; n += 1) client.sendAndWait(n % 2);
+    for (let n = 0; n < 101; n += 1) {
+      client.sendAndWait(n % 2);
+    }
     expect(client.admitted.length - before).toBe(100);
   });
 
@@ -71,13 +76,18 @@ describe.each(["sliding-window", "fixed-window"])("under a %s", (algorithm) => {
       const client = createClient(["TYO", "LHR", "CHI"], seed);
       const { world } = client;
       client.sendAndWait(0);
-      for (const afterMs of [0, 20, 200, 700])
+      for (const afterMs of [0, 20, 200, 700]) {
         for (const at of [1, 2]) {
-          for (let n = 0; n < 4; n += 1) client.send(at);
+          for (let n = 0; n < 4; n += 1) {
+            client.send(at);
+          }
           world.runUntil(world.now + afterMs);
           world.evict(at);
         }
-      for (let n = 0; n < 150; n += 1) client.sendAndWait(n % 3);
+      }
+      for (let n = 0; n < 150; n += 1) {
+        client.sendAndWait(n % 3);
+      }
       const max = algorithm === "fixed-window" ? 200 : 100;
       expect(getPeakInAnyInterval(HOUR, client.admitted)).toBeLessThanOrEqual(max);
       expect(client.denied).toBeGreaterThan(0);

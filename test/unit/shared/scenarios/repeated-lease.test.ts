@@ -12,7 +12,9 @@ it.each([
   ]);
   // The isolate receives no announcements, so it learns of each limit from replies alone.
   const world = new ManualWorld({ rules, announces: false });
-  for (let sent = 0; sent < 12; sent += 1) world.requestAndDeliver(0);
+  for (let sent = 0; sent < 12; sent += 1) {
+    world.requestAndDeliver(0);
+  }
   world.command({ kind: "override", limit: 4_000, until: epochMs(world.now + 600_000) });
   const waiting = world.request(0);
   const message = world.takeMessage("lease-request");
@@ -21,7 +23,9 @@ it.each([
   expect(lost).toMatchObject({ credit: expect.toSatisfy((credit) => credit > 13) });
 
   world.command({ kind: "override", limit: null });
-  if (restarts) world.kill();
+  if (restarts) {
+    world.kill();
+  }
   world.deliver(message);
   world.deliver(world.takeMessage("reply"));
   expect(isAdmitted(waiting)).toBe(true);

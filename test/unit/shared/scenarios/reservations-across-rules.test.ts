@@ -105,8 +105,9 @@ it("requests wait about a second at most for a unit of rule A whose holder gets 
   const both = world.request(0);
   const others = [0, 1].map((at) => world.request(at, { rules: [A] }));
   expect(getOutcomes(world, [both, ...others], B)).toEqual([undefined, "denied (owner)", "denied (owner)"]);
-  for (const { decidedAt } of others)
+  for (const { decidedAt } of others) {
     expect(between(since, decidedAt)).toBeLessThan(RESERVATION_WAIT_MAX + 4 * LATENCY_MS);
+  }
 });
 
 it("a request that waits for a unit reserved in its own isolate sends fewer than five lease requests", () => {

@@ -49,7 +49,9 @@ it.each([
   world.pass(1_000);
   const node = world.node(0);
   const [client] = node.clients.records();
-  if (reports) client?.lease.returnLease(world.now);
+  if (reports) {
+    client?.lease.returnLease(world.now);
+  }
   world.send(node);
   world.deliverAll();
   // The isolate has no request context left in which it could report later.

@@ -19,7 +19,9 @@ function parseRule(fields: object): Rule {
       ...fields,
     },
   ]);
-  if (!parsed.ok) throw new Error(parsed.problems.map(formatProblem).join("; "));
+  if (!parsed.ok) {
+    throw new Error(parsed.problems.map(formatProblem).join("; "));
+  }
   return parsed.rules[0] as Rule;
 }
 const STRICT = parseRule({ strict: 3 });

@@ -61,8 +61,12 @@ async function expectExactInvoices({
     const stub = platform.env.KEY_OWNER.getByName(name, options);
     const ask = async (frame: Uint8Array): Promise<unknown> => {
       const reply = (await stub.ask?.(frame)) as Uint8Array;
-      if (new TextDecoder().decode(reply).includes("recorded")) recordedByOwner += 1;
-      if (random() < 0.2) throw new Error("the reply was lost");
+      if (new TextDecoder().decode(reply).includes("recorded")) {
+        recordedByOwner += 1;
+      }
+      if (random() < 0.2) {
+        throw new Error("the reply was lost");
+      }
       return reply;
     };
     return new Proxy(stub, { get: (target, method: string) => (method === "ask" ? ask : target[method]) });
@@ -85,7 +89,9 @@ async function expectExactInvoices({
     const cost = 1 + drawBelow(random, 3);
     const send = async (): Promise<void> => {
       const { success } = await isolate.limiter.limitAll({ api: { key: "ann", cost }, burst: "ann" });
-      if (success) allowed += cost;
+      if (success) {
+        allowed += cost;
+      }
     };
     clock.at(time, isolate, () => send().catch(onError));
   }

@@ -49,9 +49,11 @@ export const createReferenceLimiter =
         const fitting = charges.map((charge) => counter.fitsFrom(now, charge, cost));
         const retryAt = Math.max(...fitting);
         const admitted = retryAt <= now;
-        for (const [index, charge] of charges.entries())
-          if (admitted || (bug === "charges rejected requests" && (fitting[index] as number) <= now))
+        for (const [index, charge] of charges.entries()) {
+          if (admitted || (bug === "charges rejected requests" && (fitting[index] as number) <= now)) {
             counter.admit(now, charge, cost);
+          }
+        }
         done({ admitted, retryAt: retryAt + retryErrorMs, waited: false });
       },
     };

@@ -46,11 +46,17 @@ function* exploreNaively(
 ): Generator<[ModelWorld, WorldEvent[]]> {
   const world = new Model(script);
   const order = [...before];
-  for (const event of order) world.play(event);
+  for (const event of order) {
+    world.play(event);
+  }
   while (world.violation === undefined) {
     const [first, ...others] = world.events(() => new Snapshotter(world).take(world.scheduler.now).times);
-    if (first === undefined) break;
-    for (const other of others) yield* exploreNaively(Model, script, [...order, other]);
+    if (first === undefined) {
+      break;
+    }
+    for (const other of others) {
+      yield* exploreNaively(Model, script, [...order, other]);
+    }
     world.play(first);
     order.push(first);
   }
@@ -88,14 +94,16 @@ describe("the optimizations of the model checker", () => {
   ])("find the same orders and outcomes as a naive search if %s", (_, spec) => {
     const scripts = listScripts(tiny(spec));
     const naive = { orders: 0n, outcomes: new Set<string>() };
-    for (const script of scripts)
+    for (const script of scripts) {
       for (const [world, order] of exploreNaively(World, script)) {
         naive.orders += 1n;
         naive.outcomes.add(describeOutcome(world));
         // The original modules must behave like the rewritten ones.
-        if (naive.orders % 20n === 1n)
+        if (naive.orders % 20n === 1n) {
           expect(buildTranscript(ModelWorld, script, order)).toEqual(buildTranscript(World, script, order));
+        }
       }
+    }
     const { orders, outcomes } = exploreAll(scripts);
     expect({ orders, outcomes }).toEqual(naive);
   });

@@ -124,8 +124,9 @@ describe("a replay in virtual time", () => {
       const log = requests(createTimes(1_000, 6)) + requests([10_000], "203.0.113.9", "/free");
       const report = await run(log, { limit: 3, threshold: 2, match: { path: "/" }, ...mode }, "", vars);
       expect(report).toMatchObject({ requests: 7, admitted: 7, denied: 0 });
-      for (const one of [report.rules[0], findDesign(report, "onecount")])
+      for (const one of [report.rules[0], findDesign(report, "onecount")]) {
         expect(one).not.toHaveProperty("excess");
+      }
       expect(report.decisions.at(-1)).toMatchObject({ decision: "unlimited", requests: 1 });
     },
   );

@@ -50,7 +50,9 @@ describe("the exact counter", () => {
           const fits = (at: number): boolean => {
             // Find the window by stepping from one that starts before all times.
             let start = offset - 1_000;
-            while (start + 1_000 <= at) start += 1_000;
+            while (start + 1_000 <= at) {
+              start += 1_000;
+            }
             const since = algorithm === "fixed-window" ? start : at - 999;
             return admitted.filter((time) => time >= since).length < limit;
           };
@@ -58,7 +60,9 @@ describe("the exact counter", () => {
             const from = counter.fitsFrom(at, charge);
             expect([fits(from), from > at && fits(from - 1)]).toEqual([true, false]);
             expect(counter.admits(epochMs(at), [charge])).toBe(fits(at));
-            if (fits(at)) admitted.push(at);
+            if (fits(at)) {
+              admitted.push(at);
+            }
           }
         },
       ),

@@ -24,8 +24,9 @@ describe("the virtual scheduler", () => {
       [-9, "d"],
       [1, "e"],
       [9, "f"],
-    ] as const)
+    ] as const) {
       schedule(ms, what);
+    }
     scheduler.runUntil(105);
     expect(events).toEqual(["100 d", "101 b", "101 e", "105 a", "105 c"]);
     expect([scheduler.now, scheduler.nextAt, scheduler.size]).toEqual([105, 109, 1]);
@@ -36,7 +37,7 @@ describe("the statistics of a run", () => {
   it("add every counter of another run", () => {
     const fields = new Map<string, unknown>(Object.entries(new Tally()));
     const one = new Tally();
-    for (const [name, value] of fields)
+    for (const [name, value] of fields) {
       Reflect.set(
         one,
         name,
@@ -44,6 +45,7 @@ describe("the statistics of a run", () => {
           ? 3
           : Object.fromEntries(Object.keys(value as object).map((key) => [key, 2])),
       );
+    }
     const sum = new Tally();
     sum.add(one);
     expect(sum).toEqual(one);
@@ -69,7 +71,9 @@ describe("a machine's clock", () => {
   it("sums its backward jumps, regardless of forward jumps in between", () => {
     const scheduler = new VirtualScheduler(0);
     const clock = new Clock(scheduler);
-    for (const aheadMs of [500, -200, 100, 40]) clock.step(aheadMs);
+    for (const aheadMs of [500, -200, 100, 40]) {
+      clock.step(aheadMs);
+    }
     expect([clock.aheadMs, clock.setBackMs, clock.getErrorSince(0)]).toEqual([40, 760, 1_560]);
   });
 });

@@ -77,7 +77,9 @@ describe("simulate", () => {
   test("starts a planet run for --planet alone, and for --planet with --seed and a planet option", () => {
     const alone = parseLine(`--planet ${FILE}`);
     expect(alone).toMatchObject({ ...defaults, places: [{ code: "LIS" }, { code: "MRS" }] });
-    if (alone.kind !== "planet") throw new Error("no planet");
+    if (alone.kind !== "planet") {
+      throw new Error("no planet");
+    }
     expect(parseLine(`--planet ${FILE} --pops 1`)).toEqual({ ...alone, places: choosePops(alone.places, 1) });
     expect(parseLine(`--planet ${FILE} --seed 4 --minutes 1`)).toEqual({
       ...alone,

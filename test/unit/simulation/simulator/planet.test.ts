@@ -64,7 +64,9 @@ describe("a small planet run", () => {
   test("measures blocks, none of which propagates faster than the network allows", () => {
     const { blocks, tooSoon, skew, overHub } = report.skew;
     expect([blocks > 0, tooSoon]).toEqual([true, 0]);
-    for (const { p50, p99, max } of [skew, overHub]) expect(p50 <= p99 && p99 <= max).toBe(true);
+    for (const { p50, p99, max } of [skew, overHub]) {
+      expect(p50 <= p99 && p99 <= max).toBe(true);
+    }
   });
 
   test("is formatted as text that lists its violations", () => {

@@ -22,7 +22,9 @@ describe("cookies", () => {
     ["", { a: [] }],
   ])("are parsed from the header %j", (header, expected) => {
     const { attributes } = createRequest({ Cookie: header });
-    for (const [name, values] of Object.entries(expected)) expect(attributes.cookie(name)).toEqual(values);
+    for (const [name, values] of Object.entries(expected)) {
+      expect(attributes.cookie(name)).toEqual(values);
+    }
   });
 });
 
@@ -53,6 +55,8 @@ it("a repeated query parameter returns all its values, decoded", () => {
 it("the Cookie header is read once, however many rules use it", () => {
   const { request, attributes } = createRequest({ Cookie: "a=1" });
   const get = vi.spyOn(request.headers, "get");
-  for (let rule = 0; rule < 1_000; rule++) attributes.cookie(`c${rule}`);
+  for (let rule = 0; rule < 1_000; rule++) {
+    attributes.cookie(`c${rule}`);
+  }
   expect(get.mock.calls).toEqual([["Cookie"]]);
 });

@@ -30,7 +30,9 @@ const parsed = parseRuleTable({
   "header-pattern": { ...base, match: { headers: { "x-key": pattern } } },
   "query-pattern": { ...base, match: { query: { id: pattern } } },
 });
-if (!parsed.ok) throw new Error(JSON.stringify(parsed.problems));
+if (!parsed.ok) {
+  throw new Error(JSON.stringify(parsed.problems));
+}
 const match = compileMatcher(parsed.rules);
 const extractors = parsed.rules.map((rule) => new KeyExtractor(rule));
 const { proxies } = parseTrustedProxies("10.0.0.0/8, 240.0.0.0/4");
@@ -63,7 +65,9 @@ function readRequest(method: string, values: Readonly<Record<string, string>>): 
   };
   const request = { method, url: `https://${host}/${path}?${query}`, headers } as unknown as Request;
   const target = parseTarget(request);
-  if (target === undefined) return;
+  if (target === undefined) {
+    return;
+  }
   const attributes = readAttributes(request, target, proxies);
   const requested = new ParsedRequest(extractors, attributes);
   for (const index of match(attributes, requested.client).indexes) {

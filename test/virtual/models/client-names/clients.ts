@@ -76,8 +76,12 @@ export interface Name {
 
 export function listSentNames({ parts, source, sent, user }: Client): readonly Name[] {
   const address = { key: sent.ip, isWhole: false };
-  if (source === "function") return [address, { key: user, isWhole: user !== "" }];
-  if (source === "list") return [address, { key: JSON.stringify([`ip=${sent.ip}`, user]), isWhole: true }];
+  if (source === "function") {
+    return [address, { key: user, isWhole: user !== "" }];
+  }
+  if (source === "list") {
+    return [address, { key: JSON.stringify([`ip=${sent.ip}`, user]), isWhole: true }];
+  }
   const isWhole = parts.every((part) => sent[part] !== "");
   const explicit = parts.map((part) => `${part}=${sent[part]}`).join("&");
   return [

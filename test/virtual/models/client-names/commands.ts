@@ -38,14 +38,17 @@ export async function runThrough(
     ? [body]
     : ["api", key, ...args];
   const send = (): Promise<unknown> => {
-    if (entry === "code" && command !== "unblock")
+    if (entry === "code" && command !== "unblock") {
       return ends.code(command === "inspect" ? "peek" : command, "api", key, ...args);
-    if (entry === "binding")
+    }
+    if (entry === "binding") {
       return command === "removeOverride"
         ? ends.binding("override", "api", key, null)
         : ends.binding(command, ...(command === "override" ? ["api", key, fields] : remote));
-    if (entry === "client" && command !== "inspect")
+    }
+    if (entry === "client" && command !== "inspect") {
       return Reflect.apply(ends.client[command], ends.client, remote);
+    }
     return ends.http(route, body);
   };
   return JSON.stringify(await send());

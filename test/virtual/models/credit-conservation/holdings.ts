@@ -20,7 +20,9 @@ export function readHoldings({ site }: Shop): Holdings {
   const accounts = site
     .objects("owner")
     .flatMap(({ storage }) => [...storage.rows.values()].flatMap((row) => decodeRow(row) ?? []));
-  for (const account of accounts) expireOverdue(account, now);
+  for (const account of accounts) {
+    expireOverdue(account, now);
+  }
   const received = accounts.flatMap(({ transfers }) => transfers?.received ?? []);
   const inTransit = accounts
     .flatMap(({ transfers }) => transfers?.outgoing ?? [])

@@ -29,8 +29,12 @@ export async function runServiceTrial(seed: number, steps: number): Promise<void
       const { fetch } = limiter.protect(() => new Response("ok"), "api", {
         ...(key === "k1" && { key: (request: Request) => request.headers.get("x-user") ?? undefined }),
         async plan(_, { request: { url } }) {
-          if (url.endsWith("throws")) throw new Error("database");
-          if (url.endsWith("slow")) await sleep(1_200);
+          if (url.endsWith("throws")) {
+            throw new Error("database");
+          }
+          if (url.endsWith("slow")) {
+            await sleep(1_200);
+          }
           return "pro";
         },
       });
@@ -61,9 +65,13 @@ export async function runServiceTrial(seed: number, steps: number): Promise<void
       payments > 0 && buy("k1", 3, { idempotencyKey: `payment-${drawBelow(random, payments)}` }),
     async wait() {
       const ms = pick([MINUTE, MINUTE, DAY]);
-      if (ms === DAY) [quota, isPlanKnown] = [QUOTA, quota < QUOTA];
+      if (ms === DAY) {
+        [quota, isPlanKnown] = [QUOTA, quota < QUOTA];
+      }
       await site.advance(ms);
-      if (pick([true, false])) await site.redeploy();
+      if (pick([true, false])) {
+        await site.redeploy();
+      }
     },
   };
   const names = [...Object.keys(entryPoints), ...Object.keys(events)];
@@ -73,9 +81,14 @@ export async function runServiceTrial(seed: number, steps: number): Promise<void
     history.push(name);
     await events[name]?.();
     const isAllowed = await entryPoints[name]?.();
-    if (isAllowed !== undefined) expect(isAllowed, history.join()).toBe(quota + credits > 0);
-    if (isAllowed && quota > 0) [quota, isPlanKnown] = [quota - 1, true];
-    else if (isAllowed) credits -= 1;
+    if (isAllowed !== undefined) {
+      expect(isAllowed, history.join()).toBe(quota + credits > 0);
+    }
+    if (isAllowed && quota > 0) {
+      [quota, isPlanKnown] = [quota - 1, true];
+    } else if (isAllowed) {
+      credits -= 1;
+    }
     await site.advance(SECOND);
     expect(sumLots(readHoldings(shop).balance), history.join()).toBe(credits);
   }

@@ -108,9 +108,13 @@ export class Trial {
       ...(until !== FOREVER && { expiresAt: until }),
     };
     const key = this.#pick(SPELLINGS);
-    for (let deliveries = this.#pick([1, 1, 2]); deliveries > 0; deliveries -= 1)
-      if (key.startsWith("key=")) await http("top-up", { rule: "api", key, amount, ...options });
-      else await this.#call("topUp", "api", key, amount, options);
+    for (let deliveries = this.#pick([1, 1, 2]); deliveries > 0; deliveries -= 1) {
+      if (key.startsWith("key=")) {
+        await http("top-up", { rule: "api", key, amount, ...options });
+      } else {
+        await this.#call("topUp", "api", key, amount, options);
+      }
+    }
     this.#bought.set(until, (this.#bought.get(until) ?? 0) + amount);
   }
 
@@ -121,10 +125,14 @@ export class Trial {
 
   async #spend(): Promise<void> {
     const [key, cost] = [this.#pick([BEARER, BEARER, BEARER, "k1"]), this.#pick([1, 6, 25])];
-    if (!(await this.#call("limit", "api", key, { cost, ...this.#getOptions() })).success) return;
+    if (!(await this.#call("limit", "api", key, { cost, ...this.#getOptions() })).success) {
+      return;
+    }
     this.#spent += cost;
     this.#ownMax += this.#getOwnMax(cost);
-    if (key === BEARER) this.#charges.push({ cost, chargedAt: this.#shop.site.now });
+    if (key === BEARER) {
+      this.#charges.push({ cost, chargedAt: this.#shop.site.now });
+    }
   }
 
   async #reserve(): Promise<void> {
@@ -134,21 +142,26 @@ export class Trial {
       hold: "30m",
       ...this.#getOptions(),
     });
-    if (success)
+    if (success) {
       this.#reservations.push({
         receipt,
         cost,
         until: this.#shop.site.now + 30 * MINUTE,
         ownMax: this.#getOwnMax(cost),
       });
+    }
   }
 
   async #settle(): Promise<void> {
-    if (this.#reservations.length === 0) return;
+    if (this.#reservations.length === 0) {
+      return;
+    }
     const reservation = this.#pick(this.#reservations);
     const cost = reservation.cost * this.#pick([0, 0.5, 1, this.#kind === "with debts" ? 2 : 1]);
     // After an edit, a receipt no longer settles, and the reservation expires.
-    if (await this.#call("settle", reservation.receipt, cost)) this.#endReservation(reservation, cost);
+    if (await this.#call("settle", reservation.receipt, cost)) {
+      this.#endReservation(reservation, cost);
+    }
   }
 
   #endReservation(reservation: Reservation, cost: number): void {
@@ -159,7 +172,9 @@ export class Trial {
 
   async #refund(): Promise<void> {
     const charge = this.#charges.pop();
-    if (charge === undefined) return;
+    if (charge === undefined) {
+      return;
+    }
     await this.#call("refund", "api", BEARER, charge);
     this.#refunded += charge.cost;
   }
@@ -176,7 +191,11 @@ export class Trial {
   async #check(): Promise<void> {
     const { site } = this.#shop;
     await site.advance(SECOND);
-    for (const open of this.#reservations) if (open.until <= site.now) this.#endReservation(open, open.cost);
+    for (const open of this.#reservations) {
+      if (open.until <= site.now) {
+        this.#endReservation(open, open.cost);
+      }
+    }
     const { balance, held, paid } = readHoldings(this.#shop);
     const context = `${this.#history.join("\n")}\nA customer ${this.#kind}`;
     const all = [...balance, ...held, ...paid];
@@ -187,9 +206,11 @@ export class Trial {
     for (const [until, bought] of this.#bought) {
       const missing = bought - sumLots(all.filter((lot) => lot.until === until));
       // Credits disappear only after their expiry time, and never return.
-      if (until > site.now) expect(missing, `${context}: missing credits`).toBe(0);
-      else
+      if (until > site.now) {
+        expect(missing, `${context}: missing credits`).toBe(0);
+      } else {
         expect(missing, `${context}: expired credits`).toBeGreaterThanOrEqual(this.#expired.get(until) ?? 0);
+      }
       this.#expired.set(until, missing);
     }
     const expectCovered = (name: string, cost: number, credits: number, ownMax: number): void => {

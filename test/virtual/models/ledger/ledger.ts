@@ -49,7 +49,9 @@ export class Ledger {
   /** @param header the cost in the request's header, if the call has a request */
   toUnits(cost: number | undefined, header?: number): number {
     const { pricing } = this.terms;
-    if (pricing === "fixed") return FIXED_COST * (cost ?? 1);
+    if (pricing === "fixed") {
+      return FIXED_COST * (cost ?? 1);
+    }
     return cost ?? (pricing === "response" ? HOLD : pricing === "header" ? (header ?? 1) : 1);
   }
 
@@ -69,10 +71,14 @@ export class Ledger {
 
   /** Does nothing if the reservation has ended before. */
   end(reservation: Reservation, units: number = reservation.units): void {
-    if (!this.open.delete(reservation)) return;
+    if (!this.open.delete(reservation)) {
+      return;
+    }
     this.usage.allowed += this.terms.isConcurrent && units > 0 ? reservation.units : units;
     // A concurrency slot is given back when the work ends.
-    if (reservation.isCounted && !this.terms.isConcurrent) this.used += units;
+    if (reservation.isCounted && !this.terms.isConcurrent) {
+      this.used += units;
+    }
   }
 
   /** Usage records keep what was refunded. Returns false if there is nothing to refund. */

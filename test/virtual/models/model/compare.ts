@@ -29,11 +29,14 @@ const isObject = (value: unknown): value is Readonly<Record<string, unknown>> =>
   typeof value === "object" && value !== null && !(value instanceof Accepted);
 
 export function listDifferences(actual: unknown, expected: unknown, path = "reply"): readonly string[] {
-  if (isObject(actual) && isObject(expected))
+  if (isObject(actual) && isObject(expected)) {
     return Object.keys({ ...expected, ...actual }).flatMap((name) =>
       listDifferences(actual[name], expected[name], `${path}.${name}`),
     );
-  if (expected instanceof Accepted ? expected.test(actual) : actual === expected) return [];
+  }
+  if (expected instanceof Accepted ? expected.test(actual) : actual === expected) {
+    return [];
+  }
   const description = expected instanceof Accepted ? expected.description : JSON.stringify(expected);
   return [`${path}: expected ${description}, got ${JSON.stringify(actual)}`];
 }

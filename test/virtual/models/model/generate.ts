@@ -57,7 +57,9 @@ export class CallGenerator {
     const drawn = this.#pick<Interface>(["library", "middleware", "binding", "http"]);
     const operation = this.#drawOperation(client, drawn);
     if (this.#waitsForReservation(client, operation)) {
-      if (this.#waitedAt === client.now) return this.draw(client);
+      if (this.#waitedAt === client.now) {
+        return this.draw(client);
+      }
       this.#waitedAt = client.now;
     }
     const isCounting = operation.kind === "limit" || operation.kind === "reserve";
@@ -80,8 +82,16 @@ export class CallGenerator {
       this.#unreported.set(`${isolate} ${this.#restarts}`, added);
       this.#allowedAt = after.now;
     }
-    if (operation.kind === "reset") this.#unreported.clear();
-    if (added < 0) for (const { id, isExpired } of after.reservations) if (isExpired) this.#refunded.add(id);
+    if (operation.kind === "reset") {
+      this.#unreported.clear();
+    }
+    if (added < 0) {
+      for (const { id, isExpired } of after.reservations) {
+        if (isExpired) {
+          this.#refunded.add(id);
+        }
+      }
+    }
   }
 
   #pick<Item>(items: readonly Item[]): Item {
@@ -90,7 +100,9 @@ export class CallGenerator {
 
   /** Such a request waits for several seconds before it is rejected, so a round has only one for each client. */
   #waitsForReservation(client: Client, operation: Operation): boolean {
-    if (operation.kind !== "limit") return false;
+    if (operation.kind !== "limit") {
+      return false;
+    }
     const model = new Model(MODEL_RULES[this.#rule], structuredClone(client), operation.plan);
     return model.apply(operation).decision?.retryAt === client.now + HELD_RETRY_MS;
   }
@@ -108,12 +120,16 @@ export class CallGenerator {
       isBanned && this.#random() < 0.4 ? this.#pick(["block", "unban"] as const) : this.#pick(KINDS);
     // A request that is allowed just before such a call can count after it; see docs/concepts/accuracy.md.
     const isClearing = kind === "reset" || kind === "setCount";
-    if (isClearing && this.#allowedAt === client.now) return this.#drawOperation(client, via);
+    if (isClearing && this.#allowedAt === client.now) {
+      return this.#drawOperation(client, via);
+    }
     const plan = proLimit !== undefined && this.#random() < 0.3 ? "pro" : undefined;
     const cost = ruleKind === "concurrent" ? 1 : this.#pick([1, 1, 1, 1, 2, 2, 3, 5, 20]);
     switch (kind) {
       case "limit": {
-        if (via === "middleware" || this.#random() > 0.08) return { kind, cost, plan };
+        if (via === "middleware" || this.#random() > 0.08) {
+          return { kind, cost, plan };
+        }
         return { kind, cost: this.#mayRefund(client, 1) ? this.#pick([0, -1]) : 0, plan };
       }
       case "peek":
@@ -125,7 +141,9 @@ export class CallGenerator {
         const open = client.reservations.filter(
           ({ id, until }) => until > client.now - 20 * HOUR && !this.#refunded.has(id),
         );
-        if (open.length === 0) return this.#drawOperation(client, via);
+        if (open.length === 0) {
+          return this.#drawOperation(client, via);
+        }
         const reservation = this.#pick(open);
         // A cost above the limit would be carried over to the next period, which the model does not cover.
         const used = client.reservations.reduce((sum, { cost }) => sum + cost, client.count);
@@ -136,7 +154,9 @@ export class CallGenerator {
       case "topUp":
       case "setCount": {
         const amount = this.#pick(kind === "setCount" ? [0, 2, limit] : [1, 3]);
-        if (kind === "refund" && !this.#mayRefund(client, amount)) return this.#drawOperation(client, via);
+        if (kind === "refund" && !this.#mayRefund(client, amount)) {
+          return this.#drawOperation(client, via);
+        }
         // An owner remembers an idempotency key for 35 days.
         const idempotencyKey =
           this.#random() < 0.5 ? `${kind} ${amount} ${getMonthEnd(client.now)}` : undefined;
@@ -149,8 +169,9 @@ export class CallGenerator {
         const override = kind === "override" ? { limit: this.#pick([0, 3, 8, 8]), until } : client.override;
         // An owner's retry time overlooks that a higher limit ends during a ban.
         const bannedUntil = kind === "block" ? until : client.bannedUntil;
-        if (override !== null && override.limit > limit && override.until <= bannedUntil)
+        if (override !== null && override.limit > limit && override.until <= bannedUntil) {
           return this.#drawOperation(client, via);
+        }
         return kind === "block"
           ? { kind, seconds, replace: via === "library" && this.#random() < 0.3 }
           : { kind, limit: override?.limit ?? 0, seconds };

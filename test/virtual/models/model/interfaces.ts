@@ -56,14 +56,23 @@ export interface Call {
 /** Returns the operation that a call stands for, or `undefined` if its interface refuses it. */
 export function interpret({ via, rule, operation }: Call): Operation | undefined {
   const { replacesLongerBan, costOfZero, negativeCost } = getDifferences(via);
-  if (operation.kind === "block")
+  if (operation.kind === "block") {
     return { ...operation, replace: replacesLongerBan || operation.replace === true };
-  if (operation.kind !== "limit" || via === "middleware") return operation;
+  }
+  if (operation.kind !== "limit" || via === "middleware") {
+    return operation;
+  }
   const { cost, plan } = operation;
   // Only a middleware knows when the work ends, and can release the slot.
-  if (MODEL_RULES[rule].kind === "concurrent" && cost >= 0) return undefined;
-  if (cost === 0) return costOfZero === "peek" ? { kind: "peek", cost: 1, plan } : undefined;
-  if (cost > 0) return operation;
+  if (MODEL_RULES[rule].kind === "concurrent" && cost >= 0) {
+    return undefined;
+  }
+  if (cost === 0) {
+    return costOfZero === "peek" ? { kind: "peek", cost: 1, plan } : undefined;
+  }
+  if (cost > 0) {
+    return operation;
+  }
   return negativeCost === "refund"
     ? { kind: "refund", amount: -cost, plan, idempotencyKey: undefined }
     : undefined;
@@ -166,7 +175,9 @@ export async function send(isolate: ModelIsolate, call: Call): Promise<Reply> {
     return callMethod(isolate.limiter, method, args);
   }
   const [method, fields, args = [fields]] = toApiCall(call);
-  if (via === "binding") return callMethod(isolate.service, method, args);
+  if (via === "binding") {
+    return callMethod(isolate.service, method, args);
+  }
   const { status, headers, body } = await callApi(isolate, `/v1/${ROUTES[method] ?? method}`, fields);
   return { status, retryAfter: headers.get("Retry-After"), body };
 }
@@ -191,9 +202,13 @@ function getTimeRange(
   { lagMs }: Observed,
 ): [number, number] {
   // A permanent end is any time in the year 9999.
-  if (time === FOREVER) return [time - lagMs, Date.UTC(10_000, 0)];
+  if (time === FOREVER) {
+    return [time - lagMs, Date.UTC(10_000, 0)];
+  }
   // An isolate computes the time of a rejection from a duration in the owner's reply.
-  if (operation.kind === "limit" && !success) return [time - lagMs, time + lagMs];
+  if (operation.kind === "limit" && !success) {
+    return [time - lagMs, time + lagMs];
+  }
   const isPeriodEnd = time % HOUR === 0 && MODEL_RULES[rule].kind !== "concurrent";
   return [time, isPeriodEnd ? time : time + lagMs];
 }
@@ -212,8 +227,12 @@ export function buildExpectation(call: Call, plan: Plan, outcome: Outcome, obser
   const { via, rule, operation } = call;
   const { decision, account, found, duplicate } = outcome;
   const createReply = (body: unknown) => ({ status: 200, retryAfter: null, body });
-  if (outcome.isInvalid) return { status: 400, retryAfter: null, body: describeError(via) };
-  if (decision === undefined) return createReply(via === "library" ? found : { found });
+  if (outcome.isInvalid) {
+    return { status: 400, retryAfter: null, body: describeError(via) };
+  }
+  if (decision === undefined) {
+    return createReply(via === "library" ? found : { found });
+  }
 
   const result = describeResult(call, decision, observed);
   if (via === "middleware") {
@@ -230,22 +249,25 @@ export function buildExpectation(call: Call, plan: Plan, outcome: Outcome, obser
   const state = account && describeAccount(call, plan, decision, account, found, observed);
   // An operator is warned about a ban if no request is known to have used the counter.
   const warning = operation.kind === "block" && account?.count === 0 ? MAY_WARN : undefined;
-  if (via === "http")
+  if (via === "http") {
     return createReply({
       decision: named,
       warning,
       ...extra,
       ...(state && { rule, found, accounts: [state] }),
     });
-  if (via === "binding" && state !== undefined && !isUnban)
+  }
+  if (via === "binding" && state !== undefined && !isUnban) {
     return createReply([{ ...state, ...result, warning, quotas: named.quotas }]);
+  }
   return createReply({ ...named, ...extra, ...(isUnban && { found }) });
 }
 
 function describeError(via: Interface): unknown {
   const message = anyOfType("string");
-  if (via === "http")
+  if (via === "http") {
     return new Accepted("a bad request", (body) => JSON.stringify(body).includes('"bad-request"'));
+  }
   return { code: via === "library" ? "invalid-argument" : "bad-request", message };
 }
 

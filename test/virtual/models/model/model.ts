@@ -99,7 +99,9 @@ export const getEnd = ({ now }: Client, seconds: Seconds): number =>
 function setCount(client: Client, count: number): void {
   client.count = count;
   client.lastSetCount = count;
-  for (const reservation of client.reservations) reservation.charged = 0;
+  for (const reservation of client.reservations) {
+    reservation.charged = 0;
+  }
 }
 
 /** Moves a client forward in time: periods, overrides and reservations end. */
@@ -110,12 +112,16 @@ export function advance(rule: ModelRule, client: Client, now: number): void {
     client.topUp = 0;
   }
   for (const reservation of client.reservations) {
-    if (reservation.isExpired || reservation.until > now) continue;
+    if (reservation.isExpired || reservation.until > now) {
+      continue;
+    }
     reservation.isExpired = true;
     reservation.charged = rule.kind !== "concurrent" && isCurrent(reservation.until) ? reservation.cost : 0;
     client.count += reservation.charged;
   }
-  if (client.override !== null && client.override.until <= now) client.override = null;
+  if (client.override !== null && client.override.until <= now) {
+    client.override = null;
+  }
   client.now = now;
 }
 
@@ -233,7 +239,9 @@ export class Model {
   #reject(cost: number): Decision | undefined {
     const { now, count, bannedUntil } = this.#client;
     const quota = this.#getQuota();
-    if (cost <= quota.remaining) return undefined;
+    if (cost <= quota.remaining) {
+      return undefined;
+    }
     // A cost that only exceeds a temporary override fits again when the override ends.
     const exceedsLimit = cost > Math.max(quota.limit, this.#getLimit(FOREVER - 1));
     const fitsAt = this.#findFit(cost, count);
@@ -258,7 +266,9 @@ export class Model {
     const { cost } = operation;
     const rejection = this.#reject(cost);
     if (rejection !== undefined) {
-      if (operation.kind !== "limit") return rejection;
+      if (operation.kind !== "limit") {
+        return rejection;
+      }
       // For a request that `limit` rejects, `reset` is the time at which enough quota is back, if there is such a time.
       const { retryAt, resets } = rejection;
       return {
@@ -266,7 +276,7 @@ export class Model {
         resets: retryAt === undefined ? [...resets, this.#periodEnd, FOREVER] : [retryAt],
       };
     }
-    if (operation.kind === "reserve")
+    if (operation.kind === "reserve") {
       client.reservations.push({
         id: operation.id,
         cost,
@@ -274,20 +284,29 @@ export class Model {
         isExpired: false,
         charged: 0,
       });
-    if (operation.kind !== "limit") return this.#allow();
+    }
+    if (operation.kind !== "limit") {
+      return this.#allow();
+    }
     client.count += cost;
     const decision = this.#allow();
     // The response releases the slot.
-    if (this.#rule.kind === "concurrent") client.count -= cost;
+    if (this.#rule.kind === "concurrent") {
+      client.count -= cost;
+    }
     return decision;
   }
 
   #settle(id: number, cost: number | undefined): boolean {
     const client = this.#client;
     const reservation = client.reservations.find((candidate) => candidate.id === id);
-    if (reservation === undefined) return false;
+    if (reservation === undefined) {
+      return false;
+    }
     const { isExpired } = reservation;
-    if (isExpired && (cost === undefined || this.#rule.kind === "concurrent")) return false;
+    if (isExpired && (cost === undefined || this.#rule.kind === "concurrent")) {
+      return false;
+    }
     client.reservations = client.reservations.filter((other) => other !== reservation);
     const actual = this.#rule.kind === "concurrent" ? 0 : (cost ?? reservation.cost);
     client.count += isExpired ? Math.max(actual - reservation.cost, -reservation.charged) : actual;
@@ -297,14 +316,24 @@ export class Model {
   #adjust(operation: Extract<Operation, { amount: number }>): Outcome {
     const { kind, amount, idempotencyKey } = operation;
     const client = this.#client;
-    if (this.#rule.kind === "concurrent" && kind !== "refund") return { isInvalid: true };
+    if (this.#rule.kind === "concurrent" && kind !== "refund") {
+      return { isInvalid: true };
+    }
     const duplicate = idempotencyKey !== undefined && client.idempotencyKeys.includes(idempotencyKey);
-    if (duplicate) return { decision: this.#allow(), duplicate };
-    if (idempotencyKey !== undefined) client.idempotencyKeys.push(idempotencyKey);
+    if (duplicate) {
+      return { decision: this.#allow(), duplicate };
+    }
+    if (idempotencyKey !== undefined) {
+      client.idempotencyKeys.push(idempotencyKey);
+    }
     const isIneffective = kind === "refund" && client.count === 0;
-    if (kind === "topUp") client.topUp += amount;
-    else if (kind === "setCount") setCount(client, amount);
-    else client.count = Math.max(0, client.count - amount);
+    if (kind === "topUp") {
+      client.topUp += amount;
+    } else if (kind === "setCount") {
+      setCount(client, amount);
+    } else {
+      client.count = Math.max(0, client.count - amount);
+    }
     return { decision: this.#allow(), duplicate, isIneffective };
   }
 

@@ -128,7 +128,9 @@ export class Customer {
     expect(cost, `the limit was exceeded: ${this.#label}`).toBeLessThanOrEqual(this.remaining);
     this.ledger.charge(period, cost, this.#quota, this.period);
     this.#unconfirmed += cost;
-    if (cost > 0) this.#charges.push({ period, at, cost });
+    if (cost > 0) {
+      this.#charges.push({ period, at, cost });
+    }
   }
 
   async importUsage(used: number): Promise<void> {
@@ -177,7 +179,9 @@ export class Customer {
     const payment = this.#payments.findLast(
       ({ isFree, refundedPercent }) => !isFree && refundedPercent < 100,
     );
-    if (payment === undefined) return false;
+    if (payment === undefined) {
+      return false;
+    }
     payment.refundedPercent += 50;
     const charge = {
       payment_intent: `pi_${payment.id}`,
@@ -196,11 +200,14 @@ export class Customer {
    */
   async refundCharge(period: Period | undefined): Promise<number | undefined> {
     const index = this.#charges.findLastIndex((charge) => charge.period === period);
-    if (index === -1) return undefined;
+    if (index === -1) {
+      return undefined;
+    }
     const [charge] = this.#charges.splice(index, 1) as [Charge];
     const path = `${this.id}/refunds/${this.#world.deployment.site.now}`;
-    for (const _ of [1, 2])
+    for (const _ of [1, 2]) {
       await callAdmin(this.#world, "PUT", path, { credits: charge.cost, chargedAt: charge.at });
+    }
     return this.ledger.refund(charge.period, charge.cost, this.#world.deployment.site.now);
   }
 
@@ -209,17 +216,22 @@ export class Customer {
     const options = { cost, plan: this.ledger.plan, anchor: this.#anchor, hold: "1h" } as const;
     const { receipt } = await this.#world.deployment.getLimiter("ORD").reserve("credits", this.id, options);
     expect(receipt !== undefined, `a reservation of ${cost}: ${this.#label}`).toBe(cost <= this.remaining);
-    if (receipt !== undefined) this.#reservation = { receipt, cost, at: this.#world.deployment.site.now };
+    if (receipt !== undefined) {
+      this.#reservation = { receipt, cost, at: this.#world.deployment.site.now };
+    }
     return receipt !== undefined;
   }
 
   /** Settles the open reservation, if there is one, for a share of its cost. The settlement comes from another POP, and is repeated. */
   async settle(share: number): Promise<void> {
-    if (this.#reservation === undefined) return;
+    if (this.#reservation === undefined) {
+      return;
+    }
     const { receipt, at } = this.#reservation;
     const cost = Math.round(this.#reservation.cost * share);
-    for (const isNew of [true, false])
+    for (const isNew of [true, false]) {
       expect(await this.#world.deployment.getLimiter("NRT").settle(receipt, cost), this.#label).toBe(isNew);
+    }
     this.#reservation = undefined;
     // With bought credits, the period of the grant pays.
     const { now } = this.#world.deployment.site;
@@ -264,7 +276,9 @@ export class Customer {
     const getCosts = (status: number) =>
       requests.filter((_, index) => statuses[index] === status).map(({ cost }) => cost);
     const rejected = getCosts(429);
-    for (const cost of getCosts(200)) this.#charge(cost);
+    for (const cost of getCosts(200)) {
+      this.#charge(cost);
+    }
     this.period.rejections += rejected.length;
     expect(
       rejected.filter((cost) => cost <= this.remaining),
@@ -322,8 +336,11 @@ export class Customer {
     // An owner notices lost leases only when a request needs them. So the customer uses up the quota, in ever smaller requests.
     const leasedMax = Math.min(this.#unusedQuota, Math.floor(this.#limit / 16));
     let allowed = 0;
-    for (let cost = 512; cost >= 1; cost /= 2)
-      while (allowed <= this.remaining && (await this.#request(0, cost)) === 200) allowed += cost;
+    for (let cost = 512; cost >= 1; cost /= 2) {
+      while (allowed <= this.remaining && (await this.#request(0, cost)) === 200) {
+        allowed += cost;
+      }
+    }
     // Only the period's quota can be lost, and never a bought credit.
     const lostQuota = this.remaining - allowed;
     expectBetween(lostQuota, 0, leasedMax, `lost quota: ${this.#label}`);
@@ -337,8 +354,11 @@ export class Customer {
     const at = new Date(period.start).toISOString();
     const invoice = await callAdmin<Invoice>(this.#world, "GET", `${this.id}/invoice?at=${at}`);
     const first = this.#finalInvoices.get(period);
-    if (first !== undefined) expect(invoice, `a final invoice of ${this.id} has changed`).toEqual(first);
-    else if (invoice.final) this.#finalInvoices.set(period, invoice);
+    if (first !== undefined) {
+      expect(invoice, `a final invoice of ${this.id} has changed`).toEqual(first);
+    } else if (invoice.final) {
+      this.#finalInvoices.set(period, invoice);
+    }
     return this.#finalInvoices.get(period);
   }
 

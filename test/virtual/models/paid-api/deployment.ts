@@ -20,7 +20,9 @@ const applyEdits = (edits: readonly Edit[]): Plugin => ({
     onLoad({ filter: /paid-api.*\.ts$/ }, ({ path }) => {
       let contents = readFileSync(path, "utf8");
       for (const [file, from, to] of edits.filter(([file]) => join(ROOT, file) === path)) {
-        if (!contents.includes(from)) throw new Error(`${file} does not contain ${from}`);
+        if (!contents.includes(from)) {
+          throw new Error(`${file} does not contain ${from}`);
+        }
         contents = contents.replace(from, to);
       }
       return { contents, loader: "ts" };
@@ -36,8 +38,9 @@ const program = `
 /** Has the methods of D1 that the example uses. */
 function createDatabase(): object {
   const database = new DatabaseSync(":memory:");
-  for (const name of ["0001_accounts.sql", "0002_reversals.sql"])
+  for (const name of ["0001_accounts.sql", "0002_reversals.sql"]) {
     database.exec(readFileSync(join(ROOT, "examples/paid-api/migrations", name), "utf8"));
+  }
   const prepare = (sql: string, values: SQLInputValue[] = []): object => {
     const all = async () => ({ results: database.prepare(sql).all(...values) });
     return {

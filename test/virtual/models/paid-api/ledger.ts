@@ -39,8 +39,8 @@ export class Ledger {
   constructor(anchor: number, from: number, to: number) {
     const first = Temporal.Instant.fromEpochMilliseconds(anchor).toZonedDateTimeISO("UTC");
     const getStart = (months: number): number => first.add({ months }).epochMilliseconds;
-    for (let months = 0; getStart(months) <= to; months += 1)
-      if (getStart(months + 1) > from)
+    for (let months = 0; getStart(months) <= to; months += 1) {
+      if (getStart(months + 1) > from) {
         this.periods.push({
           start: getStart(months),
           end: getStart(months + 1),
@@ -53,6 +53,8 @@ export class Ledger {
           duringOutage: 0,
           deferred: 0,
         });
+      }
+    }
   }
 
   getPeriod(at: number): Period {
@@ -99,7 +101,9 @@ export class Ledger {
     const fees = new Map<Plan, number>();
     for (const [index, { plan, at }] of this.#planChanges.entries()) {
       const [from, to] = [Math.max(at, start), Math.min(this.#planChanges[index + 1]?.at ?? end, end)];
-      if (from < to) fees.set(plan, (fees.get(plan) ?? 0) + (FEE_CENTS[plan] * (to - from)) / (end - start));
+      if (from < to) {
+        fees.set(plan, (fees.get(plan) ?? 0) + (FEE_CENTS[plan] * (to - from)) / (end - start));
+      }
     }
     const carried = this.periods[this.periods.indexOf(period) - 1]?.deferred ?? 0;
     return { fees, credits: allowed - lostUsage - deferred + carried };

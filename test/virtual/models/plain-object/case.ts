@@ -81,7 +81,9 @@ export function getAllowance(rule: Rule): number {
 
 /** Numbers the fixed windows consecutively. */
 export function getPeriod({ window }: Rule, at: number): number {
-  if (window !== "month") return Math.floor(at / WINDOWS_MS[window]);
+  if (window !== "month") {
+    return Math.floor(at / WINDOWS_MS[window]);
+  }
   const date = new Date(at);
   return 12 * date.getUTCFullYear() + date.getUTCMonth();
 }

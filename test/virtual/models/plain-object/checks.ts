@@ -31,9 +31,12 @@ const listAllowed = (exchanges: readonly Exchange[]): Exchange[] =>
 /** Returns the most that one central counter allows from `from` to `to`, including both. */
 function getCentralMax(rule: Rule, from: number, to: number): number {
   const windowMs = WINDOWS_MS[rule.window];
-  if (rule.algorithm === "token-bucket") return getCapacity(rule) + (rule.limit * (to - from)) / windowMs;
-  if (rule.algorithm === "fixed-window")
+  if (rule.algorithm === "token-bucket") {
+    return getCapacity(rule) + (rule.limit * (to - from)) / windowMs;
+  }
+  if (rule.algorithm === "fixed-window") {
     return rule.limit * (getPeriod(rule, to) - getPeriod(rule, from) + 1);
+  }
   return rule.limit * (Math.floor((to - from) / windowMs) + 1);
 }
 
@@ -59,11 +62,14 @@ export const checkUpperBound: Check = ({ rules }, exchanges) => {
       const isolates = new Set<number>();
       let sum = 0;
       for (const last of allowed) {
-        if (last[start] < first[start]) continue;
+        if (last[start] < first[start]) {
+          continue;
+        }
         sum += getCost(rule, last.cost);
         const max = getPublishedMax(rule, first[start], last.decidedAt, isolates.add(last.isolate).size);
-        if (sum > max)
+        if (sum > max) {
           return `overshoot: rule ${index} allowed ${sum} instead of ${max} within ${last.decidedAt - first[start]} ms of ${describe(first)}`;
+        }
       }
     }
   }
@@ -109,8 +115,9 @@ const checkThroughput: Check = ({ rules }, exchanges, plain) => {
   const costMax = Math.max(...exchanges.map(({ cost }) => cost));
   const sum = (rule: Rule, all: readonly Exchange[]): number =>
     listAllowed(all).reduce((total, { cost }) => total + getCost(rule, cost), 0);
-  if (rules.some((rule) => sum(rule, exchanges) + getCost(rule, costMax) > 0.9 * sum(rule, plain)))
+  if (rules.some((rule) => sum(rule, exchanges) + getCost(rule, costMax) > 0.9 * sum(rule, plain))) {
     return undefined;
+  }
   return `starved: got ${rules.map((rule) => `${sum(rule, exchanges)} instead of ${sum(rule, plain)}`).join(", and ")}`;
 };
 
@@ -129,8 +136,9 @@ const hasLeases = (rule: Rule): boolean =>
 
 /** Returns the time from which a request may need quota that a lease or another undecided request holds. */
 function findFirstContention(setup: Setup, rule: Rule, exchanges: readonly Exchange[]): number {
-  if (hasLeases(rule) && setup.isolates > 1)
+  if (hasLeases(rule) && setup.isolates > 1) {
     return findFirstExcess(setup, rule, exchanges, getLeasedShare(rule));
+  }
   const holdsQuota = rule.algorithm === "concurrent" || setup.rules.length > 1;
   return holdsQuota ? findFirstExcess(setup, rule, exchanges, 0) : Number.POSITIVE_INFINITY;
 }
@@ -179,7 +187,9 @@ function findUnknownClaim(
 ): Rule | undefined {
   const getAgeMs = ({ arrivedAt }: Exchange): number => exchange.arrivedAt - arrivedAt;
   const isHere = ({ isolate }: Exchange): boolean => isolate === exchange.isolate;
-  if (earlier.some((other) => isHere(other) && getAgeMs(other) < QUIET_MS)) return undefined;
+  if (earlier.some((other) => isHere(other) && getAgeMs(other) < QUIET_MS)) {
+    return undefined;
+  }
   return earlier.some((other) => !isHere(other))
     ? rules.slice(1).find((rule) => getAllowance(rule) > 0)
     : undefined;
@@ -198,7 +208,9 @@ const checkOneRoundTrip: Check = (setup, exchanges) => {
   for (const [index, exchange] of exchanges.entries()) {
     const { isolate, arrivedAt, decidedAt } = exchange;
     const roundTripMs = Math.max(...ownerPops.map((pop) => getRoundTripMs(getPop(setup, isolate), pop)));
-    if (decidedAt - arrivedAt <= roundTripMs) continue;
+    if (decidedAt - arrivedAt <= roundTripMs) {
+      continue;
+    }
     // An isolate has one call in flight for a client. A request that arrives meanwhile goes in the next, and polls.
     const overlaps = exchanges.some(
       (other, at) =>
@@ -218,13 +230,16 @@ const checkOneRoundTrip: Check = (setup, exchanges) => {
     );
     // A new isolate asks an owner only after its hub, so that a request from a banned network is not counted.
     const maxMs = newMs + ownerMs + hubMs;
-    if (decidedAt - arrivedAt <= maxMs || arrivedAt + maxMs >= contendedAt) continue;
+    if (decidedAt - arrivedAt <= maxMs || arrivedAt + maxMs >= contendedAt) {
+      continue;
+    }
     const claimed = findUnknownClaim(setup, exchanges.slice(0, index), exchange);
     const isNewClaim = claimed !== undefined && arrivedAt >= (claimKnownUntil.get(isolate) ?? 0);
-    if (isNewClaim && decidedAt - arrivedAt <= maxMs + roundTripMs)
+    if (isNewClaim && decidedAt - arrivedAt <= maxMs + roundTripMs) {
       claimKnownUntil.set(isolate, arrivedAt + WINDOWS_MS[claimed.window]);
-    else
+    } else {
       return `slow ${exchange.isAllowed ? "grant" : "rejection"}: ${describe(exchange)} waited ${decidedAt - arrivedAt} ms, and a round trip takes ${roundTripMs} ms`;
+    }
   }
   return undefined;
 };
@@ -239,7 +254,9 @@ const ALL_CHECKS: readonly Check[] = [
 
 function groupByClient(exchanges: readonly Exchange[]): Map<number, Exchange[]> {
   const groups = new Map<number, Exchange[]>(exchanges.map(({ client }) => [client, []]));
-  for (const exchange of exchanges) groups.get(exchange.client)?.push(exchange);
+  for (const exchange of exchanges) {
+    groups.get(exchange.client)?.push(exchange);
+  }
   return groups;
 }
 
@@ -255,7 +272,9 @@ export function judge(
   return checks.flatMap((check) => {
     for (const [client, own] of byClient) {
       const violation = check(setup, own, plainByClient.get(client) ?? []);
-      if (violation !== undefined) return `${violation} (client ${client})`;
+      if (violation !== undefined) {
+        return `${violation} (client ${client})`;
+      }
     }
     return [];
   });

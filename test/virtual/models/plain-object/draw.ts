@@ -16,12 +16,14 @@ export const pick = <const T>(random: Random, values: readonly T[]): T =>
   values[drawBelow(random, values.length)] as T;
 
 function drawRule(random: Random, api: Setup["api"]): Rule {
-  if (api === "middleware" && random() < 0.15)
+  if (api === "middleware" && random() < 0.15) {
     return { algorithm: "concurrent", limit: pick(random, [1, 2, 5, 20]), window: "1s" };
+  }
   const algorithm = pick(random, ["sliding-window", "sliding-window", "fixed-window", "token-bucket"]);
   // Such a bucket can refill within one round trip.
-  if (algorithm === "token-bucket" && random() < 0.35)
+  if (algorithm === "token-bucket" && random() < 0.35) {
     return { algorithm, limit: pick(random, [10, 30, 100]), window: "1s", burst: pick(random, [1, 2, 5]) };
+  }
   const limit = pick(random, [1, 1, 2, 3, 5, 10, 11, 20, 30, 60, 100, 300]);
   const window =
     algorithm === "fixed-window" && random() < 0.3
@@ -72,9 +74,13 @@ function drawTimes(random: Random, { size, periodMs }: Pace, marginMs: number, c
   );
   let atMs = random() * periodMs;
   return Array.from({ length }, (_, index) => {
-    if (shape === "steady") atMs += gapMs;
-    else if (shape === "random") atMs -= gapMs * Math.log(1 - random());
-    else if (index % burstSize === 0) atMs += burstSize * gapMs;
+    if (shape === "steady") {
+      atMs += gapMs;
+    } else if (shape === "random") {
+      atMs -= gapMs * Math.log(1 - random());
+    } else if (index % burstSize === 0) {
+      atMs += burstSize * gapMs;
+    }
     return Math.floor(atMs);
   });
 }
@@ -90,7 +96,9 @@ function drawClient(random: Random, setup: Setup, client: number, countMax: numb
   const first = drawBelow(random, setup.isolates);
   const routing = pick(random, ["random", "random", "in turn", "mostly one"]);
   const drawIsolate = (index: number): number => {
-    if (routing === "in turn") return (first + index) % setup.isolates;
+    if (routing === "in turn") {
+      return (first + index) % setup.isolates;
+    }
     return routing === "mostly one" && random() < 0.9 ? first : drawBelow(random, setup.isolates);
   };
   return drawTimes(random, pace, getMarginMs(setup), countMax).map((atMs, index) => ({
@@ -133,7 +141,9 @@ export function drawCase(seed: number): Case {
   const arrivals = Array.from({ length: clients }, (_, client) =>
     drawClient(random, setup, client, REQUESTS_MAX / clients),
   ).flat();
-  if (random() < 0.08) arrivals.push(...drawCrowd(setup, clients));
+  if (random() < 0.08) {
+    arrivals.push(...drawCrowd(setup, clients));
+  }
   return { ...setup, arrivals: arrivals.sort((a, b) => a.atMs - b.atMs) };
 }
 

@@ -23,7 +23,9 @@ interface Counter {
 
 function getUsed(rule: Rule, { log, running }: Counter, now: number): number {
   const windowMs = WINDOWS_MS[rule.window];
-  if (rule.algorithm === "concurrent") return running;
+  if (rule.algorithm === "concurrent") {
+    return running;
+  }
   if (rule.algorithm === "token-bucket") {
     // The level is scaled by the window, so that it stays an integer.
     let level = 0;
@@ -55,8 +57,9 @@ function createObjectClass(rules: readonly Rule[], now: () => number): ObjectCla
 
     take(cost: number): boolean {
       const at = now();
-      if (rules.some((rule) => getUsed(rule, this.#counter, at) + getCost(rule, cost) > getCapacity(rule)))
+      if (rules.some((rule) => getUsed(rule, this.#counter, at) + getCost(rule, cost) > getCapacity(rule))) {
         return false;
+      }
       this.#counter.log.push({ at, cost });
       this.#counter.running += 1;
       this.#storage.kv.put("counter", at);
@@ -75,7 +78,9 @@ function createWorker({ env, sleep }: Scope, handlerMs: number): Worker {
       const object = (env as Platform["env"]).KEY_OWNER.getByName(`key.${client}`);
       const isAllowed = (await object.take?.(cost)) === true;
       onDecided({ isAllowed, isFallback: false });
-      if (!isAllowed || handlerMs === 0) return;
+      if (!isAllowed || handlerMs === 0) {
+        return;
+      }
       await sleep(handlerMs);
       await object.release?.();
     },

@@ -23,7 +23,9 @@ export async function sendArrivals(
   const responses: Promise<void>[] = [];
   for (const [index, arrival] of arrivals.entries()) {
     const { atMs, client, cost } = arrival;
-    if (start + atMs > site.now) await site.advanceTo(start + atMs);
+    if (start + atMs > site.now) {
+      await site.advanceTo(start + atMs);
+    }
     const isolate = await getIsolate(arrival);
     const arrivedAt = site.now;
     const startedAt = startTimes.get(isolate) ?? arrivedAt;
@@ -52,10 +54,11 @@ export async function runCase(site: Deployment<Worker>, testCase: Case): Promise
   const isolates: Isolate<Worker>[] = [];
   try {
     return await sendArrivals(site, testCase.arrivals, ({ isolate, atMs }) => {
-      if (isolates[isolate] === undefined && testCase.evictionsMs?.has(isolate))
+      if (isolates[isolate] === undefined && testCase.evictionsMs?.has(isolate)) {
         void site.platform.clock
           .sleep((testCase.evictionsMs.get(isolate) as number) - atMs)
           .then(() => isolates[isolate]?.evict());
+      }
       isolates[isolate] ??= site.startIsolate(getPop(testCase, isolate));
       return isolates[isolate];
     });

@@ -99,9 +99,15 @@ export const createOnecountShop: CreateShop = (
   return {
     fetch: limiter.protect(({ headers }) => new Response(null, { headers })).fetch as Shop["fetch"],
     operate({ command, customer, network }) {
-      if (command === "buy") return limiter.topUp("api", customer, PURCHASE, { carryOver: true });
-      if (command === "ban") return limiter.block("api", getFullKey(customer), "24h");
-      if (command === "unban") return limiter.unban("api", getFullKey(customer));
+      if (command === "buy") {
+        return limiter.topUp("api", customer, PURCHASE, { carryOver: true });
+      }
+      if (command === "ban") {
+        return limiter.block("api", getFullKey(customer), "24h");
+      }
+      if (command === "unban") {
+        return limiter.unban("api", getFullKey(customer));
+      }
       return command === "ban-network"
         ? limiter.block("api", `${network}.0/24`, "24h", { network: true })
         : limiter.unban("api", `${network}.0/24`, { network: true });
@@ -122,19 +128,28 @@ export function createPlainObject({ limit, hasResponseCosts }: ShopCase): unknow
 
     operate({ command, customer, network }: Step): void {
       const target = command?.endsWith("network") ? network : customer;
-      if (command === "buy") this.getAccount(customer).quota += PURCHASE;
-      else if (command?.startsWith("ban")) banned.add(target);
-      else banned.delete(target);
+      if (command === "buy") {
+        this.getAccount(customer).quota += PURCHASE;
+      } else if (command?.startsWith("ban")) {
+        banned.add(target);
+      } else {
+        banned.delete(target);
+      }
     }
 
     /** Returns `undefined` if the rule skips the request. */
     take(customer: string | undefined, network: string, cost: number): boolean | undefined {
-      if (customer === undefined) return banned.has(network) ? false : undefined;
+      if (customer === undefined) {
+        return banned.has(network) ? false : undefined;
+      }
       const account = this.getAccount(customer);
       const isAllowed =
         !banned.has(network) && !banned.has(customer) && account.allowed + hold <= account.quota;
-      if (isAllowed) account.allowed += cost;
-      else account.rejected += hold;
+      if (isAllowed) {
+        account.allowed += cost;
+      } else {
+        account.rejected += hold;
+      }
       return isAllowed;
     }
   };
@@ -148,7 +163,9 @@ export const createPlainShop: CreateShop = ({ env }, { keyPrefix }, observe) => 
       const customer = headers.get("authorization")?.slice(keyPrefix.length);
       const network = headers.get("CF-Connecting-IP")?.replace(/\.\d+$/, "");
       const isAllowed = await call("take", customer, network, Number(headers.get("x-cost")));
-      if (isAllowed !== undefined) observe(isAllowed === true);
+      if (isAllowed !== undefined) {
+        observe(isAllowed === true);
+      }
       return new Response(null, { status: isAllowed === false ? 429 : 200 });
     },
     operate: (step) => call("operate", step),

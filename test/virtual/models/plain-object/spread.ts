@@ -58,15 +58,22 @@ export function buildSpreadCase(spread: Spread, seed: number): Case {
   const addOther = (atMs: number, isolate: number) =>
     arrivals.push({ atMs, isolate, client: OTHER_TRAFFIC, cost: 1 });
   for (let isolate = 0; isolate < isolates; isolate++) {
-    if (kind === "quiet" || kind === "idle") addOther(0, isolate);
-    if (kind !== "quiet") continue;
-    for (let window = 0; window < windows; window++)
+    if (kind === "quiet" || kind === "idle") {
+      addOther(0, isolate);
+    }
+    if (kind !== "quiet") {
+      continue;
+    }
+    for (let window = 0; window < windows; window++) {
       addOther(Math.floor(START_MS + (window + random()) * WINDOWS_MS[rule.window]), isolate);
+    }
   }
   for (let index = 0; index < windows * load * rule.limit; index++) {
     const atMs = Math.floor(START_MS + (index + random()) * gapMs);
     let isolate = drawBelow(random, isolates);
-    if (kind === "busy") addOther(atMs - 1_000, isolate);
+    if (kind === "busy") {
+      addOther(atMs - 1_000, isolate);
+    }
     if (kind === "short-lived") {
       const phase = isolate / isolates;
       const generation = Math.floor(atMs / lifetimeMs + phase);

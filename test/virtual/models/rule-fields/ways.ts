@@ -36,8 +36,12 @@ interface Decision {
 
 /** A reply without `success` is an error. */
 function toResult(decision: Decision): Result {
-  if (decision.success === undefined) throw new Error(JSON.stringify(decision));
-  if (decision.success) return "allowed";
+  if (decision.success === undefined) {
+    throw new Error(JSON.stringify(decision));
+  }
+  if (decision.success) {
+    return "allowed";
+  }
   // Under a limit of 0, the reason is "denied" for a middleware too.
   return decision.limit === 0 ? 429 : ({ denied: 403, unavailable: 503 }[`${decision.reason}`] ?? 429);
 }
@@ -49,7 +53,9 @@ const getIp = ({ ip }: Step): string => ip ?? "203.0.113.1";
 
 /** Writes a request's key as the manual describes it. */
 function writeKey({ worker: { rule } }: TestIsolate, step: Step): string {
-  if (rule.key?.[0] === "all") return "all=1";
+  if (rule.key?.[0] === "all") {
+    return "all=1";
+  }
   const apiKey = rule.key && new Headers(step.headers).get("x-api-key");
   return apiKey ? `header:x-api-key=${apiKey}` : `ip=${getIp(step)}`;
 }
@@ -62,7 +68,9 @@ async function settle(
   send: (receipt: string, cost: number | undefined) => Promise<unknown>,
 ): Promise<Result> {
   const isFree = rule.algorithm === "concurrent" || (rule.count !== undefined && step.status !== 401);
-  if (decision.receipt && !step.hangs) await send(decision.receipt, isFree ? 0 : step.tokens);
+  if (decision.receipt && !step.hangs) {
+    await send(decision.receipt, isFree ? 0 : step.tokens);
+  }
   return toResult(decision);
 }
 
@@ -71,8 +79,9 @@ export function sendToMiddleware(isolate: TestIsolate, step: Step): Promise<Resu
     let result: Result | undefined;
     isolate.worker.handle = ({ headers }) => {
       result = headers.has("x-over-limit") ? "tagged" : "allowed";
-      if (!step.hangs)
+      if (!step.hangs) {
         return new Response(null, { status: step.status ?? 200, headers: { "x-tokens": `${step.tokens}` } });
+      }
       resolve(result);
       return new Promise(() => {});
     };

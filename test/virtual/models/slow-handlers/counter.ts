@@ -30,7 +30,9 @@ const sum = (values: readonly number[]): number => values.reduce((total, value) 
 
 function toCharge(job: Job, { style, rule, hold = 1 }: Program): Charge | undefined {
   const { askedAt, decidedAt, endedAt = Number.POSITIVE_INFINITY, leftAt, evictedAt, cost } = job;
-  if (askedAt === undefined || job.retryAfter !== undefined) return undefined;
+  if (askedAt === undefined || job.retryAfter !== undefined) {
+    return undefined;
+  }
   const start = decidedAt ?? askedAt;
   const exactly = (end: number, amount: number): Charge => ({
     askedAt,
@@ -48,7 +50,9 @@ function toCharge(job: Job, { style, rule, hold = 1 }: Program): Charge | undefi
       minCost: decidedAt === undefined ? 0 : endedAt <= evictedAt ? cost : hold,
     };
   }
-  if (decidedAt === undefined) throw new Error(`A job was never decided: ${JSON.stringify(job)}`);
+  if (decidedAt === undefined) {
+    throw new Error(`A job was never decided: ${JSON.stringify(job)}`);
+  }
   const cutAt = leftAt === undefined ? endedAt : leftAt + (style === "status" ? ABANDONED_MS : 0);
   return cutAt < endedAt ? exactly(cutAt, hold) : exactly(endedAt, cost);
 }
@@ -107,12 +111,15 @@ export class CentralCounter {
       const isShared = this.#rejected.some(
         (other) => other !== job && Math.abs(other.decidedAt - decidedAt) < SECOND,
       );
-      if (this.#isFree(askedAt, decidedAt)) yield ["rejected with free quota", detail];
+      if (this.#isFree(askedAt, decidedAt)) {
+        yield ["rejected with free quota", detail];
+      }
       // The `retryAfter` of `reserve` assumes that all reservations will be charged.
-      else if (retryAfter > 10 * 60 && this.#program.style !== "reserve")
+      else if (retryAfter > 10 * 60 && this.#program.style !== "reserve") {
         yield ["long Retry-After for reserved quota", detail];
-      else if (!isShared && this.#isFree(askedAt + WAIT_MS, askedAt + WAIT_MS))
+      } else if (!isShared && this.#isFree(askedAt + WAIT_MS, askedAt + WAIT_MS)) {
         yield ["did not wait", detail];
+      }
     }
   }
 
@@ -125,12 +132,16 @@ export class CentralCounter {
         this.#isSlots ? start <= at && minEnd > at : askedAt >= at && maxEnd < at + this.#windowMs,
       );
       const total = sum(counted.map(({ minCost }) => minCost));
-      if (total > this.#limit) yield ["overshoot", `${total} of ${this.#limit}`];
+      if (total > this.#limit) {
+        yield ["overshoot", `${total} of ${this.#limit}`];
+      }
     }
   }
 
   *checkBan(): Iterable<Problem> {
-    if (!this.#rejected.some((job) => this.#isSpent(job))) yield ["banned", "without enough usage"];
+    if (!this.#rejected.some((job) => this.#isSpent(job))) {
+      yield ["banned", "without enough usage"];
+    }
   }
 
   /** Checks the counter and the usage record after all jobs. Either is `undefined` if there is none to read. */
@@ -141,10 +152,12 @@ export class CentralCounter {
       sum(charges.map(({ maxCost }) => maxCost)),
     ];
     const counted = remaining === undefined || this.#windowMs !== DAY ? min : this.#limit - remaining;
-    if (counted < min || counted > max + this.#lostMax)
+    if (counted < min || counted > max + this.#lostMax) {
       yield ["wrong counter", `${counted} for work of ${min} to ${max}`];
+    }
     // An evicted isolate loses the usage records that it has not sent.
-    if (billed !== undefined && (billed > max || (billed < min && !this.#hasEvictions)))
+    if (billed !== undefined && (billed > max || (billed < min && !this.#hasEvictions))) {
       yield ["wrong usage", `${billed} for work of ${min} to ${max}`];
+    }
   }
 }

@@ -90,8 +90,9 @@ export const createWorker =
 
     async function respond(request: Request): Promise<Response> {
       const job = getJob(request);
-      if (style === "status")
+      if (style === "status") {
         return work(job).then(() => new Response(null, { status: job.cost ? 201 : 422 }));
+      }
       const body = new ReadableStream({
         async start(controller) {
           await work(job);
@@ -107,13 +108,19 @@ export const createWorker =
         await sleep(job.ms);
         job.askedAt = now();
         const { success, retryAfter } = await limiter.limit("work", job.key, { request });
-        if (success) job.decidedAt = job.endedAt = now();
-        else reject(job, retryAfter);
+        if (success) {
+          job.decidedAt = job.endedAt = now();
+        } else {
+          reject(job, retryAfter);
+        }
       }
       async function reserve(job: Job): Promise<void> {
         const slot = await limiter.reserve("work", job.key, { cost: hold, hold: "15m", wait: "5s" });
-        if (slot.success) await work(job).then(() => slot.settle(job.cost));
-        else reject(job, slot.retryAfter);
+        if (slot.success) {
+          await work(job).then(() => slot.settle(job.cost));
+        } else {
+          reject(job, slot.retryAfter);
+        }
       }
       return {
         page: limiter.protect(() => new Response(null), "page"),
@@ -141,14 +148,24 @@ export const createWorker =
     const embeddedRoutes = isRemote ? undefined : createRoutes(embedded);
     async function fetch(request: Request, env: never, ctx: ExecutionContext): Promise<Response> {
       const { page, guarded, deferred, call } = embeddedRoutes ?? createRoutes(connect(ctx));
-      if (request.url.endsWith("/page")) return page.fetch(request as never, env, ctx);
-      if (style === "waitUntil") return deferred.fetch(request, env, ctx);
-      if (style === "late") return call(request);
+      if (request.url.endsWith("/page")) {
+        return page.fetch(request as never, env, ctx);
+      }
+      if (style === "waitUntil") {
+        return deferred.fetch(request, env, ctx);
+      }
+      if (style === "late") {
+        return call(request);
+      }
       const job = getJob(request);
       job.askedAt = now();
-      if (style === "reserve") return call(request);
+      if (style === "reserve") {
+        return call(request);
+      }
       const response = await guarded.fetch(request as never, env, ctx);
-      if (response.status === 429) reject(job, response.headers.get("Retry-After"));
+      if (response.status === 429) {
+        reject(job, response.headers.get("Retry-After"));
+      }
       return response;
     }
     return { limiter: embedded, fetch };

@@ -57,7 +57,9 @@ export async function run(program: Program, scenario: Scenario): Promise<Problem
   await site.redeployObjects({ source: scenario.oldObjects });
   const admin = site.startIsolate().limiter;
   const keys = Array.from({ length: isolates === "new" ? 1 : CLIENTS }, (_, index) => `user${index}`);
-  for (const key of credits > 0 ? keys : []) await admin.topUp("work", key, credits, { carryOver: true });
+  for (const key of credits > 0 ? keys : []) {
+    await admin.topUp("work", key, credits, { carryOver: true });
+  }
   await site.advance(5 * SECOND);
 
   const serving = new Map<string, Isolate>();
@@ -65,7 +67,9 @@ export async function run(program: Program, scenario: Scenario): Promise<Problem
   function getIsolate(name: string): Isolate {
     const isolate = serving.get(name) ?? site.startIsolate(pick(["LHR", "LHR", "CDG", "ORD"]));
     serving.set(name, isolate);
-    if (!jobsByIsolate.has(isolate)) jobsByIsolate.set(isolate, []);
+    if (!jobsByIsolate.has(isolate)) {
+      jobsByIsolate.set(isolate, []);
+    }
     return isolate;
   }
 
@@ -73,7 +77,9 @@ export async function run(program: Program, scenario: Scenario): Promise<Problem
     try {
       await (await isolate.fetch(target, signal && { signal })).text();
     } catch (error) {
-      if (!isolate.hasEnded && !signal?.aborted) throw error;
+      if (!isolate.hasEnded && !signal?.aborted) {
+        throw error;
+      }
     }
   }
 
@@ -99,15 +105,19 @@ export async function run(program: Program, scenario: Scenario): Promise<Problem
       await site.redeployObjects({ source: undefined });
     }
     for (const [name, isolate] of event === "evictions" ? serving : []) {
-      if (random() < 0.5) continue;
-      for (const job of jobsByIsolate.get(isolate) ?? []) job.evictedAt = site.now;
+      if (random() < 0.5) {
+        continue;
+      }
+      for (const job of jobsByIsolate.get(isolate) ?? []) {
+        job.evictedAt = site.now;
+      }
       serving.delete(name);
       isolate.evict();
     }
   }
 
   const pending = [site.advance(random() * ARRIVALS_MS).then(disturb)];
-  for (const key of keys)
+  for (const key of keys) {
     for (let count = 0, at = 0; count < JOBS; count++) {
       at = count > 0 && random() < 0.4 ? at + random() * 300 : random() * ARRIVALS_MS;
       const ms = drawBelow(random, Math.min(maxMs, pick([300, 5 * SECOND, MINUTE, MINUTE, 10 * MINUTE])));
@@ -117,17 +127,21 @@ export async function run(program: Program, scenario: Scenario): Promise<Problem
       jobs.push(job);
       pending.push(site.advance(at).then(() => sendJob(job)));
     }
-  for (let ms = 0; isolates === "busy" && ms < ARRIVALS_MS + 10 * SECOND; ms += SECOND)
+  }
+  for (let ms = 0; isolates === "busy" && ms < ARRIVALS_MS + 10 * SECOND; ms += SECOND) {
     await Promise.all([site.advance(SECOND), send(getIsolate("a"), "/page"), send(getIsolate("b"), "/page")]);
+  }
   await Promise.all(pending);
   await site.advance(event === "evictions" ? HOLD_MAX_MS + MINUTE : 3 * MINUTE);
 
   const problems: Problem[] = site.logs("degraded-start").map((line) => ["degraded", JSON.stringify(line)]);
   // An application of 0.8.0 keeps an abandoned request alive until the platform cancels it.
   const leavesWork = scenario.oldIsolates !== undefined && scenario.isRemote && event === "disconnects";
-  for (const { hasEnded, cancelledInvocations } of leavesWork ? [] : jobsByIsolate.keys())
-    if (!hasEnded && cancelledInvocations > 0)
+  for (const { hasEnded, cancelledInvocations } of leavesWork ? [] : jobsByIsolate.keys()) {
+    if (!hasEnded && cancelledInvocations > 0) {
       problems.push(["cancelled", `${cancelledInvocations} invocations`]);
+    }
+  }
   for (const key of keys) {
     const counter = new CentralCounter(
       program,
@@ -143,8 +157,9 @@ export async function run(program: Program, scenario: Scenario): Promise<Problem
       ...counter.checkTotals(isBanned ? undefined : remaining, usage?.allowed),
     ];
     // An owner of 0.8.0 takes reserved quota for spent quota, whatever its isolates report.
-    if (scenario.oldObjects === undefined)
+    if (scenario.oldObjects === undefined) {
       own.push(...counter.checkRejections(), ...(isBanned ? counter.checkBan() : []));
+    }
     problems.push(...own.map(([kind, detail]): Problem => [kind, `${key}: ${detail}`]));
   }
   return problems;

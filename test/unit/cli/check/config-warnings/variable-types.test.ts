@@ -63,10 +63,15 @@ describe.each(Object.keys(VARIABLE_TABLE))("%s", (field) => {
     (value) => {
       const report = getReport({ vars: { RULES, [field]: value } });
       const problems = field === "CORS_ORIGINS" ? report.warnings : report.problems;
-      if (field === "RULES") expect(problems).not.toEqual([]);
-      else expect(problems).toMatchObject([{ field }]);
+      if (field === "RULES") {
+        expect(problems).not.toEqual([]);
+      } else {
+        expect(problems).toMatchObject([{ field }]);
+      }
       // An id is not a secret, so the message may quote it.
-      if (field !== "RULE_IDS") expect(JSON.stringify(problems)).not.toContain("private");
+      if (field !== "RULE_IDS") {
+        expect(JSON.stringify(problems)).not.toContain("private");
+      }
     },
   );
 });

@@ -168,21 +168,26 @@ describe("a rule that is reported as redundant", () => {
         (ruleFields, otherFields, arrivals, ruleOffset, otherOffset) => {
           const other = parseExactRule(toFields(otherFields));
           const rule = findLowestRedundant(toFields(ruleFields), other);
-          if (rule === undefined) return;
+          if (rule === undefined) {
+            return;
+          }
           redundantCases += 1;
           const [own, first] = [createCounter(rule, ruleOffset), createCounter(other, otherOffset)];
           let now = START;
           for (const { toEdge, waitMs, count } of arrivals) {
             now += waitMs;
             // Requests in the last millisecond of the other rule's window stay in its counter longest.
-            if (toEdge)
+            if (toEdge) {
               now =
                 windowEnd(
                   getWindowAlignment(other, otherOffset, NEVER),
                   windowAt(getWindowAlignment(other, otherOffset, NEVER), epochMs(now)),
                 ) - 1;
+            }
             for (let i = 0; i < count; i++) {
-              if (first.tryConsume(now)) expect(own.tryConsume(now)).toBe(true);
+              if (first.tryConsume(now)) {
+                expect(own.tryConsume(now)).toBe(true);
+              }
             }
           }
         },
@@ -194,8 +199,11 @@ describe("a rule that is reported as redundant", () => {
 
   function findLowestRedundant(fields: Record<string, unknown>, other: Rule): Rule | undefined {
     const rule = parseExactRule({ ...fields, limit: 150 });
-    for (let limit = rule.cost; limit <= 150; limit++)
-      if (isMadeRedundantBy({ ...rule, limit }, other)) return { ...rule, limit };
+    for (let limit = rule.cost; limit <= 150; limit++) {
+      if (isMadeRedundantBy({ ...rule, limit }, other)) {
+        return { ...rule, limit };
+      }
+    }
     return undefined;
   }
 
@@ -208,7 +216,9 @@ describe("a rule that is reported as redundant", () => {
       tryConsume(at) {
         const now = epochMs(at);
         const fits = algorithm.count(slots, [], policy, now) + rule.cost <= getCapacity(policy);
-        if (fits) algorithm.add(slots, { at: now, cost: rule.cost }, policy, now);
+        if (fits) {
+          algorithm.add(slots, { at: now, cost: rule.cost }, policy, now);
+        }
         return fits;
       },
     };

@@ -23,7 +23,11 @@ const LANGUAGES = {
 function containsInOrder(text: string, other: string): boolean {
   const wanted = other.replace(/[ \t]/g, "");
   let found = 0;
-  for (const character of text) if (character === wanted[found]) found += 1;
+  for (const character of text) {
+    if (character === wanted[found]) {
+      found += 1;
+    }
+  }
   return found === wanted.length;
 }
 
@@ -32,7 +36,9 @@ function listComments(text: string, mark: string): (string | undefined)[][] {
   const lines = text.split(/\r?\n/);
   return lines.flatMap((line, index) => {
     const [comment, position] = new RegExp(`${mark} (above|beside) note.*`).exec(line) ?? [];
-    if (comment === undefined) return [];
+    if (comment === undefined) {
+      return [];
+    }
     const anchor =
       position === "beside" ? line : lines.slice(index + 1).find((next) => !next.trim().startsWith(mark));
     return [[comment, /^\s*([^\s:=,]*)/.exec(anchor ?? "")?.[1]]];
@@ -58,7 +64,9 @@ describe.each(["json", "toml"] as const)("a configuration in %s", (format) => {
         expect.toSatisfy((now) => now === anchor || now === "}"),
       ]);
       expect(listComments(edited, mark)).toEqual(kept);
-      if (/\n/.test(text)) expect(edited.replaceAll(lineEnd, "")).not.toMatch(/[\r\n]/);
+      if (/\n/.test(text)) {
+        expect(edited.replaceAll(lineEnd, "")).not.toMatch(/[\r\n]/);
+      }
       expect(planConfigChanges(read(edited))).toEqual([]);
     });
     fc.assert(property, { numRuns: cases(1_000) });

@@ -24,11 +24,12 @@ const ENCODINGS: Readonly<Record<string, (text: string) => string | Buffer>> = {
 };
 
 function expectInEveryEncoding(text: string, blocks: readonly object[], defaults?: Defaults): void {
-  for (const [name, encode] of Object.entries(ENCODINGS))
+  for (const [name, encode] of Object.entries(ENCODINGS)) {
     expect(plan(encode(text), defaults), name).toMatchObject({
       entries: { blocks, overrides: [] },
       problems: [],
     });
+  }
 }
 
 describe("a list of IP addresses", () => {
@@ -165,7 +166,9 @@ it("reads the column reason, and takes the option where a row has none", () => {
       ],
     }),
   ];
-  for (const file of files) expect(plan(file, defaults)).toMatchObject({ entries: { blocks }, notes: [] });
+  for (const file of files) {
+    expect(plan(file, defaults)).toMatchObject({ entries: { blocks }, notes: [] });
+  }
 });
 
 it("imports a row whose reason is too long or wrongly encoded, and says so", () => {

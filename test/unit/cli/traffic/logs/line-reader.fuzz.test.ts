@@ -52,7 +52,9 @@ test("a randomly mutated line is either skipped, or yields a client and a time t
   fc.assert(
     fc.property(fc.constantFrom(...LINES), fc.array(change, { maxLength: 4 }), (line, changes) => {
       let text = line;
-      for (const { at, drop, put } of changes) text = text.slice(0, at) + put + text.slice(at + drop);
+      for (const { at, drop, put } of changes) {
+        text = text.slice(0, at) + put + text.slice(at + drop);
+      }
       for (const { at, client, request } of listEntries(new LineReader().read(text))) {
         expect(text).toContain(client);
         expect(containsTime(at, text)).toBe(true);
@@ -119,7 +121,9 @@ test("a line is parsed the same way alone and after lines in other formats", () 
       fc.array(fc.constantFrom(...plain.filter((line) => !line.startsWith("ClientIP"))), { maxLength: 8 }),
       (lines) => {
         const reader = new LineReader();
-        for (const line of lines) expect(reader.read(line)).toEqual(new LineReader().read(line));
+        for (const line of lines) {
+          expect(reader.read(line)).toEqual(new LineReader().read(line));
+        }
       },
     ),
     { seed: 1, numRuns: cases(500) },

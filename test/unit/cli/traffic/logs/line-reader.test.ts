@@ -12,7 +12,9 @@ const parseLine = (line: string) => new LineReader().read(line);
 
 function parseEntry(line: string): LogEntry {
   const parsed = parseLine(line);
-  if (typeof parsed !== "object" || Array.isArray(parsed)) throw new Error(String(parsed));
+  if (typeof parsed !== "object" || Array.isArray(parsed)) {
+    throw new Error(String(parsed));
+  }
   const { at, wholeSecond, client, request } = parsed as LogEntry;
   return { at, wholeSecond, client, request };
 }
@@ -35,8 +37,11 @@ describe("a line in common or combined format", () => {
   // A quadratic parser would take half a minute, and time out.
   test("is parsed in linear time, even with long runs of spaces", () => {
     const spaces = " ".repeat(60_000);
-    for (const line of [`GET /a${spaces}`, `GET /a${spaces}b`, `GET${spaces}`, `GET /${spaces}HTTP/1.1x`])
-      for (let times = 0; times < 3; times += 1) parseRequestLine(line);
+    for (const line of [`GET /a${spaces}`, `GET /a${spaces}b`, `GET${spaces}`, `GET /${spaces}HTTP/1.1x`]) {
+      for (let times = 0; times < 3; times += 1) {
+        parseRequestLine(line);
+      }
+    }
     expect(parseRequestLine(`GET /a${spaces}HTTP/1.1`)).toEqual({ method: "GET", target: "/a" });
   }, 10_000);
 

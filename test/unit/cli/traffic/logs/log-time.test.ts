@@ -25,18 +25,22 @@ test("timestamps are parsed in every supported format, and impossible dates are 
   ]) {
     expect(parseTime(text)).toBeUndefined();
   }
-  for (const value of [AT / 1e3, AT, AT * 1e3]) expect(parseEpoch(value)?.at).toBe(AT);
+  for (const value of [AT / 1e3, AT, AT * 1e3]) {
+    expect(parseEpoch(value)?.at).toBe(AT);
+  }
   expect(parseEpoch(12)).toBeUndefined();
 });
 
 test("the fast parser of common log timestamps agrees with the general one", () => {
   const parse = createCommonTimeParser();
-  for (const date of ["17/Dec/2025", "29/Feb/2024", "29/Feb/2025", "17/Foo/2025"])
-    for (const zone of ["+0000", "-0830", "+0000", "UTC"])
+  for (const date of ["17/Dec/2025", "29/Feb/2024", "29/Feb/2025", "17/Foo/2025"]) {
+    for (const zone of ["+0000", "-0830", "+0000", "UTC"]) {
       for (const clock of ["00:00:00", "09:03:01", "23:59:59", "24:00:00", "10:60:00", "10:00:00.5"]) {
         const stamp = `${date}:${clock} ${zone}`;
         expect(parse(stamp), stamp).toEqual(parseLoggedTime(stamp));
       }
+    }
+  }
 });
 
 test.each(["03.11.2026", "3.11.2026,", "2026.11.03", "2026/11/3", "3-Nov-26", "Tuesday, November 3, 2026"])(

@@ -16,7 +16,9 @@ export async function readText(content: string | Buffer, options: FieldOptions =
       entries.push(entry);
     });
     const [file] = files;
-    if (file === undefined) throw new Error("no summary");
+    if (file === undefined) {
+      throw new Error("no summary");
+    }
     return { entries, file };
   } finally {
     unlinkSync(path);

@@ -10,7 +10,9 @@ import { cases } from "../../../../length.ts";
 function split(chunks: readonly string[], create = createSplitter) {
   const found: { text: string | undefined; lineNumber: number; isRecord: boolean }[] = [];
   const lines = create((text, lineNumber, isRecord) => found.push({ text, lineNumber, isRecord }));
-  for (const chunk of chunks) lines.push(chunk);
+  for (const chunk of chunks) {
+    lines.push(chunk);
+  }
   lines.end();
   return found;
 }

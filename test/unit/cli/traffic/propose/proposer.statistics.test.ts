@@ -29,7 +29,9 @@ it.each([2, 30, 200])(
       return { at, client: "", method: "", path: "", status: 0 };
     });
     const tracker = new PeakTracker(requests[0]?.at ?? 0);
-    for (const request of requests.slice(1)) tracker.add(request.at);
+    for (const request of requests.slice(1)) {
+      tracker.add(request.at);
+    }
     for (const window of WINDOW_NAMES) {
       const exact = (length: number): number => getPeaks(requests, length).get("") ?? 0;
       const length = WINDOWS[window];
@@ -48,8 +50,9 @@ it("a busy client's peak stays exact while a flood of other clients is evicted",
   const { site } = new SiteProfiler();
   const classify = createRequestClassifier(site);
   const classifier = new ClientClassifier(site, undefined, 20);
-  for (const entry of (await readText(log)).entries)
+  for (const entry of (await readText(log)).entries) {
     classifier.add(entry.client, entry.client, entry, classify(entry), (entry.at - START) / 1_000);
+  }
   classifier.end();
   expect([classifier.legitimate.getBuckets("pages", "1m")[0]?.peak, classifier.cutAt]).toEqual([100, 1]);
 });
@@ -59,11 +62,17 @@ it("among thousands of clients only the least active ones are sampled", async ()
   const late = times(6, (at) => line(`2001:db8::${at + 1}`, 1 + at, "GET /"));
   const { entries } = await readText(crowd + late);
   const requests = new TopCounter();
-  for (const { client } of entries) requests.add(client);
+  for (const { client } of entries) {
+    requests.add(client);
+  }
   const profiler = new SiteProfiler();
-  for (const entry of entries) profiler.add(entry);
+  for (const entry of entries) {
+    profiler.add(entry);
+  }
   const proposer = new Proposer(profiler, requests);
-  for (const entry of entries) proposer.add(entry);
+  for (const entry of entries) {
+    proposer.add(entry);
+  }
   const [pages] = proposer.buildProposal(DEFAULT_DESTINATION, { files: [] }).rules;
   expect(pages).toMatchObject({ limit: 30, honest: 6, busiest: "2001:db8::/64" });
 });
@@ -91,7 +100,9 @@ it("the dashboard and the replay find the same clients in the same requests", as
   ];
   const entries = (await readText(log.join(""))).entries.sort((a, b) => a.at - b.at);
   const profiler = new SiteProfiler();
-  for (const entry of entries) profiler.add(entry);
+  for (const entry of entries) {
+    profiler.add(entry);
+  }
   const proposer = new Proposer(profiler, new TopCounter());
   const observations = new Observations("isolate", [ruleWith({ algorithm: "sliding-window", limit: 5_000 })]);
   const auditor = new Auditor();
@@ -108,9 +119,13 @@ it("the dashboard and the replay find the same clients in the same requests", as
       isOverridden: false,
     });
     const bytes = entries[number + 1]?.at === entry.at ? undefined : observations.takeReport(0, entry.at);
-    if (bytes === undefined) continue;
+    if (bytes === undefined) {
+      continue;
+    }
     const report = decodeReport(bytes);
-    if (report.ok) auditor.addReport(report.value, entry.at);
+    if (report.ok) {
+      auditor.addReport(report.value, entry.at);
+    }
     observations.onAcknowledged(0, bytes);
   }
   const later = epochMs(START + 3_600_000);

@@ -76,7 +76,9 @@ function decideExactly(rules: readonly Rule[], requests: readonly TestRequest[])
     oracle.admits(
       epochMs(START + at),
       rules.flatMap((rule, index) => {
-        if (rule.name === "login" && target !== "/login") return [];
+        if (rule.name === "login" && target !== "/login") {
+          return [];
+        }
         const hasher = hashers[index] as KeyHasher;
         hasher.tag(new ClientAddress().read(client).toKey(rule.ipv6Prefix));
         return [{ rule, key: client, grid: getWindowAlignment(rule, hasher.lo, epochMs(START + at)) }];

@@ -40,7 +40,9 @@ describe("SortedLog", () => {
     fc.assert(
       fc.property(entries, fc.integer({ min: 1, max: 400 }), (all, inMemory) => {
         const log = new SortedLog(inMemory);
-        for (const entry of all) log.add(entry);
+        for (const entry of all) {
+          log.add(entry);
+        }
         const sorted = all.toSorted((a, b) => a.at - b.at);
         expect([...log]).toEqual(sorted);
         expect([...log]).toEqual(sorted);

@@ -13,7 +13,9 @@ type Fault = (typeof FAULTS)[number];
  */
 function sendAll(messages: readonly string[], faults: readonly Fault[]): readonly string[] {
   const outbox = new Outbox<string>();
-  for (const message of messages) outbox.add(message);
+  for (const message of messages) {
+    outbox.add(message);
+  }
   const delivered: string[] = [];
   const late: { readonly number: number; readonly message: string }[] = [];
   let last: number | undefined;
@@ -27,15 +29,27 @@ function sendAll(messages: readonly string[], faults: readonly Fault[]): readonl
   const remaining = [...faults];
   for (let next = outbox.next; next !== undefined; next = outbox.next) {
     const fault = remaining.shift() ?? "arrives";
-    if (fault === "is lost") continue;
+    if (fault === "is lost") {
+      continue;
+    }
     const acknowledged = receive(next);
-    if (fault === "is not acknowledged") continue;
+    if (fault === "is not acknowledged") {
+      continue;
+    }
     outbox.acknowledge(acknowledged);
-    if (fault === "is duplicated late") late.push(next);
+    if (fault === "is duplicated late") {
+      late.push(next);
+    }
     // Delayed duplicates arrive out of order, and so do their acknowledgements.
-    else for (const old of late.splice(0).reverse()) outbox.acknowledge(receive(old));
+    else {
+      for (const old of late.splice(0).reverse()) {
+        outbox.acknowledge(receive(old));
+      }
+    }
   }
-  for (const old of late) receive(old);
+  for (const old of late) {
+    receive(old);
+  }
   return delivered;
 }
 

@@ -20,7 +20,9 @@ function expectUniform(counts: readonly number[]): void {
 
 const countBy = (getGroup: (hi: number, lo: number) => number, groups: number): number[] => {
   const counts = new Array<number>(groups).fill(0);
-  for (const [hi, lo] of audited) counts[getGroup(hi, lo)] = (counts[getGroup(hi, lo)] ?? 0) + 1;
+  for (const [hi, lo] of audited) {
+    counts[getGroup(hi, lo)] = (counts[getGroup(hi, lo)] ?? 0) + 1;
+  }
   return counts;
 };
 
@@ -43,10 +45,16 @@ describe("the selection of keys", () => {
   it("has the configured rate among keys that differ in only a few bits", () => {
     for (const shift of [0, 8, 16, 24]) {
       let count = 0;
-      for (let n = 0; n < 65_536; n += 1) if (selection.has(0x5eed, Math.imul(n, 1 << shift))) count += 1;
+      for (let n = 0; n < 65_536; n += 1) {
+        if (selection.has(0x5eed, Math.imul(n, 1 << shift))) {
+          count += 1;
+        }
+      }
       const expected = 65_536 * AUDITED_FRACTION;
       // With a larger shift, `n` overflows and keys repeat, so whole groups are audited together.
-      if (shift <= 16) expect(Math.abs(count - expected)).toBeLessThan(6 * Math.sqrt(expected));
+      if (shift <= 16) {
+        expect(Math.abs(count - expected)).toBeLessThan(6 * Math.sqrt(expected));
+      }
     }
   });
 

@@ -25,7 +25,9 @@ const exactRule = { limit: 3, window: "1m", threshold: 1, lease: 0, grace: 0 };
 /** Sends a client's requests, and returns the audit events of the last one. */
 function getLastSamples(rules: readonly object[], requests: number) {
   const observed = new AuditedIsolate(createWorld(rules));
-  for (let before = 1; before < requests; before += 1) observed.request(CLIENT);
+  for (let before = 1; before < requests; before += 1) {
+    observed.request(CLIENT);
+  }
   return observed.request(CLIENT).auditEvents.map(({ ruleIndex, outcome }) => [ruleIndex, outcome]);
 }
 
@@ -74,7 +76,9 @@ describe("the audit events of a request", () => {
 
   it('have the outcome "unowned" if on_failure decided the request', () => {
     const world = createWorld([{ ...exactRule, on_failure: "open" }]);
-    for (const { toOwner } of world.links) toOwner.cut = true;
+    for (const { toOwner } of world.links) {
+      toOwner.cut = true;
+    }
     expect(new AuditedIsolate(world).request(CLIENT).auditEvents).toMatchObject([{ outcome: "unowned" }]);
   });
 });
@@ -111,11 +115,12 @@ describe("isOverridden in an audit event", () => {
 
   it("is false during an automatic ban", () => {
     const { observed } = createKnownClient({ ...exactRule, limit: 1, block_for: "10m" });
-    for (let again = 0; again < 2; again += 1)
+    for (let again = 0; again < 2; again += 1) {
       expect(observed.request(CLIENT)).toMatchObject({
         admitted: false,
         auditEvents: [{ isOverridden: false }],
       });
+    }
   });
 });
 
@@ -133,7 +138,9 @@ function runAudit(definition: object, seed: number) {
       const now = observed.isolate.now();
       const bytes = observations.takeReport(0, now);
       const decoded = bytes && decodeReport(bytes);
-      if (bytes === undefined || !decoded?.ok) continue;
+      if (bytes === undefined || !decoded?.ok) {
+        continue;
+      }
       auditor.addReport(decoded.value, now);
       observations.onAcknowledged(0, bytes);
     }
@@ -143,7 +150,9 @@ function runAudit(definition: object, seed: number) {
       Math.floor(random() * isolates.length)
     ] as (typeof isolates)[number];
     const done = ({ auditEvents }: Outcome): void => {
-      for (const sample of auditEvents) observations.record(sample);
+      for (const sample of auditEvents) {
+        observations.record(sample);
+      }
     };
     observed.send(client, done, random() < 0.1 ? 3 : 1);
   };
@@ -157,9 +166,12 @@ function runAudit(definition: object, seed: number) {
     world.runUntil(world.scheduler.now + random() * 1_000);
     // The traffic has bursts and pauses.
     const isPause = Math.floor(world.scheduler.now / 20_000) % 3 === 0;
-    for (let left = random() < 0.1 ? 40 : 1; left > 0 && !isPause; left -= 1)
+    for (let left = random() < 0.1 ? 40 : 1; left > 0 && !isPause; left -= 1) {
       send(`ip=${Math.floor(random() * 3)}`);
-    if (world.scheduler.now < reportAt + OBSERVE_INTERVAL) continue;
+    }
+    if (world.scheduler.now < reportAt + OBSERVE_INTERVAL) {
+      continue;
+    }
     reportAt = world.scheduler.now;
     report();
   }
@@ -178,7 +190,9 @@ describe("an audit of the simulated limiter", () => {
     let over = 0;
     for (let seed = 1; seed <= cases(5); seed += 1) {
       const accuracy = runAudit(rule, seed);
-      if (accuracy === undefined) throw new Error("nothing was reported");
+      if (accuracy === undefined) {
+        throw new Error("nothing was reported");
+      }
 
       expect(accuracy.admitted).toBeGreaterThan(100);
       expect(accuracy.worst).toBeLessThanOrEqual(accuracy.bound);

@@ -63,7 +63,9 @@ class AuditFixture {
 
   /** Records a number of requests in an isolate, and reports them at once. */
   observe(isolate: string, requests: number, part: Partial<AuditEvent> & { at: EpochMs }): this {
-    for (let request = 0; request < requests; request += 1) this.record(isolate, part);
+    for (let request = 0; request < requests; request += 1) {
+      this.record(isolate, part);
+    }
     return this.report(isolate, part.at);
   }
 
@@ -75,7 +77,9 @@ class AuditFixture {
   report(isolate: string, now: EpochMs): this {
     const observations = this.isolate(isolate);
     const bytes = observations.takeReport(0, now);
-    if (bytes === undefined) return this;
+    if (bytes === undefined) {
+      return this;
+    }
     this.deliver(bytes, now);
     observations.onAcknowledged(0, bytes);
     return this;
@@ -83,13 +87,17 @@ class AuditFixture {
 
   deliver(bytes: Uint8Array, now: EpochMs): void {
     const report = decodeReport(bytes);
-    if (!report.ok) throw new Error(report.error);
+    if (!report.ok) {
+      throw new Error(report.error);
+    }
     this.auditor.addReport(report.value, now);
   }
 
   getTotals(now: EpochMs = LONG_AFTER) {
     const accuracy = this.auditor.getAccuracy(now);
-    if (accuracy === undefined) throw new Error("the auditor has received no report");
+    if (accuracy === undefined) {
+      throw new Error("the auditor has received no report");
+    }
     const { rule: _, ...totals } = accuracy;
     return totals;
   }
@@ -99,7 +107,9 @@ describe("the accuracy of a fixed window", () => {
   it("has an overshoot and a bound of (k − 1)(T − 1) if k − 1 isolates use their local allowance", () => {
     const audit = new AuditFixture(createRule());
     audit.observe("a", 10, { at: at(0) });
-    for (const isolateName of ["b", "c", "d"]) audit.observe(isolateName, 3, { at: at(1_000) });
+    for (const isolateName of ["b", "c", "d"]) {
+      audit.observe(isolateName, 3, { at: at(1_000) });
+    }
     expect(audit.getTotals()).toEqual({ admitted: 19, over: 9, under: 0, worst: 9, bound: 9 });
   });
 
@@ -158,7 +168,9 @@ describe("the accuracy of a fixed window", () => {
   it("reports the window that exceeds its bound as the worst, not a larger overshoot within its bound", () => {
     const audit = new AuditFixture(createRule());
     audit.observe("a", 10, { at: at(0) });
-    for (const isolateName of ["b", "c", "d"]) audit.observe(isolateName, 3, { at: at(0) });
+    for (const isolateName of ["b", "c", "d"]) {
+      audit.observe(isolateName, 3, { at: at(0) });
+    }
     audit.observe("a", 14, { at: at(MINUTE) });
     expect(audit.getTotals()).toMatchObject({ worst: 4, bound: 0 });
   });
@@ -175,8 +187,9 @@ describe("the accuracy of a fixed window", () => {
     const audit = new AuditFixture(createRule());
     audit.observe("b", 1, { at: at(0), cost: 3 });
     // The owner grants all 10 units, because it does not know about the other isolate.
-    for (const [second, cost] of [4, 4, 2].entries())
+    for (const [second, cost] of [4, 4, 2].entries()) {
       audit.observe("a", 1, { at: at(1_000 + second * 1_000), cost });
+    }
     const { over, worst, bound } = audit.getTotals();
     expect([over, worst]).toEqual([4, 4]);
     expect(bound).toBeGreaterThanOrEqual(worst);
@@ -192,7 +205,9 @@ describe("the accuracy of a fixed window", () => {
 
   it("is measured separately for each window and each key", () => {
     const audit = new AuditFixture(createRule());
-    for (const window of [0, 1, 2]) audit.observe("a", 12, { at: at(window * MINUTE) });
+    for (const window of [0, 1, 2]) {
+      audit.observe("a", 12, { at: at(window * MINUTE) });
+    }
     audit.observe("a", 12, { at: at(0), hi: 77 });
     expect(audit.getTotals()).toEqual({ admitted: 48, over: 8, under: 0, worst: 2, bound: 0 });
   });
@@ -237,7 +252,9 @@ describe("the accuracy of a sliding window", () => {
 
   it("adds the local allowances of the previous window to the bound", () => {
     const audit = new AuditFixture(rule);
-    for (const isolateName of ["b", "c"]) audit.observe(isolateName, 3, { at: at(50_000) });
+    for (const isolateName of ["b", "c"]) {
+      audit.observe(isolateName, 3, { at: at(50_000) });
+    }
     // The owner does not know about the other isolates.
     audit.observe("a", 10, { at: at(MINUTE + 10_000) });
     expect(audit.getTotals()).toEqual({ admitted: 16, over: 6, under: 0, worst: 6, bound: 6 });
@@ -248,7 +265,9 @@ describe("the accuracy of a sliding window", () => {
     audit.observe("a", 10, { at: at(0), isOverridden: true });
     // The window ends and is evaluated before the client returns.
     audit.getTotals(at(MINUTE + 50_000));
-    for (const window of [1, 2, 3]) audit.observe("a", 12, { at: at(window * MINUTE + 59_000) });
+    for (const window of [1, 2, 3]) {
+      audit.observe("a", 12, { at: at(window * MINUTE + 59_000) });
+    }
     expect(audit.getTotals()).toMatchObject({ admitted: 24 });
   });
 });
@@ -313,14 +332,18 @@ describe("the auditor skips incomplete data", () => {
   it("only the window that exceeds the isolate's row limit", () => {
     const audit = new AuditFixture(createRule({ window: durationMs(60 * MINUTE) }));
     audit.record("a", { at: at(0), hi: 9 });
-    for (let row = 0; row <= OBSERVED_ROWS_MAX; row += 1) audit.record("a", { at: at(0), cost: row + 1 });
+    for (let row = 0; row <= OBSERVED_ROWS_MAX; row += 1) {
+      audit.record("a", { at: at(0), cost: row + 1 });
+    }
     audit.report("a", at(1_000));
     expect(audit.getTotals(at(3 * 60 * MINUTE))).toMatchObject({ admitted: 1, over: 0 });
   });
 
   it("all current windows of an isolate that exceeds its window limit", () => {
     const audit = new AuditFixture(createRule());
-    for (let key = 0; key <= OBSERVED_WINDOWS_MAX; key += 1) audit.record("a", { at: at(0), hi: key });
+    for (let key = 0; key <= OBSERVED_WINDOWS_MAX; key += 1) {
+      audit.record("a", { at: at(0), hi: key });
+    }
     audit.report("a", at(1_000));
     audit.observe("a", 11, { at: at(MINUTE) });
     expect(audit.getTotals()).toMatchObject({ admitted: 11, over: 1 });
@@ -328,8 +351,9 @@ describe("the auditor skips incomplete data", () => {
 
   it("keys beyond its key limit, until older keys expire", () => {
     const audit = new AuditFixture(createRule());
-    for (let key = 0; key < AUDIT_KEYS_MAX + 50; key += 1)
+    for (let key = 0; key < AUDIT_KEYS_MAX + 50; key += 1) {
       audit.observe(`a${key % 8}`, 1, { at: at(0), hi: key });
+    }
     expect(audit.auditor.state?.keys.size).toBe(AUDIT_KEYS_MAX);
     audit.observe("a", 1, { at: at(3 * MINUTE), hi: -1 });
     audit.observe("a", 11, { at: at(4 * MINUTE), hi: -2 });
@@ -338,7 +362,9 @@ describe("the auditor skips incomplete data", () => {
 
   it("a key that exceeded the key limit, until one of its windows starts with a free slot", () => {
     const audit = new AuditFixture(createRule());
-    for (let key = 0; key < AUDIT_KEYS_MAX; key += 1) audit.observe(`a${key % 8}`, 1, { at: at(0), hi: key });
+    for (let key = 0; key < AUDIT_KEYS_MAX; key += 1) {
+      audit.observe(`a${key % 8}`, 1, { at: at(0), hi: key });
+    }
     audit.observe("a", 10, { at: at(MINUTE), hi: -1 });
     // The other keys have expired, and the key returns within the same window.
     audit.observe("b", 1, { at: at(MINUTE + 50_000), outcome: "denied", hi: -2 });
@@ -349,11 +375,15 @@ describe("the auditor skips incomplete data", () => {
 
   it("keys beyond its key limit, until the older keys' usage has left the sliding window", () => {
     const audit = new AuditFixture(createRule({ algorithm: "sliding-window" }));
-    for (let key = 0; key < AUDIT_KEYS_MAX; key += 1) audit.observe(`a${key % 8}`, 1, { at: at(0), hi: key });
+    for (let key = 0; key < AUDIT_KEYS_MAX; key += 1) {
+      audit.observe(`a${key % 8}`, 1, { at: at(0), hi: key });
+    }
     audit.getTotals(at(MINUTE + AUDIT_WAIT));
     // Nothing is left to replay, but the keys are kept because their usage still counts.
     expect(audit.auditor.state?.keys.size).toBe(AUDIT_KEYS_MAX);
-    for (const time of [4 * MINUTE, 8 * MINUTE]) audit.observe("a", 12, { at: at(time), hi: -1 });
+    for (const time of [4 * MINUTE, 8 * MINUTE]) {
+      audit.observe("a", 12, { at: at(time), hi: -1 });
+    }
     expect(audit.getTotals()).toMatchObject({ admitted: AUDIT_KEYS_MAX + 12 });
   });
 });
@@ -361,7 +391,9 @@ describe("the auditor skips incomplete data", () => {
 describe("an isolate's accuracy report", () => {
   it("passes its record of missing data on to the next report if it is lost", () => {
     const audit = new AuditFixture(createRule());
-    for (let key = 0; key <= OBSERVED_WINDOWS_MAX; key += 1) audit.record("a", { at: at(0), hi: key });
+    for (let key = 0; key <= OBSERVED_WINDOWS_MAX; key += 1) {
+      audit.record("a", { at: at(0), hi: key });
+    }
     const isolate = audit.isolate("a");
     isolate.takeReport(0, at(1_000));
     const next = isolate.takeReport(0, epochMs(at(1_000) + OBSERVED_TTL)) as Uint8Array;
@@ -371,7 +403,9 @@ describe("an isolate's accuracy report", () => {
   it("frees the isolate's buffer for further rows", () => {
     const audit = new AuditFixture(createRule());
     for (const time of [0, MINUTE, 2 * MINUTE]) {
-      for (let row = 0; row < OBSERVED_ROWS_MAX; row += 1) audit.record("a", { at: at(time), cost: row + 1 });
+      for (let row = 0; row < OBSERVED_ROWS_MAX; row += 1) {
+        audit.record("a", { at: at(time), cost: row + 1 });
+      }
       const bytes = audit.isolate("a").takeReport(0, at(time)) as Uint8Array;
       const windows = [{ complete: true, rows: expect.objectContaining({ length: OBSERVED_ROWS_MAX }) }];
       expect(decodeReport(bytes)).toMatchObject({ value: { windows } });
@@ -383,7 +417,9 @@ describe("an isolate's accuracy report", () => {
     const audit = new AuditFixture(createRule());
     audit.record("a", { at: at(0) });
     const bytes = audit.isolate("a").takeReport(0, at(0)) as Uint8Array;
-    for (let copy = 0; copy < 3; copy += 1) audit.deliver(bytes, at(copy));
+    for (let copy = 0; copy < 3; copy += 1) {
+      audit.deliver(bytes, at(copy));
+    }
     expect(audit.getTotals()).toMatchObject({ admitted: 1 });
   });
 
@@ -438,7 +474,9 @@ describe("an auditor that restarts from its stored row", () => {
       return [...state.keys.values()].at(-1) ?? fail();
     };
     // The state has more timestamps than are stored individually, a ban, and a request that on_failure allowed.
-    for (let second = 0; second < 50; second += 1) audit.observe("a", 1, { at: at(second * 1_000) });
+    for (let second = 0; second < 50; second += 1) {
+      audit.observe("a", 1, { at: at(second * 1_000) });
+    }
     audit
       .observe("b", 2, { at: at(50_000), outcome: "denied" })
       .observe("b", 1, { at: at(51_000), outcome: "unowned" });
@@ -448,7 +486,9 @@ describe("an auditor that restarts from its stored row", () => {
     expect(actual.penaltyUntil).toBeGreaterThan(0);
     expect([previous?.sources.size, previous?.unowned]).toEqual([2, 1]);
     // Two windows are open: one has been replayed, and the other is waiting.
-    for (const ms of [0, 50_000]) audit.observe("a", 1, { at: at(MINUTE + AUDIT_WAIT + ms), cost: 3 });
+    for (const ms of [0, 50_000]) {
+      audit.observe("a", 1, { at: at(MINUTE + AUDIT_WAIT + ms), cost: 3 });
+    }
     expect([...stored().windows.values()]).toMatchObject([
       { admitted: 3, rows: [] },
       { admitted: 0, rows: [[35, 3, 1, 0, 0]] },
@@ -488,7 +528,9 @@ describe("an auditor that restarts from its stored row", () => {
     const stored = encode({ ...state, sources: [...sources], keys: [["0123456700000000", key]] });
     audit.auditor = new Auditor(decodeAudit(stored));
     expect(audit.auditor.state?.keys.size).toBe(1);
-    for (const window of [3, 4, 5]) audit.observe("a", 11, { at: at(window * MINUTE + 30_000) });
+    for (const window of [3, 4, 5]) {
+      audit.observe("a", 11, { at: at(window * MINUTE + 30_000) });
+    }
     // The usage of the third window still counts in the fourth, so the fourth is not evaluated either.
     expect(audit.getTotals()).toMatchObject({ admitted: 12 + 22, over: 2 + 2 });
   });
@@ -525,7 +567,9 @@ describe("the auditor's exact counter", () => {
           for (const { gap, cost } of sequence) {
             now += gap;
             const isAdmitted = isAllowed(now, cost);
-            if (isAdmitted) admitted += cost;
+            if (isAdmitted) {
+              admitted += cost;
+            }
             audit.observe("a", 1, { at: at(now), cost, outcome: isAdmitted ? "admitted" : "denied" });
           }
           expect(audit.getTotals(at(now + 60 * MINUTE))).toMatchObject({ admitted, over: 0, under: 0 });
@@ -543,9 +587,13 @@ describe("the auditor's exact counter", () => {
     // The allowed requests span two windows.
     for (let now = 40_000; now < 7 * MINUTE; now += 125) {
       const isAdmitted = isAllowed(now, 1);
-      if (!isAdmitted) denied += 1;
+      if (!isAdmitted) {
+        denied += 1;
+      }
       audit.record("a", { at: at(now), outcome: isAdmitted ? "admitted" : "denied" });
-      if (now % 5_000 === 0) audit.report("a", at(now));
+      if (now % 5_000 === 0) {
+        audit.report("a", at(now));
+      }
     }
     audit.report("a", at(7 * MINUTE));
     expect(denied).toBeGreaterThan(500);
@@ -556,7 +604,9 @@ describe("the auditor's exact counter", () => {
 it("an edit of the limit frees the rows that the auditor held for the old limit", () => {
   const getAllowedAfterEdit = (rowsBefore: number) => {
     const before = new AuditFixture(createRule());
-    for (let row = 0; row < rowsBefore; row += 1) before.observe("old", 1, { at: at(0) });
+    for (let row = 0; row < rowsBefore; row += 1) {
+      before.observe("old", 1, { at: at(0) });
+    }
     const edited = new AuditFixture(createRule({ limit: 20 }));
     edited.auditor = before.auditor;
     edited.observe("new", 1, { at: at(1) }).observe("new", 3, { at: at(10 * MINUTE) });

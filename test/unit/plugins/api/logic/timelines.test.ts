@@ -69,8 +69,9 @@ describe("a client's timeline", () => {
     const timelines = new Timelines();
     const owner = new TestOwner({ limit: 2, grace: 1 });
     const record = (announcement: Announcement | undefined, ms: number): void => {
-      if (announcement !== undefined)
+      if (announcement !== undefined) {
         timelines.recordAnnouncement(retainAnnouncement(announcement, at(ms)), at(ms));
+      }
     };
     record(owner.getAnnouncement({ want: [1] }, 1), 1);
     record(owner.getAnnouncement({ seq: 2, spent: 1, recent: [ago(1, 1)], want: [1] }, 2), 2);
@@ -111,7 +112,7 @@ describe("a client's timeline", () => {
   it("is bounded but keeps its first event, and the oldest timeline is evicted when there are too many", () => {
     const timelines = new Timelines();
     timelines.recordSeen({ rule: RULE, tag: TAG }, "LHR", at(0));
-    for (let version = 1; version <= 2 * TIMELINE_EVENTS_MAX; version++)
+    for (let version = 1; version <= 2 * TIMELINE_EVENTS_MAX; version++) {
       timelines.recordAnnouncement(
         createAnnouncement({
           version,
@@ -119,10 +120,12 @@ describe("a client's timeline", () => {
         }),
         at(version),
       );
+    }
     expect(timelines.getEvents(RULE, TAG)).toHaveLength(TIMELINE_EVENTS_MAX);
     expect(listEvents(timelines)[0]).toBe("0 seen LHR 0");
-    for (let index = 0; index < TIMELINES_MAX; index++)
+    for (let index = 0; index < TIMELINES_MAX; index++) {
       timelines.recordAnnouncement(createAnnouncement({ key: index.toString(16).padStart(16, "0") }), at(0));
+    }
     expect(timelines.size).toBe(TIMELINES_MAX);
     expect(listEvents(timelines)).toEqual([]);
   });
@@ -131,8 +134,9 @@ describe("a client's timeline", () => {
     const timelines = new Timelines();
     timelines.recordSeen({ rule: RULE, tag: TAG }, "LHR", at(0));
     timelines.recordAnnouncement(createAnnouncement({}), at(1));
-    for (let index = 0; index < 2 * TIMELINES_MAX; index++)
+    for (let index = 0; index < 2 * TIMELINES_MAX; index++) {
       timelines.recordSeen({ rule: RULE, tag: index.toString(16).padStart(16, "0") }, "LHR", at(2));
+    }
     timelines.recordSeen({ rule: RULE, tag: TAG }, "CDG", at(3));
     expect(listEvents(timelines)).toEqual(["0 seen LHR 0", "1 claimed LHR 1"]);
     expect(timelines.size).toBe(TIMELINES_MAX + 1);

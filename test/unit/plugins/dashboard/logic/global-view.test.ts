@@ -40,8 +40,11 @@ describe("the rate of rejections", () => {
       view.onMessage(createCounts("weur", 1_000 * second, { a: 600 + late + 10 * second, b: 50 }));
       view.onMessage(createCounts("enam", 1_000 * second, { b: 5 * second }));
       const { deniedPerSecond } = view.getTotals(T0 + 1_000 * second);
-      if (second < 5) expect(deniedPerSecond).toBeUndefined();
-      else expect(deniedPerSecond).toBeCloseTo(15, 5);
+      if (second < 5) {
+        expect(deniedPerSecond).toBeUndefined();
+      } else {
+        expect(deniedPerSecond).toBeCloseTo(15, 5);
+      }
     }
     expect(view.getTotals(T0 + 16_000).deniedPerSecond).toBe(0);
   });
@@ -49,7 +52,9 @@ describe("the rate of rejections", () => {
   it("stays correct when the stream reconnects", () => {
     const view = new GlobalView();
     for (let second = 0; second <= 20; second += 1) {
-      if (second % 10 === 0) view.onMessage({ kind: "hello", now: T0 + 1_000 * second, pop: "LHR", rules });
+      if (second % 10 === 0) {
+        view.onMessage({ kind: "hello", now: T0 + 1_000 * second, pop: "LHR", rules });
+      }
       view.onMessage(createCounts("weur", 1_000 * second, { a: 10 * second }));
     }
     expect(view.getTotals(T0 + 20_000).deniedBy).toEqual(new Map([["search", 10]]));
@@ -60,7 +65,9 @@ it("lists the regions that have not reported their limited clients", () => {
   const view = new GlobalView();
   const empty = { kind: "roster", texts: [""], hashes: [], numbers: [] } as const;
   const reported = { ...empty, texts: [...empty.texts], hashes: [], numbers: [], at: T0 } as const;
-  for (const region of REGIONS.slice(1)) view.onMessage({ ...reported, region } as never);
+  for (const region of REGIONS.slice(1)) {
+    view.onMessage({ ...reported, region } as never);
+  }
   expect(view.getTotals(T0).missing).toEqual([REGIONS[0]]);
   view.onMessage({ kind: "silent", at: T0, region: REGIONS[1] as Region });
   expect(view.getTotals(T0).missing).toEqual(REGIONS.slice(0, 2));
@@ -107,8 +114,9 @@ describe("the list of active manual changes", () => {
   });
   const createView = (changes: Partial<Record<Region, readonly ManualChangeView[]>>): GlobalView => {
     const view = new GlobalView();
-    for (const [region, reported] of Object.entries(changes) as [Region, readonly ManualChangeView[]][])
+    for (const [region, reported] of Object.entries(changes) as [Region, readonly ManualChangeView[]][]) {
       view.onMessage({ kind: "limited", at: T0, region, clients: [], adrift: [], changes: reported });
+    }
     return view;
   };
 

@@ -43,11 +43,12 @@ describe("clients that are not limited", () => {
       blockedSince: null,
     }));
     applyMessage(state, { kind: "keys", at: NOW, region: "weur", keys });
-    if (change !== undefined)
+    if (change !== undefined) {
       state.everywhere.addOwnChange(
         { at: NOW, by: "you", what: "", rule: "small", hash: "0".repeat(32), key: "", ...change },
         NOW,
       );
+    }
     return buildTableRows(state, [], buildOverview(state, undefined, NOW)).map(({ status, used, limit }) => [
       status,
       used,

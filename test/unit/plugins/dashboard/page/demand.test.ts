@@ -13,7 +13,9 @@ import { createStateWith, customer, NOW, T0 } from "./denial-fixtures.ts";
 describe("the forecast for an unblock", () => {
   const createRow = (fields: Partial<DenialPeriodView>) => {
     const [row] = listLimitedNow(createStateWith([{ ...customer, ...fields }]), NOW);
-    if (row === undefined) throw new Error("no client is limited");
+    if (row === undefined) {
+      throw new Error("no client is limited");
+    }
     return row;
   };
 

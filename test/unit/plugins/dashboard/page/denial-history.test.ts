@@ -77,7 +77,9 @@ const createChange = (fields: Partial<ManualChangeView>): ManualChangeView => ({
 function createStateWith(...messages: readonly LimitedClients[]): State {
   const state = createState();
   applyMessage(state, { kind: "hello", now: T0, pop: "LHR", rules: [RULE] });
-  for (const message of messages) applyMessage(state, message);
+  for (const message of messages) {
+    applyMessage(state, message);
+  }
   return state;
 }
 
@@ -132,13 +134,14 @@ describe("an automatic ban", () => {
   ])("of %i clients in a group of 40 gives the group's row %j", (count, expected) => {
     const hashes = Array.from({ length: 40 }, (_, index) => index.toString(16).padStart(2, "0").repeat(16));
     const set = new LimitedClientSet();
-    for (const [id, hash] of hashes.entries())
+    for (const [id, hash] of hashes.entries()) {
       set.recordDenial(parseTag(hash), epochMs(T0 + 600_000), epochMs(T0), () => ({
         hash,
         id,
         regular: 0,
         texts: [RULE.version, "", "", "", ""],
       }));
+    }
     const state = createStateWith();
     applyMessage(state, { kind: "roster", region: "weur", ...set.getDelta(NEVER, epochMs(T0)) });
     announce(state, hashes.slice(0, count), T0 + 600_000);

@@ -8,7 +8,9 @@ describe("server-sent events", () => {
     for (let size = 1; size <= text.length; size += 1) {
       const reader = new EventStreamReader();
       const events: string[] = [];
-      for (let at = 0; at < text.length; at += size) events.push(...reader.read(text.slice(at, at + size)));
+      for (let at = 0; at < text.length; at += size) {
+        events.push(...reader.read(text.slice(at, at + size)));
+      }
       events.push(...reader.read("\n"));
       expect(events).toEqual(['{"a":1}', "one\ntwo", "three"]);
     }

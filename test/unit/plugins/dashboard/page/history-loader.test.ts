@@ -14,7 +14,9 @@ it("the history is requested again soon if a hub did not respond, and later only
   const loader = new HistoryLoader({
     state,
     query: async <T>(query: string) => {
-      if (query.startsWith("from=")) queries.push(query);
+      if (query.startsWith("from=")) {
+        queries.push(query);
+      }
       const regions = REGIONS.filter((region) => region !== unreachable);
       const reply = (region: string) =>
         query.startsWith("at=") ? [] : region === "weur" ? history : { ...history, episodes: [] };

@@ -71,7 +71,7 @@ describe("the overview of limited clients", () => {
       0,
       0,
     ]);
-    for (const region of REGIONS)
+    for (const region of REGIONS) {
       applyMessage(state, {
         kind: "roster",
         at: epochMs(NOW),
@@ -80,6 +80,7 @@ describe("the overview of limited clients", () => {
         hashes: region === "weur" ? [hash, ...others.map((_, bot) => createHash((1 + bot) * 2 ** 80))] : [],
         numbers: region === "weur" ? [numbers, ...others].flat() : [],
       });
+    }
     const overview = getOverview(state);
     expect(overview).toMatchObject({ clients: 301, isAtLeast: false });
     expect(overview.lines).toMatchObject([

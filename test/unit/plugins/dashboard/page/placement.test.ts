@@ -19,10 +19,11 @@ describe("badges on the map", () => {
     for (const [index, spot] of spots.entries()) {
       expect(spot.x).toBeGreaterThanOrEqual(margin.x);
       expect(spot.y).toBeLessThanOrEqual(size.y - margin.y);
-      for (const other of spots.slice(index + 1))
+      for (const other of spots.slice(index + 1)) {
         expect(Math.hypot((spot.x - other.x) / spacing.x, (spot.y - other.y) / spacing.y)).toBeGreaterThan(
           0.97,
         );
+      }
     }
     expect(spreadPoints(places, spacing, size, margin)).toEqual(spots);
   });

@@ -15,8 +15,9 @@ describe("a rule's settings in the dashboard", () => {
   it("add a client's leased quota and threshold to its details only if they are enabled", () => {
     const row = { ahead: 5, threshold: 2 };
     const account = { lent: 8 };
-    for (const off of [{}, { lease: 0, grace: 0, strict: 0 }])
+    for (const off of [{}, { lease: 0, grace: 0, strict: 0 }]) {
       expect(getSettingFacts(off, row, account)).toEqual({ lent: null, threshold: null });
+    }
     const all = { excessMax: 0.05, lease: "auto", strict: 4 } as const;
     expect(getSettingFacts(all, row, account)).toEqual({ lent: "8, 5 left", threshold: "2" });
     // An isolate's report may be older than the return of its lease, so the owner's figure is the maximum.

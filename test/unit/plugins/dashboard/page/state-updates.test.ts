@@ -174,8 +174,9 @@ describe("requests per second", () => {
       ...counts(at, { LHR: [0, all] }),
       region: "afr",
     });
-    for (const message of [counts(NOW, { LHR: [0, 0] }), countsInAfrica(NOW, 0)])
+    for (const message of [counts(NOW, { LHR: [0, 0] }), countsInAfrica(NOW, 0)]) {
       applyMessage(state, message);
+    }
     applyMessage(state, counts(NOW + 1_000, { LHR: [0, 100] }));
     applyMessage(state, countsInAfrica(NOW + 1_000, 3));
     expect(state.series.rates.get("LHR")).toBe(103);

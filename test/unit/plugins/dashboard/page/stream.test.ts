@@ -22,7 +22,9 @@ function getStatus(respond: () => Response): Promise<StreamStatus> {
       token: "token",
       onMessage: () => undefined,
       onStatus: (status) => {
-        if (status.kind === "connecting") return;
+        if (status.kind === "connecting") {
+          return;
+        }
         stop();
         resolve(status);
       },

@@ -53,7 +53,9 @@ function deny(set: LimitedClientSet, now: EpochMs, denied: Denial): void {
 /** Encodes and decodes a delta, as sending it does. */
 function transmit(delta: LimitedSetDelta): LimitedSetDelta {
   const decoded = decode(limitedSetDeltaSchema, encode(delta));
-  if (!decoded.ok) throw new Error(decoded.error);
+  if (!decoded.ok) {
+    throw new Error(decoded.error);
+  }
   return decoded.value;
 }
 
@@ -74,8 +76,9 @@ describe("limited clients", () => {
       const hub = new LimitedClientSet();
       for (const isolate of [0, 1]) {
         const local = new LimitedClientSet();
-        for (let client = 0; client < 2_000; client += 1)
+        for (let client = 0; client < 2_000; client += 1) {
           deny(local, at(client + region + isolate), { client });
+        }
         hub.merge(transmit(local.getDelta(NEVER, at(2_002))), at(2_003));
       }
       worker.merge(transmit(hub.getDelta(NEVER, at(2_010))), at(2_011));
@@ -89,7 +92,9 @@ describe("limited clients", () => {
 
   it("are not restored by an isolate's delta after they have been erased", () => {
     const [local, hub] = [new LimitedClientSet(), new LimitedClientSet()];
-    for (const client of [1, 2]) deny(local, T0, { client });
+    for (const client of [1, 2]) {
+      deny(local, T0, { client });
+    }
     const delta = transmit(local.getDelta(NEVER, T0));
     hub.merge(delta, T0, (hash) => hash !== delta.hashes[0]);
     expect(hub.listLimited(T0).map(({ hash }) => hash)).toEqual([delta.hashes[1]]);
@@ -97,7 +102,9 @@ describe("limited clients", () => {
 
   it("are counted once in total and once per rule if two rules limit them", () => {
     const set = new LimitedClientSet();
-    for (const rule of ["login", "search"]) deny(set, T0, { client: 1, rule });
+    for (const rule of ["login", "search"]) {
+      deny(set, T0, { client: 1, rule });
+    }
     deny(set, T0, { client: 2 });
     const { clients, rules } = summarize(set, T0);
     expect({ clients, rules }).toEqual({
@@ -137,8 +144,9 @@ describe("limited clients", () => {
   it("stay as ended for a day after they got quota, but only the latest ones", () => {
     const hub = new LimitedClientSet();
     const getHash = (client: number): string => hex(mix(client, 1)).repeat(4);
-    for (let client = 0; client <= ENDED_MAX; client += 1)
+    for (let client = 0; client <= ENDED_MAX; client += 1) {
       hub.addEnded("search", getHash(client), at(client));
+    }
 
     const { hashes, ended } = transmit(hub.getDelta(NEVER, at(3_600_000)));
     expect([hashes.length, ended?.length]).toEqual([ENDED_MAX, ENDED_MAX]);
@@ -150,7 +158,9 @@ describe("limited clients", () => {
     const set = new LimitedClientSet();
     let deltas = 0;
     for (let second = 0; second < 60; second += 1) {
-      for (let ms = 0; ms < 10; ms += 1) deny(set, at(1_000 * second + ms), { client: 1 });
+      for (let ms = 0; ms < 10; ms += 1) {
+        deny(set, at(1_000 * second + ms), { client: 1 });
+      }
       deltas += Number(set.getDelta(at(1_000 * second), at(1_000 * second + 500)).hashes.length > 0);
     }
     // An entry is resent every 20 s, and whenever its number of rejections doubles.
@@ -162,11 +172,17 @@ describe("limited clients", () => {
     (times) => {
       const [hub, all] = [new LimitedClientSet(), times * LIMITED_SET_MAX];
       const isolates = [new LimitedClientSet(), new LimitedClientSet(), new LimitedClientSet()];
-      for (let client = 0; client < all; client += 1)
+      for (let client = 0; client < all; client += 1) {
         // The first isolate sees only a few clients, so its set is exact.
-        for (const [index, isolate] of isolates.entries())
-          if (index > 0 || client < 1_000) deny(isolate, at(Math.floor((10_000 * client) / all)), { client });
-      for (const isolate of isolates) hub.merge(transmit(isolate.getDelta(NEVER, at(10_000))), at(10_001));
+        for (const [index, isolate] of isolates.entries()) {
+          if (index > 0 || client < 1_000) {
+            deny(isolate, at(Math.floor((10_000 * client) / all)), { client });
+          }
+        }
+      }
+      for (const isolate of isolates) {
+        hub.merge(transmit(isolate.getDelta(NEVER, at(10_000))), at(10_001));
+      }
       const { clients, isEstimate } = summarize(hub, at(10_001));
       expect(isEstimate).toBe(true);
       expect(Math.abs(clients - all) / all).toBeLessThan(0.05);
@@ -176,9 +192,13 @@ describe("limited clients", () => {
 
   it("are counted exactly again after a flood, even if some of its clients continue", () => {
     const set = new LimitedClientSet();
-    for (let client = 0; client < (isFull ? 20 : 5) * LIMITED_SET_MAX; client += 1) deny(set, T0, { client });
+    for (let client = 0; client < (isFull ? 20 : 5) * LIMITED_SET_MAX; client += 1) {
+      deny(set, T0, { client });
+    }
     for (let second = 1; second < 180; second += 1) {
-      for (let client = 0; client < 100; client += 1) deny(set, at(1_000 * second), { client });
+      for (let client = 0; client < 100; client += 1) {
+        deny(set, at(1_000 * second), { client });
+      }
       set.getDelta(at(1_000 * second), at(1_000 * second));
     }
     expect(summarize(set, at(180_000))).toMatchObject({ clients: 100, isEstimate: false });
@@ -188,8 +208,14 @@ describe("limited clients", () => {
 describe("the summary of an attack", () => {
   const summarizeAttack = (others: readonly Denial[], botnet: Omit<Denial, "client"> = {}) => {
     const set = new LimitedClientSet();
-    for (const denial of others) for (let times = 0; times < 40; times += 1) deny(set, at(times), denial);
-    for (let client = 0; client < 1_799; client += 1) deny(set, at(100), { client, ...botnet });
+    for (const denial of others) {
+      for (let times = 0; times < 40; times += 1) {
+        deny(set, at(times), denial);
+      }
+    }
+    for (let client = 0; client < 1_799; client += 1) {
+      deny(set, at(100), { client, ...botnet });
+    }
     return summarize(set, at(200));
   };
 
@@ -210,10 +236,14 @@ describe("the summary of an attack", () => {
 
   it("lists a regular client separately, even if it was rejected only once like the others", () => {
     const set = new LimitedClientSet();
-    for (let client = 0; client < 100; client += 1) deny(set, T0, { client, isRegular: client === 42 });
+    for (let client = 0; client < 100; client += 1) {
+      deny(set, T0, { client, isRegular: client === 42 });
+    }
     expect(summarize(set, at(1)).listed).toMatchObject([{ reason: "regular" }]);
     // If many clients are regulars, the limit itself is too low, so none is singled out.
-    for (let client = 200; client < 300; client += 1) deny(set, T0, { client, isRegular: true });
+    for (let client = 200; client < 300; client += 1) {
+      deny(set, T0, { client, isRegular: true });
+    }
     const { listed, groups } = summarize(set, at(1));
     expect(listed).toEqual([]);
     expect(groups).toMatchObject([{ clients: 200, regulars: 101 }]);
@@ -221,7 +251,9 @@ describe("the summary of an attack", () => {
 
   it("lists each client separately if there are only a few", () => {
     const set = new LimitedClientSet();
-    for (let client = 0; client < 20; client += 1) deny(set, T0, { client, path: "GET /" });
+    for (let client = 0; client < 20; client += 1) {
+      deny(set, T0, { client, path: "GET /" });
+    }
     const { listed, groups } = summarize(set, T0);
     expect([listed.length, groups.length, listed[0]?.reason]).toEqual([20, 0, undefined]);
   });

@@ -37,7 +37,9 @@ function buildHubMetrics() {
   tally.drainPaidByLease(paid);
   paid[1] = (paid[1] ?? 0) + 2;
   tally.drainPaidByLease(paid);
-  for (const ms of [3, 5, 80, 9_000]) tally.countRoundTrip(ms);
+  for (const ms of [3, 5, 80, 9_000]) {
+    tally.countRoundTrip(ms);
+  }
   const { rules, ...counted } = tally.toReading(tally.snapshot());
   const report = decodeReport(
     encodeReport({
@@ -60,7 +62,9 @@ function buildHubMetrics() {
     }),
   );
   const reports = new Reports();
-  if (report.ok) reports.addReport(report.value, T0);
+  if (report.ok) {
+    reports.addReport(report.value, T0);
+  }
   return { ...reports.getMetrics(T0), found: new Map([["follows", 6]]) };
 }
 
@@ -137,8 +141,11 @@ describe("the OpenMetrics output", () => {
     expect(families).toEqual(METRICS.map(({ name }) => name));
     let family = "";
     for (const line of lines) {
-      if (line.startsWith("# TYPE ")) family = line.split(" ")[2] ?? "";
-      else if (line !== "" && !line.startsWith("#")) expect(line.startsWith(family)).toBe(true);
+      if (line.startsWith("# TYPE ")) {
+        family = line.split(" ")[2] ?? "";
+      } else if (line !== "" && !line.startsWith("#")) {
+        expect(line.startsWith(family)).toBe(true);
+      }
     }
     expect(text.endsWith("\n# EOF\n")).toBe(true);
   });

@@ -32,21 +32,28 @@ describe("data points", () => {
     let written = 0;
     const sample = (event: PointEvent, ms: number) => {
       const point = points.sample(event, epochMs(T0 + ms));
-      if (point === undefined) return;
+      if (point === undefined) {
+        return;
+      }
       written += 1;
       const kind = `${point.blobs[0]} ${point.blobs[1]}`;
       weights.set(kind, (weights.get(kind) ?? 0) + point.doubles[1]);
     };
     for (let ms = 0; ms < 10_000; ms += 1) {
       sample(denial, ms);
-      if (ms % 3 === 0) sample({ ...denial, rule: "site" }, ms);
-      if (ms % 7 === 0) sample({ ...denial, event: "claim" }, ms);
+      if (ms % 3 === 0) {
+        sample({ ...denial, rule: "site" }, ms);
+      }
+      if (ms % 7 === 0) {
+        sample({ ...denial, event: "claim" }, ms);
+      }
     }
     expect(written).toBeLessThanOrEqual(11 * POINTS_PER_SECOND);
     expect(written).toBeGreaterThanOrEqual(10 * POINTS_PER_SECOND - 1);
     // One more point of each kind, once the budget has refilled, flushes the pending weights.
-    for (const part of [{}, { rule: "site" }, { event: "claim" as const }])
+    for (const part of [{}, { rule: "site" }, { event: "claim" as const }]) {
       sample({ ...denial, ...part }, 20_000);
+    }
     expect(Object.fromEntries(weights)).toEqual({
       "denial login": 10_001,
       "denial site": 3_335,
@@ -61,7 +68,9 @@ describe("data points", () => {
       computed += 1;
       return "";
     };
-    for (let event = 0; event < 1_000; event += 1) points.sample({ ...denial, key }, epochMs(T0));
+    for (let event = 0; event < 1_000; event += 1) {
+      points.sample({ ...denial, key }, epochMs(T0));
+    }
     expect(computed).toBe(POINTS_PER_SECOND);
   });
 });

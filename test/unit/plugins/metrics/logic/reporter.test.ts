@@ -84,7 +84,9 @@ describe("an isolate's reports", () => {
   it("are sent five seconds after the first request if the isolate is busy", () => {
     const { tally, begin, poll } = createIsolate("x");
     begin(0);
-    for (let count = 0; count < REPORT_BUSY_REQUESTS; count++) tally.countUnlimited();
+    for (let count = 0; count < REPORT_BUSY_REQUESTS; count++) {
+      tally.countUnlimited();
+    }
     expect(poll(REPORT_INTERVAL_MIN - 1)).toBeUndefined();
     expect(readMessage(poll(REPORT_INTERVAL_MIN)).unlimited).toBe(REPORT_BUSY_REQUESTS);
     expect(poll(2 * REPORT_INTERVAL_MIN)).toBeUndefined();
@@ -94,7 +96,9 @@ describe("an isolate's reports", () => {
     const { tally, begin, poll } = createIsolate("x");
     begin(0);
     for (let ms = 0; ms < CONTEXT_MS; ms += POLL_INTERVAL) {
-      if (ms % 5_000 === 0) tally.countUnlimited();
+      if (ms % 5_000 === 0) {
+        tally.countUnlimited();
+      }
       expect(poll(ms)).toBeUndefined();
     }
     expect(readMessage(poll(CONTEXT_MS)).unlimited).toBe(6);
@@ -104,9 +108,15 @@ describe("an isolate's reports", () => {
     const { tally, begin, poll } = createIsolate("x");
     let reported = 0;
     for (let ms = 0; ms < 10 * CONTEXT_MS; ms += POLL_INTERVAL) {
-      if (ms % (CONTEXT_MS - POLL_INTERVAL) === 0) begin(ms);
-      if (ms % 5_000 === 0) tally.countUnlimited();
-      if (poll(ms) !== undefined) reported = ms;
+      if (ms % (CONTEXT_MS - POLL_INTERVAL) === 0) {
+        begin(ms);
+      }
+      if (ms % 5_000 === 0) {
+        tally.countUnlimited();
+      }
+      if (poll(ms) !== undefined) {
+        reported = ms;
+      }
       expect(ms - reported).toBeLessThanOrEqual(REPORT_INTERVAL_MAX + POLL_INTERVAL);
     }
   });
@@ -178,7 +188,9 @@ describe("an isolate's reports", () => {
     reporter.markLost();
     expect(reporter.getInterval(at(90_000))).toBe(REPORT_INTERVAL_MAX);
     // A receipt may arrive twice.
-    for (const _ of [1, 2]) reporter.onReply({ source: "x.1", seq: 2 });
+    for (const _ of [1, 2]) {
+      reporter.onReply({ source: "x.1", seq: 2 });
+    }
     expect(reporter.getInterval(at(90_000))).toBeUndefined();
     tally.countUnlimited();
     begin(200_000);
@@ -260,14 +272,18 @@ function runScenario(events: readonly Event[]) {
     begin(now);
     now += CONTEXT_MS;
     const message = poll(now);
-    if (message?.method !== "report") return;
+    if (message?.method !== "report") {
+      return;
+    }
     if (delivery === "lost") {
       scheduler.onReply(message, undefined, at(now));
       return;
     }
     sent.push(message.body as Uint8Array);
     const receipt = hub.store.store(readReport(message.body), at(now));
-    if (delivery === "twice") hub.store.store(readReport(message.body), at(now));
+    if (delivery === "twice") {
+      hub.store.store(readReport(message.body), at(now));
+    }
     scheduler.onReply(
       message,
       delivery === "reply-lost" ? undefined : { value: encodeReceipt(receipt) },
@@ -278,22 +294,33 @@ function runScenario(events: readonly Event[]) {
     if (event.kind === "request") {
       const { tally } = isolates[event.isolate] as (typeof isolates)[number];
       const rule = rules[event.rule];
-      if (rule === undefined) tally.countUnlimited();
-      else tally.countDecision(createDecision(event.rule));
+      if (rule === undefined) {
+        tally.countUnlimited();
+      } else {
+        tally.countDecision(createDecision(event.rule));
+      }
       const name = rule?.name ?? "unlimited";
       expected[name] = (expected[name] ?? 0) + 1;
-    } else if (event.kind === "report") report(event.isolate, event.delivery);
-    else if (event.kind === "restart") hub.restart(at(now));
-    else if (event.kind === "time") now += event.ms;
-    else {
+    } else if (event.kind === "report") {
+      report(event.isolate, event.delivery);
+    } else if (event.kind === "restart") {
+      hub.restart(at(now));
+    } else if (event.kind === "time") {
+      now += event.ms;
+    } else {
       // Deliver an old report again, as if it had been delayed for a long time.
       const frame = sent[event.index % Math.max(1, sent.length)];
-      if (frame !== undefined) hub.store.store(readReport(frame), at(now));
+      if (frame !== undefined) {
+        hub.store.store(readReport(frame), at(now));
+      }
     }
   }
   // Two rounds are needed: an unacknowledged report is sent first, and the newer counts after it.
-  for (const round of [0, 1])
-    for (const index of isolates.keys()) report(index, round === 0 ? "ok" : "twice");
+  for (const round of [0, 1]) {
+    for (const index of isolates.keys()) {
+      report(index, round === 0 ? "ok" : "twice");
+    }
+  }
   hub.restart(at(now));
   return { expected, actual: getTotals(hub, at(now)) };
 }
@@ -305,9 +332,11 @@ describe("the keys that isolates report to a hub", () => {
     const keys = Array.from({ length: KEYS_REPORTED_MAX }, (_, index) =>
       createKey(KEYS_REPORTED_MAX - index),
     );
-    for (const seq of [1, 2])
-      for (let index = 0; index < isolates; index++)
+    for (const seq of [1, 2]) {
+      for (let index = 0; index < isolates; index++) {
         reports.addReport({ ...createMinimalReport(`s${index}`), seq, keys }, at(0));
+      }
+    }
     const kept = reports.listKeys(at(0));
     expect(kept).toHaveLength(KEYS_RETAINED_MAX);
     expect(Math.min(...kept.map(({ used }) => used))).toBe(KEYS_REPORTED_MAX - 4);
@@ -366,7 +395,7 @@ describe("a hub's totals", () => {
     const request = (isolate: number) => ({ kind: "request", isolate, rule: 2 }) as const;
     const report = (isolate: number, delivery: "ok" | "lost" | "reply-lost") =>
       ({ kind: "report", isolate, delivery }) as const;
-    for (const delivery of ["lost", "reply-lost"] as const)
+    for (const delivery of ["lost", "reply-lost"] as const) {
       for (const restart of [[], [{ kind: "restart" } as const]]) {
         const { expected, actual } = runScenario([
           ...[request(0), report(0, "ok"), request(0), report(0, delivery)],
@@ -375,12 +404,14 @@ describe("a hub's totals", () => {
         ]);
         expect(actual).toEqual(expected);
       }
+    }
   });
 
   it("are unchanged when isolates are archived because they are too old or too many", () => {
     const reports = new Reports();
-    for (let index = 0; index < REPORTERS_MAX + 3; index++)
+    for (let index = 0; index < REPORTERS_MAX + 3; index++) {
       reports.addReport(createMinimalReport(`s${index}`), at(index));
+    }
     expect(reports.compact(at(REPORTERS_MAX + 3))).toEqual({ archived: ["s0", "s1", "s2"], base: true });
     expect(reports.size).toBe(REPORTERS_MAX);
     expect(reports.getMetrics(at(REPORTERS_MAX + 3)).unlimited).toBe(REPORTERS_MAX + 3);

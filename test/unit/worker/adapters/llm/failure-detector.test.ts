@@ -23,7 +23,8 @@ it.each([
   [{ event_type: "content.delta", delta: { text: "Hi" } }, undefined],
 ])("a stream that fails after %j has used %s tokens", (first, tokens) => {
   const reader = new TokenUsageReader();
-  for (const event of [first, { error: { message: "Overloaded" } }])
+  for (const event of [first, { error: { message: "Overloaded" } }]) {
     reader.read(new TextEncoder().encode(`data: ${JSON.stringify(event)}\n\n`));
+  }
   expect(reader.getUsage(true)?.totalTokens).toBe(tokens);
 });

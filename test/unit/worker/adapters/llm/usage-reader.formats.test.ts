@@ -8,7 +8,9 @@ function readUsage(body: string, isComplete = true): TokenUsage | undefined {
   const bytes = new TextEncoder().encode(body);
   const [whole, split] = [new TokenUsageReader(), new TokenUsageReader()];
   whole.read(bytes);
-  for (const byte of bytes) split.read(Uint8Array.of(byte));
+  for (const byte of bytes) {
+    split.read(Uint8Array.of(byte));
+  }
   expect(split.getUsage(isComplete)).toEqual(whole.getUsage(isComplete));
   return whole.getUsage(isComplete);
 }

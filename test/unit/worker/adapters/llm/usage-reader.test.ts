@@ -10,7 +10,9 @@ const encode = (text: string): Uint8Array => new TextEncoder().encode(text);
 
 function readUsage(chunks: readonly (string | Uint8Array)[], isComplete = true): TokenUsage | undefined {
   const reader = new TokenUsageReader();
-  for (const chunk of chunks) reader.read(typeof chunk === "string" ? encode(chunk) : chunk);
+  for (const chunk of chunks) {
+    reader.read(typeof chunk === "string" ? encode(chunk) : chunk);
+  }
   return reader.getUsage(isComplete);
 }
 
@@ -19,16 +21,18 @@ describe.each(STREAMS)("a stream in the format $name", ({ events, usage }) => {
     "reports its usage when it is split at any byte, with the line end %j",
     (end) => {
       const bytes = encode(events.join("").replaceAll("\n", end));
-      for (let at = 0; at <= bytes.length; at += 1)
+      for (let at = 0; at <= bytes.length; at += 1) {
         expect(readUsage([bytes.subarray(0, at), bytes.subarray(at)])).toEqual(usage);
+      }
       expect(readUsage(Array.from(bytes, (byte) => Uint8Array.of(byte)))).toEqual(usage);
     },
   );
 
   it("never reports a partial usage when it is cut short", () => {
     const bytes = encode(events.join(""));
-    for (let at = 0; at <= bytes.length; at += 1)
+    for (let at = 0; at <= bytes.length; at += 1) {
       expect([undefined, usage]).toContainEqual(readUsage([bytes.subarray(0, at)], false));
+    }
     expect(readUsage(events.slice(0, -1), false)).toBeUndefined();
   });
 
@@ -93,8 +97,9 @@ it.each([
     [7, 5],
   ],
 ])("reads the JSON of %s", (_, body, [inputTokens, outputTokens]) => {
-  for (const indent of [0, 2])
+  for (const indent of [0, 2]) {
     expect(readUsage([JSON.stringify(body, null, indent)])).toMatchObject({ inputTokens, outputTokens });
+  }
 });
 
 it.each([
@@ -128,11 +133,19 @@ describe("readTokenUsage", () => {
 
   it.each([0, 2, events.length])("can be called after %i events have been sent", async (sent) => {
     const capture = Object.assign(new ResponseBodyCapture(), { isWanted: true });
-    for (const event of events.slice(0, sent)) capture.read(encode(event));
-    if (sent === events.length) capture.end(true);
+    for (const event of events.slice(0, sent)) {
+      capture.read(encode(event));
+    }
+    if (sent === events.length) {
+      capture.end(true);
+    }
     const reading = readTokenUsage(capture.body);
-    for (const event of events.slice(sent)) capture.read(encode(event));
-    if (sent < events.length) capture.end(true);
+    for (const event of events.slice(sent)) {
+      capture.read(encode(event));
+    }
+    if (sent < events.length) {
+      capture.end(true);
+    }
     expect(await reading).toEqual(usage);
   });
 
@@ -140,7 +153,9 @@ describe("readTokenUsage", () => {
     const capture = Object.assign(new ResponseBodyCapture(), { isWanted: true });
     capture.read(encode(`${events[0]}: ${"x".repeat(70_000)}\n\n`));
     const reading = readTokenUsage(capture.body);
-    for (const event of events.slice(1)) capture.read(encode(event));
+    for (const event of events.slice(1)) {
+      capture.read(encode(event));
+    }
     capture.end(true);
     expect(await reading).toBeUndefined();
   });

@@ -8,7 +8,9 @@ import {
 
 /** Sends `count` requests, the last of them `lastAfterMs` after the others. Returns the result for the last. */
 function sendRequests(check: FinishStageCheck, count: number, lastAfterMs: number): boolean {
-  for (let index = 1; index < count; index += 1) check.onRequest(epochMs(1_000));
+  for (let index = 1; index < count; index += 1) {
+    check.onRequest(epochMs(1_000));
+  }
   return check.onRequest(epochMs(1_000 + lastAfterMs));
 }
 
