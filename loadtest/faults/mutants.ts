@@ -21,9 +21,8 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     name: "an owner replies before it writes",
     edit: {
       file: "coordinator/owner-role.ts",
-      find: "for (const [name, row] of rows) this.#ctx.storage.kv.put(ROW_PREFIX + name, row);",
-      replace:
-        "for (const [name, row] of rows) setTimeout(() => this.#ctx.storage.kv.put(ROW_PREFIX + name, row), 3_000);",
+      find: "this.#ctx.storage.kv.put(ROW_PREFIX + name, row);",
+      replace: "setTimeout(() => this.#ctx.storage.kv.put(ROW_PREFIX + name, row), 3_000);",
     },
     check: "overshoot",
   },

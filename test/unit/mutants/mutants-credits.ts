@@ -32,11 +32,7 @@ export const CREDIT_MUTANTS: readonly Mutant[] = [
   createMutant(
     "the row lacks the credits",
     3,
-    edit(
-      "owner/credits/record.ts",
-      "if (account.credits === undefined) return records;",
-      "if (account.key) return records;",
-    ),
+    edit("owner/credits/record.ts", "if (account.credits === undefined) {", "if (account.key) {"),
     ["sleep"],
   ),
   createMutant(
@@ -84,7 +80,11 @@ export const CREDIT_MUTANTS: readonly Mutant[] = [
   createMutant(
     "credits pay for own quota that a reservation releases",
     1,
-    edit("owner/credits/reservations.ts", "if (amount <= 0) return;", "if (account.key) return;"),
+    edit(
+      "owner/credits/reservations.ts",
+      "if (amount <= 0) {\n    return;",
+      "if (account.key) {\n    return;",
+    ),
   ),
   createMutant("a refund returns no credits", 1, editCredits("refunded, refunded, now", "refunded, 0, now")),
   createMutant(

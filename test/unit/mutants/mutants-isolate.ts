@@ -196,8 +196,8 @@ export const MODEL_CHECKER_MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         "isolate/blocks.ts",
-        "if (after(this.#receivedAt, durationMs(2 * this.limits.rule.window)) > now) return;",
-        "if (now > 0) return;",
+        "if (after(this.#receivedAt, durationMs(2 * this.limits.rule.window)) > now) {",
+        "if (now > 0) {",
       ),
     ],
     caughtBy: ["bans-enforced"],

@@ -101,8 +101,8 @@ export const LIMIT_MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         "owner/request-limit.ts",
-        "if (isManual || codeLimit === undefined) return current;",
-        "if (isManual) return current;\n  if (codeLimit === undefined) return undefined;",
+        "if (isManual || codeLimit === undefined) {\n    return current;",
+        "if (isManual) {\n    return current;\n  }\n  if (codeLimit === undefined) {\n    return undefined;",
       ),
     ],
     caughtBy: ["own-limit", "limit-no-false-rejections", "escalation"],
@@ -184,8 +184,8 @@ export const LIMIT_MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         "owner/request-limit.ts",
-        "  if (autoBan === undefined) return false;",
-        "  if (autoBan === undefined) return false;\n  if (policy.blockForMs !== account.policy.blockForMs) return true;",
+        "if (autoBan.shadow === true && policy.shadow !== true) {",
+        "if (policy.blockForMs !== account.policy.blockForMs) {\n    return true;\n  }\n  if (autoBan.shadow === true && policy.shadow !== true) {",
       ),
     ],
     caughtBy: ["bans", "escalation"],
@@ -210,8 +210,8 @@ export const LIMIT_MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         "owner/request-limit.ts",
-        "override }) > autoBan.limit) return true;",
-        "override }) > autoBan.limit) return false;",
+        "if (getRequestLimit({ policy, override }) > autoBan.limit) {\n    return true;\n  }",
+        "if (getRequestLimit({ policy, override }) > autoBan.limit) {\n    return false;\n  }",
       ),
     ],
     caughtBy: ["limit-no-false-rejections"],
@@ -230,8 +230,8 @@ export const LIMIT_MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         "owner/request-limit.ts",
-        "policy.shadow !== true) return true;",
-        "policy.shadow !== true) return false;",
+        "if (autoBan.shadow === true && policy.shadow !== true) {\n    return true;\n  }",
+        "if (autoBan.shadow === true && policy.shadow !== true) {\n    return false;\n  }",
       ),
     ],
     caughtBy: ["limit-no-false-rejections"],
@@ -250,8 +250,8 @@ export const LIMIT_MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         "owner/request-limit.ts",
-        "  if (!liftsBan) return { override };",
-        "  if (!liftsBan) return { override, ...(!isAutoBanned(account) && { bannedUntil: NEVER }) };",
+        "return { override };",
+        "return { override, ...(!isAutoBanned(account) && { bannedUntil: NEVER }) };",
       ),
     ],
     caughtBy: ["bans"],

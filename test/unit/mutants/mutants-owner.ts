@@ -91,8 +91,8 @@ export const OWNER_MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         "owner/grant.ts",
-        "if (!fits) unpaid.push(",
-        "if (!fits) granted = Math.max(granted, available);\n    if (!fits) unpaid.push(",
+        "unpaid.push({ index, cost, isOpen, waitedMs: request.waitedMs?.[index] ?? 0 });",
+        "granted = Math.max(granted, available);\n    }\n    if (!fits) {\n      unpaid.push({ index, cost, isOpen, waitedMs: request.waitedMs?.[index] ?? 0 });",
       ),
     ],
     caughtBy: ["no-false-rejections", "retry-after", "decided-in-time"],

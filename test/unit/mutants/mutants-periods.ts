@@ -7,7 +7,7 @@ export const PERIOD_MUTANTS: readonly Mutant[] = [
   {
     name: "a window does not start with the first request",
     seed: 7,
-    edits: [edit("owner/first-request-window.ts", "if (!isOpen) startWindow(account, now);", "")],
+    edits: [edit("owner/first-request-window.ts", "if (!isOpen) {\n    startWindow(account, now);\n  }", "")],
     caughtBy: ["period-end", "period-limit"],
     ...NO_FAULTS,
   },

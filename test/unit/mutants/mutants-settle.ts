@@ -13,8 +13,8 @@ export const SETTLE_MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         "isolate/lease-balance.ts",
-        "      else this.#usage.add(reservation.cost, reservation.until);",
-        "",
+        "} else {\n        this.#usage.add(reservation.cost, reservation.until);\n      }",
+        "}\n",
       ),
     ],
     caughtBy,
@@ -66,8 +66,16 @@ export const SETTLE_MUTANTS: readonly Mutant[] = [
         "const isHeld = slot !== undefined && slot.heldAt !== NEVER;",
         "const isHeld = slot === undefined || slot.heldAt !== NEVER;",
       ),
-      edit("owner/queue-commands.ts", "if (isHeld) confirmSlot(", "if (isHeld && slot) confirmSlot("),
-      edit("owner/queue-commands.ts", "if (isHeld) chargeSlots(", "if (isHeld && slot) chargeSlots("),
+      edit(
+        "owner/queue-commands.ts",
+        "if (isHeld) {\n    confirmSlot(account, slot, now);",
+        "if (isHeld && slot) {\n    confirmSlot(account, slot, now);",
+      ),
+      edit(
+        "owner/queue-commands.ts",
+        "if (isHeld) {\n    chargeSlots(account, [{ slot, at: getChargeTime(slot, now), cost: held }], now);",
+        "if (isHeld && slot) {\n    chargeSlots(account, [{ slot, at: getChargeTime(slot, now), cost: held }], now);",
+      ),
       edit("owner/queue-commands.ts", "if (isHeld && spent <", "if (isHeld && slot && spent <"),
       edit("owner/queue-commands.ts", "(cost ?? slot.cost)", "(cost ?? 0)"),
     ],

@@ -23,8 +23,8 @@ export const SHEDDING_MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         "owner/shedding.ts",
-        "if (!isCutOff(key, cutoff)) return false;",
-        "if (!cutoff) return before.claimedUntil <= now;",
+        "if (!isCutOff(key, cutoff)) {\n    return false;",
+        "if (!cutoff) {\n    return before.claimedUntil <= now;",
       ),
     ],
     ...SMALL_HUBS,
