@@ -8,7 +8,7 @@ import { encodeAnnouncements } from "../shared/protocol/announcements.ts";
 import type { Announcement } from "../shared/protocol/messages.ts";
 import { LEASE_SCHEMA } from "../shared/protocol/schema.ts";
 import { type DurationMs, durationMs, epochMs } from "../shared/time.ts";
-import { RefusedAnnouncements } from "./refused-announcements.ts";
+import { RefusedAnnouncements } from "./owner/refused-announcements.ts";
 
 /**
  * With the shortest window, an owner deletes an account 4 s after a command, and a hub ignores older

@@ -13,7 +13,7 @@ import { SWEEP_INTERVAL } from "../shared/owner/accounts.ts";
 import { REGIONS } from "../shared/places/region.ts";
 import { epochMs } from "../shared/time.ts";
 import { Alarm } from "./alarm.ts";
-import { HubRole } from "./hub-role.ts";
+import { HubRole } from "./hub/hub-role.ts";
 import {
   findRolePlugin,
   hasPluginData,
@@ -22,7 +22,7 @@ import {
   type RolePluginName,
 } from "./missing-plugins.ts";
 import { getObjectName, requireName, storeName } from "./object-name.ts";
-import { OwnerRole } from "./owner-role.ts";
+import { OwnerRole } from "./owner/owner-role.ts";
 import type { ObjectHost, PluginRole } from "./plugin.ts";
 import type { ObjectPluginSet } from "./plugin-set.ts";
 

@@ -6,9 +6,9 @@ import {
   SECRET,
   type SecretBinding,
   type VariableKind,
-} from "../shared/rules/variable-kinds.ts";
-import { VARIABLE_TABLE } from "../shared/rules/variable-table.ts";
-import { formatVariableProblem, parseBoolean } from "../shared/rules/variables.ts";
+} from "../shared/rules/variables/variable-kinds.ts";
+import { VARIABLE_TABLE } from "../shared/rules/variables/variable-table.ts";
+import { formatVariableProblem, parseBoolean } from "../shared/rules/variables/variables.ts";
 import type { KeyOwnerMethods, RegionHubMethods } from "./object-methods.ts";
 import { withTimeout } from "./timer.ts";
 

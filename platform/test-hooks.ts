@@ -2,7 +2,7 @@
  * The points at which `onecount/testing` and the in-memory runtime for Node take over. A deployed Worker has
  * no hooks. They are stored on the global object, because a test runner may load this package more than once.
  */
-import type { Client } from "../shared/isolate/client.ts";
+import type { Client } from "../shared/isolate/clients/client.ts";
 import type { EventLog } from "../shared/log-events.ts";
 import type { RequestAttributes } from "../shared/request/attributes.ts";
 

@@ -1,5 +1,5 @@
 /** Takes the place of site.ts in a framework's build. It has the same exports, but no engine and no plug-in's code. */
-import type { BuiltInPlugin } from "../worker/engine/plugin.ts";
+import type { BuiltInPlugin } from "../worker/engine/hooks/plugin.ts";
 
 export { LimiterError } from "../worker/library/error.ts";
 export { toResponse } from "../worker/library/to-response.ts";

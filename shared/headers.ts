@@ -6,8 +6,8 @@
  */
 import { type ClientCalendar, getCalendarAlignment } from "./calendar.ts";
 import { withLimit } from "./protocol/limit.ts";
-import { getCapacity } from "./rules/capacity.ts";
-import { isContentLengthCost } from "./rules/response-cost.ts";
+import { getCapacity } from "./rules/bounds/capacity.ts";
+import { isContentLengthCost } from "./rules/costs/response-cost.ts";
 import type { Rule } from "./rules/rule-types.ts";
 import { type EpochMs, NEVER, secondsUntil } from "./time.ts";
 

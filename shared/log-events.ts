@@ -4,7 +4,7 @@
  */
 import { Budget } from "./budget.ts";
 import type { FaultDetails } from "./fault.ts";
-import type { FailureCause } from "./isolate/outage.ts";
+import type { FailureCause } from "./isolate/outages/outage.ts";
 import type { AccountEventName } from "./owner/announcements.ts";
 import type { KeyHash } from "./protocol/policy.ts";
 import type { EpochMs } from "./time.ts";

@@ -6,7 +6,7 @@
  * outlast the outage.
  */
 import type { ClientFlusher } from "../platform/test-hooks.ts";
-import type { Client } from "../shared/isolate/client.ts";
+import type { Client } from "../shared/isolate/clients/client.ts";
 import { PROBE_OVERLOADED_MAX } from "../shared/retry-policy.ts";
 import { epochMs } from "../shared/time.ts";
 

@@ -4,8 +4,8 @@
  */
 
 import { parse, stringify } from "smol-toml";
-import type { ProblemPath } from "../../shared/rules/rule-problem.ts";
-import { isTable } from "../../shared/rules/rule-schema.ts";
+import type { ProblemPath } from "../../shared/rules/parsing/rule-problem.ts";
+import { isTable } from "../../shared/rules/parsing/rule-schema.ts";
 import { formatWorkerFields } from "../config/cf/format.ts";
 import type { ConfigFile } from "../config/config-file.ts";
 import { getValueAt } from "../config/edit/config-change.ts";

@@ -1,8 +1,8 @@
 /** Checks the rules of a parsed file and returns the findings as data. */
 
-import { explainBound } from "../../shared/rules/guarantee.ts";
+import { explainBound } from "../../shared/rules/bounds/guarantee.ts";
+import type { ProblemPath, RuleProblem } from "../../shared/rules/parsing/rule-problem.ts";
 import { getConfiguredName, type Rule } from "../../shared/rules/rule.ts";
-import type { ProblemPath, RuleProblem } from "../../shared/rules/rule-problem.ts";
 import { epochMs } from "../../shared/time.ts";
 import type { ConfigFile } from "../config/config-file.ts";
 import { type Deployment, listDeployments } from "../config/deployments.ts";

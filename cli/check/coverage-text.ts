@@ -1,9 +1,9 @@
 /** Describes in one complete line which requests a rule matches and how it identifies clients. */
 
 import { IPV6_PREFIX_DEFAULT } from "../../shared/request/address.ts";
-import { listExceptions } from "../../shared/rules/exceptions.ts";
+import { listExceptions } from "../../shared/rules/matching/exceptions.ts";
+import { formatValuePattern, isPattern } from "../../shared/rules/matching/value-pattern.ts";
 import type { Conditions, Rule } from "../../shared/rules/rule.ts";
-import { formatValuePattern, isPattern } from "../../shared/rules/value-pattern.ts";
 import { formatNumber } from "../terminal/columns.ts";
 
 /** For example: `POST on /login at example.com from DE or FR, by header:x-api-key`. */

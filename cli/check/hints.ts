@@ -1,5 +1,5 @@
 /** Adds "did you mean" hints to problems about an unknown field name or enum value. */
-import type { RuleProblem } from "../../shared/rules/rule-problem.ts";
+import type { RuleProblem } from "../../shared/rules/parsing/rule-problem.ts";
 import { findNearestWord } from "./nearest.ts";
 
 /** Extracts the field names and quoted values from a problem's `allowed` text. */

@@ -1,5 +1,5 @@
 /** For `check --url`: reports a rotation of KEY_SECRET. */
-import type { SecretRotation } from "../../shared/rules/counter-identity.ts";
+import type { SecretRotation } from "../../shared/rules/ids/counter-identity.ts";
 import { adviseSecret, type Deployment } from "../config/deployments.ts";
 import type { ResetFindings } from "../ids/resets.ts";
 

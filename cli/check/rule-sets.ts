@@ -1,10 +1,15 @@
+import { parseRuleIds, RuleIds } from "../../shared/rules/ids/rule-ids.ts";
+import type { ProblemPath, RuleProblem } from "../../shared/rules/parsing/rule-problem.ts";
+import { isTable } from "../../shared/rules/parsing/rule-schema.ts";
+import {
+  getDefinition,
+  isRuleTable,
+  type RuleTable,
+  toRawRules,
+} from "../../shared/rules/parsing/rule-table.ts";
+import { extractRules } from "../../shared/rules/parsing/rules-text.ts";
 import { type ParsedRules, parseRules, parseRuleTable, type Rule } from "../../shared/rules/rule.ts";
-import { parseRuleIds, RuleIds } from "../../shared/rules/rule-ids.ts";
-import type { ProblemPath, RuleProblem } from "../../shared/rules/rule-problem.ts";
-import { isTable } from "../../shared/rules/rule-schema.ts";
-import { getDefinition, isRuleTable, type RuleTable, toRawRules } from "../../shared/rules/rule-table.ts";
-import { extractRules } from "../../shared/rules/rules-text.ts";
-import { parseBoolean } from "../../shared/rules/variables.ts";
+import { parseBoolean } from "../../shared/rules/variables/variables.ts";
 import { epochMs } from "../../shared/time.ts";
 import type { ConfigFile } from "../config/config-file.ts";
 import { getFileRules } from "../config/config-file.ts";

@@ -3,9 +3,9 @@
  * no longer fit in a variable.
  */
 import { writeFileSync } from "node:fs";
+import type { ProblemPath } from "../../shared/rules/parsing/rule-problem.ts";
+import { extractRules } from "../../shared/rules/parsing/rules-text.ts";
 import { formatProblem, parseRules } from "../../shared/rules/rule.ts";
-import type { ProblemPath } from "../../shared/rules/rule-problem.ts";
-import { extractRules } from "../../shared/rules/rules-text.ts";
 import { type ConfigFile, readConfigFile } from "../config/config-file.ts";
 import { formatCount } from "../terminal/columns.ts";
 import { fail, formatFileError, parseOptions, runCli } from "../terminal/run.ts";

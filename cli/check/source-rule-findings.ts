@@ -1,7 +1,7 @@
 /** The warnings and problems that concern where a Worker's rules are defined. */
 import { quote } from "../../shared/quote.ts";
-import { createProblem, type RuleProblem } from "../../shared/rules/rule-problem.ts";
-import { isTable } from "../../shared/rules/rule-schema.ts";
+import { createProblem, type RuleProblem } from "../../shared/rules/parsing/rule-problem.ts";
+import { isTable } from "../../shared/rules/parsing/rule-schema.ts";
 import type { ConfigFile } from "../config/config-file.ts";
 import { formatTomlKey } from "../config/edit/toml-text.ts";
 import type { Position } from "../config/positions.ts";

@@ -3,12 +3,12 @@
  */
 
 import { findPartKind, isNamedKind } from "../../shared/request/key-part-kinds.ts";
+import { isPattern } from "../../shared/rules/matching/value-pattern.ts";
+import type { ProblemPath } from "../../shared/rules/parsing/rule-problem.ts";
+import { formatFieldPath } from "../../shared/rules/parsing/rule-problem.ts";
+import { THRESHOLD_DEFAULT } from "../../shared/rules/parsing/rule-schema.ts";
+import { EXACT_LIMIT_MAX } from "../../shared/rules/parsing/rule-table.ts";
 import { isEnforced, type Rule } from "../../shared/rules/rule.ts";
-import type { ProblemPath } from "../../shared/rules/rule-problem.ts";
-import { formatFieldPath } from "../../shared/rules/rule-problem.ts";
-import { THRESHOLD_DEFAULT } from "../../shared/rules/rule-schema.ts";
-import { EXACT_LIMIT_MAX } from "../../shared/rules/rule-table.ts";
-import { isPattern } from "../../shared/rules/value-pattern.ts";
 import type { WarningCode } from "../project/warning-codes.ts";
 import type { CodeAnalysis } from "../source/analysis.ts";
 import type { SourceLimiter } from "../source/types.ts";

@@ -2,7 +2,7 @@
  * Reads the Durable Object classes that a configuration declares, through `exports` or the older
  * `migrations`.
  */
-import { isTable } from "../../shared/rules/rule-schema.ts";
+import { isTable } from "../../shared/rules/parsing/rule-schema.ts";
 
 /**
  * The limiter requires SQLite. `unknown` is the storage of a class that was transferred from another Worker.

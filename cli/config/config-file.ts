@@ -2,10 +2,10 @@
 
 import { existsSync } from "node:fs";
 import { basename, dirname, extname, join } from "node:path";
-import type { ProblemPath } from "../../shared/rules/rule-problem.ts";
-import { isTable } from "../../shared/rules/rule-schema.ts";
-import { isRuleTable } from "../../shared/rules/rule-table.ts";
-import { extractRules } from "../../shared/rules/rules-text.ts";
+import type { ProblemPath } from "../../shared/rules/parsing/rule-problem.ts";
+import { isTable } from "../../shared/rules/parsing/rule-schema.ts";
+import { isRuleTable } from "../../shared/rules/parsing/rule-table.ts";
+import { extractRules } from "../../shared/rules/parsing/rules-text.ts";
 import { fail } from "../terminal/run.ts";
 import { readCfConfig } from "./cf/read.ts";
 import { readJson } from "./json.ts";

@@ -10,8 +10,8 @@ import {
   parseTree,
   printParseErrorCode,
 } from "jsonc-parser";
-import type { ProblemPath } from "../../shared/rules/rule-problem.ts";
-import { isTable } from "../../shared/rules/rule-schema.ts";
+import type { ProblemPath } from "../../shared/rules/parsing/rule-problem.ts";
+import { isTable } from "../../shared/rules/parsing/rule-schema.ts";
 import { fail } from "../terminal/run.ts";
 import type { Position, PositionLookup } from "./positions.ts";
 import { formatLookalikeHint } from "./text.ts";

@@ -1,7 +1,7 @@
 /** Reads a project's package.json. */
 import { readFileSync, statSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
-import { isTable } from "../../shared/rules/rule-schema.ts";
+import { isTable } from "../../shared/rules/parsing/rule-schema.ts";
 
 type Table = Readonly<Record<string, unknown>>;
 

@@ -1,6 +1,6 @@
 /** Finds the bindings of a deployment, whatever their kind. */
-import type { ProblemPath } from "../../shared/rules/rule-problem.ts";
-import { isTable } from "../../shared/rules/rule-schema.ts";
+import type { ProblemPath } from "../../shared/rules/parsing/rule-problem.ts";
+import { isTable } from "../../shared/rules/parsing/rule-schema.ts";
 
 export interface Binding {
   readonly name: string;

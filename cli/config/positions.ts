@@ -1,5 +1,5 @@
 /** Maps the path of each table, key and list item to its line and column in the file. */
-import type { ProblemPath } from "../../shared/rules/rule-problem.ts";
+import type { ProblemPath } from "../../shared/rules/parsing/rule-problem.ts";
 
 /** Both are 1-based, as in editors. */
 export interface Position {

@@ -1,9 +1,9 @@
 /** Converts the rules that `init` and the replay propose into the form that a project writes its rules in. */
-import { EVERY_PATH } from "../../shared/rules/path-pattern.ts";
-import { isTable } from "../../shared/rules/rule-schema.ts";
-import type { RawRule } from "../../shared/rules/rule-table.ts";
-import { toRawRules } from "../../shared/rules/rule-table.ts";
-import { extractRules } from "../../shared/rules/rules-text.ts";
+import { EVERY_PATH } from "../../shared/rules/matching/path-pattern.ts";
+import { isTable } from "../../shared/rules/parsing/rule-schema.ts";
+import type { RawRule } from "../../shared/rules/parsing/rule-table.ts";
+import { toRawRules } from "../../shared/rules/parsing/rule-table.ts";
+import { extractRules } from "../../shared/rules/parsing/rules-text.ts";
 
 /** Converts a list of rules to a table by name. Without `match`, a rule in a table would cover no requests. */
 export const toRulesByName = (rules: readonly RawRule[]): Readonly<Record<string, RawRule>> =>

@@ -4,7 +4,7 @@
  */
 import { parse, TomlError } from "smol-toml";
 import { type AST, parseTOML } from "toml-eslint-parser";
-import type { ProblemPath } from "../../shared/rules/rule-problem.ts";
+import type { ProblemPath } from "../../shared/rules/parsing/rule-problem.ts";
 import { fail } from "../terminal/run.ts";
 import { type Position, PositionMap } from "./positions.ts";
 import { formatLookalikeHint } from "./text.ts";

@@ -1,5 +1,5 @@
 /** Checks that a variable fits the platform's size limit. */
-import type { VariableProblem } from "../../shared/rules/variables.ts";
+import type { VariableProblem } from "../../shared/rules/variables/variables.ts";
 
 /** The maximum size of one Worker variable. The platform rejects a deploy that exceeds it. */
 export const VARIABLE_BYTES_MAX = 5 * 1024;

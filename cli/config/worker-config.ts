@@ -2,8 +2,8 @@
  * Reads a Worker's configuration as Wrangler does. One file may describe several deployments (scopes): the
  * top level, each named environment, and the previews of each. They inherit some fields but not others.
  */
-import type { ProblemPath } from "../../shared/rules/rule-problem.ts";
-import { isTable } from "../../shared/rules/rule-schema.ts";
+import type { ProblemPath } from "../../shared/rules/parsing/rule-problem.ts";
+import { isTable } from "../../shared/rules/parsing/rule-schema.ts";
 import { type ClassDeclarations, filterTables, readClassDeclarations } from "./classes.ts";
 import { type Binding, findBindings } from "./other-bindings.ts";
 

@@ -2,8 +2,8 @@
 import { relative, resolve } from "node:path";
 import { isDeepStrictEqual } from "node:util";
 import { quote } from "../../shared/quote.ts";
-import { findImplicitRule } from "../../shared/rules/rule-table.ts";
-import { extractRules } from "../../shared/rules/rules-text.ts";
+import { findImplicitRule } from "../../shared/rules/parsing/rule-table.ts";
+import { extractRules } from "../../shared/rules/parsing/rules-text.ts";
 import type { EpochMs } from "../../shared/time.ts";
 import { findSizeProblems } from "../check/rule-sets.ts";
 import { type ConfigFile, getFileRules, parseConfigFile } from "../config/config-file.ts";

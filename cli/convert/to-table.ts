@@ -2,11 +2,11 @@
 
 import { isDeepStrictEqual } from "node:util";
 import { quote } from "../../shared/quote.ts";
-import { listExceptions } from "../../shared/rules/exceptions.ts";
-import { EVERY_PATH } from "../../shared/rules/path-pattern.ts";
+import { RuleIds } from "../../shared/rules/ids/rule-ids.ts";
+import { listExceptions } from "../../shared/rules/matching/exceptions.ts";
+import { EVERY_PATH } from "../../shared/rules/matching/path-pattern.ts";
+import type { RuleTable } from "../../shared/rules/parsing/rule-table.ts";
 import { parseRules, parseRuleTable, type Rule } from "../../shared/rules/rule.ts";
-import { RuleIds } from "../../shared/rules/rule-ids.ts";
-import type { RuleTable } from "../../shared/rules/rule-table.ts";
 import { applyConfigChange, type ConfigChange } from "../config/edit/config-change.ts";
 import type { SourceLimiter } from "../source/types.ts";
 

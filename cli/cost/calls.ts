@@ -13,10 +13,10 @@
  */
 import { ALGORITHMS } from "../../shared/algorithms/table.ts";
 import { WATCH_LEAD_MAX } from "../../shared/hub/watch-schedule.ts";
-import { REFILL_AT, REFILL_AT_LONG } from "../../shared/isolate/lease-state.ts";
-import { LEASE_AFTER, SLOW_LEASE } from "../../shared/isolate/pace.ts";
-import { LEASE_FRACTION, LEASE_FRACTION_LONG } from "../../shared/owner/grant.ts";
-import { getLeaseTtl, getMaxLeased, isLongWindow } from "../../shared/rules/lease-limits.ts";
+import { REFILL_AT, REFILL_AT_LONG } from "../../shared/isolate/leases/lease-state.ts";
+import { LEASE_AFTER, SLOW_LEASE } from "../../shared/isolate/leases/pace.ts";
+import { LEASE_FRACTION, LEASE_FRACTION_LONG } from "../../shared/owner/leases/grant.ts";
+import { getLeaseTtl, getMaxLeased, isLongWindow } from "../../shared/rules/bounds/lease-limits.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import { getPoissonTail } from "./poisson.ts";
 
@@ -32,7 +32,7 @@ export interface CallEstimate {
   readonly waiting: number;
 }
 
-/** A fast client's lease covers about this much of its traffic (shared/isolate/pace.ts). */
+/** A fast client's lease covers about this much of its traffic (shared/isolate/leases/pace.ts). */
 const FAST_LEASE_MS = 45_000;
 
 /**

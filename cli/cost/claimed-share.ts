@@ -1,12 +1,12 @@
 /** Estimates for how much of the time a client is claimed, if its requests arrive at random at a constant average rate. */
 import { ALGORITHMS } from "../../shared/algorithms/table.ts";
-import { getClaimFraction } from "../../shared/owner/claim.ts";
+import { getClaimFraction } from "../../shared/owner/claims/claim.ts";
 import {
   BRIEF_SAMPLE_MAX,
   getSpreadPlan,
   SAMPLES_TO_CLAIM,
   STORED_FRACTION,
-} from "../../shared/rules/spread-plan.ts";
+} from "../../shared/rules/bounds/spread-plan.ts";
 import { type CallModelRule, estimatePeakUsage } from "./calls.ts";
 import { getPoissonTail } from "./poisson.ts";
 

@@ -1,7 +1,7 @@
-/** Writes the entries of RULE_IDS, which shared/rules/rule-ids.ts reads. */
+/** Writes the entries of RULE_IDS, which shared/rules/ids/rule-ids.ts reads. */
 import { getCalendarWindow } from "../../shared/calendar.ts";
-import type { CounterIdentity } from "../../shared/rules/counter-identity.ts";
-import { hashShape, type RuleIdEntry, variesPerRequest } from "../../shared/rules/rule-ids.ts";
+import type { CounterIdentity } from "../../shared/rules/ids/counter-identity.ts";
+import { hashShape, type RuleIdEntry, variesPerRequest } from "../../shared/rules/ids/rule-ids.ts";
 import type { EpochMs } from "../../shared/time.ts";
 import type { ConfigFile } from "../config/config-file.ts";
 import { formatTomlKey, formatTomlValue } from "../config/edit/toml-text.ts";

@@ -3,8 +3,8 @@
  * that cannot be determined.
  */
 import { quote } from "../../shared/quote.ts";
-import type { CounterIdentity, DeploymentDetails } from "../../shared/rules/counter-identity.ts";
-import { type RuleIdEntry, RuleIds } from "../../shared/rules/rule-ids.ts";
+import type { CounterIdentity, DeploymentDetails } from "../../shared/rules/ids/counter-identity.ts";
+import { type RuleIdEntry, RuleIds } from "../../shared/rules/ids/rule-ids.ts";
 import type { EpochMs } from "../../shared/time.ts";
 import type { Project } from "../project/rules.ts";
 import type { DeployedRules } from "../remote/deployed.ts";

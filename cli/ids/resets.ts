@@ -2,14 +2,14 @@
 
 import { toConfiguredAlgorithm } from "../../shared/algorithms/table.ts";
 import { quote } from "../../shared/quote.ts";
-import type { CounterIdentity } from "../../shared/rules/counter-identity.ts";
+import type { CounterIdentity } from "../../shared/rules/ids/counter-identity.ts";
 import {
   type CounterShape,
   hashShape,
   type RuleIdEntry,
   variesPerRequest,
-} from "../../shared/rules/rule-ids.ts";
-import { IPV4_PREFIX_MAX } from "../../shared/rules/rule-schema.ts";
+} from "../../shared/rules/ids/rule-ids.ts";
+import { IPV4_PREFIX_MAX } from "../../shared/rules/parsing/rule-schema.ts";
 import type { EpochMs } from "../../shared/time.ts";
 import type { ConfigFile } from "../config/config-file.ts";
 import type { Project } from "../project/rules.ts";

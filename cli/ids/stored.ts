@@ -1,9 +1,9 @@
 /** The rules for which a deployed Worker has stored counters, normalized to one format for all releases. */
 import { isConcurrencyLimit, toOwnerAlgorithm } from "../../shared/algorithms/table.ts";
 import type { LiveRule } from "../../shared/protocol/dashboard-stream.ts";
-import type { CounterIdentity } from "../../shared/rules/counter-identity.ts";
-import type { CounterShape } from "../../shared/rules/rule-ids.ts";
-import { hashVersion } from "../../shared/rules/rule-versions.ts";
+import type { CounterIdentity } from "../../shared/rules/ids/counter-identity.ts";
+import type { CounterShape } from "../../shared/rules/ids/rule-ids.ts";
+import { hashVersion } from "../../shared/rules/ids/rule-versions.ts";
 import type { Project } from "../project/rules.ts";
 import type { DeployedRules } from "../remote/deployed.ts";
 

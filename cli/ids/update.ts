@@ -1,7 +1,7 @@
 /** Works out the changes to RULE_IDS that let each environment keep its state. `ids` and `convert` both use it. */
 import { resolve } from "node:path";
 import { escapeUnsafe, quote } from "../../shared/quote.ts";
-import type { RuleIdEntry } from "../../shared/rules/rule-ids.ts";
+import type { RuleIdEntry } from "../../shared/rules/ids/rule-ids.ts";
 import type { EpochMs } from "../../shared/time.ts";
 import { type ConfigFile, readConfigFile } from "../config/config-file.ts";
 import type { ConfigChange } from "../config/edit/config-change.ts";

@@ -8,13 +8,13 @@ import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node
 import { tmpdir } from "node:os";
 import { dirname, join, resolve } from "node:path";
 import { stripVTControlCharacters } from "node:util";
-import { isTable } from "../../shared/rules/rule-schema.ts";
+import { isTable } from "../../shared/rules/parsing/rule-schema.ts";
 import { readConfigFile } from "../config/config-file.ts";
 import { writeChanges } from "../config/edit/files.ts";
 import { findInstalledPackage, findUp, isFile } from "../config/manifest.ts";
 import type { Config } from "../config/worker-config.ts";
 import { isCfConfig } from "../config/wrangler-files.ts";
-import { listMainModules } from "./entries.ts";
+import { listMainModules } from "./code/entries.ts";
 import type { InitPlan } from "./project.ts";
 import { PROXY_ADVICE, refuse } from "./refusal.ts";
 

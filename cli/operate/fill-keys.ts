@@ -4,13 +4,13 @@ import { TextDecoder } from "node:util";
 import * as v from "valibot";
 import { splitIntoBatches } from "../../client/lists.ts";
 import { IMPORT_ENTRIES_MAX } from "../../plugins/api/lists/list-schemas.ts";
-import { WHOLE_SITE } from "../../shared/rules/site-bans.ts";
+import { WHOLE_SITE } from "../../shared/rules/lists/site-bans.ts";
 import { KEY_TEXT_MAX } from "../../worker/operations/request-bounds.ts";
 import { type CommonValues, callApi, parseResponse } from "../remote/connection.ts";
 import { formatNumber } from "../terminal/columns.ts";
 import { withProgress } from "../terminal/progress.ts";
 import { fail, formatFileError } from "../terminal/run.ts";
-import { detectEncoding } from "../traffic/logs/text.ts";
+import { detectEncoding } from "../traffic/logs/input/text.ts";
 
 export interface ExportedEntry {
   readonly rule: string;

@@ -2,8 +2,8 @@
 import * as v from "valibot";
 import { escapeUnsafe } from "../../shared/quote.ts";
 import { looksLikeIpAddress } from "../../shared/request/key-text.ts";
-import { parseNetwork } from "../../shared/rules/network.ts";
-import { WHOLE_SITE } from "../../shared/rules/site-bans.ts";
+import { parseNetwork } from "../../shared/rules/lists/network.ts";
+import { WHOLE_SITE } from "../../shared/rules/lists/site-bans.ts";
 import { type CommonValues, sendToApi } from "../remote/connection.ts";
 
 const searchSchema = v.object({

@@ -1,7 +1,7 @@
 /** The command `usage`. */
 
 import * as v from "valibot";
-import { toCsv } from "../../plugins/api/usage-csv.ts";
+import { toCsv } from "../../plugins/api/monitoring/usage-csv.ts";
 import { COMMON_OPTIONS, callAndPrint, formatCommonHelp, READ_TOKENS } from "../remote/connection.ts";
 import { formatNumber } from "../terminal/columns.ts";
 import { parseOptions } from "../terminal/run.ts";

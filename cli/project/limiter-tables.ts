@@ -1,8 +1,8 @@
 /** Combines the rules of each `createLimiter` in a Worker's source with the variable RULES, as the Worker does. */
-import { isTable } from "../../shared/rules/rule-schema.ts";
-import { type MergedTable, mergeRuleTables } from "../../shared/rules/rule-sources.ts";
-import { isRuleTable, type RuleTable } from "../../shared/rules/rule-table.ts";
-import { extractRules } from "../../shared/rules/rules-text.ts";
+import { isTable } from "../../shared/rules/parsing/rule-schema.ts";
+import { type MergedTable, mergeRuleTables } from "../../shared/rules/parsing/rule-sources.ts";
+import { isRuleTable, type RuleTable } from "../../shared/rules/parsing/rule-table.ts";
+import { extractRules } from "../../shared/rules/parsing/rules-text.ts";
 import type { ConfigFile } from "../config/config-file.ts";
 import type { CodeAnalysis } from "../source/analysis.ts";
 import type { SourceLimiter } from "../source/types.ts";

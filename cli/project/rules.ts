@@ -1,12 +1,12 @@
 /** The rules that a deploy of one environment would have, as far as its files show them. */
 import { quote } from "../../shared/quote.ts";
-import { type CounterIdentity, identifyCounters } from "../../shared/rules/counter-identity.ts";
+import { type CounterIdentity, identifyCounters } from "../../shared/rules/ids/counter-identity.ts";
+import { parseRuleIds, RuleIds } from "../../shared/rules/ids/rule-ids.ts";
+import { createVersionResolver } from "../../shared/rules/ids/rule-versions.ts";
+import { isRuleTable } from "../../shared/rules/parsing/rule-table.ts";
+import { extractRules } from "../../shared/rules/parsing/rules-text.ts";
 import { formatProblem, parseRules } from "../../shared/rules/rule.ts";
-import { parseRuleIds, RuleIds } from "../../shared/rules/rule-ids.ts";
-import { isRuleTable } from "../../shared/rules/rule-table.ts";
-import { createVersionResolver } from "../../shared/rules/rule-versions.ts";
-import { extractRules } from "../../shared/rules/rules-text.ts";
-import { formatVariableProblem } from "../../shared/rules/variables.ts";
+import { formatVariableProblem } from "../../shared/rules/variables/variables.ts";
 import type { EpochMs } from "../../shared/time.ts";
 import type { ConfigFile } from "../config/config-file.ts";
 import { getFileRules } from "../config/config-file.ts";

@@ -3,7 +3,7 @@
 import { type Fetch, sendRequest } from "../../client/http.ts";
 import type { AttributedRuleChange, LiveRule } from "../../shared/protocol/dashboard-stream.ts";
 import { escapeUnsafe, quote } from "../../shared/quote.ts";
-import type { DeploymentDetails } from "../../shared/rules/counter-identity.ts";
+import type { DeploymentDetails } from "../../shared/rules/ids/counter-identity.ts";
 import { fail } from "../terminal/run.ts";
 import { describeDashboardUrl } from "./connection.ts";
 

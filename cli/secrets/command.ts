@@ -3,7 +3,7 @@ import { rmSync } from "node:fs";
 import { homedir } from "node:os";
 import { dirname, join } from "node:path";
 import { quote } from "../../shared/quote.ts";
-import { API_TOKEN_NAMES } from "../../shared/rules/variable-table.ts";
+import { API_TOKEN_NAMES } from "../../shared/rules/variables/variable-table.ts";
 import { type ConfigFile, readConfigFile } from "../config/config-file.ts";
 import { type Deployment, listDeployments } from "../config/deployments.ts";
 import { getValueAt } from "../config/edit/config-change.ts";

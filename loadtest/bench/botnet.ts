@@ -1,6 +1,6 @@
 /** What a botnet does to the hubs, the isolates and the other clients, in virtual time. */
-import { RETURNING_ISOLATE_MAX } from "../../coordinator/catch-up.ts";
-import { CLAIMS_MAX } from "../../coordinator/claim-store.ts";
+import { RETURNING_ISOLATE_MAX } from "../../coordinator/hub/catch-up.ts";
+import { CLAIMS_MAX } from "../../coordinator/hub/claims/claim-store.ts";
 import { ANNOUNCEMENTS_PER_SECOND } from "../../shared/hub/announcement-load.ts";
 import { DAY, HOUR, MINUTE } from "../../simulation/bill/traffic.ts";
 import { type Attack, type AttackResult, runAttack } from "../../simulation/botnet/attack.ts";

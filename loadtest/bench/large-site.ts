@@ -3,7 +3,7 @@
  * each isolate has its full traffic, and the hubs' figures are extrapolated.
  */
 import { formatNumber } from "../../cli/terminal/columns.ts";
-import { CLAIMS_MAX } from "../../coordinator/claim-store.ts";
+import { CLAIMS_MAX } from "../../coordinator/hub/claims/claim-store.ts";
 import { ANNOUNCEMENTS_PER_SECOND } from "../../shared/hub/announcement-load.ts";
 import { REGIONS } from "../../shared/places/region.ts";
 import { type Application, createOnecount, WINDOWS } from "../../simulation/bill/limiters.ts";

@@ -2,12 +2,12 @@
 import { execFile } from "node:child_process";
 import { promisify } from "node:util";
 import { formatNumber } from "../../cli/terminal/columns.ts";
-import { ClientStore } from "../../shared/isolate/clients.ts";
+import { ClientStore } from "../../shared/isolate/clients/clients.ts";
 import { RequestDecider } from "../../shared/isolate/request-decider.ts";
 import { KeyHasher } from "../../shared/keys/key.ts";
 import type { RequestAttributes } from "../../shared/request/attributes.ts";
-import { ParsedRequest } from "../../shared/rules/parsed-request.ts";
-import { KeyExtractor } from "../../shared/rules/request-key.ts";
+import { ParsedRequest } from "../../shared/rules/keys/parsed-request.ts";
+import { KeyExtractor } from "../../shared/rules/keys/request-key.ts";
 import { RuleSet } from "../../shared/rules/rule-set.ts";
 import { epochMs } from "../../shared/time.ts";
 import { readRules } from "../../simulation/tools/read-rules.ts";

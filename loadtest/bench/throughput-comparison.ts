@@ -8,7 +8,7 @@ import {
   FIRST_SAMPLES_PER_SECOND,
   REPEAT_SAMPLES_PER_SECOND,
   SAMPLES_BURST,
-} from "../../shared/isolate/sampler.ts";
+} from "../../shared/isolate/claims/sampler.ts";
 import { type Columns, type Context, fixed, NOISE_COLUMNS, range } from "./benchmark.ts";
 import { type HttpClient, keepInFlight } from "./http-client.ts";
 import { type HttpResponse, toWorkerResponse, type WorkerResponse } from "./http-response.ts";

@@ -1,5 +1,5 @@
 /** The cluster as a workerd configuration, in Cap'n Proto's text form. */
-import type { ClusterInfo } from "../../plugins/dashboard/page/cluster-info.ts";
+import type { ClusterInfo } from "../../plugins/dashboard/page/demo/cluster-info.ts";
 import { addEmulationFlags } from "./production-rules.ts";
 import type { ClusterSetup, Pop } from "./types.ts";
 

@@ -1,7 +1,11 @@
 /** Builds the description of the cluster that the dashboard loads. */
 
-import type { ClusterInfo, DemoRule, ExampleRequest } from "../../plugins/dashboard/page/cluster-info.ts";
-import { getClaimFraction } from "../../shared/owner/claim.ts";
+import type {
+  ClusterInfo,
+  DemoRule,
+  ExampleRequest,
+} from "../../plugins/dashboard/page/demo/cluster-info.ts";
+import { getClaimFraction } from "../../shared/owner/claims/claim.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import type { Pop } from "./types.ts";
 

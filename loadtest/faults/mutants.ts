@@ -20,7 +20,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: "an owner replies before it writes",
     edit: {
-      file: "coordinator/owner-role.ts",
+      file: "coordinator/owner/owner-role.ts",
       find: "this.#ctx.storage.kv.put(ROW_PREFIX + name, row);",
       replace: "setTimeout(() => this.#ctx.storage.kv.put(ROW_PREFIX + name, row), 3_000);",
     },
@@ -28,13 +28,13 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: "an owner leases the same quota twice",
-    edit: { file: "shared/owner/leases.ts", find: "add(unused, last);", replace: "" },
+    edit: { file: "shared/owner/leases/leases.ts", find: "add(unused, last);", replace: "" },
     check: "overshoot",
   },
   {
     name: "a ban is lost when its owner restarts",
     edit: {
-      file: "shared/owner/commands.ts",
+      file: "shared/owner/commands/commands.ts",
       find: "store: true, announcement:",
       replace: 'store: action.kind !== "block", announcement:',
     },

@@ -1,7 +1,7 @@
 /** The cluster's rules for a script, and their guaranteed maximum. */
 
-import { getWindowBound } from "../../shared/rules/bound.ts";
-import { getDefaultGrace } from "../../shared/rules/threshold.ts";
+import { getWindowBound } from "../../shared/rules/bounds/bound.ts";
+import { getDefaultGrace } from "../../shared/rules/bounds/threshold.ts";
 import { type Plan, type RuleSettings, type ScriptName, SOAK_LOGIN } from "./plans.ts";
 
 /** How long a run may continue after its planned end, because of k6's startup time and long iterations. */

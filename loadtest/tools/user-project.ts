@@ -4,9 +4,9 @@ import { cp, mkdir, readFile, symlink, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { promisify } from "node:util";
 import { parse } from "jsonc-parser";
-import { MINIFY_SETTINGS } from "../../cli/init/minify.ts";
+import { MINIFY_SETTINGS } from "../../cli/init/config/minify.ts";
 import { ROOT } from "../../scripts/entries.ts";
-import type { RuleTable } from "../../shared/rules/rule-table.ts";
+import type { RuleTable } from "../../shared/rules/parsing/rule-table.ts";
 
 /** Large packages that projects get as links to this repository's copies. */
 const LINKED_PACKAGES = ["wrangler", "hono", "hono-rate-limiter", "@upstash/ratelimit", "@upstash/redis"];

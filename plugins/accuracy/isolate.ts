@@ -1,9 +1,9 @@
 /** The isolate half of the accuracy plug-in. It sends the requests of 1 % of the clients to each rule's auditor. */
 
 import type { Rule } from "../../shared/rules/rule.ts";
+import type { BuiltInPlugin } from "../../worker/engine/hooks/plugin.ts";
+import type { IsolateHooks, IsolateHost, PluginDefinition } from "../../worker/engine/hooks/plugin-hooks.ts";
 import type { OutboxChannel } from "../../worker/engine/hub/outbox.ts";
-import type { BuiltInPlugin } from "../../worker/engine/plugin.ts";
-import type { IsolateHooks, IsolateHost, PluginDefinition } from "../../worker/engine/plugin-hooks.ts";
 import { createSender } from "../common/channel-sender.ts";
 import { buildAuditEvent } from "./logic/audit-event.ts";
 import { AuditSelection } from "./logic/audit-selection.ts";

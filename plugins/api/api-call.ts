@@ -1,9 +1,9 @@
 import type { Env } from "../../platform/env.ts";
 import type { Region } from "../../shared/places/region.ts";
-import type { ResolvedConfig } from "../../worker/engine/config.ts";
+import type { ResolvedConfig } from "../../worker/engine/config/config.ts";
 import type { WaitUntilContext } from "../../worker/engine/owners/wait-until.ts";
+import type { TokenKind } from "./auth/permissions.ts";
 import type { LimiterApi } from "./limiter-api.ts";
-import type { TokenKind } from "./permissions.ts";
 
 /** The context of an authenticated API call. */
 export interface ApiCall {

@@ -9,21 +9,21 @@ import type { Env } from "../../platform/env.ts";
 import { getRegion } from "../../shared/places/region.ts";
 import { escapeUnsafe, quote } from "../../shared/quote.ts";
 import type { HostAndPath } from "../../shared/request/url.ts";
-import { API_TOKEN_NAMES } from "../../shared/rules/variable-table.ts";
+import { API_TOKEN_NAMES } from "../../shared/rules/variables/variable-table.ts";
 import { epochMs } from "../../shared/time.ts";
-import type { ResolvedConfig } from "../../worker/engine/config.ts";
+import type { ResolvedConfig } from "../../worker/engine/config/config.ts";
 import { Unavailable } from "../../worker/engine/errors.ts";
 import { getCurrentPop, readLocation } from "../../worker/engine/location.ts";
 import type { WaitUntilContext } from "../../worker/engine/owners/wait-until.ts";
 import { loadWorkerRules } from "../../worker/setup/worker-rules.ts";
-import { hasBearerToken, verifyToken } from "./admin-token.ts";
 import type { ApiCall } from "./api-call.ts";
-import { TokenGuessThrottle } from "./guesses.ts";
+import { hasBearerToken, verifyToken } from "./auth/admin-token.ts";
+import { TokenGuessThrottle } from "./auth/guesses.ts";
+import type { TokenKind } from "./auth/permissions.ts";
+import { Tokens } from "./auth/tokens.ts";
+import { buildNotFoundResponse, buildProblemResponse, toErrorResponse } from "./http/problems.ts";
 import { LimiterApi } from "./limiter-api.ts";
-import type { TokenKind } from "./permissions.ts";
-import { buildNotFoundResponse, buildProblemResponse, toErrorResponse } from "./problems.ts";
 import { knownRoutes, router } from "./routes.ts";
-import { Tokens } from "./tokens.ts";
 
 /** The API's path prefix, unless API_PREFIX overrides it. */
 export const API_PREFIX_DEFAULT = "/_onecount";

@@ -1,10 +1,10 @@
 /** The field `details` of `GET /v1/rules?details`, which `onecount check --url` and `onecount ids --url` read. */
 
 import { type Env, readSecret } from "../../platform/env.ts";
-import type { DeploymentDetails } from "../../shared/rules/counter-identity.ts";
-import type { ResolvedConfig } from "../../worker/engine/config.ts";
-import { listLimiters } from "../../worker/engine/rule-reader.ts";
-import { describeRotation } from "./secret-rotation.ts";
+import type { DeploymentDetails } from "../../shared/rules/ids/counter-identity.ts";
+import type { ResolvedConfig } from "../../worker/engine/config/config.ts";
+import { listLimiters } from "../../worker/engine/config/rule-reader.ts";
+import { describeRotation } from "./rotation/secret-rotation.ts";
 
 export async function describeDeployment(env: Env, config: ResolvedConfig): Promise<DeploymentDetails> {
   const needed = ["KEY_SECRET", ...(env.WARN_URL ? (["WARN_URL", "WARN_SECRET"] as const) : [])] as const;

@@ -1,7 +1,7 @@
 /** The isolate half of the API plug-in. */
 
-import type { BuiltInPlugin } from "../../worker/engine/plugin.ts";
-import type { PluginDefinition } from "../../worker/engine/plugin-hooks.ts";
+import type { BuiltInPlugin } from "../../worker/engine/hooks/plugin.ts";
+import type { PluginDefinition } from "../../worker/engine/hooks/plugin-hooks.ts";
 import type { ServeContext } from "../../worker/http/middleware/middleware.ts";
 import { parseTarget } from "../../worker/http/request-attributes.ts";
 import { handleApiRequest, isApiPath } from "./api.ts";

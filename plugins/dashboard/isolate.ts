@@ -5,8 +5,8 @@
  */
 
 import { FILES, VERSION } from "onecount:page";
-import type { BuiltInPlugin } from "../../worker/engine/plugin.ts";
-import type { PluginDefinition } from "../../worker/engine/plugin-hooks.ts";
+import type { BuiltInPlugin } from "../../worker/engine/hooks/plugin.ts";
+import type { PluginDefinition } from "../../worker/engine/hooks/plugin-hooks.ts";
 import type { ServeContext } from "../../worker/http/middleware/middleware.ts";
 import type { LivePage } from "../../worker/http/middleware/options.ts";
 import { parseTarget } from "../../worker/http/request-attributes.ts";

@@ -8,11 +8,11 @@ import type { Env } from "../../platform/env.ts";
 import { getHotContext } from "../../platform/workers.ts";
 import { describeFault } from "../../shared/fault.ts";
 import type { HostAndPath } from "../../shared/request/url.ts";
-import { isSecretBinding } from "../../shared/rules/variable-kinds.ts";
-import type { ResolvedConfig } from "../../worker/engine/config.ts";
+import { isSecretBinding } from "../../shared/rules/variables/variable-kinds.ts";
+import type { ResolvedConfig } from "../../worker/engine/config/config.ts";
 import type { WaitUntilContext } from "../../worker/engine/owners/wait-until.ts";
-import { normalizeToken } from "../api/admin-token.ts";
 import { getApiPrefix, handleApiRequest } from "../api/api.ts";
+import { normalizeToken } from "../api/auth/admin-token.ts";
 import { API_HEADERS, PAGE_HEADERS, PREFLIGHT_HEADERS, VITE_DEV_HEADERS } from "./page-headers.ts";
 
 /**

@@ -2,15 +2,15 @@
  * Keeps the labels and the whole hashes of the clients in the client table. A decision needs only a client's tag, but the
  * dashboard shows its label, and a command needs its hash.
  */
-import type { ClientStore } from "../../shared/isolate/clients.ts";
+import type { ClientStore } from "../../shared/isolate/clients/clients.ts";
 import { getTagAt, isEntryExpired } from "../../shared/isolate/view.ts";
 import { hex64 } from "../../shared/keys/hash.ts";
 import { type KeyHasher, parseTag } from "../../shared/keys/key.ts";
-import type { CountedRequest } from "../../shared/rules/request-key.ts";
+import type { CountedRequest } from "../../shared/rules/keys/request-key.ts";
 import type { RuleSet } from "../../shared/rules/rule-set.ts";
 import { epochMs } from "../../shared/time.ts";
+import type { ClientNames } from "../../worker/engine/hooks/plugin-hooks.ts";
 import type { KeyLabels } from "../../worker/engine/key-labels.ts";
-import type { ClientNames } from "../../worker/engine/plugin-hooks.ts";
 import { Labels } from "./labels.ts";
 
 export class ClientNameStore implements ClientNames {

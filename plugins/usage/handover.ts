@@ -6,7 +6,7 @@
  * The owner records a grant before the isolate has used it. If the reply is lost or the grant stays unused,
  * the isolate has to report that for the counter's sake anyway. That lease request also corrects the usage.
  */
-import type { UsageHandover } from "../../shared/isolate/usage-handover.ts";
+import type { UsageHandover } from "../../shared/isolate/leases/usage-handover.ts";
 import type { LeaseRequest } from "../../shared/protocol/messages.ts";
 
 interface Offer {

@@ -1,6 +1,6 @@
 /** The isolate half of the usage plug-in. */
-import type { BuiltInPlugin } from "../../worker/engine/plugin.ts";
-import type { IsolateHooks, IsolateHost, PluginDefinition } from "../../worker/engine/plugin-hooks.ts";
+import type { BuiltInPlugin } from "../../worker/engine/hooks/plugin.ts";
+import type { IsolateHooks, IsolateHost, PluginDefinition } from "../../worker/engine/hooks/plugin-hooks.ts";
 import { createUsageChannel } from "./channel.ts";
 import { UsageMeter } from "./meter.ts";
 

@@ -6,8 +6,8 @@ import type { GrantReply, LeaseRequest } from "../../shared/protocol/messages.ts
 import type { KeyHash } from "../../shared/protocol/policy.ts";
 import type { HeldUsage } from "../../shared/protocol/usage-query.ts";
 import { getRedeliveryDelay } from "../../shared/retry-policy.ts";
-import { getOwnerName } from "../../shared/rules/owner-name.ts";
-import { OWNERS_MAX } from "../../shared/rules/rule-schema.ts";
+import { getOwnerName } from "../../shared/rules/ids/owner-name.ts";
+import { OWNERS_MAX } from "../../shared/rules/parsing/rule-schema.ts";
 import { after, type EpochMs, epochMs, NEVER, soonest } from "../../shared/time.ts";
 import { getCollector } from "./collector-calls.ts";
 import {

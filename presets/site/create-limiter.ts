@@ -2,8 +2,8 @@
 import { getTestHooks } from "../../platform/test-hooks.ts";
 import { getHotContext } from "../../platform/workers.ts";
 import { isWorkerd } from "../../testing/native.ts";
-import { warnMisplacedOnce } from "../../worker/engine/misplaced.ts";
 import { isStarting } from "../../worker/engine/platform.ts";
+import { warnMisplacedOnce } from "../../worker/engine/warnings/misplaced.ts";
 import { buildLimiter } from "../../worker/library/build-limiter.ts";
 import type { createLimiter as createCoreLimiter } from "../../worker/library/create-limiter.ts";
 import { LimiterError } from "../../worker/library/error.ts";

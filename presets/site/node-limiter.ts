@@ -1,6 +1,6 @@
 /** Loads the installed package when a framework's build runs in Node, as in `next start` or during prerendering. */
 import { getBuiltinModule, getProcess } from "../../testing/node/builtins.ts";
-import type { Plugin } from "../../worker/engine/plugin.ts";
+import type { Plugin } from "../../worker/engine/hooks/plugin.ts";
 import { LimiterError } from "../../worker/library/error.ts";
 import type { LimiterOptions } from "../../worker/library/types.ts";
 

@@ -1,6 +1,6 @@
 /** Builds the OpenAPI 3.1 document of the HTTP API. */
 import * as v from "valibot";
-import { PERMITTED_TOKENS } from "../../plugins/api/permissions.ts";
+import { PERMITTED_TOKENS } from "../../plugins/api/auth/permissions.ts";
 import { NOT_FOUND_MESSAGE } from "../../shared/status.ts";
 import { CHANGE } from "./examples.ts";
 import { convertSchemas, createRef, type JsonSchema, type Schemas } from "./json-schema.ts";

@@ -1,7 +1,7 @@
 /** Generates the section "Fields" of docs/reference/rules.md from the definitions of the fields. */
 import { parse } from "smol-toml";
 import * as v from "valibot";
-import { isTable } from "../../shared/rules/rule-schema.ts";
+import { isTable } from "../../shared/rules/parsing/rule-schema.ts";
 import { FIELDS, type FieldDoc } from "../schema/fields.ts";
 
 /** docs/upgrading/deprecated.md describes these fields, which only older projects have. */

@@ -1,11 +1,11 @@
-/** Reads the documentation of each rule field from its doc comment in shared/rules/rule-fields.ts. */
+/** Reads the documentation of each rule field from its doc comment in shared/rules/parsing/rule-fields.ts. */
 import { readFileSync } from "node:fs";
-import { type FieldDefinition, listFields } from "../../shared/rules/field.ts";
-import * as definitions from "../../shared/rules/rule-fields.ts";
-import * as constants from "../../shared/rules/rule-schema.ts";
+import { type FieldDefinition, listFields } from "../../shared/rules/parsing/field.ts";
+import * as definitions from "../../shared/rules/parsing/rule-fields.ts";
+import * as constants from "../../shared/rules/parsing/rule-schema.ts";
 import { durationMs, formatDuration, parseDuration } from "../../shared/time.ts";
 
-const SOURCE = "shared/rules/rule-fields.ts";
+const SOURCE = "shared/rules/parsing/rule-fields.ts";
 
 export interface FieldComment {
   readonly meaning: string;

@@ -1,7 +1,7 @@
 /** Formats the documentation of a rule field as the doc comment that editors show on hover. */
 import { parse } from "smol-toml";
 import * as v from "valibot";
-import { isTable } from "../../shared/rules/rule-schema.ts";
+import { isTable } from "../../shared/rules/parsing/rule-schema.ts";
 import type { FieldDoc } from "./fields.ts";
 
 const COMMENT_WIDTH = 110;

@@ -5,8 +5,8 @@
  * ranges of durations, and the syntax of paths and IP addresses. The schema never rejects a rule that the
  * check accepts.
  */
-import { ruleSchema } from "../../shared/rules/rule-fields.ts";
-import { RULES_MAX } from "../../shared/rules/rule-schema.ts";
+import { ruleSchema } from "../../shared/rules/parsing/rule-fields.ts";
+import { RULES_MAX } from "../../shared/rules/parsing/rule-schema.ts";
 import { type Schema, toJsonSchema } from "./json-schema.ts";
 
 /**

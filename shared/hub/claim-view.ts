@@ -1,5 +1,5 @@
 import type { KeyHash } from "../keys/hash.ts";
-import type { FoundBan } from "../rules/network-table.ts";
+import type { FoundBan } from "../rules/lists/network-table.ts";
 import type { EpochMs } from "../time.ts";
 
 /**

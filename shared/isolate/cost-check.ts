@@ -1,13 +1,13 @@
 /** Checks whether the isolate can allow or reject a cost under one rule by itself, or has to ask the client's owner. */
-import { getMaxLimit } from "../rules/capacity.ts";
+import { getMaxLimit } from "../rules/bounds/capacity.ts";
 import type { EpochMs } from "../time.ts";
-import type { Client } from "./client.ts";
-import type { ClientTable } from "./client-table.ts";
-import type { Verdict } from "./lease-state.ts";
-import type { ListedClients } from "./listed-clients.ts";
-import type { LocalLimits } from "./local-limits.ts";
+import type { ListedClients } from "./bans/listed-clients.ts";
+import type { Client } from "./clients/client.ts";
+import type { ClientTable } from "./clients/client-table.ts";
+import type { LocalLimits } from "./clients/local-limits.ts";
+import type { Verdict } from "./leases/lease-state.ts";
 import type { RulePart } from "./part.ts";
-import { WAITERS_MAX } from "./waiter-queue.ts";
+import { WAITERS_MAX } from "./waiting/waiter-queue.ts";
 
 /** The part of the `ClientStore` that the check reads. */
 interface CheckedStore {

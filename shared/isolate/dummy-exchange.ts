@@ -6,10 +6,10 @@ import type { GrantReply } from "../protocol/messages.ts";
 import { parseRules } from "../rules/rule.ts";
 import { RuleSet } from "../rules/rule-set.ts";
 import { durationMs, epochMs } from "../time.ts";
-import { ClientStore } from "./clients.ts";
+import { ClientStore } from "./clients/clients.ts";
 import type { Decision } from "./decision.ts";
+import { getLeaseRequestAt } from "./leases/sender.ts";
 import { RequestDecider } from "./request-decider.ts";
-import { getLeaseRequestAt } from "./sender.ts";
 
 const DUMMY_RULE = { name: "dummy", limit: 5, window: "1m", exact: true };
 

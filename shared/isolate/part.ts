@@ -2,14 +2,14 @@
 import type { ClientCalendar, RuleWindow } from "../calendar.ts";
 import type { RequestLimit } from "../protocol/limit.ts";
 import type { EpochMs } from "../time.ts";
-import type { Client } from "./client.ts";
+import type { Client } from "./clients/client.ts";
+import type { LocalLimits } from "./clients/local-limits.ts";
 import type { DecisionSource } from "./decision-source.ts";
-import type { Verdict } from "./lease-state.ts";
-import type { LocalLimits } from "./local-limits.ts";
-import type { FailureCause } from "./outage.ts";
+import type { Verdict } from "./leases/lease-state.ts";
+import type { Reservation } from "./leases/reservation.ts";
+import type { FailureCause } from "./outages/outage.ts";
 import type { Quota } from "./quota.ts";
-import type { Reservation } from "./reservation.ts";
-import type { Waiter } from "./waiter-queue.ts";
+import type { Waiter } from "./waiting/waiter-queue.ts";
 
 export interface RulePart {
   /** The index of the rule. */

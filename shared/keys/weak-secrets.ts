@@ -1,5 +1,5 @@
 /** Describes missing or weak secrets, for the log and for `onecount check`. */
-import { API_TOKEN_NAMES, type ApiTokenName } from "../rules/variable-table.ts";
+import { API_TOKEN_NAMES, type ApiTokenName } from "../rules/variables/variable-table.ts";
 
 /** 16 random hex digits have 64 bits. */
 const SECRET_LENGTH_MIN = 16;

@@ -56,7 +56,7 @@ const actionSchema = v.union([
   /** Subtracts this cost from the usage, but not below 0. Not idempotent: a repeat refunds the cost again. */
   v.object({ kind: v.literal("refund"), cost: positive }),
   /**
-   * Adjusts the quota (`owner/adjustments.ts`). `id` is the hash of an idempotency key. A refund with such a
+   * Adjusts the quota (`owner/commands/adjustments.ts`). `id` is the hash of an idempotency key. A refund with such a
    * key uses this kind too, because an older owner would ignore the key in a `refund`, whereas it refuses an
    * unknown kind. For the same reason, each use of a newer field has its own type.
    */

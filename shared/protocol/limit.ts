@@ -12,7 +12,7 @@
  */
 
 import * as v from "valibot";
-import { LIMIT_TIMES_WINDOW_MAX } from "../rules/rule-schema.ts";
+import { LIMIT_TIMES_WINDOW_MAX } from "../rules/parsing/rule-schema.ts";
 import { count } from "./fields.ts";
 
 /** A limit per window, and the largest cost that fits at once. They differ only for a token bucket. Both may be 0. */

@@ -1,6 +1,6 @@
 /**
  * A client's manual ban, override and credits, as its owner announces them. Hubs build their lists from this
- * (`coordinator/list-store.ts`).
+ * (`coordinator/hub/bans/list-store.ts`).
  */
 import * as v from "valibot";
 import { count, time } from "./fields.ts";

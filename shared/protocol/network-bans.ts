@@ -107,7 +107,7 @@ export function countChanges(from: string, to: string): number {
   return name === other ? Number(end) - Number(start) : Number.NaN;
 }
 
-/** The bans by rule version and address family. `shared/rules/network-table.ts` has the format. */
+/** The bans by rule version and address family. `shared/rules/lists/network-table.ts` has the format. */
 export type NetworkTables = Readonly<
   Record<string, { readonly records: Uint8Array; readonly ends: readonly number[] }>
 >;

@@ -7,8 +7,8 @@
  * Each proxy appends the IP address that connected to it, so the list is read from the right. The first
  * address that is not a trusted proxy is the client. The client may have forged everything further left.
  */
-import { type IpRange, IpRanges, parseIpRange } from "../rules/ip-ranges.ts";
-import type { VariableProblem } from "../rules/variables.ts";
+import { type IpRange, IpRanges, parseIpRange } from "../rules/lists/ip-ranges.ts";
+import type { VariableProblem } from "../rules/variables/variables.ts";
 import { ClientAddress } from "./address.ts";
 import { type Connection, isWorkersIp, readCaller } from "./caller.ts";
 

@@ -2,8 +2,8 @@
  * The fields of a rule that cannot apply to a call, because the call has no request to read or no response to see.
  * `onecount check` reports them for the calls that it finds, and the Worker logs each of them once.
  */
-import { FAILURE_STATUS, SUCCESS_STATUS } from "./attempt-status.ts";
-import { isAttemptCounted } from "./response-cost.ts";
+import { FAILURE_STATUS, SUCCESS_STATUS } from "./costs/attempt-status.ts";
+import { isAttemptCounted } from "./costs/response-cost.ts";
 import type { Rule } from "./rule-types.ts";
 
 /** What a call passes. If `check` cannot tell, it chooses the value that causes no finding. */

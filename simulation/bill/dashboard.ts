@@ -2,11 +2,14 @@
  * An open dashboard in virtual time, showing the overview. It has the page's real state and loaders, and calls them as
  * `plugins/dashboard/page/store.ts` does, so it sends the same requests as a browser.
  */
-import { EventStreamReader } from "../../plugins/dashboard/page/event-stream.ts";
-import { HistoryLoader, type HistoryLoaderOptions } from "../../plugins/dashboard/page/history-loader.ts";
-import { RuleTraffic } from "../../plugins/dashboard/page/rule-traffic.ts";
-import { createState, type State } from "../../plugins/dashboard/page/state.ts";
-import { applyMessage } from "../../plugins/dashboard/page/state-updates.ts";
+import { EventStreamReader } from "../../plugins/dashboard/page/stream/event-stream.ts";
+import { createState, type State } from "../../plugins/dashboard/page/stream/state.ts";
+import { applyMessage } from "../../plugins/dashboard/page/stream/state-updates.ts";
+import {
+  HistoryLoader,
+  type HistoryLoaderOptions,
+} from "../../plugins/dashboard/page/traffic/history-loader.ts";
+import { RuleTraffic } from "../../plugins/dashboard/page/traffic/rule-traffic.ts";
 import type { LiveMessage } from "../../shared/protocol/dashboard-stream.ts";
 
 export class VirtualDashboard {

@@ -3,8 +3,9 @@
  * explored once. A wrong entry would change the number of orders, so a test compares that number with a search that
  * ignores no field.
  */
-import { FallbackShare } from "../../shared/isolate/fallback-share.ts";
-import { Pace } from "../../shared/isolate/pace.ts";
+
+import { Pace } from "../../shared/isolate/leases/pace.ts";
+import { FallbackShare } from "../../shared/isolate/outages/fallback-share.ts";
 import { Account } from "../../shared/owner/account.ts";
 import { OwnerLoad } from "../../shared/owner/load.ts";
 import { GrantsWithinLimit } from "../simulator/checks/owners.ts";

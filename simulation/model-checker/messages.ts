@@ -1,5 +1,5 @@
 /** The messages in flight. A message takes no time unless it is late, in which case it may arrive at any later time. */
-import { MESSAGE_AGE_MAX } from "../../shared/owner/leases.ts";
+import { MESSAGE_AGE_MAX } from "../../shared/owner/leases/leases.ts";
 import { type Action, CRASH_POINTS } from "./events.ts";
 
 /** An upper bound on the number of parties in a world. */

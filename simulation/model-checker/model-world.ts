@@ -11,7 +11,7 @@ import { ClaimSet } from "../../shared/claim-set.ts";
 import { KeyHasher } from "../../shared/keys/key.ts";
 import type { Region } from "../../shared/places/region.ts";
 import type { Announcement, LeaseRequest } from "../../shared/protocol/messages.ts";
-import { getOwnerName } from "../../shared/rules/owner-name.ts";
+import { getOwnerName } from "../../shared/rules/ids/owner-name.ts";
 import { RuleSet } from "../../shared/rules/rule-set.ts";
 import { advance } from "../simulator/checks/advance.ts";
 import { Checks, ObserverGroup } from "../simulator/checks/all.ts";

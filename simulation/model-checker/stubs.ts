@@ -2,7 +2,7 @@
  * Replacements for the simulator's scheduler, network and hubs. They hand each timer and message to the model world
  * instead of running it.
  */
-import { once, VirtualScheduler } from "../../cli/traffic/replay/scheduler.ts";
+import { once, VirtualScheduler } from "../../cli/traffic/replay/simulation/scheduler.ts";
 import { REGIONS, type Region } from "../../shared/places/region.ts";
 import type { Announcement } from "../../shared/protocol/messages.ts";
 import { Clock } from "../simulator/clock.ts";

@@ -7,7 +7,7 @@ import {
   formatRate,
   formatTable,
 } from "../../cli/terminal/columns.ts";
-import { formatReport as formatSections } from "../../cli/traffic/replay/text.ts";
+import { formatReport as formatSections } from "../../cli/traffic/replay/report/text.ts";
 import type { Peak } from "./comparisons.ts";
 import type { Report } from "./report.ts";
 

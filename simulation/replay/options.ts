@@ -10,7 +10,7 @@ import {
   toReplayOptions,
 } from "../../cli/traffic/replay/options.ts";
 import { quote } from "../../shared/quote.ts";
-import { LIMIT_MAX } from "../../shared/rules/rule-schema.ts";
+import { LIMIT_MAX } from "../../shared/rules/parsing/rule-schema.ts";
 
 const USAGE = "npm run replay --";
 

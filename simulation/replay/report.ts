@@ -1,7 +1,8 @@
 /** Adds the measurements of the simulated POPs to the report of `onecount replay`. */
-import { buildReport } from "../../cli/traffic/replay/build-report.ts";
+
 import { getMaxAllowedRequests } from "../../cli/traffic/replay/max-requests.ts";
-import type { DecisionRow, ReplayReport } from "../../cli/traffic/replay/report.ts";
+import { buildReport } from "../../cli/traffic/replay/report/build-report.ts";
+import type { DecisionRow, ReplayReport } from "../../cli/traffic/replay/report/report.ts";
 import type { ReplaySetup } from "../../cli/traffic/replay/rules.ts";
 import type { ReplayResult } from "../../cli/traffic/replay/run.ts";
 import { percentile } from "../tools/statistics.ts";

@@ -2,13 +2,13 @@
 
 import { withProgress } from "../../cli/terminal/progress.ts";
 import type { LogEntry } from "../../cli/traffic/logs/entry.ts";
-import { buildReport } from "../../cli/traffic/replay/build-report.ts";
 import { getMaxAllowedRequests } from "../../cli/traffic/replay/max-requests.ts";
+import { buildReport } from "../../cli/traffic/replay/report/build-report.ts";
 import type { ReplaySetup } from "../../cli/traffic/replay/rules.ts";
 import { type LiveRules, runReplay } from "../../cli/traffic/replay/run.ts";
+import { getAutoThresholdAndGrace, getDefaultGrace } from "../../shared/rules/bounds/threshold.ts";
+import { EXCESS_DEFAULT } from "../../shared/rules/parsing/rule-schema.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
-import { EXCESS_DEFAULT } from "../../shared/rules/rule-schema.ts";
-import { getAutoThresholdAndGrace, getDefaultGrace } from "../../shared/rules/threshold.ts";
 import { chargeAll } from "./charges.ts";
 import {
   type DesignResult,

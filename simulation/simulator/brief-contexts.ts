@@ -3,18 +3,18 @@
  * queue consumer. Such a context must end soon, so it holds only a brief hub connection and sends lease requests for only a second.
  * This file follows `worker/engine/hub/connection.ts`, `worker/engine/hub/outbox.ts` and `worker/engine/owners/owner-client.ts`.
  */
-import { once } from "../../cli/traffic/replay/scheduler.ts";
+import { once } from "../../cli/traffic/replay/simulation/scheduler.ts";
 import { CallRate } from "../../shared/hub/call-rate.ts";
 import { POLL_INTERVAL } from "../../shared/hub/flush-scheduler.ts";
 import { BRIEF_WATCH, LONG_WATCH, type WatchTiming } from "../../shared/hub/watch-schedule.ts";
-import type { Client } from "../../shared/isolate/client.ts";
-import type { ClientStore } from "../../shared/isolate/clients.ts";
+import type { Client } from "../../shared/isolate/clients/client.ts";
+import type { ClientStore } from "../../shared/isolate/clients/clients.ts";
 import {
   type AttemptOutcome,
   CONTEXT_MAX,
   type SenderContext,
   type SentLeaseRequest,
-} from "../../shared/isolate/sender.ts";
+} from "../../shared/isolate/leases/sender.ts";
 import type { Region } from "../../shared/places/region.ts";
 import type { LeaseRequest } from "../../shared/protocol/messages.ts";
 import { after, between, durationMs, type EpochMs, earlier, NEVER } from "../../shared/time.ts";

@@ -1,6 +1,6 @@
 /** A machine's clock in virtual time. It can have an offset, drift, and jump in either direction. */
 
-import type { VirtualScheduler } from "../../cli/traffic/replay/scheduler.ts";
+import type { VirtualScheduler } from "../../cli/traffic/replay/simulation/scheduler.ts";
 import { type EpochMs, epochMs } from "../../shared/time.ts";
 
 export class Clock {

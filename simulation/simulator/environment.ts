@@ -1,5 +1,5 @@
 /** The part of a world that isolates, owners and hubs all use. Each of them extends it with what else it needs. */
-import type { VirtualScheduler } from "../../cli/traffic/replay/scheduler.ts";
+import type { VirtualScheduler } from "../../cli/traffic/replay/simulation/scheduler.ts";
 import type { Region } from "../../shared/places/region.ts";
 import type { Random } from "../tools/random.ts";
 import type { Tally } from "./faults.ts";

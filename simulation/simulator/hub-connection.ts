@@ -1,6 +1,6 @@
 /** An isolate's hub connection in virtual time. It follows `worker/engine/hub/connection.ts`. */
 
-import { once } from "../../cli/traffic/replay/scheduler.ts";
+import { once } from "../../cli/traffic/replay/simulation/scheduler.ts";
 import { FOREVER } from "../../shared/forever.ts";
 import { advanceCursor, type FeedCursor } from "../../shared/hub/feed.ts";
 import { FirstFrameWait } from "../../shared/hub/first-frame.ts";
@@ -11,14 +11,14 @@ import {
   type WatchTiming,
 } from "../../shared/hub/watch-schedule.ts";
 import { applyFrame } from "../../shared/isolate/announcements.ts";
-import type { Client } from "../../shared/isolate/client.ts";
-import type { ClientStore } from "../../shared/isolate/clients.ts";
-import { applyHubFailure, expectHubFrame } from "../../shared/isolate/hub-outage.ts";
+import type { Client } from "../../shared/isolate/clients/client.ts";
+import type { ClientStore } from "../../shared/isolate/clients/clients.ts";
+import { applyHubFailure, expectHubFrame } from "../../shared/isolate/outages/hub-outage.ts";
 import type { Region } from "../../shared/places/region.ts";
 import { decodeFeed } from "../../shared/protocol/announcements.ts";
 import type { RuleChange } from "../../shared/protocol/change.ts";
 import type { Announcement, FeedFrame, LeaseRequest } from "../../shared/protocol/messages.ts";
-import { isLongWindow } from "../../shared/rules/lease-limits.ts";
+import { isLongWindow } from "../../shared/rules/bounds/lease-limits.ts";
 import { after, between, type EpochMs, NEVER } from "../../shared/time.ts";
 import type { Environment } from "./environment.ts";
 import type { Links } from "./network.ts";

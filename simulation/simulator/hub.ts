@@ -1,13 +1,13 @@
 /**
- * A hub in virtual time, like `coordinator/hub-role.ts` in production. It forwards owners' announcements to the
+ * A hub in virtual time, like `coordinator/hub/hub-role.ts` in production. It forwards owners' announcements to the
  * isolates of its region, including those that connect later.
  */
 
-import { BlockStore } from "../../coordinator/block-store.ts";
-import { buildCatchUp } from "../../coordinator/catch-up.ts";
-import { ChangeStore } from "../../coordinator/change-store.ts";
-import { ClaimStore, type HubLimits, WRITE_INTERVAL } from "../../coordinator/claim-store.ts";
-import { ListStore } from "../../coordinator/list-store.ts";
+import { BlockStore } from "../../coordinator/hub/bans/block-store.ts";
+import { ListStore } from "../../coordinator/hub/bans/list-store.ts";
+import { buildCatchUp } from "../../coordinator/hub/catch-up.ts";
+import { ChangeStore } from "../../coordinator/hub/change-store.ts";
+import { ClaimStore, type HubLimits, WRITE_INTERVAL } from "../../coordinator/hub/claims/claim-store.ts";
 import { Feed, type FeedCursor, type HubFrame } from "../../shared/hub/feed.ts";
 import { CROWDED_CONNECTIONS } from "../../shared/hub/first-frame.ts";
 import {

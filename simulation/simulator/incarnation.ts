@@ -2,7 +2,7 @@
 
 import type { Account } from "../../shared/owner/account.ts";
 import { Accounts, getAccountName } from "../../shared/owner/accounts.ts";
-import type { AddressedReply } from "../../shared/owner/lease-requests.ts";
+import type { AddressedReply } from "../../shared/owner/leases/lease-requests.ts";
 import type { LeaseReply } from "../../shared/protocol/messages.ts";
 
 export class Incarnation {

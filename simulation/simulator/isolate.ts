@@ -1,19 +1,19 @@
 /** A simulated isolate. It runs the production core, and reports its events to the world's observer. */
 
-import { VirtualRuntime } from "../../cli/traffic/replay/virtual-runtime.ts";
+import { VirtualRuntime } from "../../cli/traffic/replay/simulation/virtual-runtime.ts";
 import type { ClientCalendar } from "../../shared/calendar.ts";
 import { applySampleReply } from "../../shared/isolate/announcements.ts";
-import type { Client } from "../../shared/isolate/client.ts";
-import type { ClientStoreOptions } from "../../shared/isolate/clients.ts";
+import type { Client } from "../../shared/isolate/clients/client.ts";
+import type { ClientStoreOptions } from "../../shared/isolate/clients/clients.ts";
 import type { Decision } from "../../shared/isolate/decision.ts";
-import { EARLY_HOLD_MAX, expireEarlyGrants } from "../../shared/isolate/early-requests.ts";
+import type { AttemptOutcome, SentLeaseRequest } from "../../shared/isolate/leases/sender.ts";
 import type { WaitingRequest } from "../../shared/isolate/request-decider.ts";
-import type { AttemptOutcome, SentLeaseRequest } from "../../shared/isolate/sender.ts";
+import { EARLY_HOLD_MAX, expireEarlyGrants } from "../../shared/isolate/waiting/early-requests.ts";
 import type { Region } from "../../shared/places/region.ts";
 import type { RuleChange } from "../../shared/protocol/change.ts";
 import type { Announcement, LeaseReply, LeaseRequest } from "../../shared/protocol/messages.ts";
-import { getOwnerName } from "../../shared/rules/owner-name.ts";
-import type { KeyAndCost } from "../../shared/rules/request-key.ts";
+import { getOwnerName } from "../../shared/rules/ids/owner-name.ts";
+import type { KeyAndCost } from "../../shared/rules/keys/request-key.ts";
 import { RuleSet } from "../../shared/rules/rule-set.ts";
 import { after, between, type EpochMs, earlier, NEVER } from "../../shared/time.ts";
 import type { Arrival, ArrivedRequest } from "./arrival.ts";

@@ -1,5 +1,5 @@
 /**
- * Sends lease requests as encoded frames, as `coordinator/lease-client.ts` does in production. An unreadable frame is a
+ * Sends lease requests as encoded frames, as `coordinator/hub/lease-client.ts` does in production. An unreadable frame is a
  * bug and ends the run, unless one side runs an incompatible release.
  */
 

@@ -1,10 +1,10 @@
 /** Sends lease requests to owners in virtual time. Requests of clients that share an owner are batched. */
-import { LeaseBatcher } from "../../shared/isolate/lease-batcher.ts";
+import { LeaseBatcher } from "../../shared/isolate/leases/lease-batcher.ts";
 import {
   type AttemptOutcome,
   getLeaseRequestAt,
   type SentLeaseRequest,
-} from "../../shared/isolate/sender.ts";
+} from "../../shared/isolate/leases/sender.ts";
 import type { LeaseRequest } from "../../shared/protocol/messages.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import { between, type EpochMs } from "../../shared/time.ts";

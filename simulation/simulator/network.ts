@@ -3,7 +3,7 @@
  * one link to all owners and one to its hub. A channel is one direction of a link.
  */
 
-import type { VirtualScheduler } from "../../cli/traffic/replay/scheduler.ts";
+import type { VirtualScheduler } from "../../cli/traffic/replay/simulation/scheduler.ts";
 import type { Random } from "../tools/random.ts";
 import type { Tally } from "./faults.ts";
 

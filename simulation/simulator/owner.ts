@@ -3,10 +3,10 @@
  * become durable, and no message is sent before that.
  */
 
-import { once } from "../../cli/traffic/replay/scheduler.ts";
+import { once } from "../../cli/traffic/replay/simulation/scheduler.ts";
 import type { Account } from "../../shared/owner/account.ts";
 import { type Accounts, getAccountName, type OwnerEffects } from "../../shared/owner/accounts.ts";
-import { buildFinalPoll, getCallWait } from "../../shared/owner/queue-commands.ts";
+import { buildFinalPoll, getCallWait } from "../../shared/owner/queue/queue-commands.ts";
 import { REGIONS, type Region } from "../../shared/places/region.ts";
 import { encodeAnnouncements } from "../../shared/protocol/announcements.ts";
 import type { Command, CommandReply } from "../../shared/protocol/commands.ts";

@@ -1,10 +1,10 @@
 /** Draws the plan of a main world: its rules, places, clients and faults. */
 
-import type { HubLimits } from "../../coordinator/claim-store.ts";
+import type { HubLimits } from "../../coordinator/hub/claims/claim-store.ts";
 import { MAX_WINDOW_LENGTH } from "../../shared/calendar.ts";
 import type { Algorithm } from "../../shared/protocol/policy.ts";
+import { getAutoThresholdAndGrace } from "../../shared/rules/bounds/threshold.ts";
 import { formatProblem, parseRules, type Rule } from "../../shared/rules/rule.ts";
-import { getAutoThresholdAndGrace } from "../../shared/rules/threshold.ts";
 import { durationMs } from "../../shared/time.ts";
 import { drawBelow, type Random, seededRandom, seedFor, shuffled } from "../tools/random.ts";
 import { type Fault, HARMLESS } from "./faults.ts";

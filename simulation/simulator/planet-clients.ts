@@ -5,7 +5,7 @@
 
 import type { KeyHasher } from "../../shared/keys/key.ts";
 import type { KeyHash } from "../../shared/protocol/policy.ts";
-import { getWindowBound } from "../../shared/rules/bound.ts";
+import { getWindowBound } from "../../shared/rules/bounds/bound.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import { getWindowAlignment } from "../../shared/rules/window-alignment.ts";
 import { type EpochMs, epochMs, type WindowAlignment, windowAt, windowEnd } from "../../shared/time.ts";

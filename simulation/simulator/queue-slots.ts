@@ -3,7 +3,7 @@
  * lost, and the owner crashes.
  */
 
-import { VirtualScheduler } from "../../cli/traffic/replay/scheduler.ts";
+import { VirtualScheduler } from "../../cli/traffic/replay/simulation/scheduler.ts";
 import { buildPolicy } from "../../shared/rules/policy.ts";
 import { parseRules, type Rule } from "../../shared/rules/rule.ts";
 import { getWindowAlignment } from "../../shared/rules/window-alignment.ts";

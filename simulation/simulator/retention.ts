@@ -1,6 +1,6 @@
 /** How long owners may keep the state of an idle client, in the simulator and in the model checker. */
 import { SWEEP_INTERVAL } from "../../shared/owner/accounts.ts";
-import { CLAIM_MAX } from "../../shared/rules/lease-limits.ts";
+import { CLAIM_MAX } from "../../shared/rules/bounds/lease-limits.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import { CLOCK_SKEW_MAX } from "../../shared/time.ts";
 

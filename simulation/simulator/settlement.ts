@@ -3,9 +3,9 @@
  * the reservation has expired. In the end the owner must count exactly the settled costs, and the reserved cost where
  * no settlement came in time.
  */
-import { inspectAccount } from "../../shared/owner/commands.ts";
+import { inspectAccount } from "../../shared/owner/commands/commands.ts";
+import { withCostFromCode } from "../../shared/rules/costs/response-cost.ts";
 import { buildPolicy } from "../../shared/rules/policy.ts";
-import { withCostFromCode } from "../../shared/rules/response-cost.ts";
 import { parseRules, type Rule } from "../../shared/rules/rule.ts";
 import { getWindowAlignment } from "../../shared/rules/window-alignment.ts";
 import { durationMs, epochMs, NEVER } from "../../shared/time.ts";

@@ -1,6 +1,6 @@
 /** The jobs and the report of `--thin`: thinly spread clients at several rates, with and without spread detection. */
 import { formatNumber, formatShortDuration, formatTable } from "../../cli/terminal/columns.ts";
-import { getMissProbability, getSpreadPlan } from "../../shared/rules/spread-plan.ts";
+import { getMissProbability, getSpreadPlan } from "../../shared/rules/bounds/spread-plan.ts";
 import { getPercentiles, type Percentiles } from "./percentiles.ts";
 import { createThinRule, type ThinOptions, type ThinReport, type ThinRun } from "./thin.ts";
 

@@ -3,11 +3,11 @@
  * between them. It has one scheduler and one random stream, so the same seed reproduces every message.
  */
 
-import { once, VirtualScheduler } from "../../cli/traffic/replay/scheduler.ts";
-import type { HubLimits } from "../../coordinator/claim-store.ts";
+import { once, VirtualScheduler } from "../../cli/traffic/replay/simulation/scheduler.ts";
+import type { HubLimits } from "../../coordinator/hub/claims/claim-store.ts";
 import type { ClientCalendar } from "../../shared/calendar.ts";
-import type { TableSize } from "../../shared/isolate/client-table.ts";
-import { LEASE_AFTER } from "../../shared/isolate/pace.ts";
+import type { TableSize } from "../../shared/isolate/clients/client-table.ts";
+import { LEASE_AFTER } from "../../shared/isolate/leases/pace.ts";
 import { KeyHasher } from "../../shared/keys/key.ts";
 import { findCity, HUB_CITIES } from "../../shared/places/cities.ts";
 import { estimateRoundTripMs } from "../../shared/places/distance.ts";
@@ -21,7 +21,7 @@ import {
   encodeCommand,
 } from "../../shared/protocol/commands.ts";
 import type { LeaseRequest } from "../../shared/protocol/messages.ts";
-import { getOwnerName } from "../../shared/rules/owner-name.ts";
+import { getOwnerName } from "../../shared/rules/ids/owner-name.ts";
 import { buildPolicy } from "../../shared/rules/policy.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import { getWindowAlignment } from "../../shared/rules/window-alignment.ts";

@@ -1,7 +1,7 @@
 /** Runs asynchronous code in virtual time, and tracks which isolate or Durable Object is running. */
 import { AsyncLocalStorage } from "node:async_hooks";
 import { setImmediate } from "node:timers";
-import { VirtualScheduler } from "../../cli/traffic/replay/scheduler.ts";
+import { VirtualScheduler } from "../../cli/traffic/replay/simulation/scheduler.ts";
 import type { Place } from "./places.ts";
 
 /** An isolate, one invocation of a Worker, or a Durable Object. */

@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { type Cluster, startCluster } from "../../loadtest/cluster/cluster.ts";
-import type { SendTrafficResult } from "../../plugins/dashboard/page/cluster-info.ts";
+import type { SendTrafficResult } from "../../plugins/dashboard/page/demo/cluster-info.ts";
 import { describeInBrowser, openPage, serveHtml, useBrowser } from "./browser.ts";
 
 let cluster: Cluster;

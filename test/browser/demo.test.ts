@@ -3,7 +3,10 @@ import type { Page } from "playwright-core";
 import { afterAll, afterEach, beforeAll, expect, it } from "vitest";
 import { type Cluster, startCluster } from "../../loadtest/cluster/cluster.ts";
 import type { ClusterState } from "../../loadtest/cluster/types.ts";
-import type { SendTrafficRequest, SendTrafficResult } from "../../plugins/dashboard/page/cluster-info.ts";
+import type {
+  SendTrafficRequest,
+  SendTrafficResult,
+} from "../../plugins/dashboard/page/demo/cluster-info.ts";
 import { isFull } from "../length.ts";
 import {
   closePages,

@@ -2,7 +2,7 @@
 import { request } from "node:http";
 import { describe, expect, it } from "vitest";
 import { Heaps } from "../../loadtest/cluster/heap.ts";
-import type { ClusterInfo } from "../../plugins/dashboard/page/cluster-info.ts";
+import type { ClusterInfo } from "../../plugins/dashboard/page/demo/cluster-info.ts";
 import { newAddress, send, until } from "./client.ts";
 import { ownCluster } from "./clusters.ts";
 

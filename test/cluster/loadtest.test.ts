@@ -3,7 +3,7 @@ import { execFile } from "node:child_process";
 import { fileURLToPath } from "node:url";
 import { expect, test } from "vitest";
 import type { LimiterReport } from "../../loadtest/k6/report.ts";
-import { getWindowBound } from "../../shared/rules/bound.ts";
+import { getWindowBound } from "../../shared/rules/bounds/bound.ts";
 import { isFull } from "../length.ts";
 
 const MAIN = fileURLToPath(new URL("../../loadtest/k6/main.ts", import.meta.url));

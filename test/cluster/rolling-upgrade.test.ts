@@ -12,7 +12,7 @@ import { type Cluster, startCluster } from "../../loadtest/cluster/cluster.ts";
 import { NO_HISTORY, RELEASE, RELEASE_0_1, releasedSource } from "../../loadtest/tools/released.ts";
 import { getListTag } from "../../shared/protocol/manual-state.ts";
 import { SCHEMA } from "../../shared/protocol/schema.ts";
-import { getWindowBound } from "../../shared/rules/bound.ts";
+import { getWindowBound } from "../../shared/rules/bounds/bound.ts";
 import { countAllowed } from "../count-allowed.ts";
 import { isFull } from "../length.ts";
 import { callApi, fetchMetrics, keyPath, waitForAllPops } from "./api-client.ts";

@@ -1,7 +1,7 @@
 /** The HTTP API requires a token, and reveals nothing to callers without one. */
 
 import { describe, expect, it, vi } from "vitest";
-import { verifyToken } from "../../plugins/api/admin-token.ts";
+import { verifyToken } from "../../plugins/api/auth/admin-token.ts";
 import { serializeResponse } from "./black-box.ts";
 import { createRule, freshWorker } from "./fresh-worker.ts";
 

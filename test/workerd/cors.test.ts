@@ -9,7 +9,7 @@ import { describe, expect, it } from "vitest";
 import { rateLimiter } from "../../presets/hono.ts";
 import { rateLimit } from "../../presets/itty.ts";
 import { withRateLimit } from "../../presets/plain.ts";
-import { buildConfig } from "../../worker/engine/config.ts";
+import { buildConfig } from "../../worker/engine/config/config.ts";
 import { freshApp } from "./fresh-app.ts";
 import { createRule, freshWorker } from "./fresh-worker.ts";
 

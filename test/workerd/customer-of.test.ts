@@ -11,7 +11,7 @@ import { withRateLimit } from "../../presets/plain.ts";
 import { PRESET_PLUGINS } from "../../presets/plugins.ts";
 import { RateLimiter } from "../../presets/service-binding.ts";
 import type { Customer, Options } from "../../worker/compat/options.ts";
-import { buildConfig } from "../../worker/engine/config.ts";
+import { buildConfig } from "../../worker/engine/config/config.ts";
 import { REFUSE } from "../../worker/http/small-body.ts";
 import { type App, freshApp } from "./fresh-app.ts";
 import { createRule } from "./fresh-worker.ts";

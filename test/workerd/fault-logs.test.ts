@@ -2,7 +2,7 @@
 import { createExecutionContext } from "cloudflare:test";
 import { expect, it, vi } from "vitest";
 import { ObjectPluginSet } from "../../coordinator/plugin-set.ts";
-import { toUnavailable } from "../../plugins/api/faults.ts";
+import { toUnavailable } from "../../plugins/api/http/faults.ts";
 import { metricsObjects } from "../../plugins/metrics/object.ts";
 import { createLimiter } from "../../presets/core.ts";
 import { VERSION } from "../../shared/version.ts";

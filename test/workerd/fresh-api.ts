@@ -8,7 +8,7 @@ import type { Env } from "../../platform/env.ts";
 import { deployedConfig } from "../../presets/deployed-config.ts";
 import { PRESET_PLUGINS } from "../../presets/plugins.ts";
 import { RateLimiter } from "../../presets/service-binding.ts";
-import { buildConfig } from "../../worker/engine/config.ts";
+import { buildConfig } from "../../worker/engine/config/config.ts";
 import type { FreshWorker } from "./fresh-worker.ts";
 
 /** Creates the service binding with a new isolate's state and the given bindings. */

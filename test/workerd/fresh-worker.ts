@@ -5,7 +5,7 @@ import { env } from "cloudflare:workers";
 import type { Env } from "../../platform/env.ts";
 import { PRESET_PLUGINS } from "../../presets/plugins.ts";
 import { createProxy } from "../../presets/proxy.ts";
-import { buildConfig, type ConfigLoader } from "../../worker/engine/config.ts";
+import { buildConfig, type ConfigLoader } from "../../worker/engine/config/config.ts";
 
 export interface FreshWorker {
   /** Sends one request and waits for the response. Background work continues. */

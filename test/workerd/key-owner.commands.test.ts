@@ -4,7 +4,7 @@ import { env } from "cloudflare:workers";
 import { describe, expect, it, vi } from "vitest";
 import type { KeyOwner } from "../../presets/objects.ts";
 import { RegionHub } from "../../presets/objects.ts";
-import { BLOCK_TTL } from "../../shared/isolate/blocks.ts";
+import { BLOCK_TTL } from "../../shared/isolate/bans/blocks.ts";
 import { REGIONS } from "../../shared/places/region.ts";
 import { encode } from "../../shared/protocol/codec.ts";
 import {

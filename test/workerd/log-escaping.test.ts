@@ -1,9 +1,9 @@
 /** Text from clients, operators and plan names must not reorder or control the terminal that shows the log. */
 import { expect, it, vi } from "vitest";
-import { toUnavailable } from "../../plugins/api/faults.ts";
+import { toUnavailable } from "../../plugins/api/http/faults.ts";
 import { writeLog } from "../../worker/engine/log.ts";
 import { CallbackRunner } from "../../worker/http/middleware/callback-runner.ts";
-import { writeAuditLog } from "../../worker/operations/audit.ts";
+import { writeAuditLog } from "../../worker/operations/commands/audit.ts";
 
 const TEXT = "a\u202eb\u009b2J\u001b\u2028";
 

@@ -3,8 +3,8 @@
 import { env } from "cloudflare:workers";
 import { beforeEach, describe, expect, it, vi } from "vitest";
 import type { Env } from "../../platform/env.ts";
-import { DEGRADED_RECOVERY } from "../../shared/isolate/degraded-tracker.ts";
-import { ConfigLoader } from "../../worker/engine/config.ts";
+import { DEGRADED_RECOVERY } from "../../shared/isolate/outages/degraded-tracker.ts";
+import { ConfigLoader } from "../../worker/engine/config/config.ts";
 import { captureLog, type LogLine } from "./black-box.ts";
 import { createRule, freshWorker } from "./fresh-worker.ts";
 

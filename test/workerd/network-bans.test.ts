@@ -7,7 +7,7 @@ import { createBetterAuthStorage } from "../../presets/adapters.ts";
 import { createLimiter } from "../../presets/core.ts";
 import type { NetworkList } from "../../shared/protocol/network-bans.ts";
 import { LEASE_SCHEMA } from "../../shared/protocol/schema.ts";
-import { SITE_VERSION } from "../../shared/rules/site-bans.ts";
+import { SITE_VERSION } from "../../shared/rules/lists/site-bans.ts";
 import { connect, decodeFeedFrame } from "./black-box.ts";
 import { createRule, freshWorker } from "./fresh-worker.ts";
 

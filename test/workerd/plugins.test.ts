@@ -17,8 +17,8 @@ import {
 import { rateLimiter } from "../../presets/core-hono.ts";
 import { rateLimit } from "../../presets/core-itty.ts";
 import { withRateLimit as withPreset } from "../../presets/plain.ts";
-import { buildConfig } from "../../worker/engine/config.ts";
-import type { PluginDefinition } from "../../worker/engine/plugin-hooks.ts";
+import { buildConfig } from "../../worker/engine/config/config.ts";
+import type { PluginDefinition } from "../../worker/engine/hooks/plugin-hooks.ts";
 import { createRule } from "./fresh-worker.ts";
 
 const ADMIN_TOKEN = "a token that nobody guesses, for a test";

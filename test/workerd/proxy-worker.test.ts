@@ -1,7 +1,7 @@
 import { env, withExports } from "cloudflare:workers";
 import { describe, expect, it, vi } from "vitest";
 import type { Env } from "../../platform/env.ts";
-import { buildConfig, type ResolvedConfig } from "../../worker/engine/config.ts";
+import { buildConfig, type ResolvedConfig } from "../../worker/engine/config/config.ts";
 import { createRule, freshWorker } from "./fresh-worker.ts";
 
 const getDecision = (response: Response): string => response.headers.get("x-onecount") ?? "";

@@ -2,7 +2,7 @@
 import { runDurableObjectAlarm, runInDurableObject } from "cloudflare:test";
 import { env } from "cloudflare:workers";
 import { afterEach, expect, it, vi } from "vitest";
-import { WarningSender } from "../../coordinator/warnings.ts";
+import { WarningSender } from "../../coordinator/owner/warnings.ts";
 import type { Env } from "../../platform/env.ts";
 import { getAccountName } from "../../shared/owner/accounts.ts";
 import { encodeCommand } from "../../shared/protocol/commands.ts";

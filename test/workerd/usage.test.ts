@@ -3,7 +3,7 @@
 import { runInDurableObject } from "cloudflare:test";
 import { env } from "cloudflare:workers";
 import { expect, it, vi } from "vitest";
-import { parsePeriod } from "../../plugins/api/usage.ts";
+import { parsePeriod } from "../../plugins/api/monitoring/usage.ts";
 import { Collector } from "../../plugins/usage/collector.ts";
 import { HOUR_MS } from "../../plugins/usage/logic/parts.ts";
 import { fetchUsageReport } from "../../plugins/usage/report.ts";

@@ -1,7 +1,7 @@
 /** Runs the limiter in Node, with the real `KeyOwner` class on in-memory storage. */
 import type { WorkersModule } from "../../platform/workers.ts";
 import { KeyOwner } from "../../presets/objects.ts";
-import { warnMisplacedOnce } from "../../worker/engine/misplaced.ts";
+import { warnMisplacedOnce } from "../../worker/engine/warnings/misplaced.ts";
 import { installHooks } from "../hooks.ts";
 import { getBuiltinModule, getProcess } from "./builtins.ts";
 import { createMemoryNamespace } from "./namespace.ts";

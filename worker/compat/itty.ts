@@ -1,6 +1,6 @@
 /** The deprecated form of itty-router's `rateLimit`, which takes options in place of a limiter. */
 import type { IRequest } from "itty-router";
-import type { Plugin } from "../engine/plugin.ts";
+import type { Plugin } from "../engine/hooks/plugin.ts";
 import { createRouteHandler, createStages } from "../http/middleware/itty-stages.ts";
 import type { Stages } from "../http/middleware/itty-types.ts";
 import { createRoute, isRouteFactory } from "../http/middleware/route-factory.ts";

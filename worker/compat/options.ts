@@ -3,7 +3,7 @@
 import type { HeaderStyle } from "../../shared/headers.ts";
 import type { DecisionSource } from "../../shared/isolate/decision-source.ts";
 import { quote } from "../../shared/quote.ts";
-import type { Plugin } from "../engine/plugin.ts";
+import type { Plugin } from "../engine/hooks/plugin.ts";
 import { findTimeoutProblems, type LivePage } from "../http/middleware/options.ts";
 import type { CustomKey, REFUSE, SmallBody } from "../http/small-body.ts";
 import type { RulesOption } from "./generated/rules-option.ts";

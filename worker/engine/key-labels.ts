@@ -1,6 +1,6 @@
 /** The display labels of this isolate's keys. `KEY_DISPLAY` sets how much of a key they reveal. */
 import { LABEL_MAX, maskKey, parseKeyDisplay } from "../../shared/keys/display.ts";
-import type { CountedRequest, KeyAndCost } from "../../shared/rules/request-key.ts";
+import type { CountedRequest, KeyAndCost } from "../../shared/rules/keys/request-key.ts";
 
 export class KeyLabels {
   /**

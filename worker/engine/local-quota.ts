@@ -1,7 +1,7 @@
 /** Estimates a key's quota from this isolate's own state. */
 import type { ClientCalendar } from "../../shared/calendar.ts";
+import type { LocalLimits } from "../../shared/isolate/clients/local-limits.ts";
 import type { Quota } from "../../shared/isolate/decision.ts";
-import type { LocalLimits } from "../../shared/isolate/local-limits.ts";
 import { createPart } from "../../shared/isolate/part.ts";
 import { estimateQuota } from "../../shared/isolate/quota-estimate.ts";
 import type { KeyHasher, KeyMessage } from "../../shared/keys/key.ts";

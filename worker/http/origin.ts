@@ -5,7 +5,7 @@
 
 import type { Env } from "../../platform/env.ts";
 import type { HostAndPath } from "../../shared/request/url.ts";
-import type { ResolvedConfig } from "../engine/config.ts";
+import type { ResolvedConfig } from "../engine/config/config.ts";
 
 /** Carries the mark of every deployment that has forwarded the request. */
 const PASSED_HEADER = "x-onecount-passed";

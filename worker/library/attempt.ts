@@ -1,6 +1,6 @@
 /** `limiter.attempt`. It imports no engine code, so that `connectLimiter` can use it too. */
 import { formatValue } from "../../shared/format-value.ts";
-import { FAILURE_STATUS, SUCCESS_STATUS } from "../../shared/rules/attempt-status.ts";
+import { FAILURE_STATUS, SUCCESS_STATUS } from "../../shared/rules/costs/attempt-status.ts";
 import type { AttemptResult, LimitResult } from "../operations/result-types.ts";
 import { checkOptionNames } from "./check-options.ts";
 import { LimiterError } from "./error.ts";

@@ -1,6 +1,6 @@
 /** Assembles a limiter from its engine, its methods and its middlewares. */
 
-import type { Plugin } from "../engine/plugin.ts";
+import type { Plugin } from "../engine/hooks/plugin.ts";
 import { CREATE_ROUTE, type RouteFactory } from "../http/middleware/route-factory.ts";
 import { limitHandler } from "../http/middleware/wrap-handler.ts";
 import { createAttempt, type DecideAttempt } from "./attempt.ts";

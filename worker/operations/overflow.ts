@@ -3,7 +3,7 @@
  * attempts, of which only the last is reported and recorded as usage.
  */
 import type { Decision } from "../../shared/isolate/decision.ts";
-import { toUnits } from "../../shared/rules/cost.ts";
+import { toUnits } from "../../shared/rules/costs/cost.ts";
 import { Unavailable } from "../engine/errors.ts";
 import { acquireSlot } from "../engine/owners/acquire.ts";
 import { createId } from "../engine/owners/command.ts";

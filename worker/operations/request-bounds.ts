@@ -4,7 +4,7 @@
  */
 
 import { SLOT_HOLD_MAX, SLOT_WAIT_MAX } from "../../shared/protocol/commands.ts";
-import { LIMIT_MAX } from "../../shared/rules/rule-schema.ts";
+import { LIMIT_MAX } from "../../shared/rules/parsing/rule-schema.ts";
 
 /** The maximum key length. A key must fit in a URL path of the HTTP API. */
 export const KEY_TEXT_MAX = 1_024;

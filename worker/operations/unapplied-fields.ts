@@ -1,6 +1,7 @@
 /** Logs the fields of a rule that cannot apply to a call. */
-import { findPlanSource } from "../../shared/rules/allow-deny.ts";
-import { CUSTOM_PREFIX } from "../../shared/rules/request-key.ts";
+
+import { CUSTOM_PREFIX } from "../../shared/rules/keys/request-key.ts";
+import { findPlanSource } from "../../shared/rules/lists/allow-deny.ts";
 import { type CallShape, listUnappliedFields } from "../../shared/rules/unapplied-fields.ts";
 import type { Call } from "./call.ts";
 import { warnOnce } from "./call-warnings.ts";

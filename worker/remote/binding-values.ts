@@ -1,7 +1,7 @@
 /** Converts the values that the limiter's methods accept, and that JSON calls do not, for the service binding. */
 import { quote } from "../../shared/quote.ts";
-import { isTable } from "../../shared/rules/rule-schema.ts";
-import { formatKey } from "../../shared/rules/supplied-key.ts";
+import { formatKey } from "../../shared/rules/keys/supplied-key.ts";
+import { isTable } from "../../shared/rules/parsing/rule-schema.ts";
 import { BadRequest } from "../engine/errors.ts";
 
 /** Identifies a client. A list combines several parts. */

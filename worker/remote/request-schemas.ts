@@ -6,7 +6,7 @@
 import * as v from "valibot";
 import { BULK_CHANGE_MAX } from "../../shared/protocol/bulk-change.ts";
 import { REASON_MAX } from "../../shared/protocol/reasons.ts";
-import { BLOCK_FOR_MAX, BLOCK_FOR_MIN, durationSchema } from "../../shared/rules/rule-schema.ts";
+import { BLOCK_FOR_MAX, BLOCK_FOR_MIN, durationSchema } from "../../shared/rules/parsing/rule-schema.ts";
 import { KEY_HASH_PATTERN } from "../engine/owners/named-key.ts";
 import {
   BATCH_REQUESTS_MAX,

@@ -1,9 +1,9 @@
 /** Describes rules for the HTTP API, the dashboard and the service binding. */
 import { toConfiguredAlgorithm } from "../../shared/algorithms/table.ts";
-import { getMaxLimit, getMaxReplacementLimit } from "../../shared/rules/capacity.ts";
-import { explainBound } from "../../shared/rules/guarantee.ts";
+import { getMaxLimit, getMaxReplacementLimit } from "../../shared/rules/bounds/capacity.ts";
+import { explainBound } from "../../shared/rules/bounds/guarantee.ts";
+import { getVariantId } from "../../shared/rules/ids/variant-id.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
-import { getVariantId } from "../../shared/rules/variant-id.ts";
 import { getWindowAlignment } from "../../shared/rules/window-alignment.ts";
 import { epochMs } from "../../shared/time.ts";
 import type { RuleSummary } from "./results.ts";

@@ -1,5 +1,5 @@
 /** `limiter.attempt` in the application. It takes the steps of a middleware, with the work in place of the handler. */
-import { FAILURE_STATUS } from "../../shared/rules/attempt-status.ts";
+import { FAILURE_STATUS } from "../../shared/rules/costs/attempt-status.ts";
 import type { DecidedAttempt } from "../library/attempt.ts";
 import { LimiterError } from "../library/error.ts";
 import type { RequestOption } from "../library/types.ts";

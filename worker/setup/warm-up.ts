@@ -13,7 +13,7 @@ import { runDummyExchange } from "../../shared/isolate/dummy-exchange.ts";
 import { SECRET_WORDS } from "../../shared/keys/key.ts";
 import { parseRules } from "../../shared/rules/rule.ts";
 import type { EpochMs } from "../../shared/time.ts";
-import { buildConfig, type ConfigLoader } from "../engine/config.ts";
+import { buildConfig, type ConfigLoader } from "../engine/config/config.ts";
 import { Limiter } from "../engine/limiter.ts";
 import type { WaitUntilContext } from "../engine/owners/wait-until.ts";
 import { isStarting, loadPlatform } from "../engine/platform.ts";

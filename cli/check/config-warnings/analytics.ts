@@ -1,5 +1,5 @@
 /** Reports that Onecount writes to the binding ANALYTICS, which an application may have for its own data. */
-import { parseBoolean } from "../../../shared/rules/variables.ts";
+import { parseBoolean } from "../../../shared/rules/variables/variables.ts";
 import type { Binding } from "../../config/other-bindings.ts";
 import type { Scope } from "../../config/worker-config.ts";
 import { type CodeAnalysis, listApplicationModules } from "../../source/analysis.ts";

@@ -6,8 +6,8 @@
 import { readdirSync } from "node:fs";
 import { dirname, join, relative, sep } from "node:path";
 import { foldEscapedCase, normalizePathStrict } from "../../../shared/request/path.ts";
-import { compilePathMatcher } from "../../../shared/rules/path-matcher.ts";
-import { EVERY_PATH, expandPattern, isLiteral } from "../../../shared/rules/path-pattern.ts";
+import { compilePathMatcher } from "../../../shared/rules/matching/path-matcher.ts";
+import { EVERY_PATH, expandPattern, isLiteral } from "../../../shared/rules/matching/path-pattern.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
 import { isFile } from "../../config/manifest.ts";
 import { getTool, type Tool } from "../../config/tool.ts";

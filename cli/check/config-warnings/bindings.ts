@@ -3,7 +3,7 @@
  * bindings to them.
  */
 import { quote } from "../../../shared/quote.ts";
-import type { ProblemPath } from "../../../shared/rules/rule-problem.ts";
+import type { ProblemPath } from "../../../shared/rules/parsing/rule-problem.ts";
 import type { Tool } from "../../config/tool.ts";
 import { isCompatibilityDate, type ObjectBinding, type Scope } from "../../config/worker-config.ts";
 import { EXPORTS_WRANGLER, isAtLeast } from "../../config/wrangler-version.ts";

@@ -1,6 +1,6 @@
 /** Warns about invalid entries of `CORS_ORIGINS`. They are not errors, because the application may read the variable too. */
 import { quote } from "../../../shared/quote.ts";
-import { parseCorsOrigins } from "../../../worker/engine/cors-policy.ts";
+import { parseCorsOrigins } from "../../../worker/engine/config/cors-policy.ts";
 import type { Scope } from "../../config/worker-config.ts";
 import type { Warning } from "../warnings.ts";
 import { VARS } from "./variables.ts";

@@ -1,7 +1,7 @@
 /** Finds the top-level rules that an environment lacks. It is only a note, because that may be intended. */
 import { quote } from "../../../shared/quote.ts";
-import { isTable } from "../../../shared/rules/rule-schema.ts";
-import { isRuleTable } from "../../../shared/rules/rule-table.ts";
+import { isTable } from "../../../shared/rules/parsing/rule-schema.ts";
+import { isRuleTable } from "../../../shared/rules/parsing/rule-table.ts";
 import type { ConfigFile } from "../../config/config-file.ts";
 import type { ConfiguredRuleSet } from "../rule-sets.ts";
 

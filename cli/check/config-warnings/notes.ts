@@ -3,8 +3,8 @@ import { describeShortSecret, describeWeakTokens } from "../../../shared/keys/we
 import { quote } from "../../../shared/quote.ts";
 import { parseTrustedProxies } from "../../../shared/request/proxies.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
-import { API_TOKEN_NAMES } from "../../../shared/rules/variable-table.ts";
-import { parseBoolean } from "../../../shared/rules/variables.ts";
+import { API_TOKEN_NAMES } from "../../../shared/rules/variables/variable-table.ts";
+import { parseBoolean } from "../../../shared/rules/variables/variables.ts";
 import { adviseSecret, type Deployment, type Scopes } from "../../config/deployments.ts";
 import { FREE_PLAN } from "../../cost/prices.ts";
 import type { CodeAnalysis } from "../../source/analysis.ts";

@@ -1,9 +1,9 @@
 /** Checks the site-wide allow list: the variable ONECOUNT_ALLOW, and the option `allow` of `createLimiter`. */
 import { quote } from "../../../shared/quote.ts";
-import { getIpRanges } from "../../../shared/rules/ip-ranges.ts";
+import { getIpRanges } from "../../../shared/rules/lists/ip-ranges.ts";
+import { parseSiteAllowList } from "../../../shared/rules/lists/site-allow-list.ts";
+import type { RuleProblem } from "../../../shared/rules/parsing/rule-problem.ts";
 import { getConfiguredName, type Rule } from "../../../shared/rules/rule.ts";
-import type { RuleProblem } from "../../../shared/rules/rule-problem.ts";
-import { parseSiteAllowList } from "../../../shared/rules/site-allow-list.ts";
 import type { Scope } from "../../config/worker-config.ts";
 import type { WarningCode } from "../../project/warning-codes.ts";
 import type { CodeLocation, SourceLimiter } from "../../source/types.ts";

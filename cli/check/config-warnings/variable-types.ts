@@ -1,6 +1,6 @@
 /** Reports variables of the limiter that are given the wrong type of value or the wrong kind of binding. */
 
-import type { RuleProblem } from "../../../shared/rules/rule-problem.ts";
+import type { RuleProblem } from "../../../shared/rules/parsing/rule-problem.ts";
 import {
   DATASET,
   DURABLE_OBJECT,
@@ -9,8 +9,8 @@ import {
   SECRET,
   SERVICE,
   type VariableKind,
-} from "../../../shared/rules/variable-kinds.ts";
-import { API_VARIABLES, VARIABLE_TABLE } from "../../../shared/rules/variable-table.ts";
+} from "../../../shared/rules/variables/variable-kinds.ts";
+import { API_VARIABLES, VARIABLE_TABLE } from "../../../shared/rules/variables/variable-table.ts";
 import { SECRETS_STORE } from "../../config/other-bindings.ts";
 import type { Scope } from "../../config/worker-config.ts";
 import type { CodeAnalysis } from "../../source/analysis.ts";

@@ -2,10 +2,13 @@
 
 import { quote } from "../../../shared/quote.ts";
 import { parseTrustedProxies } from "../../../shared/request/proxies.ts";
-import { parseRuleIds } from "../../../shared/rules/rule-ids.ts";
-import type { RuleProblem } from "../../../shared/rules/rule-problem.ts";
-import { parseSiteAllowList } from "../../../shared/rules/site-allow-list.ts";
-import { findVariableProblems as problemsOf, type VariableProblem } from "../../../shared/rules/variables.ts";
+import { parseRuleIds } from "../../../shared/rules/ids/rule-ids.ts";
+import { parseSiteAllowList } from "../../../shared/rules/lists/site-allow-list.ts";
+import type { RuleProblem } from "../../../shared/rules/parsing/rule-problem.ts";
+import {
+  findVariableProblems as problemsOf,
+  type VariableProblem,
+} from "../../../shared/rules/variables/variables.ts";
 import { epochMs } from "../../../shared/time.ts";
 import { findDuplicateKey } from "../../config/json.ts";
 import { findIdsSizeProblems } from "../../config/variable-size.ts";

@@ -1,7 +1,7 @@
 /** Warns about entries of a `deny` list that have no effect. */
-import { type IpRange, parseIpRange } from "../../../shared/rules/ip-ranges.ts";
+import { type IpRange, parseIpRange } from "../../../shared/rules/lists/ip-ranges.ts";
+import { parseHeaderEntry } from "../../../shared/rules/parsing/rule-schema.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
-import { parseHeaderEntry } from "../../../shared/rules/rule-schema.ts";
 import type { Finding } from "./finding.ts";
 
 export function findAccessListWarnings({ allow, deny, action, mode }: Rule): readonly Finding[] {

@@ -1,10 +1,10 @@
 /** Works out which middlewares and calls apply each rule of a deployment, and warns where that is not what was meant. */
 
 import { quote } from "../../../shared/quote.ts";
+import { WHOLE_SITE } from "../../../shared/rules/lists/site-bans.ts";
+import type { ProblemPath } from "../../../shared/rules/parsing/rule-problem.ts";
+import { findImplicitRule, getDefinition } from "../../../shared/rules/parsing/rule-table.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
-import type { ProblemPath } from "../../../shared/rules/rule-problem.ts";
-import { findImplicitRule, getDefinition } from "../../../shared/rules/rule-table.ts";
-import { WHOLE_SITE } from "../../../shared/rules/site-bans.ts";
 import { listUnappliedFields } from "../../../shared/rules/unapplied-fields.ts";
 import type { WarningCode } from "../../project/warning-codes.ts";
 import type { CodeLocation, RuleUse, SourceLimiter } from "../../source/types.ts";

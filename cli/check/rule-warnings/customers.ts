@@ -4,8 +4,8 @@
  */
 
 import { findPartTraits } from "../../../shared/request/key-part-kinds.ts";
+import { isTable } from "../../../shared/rules/parsing/rule-schema.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
-import { isTable } from "../../../shared/rules/rule-schema.ts";
 import type { CodeAnalysis } from "../../source/analysis.ts";
 import type { Finding } from "./finding.ts";
 

@@ -1,12 +1,12 @@
 /**
- * Explains the effect and cost of a rule's optional settings, where its guarantee (`shared/rules/bound.ts`)
+ * Explains the effect and cost of a rule's optional settings, where its guarantee (`shared/rules/bounds/bound.ts`)
  * does not cover them.
  */
 
-import { getMaxLeased } from "../../../shared/rules/lease-limits.ts";
+import { getMaxLeased } from "../../../shared/rules/bounds/lease-limits.ts";
+import { getMissProbability, getSpreadPlan } from "../../../shared/rules/bounds/spread-plan.ts";
+import { MIN_ISOLATE_ESTIMATE } from "../../../shared/rules/bounds/threshold.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
-import { getMissProbability, getSpreadPlan } from "../../../shared/rules/spread-plan.ts";
-import { MIN_ISOLATE_ESTIMATE } from "../../../shared/rules/threshold.ts";
 import { formatDuration } from "../../../shared/time.ts";
 
 type RuleTuning = Pick<

@@ -1,4 +1,4 @@
-import type { ProblemPath } from "../../../shared/rules/rule-problem.ts";
+import type { ProblemPath } from "../../../shared/rules/parsing/rule-problem.ts";
 import type { WarningCode } from "../../project/warning-codes.ts";
 
 /** A finding about one rule, before the rule's name is added. */

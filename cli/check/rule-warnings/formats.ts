@@ -3,8 +3,8 @@
  */
 
 import { quote } from "../../../shared/quote.ts";
-import { compilePathMatcher } from "../../../shared/rules/path-matcher.ts";
-import { expandPattern, isLiteral } from "../../../shared/rules/path-pattern.ts";
+import { compilePathMatcher } from "../../../shared/rules/matching/path-matcher.ts";
+import { expandPattern, isLiteral } from "../../../shared/rules/matching/path-pattern.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
 
 /** Appends an optional format suffix to the path pattern. */

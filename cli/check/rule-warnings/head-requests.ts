@@ -1,6 +1,6 @@
 /** Warns about rules that a client avoids by sending HEAD instead of GET. */
 
-import { listExceptions } from "../../../shared/rules/exceptions.ts";
+import { listExceptions } from "../../../shared/rules/matching/exceptions.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
 import type { Finding } from "./finding.ts";
 import { coversRule } from "./overlaps.ts";

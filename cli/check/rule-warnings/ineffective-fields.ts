@@ -1,8 +1,8 @@
 /** Warns about valid fields that have no effect because of another field of the same rule. */
 import { ALGORITHMS } from "../../../shared/algorithms/table.ts";
 import { findPartTraits } from "../../../shared/request/key-part-kinds.ts";
+import { isTable } from "../../../shared/rules/parsing/rule-schema.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
-import { isTable } from "../../../shared/rules/rule-schema.ts";
 import type { Finding } from "./finding.ts";
 
 /** @param raw the rule as configured, because the parsed rule omits fields that have no effect */

@@ -4,10 +4,10 @@
  */
 
 import { createRequire } from "node:module";
-import { listExceptions } from "../../../shared/rules/exceptions.ts";
+import { listExceptions } from "../../../shared/rules/matching/exceptions.ts";
+import type { ProblemPath } from "../../../shared/rules/parsing/rule-problem.ts";
+import { parseHeaderEntry } from "../../../shared/rules/parsing/rule-schema.ts";
 import type { Conditions, Rule } from "../../../shared/rules/rule.ts";
-import type { ProblemPath } from "../../../shared/rules/rule-problem.ts";
-import { parseHeaderEntry } from "../../../shared/rules/rule-schema.ts";
 import { formatDidYouMean } from "../nearest.ts";
 import { isCountry, suggestCountry } from "./countries.ts";
 import type { Finding } from "./finding.ts";

@@ -1,7 +1,7 @@
 /** Warns about the fields that control what happens to a client near or over its limit. */
 import { ALGORITHMS } from "../../../shared/algorithms/table.ts";
+import { isTable } from "../../../shared/rules/parsing/rule-schema.ts";
 import { isEnforced, type Rule } from "../../../shared/rules/rule.ts";
-import { isTable } from "../../../shared/rules/rule-schema.ts";
 import { formatDuration } from "../../../shared/time.ts";
 import type { WarningCode } from "../../project/warning-codes.ts";
 import type { Finding } from "./finding.ts";

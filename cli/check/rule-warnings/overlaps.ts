@@ -3,9 +3,9 @@
  */
 
 import { findPartTraits } from "../../../shared/request/key-part-kinds.ts";
-import { listExceptions } from "../../../shared/rules/exceptions.ts";
-import { compilePathMatcher } from "../../../shared/rules/path-matcher.ts";
-import { expandPattern, isLiteral } from "../../../shared/rules/path-pattern.ts";
+import { listExceptions } from "../../../shared/rules/matching/exceptions.ts";
+import { compilePathMatcher } from "../../../shared/rules/matching/path-matcher.ts";
+import { expandPattern, isLiteral } from "../../../shared/rules/matching/path-pattern.ts";
 import type { Conditions, Rule } from "../../../shared/rules/rule.ts";
 
 /** True if clients cannot influence the key, so the limit holds whatever they send. */

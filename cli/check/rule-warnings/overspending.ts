@@ -1,10 +1,10 @@
 /** Warns about quotas and budgets that a client can exceed by far more than their author expects. */
 
-import { getLocalAllowance } from "../../../shared/rules/bound.ts";
+import { getLocalAllowance } from "../../../shared/rules/bounds/bound.ts";
+import { isTable } from "../../../shared/rules/parsing/rule-schema.ts";
+import type { RawRule } from "../../../shared/rules/parsing/rule-table.ts";
+import { hasDefaultAccuracy } from "../../../shared/rules/parsing/rule-table.ts";
 import { isEnforced, type Rule } from "../../../shared/rules/rule.ts";
-import { isTable } from "../../../shared/rules/rule-schema.ts";
-import type { RawRule } from "../../../shared/rules/rule-table.ts";
-import { hasDefaultAccuracy } from "../../../shared/rules/rule-table.ts";
 import type { Finding } from "./finding.ts";
 
 /** A window of a week or more is a quota, and even a quiet client reaches many isolates in that time. */

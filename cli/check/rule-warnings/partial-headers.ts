@@ -1,5 +1,5 @@
 /** Recognizes a value that is compared with a whole header, although clients send it as only a part of the header. */
-import { isPattern } from "../../../shared/rules/value-pattern.ts";
+import { isPattern } from "../../../shared/rules/matching/value-pattern.ts";
 import type { Suspicion } from "./finding.ts";
 
 interface CompoundHeader {

@@ -24,9 +24,9 @@
 
 import { ALGORITHMS, MAX_ALLOWED } from "../../../shared/algorithms/table.ts";
 import { type Calendar, MIN_WINDOW_LENGTH } from "../../../shared/calendar.ts";
-import { getLocalAllowance } from "../../../shared/rules/bound.ts";
-import { listExceptions } from "../../../shared/rules/exceptions.ts";
-import { dependsOnResponse } from "../../../shared/rules/response-cost.ts";
+import { getLocalAllowance } from "../../../shared/rules/bounds/bound.ts";
+import { dependsOnResponse } from "../../../shared/rules/costs/response-cost.ts";
+import { listExceptions } from "../../../shared/rules/matching/exceptions.ts";
 import { isEnforced, type Rule } from "../../../shared/rules/rule.ts";
 import { coversConditions, coversRule } from "./overlaps.ts";
 

@@ -2,14 +2,14 @@
 
 import { getCalendarWindow } from "../../../shared/calendar.ts";
 import { quote } from "../../../shared/quote.ts";
-import { type CounterIdentity, identifyCounters } from "../../../shared/rules/counter-identity.ts";
-import type { Rule } from "../../../shared/rules/rule.ts";
+import { type CounterIdentity, identifyCounters } from "../../../shared/rules/ids/counter-identity.ts";
 import {
   hashShape,
   parseRuleIds,
   type RuleIdEntry,
   variesPerRequest,
-} from "../../../shared/rules/rule-ids.ts";
+} from "../../../shared/rules/ids/rule-ids.ts";
+import type { Rule } from "../../../shared/rules/rule.ts";
 import { type EpochMs, formatDuration } from "../../../shared/time.ts";
 import type { ConfigFile } from "../../config/config-file.ts";
 import type { Scope } from "../../config/worker-config.ts";

@@ -1,7 +1,7 @@
 /** Builds notes about rules that may be intended, but whose effect is easy to overlook. */
 import { ALGORITHMS } from "../../../shared/algorithms/table.ts";
 import { quote } from "../../../shared/quote.ts";
-import { getLocalAllowance } from "../../../shared/rules/bound.ts";
+import { getLocalAllowance } from "../../../shared/rules/bounds/bound.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
 import { durationMs, formatDuration } from "../../../shared/time.ts";
 import { isOnAllTraffic } from "../config-warnings/assets.ts";

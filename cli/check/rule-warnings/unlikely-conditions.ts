@@ -1,8 +1,8 @@
 /** Finds conditions that a request could meet, but that the requests of real clients probably do not. */
-import { listExceptions } from "../../../shared/rules/exceptions.ts";
+import { listExceptions } from "../../../shared/rules/matching/exceptions.ts";
+import type { ProblemPath } from "../../../shared/rules/parsing/rule-problem.ts";
+import { parseHeaderEntry } from "../../../shared/rules/parsing/rule-schema.ts";
 import type { Conditions, Rule } from "../../../shared/rules/rule.ts";
-import type { ProblemPath } from "../../../shared/rules/rule-problem.ts";
-import { parseHeaderEntry } from "../../../shared/rules/rule-schema.ts";
 import type { Suspicion } from "./finding.ts";
 import { findPartialHeader } from "./partial-headers.ts";
 import { findForeignSyntax, findTrailingSlashes } from "./path-syntax.ts";

@@ -1,6 +1,6 @@
 /** Warns about a route's limit that no client reaches, because a rule for more paths has a lower one. */
-import { listExceptions } from "../../../shared/rules/exceptions.ts";
-import { EVERY_PATH } from "../../../shared/rules/path-pattern.ts";
+import { listExceptions } from "../../../shared/rules/matching/exceptions.ts";
+import { EVERY_PATH } from "../../../shared/rules/matching/path-pattern.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
 import type { RuleUse, SourceLimiter } from "../../source/types.ts";
 import type { Finding } from "./finding.ts";

@@ -1,7 +1,7 @@
 /** Formats settings as the TypeScript of a `cloudflare.config.ts`. */
 
-import type { ProblemPath } from "../../../shared/rules/rule-problem.ts";
-import { isTable } from "../../../shared/rules/rule-schema.ts";
+import type { ProblemPath } from "../../../shared/rules/parsing/rule-problem.ts";
+import { isTable } from "../../../shared/rules/parsing/rule-schema.ts";
 import { applyConfigChange, type ConfigChange } from "../edit/config-change.ts";
 import type { Config, Scope } from "../worker-config.ts";
 import { splitScope } from "./read.ts";

@@ -3,8 +3,8 @@
  * and each plan exists once.
  */
 
-import type { ProblemPath } from "../../../shared/rules/rule-problem.ts";
-import { isTable } from "../../../shared/rules/rule-schema.ts";
+import type { ProblemPath } from "../../../shared/rules/parsing/rule-problem.ts";
+import { isTable } from "../../../shared/rules/parsing/rule-schema.ts";
 import { filterTables } from "../classes.ts";
 import { applyConfigChange, type ConfigChange, nestUnderKeys } from "../edit/config-change.ts";
 import { SECRETS_STORE } from "../other-bindings.ts";

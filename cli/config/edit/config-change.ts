@@ -1,5 +1,5 @@
 /** Describes a change to a Wrangler configuration, independently of the file format. */
-import { isTable } from "../../../shared/rules/rule-schema.ts";
+import { isTable } from "../../../shared/rules/parsing/rule-schema.ts";
 
 export interface ConfigChange {
   readonly at: readonly string[];

@@ -1,6 +1,6 @@
 /** Edits a TOML configuration, and preserves its comments, blank lines and formatting. */
 import { type AST, parseTOML } from "toml-eslint-parser";
-import { isTable } from "../../../shared/rules/rule-schema.ts";
+import { isTable } from "../../../shared/rules/parsing/rule-schema.ts";
 import type { ConfigChange } from "./config-change.ts";
 import { insertItem, type ListSyntax } from "./insert-item.ts";
 import { applyEdits, detectLineEnding, getIndentAt, type TextEdit } from "./layout.ts";

@@ -1,5 +1,5 @@
 /** Serializes values as TOML. */
-import { isTable } from "../../../shared/rules/rule-schema.ts";
+import { isTable } from "../../../shared/rules/parsing/rule-schema.ts";
 
 export const formatTomlKey = (key: string): string => (/^[\w-]+$/.test(key) ? key : formatTomlValue(key));
 

@@ -1,5 +1,5 @@
 /** Reads a JSON list of keys or of objects, such as the items of a Cloudflare list, or JSON Lines. */
-import { isTable } from "../../../shared/rules/rule-schema.ts";
+import { isTable } from "../../../shared/rules/parsing/rule-schema.ts";
 import { FileProblem, findColumns, type Row, readRows, type Table } from "./rows.ts";
 
 const toCell = (value: unknown): string =>

@@ -1,5 +1,5 @@
 import type { EpochMs } from "../../../shared/time.ts";
-import type { LoggedRequest } from "./request-line.ts";
+import type { LoggedRequest } from "./fields/request-line.ts";
 
 export interface LogEntry {
   readonly at: EpochMs;

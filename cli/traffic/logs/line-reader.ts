@@ -2,17 +2,18 @@
  * Parses the lines of one log in any supported format. The format is detected per line, so a file may mix
  * formats. The format that matched last is tried first.
  */
-import { createBalancerFormats } from "./balancer-lines.ts";
+
 import { LINE_CHARS_MAX, TITLE_LINES_MAX } from "./bounds.ts";
-import { createCommonLogFormat } from "./common-lines.ts";
-import type { Field } from "./field-names.ts";
-import { FieldExtractor } from "./fields.ts";
-import { JsonRecordParser } from "./json-records.ts";
-import { type LineFormat, type ParseResult, parseClientPosition } from "./line-format.ts";
+import type { Field } from "./fields/field-names.ts";
+import { FieldExtractor } from "./fields/fields.ts";
+import { createBalancerFormats } from "./formats/balancer-lines.ts";
+import { createCommonLogFormat } from "./formats/common-lines.ts";
+import { JsonRecordParser } from "./formats/json-records.ts";
+import { type LineFormat, type ParseResult, parseClientPosition } from "./formats/line-format.ts";
+import { TableParser } from "./formats/table.ts";
+import { describeUnsupportedFormat } from "./formats/unsupported-formats.ts";
+import { unwrap } from "./formats/wrappers.ts";
 import { copyString } from "./memo.ts";
-import { TableParser } from "./table.ts";
-import { describeUnsupportedFormat } from "./unsupported-formats.ts";
-import { unwrap } from "./wrappers.ts";
 
 /** The maximum number of nested wrappers, such as syslog around Docker around a log line. */
 const WRAPPERS_MAX = 3;

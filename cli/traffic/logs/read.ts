@@ -2,19 +2,19 @@
 import { statSync } from "node:fs";
 import { fail, formatFileError } from "../../terminal/run.ts";
 import { RECORD_CHARS_MAX } from "./bounds.ts";
-import { ClientResolver } from "./client-resolver.ts";
 import type { LogEntry } from "./entry.ts";
-import type { Field } from "./field-names.ts";
-import { type FieldOptions, resolveFieldOverrides } from "./field-options.ts";
-import type { ParseResult } from "./line-format.ts";
+import { ClientResolver } from "./fields/client-resolver.ts";
+import type { Field } from "./fields/field-names.ts";
+import { type FieldOptions, resolveFieldOverrides } from "./fields/field-options.ts";
+import { MaskDetector } from "./fields/masking.ts";
+import { ProxyDetector } from "./fields/proxies.ts";
+import type { ParseResult } from "./formats/line-format.ts";
+import { formatLogName, readLogBytes, STDIN } from "./input/source.ts";
+import { createSplitter } from "./input/split.ts";
+import { decodeText } from "./input/text.ts";
 import { LineReader } from "./line-reader.ts";
-import { MaskDetector } from "./masking.ts";
-import { ProxyDetector } from "./proxies.ts";
-import { formatLogName, readLogBytes, STDIN } from "./source.ts";
-import { createSplitter } from "./split.ts";
 import type { FileSummary, LogSummary } from "./summary.ts";
 import { LineTally } from "./tally.ts";
-import { decodeText } from "./text.ts";
 
 /**
  * Calls `onEntry` for every request, file by file and in file order. If `onEntry` returns a promise, reading

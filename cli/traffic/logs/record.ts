@@ -1,11 +1,12 @@
 /** Builds a log entry from a record's fields, whatever their names in the log. */
-import { type ClientOrigin, parseClientOrigin, parseIpAddress } from "./address.ts";
+
 import type { LogEntry } from "./entry.ts";
-import type { FieldExtractor } from "./fields.ts";
-import { getUrlHost, NO_CLIENT, type ParseResult, type Writable } from "./line-format.ts";
-import { type LoggedTime, parseLoggedTime } from "./log-time.ts";
+import { type ClientOrigin, parseClientOrigin, parseIpAddress } from "./fields/address.ts";
+import type { FieldExtractor } from "./fields/fields.ts";
+import { type LoggedTime, parseLoggedTime } from "./fields/log-time.ts";
+import { isMethod, type LoggedRequest, parseRequestLine, toSendableRequest } from "./fields/request-line.ts";
+import { getUrlHost, NO_CLIENT, type ParseResult, type Writable } from "./formats/line-format.ts";
 import { Memo } from "./memo.ts";
-import { isMethod, type LoggedRequest, parseRequestLine, toSendableRequest } from "./request-line.ts";
 
 /**
  * Builds an entry from the current record. Returns the reason as a string if a required field is missing or

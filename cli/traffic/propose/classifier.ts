@@ -5,8 +5,8 @@
  */
 
 import { type PeakBucket, PeakDistribution } from "../../../shared/proposals/distribution.ts";
-import { isCloudflare } from "../logs/address.ts";
 import type { LogEntry } from "../logs/entry.ts";
+import { isCloudflare } from "../logs/fields/address.ts";
 import { ClientActivity } from "./client-activity.ts";
 import type { RequestClassification, RequestGroup } from "./groups.ts";
 import { type Peaks, WINDOW_NAMES, type Window } from "./peak-rates.ts";

@@ -1,6 +1,6 @@
 /** The file, format and key path that proposed rules are written to. */
 
-import type { RawRule } from "../../../shared/rules/rule-table.ts";
+import type { RawRule } from "../../../shared/rules/parsing/rule-table.ts";
 import type { RuleList } from "../../check/check.ts";
 import type { ConfigFile } from "../../config/config-file.ts";
 import { formatInlineJson } from "../../config/edit/json-edit.ts";

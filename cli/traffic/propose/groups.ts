@@ -4,9 +4,9 @@
 
 import { APP_PEAK, type LimitPolicy, USUAL_HEADROOM } from "../../../shared/proposals/distribution.ts";
 import { ClientAddress } from "../../../shared/request/address.ts";
-import { compileMatcher } from "../../../shared/rules/match.ts";
+import { compileMatcher } from "../../../shared/rules/matching/match.ts";
+import type { RawRule } from "../../../shared/rules/parsing/rule-table.ts";
 import { parseRules } from "../../../shared/rules/rule.ts";
-import type { RawRule } from "../../../shared/rules/rule-table.ts";
 import { ASSET_EXTENSIONS } from "../logs/asset-extension.ts";
 import { getEntryPath, type LogEntry } from "../logs/entry.ts";
 import { toRequestAttributes } from "../replay/attributes.ts";

@@ -1,11 +1,11 @@
 /** Proposes rules from access logs without replaying them. */
 
 import { withProgress } from "../../terminal/progress.ts";
-import type { FieldOptions } from "../logs/field-options.ts";
+import type { FieldOptions } from "../logs/fields/field-options.ts";
 import { readLogs } from "../logs/read.ts";
 import { describeLogProblems, formatLineCounts } from "../logs/summary.ts";
-import { SortedLog } from "../replay/sorted.ts";
-import { TopCounter } from "../replay/top-counter.ts";
+import { SortedLog } from "../replay/collections/sorted.ts";
+import { TopCounter } from "../replay/collections/top-counter.ts";
 import type { RulesDestination } from "./destination.ts";
 import type { Proposal } from "./proposal.ts";
 import { Proposer } from "./proposer.ts";

@@ -1,7 +1,7 @@
 /** The rules proposed for a log, with their reasons. This is part of the replay's result. */
 
 import type { LimitBasis } from "../../../shared/proposals/distribution.ts";
-import type { RawRule } from "../../../shared/rules/rule-table.ts";
+import type { RawRule } from "../../../shared/rules/parsing/rule-table.ts";
 import type { SuspicionReason } from "./suspicion.ts";
 
 export interface ProposedRule {

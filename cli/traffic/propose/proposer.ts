@@ -7,10 +7,10 @@
 
 import { countClients, roundLimit } from "../../../shared/proposals/distribution.ts";
 import { formatNumber } from "../../terminal/columns.ts";
-import { toClientKey } from "../logs/address.ts";
 import type { LogEntry } from "../logs/entry.ts";
+import { toClientKey } from "../logs/fields/address.ts";
 import type { LogSummary } from "../logs/summary.ts";
-import type { TopCounter } from "../replay/top-counter.ts";
+import type { TopCounter } from "../replay/collections/top-counter.ts";
 import { buildRuleConfig, chooseRules, type Evidence, type RuleChoice } from "./choose.ts";
 import { ClientClassifier } from "./classifier.ts";
 import { formatRulesSnippet, type RulesDestination } from "./destination.ts";

@@ -1,7 +1,7 @@
 /**
  * Classifies user agents. Any client can send any user agent, so only its IP address can verify a crawler.
  */
-import { createNetworkMatcher, isPrivate } from "../logs/address.ts";
+import { createNetworkMatcher, isPrivate } from "../logs/fields/address.ts";
 
 const BOT = /bot\b|crawl|spider|scan|scrap|headless|https?:\/\//i;
 /** Includes the HTTP libraries of mobile apps, which also act for people. */

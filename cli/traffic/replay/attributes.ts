@@ -1,7 +1,7 @@
 /** Builds the request and response attributes that rules use from a log entry. */
 import type { RequestAttributes } from "../../../shared/request/attributes.ts";
 import { type HostAndPath, parseHostAndPath } from "../../../shared/request/url.ts";
-import type { ResponseAttributes } from "../../../shared/rules/response-cost.ts";
+import type { ResponseAttributes } from "../../../shared/rules/costs/response-cost.ts";
 import { WorkerRequestAttributes } from "../../../worker/http/request-attributes.ts";
 import type { LogEntry } from "../logs/entry.ts";
 

@@ -3,22 +3,22 @@
  * are decided, so this is a second pass over the log. There are few of them, so their figures are exact.
  */
 
-import { compileMatcher } from "../../../shared/rules/match.ts";
-import { ParsedRequest } from "../../../shared/rules/parsed-request.ts";
-import { KeyExtractor } from "../../../shared/rules/request-key.ts";
-import { isCounted } from "../../../shared/rules/response-cost.ts";
+import { isCounted } from "../../../shared/rules/costs/response-cost.ts";
+import { ParsedRequest } from "../../../shared/rules/keys/parsed-request.ts";
+import { KeyExtractor } from "../../../shared/rules/keys/request-key.ts";
+import { compileMatcher } from "../../../shared/rules/matching/match.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
 import type { DurationMs, EpochMs } from "../../../shared/time.ts";
-import { toClientKey } from "../logs/address.ts";
 import { getAssetExtension } from "../logs/asset-extension.ts";
 import { getEndpointKey, type LogEntry } from "../logs/entry.ts";
+import { toClientKey } from "../logs/fields/address.ts";
 import { Memo } from "../logs/memo.ts";
 import { toRequestAttributes, toResponseAttributes } from "./attributes.ts";
-import type { SparseBitSet } from "./bit-set.ts";
+import type { SparseBitSet } from "./collections/bit-set.ts";
+import { TopCounter } from "./collections/top-counter.ts";
+import { type TimeAxis, Timeline } from "./report/timeline.ts";
+import type { Trial } from "./simulation/trials.ts";
 import type { RuleTally } from "./tally.ts";
-import { type TimeAxis, Timeline } from "./timeline.ts";
-import { TopCounter } from "./top-counter.ts";
-import type { Trial } from "./trials.ts";
 
 /** The maximum number of distinct paths, and of user agents, that are counted per client. */
 export const DISTINCT_PATHS_MAX = 2_000;

@@ -4,13 +4,13 @@ import { accessSync, constants, existsSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
 import { formatJson } from "../../terminal/json.ts";
 import { fail, getErrorMessage } from "../../terminal/run.ts";
-import { buildReport } from "./build-report.ts";
 import { parseReplayArgs, type ReplayCliOptions } from "./options.ts";
-import { renderReportPage } from "./page.ts";
-import type { ReplayReport } from "./report.ts";
+import { buildReport } from "./report/build-report.ts";
+import { renderReportPage } from "./report/page.ts";
+import type { ReplayReport } from "./report/report.ts";
+import { formatReport } from "./report/text.ts";
 import { findRules } from "./rules.ts";
 import { runReplay } from "./run.ts";
-import { formatReport } from "./text.ts";
 
 /**
  * Runs the command and returns its output. Must be called within `runCli`.

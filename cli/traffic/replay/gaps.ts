@@ -6,8 +6,8 @@
 
 import { escapeUnsafe } from "../../../shared/quote.ts";
 import { findPartKind, type KeyPartKind } from "../../../shared/request/key-part-kinds.ts";
-import { listExceptions } from "../../../shared/rules/exceptions.ts";
-import { formatCostSource } from "../../../shared/rules/response-cost.ts";
+import { formatCostSource } from "../../../shared/rules/costs/response-cost.ts";
+import { listExceptions } from "../../../shared/rules/matching/exceptions.ts";
 import type { Conditions, Rule } from "../../../shared/rules/rule.ts";
 import type { AvailableFields } from "./log-profile.ts";
 

@@ -4,8 +4,8 @@
 
 import type { EpochMs } from "../../../shared/time.ts";
 import type { LogEntry } from "../logs/entry.ts";
-import { DistinctCounter } from "./distinct-counter.ts";
-import { TopCounter } from "./top-counter.ts";
+import { DistinctCounter } from "./collections/distinct-counter.ts";
+import { TopCounter } from "./collections/top-counter.ts";
 
 /** The maximum number of header names and of POPs to remember. A log normally has a fixed set of them. */
 const NAMES_MAX = 1_000;

@@ -1,7 +1,7 @@
 /** The command's options. `npm run replay` in a checkout accepts the same options, and some more. */
 import { quote } from "../../../shared/quote.ts";
 import { fail, parseOptions } from "../../terminal/run.ts";
-import type { FieldOptions } from "../logs/field-options.ts";
+import type { FieldOptions } from "../logs/fields/field-options.ts";
 import { parseTrialLimits } from "./quota.ts";
 import type { ReplayRunOptions } from "./run.ts";
 import { parseForOption, parseFromOption } from "./span.ts";

@@ -10,11 +10,11 @@
 import { setImmediate } from "node:timers/promises";
 import type { EpochMs } from "../../../shared/time.ts";
 import { after, type DurationMs, epochMs } from "../../../shared/time.ts";
-import { deriveSecret } from "../../../worker/engine/secret.ts";
+import { deriveSecret } from "../../../worker/engine/config/secret.ts";
 import { withProgress } from "../../terminal/progress.ts";
 import { fail } from "../../terminal/run.ts";
 import type { LogEntry } from "../logs/entry.ts";
-import type { FieldOptions } from "../logs/field-options.ts";
+import type { FieldOptions } from "../logs/fields/field-options.ts";
 import { readLogs } from "../logs/read.ts";
 import type { LogSummary } from "../logs/summary.ts";
 import type { Proposal } from "../propose/proposal.ts";
@@ -22,16 +22,16 @@ import { Proposer } from "../propose/proposer.ts";
 import { SiteProfiler } from "../propose/site-profile.ts";
 import { toRequestAttributes, toResponseAttributes } from "./attributes.ts";
 import { HistoryCollector } from "./client-history.ts";
+import { SortedLog } from "./collections/sorted.ts";
 import { LogProfile } from "./log-profile.ts";
 import type { TrialLimit } from "./quota.ts";
+import { createTimeAxis, type TimeAxis } from "./report/timeline.ts";
 import type { ReplaySetup } from "./rules.ts";
 import { type ClientSelection, selectClients } from "./selected.ts";
-import { ReplaySimulation } from "./simulation.ts";
-import { SortedLog } from "./sorted.ts";
+import { ReplaySimulation } from "./simulation/simulation.ts";
+import { planTrials, type Trial, type TrialPlan } from "./simulation/trials.ts";
 import { spreadEvenly } from "./spread-evenly.ts";
 import { TrialTally } from "./tally.ts";
-import { createTimeAxis, type TimeAxis } from "./timeline.ts";
-import { planTrials, type Trial, type TrialPlan } from "./trials.ts";
 
 export interface ReplayRunOptions {
   readonly logs: readonly string[];

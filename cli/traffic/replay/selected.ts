@@ -5,9 +5,9 @@
 import type { LogEntry } from "../logs/entry.ts";
 import { ClientHistory, type TrackedRule } from "./client-history.ts";
 import type { LogProfile } from "./log-profile.ts";
+import type { TimeAxis } from "./report/timeline.ts";
+import type { TrialPlan } from "./simulation/trials.ts";
 import type { TrialTally } from "./tally.ts";
-import type { TimeAxis } from "./timeline.ts";
-import type { TrialPlan } from "./trials.ts";
 
 /** Keeps each list short enough to read. */
 export const TOP_CLIENTS_MAX = 10;

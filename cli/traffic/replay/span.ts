@@ -2,7 +2,7 @@
 import { quote } from "../../../shared/quote.ts";
 import { type DurationMs, type EpochMs, parseDuration } from "../../../shared/time.ts";
 import { fail } from "../../terminal/run.ts";
-import { parseTime } from "../logs/log-time.ts";
+import { parseTime } from "../logs/fields/log-time.ts";
 
 export function parseFromOption(text: string): EpochMs {
   const time = parseTime(text.replace(/^\[(.*)\]$/, "$1"));

@@ -1,15 +1,15 @@
 /** Counts each rule's decisions as they are made, in bounded memory. */
 import type { Decision, Quota } from "../../../shared/isolate/decision.ts";
 import type { DecisionSource } from "../../../shared/isolate/decision-source.ts";
-import { getCapacity } from "../../../shared/rules/capacity.ts";
-import type { CountedRequest } from "../../../shared/rules/request-key.ts";
+import { getCapacity } from "../../../shared/rules/bounds/capacity.ts";
+import type { CountedRequest } from "../../../shared/rules/keys/request-key.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
 import type { EpochMs } from "../../../shared/time.ts";
-import { SparseBitSet } from "./bit-set.ts";
-import { DistinctCounter } from "./distinct-counter.ts";
-import { type TimeAxis, Timeline } from "./timeline.ts";
-import { TopCounter } from "./top-counter.ts";
-import type { Trial } from "./trials.ts";
+import { SparseBitSet } from "./collections/bit-set.ts";
+import { DistinctCounter } from "./collections/distinct-counter.ts";
+import { TopCounter } from "./collections/top-counter.ts";
+import { type TimeAxis, Timeline } from "./report/timeline.ts";
+import type { Trial } from "./simulation/trials.ts";
 
 /** A client that used less than this fraction of a limit is not listed as close to it. */
 const NEAR_LIMIT_FRACTION = 0.5;

@@ -1,5 +1,5 @@
 /** Sends the requests of `POST /api/send`, and summarizes their results. */
-import type { SendTrafficResult } from "../../../plugins/dashboard/page/cluster-info.ts";
+import type { SendTrafficResult } from "../../../plugins/dashboard/page/demo/cluster-info.ts";
 import { getClientAddress, type SendRequest } from "../send.ts";
 import { type CoreEnv, getPopFetcher } from "./env.ts";
 import { pops } from "./placement.ts";

@@ -1,6 +1,6 @@
 /** The bindings of the services inside workerd. The POPs also get the production bindings. */
 
-import type { ClusterInfo } from "../../../plugins/dashboard/page/cluster-info.ts";
+import type { ClusterInfo } from "../../../plugins/dashboard/page/demo/cluster-info.ts";
 import type { Backlog } from "../../../shared/isolate/view.ts";
 import type { ClusterSetup, Pop, PopState } from "../types.ts";
 import type { HubLink } from "./hub-link.ts";

@@ -1,8 +1,8 @@
 /** Turns a rule's decision into the event that the auditor compares with its exact count. */
 
+import type { AuditEvent } from "../../../shared/isolate/claims/sample-buffer.ts";
 import { getClientWindow, type RulePart } from "../../../shared/isolate/part.ts";
-import type { AuditEvent } from "../../../shared/isolate/sample-buffer.ts";
-import { dependsOnResponse } from "../../../shared/rules/response-cost.ts";
+import { dependsOnResponse } from "../../../shared/rules/costs/response-cost.ts";
 import type { EpochMs } from "../../../shared/time.ts";
 
 /**

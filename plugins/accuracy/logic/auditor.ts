@@ -13,7 +13,7 @@
  */
 import { findAlgorithm } from "../../../shared/algorithms/table.ts";
 import { alignToWindow, getCalendarWindowByIndex } from "../../../shared/calendar.ts";
-import { MESSAGE_AGE_MAX } from "../../../shared/owner/leases.ts";
+import { MESSAGE_AGE_MAX } from "../../../shared/owner/leases/leases.ts";
 import type { AccuracyStats, DemandSummary } from "../../../shared/protocol/dashboard-stream.ts";
 import type { RulePolicy } from "../../../shared/protocol/policy.ts";
 import {

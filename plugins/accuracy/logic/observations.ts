@@ -8,7 +8,7 @@
  * Memory is bounded. On overflow, whole windows of a key are dropped and marked as incomplete, so a result
  * may be missing but is never wrong.
  */
-import type { AuditEvent } from "../../../shared/isolate/sample-buffer.ts";
+import type { AuditEvent } from "../../../shared/isolate/claims/sample-buffer.ts";
 import { hex32 } from "../../../shared/keys/hash.ts";
 import { buildPolicy } from "../../../shared/rules/policy.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";

@@ -8,9 +8,9 @@
  */
 
 import { ALGORITHMS } from "../../../shared/algorithms/table.ts";
-import { getAlgorithm } from "../../../shared/owner/algorithms.ts";
+import { getAlgorithm } from "../../../shared/owner/quota/algorithms.ts";
 import type { RulePolicy } from "../../../shared/protocol/policy.ts";
-import { getCapacity } from "../../../shared/rules/capacity.ts";
+import { getCapacity } from "../../../shared/rules/bounds/capacity.ts";
 import type { Spending } from "../../../shared/spending.ts";
 import { after, type DurationMs, durationMs, type EpochMs, NEVER } from "../../../shared/time.ts";
 

@@ -6,7 +6,7 @@ import { isForever } from "../../../shared/forever.ts";
 import { deposit, withdraw } from "../../../shared/owner/credits/balance.ts";
 import type { CreditEntry, CreditPage, ListOptions } from "../../../shared/protocol/list-entries.ts";
 import { epochMs } from "../../../shared/time.ts";
-import { fetchStoredPage, type ListSource, toListEntry } from "../../../worker/operations/lists.ts";
+import { fetchStoredPage, type ListSource, toListEntry } from "../../../worker/operations/commands/lists.ts";
 import { type CallAccount, fetchAccount } from "./credit-accounts.ts";
 
 /** The maximum number of owners that one page calls. They are called at once. */

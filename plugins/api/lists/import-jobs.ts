@@ -6,7 +6,7 @@ import type { NetworkCommand } from "../../../shared/protocol/network-bans.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
 import type { NamedKey } from "../../../worker/engine/owners/named-key.ts";
 import type { Call, Scope } from "../../../worker/operations/call.ts";
-import type { ListSource } from "../../../worker/operations/lists.ts";
+import type { ListSource } from "../../../worker/operations/commands/lists.ts";
 import type { CallAccount } from "./credit-accounts.ts";
 import type { ExportedBalance } from "./credit-import.ts";
 

@@ -8,7 +8,7 @@ import {
   commandNetworks,
   describeMissed,
   TOO_MANY_NETWORKS,
-} from "../../../worker/operations/network-commands.ts";
+} from "../../../worker/operations/bans/network-commands.ts";
 import type { AddFailure, Importer, NetworkJob, Position } from "./import-jobs.ts";
 
 const LIST_FULL =

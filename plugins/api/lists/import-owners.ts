@@ -8,8 +8,8 @@ import { quote } from "../../../shared/quote.ts";
 import { type EpochMs, NEVER } from "../../../shared/time.ts";
 import { OTHER_RELEASE, Unavailable } from "../../../worker/engine/errors.ts";
 import { callOwner, callWithTimeout } from "../../../worker/engine/owners/command.ts";
-import { listCandidates } from "../../../worker/operations/candidates.ts";
-import { pickAccount } from "../../../worker/operations/deposit.ts";
+import { pickAccount } from "../../../worker/operations/adjustments/deposit.ts";
+import { listCandidates } from "../../../worker/operations/keys/candidates.ts";
 import type { BalanceOutcome, Target } from "./credit-import.ts";
 import type { AddFailure, BalanceJob, Importer, Job, Position } from "./import-jobs.ts";
 

@@ -5,32 +5,32 @@ import type { CommandAction } from "../../../shared/protocol/commands.ts";
 import type { ImportRequest, ListName } from "../../../shared/protocol/list-entries.ts";
 import { isNetworkHash, type NetworkCommand } from "../../../shared/protocol/network-bans.ts";
 import { quote } from "../../../shared/quote.ts";
-import { isWithinClient, parseNetwork } from "../../../shared/rules/network.ts";
-import { isHashedSiteVersion, WHOLE_SITE } from "../../../shared/rules/site-bans.ts";
+import { isWithinClient, parseNetwork } from "../../../shared/rules/lists/network.ts";
+import { isHashedSiteVersion, WHOLE_SITE } from "../../../shared/rules/lists/site-bans.ts";
 import { CLOCK_SKEW_MAX, type EpochMs, epochMs } from "../../../shared/time.ts";
 import { BadRequest } from "../../../worker/engine/errors.ts";
 import type { RuleHandle } from "../../../worker/engine/rule-handle.ts";
-import { assertAdjustable } from "../../../worker/operations/adjustments.ts";
-import { assertOverrideFits } from "../../../worker/operations/client-commands.ts";
-import { toOverrideLimit } from "../../../worker/operations/command-results.ts";
-import { Counter, lookUp } from "../../../worker/operations/counter.ts";
-import {
-  findBypass,
-  findPartialBan,
-  findPartialOverlap,
-} from "../../../worker/operations/ineffective-commands.ts";
+import { assertAdjustable } from "../../../worker/operations/adjustments/adjustments.ts";
 import {
   listNetworkTargets,
   type NetworkTarget,
   toNetworkCommand,
-} from "../../../worker/operations/network-commands.ts";
-import { BLOCK_SECONDS_MAX, OVERRIDE_SECONDS_MAX } from "../../../worker/operations/request-bounds.ts";
+} from "../../../worker/operations/bans/network-commands.ts";
 import {
   findSiteBypass,
   parseAddress,
   resolveSiteTarget,
   toSiteCommand,
-} from "../../../worker/operations/site-commands.ts";
+} from "../../../worker/operations/bans/site-commands.ts";
+import { assertOverrideFits } from "../../../worker/operations/commands/client-commands.ts";
+import { toOverrideLimit } from "../../../worker/operations/commands/command-results.ts";
+import {
+  findBypass,
+  findPartialBan,
+  findPartialOverlap,
+} from "../../../worker/operations/commands/ineffective-commands.ts";
+import { Counter, lookUp } from "../../../worker/operations/counter.ts";
+import { BLOCK_SECONDS_MAX, OVERRIDE_SECONDS_MAX } from "../../../worker/operations/request-bounds.ts";
 import { parseInput } from "../../../worker/remote/limit-request.ts";
 import { parseDate } from "../../common/dates.ts";
 import type { Target } from "./credit-import.ts";

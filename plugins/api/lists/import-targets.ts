@@ -5,9 +5,12 @@ import { quote } from "../../../shared/quote.ts";
 import { BadRequest } from "../../../worker/engine/errors.ts";
 import { type NamedKey, parseKeyHash } from "../../../worker/engine/owners/named-key.ts";
 import type { RuleHandle } from "../../../worker/engine/rule-handle.ts";
-import { createKeyError } from "../../../worker/operations/candidates.ts";
+import {
+  describeAllowedClient,
+  findAllowList,
+} from "../../../worker/operations/commands/ineffective-commands.ts";
 import { Counter, lookUp } from "../../../worker/operations/counter.ts";
-import { describeAllowedClient, findAllowList } from "../../../worker/operations/ineffective-commands.ts";
+import { createKeyError } from "../../../worker/operations/keys/candidates.ts";
 import type { Importer } from "./import-jobs.ts";
 import type { blockEntrySchema } from "./list-schemas.ts";
 

@@ -4,20 +4,20 @@
  */
 import { KeyHasher } from "../../../shared/keys/key.ts";
 import type { PreviousHash } from "../../../shared/protocol/list-entries.ts";
-import { formatCustomKey } from "../../../shared/rules/request-key.ts";
+import { formatCustomKey } from "../../../shared/rules/keys/request-key.ts";
 import {
   type AddressHashing,
   DEFAULT_HASHING,
   formatHashedKey,
   SITE_VERSION,
   WHOLE_SITE,
-} from "../../../shared/rules/site-bans.ts";
+} from "../../../shared/rules/lists/site-bans.ts";
 import type { RuleHandle } from "../../../worker/engine/rule-handle.ts";
+import { parseAddress } from "../../../worker/operations/bans/site-commands.ts";
 import { lookUp } from "../../../worker/operations/counter.ts";
 import { KEY_TEXT_MAX } from "../../../worker/operations/request-bounds.ts";
 import type { RuleLookup } from "../../../worker/operations/rule-names.ts";
-import { parseAddress } from "../../../worker/operations/site-commands.ts";
-import { listCandidateKeys } from "../candidate-keys.ts";
+import { listCandidateKeys } from "../clients/candidate-keys.ts";
 
 /** Returns no hashes for a rule that no longer exists. */
 export function listPreviousHashes(

@@ -3,8 +3,8 @@
  * Browsers never send the fragment, so it appears in no server log. Keys may still be secret, so only their
  * hash is stored.
  */
-import type { SelectedClient } from "./selected-client.ts";
-import { RANGE_NAMES, type RangeName } from "./traffic.ts";
+import type { SelectedClient } from "./clients/selected-client.ts";
+import { RANGE_NAMES, type RangeName } from "./traffic/traffic.ts";
 
 export const VIEWS = ["overview", "clients", "bans", "usage", "demo"] as const;
 export type View = (typeof VIEWS)[number];

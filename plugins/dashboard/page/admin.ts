@@ -8,9 +8,9 @@ import type {
   FoundClient,
   LiveRule,
 } from "../../../shared/protocol/dashboard-stream.ts";
-import { LIMIT_MAX, LIMIT_TIMES_WINDOW_MAX } from "../../../shared/rules/rule-schema.ts";
-import { WHOLE_SITE } from "../../../shared/rules/site-bans.ts";
-import type { SelectedClient } from "./selected-client.ts";
+import { WHOLE_SITE } from "../../../shared/rules/lists/site-bans.ts";
+import { LIMIT_MAX, LIMIT_TIMES_WINDOW_MAX } from "../../../shared/rules/parsing/rule-schema.ts";
+import type { SelectedClient } from "./clients/selected-client.ts";
 
 /** The base URL and the token of the API. */
 export interface ApiAccess {

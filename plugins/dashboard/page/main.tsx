@@ -1,6 +1,6 @@
 /** The dashboard's entry point. `store.ts` holds the state, and the components in `ui/` show it. */
 import { render } from "preact";
-import { detectCluster } from "./cluster.ts";
+import { detectCluster } from "./demo/cluster.ts";
 import { Store } from "./store.ts";
 import "./styles/index.css";
 import { App } from "./ui/app.tsx";

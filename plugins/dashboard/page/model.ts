@@ -1,15 +1,20 @@
 /** Derives everything that several components show from the dashboard's state, once for each render. */
 import type { AttributedRuleChange, LiveRule } from "../../../shared/protocol/dashboard-stream.ts";
 import type { ActiveManualChange } from "../logic/global-view.ts";
-import { type LimitedRow, listLimitedNow } from "./denial-history.ts";
-import { describeOutages, describeOverloads, describeShedding, type SheddingNotice } from "./health.ts";
-import { getCurrentOverview, getPastOverview, type LimitedOverview } from "./limited-overview.ts";
-import { describeHubErrors } from "./refusals.ts";
-import type { SelectedClient } from "./selected-client.ts";
+import { type LimitedRow, listLimitedNow } from "./clients/denial-history.ts";
+import { getCurrentOverview, getPastOverview, type LimitedOverview } from "./clients/limited-overview.ts";
+import type { SelectedClient } from "./clients/selected-client.ts";
 import { buildOverview, type Overview } from "./snapshot.ts";
-import type { State } from "./state.ts";
-import { applyChanges } from "./state-updates.ts";
-import type { Span } from "./traffic.ts";
+import {
+  describeOutages,
+  describeOverloads,
+  describeShedding,
+  type SheddingNotice,
+} from "./stream/health.ts";
+import { describeHubErrors } from "./stream/refusals.ts";
+import type { State } from "./stream/state.ts";
+import { applyChanges } from "./stream/state-updates.ts";
+import type { Span } from "./traffic/traffic.ts";
 
 export interface Model {
   /** The Worker's time, as Unix time in milliseconds. */

@@ -2,8 +2,8 @@
 
 import type { KeyCount, LiveAnnouncement, LiveClient } from "../../../shared/protocol/dashboard-stream.ts";
 import type { RuleSettings } from "../../../shared/rules/rule-settings.ts";
-import type { SelectedClient } from "./selected-client.ts";
-import type { State } from "./state.ts";
+import type { SelectedClient } from "./clients/selected-client.ts";
+import type { State } from "./stream/state.ts";
 
 /** A client's state at one POP. */
 export interface ClientAtPop {

@@ -10,17 +10,17 @@
 import type { LiveMessage } from "../../../shared/protocol/dashboard-stream.ts";
 import { formatUrlState, parseUrlState, type UrlState, type View } from "./address-bar.ts";
 import { type ApiAccess, buildLiveRequest, fetchHistory } from "./admin.ts";
-import type { Cluster } from "./cluster.ts";
+import type { GroupLine } from "./clients/limited-overview.ts";
+import type { SelectedClient } from "./clients/selected-client.ts";
+import type { Cluster } from "./demo/cluster.ts";
 import { getErrorMessage } from "./format.ts";
-import { describeConnection, type StreamHealth } from "./health.ts";
-import { HistoryLoader, type HistoryLoaderOptions } from "./history-loader.ts";
-import type { GroupLine } from "./limited-overview.ts";
 import { buildModel, type Model } from "./model.ts";
-import { RULES_LOADED_MAX, RuleTraffic } from "./rule-traffic.ts";
-import type { SelectedClient } from "./selected-client.ts";
-import { createState, type State } from "./state.ts";
-import { applyMessage } from "./state-updates.ts";
-import { openLiveStream, type StreamStatus } from "./stream.ts";
+import { describeConnection, type StreamHealth } from "./stream/health.ts";
+import { createState, type State } from "./stream/state.ts";
+import { applyMessage } from "./stream/state-updates.ts";
+import { openLiveStream, type StreamStatus } from "./stream/stream.ts";
+import { HistoryLoader, type HistoryLoaderOptions } from "./traffic/history-loader.ts";
+import { RULES_LOADED_MAX, RuleTraffic } from "./traffic/rule-traffic.ts";
 import {
   type Bar,
   buildBars,
@@ -32,7 +32,7 @@ import {
   type RangeName,
   type RegionTraffic,
   type Span,
-} from "./traffic.ts";
+} from "./traffic/traffic.ts";
 
 /** The minimum interval between two renders for new data. Messages that arrive in between are rendered together. */
 const RENDER_EVERY_MS = 400;

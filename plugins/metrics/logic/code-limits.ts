@@ -2,10 +2,10 @@
  * Remembers the limit that the Worker's code passed with each client's latest request, for display. The client table
  * has no space for the limit of a client that is below the threshold.
  */
-import type { ClientStore } from "../../../shared/isolate/clients.ts";
+import type { ClientStore } from "../../../shared/isolate/clients/clients.ts";
 import { getRuleAt } from "../../../shared/isolate/view.ts";
 import type { KeyHasher } from "../../../shared/keys/key.ts";
-import type { KeyAndCost } from "../../../shared/rules/request-key.ts";
+import type { KeyAndCost } from "../../../shared/rules/keys/request-key.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
 import { tagToId } from "./limited-client-set.ts";
 

@@ -6,7 +6,7 @@
  *    (the next denial begins a new period)
  */
 import type { KeyHash } from "../../../shared/protocol/policy.ts";
-import type { FoundBan } from "../../../shared/rules/network-table.ts";
+import type { FoundBan } from "../../../shared/rules/lists/network-table.ts";
 import { after, type DurationMs, durationMs, type EpochMs } from "../../../shared/time.ts";
 import { hashToId, type Tag, tagToId } from "./limited-client-set.ts";
 

@@ -1,7 +1,7 @@
 /** Finds the bans of a rejected client that is known only by its hash. */
 import { getTagDigits } from "../../../shared/keys/key.ts";
-import type { FoundBan } from "../../../shared/rules/network-table.ts";
-import { parseSiteKey } from "../../../shared/rules/site-bans.ts";
+import type { FoundBan } from "../../../shared/rules/lists/network-table.ts";
+import { parseSiteKey } from "../../../shared/rules/lists/site-bans.ts";
 import type { DeniedClient } from "./denials.ts";
 
 type RejectedClient = Pick<DeniedClient, "rule" | "hash" | "siteKey" | "networkBan"> & {

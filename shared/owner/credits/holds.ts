@@ -5,7 +5,7 @@
 import type { Lots } from "../../protocol/credits.ts";
 import type { EpochMs } from "../../time.ts";
 import type { Account } from "../account.ts";
-import type { QueueSlot } from "../slot-queue.ts";
+import type { QueueSlot } from "../queue/slot-queue.ts";
 import { type Balance, deposit, sumLots } from "./balance.ts";
 import type { CreditPeriod } from "./state.ts";
 

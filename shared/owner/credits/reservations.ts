@@ -8,8 +8,8 @@
 import { type Spending, sumCosts } from "../../spending.ts";
 import { type EpochMs, earlier, epochMs, NEVER } from "../../time.ts";
 import type { Account } from "../account.ts";
-import { getAlgorithm } from "../algorithms.ts";
-import type { EndedSlot, ExpiredSlot, QueueSlot } from "../slot-queue.ts";
+import type { EndedSlot, ExpiredSlot, QueueSlot } from "../queue/slot-queue.ts";
+import { getAlgorithm } from "../quota/algorithms.ts";
 import { appendLots, deposit, listWithdrawn, splitLots, sumLots, withdraw } from "./balance.ts";
 import { chargeCredits, getPrice, measure, replacePeriod } from "./credits.ts";
 import { contains, getOwnShare, getOwnUsage } from "./holds.ts";

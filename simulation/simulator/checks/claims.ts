@@ -7,15 +7,15 @@
  * - A restarted hub may lose only short claims, unless a write was pending.
  */
 
-import { KnownClaims } from "../../../shared/isolate/known-claims.ts";
+import { KnownClaims } from "../../../shared/isolate/claims/known-claims.ts";
 import { getAvailableAt } from "../../../shared/isolate/view.ts";
 import { parseTag } from "../../../shared/keys/key.ts";
 import type { Account } from "../../../shared/owner/account.ts";
 import { getAccountName } from "../../../shared/owner/accounts.ts";
-import { getManualState } from "../../../shared/owner/manual-state.ts";
+import { getManualState } from "../../../shared/owner/bans/manual-state.ts";
 import { getClaimEnd, type RetainedAnnouncement } from "../../../shared/protocol/announcements.ts";
 import { getListTag } from "../../../shared/protocol/manual-state.ts";
-import { isExactPolicy } from "../../../shared/rules/bound.ts";
+import { isExactPolicy } from "../../../shared/rules/bounds/bound.ts";
 import { epochMs } from "../../../shared/time.ts";
 import type { Hub } from "../hub.ts";
 import type { ExecutedCommand, Owner } from "../owner.ts";

@@ -1,5 +1,5 @@
 /** The manual commands for one client that have become durable. */
-import { isReleaseAction } from "../../../shared/owner/commands.ts";
+import { isReleaseAction } from "../../../shared/owner/commands/commands.ts";
 import type { CommandAction } from "../../../shared/protocol/commands.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
 import { type EpochMs, NEVER } from "../../../shared/time.ts";

@@ -3,13 +3,13 @@
  */
 
 import { getCalendarWindow } from "../../../shared/calendar.ts";
-import type { Client } from "../../../shared/isolate/client.ts";
+import type { Client } from "../../../shared/isolate/clients/client.ts";
 import type { Decision } from "../../../shared/isolate/decision.ts";
 import { getAccountName } from "../../../shared/owner/accounts.ts";
 import type { RuleChange } from "../../../shared/protocol/change.ts";
 import type { CommandAction } from "../../../shared/protocol/commands.ts";
-import { getLocalAllowance } from "../../../shared/rules/bound.ts";
-import { getOwnerName } from "../../../shared/rules/owner-name.ts";
+import { getLocalAllowance } from "../../../shared/rules/bounds/bound.ts";
+import { getOwnerName } from "../../../shared/rules/ids/owner-name.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
 import { getWindowAlignment } from "../../../shared/rules/window-alignment.ts";
 import { epochMs, NEVER, type WindowAlignment } from "../../../shared/time.ts";

@@ -3,7 +3,7 @@
  * deleted.
  */
 import type { Decision } from "../../../shared/isolate/decision.ts";
-import { DEADLINE_AUTO_MAX } from "../../../shared/isolate/latency.ts";
+import { DEADLINE_AUTO_MAX } from "../../../shared/isolate/leases/latency.ts";
 import { WAIT_MAX } from "../../../shared/isolate/timeouts.ts";
 import type { Account } from "../../../shared/owner/account.ts";
 import { getAccountName } from "../../../shared/owner/accounts.ts";

@@ -15,8 +15,9 @@
  * Under rule changes, L is the highest limit that can have covered the latest request of any of these isolates. An
  * isolate uses no lease of an older limit once it has received a change, but its earlier usage still counts.
  */
+
+import { getPrecision } from "../../../shared/isolate/clients/spend-history.ts";
 import type { Decision } from "../../../shared/isolate/decision.ts";
-import { getPrecision } from "../../../shared/isolate/spend-history.ts";
 import { epochMs, windowAt, windowStart } from "../../../shared/time.ts";
 import type { Request } from "../request.ts";
 import { Checker } from "./checker.ts";

@@ -1,13 +1,13 @@
 /** Keeps the ledgers of a limit world. It watches requests, decisions and messages, and never reads an account or a client's record. */
 import type { Decision } from "../../../shared/isolate/decision.ts";
 import type { KeyHasher } from "../../../shared/keys/key.ts";
-import { getLimitValue } from "../../../shared/owner/quota.ts";
+import { getLimitValue } from "../../../shared/owner/quota/quota.ts";
 import { decodeRow } from "../../../shared/owner/row.ts";
 import type { RuleChange } from "../../../shared/protocol/change.ts";
 import type { Adjustment } from "../../../shared/protocol/commands.ts";
 import type { RequestLimit } from "../../../shared/protocol/limit.ts";
 import type { LeaseReply, LeaseRequest } from "../../../shared/protocol/messages.ts";
-import { getOwnerName } from "../../../shared/rules/owner-name.ts";
+import { getOwnerName } from "../../../shared/rules/ids/owner-name.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
 import { getWindowAlignment } from "../../../shared/rules/window-alignment.ts";
 import { epochMs, NEVER, windowAt, windowStart } from "../../../shared/time.ts";

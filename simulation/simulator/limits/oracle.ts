@@ -4,8 +4,8 @@
  */
 import type { RuleChange } from "../../../shared/protocol/change.ts";
 import type { LimitValue } from "../../../shared/protocol/limit.ts";
+import { getVariantId } from "../../../shared/rules/ids/variant-id.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
-import { getVariantId } from "../../../shared/rules/variant-id.ts";
 import { ChangeHistory } from "../checks/change-history.ts";
 import type { Isolate } from "../isolate.ts";
 import type { Ledger, Statement } from "./ledger.ts";

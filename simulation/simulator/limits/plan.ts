@@ -1,8 +1,8 @@
 /** Draws a limit world: one rule with a stable id, the edits that are deployed to it, places, clients and faults. */
 import { CALENDAR_UNITS } from "../../../shared/calendar.ts";
 import type { Algorithm } from "../../../shared/protocol/policy.ts";
+import { RuleIds } from "../../../shared/rules/ids/rule-ids.ts";
 import { formatProblem, parseRules, type Rule } from "../../../shared/rules/rule.ts";
-import { RuleIds } from "../../../shared/rules/rule-ids.ts";
 import { drawBelow, type Random, shuffled } from "../../tools/random.ts";
 import { type Fault, type Feature, HARMLESS } from "../faults.ts";
 import { CITY_PLACES, createPops, type Plan, type PlanOptions, pick } from "../plan.ts";

@@ -8,7 +8,7 @@ export const BILLING_MUTANTS: readonly Mutant[] = [
     name: "a duplicate adjustment is applied again",
     edits: [
       edit(
-        "owner/commands.ts",
+        "owner/commands/commands.ts",
         "const triggers = isRefund(",
         "applyAdjustment(account, action, now);\n  const triggers = isRefund(",
       ),
@@ -18,14 +18,14 @@ export const BILLING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "an idempotency key is accepted with another amount",
-    edits: [edit("owner/idempotency.ts", " && known[2] === amount", "")],
+    edits: [edit("owner/commands/idempotency.ts", " && known[2] === amount", "")],
     caughtBy: ["adjustments"],
     ...NO_FAULTS,
   },
   {
     name: "an idempotency key ends with the period",
     seed: 6,
-    edits: [edit("owner/idempotency.ts", "after(now, IDEMPOTENCY_TTL)", "now")],
+    edits: [edit("owner/commands/idempotency.ts", "after(now, IDEMPOTENCY_TTL)", "now")],
     caughtBy: ["adjustments"],
     ...NO_FAULTS,
   },
@@ -37,7 +37,7 @@ export const BILLING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "a top-up replaces the previous one",
-    edits: [edit("owner/adjustments.ts", "{ amount: (topUp?.amount ?? 0) + amount,", "{ amount,")],
+    edits: [edit("owner/commands/adjustments.ts", "{ amount: (topUp?.amount ?? 0) + amount,", "{ amount,")],
     caughtBy: ["adjustments"],
     ...NO_FAULTS,
   },
@@ -45,7 +45,7 @@ export const BILLING_MUTANTS: readonly Mutant[] = [
     name: "a top-up outlasts its period",
     edits: [
       edit(
-        "owner/quota.ts",
+        "owner/quota/quota.ts",
         "getPeriodEnd(policy, topUp.at)",
         "getPeriodEnd(policy, getPeriodEnd(policy, topUp.at))",
       ),
@@ -56,13 +56,13 @@ export const BILLING_MUTANTS: readonly Mutant[] = [
   {
     name: "the owner grants a top-up twice over",
     seed: 2,
-    edits: [edit("owner/period-quota.ts", "quota.limit + topUp", "quota.limit + 2 * topUp")],
+    edits: [edit("owner/quota/period-quota.ts", "quota.limit + topUp", "quota.limit + 2 * topUp")],
     caughtBy: ["own-limit"],
     ...NO_FAULTS,
   },
   {
     name: "the owner reports a top-up but does not grant it",
-    edits: [edit("owner/period-quota.ts", "quota.limit + topUp", "quota.limit")],
+    edits: [edit("owner/quota/period-quota.ts", "quota.limit + topUp", "quota.limit")],
     caughtBy: ["limit-no-false-rejections"],
     ...NO_FAULTS,
   },
@@ -70,7 +70,11 @@ export const BILLING_MUTANTS: readonly Mutant[] = [
     name: "a top-up is not announced, so isolates keep rejecting the client",
     seed: 4,
     edits: [
-      edit("owner/commands.ts", "const announced = ", 'const announced = action.kind === "adjust" || '),
+      edit(
+        "owner/commands/commands.ts",
+        "const announced = ",
+        'const announced = action.kind === "adjust" || ',
+      ),
     ],
     caughtBy: ["limit-no-false-rejections"],
     ...NO_FAULTS,
@@ -80,7 +84,7 @@ export const BILLING_MUTANTS: readonly Mutant[] = [
     seed: 4,
     edits: [
       edit(
-        "owner/adjustments.ts",
+        "owner/commands/adjustments.ts",
         "rechargeDebt(account, now);\n  clearAutoBan(account);",
         "rechargeDebt(account, now);",
       ),
@@ -96,7 +100,7 @@ export const BILLING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "a set count is added to the counter",
-    edits: [edit("owner/adjustments.ts", "  clearUsage(account, now);\n", "")],
+    edits: [edit("owner/commands/adjustments.ts", "  clearUsage(account, now);\n", "")],
     caughtBy: ["adjustments", "limit-no-false-rejections"],
     ...NO_FAULTS,
   },
@@ -104,8 +108,8 @@ export const BILLING_MUTANTS: readonly Mutant[] = [
     name: "leases stay valid after a set count",
     seed: 190,
     edits: [
-      edit("owner/adjustments.ts", '  account.leases.revoke("", now);\n', ""),
-      edit("owner/survey.ts", "{ ...announcement, recall: [...leases.all.keys()] }", "announcement"),
+      edit("owner/commands/adjustments.ts", '  account.leases.revoke("", now);\n', ""),
+      edit("owner/commands/survey.ts", "{ ...announcement, recall: [...leases.all.keys()] }", "announcement"),
     ],
     caughtBy: ["own-limit"],
     ...NO_FAULTS,

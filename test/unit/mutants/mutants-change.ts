@@ -4,7 +4,7 @@ import { edit, type Mutant } from "./mutant.ts";
 const WITH_CHANGES = { faults: [], changes: "all" } as const;
 
 const KEEP_BLOCKS = edit(
-  "isolate/lease-state.ts",
+  "isolate/leases/lease-state.ts",
   "this.blocks.invalidate(now);\n    this.#returnUnusableLease(now);",
   "this.#returnUnusableLease(now);",
 );
@@ -38,7 +38,7 @@ export const CHANGE_MUTANTS: readonly Mutant[] = [
     seed: 141,
     edits: [
       edit(
-        "isolate/lease-balance.ts",
+        "isolate/leases/lease-balance.ts",
         "isWithinLimit(this.leaseLimit, this.#blocks.getLimit(now))",
         "now > 0",
       ),
@@ -52,7 +52,7 @@ export const CHANGE_MUTANTS: readonly Mutant[] = [
     // Both edits are needed, because either check makes an isolate contact the owner after the limit is raised.
     edits: [
       KEEP_BLOCKS,
-      edit("isolate/blocks.ts", "isWithinLimit(this.getLimit(now), this.#quota)", "now > 0"),
+      edit("isolate/bans/blocks.ts", "isWithinLimit(this.getLimit(now), this.#quota)", "now > 0"),
     ],
     caughtBy: ["no-false-rejections"],
     ...WITH_CHANGES,
@@ -74,7 +74,7 @@ export const CHANGE_MUTANTS: readonly Mutant[] = [
   {
     name: "an owner accepts an outdated rule change from an isolate",
     seed: 7,
-    edits: [edit("owner/change.ts", "change.id <= (account", "change.id === (account")],
+    edits: [edit("owner/quota/change.ts", "change.id <= (account", "change.id === (account")],
     caughtBy: ["rule-changes"],
     ...WITH_CHANGES,
   },
@@ -82,7 +82,7 @@ export const CHANGE_MUTANTS: readonly Mutant[] = [
     name: "a rule change resets the counters",
     edits: [
       edit(
-        "owner/change.ts",
+        "owner/quota/change.ts",
         "  account.change = change;",
         "  account.change = change;\n  account.slots.length = 0;",
       ),

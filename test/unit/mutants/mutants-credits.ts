@@ -28,7 +28,11 @@ export const CREDIT_MUTANTS: readonly Mutant[] = [
     2,
     editCredits(" + Math.max(0, getOwnUsage(account, getCurrentPeriod(credits)) - ownLimit)", ""),
   ),
-  createMutant("credits cannot be spent under a limit of 0", 1, edit("owner/quota.ts", "none: false,", "")),
+  createMutant(
+    "credits cannot be spent under a limit of 0",
+    1,
+    edit("owner/quota/quota.ts", "none: false,", ""),
+  ),
   createMutant(
     "the row lacks the credits",
     3,
@@ -61,7 +65,7 @@ export const CREDIT_MUTANTS: readonly Mutant[] = [
   createMutant(
     "a refund ignores the time of its charge",
     1,
-    edit("owner/adjustments.ts", "now, adjustment.chargedAt)", "now)"),
+    edit("owner/commands/adjustments.ts", "now, adjustment.chargedAt)", "now)"),
   ),
   createMutant(
     "a reservation holds no credits",

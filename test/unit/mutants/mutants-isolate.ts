@@ -7,7 +7,7 @@ export const ISOLATE_MUTANTS: readonly Mutant[] = [
     seed: 3,
     edits: [
       edit(
-        "isolate/clients.ts",
+        "isolate/clients/clients.ts",
         "part.client = part.slot < 0 ? undefined : this.getRecordAt(part.slot);",
         "part.client = undefined;",
       ),
@@ -19,7 +19,7 @@ export const ISOLATE_MUTANTS: readonly Mutant[] = [
     seed: 3,
     edits: [
       edit(
-        "isolate/clients.ts",
+        "isolate/clients/clients.ts",
         "this.table.add(part.slot, part.cost, now)",
         "this.table.add(part.slot, 0, now)",
       ),
@@ -29,7 +29,7 @@ export const ISOLATE_MUTANTS: readonly Mutant[] = [
   {
     name: "a client that was evicted from the table reuses its old source ID",
     seed: 2,
-    edits: [edit("isolate/clients.ts", "this.#generation += 1;", "this.#generation = 1;")],
+    edits: [edit("isolate/clients/clients.ts", "this.#generation += 1;", "this.#generation = 1;")],
     caughtBy: ["max-overshoot", "spending", "charges", "grants-within-limit"],
   },
   {
@@ -38,17 +38,17 @@ export const ISOLATE_MUTANTS: readonly Mutant[] = [
     trace: "a rejected request releases its reservations under all rules",
     edits: [
       edit(
-        "isolate/lease-state.ts",
+        "isolate/leases/lease-state.ts",
         "const awaited = this.balance.release(reservation, now);",
         "const awaited = this.balance.release(reservation, now, cost);",
       ),
       edit(
-        "isolate/lease-balance.ts",
+        "isolate/leases/lease-balance.ts",
         "release(reservation: Reservation, now: EpochMs)",
         "release(reservation: Reservation, now: EpochMs, cost: number)",
       ),
       edit(
-        "isolate/lease-balance.ts",
+        "isolate/leases/lease-balance.ts",
         "if (this.#undecided.release(reservation))",
         "if (cost > 0 && this.#undecided.release(reservation))",
       ),
@@ -61,7 +61,7 @@ export const ISOLATE_MUTANTS: readonly Mutant[] = [
     trace: "a deadline starts when the lease request is sent",
     edits: [
       edit(
-        "isolate/sender.ts",
+        "isolate/leases/sender.ts",
         "const at = this.call?.giveUpAt ?? after(later(queuedAt, this.#queue.heldUntil), this.deadline);",
         "const at = after(queuedAt, this.deadline);",
       ),
@@ -73,7 +73,9 @@ export const ISOLATE_MUTANTS: readonly Mutant[] = [
     name: "the usage of a counter that was evicted from the table is lost",
     seed: 3,
     trace: "each set of the table keeps a floor for its evicted counters",
-    edits: [edit("isolate/client-table.ts", "(this.#setFloors[at + 1] as number) > now ?", "now < 0 ?")],
+    edits: [
+      edit("isolate/clients/client-table.ts", "(this.#setFloors[at + 1] as number) > now ?", "now < 0 ?"),
+    ],
     caughtBy: ["spending"],
     faults: ["evict"],
   },
@@ -96,7 +98,7 @@ export const ISOLATE_MUTANTS: readonly Mutant[] = [
     seed: 3,
     edits: [
       edit(
-        "isolate/local-fallback.ts",
+        "isolate/outages/local-fallback.ts",
         "fitsAlone(part, cause, now, expired) && !exceedsKnownQuota(part, now, expired, queuedAt)",
         "true",
       ),
@@ -108,7 +110,7 @@ export const ISOLATE_MUTANTS: readonly Mutant[] = [
     seed: 219,
     edits: [
       edit(
-        "isolate/lease-state.ts",
+        "isolate/leases/lease-state.ts",
         "this.balance.isAllowanceSuspended(now) || this.usage.recent.used(now) > this.limits.reportThreshold",
         "now < 0",
       ),
@@ -130,7 +132,11 @@ export const ISOLATE_MUTANTS: readonly Mutant[] = [
     name: "the first lease request omits the usage of the local allowance",
     seed: 3,
     edits: [
-      edit("isolate/clients.ts", "spend: (cost, at) => lease.importUsage(cost, at)", "spend: () => {}"),
+      edit(
+        "isolate/clients/clients.ts",
+        "spend: (cost, at) => lease.importUsage(cost, at)",
+        "spend: () => {}",
+      ),
     ],
     caughtBy: ["charges", "spending", "max-overshoot"],
   },
@@ -139,7 +145,7 @@ export const ISOLATE_MUTANTS: readonly Mutant[] = [
     seed: 3,
     edits: [
       edit(
-        "isolate/lease-state.ts",
+        "isolate/leases/lease-state.ts",
         "      credit: this.balance.ceiling,\n",
         "      credit: this.usage.spent + kept,\n",
       ),
@@ -150,7 +156,7 @@ export const ISOLATE_MUTANTS: readonly Mutant[] = [
     name: "request contexts wake each other forever instead of sending",
     edits: [
       edit(
-        "isolate/sender.ts",
+        "isolate/leases/sender.ts",
         "if (now <= endsAt || (this.#hasRecovered",
         "if (now < 0 || (this.#hasRecovered",
       ),
@@ -163,12 +169,12 @@ export const ISOLATE_MUTANTS: readonly Mutant[] = [
     faults: [],
     edits: [
       {
-        file: "shared/isolate/fair-claims.ts",
+        file: "shared/isolate/claims/fair-claims.ts",
         find: "export const CLAIMS_BURST = 200;",
         replace: "export const CLAIMS_BURST = 1;",
       },
       {
-        file: "shared/isolate/fair-claims.ts",
+        file: "shared/isolate/claims/fair-claims.ts",
         find: "export const CLAIMS_PER_SECOND = 50;",
         replace: "export const CLAIMS_PER_SECOND = 0;",
       },
@@ -179,7 +185,7 @@ export const ISOLATE_MUTANTS: readonly Mutant[] = [
     name: "a strict rule has a local allowance",
     edits: [
       {
-        file: "shared/rules/rule-variants.ts",
+        file: "shared/rules/parsing/rule-variants.ts",
         find: "config.strict === false ? resolveThresholdAndGrace(config) : { threshold: 1, grace: 0 }",
         replace: "resolveThresholdAndGrace(config)",
       },
@@ -195,7 +201,7 @@ export const MODEL_CHECKER_MUTANTS: readonly Mutant[] = [
     name: "an isolate keeps the epoch of a deleted account",
     edits: [
       edit(
-        "isolate/blocks.ts",
+        "isolate/bans/blocks.ts",
         "if (after(this.#receivedAt, durationMs(2 * this.limits.rule.window)) > now) {",
         "if (now > 0) {",
       ),

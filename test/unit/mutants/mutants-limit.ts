@@ -11,7 +11,7 @@ const APPLY = "  Object.assign(account, changes, { policy: keepWindow(policy, ac
 export const LIMIT_MUTANTS: readonly Mutant[] = [
   {
     name: "a request spends a lease that was granted under a higher limit",
-    edits: [edit("isolate/lease-balance.ts", SPENDABLE, "now > 0")],
+    edits: [edit("isolate/leases/lease-balance.ts", SPENDABLE, "now > 0")],
     caughtBy: ["own-limit"],
     ...NO_FAULTS,
   },
@@ -20,7 +20,7 @@ export const LIMIT_MUTANTS: readonly Mutant[] = [
     seed: 968,
     edits: [
       edit(
-        "isolate/lease-balance.ts",
+        "isolate/leases/lease-balance.ts",
         SPENDABLE,
         `this.#blocks.getOverride(now) !== undefined || ${SPENDABLE}`,
       ),
@@ -31,7 +31,7 @@ export const LIMIT_MUTANTS: readonly Mutant[] = [
   {
     name: "a block under a lower limit rejects a request with a higher one",
     seed: 14,
-    edits: [edit("isolate/blocks.ts", "isWithinLimit(this.getLimit(now), this.#quota)", "now > 0")],
+    edits: [edit("isolate/bans/blocks.ts", "isWithinLimit(this.getLimit(now), this.#quota)", "now > 0")],
     caughtBy: ["limit-no-false-rejections"],
     ...NO_FAULTS,
   },
@@ -40,7 +40,7 @@ export const LIMIT_MUTANTS: readonly Mutant[] = [
     seed: 70,
     edits: [
       edit(
-        "isolate/local-limits.ts",
+        "isolate/clients/local-limits.ts",
         "this.base === other.base && this.requestLimit === other.requestLimit",
         "true",
       ),
@@ -53,7 +53,7 @@ export const LIMIT_MUTANTS: readonly Mutant[] = [
     seed: 34,
     edits: [
       edit(
-        "isolate/local-limits.ts",
+        "isolate/clients/local-limits.ts",
         "const size = resolved === rule ?",
         "const size = resolved === rule || codeLimit !== undefined ?",
       ),
@@ -66,7 +66,7 @@ export const LIMIT_MUTANTS: readonly Mutant[] = [
     seed: 181,
     edits: [
       edit(
-        "isolate/local-fallback.ts",
+        "isolate/outages/local-fallback.ts",
         "getOverride(now) ?? limits).capacity",
         "getOverride(now) ?? limits.base).capacity",
       ),
@@ -80,7 +80,7 @@ export const LIMIT_MUTANTS: readonly Mutant[] = [
     seed: 56,
     edits: [
       edit(
-        "owner/lease-requests.ts",
+        "owner/leases/lease-requests.ts",
         "const decision = computeGrant(\n      view,\n      request,",
         "const decision = computeGrant(account, request,",
       ),
@@ -91,7 +91,7 @@ export const LIMIT_MUTANTS: readonly Mutant[] = [
   {
     name: "a queued request gets its slot under the latest request's limit",
     seed: 4,
-    edits: [edit("owner/slot-queue.ts", "getProbe(slot.limit)", "getProbe(undefined)")],
+    edits: [edit("owner/queue/slot-queue.ts", "getProbe(slot.limit)", "getProbe(undefined)")],
     caughtBy: ["own-limit"],
     ...NO_FAULTS,
   },
@@ -100,7 +100,7 @@ export const LIMIT_MUTANTS: readonly Mutant[] = [
     seed: 9,
     edits: [
       edit(
-        "owner/request-limit.ts",
+        "owner/quota/request-limit.ts",
         "if (isManual || codeLimit === undefined) {\n    return current;",
         "if (isManual) {\n    return current;\n  }\n  if (codeLimit === undefined) {\n    return undefined;",
       ),
@@ -113,7 +113,7 @@ export const LIMIT_MUTANTS: readonly Mutant[] = [
     seed: 5,
     edits: [
       edit(
-        "owner/request-limit.ts",
+        "owner/quota/request-limit.ts",
         "if (isManual || codeLimit === undefined)",
         "if ((isManual && codeLimit === null) || codeLimit === undefined)",
       ),
@@ -133,7 +133,7 @@ export const LIMIT_MUTANTS: readonly Mutant[] = [
     seed: 12,
     edits: [
       edit(
-        "owner/request-limit.ts",
+        "owner/quota/request-limit.ts",
         "account.change = request.change;",
         "account.change = request.change ?? account.change;",
       ),
@@ -144,7 +144,7 @@ export const LIMIT_MUTANTS: readonly Mutant[] = [
   {
     name: "a limit from code is announced",
     seed: 3,
-    edits: [edit("owner/request-limit.ts", "byCode: true, unannounced: true }", "byCode: true }")],
+    edits: [edit("owner/quota/request-limit.ts", "byCode: true, unannounced: true }", "byCode: true }")],
     caughtBy: ["announcements"],
     ...NO_FAULTS,
   },
@@ -170,7 +170,7 @@ export const LIMIT_MUTANTS: readonly Mutant[] = [
     seed: 14,
     edits: [
       edit(
-        "owner/request-limit.ts",
+        "owner/quota/request-limit.ts",
         APPLY,
         `  if (request.rule.threshold !== account.policy.threshold) account.slots = [];\n${APPLY}`,
       ),
@@ -183,7 +183,7 @@ export const LIMIT_MUTANTS: readonly Mutant[] = [
     seed: 19,
     edits: [
       edit(
-        "owner/request-limit.ts",
+        "owner/quota/request-limit.ts",
         "if (autoBan.shadow === true && policy.shadow !== true) {",
         "if (policy.blockForMs !== account.policy.blockForMs) {\n    return true;\n  }\n  if (autoBan.shadow === true && policy.shadow !== true) {",
       ),
@@ -196,7 +196,7 @@ export const LIMIT_MUTANTS: readonly Mutant[] = [
     seed: 13,
     edits: [
       edit(
-        "owner/request-limit.ts",
+        "owner/quota/request-limit.ts",
         APPLY,
         `  if (request.rule.limit < account.policy.limit && account.bannedUntil <= now) account.autoBan = undefined;\n${APPLY}`,
       ),
@@ -209,7 +209,7 @@ export const LIMIT_MUTANTS: readonly Mutant[] = [
     seed: 8,
     edits: [
       edit(
-        "owner/request-limit.ts",
+        "owner/quota/request-limit.ts",
         "if (getRequestLimit({ policy, override }) > autoBan.limit) {\n    return true;\n  }",
         "if (getRequestLimit({ policy, override }) > autoBan.limit) {\n    return false;\n  }",
       ),
@@ -220,7 +220,9 @@ export const LIMIT_MUTANTS: readonly Mutant[] = [
   {
     name: "an isolate keeps an automatic ban for a request with a higher limit",
     seed: 10,
-    edits: [edit("isolate/blocks.ts", "return codeLimit <= autoBan.limit ||", "return codeLimit >= 0 ||")],
+    edits: [
+      edit("isolate/bans/blocks.ts", "return codeLimit <= autoBan.limit ||", "return codeLimit >= 0 ||"),
+    ],
     caughtBy: ["limit-no-false-rejections"],
     ...NO_FAULTS,
   },
@@ -229,7 +231,7 @@ export const LIMIT_MUTANTS: readonly Mutant[] = [
     seed: 270,
     edits: [
       edit(
-        "owner/request-limit.ts",
+        "owner/quota/request-limit.ts",
         "if (autoBan.shadow === true && policy.shadow !== true) {\n    return true;\n  }",
         "if (autoBan.shadow === true && policy.shadow !== true) {\n    return false;\n  }",
       ),
@@ -240,7 +242,9 @@ export const LIMIT_MUTANTS: readonly Mutant[] = [
   {
     name: "an automatic ban records the mode of the latest request instead of the rejected one",
     seed: 3069,
-    edits: [edit("owner/request-limit.ts", "request.rule === account.policy && findChanges", "findChanges")],
+    edits: [
+      edit("owner/quota/request-limit.ts", "request.rule === account.policy && findChanges", "findChanges"),
+    ],
     caughtBy: ["escalation", "limit-no-false-rejections"],
     ...NO_FAULTS,
   },
@@ -249,7 +253,7 @@ export const LIMIT_MUTANTS: readonly Mutant[] = [
     seed: 14,
     edits: [
       edit(
-        "owner/request-limit.ts",
+        "owner/quota/request-limit.ts",
         "return { override };",
         "return { override, ...(!isAutoBanned(account) && { bannedUntil: NEVER }) };",
       ),
@@ -260,7 +264,7 @@ export const LIMIT_MUTANTS: readonly Mutant[] = [
   {
     name: "a usage report states the rule's limit, and lifts an automatic ban",
     seed: 33,
-    edits: [edit("isolate/sender.ts", "{ keepsLimit }", "{}")],
+    edits: [edit("isolate/leases/sender.ts", "{ keepsLimit }", "{}")],
     caughtBy: ["escalation", "bans"],
     ...NO_FAULTS,
   },
@@ -268,7 +272,11 @@ export const LIMIT_MUTANTS: readonly Mutant[] = [
     name: "a refund gives nothing back",
     seed: 85,
     edits: [
-      edit("owner/adjustments.ts", "refundUsage(account.slots, cost,", "refundUsage(account.slots, 0,"),
+      edit(
+        "owner/commands/adjustments.ts",
+        "refundUsage(account.slots, cost,",
+        "refundUsage(account.slots, 0,",
+      ),
     ],
     caughtBy: ["limit-no-false-rejections", "escalation"],
     ...NO_FAULTS,
@@ -278,7 +286,7 @@ export const LIMIT_MUTANTS: readonly Mutant[] = [
     seed: 41_820,
     edits: [
       edit(
-        "owner/commands.ts",
+        "owner/commands/commands.ts",
         "later(account.costDeniedUntil, sentOverLimitUntil)",
         "account.costDeniedUntil",
       ),
@@ -293,7 +301,7 @@ export const LIMIT_MUTANTS: readonly Mutant[] = [
     seed: 8,
     edits: [
       edit(
-        "owner/adjustments.ts",
+        "owner/commands/adjustments.ts",
         "refundUsage(account.slots, cost,",
         "refundUsage(account.slots, 2 * cost,",
       ),

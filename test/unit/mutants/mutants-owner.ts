@@ -7,12 +7,12 @@ import { type Edit, edit, type Mutant } from "./mutant.ts";
  */
 export const EARLY_EVICTION: readonly Edit[] = [
   {
-    file: "shared/rules/rule-schema.ts",
+    file: "shared/rules/parsing/rule-schema.ts",
     find: "export const SOURCES_MAX = 512;",
     replace: "export const SOURCES_MAX = 1;",
   },
   {
-    file: "shared/owner/leases.ts",
+    file: "shared/owner/leases/leases.ts",
     find: "export const MESSAGE_AGE_MAX: DurationMs = durationMs(60_000);",
     replace: "export const MESSAGE_AGE_MAX: DurationMs = durationMs(500);",
   },
@@ -21,7 +21,7 @@ export const EARLY_EVICTION: readonly Edit[] = [
 export const OWNER_MUTANTS: readonly Mutant[] = [
   {
     name: "a released grant is not refunded",
-    edits: [edit("owner/grant-charges.ts", "if (cost > 0) {", "if (cost < 0) {")],
+    edits: [edit("owner/leases/grant-charges.ts", "if (cost > 0) {", "if (cost < 0) {")],
     caughtBy: ["no-false-rejections"],
     faults: [],
   },
@@ -29,7 +29,7 @@ export const OWNER_MUTANTS: readonly Mutant[] = [
     name: "a spent grant is refunded",
     edits: [
       edit(
-        "owner/grant-charges.ts",
+        "owner/leases/grant-charges.ts",
         "if (cost > 0) {",
         "cancelUsage(account.slots, charge, account.policy); if (cost < 0) {",
       ),
@@ -41,7 +41,7 @@ export const OWNER_MUTANTS: readonly Mutant[] = [
     name: "a grant counts from before its request has arrived",
     edits: [
       edit(
-        "owner/grant-charges.ts",
+        "owner/leases/grant-charges.ts",
         "(account.slots, entry,",
         "(account.slots, { ...entry, at: entry.at - 300 },",
       ),
@@ -66,11 +66,15 @@ export const OWNER_MUTANTS: readonly Mutant[] = [
     seed: 21,
     trace: "a repeated lease request gets the same reply",
     edits: [
-      edit("owner/lease-requests.ts", "{ repeatSource: request.source }", "{}"),
+      edit("owner/leases/lease-requests.ts", "{ repeatSource: request.source }", "{}"),
       // The second grant replaces the first, which the isolate may have spent.
-      edit("owner/lease-requests.ts", "import { getAlgorithm }", "import { cancelUsage, getAlgorithm }"),
       edit(
-        "owner/lease-requests.ts",
+        "owner/leases/lease-requests.ts",
+        "import { getAlgorithm }",
+        "import { cancelUsage, getAlgorithm }",
+      ),
+      edit(
+        "owner/leases/lease-requests.ts",
         "if (decision.needsRevocation)",
         `const first = getLatestCharge(record);
         if (first !== undefined) {
@@ -90,7 +94,7 @@ export const OWNER_MUTANTS: readonly Mutant[] = [
     trace: "each request's cost is granted in full or not at all",
     edits: [
       edit(
-        "owner/grant.ts",
+        "owner/leases/grant.ts",
         "unpaid.push({ index, cost, isOpen, waitedMs: request.waitedMs?.[index] ?? 0 });",
         "granted = Math.max(granted, available);\n    }\n    if (!fits) {\n      unpaid.push({ index, cost, isOpen, waitedMs: request.waitedMs?.[index] ?? 0 });",
       ),
@@ -102,7 +106,10 @@ export const OWNER_MUTANTS: readonly Mutant[] = [
     name: "an isolate is counted twice after the owner has evicted its record",
     seed: 54,
     trace: "a lease request states its confirmed usage",
-    edits: [...EARLY_EVICTION, edit("owner/leases.ts", "(this.foldedUntil > now ? confirmed : 0)", "0")],
+    edits: [
+      ...EARLY_EVICTION,
+      edit("owner/leases/leases.ts", "(this.foldedUntil > now ? confirmed : 0)", "0"),
+    ],
     caughtBy: ["no-false-rejections"],
     faults: [],
   },
@@ -110,13 +117,19 @@ export const OWNER_MUTANTS: readonly Mutant[] = [
     name: "a command is acknowledged without being stored",
     seed: 36,
     trace: "write-ahead",
-    edits: [edit("owner/commands.ts", "store: true, announcement:", "store: false, announcement:")],
+    edits: [edit("owner/commands/commands.ts", "store: true, announcement:", "store: false, announcement:")],
     caughtBy: ["bans-enforced", "no-false-rejections", "write-ahead", "max-overshoot"],
     faults: ["command", "sleep"],
   },
   {
     name: "a manual unblock or reset is not announced",
-    edits: [edit("owner/commands.ts", "const announced = ", "const announced = isReleaseAction(action) || ")],
+    edits: [
+      edit(
+        "owner/commands/commands.ts",
+        "const announced = ",
+        "const announced = isReleaseAction(action) || ",
+      ),
+    ],
     caughtBy: ["no-false-rejections"],
     faults: ["command"],
   },
@@ -125,7 +138,7 @@ export const OWNER_MUTANTS: readonly Mutant[] = [
     seed: 3,
     edits: [
       edit(
-        "owner/grant.ts",
+        "owner/leases/grant.ts",
         "return getCapacity(getQuota(account)) -",
         "return 1 + getCapacity(getQuota(account)) -",
       ),
@@ -137,7 +150,7 @@ export const OWNER_MUTANTS: readonly Mutant[] = [
     seed: 7,
     edits: [
       edit(
-        "owner/algorithms.ts",
+        "owner/quota/algorithms.ts",
         "refilled = limit * Math.max(0, until - last);",
         "refilled = 4 * limit * Math.max(0, until - last);",
       ),
@@ -147,22 +160,26 @@ export const OWNER_MUTANTS: readonly Mutant[] = [
   {
     name: "every rejection extends an automatic ban",
     seed: 34,
-    edits: [edit("owner/auto-ban.ts", "!== undefined && bannedUntil <= now;", "!== undefined;")],
+    edits: [edit("owner/bans/auto-ban.ts", "!== undefined && bannedUntil <= now;", "!== undefined;")],
     caughtBy: ["bans-enforced"],
   },
   {
     name: "an owner does not count unused leases",
     seed: 4,
-    edits: [edit("owner/leases.ts", "add(unused, last);", "")],
+    edits: [edit("owner/leases/leases.ts", "add(unused, last);", "")],
     caughtBy: ["grants-within-limit", "max-overshoot"],
   },
   {
     name: "a lease that is too small for the waiting requests is not returned",
     seed: 314,
     edits: [
-      edit("owner/usage-report.ts", "unused: request.want.length > 0 ? 0 : Math.max", "unused: Math.max"),
       edit(
-        "isolate/lease-state.ts",
+        "owner/leases/usage-report.ts",
+        "unused: request.want.length > 0 ? 0 : Math.max",
+        "unused: Math.max",
+      ),
+      edit(
+        "isolate/leases/lease-state.ts",
         "const unused = hasWaiters || this.#shouldReturn ?",
         "const unused = this.#shouldReturn ?",
       ),

@@ -7,7 +7,9 @@ export const PERIOD_MUTANTS: readonly Mutant[] = [
   {
     name: "a window does not start with the first request",
     seed: 7,
-    edits: [edit("owner/first-request-window.ts", "if (!isOpen) {\n    startWindow(account, now);\n  }", "")],
+    edits: [
+      edit("owner/quota/first-request-window.ts", "if (!isOpen) {\n    startWindow(account, now);\n  }", ""),
+    ],
     caughtBy: ["period-end", "period-limit"],
     ...NO_FAULTS,
   },
@@ -20,19 +22,19 @@ export const PERIOD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "a changed anchor applies in the middle of a period",
-    edits: [edit("owner/anchor.ts", " && !hasUsage", "")],
+    edits: [edit("owner/quota/anchor.ts", " && !hasUsage", "")],
     caughtBy: ["period-end", "period-limit"],
     ...NO_FAULTS,
   },
   {
     name: "grants of the previous period hold back a changed anchor",
-    edits: [edit("owner/anchor.ts", "record.seenAt >= start && ", "record.charges.length > 0 || ")],
+    edits: [edit("owner/quota/anchor.ts", "record.seenAt >= start && ", "record.charges.length > 0 || ")],
     caughtBy: ["period-end"],
     ...NO_FAULTS,
   },
   {
     name: "usage under the previous anchor counts again",
-    edits: [edit("owner/anchor.ts", "since: start, ", "")],
+    edits: [edit("owner/quota/anchor.ts", "since: start, ", "")],
     caughtBy: ["period-no-false-rejections"],
     ...NO_FAULTS,
   },
@@ -40,8 +42,8 @@ export const PERIOD_MUTANTS: readonly Mutant[] = [
     name: "a request with an anchor uses the local allowance",
     seed: 80,
     edits: [
-      edit("isolate/local-limits.ts", "this.anchored !== undefined || ", ""),
-      edit("isolate/lease-balance.ts", "this.#blocks.calendar?.anchor !== undefined", "false"),
+      edit("isolate/clients/local-limits.ts", "this.anchored !== undefined || ", ""),
+      edit("isolate/leases/lease-balance.ts", "this.#blocks.calendar?.anchor !== undefined", "false"),
     ],
     caughtBy: ["period-limit", "period-end"],
     ...NO_FAULTS,

@@ -12,7 +12,7 @@ export const SETTLE_MUTANTS: readonly Mutant[] = [
     seed: 10,
     edits: [
       edit(
-        "isolate/lease-balance.ts",
+        "isolate/leases/lease-balance.ts",
         "} else {\n        this.#usage.add(reservation.cost, reservation.until);\n      }",
         "}\n",
       ),
@@ -23,14 +23,18 @@ export const SETTLE_MUTANTS: readonly Mutant[] = [
     name: "a response that is settled twice is charged twice",
     seed: 10,
     edits: [
-      edit("isolate/lease-state.ts", "reservation.cost : 0)\n        : 0;", "reservation.cost : 0) : cost;"),
+      edit(
+        "isolate/leases/lease-state.ts",
+        "reservation.cost : 0)\n        : 0;",
+        "reservation.cost : 0) : cost;",
+      ),
     ],
     caughtBy,
   },
   {
     name: "the extra cost of a late response is not charged",
     seed: 10,
-    edits: [edit("isolate/lease-state.ts", "return extra > 0 &&", "return now < 0 &&")],
+    edits: [edit("isolate/leases/lease-state.ts", "return extra > 0 &&", "return now < 0 &&")],
     caughtBy,
   },
   {
@@ -38,7 +42,7 @@ export const SETTLE_MUTANTS: readonly Mutant[] = [
     seed: 130,
     edits: [
       edit(
-        "owner/slot-queue.ts",
+        "owner/queue/slot-queue.ts",
         "expired\n      .filter(({ isNotified }) => isNotified)",
         "expired.filter(({ isNotified }) => !isNotified)",
       ),
@@ -50,7 +54,7 @@ export const SETTLE_MUTANTS: readonly Mutant[] = [
     seed: 35,
     edits: [
       edit(
-        "owner/slot-queue.ts",
+        "owner/queue/slot-queue.ts",
         "this.all = this.all.filter((other) => other !== slot);",
         "this.all = [...this.all];",
       ),
@@ -62,29 +66,29 @@ export const SETTLE_MUTANTS: readonly Mutant[] = [
     seed: 10,
     edits: [
       edit(
-        "owner/queue-commands.ts",
+        "owner/queue/queue-commands.ts",
         "const isHeld = slot !== undefined && slot.heldAt !== NEVER;",
         "const isHeld = slot === undefined || slot.heldAt !== NEVER;",
       ),
       edit(
-        "owner/queue-commands.ts",
+        "owner/queue/queue-commands.ts",
         "if (isHeld) {\n    confirmSlot(account, slot, now);",
         "if (isHeld && slot) {\n    confirmSlot(account, slot, now);",
       ),
       edit(
-        "owner/queue-commands.ts",
+        "owner/queue/queue-commands.ts",
         "if (isHeld) {\n    chargeSlots(account, [{ slot, at: getChargeTime(slot, now), cost: held }], now);",
         "if (isHeld && slot) {\n    chargeSlots(account, [{ slot, at: getChargeTime(slot, now), cost: held }], now);",
       ),
-      edit("owner/queue-commands.ts", "if (isHeld && spent <", "if (isHeld && slot && spent <"),
-      edit("owner/queue-commands.ts", "(cost ?? slot.cost)", "(cost ?? 0)"),
+      edit("owner/queue/queue-commands.ts", "if (isHeld && spent <", "if (isHeld && slot && spent <"),
+      edit("owner/queue/queue-commands.ts", "(cost ?? slot.cost)", "(cost ?? 0)"),
     ],
     caughtBy,
   },
   {
     name: "a slot is charged at the time of its grant instead of its settlement",
     seed: 10,
-    edits: [edit("owner/queue-commands.ts", "getChargeTime(slot, now)", "slot.heldAt")],
+    edits: [edit("owner/queue/queue-commands.ts", "getChargeTime(slot, now)", "slot.heldAt")],
     caughtBy: ["queue-slots"],
   },
   {

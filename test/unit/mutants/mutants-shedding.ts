@@ -2,7 +2,7 @@
 import { edit, type Mutant } from "./mutant.ts";
 
 const SMALL_HUBS = { claims: "drawn", faults: [], caughtBy: ["claims-covered"] } as const;
-const CLAIM_STORE = "../coordinator/claim-store.ts";
+const CLAIM_STORE = "../coordinator/hub/claims/claim-store.ts";
 
 export const SHEDDING_MUTANTS: readonly Mutant[] = [
   {
@@ -22,7 +22,7 @@ export const SHEDDING_MUTANTS: readonly Mutant[] = [
     seed: 5,
     edits: [
       edit(
-        "owner/shedding.ts",
+        "owner/claims/shedding.ts",
         "if (!isCutOff(key, cutoff)) {\n    return false;",
         "if (!cutoff) {\n    return before.claimedUntil <= now;",
       ),
@@ -38,14 +38,14 @@ export const SHEDDING_MUTANTS: readonly Mutant[] = [
   {
     name: "a restarted hub forgets that a rule sheds",
     seed: 48,
-    edits: [edit("../coordinator/claim-rows.ts", "claims.shed(ruleVersion, epochMs(-end));", "")],
+    edits: [edit("../coordinator/hub/claims/claim-rows.ts", "claims.shed(ruleVersion, epochMs(-end));", "")],
     ...SMALL_HUBS,
     faults: ["hub"],
   },
   {
     name: "an isolate keeps the local allowance while a rule sheds",
     seed: 5,
-    edits: [edit("isolate/clients.ts", "this.knownClaims.isShedding(rule.version, now)", "false")],
+    edits: [edit("isolate/clients/clients.ts", "this.knownClaims.isShedding(rule.version, now)", "false")],
     ...SMALL_HUBS,
   },
 ];

@@ -11,8 +11,8 @@ import { expect, it } from "vitest";
 import { groupRuleVariants } from "../../../cli/check/rule-warnings/rule-groups.ts";
 import { findRuleWarnings } from "../../../cli/check/warnings.ts";
 import { findCodeBlocks, listPages } from "../../../scripts/markdown.ts";
+import { parseLimiterRules } from "../../../shared/rules/parsing/rule-sources.ts";
 import { parseRules } from "../../../shared/rules/rule.ts";
-import { parseLimiterRules } from "../../../shared/rules/rule-sources.ts";
 
 const ROOT = fileURLToPath(new URL("../../..", import.meta.url));
 const read = (file: string): string => readFileSync(join(ROOT, file), "utf8");

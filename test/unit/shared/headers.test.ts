@@ -12,7 +12,7 @@ import {
   type RemainingQuota,
 } from "../../../shared/headers.ts";
 import { buildProblemBody, buildUnavailableBody, formatRetryAfter } from "../../../shared/rejection.ts";
-import { LIMIT_MAX, RULE_NAME_MAX } from "../../../shared/rules/rule-schema.ts";
+import { LIMIT_MAX, RULE_NAME_MAX } from "../../../shared/rules/parsing/rule-schema.ts";
 import { durationMs, epochMs } from "../../../shared/time.ts";
 import { cases } from "../../length.ts";
 import { parseTestRules } from "./rules/rule-fixtures.ts";

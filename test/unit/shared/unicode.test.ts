@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import { parseKeyPart } from "../../../shared/request/key-parts.ts";
 import { escapeKeyValue } from "../../../shared/request/key-text.ts";
-import { findPatternError } from "../../../shared/rules/path-pattern.ts";
+import { findPatternError } from "../../../shared/rules/matching/path-pattern.ts";
 
 /** All of Latin, the edges of the surrogates, and a sample of the rest. */
 const CHARACTERS = [

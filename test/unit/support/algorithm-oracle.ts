@@ -2,9 +2,9 @@
 
 import fc from "fast-check";
 import { expect, it } from "vitest";
-import { getAlgorithm, USAGE_ENTRIES_MAX } from "../../../shared/owner/algorithms.ts";
+import { getAlgorithm, USAGE_ENTRIES_MAX } from "../../../shared/owner/quota/algorithms.ts";
 import type { RulePolicy } from "../../../shared/protocol/policy.ts";
-import { getCapacity } from "../../../shared/rules/capacity.ts";
+import { getCapacity } from "../../../shared/rules/bounds/capacity.ts";
 import type { Spending } from "../../../shared/spending.ts";
 import { durationMs, type EpochMs, epochMs } from "../../../shared/time.ts";
 import { cases } from "../../length.ts";

@@ -1,14 +1,14 @@
 /** An isolate in the simulator's world that returns the audit and spread samples of each request. */
 
-import { once } from "../../../cli/traffic/replay/scheduler.ts";
+import { once } from "../../../cli/traffic/replay/simulation/scheduler.ts";
 import { buildAuditEvent } from "../../../plugins/accuracy/logic/audit-event.ts";
+import type { AuditEvent } from "../../../shared/isolate/claims/sample-buffer.ts";
 import type { Decision } from "../../../shared/isolate/decision.ts";
 import {
   RequestDecider,
   type RequestDeciderOptions,
   type WaitingRequest,
 } from "../../../shared/isolate/request-decider.ts";
-import type { AuditEvent } from "../../../shared/isolate/sample-buffer.ts";
 import type { SpreadSample } from "../../../shared/protocol/spread-sample.ts";
 import { RuleSet } from "../../../shared/rules/rule-set.ts";
 import { between } from "../../../shared/time.ts";

@@ -8,19 +8,19 @@
  */
 
 import { applyAnnouncement } from "../../../shared/isolate/announcements.ts";
-import type { Client } from "../../../shared/isolate/client.ts";
-import { ClientStore, type ClientStoreOptions } from "../../../shared/isolate/clients.ts";
+import type { Client } from "../../../shared/isolate/clients/client.ts";
+import { ClientStore, type ClientStoreOptions } from "../../../shared/isolate/clients/clients.ts";
 import type { Decision } from "../../../shared/isolate/decision.ts";
-import type { FailureCause } from "../../../shared/isolate/outage.ts";
+import type { LeaseSender, SentLeaseRequest } from "../../../shared/isolate/leases/sender.ts";
+import type { FailureCause } from "../../../shared/isolate/outages/outage.ts";
 import { RequestDecider, type WaitingRequest } from "../../../shared/isolate/request-decider.ts";
-import type { LeaseSender, SentLeaseRequest } from "../../../shared/isolate/sender.ts";
 import { KeyHasher } from "../../../shared/keys/key.ts";
 import type { Account } from "../../../shared/owner/account.ts";
 import { Accounts, getAccountName, type OwnerEffects } from "../../../shared/owner/accounts.ts";
-import { inspectAccount } from "../../../shared/owner/commands.ts";
+import { inspectAccount } from "../../../shared/owner/commands/commands.ts";
 import type { Command, CommandAction } from "../../../shared/protocol/commands.ts";
 import type { Announcement, LeaseReply, LeaseRequest } from "../../../shared/protocol/messages.ts";
-import { isLongWindow } from "../../../shared/rules/lease-limits.ts";
+import { isLongWindow } from "../../../shared/rules/bounds/lease-limits.ts";
 import { buildPolicy } from "../../../shared/rules/policy.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
 import { RuleSet } from "../../../shared/rules/rule-set.ts";

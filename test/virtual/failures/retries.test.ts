@@ -1,6 +1,6 @@
 /** How often and for how long failed calls to Durable Objects are repeated. */
 import { expect, it } from "vitest";
-import { EXECUTED_MAX } from "../../../shared/owner/executed-commands.ts";
+import { EXECUTED_MAX } from "../../../shared/owner/commands/executed-commands.ts";
 import { createOverloadError, deploy, type Rules, SECOND } from "../support/deployment.ts";
 import { callApi, VERBOSE_ENV } from "../support/requests.ts";
 

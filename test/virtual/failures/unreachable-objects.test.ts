@@ -1,6 +1,6 @@
 /** Unreachable owners and hubs, in cases that the scenarios do not cover: concurrent requests, disconnects, and the HTTP API. */
 import { describe, expect, it } from "vitest";
-import { getWindowBound } from "../../../shared/rules/bound.ts";
+import { getWindowBound } from "../../../shared/rules/bounds/bound.ts";
 import { isFull } from "../../length.ts";
 import {
   createOverloadError,

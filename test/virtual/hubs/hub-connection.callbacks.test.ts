@@ -1,7 +1,7 @@
 /** What `HubConnection` tells the rest of its isolate about gaps and unbans. */
 import { expect, it, vi } from "vitest";
-import { KnownClaims } from "../../../shared/isolate/known-claims.ts";
-import { ListedClients } from "../../../shared/isolate/listed-clients.ts";
+import { ListedClients } from "../../../shared/isolate/bans/listed-clients.ts";
+import { KnownClaims } from "../../../shared/isolate/claims/known-claims.ts";
 import { encodeAnnouncements } from "../../../shared/protocol/announcements.ts";
 import { durationMs, epochMs } from "../../../shared/time.ts";
 import { deploy, HOUR, MINUTE, SECOND } from "../support/deployment.ts";

@@ -1,8 +1,8 @@
 /** What operators see of load shedding and of an overloaded hub: the log, the metrics, the dashboard and the CLI. */
 import { expect, it } from "vitest";
 import { buildModel, type Model } from "../../../plugins/dashboard/page/model.ts";
-import { createState } from "../../../plugins/dashboard/page/state.ts";
-import { applyMessage } from "../../../plugins/dashboard/page/state-updates.ts";
+import { createState } from "../../../plugins/dashboard/page/stream/state.ts";
+import { applyMessage } from "../../../plugins/dashboard/page/stream/state-updates.ts";
 import { runCommand } from "../support/command.ts";
 import {
   createOverloadError,

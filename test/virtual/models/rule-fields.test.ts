@@ -4,7 +4,7 @@
  */
 import { isDeepStrictEqual } from "node:util";
 import { expect, it } from "vitest";
-import { RULE_FIELDS } from "../../../shared/rules/rule-fields.ts";
+import { RULE_FIELDS } from "../../../shared/rules/parsing/rule-fields.ts";
 import { sum } from "../../../simulation/tools/statistics.ts";
 import { FIELD_DIFFERENCES } from "../../../worker/operations/front-ends.ts";
 import { isFull } from "../../length.ts";

@@ -4,7 +4,7 @@ import { parseRules } from "../../../shared/rules/rule.ts";
 import { epochMs } from "../../../shared/time.ts";
 import { createRuleMatcher } from "../../../simulation/replay/charges.ts";
 import { getWindowIndex } from "../../../simulation/replay/exact-counter.ts";
-import { deriveSecret } from "../../../worker/engine/secret.ts";
+import { deriveSecret } from "../../../worker/engine/config/secret.ts";
 import { cases } from "../../length.ts";
 import { deploy } from "../support/deployment.ts";
 import { getInTurn, readDecision, VERBOSE_ENV } from "../support/requests.ts";

@@ -14,7 +14,7 @@ import { KeyHasher } from "../../../shared/keys/key.ts";
 import { ClientAddress } from "../../../shared/request/address.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
 import { durationMs } from "../../../shared/time.ts";
-import { deriveSecret } from "../../../worker/engine/secret.ts";
+import { deriveSecret } from "../../../worker/engine/config/secret.ts";
 import {
   type DefaultWorker,
   type Deployment,

@@ -1,12 +1,12 @@
 /** The dashboard's event stream over HTTP: a watched client, an attack, and an unreachable hub. */
 import { describe, expect, it } from "vitest";
 import { GlobalView } from "../../../plugins/dashboard/logic/global-view.ts";
-import { buildTableRows } from "../../../plugins/dashboard/page/client-table.ts";
-import { listNetworkBanned } from "../../../plugins/dashboard/page/denial-history.ts";
+import { buildTableRows } from "../../../plugins/dashboard/page/clients/client-table.ts";
+import { listNetworkBanned } from "../../../plugins/dashboard/page/clients/denial-history.ts";
 import { buildModel } from "../../../plugins/dashboard/page/model.ts";
 import { buildOverview } from "../../../plugins/dashboard/page/snapshot.ts";
-import { createState } from "../../../plugins/dashboard/page/state.ts";
-import { applyMessage } from "../../../plugins/dashboard/page/state-updates.ts";
+import { createState } from "../../../plugins/dashboard/page/stream/state.ts";
+import { applyMessage } from "../../../plugins/dashboard/page/stream/state-updates.ts";
 import { CODE_LIMITS_MAX } from "../../../plugins/metrics/logic/code-limits.ts";
 import { BULK_CHANGE_MAX } from "../../../shared/protocol/bulk-change.ts";
 import type { BulkChangeResult, LiveMessage } from "../../../shared/protocol/dashboard-stream.ts";

@@ -1,6 +1,6 @@
 /** What an open dashboard costs, and what it shows if its stream is cut again and again. */
 import { expect, it } from "vitest";
-import { buildBars, RANGES, sumTraffic } from "../../../plugins/dashboard/page/traffic.ts";
+import { buildBars, RANGES, sumTraffic } from "../../../plugins/dashboard/page/traffic/traffic.ts";
 import { VirtualDashboard } from "../../../simulation/bill/dashboard.ts";
 import { deploy, MINUTE, SECOND } from "../support/deployment.ts";
 import { ADMIN_TOKEN, AS_ADMIN } from "../support/single-rule.ts";

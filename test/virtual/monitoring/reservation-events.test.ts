@@ -1,6 +1,6 @@
 /** Observers and the metrics receive the decisions on reservations. */
 import { expect, it } from "vitest";
-import type { DecisionEvent } from "../../../worker/engine/plugin.ts";
+import type { DecisionEvent } from "../../../worker/engine/hooks/plugin.ts";
 import { MINUTE } from "../support/deployment.ts";
 import { deployForEachTest } from "../support/front-ends.ts";
 

@@ -1,6 +1,6 @@
 /** Brute-force attacks on the admin token are delayed and logged. Callers with the right token are not affected. */
 import { describe, expect, it } from "vitest";
-import { GUESS_DELAY, GUESS_LOG_RESET_AFTER, GUESS_RULE_VERSION } from "../../../plugins/api/guesses.ts";
+import { GUESS_DELAY, GUESS_LOG_RESET_AFTER, GUESS_RULE_VERSION } from "../../../plugins/api/auth/guesses.ts";
 import { cases } from "../../length.ts";
 import { SECOND } from "../support/deployment.ts";
 import { ADMIN_TOKEN, CLIENT_IP, deployRule, fetchApi, getStatuses } from "../support/single-rule.ts";

@@ -1,8 +1,8 @@
 /** State that outlives a cancelled request. Code that waits in such a request never resumes, and no `finally` runs. */
 import { expect, it } from "vitest";
-import { DELAYED_GUESSES_MAX, GUESS_DELAY } from "../../../plugins/api/guesses.ts";
+import { DELAYED_GUESSES_MAX, GUESS_DELAY } from "../../../plugins/api/auth/guesses.ts";
 import { USAGE_INTERVAL } from "../../../plugins/usage/logic/parts.ts";
-import { BATCH_WAIT_MAX } from "../../../shared/isolate/lease-batcher.ts";
+import { BATCH_WAIT_MAX } from "../../../shared/isolate/leases/lease-batcher.ts";
 import { WAIT_MAX } from "../../../shared/isolate/timeouts.ts";
 import { deploy, SECOND } from "../support/deployment.ts";
 import { deployRule, getStatuses } from "../support/single-rule.ts";

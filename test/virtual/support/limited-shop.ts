@@ -1,11 +1,11 @@
 /** A Worker with monthly quotas, and its dashboard without a browser. Customers send their requests from ORD. */
 import { expect } from "vitest";
-import { describeClientStatus } from "../../../plugins/dashboard/page/client-status.ts";
-import { buildTableRows } from "../../../plugins/dashboard/page/client-table.ts";
-import { createCachedHistory, mergeHistory } from "../../../plugins/dashboard/page/denial-history.ts";
+import { describeClientStatus } from "../../../plugins/dashboard/page/clients/client-status.ts";
+import { buildTableRows } from "../../../plugins/dashboard/page/clients/client-table.ts";
+import { createCachedHistory, mergeHistory } from "../../../plugins/dashboard/page/clients/denial-history.ts";
 import { buildModel } from "../../../plugins/dashboard/page/model.ts";
-import { createState } from "../../../plugins/dashboard/page/state.ts";
-import { applyMessage } from "../../../plugins/dashboard/page/state-updates.ts";
+import { createState } from "../../../plugins/dashboard/page/stream/state.ts";
+import { applyMessage } from "../../../plugins/dashboard/page/stream/state-updates.ts";
 import { REGIONS } from "../../../shared/places/region.ts";
 import { SECOND } from "./deployment.ts";
 import { createFrontEnds, deployForEachTest } from "./front-ends.ts";

@@ -1,7 +1,7 @@
 /** Finds the counters whose credits a request may take. */
 import { unescapeKeyValue } from "../../../shared/request/key-text.ts";
-import { CUSTOM_PREFIX, type KeyExtractor } from "../../../shared/rules/request-key.ts";
-import { listAlternativeKeys, resolveLookupKey } from "../../../shared/rules/supplied-key.ts";
+import { CUSTOM_PREFIX, type KeyExtractor } from "../../../shared/rules/keys/request-key.ts";
+import { listAlternativeKeys, resolveLookupKey } from "../../../shared/rules/keys/supplied-key.ts";
 
 const AUTHORIZATION = "header:authorization=";
 export const BEARER = `${AUTHORIZATION}Bearer `;

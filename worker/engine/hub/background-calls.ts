@@ -7,8 +7,8 @@
  */
 import { sleep } from "../../../platform/timer.ts";
 import type { WatchTiming } from "../../../shared/hub/watch-schedule.ts";
-import type { Client } from "../../../shared/isolate/client.ts";
-import type { ClientStore } from "../../../shared/isolate/clients.ts";
+import type { Client } from "../../../shared/isolate/clients/client.ts";
+import type { ClientStore } from "../../../shared/isolate/clients/clients.ts";
 import { type EpochMs, epochMs, NEVER } from "../../../shared/time.ts";
 import { canCall, getCallCount } from "../owners/call-budget.ts";
 import type { OwnerClient } from "../owners/owner-client.ts";

@@ -24,10 +24,10 @@ import {
 import { CREDIT_LOTS_MAX } from "../../../shared/protocol/credits.ts";
 import { SCHEMA, SCHEMA_MIN } from "../../../shared/protocol/schema.ts";
 import { classifyFailure } from "../../../shared/retry-policy.ts";
-import { getOwnerName } from "../../../shared/rules/owner-name.ts";
+import { getOwnerName } from "../../../shared/rules/ids/owner-name.ts";
+import { LIMIT_MAX } from "../../../shared/rules/parsing/rule-schema.ts";
 import { buildLimitFields } from "../../../shared/rules/policy.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
-import { LIMIT_MAX } from "../../../shared/rules/rule-schema.ts";
 import { getWindowAlignment } from "../../../shared/rules/window-alignment.ts";
 import { after, type EpochMs, epochMs, formatDuration } from "../../../shared/time.ts";
 import { BadRequest, OTHER_RELEASE, throwIfPluginMissing, Unavailable } from "../errors.ts";

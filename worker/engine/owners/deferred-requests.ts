@@ -1,14 +1,14 @@
-/** Lets requests wait their turn while the isolate cannot take another call to an owner; see `shared/isolate/backlog.ts`. */
+/** Lets requests wait their turn while the isolate cannot take another call to an owner; see `shared/isolate/waiting/backlog.ts`. */
 
 import { sleep } from "../../../platform/timer.ts";
-import { BACKLOG_WAIT_MAX, Backlog } from "../../../shared/isolate/backlog.ts";
-import type { ClientStore } from "../../../shared/isolate/clients.ts";
+import type { ClientStore } from "../../../shared/isolate/clients/clients.ts";
 import type { Decision } from "../../../shared/isolate/decision.ts";
-import { getPollInterval } from "../../../shared/isolate/latency.ts";
+import { getPollInterval } from "../../../shared/isolate/leases/latency.ts";
 import type { WaitingRequest } from "../../../shared/isolate/request-decider.ts";
+import { BACKLOG_WAIT_MAX, Backlog } from "../../../shared/isolate/waiting/backlog.ts";
 import type { KeyHasher } from "../../../shared/keys/key.ts";
 import { ClientAddress } from "../../../shared/request/address.ts";
-import { type KeyAndCost, NETWORK_PREFIX_BITS } from "../../../shared/rules/request-key.ts";
+import { type KeyAndCost, NETWORK_PREFIX_BITS } from "../../../shared/rules/keys/request-key.ts";
 import { between, type EpochMs, epochMs } from "../../../shared/time.ts";
 import type { OwnerClient } from "./owner-client.ts";
 import type { WaitUntilContext } from "./wait-until.ts";

@@ -1,19 +1,19 @@
 /**
  * Sends encoded lease requests to owners. An owner that is dedicated to one key gets each request
  * immediately. Requests to an owner that several keys share are batched, with one call in flight at a time;
- * see `shared/isolate/lease-batcher.ts`.
+ * see `shared/isolate/leases/lease-batcher.ts`.
  */
 
-import { HubLeaseClient } from "../../../coordinator/lease-client.ts";
+import { HubLeaseClient } from "../../../coordinator/hub/lease-client.ts";
 import type { Env } from "../../../platform/env.ts";
 import { isCallLimitReached } from "../../../platform/errors.ts";
 import { sleep, withTimeout } from "../../../platform/timer.ts";
-import { LeaseBatcher, type LeaseBatchItem } from "../../../shared/isolate/lease-batcher.ts";
+import { LeaseBatcher, type LeaseBatchItem } from "../../../shared/isolate/leases/lease-batcher.ts";
 import {
   type AttemptOutcome,
   getLeaseRequestAt,
   type SentLeaseRequest,
-} from "../../../shared/isolate/sender.ts";
+} from "../../../shared/isolate/leases/sender.ts";
 import { GRANT_TTL, type LeaseReply } from "../../../shared/protocol/messages.ts";
 import type { SpreadSample } from "../../../shared/protocol/spread-sample.ts";
 import { classifyFailure } from "../../../shared/retry-policy.ts";

@@ -4,11 +4,11 @@
  */
 import type { RulePart } from "../../../shared/isolate/part.ts";
 import type { Meter } from "../../../shared/isolate/request-decider.ts";
-import type { CountedRequest, KeyAndCost } from "../../../shared/rules/request-key.ts";
+import { getVariantId } from "../../../shared/rules/ids/variant-id.ts";
+import type { CountedRequest, KeyAndCost } from "../../../shared/rules/keys/request-key.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
-import { getVariantId } from "../../../shared/rules/variant-id.ts";
 import { type EpochMs, epochMs } from "../../../shared/time.ts";
-import type { WorkingConfig } from "../config.ts";
+import type { WorkingConfig } from "../config/config.ts";
 import { Limiter, SMALL_TABLE } from "../limiter.ts";
 import type { WaitUntilContext } from "../owners/wait-until.ts";
 

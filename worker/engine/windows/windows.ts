@@ -10,16 +10,16 @@ import { isMissingMethod } from "../../../platform/errors.ts";
 import { getHub } from "../../../platform/hub.ts";
 import type { WindowNames } from "../../../platform/object-methods.ts";
 import { CALENDAR_UNITS } from "../../../shared/calendar.ts";
+import { addSiteAllowList } from "../../../shared/rules/lists/site-allow-list.ts";
+import { getDefinition } from "../../../shared/rules/parsing/rule-table.ts";
 import { formatProblem, parseRuleTable, type Rule } from "../../../shared/rules/rule.ts";
-import { getDefinition } from "../../../shared/rules/rule-table.ts";
-import { addSiteAllowList } from "../../../shared/rules/site-allow-list.ts";
 import { formatDuration, parseDuration } from "../../../shared/time.ts";
-import type { WorkingConfig } from "../config.ts";
+import type { WorkingConfig } from "../config/config.ts";
+import { readIds } from "../config/rule-reader.ts";
 import { BadRequest } from "../errors.ts";
 import type { Limiter } from "../limiter.ts";
 import { callWithTimeout } from "../owners/command.ts";
 import type { WaitUntilContext } from "../owners/wait-until.ts";
-import { readIds } from "../rule-reader.ts";
 import { WindowLimiter } from "./window-limiter.ts";
 
 /**

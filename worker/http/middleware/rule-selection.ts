@@ -1,5 +1,5 @@
-import { compileMatcher, type Matcher } from "../../../shared/rules/match.ts";
-import { EVERY_PATH } from "../../../shared/rules/path-pattern.ts";
+import { compileMatcher, type Matcher } from "../../../shared/rules/matching/match.ts";
+import { EVERY_PATH } from "../../../shared/rules/matching/path-pattern.ts";
 import { getConfiguredName } from "../../../shared/rules/rule.ts";
 import type { RuleSet } from "../../../shared/rules/rule-set.ts";
 import type { Limiter } from "../../engine/limiter.ts";

@@ -2,7 +2,7 @@
 import type { ComponentChildren, VNode } from "preact";
 import { useState } from "preact/hooks";
 import { formatCompact, formatCount, formatPercent } from "../format.ts";
-import type { Bar } from "../traffic.ts";
+import type { Bar } from "../traffic/traffic.ts";
 import { useWidth } from "./context.ts";
 
 const HEIGHT = 190;

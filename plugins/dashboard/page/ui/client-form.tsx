@@ -2,15 +2,15 @@
 
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import { LIMIT_MAX } from "../../../../shared/rules/rule-schema.ts";
-import { changeClient } from "../actions.ts";
+import { LIMIT_MAX } from "../../../../shared/rules/parsing/rule-schema.ts";
 import { type ActionDuration, getMaxLimit, type OperatorAction, type OperatorActionKind } from "../admin.ts";
-import { describeForecast, getForecast } from "../demand.ts";
-import type { LimitedRow } from "../denial-history.ts";
+import { changeClient } from "../bans/actions.ts";
+import { toSiteClient } from "../bans/site-ban.ts";
+import { describeForecast, getForecast } from "../clients/demand.ts";
+import type { LimitedRow } from "../clients/denial-history.ts";
+import type { SelectedClient } from "../clients/selected-client.ts";
 import { formatCount } from "../format.ts";
 import { formatList } from "../phrases.ts";
-import type { SelectedClient } from "../selected-client.ts";
-import { toSiteClient } from "../site-ban.ts";
 import { DURATIONS, ENTRY_DURATIONS, Select } from "./common.tsx";
 import { useDashboard, useTask } from "./context.ts";
 import { ActionForm } from "./panel.tsx";

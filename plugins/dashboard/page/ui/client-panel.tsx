@@ -4,27 +4,27 @@ import type { VNode } from "preact";
 import { useEffect, useState } from "preact/hooks";
 import { isForever } from "../../../../shared/forever.ts";
 import { formatKey } from "../../../../shared/keys/display.ts";
-import { isOneClient } from "../../../../shared/rules/site-bans.ts";
+import { isOneClient } from "../../../../shared/rules/lists/site-bans.ts";
 import type { ActiveManualChange } from "../../logic/global-view.ts";
-import { changeClient } from "../actions.ts";
 import { canQueryOwner, fetchSiteBanEnd, isUnlimited, type OperatorActionKind } from "../admin.ts";
-import { describeClientStatus } from "../client-status.ts";
-import { type ClientStatus, getUsageStatus, getUsedFraction } from "../client-table.ts";
-import { describeCredits } from "../credits.ts";
-import { describeDemand } from "../demand.ts";
+import { changeClient } from "../bans/actions.ts";
+import { getSiteKey, isSiteKeyOf } from "../bans/site-ban.ts";
+import { describeClientStatus } from "../clients/client-status.ts";
+import { type ClientStatus, getUsageStatus, getUsedFraction } from "../clients/client-table.ts";
+import { describeCredits } from "../clients/credits.ts";
+import { describeDemand } from "../clients/demand.ts";
 import {
   createQuotaLookup,
   listDenialPeriods,
   listManualChanges,
   listNetworkBanned,
-} from "../denial-history.ts";
+} from "../clients/denial-history.ts";
+import type { SelectedClient } from "../clients/selected-client.ts";
+import { buildTimeline, describeEvent } from "../clients/timeline.ts";
 import { formatApproxDuration, formatClock, formatCount, formatTimeLeft } from "../format.ts";
 import { formatAuthor, formatList, formatQuota, formatTimeOfDay, formatUntil } from "../phrases.ts";
-import { formatSettings, getSettingFacts } from "../rule-settings.ts";
-import type { SelectedClient } from "../selected-client.ts";
-import { getSiteKey, isSiteKeyOf } from "../site-ban.ts";
+import { formatSettings, getSettingFacts } from "../rules/rule-settings.ts";
 import { getBusiestAccount } from "../snapshot.ts";
-import { buildTimeline, describeEvent } from "../timeline.ts";
 import { ClientForm } from "./client-form.tsx";
 import { REASONS, STATUS_LABELS, StatusPill } from "./clients.tsx";
 import { ErrorText, Facts, Key, Meter } from "./common.tsx";

@@ -10,12 +10,12 @@ import {
   STATUSES,
   type TableRow,
   UNLIMITED_ROWS_MAX,
-} from "../client-table.ts";
+} from "../clients/client-table.ts";
+import { buildHeadline } from "../clients/headline.ts";
+import { keepStableOrder } from "../clients/stable-order.ts";
 import { formatCompact, formatCount, formatTimeLeft, pluralize } from "../format.ts";
-import { buildHeadline } from "../headline.ts";
 import { formatCommonAttributes, formatList, formatTimeOfDay } from "../phrases.ts";
 import { HASH } from "../snapshot.ts";
-import { keepStableOrder } from "../stable-order.ts";
 import {
   Card,
   type Column,

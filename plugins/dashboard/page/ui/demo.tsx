@@ -2,9 +2,9 @@
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { formatKey } from "../../../../shared/keys/display.ts";
-import type { Cluster } from "../cluster.ts";
-import type { DemoRule } from "../cluster-info.ts";
-import { Demo, type DemoRequest, getLocalCounts } from "../demo.ts";
+import type { Cluster } from "../demo/cluster.ts";
+import type { DemoRule } from "../demo/cluster-info.ts";
+import { Demo, type DemoRequest, getLocalCounts } from "../demo/demo.ts";
 import { pluralize } from "../format.ts";
 import { formatQuota } from "../phrases.ts";
 import { Card, type Column, Empty, ErrorText, Icon, Pill, Table } from "./common.tsx";

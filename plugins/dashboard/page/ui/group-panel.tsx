@@ -2,11 +2,11 @@
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { formatKey } from "../../../../shared/keys/display.ts";
-import { changeGroup, type GroupAction } from "../actions.ts";
 import type { ActionDuration } from "../admin.ts";
-import { buildTableRows, findGroupBan } from "../client-table.ts";
+import { changeGroup, type GroupAction } from "../bans/actions.ts";
+import { buildTableRows, findGroupBan } from "../clients/client-table.ts";
+import type { GroupLine } from "../clients/limited-overview.ts";
 import { formatCount, pluralize } from "../format.ts";
-import type { GroupLine } from "../limited-overview.ts";
 import { formatAuthor, formatQuota, formatTimeOfDay, formatUntil } from "../phrases.ts";
 import { StatusPill } from "./clients.tsx";
 import { ENTRY_DURATIONS, Facts, Select } from "./common.tsx";

@@ -4,7 +4,7 @@ import type { VNode } from "preact";
 import { useMemo } from "preact/hooks";
 import { formatKey } from "../../../../shared/keys/display.ts";
 import { formatCompact, formatRate, pluralize } from "../format.ts";
-import { type Point, spreadPoints } from "../placement.ts";
+import { type Point, spreadPoints } from "../traffic/placement.ts";
 import { useDashboard, useWidth } from "./context.ts";
 
 /** The maximum number of badges. Above it, only the busiest POPs get one, and the others are dots. */

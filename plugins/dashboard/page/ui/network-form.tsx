@@ -3,10 +3,10 @@
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { ClientAddress } from "../../../../shared/request/address.ts";
-import { describeWideNetwork, parseNetwork } from "../../../../shared/rules/network.ts";
-import { WHOLE_SITE } from "../../../../shared/rules/site-bans.ts";
-import { changeClient } from "../actions.ts";
+import { describeWideNetwork, parseNetwork } from "../../../../shared/rules/lists/network.ts";
+import { WHOLE_SITE } from "../../../../shared/rules/lists/site-bans.ts";
 import type { ActionDuration } from "../admin.ts";
+import { changeClient } from "../bans/actions.ts";
 import { ENTRY_DURATIONS, Select } from "./common.tsx";
 import { useDashboard, useTask } from "./context.ts";
 import { ActionForm } from "./panel.tsx";

@@ -2,8 +2,9 @@
 import type { VNode } from "preact";
 import { REGIONS } from "../../../../shared/places/region.ts";
 import type { AccuracyStats } from "../../../../shared/protocol/dashboard-stream.ts";
-import { buildTableRows } from "../client-table.ts";
-import { countDeniedSince, listManualChanges } from "../denial-history.ts";
+import { buildTableRows } from "../clients/client-table.ts";
+import { countDeniedSince, listManualChanges } from "../clients/denial-history.ts";
+import { HUB_LIST_MAX } from "../clients/limited-overview.ts";
 import {
   formatApproxDuration,
   formatClock,
@@ -12,10 +13,9 @@ import {
   formatRate,
   roundToTwoDigits,
 } from "../format.ts";
-import { HUB_LIST_MAX } from "../limited-overview.ts";
-import { type PastDecisions, summarizePastDecisions } from "../past.ts";
 import { formatDate, formatTimeOfDay } from "../phrases.ts";
-import { DECISIONS, type DecisionKind, type DecisionTotals } from "../series.ts";
+import { type PastDecisions, summarizePastDecisions } from "../traffic/past.ts";
+import { DECISIONS, type DecisionKind, type DecisionTotals } from "../traffic/series.ts";
 import {
   type Bar,
   findBusiestSpan,
@@ -25,7 +25,7 @@ import {
   type RangeName,
   type Span,
   sumTraffic,
-} from "../traffic.ts";
+} from "../traffic/traffic.ts";
 import { BarChart, Legend } from "./chart.tsx";
 import { ClientTable, Headline } from "./clients.tsx";
 import { Card, type Column, Empty, Meter, Stat, Table, type Tone } from "./common.tsx";

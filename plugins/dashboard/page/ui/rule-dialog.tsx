@@ -3,12 +3,12 @@ import type { VNode } from "preact";
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import { formatKey } from "../../../../shared/keys/display.ts";
 import type { AttributedRuleChange, LiveRule } from "../../../../shared/protocol/dashboard-stream.ts";
-import { LIMIT_MAX } from "../../../../shared/rules/rule-schema.ts";
+import { LIMIT_MAX } from "../../../../shared/rules/parsing/rule-schema.ts";
 import { formatDuration } from "../../../../shared/time.ts";
 import { changeRule, type UnconfirmedRuleChange } from "../admin.ts";
 import { formatCount, pluralize } from "../format.ts";
 import { formatAuthor, formatQuota, formatTimeOfDay } from "../phrases.ts";
-import { getRuleKey } from "../state.ts";
+import { getRuleKey } from "../stream/state.ts";
 import { DURATIONS, ErrorText, handleSubmit, OperatorField, Select } from "./common.tsx";
 import { useDashboard, useTask } from "./context.ts";
 

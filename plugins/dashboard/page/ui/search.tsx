@@ -5,10 +5,10 @@ import { formatKey } from "../../../../shared/keys/display.ts";
 import type { FoundClient, LiveClient } from "../../../../shared/protocol/dashboard-stream.ts";
 import { isNetworkHash } from "../../../../shared/protocol/network-bans.ts";
 import { findClient } from "../admin.ts";
-import { describeClientStatus } from "../client-status.ts";
-import { listDenialPeriods, listManualChanges } from "../denial-history.ts";
+import { describeClientStatus } from "../clients/client-status.ts";
+import { listDenialPeriods, listManualChanges } from "../clients/denial-history.ts";
+import type { SelectedClient } from "../clients/selected-client.ts";
 import { getErrorMessage, pluralize } from "../format.ts";
-import type { SelectedClient } from "../selected-client.ts";
 import { CloseButton, handleSubmit, Icon, Key } from "./common.tsx";
 import { type Dashboard, useDashboard } from "./context.ts";
 

@@ -3,7 +3,7 @@ import type { VNode } from "preact";
 import { useEffect, useState } from "preact/hooks";
 import { fetchRoute } from "../admin.ts";
 import { formatCount, formatPercent, getErrorMessage, pluralize } from "../format.ts";
-import { type Bar, DAY_MS } from "../traffic.ts";
+import { type Bar, DAY_MS } from "../traffic/traffic.ts";
 import { BarChart, Legend } from "./chart.tsx";
 import {
   Card,

@@ -4,8 +4,8 @@ import { useState } from "preact/hooks";
 import { findAlgorithm, isConcurrencyLimit } from "../../../../shared/algorithms/table.ts";
 import type { DemandSummary, LiveRule } from "../../../../shared/protocol/dashboard-stream.ts";
 import { formatQuota } from "../phrases.ts";
-import { buildProposal, getCustomerDemands } from "../proposal.ts";
-import { describeWhatIf } from "../what-if-text.ts";
+import { buildProposal, getCustomerDemands } from "../rules/proposal.ts";
+import { describeWhatIf } from "../rules/what-if-text.ts";
 import { Card, Empty, Select } from "./common.tsx";
 import { useDashboard } from "./context.ts";
 

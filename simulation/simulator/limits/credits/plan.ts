@@ -1,6 +1,7 @@
 /** Draws a credit world: one customer under a rule with fixed windows, and the limit that the Worker's code returns in each round. */
+
+import { RuleIds } from "../../../../shared/rules/ids/rule-ids.ts";
 import { formatProblem, parseRules } from "../../../../shared/rules/rule.ts";
-import { RuleIds } from "../../../../shared/rules/rule-ids.ts";
 import { drawBelow, type Random, shuffled } from "../../../tools/random.ts";
 import type { Fault } from "../../faults.ts";
 import { CITY_PLACES, createPops, type Plan, type PlanOptions, pick } from "../../plan.ts";

@@ -9,8 +9,8 @@ import { stringify } from "smol-toml";
 import { expect, test } from "vitest";
 import { checkConfigFile } from "../../../../cli/check/check.ts";
 import { readConfigFile } from "../../../../cli/config/config-file.ts";
+import { extractRules } from "../../../../shared/rules/parsing/rules-text.ts";
 import { formatProblem, parseRules } from "../../../../shared/rules/rule.ts";
-import { extractRules } from "../../../../shared/rules/rules-text.ts";
 import { cases } from "../../../length.ts";
 import { createTempFolder } from "../../temp-project.ts";
 

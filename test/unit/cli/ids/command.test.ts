@@ -5,7 +5,7 @@ import type { CheckReport } from "../../../../cli/check/check.ts";
 import { readConfigFile } from "../../../../cli/config/config-file.ts";
 import { readScopes } from "../../../../cli/config/worker-config.ts";
 import { addRuleIds } from "../../../../cli/ids/command.ts";
-import { planConfigChanges } from "../../../../cli/init/config-plan.ts";
+import { planConfigChanges } from "../../../../cli/init/config/config-plan.ts";
 import { CommandOutput, enterProject, type Files, write } from "../../temp-project.ts";
 import { check } from "../check/run-check.ts";
 

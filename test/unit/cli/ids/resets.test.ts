@@ -3,7 +3,7 @@ import { beforeEach, expect, it } from "vitest";
 import { readConfigFile } from "../../../../cli/config/config-file.ts";
 import { ResetFinder, type ResetFindings } from "../../../../cli/ids/resets.ts";
 import { chooseProject } from "../../../../cli/project/rules.ts";
-import { identifyCounters } from "../../../../shared/rules/counter-identity.ts";
+import { identifyCounters } from "../../../../shared/rules/ids/counter-identity.ts";
 import { parseRuleTable } from "../../../../shared/rules/rule.ts";
 import { epochMs } from "../../../../shared/time.ts";
 import { enterProject, write } from "../../temp-project.ts";

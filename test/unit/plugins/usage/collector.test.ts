@@ -6,7 +6,7 @@ import { foldIntoOthers } from "../../../../plugins/usage/logic/others.ts";
 import { HOUR_MS, parseUsageParts, type UsagePart } from "../../../../plugins/usage/logic/parts.ts";
 import { UsageBuffer } from "../../../../plugins/usage/logic/usage-buffer.ts";
 import type { UsageResultRow } from "../../../../shared/protocol/usage-query.ts";
-import { LIMIT_MAX } from "../../../../shared/rules/rule-schema.ts";
+import { LIMIT_MAX } from "../../../../shared/rules/parsing/rule-schema.ts";
 import { epochMs } from "../../../../shared/time.ts";
 import { MemoryDatabase } from "../../../../simulation/simulator/database.ts";
 import { runUsageCollection } from "../../../../simulation/simulator/usage.ts";

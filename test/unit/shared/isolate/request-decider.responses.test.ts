@@ -4,7 +4,7 @@ import { describe, expect, it } from "vitest";
 import { buildAuditEvent } from "../../../../plugins/accuracy/logic/audit-event.ts";
 import type { Decision } from "../../../../shared/isolate/decision.ts";
 import { type Meter, RequestDecider } from "../../../../shared/isolate/request-decider.ts";
-import { RESPONSE_TIME_MAX } from "../../../../shared/rules/response-cost.ts";
+import { RESPONSE_TIME_MAX } from "../../../../shared/rules/costs/response-cost.ts";
 import type { Rule } from "../../../../shared/rules/rule.ts";
 import { RuleSet } from "../../../../shared/rules/rule-set.ts";
 import { after, between, durationMs, type EpochMs } from "../../../../shared/time.ts";

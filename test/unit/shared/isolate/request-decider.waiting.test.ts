@@ -1,7 +1,7 @@
 /** Requests that wait for an owner: their decisions, and the fallback if the owner does not reply in time. */
 import { describe, expect, it } from "vitest";
 import { UNAVAILABLE_RETRY } from "../../../../shared/isolate/request-decider.ts";
-import { WAITERS_MAX } from "../../../../shared/isolate/waiter-queue.ts";
+import { WAITERS_MAX } from "../../../../shared/isolate/waiting/waiter-queue.ts";
 import { PROBE_UNREACHABLE_MAX } from "../../../../shared/retry-policy.ts";
 import type { Rule } from "../../../../shared/rules/rule.ts";
 import { durationMs } from "../../../../shared/time.ts";

@@ -1,6 +1,6 @@
 /** One client's account: what its owner replies, stores and announces for each sequence of lease requests. */
 import { describe, expect, it } from "vitest";
-import { getAccountExpiry } from "../../../../shared/owner/lease-requests.ts";
+import { getAccountExpiry } from "../../../../shared/owner/leases/lease-requests.ts";
 import { CLOCK_SKEW_MAX, windowAt } from "../../../../shared/time.ts";
 import { buildLeaseRequest } from "../../support/lease-request-fixtures.ts";
 import { A, ago, at, B, C, MINUTE, T0, TestOwner } from "../../support/test-owner.ts";

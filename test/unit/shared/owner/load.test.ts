@@ -1,9 +1,9 @@
 /** An owner under high load reports that, and grants larger leases. */
 import { describe, expect, it } from "vitest";
-import { LEASE_FRACTION } from "../../../../shared/owner/grant.ts";
+import { LEASE_FRACTION } from "../../../../shared/owner/leases/grant.ts";
 import { HIGH_LOAD_PER_SECOND, OwnerLoad } from "../../../../shared/owner/load.ts";
 import { REVOKE_TIMEOUT } from "../../../../shared/protocol/messages.ts";
-import { getMaxLeased } from "../../../../shared/rules/lease-limits.ts";
+import { getMaxLeased } from "../../../../shared/rules/bounds/lease-limits.ts";
 import { AUTO_LEASE_FRACTION } from "../../../../shared/rules/policy.ts";
 import { durationMs } from "../../../../shared/time.ts";
 import { at, B, MINUTE, TestOwner } from "../../support/test-owner.ts";

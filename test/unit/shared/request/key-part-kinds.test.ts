@@ -9,8 +9,8 @@ import {
 } from "../../../../shared/request/key-part-kinds.ts";
 import { parseKeyPart } from "../../../../shared/request/key-parts.ts";
 import { looksLikeRequestKey } from "../../../../shared/request/key-text.ts";
+import { key, limitsBy } from "../../../../shared/rules/parsing/rule-fields.ts";
 import { parseRules } from "../../../../shared/rules/rule.ts";
-import { key, limitsBy } from "../../../../shared/rules/rule-fields.ts";
 
 describe.each(KEY_PART_KINDS)("the kind %s", (kind) => {
   const part = isNamedKind(kind) ? `${kind}:name` : kind;

@@ -5,7 +5,7 @@ import {
   resolveClientIp,
   type TrustedProxies,
 } from "../../../../shared/request/proxies.ts";
-import { formatVariableProblem } from "../../../../shared/rules/variables.ts";
+import { formatVariableProblem } from "../../../../shared/rules/variables/variables.ts";
 import { createAttributes } from "../rules/request-fixtures.ts";
 
 const SECRET = "0123456789abcdef";

@@ -1,6 +1,6 @@
 /** The fields of a rule by path, for tests that must cover all of them. */
-import { listFields } from "../../../../shared/rules/field.ts";
-import { RULE_FIELDS } from "../../../../shared/rules/rule-fields.ts";
+import { listFields } from "../../../../shared/rules/parsing/field.ts";
+import { RULE_FIELDS } from "../../../../shared/rules/parsing/rule-fields.ts";
 
 /** The dotted paths of a table's fields and of their nested fields. */
 type FieldPath<Table> = {

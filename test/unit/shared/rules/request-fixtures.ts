@@ -3,12 +3,12 @@
 import { KeyHasher, type KeyMessage } from "../../../../shared/keys/key.ts";
 import { ClientAddress } from "../../../../shared/request/address.ts";
 import type { RequestAttributes } from "../../../../shared/request/attributes.ts";
-import { compileMatcher } from "../../../../shared/rules/match.ts";
-import { ParsedRequest } from "../../../../shared/rules/parsed-request.ts";
-import { KeyExtractor } from "../../../../shared/rules/request-key.ts";
+import { ParsedRequest } from "../../../../shared/rules/keys/parsed-request.ts";
+import { KeyExtractor } from "../../../../shared/rules/keys/request-key.ts";
+import { resolveSuppliedKey } from "../../../../shared/rules/keys/supplied-key.ts";
+import { compileMatcher } from "../../../../shared/rules/matching/match.ts";
 import type { Rule } from "../../../../shared/rules/rule.ts";
 import type { RuleSet } from "../../../../shared/rules/rule-set.ts";
-import { resolveSuppliedKey } from "../../../../shared/rules/supplied-key.ts";
 import { parseTestRule } from "./rule-fixtures.ts";
 
 export interface TestRequest {

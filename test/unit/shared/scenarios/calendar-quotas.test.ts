@@ -2,7 +2,7 @@
 import { describe, expect, it } from "vitest";
 import { decodeLeaseRequests, encodeLeaseRequests } from "../../../../shared/protocol/lease-codec.ts";
 import { formatRetryAfter } from "../../../../shared/rejection.ts";
-import { getLocalAllowance, getWindowBound } from "../../../../shared/rules/bound.ts";
+import { getLocalAllowance, getWindowBound } from "../../../../shared/rules/bounds/bound.ts";
 import { buildPolicy } from "../../../../shared/rules/policy.ts";
 import type { Rule } from "../../../../shared/rules/rule.ts";
 import { getWindowAlignment } from "../../../../shared/rules/window-alignment.ts";

@@ -1,8 +1,8 @@
 /** An active client stays claimed across window boundaries. An idle client's claim expires. */
 import { describe, expect, it } from "vitest";
-import { getAccountExpiry } from "../../../../shared/owner/lease-requests.ts";
+import { getAccountExpiry } from "../../../../shared/owner/leases/lease-requests.ts";
 import type { Announcement } from "../../../../shared/protocol/messages.ts";
-import { getWindowBound } from "../../../../shared/rules/bound.ts";
+import { getWindowBound } from "../../../../shared/rules/bounds/bound.ts";
 import type { Rule } from "../../../../shared/rules/rule.ts";
 import { durationMs } from "../../../../shared/time.ts";
 import { getOutcome, isAdmitted, ManualWorld, type Request, ruleWith } from "../../support/manual-world.ts";

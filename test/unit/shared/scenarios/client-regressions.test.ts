@@ -1,7 +1,7 @@
 /** Regression tests for what one client experiences, in the simulator. */
 import { expect, it } from "vitest";
+import { SET_SIZE } from "../../../../shared/isolate/clients/entry.ts";
 import type { Decision } from "../../../../shared/isolate/decision.ts";
-import { SET_SIZE } from "../../../../shared/isolate/entry.ts";
 import type { CommandAction } from "../../../../shared/protocol/commands.ts";
 import type { LeaseRequest } from "../../../../shared/protocol/messages.ts";
 import { epochMs } from "../../../../shared/time.ts";

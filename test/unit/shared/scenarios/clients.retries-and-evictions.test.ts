@@ -1,6 +1,6 @@
 /** Black-box tests of retries, of an evicted isolate, and of a whole site's traffic. */
 import { expect, it } from "vitest";
-import { getMaxLeased } from "../../../../shared/rules/lease-limits.ts";
+import { getMaxLeased } from "../../../../shared/rules/bounds/lease-limits.ts";
 import { durationMs } from "../../../../shared/time.ts";
 import { replayAccessLog } from "../../../../simulation/clients/access-log.ts";
 import { PACES, runEviction } from "../../../../simulation/clients/eviction.ts";

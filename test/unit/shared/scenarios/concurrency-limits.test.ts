@@ -1,6 +1,6 @@
 /** Concurrency limits, checked against an independent count of the requests in flight. */
 import { describe, expect, it } from "vitest";
-import type { Client } from "../../../../shared/isolate/client.ts";
+import type { Client } from "../../../../shared/isolate/clients/client.ts";
 import type { Rule } from "../../../../shared/rules/rule.ts";
 import { after, between, durationMs, type EpochMs, epochMs, later } from "../../../../shared/time.ts";
 import { seededRandom } from "../../../../simulation/tools/random.ts";

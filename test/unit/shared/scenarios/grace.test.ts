@@ -1,6 +1,6 @@
 /** Grace: the requests that an isolate allows beyond the threshold before the owner has replied. */
 import { describe, expect, it } from "vitest";
-import type { ClientStore } from "../../../../shared/isolate/clients.ts";
+import type { ClientStore } from "../../../../shared/isolate/clients/clients.ts";
 import { listClientStates } from "../../../../shared/isolate/view.ts";
 import { restoreAnnouncement, retainAnnouncement } from "../../../../shared/protocol/announcements.ts";
 import type { Rule } from "../../../../shared/rules/rule.ts";

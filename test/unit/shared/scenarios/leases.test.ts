@@ -1,7 +1,7 @@
 /** Leases: how they are granted, spent, renewed and returned. */
 import { describe, expect, it } from "vitest";
-import { IDLE_GAPS, IDLE_MIN, REFILL_AT } from "../../../../shared/isolate/lease-state.ts";
-import { getMaxLeased } from "../../../../shared/rules/lease-limits.ts";
+import { IDLE_GAPS, IDLE_MIN, REFILL_AT } from "../../../../shared/isolate/leases/lease-state.ts";
+import { getMaxLeased } from "../../../../shared/rules/bounds/lease-limits.ts";
 import type { Rule } from "../../../../shared/rules/rule.ts";
 import { durationMs } from "../../../../shared/time.ts";
 import {

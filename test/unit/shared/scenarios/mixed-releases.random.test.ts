@@ -1,7 +1,7 @@
 /** Random traffic in a mixed fleet whose owner is upgraded and rolled back. The client never exceeds its limit. */
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { getCapacity } from "../../../../shared/rules/capacity.ts";
+import { getCapacity } from "../../../../shared/rules/bounds/capacity.ts";
 import type { EpochMs } from "../../../../shared/time.ts";
 import { cases } from "../../../length.ts";
 import { Fleet, type Release } from "../../support/mixed-fleet.ts";

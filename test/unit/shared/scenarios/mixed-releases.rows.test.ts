@@ -2,8 +2,8 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import type { Account } from "../../../../shared/owner/account.ts";
-import { getAlgorithm } from "../../../../shared/owner/algorithms.ts";
-import { SOURCES_HARD_MAX } from "../../../../shared/owner/leases.ts";
+import { SOURCES_HARD_MAX } from "../../../../shared/owner/leases/leases.ts";
+import { getAlgorithm } from "../../../../shared/owner/quota/algorithms.ts";
 import { decodeRow } from "../../../../shared/owner/row.ts";
 import { decodeEnvelope, encode } from "../../../../shared/protocol/codec.ts";
 import { REVOKE_TIMEOUT } from "../../../../shared/protocol/messages.ts";

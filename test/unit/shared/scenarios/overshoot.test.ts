@@ -7,7 +7,7 @@
  */
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { getWindowBound } from "../../../../shared/rules/bound.ts";
+import { getWindowBound } from "../../../../shared/rules/bounds/bound.ts";
 import type { Rule } from "../../../../shared/rules/rule.ts";
 import { durationMs } from "../../../../shared/time.ts";
 import { cases } from "../../../length.ts";

@@ -1,7 +1,7 @@
 /** The maximum that several isolates allow together under a token bucket, in any interval. */
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { getBucketBound } from "../../../../shared/rules/bound.ts";
+import { getBucketBound } from "../../../../shared/rules/bounds/bound.ts";
 import { durationMs } from "../../../../shared/time.ts";
 import { cases } from "../../../length.ts";
 import { isAdmitted, ManualWorld, type Request, ruleWith } from "../../support/manual-world.ts";

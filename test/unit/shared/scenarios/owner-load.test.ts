@@ -1,8 +1,8 @@
 /** The load on an owner is limited by the round-trip time, whatever the request rate. */
 import { describe, expect, test } from "vitest";
-import { BLOCK_TTL } from "../../../../shared/isolate/blocks.ts";
-import { WAITERS_MAX_ALL } from "../../../../shared/isolate/waiter-limit.ts";
-import { WAITERS_MAX, WANT_MAX } from "../../../../shared/isolate/waiter-queue.ts";
+import { BLOCK_TTL } from "../../../../shared/isolate/bans/blocks.ts";
+import { WAITERS_MAX_ALL } from "../../../../shared/isolate/waiting/waiter-limit.ts";
+import { WAITERS_MAX, WANT_MAX } from "../../../../shared/isolate/waiting/waiter-queue.ts";
 import { estimateRoundTripMs } from "../../../../shared/places/distance.ts";
 import { resolvePops } from "../../../../simulation/tools/pops.ts";
 import { sum } from "../../../../simulation/tools/statistics.ts";

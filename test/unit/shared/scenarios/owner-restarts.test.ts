@@ -1,6 +1,6 @@
 /** An idle owner leaves memory, so a slow client restarts its owner with every request. */
 import { describe, expect, it } from "vitest";
-import { LEASE_AFTER } from "../../../../shared/isolate/pace.ts";
+import { LEASE_AFTER } from "../../../../shared/isolate/leases/pace.ts";
 import { readRules } from "../../../../simulation/tools/read-rules.ts";
 import { isAdmitted, ManualWorld } from "../../support/manual-world.ts";
 

@@ -4,8 +4,8 @@
  * transcripts. To update them, run `npx vitest run --project unit test/unit/shared/scenarios/protocol-traces.test.ts --update`.
  */
 import { describe, expect, it } from "vitest";
-import { BLOCK_TTL } from "../../../../shared/isolate/blocks.ts";
-import { getAlgorithm } from "../../../../shared/owner/algorithms.ts";
+import { BLOCK_TTL } from "../../../../shared/isolate/bans/blocks.ts";
+import { getAlgorithm } from "../../../../shared/owner/quota/algorithms.ts";
 import { durationMs, epochMs } from "../../../../shared/time.ts";
 import type { Isolate } from "../../../../simulation/simulator/isolate.ts";
 import { CITY_PLACES } from "../../../../simulation/simulator/plan.ts";

@@ -1,6 +1,6 @@
 /** A deployment evicts isolates without warning. The client's remaining quota must stay usable. */
 import { describe, expect, it } from "vitest";
-import { getMaxLeased } from "../../../../shared/rules/lease-limits.ts";
+import { getMaxLeased } from "../../../../shared/rules/bounds/lease-limits.ts";
 import { durationMs } from "../../../../shared/time.ts";
 import { getPeakInAnyInterval } from "../../../../simulation/clients/bound.ts";
 import { Client } from "../../../../simulation/clients/client.ts";

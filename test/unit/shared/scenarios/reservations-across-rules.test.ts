@@ -3,7 +3,7 @@
  * for the result.
  */
 import { describe, expect, it } from "vitest";
-import { RESERVATION_WAIT_MAX } from "../../../../shared/isolate/waiter-queue.ts";
+import { RESERVATION_WAIT_MAX } from "../../../../shared/isolate/waiting/waiter-queue.ts";
 import type { Rule } from "../../../../shared/rules/rule.ts";
 import { between, durationMs } from "../../../../shared/time.ts";
 import { createRules, getOutcome, ManualWorld, type Request } from "../../support/manual-world.ts";

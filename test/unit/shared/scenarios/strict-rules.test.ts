@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { HUB_SOURCE } from "../../../../shared/protocol/policy.ts";
-import { explainBound } from "../../../../shared/rules/guarantee.ts";
+import { explainBound } from "../../../../shared/rules/bounds/guarantee.ts";
 import { buildPolicy } from "../../../../shared/rules/policy.ts";
 import { formatProblem, parseRules, type Rule } from "../../../../shared/rules/rule.ts";
 import { durationMs } from "../../../../shared/time.ts";

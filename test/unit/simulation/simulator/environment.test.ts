@@ -1,6 +1,6 @@
 /** The simulator's environment: the scheduler, the statistics, the machines' clocks and the network. */
 import { describe, expect, it } from "vitest";
-import { VirtualScheduler } from "../../../../cli/traffic/replay/scheduler.ts";
+import { VirtualScheduler } from "../../../../cli/traffic/replay/simulation/scheduler.ts";
 import { Clock } from "../../../../simulation/simulator/clock.ts";
 import { Tally } from "../../../../simulation/simulator/faults.ts";
 import {

@@ -4,16 +4,16 @@ import { expect, it } from "vitest";
 import { formatKey, maskKey } from "../../../../shared/keys/display.ts";
 import { escapeNonAscii } from "../../../../shared/request/path.ts";
 import { parseTrustedProxies } from "../../../../shared/request/proxies.ts";
-import { screenCall } from "../../../../shared/rules/allow-deny.ts";
-import { compileMatcher } from "../../../../shared/rules/match.ts";
-import { ParsedRequest } from "../../../../shared/rules/parsed-request.ts";
-import { KeyExtractor } from "../../../../shared/rules/request-key.ts";
-import { parseRuleTable } from "../../../../shared/rules/rule.ts";
+import { ParsedRequest } from "../../../../shared/rules/keys/parsed-request.ts";
+import { KeyExtractor } from "../../../../shared/rules/keys/request-key.ts";
 import {
   isMisleadingKey,
   listAlternativeKeys,
   resolveSuppliedKey,
-} from "../../../../shared/rules/supplied-key.ts";
+} from "../../../../shared/rules/keys/supplied-key.ts";
+import { screenCall } from "../../../../shared/rules/lists/allow-deny.ts";
+import { compileMatcher } from "../../../../shared/rules/matching/match.ts";
+import { parseRuleTable } from "../../../../shared/rules/rule.ts";
 import { parseTarget, readAttributes } from "../../../../worker/http/request-attributes.ts";
 import { cases, isFull } from "../../../length.ts";
 

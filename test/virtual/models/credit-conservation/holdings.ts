@@ -1,7 +1,7 @@
 /** Finds all credits in the owners' storage. Unlike an export, this depends on no list, and wakes no object. */
 import { FOREVER } from "../../../../shared/forever.ts";
-import { expireOverdue } from "../../../../shared/owner/charges.ts";
 import { listHeldCredits } from "../../../../shared/owner/credits/holds.ts";
+import { expireOverdue } from "../../../../shared/owner/quota/charges.ts";
 import { decodeRow } from "../../../../shared/owner/row.ts";
 import type { Lots } from "../../../../shared/protocol/credits.ts";
 import { epochMs } from "../../../../shared/time.ts";

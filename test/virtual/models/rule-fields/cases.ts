@@ -1,5 +1,5 @@
 /** For each field of a rule: traffic whose result depends on that field. */
-import type { RULE_FIELDS } from "../../../../shared/rules/rule-fields.ts";
+import type { RULE_FIELDS } from "../../../../shared/rules/parsing/rule-fields.ts";
 import { type Deployment, HOUR, MINUTE, SECOND } from "../../support/deployment.ts";
 import type { RequestOptions } from "../../support/isolate.ts";
 

@@ -1,7 +1,7 @@
 /** The check understands Secrets Store bindings, and reports every other binding, table or list that a variable cannot use. */
 import { beforeEach, describe, expect, it } from "vitest";
 import type { CheckReport } from "../../../../../cli/check/check.ts";
-import { VARIABLE_TABLE } from "../../../../../shared/rules/variable-table.ts";
+import { VARIABLE_TABLE } from "../../../../../shared/rules/variables/variable-table.ts";
 import { enterProject } from "../../../temp-project.ts";
 import { check } from "../run-check.ts";
 

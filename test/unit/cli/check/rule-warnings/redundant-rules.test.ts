@@ -3,8 +3,8 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { isMadeRedundantBy } from "../../../../../cli/check/rule-warnings/redundant-rules.ts";
-import { getAlgorithm } from "../../../../../shared/owner/algorithms.ts";
-import { getCapacity } from "../../../../../shared/rules/capacity.ts";
+import { getAlgorithm } from "../../../../../shared/owner/quota/algorithms.ts";
+import { getCapacity } from "../../../../../shared/rules/bounds/capacity.ts";
 import { buildPolicy } from "../../../../../shared/rules/policy.ts";
 import type { Rule } from "../../../../../shared/rules/rule.ts";
 import { getWindowAlignment } from "../../../../../shared/rules/window-alignment.ts";

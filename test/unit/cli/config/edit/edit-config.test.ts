@@ -6,7 +6,7 @@ import { parse as parseToml } from "smol-toml";
 import { describe, expect, it } from "vitest";
 import { applyConfigChange } from "../../../../../cli/config/edit/config-change.ts";
 import { editConfig } from "../../../../../cli/config/edit/edit-config.ts";
-import { planConfigChanges } from "../../../../../cli/init/config-plan.ts";
+import { planConfigChanges } from "../../../../../cli/init/config/config-plan.ts";
 import { cases } from "../../../../length.ts";
 import { configs, createStyle, writeJsonc, writeToml } from "../../init/config-generator.ts";
 

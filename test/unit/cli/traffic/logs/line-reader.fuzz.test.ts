@@ -6,8 +6,8 @@ import { fileURLToPath } from "node:url";
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import type { LogEntry } from "../../../../../cli/traffic/logs/entry.ts";
+import { splitRow } from "../../../../../cli/traffic/logs/formats/table.ts";
 import { LineReader } from "../../../../../cli/traffic/logs/line-reader.ts";
-import { splitRow } from "../../../../../cli/traffic/logs/table.ts";
 import { cases } from "../../../../length.ts";
 import { codePoint } from "../../../support/code-point.ts";
 

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "vitest";
 import type { LogEntry } from "../../../../../cli/traffic/logs/entry.ts";
+import { parseRequestLine, toSendableRequest } from "../../../../../cli/traffic/logs/fields/request-line.ts";
 import { LineReader } from "../../../../../cli/traffic/logs/line-reader.ts";
-import { parseRequestLine, toSendableRequest } from "../../../../../cli/traffic/logs/request-line.ts";
 import { drawBelow, seededRandom } from "../../../../../simulation/tools/random.ts";
 
 const COMMON = '203.0.113.9 - - [17/Dec/2025:09:03:01 +0000] "GET /a?b=c HTTP/1.1" 200 12';

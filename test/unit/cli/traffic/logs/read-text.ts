@@ -4,7 +4,7 @@ import { unlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { LogEntry } from "../../../../../cli/traffic/logs/entry.ts";
-import type { FieldOptions } from "../../../../../cli/traffic/logs/field-options.ts";
+import type { FieldOptions } from "../../../../../cli/traffic/logs/fields/field-options.ts";
 import { readLogs } from "../../../../../cli/traffic/logs/read.ts";
 
 export async function readText(content: string | Buffer, options: FieldOptions = {}) {

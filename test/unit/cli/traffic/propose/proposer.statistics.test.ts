@@ -6,11 +6,11 @@ import { createRequestClassifier } from "../../../../../cli/traffic/propose/grou
 import { PeakTracker, WINDOW_NAMES, WINDOWS } from "../../../../../cli/traffic/propose/peak-rates.ts";
 import { Proposer } from "../../../../../cli/traffic/propose/proposer.ts";
 import { SiteProfiler } from "../../../../../cli/traffic/propose/site-profile.ts";
-import { TopCounter } from "../../../../../cli/traffic/replay/top-counter.ts";
+import { TopCounter } from "../../../../../cli/traffic/replay/collections/top-counter.ts";
 import { Auditor } from "../../../../../plugins/accuracy/logic/auditor.ts";
 import { Observations } from "../../../../../plugins/accuracy/logic/observations.ts";
 import { decodeReport } from "../../../../../plugins/accuracy/logic/report.ts";
-import { buildProposal } from "../../../../../plugins/dashboard/page/proposal.ts";
+import { buildProposal } from "../../../../../plugins/dashboard/page/rules/proposal.ts";
 import type { DemandSummary, LiveRule } from "../../../../../shared/protocol/dashboard-stream.ts";
 import { epochMs } from "../../../../../shared/time.ts";
 import { getPeaks } from "../../../../../simulation/proposals/criteria.ts";

@@ -1,7 +1,7 @@
 /** Runs the replay on a log that is given as a string. */
 import type { Proposal } from "../../../../../cli/traffic/propose/proposal.ts";
 import { replayLogs } from "../../../../../cli/traffic/replay/command.ts";
-import type { ReplayReport } from "../../../../../cli/traffic/replay/report.ts";
+import type { ReplayReport } from "../../../../../cli/traffic/replay/report/report.ts";
 import { createTempFolder } from "../../../temp-project.ts";
 import { line, times } from "./log-lines.ts";
 

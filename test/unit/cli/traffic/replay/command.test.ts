@@ -1,7 +1,7 @@
 import { readFileSync } from "node:fs";
 import { describe, expect, it } from "vitest";
 import { replayLogs } from "../../../../../cli/traffic/replay/command.ts";
-import type { ReplayReport } from "../../../../../cli/traffic/replay/report.ts";
+import type { ReplayReport } from "../../../../../cli/traffic/replay/report/report.ts";
 import { createTempFolder, enterProject } from "../../../temp-project.ts";
 
 const USAGE = "npx --no-install onecount replay";

@@ -23,7 +23,7 @@ import {
 } from "../../../../../plugins/accuracy/logic/observations.ts";
 import { decodeReport, encodeReport } from "../../../../../plugins/accuracy/logic/report.ts";
 import { MAX_WINDOW_LENGTH } from "../../../../../shared/calendar.ts";
-import type { AuditEvent } from "../../../../../shared/isolate/sample-buffer.ts";
+import type { AuditEvent } from "../../../../../shared/isolate/claims/sample-buffer.ts";
 import { encode } from "../../../../../shared/protocol/codec.ts";
 import { buildPolicy } from "../../../../../shared/rules/policy.ts";
 import type { Rule } from "../../../../../shared/rules/rule.ts";

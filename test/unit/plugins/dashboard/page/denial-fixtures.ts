@@ -1,6 +1,6 @@
 /** Builds a dashboard state with rejected clients, as the live stream would. */
-import { createState, type State } from "../../../../../plugins/dashboard/page/state.ts";
-import { applyMessage } from "../../../../../plugins/dashboard/page/state-updates.ts";
+import { createState, type State } from "../../../../../plugins/dashboard/page/stream/state.ts";
+import { applyMessage } from "../../../../../plugins/dashboard/page/stream/state-updates.ts";
 import type {
   DenialPeriodView,
   LimitedClients,

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { createFieldReader } from "../../../../../shared/rules/response-field.ts";
+import { createFieldReader } from "../../../../../shared/rules/costs/response-field.ts";
 import { type TokenUsage, TokenUsageReader } from "../../../../../worker/adapters/llm/usage-reader.ts";
 import { ANTHROPIC, ERROR_STREAMS, formatEvents, OPENAI_CHAT, TRICKY_TEXT } from "../../../../llm-streams.ts";
 

@@ -1,7 +1,7 @@
 /** The type of the `rules` option has every field, and rejects the mistakes that a compiler can detect. */
 import { expect, test } from "vitest";
+import type { ruleSchema } from "../../../../../shared/rules/parsing/rule-fields.ts";
 import { parseRules } from "../../../../../shared/rules/rule.ts";
-import type { ruleSchema } from "../../../../../shared/rules/rule-fields.ts";
 import type { RuleOption, RulesOption } from "../../../../../worker/compat/generated/rules-option.ts";
 
 const LOGIN = { name: "login", limit: 20, window: "1m" };

@@ -1,0 +1,39 @@
+/** `onecount init LOG`: proposes rules from access logs. */
+
+import type { RawRule } from "../../../shared/rules/parsing/rule-table.ts";
+import { getRuleLists } from "../../check/check.ts";
+import { readConfigFile } from "../../config/config-file.ts";
+import { isFile } from "../../config/manifest.ts";
+import { readScopes } from "../../config/worker-config.ts";
+import { analyzeCode } from "../../source/analysis.ts";
+import type { FieldOptions } from "../../traffic/logs/fields/field-options.ts";
+import { DEFAULT_DESTINATION, findRulesDestination } from "../../traffic/propose/destination.ts";
+import { formatProposalReasons } from "../../traffic/propose/format.ts";
+import { proposeFromLogs } from "../../traffic/propose/logs.ts";
+import { getTrustedProxies } from "../../traffic/replay/rules.ts";
+import { refuse } from "../refusal.ts";
+
+/**
+ * Returns the proposed rules, and prints the reasons for them.
+ * @param file the configuration of the Worker that runs the limiter, which may not exist yet
+ */
+export async function proposeRules(
+  logs: readonly string[],
+  fieldOptions: FieldOptions,
+  file: string | undefined,
+): Promise<readonly RawRule[]> {
+  const source = file !== undefined && isFile(file) ? readConfigFile(file) : undefined;
+  const [list] = source === undefined ? [] : getRuleLists(source, { code: analyzeCode(source) });
+  const target = source === undefined ? DEFAULT_DESTINATION : findRulesDestination(source, list);
+  const vars = source && readScopes(source.config)[0]?.vars;
+  const proposal = await proposeFromLogs(logs, { ...fieldOptions, proxies: getTrustedProxies(vars) }, target);
+  const rules = proposal.rules.map(({ rule }) => rule);
+  if (rules.length === 0) {
+    refuse(
+      "the logs have no request that would reach this Worker",
+      "Use logs of the paths that the Worker handles, or name one with --path.",
+    );
+  }
+  console.log(`${formatProposalReasons(proposal)}\n`);
+  return rules;
+}

@@ -1,0 +1,235 @@
+/**
+ * A hub's copy of the lists of manual bans, overrides and clients with credits. The owners hold the real
+ * entries, and every announcement of a client states them. A hub stores one row per entry, so that operators
+ * can page through the lists.
+ *
+ *     owner ──announcement──▶ one row per entry ──readPage──▶ the API, `limiter.listBlocks`
+ *                                    └──▶ one tag per client ──▶ every isolate that connects
+ *
+ * An isolate gives a listed client no local allowance, so the client's first request goes to its owner. A tag
+ * takes 8 bytes, whereas an announcement would take a record of 1 KB in every isolate. A tag that is out of
+ * date only adds a round trip.
+ *
+ * A hub hibernates after 10 idle seconds. The tags are therefore cached in one row, so that waking up does
+ * not read every entry.
+ */
+import type { RetainedAnnouncement } from "../../../shared/protocol/announcements.ts";
+import type { ListQuery, StoredEntry } from "../../../shared/protocol/list-entries.ts";
+import { getListTag, LIST_TAGS_MAX } from "../../../shared/protocol/manual-state.ts";
+import type { FeedFrame } from "../../../shared/protocol/messages.ts";
+import { encodeTags } from "../../../shared/protocol/tag-table.ts";
+import type { EpochMs } from "../../../shared/time.ts";
+import type { Kv } from "../../kv.ts";
+
+const PREFIX = "list:";
+const CACHE_ROW = "list-tags";
+
+/**
+ * The shortest interval between two writes of `saveTags`. Otherwise an import would rewrite the cache row 40
+ * times a second.
+ */
+const SAVE_INTERVAL_MS = 1_000;
+
+/** The end of each listed client's last entry, by its tag. */
+type TagEnds = Map<number, number>;
+
+/** Identifies one state of the tags, which lasts until the first of them expires. */
+interface TagVersion {
+  readonly id: string;
+  readonly until: number;
+}
+
+export class ListStore {
+  readonly #kv: Kv;
+  readonly #ends: TagEnds;
+  /** `undefined` if the tags have changed since they were last sent. */
+  #version: TagVersion | undefined;
+  #table: Uint8Array | undefined;
+  #nextSaveAt = 0;
+
+  constructor({ kv }: { readonly kv: Kv }, now: EpochMs) {
+    this.#kv = kv;
+    const cached = kv.get(CACHE_ROW) as readonly [TagVersion, TagEnds] | undefined;
+    [this.#version, this.#ends] = cached ?? [undefined, new Map()];
+    if (cached === undefined) {
+      this.#readEntries(now);
+    }
+  }
+
+  /** Applies a client's newest announcement. Returns true if the client has any entries. */
+  record(announcement: RetainedAnnouncement, now: EpochMs): boolean {
+    const { ruleVersion, key, label, manual, quota, byHand, bannedUntil } = announcement;
+    const tag = getListTag(key);
+    if (manual === undefined && !byHand && !this.#ends.has(tag)) {
+      return false;
+    }
+    let end = 0;
+    for (const list of ["blocks", "overrides", "credits"] as const) {
+      // This saves a read for each imported ban or override.
+      if (list === "credits" && manual?.credits === undefined && !this.#ends.has(tag)) {
+        continue;
+      }
+      const name = `${PREFIX}${list}:${ruleVersion}.${key}`;
+      const stored = this.#kv.get(name) as StoredEntry | undefined;
+      let entry =
+        manual?.[list] && ({ ruleVersion, key, rule: manual.rule, label, ...manual[list] } as StoredEntry);
+      // An owner of version 0.1.0 sends neither `quota` nor `manual`. It reports a new ban, and whether an
+      // entry can still exist.
+      if (quota === undefined) {
+        const mayExist = (list === "blocks" ? bannedUntil : announcement.allowanceSuspendedUntil) > now;
+        if (mayExist) {
+          entry = list === "blocks" && byHand ? { ruleVersion, key, label, until: bannedUntil } : stored;
+        }
+      }
+      end = Math.max(end, entry?.until ?? 0);
+      if (JSON.stringify(entry) === JSON.stringify(stored)) {
+        continue;
+      }
+      if (entry === undefined) {
+        this.#kv.delete(name);
+      } else {
+        this.#kv.put(name, entry);
+      }
+    }
+    if (end !== (this.#ends.get(tag) ?? 0)) {
+      this.#ends.delete(tag);
+      if (end > 0) {
+        this.#ends.set(tag, end);
+      }
+      this.#invalidate();
+    }
+    return end > 0;
+  }
+
+  #invalidate(): void {
+    if (this.#version?.id) {
+      this.#kv.delete(CACHE_ROW);
+    }
+    this.#version = undefined;
+    this.#table = undefined;
+  }
+
+  /**
+   * Writes the cache row if the tags have changed. If the hub hibernates without that row, it reads every
+   * entry when it wakes up.
+   */
+  saveTags(now: EpochMs): void {
+    if (this.#version !== undefined || now < this.#nextSaveAt) {
+      return;
+    }
+    this.#nextSaveAt = now + SAVE_INTERVAL_MS;
+    this.#getVersion(now);
+  }
+
+  get isEmpty(): boolean {
+    return this.#ends.size === 0;
+  }
+
+  has(key: string): boolean {
+    return this.#ends.has(getListTag(key));
+  }
+
+  /** Returns the tags for an isolate that connects, unless it has them already. Empty lists have the id "". */
+  getTags(knownId: string, now: EpochMs, asTable = false): FeedFrame["listed"] {
+    const { id } = this.#getVersion(now);
+    if (id === knownId) {
+      return undefined;
+    }
+    const listTags = (): number[] => [...this.#ends.keys()].slice(-LIST_TAGS_MAX);
+    if (!asTable) {
+      return { id, tags: listTags() };
+    }
+    this.#table ??= encodeTags(listTags());
+    return { id, tags: [], table: this.#table };
+  }
+
+  /** Returns the rules that may have more listed clients than isolates receive. */
+  listIncompleteRules(): readonly Pick<StoredEntry, "ruleVersion" | "rule">[] {
+    return this.#ends.size > LIST_TAGS_MAX ? this.#listFirstEntries() : [];
+  }
+
+  /** Drops the tags of entries that have ended, and writes the cache row if the tags have changed. */
+  #getVersion(now: EpochMs): TagVersion {
+    const ends = this.#ends;
+    if (this.#version !== undefined && this.#version.until <= now) {
+      this.#invalidate();
+    }
+    if (this.#version === undefined) {
+      let until = Number.POSITIVE_INFINITY;
+      for (const [tag, end] of ends) {
+        if (end <= now) {
+          ends.delete(tag);
+        } else {
+          until = Math.min(until, end);
+        }
+      }
+      this.#version = { id: ends.size === 0 ? "" : crypto.randomUUID(), until };
+      if (ends.size > 0 && ends.size <= LIST_TAGS_MAX) {
+        this.#kv.put(CACHE_ROW, [this.#version, ends]);
+      }
+    }
+    return this.#version;
+  }
+
+  /** Returns the entries after the cursor that have not ended, in the order of their row names. */
+  readPage(
+    { list, hashIds, inactive, rule, cursor, limit }: ListQuery,
+    now: EpochMs,
+  ): readonly StoredEntry[] {
+    const prefix = `${PREFIX}${list}:`;
+    const page: StoredEntry[] = [];
+    for (const [, entry] of this.#kv.list<StoredEntry>({ prefix, startAfter: prefix + cursor })) {
+      const hashId = hashIds[entry.ruleVersion];
+      const isActive = hashId !== undefined && (entry.stamp?.hashId ?? hashId) === hashId;
+      const isSelected = isActive !== inactive && (rule === undefined || rule === entry.rule);
+      if (isSelected && entry.until > now && page.push(entry) >= limit) {
+        break;
+      }
+    }
+    return page;
+  }
+
+  /** Returns the names of the rules that have entries. */
+  listRuleNames(): readonly string[] {
+    return [...new Set(this.#listFirstEntries().flatMap(({ rule }) => rule ?? []))];
+  }
+
+  /** Reads one row for each list and rule id. */
+  #listFirstEntries(): readonly StoredEntry[] {
+    const entries: StoredEntry[] = [];
+    for (let startAfter = PREFIX; ; ) {
+      const [row] = this.#kv.list<StoredEntry>({ prefix: PREFIX, startAfter, limit: 1 });
+      if (row === undefined) {
+        return entries;
+      }
+      const [name, entry] = row;
+      entries.push(entry);
+      // A slash sorts directly after the dot that ends the rule id.
+      startAfter = `${name.slice(0, name.indexOf("."))}/`;
+    }
+  }
+
+  /** Deletes the entries that have ended. Returns true if any remain. */
+  deleteExpired(now: EpochMs): boolean {
+    this.#readEntries(now);
+    return !this.isEmpty;
+  }
+
+  /** Deletes the entries that have ended, and collects the tags of the others. */
+  #readEntries(now: EpochMs): void {
+    const expired: string[] = [];
+    for (const [name, { key, until }] of this.#kv.list<StoredEntry>({ prefix: PREFIX })) {
+      const tag = getListTag(key);
+      if (until <= now) {
+        expired.push(name);
+      } else {
+        this.#ends.set(tag, Math.max(until, this.#ends.get(tag) ?? 0));
+      }
+    }
+    for (const name of expired) {
+      this.#kv.delete(name);
+    }
+    // This drops expired tags from the cache row too.
+    this.#getVersion(now);
+  }
+}

@@ -1,0 +1,296 @@
+/** A hub's banned networks (`shared/protocol/network-bans.ts`), and the commands that change them. */
+import { isForever } from "../../../shared/forever.ts";
+import {
+  countFree,
+  getBaseRevision,
+  getOperatorEnd,
+  mergeConcurrent,
+  selectEvicted,
+} from "../../../shared/hub/ban-capacity.ts";
+import type { ListQuery, StoredEntry } from "../../../shared/protocol/list-entries.ts";
+import {
+  countChanges,
+  isFromCode,
+  NETWORK_BANS_MAX,
+  type NetworkBan,
+  type NetworkCommand,
+  type NetworkList,
+  type NetworkResult,
+  type NetworkSelector,
+} from "../../../shared/protocol/network-bans.ts";
+import { adoptReason, omitReason } from "../../../shared/protocol/reasons.ts";
+import { applyBans } from "../../../shared/rules/lists/network-table.ts";
+import { isHashedSiteVersion, SITE_VERSION } from "../../../shared/rules/lists/site-bans.ts";
+import type { EpochMs } from "../../../shared/time.ts";
+import type { Kv } from "../../kv.ts";
+import { NetworkRows, type StoredBan } from "./network-rows.ts";
+
+/** A ban that has ended is kept this long after its last change, so that a late copy cannot bring it back. */
+const ENDED_KEPT_MS = 600_000;
+
+/** Clients can cause any number of evictions, so this maximum holds even while another hub is unreachable. */
+const ENDED_FROM_CODE_MAX = 1_000;
+
+/** An isolate that has missed more changes receives the whole list, which costs it less time. */
+const CHANGES_KEPT = 1_024;
+
+type Change = NetworkList["bans"][number];
+
+const toChange = ({ ruleVersion, network, until }: NetworkBan): Change => [ruleVersion, network, until];
+
+const getCursor = ({ ruleVersion, key }: StoredEntry): string => `${ruleVersion}.${key}`;
+
+const getName = ({ ruleVersion, network }: NetworkSelector): string => `${ruleVersion} ${network}`;
+
+/** Positive if the first change of a ban replaces the second. */
+const compareChanges = (ban: NetworkBan, known: NetworkBan | undefined): number =>
+  known ? ban.revision - known.revision || ban.until - known.until : 1;
+
+/** Returns a ban that the command does not replace. Its revision grows by less than a command or an eviction adds. */
+function updateReason(kept: StoredBan, command: NetworkCommand): StoredBan {
+  if (command.kind !== "ban") {
+    return kept;
+  }
+
+  const stamp = command.erasesReason ? omitReason(kept).stamp : adoptReason(kept, command);
+  return stamp === kept.stamp ? kept : { ...kept, stamp, revision: kept.revision + 0.125 };
+}
+
+interface Execution {
+  readonly results: readonly NetworkResult[];
+  readonly evicted: readonly NetworkBan[];
+  readonly free: number;
+}
+
+export class NetworkStore {
+  readonly #rows: NetworkRows;
+  #loaded: Map<string, StoredBan> | undefined;
+  #list: NetworkList | undefined;
+  #unsaved: Change[] = [];
+  /** The changes that led to the list, since the hub has started. */
+  #saved: readonly Change[] = [];
+
+  constructor({ kv }: { readonly kv: Kv }) {
+    this.#rows = new NetworkRows(kv);
+  }
+
+  /** A hub that only serves isolates never loads them. */
+  get #bans(): Map<string, StoredBan> {
+    if (this.#loaded === undefined) {
+      const bans = new Map<string, StoredBan>();
+      // After a rollback, two rows can have the same network.
+      for (const ban of this.#rows.readBans()) {
+        if (compareChanges(ban, bans.get(getName(ban))) > 0) {
+          bans.set(getName(ban), ban);
+        }
+      }
+      this.#loaded = bans;
+    }
+    return this.#loaded;
+  }
+
+  #listActive(now: EpochMs): StoredBan[] {
+    return [...this.#bans.values()].filter(({ until }) => until > now);
+  }
+
+  listUnsent(): readonly StoredBan[] {
+    return [...this.#bans.values()].filter(({ isUnsent }) => isUnsent);
+  }
+
+  find(selector: NetworkSelector): StoredBan | undefined {
+    return selector.network
+      ? this.#bans.get(getName(selector))
+      : [...this.#bans.values()].find(
+          ({ key, ruleVersion }) => key === selector.key && ruleVersion === selector.ruleVersion,
+        );
+  }
+
+  #set(ban: StoredBan): StoredBan {
+    if (ban.until !== (this.find(ban)?.until ?? 0)) {
+      this.#unsaved.push(toChange(ban));
+    }
+    this.#bans.set(getName(ban), ban);
+    return ban;
+  }
+
+  /** Executes all commands, or none if their new bans do not fit. Call `save` afterwards. */
+  execute(commands: readonly NetworkCommand[], callId: string, now: EpochMs): Execution {
+    const [byCode, byOperator] = [new Set<string>(), new Set<string>()];
+    const spared = new Set<NetworkBan | undefined>();
+    for (const command of commands) {
+      const known = this.find(command);
+      if (command.kind !== "ban" || command.erasesReason || !(known ?? command).network) {
+        continue;
+      }
+      spared.add(known);
+      const [added, end = 0] = isFromCode(command)
+        ? [byCode, known?.until]
+        : [byOperator, known && getOperatorEnd(known)];
+      if (end <= now) {
+        added.add(getName(known ?? command));
+      }
+    }
+    const active = this.#listActive(now);
+    const free = countFree(active, commands, now);
+    const evicted = byCode.size > 0 ? selectEvicted(active, NETWORK_BANS_MAX - byCode.size, now, spared) : [];
+    const fits = evicted !== undefined && byOperator.size <= free;
+    return {
+      free: fits ? free - byOperator.size : free,
+      evicted: fits ? this.#evict(evicted, now) : [],
+      results: commands.map((command, index) => this.#apply(command, `${callId}.${index}`, fits, now)),
+    };
+  }
+
+  #apply(command: NetworkCommand, id: string, fits: boolean, now: EpochMs): NetworkResult {
+    const known = this.find(command);
+    const found = (known?.until ?? 0) > now;
+    const { ruleVersion, rule, key, network = known?.network } = command;
+    if (!fits || network === undefined) {
+      return { found };
+    }
+    if (command.kind === "read") {
+      return { found, ...(known && { ban: known }) };
+    }
+    if (known?.command?.[0] === id) {
+      return { found: known.command[1], ban: known };
+    }
+    const { until = 0, keepsLonger, stamp } = command.kind === "ban" ? command : {};
+    const revision = Math.max(now, (known?.revision ?? 0) + 1);
+    const base = isFromCode(command) && !isForever(until) && { basedOn: getBaseRevision(known) };
+    // A ban that stays is sent again too, so that repeating a command repairs the other hubs' lists.
+    const ban: StoredBan =
+      known && keepsLonger && until <= known.until
+        ? updateReason(known, command)
+        : { ruleVersion, rule, key, network, until, stamp, revision, ...base, command: [id, found] };
+    const operatorUntil = Math.max(known ? getOperatorEnd(known) : 0, isFromCode(command) ? 0 : until);
+    const isShared = isFromCode(ban) && operatorUntil > getOperatorEnd(ban);
+    return {
+      found,
+      ban: this.#set({
+        ...ban,
+        ...(isShared && { operatorUntil, revision, basedOn: revision, ...base }),
+        isUnsent: true,
+      }),
+    };
+  }
+
+  /** The revision grows by less than any command adds, so a simultaneous command in another region wins. */
+  #evict(bans: readonly NetworkBan[], now: EpochMs): readonly NetworkBan[] {
+    if (bans.length > 0) {
+      console.warn(JSON.stringify({ event: "bans-evicted", count: bans.length, max: NETWORK_BANS_MAX }));
+    }
+    return bans.map((ban) =>
+      this.#set({ ...ban, until: 0, revision: ban.revision + 0.5, receivedAt: now, isUnsent: true }),
+    );
+  }
+
+  /** Hubs that could not reach each other may each have a full list. Together these would not fit into a row. */
+  evictSurplus(now: EpochMs): readonly NetworkBan[] {
+    return this.#evict(selectEvicted(this.#listActive(now), 2 * NETWORK_BANS_MAX, now) ?? [], now);
+  }
+
+  /**
+   * A copy is never refused. Otherwise simultaneous bans in two regions could leave the hubs with different lists.
+   * Returns a ban that the other hubs need.
+   */
+  addCopy(ban: NetworkBan, now: EpochMs): NetworkBan | undefined {
+    const known = this.find(ban);
+    const order = compareChanges(ban, known);
+    const merged = known && (order > 0 ? mergeConcurrent(ban, known, now) : mergeConcurrent(known, ban, now));
+    if (merged) {
+      return this.#set({ ...merged, isUnsent: true });
+    }
+    if (order > 0) {
+      this.#set({ ...ban, isUnsent: false, receivedAt: now });
+    } else if (known && !known.isUnsent && known.until <= now) {
+      this.#set({ ...known, receivedAt: now });
+    }
+    return undefined;
+  }
+
+  /** A ban that has changed since it was sent stays unsent. */
+  markSent(bans: readonly StoredBan[]): void {
+    for (const ban of bans) {
+      if (this.find(ban) === ban) {
+        this.#set({ ...ban, isUnsent: false });
+      }
+    }
+  }
+
+  /** Stores the changes, and deletes the bans that have ended. Returns true if any bans remain. */
+  save(now: EpochMs): boolean {
+    const ended: StoredBan[] = [];
+    const deleted: Change[] = [];
+    let fromCode = 0;
+    for (const [name, ban] of [...this.#bans].reverse()) {
+      if (ban.until > now) {
+        continue;
+      }
+      const isRecent = (ban.receivedAt ?? ban.revision) + ENDED_KEPT_MS > now;
+      const isKept = ban.isUnsent || (isRecent && ended.length < NETWORK_BANS_MAX);
+      if (isKept && !(isFromCode(ban) && ++fromCode > ENDED_FROM_CODE_MAX)) {
+        ended.push(ban);
+      } else {
+        this.#bans.delete(name);
+        if (ban.until > 0) {
+          deleted.push(toChange(ban));
+        }
+      }
+    }
+    const active = this.#listActive(now);
+    const previous = this.#list ?? this.#rows.readList();
+    const changes = this.#unsaved.splice(0);
+    if (previous && changes.length + deleted.length === 0) {
+      this.#list = previous;
+    } else {
+      // Isolates end a ban by themselves, so its deletion is no change.
+      const [name, count = 0] = (previous?.id || crypto.randomUUID()).split(".");
+      const id = active.length > 0 ? `${name}.${Number(count) + changes.length}` : "";
+      const bans = previous ? [...changes, ...deleted] : active.map(toChange);
+      this.#list = { id, bans: [], tables: id ? applyBans(bans, previous?.tables, now) : {} };
+      this.#saved = [...this.#saved, ...changes].slice(-CHANGES_KEPT);
+    }
+    this.#rows.write(active, ended.reverse(), this.#list);
+    return this.#bans.size > 0;
+  }
+
+  /** Returns the list for isolates, as of the last `save`. */
+  getList(now: EpochMs): NetworkList {
+    this.#list ??= this.#rows.readList();
+    if (this.#list === undefined) {
+      this.save(now);
+    }
+    return this.#list as NetworkList;
+  }
+
+  /** Returns the changes since the list with this id, or the whole list if they are unknown. */
+  getChanges(since: string, now: EpochMs): NetworkList {
+    const list = this.getList(now);
+    const count = countChanges(since, list.id);
+    return count > 0 && count <= this.#saved.length
+      ? { id: list.id, bans: this.#saved.slice(-count), isPartial: true }
+      : list;
+  }
+
+  /** Returns the same list for isolates of version 0.4.0. */
+  getTextList(now: EpochMs): NetworkList {
+    const { id } = this.getList(now);
+    return { id, bans: this.#listActive(now).map(toChange) };
+  }
+
+  /** Merges the networks into a page of banned clients. Only a hashed address depends on KEY_SECRET. */
+  addToPage(
+    page: readonly StoredEntry[],
+    { hashIds, inactive, rule, cursor, limit }: ListQuery,
+    now: EpochMs,
+  ): readonly StoredEntry[] {
+    const isInactive = ({ ruleVersion, stamp }: StoredBan): boolean =>
+      isHashedSiteVersion(ruleVersion)
+        ? stamp?.hashId !== hashIds[SITE_VERSION]
+        : hashIds[ruleVersion] === undefined;
+    const selected = this.#listActive(now).filter(
+      (ban) => getCursor(ban) > cursor && isInactive(ban) === inactive && (rule ?? ban.rule) === ban.rule,
+    );
+    return [...page, ...selected].sort((a, b) => (getCursor(a) < getCursor(b) ? -1 : 1)).slice(0, limit);
+  }
+}

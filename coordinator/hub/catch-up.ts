@@ -1,0 +1,69 @@
+/**
+ * Chooses what a hub sends to an isolate that connects. Each announcement costs the isolate a record, so it receives only the
+ * latest ones. Two tables (`shared/protocol/tag-table.ts`) send all other claimed or listed clients to their owners.
+ */
+import type { Feed, FeedCursor, HubFrame } from "../../shared/hub/feed.ts";
+import { type DurationMs, durationMs, type EpochMs } from "../../shared/time.ts";
+import type { ListStore } from "./bans/list-store.ts";
+import type { ClaimStore } from "./claims/claim-store.ts";
+
+/** The most announcements for a new isolate, whose first request pays for them. */
+export const NEW_ISOLATE_MAX = 16;
+
+/** From a hub with more announcements than this, it receives none. So few would hardly ever concern its clients. */
+const LARGE_FEED = 256;
+
+/** The most announcements for an isolate that may know the clients, and may have usage to report. */
+export const RETURNING_ISOLATE_MAX = 256;
+
+/** The most claims for an isolate that reads no tables. Version 0.5.0 stored as many claims and automatic bans. */
+const OLD_ISOLATE_CLAIMS_MAX = 2_048;
+
+/** A rule with entries in a full list sheds for at least this long after each connection, announcement or alarm. */
+const FULL_LIST_SHEDDING: DurationMs = durationMs(600_000);
+
+export interface HubStores {
+  readonly feed: Feed;
+  readonly claims: ClaimStore;
+  readonly lists: ListStore;
+}
+
+export interface Subscriber extends Readonly<FeedCursor> {
+  /** The id of the listed tags that the isolate has. It is `null` for version 0.1.0, which cannot use them. */
+  readonly listId: string | null;
+  /** False up to version 0.5.0. */
+  readonly readsTables: boolean;
+}
+
+export function shedIfListIsFull(claims: ClaimStore, lists: ListStore, now: EpochMs): void {
+  for (const { ruleVersion, rule } of lists.listIncompleteRules()) {
+    claims.setRuleName(ruleVersion, rule);
+    claims.shed(ruleVersion, FULL_LIST_SHEDDING, now, FULL_LIST_SHEDDING);
+  }
+}
+
+/** Returns a connection's initial frames. There is always at least one. */
+export function buildCatchUp(
+  { feed, claims, lists }: HubStores,
+  { feed: knownFeed, number, listId, readsTables }: Subscriber,
+  now: EpochMs,
+): readonly HubFrame[] {
+  const isNew = knownFeed === "";
+  const max = isNew ? (feed.size > LARGE_FEED ? 0 : NEW_ISOLATE_MAX) : RETURNING_ISOLATE_MAX;
+  const frames = feed.catchUp(knownFeed, number, now, readsTables ? max : undefined);
+  const lacksClaims = knownFeed !== feed.id || (readsTables && (frames.at(-1)?.upTo ?? 0) - number > max);
+  const sent = new Set(frames.flatMap(({ announcements }) => announcements.map(({ key }) => key)));
+  const namedClaims = (lacksClaims && !(isNew && readsTables) ? claims.list(now) : [])
+    .filter(([key]) => !sent.has(key))
+    .slice(readsTables ? -max : -OLD_ISOLATE_CLAIMS_MAX);
+  shedIfListIsFull(claims, lists, now);
+  const shedding = claims.listShedding(now);
+  const listed = listId !== null && lists.getTags(listId, now, readsTables);
+  const firstOnly = {
+    ...(lacksClaims && readsTables && { claimTable: claims.getTable(now) }),
+    ...(namedClaims.length > 0 && { claims: namedClaims }),
+    ...(shedding.length > 0 && { shedding }),
+    ...(listed && { listed }),
+  };
+  return frames.map((frame, index) => (index === 0 ? { ...frame, ...firstOnly } : frame));
+}

@@ -1,0 +1,484 @@
+/**
+ * The hub of a region. It relays announcements and rule changes to the region's isolates.
+ *
+ *     owners ──announce──▶ feed ──────────────▶ isolates, each over a hibernatable WebSocket
+ *     isolates ──report──▶ the metrics plug-in
+ *              ──usage───▶ the usage plug-in
+ *
+ * Isolates also send reports and usage over their WebSockets.
+ *
+ * Rule changes, manual bans, overrides, claims and automatic bans are stored. The rest of the feed is lost in
+ * a restart. Those announcements would expire anyway, and until then the owners reject the affected clients.
+ */
+
+import { getHub } from "../../platform/hub.ts";
+import type { HubCoreMethods, WindowNames } from "../../platform/object-methods.ts";
+import { startTimer } from "../../platform/timer.ts";
+import { ChangeSync } from "../../shared/hub/change-sync.ts";
+import { Feed, type HubFrame } from "../../shared/hub/feed.ts";
+import { CROWDED_CONNECTIONS } from "../../shared/hub/first-frame.ts";
+import { createClaimBudget } from "../../shared/isolate/claims/fair-claims.ts";
+import { REGIONS } from "../../shared/places/region.ts";
+import { decodeAnnouncements, retainAnnouncement } from "../../shared/protocol/announcements.ts";
+import type { AttributedRuleChange } from "../../shared/protocol/dashboard-stream.ts";
+import { decodeHubSamples } from "../../shared/protocol/legacy/hub-samples.ts";
+import type { ListQuery, StoredEntry } from "../../shared/protocol/list-entries.ts";
+import type {
+  NetworkChange,
+  NetworkCommand,
+  NetworkReply,
+  NetworkResult,
+} from "../../shared/protocol/network-bans.ts";
+import { LEASE_SCHEMA } from "../../shared/protocol/schema.ts";
+import { type EpochMs, epochMs, NEVER } from "../../shared/time.ts";
+import { Announcer } from "../announcer.ts";
+import { hasDataRows } from "../kv.ts";
+import { buildEmptyReceipt, hasPluginData } from "../missing-plugins.ts";
+import { getObjectName, requireName, storeName } from "../object-name.ts";
+import type { HubExtension, HubHost, HubObserver, ObjectHost, ObjectPluginName } from "../plugin.ts";
+import type { ObjectPluginSet } from "../plugin-set.ts";
+import { BLOCKS_STORED_MAX, BlockStore } from "./bans/block-store.ts";
+import { ListStore } from "./bans/list-store.ts";
+import { getNetworkTags, NetworkDelivery } from "./bans/network-delivery.ts";
+import { NetworkStore } from "./bans/network-store.ts";
+import { buildCatchUp, shedIfListIsFull } from "./catch-up.ts";
+import { ChangeStore } from "./change-store.ts";
+import { ClaimStore, WRITE_INTERVAL } from "./claims/claim-store.ts";
+import { SheddingPeriods } from "./claims/shedding-periods.ts";
+import { countSpreadClient, readSpreadCounts } from "./claims/spread-counts.ts";
+import { ConnectionCount } from "./connection-count.ts";
+import { HubLeaseClient } from "./lease-client.ts";
+import { OverloadPeriod } from "./overload-period.ts";
+import { send, sendFrames } from "./sockets.ts";
+import { readWindowNames, storeWindowName } from "./window-names.ts";
+
+/** The WebSocket tag that distinguishes isolates' connections from those of dashboards. */
+const WATCH_TAG = "watch";
+
+/** Shedding causes an alarm every few minutes. A hub under load must not scan all its rows that often. */
+const SHEDDING_CLEANUP_MS = 3_600_000;
+
+type HubExtensionFactory = (hub: HubHost) => HubExtension;
+
+export class HubRole implements HubCoreMethods {
+  readonly #host: HubHost;
+  readonly #plugins: ObjectPluginSet;
+  readonly #extensions = new Map<HubExtensionFactory, HubExtension>();
+  readonly #feed = new Feed(crypto.randomUUID());
+  readonly #blocks: BlockStore;
+  readonly #lists: ListStore;
+  readonly #changes: ChangeStore;
+  readonly #networks: NetworkStore;
+  readonly #networkDelivery: NetworkDelivery;
+  readonly #changeSync = new ChangeSync();
+  readonly #claims: ClaimStore;
+  readonly #shedding: SheddingPeriods;
+  readonly #overload: OverloadPeriod;
+  readonly #connections: ConnectionCount;
+  readonly #sampleBudget = createClaimBudget();
+  readonly #owners: HubLeaseClient;
+  #unreadableReported = false;
+  #isCrowded = false;
+  #cleanedAt: EpochMs = NEVER;
+  #isSaveScheduled = false;
+
+  constructor(host: ObjectHost, plugins: ObjectPluginSet) {
+    const { ctx, env } = host;
+    const objectName = getObjectName(host);
+    const region = REGIONS.find((name) => name === objectName) ?? REGIONS[0];
+    this.#plugins = plugins;
+    const now = epochMs(Date.now());
+    this.#blocks = new BlockStore(ctx.storage, this.#feed);
+    this.#lists = new ListStore(ctx.storage, now);
+    if (this.#lists.isEmpty) {
+      this.#listOldBans(now);
+    }
+    this.#changes = new ChangeStore(ctx.storage);
+    this.#networks = new NetworkStore(ctx.storage);
+    this.#claims = new ClaimStore(ctx.storage.kv);
+    this.#shedding = new SheddingPeriods(ctx.storage.kv, region);
+    this.#overload = new OverloadPeriod(ctx.storage.kv, region);
+    this.#connections = new ConnectionCount(() => ctx.getWebSockets(WATCH_TAG).length);
+    this.#owners = new HubLeaseClient(env);
+    this.#host = {
+      ...host,
+      region,
+      feed: this.#feed,
+      getNetworkBanEnd: (ruleVersion, network) =>
+        this.#networks.find({ ruleVersion, network, key: "" })?.until,
+      listRuleChanges: (now) => this.#changes.merge([], now),
+      getSpreadCounts: () => readSpreadCounts(ctx.storage.kv),
+      listShedding: () => this.#shedding.list(),
+      getOverload: (now) => this.#overload.get(now),
+      getReportIntervalMs: () => this.#connections.reportIntervalMs,
+      getWatchNotice: () => this.#getWatchNotice(),
+      broadcast: (frame) => this.#broadcast([frame]),
+      broadcastText: (text) => {
+        for (const socket of ctx.getWebSockets(WATCH_TAG)) {
+          send(socket, text);
+        }
+      },
+      notifyChange: () => this.#notify((observer) => observer.onChange?.()),
+      use: (extendHub) => this.#use(extendHub),
+    };
+    this.#networkDelivery = new NetworkDelivery(this.#host, this.#networks, (now) => this.#onStored(now));
+  }
+
+  /**
+   * Version 0.1.0 stored its bans only in the block store. After a rollback to it, the next alarm finds the
+   * bans that it added.
+   */
+  #listOldBans(now: EpochMs): void {
+    for (const ban of this.#feed.listActive(BLOCKS_STORED_MAX, now)) {
+      if (!this.#lists.has(ban.key)) {
+        this.#lists.record(ban, now);
+      }
+    }
+  }
+
+  /** Returns a plug-in's extension of this hub, or `undefined` if the object lacks the plug-in. */
+  findExtension(name: ObjectPluginName): HubExtension | undefined {
+    const extendHub = this.#plugins.get(name)?.extendHub;
+    return extendHub && this.#use(extendHub);
+  }
+
+  #use<Extension extends HubExtension>(extendHub: (hub: HubHost) => Extension): Extension {
+    if (!this.#extensions.has(extendHub)) {
+      this.#extensions.set(extendHub, extendHub(this.#host));
+    }
+    return this.#extensions.get(extendHub) as Extension;
+  }
+
+  #listExtensions(): readonly HubExtension[] {
+    return [...this.#plugins.list()].flatMap(({ name }) => this.findExtension(name) ?? []);
+  }
+
+  /** Never throws, even if an extension cannot be created. */
+  #notify(hook: (observer: HubObserver) => void): void {
+    this.#plugins.notify(({ extendHub }) => extendHub && hook(this.#use(extendHub)));
+  }
+
+  #getWatchNotice(): HubFrame | undefined {
+    let notice: HubFrame | undefined;
+    this.#notify((observer) => {
+      notice ??= observer.getWatchNotice?.();
+    });
+    return notice;
+  }
+
+  /** An owner that receives an older schema number treats the announcements as not delivered. */
+  announce(frame: Uint8Array): number {
+    const now = epochMs(Date.now());
+    const decoded = decodeAnnouncements(frame);
+    if (!decoded.ok) {
+      const { error, schema } = decoded;
+      if (!this.#unreadableReported) {
+        console.error(JSON.stringify({ event: "unreadable-announcement", error, schema }));
+      }
+      this.#unreadableReported = true;
+      return LEASE_SCHEMA;
+    }
+    const announcements = decoded.value.map((announcement) => retainAnnouncement(announcement, now));
+    this.#blocks.loadKeys(announcements, now);
+    const delayMs = this.#feed.enqueue(announcements, now);
+    if (delayMs !== undefined) {
+      startTimer(() => this.#flush(), delayMs);
+    }
+    const accepted = announcements.filter((item) => this.#feed.isNewest(item));
+    const cutoffs = accepted.flatMap((item) => this.#claims.record(item, now) ?? []);
+    if (cutoffs.length > 0) {
+      this.#runInBackground(new Announcer(this.#host.env).announce(cutoffs));
+    }
+    const listed = accepted.filter((item) => this.#lists.record(item, now));
+    if (this.#blocks.record(announcements, now) || listed.length > 0) {
+      this.#onStored(now);
+    }
+    this.#notify((observer) => observer.onAnnouncements?.(announcements, now));
+    return LEASE_SCHEMA;
+  }
+
+  getSheddingMs(ruleVersions: readonly string[]): readonly number[] {
+    const shedding = this.#claims.listShedding(epochMs(Date.now()));
+    return ruleVersions.map(
+      (version) => shedding.find(({ ruleVersion }) => ruleVersion === version)?.forMs ?? 0,
+    );
+  }
+
+  listEntries(query: ListQuery): readonly StoredEntry[] {
+    const now = epochMs(Date.now());
+    const page = this.#lists.readPage(query, now);
+    return query.withNetworks ? this.#networks.addToPage(page, query, now) : page;
+  }
+
+  commandNetworks(commands: readonly NetworkCommand[], callId: string): Promise<NetworkReply> {
+    return this.#networkDelivery.execute(commands, callId);
+  }
+
+  changeNetworks(changes: readonly NetworkChange[]): Promise<readonly NetworkResult[]> {
+    return this.#networkDelivery.receive(changes);
+  }
+
+  addWindow(name: string, isForwarded = false): Promise<void> {
+    return storeWindowName(this.#host, name, isForwarded);
+  }
+
+  listWindows(): WindowNames {
+    return { listed: this.#lists.listRuleNames(), used: readWindowNames(this.#host) };
+  }
+
+  /**
+   * Schedules the expiry of a stored row, such as a ban or a rule change. The name is stored for a rollback: without it, the
+   * alarm of an older release would take this hub for an empty owner, and delete its rows.
+   */
+  #onStored(now: EpochMs): void {
+    storeName(this.#host);
+    this.#runInBackground(this.#host.alarm.scheduleCleanup(now));
+  }
+
+  #flush(): void {
+    const frames = this.#feed.flush();
+    this.#broadcast(frames);
+    const announcements = frames.flatMap((frame) => frame.announcements);
+    this.#notify((observer) => observer.onDelivered?.(announcements));
+    // These writes come last, because the platform holds back any later message until they are durable.
+    const now = epochMs(Date.now());
+    // The hub that logs the shedding may have no isolates that connect.
+    shedIfListIsFull(this.#claims, this.#lists, now);
+    this.#publishClaims(now);
+    this.#lists.saveTags(now);
+    for (const item of announcements) {
+      countSpreadClient(this.#host.ctx.storage.kv, this.#host.region, item);
+    }
+  }
+
+  /** Sends new shedding to the isolates. Writes the claims as soon as the budget allows, before the hub can hibernate. */
+  #publishClaims(now: EpochMs): void {
+    const shedding = this.#claims.takeNewShedding(now);
+    if (shedding.length > 0) {
+      this.#broadcast([{ ...this.#feed.emptyFrame, shedding }]);
+      this.#runInBackground(this.#recordShedding(now));
+      this.#host.notifyChange();
+    }
+    if (this.#claims.isChanged) {
+      this.#runInBackground(this.#host.alarm.scheduleCleanup(now));
+    }
+    this.#claims.save(now);
+    if (!this.#claims.isChanged || this.#isSaveScheduled) {
+      return;
+    }
+    this.#isSaveScheduled = true;
+    startTimer(() => {
+      this.#isSaveScheduled = false;
+      this.#publishClaims(epochMs(Date.now()));
+    }, WRITE_INTERVAL);
+  }
+
+  async #recordShedding(now: EpochMs): Promise<void> {
+    const dueAt = this.#shedding.update(this.#claims, now);
+    if (dueAt === undefined) {
+      return;
+    }
+    // Shedding can last for days, which must not delay the cleanup.
+    await this.#host.alarm.scheduleCleanup(now);
+    await this.#host.alarm.advanceTo(dueAt);
+  }
+
+  #broadcast(frames: readonly HubFrame[]): void {
+    sendFrames(this.#host.ctx.getWebSockets(WATCH_TAG), frames);
+  }
+
+  async handleAlarm(): Promise<void> {
+    await this.#networkDelivery.redeliver();
+    const now = epochMs(Date.now());
+    if (now - this.#cleanedAt < SHEDDING_CLEANUP_MS && this.#claims.listShedding(now).length > 0) {
+      await this.#host.alarm.scheduleCleanup(this.#cleanedAt);
+    } else {
+      await this.#cleanUp(now);
+    }
+    shedIfListIsFull(this.#claims, this.#lists, now);
+    this.#publishClaims(now);
+    await this.#recordShedding(now);
+  }
+
+  /** Deletes expired personal data. The alarm does so even if the hub is never called again. */
+  async #cleanUp(now: EpochMs): Promise<void> {
+    this.#cleanedAt = now;
+    this.#listOldBans(now);
+    const hasData = [
+      this.#shedding.list().length > 0,
+      this.#overload.deleteExpired(now),
+      this.#blocks.deleteExpired(now),
+      this.#claims.deleteExpired(now),
+      this.#lists.deleteExpired(now),
+      this.#networks.save(now),
+      this.#changes.merge([], now).length > 0,
+      ...this.#listExtensions().map((extension) => extension.deleteExpired?.(now)),
+    ].includes(true);
+    const hasOrphanedData = this.#hasOrphanedData();
+    if (hasOrphanedData) {
+      this.#plugins.reportMissing("metrics");
+    }
+    if (hasData || hasOrphanedData) {
+      await this.#host.alarm.scheduleCleanup(now);
+    } else if (!hasDataRows(this.#host.ctx.storage)) {
+      await this.#host.alarm.deleteWithStorage();
+    }
+  }
+
+  /** True if the hub holds data of the metrics plug-in, but lacks the plug-in. */
+  #hasOrphanedData(): boolean {
+    return this.#plugins.get("metrics") === undefined && hasPluginData(this.#host.ctx.storage, "metrics");
+  }
+
+  async forget(hashes: readonly string[]): Promise<number> {
+    const now = epochMs(Date.now());
+    let deleted = 0;
+    for (const extension of this.#listExtensions()) {
+      deleted += extension.deleteClient?.(hashes, now) ?? 0;
+    }
+    if (this.#hasOrphanedData()) {
+      this.#plugins.throwMissing("metrics");
+    }
+    this.#host.notifyChange();
+    // The metrics plug-in has stored tombstones, which have to expire.
+    if (this.#plugins.get("metrics") !== undefined) {
+      await this.#host.alarm.scheduleCleanup(now);
+    }
+    return deleted;
+  }
+
+  ruleChanges(changes: readonly AttributedRuleChange[]): readonly AttributedRuleChange[] {
+    const now = epochMs(Date.now());
+    const previous = this.#changes.merge([], now);
+    const merged = this.#changes.merge(changes, now);
+    if (merged === previous) {
+      return merged;
+    }
+    this.#broadcast([{ ...this.#feed.emptyFrame, changes: merged }]);
+    this.#host.notifyChange();
+    this.#onStored(now);
+    return merged;
+  }
+
+  /** Exchanges rule changes with another hub if that is due, in case one of the two missed a call. */
+  #syncChanges(now: EpochMs): void {
+    const { env } = this.#host;
+    const own = this.#changes.merge([], now);
+    const peer = this.#changeSync.choosePeer(requireName(this.#host), own, now);
+    if (peer === undefined) {
+      return;
+    }
+    const exchange = async (): Promise<void> => {
+      this.ruleChanges(await getHub(env, peer).ruleChanges(own));
+    };
+    this.#runInBackground(exchange());
+  }
+
+  sighted(frame: Uint8Array): void {
+    for (const { owner, request } of decodeHubSamples(frame, crypto.randomUUID())) {
+      if (this.#sampleBudget.take(epochMs(Date.now()))) {
+        this.#runInBackground(this.#owners.requestLeases(owner, [request]));
+      }
+    }
+  }
+
+  /** A failed call reduces accuracy, but never increases the maximum overshoot. */
+  #runInBackground(call: Promise<unknown>): void {
+    this.#host.ctx.waitUntil(call.catch(() => undefined));
+  }
+
+  /**
+   * Accepts two kinds of WebSocket:
+   *
+   * - `GET /live` is for a dashboard.
+   * - `GET /watch?feed=ID&number=N&schema=S&source=ID&listed=ID&networks=ID&compact` is for an isolate. It receives the
+   *   frames that it missed since frame N, and all later frames. An isolate that cannot read the current
+   *   schema is refused. It adds `&overloaded` if the platform has just refused it because this hub was overloaded.
+   */
+  acceptSocket({ pathname, searchParams: query }: URL): Response {
+    if (pathname === "/live") {
+      return this.#acceptDashboard(query);
+    }
+    // Isolates with an older schema would log each frame as unreadable. They retry periodically, and rely on
+    // the owners in the meantime.
+    if (!(Number(query.get("schema")) >= LEASE_SCHEMA)) {
+      return new Response(`the isolate must support schema ${LEASE_SCHEMA}\n`, { status: 400 });
+    }
+    const number = Number(query.get("number") ?? "0");
+    const { 0: client, 1: server } = new WebSocketPair();
+    this.#host.ctx.acceptWebSocket(server, [WATCH_TAG, ...getNetworkTags(query)]);
+    const cursor = Number.isSafeInteger(number) && number >= 0 ? number : 0;
+    const now = epochMs(Date.now());
+    if (!query.has("listed")) {
+      this.#blocks.load(now);
+    }
+    const subscriber = {
+      feed: query.get("feed") ?? "",
+      number: cursor,
+      listId: query.get("listed"),
+      readsTables: query.has("compact"),
+    };
+    const stores = { feed: this.#feed, claims: this.#claims, lists: this.#lists };
+    const frames = this.#changes.attachToFirstFrame(buildCatchUp(stores, subscriber, now), now);
+    const networks = this.#networkDelivery.getMissedList(query, now);
+    const hasIntervalGrown = this.#connections.add(now);
+    const reportEveryMs = this.#connections.reportIntervalMs;
+    this.#isCrowded ||= this.#connections.value >= CROWDED_CONNECTIONS;
+    const firstOnly = {
+      ...(networks && { networks }),
+      ...(this.#isCrowded && { crowded: true }),
+      ...(reportEveryMs > 0 && { reportEveryMs }),
+    };
+    const missed = frames.map((frame, index) => (index === 0 ? { ...frame, ...firstOnly } : frame));
+    this.#syncChanges(now);
+    const notice = this.#getWatchNotice();
+    sendFrames([server], notice === undefined ? missed : [...missed, notice]);
+    if (hasIntervalGrown) {
+      this.#broadcast([{ ...this.#feed.emptyFrame, reportEveryMs }]);
+    }
+    if (query.has("overloaded") && this.#overload.record(this.#connections.value, now)) {
+      this.#onStored(now);
+      this.#host.notifyChange();
+    }
+    this.#publishClaims(now);
+    const headers = new Headers();
+    this.#notify((observer) => observer.onConnect?.(server, query, headers, now));
+    return new Response(null, { status: 101, webSocket: client, headers });
+  }
+
+  onSocketClose(socket: WebSocket): void {
+    this.#notify((observer) => observer.onDisconnect?.(socket, epochMs(Date.now())));
+  }
+
+  #acceptDashboard(query: URLSearchParams): Response {
+    return (
+      this.findExtension("dashboard")?.acceptDashboard?.(query) ??
+      new Response(`${this.#plugins.reportMissing("dashboard")}\n`, { status: 501 })
+    );
+  }
+
+  /**
+   * Receives a report as a binary message, or usage as a text message. Acknowledgements are text, because
+   * isolates parse binary messages as announcements. A missing plug-in never closes the connection, because
+   * the isolate needs it for announcements.
+   */
+  receiveMessage(socket: WebSocket, message: ArrayBuffer | string): void {
+    if (typeof message === "string") {
+      const usage = this.findExtension("usage");
+      if (usage === undefined) {
+        this.#plugins.reportMissing("usage");
+      } else if (!usage.receiveUsage?.(socket, message)) {
+        socket.close(1008, "expected a report or usage records");
+      }
+      return;
+    }
+    const frame = new Uint8Array(message);
+    const metrics = this.findExtension("metrics");
+    if (metrics !== undefined) {
+      metrics.receiveReport?.(socket, frame);
+    } else {
+      this.#plugins.reportMissing("metrics");
+      send(socket, JSON.stringify(buildEmptyReceipt(frame)));
+    }
+  }
+}

@@ -1,0 +1,36 @@
+/** Formats usage as CSV, for the HTTP API and the CLI. */
+import { escapeUnsafe } from "../../../shared/quote.ts";
+import { createUnicodePattern } from "../../../shared/unicode.ts";
+
+interface UsageCsvRow {
+  readonly key: string;
+  readonly from: string;
+  readonly admitted: number;
+  readonly denied: number;
+}
+
+interface UsageCsvReport {
+  readonly usage: readonly UsageCsvRow[];
+  readonly pending?: number | undefined;
+  readonly differs: readonly string[] | null;
+}
+
+/** The places where a formula could start. In many countries, a spreadsheet starts a new cell after a semicolon. */
+const FORMULA_START = /(?<=^|;)(?=[ "]*[=+\-@\uff1d\uff0b\uff0d\uff20])/g;
+
+/**
+ * Control and formatting characters in keys are escaped, as in `\u202e`. An apostrophe goes before anything
+ * that begins like a formula, so that spreadsheets treat it as text.
+ */
+export function toCsv({ usage, pending = 0, differs }: UsageCsvReport): string {
+  const controls = createUnicodePattern("\\p{C}\\p{Zl}\\p{Zp}");
+  const formatKey = (key: string): string => {
+    const text = key.replace(controls, escapeUnsafe).replace(FORMULA_START, "'");
+    return /[",;]/.test(text) ? `"${text.replaceAll('"', '""')}"` : text;
+  };
+  const differing = differs && new Set(differs);
+  const rows = usage.map(({ key, from, admitted, denied }) =>
+    [formatKey(key), from, admitted, denied, pending, differing?.has(from) ?? "unknown"].join(","),
+  );
+  return ["key,from,admitted,denied,pending,differs", ...rows, ""].join("\r\n");
+}

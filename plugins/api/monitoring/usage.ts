@@ -1,0 +1,106 @@
+/** Parses the time range of a usage query, and builds the report for `by=period`. */
+import { toIsoTime } from "../../../platform/iso-time.ts";
+import { getCalendarWindow } from "../../../shared/calendar.ts";
+import { quote } from "../../../shared/quote.ts";
+import type { Rule } from "../../../shared/rules/rule.ts";
+import { type EpochMs, earlier, epochMs } from "../../../shared/time.ts";
+import { BadRequest } from "../../../worker/engine/errors.ts";
+import { HOUR_MS, toEpochHour, USAGE_RESULT_ROWS_MAX } from "../../usage/logic/parts.ts";
+import { fetchRangeUsage, parseQueryTime, resolveRange, type UsageSource } from "../../usage/periods.ts";
+import { fetchUsageReport, formatTime, type Period } from "../../usage/report.ts";
+import type { ClientUsage, UsageReport } from "../../usage/report-types.ts";
+import { checkQueryParameters, parsePeriodQuery } from "../http/query-schemas.ts";
+
+type UsageParameters = Readonly<Record<string, unknown>>;
+
+/** This is longer than the collectors' retention period. */
+const HOURS_MAX = 401 * 24;
+
+/** The maximum number of periods under `by=period`. Each takes up to six calls to collectors. */
+const PERIODS_MAX = 62;
+
+export function fetchUsage(source: UsageSource, rule: Rule, query: UsageParameters): Promise<UsageReport> {
+  // The query may also be the body of a POST request, or an argument of the service binding.
+  checkQueryParameters("GET /v1/usage", query, "field");
+  const periodField = ["anchor", "at"].find((name) => query[name] !== undefined);
+  if (query.by === "period" || (query.by === undefined && periodField !== undefined)) {
+    return fetchUsageByPeriod(source, rule, query);
+  }
+  if (periodField !== undefined) {
+    throw new BadRequest(
+      `by: expected "period", because the query has "${periodField}", got ${quote(query.by)}`,
+    );
+  }
+  return fetchUsageReport(source.env, rule.name, parsePeriod(query), source.key, source.read);
+}
+
+/** In a URL, Unix time arrives as text. */
+const toTime = (value: unknown): unknown =>
+  typeof value === "string" && /^\d+$/.test(value) ? Number(value) : value;
+
+async function fetchUsageByPeriod(
+  source: UsageSource,
+  rule: Rule,
+  query: UsageParameters,
+): Promise<UsageReport> {
+  if (query.anchor !== undefined && source.key === undefined) {
+    throw new BadRequest('key: expected the client that has this "anchor", got nothing');
+  }
+  const options = { ...query, anchor: toTime(query.anchor) };
+  const { calendar, start, end } = resolveRange(rule, options, epochMs(Date.now()));
+  const periods: [start: EpochMs, end: EpochMs][] = [];
+  for (let next = start; next < end; ) {
+    if (periods.length === PERIODS_MAX) {
+      throw new BadRequest(`the report has more than ${PERIODS_MAX} periods; choose a shorter range`);
+    }
+    const periodEnd = earlier(end, getCalendarWindow(calendar, next).end);
+    periods.push([next, periodEnd]);
+    next = periodEnd;
+  }
+  let usage: readonly ClientUsage[] = [];
+  let differs: string[] | null = [];
+  let pending = 0;
+  // One period at a time, so that the size is checked before the rows of all periods are in memory.
+  for (const [periodStart, periodEnd] of periods) {
+    const { clients, agreement, ...range } = await fetchRangeUsage(source, rule.name, periodStart, periodEnd);
+    pending = Math.max(pending, range.pending);
+    usage = usage.concat(clients);
+    if (usage.length > USAGE_RESULT_ROWS_MAX) {
+      throw new BadRequest(
+        `the report has more than ${USAGE_RESULT_ROWS_MAX} rows; choose a shorter range, or one "key"`,
+      );
+    }
+    if (agreement === "unknown") {
+      differs = null;
+    } else if (agreement === "differs") {
+      differs?.push(formatTime(periodStart));
+    }
+  }
+  return {
+    rule: rule.name,
+    by: "period",
+    from: formatTime(start),
+    to: formatTime(end),
+    differs,
+    ...(pending > 0 && { pending }),
+    usage,
+  };
+}
+
+/**
+ * Parses `from`, `to` and `by` from a query. Defaults to the current month, by day. Times are rounded down to
+ * whole hours.
+ */
+export function parsePeriod(query: UsageParameters): Period {
+  const now = new Date(Date.now());
+  const from = parseQueryTime("from", query.from) ?? Date.UTC(now.getUTCFullYear(), now.getUTCMonth());
+  const to = parseQueryTime("to", query.to) ?? now.getTime() + HOUR_MS;
+  const { by } = parsePeriodQuery({ by: query.by });
+  if (query.to !== undefined && to < from) {
+    throw new BadRequest(`to: expected a time after "from" (${toIsoTime(from)}), got ${quote(query.to)}`);
+  }
+  // Clamp the range: collectors keep no older hours, and future hours have no usage.
+  const end = Math.min(toEpochHour(epochMs(now.getTime())) + 1, toEpochHour(epochMs(to)));
+  const first = Math.max(end - HOURS_MAX, toEpochHour(epochMs(from)));
+  return { from: first, to: Math.max(first + 1, end), by: by as Period["by"] };
+}

@@ -1,0 +1,156 @@
+/** Executes an operator's actions, and shows their effect without waiting for the hubs to report it. */
+import { formatKey } from "../../../../shared/keys/display.ts";
+import { BULK_CHANGE_MAX, type CommonAttributes } from "../../../../shared/protocol/bulk-change.ts";
+import { isOneClient } from "../../../../shared/rules/lists/site-bans.ts";
+import {
+  type ActionDuration,
+  type ActionResult,
+  changeInBulk,
+  executeAction,
+  fetchBanWarning,
+  type OperatorAction,
+} from "../admin.ts";
+import { listNetworkBanned } from "../clients/denial-history.ts";
+import type { SelectedClient } from "../clients/selected-client.ts";
+import { formatCount, getErrorMessage, pluralize } from "../format.ts";
+import type { Store } from "../store.ts";
+import { buildNotice, DONE_TEXTS } from "./action-notice.ts";
+import { AnnouncedBans } from "./announced-bans.ts";
+
+const getAuthor = ({ operator }: Store): { readonly who?: string } =>
+  operator.trim() === "" ? {} : { who: operator.trim() };
+
+/** Converts the fields of a call to those of a manual change. */
+const toChangeFields = <T extends { readonly seconds?: ActionDuration }>({ seconds, ...fields }: T) => ({
+  ...fields,
+  ...(seconds === "forever" ? { forever: true as const } : seconds !== undefined && { seconds }),
+});
+
+async function executeOne(
+  store: Store,
+  client: SelectedClient,
+  action: OperatorAction,
+): Promise<ActionResult> {
+  const sentAt = store.now;
+  const { kind: what, ...fields } = { ...action, ...getAuthor(store) };
+  const result = await executeAction(store.requireAccess(), client, { kind: what, ...fields });
+  const { rule, key, hash } = client;
+  if (hash !== null) {
+    store.state.everywhere.addOwnChange(
+      { ...toChangeFields(fields), what, rule, key, hash, at: store.now, by: "you" },
+      sentAt,
+    );
+  }
+  return result;
+}
+
+/** Names a remaining ban that the stream has reported. The Worker cannot find every ban from a hash. */
+function describeKnownBan(
+  { state, now }: Store,
+  client: SelectedClient,
+  isSiteLift: boolean,
+): string | undefined {
+  const ban = listNetworkBanned(state, now).find(
+    ({ rule, hash }) => rule === client.rule && hash === client.hash,
+  )?.networkBan;
+  const describe = (reason: string): string => `the client is still rejected, because ${reason}`;
+  if (ban && !(ban.isSiteWide && isOneClient(ban.network))) {
+    return describe(`its network ${ban.network} is banned`);
+  }
+  if (!isSiteLift) {
+    return ban && describe("it is banned on the whole site");
+  }
+  return new AnnouncedBans(state, now).getEnd(client)
+    ? describe(`it is banned under ${client.rule}`)
+    : undefined;
+}
+
+/**
+ * Changes one client under one or more rules. Rejects with a message for the operator.
+ * @param getActions returns the actions for a rule, in order. The last action describes the result.
+ * @param shownAs the client that a site-wide change is for
+ */
+export async function changeClient(
+  store: Store,
+  [client, ...others]: readonly [SelectedClient, ...SelectedClient[]],
+  getActions: (rule: string) => readonly [...OperatorAction[], OperatorAction],
+  shownAs?: SelectedClient,
+): Promise<void> {
+  const clients = [client, ...others];
+  const lastAction = getActions(client.rule).at(-1) as OperatorAction;
+  // Under the other rules the client is named by its hash, which does not show its network.
+  const findBanByKey = async ({ rule }: SelectedClient): Promise<string | undefined> =>
+    rule === client.rule
+      ? undefined
+      : fetchBanWarning(store.requireAccess(), { ...client, rule }).catch(() => undefined);
+  const results = await Promise.allSettled(
+    clients.map(async (entry) => {
+      let result: ActionResult = { effectiveAt: 0, warning: undefined };
+      for (const action of getActions(entry.rule)) {
+        result = await executeOne(store, entry, action);
+      }
+      const remaining =
+        lastAction.kind === "block"
+          ? undefined
+          : (describeKnownBan(store, shownAs ?? entry, shownAs !== undefined) ?? (await findBanByKey(entry)));
+      return {
+        ...result,
+        rule: entry.rule,
+        warning: shownAs ? (remaining ?? result.warning) : (result.warning ?? remaining),
+      };
+    }),
+  );
+  const failures = results.flatMap((result, index) =>
+    result.status === "rejected" ? `${clients[index]?.rule}: ${getErrorMessage(result.reason)}` : [],
+  );
+  const succeeded = results.length - failures.length;
+  if (failures.length > 0) {
+    throw new Error(
+      `${succeeded > 0 ? `Done under ${succeeded} of ${results.length} rules. ` : ""}${failures.join("; ")}`,
+    );
+  }
+  const changes = results.flatMap((result) => (result.status === "fulfilled" ? result.value : []));
+  const shown = changes[0]?.key;
+  const name = formatKey(shownAs?.key ?? (shown === `ip=${client.key}` ? shown : client.key));
+  store.update({ notice: buildNotice(lastAction, name, changes, store.now) });
+}
+
+export interface GroupAction {
+  readonly what: "block" | "unban" | "unblock";
+  readonly rule: string;
+  readonly common: CommonAttributes;
+  readonly seconds?: ActionDuration;
+  readonly reason?: string;
+}
+
+/** Changes clients in batches. Stops at the first error, because it would affect all further batches. */
+export async function changeGroup(
+  store: Store,
+  action: GroupAction,
+  hashes: readonly string[],
+  onProgress: (done: number) => void,
+): Promise<void> {
+  const { common, ...fields } = { ...action, ...getAuthor(store) };
+  const sentAt = store.now;
+  let reached = 0;
+  const summarize = (): string =>
+    `${DONE_TEXTS[action.what]} ${formatCount(reached)} of ${pluralize(hashes.length, "client")} under ${action.rule}.`;
+  for (let from = 0; from < hashes.length; from += BULK_CHANGE_MAX) {
+    onProgress(from);
+    const body = { ...fields, common, keys: hashes.slice(from, from + BULK_CHANGE_MAX) };
+    try {
+      reached += (await changeInBulk(store.requireAccess(), body)).reached;
+    } catch (error) {
+      throw new Error(`${reached === 0 ? "" : `${summarize()} `}${getErrorMessage(error)}`);
+    }
+  }
+  const hash = JSON.stringify(common);
+  store.state.everywhere.addOwnChange(
+    { ...toChangeFields(fields), hash, key: hash, clients: reached, at: store.now, by: "you" },
+    sentAt,
+  );
+  const missed = hashes.length - reached;
+  const hint =
+    missed === 0 ? "" : ` ${pluralize(missed, "client")} could not be reached. It is safe to try again.`;
+  store.update({ notice: { text: `${summarize()}${hint}`, isError: missed > 0 } });
+}

@@ -1,0 +1,140 @@
+/** Loads the bans and overrides in force, and builds the rows of their tables. */
+
+import { FOREVER } from "../../../../shared/forever.ts";
+import type { CommonAttributes } from "../../../../shared/protocol/bulk-change.ts";
+import { type BlockEntry, type ListName, PAGE_SIZE_MAX } from "../../../../shared/protocol/list-entries.ts";
+import { WHOLE_SITE } from "../../../../shared/rules/lists/site-bans.ts";
+import type { ActiveManualChange } from "../../logic/global-view.ts";
+import { type ApiAccess, fetchRoute } from "../admin.ts";
+import { listDenialPeriods } from "../clients/denial-history.ts";
+import type { SelectedClient } from "../clients/selected-client.ts";
+import type { State } from "../stream/state.ts";
+import { parseClientName } from "./site-ban.ts";
+
+const PAGES_MAX = 10;
+
+export interface BanRow {
+  readonly id: string;
+  readonly rule: string;
+  readonly target:
+    | { readonly client: SelectedClient }
+    | { readonly common: CommonAttributes; readonly hashes: readonly string[] };
+  /** For a site-wide ban of a hash: the client as it is shown under Clients. */
+  readonly shownAs?: SelectedClient | undefined;
+  /** Only for an override. */
+  readonly limit: number | undefined;
+  readonly until: number;
+  /** `undefined` for an entry from an older release. */
+  readonly at: number | undefined;
+  readonly author: { readonly by: string; readonly who?: string | undefined } | undefined;
+  /** Only the API's list has reasons. The stream's changes do not. */
+  readonly reason?: string | undefined;
+}
+
+export interface LoadedList {
+  readonly rows: readonly BanRow[];
+  /** False if the list has further pages. */
+  readonly isComplete: boolean;
+}
+
+type ListEntry = BlockEntry & { readonly limit?: number };
+
+export async function fetchList(
+  access: ApiAccess,
+  name: ListName,
+  rule: string | undefined,
+): Promise<LoadedList> {
+  // A client has an entry for each plan with its own counter, and an action applies to all of them.
+  const rows = new Map<string, BanRow>();
+  let cursor: string | null = "";
+  for (let page = 0; page < PAGES_MAX && cursor !== null; page += 1) {
+    const query = new URLSearchParams({
+      limit: String(PAGE_SIZE_MAX),
+      ...(rule && { rule }),
+      ...(cursor && { cursor }),
+    });
+    const response = await fetchRoute(access, `${name}?${query}`);
+    const body = (await response.json()) as Record<ListName, readonly ListEntry[]> & {
+      cursor: string | null;
+    };
+    for (const row of body[name].map(fromEntry)) {
+      rows.set(row.id, row);
+    }
+    cursor = body.cursor;
+  }
+  return { rows: [...rows.values()], isComplete: cursor === null };
+}
+
+const fromEntry = ({ rule, key, label, hash, until, by, who, at, limit, reason }: ListEntry): BanRow => ({
+  id: `${rule} ${hash}`,
+  rule,
+  target: { client: { rule, hash, key: key ?? label ?? hash } },
+  shownAs: rule === WHOLE_SITE ? parseClientName(label ?? "") : undefined,
+  limit,
+  until: until === "forever" ? FOREVER : until,
+  at: at ?? undefined,
+  author: by === null ? undefined : { by, who: who ?? undefined },
+  reason,
+});
+
+const fromChange = ({ rule, key, hash, until, by, who, at, limit }: ActiveManualChange): BanRow => ({
+  id: `${rule} ${hash}`,
+  rule,
+  target: { client: { rule, hash, key } },
+  limit: limit ?? undefined,
+  until,
+  at,
+  author: { by, who },
+});
+
+/**
+ * Returns the rows of a table, newest first. Clients that were banned as a group share one row.
+ * @param listed the API's list; `undefined` if it is unavailable, in which case the stream's recent changes are used
+ * @param changes the active changes of the same kind, from the stream
+ */
+export function buildBanRows(
+  state: State,
+  listed: readonly BanRow[] | undefined,
+  changes: readonly ActiveManualChange[],
+  now: number,
+): readonly BanRow[] {
+  const singles = changes.filter(({ common }) => common === undefined);
+  const rows = new Map(
+    (listed ?? singles.map(fromChange)).filter(({ until }) => until > now).map((row) => [row.id, row]),
+  );
+  const except = new Set(singles.map(({ hash }) => hash));
+  const groups = changes.flatMap((change): readonly BanRow[] => {
+    const { rule, common } = change;
+    if (common === undefined) {
+      return [];
+    }
+    const similar = state.everywhere.listGroupHashes(rule, common, except, now);
+    const reasons = new Set(similar.flatMap((hash) => rows.get(`${rule} ${hash}`)?.reason ?? []));
+    const reason = [...reasons].join("; ") || undefined;
+    const hashes = listed === undefined ? similar : similar.filter((hash) => rows.delete(`${rule} ${hash}`));
+    return hashes.length === 0 ? [] : [{ ...fromChange(change), target: { common, hashes }, reason }];
+  });
+  return [...groups, ...rows.values()].sort((a, b) => (b.at ?? 0) - (a.at ?? 0));
+}
+
+/** A client that was changed by its hash has no readable key in the list, but its rejections may have one. */
+export function addReadableKeys(state: State, rows: readonly BanRow[]): readonly BanRow[] {
+  const getUnreadable = ({ target }: BanRow): SelectedClient | undefined =>
+    "client" in target && target.client.key === target.client.hash ? target.client : undefined;
+  const hashes = new Set(rows.flatMap((row) => getUnreadable(row)?.hash ?? []));
+  const keys = new Map(listDenialPeriods(state, hashes).map(({ hash, key }) => [hash, key]));
+  const periods = rows.some(({ rule }) => rule === WHOLE_SITE) ? listDenialPeriods(state) : [];
+  // The oldest period comes last, so a client keeps the name under which it was first rejected.
+  const bySiteKey = new Map(
+    periods.flatMap((period) => period.siteKeys?.slice(0, 2).map((key) => [key, period] as const) ?? []),
+  );
+  return rows.map((row) => {
+    if (row.rule === WHOLE_SITE && "client" in row.target) {
+      return { ...row, shownAs: bySiteKey.get(row.target.client.key) ?? row.shownAs };
+    }
+    const client = getUnreadable(row);
+    return client
+      ? { ...row, target: { client: { ...client, key: keys.get(client.hash) ?? client.key } } }
+      : row;
+  });
+}

@@ -1,0 +1,139 @@
+/** Finds the site-wide bans in an isolate's banned networks. `shared/rules/lists/site-bans.ts` has their format. */
+import { hex64 } from "../../keys/hash.ts";
+import { KeyHasher } from "../../keys/key.ts";
+import type { ClientAddress } from "../../request/address.ts";
+import type { CountedRequest } from "../../rules/keys/request-key.ts";
+import { type Prefix, parseNetwork } from "../../rules/lists/network.ts";
+import { type FoundBan, listFirstHalves, searchTables } from "../../rules/lists/network-table.ts";
+import {
+  formatSiteKey,
+  isSiteVersion,
+  SITE_VERSION,
+  type SiteEntry,
+  WHOLE_SITE,
+} from "../../rules/lists/site-bans.ts";
+import { parseRuleTable, type Rule } from "../../rules/rule.ts";
+import type { RuleSet } from "../../rules/rule-set.ts";
+import type { EpochMs } from "../../time.ts";
+import type { Decision } from "../decision.ts";
+import { type BannedNetworks, createBanRejection } from "./banned-networks.ts";
+
+/** The bans whose addresses were hashed in the same way. */
+interface HashedGroup {
+  readonly ruleVersion: string;
+  readonly hasherWords: readonly [number, number];
+  readonly hasher: KeyHasher;
+  readonly ipv4Prefix: number;
+  readonly ipv6Prefix: number;
+}
+
+let siteRule: Rule | undefined;
+
+/** Stands in for a rule where a result or a response needs one. It counts nothing. */
+export function getSiteRule(): Rule {
+  siteRule ??= {
+    ...(parseRuleTable({ site: { limit: 1, window: "1m" } }).rules[0] as Rule),
+    name: WHOLE_SITE,
+    version: SITE_VERSION,
+  };
+  return siteRule;
+}
+
+const toSiteBans = (ruleVersion: string, bans: readonly FoundBan[]): FoundBan[] =>
+  bans.map(({ network, until }) => ({
+    network: formatSiteKey({ ruleVersion, network }),
+    until,
+    isSiteWide: true,
+  }));
+
+export class SiteBans {
+  readonly hasher: KeyHasher;
+  /** False with `ENFORCE = false`. */
+  readonly isEnforced: boolean;
+  readonly #networks: BannedNetworks;
+  readonly #secret: Readonly<ArrayLike<number>>;
+  /** The id of the list that the next two fields describe. */
+  #listId = "";
+  #hasNetworks = false;
+  #groups: readonly HashedGroup[] = [];
+
+  constructor(networks: BannedNetworks, secret: Readonly<ArrayLike<number>>, isEnforced: boolean) {
+    this.hasher = new KeyHasher(secret, SITE_VERSION);
+    this.isEnforced = isEnforced;
+    this.#networks = networks;
+    this.#secret = secret;
+  }
+
+  /** Identifies the secret with which addresses are hashed. */
+  get hashId(): string {
+    return this.hasher.hash("").slice(16);
+  }
+
+  get isEmpty(): boolean {
+    if (this.#listId !== this.#networks.list.id) {
+      this.#readList();
+    }
+    return !this.#hasNetworks && this.#groups.length === 0;
+  }
+
+  #readList(): void {
+    const { id, tables } = this.#networks.list;
+    const own = Object.entries(tables).filter(([name]) => isSiteVersion(name));
+    this.#listId = id;
+    this.#hasNetworks = own.some(([name]) => name.startsWith(SITE_VERSION));
+    this.#groups = own.flatMap(([name, table]) => {
+      const [ruleVersion = "", words] = name.split(".");
+      const prefixes = Number.parseInt(ruleVersion.slice(-4), 16);
+      return (prefixes > 0 && words === "4" ? listFirstHalves(table) : []).map((hasherWords) => ({
+        ruleVersion,
+        hasherWords,
+        hasher: new KeyHasher(this.#secret, hex64(...hasherWords)),
+        ipv4Prefix: prefixes >> 8,
+        ipv6Prefix: prefixes & 0xff,
+      }));
+    });
+  }
+
+  /** Returns the ban of an entry, and those of the networks that contain it. */
+  findByEntry({ ruleVersion, network }: SiteEntry, now: number): FoundBan[] {
+    const range = parseNetwork(network) as Prefix;
+    return toSiteBans(ruleVersion, searchTables(this.#networks.list.tables, ruleVersion, range, now));
+  }
+
+  findByAddress(client: ClientAddress, now: number): FoundBan[] {
+    if (this.isEmpty) {
+      return [];
+    }
+    const { tables } = this.#networks.list;
+    const found = this.#hasNetworks
+      ? toSiteBans(SITE_VERSION, this.#networks.findByVersion(SITE_VERSION, client, now))
+      : [];
+    for (const { ruleVersion, hasherWords, hasher, ipv4Prefix, ipv6Prefix } of this.#groups) {
+      hasher.tag(client.toKey(ipv6Prefix, ipv4Prefix));
+      const words = [hasherWords[0], hasherWords[1], hasher.hi >>> 0, hasher.lo >>> 0];
+      const bans = searchTables(tables, ruleVersion, { words, bits: 128 }, now);
+      if (bans.length > 0) {
+        found.push(...toSiteBans(ruleVersion, bans));
+      }
+    }
+    return found;
+  }
+
+  /** Returns the rejection of a request or a call, under the first of its rules. */
+  decide(set: RuleSet, request: CountedRequest, now: EpochMs): Decision | undefined {
+    if (this.isEmpty || !this.isEnforced || request.isAllowListed) {
+      return undefined;
+    }
+    let rejection: Decision | undefined;
+    for (const rule of request.namedRules ?? [set.enforced[0] ?? set.rules[0] ?? getSiteRule()]) {
+      for (const client of request.listAddresses(rule)) {
+        for (const ban of this.findByAddress(client, now)) {
+          if (ban.until > (rejection?.retryAt ?? now)) {
+            rejection = createBanRejection(rule, ban);
+          }
+        }
+      }
+    }
+    return rejection?.rule.name === WHOLE_SITE ? { ...rejection, isUnreported: true } : rejection;
+  }
+}

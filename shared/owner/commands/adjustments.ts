@@ -1,0 +1,230 @@
+/**
+ * Adjustments of a client's quota: a top-up raises the limit until the period ends or adds credits
+ * (`credits.ts`), a set count replaces the usage, and a refund lowers it. `idempotency.ts` keeps them from
+ * being applied twice.
+ *
+ * A top-up is not part of the limit that messages state (`protocol/limit.ts`). It adds the same amount to
+ * every limit, so leases and blocks under different limits compare as they do without it.
+ */
+
+import { ALGORITHMS } from "../../algorithms/table.ts";
+import { FOREVER } from "../../forever.ts";
+import { type Adjustment, type CommandRefusal, changesCredits } from "../../protocol/commands.ts";
+import { CREDIT_LOTS_MAX } from "../../protocol/credits.ts";
+import { getCapacity } from "../../rules/bounds/capacity.ts";
+import { LIMIT_MAX } from "../../rules/parsing/rule-schema.ts";
+import { type EpochMs, earlier, epochMs, later, NEVER } from "../../time.ts";
+import type { Account } from "../account.ts";
+import { clearAutoBan } from "../bans/auto-ban.ts";
+import { type Balance, deposit, withdraw } from "../credits/balance.ts";
+import { acceptCounter, getBalance, openCredits, refundCredits } from "../credits/credits.ts";
+import { releaseLot } from "../credits/reservations.ts";
+import type { Credits } from "../credits/state.ts";
+import { updateTransferLog } from "../credits/transfer-log.ts";
+import { getLastUsableAt, type LeaseRecord } from "../leases/leases.ts";
+import { getAlgorithm, refundUsage, refundUsageAt } from "../quota/algorithms.ts";
+import { chargeAccount, rechargeDebt } from "../quota/charges.ts";
+import { alignChargeTime } from "../quota/first-request-window.ts";
+import { countUsage, getPeriodEnd, getQuota, getUsedQuota } from "../quota/quota.ts";
+import { recordIdempotencyKey } from "./idempotency.ts";
+
+export const isRefund = ({ type }: Adjustment): boolean => type.startsWith("refund");
+
+/**
+ * Returns why an amount cannot be honoured, if it cannot.
+ * @param account the account as the command sees it, without expired limits
+ */
+export function validateAmount(
+  account: Account,
+  adjustment: Adjustment,
+  now: EpochMs,
+): CommandRefusal | undefined {
+  const { type, amount, expiresAt = FOREVER } = adjustment;
+  if (type === "add-credits" && expiresAt <= now) {
+    return "credits-expired";
+  }
+  if (changesCredits(adjustment)) {
+    const credits = adjustCredits(account, adjustment, now);
+    if (Math.abs(getBalance(credits)) > LIMIT_MAX) {
+      return "credits-too-large";
+    }
+    return type !== "remove-credits" && credits.lots.length > CREDIT_LOTS_MAX ? "too-many-lots" : undefined;
+  }
+  if (type === "top-up") {
+    return (account.topUp?.amount ?? 0) + amount > LIMIT_MAX ? "top-up-too-large" : undefined;
+  }
+  const isBucket = ALGORITHMS[account.policy.algorithm].refillsEvenly;
+  // A token bucket would forgive part of the excess.
+  return type === "set-count" && isBucket && amount > getCapacity(getQuota(account))
+    ? "count-too-large"
+    : undefined;
+}
+
+/** Returns what a refund or a removal of credits can change, so that two states can be compared. */
+export const describeHoldings = (account: Account, now: EpochMs): string =>
+  `${getUsedQuota(account, now).cost} ${account.credits === undefined ? 0 : getBalance(account.credits)}`;
+
+export function applyAdjustment(account: Account, adjustment: Adjustment, now: EpochMs): void {
+  const { type, amount } = adjustment;
+  recordIdempotencyKey(account, adjustment, now);
+  if (type === "refund" || type === "refund-charge") {
+    applyRefund(account, amount, now, adjustment.chargedAt);
+    return;
+  }
+  const { expiresAt = FOREVER } = adjustment;
+  if (type === "remove-credits" && expiresAt > now) {
+    releaseLot(account, amount, expiresAt);
+  }
+  if (type === "top-up") {
+    applyTopUp(account, amount, now);
+  } else if (type === "set-count") {
+    setCount(account, amount, now);
+  } else {
+    account.credits = adjustCredits(account, adjustment, now);
+  }
+  // A balance of 0 is deleted, and a backup must not restore it. An adjusted balance is no longer a mere copy.
+  if (
+    changesCredits(adjustment) &&
+    amount > 0 &&
+    (account.credits?.lots.length === 0 || account.transfers?.copy)
+  ) {
+    updateTransferLog(account, { copy: undefined }, now);
+  }
+  if (type === "remove-credits") {
+    return;
+  }
+  if (type !== "set-count") {
+    applyRaisedLimit(account, now);
+  }
+  // The client is below the warning level again, so reaching that level is worth another warning.
+  if (countUsage(account, [], now) / getCapacity(getQuota(account)) < (account.policy.warnAt ?? 0)) {
+    account.warnedUntil = NEVER;
+  }
+}
+
+function applyTopUp(account: Account, amount: number, now: EpochMs): void {
+  const { topUp } = account;
+  account.topUp = { amount: (topUp?.amount ?? 0) + amount, at: later(now, topUp?.at ?? now) };
+}
+
+/** Returns the account's credits after the adjustment. */
+function adjustCredits(account: Account, adjustment: Adjustment, now: EpochMs): Credits {
+  const { type, amount, expiresAt: until = FOREVER, lots = [], stamp } = adjustment;
+  const credits = openCredits(account, stamp, now);
+  const withBalance = (balance: Balance): Credits => ({ ...credits, lots: balance.lots, owed: balance.owed });
+  if (type === "add-credits") {
+    return withBalance(deposit(credits, [{ amount, until }], now));
+  }
+  // Credits that have expired are gone already. Other credits must not be taken in their place.
+  if (type === "remove-credits") {
+    return until <= now ? credits : withBalance(withdraw(credits, amount, until));
+  }
+  // An import adds a balance only once, and never to the balance that it was exported from.
+  const { imported = [] } = credits;
+  const origin = stamp?.at ?? 0;
+  if (account.credits !== undefined && (credits.stamp?.at === origin || imported.includes(origin))) {
+    return credits;
+  }
+  return { ...withBalance(withdraw(deposit(credits, lots, now), amount)), imported: [...imported, origin] };
+}
+
+export function applyRaisedLimit(account: Account, now: EpochMs): void {
+  rechargeDebt(account, now);
+  clearAutoBan(account);
+}
+
+function setCount(account: Account, count: number, now: EpochMs): void {
+  clearUsage(account, now);
+  // An expired lease can only have been spent before now. The others are returned, so that they do not add to
+  // the new count.
+  for (const record of account.leases.all.values()) {
+    if (record.until <= now) {
+      record.unused = 0;
+    }
+  }
+  account.leases.revoke("", now);
+  if (count > 0) {
+    getAlgorithm(account.policy).add(account.slots, { at: now, cost: count }, getQuota(account), now);
+  }
+  acceptCounter(account, true);
+  account.setCount = { amount: count, at: now };
+  if (count < getCapacity(getQuota(account))) {
+    clearAutoBan(account);
+  }
+}
+
+/** True if a set count has not expired, and `count` has not risen above it. Refunds may have lowered it. */
+export function hasOnlySetCount(account: Account, count: number, now: EpochMs): boolean {
+  if (account.setCount === undefined || count > account.setCount.amount) {
+    return false;
+  }
+  const quota = getQuota(account);
+  const { amount, at } = account.setCount;
+  return getAlgorithm(quota).count([{ at, cost: amount }], [], quota, now) > 0;
+}
+
+/** Forgets all usage up to now, including the usage that isolates have not reported yet. Their leases stay valid. */
+export function clearUsage(account: Account, now: EpochMs): void {
+  account.slots.length = 0;
+  account.setCount = undefined;
+  account.forgivenUntil = epochMs(now + 1);
+  for (const record of account.leases.all.values()) {
+    record.granted = undefined;
+    record.charges = record.charges.map((charge) => ({ ...charge, at: NEVER }));
+  }
+  acceptCounter(account, true);
+}
+
+/** @param chargedAt when the cost was charged. Without it, the refund applies to the newest usage. */
+export function applyRefund(account: Account, cost: number, now: EpochMs, chargedAt?: EpochMs): void {
+  const { policy } = account;
+  const at = alignChargeTime(account, earlier(chargedAt ?? now, now), now);
+  const { hasFixedWindows } = ALGORITHMS[policy.algorithm];
+  const isCurrent = getPeriodEnd(policy, at) > now;
+  if (isCurrent || !hasFixedWindows) {
+    chargeUnreported(account, cost, now);
+  }
+  const lowerLog = (): void => {
+    // In the current period, the newest usage is a debt, if there is one.
+    if (chargedAt === undefined || (hasFixedWindows && isCurrent)) {
+      refundUsage(account.slots, cost, account.policy);
+    } else {
+      refundUsageAt(account.slots, { at, cost }, getQuota(account), now);
+    }
+  };
+  refundCredits(account, { at, cost }, lowerLog, now);
+}
+
+/**
+ * Moves grants, and the leases of evicted isolates, into the log until it has `cost`. Running isolates have
+ * just reported, so a cost that is still missing was allowed by an isolate that never will. If one does
+ * report, its `spent` total prevents a second charge.
+ */
+function chargeUnreported(account: Account, cost: number, now: EpochMs): void {
+  // Concurrency slots are never charged.
+  if (account.policy.atOnce === true) {
+    return;
+  }
+  const records = [...account.leases.all.values()];
+  const charge = (record: LeaseRecord, at: EpochMs, held: number): number => {
+    const part = Math.max(0, Math.min(held, cost - countUsage(account, [], now)));
+    if (part > 0) {
+      chargeAccount(account, { at, cost: part }, now);
+    }
+    record.spent += part;
+    return part;
+  };
+  for (const record of records) {
+    const { granted } = record;
+    if (granted === undefined) {
+      continue;
+    }
+    const rest = granted.cost - charge(record, granted.at, granted.cost - (granted.open ?? 0));
+    record.granted = rest > 0 ? { ...granted, cost: rest } : undefined;
+  }
+  for (const record of records) {
+    if (record.isLost || record.until <= now) {
+      record.unused -= charge(record, earlier(now, getLastUsableAt(record)), record.unused);
+    }
+  }
+}

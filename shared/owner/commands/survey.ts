@@ -1,0 +1,58 @@
+/** A survey asks all isolates to report their usage, before a command that depends on the complete count. */
+
+import { type Command, type CommandAction, isCreditMark } from "../../protocol/commands.ts";
+import type { Announcement } from "../../protocol/messages.ts";
+import type { EpochMs } from "../../time.ts";
+import type { Account } from "../account.ts";
+import { buildAnnouncement } from "../announcements.ts";
+import { countUsage } from "../quota/quota.ts";
+import { isRefund } from "./adjustments.ts";
+
+/**
+ * Builds an announcement that asks every isolate to report its usage. Both inspecting and resetting an
+ * account need the complete usage. The announcement does not claim the client.
+ * @param overLimitUntil replaces the end of the account's block
+ */
+export function buildSurvey(account: Account, now: EpochMs, overLimitUntil?: EpochMs): Announcement {
+  account.version += 1;
+  // An epoch that is not stored yet is used again after the next load. Hubs would then drop that load's first
+  // announcements as duplicates.
+  const order = account.epochUnwritten && account.epoch > 0 && { epoch: account.epoch - 1, version: now };
+  return { ...buildAnnouncement(account, now, overLimitUntil), ...order, tell: true };
+}
+
+/**
+ * Whether a command depends on usage that isolates have not reported yet.
+ * @param account the client's account, if it has one
+ */
+export function needsSurvey({ action }: Command, account: Account | undefined, now: EpochMs): boolean {
+  if (isCreditMark(action)) {
+    return false;
+  }
+  const refundCost = getRefundCost(action);
+  if (refundCost === undefined) {
+    return action.kind === "peek" || action.kind === "reset" || action.kind === "adjust";
+  }
+  return account === undefined || countUsage(account, [], now) < refundCost;
+}
+
+/** Returns the cost that an action refunds, or `undefined` if it is no refund. */
+function getRefundCost(action: CommandAction): number | undefined {
+  if (action.kind === "adjust") {
+    return isRefund(action) ? action.amount : undefined;
+  }
+  return action.kind === "refund" ? action.cost : undefined;
+}
+
+/**
+ * For a set count, asks every isolate that the owner knows to return its lease. Before the count is set,
+ * their reports settle all grants. Afterwards, the owner's replies give them the new count.
+ */
+export const addRecall = (
+  announcement: Announcement,
+  { leases }: Account,
+  action?: CommandAction,
+): Announcement =>
+  action?.kind === "adjust" && action.type === "set-count"
+    ? { ...announcement, recall: [...leases.all.keys()] }
+    : announcement;

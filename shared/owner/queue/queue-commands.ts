@@ -1,0 +1,250 @@
+/**
+ * The commands for queue slots: a caller requests a slot, polls for it with its ticket, or settles it. Each
+ * command is idempotent, because a ticket has one slot and a slot is settled once.
+ */
+import { ALGORITHMS } from "../../algorithms/table.ts";
+import type { QueueSlotResult } from "../../protocol/command-result.ts";
+import type { ActionByKind, CommandAction } from "../../protocol/commands.ts";
+import { REVOKE_TIMEOUT, type StatedLimit } from "../../protocol/messages.ts";
+import { getCapacity } from "../../rules/bounds/capacity.ts";
+import { LIMIT_MAX } from "../../rules/parsing/rule-schema.ts";
+import { after, type DurationMs, durationMs, type EpochMs, earlier, later, NEVER } from "../../time.ts";
+import type { Account } from "../account.ts";
+import { sumLots } from "../credits/balance.ts";
+import { chargeCredits, isSpendingCreditsEarly, refundCredits } from "../credits/credits.ts";
+import { contains } from "../credits/holds.ts";
+import { holdCredits } from "../credits/reservations.ts";
+import { createQuotaProbe } from "../leases/grant.ts";
+import { type AccountStep, servePending } from "../leases/lease-requests.ts";
+import { advanceAccount, chargeAccount, chargeSlots, rechargeDebt } from "../quota/charges.ts";
+import {
+  findEarliestFit,
+  getNextLimitChange,
+  getQuota,
+  getRetryTime,
+  getUsedQuota,
+  SLOT_RETRY_DELAY,
+} from "../quota/quota.ts";
+import { reduceCharge, takeExpiredSlot } from "./expired-slots.ts";
+import { getChargeTime, type QueueSlot } from "./slot-queue.ts";
+
+export type QueueAction = ActionByKind<"acquire" | "settle">;
+
+export const isQueueAction = (action: CommandAction): action is QueueAction =>
+  action.kind === "acquire" || action.kind === "settle";
+
+export interface QueueOutcome {
+  readonly step: AccountStep;
+  readonly slotResult: QueueSlotResult;
+}
+
+/**
+ * Returns how long the runtime layer keeps a call open whose caller has to wait. If the cost fits already, revoked
+ * leases get time to return.
+ */
+export const getCallWait = (
+  { waitMs }: ActionByKind<"acquire">,
+  { retryAt = NEVER }: QueueSlotResult,
+  now: EpochMs,
+): DurationMs => (retryAt > now ? waitMs : durationMs(Math.max(waitMs, REVOKE_TIMEOUT)));
+
+/** Returns the action that the runtime layer executes at the end of that wait, to get the call's reply. */
+export function buildFinalPoll(
+  action: ActionByKind<"acquire">,
+  elapsedMs: DurationMs,
+): ActionByKind<"acquire"> {
+  const { waitedMs, waitMs, remainingMs } = action;
+  return {
+    ...action,
+    waitMs: durationMs(0),
+    waitedMs: durationMs(waitedMs + elapsedMs),
+    ...(remainingMs !== undefined && {
+      remainingMs: durationMs(Math.max(0, remainingMs - elapsedMs)),
+      leaves: remainingMs <= waitMs,
+    }),
+  };
+}
+
+export function acquireSlot(
+  account: Account,
+  action: ActionByKind<"acquire">,
+  limit: StatedLimit,
+  now: EpochMs,
+): QueueOutcome {
+  const { ticket, cost, waitedMs, waitMs, remainingMs, holdMs, places, cameAt } = action;
+  const { queue } = account.leases;
+  // Top-ups can raise a quota above LIMIT_MAX, but a larger cost has been capped and must not fit.
+  const exceedsCapacity = cost > Math.min(getCapacity(getQuota(account)), LIMIT_MAX);
+  const slotRequest = {
+    ticket,
+    cost,
+    holdMs,
+    limit,
+    requestedAt: cameAt ?? after(now, durationMs(-waitedMs)),
+    givesUpAt: remainingMs === undefined ? undefined : after(now, remainingMs),
+    // Credits outlast the period of the grant, so they have to stay reserved until they are charged.
+    countsFromGrant: action.countsFromGrant === true && account.credits === undefined,
+  };
+  const previous = queue.find(ticket);
+  const isNew = previous === undefined;
+  const waitsOnlyForLeases =
+    waitMs === 0 && previous?.givesUpAt !== undefined && previous.givesUpAt <= previous.requestedAt;
+  const isQueueFull =
+    isNew &&
+    places !== undefined &&
+    (queue.getWaiting(now).length >= places || isTooFarBack(account, cost, slotRequest.givesUpAt, now));
+  const isQueued = !exceedsCapacity && !isQueueFull && queue.enqueue(slotRequest, waitMs, now);
+  const step = servePending(account, now);
+  const slot = queue.find(ticket);
+  if (slot !== undefined && slot.heldAt !== NEVER) {
+    const wasNotified = slot.isNotified;
+    confirmSlot(account, slot, now);
+    // Only a queued HTTP request has quota headers.
+    const refill = cameAt !== undefined && { retryAt: findRefillTime(account, cost, now) };
+    return {
+      step: { ...step, store: step.store || !wasNotified },
+      slotResult: { state: "held", ...refill },
+    };
+  }
+  const probe = createQuotaProbe(account, now);
+  // A caller that has been waiting keeps waiting, even if its slot was granted and expired before it could be
+  // notified. A caller that does not want to wait still waits for revoked leases. Otherwise it would be
+  // rejected although quota remains.
+  const isWaiting = isQueued && (waitMs > 0 || waitedMs > 0 || !isNew || probe.wouldFit(cost));
+  if (!isWaiting) {
+    queue.remove(ticket);
+  } else if (action.leaves === true && slot !== undefined) {
+    queue.leave(slot, now);
+  }
+  const keepsWaiting = isWaiting && (!waitsOnlyForLeases || probe.wouldFit(cost));
+  const retryAt = keepsWaiting || isQueueFull ? probe.fitsAt(cost) : findFitAfterRelease(account, cost, now);
+  return {
+    step: { ...step, store: step.store || (isNew && isWaiting) },
+    slotResult: { state: isWaiting ? "waits" : "none", retryAt: getRetryTime(account, cost, retryAt, now) },
+  };
+}
+
+/**
+ * True if a new request cannot get its slot in time, because the waiting callers take the quota that returns until then.
+ * It assumes that all reservations are released. Of a window algorithm's quota, it considers only one full limit.
+ */
+function isTooFarBack(account: Account, cost: number, givesUpAt: EpochMs | undefined, now: EpochMs): boolean {
+  const ahead = account.leases.queue.getWaitingCost(now);
+  if (ahead === 0 || givesUpAt === undefined) {
+    return false;
+  }
+
+  const quota = getQuota(account);
+  const needed = Math.min(ahead + cost, getCapacity(quota));
+  const fitsAt = findEarliestFit(account, needed, 0, now);
+
+  // A bucket passes its tokens on as they arrive, so the cost beyond its size takes a known time.
+  const hasSteadyRefill = ALGORITHMS[quota.algorithm].refillsEvenly && getNextLimitChange(account) === NEVER;
+  const refillMs = hasSteadyRefill ? ((ahead + cost - needed) * quota.grid.lengthMs) / quota.limit : 0;
+  return fitsAt + refillMs > givesUpAt;
+}
+
+/**
+ * Returns the retry time of a caller that does not wait. As for `limit`, reservations may be released at any moment.
+ * Open charges count, because they are rarely refunded.
+ */
+function findFitAfterRelease(account: Account, cost: number, now: EpochMs): EpochMs {
+  const fitsAt = findEarliestFit(account, cost, 0, now, account.leases.getOpenCharges(now));
+  return later(fitsAt, after(now, SLOT_RETRY_DELAY));
+}
+
+/** Returns when the client has more quota than now, and enough for `cost`, if all granted slots are charged. */
+function findRefillTime(account: Account, cost: number, now: EpochMs): EpochMs {
+  const used = getUsedQuota(account, now);
+  const needed = Math.max(cost, getCapacity(getQuota(account)) - used.cost + 1);
+  const reserved = account.leases.queue.getReservedUsage(now);
+  return earlier(used.resetAt, findEarliestFit(account, needed, 0, now, reserved));
+}
+
+/** Decides what pays for a granted slot, unless that has been decided. */
+function confirmSlot(account: Account, slot: QueueSlot, now: EpochMs): void {
+  chargeCredits(account, now);
+  if (!slot.isNotified) {
+    holdCredits(account, slot);
+  }
+  // The next pass over the queue revokes the leases.
+  if (isSpendingCreditsEarly(account, now)) {
+    account.leases.queue.wakeAt = now;
+  }
+}
+
+export function settleSlot(
+  account: Account,
+  { ticket, cost }: ActionByKind<"settle">,
+  now: EpochMs,
+): QueueOutcome {
+  const { policy, leases } = account;
+  advanceAccount(account, now);
+  const slot = leases.queue.find(ticket);
+  const isHeld = slot !== undefined && slot.heldAt !== NEVER;
+  if (isHeld) {
+    confirmSlot(account, slot, now);
+  }
+  leases.queue.remove(ticket);
+  const spent = isHeld && policy.atOnce !== true ? (cost ?? slot.cost) : 0;
+  // Only the cost beyond the slot's reservation becomes a debt. The rest fitted under the slot's own limit,
+  // which may be higher than the latest one.
+  const held = Math.min(spent, slot?.cost ?? 0);
+  if (isHeld) {
+    chargeSlots(account, [{ slot, at: getChargeTime(slot, now), cost: held }], now);
+  }
+  if (spent > held) {
+    chargeAccount(account, { at: now, cost: spent - held }, now, true);
+  }
+  if (isHeld && spent < slot.cost && ALGORITHMS[policy.algorithm].hasFixedWindows) {
+    rechargeDebt(account, now);
+  }
+  const isCorrected = slot === undefined && cost !== undefined && settleLate(account, ticket, cost, now);
+  const step = servePending(account, now);
+  return {
+    step: { ...step, store: step.store || slot !== undefined || isCorrected },
+    slotResult: { state: isHeld || isCorrected ? "settled" : "none" },
+  };
+}
+
+/**
+ * Refunds a slot whose reply was lost, and that expired before the retry arrived. Otherwise the caller would pay for two
+ * slots. Returns false if there is no such slot.
+ * @param sentAt when the first attempt was sent. An older slot belongs to an earlier use of the ticket.
+ */
+export function refundLostSlot(
+  account: Account,
+  { ticket, cameAt }: ActionByKind<"acquire">,
+  sentAt: EpochMs,
+  now: EpochMs,
+): boolean {
+  advanceAccount(account, now);
+  const isLost = account.leases.queue.expired.some(
+    (slot) => slot.ticket === ticket && slot.at >= (cameAt ?? sentAt),
+  );
+  return isLost && settleLate(account, ticket, 0, now);
+}
+
+/**
+ * Corrects the charge of an expired reservation to `cost`. Returns false if the ticket is unknown or was
+ * settled before.
+ */
+function settleLate(account: Account, ticket: string, cost: number, now: EpochMs): boolean {
+  const slot = takeExpiredSlot(account, ticket);
+  if (slot === undefined) {
+    return false;
+  }
+  if (cost > slot.cost) {
+    chargeAccount(account, { at: now, cost: cost - slot.cost }, now, true);
+  } else {
+    const refund = { at: slot.at, cost: slot.cost - cost };
+    // A reset has returned the period's own quota already, but no credits.
+    const period =
+      slot.at < account.forgivenUntil && account.credits?.periods.find((one) => contains(one, slot.at));
+    if (period) {
+      refund.cost = Math.min(refund.cost, sumLots(period.paid));
+    }
+    refundCredits(account, refund, () => reduceCharge(account, refund.at, refund.cost), now);
+  }
+  return true;
+}

@@ -1,0 +1,122 @@
+/** Charges usage to an account's log, including the leases and reservations that expire without a report. */
+
+import { ALGORITHMS } from "../../algorithms/table.ts";
+import type { Spending } from "../../spending.ts";
+import type { EpochMs } from "../../time.ts";
+import { durationMs } from "../../time.ts";
+import type { Account } from "../account.ts";
+import { getDebt, noteLateUsage } from "../credits/credits.ts";
+import { getEarlierShares } from "../credits/holds.ts";
+import { settleHolds } from "../credits/reservations.ts";
+import { rememberExpiredSlots } from "../queue/expired-slots.ts";
+import type { EndedSlot, ExpiredSlot } from "../queue/slot-queue.ts";
+import { getAlgorithm, splitIntoInstallments } from "./algorithms.ts";
+import { advanceWindow, backdateWindow } from "./first-request-window.ts";
+import { expireTemporaryLimits, getOwnLimit, getPeriodEnd, getQuota } from "./quota.ts";
+
+/**
+ * Adds usage to the account's usage log.
+ * @param carries if true, cost above the limit is carried over to later windows as debt
+ */
+export function chargeAccount(account: Account, spending: Spending, now: EpochMs, carries = false): void {
+  if (spending.at < account.forgivenUntil) {
+    return;
+  }
+  backdateWindow(account, spending.at, now);
+  const quota = getQuota(account);
+  account.grantRun = undefined;
+  const { slots } = account;
+  const { add } = getAlgorithm(quota);
+  if ((carries || quota.keepsDebt) && ALGORITHMS[quota.algorithm].refillsEvenly) {
+    add(slots, { ...spending, isDebt: true }, quota, now);
+    return;
+  }
+  const carriesDebt = carries || quota.carries === true;
+  // Under a limit of 0, no later window could pay a debt. The client owes credits instead.
+  const isPrepaid = account.credits !== undefined && getOwnLimit(account) === 0;
+  // The quota of an earlier period pays only for its own reservations.
+  const shares = quota.credits === undefined ? 0 : getEarlierShares(account);
+  const usable =
+    shares === 0 ? quota : { ...quota, limit: quota.limit - shares, topUp: (quota.topUp ?? 0) - shares };
+  // Open reservations will be charged to this period too. Otherwise its end would forgive that much of the debt.
+  const isCurrent =
+    carriesDebt && ALGORITHMS[quota.algorithm].hasFixedWindows && getPeriodEnd(quota, spending.at) > now;
+  const reserved = isCurrent ? Math.max(0, account.leases.queue.reservedCost - shares) : 0;
+  for (const part of carriesDebt && !isPrepaid
+    ? splitIntoInstallments(slots, spending, usable, reserved)
+    : [spending]) {
+    add(slots, part, quota, now);
+    noteLateUsage(account, part);
+  }
+}
+
+/** Charges a fixed window's debt again, so that the quota which has become free covers it, and only the rest is carried over. */
+export function rechargeDebt(account: Account, now: EpochMs): void {
+  const debt = getDebt(account, now);
+  if (debt === 0) {
+    return;
+  }
+  const end = getPeriodEnd(account.policy, now);
+  account.slots = account.slots.filter(({ at }) => at < end);
+  chargeAccount(account, { at: now, cost: debt }, now, true);
+}
+
+/** Charges the cost that queue slots have reserved, and returns the charges. */
+export function chargeSlots(
+  account: Account,
+  ended: readonly EndedSlot[],
+  now: EpochMs,
+): readonly ExpiredSlot[] {
+  if (account.credits !== undefined) {
+    return settleHolds(account, ended, now);
+  }
+  return ended.map(({ slot: { ticket }, ...spending }) => {
+    if (spending.cost > 0) {
+      backdateWindow(account, spending.at, now);
+    }
+    const quota = getQuota(account);
+    // The quota of an expired charge may have been granted again. That must not turn the charge into a debt.
+    const isOver = quota.carries === true && getAlgorithm(quota).count([], [spending], quota, now) === 0;
+    if (spending.cost > 0 && !isOver) {
+      chargeAccount(account, spending, now);
+    }
+    return { ticket, ...spending };
+  });
+}
+
+/**
+ * Expires the override, the leases and the unsettled reservations whose time is over. The result need not be
+ * stored, because a restarted owner derives the same from its row.
+ */
+export function advanceAccount(account: Account, now: EpochMs): void {
+  expireOverdue(account, now);
+  const { leases, policy } = account;
+  const isConcurrency = policy.atOnce === true;
+  // Concurrency slots are never charged. They count only while they may be held.
+  const windowMs = isConcurrency ? durationMs(0) : policy.grid.lengthMs;
+  // A token bucket would still count a reservation or a grant long after it was released.
+  const toCharge = leases.advance(windowMs, now, ALGORITHMS[policy.algorithm].refillsEvenly);
+  if (!isConcurrency) {
+    for (const spending of toCharge) {
+      chargeAccount(account, spending, now);
+    }
+  }
+}
+
+/**
+ * Expires an overdue override and overdue queue slots. Unsettled reservations are charged, and concurrency
+ * slots are freed.
+ */
+export function expireOverdue(account: Account, now: EpochMs): void {
+  // Requests do not renew their concurrency slots, so silence says nothing about those.
+  if (account.policy.atOnce !== true) {
+    account.leases.closeSilentReservations(now);
+  }
+  advanceWindow(account, now);
+  expireTemporaryLimits(account, now);
+  const overdue = account.leases.queue.expire(now);
+  if (account.policy.atOnce === true) {
+    return;
+  }
+  rememberExpiredSlots(account, chargeSlots(account, overdue, now), now);
+}

@@ -1,0 +1,49 @@
+/** The quota that a client's current period has of its own, without credits. */
+import { resolveLimit } from "../../protocol/limit.ts";
+import type { RulePolicy } from "../../protocol/policy.ts";
+import { after, type EpochMs } from "../../time.ts";
+import type { Account } from "../account.ts";
+import { type ClientQuota, getAlgorithm } from "./algorithms.ts";
+
+/**
+ * Whether an operator has set the limit to 0. Unlike a limit of 0 in a rule, a plan or the Worker's code,
+ * that also applies to credits.
+ */
+export const isSuspended = ({ override, change }: Account): boolean =>
+  override === undefined ? change?.limit === 0 : override.none === true && override.byCode !== true;
+
+/**
+ * Returns how much usage the current period pays for before credits do. A suspension does not make credits
+ * pay for late reports.
+ */
+export const getOwnLimit = (account: Account): number =>
+  readLimit(
+    getPeriodQuota(isSuspended(account) ? { ...account, override: undefined, change: undefined } : account),
+  );
+
+/** The policy with the limit that is in force, plus the period's top-ups. A limit of 0 denies access, so it stays 0. */
+export function getPeriodQuota(account: Account): ClientQuota {
+  const quota = getBaseQuota(account);
+  const topUp = account.topUp?.amount;
+  return topUp === undefined || quota.none === true ? quota : { ...quota, limit: quota.limit + topUp, topUp };
+}
+
+/** Returns when usage from the time `at` stops counting. For fixed windows, that is the end of the period. */
+export const getPeriodEnd = (policy: RulePolicy, at: EpochMs): EpochMs =>
+  after(at, getAlgorithm(policy).getLeaseMs(policy, at));
+
+/** The policy with the limit that is in force, without top-ups. */
+export function getBaseQuota({ policy, override, change, former }: Account): ClientQuota {
+  const quota = former.length === 0 ? policy : { ...policy, former };
+  if (override === undefined && change?.limit === undefined) {
+    return quota;
+  }
+  const overrideSource = override && {
+    [override.byCode === true ? "fromCode" : "override"]: readLimit(override),
+  };
+  const resolved = resolveLimit(quota, policy.grid.lengthMs, { ...overrideSource, change: change?.limit });
+  return override === undefined ? { ...resolved, isChanged: true } : resolved;
+}
+
+export const readLimit = ({ limit, none }: Pick<ClientQuota, "limit" | "none">): number =>
+  none === true ? 0 : limit;

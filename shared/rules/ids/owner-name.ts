@@ -1,0 +1,24 @@
+/**
+ * The name of the Durable Object that owns a key's counter. It depends only on the rule and the key, so all
+ * isolates reach the same owner.
+ */
+import type { KeyHash } from "../../protocol/policy.ts";
+import type { Rule } from "../rule.ts";
+
+/**
+ * The number of hex digits of the key's hash that select a shared owner. They are the last 32 bits, because
+ * the start of the hash (the tag) already determines the window offset.
+ */
+const SHARD_HEX_DIGITS = 8;
+
+/**
+ * Returns the name of the owner of `key`: a dedicated object, or with `owners = N` one of N shared objects.
+ * The name includes the rule's version, so a new version starts with new counters.
+ */
+export function getOwnerName(rule: Pick<Rule, "version" | "owners">, key: KeyHash): string {
+  if (rule.owners === 0) {
+    return `${rule.version}.${key}`;
+  }
+  const shard = Number.parseInt(key.slice(-SHARD_HEX_DIGITS), 16) % rule.owners;
+  return `${rule.version}.shared-${shard}`;
+}

@@ -1,0 +1,162 @@
+/** A middleware's request, with what the application's functions have supplied for each rule. */
+
+import type { ClientCalendar } from "../../calendar.ts";
+import type { KeyMessage } from "../../keys/key.ts";
+import type { RequestLimit } from "../../protocol/limit.ts";
+import { ClientAddress } from "../../request/address.ts";
+import type { RequestAttributes } from "../../request/attributes.ts";
+import { type HiddenIpCause, readCaller } from "../../request/caller.ts";
+import { isInUrl, isPreflight } from "../../request/preflight.ts";
+import { ceilCost, roundCost, toUnits } from "../costs/cost.ts";
+import {
+  type CountedRequest,
+  formatCustomKey,
+  getPreflightPrefix,
+  type KeyAmbiguity,
+  type KeyExtractor,
+  NETWORK_PREFIX_BITS,
+} from "./request-key.ts";
+
+/** What the application's functions have supplied for one rule. `undefined` selects the rule's own value. */
+export interface SuppliedValues {
+  readonly key?: string | undefined;
+  readonly cost?: number | undefined;
+  readonly limit?: RequestLimit | undefined;
+  /** The rule's calendar with the client's anchor. */
+  readonly calendar?: ClientCalendar | undefined;
+  /** True for a preflight if a function may give the actual request another key or limit. */
+  readonly identifiesCustomer?: boolean;
+}
+
+/** Returns true if this isolate knows that the client is over its limit. */
+export type OverLimitCheck = (ruleIndex: number, key: KeyMessage) => boolean;
+
+/** One request, whose keys and costs are extracted on demand. */
+export class ParsedRequest implements CountedRequest {
+  readonly attributes: RequestAttributes;
+  readonly client: ClientAddress = new ClientAddress();
+  /** The zone setting that hides the client's IP address, if there is one. */
+  readonly hiddenIpCause: HiddenIpCause | undefined;
+  /** It is set once the request's rules are known. */
+  isAllowListed = false;
+  /** The result of a cost function that is called once for all rules. */
+  sharedCost: number | undefined;
+  isAbandoned: CountedRequest["isAbandoned"];
+  readonly #extractors: readonly KeyExtractor[];
+  readonly #isOverLimit: OverLimitCheck | undefined;
+  /** By rule index. */
+  #supplied: Map<number, SuppliedValues> | undefined;
+  /** Set if the request looks like a preflight on arrival. Its keys must not change while it waits. */
+  readonly #preflightKeys: Map<number, string> | undefined;
+
+  constructor(
+    extractors: readonly KeyExtractor[],
+    attributes: RequestAttributes,
+    isOverLimit?: OverLimitCheck,
+  ) {
+    this.attributes = attributes;
+    this.hiddenIpCause = readCaller(this.client, attributes);
+    this.#extractors = extractors;
+    this.#isOverLimit = isOverLimit;
+    this.#preflightKeys = isPreflight(attributes) ? new Map() : undefined;
+  }
+
+  supply(ruleIndex: number, values: SuppliedValues): void {
+    this.#supplied ??= new Map();
+    this.#supplied.set(ruleIndex, values);
+  }
+
+  #getExtractor(ruleIndex: number): KeyExtractor {
+    return this.#extractors[ruleIndex] as KeyExtractor;
+  }
+
+  getKey(ruleIndex: number): KeyMessage {
+    return this.isPreflight ? this.getKeyText(ruleIndex) : this.#getBaseKey(ruleIndex);
+  }
+
+  getKeyText(ruleIndex: number): string {
+    const preflightKeys = this.isPreflight ? this.#preflightKeys : undefined;
+    const cached = preflightKeys?.get(ruleIndex);
+    if (cached !== undefined) {
+      return cached;
+    }
+    const text =
+      this.#getSuppliedKey(ruleIndex) ??
+      this.#getExtractor(ruleIndex).getKeyText(this.attributes, this.client);
+    if (preflightKeys === undefined) {
+      return text;
+    }
+    const isOverLimit = this.#isOverLimit?.(ruleIndex, this.#getBaseKey(ruleIndex)) === true;
+    const prefixed = getPreflightPrefix(isOverLimit) + text;
+    preflightKeys.set(ruleIndex, prefixed);
+    return prefixed;
+  }
+
+  #getSuppliedKey(ruleIndex: number): string | undefined {
+    const key = this.#supplied?.get(ruleIndex)?.key;
+    return key === undefined ? undefined : formatCustomKey(key);
+  }
+
+  #getBaseKey(ruleIndex: number): KeyMessage {
+    return (
+      this.#getSuppliedKey(ruleIndex) ?? this.#getExtractor(ruleIndex).getKey(this.attributes, this.client)
+    );
+  }
+
+  findAmbiguity(ruleIndex: number): KeyAmbiguity | undefined {
+    if (this.#supplied?.get(ruleIndex)?.key !== undefined) {
+      return undefined;
+    }
+    return this.#getExtractor(ruleIndex).findAmbiguity(this.attributes);
+  }
+
+  get isPreflight(): boolean {
+    return this.#preflightKeys !== undefined && !this.attributes.hasCredentials;
+  }
+
+  getUrlKey(ruleIndex: number): KeyMessage | undefined {
+    const key = this.#supplied?.get(ruleIndex)?.key;
+    const hasKeyInUrl =
+      key === undefined
+        ? this.#getExtractor(ruleIndex).hasKeyInUrl(this.attributes)
+        : isInUrl(key, this.attributes);
+    return hasKeyInUrl ? this.#getBaseKey(ruleIndex) : undefined;
+  }
+
+  isFreePreflight(ruleIndex: number): boolean {
+    const identifiesCustomer = this.#supplied?.get(ruleIndex)?.identifiesCustomer === true;
+    return this.#getExtractor(ruleIndex).isFreePreflight(this.attributes, identifiesCustomer);
+  }
+
+  isSkipped(ruleIndex: number): boolean {
+    return this.#getExtractor(ruleIndex).isSkipped(this.attributes);
+  }
+
+  getLimit(ruleIndex: number): RequestLimit {
+    return this.#supplied?.get(ruleIndex)?.limit ?? "rule";
+  }
+
+  getCalendar(ruleIndex: number): ClientCalendar | undefined {
+    return this.#supplied?.get(ruleIndex)?.calendar;
+  }
+
+  listAddresses(): readonly ClientAddress[] {
+    return [this.client];
+  }
+
+  getNetwork(): KeyMessage {
+    return this.client.toKey(NETWORK_PREFIX_BITS);
+  }
+
+  getCost(ruleIndex: number): number {
+    const extractor = this.#getExtractor(ruleIndex);
+    const supplied = this.sharedCost ?? this.#supplied?.get(ruleIndex)?.cost;
+    const cost = extractor.cost ?? extractor.getCost(this.attributes);
+    if (supplied === undefined) {
+      return cost;
+    }
+    return extractor.cost === undefined
+      ? roundCost(cost * ceilCost(supplied))
+      : toUnits(extractor.rule, supplied);
+  }
+}

@@ -1,0 +1,110 @@
+/**
+ * Rules by name: the option `rules` of `createLimiter`, and the variable RULES. This file holds the defaults
+ * of such rules, so that a rule means the same in both places, and to the Worker and the command line alike:
+ *
+ * - The property's name is the rule's name.
+ * - A rule without `match` counts only the calls and middlewares that name it.
+ * - A limit of 10 or less is exact, and so is a quota per calendar day, week, month or year.
+ * - A rule for GET also covers HEAD, because routers run the GET handler for it.
+ * - The caller chooses the plan, unless `limits.by` names another source.
+ *
+ * The deprecated list form of RULES has none of these defaults.
+ */
+import { isConcurrencyLimit } from "../../algorithms/table.ts";
+import { CALENDAR_UNITS } from "../../calendar.ts";
+import { omitUndefined } from "../../table.ts";
+import { isTable, PLAN_PATTERNS_FIELD, PLAN_SELECTOR_FIELD } from "./rule-schema.ts";
+
+/** Up to this limit a rule is exact by default. Otherwise five login attempts would become five in each isolate. */
+export const EXACT_LIMIT_MAX = 10;
+
+/** One rule as it is configured, by field name. */
+export type RawRule = Readonly<Record<string, unknown>>;
+
+/** Unvalidated rules by name. */
+export type RuleTable = Readonly<Record<string, unknown>>;
+
+/** False for a list, and for a single rule without a name such as `{ limit: 5, window: "1m" }`. */
+export const isRuleTable = (value: unknown): value is RuleTable =>
+  isTable(value) && typeof value.limit !== "number" && Object.values(value).some(isTable);
+
+/** Returns the fields of a rule, or `undefined` if the table has no such rule. */
+export function getDefinition(table: RuleTable, name: string): RawRule | undefined {
+  const definition = Object.hasOwn(table, name) ? table[name] : undefined;
+  return isTable(definition) ? definition : undefined;
+}
+
+/**
+ * Converts a table to a list with explicit defaults. Never throws. Invalid values are passed on, so that the
+ * parser reports them.
+ */
+export function toRawRules(table: RuleTable): readonly unknown[] {
+  return Object.entries(table).map(([name, definition]) =>
+    isTable(definition) ? applyDefaults(name, omitUndefined(definition)) : definition,
+  );
+}
+
+/** True unless the rule sets its own accuracy. A concurrency limit is always exact. */
+export const hasDefaultAccuracy = ({
+  exact,
+  threshold,
+  grace,
+  strict,
+  excess_max,
+  algorithm,
+}: RawRule): boolean =>
+  (exact ?? threshold ?? grace ?? strict ?? excess_max) === undefined && !isConcurrencyLimit(algorithm);
+
+/**
+ * Returns the name of the table's only rule if it has no `match`. A middleware that names no rules applies
+ * that rule to every request, as it did in version 0.2.0. The Worker and `onecount check` warn about this.
+ */
+export function findImplicitRule(table: RuleTable): string | undefined {
+  const [name, ...others] = Object.keys(table);
+  if (name === undefined || others.length > 0) {
+    return undefined;
+  }
+  return getDefinition(table, name)?.match === undefined ? name : undefined;
+}
+
+function applyDefaults(name: string, rule: RawRule): RawRule {
+  const { match = false, limits } = rule;
+  return {
+    ...rule,
+    name,
+    match: coverHead(match),
+    ...(isTable(limits) && {
+      limits: { [PLAN_SELECTOR_FIELD]: "code", ...omitUndefined(limits) },
+    }),
+    ...(hasDefaultAccuracy(rule) && (hasSmallLimit(rule) || isLongQuota(rule)) && { threshold: 1 }),
+  };
+}
+
+/**
+ * Such a window outlasts most isolates. With a local allowance, a client whose few requests always reach new
+ * isolates would never be counted.
+ */
+const isLongQuota = ({ window }: RawRule): boolean =>
+  window !== "hour" && CALENDAR_UNITS.some((unit) => unit === window);
+
+/** The threshold applies to all plans of a rule, so one small plan makes the whole rule exact. */
+function hasSmallLimit({ limit, burst, limits }: RawRule): boolean {
+  const plans = isTable(limits) ? limits : {};
+  const patterns = plans[PLAN_PATTERNS_FIELD];
+  return [limit, burst, ...Object.values(plans), ...Object.values(isTable(patterns) ? patterns : {})].some(
+    (value) => typeof value === "number" && value >= 1 && value <= EXACT_LIMIT_MAX,
+  );
+}
+
+function coverHead(conditions: unknown): unknown {
+  if (!isTable(conditions)) {
+    return conditions;
+  }
+  const { methods, not } = conditions;
+  const lacksHead = Array.isArray(methods) && methods.includes("GET") && !methods.includes("HEAD");
+  return {
+    ...conditions,
+    ...(lacksHead && { methods: [...methods, "HEAD"] }),
+    ...(not !== undefined && { not: Array.isArray(not) ? not.map(coverHead) : coverHead(not) }),
+  };
+}

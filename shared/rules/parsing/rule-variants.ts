@@ -1,0 +1,195 @@
+/** Turns one valid rule configuration into `Rule`s: applies the defaults, and adds the plans and the candidate. */
+
+import {
+  ALGORITHMS,
+  DEFAULT_ALGORITHM,
+  findAlgorithm,
+  isConcurrencyLimit,
+  toOwnerAlgorithm,
+} from "../../algorithms/table.ts";
+import { withLimit } from "../../protocol/limit.ts";
+import { omitUndefined } from "../../table.ts";
+import { type DurationMs, durationMs } from "../../time.ts";
+import { getMaxLimit } from "../bounds/capacity.ts";
+import { getAutoThresholdAndGrace, getDefaultGrace, getDefaultThreshold } from "../bounds/threshold.ts";
+import { computeVersion } from "../ids/rule-hash.ts";
+import { EVERY_PATH } from "../matching/path-pattern.ts";
+import { formatValuePattern, isPattern } from "../matching/value-pattern.ts";
+import type { Conditions, ResponseCondition, Rule, RuleAction } from "../rule-types.ts";
+import { resolveCalendarWindow } from "./calendar-window.ts";
+import type { ConditionsConfig, RuleConfig } from "./rule-fields.ts";
+import { STRICT_SOURCES } from "./rule-problem.ts";
+import { EXCESS_DEFAULT, IPV4_PREFIX_MAX, RESPONSE_JSON_PREFIX } from "./rule-schema.ts";
+
+/** The suffix of a candidate's name. */
+export const CANDIDATE_SUFFIX = ".candidate";
+
+/**
+ * A token bucket that refills faster than this gets no automatic leases. It would overflow during a revocation, and the
+ * client would lose those tokens. Windows are never this short.
+ */
+const LEASED_REFILL_MIN: DurationMs = durationMs(500);
+
+/** Splits a configured rule into its variants: one without a plan, one for each plan, and the candidate. */
+export function buildVariants(config: RuleConfig, build = buildRule): readonly Rule[] {
+  const { limits, candidate } = config;
+  const rules: Rule[] = [];
+  if (limits === undefined) {
+    rules.push(build(config));
+  } else {
+    const { by, plans } = limits;
+    const names = Object.keys(plans);
+    rules.push(build(config, { plan: { by, name: undefined, others: names } }));
+    names.forEach((plan, index) => {
+      const matching = isPattern(plan) ? { like: plan, others: names.slice(0, index) } : { others: [] };
+      const planInfo = { by, name: formatValuePattern(plan), ...matching };
+      rules.push(build({ ...config, limit: plans[plan] as number }, { plan: planInfo }));
+    });
+  }
+  if (candidate !== undefined) {
+    const { limit, window } = candidate;
+    const name = config.name + CANDIDATE_SUFFIX;
+    rules.push(
+      buildRule({ ...config, name, limit, window, mode: "shadow", deny: [] }, { isCandidate: true }),
+    );
+  }
+  return rules;
+}
+
+/**
+ * Builds the variants of a rule with a stable id. All limits of a token bucket then share one row. A bucket
+ * with a limit of 0 therefore stays a bucket, and a plan's burst scales with its limit. Each variant still
+ * has the version that it has without ids.
+ */
+export function buildSharedVariants(config: RuleConfig): readonly Rule[] {
+  return buildVariants(config, (variant, variantFields) => {
+    const rule = buildRule(variant, variantFields);
+    const algorithm = toOwnerAlgorithm(config.algorithm);
+    if (!ALGORITHMS[algorithm].refillsEvenly) {
+      return rule;
+    }
+    if (rule.limit === 0) {
+      return { ...rule, algorithm };
+    }
+    if (config.burst === undefined || config.limit === 0) {
+      return rule;
+    }
+    const scaled = withLimit({ limit: config.limit, burst: config.burst }, rule.limit).burst;
+    const burst = Math.min(scaled, getMaxLimit(rule, rule.window));
+    return { ...buildRule({ ...variant, burst }, variantFields), version: rule.version };
+  });
+}
+
+/** With a limit of 0, a token bucket cannot refill, and isolates must have no local allowance. */
+const applyZeroLimit = (config: RuleConfig): RuleConfig => ({
+  ...config,
+  algorithm: findAlgorithm(config.algorithm)?.refillsEvenly ? DEFAULT_ALGORITHM : config.algorithm,
+  burst: 0,
+  threshold: 1,
+  lease: 0,
+});
+
+function buildRule(input: RuleConfig, variantFields: Pick<Rule, "plan" | "isCandidate"> = {}): Rule {
+  const config = resolveCalendarWindow(input.limit > 0 ? input : applyZeroLimit(input));
+  const { name, limit, window, calendar, algorithm, deadline, align, spread, mode, missing, allow, deny } =
+    config;
+  const burst = config.burst ?? limit;
+  const { not, ...match } = config.match;
+  const [blockFor, ...blockAgain] = [config.block_for].flat();
+  const allowance = config.strict === false ? resolveThresholdAndGrace(config) : { threshold: 1, grace: 0 };
+  const rule = {
+    match: {
+      ...toConditions(match),
+      paths: config.match.path ?? [EVERY_PATH],
+      ...(not !== undefined && { not: Array.isArray(not) ? not.map(toConditions) : toConditions(not) }),
+    },
+    key: config.key,
+    missing,
+    ipv6Prefix: config.ipv6_prefix,
+    ...(config.ipv4_prefix < IPV4_PREFIX_MAX && { ipv4Prefix: config.ipv4_prefix }),
+    limit,
+    window,
+    ...(calendar !== undefined && { calendar }),
+    ...allowance,
+    ...(config.threshold === undefined && allowance.threshold > 1 && { claimsLate: true as const }),
+    ...(config.threshold === "auto" && { excessMax: config.excess_max ?? EXCESS_DEFAULT }),
+    lease: config.lease === "auto" && burst * window < limit * LEASED_REFILL_MIN ? 0 : config.lease,
+    algorithm: toOwnerAlgorithm(algorithm),
+    ...(isConcurrencyLimit(algorithm) && { atOnce: true as const }),
+    burst,
+    ...toCostFields(config.cost),
+    ...(config.count !== undefined && { count: toResponseCondition(config.count) }),
+    ...variantFields,
+    blockFor,
+    ...(blockAgain.length > 0 && { blockAgain: blockAgain as DurationMs[] }),
+    ...(config.warn_at !== undefined && { warnAt: config.warn_at }),
+    ...(config.over === "wait" && { waitMax: config.wait_max }),
+    owners: config.owners ?? 0,
+    onFailure: config.on_failure,
+    deadline,
+    align,
+    strict: config.strict === true ? STRICT_SOURCES : Number(config.strict),
+    spread,
+    mode,
+    allow,
+    deny,
+    action: toAction(config.action),
+    ...(config.usage && { usage: true as const }),
+  };
+  // A strict rule is hashed with its configured threshold, not with 1. Changing that would change the
+  // versions of existing rules and reset their counters.
+  const version = computeVersion(
+    config.strict === false ? rule : { ...rule, ...resolveThresholdAndGrace(config) },
+  );
+  return { name, version, ...rule };
+}
+
+// The limit of a plan or candidate may be below the configured threshold, so the threshold is capped here.
+// The default threshold is also capped at the burst, so that an isolate allows no more at once than a full
+// bucket holds.
+function resolveThresholdAndGrace(config: Omit<RuleConfig, "window">): Pick<Rule, "threshold" | "grace"> {
+  const { algorithm, limit, burst = limit, excess_max: excessMax = EXCESS_DEFAULT } = config;
+  const { grace = config.strict === false ? "auto" : 0 } = config;
+  const maxCost = Math.min(limit, burst);
+  if (config.threshold === "auto") {
+    return getAutoThresholdAndGrace(
+      { algorithm: toOwnerAlgorithm(algorithm), limit, excessMax },
+      maxCost,
+      grace,
+    );
+  }
+  const threshold = Math.max(1, Math.min(config.threshold ?? getDefaultThreshold(maxCost), limit));
+  // The guarantee requires that an isolate's local allowance never exceeds what an owner could grant.
+  const graceHeadroom = Math.max(0, maxCost - (threshold - 1));
+  return { threshold, grace: Math.min(graceHeadroom, grace === "auto" ? getDefaultGrace(threshold) : grace) };
+}
+
+const toConditions = ({ path: paths, ...others }: ConditionsConfig): Conditions =>
+  omitUndefined({ paths, ...others });
+
+function toResponseCondition(count: NonNullable<RuleConfig["count"]>): ResponseCondition {
+  if (typeof count !== "string") {
+    return omitUndefined(count);
+  }
+  return { status: count === "failures" ? [4, 5] : [2, 3], shorthand: count };
+}
+
+function toCostFields(cost: RuleConfig["cost"]): Pick<Rule, "cost" | "costBy" | "costAfter"> {
+  if (typeof cost === "number") {
+    return { cost };
+  }
+  const { by, max, hold = 1 } = cost;
+  if (by.startsWith(RESPONSE_JSON_PREFIX)) {
+    return { cost: hold, costAfter: { field: by.slice(RESPONSE_JSON_PREFIX.length), max } };
+  }
+  const headerCost = { header: by.slice(by.indexOf(":") + 1), max };
+  return by.startsWith("header:") ? { cost: 1, costBy: headerCost } : { cost: hold, costAfter: headerCost };
+}
+
+function toAction(action: RuleConfig["action"]): RuleAction {
+  if (action.kind === "tag") {
+    return action;
+  }
+  const { status, body, content_type: contentType } = action;
+  return { kind: "deny", status, ...omitUndefined({ body, contentType }) };
+}

@@ -1,0 +1,17 @@
+/** Extracts the rules from a variable, an option or a file. */
+import { tryParseJson } from "../../json.ts";
+import { isTable } from "./rule-schema.ts";
+
+/**
+ * Accepts a table of rules by name or a list, either of them under `rules` or `RULES`, or one of these as
+ * JSON text. Anything else is returned unchanged, so that `parseRules` can report the problem.
+ */
+export function extractRules(raw: unknown): unknown {
+  const parsed = typeof raw === "string" ? tryParseJson(raw, raw) : raw;
+  if (!isTable(parsed)) {
+    return parsed;
+  }
+  const { rules = parsed.RULES } = parsed;
+  // A table may have a rule that is named "rules".
+  return isTable(rules) && typeof rules.limit === "number" ? parsed : (rules ?? parsed);
+}

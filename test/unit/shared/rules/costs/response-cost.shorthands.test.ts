@@ -1,0 +1,33 @@
+/** `count = "failures"` and `count = "successes"`. */
+import { expect, it } from "vitest";
+import { isCounted } from "../../../../../shared/rules/costs/response-cost.ts";
+import { formatProblem, parseRules, parseRuleTable, type Rule } from "../../../../../shared/rules/rule.ts";
+
+const LOGIN = { match: { path: "/login" }, limit: 5, window: "15m" };
+
+const parseListed = (count: unknown): Rule =>
+  parseRules([{ name: "login", ...LOGIN, count }]).rules[0] as Rule;
+const parseNamed = (count: unknown): Rule => parseRuleTable({ login: { ...LOGIN, count } }).rules[0] as Rule;
+
+it.each([
+  ["failures", [400, 401, 599, 999]],
+  ["successes", [101, 200, 302, 399]],
+])("%s counts the statuses %j", (count, expected) => {
+  const condition = parseNamed(count).count ?? {};
+  const statuses = [101, 200, 302, 399, 400, 401, 599, 999];
+  expect(statuses.filter((status) => isCounted(condition, { status, header: () => null }))).toEqual(expected);
+});
+
+it("a rule keeps its counters if it changes to a shorthand", () => {
+  expect(parseNamed("failures").version).toBe(parseNamed({ status: [401, 502] }).version);
+  // Without a stable id, only the same condition has the same version.
+  expect(parseListed("failures").version).toBe(parseListed({ status: ["4xx", "5xx"] }).version);
+  expect(parseListed("successes").version).toBe(parseListed({ status: ["2xx", "3xx"] }).version);
+});
+
+it("another word is an error that lists the valid ones", () => {
+  const parsed = parseRuleTable({ login: { ...LOGIN, count: "failure" } });
+  expect(parsed.ok || parsed.problems.map(formatProblem)).toEqual([
+    expect.stringMatching(/count: expected "failures", "successes", or an object .*, got "failure"/),
+  ]);
+});

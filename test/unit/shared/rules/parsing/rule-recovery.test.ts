@@ -1,0 +1,82 @@
+/** Which rules stay in force if some are invalid. */
+import { describe, expect, test } from "vitest";
+import { RULES_MAX } from "../../../../../shared/rules/parsing/rule-schema.ts";
+import { parseRules } from "../../../../../shared/rules/rule.ts";
+import { LOGIN } from "../rule-fixtures.ts";
+
+function parseNames(rules: unknown): { names: readonly string[]; skipped: readonly string[] } {
+  const parsed = parseRules(rules);
+  return { names: parsed.rules.map(({ name }) => name), skipped: parsed.ok ? [] : parsed.skippedRules };
+}
+
+describe("an invalid optional field", () => {
+  test.each([
+    { threshold: 21 },
+    { treshold: 1, threshold: 0 },
+    { strict: "yes" },
+    { algorithm: "sliding", burst: 50 },
+    { cost: { by: "ip", max: 5 } },
+    { candidate: { limit: 0, window: "1m" } },
+    { action: { kind: "deny", status: 200 } },
+    { deny: ["192.0.2.0/33"] },
+    { grace: 100, lease: 2, owners: 3, deadline: "1y" },
+  ])("falls back to its default, unless the rule also has an unknown field: %j", (fields) => {
+    const parsed = parseRules([{ ...LOGIN, ...fields }]);
+    expect(parsed.ok).toBe(false);
+    const isUnknown = "treshold" in fields;
+    expect(parsed.rules).toEqual(isUnknown ? [] : parseRules([LOGIN]).rules);
+  });
+
+  test("does not affect the valid values next to it", () => {
+    const valid = { ...LOGIN, deny: ["192.0.2.1", "192.0.2.2"], action: { kind: "tag", header: "x-a" } };
+    const deny = ["192.0.2.1", "192.0.2.300", "192.0.2.2"];
+    const { rules } = parseRules([{ ...valid, deny, action: { ...valid.action, colour: "red" } }]);
+    expect(rules).toEqual(parseRules([valid]).rules);
+  });
+});
+
+describe("a rule is skipped, and the others stay in force, if it has", () => {
+  test.each([
+    ["an invalid limit", { limit: -1 }],
+    ["an invalid window", { window: "1y" }],
+    ["an invalid match", { match: { path: "login" } }],
+    ["an invalid key", { key: ["user"] }],
+    ["an invalid plan", { limits: { by: "country", DE: -1 } }],
+    ["an invalid mode", { mode: "Shadow" }],
+    ["an invalid action", { action: { kind: "TAG" } }],
+    ["an unknown field", { path: "/login" }],
+  ])("%s: %j", (_name, fields) => {
+    const rules = [
+      { ...LOGIN, ...fields },
+      { ...LOGIN, name: "other" },
+    ];
+    expect(parseNames(rules)).toEqual({ names: ["other"], skipped: ["login"] });
+  });
+
+  test("the wrong type", () => {
+    expect(parseNames([5, LOGIN])).toEqual({ names: ["login"], skipped: ["#1"] });
+    expect(parseNames("rules")).toEqual({ names: [], skipped: ["RULES"] });
+    expect(parseNames([])).toEqual({ names: [], skipped: ["RULES"] });
+  });
+});
+
+test("a rule with a missing, invalid or duplicate name is named after its position", () => {
+  const { name: _, ...nameless } = LOGIN;
+  const rules = [
+    LOGIN,
+    { ...LOGIN, limit: 5 },
+    { ...nameless, limit: 6 },
+    { ...LOGIN, name: "a b", limit: 7 },
+  ];
+  expect(parseNames(rules)).toEqual({ names: ["login", "#2", "#3", "#4"], skipped: [] });
+});
+
+test("if there are too many rules or plans, the first ones stay in force", () => {
+  const many = Array.from({ length: 100_000 }, (_, at) => ({ ...LOGIN, name: `r${at}` }));
+  const { names, skipped } = parseNames(many);
+  expect(names).toHaveLength(RULES_MAX);
+  expect(skipped).toEqual([`#${RULES_MAX + 1} and all after it`]);
+  const plans = Object.fromEntries(Array.from({ length: 16 }, (_, at) => [`p${at}`, at + 1]));
+  const planned = many.slice(0, 20).map((rule) => ({ ...rule, limits: { by: "header:x-plan", ...plans } }));
+  expect(parseNames(planned).skipped).toEqual(["r15", "r16", "r17", "r18", "r19"]);
+});

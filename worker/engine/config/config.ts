@@ -1,0 +1,434 @@
+/** Builds a limiter from bindings, variables and options, or lists everything that is wrong with them. */
+
+import { type ObjectNamespaces, resolveNamespaces } from "../../../coordinator/objects.ts";
+import {
+  describeInvalidVariable,
+  type Env,
+  findInvalidVariables,
+  isEnabled,
+  omitVariables,
+} from "../../../platform/env.ts";
+import { getTestHooks } from "../../../platform/test-hooks.ts";
+import { HEADER_STYLES, type HeaderStyle } from "../../../shared/headers.ts";
+import type { TableSize } from "../../../shared/isolate/clients/client-table.ts";
+import { describeShortSecret, describeWeakTokens, NO_KEY_SECRET } from "../../../shared/keys/weak-secrets.ts";
+import { parseTrustedProxies, type TrustedProxies } from "../../../shared/request/proxies.ts";
+import type { RuleIds } from "../../../shared/rules/ids/rule-ids.ts";
+import { addSiteAllowList, parseSiteAllowList } from "../../../shared/rules/lists/site-allow-list.ts";
+import { findImplicitRule, type RuleTable } from "../../../shared/rules/parsing/rule-table.ts";
+import { formatProblem, type ParsedRules, parseRules, type Rule } from "../../../shared/rules/rule.ts";
+import { isSecretBinding } from "../../../shared/rules/variables/variable-kinds.ts";
+import { findVariableProblems, formatVariableProblem } from "../../../shared/rules/variables/variables.ts";
+import type { EpochMs } from "../../../shared/time.ts";
+import { canHaveCredits } from "../credits/unused-credits.ts";
+import type { Plugin } from "../hooks/plugin.ts";
+import { findPluginProblems, type PluginList, parsePlugins } from "../hooks/plugin-list.ts";
+import type { LimiterPlugins } from "../hooks/plugin-runner.ts";
+import { Limiter, precompileRules } from "../limiter.ts";
+import { logConfigProblems, logFault, writeLog } from "../log.ts";
+import type { WaitUntilContext } from "../owners/wait-until.ts";
+import { loadPlatform, type Platform } from "../platform.ts";
+import { SuspendedLimiter } from "../suspended-limiter.ts";
+import type { RuleUses } from "../warnings/rule-uses.ts";
+import { type CorsPolicy, findCorsProblems, parseCorsOrigins } from "./cors-policy.ts";
+import { type KeySecrets, loadKeySecrets } from "./key-secrets.ts";
+import { isLocalServer } from "./local-server.ts";
+import {
+  readIds,
+  readRules,
+  readRuleTable,
+  readVariable,
+  selectRawRules,
+  startupSettings,
+} from "./rule-reader.ts";
+import { type DerivedSecrets, deriveSecret } from "./secret.ts";
+import type { Settings } from "./settings.ts";
+import { describeMissingObjects } from "./undeclared.ts";
+
+export type ResolvedConfig = {
+  /** The bindings that the configuration was built from. */
+  readonly bindings: Env;
+  readonly plugins: PluginList;
+  /**
+   * Creates a limiter for a plug-in's own rules. It gets no variables and no observers, because those apply only to the
+   * user's rules.
+   */
+  readonly createInternalLimiter: (rules: readonly Rule[], table: TableSize) => Limiter;
+  /**
+   * The variables whose value has the wrong type. Remove them from a request's `env` with `omitVariables`.
+   */
+  readonly unusable: readonly (keyof Env)[];
+  readonly getBackgroundContext: Platform["getBackgroundContext"];
+  /** The Durable Objects: those that are bound, or else the Worker's own exports. */
+  readonly objects: Partial<ObjectNamespaces>;
+  readonly headers: HeaderStyle;
+  /** The origins that may read a rejection (CORS). */
+  readonly cors: CorsPolicy;
+  readonly proxies: TrustedProxies | undefined;
+  /** The settings from which this configuration was built. */
+  readonly settings: Settings;
+  /** The fields of the rules as they are written, except for rules in list form. */
+  readonly ruleTable: RuleTable;
+  /** A readable message for each configuration problem. */
+  readonly problems: readonly string[];
+} & (
+  | {
+      readonly ok: true;
+      readonly limiter: Limiter;
+      /** The invalid rules that were skipped. The other rules still apply. */
+      readonly skippedRules: readonly string[];
+      /** What the limiter was built from, besides its rules. */
+      readonly parts: {
+        readonly env: Env;
+        readonly secrets: DerivedSecrets;
+        readonly plugins: LimiterPlugins;
+      };
+    }
+  | {
+      readonly ok: false;
+      /** Applies `on_failure`, if the only obstacle is a Secrets Store that could not be read. That may pass. */
+      readonly limiter?: SuspendedLimiter;
+    }
+);
+
+export type WorkingConfig = Extract<ResolvedConfig, { readonly ok: true }>;
+
+/** The inputs of a configuration that have to be awaited. */
+interface LoadedInputs extends Platform {
+  readonly keySecrets: KeySecrets;
+  readonly secrets: DerivedSecrets;
+}
+
+async function loadInputs(keySecrets: KeySecrets): Promise<LoadedInputs> {
+  // Failed token attempts are counted even without a limiter. If the configured key cannot be read, they are
+  // hashed with a random key, never with the public default.
+  const secret = keySecrets.ok ? keySecrets.keySecret : crypto.randomUUID();
+  const secrets = { keys: await deriveSecret("keys", secret), audit: await deriveSecret("sample", secret) };
+  return { ...(await loadPlatform()), keySecrets, secrets };
+}
+
+/**
+ * Builds the limiter. Call it within a request, because random numbers are not available in the
+ * global scope. Each valid rule applies, even if other rules are invalid.
+ *
+ * If KEY_SECRET or a stored TRUSTED_PROXIES cannot be read, nothing is counted. The default key is public
+ * and maps to different counters. Without the list of proxies, all clients behind a proxy would share one
+ * counter.
+ */
+export async function buildConfig(
+  bindings: Env,
+  settings: Settings = {},
+  parsed: ParsedRules = parseRules(selectRawRules(bindings, settings), undefined, readIds(bindings).ids),
+): Promise<ResolvedConfig> {
+  const inputs = await loadInputs(await loadKeySecrets(bindings));
+  return assembleConfig(bindings, settings, parsed, inputs, parsePlugins(settings.plugins));
+}
+
+function assembleConfig(
+  bindings: Env,
+  settings: Settings,
+  parsed: ParsedRules,
+  { keySecrets, secrets, exported, getBackgroundContext }: LoadedInputs,
+  plugins: PluginList,
+): ResolvedConfig {
+  const invalidNames = findInvalidVariables(bindings).filter((name) => !settings.unread?.includes(name));
+  // A variable that is null counts as not set. `loadKeySecrets` reports KEY_SECRET.
+  const problems = invalidNames
+    .filter((name) => bindings[name] !== null && name !== "KEY_SECRET")
+    .map((name) => describeInvalidVariable(name, bindings[name]));
+  if (!keySecrets.ok) {
+    problems.push(...keySecrets.problems.map((problem) => `${problem}; no rule applies until this is fixed`));
+  }
+  const validEnv = omitVariables(bindings, invalidNames);
+  const objects = resolveNamespaces(getTestHooks()?.bindObjects(validEnv, exported) ?? validEnv, exported);
+  const env = { ...validEnv, ...objects };
+  // An unknown jurisdiction also leaves no namespaces, but it is reported separately.
+  if (objects.KEY_OWNER === undefined && !("KEY_OWNER" in objects)) {
+    problems.push(describeMissingObjects());
+  }
+  if (!parsed.ok) {
+    problems.push(...parsed.problems.map(formatProblem));
+  }
+  problems.push(...readIds(bindings).problems.map(formatVariableProblem));
+  const style = settings.headers ?? env.HEADERS;
+  const corsOrigins = settings.corsOrigins ?? env.CORS_ORIGINS;
+  const { proxies, problems: proxyProblems } = parseTrustedProxies(
+    keySecrets.ok ? keySecrets.trustedProxies : undefined,
+  );
+  const allowLists = [parseSiteAllowList(settings.allow, "allow"), parseSiteAllowList(env.ONECOUNT_ALLOW)];
+  const invalidValues = [
+    ...findVariableProblems({ ...env, HEADERS: style }),
+    ...findCorsProblems(corsOrigins),
+    ...proxyProblems,
+    ...allowLists.flatMap((list) => list.problems),
+  ];
+  problems.push(...invalidValues.map(formatVariableProblem), ...(settings.problems ?? []));
+  problems.push(...findPluginProblems(plugins, parsed.rules));
+  const common = {
+    bindings,
+    plugins,
+    createInternalLimiter: (ownRules: readonly Rule[], table: TableSize) => {
+      const { KEY_OWNER, REGION_HUB } = env;
+      return new Limiter({ KEY_OWNER, REGION_HUB }, ownRules, secrets, { builtIn: plugins.builtIn }, table);
+    },
+    unusable: invalidNames,
+    getBackgroundContext,
+    objects,
+    headers: HEADER_STYLES.find((known) => known === style) ?? settings.defaultHeaders ?? "draft-10",
+    cors: parseCorsOrigins(corsOrigins),
+    proxies,
+    settings,
+    ruleTable: readRuleTable(bindings, settings),
+    problems,
+  } as const;
+  const configuredRules = addSiteAllowList(
+    parsed.rules,
+    allowLists.flatMap(({ entries }) => entries),
+  );
+  // Owners need this flag, so that they can lift the automatic bans from a trial run once enforcement is on.
+  const rules = isEnabled(env.ENFORCE, true)
+    ? configuredRules
+    : configuredRules.map((rule): Rule => ({ ...rule, enforceOff: true }));
+  const skippedRules = parsed.ok ? [] : parsed.skippedRules;
+  // It is unknown which requests an invalid rule was meant to match, so failing closed rejects all requests.
+  const failsClosed = skippedRules.length > 0 && isEnabled(env.FAIL_CLOSED_ON_BAD_CONFIG, false);
+  if (objects.KEY_OWNER === undefined || rules.length === 0 || failsClosed) {
+    return { ok: false, ...common };
+  }
+  if (!keySecrets.ok) {
+    if (invalidNames.includes("KEY_SECRET")) {
+      return { ok: false, ...common };
+    }
+    return { ok: false, ...common, limiter: new SuspendedLimiter(env, rules, secrets, { builtIn: [] }) };
+  }
+  const parts = { env, secrets, plugins: { ...plugins, bindings } };
+  const limiter = new Limiter(env, rules, secrets, parts.plugins, settings.table);
+  limiter.uses = settings.uses;
+  const implicitRule = findImplicitRule(common.ruleTable);
+  if (implicitRule && settings.uses?.isApplied(implicitRule)) {
+    settings.uses.add([implicitRule], []);
+  }
+  return { ok: true, limiter, skippedRules, parts, ...common };
+}
+
+/**
+ * Rules that are longer than this as JSON are left to the first request. Thousands of paths or IP addresses
+ * can take a second to compile, and Cloudflare refuses a Worker whose startup takes that long.
+ */
+const PREPARED_LENGTH_MAX = 32_768;
+
+/**
+ * How often secrets are read from the Secrets Store again. Isolates that disagree on KEY_SECRET have separate counters.
+ */
+const RELOAD_MS = 60_000;
+/**
+ * The reload interval while the secrets have never been read successfully. No rule applies during that time.
+ */
+const RETRY_MS = 5_000;
+
+/**
+ * A stand-in for callers without an execution context. The platform's own `waitUntil` replaces it where
+ * available.
+ */
+const NO_CONTEXT: WaitUntilContext = { waitUntil: () => {} };
+
+/**
+ * Loads and caches a limiter's configuration in one isolate. The first request builds it. It is rebuilt when
+ * a secret in the Secrets Store has changed.
+ */
+export class ConfigLoader {
+  readonly #settings: Settings;
+  readonly #plugins: PluginList;
+  #config: ResolvedConfig | undefined;
+  /** The secrets that `#config` was built with. */
+  #secrets: KeySecrets | undefined;
+  /** The variable RULES that `#config` was built with. */
+  #variable: unknown;
+  /**
+   * When to read the Secrets Store again, or `undefined` if it is not used. This is a time and not a flag,
+   * because a cancelled request would leave a flag set forever.
+   */
+  #reloadAt: number | undefined;
+  /** The time at which plans merge (`merge_at`) and the rules must be parsed again; see rule-ids.ts. */
+  #expiresAt: EpochMs | undefined;
+
+  /** The rules that were parsed during startup, and what they were parsed from. */
+  #prepared: { readonly inputs: readonly unknown[]; readonly parsed: ParsedRules } | undefined;
+
+  /** @param preset the plug-ins that run in addition to `settings.plugins` */
+  constructor(settings: Settings = {}, preset: readonly Plugin[] = []) {
+    this.#settings = settings;
+    this.#plugins = parsePlugins(settings.plugins, preset);
+  }
+
+  /** What the limiter's middlewares do with its rules. */
+  get uses(): RuleUses | undefined {
+    return this.#settings.uses;
+  }
+
+  /** False if the limiter has no rules in code, and the variable RULES has none for it. */
+  hasRules(env: Env): boolean {
+    const { definitions, rules } = this.#settings;
+    return (definitions ?? rules ?? readVariable(env, this.#settings)) !== undefined;
+  }
+
+  /** True if this limiter applies the RULES of `env` as `other` would, and has all of its plug-ins. */
+  canReplace(other: ConfigLoader, env: Env): boolean {
+    const names = this.#plugins.builtIn.map(({ name }) => name);
+    return (
+      this.#variable === env.RULES &&
+      this.#settings.rules === undefined &&
+      other.#plugins.builtIn.every(({ name }) => names.includes(name))
+    );
+  }
+
+  /** Parses and compiles the rules during startup. The first request uses them if its `env` has the same rules. */
+  prepare(env: Env): void {
+    const { ids } = readIds(env);
+    // These rules depend on the time, which is unknown during startup.
+    if (ids?.expiresAt !== undefined) {
+      return;
+    }
+    const { definitions } = this.#settings;
+    if (JSON.stringify([definitions, selectRawRules(env, this.#settings)]).length > PREPARED_LENGTH_MAX) {
+      return;
+    }
+    // Requests may come with other rules, whose versions must not depend on these.
+    const parsed = readRules(env, this.#settings, ids, new Map());
+    this.#prepared = { inputs: this.#listRuleInputs(env), parsed };
+    precompileRules(parsed.rules, env);
+  }
+
+  /** The rules that `prepare` has parsed. */
+  get preparedRules(): ParsedRules["rules"] {
+    return this.#prepared?.parsed.rules ?? [];
+  }
+
+  /** A module with a top-level `await` can still add limiters and middlewares after `prepare`. */
+  #listRuleInputs({ RULES, RULE_IDS }: Env): readonly unknown[] {
+    return [RULES, RULE_IDS, startupSettings.length, this.#settings.costAfterRules?.length];
+  }
+
+  #getRules(env: Env, ids: RuleIds | undefined): ParsedRules {
+    const prepared = this.#prepared;
+    const inputs = this.#listRuleInputs(env);
+    return prepared?.inputs.every((input, index) => input === inputs[index])
+      ? prepared.parsed
+      : readRules(env, this.#settings, ids);
+  }
+
+  /**
+   * Returns the configuration, and builds it if necessary. Concurrent first requests each load the secrets,
+   * because a request must not await another request's promise. The first that has them builds it for all.
+   * @param ctx the context of an HTTP request, which never waits for a reload. Callers without a context wait
+   *   for a reload if they would otherwise fail.
+   */
+  for(env: Env, ctx?: WaitUntilContext): ResolvedConfig | Promise<ResolvedConfig> {
+    if (this.#expiresAt !== undefined && Date.now() >= this.#expiresAt) {
+      this.#config = undefined;
+      this.#expiresAt = undefined;
+    }
+    const config = this.#config;
+    if (config === undefined) {
+      return this.#build(env);
+    }
+    if (this.#reloadAt === undefined || Date.now() < this.#reloadAt) {
+      return config;
+    }
+    return this.#reload(env, config, ctx);
+  }
+
+  #reload(
+    env: Env,
+    current: ResolvedConfig,
+    ctx: WaitUntilContext | undefined,
+  ): ResolvedConfig | Promise<ResolvedConfig> {
+    this.#scheduleReload();
+    const reloaded = this.#build(env, true).catch((error: unknown) => {
+      logFault(error);
+      return current;
+    });
+    if (ctx === undefined && !current.ok) {
+      return reloaded;
+    }
+    current.getBackgroundContext(ctx ?? NO_CONTEXT).waitUntil(reloaded);
+    return current;
+  }
+
+  #scheduleReload(): void {
+    this.#reloadAt = Date.now() + (this.#secrets?.ok ? RELOAD_MS : RETRY_MS);
+  }
+
+  /**
+   * Returns the current configuration, unless these secrets require a new one. A failed read never replaces
+   * working secrets.
+   */
+  #getReusableConfig(secrets: KeySecrets): ResolvedConfig | undefined {
+    const old = this.#secrets;
+    const isSame =
+      !secrets.ok ||
+      (old?.ok === true &&
+        old.keySecret === secrets.keySecret &&
+        // A list is a plain variable, and cannot change.
+        (typeof secrets.trustedProxies !== "string" || old.trustedProxies === secrets.trustedProxies));
+    return isSame ? this.#config : undefined;
+  }
+
+  async #build(env: Env, isReload = false): Promise<ResolvedConfig> {
+    // A rebuild for merged plans reuses the working secrets, so that a Secrets Store failure at that moment
+    // cannot remove them.
+    const secrets = !isReload && this.#secrets?.ok ? this.#secrets : await loadKeySecrets(env);
+    if (isReload && !secrets.ok) {
+      logConfigProblems(secrets.problems);
+    }
+    const inputs = await loadInputs(secrets);
+    // Another request may have finished in the meantime.
+    const existing = this.#getReusableConfig(secrets);
+    if (existing !== undefined) {
+      return existing;
+    }
+    const { ids } = readIds(env);
+    const built = assembleConfig(env, this.#settings, this.#getRules(env, ids), inputs, this.#plugins);
+    this.#variable = env.RULES;
+    const { problems } = built;
+    if (problems.length > 0) {
+      writeLog("error", () => ({
+        event: "bad-config",
+        problems,
+        ...(built.ok && { leftOut: built.skippedRules }),
+      }));
+    }
+    if (built.ok) {
+      this.#logWarnings(env, inputs, built.limiter.rules);
+    }
+    this.#config = built;
+    this.#secrets = secrets;
+    this.#expiresAt = ids?.expiresAt;
+    getTestHooks()?.onReset(() => {
+      this.#config = this.#secrets = this.#reloadAt = undefined;
+    });
+    if (isSecretBinding(env.KEY_SECRET) || isSecretBinding(env.TRUSTED_PROXIES)) {
+      this.#scheduleReload();
+    }
+    return built;
+  }
+
+  #logWarnings(env: Env, { keySecrets, exported }: LoadedInputs, allRules: readonly Rule[]): void {
+    // Other rate limiters treat a limit of 0 as unlimited, and the author may have meant that.
+    // A rule that can have credits still allows the customers who bought some.
+    const rules = allRules.flatMap((rule) => (rule.limit === 0 && !canHaveCredits(rule) ? rule.name : []));
+    if (rules.length > 0) {
+      writeLog("warn", () => ({ event: "denies-all", rules }));
+    }
+    const lacksSecret = !env.KEY_SECRET && !isLocalServer(env, exported);
+    const problems = [
+      ...(lacksSecret
+        ? [NO_KEY_SECRET]
+        : describeShortSecret(keySecrets.ok && keySecrets.keySecret, "KEY_SECRET")),
+      ...(this.#settings.hasApi ? describeWeakTokens(env) : []),
+    ];
+    if (problems.length > 0) {
+      writeLog("warn", () => ({ event: "weak-secret", problems }));
+    }
+  }
+}

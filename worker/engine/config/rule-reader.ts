@@ -1,0 +1,126 @@
+/**
+ * Reads a limiter's rules from its settings and from the variables.
+ *
+ * Different rules must not share an id, even in different limiters. So the rules of all limiters that were
+ * created during startup are parsed in the order of their creation, which is the same in every isolate, and
+ * the first rule keeps a contested id.
+ */
+import type { Env } from "../../../platform/env.ts";
+import bundled from "../../../rules.json";
+import { withCostFromCode } from "../../../shared/rules/costs/response-cost.ts";
+import { identifyCounters, type LimiterIdentity } from "../../../shared/rules/ids/counter-identity.ts";
+import { type ParsedRuleIds, parseRuleIds, RuleIds } from "../../../shared/rules/ids/rule-ids.ts";
+import { createVersionResolver } from "../../../shared/rules/ids/rule-versions.ts";
+import { mergeRuleTables, parseLimiterRules } from "../../../shared/rules/parsing/rule-sources.ts";
+import { isRuleTable, type RuleTable } from "../../../shared/rules/parsing/rule-table.ts";
+import { extractRules } from "../../../shared/rules/parsing/rules-text.ts";
+import { getConfiguredName, type ParsedRules } from "../../../shared/rules/rule.ts";
+import { epochMs } from "../../../shared/time.ts";
+import { EVERY_RULE } from "../warnings/rule-uses.ts";
+import { findSharedNames } from "../warnings/shared-names.ts";
+import type { Settings } from "./settings.ts";
+
+/** The settings of the proxy Worker and of the service binding: the variables, or else the bundled rules file. */
+export const DEPLOYED_SETTINGS: Settings = { bundled, hasApi: true };
+
+/**
+ * The limiters that were created during startup. DEPLOYED_SETTINGS is last, because a Worker with other
+ * limiters may not use it.
+ */
+export const startupSettings: Settings[] = [DEPLOYED_SETTINGS];
+
+/** Maps each id of a rule in list form to the rule's name; see rule-versions.ts. */
+const versionNames = new Map<string, string>();
+
+export const readIds = (env: Env): ParsedRuleIds => parseRuleIds(env.RULE_IDS, epochMs(Date.now()));
+
+/** Returns the variable RULES, without the entries that change a rule in another limiter's code. */
+export function readVariable(
+  env: Env,
+  own: Settings,
+  limiters: readonly Settings[] = startupSettings,
+): unknown {
+  const rules = extractRules(env.RULES);
+  if (!isRuleTable(rules)) {
+    return rules;
+  }
+  const isInCode = ({ definitions = {} }: Settings, name: string): boolean =>
+    Object.hasOwn(definitions, name);
+  const entries = Object.entries(rules).filter(
+    ([name]) => isInCode(own, name) || !limiters.some((other) => isInCode(other, name)),
+  );
+  return entries.length === 0 ? undefined : { rules: Object.fromEntries(entries) };
+}
+
+/** Returns the unparsed rules that a limiter has besides its `definitions`. */
+export const selectRawRules = (env: Env, settings: Settings, limiters?: readonly Settings[]): unknown =>
+  settings.rules ?? readVariable(env, settings, limiters) ?? settings.bundled;
+
+/** Returns the fields of a limiter's rules as they are written, except for rules in list form. */
+export const readRuleTable = (env: Env, settings: Settings): RuleTable =>
+  mergeRuleTables(settings.definitions ?? {}, selectRawRules(env, settings)).table;
+
+/**
+ * Returns a function that parses the rules of one limiter after the other.
+ * @param own the limiter whose rules are wanted, which a handler may have created
+ * @returns with `omitsList`, a limiter with rules in code leaves a list in RULES to the limiters that follow
+ */
+function createParser(
+  env: Env,
+  own: Settings,
+  listIds: RuleIds | undefined,
+  names: Map<string, string>,
+): (settings: Settings, omitsList: boolean) => ParsedRules {
+  const tableIds = listIds ?? new RuleIds();
+  return (settings, omitsList) => {
+    const { definitions } = settings;
+    const raw = selectRawRules(env, settings, [...startupSettings, own]);
+    const isOmitted = omitsList && definitions !== undefined && !isRuleTable(extractRules(raw));
+    const versions = createVersionResolver(names, startupSettings.includes(settings));
+    return parseLimiterRules(definitions ?? {}, isOmitted ? undefined : raw, { tableIds, listIds, versions });
+  };
+}
+
+/** @param names takes the place of the isolate's map of ids, for a result that may be discarded */
+export function readRules(
+  env: Env,
+  settings: Settings,
+  ids: RuleIds | undefined,
+  names: Map<string, string> = versionNames,
+): ParsedRules {
+  const parse = createParser(env, settings, ids, names);
+  const position = startupSettings.indexOf(settings);
+  for (const earlier of position < 0 ? startupSettings : startupSettings.slice(0, position)) {
+    parse(earlier, true);
+  }
+  const parsed = position < 0 ? findSharedNames(parse(settings, false)) : parse(settings, false);
+  const { costAfterRules = [] } = settings;
+  if (costAfterRules.length === 0) {
+    return parsed;
+  }
+  const rules = parsed.rules.map((rule) =>
+    costAfterRules.includes(EVERY_RULE) || costAfterRules.includes(getConfiguredName(rule))
+      ? withCostFromCode(rule)
+      : rule,
+  );
+  return { ...parsed, rules };
+}
+
+/**
+ * Lists the limiters that were created during startup, and the one with these settings. RULES is listed as a
+ * limiter of its own.
+ */
+export function listLimiters(env: Env, own: Settings): readonly LimiterIdentity[] {
+  const parse = createParser(env, own, readIds(env).ids, versionNames);
+  return [...new Set([...startupSettings, own])].map((settings) => {
+    const { definitions } = settings;
+    const rules = parse(settings, true).rules.filter(
+      (rule) => definitions === undefined || Object.hasOwn(definitions, getConfiguredName(rule)),
+    );
+    return {
+      hasOwnRules: (definitions ?? settings.rules) !== undefined,
+      isCreatedInRequest: !startupSettings.includes(settings),
+      rules: identifyCounters(definitions ?? selectRawRules(env, settings), rules),
+    };
+  });
+}

@@ -1,0 +1,37 @@
+import type { HeaderStyle } from "../../../shared/headers.ts";
+import type { TableSize } from "../../../shared/isolate/clients/client-table.ts";
+import type { RuleTable } from "../../../shared/rules/parsing/rule-table.ts";
+import type { Plugin } from "../hooks/plugin.ts";
+import type { RuleUses } from "../warnings/rule-uses.ts";
+
+/** The settings of one limiter in a Worker's code. The variables supply the rest. */
+export interface Settings {
+  /** The rules in code, by name. The variable RULES adds to them. */
+  readonly definitions?: RuleTable | undefined;
+  /** Rules in any form that the limiter reads in place of the variable RULES. */
+  readonly rules?: unknown;
+  /** The rules from a file that is bundled with the Worker. They apply if neither `rules` nor RULES is set. */
+  readonly bundled?: unknown;
+  /** The names of the rules that wait for a middleware's `costAfter`, or EVERY_RULE. It may grow during startup. */
+  readonly costAfterRules?: readonly string[];
+  /** What the limiter's middlewares do with its rules. */
+  readonly uses?: RuleUses;
+  /** Whether the Worker serves the HTTP API, which ADMIN_TOKEN protects. */
+  readonly hasApi?: boolean;
+  /** Variables that this limiter never reads. A host Worker may use these names for its own purposes. */
+  readonly unread?: readonly string[];
+  /** Problems that were found in the limiter's options. */
+  readonly problems?: readonly string[];
+  /** The size of the limiter's client table, if it should be smaller than the default. */
+  readonly table?: TableSize;
+  /** The plug-ins to run. */
+  readonly plugins?: readonly Plugin[] | undefined;
+  /** The style of the quota headers. It takes precedence over the variable HEADERS. */
+  readonly headers?: HeaderStyle | undefined;
+  /** The style of the quota headers without `headers` and HEADERS. The default is `draft-10`. */
+  readonly defaultHeaders?: HeaderStyle;
+  /** The origins that may read a rejection (CORS). They take precedence over the variable CORS_ORIGINS. */
+  readonly corsOrigins?: string | readonly string[] | undefined;
+  /** The site-wide allow list. The variable ONECOUNT_ALLOW adds to it. */
+  readonly allow?: string | readonly string[] | undefined;
+}

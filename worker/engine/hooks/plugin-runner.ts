@@ -1,0 +1,205 @@
+/**
+ * Delivers a limiter's events to its plug-ins. A plug-in's error never reaches the limiter, where it would
+ * let the request pass without a limit.
+ */
+
+import { describeFault } from "../../../shared/fault.ts";
+import type { AuditEvent } from "../../../shared/isolate/claims/sample-buffer.ts";
+import type { ClientStore } from "../../../shared/isolate/clients/clients.ts";
+import type { Decision } from "../../../shared/isolate/decision.ts";
+import type { Meter } from "../../../shared/isolate/request-decider.ts";
+import type { CountedRequest } from "../../../shared/rules/keys/request-key.ts";
+import type { RuleSet } from "../../../shared/rules/rule-set.ts";
+import type { EpochMs } from "../../../shared/time.ts";
+import type { OutboxChannel } from "../hub/outbox.ts";
+import { writeLog } from "../log.ts";
+import type { WaitUntilContext } from "../owners/wait-until.ts";
+import type { DecisionEvent, Observer } from "./plugin.ts";
+import type {
+  AuditRecorder,
+  IsolateHooks,
+  IsolateHost,
+  PluginDefinition,
+  UsageRecorder,
+} from "./plugin-hooks.ts";
+
+/** The plug-ins that a limiter runs. */
+export interface LimiterPlugins {
+  readonly builtIn: readonly PluginDefinition[];
+  readonly observers?: readonly Observer[];
+  /** The Worker's bindings, for the observers. */
+  readonly bindings?: object;
+  /** Records usage in place of the usage plug-in. */
+  readonly meter?: Meter | undefined;
+}
+
+interface AttachedPlugin {
+  readonly name: string;
+  readonly hooks: IsolateHooks;
+}
+
+export class PluginRunner {
+  readonly channels: readonly OutboxChannel[];
+  readonly clientNames: IsolateHooks["clientNames"];
+  /** `undefined` without the usage plug-in, or if no rule records usage. */
+  readonly usage: UsageRecorder | undefined;
+  /** The part of `usage` that is called during a decision. It never throws. */
+  readonly meter: Meter | undefined;
+  readonly audit: AuditRecorder | undefined;
+  readonly retractDecision: IsolateHooks["retractDecision"];
+  readonly #attached: readonly AttachedPlugin[];
+  /** A separate list, so that a request does not visit plug-ins that ignore decisions. */
+  readonly #decisionListeners: readonly AttachedPlugin[];
+  readonly #observers: readonly Observer[];
+  readonly #observerEnv: object;
+  readonly #clients: ClientStore;
+  /** The names of the plug-ins that have failed. Each is logged once, because it may fail for every request. */
+  readonly #failed = new Set<string>();
+
+  constructor({ builtIn, observers = [], bindings, meter }: LimiterPlugins, host: IsolateHost) {
+    this.#attached = builtIn.map((plugin) => ({ name: plugin.name, hooks: plugin.attach?.(host) ?? {} }));
+    this.#decisionListeners = this.#attached.filter(({ hooks }) => hooks.onDecision !== undefined);
+    this.#observers = observers;
+    this.#observerEnv = Object.freeze(observers.length === 0 ? {} : { ...bindings });
+    this.#clients = host.clients;
+    const allHooks = this.#attached.map(({ hooks }) => hooks);
+    this.channels = allHooks.flatMap(({ channel }) => channel ?? []);
+    this.usage = allHooks.find(({ usage }) => usage !== undefined)?.usage;
+    this.meter = meter ?? (this.usage && this.#guardMeter(this.usage));
+    this.retractDecision = allHooks.find((hooks) => hooks.retractDecision)?.retractDecision;
+    this.clientNames = allHooks.find((hooks) => hooks.clientNames)?.clientNames;
+    this.audit = allHooks.find(({ audit }) => audit !== undefined)?.audit;
+  }
+
+  /** Called for every decision. It allocates nothing unless the application has observers. */
+  onDecision(
+    decision: Decision,
+    set: RuleSet,
+    request: CountedRequest,
+    now: EpochMs,
+    ctx: WaitUntilContext,
+  ): void {
+    const listeners = this.#decisionListeners;
+    for (let index = 0; index < listeners.length; index++) {
+      const { name, hooks } = listeners[index] as AttachedPlugin;
+      try {
+        hooks.onDecision?.(decision, set, request, now);
+      } catch (error) {
+        this.#logFault(name, error);
+      }
+    }
+    if (this.#observers.length > 0) {
+      this.#notifyObservers(decision, request, now, ctx);
+    }
+  }
+
+  /** Delivers any other event: `emit((hooks) => hooks.onFault?.())`. */
+  emit(deliver: (hooks: IsolateHooks) => void): void {
+    for (const { name, hooks } of this.#attached) {
+      try {
+        deliver(hooks);
+      } catch (error) {
+        this.#logFault(name, error);
+      }
+    }
+  }
+
+  recordAuditEvents(events: readonly AuditEvent[]): void {
+    this.emit(({ audit }) => {
+      for (const event of events) {
+        audit?.record(event);
+      }
+    });
+  }
+
+  /**
+   * Observers run in a later microtask. One that calls the limiter itself would otherwise overwrite the
+   * current request.
+   */
+  #notifyObservers(decision: Decision, request: CountedRequest, now: EpochMs, ctx: WaitUntilContext): void {
+    try {
+      const copied = Promise.resolve(buildDecisionEvent(this.#clients, decision, request, now));
+      for (const observer of this.#observers) {
+        ctx.waitUntil(
+          copied
+            .then((event) => observer.onDecision(event, this.#observerEnv))
+            .catch((error: unknown) => this.#logFault(observer.name, error)),
+        );
+      }
+    } catch (error) {
+      this.#logFault("observers", error);
+    }
+  }
+
+  #guardMeter(meter: Meter): Meter {
+    return {
+      count: (request, part, isAdmitted, now) => {
+        try {
+          meter.count(request, part, isAdmitted, now);
+        } catch (error) {
+          this.#logFault("usage", error);
+        }
+      },
+      onWait: (request, part, client) => {
+        try {
+          meter.onWait?.(request, part, client);
+        } catch (error) {
+          this.#logFault("usage", error);
+        }
+      },
+      getUser: (request, part) => {
+        try {
+          return meter.getUser(request, part);
+        } catch (error) {
+          this.#logFault("usage", error);
+          return UNKNOWN_USER;
+        }
+      },
+      add: (ruleIndex, user, cost, now) => {
+        try {
+          if (user !== UNKNOWN_USER) {
+            meter.add(ruleIndex, user, cost, now);
+          }
+        } catch (error) {
+          this.#logFault("usage", error);
+        }
+      },
+    };
+  }
+
+  #logFault(plugin: string, error: unknown): void {
+    if (this.#failed.has(plugin)) {
+      return;
+    }
+    this.#failed.add(plugin);
+    writeLog("error", () => ({ event: "plugin-failed", plugin, ...describeFault(error) }));
+  }
+}
+
+/** Stands for a client that the meter failed to identify. */
+const UNKNOWN_USER = {};
+
+function buildDecisionEvent(
+  { rules, hashers, pop }: ClientStore,
+  { rule, admitted, how, quotas }: Decision,
+  request: CountedRequest,
+  now: EpochMs,
+): DecisionEvent {
+  const ruleIndex = rules.indexOf(rule);
+  const attributes = request.attributes;
+  return Object.freeze({
+    allowed: admitted,
+    rule: rule.name,
+    keyHash: hashers[ruleIndex]?.hash(request.getKey(ruleIndex)) ?? "",
+    cost: request.getCost(ruleIndex),
+    how,
+    quotas: Object.freeze(
+      quotas.map(({ rule: { name }, limit, remaining, resetAt }) =>
+        Object.freeze({ rule: name, limit, remaining: Math.max(0, Math.floor(remaining)), resetAt }),
+      ),
+    ),
+    request: attributes && Object.freeze({ method: attributes.method, path: attributes.pathname }),
+    pop,
+    time: now,
+  });
+}

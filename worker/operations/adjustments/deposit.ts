@@ -1,0 +1,78 @@
+/** Adds credits to one account, or takes them back from one, even if the key can stand for several counters. */
+
+import type { Adjustment, CommandResult } from "../../../shared/protocol/commands.ts";
+import { RefusedCommand } from "../../engine/owners/command.ts";
+import { type Scope, sendToOwner } from "../call.ts";
+import type { Counter } from "../counter.ts";
+import { type Candidates, pickInUse, rankUse } from "../keys/candidates.ts";
+
+/**
+ * Returns the candidate that is in use, or else the one that requests are expected to use.
+ * @param isRemoval true to prefer any candidate that has credits
+ */
+export async function pickAccount(scope: Scope, candidates: Candidates, isRemoval = false): Promise<Counter> {
+  const [first, ...others] = candidates;
+  if (others.length === 0) {
+    return first;
+  }
+  // A key function names its clients `key=…`. Of the values of the rule's own key, the bearer token comes last.
+  const hasFunction = first.handle.hasKeyFunction;
+  const expected = others.filter(({ key }) =>
+    hasFunction ? key.startsWith("key=") : !key.startsWith("ip="),
+  );
+  const peeked = await Promise.all(
+    [...new Set([...expected.reverse(), ...candidates])].map(async (request) => ({
+      request,
+      account: await sendToOwner(scope, request, { kind: "peek" }),
+    })),
+  );
+  const used = peeked.filter(({ account }) => account.claimedBy !== "" && account.count > 0);
+  // The spellings of a header share their credits, but the first candidate is the key from code.
+  if (used.length > 1 && used.some(({ request }) => request === first)) {
+    first.handle.limiter.unusedCredits.reportTwoCounters(first.rule);
+  }
+  const funded = peeked.filter(({ account }) => isRemoval && account.credits !== undefined);
+  const positive = funded.filter(({ account }) => (account.credits ?? 0) > 0);
+  return pickInUse([positive, funded].find(({ length }) => length > 0) ?? peeked, ({ account }) =>
+    rankUse(account),
+  ).request;
+}
+
+/**
+ * Sends an adjustment to `picked`, unless another candidate has had it. A repeat may pick another candidate. So each
+ * call visits the candidates in the same order, and leaves its idempotency key with an amount of 0 at those that it
+ * passes. The first candidate without such a mark has the adjustment, even if calls overlap or are interrupted.
+ */
+export async function adjustOnce(
+  scope: Scope,
+  candidates: Candidates,
+  picked: Counter,
+  action: Adjustment,
+): Promise<readonly [Counter, CommandResult]> {
+  if (action.id === undefined) {
+    return [picked, await sendToOwner(scope, picked, action)];
+  }
+  /** Returns `undefined` if the candidate has only the mark. */
+  const visit = async (request: Counter, prefersMark: boolean) => {
+    const send = async (isMark: boolean) => {
+      const account = await sendToOwner(scope, request, isMark ? { ...action, amount: 0 } : action);
+      return isMark ? undefined : ([request, account] as const);
+    };
+    return send(prefersMark).catch((error: unknown) => {
+      if (!(error instanceof RefusedCommand && error.refusal === "key-reused")) {
+        throw error;
+      }
+      return send(!prefersMark);
+    });
+  };
+  for (const [index, request] of candidates.slice(0, -1).entries()) {
+    const isPassed = index < candidates.indexOf(picked);
+    const found = await visit(request, isPassed);
+    // Version 0.3.0 adjusted every candidate, and described the one in use.
+    if (found) {
+      return (isPassed && (await visit(picked, true))) || found;
+    }
+  }
+  const last = candidates.at(-1) as Counter;
+  return [last, await sendToOwner(scope, last, action)];
+}

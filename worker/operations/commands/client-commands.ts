@@ -1,0 +1,497 @@
+import type { CommandAction } from "../../../shared/protocol/commands.ts";
+import { isNetworkHash, type NetworkResult } from "../../../shared/protocol/network-bans.ts";
+import { quote } from "../../../shared/quote.ts";
+import { getMaxReplacementLimit } from "../../../shared/rules/bounds/capacity.ts";
+import { PREFLIGHT_PREFIXES } from "../../../shared/rules/keys/request-key.ts";
+import { findUngroupedKey, resolveExplicitKey } from "../../../shared/rules/keys/supplied-key.ts";
+import { screenCall } from "../../../shared/rules/lists/allow-deny.ts";
+import { isWithinClient, parseNetwork } from "../../../shared/rules/lists/network.ts";
+import type { FoundBan } from "../../../shared/rules/lists/network-table.ts";
+import { SITE_VERSION, WHOLE_SITE } from "../../../shared/rules/lists/site-bans.ts";
+import type { Rule } from "../../../shared/rules/rule.ts";
+import { formatDuration } from "../../../shared/time.ts";
+import { BadRequest, Unavailable } from "../../engine/errors.ts";
+import { callOwner } from "../../engine/owners/command.ts";
+import type { RuleHandle } from "../../engine/rule-handle.ts";
+import {
+  commandNetworks,
+  describeMissed,
+  listNetworkTargets,
+  type NetworkTarget,
+  TOO_MANY_NETWORKS,
+  toNetworkAccount,
+  toNetworkCommand,
+} from "../bans/network-commands.ts";
+import { commandSite, findSiteBans, listRuleCalls } from "../bans/site-commands.ts";
+import { resolveCall, type Scope } from "../call.ts";
+import { Counter, lookUp } from "../counter.ts";
+import { LIBRARY } from "../front-ends.ts";
+import {
+  type Candidates,
+  createKeyError,
+  listCandidates,
+  pickInUse,
+  rankUse,
+  warnIneffective,
+} from "../keys/candidates.ts";
+import { warnIfUnmatched } from "../keys/unmatched-keys.ts";
+import { describeDuration, describeKeys, runAudited } from "./audit.ts";
+import {
+  ANNOUNCEMENT_WAIT_MS,
+  type ClientCall,
+  type ClientCommand,
+  type ClientOutcome,
+  type CounterOutcome,
+  describeAccount,
+  describeBans,
+  getReason,
+  toAction,
+} from "./command-results.ts";
+import {
+  describeAllowedClient,
+  findAllowList,
+  findBypass,
+  findPartialBan,
+  findPartialOverlap,
+} from "./ineffective-commands.ts";
+
+type Group<Item> = readonly [Item, ...Item[]];
+
+/** Returns, for each candidate of the key, the rule's counter and those of its plans. */
+export function listTargets(scope: Scope, call: ClientCall, order?: ClientCommand): Group<Group<Counter>> {
+  const { isOperator } = scope.caller.frontEnd;
+  const handles = scope.rules.listCounters(call.rule);
+  const setsEntry = order !== undefined && "seconds" in order;
+  // Version 0.5.0 has stored entries for keys that only `limit` can count, such as `all=global`.
+  const isCountedOnly = (handle: RuleHandle): boolean =>
+    !lookUp(handle, call.key) && resolveExplicitKey(handle.extractor, call.key) !== undefined;
+  const isLookup = isOperator && (setsEntry || !handles.every(isCountedOnly));
+  if (isLookup && !call.byHash) {
+    for (const handle of handles) {
+      if (!lookUp(handle, call.key)) {
+        throw createKeyError(handle, call.key);
+      }
+    }
+  }
+  const ungrouped = findUngroupedKey(scope.rules.listByName(call.rule)[0].extractor, call.key);
+  const candidates = [...listCandidates(scope, call, isLookup || ungrouped !== undefined)];
+  // An entry from 0.3.0 can be read and lifted. A new one applies to the network.
+  if (ungrouped && order && !setsEntry && !candidates.some(({ key }) => key === ungrouped)) {
+    candidates.push(resolveCall(scope, { ...call, key: ungrouped }, true));
+  }
+  // Rules of several limiters can share a name without sharing their kind of key.
+  return candidates.map((candidate) =>
+    handles.map((handle) => candidate.with({ limit: "unknown" }, handle)).filter(({ isValid }) => isValid),
+  ) as readonly (readonly Counter[])[] as Group<Group<Counter>>;
+}
+
+type Targets = Group<Group<Counter | NetworkTarget>>;
+
+async function listCommandTargets(scope: Scope, call: ClientCall, order: ClientCommand): Promise<Targets> {
+  const { background, rules, caller } = scope;
+  const [handle] = rules.listByName(call.rule);
+  const { rule } = handle;
+  const range = parseNetwork(call.key);
+  // A new or idle isolate may not have the current networks and temporary changes. A ban is too urgent to wait for them.
+  const needsHub =
+    range ||
+    (caller.frontEnd.isOperator &&
+      (order.kind === "inspect" || screenCall({ ...call, rule }).addresses.length > 0));
+  if (needsHub && !("seconds" in order)) {
+    await handle.limiter.catchUp(background);
+  }
+  const [network, ...others] = listNetworkTargets(scope, call, order);
+  const isSmall = range && isWithinClient(range, rule);
+  const listClient = (): Group<Group<Counter>> =>
+    listTargets(scope, { ...call, key: call.key.replace(/^(?:ip=)?(.*)\/.*/, "ip=$1") }, order);
+  if (network !== undefined) {
+    if (!isSmall || order.kind === "block") {
+      return [[network, ...others]];
+    }
+    // A range within one client may have been banned as that client too, and as a key of its own.
+    const groups = [...listClient(), ...(lookUp(handle, call.key) ? listTargets(scope, call, order) : [])];
+    return [[network, ...others], ...new Map(groups.map((group) => [group[0].hash, group])).values()];
+  }
+  const targets = listTargets(scope, call, order);
+  const [[first]] = targets;
+  // In code, a range within one client, such as `203.0.113.9/32`, is a key of its own. A ban reaches the client too.
+  const reachesClient =
+    (order.kind === "block" || order.kind === "unban") &&
+    isSmall &&
+    !first.isLookup &&
+    `${rule.key}` === "ip" &&
+    first.isMisleading;
+  return reachesClient ? [...listClient(), ...targets] : targets;
+}
+
+/** Under `ipv4_prefix`, a ban of the client's range is the client's own ban. Returns true if there was one to lift. */
+async function liftOwnRange(scope: Scope, call: ClientCall, target: Counter): Promise<boolean> {
+  const { background, caller } = scope;
+  const { handle, rule } = target;
+  if (!rule.ipv4Prefix || rule.baseRuleName || call.byHash) {
+    return false;
+  }
+  const range = parseNetwork(target.resolved.text);
+  if (range?.words.length !== 1) {
+    return false;
+  }
+  const { limiter } = handle;
+  await limiter.catchUp(background);
+  if (limiter.networks.findByRange(rule, range, Date.now()).at(-1)?.network !== range.text) {
+    return false;
+  }
+  // The result of the client's command is built from this isolate's list of networks.
+  const waiting = { ...scope, caller: { ...caller, frontEnd: { ...caller.frontEnd, waitsForBan: true } } };
+  await command(waiting, { ...call, key: range.text }, { kind: "unban", network: true });
+  return true;
+}
+
+/**
+ * `block_for` also bans the counters of a client's preflights, which keeps a browser out. Returns true if the command
+ * found something to undo there.
+ */
+async function liftPreflightBans(scope: Scope, targets: Targets, order: ClientCommand): Promise<boolean> {
+  if (order.kind !== "unban" && order.kind !== "unblock") {
+    return false;
+  }
+  const counters = targets.flat().flatMap((target) => {
+    if (!(target instanceof Counter) || target.byHash) {
+      return [];
+    }
+    const { rule, handle, resolved } = target;
+    if ((rule.blockFor ?? handle.change?.blockForMs) === undefined) {
+      return [];
+    }
+    return PREFLIGHT_PREFIXES.flatMap((prefix) => lookUp(handle, prefix + resolved.text) ?? []);
+  });
+  const action = toAction(scope, order);
+  const outcomes = await Promise.all(
+    counters.map((counter) => sendToCounter(scope, counter, action, undefined)),
+  );
+  return outcomes.some(({ account }) => account.found);
+}
+
+/**
+ * Sends a command to every counter of a client, and writes the audit log.
+ * @param getWindowScope returns a scope that also has the rule's windows, if `scope` lacks them
+ */
+export async function command(
+  scope: Scope,
+  supplied: ClientCall,
+  order: ClientCommand,
+  getWindowScope = (): Scope => scope,
+): Promise<ClientOutcome> {
+  if (supplied.rule === WHOLE_SITE) {
+    const outcome = await commandSite(scope, supplied, order);
+    const isBanned = order.kind === "block" || !outcome.result.success;
+    return isBanned ? outcome : addRejections(getWindowScope, outcome, listRuleCalls(scope, supplied.key));
+  }
+  const { by, publish, unmarkedHashes } = scope.caller;
+  const mayBeNetwork =
+    scope.caller.frontEnd.isOperator && order.kind !== "override" && order.kind !== "reset";
+  const call =
+    mayBeNetwork && isNetworkHash(supplied.key)
+      ? { ...supplied, byHash: true }
+      : order.kind === "inspect" && unmarkedHashes
+        ? await unmarkedHashes.recognizeHash(scope, supplied)
+        : supplied;
+  const { rule, who } = call;
+  const targets = await listCommandTargets(scope, call, order);
+  const hashes = targets.map(([target]) => target.hash);
+  const [[first]] = targets;
+  const checkKey = async ({ counters, warning }: ClientOutcome): Promise<string | undefined> => {
+    if (warning !== undefined || !(first instanceof Counter)) {
+      return warning;
+    }
+    const accounts = counters.map(({ account }) => account);
+    return warnIfUnmatched(scope, targets.flat() as readonly unknown[] as Candidates, order.kind, accounts);
+  };
+  if (order.kind === "inspect") {
+    const inspected = await addRejections(
+      getWindowScope,
+      summarize(await sendToAll(scope, targets, order, who)),
+    );
+    const allowList = first instanceof Counter && !first.byHash ? findAllowList(first) : undefined;
+    return {
+      ...inspected,
+      warning: allowList ? describeAllowedClient(allowList) : await checkKey(inspected),
+    };
+  }
+  const liftsBan = order.kind !== "block" && order.kind !== "override";
+  const hadRangeBan = liftsBan && first instanceof Counter && (await liftOwnRange(scope, call, first));
+  const change = {
+    by,
+    ...(who && { who }),
+    what: order.kind,
+    ...("seconds" in order && describeDuration(order.seconds)),
+    ...("limit" in order && { limit: order.limit }),
+    rule,
+  };
+  const repeatForHash = async (): Promise<ClientOutcome> => {
+    if (order.kind === "block") {
+      await commandUnlogged(scope, call, { kind: "unban" });
+    } else if ("seconds" in order) {
+      await commandUnlogged(scope, call, { kind: "override", limit: null });
+    }
+    return command(scope, { ...call, byHash: true }, order, getWindowScope);
+  };
+  const sent = sendToAll(scope, targets, order, who).then((groups) =>
+    followLinks(getWindowScope, groups, order),
+  );
+  const checked =
+    unmarkedHashes?.mayBeHash(scope, call) &&
+    unmarkedHashes.checkForHash(
+      scope,
+      call,
+      sent.then((groups) => groups.flat().map(({ account }) => account)),
+      repeatForHash,
+    );
+  const [outcomes, isHash] = await runAudited(
+    { ...change, ...describeKeys(hashes) },
+    Promise.all([sent, checked]),
+    ([groups, isHash]) => (isHash ? undefined : describeKeys(hashes, summarize(groups).hash)),
+  );
+  if (isHash) {
+    return repeatForHash();
+  }
+  for (const [{ hash, account }] of outcomes) {
+    publish?.({ ...change, key: hash }, account.key);
+  }
+  const outcome = summarize(outcomes);
+  const isByKey = !call.byHash && first instanceof Counter;
+  const candidates = isByKey ? targets.map(([target]) => target) : [first];
+  const warn = (reason: string | undefined) => reason && warnIneffective(first.rule, reason);
+  const problem =
+    warn(candidates.map((target) => findBypass(target, order.kind, "seconds" in order)).find(Boolean)) ??
+    outcome.warning ??
+    (isByKey && order.kind === "block" ? warn(findPartialBan(first)) : undefined) ??
+    (await checkKey(outcome));
+  const overlap = order.kind === "block" ? candidates.map(findPartialOverlap).find(Boolean) : undefined;
+  const warning = [problem, overlap].filter(Boolean).join(". Also, ") || undefined;
+  const hadPreflightBan = await liftPreflightBans(scope, targets, order);
+  const changed = { ...outcome, warning, found: hadRangeBan || hadPreflightBan || outcome.found };
+  return order.kind === "unban" ? addRejections(getWindowScope, changed) : changed;
+}
+
+/** A client that has never used a rule with a limit of 0 is not being rejected by it. */
+const isRejecting = ({ result, account }: CounterOutcome): boolean =>
+  !result.success && (result.reason !== "limit" || account.count > 0 || account.override !== null);
+
+/**
+ * Completes a client's status with the other counters that reject it now, for a ban, a network, a list or a limit.
+ * @param calls the client under other rules. The default is its linked counters.
+ */
+async function addRejections(
+  getScope: () => Scope,
+  outcome: ClientOutcome,
+  calls: readonly ClientCall[] = (outcome.links ?? []).map(({ rule, hash }) => ({
+    rule,
+    key: hash,
+    byHash: true,
+  })),
+): Promise<ClientOutcome> {
+  const warnings = [outcome.warning];
+  const inspect = async (call: ClientCall): Promise<readonly CounterOutcome[]> => {
+    const scope = getScope();
+    await scope.rules.listByName(call.rule)[0].limiter.catchUp(scope.background);
+    // In code, every key is valid. So this finds banned networks under a rule that never counts by IP address.
+    const inCode = { ...scope, caller: { ...scope.caller, frontEnd: LIBRARY } };
+    const own = await commandUnlogged(inCode, call, { kind: "inspect", confirm: true });
+    return (await addRejections(getScope, own)).counters.filter(isRejecting);
+  };
+  const rejecting = (await Promise.allSettled(calls.map(inspect))).flatMap((reply, index) => {
+    if (reply.status === "fulfilled") {
+      return reply.value;
+    }
+    warnings.push(`the status under ${calls[index]?.rule} is unknown`);
+    return [];
+  });
+  for (const { account, warning } of rejecting) {
+    warnings.push(`the rule ${quote(account.rule)} still rejects the client${warning ? `: ${warning}` : ""}`);
+  }
+  return {
+    ...outcome,
+    counters: [...outcome.counters, ...rejecting],
+    warning: [...new Set(warnings)].filter(Boolean).join(". Also, ") || undefined,
+  };
+}
+
+/** Repeats a reset or an unban for the counters that are linked to the client, and adds their `found` to its own. */
+async function followLinks(
+  getScope: () => Scope,
+  groups: readonly Group<CounterOutcome>[],
+  order: ClientCommand,
+): Promise<readonly Group<CounterOutcome>[]> {
+  const follow = async ([first, ...others]: Group<CounterOutcome>): Promise<Group<CounterOutcome>> => {
+    const kind = order.kind === "unban" ? "unban" : "reset";
+    const linked = await Promise.all(
+      (first.links ?? []).map(({ rule, hash }) =>
+        commandUnlogged(getScope(), { rule, key: hash, byHash: true }, { kind }),
+      ),
+    );
+    const found = linked.some((outcome) => outcome.found);
+    return [found ? { ...first, account: { ...first.account, found } } : first, ...others];
+  };
+  return Promise.all(groups.map(follow));
+}
+
+/** Like `command`, for a caller that logs many changes in one line. */
+export const commandUnlogged = async (
+  scope: Scope,
+  call: ClientCall,
+  order: ClientCommand,
+): Promise<ClientOutcome> =>
+  summarize(await sendToAll(scope, await listCommandTargets(scope, call, order), order, call.who));
+
+/** Describes the candidate that is in use. */
+function summarize(groups: readonly Group<CounterOutcome>[]): ClientOutcome {
+  const counters = pickInUse(groups, (group) =>
+    Math.max(
+      ...group.map(
+        ({ account }) => rankUse(account) + Number(Boolean(account.bannedUntil || account.override)) / 2,
+      ),
+    ),
+  );
+  const found = groups.flat().flatMap(({ account }) => account.found ?? []);
+  // A network that is a candidate itself comes first, so it is not named as the reason for its own ban.
+  const { warning, bannedNetworks, siteBans } =
+    groups.find(([one]) => isNetworkHash(one.hash) || one.warning)?.[0] ?? counters[0];
+  return {
+    ...counters[0],
+    warning,
+    bannedNetworks,
+    siteBans,
+    counters,
+    found: found.length > 0 ? found.includes(true) : undefined,
+  };
+}
+
+/** If only some owners carry out a command, it has partly taken effect. So this throws `Unavailable` then. */
+async function sendToAll(
+  scope: Scope,
+  targets: Targets,
+  order: ClientCommand,
+  who: string | undefined,
+): Promise<readonly Group<CounterOutcome>[]> {
+  const action = toAction(scope, order);
+  for (const { rule } of targets.flat()) {
+    assertOverrideFits(rule, action);
+  }
+  const sent = targets.map((group) =>
+    group.map((target) =>
+      target instanceof Counter
+        ? sendToCounter(scope, target, action, who, getReason(order))
+        : sendToNetwork(scope, target, action, who, getReason(order)),
+    ),
+  );
+  const results = await Promise.allSettled(sent.flat());
+  const errors = results.flatMap((result): unknown[] =>
+    result.status === "rejected" ? [result.reason] : [],
+  );
+  if (errors.length === 0) {
+    return Promise.all(sent.map((group) => Promise.all(group))) as never;
+  }
+  const error = errors.find((reason) => !(reason instanceof BadRequest)) ?? errors[0];
+  if (error instanceof BadRequest && errors.length < results.length) {
+    throw new Unavailable(`the call took effect for only some plans: ${error.message}`);
+  }
+  throw error;
+}
+
+async function sendToNetwork(
+  scope: Scope,
+  target: NetworkTarget,
+  action: CommandAction,
+  who: string | undefined,
+  reason?: string,
+): Promise<CounterOutcome> {
+  const { background, caller } = scope;
+  const { handle, rule, hash } = target;
+  const stamp = "until" in action && { stamp: handle.createStamp(caller.by, who, reason) };
+  const order = toNetworkCommand(target, { ...action, ...stamp });
+  const reply = await commandNetworks(scope, [order]);
+  const { ban, found } = reply.results[0] as NetworkResult;
+  if (order.kind === "ban" && ban === undefined) {
+    throw new BadRequest(target.network ? TOO_MANY_NETWORKS : "key: no banned network has this hash");
+  }
+  const account = { ...toNetworkAccount(target, ban), ...(order.kind === "lift" && { found }) };
+  const range = parseNetwork(account.key);
+  const findBans = (): readonly FoundBan[] =>
+    range ? handle.limiter.networks.findByRange(rule, range, Date.now()) : [];
+  const isOwn = ({ network }: FoundBan): boolean => network === range?.text;
+  if (caller.frontEnd.waitsForBan) {
+    await handle.limiter.waitForHub(
+      (now) => findBans().some(isOwn) === (account.bannedUntil ?? 0) > now,
+      Date.now() + ANNOUNCEMENT_WAIT_MS,
+      background,
+    );
+  }
+  const siteWide =
+    range && handle.limiter.siteBans.isEnforced
+      ? findSiteBans(handle.limiter, range.text, { ruleVersion: SITE_VERSION, network: range.text })
+      : [];
+  const wider = [...findBans().filter((other) => !isOwn(other)), ...siteWide];
+  const outcome = describeAccount(
+    rule,
+    account,
+    hash,
+    (!handle.isEnforced && siteWide.length === 0) || undefined,
+    wider,
+  );
+  return { ...outcome, warning: describeMissed(reply) ?? describeBans("range", wider, action) };
+}
+
+async function sendToCounter(
+  { env, background, caller }: Scope,
+  target: Counter,
+  action: CommandAction,
+  who: string | undefined,
+  reason?: string,
+): Promise<CounterOutcome> {
+  const { handle, rule, named, hash } = target;
+  const stamp = "until" in action && { stamp: handle.createStamp(caller.by, who, reason) };
+  // Only a connected isolate receives the survey, and shows the owner its own usage.
+  if (action.kind === "peek" && target.hasCounted) {
+    handle.limiter.listen(background);
+  }
+  const { result, links } = await callOwner(env, rule, named, { ...action, ...stamp }, background);
+  if (stamp) {
+    target.markListed();
+  }
+  if (action.kind === "block") {
+    const giveUpAt = Math.min(action.until, Date.now() + ANNOUNCEMENT_WAIT_MS);
+    if (caller.frontEnd.waitsForBan) {
+      await handle.limiter.waitForHub(
+        (now) => target.record?.lease.blocks.isBanned(now),
+        giveUpAt,
+        background,
+      );
+    }
+  } else if (action.kind !== "peek") {
+    target.forgetRejection();
+  }
+  const plan = rule.plan?.name;
+  const bans = await target.findNetworkBans(background);
+  const account = { ...result, ...(plan !== undefined && { plan }) };
+  // A site-wide ban also applies under a rule that is not enforced.
+  const isAllowed = (!handle.isEnforced && bans.length === 0) || target.checkAccessLists();
+  const outcome = describeAccount(rule, account, hash, isAllowed, bans);
+  return { ...outcome, links, warning: describeBans("client", bans, action) };
+}
+
+/**
+ * Rejects an override before anything is sent. Otherwise one plan's owner could refuse it while another
+ * applies it.
+ */
+export function assertOverrideFits(rule: Rule, action: CommandAction): void {
+  if (action.kind !== "override" || action.limit === null) {
+    return;
+  }
+  const { name, window } = rule;
+  const max = getMaxReplacementLimit(rule);
+  if (action.limit > max) {
+    throw new BadRequest(
+      `limit: expected at most ${max} for the ${formatDuration(window)} window of the rule ${quote(name)}, got ${action.limit}`,
+    );
+  }
+}

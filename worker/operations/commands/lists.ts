@@ -1,0 +1,145 @@
+/**
+ * Reads the lists of manual bans and overrides from a hub. `createLimiter`, the service binding and the HTTP
+ * API share this code.
+ */
+
+import type { Env } from "../../../platform/env.ts";
+import { getHub } from "../../../platform/hub.ts";
+import { isForever } from "../../../shared/forever.ts";
+import type { Region } from "../../../shared/places/region.ts";
+import type {
+  BlockEntry,
+  ExportedList,
+  ListName,
+  ListOptions,
+  StoredEntry,
+} from "../../../shared/protocol/list-entries.ts";
+import { PAGE_SIZE_DEFAULT, PAGE_SIZE_MAX } from "../../../shared/protocol/list-entries.ts";
+import { quote } from "../../../shared/quote.ts";
+import {
+  formatSiteKey,
+  isHashedSiteVersion,
+  SITE_VERSION,
+  WHOLE_SITE,
+} from "../../../shared/rules/lists/site-bans.ts";
+import { BadRequest } from "../../engine/errors.ts";
+import { callWithTimeout } from "../../engine/owners/command.ts";
+import type { RuleHandle } from "../../engine/rule-handle.ts";
+import { lookUp } from "../counter.ts";
+import type { RuleLookup } from "../rule-names.ts";
+
+/** A rule's version and a key's hash. */
+const CURSOR_PATTERN = /^[0-9a-f]{16}\.[0-9a-f]{32}$/;
+
+/**
+ * Matches a label that is masked or shortened. The ellipsis is escaped, because esbuild leaves regular expressions
+ * as they are, and one such character makes V8 store the whole bundle with two bytes per character.
+ */
+const PARTIAL_LABEL = /\*(&|$)|\u2026$/;
+
+export interface ListSource {
+  readonly env: Env;
+  /** The region whose hub is queried. */
+  readonly region: Region;
+  readonly rules: RuleLookup;
+  /** The rules whose entries are active. */
+  readonly counters: readonly RuleHandle[];
+  /** True if the site-wide bans are active too. */
+  readonly hasSiteBans: boolean;
+}
+
+/** Selects the entries of one rule, the site-wide bans, or without a name all of them. */
+export const selectEntries = (
+  rules: RuleLookup,
+  name?: string,
+): Pick<ListSource, "counters" | "hasSiteBans"> => ({
+  counters: name === WHOLE_SITE ? [] : rules.selectCounters(name),
+  hasSiteBans: (name ?? WHOLE_SITE) === WHOLE_SITE,
+});
+
+/** A page as the hub has stored it. */
+export interface StoredPage {
+  readonly entries: readonly StoredEntry[];
+  readonly cursor: string | null;
+}
+
+/**
+ * @param inactive selects the entries that belong to none of the source's rules. Only then is `rule` read.
+ * @param sizeMax shortens the page
+ */
+export async function fetchStoredPage(
+  { env, region, rules, counters, hasSiteBans }: ListSource,
+  list: ExportedList,
+  { rule, cursor, limit = PAGE_SIZE_DEFAULT }: ListOptions,
+  inactive = false,
+  sizeMax: number = PAGE_SIZE_MAX,
+): Promise<StoredPage> {
+  if (cursor != null && !CURSOR_PATTERN.test(cursor)) {
+    throw new BadRequest(`cursor: expected the cursor of the previous page, got ${quote(cursor)}`);
+  }
+  if (!(Number.isInteger(limit) && limit >= 1 && limit <= PAGE_SIZE_MAX)) {
+    throw new BadRequest(`limit: expected an integer from 1 to ${PAGE_SIZE_MAX}, got ${quote(limit)}`);
+  }
+  const size = Math.min(limit, sizeMax);
+  const hashIds = Object.fromEntries(counters.map(({ rule, hashId }) => [rule.version, hashId]));
+  if (hasSiteBans) {
+    hashIds[SITE_VERSION] = (rules.handles[0] as RuleHandle).limiter.siteBans.hashId;
+  }
+  // One more entry shows whether there is another page.
+  const query = {
+    list,
+    hashIds,
+    withNetworks: list === "blocks",
+    inactive,
+    rule: inactive ? rule : undefined,
+    cursor: cursor ?? "",
+    limit: size + 1,
+  };
+  const entries = await callWithTimeout("the region's hub", async () =>
+    getHub(env, region).listEntries(query),
+  );
+  const last = entries.length > size && entries[size - 1];
+  return { entries: entries.slice(0, size), cursor: last ? `${last.ruleVersion}.${last.key}` : null };
+}
+
+/** Returns `{ blocks, cursor }` or `{ overrides, cursor }`. */
+export async function fetchPage<Page>(
+  source: ListSource,
+  list: ListName,
+  options: ListOptions,
+  inactive = false,
+): Promise<Page> {
+  const { entries, cursor } = await fetchStoredPage(source, list, options, inactive);
+  return { [list]: entries.map((entry) => toListEntry(source, entry)), cursor } as Page;
+}
+
+export function toListEntry({ counters, rules }: ListSource, entry: StoredEntry): BlockEntry {
+  const { ruleVersion, key: hash, until, limit, stamp, network } = entry;
+  const counter = counters.find(({ rule }) => rule.version === ruleVersion);
+  const handle = counter ?? (rules.handles[0] as RuleHandle);
+  const plan = counter?.rule.plan?.name;
+  const isHashed = isHashedSiteVersion(ruleVersion);
+  // KEY_DISPLAY may have become stricter since the entry was set.
+  const label = network
+    ? isHashed
+      ? formatSiteKey({ ruleVersion, network })
+      : `ip=${network}`
+    : (entry.label && handle.limiter.keyLabels.formatLabel(entry.label)) || null;
+  // A whole key can end with an asterisk too, and then has the entry's hash.
+  const isWhole = label !== null && (!PARTIAL_LABEL.test(label) || lookUp(handle, label)?.hash === hash);
+  return {
+    rule: counter?.rule.name ?? entry.rule ?? "",
+    ...(plan !== undefined && { plan }),
+    key: isWhole ? label : null,
+    label: stamp?.label ?? label,
+    ...(network && !isHashed && { network }),
+    hash,
+    hashId: stamp?.hashId ?? counter?.hashId ?? null,
+    ...(limit !== undefined && { limit }),
+    until: isForever(until) ? "forever" : until,
+    by: stamp?.by ?? null,
+    who: stamp?.who ?? null,
+    at: stamp?.at ?? null,
+    ...(stamp?.reason !== undefined && { reason: stamp.reason }),
+  };
+}
