@@ -28,23 +28,23 @@ export class ClientNameStore implements ClientNames {
     this.#getLabel = getLabel;
   }
 
-  remember(set: RuleSet, requested: CountedRequest): void {
+  remember(set: RuleSet, parsedRequest: CountedRequest): void {
     for (const ruleIndex of set.indexes) {
-      this.#rememberHash(ruleIndex, requested);
+      this.#rememberHash(ruleIndex, parsedRequest);
     }
     if (this.#getLabel === undefined) {
       return;
     }
     for (const ruleIndex of set.indexes) {
       const hasher = this.#clients.hashers[ruleIndex] as KeyHasher;
-      hasher.tag(requested.getKey(ruleIndex));
+      hasher.tag(parsedRequest.getKey(ruleIndex));
       if (this.#clients.table.lookup(hasher.hi, hasher.lo) >= 0) {
-        this.#labels.set(hex64(hasher.hi, hasher.lo), this.#getLabel(requested, ruleIndex));
+        this.#labels.set(hex64(hasher.hi, hasher.lo), this.#getLabel(parsedRequest, ruleIndex));
       }
     }
   }
 
-  #rememberHash(ruleIndex: number, requested: CountedRequest): void {
+  #rememberHash(ruleIndex: number, parsedRequest: CountedRequest): void {
     const { table, hashers } = this.#clients;
     const hasher = hashers[ruleIndex] as KeyHasher;
     // The hasher still has the tag from the decision, so a known client is not hashed again.
@@ -52,7 +52,7 @@ export class ClientNameStore implements ClientNames {
     if (slot < 0 || table.getRest(slot, 0) !== 0) {
       return;
     }
-    const rest = hasher.hashRest(requested.getKey(ruleIndex));
+    const rest = hasher.hashRest(parsedRequest.getKey(ruleIndex));
     // The tag is that of an earlier request if the decision has ended before this rule.
     if (table.isAt(slot, hasher.hi, hasher.lo)) {
       table.setRest(slot, rest);

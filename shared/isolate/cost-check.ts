@@ -5,7 +5,7 @@ import type { ListedClients } from "./bans/listed-clients.ts";
 import type { Client } from "./clients/client.ts";
 import type { ClientTable } from "./clients/client-table.ts";
 import type { LocalLimits } from "./clients/local-limits.ts";
-import type { Verdict } from "./leases/lease-state.ts";
+import type { LocalVerdict } from "./leases/lease-state.ts";
 import type { RulePart } from "./part.ts";
 import { WAITERS_MAX } from "./waiting/waiter-queue.ts";
 
@@ -39,7 +39,7 @@ export function checkCost(
   clients: CheckedStore,
   { limits, slot, cost, client, used }: RulePart,
   now: EpochMs,
-): Verdict {
+): LocalVerdict {
   const floor = clients.table.floor(slot, now);
   const { rule } = limits;
   if (client !== undefined) {

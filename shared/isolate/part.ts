@@ -5,7 +5,7 @@ import type { EpochMs } from "../time.ts";
 import type { Client } from "./clients/client.ts";
 import type { LocalLimits } from "./clients/local-limits.ts";
 import type { DecisionSource } from "./decision-source.ts";
-import type { Verdict } from "./leases/lease-state.ts";
+import type { LocalVerdict } from "./leases/lease-state.ts";
 import type { Reservation } from "./leases/reservation.ts";
 import type { FailureCause } from "./outages/outage.ts";
 import type { Quota } from "./quota.ts";
@@ -32,7 +32,7 @@ export interface RulePart {
   client: Client | undefined;
   /** For a client without a record: the cost allowed here in the last window. */
   used: number;
-  verdict: Verdict | "settled";
+  verdict: LocalVerdict | "settled";
   /** The result for this rule, if it was settled while the request waited. */
   settled: SettledPart | undefined;
   /** Set if the owner was asked while the request waited for an earlier rule (`early-requests.ts`). */

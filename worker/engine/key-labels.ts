@@ -7,7 +7,7 @@ export class KeyLabels {
    * Returns the label of a request's key under a rule. The property is `undefined` if only hashes are
    * displayed.
    */
-  readonly getLabel: ((requested: KeyAndCost, ruleIndex: number) => string) | undefined;
+  readonly getLabel: ((parsedRequest: KeyAndCost, ruleIndex: number) => string) | undefined;
   readonly #display: ((text: string) => string) | undefined;
 
   /** @param setting the variable `KEY_DISPLAY` */
@@ -18,8 +18,8 @@ export class KeyLabels {
     }
     this.#display = display === "plain" ? (text) => text : maskKey;
     // The cast is safe, because the limiter passes a `CountedRequest` to everything that requests labels.
-    this.getLabel = (requested, ruleIndex) =>
-      this.formatLabel((requested as CountedRequest).getKeyText(ruleIndex)) ?? "";
+    this.getLabel = (parsedRequest, ruleIndex) =>
+      this.formatLabel((parsedRequest as CountedRequest).getKeyText(ruleIndex)) ?? "";
   }
 
   /**

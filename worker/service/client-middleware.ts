@@ -18,9 +18,9 @@ import {
   dispose,
   type Entry,
   type FirstReply,
+  type MiddlewareVerdict,
   type Send,
   UNCOUNTED,
-  type Verdict,
 } from "./protocol.ts";
 import { awaitReply, awaitResult } from "./replies.ts";
 
@@ -116,7 +116,11 @@ export class ClientMiddleware implements Gate<object, object> {
       const service = await this.#connection.findService(arrival.env);
       const ask = async (send: Send): Promise<Decision> => {
         const first = await awaitReply(() => send("enter", entry));
-        const verdict = await awaitResult(first as FirstReply<Verdict>, arrival.request, tasks?.run);
+        const verdict = await awaitResult(
+          first as FirstReply<MiddlewareVerdict>,
+          arrival.request,
+          tasks?.run,
+        );
         if (verdict.kind === "misconfigured") {
           throw new SetupError(verdict.problem);
         }

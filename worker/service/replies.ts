@@ -6,10 +6,10 @@ import {
   dispose,
   type FirstReply,
   type MethodResult,
+  type MiddlewareVerdict,
   type Pending,
   type RunTask,
   type Send,
-  type Verdict,
 } from "./protocol.ts";
 
 /** The limiter's Worker replies at once, unless it has to start or is overloaded. It does not wait for an owner. */
@@ -61,7 +61,7 @@ export function awaitReply<Reply>(send: () => Reply | PromiseLike<Reply>, holdMs
  * Waits for the result of `enter` or `call`. If this rejects, it has disposed of `next`.
  * @param request its client's disconnect ends the wait in a queue
  */
-export async function awaitResult<Result extends Verdict | MethodResult>(
+export async function awaitResult<Result extends MiddlewareVerdict | MethodResult>(
   first: FirstReply<Result>,
   request: Request | undefined,
   runTask?: RunTask,
@@ -108,7 +108,7 @@ class Poller {
   }
 
   async run<Result>(first: Pending, onPending: (reply: Pending) => void): Promise<Result> {
-    let reply: Verdict | MethodResult | Pending = first;
+    let reply: MiddlewareVerdict | MethodResult | Pending = first;
     let holdMs = FIRST_POLL_MS;
     while (reply.kind === "pending" && !this.#isStopped) {
       onPending(reply);
@@ -126,12 +126,12 @@ class Poller {
     this.#end();
   }
 
-  #poll(holdMs: number): Promise<Verdict | MethodResult | Pending> {
+  #poll(holdMs: number): Promise<MiddlewareVerdict | MethodResult | Pending> {
     const next = this.#next;
     return awaitReply(() => next("poll", holdMs, () => this.#ended), holdMs);
   }
 
-  async #pollProxy(): Promise<Verdict | MethodResult | Pending> {
+  async #pollProxy(): Promise<MiddlewareVerdict | MethodResult | Pending> {
     const next = this.#next;
     await new Promise<void>((resolve) => startTimer(resolve, PROXY_POLL_INTERVAL_MS));
     if (this.#signal?.aborted) {

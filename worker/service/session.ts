@@ -3,12 +3,12 @@ import { withTimeout } from "../../platform/timer.ts";
 import {
   DISPOSE,
   type MethodResult,
+  type MiddlewareVerdict,
   type Pending,
   type Send,
   type Steps,
   type Task,
   type TaskResult,
-  type Verdict,
 } from "./protocol.ts";
 
 /**
@@ -24,7 +24,7 @@ export function createSend(steps: Partial<Steps>, onDispose: () => void = () => 
   return Object.assign(send, { [DISPOSE]: onDispose }) as Send;
 }
 
-export class Session<Result extends Verdict | MethodResult> {
+export class Session<Result extends MiddlewareVerdict | MethodResult> {
   #controller: AbortController | undefined;
   #work: Promise<Result> | undefined;
   readonly #unsentTasks: [id: number, task: Task][] = [];

@@ -7,15 +7,15 @@ import {
   type Entry,
   type FirstReply,
   type MethodResult,
+  type MiddlewareVerdict,
   type Send,
   type Task,
   type TaskResult,
-  type Verdict,
 } from "./protocol.ts";
 import { FIRST_HOLD_MS } from "./session.ts";
 
 type Invoke = ((index: number, argument?: unknown) => Promise<TaskResult>) & { dup?(): Invoke };
-type AnyReply = FirstReply<Verdict | MethodResult>;
+type AnyReply = FirstReply<MiddlewareVerdict | MethodResult>;
 type UntypedSend = (step: string, ...args: unknown[]) => Promise<AnyReply | undefined>;
 
 /** The index that runs no function, but waits for the request's body. */

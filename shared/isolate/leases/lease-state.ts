@@ -73,7 +73,7 @@ const UNLEASED_PER_SECOND_BUSY = 10;
 export type QuotaSource = "leased" | "unreported" | "reported";
 
 /** The result of checking a request's cost locally. */
-export type Verdict = "fits" | "denied" | "needs-owner";
+export type LocalVerdict = "fits" | "denied" | "needs-owner";
 
 /** The part of a lease request that reports this isolate's usage. */
 export type UsageSnapshot = Pick<
@@ -215,7 +215,7 @@ export class LeaseState {
    * @param floor what the client may have spent here before its entry was evicted; the local allowance is
    *   reduced by this amount
    */
-  check(cost: number, floor: number, now: EpochMs): Verdict {
+  check(cost: number, floor: number, now: EpochMs): LocalVerdict {
     if (cost <= this.balance.getAvailable(floor, now)) {
       return "fits";
     }

@@ -10,12 +10,12 @@ import type { CountedRequest } from "./request-key.ts";
  */
 export function refuseAmbiguousKeys(
   set: RuleSet,
-  requested: CountedRequest,
+  parsedRequest: CountedRequest,
   onCountedByAddress?: (ruleIndex: number, part: KeyPart) => void,
 ): RuleSet {
   let checked = set;
   for (const index of set.indexes) {
-    const ambiguity = requested.findAmbiguity(index);
+    const ambiguity = parsedRequest.findAmbiguity(index);
     if (ambiguity === undefined) {
       continue;
     }

@@ -90,7 +90,7 @@ export interface AuditRecorder {
 /** Keeps the labels and hashes of the clients in the client table, for a plug-in that shows clients. */
 export interface ClientNames {
   /** Stores the names of those of a request's clients that are in the client table. Call it right after counting. */
-  remember(set: RuleSet, requested: CountedRequest): void;
+  remember(set: RuleSet, parsedRequest: CountedRequest): void;
   /** Returns the label of the client in a slot of the table, or `undefined` if none is known. */
   getBySlot(slot: number): string | undefined;
 }

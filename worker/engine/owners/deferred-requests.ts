@@ -33,12 +33,12 @@ export class DeferredRequests {
    */
   async retry(
     first: Decision,
-    requested: KeyAndCost,
+    parsedRequest: KeyAndCost,
     since: EpochMs,
     ctx: WaitUntilContext,
     decide: (now: EpochMs) => Decision | WaitingRequest,
   ): Promise<Decision | WaitingRequest> {
-    const slot = this.#backlog.acquire(this.#getSource(requested, ctx), epochMs(Date.now()));
+    const slot = this.#backlog.acquire(this.#getSource(parsedRequest, ctx), epochMs(Date.now()));
     if (slot === undefined) {
       return first;
     }
@@ -60,10 +60,10 @@ export class DeferredRequests {
   }
 
   /** Returns a hash of the client's network. All calls without a request are one source. */
-  #getSource(requested: KeyAndCost, { request }: WaitUntilContext): number {
+  #getSource(parsedRequest: KeyAndCost, { request }: WaitUntilContext): number {
     const hasher = this.#clients.hashers[0] as KeyHasher;
     const ip = request?.headers.get("CF-Connecting-IP") ?? null;
-    hasher.tag(requested.getNetwork?.() ?? new ClientAddress().read(ip).toKey(NETWORK_PREFIX_BITS));
+    hasher.tag(parsedRequest.getNetwork?.() ?? new ClientAddress().read(ip).toKey(NETWORK_PREFIX_BITS));
     return hasher.lo;
   }
 }

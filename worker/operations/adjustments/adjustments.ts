@@ -20,7 +20,7 @@ import {
 } from "../keys/candidates.ts";
 import { warnIfUnmatched } from "../keys/unmatched-keys.ts";
 import { findInUse, peekAll, peekInUse } from "../operations.ts";
-import { addWarning, buildOutcome, type Outcome, readAccount } from "../outcome.ts";
+import { addWarning, buildOutcome, type CallOutcome, readAccount } from "../outcome.ts";
 import type { AdjustmentType } from "../request-bounds.ts";
 import { reportUnappliedFields } from "../unapplied-fields.ts";
 import { adjustOnce, pickAccount } from "./deposit.ts";
@@ -51,14 +51,14 @@ export interface AdjustmentInput {
 /** The candidate that an adjustment describes, and its outcome. */
 interface Adjusted {
   readonly request: Counter;
-  readonly outcome: Outcome;
+  readonly outcome: CallOutcome;
 }
 
 /**
  * Tops up, sets or refunds a client's quota, and writes the audit log. The dashboard's history omits adjustments,
  * because those of a payment system would displace the changes that operators made.
  */
-export async function adjust(scope: Scope, call: Call, input: AdjustmentInput): Promise<Outcome> {
+export async function adjust(scope: Scope, call: Call, input: AdjustmentInput): Promise<CallOutcome> {
   const { type, amount } = input;
   const action = toAction(scope, call, input);
   const { by, frontEnd, unmarkedHashes } = scope.caller;

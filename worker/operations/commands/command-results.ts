@@ -8,7 +8,7 @@ import { getCapacity, type Rule } from "../../../shared/rules/rule.ts";
 import { type EpochMs, epochMs } from "../../../shared/time.ts";
 import { getOwnerReason } from "../../engine/owners/verdict.ts";
 import type { Call, Scope } from "../call.ts";
-import { buildOutcome, type Outcome, readAccount } from "../outcome.ts";
+import { buildOutcome, type CallOutcome, readAccount } from "../outcome.ts";
 import type { NetworkOption, Seconds } from "./command-types.ts";
 
 /** How long `block` may wait for the ban's announcement. */
@@ -36,7 +36,7 @@ export const getReason = (order: ClientCommand): string | undefined =>
 export type ClientCall = Omit<Call, "cost" | "plan" | "limit">;
 
 /** The state of one counter after a command. */
-export interface CounterOutcome extends Outcome {
+export interface CounterOutcome extends CallOutcome {
   readonly account: CommandResult;
   readonly hash: KeyHash;
   /** The banned networks that contain the key, other than the key itself. */
