@@ -1,6 +1,7 @@
 /** The limiter in a framework's bundles. It passes each call to a limiter outside the bundle. */
 import { isWorkerd } from "../../testing/native.ts";
 import { CREATE_ROUTE } from "../../worker/http/middleware/route-factory.ts";
+import { DECIDE_ATTEMPT } from "../../worker/library/attempt.ts";
 import { LimiterError } from "../../worker/library/error.ts";
 import type { LimiterOptions, OnecountLimiter } from "../../worker/library/types.ts";
 import { loadNodeLimiter } from "./node-limiter.ts";
@@ -51,6 +52,9 @@ export function createRouteLimiter(options: LimiterOptions = {}): object {
   };
   return Object.fromEntries([
     ...ASYNC_METHODS.map((name) => [name, async (...args: unknown[]) => call(name, args)]),
-    ...["protect", CREATE_ROUTE].map((name) => [name, (...args: unknown[]) => call(name, args)]),
+    ...["protect", CREATE_ROUTE, DECIDE_ATTEMPT].map((name) => [
+      name,
+      (...args: unknown[]) => call(name, args),
+    ]),
   ]);
 }

@@ -6,6 +6,9 @@ import { checkOptionNames } from "./check-options.ts";
 import { LimiterError } from "./error.ts";
 import type { AttemptOptions, RequestOption } from "./types.ts";
 
+/** A limiter has `decideAttempt` under this symbol, for `serveLimiter`. */
+export const DECIDE_ATTEMPT: unique symbol = Symbol.for("onecount.attempt");
+
 /** An attempt that the rules have decided. */
 export interface DecidedAttempt {
   readonly rejection?: LimitResult | undefined;

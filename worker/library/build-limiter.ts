@@ -3,8 +3,8 @@
 import type { Plugin } from "../engine/hooks/plugin.ts";
 import { CREATE_ROUTE, type RouteFactory } from "../http/middleware/route-factory.ts";
 import { limitHandler } from "../http/middleware/wrap-handler.ts";
-import { createAttempt, type DecideAttempt } from "./attempt.ts";
-import { DECIDE_ATTEMPT, decideAttempt } from "./decide-attempt.ts";
+import { createAttempt, DECIDE_ATTEMPT, type DecideAttempt } from "./attempt.ts";
+import { decideAttempt } from "./decide-attempt.ts";
 import { Engine } from "./engine.ts";
 import { createManagementMethods } from "./management-methods.ts";
 import { createMethods } from "./methods.ts";

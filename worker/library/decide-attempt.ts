@@ -13,9 +13,6 @@ import { parseKeys } from "./keys-by-rule.ts";
 import { fromFailure } from "./results.ts";
 import type { RequestOption } from "./types.ts";
 
-/** A limiter has `decideAttempt` under this symbol, for `serveLimiter`. */
-export const DECIDE_ATTEMPT: unique symbol = Symbol.for("onecount.attempt");
-
 export interface LocalAttempt extends DecidedAttempt {
   /** Charges the reserved costs, because the outcome will never be known. It does nothing after `settle`. */
   readonly abandon?: () => void;
