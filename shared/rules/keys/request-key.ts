@@ -139,11 +139,12 @@ export class KeyExtractor {
     return this.#isInPlan?.(attributes) !== false;
   }
 
+  /** Returns what the rule does with a request, given its `allow` and `deny` lists and its `missing` setting. */
   screen(attributes: RequestAttributes, client: ClientAddress): Treatment {
     return this.#getTreatment(this.#checkLists?.(attributes, client), attributes);
   }
 
-  /** The key of a call can be on a list too. It can be missing only if it is read from a request. */
+  /** Like `screen`, for a call. Its key can be on a list too, and can be missing only if it is read from a request. */
   screenCall(call: ScreenedCall): Treatment {
     const { requester } = call;
     return this.#getTreatment(
@@ -152,14 +153,20 @@ export class KeyExtractor {
     );
   }
 
+  /**
+   * @param isAllowListed true if the client is on an allow list, false if it is on a deny list, and otherwise `undefined`
+   * @param keySource the request from which the key is read, if there is one
+   */
   #getTreatment(isAllowListed: boolean | undefined, keySource: RequestAttributes | undefined): Treatment {
     if (isAllowListed !== undefined) {
       return isAllowListed ? "exempt" : "refused";
     }
+
     const { missing } = this.rule;
     if (missing === "ip" || keySource === undefined || !this.isMissingPart(keySource)) {
       return "counted";
     }
+
     // A CORS preflight carries no credentials, so it is counted by IP address instead of being rejected for a
     // missing key part.
     if (missing === "deny") {
@@ -176,17 +183,23 @@ export class KeyExtractor {
   isFreePreflight(attributes: RequestAttributes, isSetByCode: boolean): boolean {
     const { parts, rule } = this;
     const { plan, match, usage, algorithm } = rule;
-    if (plan?.name === "OPTIONS" || match.methods?.join() === "OPTIONS") {
+    const isForPreflights = plan?.name === "OPTIONS" || match.methods?.join() === "OPTIONS";
+    if (isForPreflights) {
       return false;
     }
+
+    // If the key has headers, the preflight is free if it lacks one, because the actual request then has another key.
     const headers = parts.filter(({ kind }) => KEY_PART_TRAITS[kind].source === "header");
     if (headers.length > 0) {
       return headers.some((part) => getPartValue(part, attributes) === undefined);
     }
+
     if (isSetByCode || plan !== undefined || usage === true) {
       return true;
     }
-    // Customers can buy quota in fixed windows. An IP address is no customer, unless all of its quota has to be bought.
+
+    // Customers can buy quota in fixed windows, so the preflight is free there. An IP address is no customer, unless
+    // all of its quota has to be bought.
     return (
       ALGORITHMS[algorithm].hasFixedWindows && (rule.limit === 0 || parts.every(({ kind }) => kind !== "ip"))
     );
@@ -226,6 +239,7 @@ export class KeyExtractor {
     if (this.isPlain) {
       return undefined;
     }
+
     let found: KeyAmbiguity | undefined;
     for (const part of this.parts) {
       if (part.kind === "ip" || getPartValues(part, attributes).length < 2) {
@@ -246,7 +260,7 @@ export class KeyExtractor {
     return this.parts.some((part) => part.kind !== "ip" && getPartValue(part, attributes) === undefined);
   }
 
-  /** Returns the IP address for a request that has no key, or several. */
+  /** Returns the key that is counted. That is the IP address for a request that has no key, or several. */
   getKey(attributes: RequestAttributes, client: ClientAddress): KeyMessage {
     return this.isPlain || this.#lacksSingleKey(attributes)
       ? client.toKey(this.rule.ipv6Prefix, this.rule.ipv4Prefix)

@@ -27,7 +27,7 @@ import { listExceptions } from "./exceptions.ts";
 import { compilePathMatcher, type PathMatcher } from "./path-matcher.ts";
 import { expandPattern, GLOBSTAR, isLiteral, isOneSegment } from "./path-pattern.ts";
 
-/** Segments are short, so a loop is faster than calling `indexOf`. */
+/** Returns the index of the next slash, or the path's length. Segments are short, so a loop is faster than `indexOf`. */
 function findSegmentEnd(path: string, start: number): number {
   let end = start;
   while (end < path.length && path.charCodeAt(end) !== SLASH) {
@@ -95,6 +95,7 @@ class LastSegmentIndex {
     if (this.#byLast.all.size === 0) {
       return this.#wildcardEndings;
     }
+
     let start = path.length;
     while (start > 0 && path.charCodeAt(start - 1) !== SLASH) {
       start -= 1;
@@ -114,6 +115,7 @@ function mergeSorted(
   if (left.length === 0) {
     return right;
   }
+
   const all: CompiledPattern[] = [];
   let position = 0;
   for (const candidate of left) {
@@ -126,6 +128,7 @@ function mergeSorted(
     }
     all.push(candidate);
   }
+
   for (; position < right.length; position++) {
     all.push(right[position] as CompiledPattern);
   }
@@ -194,14 +197,17 @@ class PathTrie {
   findCandidates(path: string, from = path === "/" ? path.length : 1): readonly CompiledPattern[] {
     let node: PathTrie = this;
     let paramCandidates: readonly CompiledPattern[] = NONE;
+
     for (let position = from; position < path.length; ) {
       if (node.#literalChildren.all.size === 0 && node.#paramChild === undefined) {
         return mergeSorted(node.#fallbackIndex.lookup(path), paramCandidates);
       }
+
       const end = findSegmentEnd(path, position);
       if (node.#paramChild !== undefined) {
         paramCandidates = mergeSorted(paramCandidates, node.#paramChild.findCandidates(path, end + 1));
       }
+
       const child = node.#literalChildren.get(path, position, end);
       if (child === undefined) {
         return mergeSorted(node.#fallbackIndex.lookup(path), paramCandidates);
@@ -209,11 +215,12 @@ class PathTrie {
       node = child;
       position = end + 1;
     }
+
     return mergeSorted(node.#exactIndex.lookup(path), paramCandidates);
   }
 }
 
-/** Methods are case-sensitive. */
+/** True if the pattern matches the path, and the request's method or one of its overrides. Methods are case-sensitive. */
 const matchesRequest = (
   { methods, test }: CompiledPattern,
   attributes: RequestAttributes,
@@ -258,11 +265,11 @@ function compileException(not: Conditions): Exclude<CompiledRule["except"], unde
   const conditions = compileConditions(not, true);
   const tests = not.paths?.flatMap((path) => expandPattern(path, true).map(compilePathMatcher));
   const isExcluded = (method: string): boolean | undefined => not.methods?.includes(method);
+
   return (attributes, readings) => {
-    if (
-      not.methods &&
-      !(isExcluded(attributes.method) && listMethodOverrides(attributes).every(isExcluded))
-    ) {
+    const excludesMethods =
+      !not.methods || (isExcluded(attributes.method) && listMethodOverrides(attributes).every(isExcluded));
+    if (!excludesMethods) {
       return false;
     }
     if (!conditions.every((condition) => condition(attributes))) {
@@ -287,6 +294,7 @@ function addIfMatching(
   if (rule.isUnconditional) {
     return set.withRule(index);
   }
+
   for (const condition of rule.conditions) {
     if (!condition(attributes)) {
       return set;
@@ -312,7 +320,8 @@ export function addRule(
   if (treatment === "exempt") {
     return set.withAllowListed();
   }
-  // The ban of a network needs no key.
+
+  // A rule that skips the request still applies while the client's network is banned, because that ban needs no key.
   const applies = treatment === "counted" || (client && isBanned?.(index, client));
   return applies ? set.withRule(index) : set;
 }
@@ -330,6 +339,73 @@ export type Matcher = (
   isBanned?: NetworkCheck,
 ) => RuleSet;
 
+/** Compiles each path of a rule. A path with optional parts expands to several patterns. */
+const compilePatterns = ({ match }: Rule, index: number): readonly CompiledPattern[] =>
+  match.paths
+    .flatMap((path) => expandPattern(path))
+    .map((globs): CompiledPattern => {
+      const matchesAllPaths = globs.length === 1 && globs[0] === GLOBSTAR;
+      const last = globs.at(-1);
+      return {
+        index,
+        methods: match.methods,
+        globs,
+        test: matchesAllPaths ? undefined : compilePathMatcher(globs),
+        last: last !== undefined && isLiteral(last) ? last : undefined,
+      };
+    });
+
+function buildTrie(patterns: readonly CompiledPattern[]): PathTrie {
+  const trie = new PathTrie();
+  for (const pattern of patterns) {
+    trie.insert(pattern);
+  }
+  trie.finalize();
+  return trie;
+}
+
+const hasPathException = ({ match }: Rule): boolean =>
+  listExceptions(match).some(({ paths }) => paths !== undefined);
+
+const hasNonAsciiPath = ({ match }: Rule): boolean =>
+  [match, ...listExceptions(match)].some(({ paths = [] }) => !paths.every(isPrintableAscii));
+
+/** Returns the strict reading of a path. */
+type Normalize = (path: string) => string;
+
+const normalizeAndFold: Normalize = (path) => foldEscapedCase(normalizePathStrict(path));
+
+/** Lists the ways in which origins can interpret a path. Returns `undefined` if `strict` is the only reading. */
+function listReadings(path: string, strict: string, normalize: Normalize): readonly string[] | undefined {
+  const escaped = path === strict ? path : escapeStrayPercents(path);
+  if (escaped !== path) {
+    return [strict, normalize(escaped)].flatMap(getPathVariants);
+  }
+  return isAmbiguousPath(strict) ? getPathVariants(strict) : undefined;
+}
+
+/**
+ * Lists the readings of the parsed path, of the raw path, and of the raw path up to `#`. Some routers end the path there,
+ * and others do not.
+ */
+const listRawReadings = (path: string, raw: string, normalize: Normalize): readonly string[] =>
+  [...new Set([path, raw, ...raw.split("#", 1)])].flatMap((spelling) => {
+    const strict = normalize(spelling);
+    return listReadings(spelling, strict, normalize) ?? strict;
+  });
+
+/** Looks up each reading of a path separately, and returns the patterns that match any of them, in rule order. */
+const matchReadings = (
+  trie: PathTrie,
+  readings: readonly string[],
+  attributes: RequestAttributes,
+): readonly CompiledPattern[] =>
+  readings
+    .flatMap((path) =>
+      trie.findCandidates(path).filter((candidate) => matchesRequest(candidate, attributes, path)),
+    )
+    .sort(compareRuleOrder);
+
 /**
  * Compiles the rules into a matcher. The matcher never throws. It allocates nothing for an already normalised
  * path that no rule covers.
@@ -338,78 +414,40 @@ export type Matcher = (
 export function compileMatcher(rules: readonly Rule[], enforce = true, modes?: ChangedModes): Matcher {
   const none = RuleSet.empty(rules, enforce, modes);
   const compiledRules = rules.map(compileRule);
-  const patterns = rules.flatMap(({ match }, index) =>
-    match.paths
-      .flatMap((path) => expandPattern(path))
-      .map((globs): CompiledPattern => {
-        const matchesAllPaths = globs.length === 1 && globs[0] === GLOBSTAR;
-        const last = globs.at(-1);
-        return {
-          index,
-          methods: match.methods,
-          globs,
-          test: matchesAllPaths ? undefined : compilePathMatcher(globs),
-          last: last !== undefined && isLiteral(last) ? last : undefined,
-        };
-      }),
-  );
-  if (compiledRules.every(({ isUnconditional }) => isUnconditional) && patterns.every(matchesEveryRequest)) {
+  const patterns = rules.flatMap(compilePatterns);
+
+  // If the result does not depend on the request, compute it once.
+  const isConstant =
+    compiledRules.every(({ isUnconditional }) => isUnconditional) && patterns.every(matchesEveryRequest);
+  if (isConstant) {
     const allRules = [...new Set(patterns.map(({ index }) => index))].reduce(
       (set, index) => set.withRule(index),
       none,
     );
     return () => allRules;
   }
-  const trie = new PathTrie();
-  for (const candidate of patterns) {
-    trie.insert(candidate);
-  }
-  trie.finalize();
-  const needsPath =
-    patterns.some(({ test }) => test !== undefined) ||
-    rules.some(({ match }) => listExceptions(match).some(({ paths }) => paths !== undefined));
-  const needsFolding = rules.some(({ match }) =>
-    [match, ...listExceptions(match)].some(({ paths = [] }) => !paths.every(isPrintableAscii)),
-  );
-  /** Origins can interpret some paths in several ways. Each such reading is looked up separately. */
-  const matchReadings = (
-    readings: readonly string[],
-    attributes: RequestAttributes,
-  ): readonly CompiledPattern[] =>
-    readings
-      .flatMap((path) =>
-        trie.findCandidates(path).filter((candidate) => matchesRequest(candidate, attributes, path)),
-      )
-      .sort(compareRuleOrder);
-  const normalize = (path: string): string =>
-    needsFolding ? foldEscapedCase(normalizePathStrict(path)) : normalizePathStrict(path);
-  /** Returns `undefined` if `strict` is the only reading. */
-  const listReadings = (path: string, strict: string): readonly string[] | undefined => {
-    const escaped = path === strict ? path : escapeStrayPercents(path);
-    if (escaped !== path) {
-      return [strict, normalize(escaped)].flatMap(getPathVariants);
-    }
-    return isAmbiguousPath(strict) ? getPathVariants(strict) : undefined;
-  };
-  /** Some routers end the path at `#`, and others do not. */
-  const listRawReadings = (path: string, raw: string): readonly string[] =>
-    [...new Set([path, raw, ...raw.split("#", 1)])].flatMap((spelling) => {
-      const strict = normalize(spelling);
-      return listReadings(spelling, strict) ?? strict;
-    });
+
+  const trie = buildTrie(patterns);
+  const needsPath = patterns.some(({ test }) => test !== undefined) || rules.some(hasPathException);
+  const normalize: Normalize = rules.some(hasNonAsciiPath) ? normalizeAndFold : normalizePathStrict;
+
   return (attributes, client, isBanned) => {
     // If all rules cover every path, the path is not read at all.
     const path = needsPath ? attributes.pathname : "/";
     const strict = normalize(path);
     const raw = needsPath ? attributes.rawPath : undefined;
-    const readings = raw === undefined ? listReadings(path, strict) : listRawReadings(path, raw);
+    const readings =
+      raw === undefined ? listReadings(path, strict, normalize) : listRawReadings(path, raw, normalize);
+
+    // The candidates for an ambiguous path are known to match. Those for a single reading are tested in the loop.
+    const candidates =
+      readings === undefined ? trie.findCandidates(strict) : matchReadings(trie, readings, attributes);
+
     let found = none;
-    /** A rule with several paths can occur several times in a row. */
     let previousIndex = -1;
-    for (const candidate of readings === undefined
-      ? trie.findCandidates(strict)
-      : matchReadings(readings, attributes)) {
+    for (const candidate of candidates) {
       const { index } = candidate;
+      // Test each rule once. A rule with several paths can occur several times in a row.
       if (index === previousIndex) {
         continue;
       }
@@ -417,6 +455,7 @@ export function compileMatcher(rules: readonly Rule[], enforce = true, modes?: C
         continue;
       }
       previousIndex = index;
+
       const rule = compiledRules[index] as CompiledRule;
       if (rule.except?.(attributes, readings ?? [strict]) === true) {
         continue;
