@@ -19,10 +19,12 @@ export function getBodyLength(message: Request | Response): number | undefined {
   if (!body) {
     return 0;
   }
+
   if (LENGTH !== undefined) {
     const length: unknown = Reflect.get(body, LENGTH);
     return typeof length === "bigint" ? Number(length) : undefined;
   }
+
   // Without the getter, only the header of a received, uncompressed body can be trusted.
   if (message.url === "" || headers.has("Content-Encoding")) {
     return undefined;

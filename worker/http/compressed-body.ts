@@ -27,6 +27,7 @@ export function mayBeForwardedCompressed({ headers }: Response, body: ReadableSt
   if (encoding !== "gzip" && encoding !== "br") {
     return false;
   }
+
   try {
     // Fetched bodies are byte streams. Streams that code has transformed usually are not.
     body.getReader({ mode: "byob" }).releaseLock();
@@ -49,6 +50,7 @@ export async function splitCompressed(
     }
     return undefined;
   }
+
   const [forClient, forReader] = native.tee();
   return Promise.all([passOverRpc(forClient), passOverRpc(forReader)]);
 }

@@ -4,8 +4,12 @@ import { NEVER } from "../../shared/time.ts";
 import type { MiddlewarePass } from "./middleware/limiter-result.ts";
 
 /** Ranks decisions as `getPartPriority` ranks the rules of one middleware. A shadow rule's rejection has a retry time. */
-const getPriority = ({ admitted, retryAt, how }: Decision): number =>
-  !admitted || retryAt !== NEVER ? 3 : how === "degraded" ? 2 : Number(how === "owner");
+function getPriority({ admitted, retryAt, how }: Decision): number {
+  if (!admitted || retryAt !== NEVER) {
+    return 3;
+  }
+  return how === "degraded" ? 2 : Number(how === "owner");
+}
 
 const isInMetrics = ({ decision, config, isRetracted }: MiddlewarePass): boolean =>
   decision !== undefined &&
@@ -22,6 +26,7 @@ export function keepOneDecision(current: MiddlewarePass): void {
   if (result === undefined || !isInMetrics(current)) {
     return;
   }
+
   const earlier = result.requestContext;
   const dropped =
     getPriority(current.decision as Decision) < getPriority(earlier.decision as Decision) ? current : earlier;

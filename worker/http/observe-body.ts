@@ -49,29 +49,14 @@ export function observeBody(
   signal: AbortSignal,
   events: ObservationEvents,
 ): Response | Promise<Response> {
-  let hasEnded = false;
-  const combined: BodyObserver = {
-    read(bytes) {
-      for (const observer of observers) {
-        observer.read(bytes);
-      }
-    },
-    end(isComplete) {
-      if (hasEnded) {
-        return;
-      }
-      hasEnded = true;
-      for (const observer of observers) {
-        observer.end(isComplete);
-      }
-      events.onEnd(isComplete);
-    },
-  };
+  const combined = combineObservers(observers, events);
   if (signal.aborted || !canCopy(response)) {
     combined.end(false);
     return response;
   }
   signal.addEventListener("abort", () => combined.end(false));
+
+  // Observe a copy of a compressed body, because reading the original would decompress it for the client too.
   const length = getBodyLength(response);
   if (length === undefined && mayBeForwardedCompressed(response, body)) {
     return splitCompressed(body).then(
@@ -90,6 +75,8 @@ export function observeBody(
       },
     );
   }
+
+  // Relay any other body. If its length is known, a `FixedLengthStream` preserves the `Content-Length`.
   const relayed = relay(body, length, combined);
   if (length === undefined) {
     return new Response(relayed, response);
@@ -97,6 +84,29 @@ export function observeBody(
   const { readable, writable } = new FixedLengthStream(length);
   relayed.pipeTo(writable).catch(() => undefined);
   return new Response(readable, response);
+}
+
+/** Returns one observer that passes each chunk to all of them, and reports the end of the body only once. */
+function combineObservers(observers: readonly BodyObserver[], events: ObservationEvents): BodyObserver {
+  let hasEnded = false;
+  return {
+    read(bytes) {
+      for (const observer of observers) {
+        observer.read(bytes);
+      }
+    },
+    end(isComplete) {
+      if (hasEnded) {
+        return;
+      }
+      hasEnded = true;
+
+      for (const observer of observers) {
+        observer.end(isComplete);
+      }
+      events.onEnd(isComplete);
+    },
+  };
 }
 
 /**
@@ -120,12 +130,15 @@ async function readCopy(
     return stop();
   }
   signal.addEventListener("abort", stop);
+
+  // If the runtime does not report disconnects, limit how long the copy is read.
   const timers = reportsDisconnects()
     ? []
     : [
         startTimer(events.onClientUnknown, CLIENT_KNOWN_FOR),
         startTimer(stop, needsContent ? UNATTENDED_READ_MAX : CLIENT_KNOWN_FOR),
       ];
+
   try {
     for (let chunk = await reader.read().catch(endIfEmpty); !chunk.done; chunk = await reader.read()) {
       observer.read(chunk.value);
@@ -156,6 +169,7 @@ function canCopy(response: Response): boolean {
   if (response.bodyUsed || response.body?.locked) {
     return false;
   }
+
   try {
     new Response(null, response);
     return true;
@@ -168,6 +182,7 @@ function canCopy(response: Response): boolean {
 function relay(body: ReadableStream, length: number | undefined, observer: BodyObserver): ReadableStream {
   const reader = body.getReader();
   let relayedBytes = 0;
+
   // The platform's own streams do not report a disconnect until there is more to send.
   const source: UnderlyingByteSource = {
     type: "bytes",
@@ -175,19 +190,21 @@ function relay(body: ReadableStream, length: number | undefined, observer: BodyO
       try {
         for (let chunk = await reader.read(); !chunk.done; chunk = await reader.read()) {
           const bytes = copyBytes(chunk.value);
-          // Handlers may write empty chunks, which a byte stream does not accept.
+          // Skip empty chunks. Handlers may write them, but a byte stream does not accept them.
           if (bytes.byteLength === 0) {
             continue;
           }
+
           observer.read(bytes);
           relayedBytes += bytes.byteLength;
-          // A client that knows the length may disconnect after the last byte, before the stream closes.
+          // Report the end with the last byte. A client that knows the length may disconnect before the stream closes.
           if (relayedBytes === length) {
             observer.end(true);
           }
           controller.enqueue(bytes);
           return;
         }
+
         controller.close();
         // A pending BYOB read has to be told that the stream has ended.
         controller.byobRequest?.respond(0);
@@ -205,7 +222,10 @@ function relay(body: ReadableStream, length: number | undefined, observer: BodyO
   return new ReadableStream(source);
 }
 
-/** An origin may label an empty body as compressed. The runtime forwards such a body, but fails to decompress it. */
+/**
+ * Treats a truncation at the first read as the end of the body. An origin may label an empty body as compressed. The
+ * runtime forwards such a body, but fails to decompress it.
+ */
 function endIfEmpty(error: unknown): ReadableStreamReadResult {
   if (isCompressedStreamTruncated(error)) {
     return { done: true };
@@ -214,8 +234,8 @@ function endIfEmpty(error: unknown): ReadableStreamReadResult {
 }
 
 /**
- * A byte stream detaches the buffer of each chunk that it is given. The handler may still need its own, so
- * this copies it.
+ * Copies a chunk, because a byte stream detaches the buffer of each chunk that it is given, and the handler may still
+ * need its own.
  */
 function copyBytes(chunk: unknown): Uint8Array {
   if (ArrayBuffer.isView(chunk)) {

@@ -72,6 +72,7 @@ export function peekRequestBody<Context>(
 ): RequestBody {
   let bytes: ReturnType<typeof readBytes> | undefined;
   let source: Request | Response = request;
+
   const load = async (): ReturnType<typeof readBytes> => {
     const cached = cache?.readCachedBody(context as Context);
     if (cached !== undefined) {
@@ -79,12 +80,14 @@ export function peekRequestBody<Context>(
     } else if (request.bodyUsed || request.body?.locked) {
       return void onGone?.();
     }
+
     if (Number(request.headers.get("Content-Length")) > SMALL_BODY_MAX) {
       return TOO_LARGE;
     }
     // If a body breaks off, the runtime fails only this copy, and the handler can still read what has arrived.
     return readBytes(source.body && (cached ? source : request.clone()).body).catch(() => TOO_LARGE);
   };
+
   const getType = (): string | null => source.headers.get("Content-Type");
   const watch = (onTooLarge?: () => void): SmallBody =>
     createSmallBody(async () => {
@@ -113,6 +116,7 @@ async function readBytes(body: ReadableStream | null): Promise<Awaited<BodyBytes
     if (buffer.contents !== undefined) {
       continue;
     }
+
     // Cancel this copy, so that the runtime does not keep the rest in memory for it. In Node, the promise
     // resolves only when the original has been read too.
     reader?.cancel().catch(() => {});
@@ -138,6 +142,7 @@ class BoundedByteBuffer {
       this.#buffer = new Uint8Array();
       return;
     }
+
     if (this.#length > this.#buffer.length) {
       const larger = new Uint8Array(2 * this.#length);
       larger.set(this.#buffer);

@@ -38,6 +38,7 @@ export function limitEntrypoint<Env>(
       if (typeof original !== "function") {
         return;
       }
+
       // The runtime creates an entrypoint for each request, so a call during that request is the handler's
       // own `this.fetch()`. A Durable Object serves many requests at once, and each of its calls counts.
       const servesOneRequest = !("storage" in Object(ctx));
@@ -48,6 +49,7 @@ export function limitEntrypoint<Env>(
         if (isHandling) {
           return call(request);
         }
+
         const handle: FetchMethod = async (allowedRequest) => {
           isHandling = servesOneRequest;
           try {
@@ -58,8 +60,10 @@ export function limitEntrypoint<Env>(
         };
         return limit(handle, request, env, ctx);
       };
+
       Object.defineProperty(this, "fetch", { value: fetch, writable: true, configurable: true });
     }
   }
+
   return Object.defineProperty(Limited, "name", { value: Base.name });
 }

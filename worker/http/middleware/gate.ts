@@ -26,7 +26,10 @@ export interface Gate<Env, Context> {
 
 export type GateResult = AllowedRequest | Response | undefined;
 
-/** `instanceof` would fail if the limiter and the router's adapter come from two copies of the package. */
+/**
+ * Tells an allowed request from a response by a method. `instanceof` would fail if the limiter and the router's adapter
+ * come from two copies of the package.
+ */
 export const isAllowed = (result: object): result is AllowedRequest => "finishResponse" in result;
 
 /**
@@ -34,7 +37,7 @@ export const isAllowed = (result: object): result is AllowedRequest => "finishRe
  * that code has added.
  */
 export function copyRequest(request: Request, headers: Headers): Request {
-  // An earlier middleware may have read the body. Hono caches what was read.
+  // Leave out a body that an earlier middleware has read. Hono caches what was read.
   const isBodyConsumed = request.bodyUsed || request.body?.locked === true;
   const copy = new Request(request, isBodyConsumed ? { headers, body: null } : { headers });
   for (const name of Reflect.ownKeys(request)) {
@@ -45,7 +48,7 @@ export function copyRequest(request: Request, headers: Headers): Request {
   return copy;
 }
 
-/** Only a request that the runtime has received has immutable headers. */
+/** True if the request comes from the runtime, and not from code. Only such a request has immutable headers. */
 export function isFromRuntime({ headers }: Request): boolean {
   try {
     headers.delete("x-onecount-absent");

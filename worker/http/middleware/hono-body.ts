@@ -9,6 +9,7 @@ export function readCachedBody({ req }: Context): Promise<Response> | undefined 
   if (cached === undefined) {
     return undefined;
   }
+
   const type = req.header("Content-Type") ?? "";
   return Promise.resolve(cached).then((body) =>
     body instanceof FormData

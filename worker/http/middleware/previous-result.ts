@@ -21,6 +21,8 @@ export function findPreviousResult(
   ctx: object | undefined,
 ): LimiterResult | undefined {
   const { request, middleware, dispatch } = current;
+
+  // Start from the result that is stored on the request, and drop the results of its earlier uses.
   let previous = getLimiterResult(request);
   for (let result = previous; result !== undefined; result = result.previous) {
     const earlier = result.requestContext;
@@ -34,14 +36,19 @@ export function findPreviousResult(
   if (!ctx) {
     return previous;
   }
+
+  // A copy of the request has no result of its own, so look for the original on the execution context.
   const holder = ctx as WithOriginal;
   const original = holder[ORIGINAL];
   if (original && Object.isExtensible(ctx)) {
     const { latest } = original;
-    if (request === latest.request || (previous !== undefined && previous === latest.result)) {
+    const isSameRequest =
+      request === latest.request || (previous !== undefined && previous === latest.result);
+    if (isSameRequest) {
       original.latest = current;
     } else if (previous === undefined && !latest.hasEnded && isCopy(request, original.request)) {
-      // Further copies count. Otherwise a batch endpoint would run any number of calls for the price of one.
+      // Only the first copy continues the request, and further ones are counted. Otherwise a batch endpoint would run
+      // any number of calls for the price of one.
       holder[ORIGINAL] = null;
       return latest.result;
     }
@@ -57,7 +64,10 @@ export function recordOriginal(latest: RequestContext, ctx: object | undefined):
   }
 }
 
-/** Middlewares such as Hono's `methodOverride` continue an incoming request with a new `Request` for the same path. */
+/**
+ * True if code has created the request for the path of the incoming one. Middlewares such as Hono's `methodOverride`
+ * continue a request in that way.
+ */
 const isCopy = (request: Request, original: Request): boolean =>
   parseTarget(request)?.pathname === parseTarget(original)?.pathname &&
   isFromRuntime(original) &&

@@ -26,6 +26,7 @@ const matchers = new WeakMap<RuleSet, Map<string, Matcher>>();
 export function getMatcher(limiter: Limiter, selection: RuleSelection): Matcher {
   const cache = matchers.get(limiter.noRules) ?? new Map<string, Matcher>();
   matchers.set(limiter.noRules, cache);
+
   const id = `${selection.keepsOthers} ${selection.named} ${selection.skipped}`;
   const match = cache.get(id) ?? compileSelection(limiter, selection);
   if (cache.size < MATCHERS_MAX) {
@@ -47,11 +48,13 @@ function compileSelection(
     }
     return keepsOthers ? paths : [];
   };
+
   const copies = rules.map((rule) => ({
     ...rule,
     match: { ...rule.match, paths: selectPaths(getConfiguredName(rule), rule.match.paths) },
   }));
   const match = compileMatcher(copies, true, clients.modes);
+
   // The limiter compares rules by identity, so the set is rebuilt from the originals.
   return (attributes, client, isBanned) => {
     const { indexes, refusedBy, isAllowListed } = match(attributes, client, isBanned);
