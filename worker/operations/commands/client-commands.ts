@@ -62,6 +62,7 @@ export function listTargets(scope: Scope, call: ClientCall, order?: ClientComman
   const { isOperator } = scope.caller.frontEnd;
   const handles = scope.rules.listCounters(call.rule);
   const setsEntry = order !== undefined && "seconds" in order;
+
   // Version 0.5.0 has stored entries for keys that only `limit` can count, such as `all=global`.
   const isCountedOnly = (handle: RuleHandle): boolean =>
     !lookUp(handle, call.key) && resolveExplicitKey(handle.extractor, call.key) !== undefined;
@@ -73,12 +74,14 @@ export function listTargets(scope: Scope, call: ClientCall, order?: ClientComman
       }
     }
   }
+
   const ungrouped = findUngroupedKey(scope.rules.listByName(call.rule)[0].extractor, call.key);
   const candidates = [...listCandidates(scope, call, isLookup || ungrouped !== undefined)];
   // An entry from 0.3.0 can be read and lifted. A new one applies to the network.
   if (ungrouped && order && !setsEntry && !candidates.some(({ key }) => key === ungrouped)) {
     candidates.push(resolveCall(scope, { ...call, key: ungrouped }, true));
   }
+
   // Rules of several limiters can share a name without sharing their kind of key.
   return candidates.map((candidate) =>
     handles.map((handle) => candidate.with({ limit: "unknown" }, handle)).filter(({ isValid }) => isValid),
@@ -92,7 +95,9 @@ async function listCommandTargets(scope: Scope, call: ClientCall, order: ClientC
   const [handle] = rules.listByName(call.rule);
   const { rule } = handle;
   const range = parseNetwork(call.key);
-  // A new or idle isolate may not have the current networks and temporary changes. A ban is too urgent to wait for them.
+
+  // Catch up with the hub, because a new or idle isolate may not have the current networks and temporary changes.
+  // A ban is too urgent to wait for them.
   const needsHub =
     range ||
     (caller.frontEnd.isOperator &&
@@ -100,6 +105,7 @@ async function listCommandTargets(scope: Scope, call: ClientCall, order: ClientC
   if (needsHub && !("seconds" in order)) {
     await handle.limiter.catchUp(background);
   }
+
   const [network, ...others] = listNetworkTargets(scope, call, order);
   const isSmall = range && isWithinClient(range, rule);
   const listClient = (): Group<Group<Counter>> =>
@@ -112,6 +118,7 @@ async function listCommandTargets(scope: Scope, call: ClientCall, order: ClientC
     const groups = [...listClient(), ...(lookUp(handle, call.key) ? listTargets(scope, call, order) : [])];
     return [[network, ...others], ...new Map(groups.map((group) => [group[0].hash, group])).values()];
   }
+
   const targets = listTargets(scope, call, order);
   const [[first]] = targets;
   // In code, a range within one client, such as `203.0.113.9/32`, is a key of its own. A ban reaches the client too.
@@ -135,12 +142,14 @@ async function liftOwnRange(scope: Scope, call: ClientCall, target: Counter): Pr
   if (range?.words.length !== 1) {
     return false;
   }
+
   const { limiter } = handle;
   await limiter.catchUp(background);
   if (limiter.networks.findByRange(rule, range, Date.now()).at(-1)?.network !== range.text) {
     return false;
   }
-  // The result of the client's command is built from this isolate's list of networks.
+
+  // Wait until this isolate's list of networks has the change, because the result of the client's command is built from it.
   const waiting = { ...scope, caller: { ...caller, frontEnd: { ...caller.frontEnd, waitsForBan: true } } };
   await command(waiting, { ...call, key: range.text }, { kind: "unban", network: true });
   return true;
@@ -154,6 +163,7 @@ async function liftPreflightBans(scope: Scope, targets: Targets, order: ClientCo
   if (order.kind !== "unban" && order.kind !== "unblock") {
     return false;
   }
+
   const counters = targets.flat().flatMap((target) => {
     if (!(target instanceof Counter) || target.byHash) {
       return [];
@@ -164,11 +174,21 @@ async function liftPreflightBans(scope: Scope, targets: Targets, order: ClientCo
     }
     return PREFLIGHT_PREFIXES.flatMap((prefix) => lookUp(handle, prefix + resolved.text) ?? []);
   });
+
   const action = toAction(scope, order);
   const outcomes = await Promise.all(
     counters.map((counter) => sendToCounter(scope, counter, action, undefined)),
   );
   return outcomes.some(({ account }) => account.found);
+}
+
+/** A command whose targets have been found. */
+interface ResolvedCommand {
+  readonly scope: Scope;
+  readonly call: ClientCall;
+  readonly order: ClientCommand;
+  readonly targets: Targets;
+  readonly getWindowScope: () => Scope;
 }
 
 /**
@@ -186,39 +206,36 @@ export async function command(
     const isBanned = order.kind === "block" || !outcome.result.success;
     return isBanned ? outcome : addRejections(getWindowScope, outcome, listRuleCalls(scope, supplied.key));
   }
-  const { by, publish, unmarkedHashes } = scope.caller;
-  const mayBeNetwork =
-    scope.caller.frontEnd.isOperator && order.kind !== "override" && order.kind !== "reset";
-  const call =
-    mayBeNetwork && isNetworkHash(supplied.key)
-      ? { ...supplied, byHash: true }
-      : order.kind === "inspect" && unmarkedHashes
-        ? await unmarkedHashes.recognizeHash(scope, supplied)
-        : supplied;
+
+  // The supplied key may be the hash of a network or of a client.
+  const { by, publish, unmarkedHashes, frontEnd } = scope.caller;
+  const mayBeNetwork = frontEnd.isOperator && order.kind !== "override" && order.kind !== "reset";
+  let call = supplied;
+  if (mayBeNetwork && isNetworkHash(supplied.key)) {
+    call = { ...supplied, byHash: true };
+  } else if (order.kind === "inspect" && unmarkedHashes) {
+    call = await unmarkedHashes.recognizeHash(scope, supplied);
+  }
+
   const { rule, who } = call;
   const targets = await listCommandTargets(scope, call, order);
   const hashes = targets.map(([target]) => target.hash);
   const [[first]] = targets;
-  const checkKey = async ({ counters, warning }: ClientOutcome): Promise<string | undefined> => {
-    if (warning !== undefined || !(first instanceof Counter)) {
-      return warning;
-    }
-    const accounts = counters.map(({ account }) => account);
-    return warnIfUnmatched(scope, targets.flat() as readonly unknown[] as Candidates, order.kind, accounts);
-  };
+  const resolved: ResolvedCommand = { scope, call, order, targets, getWindowScope };
+
+  // An inspection changes nothing, so it is not logged.
   if (order.kind === "inspect") {
-    const inspected = await addRejections(
-      getWindowScope,
-      summarize(await sendToAll(scope, targets, order, who)),
-    );
+    const groups = await sendToAll(scope, targets, order, who);
+    const inspected = await addRejections(getWindowScope, summarize(groups));
     const allowList = first instanceof Counter && !first.byHash ? findAllowList(first) : undefined;
-    return {
-      ...inspected,
-      warning: allowList ? describeAllowedClient(allowList) : await checkKey(inspected),
-    };
+    const warning = allowList ? describeAllowedClient(allowList) : await checkKey(resolved, inspected);
+    return { ...inspected, warning };
   }
+
   const liftsBan = order.kind !== "block" && order.kind !== "override";
   const hadRangeBan = liftsBan && first instanceof Counter && (await liftOwnRange(scope, call, first));
+
+  // Send the change, log it and publish it.
   const change = {
     by,
     ...(who && { who }),
@@ -227,15 +244,35 @@ export async function command(
     ...("limit" in order && { limit: order.limit }),
     rule,
   };
-  const repeatForHash = async (): Promise<ClientOutcome> => {
-    if (order.kind === "block") {
-      await commandUnlogged(scope, call, { kind: "unban" });
-    } else if ("seconds" in order) {
-      await commandUnlogged(scope, call, { kind: "override", limit: null });
-    }
-    return command(scope, { ...call, byHash: true }, order, getWindowScope);
-  };
-  const sent = sendToAll(scope, targets, order, who).then((groups) =>
+  const [outcomes, isHash] = await runAudited(
+    { ...change, ...describeKeys(hashes) },
+    sendChange(resolved),
+    ([groups, isHash]) => (isHash ? undefined : describeKeys(hashes, summarize(groups).hash)),
+  );
+  if (isHash) {
+    return repeatForHash(resolved);
+  }
+  for (const [{ hash, account }] of outcomes) {
+    publish?.({ ...change, key: hash }, account.key);
+  }
+
+  const outcome = summarize(outcomes);
+  const problem = findIneffectiveChange(resolved, outcome) ?? (await checkKey(resolved, outcome));
+  const warning = joinWarnings([problem, findOverlap(resolved)]);
+
+  const hadPreflightBan = await liftPreflightBans(scope, targets, order);
+  const changed = { ...outcome, warning, found: hadRangeBan || hadPreflightBan || outcome.found };
+  return order.kind === "unban" ? addRejections(getWindowScope, changed) : changed;
+}
+
+/** Sends a change to its targets and their linked counters, and checks whether its key was really a client's hash. */
+function sendChange(
+  resolved: ResolvedCommand,
+): Promise<[groups: readonly Group<CounterOutcome>[], isHash: boolean | undefined]> {
+  const { scope, call, order, targets, getWindowScope } = resolved;
+  const { unmarkedHashes } = scope.caller;
+
+  const sent = sendToAll(scope, targets, order, call.who).then((groups) =>
     followLinks(getWindowScope, groups, order),
   );
   const checked =
@@ -244,34 +281,71 @@ export async function command(
       scope,
       call,
       sent.then((groups) => groups.flat().map(({ account }) => account)),
-      repeatForHash,
+      () => repeatForHash(resolved),
     );
-  const [outcomes, isHash] = await runAudited(
-    { ...change, ...describeKeys(hashes) },
-    Promise.all([sent, checked]),
-    ([groups, isHash]) => (isHash ? undefined : describeKeys(hashes, summarize(groups).hash)),
-  );
-  if (isHash) {
-    return repeatForHash();
-  }
-  for (const [{ hash, account }] of outcomes) {
-    publish?.({ ...change, key: hash }, account.key);
-  }
-  const outcome = summarize(outcomes);
-  const isByKey = !call.byHash && first instanceof Counter;
-  const candidates = isByKey ? targets.map(([target]) => target) : [first];
-  const warn = (reason: string | undefined) => reason && warnIneffective(first.rule, reason);
-  const problem =
-    warn(candidates.map((target) => findBypass(target, order.kind, "seconds" in order)).find(Boolean)) ??
-    outcome.warning ??
-    (isByKey && order.kind === "block" ? warn(findPartialBan(first)) : undefined) ??
-    (await checkKey(outcome));
-  const overlap = order.kind === "block" ? candidates.map(findPartialOverlap).find(Boolean) : undefined;
-  const warning = [problem, overlap].filter(Boolean).join(". Also, ") || undefined;
-  const hadPreflightBan = await liftPreflightBans(scope, targets, order);
-  const changed = { ...outcome, warning, found: hadRangeBan || hadPreflightBan || outcome.found };
-  return order.kind === "unban" ? addRejections(getWindowScope, changed) : changed;
+  return Promise.all([sent, checked]);
 }
+
+/** Removes the ban or override that a command has set for a key, and sends the command again with the key as a hash. */
+async function repeatForHash({
+  scope,
+  call,
+  order,
+  getWindowScope,
+}: ResolvedCommand): Promise<ClientOutcome> {
+  if (order.kind === "block") {
+    await commandUnlogged(scope, call, { kind: "unban" });
+  } else if ("seconds" in order) {
+    await commandUnlogged(scope, call, { kind: "override", limit: null });
+  }
+  return command(scope, { ...call, byHash: true }, order, getWindowScope);
+}
+
+/** Returns the outcome's warning. If it has none, this warns about a key that looks like a mistake. */
+async function checkKey(
+  { scope, order, targets }: ResolvedCommand,
+  { counters, warning }: ClientOutcome,
+): Promise<string | undefined> {
+  const [[first]] = targets;
+  if (warning !== undefined || !(first instanceof Counter)) {
+    return warning;
+  }
+
+  const accounts = counters.map(({ account }) => account);
+  return warnIfUnmatched(scope, targets.flat() as readonly unknown[] as Candidates, order.kind, accounts);
+}
+
+/** Returns a warning if a change does not have its whole effect on requests. */
+function findIneffectiveChange(resolved: ResolvedCommand, outcome: ClientOutcome): string | undefined {
+  const { call, order, targets } = resolved;
+  const [[first]] = targets;
+  const warn = (reason: string | undefined) => reason && warnIneffective(first.rule, reason);
+
+  const bypasses = listCandidateTargets(resolved).map((target) =>
+    findBypass(target, order.kind, "seconds" in order),
+  );
+  const isBanByKey = order.kind === "block" && !call.byHash && first instanceof Counter;
+  return (
+    warn(bypasses.find(Boolean)) ?? outcome.warning ?? (isBanByKey ? warn(findPartialBan(first)) : undefined)
+  );
+}
+
+/** Returns a warning if an allow list exempts some of the IP addresses of a ban. */
+function findOverlap(resolved: ResolvedCommand): string | undefined {
+  return resolved.order.kind === "block"
+    ? listCandidateTargets(resolved).map(findPartialOverlap).find(Boolean)
+    : undefined;
+}
+
+/** Returns one target for each candidate of a client's key. For a hash or a network, it returns only the first. */
+function listCandidateTargets({ call, targets }: ResolvedCommand): readonly (Counter | NetworkTarget)[] {
+  const [[first]] = targets;
+  const isByKey = !call.byHash && first instanceof Counter;
+  return isByKey ? targets.map(([target]) => target) : [first];
+}
+
+const joinWarnings = (warnings: readonly (string | undefined)[]): string | undefined =>
+  warnings.filter(Boolean).join(". Also, ") || undefined;
 
 /** A client that has never used a rule with a limit of 0 is not being rejected by it. */
 const isRejecting = ({ result, account }: CounterOutcome): boolean =>
@@ -291,6 +365,7 @@ async function addRejections(
   })),
 ): Promise<ClientOutcome> {
   const warnings = [outcome.warning];
+
   const inspect = async (call: ClientCall): Promise<readonly CounterOutcome[]> => {
     const scope = getScope();
     await scope.rules.listByName(call.rule)[0].limiter.catchUp(scope.background);
@@ -299,6 +374,7 @@ async function addRejections(
     const own = await commandUnlogged(inCode, call, { kind: "inspect", confirm: true });
     return (await addRejections(getScope, own)).counters.filter(isRejecting);
   };
+
   const rejecting = (await Promise.allSettled(calls.map(inspect))).flatMap((reply, index) => {
     if (reply.status === "fulfilled") {
       return reply.value;
@@ -306,13 +382,14 @@ async function addRejections(
     warnings.push(`the status under ${calls[index]?.rule} is unknown`);
     return [];
   });
+
   for (const { account, warning } of rejecting) {
     warnings.push(`the rule ${quote(account.rule)} still rejects the client${warning ? `: ${warning}` : ""}`);
   }
   return {
     ...outcome,
     counters: [...outcome.counters, ...rejecting],
-    warning: [...new Set(warnings)].filter(Boolean).join(". Also, ") || undefined,
+    warning: joinWarnings([...new Set(warnings)]),
   };
 }
 
@@ -353,6 +430,7 @@ function summarize(groups: readonly Group<CounterOutcome>[]): ClientOutcome {
     ),
   );
   const found = groups.flat().flatMap(({ account }) => account.found ?? []);
+
   // A network that is a candidate itself comes first, so it is not named as the reason for its own ban.
   const { warning, bannedNetworks, siteBans } =
     groups.find(([one]) => isNetworkHash(one.hash) || one.warning)?.[0] ?? counters[0];
@@ -377,6 +455,7 @@ async function sendToAll(
   for (const { rule } of targets.flat()) {
     assertOverrideFits(rule, action);
   }
+
   const sent = targets.map((group) =>
     group.map((target) =>
       target instanceof Counter
@@ -391,6 +470,7 @@ async function sendToAll(
   if (errors.length === 0) {
     return Promise.all(sent.map((group) => Promise.all(group))) as never;
   }
+
   const error = errors.find((reason) => !(reason instanceof BadRequest)) ?? errors[0];
   if (error instanceof BadRequest && errors.length < results.length) {
     throw new Unavailable(`the call took effect for only some plans: ${error.message}`);
@@ -414,6 +494,7 @@ async function sendToNetwork(
   if (order.kind === "ban" && ban === undefined) {
     throw new BadRequest(target.network ? TOO_MANY_NETWORKS : "key: no banned network has this hash");
   }
+
   const account = { ...toNetworkAccount(target, ban), ...(order.kind === "lift" && { found }) };
   const range = parseNetwork(account.key);
   const findBans = (): readonly FoundBan[] =>
@@ -426,6 +507,7 @@ async function sendToNetwork(
       background,
     );
   }
+
   const siteWide =
     range && handle.limiter.siteBans.isEnforced
       ? findSiteBans(handle.limiter, range.text, { ruleVersion: SITE_VERSION, network: range.text })
@@ -450,7 +532,8 @@ async function sendToCounter(
 ): Promise<CounterOutcome> {
   const { handle, rule, named, hash } = target;
   const stamp = "until" in action && { stamp: handle.createStamp(caller.by, who, reason) };
-  // Only a connected isolate receives the survey, and shows the owner its own usage.
+
+  // Connect to the hub, because only a connected isolate receives the survey, and shows the owner its own usage.
   if (action.kind === "peek" && target.hasCounted) {
     handle.limiter.listen(background);
   }
@@ -458,6 +541,7 @@ async function sendToCounter(
   if (stamp) {
     target.markListed();
   }
+
   if (action.kind === "block") {
     const giveUpAt = Math.min(action.until, Date.now() + ANNOUNCEMENT_WAIT_MS);
     if (caller.frontEnd.waitsForBan) {
@@ -470,6 +554,7 @@ async function sendToCounter(
   } else if (action.kind !== "peek") {
     target.forgetRejection();
   }
+
   const plan = rule.plan?.name;
   const bans = await target.findNetworkBans(background);
   const account = { ...result, ...(plan !== undefined && { plan }) };
@@ -487,6 +572,7 @@ export function assertOverrideFits(rule: Rule, action: CommandAction): void {
   if (action.kind !== "override" || action.limit === null) {
     return;
   }
+
   const { name, window } = rule;
   const max = getMaxReplacementLimit(rule);
   if (action.limit > max) {
