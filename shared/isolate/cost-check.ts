@@ -24,7 +24,8 @@ interface CheckedStore {
 function isQueueSaturated({ sender, lease: { blocks } }: Client, now: EpochMs): boolean {
   // A token bucket refills while the requests wait, so it can allow more of them than its capacity.
   const { limit, capacity } = blocks.getLimit(now);
-  // Only the owner knows when a new fixed window ends, and an exact rule promises the right retry time.
+  // A new fixed window lets the whole queue fill. Only the owner knows when that window ends, and an exact rule
+  // promises the right retry time.
   const isNewWindow =
     blocks.limits.mustAskOwner && blocks.limits.algorithm.hasFixedWindows && !blocks.isExhausted(now);
   const max = isNewWindow ? WAITERS_MAX : Math.min(Math.max(1, limit, capacity), WAITERS_MAX);
@@ -42,6 +43,7 @@ export function checkCost(
 ): LocalVerdict {
   const floor = clients.table.floor(slot, now);
   const { rule } = limits;
+
   if (client !== undefined) {
     const { lease } = client;
     // Only the owner knows whether the client has a higher limit by now. No limit can cover a cost that is
@@ -54,13 +56,12 @@ export function checkCost(
     const verdict = mayFit ? lease.check(cost, floor, now) : "denied";
     return verdict === "needs-owner" && isQueueSaturated(client, now) ? "denied" : verdict;
   }
+
   if (cost > limits.capacity) {
-    return (mayOwnerKnowMore(clients, limits, slot) || limits.mayHaveTopUp) &&
-      cost <= getMaxLimit(rule, rule.window)
-      ? "needs-owner"
-      : "denied";
+    const mayBeHigher = mayOwnerKnowMore(clients, limits, slot) || limits.mayHaveTopUp;
+    return mayBeHigher && cost <= getMaxLimit(rule, rule.window) ? "needs-owner" : "denied";
   }
-  return used + cost + floor <= limits.localAllowance && !clients.isAllowanceSuspended(slot, now)
-    ? "fits"
-    : "needs-owner";
+
+  const fitsAllowance = used + cost + floor <= limits.localAllowance;
+  return fitsAllowance && !clients.isAllowanceSuspended(slot, now) ? "fits" : "needs-owner";
 }

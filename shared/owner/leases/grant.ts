@@ -110,6 +110,8 @@ export function computeGrant(
   const queuedCost = leases.queue.getWaitingCost(now);
   const free = getFreeQuota(account, now) - queuedCost;
   const available = previousGrant ?? free;
+
+  // Grant the waiting requests that fit, in order.
   let granted = 0;
   let open = 0;
   const unpaid: UnpaidRequest[] = [];
@@ -126,6 +128,8 @@ export function computeGrant(
       }
     }
   }
+
+  // Add a lease for future requests, unless a request is waiting for that quota.
   const isScarce = queuedCost > 0 || after(leases.lastRevokedAt, REVOKE_COOLDOWN) > now;
   const shouldLease =
     request.refill && mayLease && !isScarce && previousGrant === undefined && unpaid.length === 0;
@@ -133,11 +137,14 @@ export function computeGrant(
     (request.leaseMax ?? Number.POSITIVE_INFINITY) - (leases.all.get(request.source)?.unused ?? 0);
   const leasable = getLeasableQuota(account, free - granted) - getUnleasedReserve(account);
   const leased = shouldLease ? Math.max(0, Math.min(wanted, computeLeaseSize(account, leasable))) : 0;
-  // The account already counts a repeated grant, and a schedule's log has the scheduled requests.
+
+  // Compute the retry delays of the other requests. A grant must count only once: the account already counts a
+  // repeated grant, and a schedule's log has the scheduled requests.
   const isScheduled = schedule !== undefined && open === 0;
   const counted = isScheduled ? { ...account, slots: schedule.slots } : account;
   const uncounted = previousGrant === undefined && !isScheduled ? { granted, open } : { granted: 0, open: 0 };
   const delays = computeRetryDelays(counted, request, unpaid, uncounted, awaited, now);
+
   return {
     granted,
     open,
@@ -195,6 +202,7 @@ function computeRetryDelays(
   if (unpaid.length === 0) {
     return { retryMs: [], needsRevocation: false, wakeAt };
   }
+
   const { source } = request;
   const isLast = endsAllWaits(request, unpaid);
   const isHeld = leases.getHolders(source).length > 0;
@@ -206,30 +214,40 @@ function computeRetryDelays(
     leases.hasRunningRequests ||
     leases.queue.reservedCost + briefCost > 0 ||
     hasOpenCharges;
-  // Cheaper requests can keep taking the quota as it returns, so a request's last wait is not extended.
+
+  // A request waits if it fits by `soon`. Its last wait is not extended, because cheaper requests can keep taking
+  // the quota as it returns.
   const waitsSince = isLast ? earlier(now, leases.all.get(source)?.seenAt ?? now) : now;
   const soon = later(now, after(waitsSince, SHORT_WAIT_MAX));
+
   const queuedCost = leases.queue.getWaitingCost(now) - briefCost;
   let needsRevocation = false;
   const retryMs = unpaid.map(({ cost, isOpen, waitedMs }) => {
     const costAhead = granted - open + getCostAhead(awaited, cost);
     let fitsAt = findEarliestFit(account, cost, costAhead + queuedCost, now);
-    // Isolates cache this time, and callers that wait for a reservation may leave at any moment.
+    // Assume that the callers that wait for a reservation leave soon. They may do so at any moment, and isolates
+    // cache this time.
     if (queuedCost > 0 && policy.waits !== true) {
       fitsAt = earlier(
         fitsAt,
         later(findEarliestFit(account, cost, costAhead, now), after(now, SLOT_RETRY_DELAY)),
       );
     }
+
+    // The request would fit now, but other leases or reservations hold the quota.
     const isElsewhere = fitsAt <= now && (isHeld || isReserved);
-    // A fast bucket always refills soon, so short waits would add up for a request that keeps losing to others.
+    // A request that has already waited for long gets no further wait. A fast bucket always refills soon, so short
+    // waits would add up for a request that keeps losing to others.
     const waitsUntil = waitedMs > 2 * SHORT_WAIT_MAX ? now : soon;
-    if (policy.waits === true || (!isElsewhere && (fitsAt > waitsUntil || bannedUntil > now))) {
+    const isOverLimit = !isElsewhere && (fitsAt > waitsUntil || bannedUntil > now);
+    if (policy.waits === true || isOverLimit) {
       return durationMs(Math.max(1, between(now, getRetryTime(account, cost, fitsAt, now))));
     }
     if (isElsewhere && isLast && !leases.hasRevocableLeases(source, now)) {
       return SLOT_RETRY_DELAY;
     }
+
+    // The request waits, either for others to return quota or for the moment at which it fits.
     if (isElsewhere) {
       needsRevocation = isHeld || hasOpenCharges;
     } else if (fitsAt > now) {
@@ -241,6 +259,7 @@ function computeRetryDelays(
     }
     return RETRY_NOW;
   });
+
   return { retryMs, needsRevocation, wakeAt };
 }
 
@@ -298,6 +317,7 @@ function computeLeaseSize(account: Account, remaining: number): number {
   if (lease === 0 || remaining <= 0 || budget <= 0) {
     return 0;
   }
+
   const isolates = Math.max(1, account.leases.all.size);
   const isolateFraction = isolates === 1 ? 1 : 1 / (2 * isolates);
   const maxLease = Math.ceil(
@@ -311,10 +331,13 @@ function getLeaseFraction({ policy, leases, isBusy }: Account, isAmple: boolean)
   if (isBusy || isLongWindow(policy.grid.lengthMs)) {
     return LEASE_FRACTION_LONG;
   }
+
   const [first, second] = leases.all.values();
   if (second !== undefined || !isAmple) {
     return LEASE_FRACTION;
   }
-  // A browser usually stays with one isolate. Larger leases then save calls, and a renewal shows that they are used.
+
+  // A single isolate gets a larger lease, because a browser usually stays with one isolate. Larger leases then save
+  // calls, and a renewal shows that they are used.
   return first?.unused === 0 ? LEASE_FRACTION_LONG : 1;
 }

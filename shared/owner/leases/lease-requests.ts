@@ -94,9 +94,11 @@ export function handleLeaseRequest(
     }
     account.epoch = request.epochSeen + 1;
   }
+
   if (request.sample !== undefined || isHubSource(request.source)) {
     return handleSample(account, request, call, now);
   }
+
   account.claimedBy ||= request.pop;
   account.label ??= request.label;
   const { leases } = account;
@@ -104,6 +106,7 @@ export function handleLeaseRequest(
     account.overload ??= new Overload();
   }
   account.overload?.record(request, now);
+
   const previous = leases.all.get(request.source);
   if (previous !== undefined && request.seq < previous.seq) {
     return replyOnly(call, { kind: "replaced", seq: request.seq });
@@ -111,6 +114,7 @@ export function handleLeaseRequest(
   if (!leases.ensureCapacity(request.source, account.policy.grid.lengthMs, now)) {
     return replyOnly(call, { kind: "crowded", seq: request.seq });
   }
+
   if (previous?.seq === request.seq) {
     const first = account.waiting.find((pending) => pending.request.source === request.source);
     if (first !== undefined) {
@@ -122,17 +126,22 @@ export function handleLeaseRequest(
     enqueue(account, request, call, now);
     return servePending(account, now, { repeatSource: request.source });
   }
-  // The next steps may charge credits, and a row of version 0.8.0 does not say which grants those have paid for.
+
+  // First count the reservations that are no longer renewed as spent. The next steps may charge credits, and a row of
+  // version 0.8.0 does not say which grants those have paid for.
   if (account.credits !== undefined) {
     leases.closeSilentReservations(now);
   }
+
   // Only a new lease request states the account's limit. A late copy would bring back a limit that has been replaced.
   const isChanged = applyRequestLimit(account, request, now);
   const credit = previous === undefined ? request.spent : previous.spent + getHeldCost(previous);
   const isUsageChanged = applyUsageReport(account, request, previous, now);
   enqueue(account, request, call, after(now, request.patienceMs));
-  // Isolates may have cached a retry time that waits for this lease to expire (`getRetryTime`). An owner under high load
-  // loses so many leases that announcing each report would burden the hubs.
+
+  // Announce the late report of a lost lease, because isolates may have cached a retry time that waits for this lease
+  // to expire (`getRetryTime`). An owner under high load skips this. It loses so many leases that announcing each
+  // report would burden the hubs.
   const isRetrySooner =
     account.policy.burst !== undefined &&
     previous?.isLost === true &&
@@ -140,9 +149,11 @@ export function handleLeaseRequest(
     account.costDeniedUntil > now &&
     !account.isBusy;
   const step = servePending(account, now, { isRetrySooner });
-  // Without this write, a restarted owner would count returned leases as spent, and would lose the reported
-  // use of local allowances.
-  return isUsageChanged || request.credit !== credit || isChanged ? { ...step, store: true } : step;
+
+  // Store the row if the report has changed it. Otherwise a restarted owner would count returned leases as spent, and
+  // would lose the reported use of local allowances.
+  const mustStore = isUsageChanged || request.credit !== credit || isChanged;
+  return mustStore ? { ...step, store: true } : step;
 }
 
 /** Claims the client if this sample shows it at several isolates. */
@@ -150,7 +161,8 @@ function handleSample(account: Account, request: LeaseRequest, call: number, now
   const outcome = recordSample(account, request, now);
   let step = { ...EMPTY_STEP, store: outcome === "stored" };
   if (outcome === "detected") {
-    // The reports that follow the claim state no limit. A sample cannot switch plans, because it carries no rule change.
+    // Take the limit from the sample, because the reports that follow the claim state none. A sample cannot switch
+    // plans, because it carries no rule change.
     const isChanged =
       request.codeLimit !== undefined &&
       request.rule.plan === account.policy.plan &&
@@ -160,6 +172,7 @@ function handleSample(account: Account, request: LeaseRequest, call: number, now
     step = servePending(account, now, { isSpreadDetected: true, cutoff: request.cutoff });
     step.store ||= isChanged;
   }
+
   const claimedMs = between(now, later(now, account.announced.claimedUntil));
   const reply: LeaseReply = { kind: account.isBusy ? "crowded" : "replaced", seq: request.seq, claimedMs };
   return { ...step, replies: [...step.replies, { calls: [call], reply }] };
@@ -234,6 +247,8 @@ export function servePending(account: Account, now: EpochMs, options: ServePendi
   account.version += 1;
   const { leases, announced } = account;
   const cutoff = options.isSpreadDetected ? options.cutoff : account.waiting.at(-1)?.request.cutoff;
+
+  // Serve the slot queue first, and then the lease requests.
   const { tickets, needsRevocation } = leases.queue.grantWaiting(
     (limit) => createQuotaProbe(limit === undefined ? account : viewAccount(account, limit, now), now),
     now,
@@ -242,39 +257,18 @@ export function servePending(account: Account, now: EpochMs, options: ServePendi
   const revokeFor = new Set<string>(needsRevocation ? [""] : []);
   const setAsideBefore = listSetAside(account);
   const decided = decidePending(account, revokeFor, options.repeatSource, now);
-  // The row may hold that quota, and a restarted owner would count it as spent.
+  // Quota that is no longer set aside needs a write. The row may hold it, and a restarted owner would count it as spent.
   const isSetAsideFreed = setAsideBefore.some(({ record, cost }) => (record.granted?.cost ?? 0) < cost);
+
   // This scans hundreds of usage entries, so it is computed once for all messages of this step.
   const overLimitUntil = getOverLimitUntil(account, now);
-  // Local allowances have exceeded the limit, so every isolate has to return its lease.
-  if (overLimitUntil > now && hasUnannouncedOvershoot(account, now)) {
-    revokeFor.add("");
-  }
-  if (isSpendingCreditsEarly(account, now)) {
-    revokeFor.add("");
-  }
-  const hasRevoked =
-    revokeFor.size > 0 && leases.revoke(revokeFor.size === 1 ? [...revokeFor].join() : "", now);
-  const getViewOverLimitUntil = (view: Account): EpochMs =>
-    view === account ? overLimitUntil : getOverLimitUntil(view, now);
+  const hasRevoked = revokeLeases(account, revokeFor, overLimitUntil, now);
+
   const rejected = decided.filter(({ grant }) => grant?.retryMs.some((ms) => ms > 0));
   const isDenied = rejected.length > 0;
-  if (isDenied) {
-    account.deniedAt = now;
-  }
-  if (rejected.some(({ pending }) => pending.request.want.some((cost) => cost > 1))) {
-    account.costDeniedUntil = after(now, BLOCK_TTL);
-  }
-  let autoBan: AutoBan | undefined;
-  for (const { pending, grant } of rejected) {
-    if (!mayPrecedeHub(pending.request)) {
-      autoBan ??= computeAutoBan(viewAccount(account, pending.request, now), grant?.rejectedCosts ?? [], now);
-    }
-  }
-  if (autoBan !== undefined) {
-    account.autoBan = autoBan;
-    account.bannedUntil = autoBan.until;
-  }
+  recordRejections(account, rejected, now);
+  const isBanned = applyAutoBan(account, rejected, now);
+
   const isShareDue = updateShare(account, overLimitUntil > now, now);
   const announcement = announceIfNeeded(
     account,
@@ -291,38 +285,108 @@ export function servePending(account: Account, now: EpochMs, options: ServePendi
   if (decided.length > 0 && overLimitUntil > account.announced.sentOverLimitUntil) {
     account.announced = { ...account.announced, sentOverLimitUntil: overLimitUntil };
   }
+
   const isGranted = decided.some(({ grant }) => grant !== undefined && grant.granted + grant.leased > 0);
-  const isBanned = autoBan !== undefined;
   const isChanged = isGranted || isBanned || isSetAsideFreed || tickets.length > 0;
   // A rejection that changes nothing is sent in the stored epoch, as a survey is. It then needs no write.
-  const keepsEpoch =
-    account.epochUnwritten &&
-    account.loadedEpoch === account.epoch - 1 &&
-    !isChanged &&
-    announcement === undefined &&
-    account.waiting.length === 0 &&
-    isDenied &&
-    decided.every((one) => isPlainRejection(one, account.epoch - 1));
-  const order = keepsEpoch && { epoch: account.epoch - 1, version: now };
-  const replies = decided.map(({ pending: { request, calls }, grant }): AddressedReply => {
-    if (grant === undefined) {
-      return { calls, reply: { kind: "replaced", seq: request.seq } };
-    }
-    const view = viewAccount(account, request, now);
-    const reply = buildGrantReply(view, request, grant, now, getViewOverLimitUntil(view));
-    return { calls, reply: order ? { ...reply, ...order } : reply };
-  });
+  const isOnlyRejection = isDenied && !isChanged && announcement === undefined;
+  const keepsEpoch = isOnlyRejection && mayReplyInStoredEpoch(account, decided);
+  const replies = buildReplies(account, decided, keepsEpoch, overLimitUntil, now);
   const store =
     isChanged ||
     (announcement !== undefined && mustRemember(account, announced, announcement)) ||
     (account.epochUnwritten && !keepsEpoch);
+
+  // Withhold the announcement if the hubs shed load, unless it is urgent.
   if (announcement !== undefined) {
     const isUrgent = hasRevoked || isShareDue || options.isRetrySooner === true;
     account.isWithheld = !isUrgent && mayWithhold(account, announced, announcement, cutoff, now);
   }
   const sent =
     announcement && !account.isWithheld ? { ...announcement, ...(cutoff && { cutoff }) } : undefined;
+
   return { replies, store, announcement: sent, grantedTickets: tickets };
+}
+
+/**
+ * Revokes the leases that others need. Returns true if the revocation has to be announced.
+ * @param revokeFor the isolates that need quota which others hold. An empty string stands for the account itself.
+ */
+function revokeLeases(
+  account: Account,
+  revokeFor: Set<string>,
+  overLimitUntil: EpochMs,
+  now: EpochMs,
+): boolean {
+  // Local allowances have exceeded the limit, so every isolate has to return its lease.
+  if (overLimitUntil > now && hasUnannouncedOvershoot(account, now)) {
+    revokeFor.add("");
+  }
+  if (isSpendingCreditsEarly(account, now)) {
+    revokeFor.add("");
+  }
+  if (revokeFor.size === 0) {
+    return false;
+  }
+
+  // If only one isolate needs the quota, it keeps its own lease.
+  const spared = revokeFor.size === 1 ? [...revokeFor].join() : "";
+  return account.leases.revoke(spared, now);
+}
+
+/** Notes when the client was last rejected, and until when isolates may cache the rejection of a cost above 1. */
+function recordRejections(account: Account, rejected: readonly DecidedRequest[], now: EpochMs): void {
+  if (rejected.length > 0) {
+    account.deniedAt = now;
+  }
+  if (rejected.some(({ pending }) => pending.request.want.some((cost) => cost > 1))) {
+    account.costDeniedUntil = after(now, BLOCK_TTL);
+  }
+}
+
+/** Bans the client if one of the rejections calls for an automatic ban. Returns true if it has done so. */
+function applyAutoBan(account: Account, rejected: readonly DecidedRequest[], now: EpochMs): boolean {
+  let autoBan: AutoBan | undefined;
+  for (const { pending, grant } of rejected) {
+    if (!mayPrecedeHub(pending.request)) {
+      autoBan ??= computeAutoBan(viewAccount(account, pending.request, now), grant?.rejectedCosts ?? [], now);
+    }
+  }
+  if (autoBan === undefined) {
+    return false;
+  }
+
+  account.autoBan = autoBan;
+  account.bannedUntil = autoBan.until;
+  return true;
+}
+
+/** True if the account's new epoch is not stored yet, no request is pending, and every reply is a plain rejection. */
+const mayReplyInStoredEpoch = (account: Account, decided: readonly DecidedRequest[]): boolean =>
+  account.epochUnwritten &&
+  account.loadedEpoch === account.epoch - 1 &&
+  account.waiting.length === 0 &&
+  decided.every((one) => isPlainRejection(one, account.epoch - 1));
+
+/** @param keepsEpoch true if the replies state the stored epoch instead of the account's new one */
+function buildReplies(
+  account: Account,
+  decided: readonly DecidedRequest[],
+  keepsEpoch: boolean,
+  overLimitUntil: EpochMs,
+  now: EpochMs,
+): AddressedReply[] {
+  const order = keepsEpoch && { epoch: account.epoch - 1, version: now };
+  return decided.map(({ pending: { request, calls }, grant }): AddressedReply => {
+    if (grant === undefined) {
+      return { calls, reply: { kind: "replaced", seq: request.seq } };
+    }
+
+    const view = viewAccount(account, request, now);
+    const viewOverLimitUntil = view === account ? overLimitUntil : getOverLimitUntil(view, now);
+    const reply = buildGrantReply(view, request, grant, now, viewOverLimitUntil);
+    return { calls, reply: order ? { ...reply, ...order } : reply };
+  });
 }
 
 /** Returns true if the isolates' share of the limit has to be announced (`overload.ts`). */
@@ -331,6 +395,7 @@ function updateShare(account: Account, isOverLimit: boolean, now: EpochMs): bool
   if (overload === undefined) {
     return false;
   }
+
   const quota = getQuota(account);
   const isDue = overload.update(
     policy,
@@ -367,6 +432,10 @@ const FREQUENT_WINDOW_MAX = 5_000;
 const isAtShortLimit = ({ policy: { grid }, deniedAt, isBusy }: Account, now: EpochMs): boolean =>
   grid.lengthMs <= FREQUENT_WINDOW_MAX && after(deniedAt, grid.lengthMs) > now && !isBusy;
 
+/** Returns the cost that the isolate's last lease request was granted, for a repeat of that request. */
+const getPriorGrant = (record: LeaseRecord, reserved: number): number =>
+  getLatestCharge(record)?.cost ?? (record.granted?.cost ?? 0) - reserved;
+
 /** Evaluates the pending lease requests in order. Undecided requests stay in the queue. */
 function decidePending(
   account: Account,
@@ -378,6 +447,7 @@ function decidePending(
   const awaited: PendingCosts = new Map();
   const decided: DecidedRequest[] = [];
   const waiting: PendingRequest[] = [];
+
   for (const pending of account.waiting) {
     const { request, reserved, calls, replyBy } = pending;
     const record = leases.all.get(request.source);
@@ -385,19 +455,19 @@ function decidePending(
       decided.push({ pending, grant: undefined });
       continue;
     }
-    const priorGrant =
-      request.source === repeatSource
-        ? (getLatestCharge(record)?.cost ?? (record.granted?.cost ?? 0) - reserved)
-        : undefined;
+
+    const priorGrant = request.source === repeatSource ? getPriorGrant(record, reserved) : undefined;
     // A request that has no reply yet, or was told to retry, is evaluated from scratch: its isolate knows of
     // no earlier grant.
     const keptOpen = Math.min(reserved, request.keptOpen ?? 0);
     if (priorGrant === undefined) {
       record.granted = toGrantedCost(now, reserved, keptOpen);
     }
+    // An isolate that was told to retry, and has not done so in time, loses its queue position.
     if (calls.length === 0 && replyBy <= now) {
       continue;
     }
+
     const view = viewAccount(account, request, now);
     const schedule =
       priorGrant === undefined && calls.length > 0 ? scheduleRequests(view, request, now) : undefined;
@@ -418,6 +488,7 @@ function decidePending(
     if (priorGrant === undefined) {
       record.granted = toGrantedCost(now, reserved + decision.granted, keptOpen + decision.open);
     }
+
     const isPending = decision.retryMs.includes(RETRY_NOW);
     // An isolate can release what its own requests have reserved only after it gets the reply, so that reply
     // is not delayed.
@@ -426,12 +497,14 @@ function decidePending(
     if (shouldReply) {
       decided.push({ pending, grant: decision });
     }
+
     if (shouldReply && decision.granted > 0 && isChargedAtGrant(request)) {
       // A repeated request must not restore a reservation that a reset has cleared.
       record.granted &&= toGrantedCost(now, reserved, keptOpen);
       account.grantRun = getGrantRun(view);
       chargeGrant(account, record, decision, now);
     }
+
     // Only a new concurrency slot may extend the record. Otherwise renewals would keep slots beyond `hold_max`.
     const keepsExpiry = request.keptMs !== undefined && decision.granted === 0;
     if (shouldReply && priorGrant === undefined && !keepsExpiry) {
@@ -442,16 +515,17 @@ function decidePending(
       // Only a new lease is sure to be stored, so only that may last longer.
       record.until = getLeaseExpiry(policy, now, request.leaseMax !== undefined && decision.leased > 0);
     }
+
     const { wakeAt } = decision;
     if (!shouldReply) {
       waiting.push({ ...pending, wakeAt: earlier(replyBy, wakeAt) });
-    }
-    // An isolate that is told to retry keeps its queue position until it does, unless it may have received a
-    // different reply before.
-    else if (isPending && decision.granted === 0 && priorGrant === undefined) {
+    } else if (isPending && decision.granted === 0 && priorGrant === undefined) {
+      // An isolate that is told to retry keeps its queue position until it does, unless it may have received a
+      // different reply before.
       waiting.push({ ...pending, calls: [], replyBy: after(now, REVOKE_TIMEOUT), wakeAt });
     }
   }
+
   account.waiting = waiting;
   return decided;
 }
@@ -474,8 +548,9 @@ export function getAccountExpiry(account: Account, now: EpochMs): EpochMs {
   for (const { until } of leases.all.values()) {
     heldUntil = later(heldUntil, until);
   }
-  // Isolates may have spent their whole leases without reporting. A token bucket needs time to refill after
-  // that too.
+
+  // Find when no usage counts anymore. Isolates may have spent their whole leases without reporting. A token bucket
+  // needs time to refill after that too.
   const unreported = leases.getPotentialUsage(heldUntil);
   const getEmptyAt = (state: Account): EpochMs =>
     getAlgorithm(policy).whenAtMost(0, slots, unreported, getQuota(state), later(now, heldUntil));
@@ -487,6 +562,7 @@ export function getAccountExpiry(account: Account, now: EpochMs): EpochMs {
   // `whenAtMost` never returns a time before `now`. Without this check, an idle account would be retained
   // forever.
   const countedUntil = emptyAt > now ? emptyAt : NEVER;
+
   const announcedUntil = [announced.claimedUntil, commandedAt, getSampleExpiry(account)].reduce(later);
   const last = [countedUntil, heldUntil, bannedUntil, override?.until ?? NEVER, announcedUntil].reduce(later);
   const retainUntil = after(last, durationMs(2 * windowMs + 2 * CLOCK_SKEW_MAX));

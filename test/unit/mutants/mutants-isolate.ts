@@ -122,8 +122,8 @@ export const ISOLATE_MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         "isolate/cost-check.ts",
-        "return used + cost + floor <= limits.localAllowance &&",
-        "return used + cost + floor <= limits.localAllowance + 1 &&",
+        "used + cost + floor <= limits.localAllowance;",
+        "used + cost + floor <= limits.localAllowance + 1;",
       ),
     ],
     caughtBy: ["spending", "max-overshoot"],
