@@ -23,9 +23,10 @@ export class Batcher<Item, Result = void> {
   }
 
   async #runBatch(): Promise<Result> {
-    // The platform runs timers after all calls that have arrived.
+    // Wait for a timer even without an interval, because the platform runs timers after all calls that have arrived.
     const delayMs = this.#minIntervalMs - Math.abs(Date.now() - this.#lastStartedAt);
     await new Promise<void>((resolve) => startTimer(resolve, delayMs));
+
     this.#lastStartedAt = Date.now();
     const items = this.#items;
     this.#items = [];

@@ -38,6 +38,7 @@ async function call(callee: Callee, name: string, args: readonly unknown[]): Pro
   const controller = new AbortController();
   const { signal } = controller;
   const timer = startTimer(() => controller.abort(), CALL_TIMEOUT);
+
   try {
     if (Date.now() >= directCallsUntil) {
       const pending = callee.fetch(`https://object/${name}`, {
@@ -51,6 +52,8 @@ async function call(callee: Callee, name: string, args: readonly unknown[]): Pro
       }
       directCallsUntil = Date.now() + DIRECT_CALL_PERIOD;
     }
+
+    // Some objects run an older release, so call the method over RPC.
     const timeout = new Promise((_, reject) => {
       signal.onabort = () => reject(signal.reason);
     });

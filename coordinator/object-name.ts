@@ -27,8 +27,8 @@ export function requireName(host: NamedHost): string {
     const error =
       "this Durable Object was addressed by its id, but hubs and collectors must be addressed by name";
     console.error(JSON.stringify({ event: "nameless-object", error }));
-    // Otherwise a later call by name would reach the same running object, which still would not know its
-    // name.
+    // Abort the object. Otherwise a later call by name would reach the same running object, which still would not
+    // know its name.
     host.ctx.abort(error);
     throw new Error(error);
   }

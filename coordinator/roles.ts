@@ -45,9 +45,10 @@ export class ObjectRoles {
     return this.#owner;
   }
 
-  /** Aborts an object that does not know its name. */
+  /** Returns the hub role. Aborts an object that does not know its name. */
   get hub(): HubRole {
-    // Some rows of a hub never expire, so a short delay would add a scan each time that the hub wakes up.
+    // Restore the alarm with the long default delay. Some rows of a hub never expire, so a short delay would add a scan
+    // each time that the hub wakes up.
     this.#host.alarm.restore();
     if (!this.#isNamed) {
       // Without plug-ins, a hub writes nothing until it has a ban or a rule change to store.
@@ -61,7 +62,7 @@ export class ObjectRoles {
     return this.#loadHub();
   }
 
-  /** A hub that has hibernated has nothing in memory about the connection, so this does not load it. */
+  /** Notifies the hub only if it is loaded. One that has hibernated has nothing in memory about the connection. */
   onSocketClose(socket: WebSocket): void {
     this.#hub?.onSocketClose(socket);
   }
@@ -98,7 +99,7 @@ export class ObjectRoles {
   }
 
   #cleanUpHub(): Promise<void> {
-    // A hub without data deletes its name too.
+    // The next call has to store the name again, because a hub without data deletes its name too.
     this.#isNamed = false;
     return this.#loadHub().handleAlarm();
   }
@@ -110,11 +111,13 @@ export class ObjectRoles {
 
   async #routeAlarm(): Promise<void> {
     const { ctx, alarm } = this.#host;
-    // An object woken by an alarm may not know its name, and hubs before version 0.1.0 did not store it.
+    // A hub is recognized by its name or by its reports. An object woken by an alarm may not know its name, and hubs
+    // before version 0.1.0 did not store it.
     const name = getObjectName(this.#host);
     if (REGIONS.some((region) => region === name) || hasReports(ctx.storage)) {
       return this.#cleanUpHub();
     }
+
     // The owner comes last, because it deletes the whole storage if it finds no account.
     for (const plugin of ROLE_PLUGINS) {
       const role = this.findRole(plugin);

@@ -49,13 +49,19 @@ export function buildCatchUp(
   now: EpochMs,
 ): readonly HubFrame[] {
   const isNew = knownFeed === "";
-  const max = isNew ? (feed.size > LARGE_FEED ? 0 : NEW_ISOLATE_MAX) : RETURNING_ISOLATE_MAX;
+  const newIsolateMax = feed.size > LARGE_FEED ? 0 : NEW_ISOLATE_MAX;
+  const max = isNew ? newIsolateMax : RETURNING_ISOLATE_MAX;
   const frames = feed.catchUp(knownFeed, number, now, readsTables ? max : undefined);
-  const lacksClaims = knownFeed !== feed.id || (readsTables && (frames.at(-1)?.upTo ?? 0) - number > max);
+
+  // The frames lack claims if the isolate knows another feed, or has missed more announcements than it receives.
+  const hasMissedTooMany = readsTables && (frames.at(-1)?.upTo ?? 0) - number > max;
+  const lacksClaims = knownFeed !== feed.id || hasMissedTooMany;
+  const needsNamedClaims = lacksClaims && !(isNew && readsTables);
   const sent = new Set(frames.flatMap(({ announcements }) => announcements.map(({ key }) => key)));
-  const namedClaims = (lacksClaims && !(isNew && readsTables) ? claims.list(now) : [])
+  const namedClaims = (needsNamedClaims ? claims.list(now) : [])
     .filter(([key]) => !sent.has(key))
     .slice(readsTables ? -max : -OLD_ISOLATE_CLAIMS_MAX);
+
   shedIfListIsFull(claims, lists, now);
   const shedding = claims.listShedding(now);
   const listed = listId !== null && lists.getTags(listId, now, readsTables);

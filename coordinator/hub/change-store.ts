@@ -33,6 +33,7 @@ export class ChangeStore {
     if (merged.length === this.#changes.length && merged.every(isKnown)) {
       return this.#changes;
     }
+
     if (merged.length === 0) {
       this.#kv.delete(ROW);
     } else {

@@ -32,13 +32,16 @@ export class ConnectionCount {
   /** Counts a new connection. Returns true if all isolates have to be sent the report interval. */
   add(now: EpochMs): boolean {
     this.#added += 1;
-    if (
-      this.#added < RECOUNT_FRACTION * this.#value &&
-      Math.abs(between(this.#countedAt, now)) < RECOUNT_MS
-    ) {
+    const hasFewNew = this.#added < RECOUNT_FRACTION * this.#value;
+    const isCountRecent = Math.abs(between(this.#countedAt, now)) < RECOUNT_MS;
+    if (hasFewNew && isCountRecent) {
       return false;
     }
-    [this.#value, this.#added, this.#countedAt] = [this.#count(), 0, now];
+
+    this.#value = this.#count();
+    this.#added = 0;
+    this.#countedAt = now;
+
     const intervalMs = this.reportIntervalMs;
     const hasGrown = intervalMs > GROWTH_MAX * this.#shortestMs;
     if (hasGrown || intervalMs < this.#shortestMs) {

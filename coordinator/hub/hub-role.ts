@@ -18,7 +18,7 @@ import { ChangeSync } from "../../shared/hub/change-sync.ts";
 import { Feed, type HubFrame } from "../../shared/hub/feed.ts";
 import { CROWDED_CONNECTIONS } from "../../shared/hub/first-frame.ts";
 import { createClaimBudget } from "../../shared/isolate/claims/fair-claims.ts";
-import { REGIONS } from "../../shared/places/region.ts";
+import { REGIONS, type Region } from "../../shared/places/region.ts";
 import { decodeAnnouncements, retainAnnouncement } from "../../shared/protocol/announcements.ts";
 import type { AttributedRuleChange } from "../../shared/protocol/dashboard-stream.ts";
 import { decodeHubSamples } from "../../shared/protocol/legacy/hub-samples.ts";
@@ -87,6 +87,7 @@ export class HubRole implements HubCoreMethods {
     const objectName = getObjectName(host);
     const region = REGIONS.find((name) => name === objectName) ?? REGIONS[0];
     this.#plugins = plugins;
+
     const now = epochMs(Date.now());
     this.#blocks = new BlockStore(ctx.storage, this.#feed);
     this.#lists = new ListStore(ctx.storage, now);
@@ -100,7 +101,15 @@ export class HubRole implements HubCoreMethods {
     this.#overload = new OverloadPeriod(ctx.storage.kv, region);
     this.#connections = new ConnectionCount(() => ctx.getWebSockets(WATCH_TAG).length);
     this.#owners = new HubLeaseClient(env);
-    this.#host = {
+
+    this.#host = this.#createHubHost(host, region);
+    this.#networkDelivery = new NetworkDelivery(this.#host, this.#networks, (now) => this.#onStored(now));
+  }
+
+  /** Creates the interface through which plug-ins and the network delivery use this hub. */
+  #createHubHost(host: ObjectHost, region: Region): HubHost {
+    const { ctx } = host;
+    return {
       ...host,
       region,
       feed: this.#feed,
@@ -121,12 +130,11 @@ export class HubRole implements HubCoreMethods {
       notifyChange: () => this.#notify((observer) => observer.onChange?.()),
       use: (extendHub) => this.#use(extendHub),
     };
-    this.#networkDelivery = new NetworkDelivery(this.#host, this.#networks, (now) => this.#onStored(now));
   }
 
   /**
-   * Version 0.1.0 stored its bans only in the block store. After a rollback to it, the next alarm finds the
-   * bans that it added.
+   * Adds the bans that only the block store has to the lists. Version 0.1.0 stored its bans only there. After a
+   * rollback to it, the next alarm finds the bans that it added.
    */
   #listOldBans(now: EpochMs): void {
     for (const ban of this.#feed.listActive(BLOCKS_STORED_MAX, now)) {
@@ -153,7 +161,7 @@ export class HubRole implements HubCoreMethods {
     return [...this.#plugins.list()].flatMap(({ name }) => this.findExtension(name) ?? []);
   }
 
-  /** Never throws, even if an extension cannot be created. */
+  /** Calls a hook of each plug-in's extension. Never throws, even if an extension cannot be created. */
   #notify(hook: (observer: HubObserver) => void): void {
     this.#plugins.notify(({ extendHub }) => extendHub && hook(this.#use(extendHub)));
   }
@@ -166,7 +174,10 @@ export class HubRole implements HubCoreMethods {
     return notice;
   }
 
-  /** An owner that receives an older schema number treats the announcements as not delivered. */
+  /**
+   * Receives an owner's announcements, and returns this hub's schema number. An owner that receives an older number
+   * treats the announcements as not delivered.
+   */
   announce(frame: Uint8Array): number {
     const now = epochMs(Date.now());
     const decoded = decodeAnnouncements(frame);
@@ -178,12 +189,16 @@ export class HubRole implements HubCoreMethods {
       this.#unreadableReported = true;
       return LEASE_SCHEMA;
     }
+
+    // Queue the announcements for the isolates.
     const announcements = decoded.value.map((announcement) => retainAnnouncement(announcement, now));
     this.#blocks.loadKeys(announcements, now);
     const delayMs = this.#feed.enqueue(announcements, now);
     if (delayMs !== undefined) {
       startTimer(() => this.#flush(), delayMs);
     }
+
+    // Record each client's newest claim and list entries. The other hubs have to learn of a cutoff that starts here.
     const accepted = announcements.filter((item) => this.#feed.isNewest(item));
     const cutoffs = accepted.flatMap((item) => this.#claims.record(item, now) ?? []);
     if (cutoffs.length > 0) {
@@ -193,6 +208,7 @@ export class HubRole implements HubCoreMethods {
     if (this.#blocks.record(announcements, now) || listed.length > 0) {
       this.#onStored(now);
     }
+
     this.#notify((observer) => observer.onAnnouncements?.(announcements, now));
     return LEASE_SCHEMA;
   }
@@ -240,9 +256,10 @@ export class HubRole implements HubCoreMethods {
     this.#broadcast(frames);
     const announcements = frames.flatMap((frame) => frame.announcements);
     this.#notify((observer) => observer.onDelivered?.(announcements));
+
     // These writes come last, because the platform holds back any later message until they are durable.
     const now = epochMs(Date.now());
-    // The hub that logs the shedding may have no isolates that connect.
+    // Check the lists here too, because the hub that logs the shedding may have no isolates that connect.
     shedIfListIsFull(this.#claims, this.#lists, now);
     this.#publishClaims(now);
     this.#lists.saveTags(now);
@@ -259,10 +276,13 @@ export class HubRole implements HubCoreMethods {
       this.#runInBackground(this.#recordShedding(now));
       this.#host.notifyChange();
     }
+
     if (this.#claims.isChanged) {
       this.#runInBackground(this.#host.alarm.scheduleCleanup(now));
     }
     this.#claims.save(now);
+
+    // Try again later if the write budget was used up.
     if (!this.#claims.isChanged || this.#isSaveScheduled) {
       return;
     }
@@ -278,7 +298,7 @@ export class HubRole implements HubCoreMethods {
     if (dueAt === undefined) {
       return;
     }
-    // Shedding can last for days, which must not delay the cleanup.
+    // Schedule the cleanup too. Shedding can last for days, which must not delay it.
     await this.#host.alarm.scheduleCleanup(now);
     await this.#host.alarm.advanceTo(dueAt);
   }
@@ -289,12 +309,16 @@ export class HubRole implements HubCoreMethods {
 
   async handleAlarm(): Promise<void> {
     await this.#networkDelivery.redeliver();
+
     const now = epochMs(Date.now());
-    if (now - this.#cleanedAt < SHEDDING_CLEANUP_MS && this.#claims.listShedding(now).length > 0) {
+    const skipsCleanup =
+      now - this.#cleanedAt < SHEDDING_CLEANUP_MS && this.#claims.listShedding(now).length > 0;
+    if (skipsCleanup) {
       await this.#host.alarm.scheduleCleanup(this.#cleanedAt);
     } else {
       await this.#cleanUp(now);
     }
+
     shedIfListIsFull(this.#claims, this.#lists, now);
     this.#publishClaims(now);
     await this.#recordShedding(now);
@@ -304,6 +328,7 @@ export class HubRole implements HubCoreMethods {
   async #cleanUp(now: EpochMs): Promise<void> {
     this.#cleanedAt = now;
     this.#listOldBans(now);
+
     const hasData = [
       this.#shedding.list().length > 0,
       this.#overload.deleteExpired(now),
@@ -318,6 +343,7 @@ export class HubRole implements HubCoreMethods {
     if (hasOrphanedData) {
       this.#plugins.reportMissing("metrics");
     }
+
     if (hasData || hasOrphanedData) {
       await this.#host.alarm.scheduleCleanup(now);
     } else if (!hasDataRows(this.#host.ctx.storage)) {
@@ -339,6 +365,7 @@ export class HubRole implements HubCoreMethods {
     if (this.#hasOrphanedData()) {
       this.#plugins.throwMissing("metrics");
     }
+
     this.#host.notifyChange();
     // The metrics plug-in has stored tombstones, which have to expire.
     if (this.#plugins.get("metrics") !== undefined) {
@@ -354,6 +381,7 @@ export class HubRole implements HubCoreMethods {
     if (merged === previous) {
       return merged;
     }
+
     this.#broadcast([{ ...this.#feed.emptyFrame, changes: merged }]);
     this.#host.notifyChange();
     this.#onStored(now);
@@ -368,6 +396,7 @@ export class HubRole implements HubCoreMethods {
     if (peer === undefined) {
       return;
     }
+
     const exchange = async (): Promise<void> => {
       this.ruleChanges(await getHub(env, peer).ruleChanges(own));
     };
@@ -382,7 +411,7 @@ export class HubRole implements HubCoreMethods {
     }
   }
 
-  /** A failed call reduces accuracy, but never increases the maximum overshoot. */
+  /** Ignores the call's errors. A failed call reduces accuracy, but never increases the maximum overshoot. */
   #runInBackground(call: Promise<unknown>): void {
     this.#host.ctx.waitUntil(call.catch(() => undefined));
   }
@@ -399,27 +428,19 @@ export class HubRole implements HubCoreMethods {
     if (pathname === "/live") {
       return this.#acceptDashboard(query);
     }
-    // Isolates with an older schema would log each frame as unreadable. They retry periodically, and rely on
-    // the owners in the meantime.
+
+    // Refuse isolates with an older schema, which would log each frame as unreadable. They retry periodically, and rely
+    // on the owners in the meantime.
     if (!(Number(query.get("schema")) >= LEASE_SCHEMA)) {
       return new Response(`the isolate must support schema ${LEASE_SCHEMA}\n`, { status: 400 });
     }
-    const number = Number(query.get("number") ?? "0");
+
     const { 0: client, 1: server } = new WebSocketPair();
     this.#host.ctx.acceptWebSocket(server, [WATCH_TAG, ...getNetworkTags(query)]);
-    const cursor = Number.isSafeInteger(number) && number >= 0 ? number : 0;
     const now = epochMs(Date.now());
-    if (!query.has("listed")) {
-      this.#blocks.load(now);
-    }
-    const subscriber = {
-      feed: query.get("feed") ?? "",
-      number: cursor,
-      listId: query.get("listed"),
-      readsTables: query.has("compact"),
-    };
-    const stores = { feed: this.#feed, claims: this.#claims, lists: this.#lists };
-    const frames = this.#changes.attachToFirstFrame(buildCatchUp(stores, subscriber, now), now);
+
+    // The first frame also has the banned networks and the state of this hub, which includes the new connection.
+    const frames = this.#buildMissedFrames(query, now);
     const networks = this.#networkDelivery.getMissedList(query, now);
     const hasIntervalGrown = this.#connections.add(now);
     const reportEveryMs = this.#connections.reportIntervalMs;
@@ -430,20 +451,41 @@ export class HubRole implements HubCoreMethods {
       ...(reportEveryMs > 0 && { reportEveryMs }),
     };
     const missed = frames.map((frame, index) => (index === 0 ? { ...frame, ...firstOnly } : frame));
+
     this.#syncChanges(now);
     const notice = this.#getWatchNotice();
     sendFrames([server], notice === undefined ? missed : [...missed, notice]);
     if (hasIntervalGrown) {
       this.#broadcast([{ ...this.#feed.emptyFrame, reportEveryMs }]);
     }
+
     if (query.has("overloaded") && this.#overload.record(this.#connections.value, now)) {
       this.#onStored(now);
       this.#host.notifyChange();
     }
     this.#publishClaims(now);
+
     const headers = new Headers();
     this.#notify((observer) => observer.onConnect?.(server, query, headers, now));
     return new Response(null, { status: 101, webSocket: client, headers });
+  }
+
+  /** Returns the frames that a connecting isolate has missed. The first one has the rule changes. */
+  #buildMissedFrames(query: URLSearchParams, now: EpochMs): readonly HubFrame[] {
+    // An isolate of version 0.1.0 cannot use the listed tags, so the feed needs the stored bans.
+    if (!query.has("listed")) {
+      this.#blocks.load(now);
+    }
+
+    const number = Number(query.get("number") ?? "0");
+    const subscriber = {
+      feed: query.get("feed") ?? "",
+      number: Number.isSafeInteger(number) && number >= 0 ? number : 0,
+      listId: query.get("listed"),
+      readsTables: query.has("compact"),
+    };
+    const stores = { feed: this.#feed, claims: this.#claims, lists: this.#lists };
+    return this.#changes.attachToFirstFrame(buildCatchUp(stores, subscriber, now), now);
   }
 
   onSocketClose(socket: WebSocket): void {
@@ -472,6 +514,7 @@ export class HubRole implements HubCoreMethods {
       }
       return;
     }
+
     const frame = new Uint8Array(message);
     const metrics = this.findExtension("metrics");
     if (metrics !== undefined) {

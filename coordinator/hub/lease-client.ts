@@ -29,6 +29,7 @@ export class HubLeaseClient {
     if (reply.ok) {
       return reply.replies;
     }
+
     const { error, speaks } = reply;
     if (!this.#hasWarned) {
       console.warn(JSON.stringify({ event: "unreadable-reply", error, speaks }));

@@ -36,8 +36,10 @@ export class OverloadPeriod {
     if (known !== undefined && between(known.until, now) < STEP_MS) {
       return false;
     }
+
     this.#cached = { period: { since: known?.since ?? now, until: now } };
     this.#kv.put(ROW, this.#cached.period);
+
     if (known === undefined) {
       console.warn(
         JSON.stringify({

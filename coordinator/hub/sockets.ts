@@ -16,6 +16,7 @@ export function sendFrames(sockets: readonly WebSocket[], frames: readonly HubFr
   if (sockets.length === 0) {
     return;
   }
+
   const now = epochMs(Date.now());
   for (const { announcements, ...frame } of frames) {
     const bytes = encodeFeed({

@@ -18,6 +18,7 @@ export async function storeWindowName(host: HubHost, name: string, isForwarded: 
   if (readWindowNames(host).includes(name)) {
     return;
   }
+
   // This hub stores the name last. If another hub misses it, the next call is then forwarded again.
   const others = REGIONS.filter((other) => !isForwarded && other !== region);
   const calls = others.map(async (other) => getHub(env, other).addWindow(name, true));

@@ -41,6 +41,7 @@ export class ExtendedAccounts implements AccountsWrapper {
     if (account === undefined) {
       return;
     }
+
     const { pluginData } = account;
     change(account);
     if (account.pluginData !== pluginData) {
@@ -54,6 +55,8 @@ export class ExtendedAccounts implements AccountsWrapper {
     if (relevant.length === 0) {
       return accounts.handleLeaseRequests(calls, now);
     }
+
+    // Note each isolate's last sequence number before the accounts replace it. It tells new requests from repeated ones.
     const lastSeqs = relevant.map(
       ({ request }) => accounts.get(getAccountName(request))?.leases.all.get(request.source)?.seq ?? 0,
     );
@@ -61,6 +64,8 @@ export class ExtendedAccounts implements AccountsWrapper {
     if (effects === "stale") {
       return effects;
     }
+
+    // Pass each request to the extension, and add the usage that it has recorded to the reply.
     const replies = [...effects.replies];
     const changed = new Map<string, Account>();
     const seen = new Set<string>();
@@ -70,13 +75,15 @@ export class ExtendedAccounts implements AccountsWrapper {
       if (account === undefined) {
         continue;
       }
+
       const index = replies.findIndex((addressed) => addressed.calls.includes(call));
       const addressed = replies[index];
       const grant = addressed?.reply.kind === "granted" ? addressed.reply : undefined;
-      // A batch can contain a request and its repeat.
+      // Only a new request passes its grant on. A batch can contain a request and its repeat.
       const id = `${name} ${request.source} ${request.seq}`;
       const isNew = request.seq > (lastSeqs[position] as number) && !seen.has(id);
       seen.add(id);
+
       const { pluginData } = account;
       const recorded = this.#extension.onLeaseRequest(account, request, isNew ? grant : undefined, now);
       if (account.pluginData !== pluginData) {
@@ -86,6 +93,7 @@ export class ExtendedAccounts implements AccountsWrapper {
         replies[index] = { ...addressed, reply: { ...grant, recorded } };
       }
     }
+
     const rows = new Map(effects.rows);
     for (const [name, account] of changed) {
       rows.set(name, encodeChanged(account, now));
@@ -100,6 +108,7 @@ export class ExtendedAccounts implements AccountsWrapper {
     if (account === undefined || !("result" in effects.reply)) {
       return effects;
     }
+
     const { pluginData } = account;
     const result = this.#extension.onCommand(account, command.action, effects.reply.result, now);
     if (account.pluginData === pluginData) {
@@ -124,6 +133,7 @@ export class ExtendedAccounts implements AccountsWrapper {
     // This alarm takes over if the object stops during the work. After a success, it need not be moved.
     const nextDueAt = this.#extension.getNextDueAt(this.#store.accounts.get(name) as Account, now);
     await Promise.all([alarm.advanceTo(nextDueAt), this.#run([name])]);
+
     const dueAt = this.#getDueAt(name);
     if (dueAt !== NEVER) {
       await alarm.advanceTo(later(dueAt, after(now, SWEEP_INTERVAL)));
@@ -167,6 +177,8 @@ export class ExtendedAccounts implements AccountsWrapper {
     const now = epochMs(Date.now());
     const due: string[] = [];
     let nextAt = NEVER;
+
+    // The accounts sweep only the rows for which the extension has no work.
     const getDueAt = this.#getDueAt.bind(this);
     function* listOthers(): NamedRows {
       for (const [name, row] of rows) {
@@ -181,6 +193,7 @@ export class ExtendedAccounts implements AccountsWrapper {
         }
       }
     }
+
     const result = this.#store.accounts.sweep(listOthers(), now);
     return [nextAt === NEVER ? result : { ...result, nextAt: soonest(nextAt, result.nextAt ?? NEVER) }, due];
   }

@@ -37,7 +37,9 @@ export async function runRetries(
   if (rows.length === 0) {
     return undefined;
   }
-  // A later change of the same client may have been missed during the call.
+
+  // Delete only the rows that have not changed, because a later change of the same client may have been missed during
+  // the call.
   if (await announce(rows.map(([, client]) => client))) {
     for (const [name, { at }] of rows) {
       if ((kv.get(name) as { at: number }).at === at) {
@@ -45,6 +47,7 @@ export async function runRetries(
       }
     }
   }
+
   const now = Date.now();
   const ages = listRows().map(([, { at }]) => now - at);
   return ages.length === 0 ? undefined : epochMs(now + getRedeliveryDelay(Math.min(...ages)));

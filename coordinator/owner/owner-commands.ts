@@ -1,3 +1,5 @@
+/** Executes the commands that an owner receives, such as a ban, a reset, an inspection or a request for a slot. */
+
 import { sleep, withTimeout } from "../../platform/timer.ts";
 import { BLOCK_TTL } from "../../shared/isolate/bans/blocks.ts";
 import { type Accounts, getAccountName, type OwnerEffects } from "../../shared/owner/accounts.ts";
@@ -62,9 +64,10 @@ const DELIVERY_DELAY: DurationMs = durationMs(100);
 const CLOCK_WAIT_MAX: DurationMs = durationMs(COMMAND_TIMEOUT - 1_000);
 
 /**
- * An object's clock stops at its earliest timer until that timer has run, so it lags on a busy machine. A
- * slot that is settled then would be dated before the call that it counts, and would leave the window too
- * early. The slot stays reserved during this wait, which takes no real time beyond the overdue timers.
+ * Waits until the object's clock has reached `time`. The clock stops at the object's earliest timer until that
+ * timer has run, so it lags on a busy machine. A slot that is settled then would be dated before the call that it
+ * counts, and would leave the window too early. The slot stays reserved during this wait, which takes no real time
+ * beyond the overdue timers.
  */
 async function waitForClock(time: EpochMs = NEVER): Promise<void> {
   const lagMs = time - Date.now();
@@ -84,6 +87,10 @@ async function waitForDelivery(sent: Promise<boolean>): Promise<boolean> {
   });
   return (await withTimeout(delivered, SURVEY_TIMEOUT)) ?? false;
 }
+
+/** True if the action sets an entry in the hubs' lists of bans, overrides and clients with credits. */
+const setsListEntry = (action: Command["action"]): boolean =>
+  action.kind === "block" || (action.kind === "override" && !action.byCode) || changesCredits(action);
 
 export type SurveyTarget = Pick<Command, "rule" | "key"> & Partial<Pick<Command, "action">>;
 
@@ -154,68 +161,88 @@ export class OwnerCommands {
    * it is not awaited, because the owner already rejects any lease request that arrives in the meantime.
    */
   async execute(frame: Uint8Array): Promise<Uint8Array> {
-    const command = decodeCommand(frame);
-    if (!command.ok) {
-      return encodeCommandReply({ error: command.error, speaks: SCHEMA }, SCHEMA_MIN);
+    const decoded = decodeCommand(frame);
+    if (!decoded.ok) {
+      return encodeCommandReply({ error: decoded.error, speaks: SCHEMA }, SCHEMA_MIN);
     }
-    if (isQueueAction(command.value.action)) {
-      return encodeCommandReply(
-        await this.#handleSlotCommand(command.value, command.value.action),
-        command.schema,
-      );
+    const { value: command, schema } = decoded;
+    const { action } = command;
+    if (isQueueAction(action)) {
+      return encodeCommandReply(await this.#handleSlotCommand(command, action), schema);
     }
-    this.#store.load([command.value]);
-    const name = getAccountName(command.value);
+
+    this.#store.load([command]);
     let findings: SurveyFindings | undefined;
-    if (this.#store.accounts.needsSurvey(command.value, epochMs(Date.now()))) {
-      findings = await this.#surveyClient(command.value);
-      // Other clients may have evicted the account from memory. An empty account would then replace its row.
-      this.#store.load([command.value]);
+    if (this.#store.accounts.needsSurvey(command, epochMs(Date.now()))) {
+      findings = await this.#surveyClient(command);
+      // Load the account again, because other clients may have evicted it from memory. An empty account would then
+      // replace its row.
+      this.#store.load([command]);
     }
+
     const now = epochMs(Date.now());
-    const effects = (this.#store.extended ?? this.#store.accounts).executeCommand(command.value, now);
-    let { reply } = effects;
-    if (findings !== undefined) {
-      const stored = { account: this.#store.accounts.get(name), row: this.#store.readRow(name) };
-      reply = addFindings(reply, command.value, stored, findings, now);
-    }
-    const { action, returnsNews } = command.value;
-    if ("result" in reply && (action.kind === "transfer" || (action.kind === "peek" && action.forTransfer))) {
-      reply = { ...reply, transfer: getTransferStatus(this.#store.accounts.get(name), now) };
-    }
-    const setsEntry =
-      "result" in reply &&
-      (action.kind === "block" || (action.kind === "override" && !action.byCode) || changesCredits(action));
+    const effects = (this.#store.extended ?? this.#store.accounts).executeCommand(command, now);
+    const reply = this.#completeReply(effects.reply, command, findings, now);
+    const setsEntry = "result" in reply && setsListEntry(action);
     // A command that changes nothing is announced too, so that repeating it repairs the hubs' lists.
     const announcements =
       setsEntry && effects.announcements.length === 0
-        ? [this.#store.accounts.buildSurvey(command.value, now)]
+        ? [this.#store.accounts.buildSurvey(command, now)]
         : effects.announcements;
+
     if (action.kind === "reset" && action.forget) {
-      for (const rowName of [WARNING_PREFIX + name, LINKS_PREFIX + command.value.key]) {
-        this.#ctx.storage.kv.delete(rowName);
-      }
+      this.#deleteWarningAndLinks(command);
     }
     await this.#store.apply({ ...effects, announcements: [] }, now);
-    if (returnsNews && setsEntry) {
-      return encodeCommandReply({ ...reply, news: announcements }, command.schema);
+
+    // Send the announcements, unless the caller has offered to deliver them.
+    if (command.returnsNews && setsEntry) {
+      return encodeCommandReply({ ...reply, news: announcements }, schema);
     }
     const liftsBan = isReleaseAction(action) || action.kind === "unban";
-    const sent =
-      announcements.length > 0 &&
-      this.#announceCommand(announcements, setsEntry || liftsBan ? command.value : undefined);
-    const isDelivered =
-      !sent || action.kind === "block" || isCreditMark(action) || (await waitForDelivery(sent));
+    const listed = setsEntry || liftsBan ? command : undefined;
+    const sent = announcements.length > 0 && this.#announceCommand(announcements, listed);
+    const skipsWait = !sent || action.kind === "block" || isCreditMark(action);
+    const isDelivered = skipsWait || (await waitForDelivery(sent));
+
+    // Only an inspection and a lifted ban return the client's links.
     if ("error" in reply || !(liftsBan || isInspection(action))) {
-      return encodeCommandReply(reply, command.schema);
+      return encodeCommandReply(reply, schema);
     }
-    const links = readLinks(this.#ctx.storage.kv, command.value.key, now);
+    const links = readLinks(this.#ctx.storage.kv, command.key, now);
     if (!liftsBan) {
-      return encodeCommandReply({ ...reply, links }, command.schema);
+      return encodeCommandReply({ ...reply, links }, schema);
     }
+
     // An isolate that missed the announcement stops trusting its cached block after this time.
     const everywhereBy = isDelivered ? epochMs(Date.now()) : after(now, BLOCK_TTL);
-    return encodeCommandReply({ result: { ...reply.result, everywhereBy }, links }, command.schema);
+    return encodeCommandReply({ result: { ...reply.result, everywhereBy }, links }, schema);
+  }
+
+  /** Adds a survey's findings to a reply, and the state of the credit transfer if the command concerns one. */
+  #completeReply(
+    original: CommandReply,
+    command: Command,
+    findings: SurveyFindings | undefined,
+    now: EpochMs,
+  ): CommandReply {
+    const name = getAccountName(command);
+    let reply = original;
+    if (findings !== undefined) {
+      const stored = { account: this.#store.accounts.get(name), row: this.#store.readRow(name) };
+      reply = addFindings(reply, command, stored, findings, now);
+    }
+
+    const { action } = command;
+    const isForTransfer = action.kind === "transfer" || (action.kind === "peek" && action.forTransfer);
+    return "result" in reply && isForTransfer
+      ? { ...reply, transfer: getTransferStatus(this.#store.accounts.get(name), now) }
+      : reply;
+  }
+
+  #deleteWarningAndLinks(command: Command): void {
+    this.#ctx.storage.kv.delete(WARNING_PREFIX + getAccountName(command));
+    this.#ctx.storage.kv.delete(LINKS_PREFIX + command.key);
   }
 
   /**
@@ -231,6 +258,7 @@ export class OwnerCommands {
       );
       return { reply, applied: this.#store.apply(effects, now).then(() => reply) };
     };
+
     if (action.kind === "settle") {
       if (action.cost !== 0 && command.rule.atOnce !== true) {
         await waitForClock(action.sentAt);
@@ -238,31 +266,36 @@ export class OwnerCommands {
       this.#slotWaiters.get(action.ticket)?.("settled");
       return execute(action, epochMs(Date.now())).applied;
     }
+
     if ((action.usage ?? action.slotUsage) && !this.#store.extended) {
       this.#plugins.reportMissing("usage");
     }
-    // `getCallWait` needs the exact time of the decision. In local workerd, the clock may advance between two reads.
+    // Read the clock once, because `getCallWait` needs the exact time of the decision. In local workerd, the clock may
+    // advance between two reads.
     const since = epochMs(Date.now());
     const { reply, applied } = execute(action, since);
     if (!("result" in reply) || reply.result.turn?.state !== "waits") {
       return applied;
     }
+
     // The wait must start before any `await`, during which another call could grant or settle the slot.
     const [event] = await Promise.all([
       this.#waitForSlot(action.ticket, getCallWait(action, reply.result.turn, since)),
       applied,
     ]);
-    // The end of a call that its caller has repeated does not mean that the caller leaves.
+    // Leave the ticket to the later call. The end of a call that its caller has repeated does not mean that the
+    // caller leaves.
     if (event === "repeated") {
       return reply;
     }
-    // Asking again would queue the ticket for a caller that has left, and its slot would be charged.
+    // Do not poll for a settled ticket. That would queue it for a caller that has left, and its slot would be charged.
     if (event === "settled") {
       return reply;
     }
+
     const now = epochMs(Date.now());
     const poll = buildFinalPoll(action, between(since, now));
-    // At the end of its wait, the caller would not poll again.
+    // A caller that confirms its slot polls by itself, except at the end of its wait, when it would not poll again.
     if (event === "granted" && action.confirms && (poll.remainingMs ?? 0) > POLL_GRACE) {
       return reply;
     }
@@ -312,12 +345,15 @@ export class OwnerCommands {
       this.#store.load([command]);
       return listSilentHolders(this.#store.accounts.get(name), askedAt);
     };
+
     const reports = new Map<string, LeaseRequest>();
     if (isInspection(action)) {
       this.#inspections.set(reports, name);
     }
     await this.#surveys.add([command]).finally(() => this.#inspections.delete(reports));
-    // An isolate gets as much time to respond as when a request needs its lease.
+
+    // Wait longer if an isolate that holds a lease has not reported. It gets as much time to respond as when a request
+    // needs its lease.
     if (listSilent().length > 0) {
       await sleep(REVOKE_TIMEOUT - SURVEY_TIMEOUT);
     }
@@ -331,16 +367,18 @@ export class OwnerCommands {
     await sleep(SURVEY_TIMEOUT);
   }
 
-  /** A survey states the whole account. Resolves to false if a hub missed it. */
+  /** Announces a survey for each client, which states its whole account. Resolves to false if a hub missed them. */
   announceSurveys(clients: readonly SurveyTarget[]): Promise<boolean> {
     this.#store.load(clients);
     const now = epochMs(Date.now());
+
     // The last survey of a client is sent. An ordinary survey also serves an inspection, but a passive one
     // serves nothing else.
     const ordered = clients.toSorted(
       (a, b) => Number(isInspection(b.action)) - Number(isInspection(a.action)),
     );
     const uniqueClients = new Map(ordered.map((client) => [getAccountName(client), client]));
+
     const { accounts } = this.#store;
     const surveys = Array.from(uniqueClients, ([name, client]): Announcement => {
       const survey = accounts.buildSurvey(client, now);

@@ -107,12 +107,14 @@ export class OwnerRole implements OwnerMethods {
     if (!decoded.ok) {
       return encodeRefusal(decoded.error);
     }
+
     const [first] = decoded.value;
-    // A passive request is never batched with others.
+    // A passive report only serves the running inspections. It is never batched with other requests.
     if (first?.passive && first.sample === undefined) {
       this.#commands.onPassiveReport(first);
       return encodeReply([{ kind: "replaced", seq: first.seq }]);
     }
+
     const calls = decoded.value.map((request) => {
       this.#lastCallId += 1;
       return { request, call: this.#lastCallId };
@@ -120,6 +122,7 @@ export class OwnerRole implements OwnerMethods {
     const replies = calls.map(
       ({ call }) => new Promise<LeaseReply>((resolve) => this.#pendingReplies.set(call, resolve)),
     );
+
     const isBusy = this.#accounts.isBusy(epochMs(Date.now()));
     await (isBusy ? this.#batcher.add(calls) : this.#processRequests(calls));
     return encodeReply(await Promise.all(replies));
@@ -132,6 +135,8 @@ export class OwnerRole implements OwnerMethods {
     if (effects === "stale") {
       return this.#abort();
     }
+
+    // Set the alarm a little late, so that the next requests of this visit need not move it.
     const windowMs = calls[0]?.request.rule.grid.lengthMs ?? 0;
     const slackMs = durationMs(Math.min(VISIT_MS, Math.floor(windowMs / 2)));
     const alarmAt = effects.alarmAt && after(effects.alarmAt, slackMs);
@@ -149,6 +154,7 @@ export class OwnerRole implements OwnerMethods {
    */
   async #applyEffects(effects: OwnerEffects, now: EpochMs, retainUntil?: EpochMs): Promise<void> {
     const { rows, alarmAt, replies, announcements, changes, grantedTickets, warnings } = effects;
+
     for (const [name, row] of rows) {
       this.#ctx.storage.kv.put(ROW_PREFIX + name, row);
     }
@@ -157,6 +163,7 @@ export class OwnerRole implements OwnerMethods {
     for (const [name, warning] of warnings) {
       retryAt = this.#warnings.add(name, warning, now);
     }
+
     for (const { calls, reply } of replies) {
       for (const call of calls) {
         this.#pendingReplies.get(call)?.(reply);
@@ -167,13 +174,15 @@ export class OwnerRole implements OwnerMethods {
       this.#commands.onSlotGranted(ticket);
     }
     this.#scheduleServe();
-    // The existing alarm may be months away, for example because of a permanent ban.
+
+    // Bring the alarm forward. The existing one may be months away, for example because of a permanent ban.
     if (alarmAt !== undefined) {
       await this.#alarm.advanceTo(alarmAt, retainUntil);
     }
     if (retryAt !== undefined) {
       await this.#alarm.advanceTo(retryAt);
     }
+
     if (announcements.length > 0) {
       this.#ctx.waitUntil(this.#announcer.announce(announcements));
     }
@@ -182,7 +191,7 @@ export class OwnerRole implements OwnerMethods {
     }
   }
 
-  /** Never throws. */
+  /** Logs an event, and passes it to the plug-ins. Never throws. */
   #publishEvent(event: AccountEvent, now: EpochMs): void {
     this.#journal.write(event, now);
     this.#plugins.notify(({ name, observeOwner }) => {
@@ -197,11 +206,14 @@ export class OwnerRole implements OwnerMethods {
    */
   #scheduleServe(): void {
     const at = this.#accounts.nextWakeAt;
-    if (at === NEVER || (this.#serveAt !== NEVER && this.#serveAt <= at)) {
+    const isTimerSetByThen = this.#serveAt !== NEVER && this.#serveAt <= at;
+    if (at === NEVER || isTimerSetByThen) {
       return;
     }
+
     this.#serveAt = at;
     const serve = async (): Promise<void> => {
+      // Do nothing if another timer has replaced this one.
       if (this.#serveAt !== at) {
         return;
       }
@@ -212,7 +224,7 @@ export class OwnerRole implements OwnerMethods {
     startTimer(() => this.#ctx.waitUntil(serve()), Math.max(1, between(epochMs(Date.now()), at)));
   }
 
-  /** All accounts in memory and storage, for display. */
+  /** Returns all accounts in memory and storage, for display. */
   async inspect(): Promise<readonly CommandResult[]> {
     for (const [rowName] of this.#ctx.storage.kv.list({ prefix: ROW_PREFIX })) {
       this.#load(rowName.slice(ROW_PREFIX.length));
@@ -226,12 +238,16 @@ export class OwnerRole implements OwnerMethods {
     const announceAt = await runRetries(this.#ctx.storage.kv, (clients) =>
       this.#announcer.confirm(this.#commands.announceSurveys(clients)),
     );
-    // The rows stay until then. A hub would take the announcement of a deleted account for an outdated one.
-    const times = [announceAt ?? (await this.#deleteExpired()), this.#warnings.retryDue(epochMs(Date.now()))];
+
+    // No account is deleted while an announcement has to be repeated. A hub would take the announcement of a deleted
+    // account for an outdated one.
+    const accountsDueAt = announceAt ?? (await this.#deleteExpired());
+    const times = [accountsDueAt, this.#warnings.retryDue(epochMs(Date.now()))];
     const linksExpireAt = deleteExpiredLinks(this.#ctx.storage.kv, Date.now());
     if (linksExpireAt !== undefined) {
       times.push(after(linksExpireAt, SWEEP_INTERVAL));
     }
+
     const due = times.filter((time) => time !== undefined);
     if (due.length === 0) {
       await this.#alarm.deleteWithStorage();
@@ -245,7 +261,7 @@ export class OwnerRole implements OwnerMethods {
     return this.#alarm.advanceTo(after(epochMs(link.until), SWEEP_INTERVAL));
   }
 
-  /** Returns when to scan the rows again, or `undefined` if none remains. */
+  /** Deletes the expired accounts. Returns when to scan the rows again, or `undefined` if none remains. */
   async #deleteExpired(): Promise<EpochMs | undefined> {
     const { expired, unreadable, nextAt } =
       (await this.#extended?.sweep(() => this.#listRows())) ??
@@ -287,7 +303,7 @@ export class OwnerRole implements OwnerMethods {
     console.error(JSON.stringify({ event: "unreadable-row", rule: name.slice(0, name.indexOf(".")) }));
   }
 
-  /** A newer object owns this key, so this one must neither reply nor keep its state. */
+  /** Shuts this object down. A newer object owns the key, so this one must neither reply nor keep its state. */
   #abort(): never {
     this.#ctx.abort("a newer object owns this key");
     throw new Error("a newer object owns this key");

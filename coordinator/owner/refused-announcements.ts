@@ -54,13 +54,15 @@ export class RefusedAnnouncements {
     const tracked = announcements.flatMap((announcement): Pending | [] => {
       const item = retainAnnouncement(announcement, now);
       this.#pending.delete(getName(item));
-      if (between(now, getClaimEnd(item)) <= CLAIM_MAX || this.#pending.size >= PENDING_MAX) {
+      const isShort = between(now, getClaimEnd(item)) <= CLAIM_MAX;
+      if (isShort || this.#pending.size >= PENDING_MAX) {
         return [];
       }
       const pending = { item, regions: [] };
       this.#pending.set(getName(item), pending);
       return pending;
     });
+
     return (regions) => {
       for (const pending of tracked) {
         if (regions.length === 0) {
@@ -69,6 +71,7 @@ export class RefusedAnnouncements {
           pending.regions = regions;
         }
       }
+
       if (this.#isScheduled || regions.length === 0 || tracked.length === 0) {
         return;
       }
@@ -77,7 +80,7 @@ export class RefusedAnnouncements {
     };
   }
 
-  /** Returns false if a newer announcement has replaced this one. */
+  /** Removes a pending announcement. Returns false if a newer one has replaced it. */
   #take(pending: Pending): boolean {
     const name = getName(pending.item);
     return this.#pending.get(name) === pending && this.#pending.delete(name);
@@ -92,9 +95,13 @@ export class RefusedAnnouncements {
     if (asked === undefined) {
       return;
     }
+
     const ask = async () => getHub(this.#env, asked).getSheddingMs(ruleVersions);
-    // A hub that is still overloaded must get no more calls. One of version 0.6.0 lacks the method, and sheds for long anyway.
+    // If the call fails, nothing is sent again. A hub that is still overloaded must get no more calls. One of version 0.6.0
+    // lacks the method, and sheds for long anyway.
     const sheddingMs = await ask().catch(() => undefined);
+
+    // Send only the claims that outlast their rule's shedding.
     const now = epochMs(Date.now());
     const isNeeded = ({ item }: Pending): boolean =>
       between(now, getClaimEnd(item)) > (sheddingMs?.[ruleVersions.indexOf(item.ruleVersion)] ?? Infinity);

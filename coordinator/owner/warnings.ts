@@ -52,16 +52,17 @@ export class WarningSender {
    * stored.
    */
   retryDue(now: EpochMs): EpochMs | undefined {
+    const rows = [...this.#ctx.storage.kv.list<StoredWarning>({ prefix: WARNING_PREFIX })];
     let next = Number.POSITIVE_INFINITY;
     let tries = 0;
-    for (const [row, [warning, at]] of [
-      ...this.#ctx.storage.kv.list<StoredWarning>({ prefix: WARNING_PREFIX }),
-    ]) {
-      next = Math.min(next, at <= now && tries++ < RETRY_BATCH_MAX ? this.#attempt(row, warning, now) : at);
+    for (const [row, [warning, at]] of rows) {
+      const isRetried = at <= now && tries++ < RETRY_BATCH_MAX;
+      next = Math.min(next, isRetried ? this.#attempt(row, warning, now) : at);
     }
     return Number.isFinite(next) ? epochMs(Math.max(next, now + WARNING_RETRY_MIN)) : undefined;
   }
 
+  /** Stores a warning for its next retry, and sends it. Returns the time of that retry. */
   #attempt(row: string, warning: QuotaWarning, now: EpochMs): EpochMs {
     const { kv } = this.#ctx.storage;
     const ageMs = now - warning.at;
@@ -71,6 +72,8 @@ export class WarningSender {
     } else {
       kv.delete(row);
     }
+
+    // Delete the row after the delivery, unless a newer warning has replaced it.
     const { id, rule } = warning;
     const sent = send(warning, this.#env, now).then(
       () => (kv.get(row) as StoredWarning | undefined)?.[0].id === id && kv.delete(row),
@@ -82,25 +85,27 @@ export class WarningSender {
 }
 
 /**
- * Webhooks are signed according to Standard Webhooks (standardwebhooks.com), so its libraries can verify
- * them.
+ * Sends a warning to the queue, and then to the webhook. Webhooks are signed according to Standard Webhooks
+ * (standardwebhooks.com), so its libraries can verify them.
  */
 async function send(warning: QuotaWarning, env: Env, now: EpochMs): Promise<void> {
   await env.WARN_QUEUE?.send(warning);
   if (!env.WARN_URL) {
     return;
   }
+
   const [WARN_URL = "", WARN_SECRET] = await Promise.all([
     readSecret(env, "WARN_URL"),
     readSecret(env, "WARN_SECRET"),
   ]);
-  // The error of `fetch` would quote the URL, which may contain a secret.
+  // Check the URL here, because the error of `fetch` would quote it, and it may contain a secret.
   if (!/^https?:/i.test(WARN_URL.trim()) || !URL.canParse(WARN_URL)) {
     throw new Error("WARN_URL is not an HTTP URL");
   }
   if (!WARN_SECRET) {
     throw new Error("WARN_SECRET is not set");
   }
+
   const { id } = warning;
   const body = JSON.stringify(warning);
   const seconds = `${Math.floor(now / 1000)}`;
@@ -113,6 +118,7 @@ async function send(warning: QuotaWarning, env: Env, now: EpochMs): Promise<void
     key,
     new TextEncoder().encode(`${id}.${seconds}.${body}`),
   );
+
   const response = await fetch(WARN_URL, {
     method: "POST",
     body,

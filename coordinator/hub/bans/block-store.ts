@@ -56,10 +56,12 @@ export class BlockStore {
     }
     this.#isLoaded = true;
     this.#expiries.clear();
+
     const rows = Array.from(this.#kv.list<StoredBlock>({ prefix: PREFIX }));
     rows.sort(([, a], [, b]) => a.at - b.at);
     const bans = rows.flatMap(([name, row]) => this.#readRow(name, row, now) ?? []);
     this.#feed.restore(bans.slice(-BLOCKS_STORED_MAX), now);
+
     this.#deleteExcess(now);
     this.deleteExpired(now);
   }
@@ -111,6 +113,7 @@ export class BlockStore {
         hasStored = true;
       }
     }
+
     if (this.#expiries.size >= LOAD_AFTER_BANS) {
       this.load(now);
     }

@@ -39,6 +39,27 @@ interface TagVersion {
   readonly until: number;
 }
 
+/** Returns the client's entry in one list according to an announcement, or `undefined` if it has none. */
+function getAnnouncedEntry(
+  announcement: RetainedAnnouncement,
+  list: "blocks" | "overrides" | "credits",
+  stored: StoredEntry | undefined,
+  now: EpochMs,
+): StoredEntry | undefined {
+  const { ruleVersion, key, label, manual, quota, byHand, bannedUntil } = announcement;
+
+  // An owner of version 0.1.0 sends neither `quota` nor `manual`. It reports a new ban, and whether an
+  // entry can still exist.
+  if (quota === undefined) {
+    const mayExist = (list === "blocks" ? bannedUntil : announcement.allowanceSuspendedUntil) > now;
+    if (mayExist) {
+      return list === "blocks" && byHand ? { ruleVersion, key, label, until: bannedUntil } : stored;
+    }
+  }
+
+  return manual?.[list] && ({ ruleVersion, key, rule: manual.rule, label, ...manual[list] } as StoredEntry);
+}
+
 export class ListStore {
   readonly #kv: Kv;
   readonly #ends: TagEnds;
@@ -58,29 +79,22 @@ export class ListStore {
 
   /** Applies a client's newest announcement. Returns true if the client has any entries. */
   record(announcement: RetainedAnnouncement, now: EpochMs): boolean {
-    const { ruleVersion, key, label, manual, quota, byHand, bannedUntil } = announcement;
+    const { ruleVersion, key, manual, byHand } = announcement;
     const tag = getListTag(key);
     if (manual === undefined && !byHand && !this.#ends.has(tag)) {
       return false;
     }
+
     let end = 0;
     for (const list of ["blocks", "overrides", "credits"] as const) {
-      // This saves a read for each imported ban or override.
+      // Skip the credits of an unlisted client that has none. This saves a read for each imported ban or override.
       if (list === "credits" && manual?.credits === undefined && !this.#ends.has(tag)) {
         continue;
       }
+
       const name = `${PREFIX}${list}:${ruleVersion}.${key}`;
       const stored = this.#kv.get(name) as StoredEntry | undefined;
-      let entry =
-        manual?.[list] && ({ ruleVersion, key, rule: manual.rule, label, ...manual[list] } as StoredEntry);
-      // An owner of version 0.1.0 sends neither `quota` nor `manual`. It reports a new ban, and whether an
-      // entry can still exist.
-      if (quota === undefined) {
-        const mayExist = (list === "blocks" ? bannedUntil : announcement.allowanceSuspendedUntil) > now;
-        if (mayExist) {
-          entry = list === "blocks" && byHand ? { ruleVersion, key, label, until: bannedUntil } : stored;
-        }
-      }
+      const entry = getAnnouncedEntry(announcement, list, stored, now);
       end = Math.max(end, entry?.until ?? 0);
       if (JSON.stringify(entry) === JSON.stringify(stored)) {
         continue;
@@ -91,6 +105,7 @@ export class ListStore {
         this.#kv.put(name, entry);
       }
     }
+
     if (end !== (this.#ends.get(tag) ?? 0)) {
       this.#ends.delete(tag);
       if (end > 0) {
@@ -135,6 +150,7 @@ export class ListStore {
     if (id === knownId) {
       return undefined;
     }
+
     const listTags = (): number[] => [...this.#ends.keys()].slice(-LIST_TAGS_MAX);
     if (!asTable) {
       return { id, tags: listTags() };
@@ -154,6 +170,7 @@ export class ListStore {
     if (this.#version !== undefined && this.#version.until <= now) {
       this.#invalidate();
     }
+
     if (this.#version === undefined) {
       let until = Number.POSITIVE_INFINITY;
       for (const [tag, end] of ends) {
@@ -226,6 +243,7 @@ export class ListStore {
         this.#ends.set(tag, Math.max(until, this.#ends.get(tag) ?? 0));
       }
     }
+
     for (const name of expired) {
       this.#kv.delete(name);
     }

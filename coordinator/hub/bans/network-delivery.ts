@@ -30,10 +30,23 @@ const TABLES_TAG = "network-tables";
 const TEXT_TAG = "network-text";
 
 /** Returns the tag of a connecting isolate. One of version 0.3.0 knows no networks, and gets none. */
-export const getNetworkTags = (query: URLSearchParams): readonly string[] =>
-  query.has("networks")
-    ? [query.get("tables") ? PARTIAL_TAG : query.has("tables") ? TABLES_TAG : TEXT_TAG]
-    : [];
+export function getNetworkTags(query: URLSearchParams): readonly string[] {
+  if (!query.has("networks")) {
+    return [];
+  }
+  if (query.get("tables")) {
+    return [PARTIAL_TAG];
+  }
+  return [query.has("tables") ? TABLES_TAG : TEXT_TAG];
+}
+
+/** Returns the command that a change from a Worker of version 0.4.0 stands for. */
+function getCommandKind({ until, keepsLonger }: NetworkChange): "ban" | "read" | "lift" {
+  if (until > 0) {
+    return "ban";
+  }
+  return keepsLonger ? "read" : "lift";
+}
 
 export class NetworkDelivery {
   readonly #host: HubHost;
@@ -75,6 +88,7 @@ export class NetworkDelivery {
     if (changed.length === 0) {
       return { results, free, missed: [] };
     }
+
     await this.#commits.add([id]);
     return {
       results,
@@ -94,9 +108,10 @@ export class NetworkDelivery {
       if (change.revision !== undefined) {
         merged.push(this.#store.addCopy(change as NetworkBan, now));
       } else {
-        commands.push({ ...change, kind: change.until > 0 ? "ban" : change.keepsLonger ? "read" : "lift" });
+        commands.push({ ...change, kind: getCommandKind(change) });
       }
     }
+
     await this.#commits.add([id]);
     this.#host.ctx.waitUntil(this.#sendToHubs(merged.filter((ban) => ban !== undefined)));
     return commands.length > 0 ? (await this.execute(commands, crypto.randomUUID())).results : [];
@@ -115,6 +130,7 @@ export class NetworkDelivery {
       this.#onStored(now);
     }
     ctx.waitUntil(this.#sendToHubs(evicted));
+
     if (this.#store.getList(now).id === previousId) {
       return;
     }
@@ -128,13 +144,14 @@ export class NetworkDelivery {
   }
 
   /**
-   * Returns the regions that have missed the bans. The repeat goes to all hubs, because one that missed an unban may
-   * meanwhile have spread the ban again.
+   * Sends bans to the other hubs, and returns the regions that have missed them. The repeat goes to all hubs, because one
+   * that missed an unban may meanwhile have spread the ban again.
    */
   async #sendToHubs(bans: readonly NetworkBan[]): Promise<readonly string[]> {
     if (bans.length === 0) {
       return [];
     }
+
     const { env, alarm } = this.#host;
     const others = REGIONS.filter((region) => region !== this.#host.region);
     const replies = await Promise.all(
@@ -143,6 +160,7 @@ export class NetworkDelivery {
         return withTimeout(call(), PEER_TIMEOUT_MS).catch(() => undefined);
       }),
     );
+
     const missed = others.filter((_, index) => replies[index] === undefined);
     const now = epochMs(Date.now());
     if (missed.length > 0) {

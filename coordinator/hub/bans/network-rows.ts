@@ -72,6 +72,7 @@ export class NetworkRows {
   write(active: readonly StoredBan[], ended: readonly StoredBan[], list: NetworkList): void {
     const before = [...this.#rows.values()].flatMap(({ bans }) => bans);
     const all = [...keepPlaces(active, before), ...keepPlaces(ended, before.slice(active.length))];
+
     const rows = new Map<string, Row>();
     const firstRowSize = active.length > USUAL_BANS_MAX ? BANS_PER_ROW / 2 : BANS_PER_ROW;
     for (let start = 0, end = firstRowSize; start < all.length; start = end, end += BANS_PER_ROW) {
@@ -85,6 +86,7 @@ export class NetworkRows {
       }
       rows.set(name, row);
     }
+
     for (const name of this.#rows.keys()) {
       if (!rows.has(name)) {
         this.#kv.delete(name);

@@ -74,11 +74,11 @@ export class NetworkStore {
     this.#rows = new NetworkRows(kv);
   }
 
-  /** A hub that only serves isolates never loads them. */
+  /** Loads the bans on first use. A hub that only serves isolates never loads them. */
   get #bans(): Map<string, StoredBan> {
     if (this.#loaded === undefined) {
       const bans = new Map<string, StoredBan>();
-      // After a rollback, two rows can have the same network.
+      // Keep the newest ban of each network. After a rollback, two rows can have the same one.
       for (const ban of this.#rows.readBans()) {
         if (compareChanges(ban, bans.get(getName(ban))) > 0) {
           bans.set(getName(ban), ban);
@@ -115,7 +115,9 @@ export class NetworkStore {
 
   /** Executes all commands, or none if their new bans do not fit. Call `save` afterwards. */
   execute(commands: readonly NetworkCommand[], callId: string, now: EpochMs): Execution {
-    const [byCode, byOperator] = [new Set<string>(), new Set<string>()];
+    // Collect the networks that need a new place in the list. The bans that the commands renew are not evicted.
+    const byCode = new Set<string>();
+    const byOperator = new Set<string>();
     const spared = new Set<NetworkBan | undefined>();
     for (const command of commands) {
       const known = this.find(command);
@@ -130,10 +132,13 @@ export class NetworkStore {
         added.add(getName(known ?? command));
       }
     }
+
+    // Bans from code make room by evicting others. An operator's bans need free places.
     const active = this.#listActive(now);
     const free = countFree(active, commands, now);
     const evicted = byCode.size > 0 ? selectEvicted(active, NETWORK_BANS_MAX - byCode.size, now, spared) : [];
     const fits = evicted !== undefined && byOperator.size <= free;
+
     return {
       free: fits ? free - byOperator.size : free,
       evicted: fits ? this.#evict(evicted, now) : [],
@@ -151,9 +156,11 @@ export class NetworkStore {
     if (command.kind === "read") {
       return { found, ...(known && { ban: known }) };
     }
+    // A retry gets the result of the first attempt.
     if (known?.command?.[0] === id) {
       return { found: known.command[1], ban: known };
     }
+
     const { until = 0, keepsLonger, stamp } = command.kind === "ban" ? command : {};
     const revision = Math.max(now, (known?.revision ?? 0) + 1);
     const base = isFromCode(command) && !isForever(until) && { basedOn: getBaseRevision(known) };
@@ -162,6 +169,7 @@ export class NetworkStore {
       known && keepsLonger && until <= known.until
         ? updateReason(known, command)
         : { ruleVersion, rule, key, network, until, stamp, revision, ...base, command: [id, found] };
+
     const operatorUntil = Math.max(known ? getOperatorEnd(known) : 0, isFromCode(command) ? 0 : until);
     const isShared = isFromCode(ban) && operatorUntil > getOperatorEnd(ban);
     return {
@@ -174,7 +182,7 @@ export class NetworkStore {
     };
   }
 
-  /** The revision grows by less than any command adds, so a simultaneous command in another region wins. */
+  /** Ends bans early. Their revision grows by less than any command adds, so a simultaneous command in another region wins. */
   #evict(bans: readonly NetworkBan[], now: EpochMs): readonly NetworkBan[] {
     if (bans.length > 0) {
       console.warn(JSON.stringify({ event: "bans-evicted", count: bans.length, max: NETWORK_BANS_MAX }));
@@ -184,14 +192,17 @@ export class NetworkStore {
     );
   }
 
-  /** Hubs that could not reach each other may each have a full list. Together these would not fit into a row. */
+  /**
+   * Evicts the bans beyond twice the maximum. Hubs that could not reach each other may each have a full list. Together
+   * these would not fit into a row.
+   */
   evictSurplus(now: EpochMs): readonly NetworkBan[] {
     return this.#evict(selectEvicted(this.#listActive(now), 2 * NETWORK_BANS_MAX, now) ?? [], now);
   }
 
   /**
-   * A copy is never refused. Otherwise simultaneous bans in two regions could leave the hubs with different lists.
-   * Returns a ban that the other hubs need.
+   * Adds another hub's copy of a ban, and returns a ban that the other hubs need. A copy is never refused. Otherwise
+   * simultaneous bans in two regions could leave the hubs with different lists.
    */
   addCopy(ban: NetworkBan, now: EpochMs): NetworkBan | undefined {
     const known = this.find(ban);
@@ -200,6 +211,7 @@ export class NetworkStore {
     if (merged) {
       return this.#set({ ...merged, isUnsent: true });
     }
+
     if (order > 0) {
       this.#set({ ...ban, isUnsent: false, receivedAt: now });
     } else if (known && !known.isUnsent && known.until <= now) {
@@ -208,7 +220,7 @@ export class NetworkStore {
     return undefined;
   }
 
-  /** A ban that has changed since it was sent stays unsent. */
+  /** Notes that all hubs have received these bans. A ban that has changed since it was sent stays unsent. */
   markSent(bans: readonly StoredBan[]): void {
     for (const ban of bans) {
       if (this.find(ban) === ban) {
@@ -219,25 +231,10 @@ export class NetworkStore {
 
   /** Stores the changes, and deletes the bans that have ended. Returns true if any bans remain. */
   save(now: EpochMs): boolean {
-    const ended: StoredBan[] = [];
-    const deleted: Change[] = [];
-    let fromCode = 0;
-    for (const [name, ban] of [...this.#bans].reverse()) {
-      if (ban.until > now) {
-        continue;
-      }
-      const isRecent = (ban.receivedAt ?? ban.revision) + ENDED_KEPT_MS > now;
-      const isKept = ban.isUnsent || (isRecent && ended.length < NETWORK_BANS_MAX);
-      if (isKept && !(isFromCode(ban) && ++fromCode > ENDED_FROM_CODE_MAX)) {
-        ended.push(ban);
-      } else {
-        this.#bans.delete(name);
-        if (ban.until > 0) {
-          deleted.push(toChange(ban));
-        }
-      }
-    }
+    const { ended, deleted } = this.#deleteEnded(now);
     const active = this.#listActive(now);
+
+    // Update the list for isolates.
     const previous = this.#list ?? this.#rows.readList();
     const changes = this.#unsaved.splice(0);
     if (previous && changes.length + deleted.length === 0) {
@@ -250,8 +247,37 @@ export class NetworkStore {
       this.#list = { id, bans: [], tables: id ? applyBans(bans, previous?.tables, now) : {} };
       this.#saved = [...this.#saved, ...changes].slice(-CHANGES_KEPT);
     }
+
     this.#rows.write(active, ended.reverse(), this.#list);
     return this.#bans.size > 0;
+  }
+
+  /** Deletes the ended bans that are no longer needed. Returns them, and the ended bans that remain, in reverse order. */
+  #deleteEnded(now: EpochMs): { ended: StoredBan[]; deleted: Change[] } {
+    const ended: StoredBan[] = [];
+    const deleted: Change[] = [];
+    let fromCode = 0;
+    for (const [name, ban] of [...this.#bans].reverse()) {
+      if (ban.until > now) {
+        continue;
+      }
+
+      const isRecent = (ban.receivedAt ?? ban.revision) + ENDED_KEPT_MS > now;
+      const isNeeded = ban.isUnsent || (isRecent && ended.length < NETWORK_BANS_MAX);
+      if (isNeeded && isFromCode(ban)) {
+        fromCode += 1;
+      }
+      const isSurplus = isFromCode(ban) && fromCode > ENDED_FROM_CODE_MAX;
+      if (isNeeded && !isSurplus) {
+        ended.push(ban);
+      } else {
+        this.#bans.delete(name);
+        if (ban.until > 0) {
+          deleted.push(toChange(ban));
+        }
+      }
+    }
+    return { ended, deleted };
   }
 
   /** Returns the list for isolates, as of the last `save`. */

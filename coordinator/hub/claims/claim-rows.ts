@@ -39,6 +39,7 @@ export class ClaimRows {
         claims.shed(ruleVersion, epochMs(-end));
       }
     }
+
     for (const [tag, end] of (this.#kv.get(OLD_BANS_ROW) as Map<number, EpochMs> | undefined) ?? []) {
       claims.set(UNKNOWN_RULE, tag.toString(16).padStart(TAG_DIGITS, "0"), end, NEVER);
       this.#hasOldBans = true;
@@ -54,11 +55,13 @@ export class ClaimRows {
         row.set(key, end);
       }
     }
+
     if (row.size === 0) {
       this.#kv.delete(ROW);
     } else {
       this.#kv.put(ROW, row);
     }
+
     if (this.#hasOldBans) {
       this.#kv.delete(OLD_BANS_ROW);
     }

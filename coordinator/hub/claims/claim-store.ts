@@ -72,8 +72,9 @@ export class ClaimStore {
   record(item: RetainedAnnouncement, now: EpochMs): Announcement | undefined {
     this.setRuleName(item.ruleVersion, item.ruleName);
     this.#recordClaim(item, now);
-    // The isolates of another hub keep claims from this hub too.
+    // Shed under another hub's cutoff too. The claims that it withholds do not reach this hub either.
     this.#coverCutoff(item.ruleVersion, item.cutoff, now);
+
     const busiest = this.#load.record(item, now);
     if (busiest === undefined) {
       return undefined;
@@ -82,7 +83,8 @@ export class ClaimStore {
     this.#coverCutoff(busiest, this.#load.cutoffs.get(busiest, now), now);
     this.#sentEnds.delete(busiest);
     const cutoff = this.#load.cutoffs.get(busiest, now) as Cutoff;
-    // Owners' announcements keep the other hubs within a step of a running cutoff.
+
+    // Announce only a new cutoff. Owners' announcements keep the other hubs within a step of a running one.
     if (coveredUntil >= after(after(now, cutoff.forMs), cutoff.claimMs)) {
       return undefined;
     }
@@ -95,7 +97,7 @@ export class ClaimStore {
 
   setRuleName(ruleVersion: string, name: string | undefined): void {
     const { ruleNames } = this.#rows;
-    // Each window that a call passes is a rule, so their number has no other bound.
+    // Start over if there are too many names. Each window that a call passes is a rule, so their number has no other bound.
     if (ruleNames.size > CLAIMS_MAX) {
       ruleNames.clear();
     }
@@ -107,23 +109,29 @@ export class ClaimStore {
   #recordClaim(item: RetainedAnnouncement, now: EpochMs): void {
     const { ruleVersion, key, released } = item;
     const claims = this.#claims;
-    const [known, end] = [claims.getEnd(ruleVersion, key), getClaimEnd(item)];
-    // An entry in the list can end before the client's claim does.
+    const known = claims.getEnd(ruleVersion, key);
+    const end = getClaimEnd(item);
+    // Keep the longer claim, because an entry in the list can end before the client's claim does.
     if (item.manual !== undefined && end < known && !released) {
       return;
     }
+
+    // Drop the client's claims from older rows, which name no rule.
     for (const name of [key, key.slice(0, TAG_DIGITS)]) {
       if (claims.rules.get(UNKNOWN_RULE)?.ends.delete(name)) {
         this.isChanged = true;
       }
     }
+
     // Even a short automatic ban has to outlast a restart, such as that of a deployment.
     this.isChanged ||= item.penalty !== undefined && between(now, end) <= HIBERNATES_AFTER_MS;
     // The end of a claim is not worth a write, but the erasure of a client is. That has `released`.
     const isErased = released === true && known > 0 && end <= now;
-    if (!isErased && Math.abs(between(later(now, known), later(now, end))) <= SAME_END_MS) {
+    const hasSameEnd = Math.abs(between(later(now, known), later(now, end))) <= SAME_END_MS;
+    if (hasSameEnd && !isErased) {
       return;
     }
+
     this.isChanged ||= isErased || between(now, later(known, end)) > HIBERNATES_AFTER_MS;
     claims.set(ruleVersion, key, end, now);
     this.#table = undefined;

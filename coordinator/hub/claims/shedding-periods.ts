@@ -40,6 +40,20 @@ export class SheddingPeriods {
   update(claims: ClaimStore, now: EpochMs): EpochMs | undefined {
     const periods = this.#periods;
     const hadRow = periods.size > 0;
+    this.#endPeriods(periods, now);
+    this.#startOrExtendPeriods(periods, claims, now);
+
+    if (periods.size > 0) {
+      this.#kv.put(ROW, periods);
+    } else if (hadRow) {
+      this.#kv.delete(ROW);
+    }
+
+    return this.#getNextDueAt(periods, now);
+  }
+
+  /** Ends the periods that have paused for long enough, and deletes those that are no longer shown. */
+  #endPeriods(periods: StoredPeriods, now: EpochMs): void {
     for (const [ruleVersion, period] of periods) {
       const { since, until, isOver } = period;
       if (!isOver && after(until, PAUSE_MAX) <= now) {
@@ -54,6 +68,9 @@ export class SheddingPeriods {
         periods.delete(ruleVersion);
       }
     }
+  }
+
+  #startOrExtendPeriods(periods: StoredPeriods, claims: ClaimStore, now: EpochMs): void {
     for (const { ruleVersion, forMs } of claims.listShedding(now)) {
       const known = periods.get(ruleVersion);
       const isNew = known === undefined || known.isOver;
@@ -67,22 +84,20 @@ export class SheddingPeriods {
         });
       }
     }
-    if (periods.size > 0) {
-      this.#kv.put(ROW, periods);
-    } else if (hadRow) {
-      this.#kv.delete(ROW);
-    }
+  }
+
+  #getNextDueAt(periods: StoredPeriods, now: EpochMs): EpochMs | undefined {
     let dueAt: EpochMs | undefined;
     for (const { ruleVersion, until, isOver } of periods.values()) {
       const time = until > now ? until : after(until, PAUSE_MAX);
-      if (!isOver && this.#logs(ruleVersion)) {
+      if (!isOver && this.#isLoggingHub(ruleVersion)) {
         dueAt = earlier(dueAt ?? time, time);
       }
     }
     return dueAt;
   }
 
-  #logs(ruleVersion: string): boolean {
+  #isLoggingHub(ruleVersion: string): boolean {
     // The 0 is for UNKNOWN_RULE, which has no digits.
     return REGIONS[Number.parseInt(`0${ruleVersion.slice(-6)}`, 16) % REGIONS.length] === this.#region;
   }
@@ -93,7 +108,7 @@ export class SheddingPeriods {
     now: EpochMs,
     fields: object,
   ): void {
-    if (this.#logs(ruleVersion)) {
+    if (this.#isLoggingHub(ruleVersion)) {
       console.warn(JSON.stringify({ event, at: toIsoTime(now), rule, ...fields }));
     }
   }
