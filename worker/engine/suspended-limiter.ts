@@ -2,9 +2,8 @@
 
 import type { Decision } from "../../shared/isolate/decision.ts";
 import { rejectIfFailsClosed } from "../../shared/isolate/request-decider.ts";
-import type { RuleSet } from "../../shared/rules/rule-set.ts";
-import type { EpochMs } from "../../shared/time.ts";
 import { Limiter } from "./limiter.ts";
+import type { PendingRequest } from "./pipeline.ts";
 
 /**
  * It matches requests as usual, but counts nothing, because it cannot hash keys as the other isolates do. It rejects a
@@ -13,7 +12,7 @@ import { Limiter } from "./limiter.ts";
 export class SuspendedLimiter extends Limiter {
   override keepHubConnected(): void {}
 
-  protected override runPipeline(set: RuleSet, _requested: unknown, now: EpochMs): Decision | undefined {
-    return rejectIfFailsClosed(set, now);
+  protected override runPipeline({ set, arrivedAt }: PendingRequest): Decision | undefined {
+    return rejectIfFailsClosed(set, arrivedAt);
   }
 }

@@ -14,7 +14,7 @@ function getPriority({ admitted, retryAt, how }: Decision): number {
 const isInMetrics = ({ decision, config, isRetracted }: MiddlewarePass): boolean =>
   decision !== undefined &&
   !decision.isUnreported &&
-  config.limiter?.retractDecision !== undefined &&
+  config.limiter?.plugins.retractDecision !== undefined &&
   !isRetracted;
 
 /** Keeps the more important of this decision and the earlier one. In a tie the later, more specific middleware wins. */
@@ -31,5 +31,5 @@ export function keepOneDecision(current: MiddlewarePass): void {
   const dropped =
     getPriority(current.decision as Decision) < getPriority(earlier.decision as Decision) ? current : earlier;
   dropped.isRetracted = true;
-  dropped.config.limiter?.retractDecision?.(dropped.decision as Decision);
+  dropped.config.limiter?.plugins.retractDecision?.(dropped.decision as Decision);
 }

@@ -222,8 +222,8 @@ export class ClientSearch {
     const rules = new Set([...erased.rules, ...inactive.flatMap(({ rule }) => rule ?? [])]);
     const found = { ...erased, rules: [...rules] };
     // The hub's message misses this isolate if it is not connected yet.
-    for (const { usage } of new Set(handles.map(({ limiter }) => limiter))) {
-      usage?.cut(Math.floor(Date.now()));
+    for (const { plugins } of new Set(handles.map(({ limiter }) => limiter))) {
+      plugins.usage?.cut(Math.floor(Date.now()));
     }
     const ownRules = handles.map(({ rule }) => rule).filter(({ baseRuleName }) => baseRuleName === undefined);
     const unreached = findUnreached(ownRules, text, isValid, omitted);

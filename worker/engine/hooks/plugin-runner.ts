@@ -46,6 +46,7 @@ export class PluginRunner {
   /** The part of `usage` that is called during a decision. It never throws. */
   readonly meter: Meter | undefined;
   readonly audit: AuditRecorder | undefined;
+  /** `undefined` without the metrics plug-in. */
   readonly retractDecision: IsolateHooks["retractDecision"];
   readonly #attached: readonly AttachedPlugin[];
   /** A separate list, so that a request does not visit plug-ins that ignore decisions. */
@@ -62,6 +63,7 @@ export class PluginRunner {
     this.#observers = observers;
     this.#observerEnv = Object.freeze(observers.length === 0 ? {} : { ...bindings });
     this.#clients = host.clients;
+
     const allHooks = this.#attached.map(({ hooks }) => hooks);
     this.channels = allHooks.flatMap(({ channel }) => channel ?? []);
     this.usage = allHooks.find(({ usage }) => usage !== undefined)?.usage;
@@ -102,6 +104,11 @@ export class PluginRunner {
         this.#logFault(name, error);
       }
     }
+  }
+
+  /** Records that a request was allowed because of an internal error. */
+  recordFault(): void {
+    this.emit((hooks) => hooks.onFault?.());
   }
 
   recordAuditEvents(events: readonly AuditEvent[]): void {

@@ -85,7 +85,7 @@ const removeLocalQuota = ({ excessMax: _, ...rule }: Rule): Rule => ({
 });
 
 function forwardUsage(base: Limiter, baseIndex: number, rules: readonly Rule[]): Meter | undefined {
-  const { meter, clients } = base;
+  const { meter } = base.plugins;
   if (meter === undefined) {
     return undefined;
   }
@@ -93,7 +93,7 @@ function forwardUsage(base: Limiter, baseIndex: number, rules: readonly Rule[]):
   const toBaseIndex = (index: number): number => baseIndex + (rules[index]?.isCandidate ? index : 0);
   const toBase = (keyAndCost: KeyAndCost, part: RulePart): [KeyAndCost, RulePart] => {
     const index = toBaseIndex(part.index);
-    const limits = clients.localLimits[index] as RulePart["limits"];
+    const limits = base.clients.localLimits[index] as RulePart["limits"];
     const request = keyAndCost as CountedRequest;
     const key = {
       ...request,

@@ -139,7 +139,7 @@ export class Windows {
   }
 
   #getHub(): ReturnType<typeof getHub> {
-    return getHub(this.#config.parts.env, this.#config.limiter.region);
+    return getHub(this.#config.parts.env, this.#config.limiter.location.region);
   }
 }
 

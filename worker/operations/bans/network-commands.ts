@@ -126,7 +126,7 @@ export async function commandNetworks(
   commands: readonly NetworkCommand[],
 ): Promise<NetworkReply> {
   const callId = createId();
-  const nearest = (rules.handles[0] as RuleHandle).limiter.region;
+  const nearest = (rules.handles[0] as RuleHandle).limiter.location.region;
   for (const region of [nearest, REGIONS.find((other) => other !== nearest) as Region]) {
     const send = async (): Promise<NetworkReply> => getHub(env, region).commandNetworks(commands, callId);
     const reply = await callWithTimeout(region, () =>
