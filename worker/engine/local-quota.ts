@@ -28,6 +28,7 @@ export function estimateLocalQuota(
   const slot = clients.table.lookup(hi, lo);
   const client = slot < 0 ? undefined : clients.getRecordAt(slot);
   const used = slot < 0 || client !== undefined ? 0 : clients.table.used(slot, now);
+
   const planIndex = limit === undefined && slot >= 0 ? clients.table.getRuleIndex(slot) : index;
   const limits = (clients.localLimits[planIndex] as LocalLimits).forRequest(
     limit ?? "rule",

@@ -132,6 +132,7 @@ function assembleConfig(
   { keySecrets, secrets, exported, getBackgroundContext }: LoadedInputs,
   plugins: PluginList,
 ): ResolvedConfig {
+  // Set aside the variables of the wrong type, and the secrets that cannot be read.
   const invalidNames = findInvalidVariables(bindings).filter((name) => !settings.unread?.includes(name));
   // A variable that is null counts as not set. `loadKeySecrets` reports KEY_SECRET.
   const problems = invalidNames
@@ -140,6 +141,8 @@ function assembleConfig(
   if (!keySecrets.ok) {
     problems.push(...keySecrets.problems.map((problem) => `${problem}; no rule applies until this is fixed`));
   }
+
+  // Find the Durable Objects.
   const validEnv = omitVariables(bindings, invalidNames);
   const objects = resolveNamespaces(getTestHooks()?.bindObjects(validEnv, exported) ?? validEnv, exported);
   const env = { ...validEnv, ...objects };
@@ -147,10 +150,13 @@ function assembleConfig(
   if (objects.KEY_OWNER === undefined && !("KEY_OWNER" in objects)) {
     problems.push(describeMissingObjects());
   }
+
   if (!parsed.ok) {
     problems.push(...parsed.problems.map(formatProblem));
   }
   problems.push(...readIds(bindings).problems.map(formatVariableProblem));
+
+  // Check the values of the variables and options.
   const style = settings.headers ?? env.HEADERS;
   const corsOrigins = settings.corsOrigins ?? env.CORS_ORIGINS;
   const { proxies, problems: proxyProblems } = parseTrustedProxies(
@@ -165,6 +171,7 @@ function assembleConfig(
   ];
   problems.push(...invalidValues.map(formatVariableProblem), ...(settings.problems ?? []));
   problems.push(...findPluginProblems(plugins, parsed.rules));
+
   const common = {
     bindings,
     plugins,
@@ -182,14 +189,16 @@ function assembleConfig(
     ruleTable: readRuleTable(bindings, settings),
     problems,
   } as const;
+
   const configuredRules = addSiteAllowList(
     parsed.rules,
     allowLists.flatMap(({ entries }) => entries),
   );
-  // Owners need this flag, so that they can lift the automatic bans from a trial run once enforcement is on.
+  // Without enforcement, mark the rules. Owners then lift the automatic bans from this trial run once enforcement is on.
   const rules = isEnabled(env.ENFORCE, true)
     ? configuredRules
     : configuredRules.map((rule): Rule => ({ ...rule, enforceOff: true }));
+
   const skippedRules = parsed.ok ? [] : parsed.skippedRules;
   // It is unknown which requests an invalid rule was meant to match, so failing closed rejects all requests.
   const failsClosed = skippedRules.length > 0 && isEnabled(env.FAIL_CLOSED_ON_BAD_CONFIG, false);
@@ -202,6 +211,7 @@ function assembleConfig(
     }
     return { ok: false, ...common, limiter: new SuspendedLimiter(env, rules, secrets, { builtIn: [] }) };
   }
+
   const parts = { env, secrets, plugins: { ...plugins, bindings } };
   const limiter = new Limiter(env, rules, secrets, parts.plugins, settings.table);
   limiter.uses = settings.uses;
@@ -286,15 +296,17 @@ export class ConfigLoader {
   /** Parses and compiles the rules during startup. The first request uses them if its `env` has the same rules. */
   prepare(env: Env): void {
     const { ids } = readIds(env);
-    // These rules depend on the time, which is unknown during startup.
+    // Rules that depend on the time are left to the first request, because the time is unknown during startup.
     if (ids?.expiresAt !== undefined) {
       return;
     }
+
     const { definitions } = this.#settings;
     if (JSON.stringify([definitions, selectRawRules(env, this.#settings)]).length > PREPARED_LENGTH_MAX) {
       return;
     }
-    // Requests may come with other rules, whose versions must not depend on these.
+
+    // Parse with a separate map of ids. Requests may come with other rules, whose versions must not depend on these.
     const parsed = readRules(env, this.#settings, ids, new Map());
     this.#prepared = { inputs: this.#listRuleInputs(env), parsed };
     precompileRules(parsed.rules, env);
@@ -329,6 +341,7 @@ export class ConfigLoader {
       this.#config = undefined;
       this.#expiresAt = undefined;
     }
+
     const config = this.#config;
     if (config === undefined) {
       return this.#build(env);
@@ -349,6 +362,7 @@ export class ConfigLoader {
       logFault(error);
       return current;
     });
+
     if (ctx === undefined && !current.ok) {
       return reloaded;
     }
@@ -365,13 +379,16 @@ export class ConfigLoader {
    * working secrets.
    */
   #getReusableConfig(secrets: KeySecrets): ResolvedConfig | undefined {
+    if (!secrets.ok) {
+      return this.#config;
+    }
+
     const old = this.#secrets;
     const isSame =
-      !secrets.ok ||
-      (old?.ok === true &&
-        old.keySecret === secrets.keySecret &&
-        // A list is a plain variable, and cannot change.
-        (typeof secrets.trustedProxies !== "string" || old.trustedProxies === secrets.trustedProxies));
+      old?.ok === true &&
+      old.keySecret === secrets.keySecret &&
+      // A list is a plain variable, and cannot change.
+      (typeof secrets.trustedProxies !== "string" || old.trustedProxies === secrets.trustedProxies);
     return isSame ? this.#config : undefined;
   }
 
@@ -383,25 +400,18 @@ export class ConfigLoader {
       logConfigProblems(secrets.problems);
     }
     const inputs = await loadInputs(secrets);
+
     // Another request may have finished in the meantime.
     const existing = this.#getReusableConfig(secrets);
     if (existing !== undefined) {
       return existing;
     }
+
     const { ids } = readIds(env);
     const built = assembleConfig(env, this.#settings, this.#getRules(env, ids), inputs, this.#plugins);
     this.#variable = env.RULES;
-    const { problems } = built;
-    if (problems.length > 0) {
-      writeLog("error", () => ({
-        event: "bad-config",
-        problems,
-        ...(built.ok && { leftOut: built.skippedRules }),
-      }));
-    }
-    if (built.ok) {
-      this.#logWarnings(env, inputs, built.limiter.rules);
-    }
+    this.#logProblems(env, inputs, built);
+
     this.#config = built;
     this.#secrets = secrets;
     this.#expiresAt = ids?.expiresAt;
@@ -414,13 +424,29 @@ export class ConfigLoader {
     return built;
   }
 
+  #logProblems(env: Env, inputs: LoadedInputs, built: ResolvedConfig): void {
+    const { problems } = built;
+    if (problems.length > 0) {
+      writeLog("error", () => ({
+        event: "bad-config",
+        problems,
+        ...(built.ok && { leftOut: built.skippedRules }),
+      }));
+    }
+
+    if (built.ok) {
+      this.#logWarnings(env, inputs, built.limiter.rules);
+    }
+  }
+
   #logWarnings(env: Env, { keySecrets, exported }: LoadedInputs, allRules: readonly Rule[]): void {
-    // Other rate limiters treat a limit of 0 as unlimited, and the author may have meant that.
+    // Warn about a limit of 0. Other rate limiters treat it as unlimited, and the author may have meant that.
     // A rule that can have credits still allows the customers who bought some.
     const rules = allRules.flatMap((rule) => (rule.limit === 0 && !canHaveCredits(rule) ? rule.name : []));
     if (rules.length > 0) {
       writeLog("warn", () => ({ event: "denies-all", rules }));
     }
+
     const lacksSecret = !env.KEY_SECRET && !isLocalServer(env, exported);
     const problems = [
       ...(lacksSecret

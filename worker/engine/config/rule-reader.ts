@@ -44,6 +44,7 @@ export function readVariable(
   if (!isRuleTable(rules)) {
     return rules;
   }
+
   const isInCode = ({ definitions = {} }: Settings, name: string): boolean =>
     Object.hasOwn(definitions, name);
   const entries = Object.entries(rules).filter(
@@ -90,10 +91,13 @@ export function readRules(
 ): ParsedRules {
   const parse = createParser(env, settings, ids, names);
   const position = startupSettings.indexOf(settings);
-  for (const earlier of position < 0 ? startupSettings : startupSettings.slice(0, position)) {
+  const isCreatedInRequest = position < 0;
+  // The earlier limiters are parsed only to claim their ids.
+  for (const earlier of isCreatedInRequest ? startupSettings : startupSettings.slice(0, position)) {
     parse(earlier, true);
   }
-  const parsed = position < 0 ? findSharedNames(parse(settings, false)) : parse(settings, false);
+  const parsed = isCreatedInRequest ? findSharedNames(parse(settings, false)) : parse(settings, false);
+
   const { costAfterRules = [] } = settings;
   if (costAfterRules.length === 0) {
     return parsed;

@@ -17,6 +17,7 @@ export function listDepositKeys(extractor: KeyExtractor, text: string): readonly
       .flatMap((key) => resolveLookupKey(extractor, key)?.text ?? [])
       .filter((key) => key !== text);
   }
+
   if (extractor.parts.length > 1 || !text.startsWith(AUTHORIZATION)) {
     return [];
   }

@@ -35,13 +35,13 @@ export function parsePlugins(option: unknown, preset: readonly Plugin[] = []): P
   if (option !== undefined && !Array.isArray(option)) {
     problems.push("options, plugins: expected an array, such as [usage]");
   }
+
   const all = [...new Set([...preset, ...listed])];
   const builtIn = all.filter(isBuiltIn);
+  const isRedundant = ({ name }: PluginDefinition, index: number): boolean =>
+    builtIn.some((other, at) => other.includes === name || (other.name === name && at < index));
   return {
-    builtIn: builtIn.filter(
-      ({ name }, index) =>
-        !builtIn.some((other, at) => other.includes === name || (other.name === name && at < index)),
-    ),
+    builtIn: builtIn.filter((plugin, index) => !isRedundant(plugin, index)),
     observers: all.filter(isObserver),
     problems,
   };

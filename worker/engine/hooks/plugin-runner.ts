@@ -90,6 +90,7 @@ export class PluginRunner {
         this.#logFault(name, error);
       }
     }
+
     if (this.#observers.length > 0) {
       this.#notifyObservers(decision, request, now, ctx);
     }
@@ -138,6 +139,7 @@ export class PluginRunner {
     }
   }
 
+  /** Wraps a meter, so that its errors are logged instead of thrown. */
   #guardMeter(meter: Meter): Meter {
     return {
       count: (request, part, isAdmitted, now) => {
@@ -147,6 +149,7 @@ export class PluginRunner {
           this.#logFault("usage", error);
         }
       },
+
       onWait: (request, part, client) => {
         try {
           meter.onWait?.(request, part, client);
@@ -154,6 +157,7 @@ export class PluginRunner {
           this.#logFault("usage", error);
         }
       },
+
       getUser: (request, part) => {
         try {
           return meter.getUser(request, part);
@@ -162,6 +166,7 @@ export class PluginRunner {
           return UNKNOWN_USER;
         }
       },
+
       add: (ruleIndex, user, cost, now) => {
         try {
           if (user !== UNKNOWN_USER) {

@@ -102,28 +102,31 @@ export class BackgroundCalls {
    */
   flush(clients: readonly Client[], ctx: WaitUntilContext): void {
     this.offer(clients, ctx);
-    if (this.#waiting.size > 0) {
-      ctx.waitUntil(
-        sleep(HANDOVER_MS).then(() => {
-          for (const client of clients) {
-            if (client.sender.cause === undefined) {
-              this.#send(client, ctx);
-            }
-          }
-        }),
-      );
+    if (this.#waiting.size === 0) {
+      return;
     }
+
+    const sendRest = (): void => {
+      for (const client of clients) {
+        if (client.sender.cause === undefined) {
+          this.#send(client, ctx);
+        }
+      }
+    };
+    ctx.waitUntil(sleep(HANDOVER_MS).then(sendRest));
   }
 
   /** Called for every request. Returns true if `help` should be called. */
   onRequest(now: EpochMs, ctx: WaitUntilContext): boolean {
-    // One invocation can have any number of contexts of the kind "other".
+    // A context of the kind "other" takes over no work, because one invocation can have any number of them.
     if (this.#waiting.size > 0 && ctx.kind !== "other") {
       this.#takeOver(ctx, SMALL_SHARE);
     }
+
     if (this.#connected === undefined || this.#clients.recordCount <= countSpareCalls(this.#connected)) {
       return false;
     }
+
     if (--this.#requestsUntilScan <= 0) {
       this.#listPending(now);
     }
@@ -136,11 +139,13 @@ export class BackgroundCalls {
     if (share === this.#connected || this.#helpers.has(share)) {
       return;
     }
+
     const stayMs = minMs + overlapMs;
     const endsAt = since + stayMs;
     share.since = since;
     share.users.add(this);
     this.#helpers.set(share, { replaceAt: since + stayMs / 2, endsAt });
+
     // The polls are counted, because the clock may be set back.
     for (let polls = stayMs / HELPER_POLL_MS; polls > 0 && Date.now() < endsAt; polls -= 1) {
       if (share.calls >= share.max || this.#pendingCount === 0) {
@@ -149,11 +154,18 @@ export class BackgroundCalls {
       await sleep(HELPER_POLL_MS);
       this.#takeOver(ctx);
     }
+
     this.#helpers.delete(share);
+    this.#returnUncoveredLeases(share, ctx);
+  }
+
+  /** Spends an ending helper's spare calls on the leases for which the remaining requests have none. */
+  #returnUncoveredLeases(share: Share, ctx: WaitUntilContext): void {
     const now = epochMs(Date.now());
     if (this.#countUncovered(now, "endsAt") <= 0) {
       return;
     }
+
     const pending = this.#listPending(now);
     const count = Math.min(countSpareCalls(share), this.#countUncovered(now, "endsAt"));
     const uncovered = pending.slice(0, Math.max(0, count));

@@ -105,7 +105,10 @@ export interface FlushSession {
   pollsBy: EpochMs;
 }
 
-/** The platform cancels a context without running any of its code, so the only sign is that its timer stops firing. */
+/**
+ * True if the session's timer has stopped firing. That is the only sign of a cancelled context, because the platform runs
+ * none of its code.
+ */
 export const isCancelled = ({ pollsBy }: FlushSession, now: EpochMs): boolean =>
   between(pollsBy, now) > LIVENESS_TIMEOUT;
 
@@ -167,14 +170,10 @@ export class Outbox {
     if (!this.#sender?.scheduler.needsContext(now) || !canCall(ctx, now)) {
       return;
     }
+
     const brief = isBrief(ctx);
-    this.#startSession(
-      this.#hub ?? region,
-      after(now, brief ? BRIEF_SESSION_MAX : FLUSH_SESSION_MAX),
-      now,
-      ctx,
-      brief,
-    );
+    const endsAt = after(now, brief ? BRIEF_SESSION_MAX : FLUSH_SESSION_MAX);
+    this.#startSession(this.#hub ?? region, endsAt, now, ctx, brief);
   }
 
   #startSession(
@@ -194,6 +193,7 @@ export class Outbox {
       aliveAt: now,
       pollsBy: after(now, POLL_INTERVAL),
     };
+
     if (!brief || this.#session === undefined) {
       this.#pollAt = after(now, POLL_INTERVAL);
     }
@@ -224,6 +224,7 @@ export class Outbox {
       this.#pollAt = after(now, POLL_INTERVAL);
       session.pollsBy = isIdle ? after(now, IDLE_POLL_INTERVAL) : this.#pollAt;
     }
+
     // Drop the reference, so that nothing of the request stays in memory after it ends.
     this.#session = undefined;
   }

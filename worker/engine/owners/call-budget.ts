@@ -43,6 +43,7 @@ export async function countCall<T>(ctx: WaitUntilContext, call: () => Promise<T>
   const budget = budgets.get(ctx) ?? createBudget();
   budgets.set(ctx, budget);
   budget.calls += 1;
+
   try {
     return await call();
   } catch (error) {

@@ -45,6 +45,8 @@ let lastLogged = { error: "", at: 0 };
 /** The failure of an attempt that got no reply in time. */
 class CallTimeout extends Error {}
 
+type ResultReply = Extract<CommandReply, { readonly result: unknown }>;
+
 type Refusal = Exclude<CommandRefusal, "outcome-unknown">;
 
 /**
@@ -119,7 +121,7 @@ export async function callOwner(
   source: ActionSource,
   ctx?: WaitUntilContext,
   options: CommandOptions = {},
-): Promise<Extract<CommandReply, { readonly result: unknown }>> {
+): Promise<ResultReply> {
   const getAction = typeof source === "function" ? source : () => source;
   const call = { id: createId(), sentAt: epochMs(Date.now()) };
   const buildCommand = (isRepeat: boolean): Command => ({
@@ -131,22 +133,35 @@ export async function callOwner(
     call: { ...call, ...(isRepeat && { isRepeat }) },
     returnsNews: options.returnsNews,
   });
+
   const action = getAction();
   const reply = await deliver(env, getOwnerName(rule, hash), buildCommand, ctx, options);
-  if (reply.ok && !("speaks" in reply.value)) {
-    if ("result" in reply.value) {
-      if (isComplete(reply.value.result, action)) {
-        return reply.value;
-      }
-    } else if (reply.value.error === "outcome-unknown") {
-      throw new NoReply(`${OWNER} did not confirm the call`);
-    }
-    // Only an owner of an older release finds a permanent entry too long.
-    else if (reply.value.error !== "until-too-far" || !("until" in action) || action.until !== FOREVER) {
-      throw new RefusedCommand(reply.value.error);
-    }
+  return requireResult(reply, action);
+}
+
+/** Returns a reply that has a result, and throws the error that any other reply stands for. */
+function requireResult(decoded: Decoded<CommandReply>, action: CommandAction): ResultReply {
+  if (!decoded.ok || "speaks" in decoded.value) {
+    throw new Unavailable(OTHER_RELEASE);
   }
-  throw new Unavailable(OTHER_RELEASE);
+
+  const reply = decoded.value;
+  if ("result" in reply) {
+    if (!isComplete(reply.result, action)) {
+      throw new Unavailable(OTHER_RELEASE);
+    }
+    return reply;
+  }
+
+  if (reply.error === "outcome-unknown") {
+    throw new NoReply(`${OWNER} did not confirm the call`);
+  }
+  // Only an owner of an older release finds a permanent entry too long.
+  const isPermanent = "until" in action && action.until === FOREVER;
+  if (reply.error === "until-too-far" && isPermanent) {
+    throw new Unavailable(OTHER_RELEASE);
+  }
+  throw new RefusedCommand(reply.error);
 }
 
 /**
@@ -177,6 +192,7 @@ async function deliver(
     return decodeCommandReply(await requireReply(ctx ? countCall(ctx, call) : call(), timeoutMs));
   };
   const fail = (error: unknown): never => throwNoReply(OWNER, error);
+
   let command = buildCommand(false);
   // Even the first attempt is guarded. Otherwise an older owner could execute it without a record, and be replaced
   // by a deployment before the retry arrives.
@@ -187,12 +203,15 @@ async function deliver(
     }
     return send(isGuarded ? encodeGuardedCommand(command) : encodeCommand(command));
   };
+
   const waitsFor = waitsUntil === undefined ? undefined : owner;
   const reply = await callWithRetries(attempt, { until, waitsFor, signal }).catch(fail);
   if (!reply.ok || !("speaks" in reply.value)) {
     return reply;
   }
-  // A newer owner may have executed an earlier attempt, just before a rollback.
+
+  // The owner cannot read this format. A repeat is not sent in another, because a newer owner may have executed an
+  // earlier attempt just before a rollback.
   if (isGuarded && command.call?.isRepeat) {
     throw new NoReply(`${OWNER} did not confirm the call`);
   }
@@ -229,14 +248,15 @@ function throwNoReply(target: string, cause: unknown): never {
   if (cause instanceof CallTimeout) {
     throw new NoReply(`${target} could not be reached within ${formatDuration(COMMAND_TIMEOUT)}`);
   }
+
   const [error, at] = [String(cause), Date.now()];
   if (error !== lastLogged.error || at - lastLogged.at >= LOG_INTERVAL_MS) {
     lastLogged = { error, at };
     writeLog("warn", () => ({ event: "call-failed", error }));
   }
-  throw new NoReply(
-    `${target} ${classifyFailure(cause) === "overloaded" ? "is overloaded" : "could not be reached"}`,
-  );
+
+  const problem = classifyFailure(cause) === "overloaded" ? "is overloaded" : "could not be reached";
+  throw new NoReply(`${target} ${problem}`);
 }
 
 /**

@@ -42,12 +42,14 @@ export class DeferredRequests {
     if (slot === undefined) {
       return first;
     }
+
     let outcome: Decision | WaitingRequest = first;
     while (outcome.kind === "decided" && outcome.deferredPart !== undefined) {
       const waitedMs = between(since, epochMs(Date.now()));
       if (waitedMs >= BACKLOG_WAIT_MAX) {
         break;
       }
+
       // Return what other rules had reserved.
       for (const client of outcome.due) {
         this.#owners.flush(client, ctx);
@@ -55,6 +57,7 @@ export class DeferredRequests {
       await sleep(RETRY_MIN_MS + getPollInterval(waitedMs));
       outcome = decide(epochMs(Date.now()));
     }
+
     this.#backlog.release(slot);
     return outcome;
   }

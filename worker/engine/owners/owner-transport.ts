@@ -36,8 +36,8 @@ const BRIEF_SAMPLE_TIMEOUT: DurationMs = durationMs(1_000);
 const FAILED: AttemptOutcome = { kind: "failed" };
 
 /**
- * A very busy runtime delivers replies, but fires no timeout. If the grant has expired meanwhile, the call counts as timed
- * out. Otherwise its requests would ask again and again, and keep the runtime that busy.
+ * Treats a call as timed out if its grant has expired before the reply is read. A very busy runtime delivers replies, but
+ * fires no timeout. The call's requests would otherwise ask again and again, and keep the runtime that busy.
  */
 function toOutcome({ sentAt, waiters }: SentLeaseRequest, reply: LeaseReply): AttemptOutcome {
   const isTooLate =
@@ -90,6 +90,7 @@ export class OwnerTransport {
   ): Promise<void> {
     const route = this.#routes.get(name) ?? new LeaseBatcher();
     this.#routes.set(name, route);
+
     let now = epochMs(Date.now());
     const delayMs = between(now, route.enqueue(pending, now));
     // Yield even without a delay, so that lease requests from the same event join the batch.
@@ -97,6 +98,7 @@ export class OwnerTransport {
     if (!route.has(pending)) {
       return;
     }
+
     now = epochMs(Date.now());
     let batch = route.takeBatch(now, now);
     while (batch !== undefined) {
@@ -109,11 +111,13 @@ export class OwnerTransport {
       for (const [index, { deliver }] of items.entries()) {
         deliver(outcomes[index] ?? FAILED);
       }
+
       now = epochMs(Date.now());
       // If this request can make no more calls, another takes over: the sender of each pending lease request
       // has its own timer.
       batch = canCall(ctx, now) ? route.takeBatch(since, now, ticket) : undefined;
     }
+
     if (route.isEmpty) {
       this.#routes.delete(name);
     }
@@ -132,6 +136,7 @@ export class OwnerTransport {
       const now = epochMs(Date.now());
       const requests = calls.map((call) => getLeaseRequestAt(call, now));
       const deadlineMs = Math.max(0, ...calls.map(({ giveUpAt }) => between(now, giveUpAt)));
+
       const replies = await withTimeout(
         countCall(ctx, () => this.#leaseClient.requestLeases(name, requests)),
         isBrief(ctx) ? deadlineMs + BRIEF_LATE_MAX : LEASE_CALL_TIMEOUT,

@@ -23,6 +23,7 @@ export function findSharedNames(parsed: ParsedRules): ParsedRules {
     if (rule.stableId !== true || rule.isCandidate || rule.plan?.name !== undefined) {
       return [];
     }
+
     const content = hashVersion(JSON.stringify(rule));
     if (!seen.has(rule.version) && seen.size < SEEN_MAX) {
       seen.set(rule.version, content);
@@ -30,6 +31,7 @@ export function findSharedNames(parsed: ParsedRules): ParsedRules {
     if ((seen.get(rule.version) ?? content) === content) {
       return [];
     }
+
     const found = `${quote(rule.name)}, which is also the name of a different rule of another limiter, so both share one counter`;
     return createProblem(rule.name, "name", found, "a unique name");
   });

@@ -39,6 +39,7 @@ export class WindowLimiter extends Limiter {
       { ...plugins, builtIn, meter: forwardUsage(base, baseIndex, rules) },
       hasHub ? SMALL_TABLE : MINIMAL_TABLE,
     );
+
     this.#base = base;
     this.#baseIndex = baseIndex;
     this.hasHub = hasHub;
@@ -89,6 +90,7 @@ function forwardUsage(base: Limiter, baseIndex: number, rules: readonly Rule[]):
   if (meter === undefined) {
     return undefined;
   }
+
   // A candidate has its own records. It follows its rule's plans in both limiters.
   const toBaseIndex = (index: number): number => baseIndex + (rules[index]?.isCandidate ? index : 0);
   const toBase = (keyAndCost: KeyAndCost, part: RulePart): [KeyAndCost, RulePart] => {
@@ -102,6 +104,7 @@ function forwardUsage(base: Limiter, baseIndex: number, rules: readonly Rule[]):
     };
     return [key, { ...part, index, limits, client: undefined }];
   };
+
   return {
     count: (request, part, isAdmitted, now) => meter.count(...toBase(request, part), isAdmitted, now),
     getUser: (request, part) => meter.getUser(...toBase(request, part)),

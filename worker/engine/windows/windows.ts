@@ -67,6 +67,7 @@ export class Windows {
     if (existing !== undefined) {
       return existing;
     }
+
     const { ruleTable, limiter, bindings } = this.#config;
     const [, baseRuleName = "", window = ""] = /^(.+)\.(\w+)$/.exec(name) ?? [];
     const definition = getDefinition(ruleTable, baseRuleName);
@@ -74,10 +75,12 @@ export class Windows {
     if (definition?.window === undefined || baseIndex < 0 || !isWindow(window)) {
       return undefined;
     }
+
     const parsed = parseRuleTable({ [name]: { ...definition, window } }, readIds(bindings).ids);
     if (!parsed.ok) {
       throw new BadRequest(parsed.problems.map(formatProblem).join("\n"));
     }
+
     const { enforceOff, siteAllow = [] } = limiter.rules[baseIndex] as Rule;
     const rules = parsed.rules.map((rule) => ({ ...rule, baseRuleName, ...(enforceOff && { enforceOff }) }));
     return new WindowLimiter(this.#config, baseIndex, addSiteAllowList(rules, siteAllow), hasHub);
@@ -89,6 +92,7 @@ export class Windows {
     if (limiter === undefined) {
       return undefined;
     }
+
     if (limiter.hasHub) {
       this.connected.set(name, limiter);
     } else {
@@ -98,6 +102,7 @@ export class Windows {
         this.#recent.delete(this.#recent.keys().next().value as string);
       }
     }
+
     this.store(name, ctx);
     return limiter;
   }
@@ -108,10 +113,12 @@ export class Windows {
     if (resendAt !== undefined && resendAt > Date.now()) {
       return;
     }
+
     if (this.#sent.size >= SENT_MAX) {
       this.#sent.clear();
     }
     this.#sent.set(name, Date.now() + RESEND_MS);
+
     const stored = callWithTimeout(HUB, async () => this.#getHub().addWindow(name));
     ctx.waitUntil(
       stored.then(
