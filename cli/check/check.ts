@@ -5,11 +5,12 @@ import type { ProblemPath, RuleProblem } from "../../shared/rules/parsing/rule-p
 import { getConfiguredName, type Rule } from "../../shared/rules/rule.ts";
 import { epochMs } from "../../shared/time.ts";
 import type { ConfigFile } from "../config/config-file.ts";
-import { type Deployment, listDeployments } from "../config/deployments.ts";
+import { type Deployment, listDeployments, type Scopes } from "../config/deployments.ts";
 import type { Position } from "../config/positions.ts";
 import { DEMO_PATH } from "../config/rule-forms.ts";
 import { readScopes, type Scope } from "../config/worker-config.ts";
 import { buildCostReport, type CostReport, DEFAULT_TRAFFIC_MIX, type TrafficMix } from "../cost/cost.ts";
+import type { CodeAnalysis } from "../source/analysis.ts";
 import { findRuleOptions } from "../source/rule-options.ts";
 import { type Addition, buildSnippets, type Snippet } from "./additions.ts";
 import { checkAnalytics } from "./config-warnings/analytics.ts";
@@ -133,85 +134,128 @@ export function getRuleLists(source: ConfigFile, options: CheckOptions): readonl
   }));
 }
 
+/** The file under check, as every step of the check reads it. */
+interface CheckContext {
+  readonly source: ConfigFile;
+  readonly code: CodeAnalysis;
+  readonly client: ConfigFile | undefined;
+  /** The version of Wrangler that deploys the Worker, if known. */
+  readonly wrangler: string | undefined;
+  /** `undefined` for a standalone rules file. */
+  readonly scopes: Scopes | undefined;
+  /** The deployments to check. Empty for a standalone rules file. */
+  readonly checked: Scopes["checked"];
+  readonly ruleSets: readonly ConfiguredRuleSet[];
+  readonly plugins: PluginImports;
+}
+
+/** How the code applies the rules of each deployment. */
+type AppliedByScope = ReadonlyMap<Deployment, AppliedRules>;
+
 /** Checks the contents of a Wrangler configuration or a rules file. */
 export function checkConfigFile(source: ConfigFile, options: CheckOptions = {}): CheckReport {
-  const { mix = DEFAULT_TRAFFIC_MIX, code = { files: [] } } = options;
-  const { scopes, parts: ownParts } = readRuleSets(source, options);
-  const checked = scopes?.checked ?? [];
-  const { client } = options;
-  const getReceiver = ({ scope }: ConfiguredRuleSet): Deployment | undefined =>
-    client === undefined ? scope : listDeployments(client).find(({ env }) => env === scope?.env);
-  const parts = ownParts.map((ruleSet) =>
+  const { mix = DEFAULT_TRAFFIC_MIX } = options;
+  const context = createContext(source, options);
+  const { code, checked, ruleSets, plugins } = context;
+  const limiters = code.sourceRules?.limiters;
+
+  // Find the problems, which fail the check.
+  const allowOptions = checkAllowOptions(limiters ?? [], listRules(ruleSets));
+  const problems = removeRepeats([...listRuleProblems(context), ...allowOptions.problems]);
+  const bindings = listBindingProblems(context);
+  const additions = ruleSets.flatMap((ruleSet) => [
+    ...ruleSet.bindings.flatMap((entry) => entry.additions),
+    ...ruleSet.additions,
+  ]);
+
+  // Describe the rules, and how the code applies them.
+  const applied: AppliedByScope = new Map(
+    checked.map((scope) => [scope, new AppliedRules(selectRuleSets(context, scope), limiters)]),
+  );
+  const rules = describeRules(context, applied);
+
+  // These checks return both warnings and notes.
+  const ruleIds = checkRuleIds(context);
+  const analytics = checkAnalytics(plugins.mayHaveMetrics ? checked : [], code);
+  const related = checkRelatedWorkers(source, checked);
+
+  return {
+    ok: problems.length === 0 && bindings.length === 0,
+    rules,
+    problems,
+    bindings,
+    add: locateSnippets(source, additions),
+    additions,
+    warnings: [
+      ...listUsageWarnings(context, applied),
+      ...listRuleWarnings(context),
+      ...listConfigWarnings(context, [...related.warnings, ...analytics.warnings]),
+      ...allowOptions.warnings,
+      ...ruleIds.warnings,
+      ...(context.scopes === undefined ? [] : findCodeWarnings(code, source.format)),
+    ],
+    notes: [
+      ...listDeploymentNotes(context, rules),
+      ...ruleIds.notes,
+      ...new Set([...applied.values()].flatMap(({ notes }) => notes)),
+      ...related.notes,
+      ...analytics.notes,
+      ...getDeprecationNotes(ruleSets, limiters),
+      ...new Set(getHiddenDashboardNotes(checked, code)),
+      ...listRuleNotes(context, rules),
+    ],
+    cost: buildCostReport(rules, mix),
+  };
+}
+
+function createContext(source: ConfigFile, options: CheckOptions): CheckContext {
+  const { code = { files: [] }, client, wrangler } = options;
+  const { scopes, parts } = readRuleSets(source, options);
+
+  // If the limiter has its own Worker, the static assets are those of the application.
+  const ruleSets = parts.map((ruleSet) =>
     client === undefined
       ? ruleSet
-      : { ...ruleSet, served: readServedAssets(getReceiver(ruleSet)?.assets, client.file) },
+      : { ...ruleSet, served: readServedAssets(getReceiver(ruleSet, client)?.assets, client.file) },
   );
-  /**
-   * Adds a line and a column to a finding. The finding's path must be relative to the top level of `from`.
-   */
-  const locate = <T extends { readonly at: ProblemPath }>(
-    ruleSet: Pick<ConfiguredRuleSet, "env" | "isPreview">,
-    from: ConfigFile,
-    { at, ...rest }: T,
-  ): Located<T> => ({
-    ...rest,
-    ...(from !== source && { file: from.file }),
-    ...from.findPosition(at),
-    ...getScopeFields(ruleSet),
-  });
-  const locateInList = <T extends { readonly at: ProblemPath }>(
-    ruleSet: ConfiguredRuleSet,
-    finding: T,
-  ): Located<T> => {
-    const origin = ruleSet.findOrigin(finding.at);
-    return locate(ruleSet, origin.source, { ...finding, at: origin.at });
-  };
-  const plugins = new PluginImports(code);
-  const listRules = (ruleSets: readonly ConfiguredRuleSet[]): readonly Rule[] =>
-    ruleSets.flatMap((ruleSet) => ruleSet.rules);
-  const allowOptions = checkAllowOptions(code.sourceRules?.limiters ?? [], listRules(parts));
-  const problems = removeRepeats([
-    ...parts.flatMap((ruleSet) => [
-      ...ruleSet.problems.map((problem) => locateInList(ruleSet, problem)),
-      ...ruleSet.variables.map((problem) => locate(ruleSet, source, problem)),
-    ]),
-    ...allowOptions.problems,
+
+  const checked = scopes?.checked ?? [];
+  return { source, code, client, wrangler, scopes, checked, ruleSets, plugins: new PluginImports(code) };
+}
+
+/** Returns the deployment that receives the requests for a set of rules. */
+const getReceiver = ({ scope }: ConfiguredRuleSet, client: ConfigFile | undefined): Deployment | undefined =>
+  client === undefined ? scope : listDeployments(client).find(({ env }) => env === scope?.env);
+
+const selectRuleSets = ({ ruleSets }: CheckContext, scope: Deployment): readonly ConfiguredRuleSet[] =>
+  ruleSets.filter((ruleSet) => ruleSet.scope === scope);
+
+const listRules = (ruleSets: readonly ConfiguredRuleSet[]): readonly Rule[] =>
+  ruleSets.flatMap((ruleSet) => ruleSet.rules);
+
+function listRuleProblems({ source, ruleSets }: CheckContext): CheckReport["problems"] {
+  return ruleSets.flatMap((ruleSet) => [
+    ...ruleSet.problems.map((problem) => locateInList(source, ruleSet, problem)),
+    ...ruleSet.variables.map((problem) => locate(source, ruleSet, problem)),
   ]);
-  const missing = parts.flatMap((part) => part.bindings.map((problem) => ({ part, problem })));
+}
+
+function listBindingProblems({ source, ruleSets }: CheckContext): CheckReport["bindings"] {
+  const missing = ruleSets.flatMap((ruleSet) => ruleSet.bindings.map((problem) => ({ ruleSet, problem })));
   // A problem that several environments inherit is reported once.
   const distinct = new Map(
     missing.map((entry) => [JSON.stringify([entry.problem.at, entry.problem.message]), entry]),
   );
-  const bindings = Array.from(distinct.values(), ({ part, problem: { additions, ...problem } }) => ({
-    ...locate(part, source, problem),
+
+  return Array.from(distinct.values(), ({ ruleSet, problem: { additions, ...problem } }) => ({
+    ...locate(source, ruleSet, problem),
     snippet: joinSnippets(buildSnippets(source, additions)),
   }));
-  const additions = parts.flatMap((ruleSet) => [
-    ...ruleSet.bindings.flatMap((entry) => entry.additions),
-    ...ruleSet.additions,
-  ]);
-  const limiters = code.sourceRules?.limiters;
-  const applied = new Map(
-    scopes?.checked.map((scope) => {
-      return [
-        scope,
-        new AppliedRules(
-          parts.filter((ruleSet) => ruleSet.scope === scope),
-          limiters,
-        ),
-      ];
-    }),
-  );
-  const usageWarnings = [...applied].flatMap(([scope, { warnings }]) =>
-    warnings.map((warning): Located<Warning> => {
-      const { kind, rule, field, text } = warning;
-      return "location" in warning
-        ? { kind, rule, field, text, ...warning.location, ...getScopeFields(scope) }
-        : locateInList(warning.ruleSet, { kind, rule, field, text, at: warning.at });
-    }),
-  );
-  const rules = removeRepeats(
-    parts.flatMap((ruleSet) =>
+}
+
+function describeRules({ ruleSets }: CheckContext, applied: AppliedByScope): CheckReport["rules"] {
+  return removeRepeats(
+    ruleSets.flatMap((ruleSet) =>
       ruleSet.rules.map((rule) => ({
         ...rule,
         guarantee: explainBound(rule),
@@ -222,100 +266,146 @@ export function checkConfigFile(source: ConfigFile, options: CheckOptions = {}):
       })),
     ),
   );
-  const unboundPreviews = scopes?.checked.filter((scope) => scope.isPreview && !canReachOwner(scope)) ?? [];
-  const entries = checked
+}
+
+/** Checks the entries of the variable RULE_IDS in each deployment that has it. */
+function checkRuleIds(context: CheckContext): Pick<CheckReport, "warnings" | "notes"> {
+  const { source, code, checked } = context;
+
+  const results = checked
     .filter(({ vars }) => vars.RULE_IDS !== undefined)
     .map((scope) => {
-      const scopeRuleSets = parts.filter((ruleSet) => ruleSet.scope === scope);
       // The RULES variable is not among the rule sets if the code imports a rules file.
       const isHidden = scope.vars.RULES !== undefined && code.files.some(({ isOption }) => isOption);
       const isComplete = !isHidden && findRuleOptions(code).every(({ isFile }) => isFile);
-      return {
-        scope,
-        ...checkEntries(scope, scopeRuleSets, {
-          isComplete,
-          format: source.format,
-          now: epochMs(Date.now()),
-        }),
-      };
+      const options = { isComplete, format: source.format, now: epochMs(Date.now()) };
+      return { scope, ...checkEntries(scope, selectRuleSets(context, scope), options) };
     });
-  const analytics = checkAnalytics(plugins.mayHaveMetrics ? checked : [], code);
-  const related = checkRelatedWorkers(source, checked);
+
   return {
-    ok: problems.length === 0 && bindings.length === 0,
-    rules,
-    problems,
-    bindings,
-    add: locateSnippets(source, additions),
-    additions,
-    warnings: [
-      // A mistake in code is reported for the first environment that has it.
-      ...removeRepeats(usageWarnings, ({ kind, rule, file, line, column }) => [
-        kind,
-        rule,
-        file,
-        line,
-        column,
-      ]),
-      ...removeRepeats(
-        parts.flatMap((ruleSet) => {
-          const baseRules = groupRuleVariants(ruleSet.rules);
-          return [
-            ...findRuleWarnings(baseRules, ruleSet.tables, ruleSet.served, code, ruleSet.limiters),
-            ...findSignalWarnings(baseRules, getReceiver(ruleSet), client?.file),
-            ...findRouteWarnings(baseRules, getReceiver(ruleSet)),
-            ...findIdWarnings(ruleSet),
-            ...plugins.findRuleWarnings(baseRules),
-          ].map((warning) => locateInList(ruleSet, warning));
-        }),
-      ),
-      ...[
-        ...findUnlimitedWarnings(source, [...(scopes?.withoutRules ?? []), ...unboundPreviews]),
-        ...removeRepeats(checked.flatMap(findRpcWarnings)),
-        ...findAssetsOnlyWarnings(checked),
-        ...findUnusedVariableWarnings(code.sourceRules, checked),
-        ...plugins.findProjectWarnings(checked),
-        ...findUnrunnableWarnings(source, checked, code),
-        ...(scopes === undefined ? [] : findOldWranglerWarnings(options.wrangler)),
-        ...removeRepeats(findHiddenRouteWarnings(checked, code)),
-        ...findBetterAuthWarnings(code),
-        ...related.warnings,
-        ...analytics.warnings,
-        ...findPreviewWarnings(checked, readScopes(source.config)),
-        ...findProxyWarnings(checked),
-        ...findCorsWarnings(checked),
-        ...checked.flatMap((scope) =>
-          findAllowVariableWarnings(scope, listRules(parts.filter((ruleSet) => ruleSet.scope === scope))),
-        ),
-        ...removeRepeats(findSubrequestWarnings(checked)),
-        ...findCustomDomainWarnings(code, checked),
-        ...findCacheWarnings(checked, code),
-      ].map((warning) => locate({ env: undefined }, source, warning)),
-      ...allowOptions.warnings,
-      ...entries.flatMap(({ scope, warnings }) => warnings.map((warning) => locate(scope, source, warning))),
-      ...(scopes === undefined ? [] : findCodeWarnings(code, source.format)),
-    ],
-    notes: [
-      ...(scopes === undefined ? [] : getDeployNotes(scopes, code)),
-      ...getEnvironmentNotes(source, parts),
-      ...new Set(parts.flatMap(({ served }) => getAssetNotes(served))),
-      ...(scopes === undefined ? [] : getWebhookNotes(rules, scopes)),
-      ...new Set(entries.flatMap(({ notes }) => notes)),
-      ...new Set([...applied.values()].flatMap(({ notes }) => notes)),
-      ...related.notes,
-      ...analytics.notes,
-      ...getDeprecationNotes(parts, limiters),
-      ...new Set(getHiddenDashboardNotes(checked, code)),
-      ...new Set(
-        parts
-          .flatMap((ruleSet) => groupRuleVariants(ruleSet.rules))
-          .flatMap((entry) => getRuleNotes(entry, code.addsCredits)),
-      ),
-      ...getFreePlanNotes(rules),
-      ...buildFormatSuffixNotes(rules.filter(({ match }) => !match.paths[0]?.endsWith(DEMO_PATH))),
-    ],
-    cost: buildCostReport(rules, mix),
+    warnings: results.flatMap(({ scope, warnings }) =>
+      warnings.map((warning) => locate(source, scope, warning)),
+    ),
+    notes: [...new Set(results.flatMap(({ notes }) => notes))],
   };
+}
+
+/** Returns the warnings about how the code applies the rules. */
+function listUsageWarnings({ source }: CheckContext, applied: AppliedByScope): CheckReport["warnings"] {
+  const located = [...applied].flatMap(([scope, { warnings }]) =>
+    warnings.map((warning): Located<Warning> => {
+      const { kind, rule, field, text } = warning;
+      return "location" in warning
+        ? { kind, rule, field, text, ...warning.location, ...getScopeFields(scope) }
+        : locateInList(source, warning.ruleSet, { kind, rule, field, text, at: warning.at });
+    }),
+  );
+
+  // A mistake in code is reported for the first environment that has it.
+  return removeRepeats(located, ({ kind, rule, file, line, column }) => [kind, rule, file, line, column]);
+}
+
+function listRuleWarnings({
+  source,
+  code,
+  client,
+  ruleSets,
+  plugins,
+}: CheckContext): CheckReport["warnings"] {
+  return removeRepeats(
+    ruleSets.flatMap((ruleSet) => {
+      const baseRules = groupRuleVariants(ruleSet.rules);
+      return [
+        ...findRuleWarnings(baseRules, ruleSet.tables, ruleSet.served, code, ruleSet.limiters),
+        ...findSignalWarnings(baseRules, getReceiver(ruleSet, client), client?.file),
+        ...findRouteWarnings(baseRules, getReceiver(ruleSet, client)),
+        ...findIdWarnings(ruleSet),
+        ...plugins.findRuleWarnings(baseRules),
+      ].map((warning) => locateInList(source, ruleSet, warning));
+    }),
+  );
+}
+
+/**
+ * Returns the warnings about the Worker's configuration.
+ * @param found the warnings of the checks that the caller has run, because it also needs their notes
+ */
+function listConfigWarnings(context: CheckContext, found: readonly Warning[]): CheckReport["warnings"] {
+  const { source, code, wrangler, scopes, checked, plugins } = context;
+  const unboundPreviews = checked.filter((scope) => scope.isPreview && !canReachOwner(scope));
+
+  const warnings = [
+    ...findUnlimitedWarnings(source, [...(scopes?.withoutRules ?? []), ...unboundPreviews]),
+    ...removeRepeats(checked.flatMap(findRpcWarnings)),
+    ...findAssetsOnlyWarnings(checked),
+    ...findUnusedVariableWarnings(code.sourceRules, checked),
+    ...plugins.findProjectWarnings(checked),
+    ...findUnrunnableWarnings(source, checked, code),
+    ...(scopes === undefined ? [] : findOldWranglerWarnings(wrangler)),
+    ...removeRepeats(findHiddenRouteWarnings(checked, code)),
+    ...findBetterAuthWarnings(code),
+    ...found,
+    ...findPreviewWarnings(checked, readScopes(source.config)),
+    ...findProxyWarnings(checked),
+    ...findCorsWarnings(checked),
+    ...checked.flatMap((scope) =>
+      findAllowVariableWarnings(scope, listRules(selectRuleSets(context, scope))),
+    ),
+    ...removeRepeats(findSubrequestWarnings(checked)),
+    ...findCustomDomainWarnings(code, checked),
+    ...findCacheWarnings(checked, code),
+  ];
+  return warnings.map((warning) => locate(source, { env: undefined }, warning));
+}
+
+function listDeploymentNotes(
+  { source, code, scopes, ruleSets }: CheckContext,
+  rules: readonly CheckedRule[],
+): readonly string[] {
+  return [
+    ...(scopes === undefined ? [] : getDeployNotes(scopes, code)),
+    ...getEnvironmentNotes(source, ruleSets),
+    ...new Set(ruleSets.flatMap(({ served }) => getAssetNotes(served))),
+    ...(scopes === undefined ? [] : getWebhookNotes(rules, scopes)),
+  ];
+}
+
+function listRuleNotes({ code, ruleSets }: CheckContext, rules: readonly CheckedRule[]): readonly string[] {
+  const baseRules = ruleSets.flatMap((ruleSet) => groupRuleVariants(ruleSet.rules));
+  return [
+    ...new Set(baseRules.flatMap((entry) => getRuleNotes(entry, code.addsCredits))),
+    ...getFreePlanNotes(rules),
+    ...buildFormatSuffixNotes(rules.filter(({ match }) => !match.paths[0]?.endsWith(DEMO_PATH))),
+  ];
+}
+
+/**
+ * Adds a line and a column to a finding.
+ * @param source the checked file
+ * @param from the file that has the finding. The finding's path must be relative to its top level.
+ */
+function locate<T extends { readonly at: ProblemPath }>(
+  source: ConfigFile,
+  scope: Pick<ConfiguredRuleSet, "env" | "isPreview">,
+  { at, ...rest }: T,
+  from = source,
+): Located<T> {
+  return {
+    ...rest,
+    ...(from !== source && { file: from.file }),
+    ...from.findPosition(at),
+    ...getScopeFields(scope),
+  };
+}
+
+/** Like `locate`, for a finding whose path starts with a rule's index. */
+function locateInList<T extends { readonly at: ProblemPath }>(
+  source: ConfigFile,
+  ruleSet: ConfiguredRuleSet,
+  finding: T,
+): Located<T> {
+  const origin = ruleSet.findOrigin(finding.at);
+  return locate(source, ruleSet, { ...finding, at: origin.at }, origin.source);
 }
 
 /** Combines the reports on the main modules of one configuration. */
@@ -326,12 +416,14 @@ export function mergeReports(
 ): CheckReport {
   const merge = <T>(pick: (report: CheckReport) => readonly T[]): readonly T[] =>
     removeRepeats(reports.flatMap(pick));
+
   // A script may run a deployment's rules with a second main module.
   const rules = removeRepeats(
     reports.flatMap((report) => report.rules),
     ({ appliedBy: _, ...rule }) => rule,
   );
   const additions = merge((report) => report.additions);
+
   return {
     ok: reports.every(({ ok }) => ok),
     rules,
