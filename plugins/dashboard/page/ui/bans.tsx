@@ -15,7 +15,7 @@ import { addReadableKeys, type BanRow, buildBanRows, fetchList, type LoadedList 
 import { formatCount, getErrorMessage, pluralize } from "../format.ts";
 import { formatAuthor, formatCommonAttributes, formatQuota, formatTimeOfDay } from "../phrases.ts";
 import { Card, type Column, Empty, Key, Pill, sortRows, Table, useSorting } from "./common.tsx";
-import { useDashboard } from "./context.ts";
+import { type Dashboard, useDashboard } from "./context.ts";
 import { NetworkForm } from "./network-form.tsx";
 
 const ROWS_MAX = 100;
@@ -71,12 +71,14 @@ function useList(name: ListName): { readonly list?: LoadedList; readonly error?:
   const last = useRef({ version: "", nextAt: 0 }).current;
   const lastChangeAt = Math.max(0, ...store.state.everywhere.listChanges().map(({ at }) => at));
   const version = `${lastChangeAt} ${Math.floor(model.now / POLL_INTERVAL_MS)}`;
+
   // This runs after every render, and the dashboard renders at least once a second.
   useEffect(() => {
     const startedAt = performance.now();
     if (version === last.version || startedAt < last.nextAt) {
       return;
     }
+
     Object.assign(last, { version, nextAt: Infinity });
     void fetchList(store.requireAccess(), name, store.ui.ruleFilter)
       .then(
@@ -88,20 +90,15 @@ function useList(name: ListName): { readonly list?: LoadedList; readonly error?:
         last.nextAt = startedAt + 2 * (performance.now() - startedAt);
       });
   });
+
   return loaded;
 }
 
-function ListCard({ name }: { readonly name: ListName }): VNode {
-  const { store, model } = useDashboard();
-  const { state, ui } = store;
-  const { id, title, noun, what, hint, howTo } = TEXTS[name];
-  const [sorting, setSorting] = useSorting();
-  const [filter, setFilter] = useState("");
-  const [isAdding, setAdding] = useState(false);
-  const { list, error } = useList(name);
-  const changes = model.activeChanges.filter(
-    (change) => change.what === what && (ui.ruleFilter ?? change.rule) === change.rule,
-  );
+function buildColumns(
+  { store, model }: Dashboard,
+  name: ListName,
+  list: LoadedList | undefined,
+): readonly Column<BanRow>[] {
   const formatLimit = ({ rule: ruleName, limit = 0 }: BanRow): string => {
     const rule = model.rules.get(ruleName);
     if (rule === undefined) {
@@ -109,7 +106,8 @@ function ListCard({ name }: { readonly name: ListName }): VNode {
     }
     return isUnlimited(limit, rule) ? "No limit" : formatQuota({ ...rule, limit });
   };
-  const columns: readonly Column<BanRow>[] = [
+
+  return [
     { name: "Client", class: "grow", getSortValue: describeTarget, render: (row) => <Target row={row} /> },
     {
       name: "Rule",
@@ -136,34 +134,43 @@ function ListCard({ name }: { readonly name: ListName }): VNode {
       getSortValue: ({ until }) => until,
       render: ({ until }) => (isForever(until) ? "Never" : formatTimeOfDay(until, model.now)),
     },
-    ...(state.mayChange
+    ...(store.state.mayChange
       ? [{ name: "Action", class: "number", render: (row: BanRow) => <RemoveButton row={row} name={name} /> }]
       : []),
   ];
-  const all =
-    list === undefined && error === undefined
-      ? undefined
-      : buildBanRows(state, list?.rows, changes, model.now);
+}
+
+function ListCard({ name }: { readonly name: ListName }): VNode {
+  const dashboard = useDashboard();
+  const { store, model } = dashboard;
+  const { state, ui } = store;
+  const { id, title, noun, what, hint } = TEXTS[name];
+
+  const [sorting, setSorting] = useSorting();
+  const [filter, setFilter] = useState("");
+  const [isAdding, setAdding] = useState(false);
+  const { list, error } = useList(name);
+
+  const changes = model.activeChanges.filter(
+    (change) => change.what === what && (ui.ruleFilter ?? change.rule) === change.rule,
+  );
+  const isLoading = list === undefined && error === undefined;
+  const all = isLoading ? undefined : buildBanRows(state, list?.rows, changes, model.now);
   const needle = filter.trim().toLowerCase();
   const rows = addReadableKeys(state, all ?? []).filter((row) =>
     [describeTarget(row), row.reason].some((text) => text?.toLowerCase().includes(needle)),
   );
-  const filterField = (filter !== "" || (all?.length ?? 0) > 10) && (
-    <input
-      type="search"
-      aria-label={`Filter ${noun}s`}
-      placeholder="Filter by key or reason"
-      value={filter}
-      onInput={({ currentTarget }) => setFilter(currentTarget.value)}
-    />
-  );
+
+  const columns = buildColumns(dashboard, name, list);
+  const hasFilterField = filter !== "" || (all?.length ?? 0) > 10;
+
   return (
     <Card
       title={title}
       hint={hint}
       actions={
         <>
-          {filterField}
+          {hasFilterField && <FilterField noun={noun} filter={filter} setFilter={setFilter} />}
           {name === "blocks" && state.mayChange && (
             <button type="button" onClick={() => setAdding(true)}>
               Ban an address or network
@@ -172,33 +179,10 @@ function ListCard({ name }: { readonly name: ListName }): VNode {
         </>
       }
     >
-      {isAdding && (
-        <div class="card-body">
-          {state.beganAt === 0 ? (
-            <p role="status">Waiting for the rules…</p>
-          ) : (
-            <NetworkForm onClose={() => setAdding(false)} />
-          )}
-        </div>
-      )}
-      {error && (
-        <div class="card-body">
-          <p class="callout warning">
-            The full list could not be loaded ({error}). Only recent changes are shown, and the dashboard
-            keeps trying.
-          </p>
-        </div>
-      )}
-      {all === undefined ? (
-        <Empty title={`Loading ${noun}s…`} />
-      ) : rows.length === 0 ? (
-        <Empty title={all.length === 0 ? `No ${error ? "recent " : ""}${noun}s` : `No ${noun} matches`}>
-          {all.length > 0
-            ? "Clear the filter to see all entries."
-            : state.mayChange
-              ? howTo
-              : "Sign in with the admin token to add one."}
-        </Empty>
+      {isAdding && <NewBan onClose={() => setAdding(false)} />}
+      {error && <LoadError error={error} />}
+      {rows.length === 0 ? (
+        <EmptyList name={name} total={all?.length} error={error} />
       ) : (
         <Table
           id={id}
@@ -220,9 +204,68 @@ function ListCard({ name }: { readonly name: ListName }): VNode {
   );
 }
 
+interface FilterFieldProps {
+  readonly noun: string;
+  readonly filter: string;
+  setFilter(filter: string): void;
+}
+
+const FilterField = ({ noun, filter, setFilter }: FilterFieldProps): VNode => (
+  <input
+    type="search"
+    aria-label={`Filter ${noun}s`}
+    placeholder="Filter by key or reason"
+    value={filter}
+    onInput={({ currentTarget }) => setFilter(currentTarget.value)}
+  />
+);
+
+function NewBan({ onClose }: { onClose(): void }): VNode {
+  const { state } = useDashboard().store;
+  return (
+    <div class="card-body">
+      {state.beganAt === 0 ? <p role="status">Waiting for the rules…</p> : <NetworkForm onClose={onClose} />}
+    </div>
+  );
+}
+
+const LoadError = ({ error }: { readonly error: string }): VNode => (
+  <div class="card-body">
+    <p class="callout warning">
+      The full list could not be loaded ({error}). Only recent changes are shown, and the dashboard keeps
+      trying.
+    </p>
+  </div>
+);
+
+interface EmptyListProps {
+  readonly name: ListName;
+  /** The number of entries before the filter is applied, or `undefined` while the list is loading. */
+  readonly total: number | undefined;
+  readonly error: string | undefined;
+}
+
+function EmptyList({ name, total, error }: EmptyListProps): VNode {
+  const { state } = useDashboard().store;
+  const { noun, howTo } = TEXTS[name];
+
+  if (total === undefined) {
+    return <Empty title={`Loading ${noun}s…`} />;
+  }
+  if (total > 0) {
+    return <Empty title={`No ${noun} matches`}>Clear the filter to see all entries.</Empty>;
+  }
+  return (
+    <Empty title={`No ${error ? "recent " : ""}${noun}s`}>
+      {state.mayChange ? howTo : "Sign in with the admin token to add one."}
+    </Empty>
+  );
+}
+
 function Target({ row }: { readonly row: BanRow }): VNode {
   const { store } = useDashboard();
   const target = row.shownAs ? { client: row.shownAs } : row.target;
+
   // A network has no counter or timeline to open.
   if ("client" in target && isNetworkHash(target.client.hash ?? "")) {
     return (
@@ -234,6 +277,7 @@ function Target({ row }: { readonly row: BanRow }): VNode {
       </span>
     );
   }
+
   if ("client" in target) {
     return (
       <span class="name-cell">
@@ -243,6 +287,7 @@ function Target({ row }: { readonly row: BanRow }): VNode {
       </span>
     );
   }
+
   const attributes = formatCommonAttributes(target.common);
   return (
     <>
@@ -257,6 +302,7 @@ function RemoveButton({ row, name }: { readonly row: BanRow; readonly name: List
   const { store } = useDashboard();
   const [step, setStep] = useState<"Remove" | "Confirm" | "Removing…">("Remove");
   const { rule, target } = row;
+
   const remove = (): Promise<void> =>
     "client" in target
       ? changeClient(
@@ -266,6 +312,7 @@ function RemoveButton({ row, name }: { readonly row: BanRow; readonly name: List
           row.shownAs,
         )
       : changeGroup(store, { what: "unban", rule, common: target.common }, target.hashes, () => undefined);
+
   const onClick = (): void => {
     if (step === "Removing…") {
       return;
@@ -279,6 +326,7 @@ function RemoveButton({ row, name }: { readonly row: BanRow; readonly name: List
         .then(() => setStep("Remove"));
     }
   };
+
   return (
     <button
       type="button"

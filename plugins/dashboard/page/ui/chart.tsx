@@ -41,15 +41,44 @@ function getGridValues(max: number): readonly number[] {
   return Array.from({ length: Math.ceil(Math.max(max, 4) / step) + 1 }, (_, index) => index * step);
 }
 
+/** Returns the left edge of a bar's slot. */
+const getX = (index: number, slot: number): number => MARGIN.left + index * slot;
+
+/** Returns the number of bars by which a key moves the selection, or `undefined` for other keys. */
+function getKeyMove(key: string, last: number): number | undefined {
+  const moves: Readonly<Record<string, number>> = {
+    ArrowLeft: -1,
+    ArrowDown: -1,
+    ArrowRight: 1,
+    ArrowUp: 1,
+    PageDown: -10,
+    PageUp: 10,
+    Home: -last,
+    End: last,
+  };
+  return moves[key];
+}
+
+const describeCounts = ({ requests, rejected }: Bar): string =>
+  `${formatCount(requests - rejected)} allowed, ${formatCount(rejected)} rejected`;
+
+interface LayoutProps extends BarChartProps {
+  readonly width: number;
+  /** The width that is available to each bar. */
+  readonly slot: number;
+}
+
 export function BarChart(props: BarChartProps): VNode {
-  const { label, bars, selected, onSelect, formatTitle, countChanges } = props;
+  const { label, bars, selected, onSelect, formatTitle } = props;
   const [ref, width] = useWidth();
   const [pointed, setPointed] = useState<number | undefined>(undefined);
+
   const slot = Math.max(0, width - MARGIN.left - MARGIN.right) / Math.max(1, bars.length);
-  const getX = (index: number): number => MARGIN.left + index * slot;
   const last = bars.length - 1;
   const selectedIndex = bars.findIndex(({ at }) => at === selected);
-  const current = selectedIndex >= 0 ? selectedIndex : onSelect === undefined ? (pointed ?? last) : last;
+  const unselectedIndex = onSelect === undefined ? (pointed ?? last) : last;
+  const current = selectedIndex >= 0 ? selectedIndex : unselectedIndex;
+
   const clamp = (index: number): number => Math.max(0, Math.min(last, index));
   const findIndex = ({ clientX }: MouseEvent): number =>
     clamp(Math.floor((clientX - (ref.current?.getBoundingClientRect().left ?? 0) - MARGIN.left) / slot));
@@ -58,28 +87,19 @@ export function BarChart(props: BarChartProps): VNode {
     onSelect?.(index === last ? undefined : bars[index]?.at);
   };
   const onKeyDown = (event: KeyboardEvent): void => {
-    const moves: Readonly<Record<string, number>> = {
-      ArrowLeft: -1,
-      ArrowDown: -1,
-      ArrowRight: 1,
-      ArrowUp: 1,
-      PageDown: -10,
-      PageUp: 10,
-      Home: -last,
-      End: last,
-    };
-    const move = moves[event.key];
+    const move = getKeyMove(event.key, last);
     if (move === undefined) {
       return;
     }
     event.preventDefault();
     moveTo(clamp(current + move));
   };
+
   const currentBar = bars[current];
-  const pointedBar = pointed === undefined ? undefined : bars[pointed];
   const drawBand = (index: number, kind: string): VNode => (
-    <rect class={kind} x={getX(index)} y={MARGIN.top} width={slot} height={PLOT_HEIGHT} />
+    <rect class={kind} x={getX(index, slot)} y={MARGIN.top} width={slot} height={PLOT_HEIGHT} />
   );
+
   return (
     <div class="chart" ref={ref}>
       <div
@@ -90,10 +110,7 @@ export function BarChart(props: BarChartProps): VNode {
         aria-valuemin={0}
         aria-valuemax={last}
         aria-valuenow={current}
-        aria-valuetext={
-          currentBar &&
-          `${formatTitle(currentBar)}: ${formatCount(currentBar.requests - currentBar.rejected)} allowed, ${formatCount(currentBar.rejected)} rejected`
-        }
+        aria-valuetext={currentBar && `${formatTitle(currentBar)}: ${describeCounts(currentBar)}`}
         onKeyDown={onKeyDown}
         onPointerMove={(event) => setPointed(findIndex(event))}
         onPointerLeave={({ pointerType }) => pointerType === "mouse" && setPointed(undefined)}
@@ -106,37 +123,33 @@ export function BarChart(props: BarChartProps): VNode {
           {width > 0 && <Plot {...props} width={width} slot={slot} />}
         </svg>
       </div>
-      {pointed !== undefined && pointedBar && (
-        <div
-          class="tooltip"
-          aria-hidden="true"
-          style={
-            pointed < last / 2
-              ? { left: `${getX(pointed + 1) + 8}px` }
-              : { right: `${width - getX(pointed) + 8}px` }
-          }
-        >
-          <b>{formatTitle(pointedBar)}</b>
-          <TooltipRow
-            swatch="allowed"
-            name="Allowed"
-            value={formatCount(pointedBar.requests - pointedBar.rejected)}
-          />
-          <TooltipRow
-            swatch="rejected"
-            name="Rejected"
-            value={`${formatCount(pointedBar.rejected)}${pointedBar.rejected >= 0.5 ? ` (${formatPercent(pointedBar.rejected / pointedBar.requests)})` : ""}`}
-          />
-          {(countChanges?.(pointedBar) ?? 0) > 0 && (
-            <TooltipRow
-              swatch="change"
-              name="Manual changes"
-              value={formatCount(countChanges?.(pointedBar) ?? 0)}
-            />
-          )}
-        </div>
-      )}
+      {pointed !== undefined && <Tooltip {...props} index={pointed} width={width} slot={slot} />}
       {props.children}
+    </div>
+  );
+}
+
+function Tooltip(props: LayoutProps & { readonly index: number }): VNode | null {
+  const { bars, index, width, slot, formatTitle, countChanges } = props;
+  const bar = bars[index];
+  if (bar === undefined) {
+    return null;
+  }
+
+  // The tooltip is on the side of the bar that has more space.
+  const isInLeftHalf = index < (bars.length - 1) / 2;
+  const style = isInLeftHalf
+    ? { left: `${getX(index + 1, slot) + 8}px` }
+    : { right: `${width - getX(index, slot) + 8}px` };
+  const share = bar.rejected >= 0.5 ? ` (${formatPercent(bar.rejected / bar.requests)})` : "";
+  const changes = countChanges?.(bar) ?? 0;
+
+  return (
+    <div class="tooltip" aria-hidden="true" style={style}>
+      <b>{formatTitle(bar)}</b>
+      <TooltipRow swatch="allowed" name="Allowed" value={formatCount(bar.requests - bar.rejected)} />
+      <TooltipRow swatch="rejected" name="Rejected" value={`${formatCount(bar.rejected)}${share}`} />
+      {changes > 0 && <TooltipRow swatch="change" name="Manual changes" value={formatCount(changes)} />}
     </div>
   );
 }
@@ -152,14 +165,16 @@ const TooltipRow = ({
   </p>
 );
 
-function Plot(props: BarChartProps & { readonly width: number; readonly slot: number }): VNode {
+function Plot(props: LayoutProps): VNode {
   const { bars, width, slot, labelSteps, getOrdinal, formatLabel, countChanges } = props;
   const grid = getGridValues(Math.max(...bars.map(({ requests }) => requests)));
   const scale = PLOT_HEIGHT / (grid.at(-1) ?? 1);
   const bottom = MARGIN.top + PLOT_HEIGHT;
   const barWidth = Math.min(BAR_WIDTH_MAX, slot > 3 ? slot * 0.76 : slot);
+
   const getCenter = (index: number): number => MARGIN.left + (index + 0.5) * slot;
   const getHeight = (value: number): number => (value < 0.01 ? 0 : Math.max(BAR_HEIGHT_MIN, value * scale));
+
   // One path for each colour keeps the number of elements small.
   const buildPath = (getExtent: (bar: Bar) => readonly [below: number, height: number]): string =>
     bars
@@ -172,6 +187,7 @@ function Plot(props: BarChartProps & { readonly width: number; readonly slot: nu
       })
       .join("");
   const getAllowedHeight = ({ requests, rejected }: Bar): number => getHeight(requests - rejected);
+
   const labelStep = labelSteps.find((step) => step * slot >= LABEL_SPACING) ?? labelSteps.at(-1) ?? 1;
   return (
     <>

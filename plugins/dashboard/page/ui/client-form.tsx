@@ -48,17 +48,26 @@ interface ClientFormProps {
   setKind(kind: OperatorActionKind | undefined): void;
 }
 
-export function ClientForm({
-  kind,
-  client,
-  row,
-  limit: currentLimit,
-  siteKey,
-  setKind,
-}: ClientFormProps): VNode {
-  const { store, model } = useDashboard();
-  const task = useTask();
-  // The demand changes every second, which must not move the form's buttons or change its numbers.
+/** Where an action applies: on the whole site, under the client's rule, or under all of its rules. */
+type ActionScope = "site" | "rule" | "rules";
+
+const RELEASE_OPTIONS = [
+  [0, "Apply the normal limit"] as const,
+  ...DURATIONS.map(([value, label]) => [value, `No limit for ${label}`] as const),
+];
+
+interface Forecast {
+  readonly text: string;
+  /** A limit that would be enough for the client's demand. */
+  readonly limit: number;
+}
+
+/**
+ * Returns the forecast from the time when the form opened. The demand changes every second, which must not move the
+ * form's buttons or change its numbers.
+ */
+function useForecast(row: LimitedRow | undefined): Forecast | undefined {
+  const { model } = useDashboard();
   const [forecast] = useState(() => {
     const expected = row && getForecast(row, model.now);
     return (
@@ -69,49 +78,76 @@ export function ClientForm({
       }
     );
   });
+  return forecast;
+}
+
+function listScopes({ kind, client, siteKey }: ClientFormProps): readonly (readonly [ActionScope, string])[] {
+  const otherRules = (client.others ?? []).map(([rule]) => rule);
+  // A site-wide ban covers the other rules in one entry, so they need no option of their own.
+  const canBanSite = kind === "block" && siteKey !== undefined;
+  const offersAllRules = otherRules.length > 0 && !canBanSite;
+
+  return [
+    ...(siteKey === undefined ? [] : [["site", "The whole site"] as const]),
+    ["rule", `Only ${client.rule}`],
+    ...(offersAllRules ? [["rules", `All rules: ${formatList([client.rule, ...otherRules])}`] as const] : []),
+  ];
+}
+
+/** The values of the form. */
+interface Fields {
+  readonly kind: OperatorActionKind;
+  readonly scope: ActionScope;
+  readonly seconds: ActionDuration;
+  readonly limit: string;
+  readonly reason: { readonly reason?: string };
+}
+
+/** Returns the actions to send for one rule. */
+function buildActions(
+  { kind, scope, seconds, limit, reason }: Fields,
+  rule: Parameters<typeof getMaxLimit>[0],
+): readonly [...OperatorAction[], OperatorAction] {
+  if (kind === "block") {
+    return [{ kind, seconds, ...reason, ...(scope === "site" && { confirm: true }) }];
+  }
+  if (kind === "override") {
+    return [{ kind, seconds, limit: Number(limit), ...reason }];
+  }
+
+  const exemption: OperatorAction = { kind: "override", seconds, limit: getMaxLimit(rule), ...reason };
+  return seconds !== 0 && scope !== "site" ? [exemption, { kind }] : [{ kind }];
+}
+
+export function ClientForm(props: ClientFormProps): VNode {
+  const { kind, client, row, limit: currentLimit, siteKey, setKind } = props;
+  const { store, model } = useDashboard();
+  const task = useTask();
+  const forecast = useForecast(row);
   const suggested = forecast !== undefined && forecast.limit > currentLimit ? forecast.limit : undefined;
-  const [limit, setLimit] = useState(String(suggested ?? Math.min(LIMIT_MAX, Math.max(1, 2 * currentLimit))));
   const isRelease = kind === "unban" || kind === "unblock";
+
+  const [limit, setLimit] = useState(String(suggested ?? Math.min(LIMIT_MAX, Math.max(1, 2 * currentLimit))));
   const [seconds, setSeconds] = useState<ActionDuration>(isRelease ? 0 : 3_600);
   const [reason, reasonInput] = useReasonField();
-  // The demo shows how the ban of one rule spreads.
-  const defaultScope =
-    siteKey !== undefined && (kind === "unban" || store.ui.view !== "demo") ? "site" : "rule";
-  const [chosenScope, setScope] = useState<"site" | "rule" | "rules" | undefined>(undefined);
-  const scope = chosenScope ?? defaultScope;
+  const [chosenScope, setScope] = useState<ActionScope | undefined>(undefined);
+  // In the demo, a ban applies to one rule by default, because the demo shows how such a ban spreads.
+  const defaultsToSite = siteKey !== undefined && (kind === "unban" || store.ui.view !== "demo");
+  const scope = chosenScope ?? (defaultsToSite ? "site" : "rule");
+
   const others = (client.others ?? []).map(([rule, hash]) => ({ rule, hash, key: hash }));
-  const getActions = (rule: string): readonly [...OperatorAction[], OperatorAction] => {
-    if (kind === "block") {
-      return [{ kind, seconds, ...reason, ...(scope === "site" && { confirm: true }) }];
-    }
-    if (kind === "override") {
-      return [{ kind, seconds, limit: Number(limit), ...reason }];
-    }
-    const exemption: OperatorAction = {
-      kind: "override",
-      seconds,
-      limit: getMaxLimit(model.rules.get(rule)),
-      ...reason,
-    };
-    return seconds !== 0 && scope !== "site" ? [exemption, { kind }] : [{ kind }];
-  };
+  const getActions = (rule: string) =>
+    buildActions({ kind, scope, seconds, limit, reason }, model.rules.get(rule));
   const submit = (): Promise<void> =>
     scope === "site" && siteKey !== undefined
       ? changeClient(store, [toSiteClient(siteKey)], getActions, client)
       : changeClient(store, [client, ...(scope === "rules" ? others : [])], getActions);
-  const scopes = [
-    ...(siteKey === undefined ? [] : [["site", "The whole site"] as const]),
-    ["rule", `Only ${client.rule}`] as const,
-    // The site-wide ban covers these rules, in one entry.
-    ...(others.length === 0 || (kind === "block" && siteKey !== undefined)
-      ? []
-      : [["rules", `All rules: ${formatList([client, ...others].map(({ rule }) => rule))}`] as const]),
-  ];
+
   const [title, hint, submitLabel] = LABELS[kind];
-  const releaseOptions = [
-    [0, "Apply the normal limit"] as const,
-    ...DURATIONS.map(([value, label]) => [value, `No limit for ${label}`] as const),
-  ];
+  const scopes = listScopes(props);
+  const hasDuration = !(isRelease && scope === "site");
+  const hasReason = !isRelease || (seconds !== 0 && scope !== "site");
+
   return (
     <ActionForm
       {...{ title, hint, submitLabel, task, submit }}
@@ -119,42 +155,65 @@ export function ClientForm({
       onClose={() => setKind(undefined)}
     >
       {forecast && (kind === "unblock" || kind === "override") && (
-        <div id="forecast" class="callout">
-          <p>
-            {forecast.text}{" "}
-            {kind === "unblock" && suggested !== undefined && (
-              <button type="button" class="link" onClick={() => setKind("override")}>
-                Raise the limit to {formatCount(suggested)} instead
-              </button>
-            )}
-          </p>
-        </div>
+        <ForecastNote
+          text={forecast.text}
+          suggested={kind === "unblock" ? suggested : undefined}
+          onRaise={() => setKind("override")}
+        />
       )}
       <div class="fields">
-        {kind === "override" && (
-          <label class="field">
-            New limit
-            <input
-              type="number"
-              min={1}
-              max={LIMIT_MAX}
-              required
-              value={limit}
-              onInput={({ currentTarget }) => setLimit(currentTarget.value)}
-            />
-          </label>
-        )}
-        {!(isRelease && scope === "site") && (
+        {kind === "override" && <LimitField limit={limit} setLimit={setLimit} />}
+        {hasDuration && (
           <Select
             label={isRelease ? "Afterwards" : "Duration"}
             value={seconds}
-            options={isRelease ? releaseOptions : ENTRY_DURATIONS}
+            options={isRelease ? RELEASE_OPTIONS : ENTRY_DURATIONS}
             onChange={setSeconds}
           />
         )}
       </div>
       {scopes.length > 1 && <Select label="Apply to" value={scope} options={scopes} onChange={setScope} />}
-      {(!isRelease || (seconds !== 0 && scope !== "site")) && reasonInput}
+      {hasReason && reasonInput}
     </ActionForm>
   );
 }
+
+interface ForecastNoteProps {
+  readonly text: string;
+  /** The higher limit to offer instead of the form's action. */
+  readonly suggested: number | undefined;
+  onRaise(): void;
+}
+
+const ForecastNote = ({ text, suggested, onRaise }: ForecastNoteProps): VNode => (
+  <div id="forecast" class="callout">
+    <p>
+      {text}{" "}
+      {suggested !== undefined && (
+        <button type="button" class="link" onClick={onRaise}>
+          Raise the limit to {formatCount(suggested)} instead
+        </button>
+      )}
+    </p>
+  </div>
+);
+
+const LimitField = ({
+  limit,
+  setLimit,
+}: {
+  readonly limit: string;
+  setLimit(limit: string): void;
+}): VNode => (
+  <label class="field">
+    New limit
+    <input
+      type="number"
+      min={1}
+      max={LIMIT_MAX}
+      required
+      value={limit}
+      onInput={({ currentTarget }) => setLimit(currentTarget.value)}
+    />
+  </label>
+);

@@ -15,6 +15,7 @@ import { describeCredits } from "../clients/credits.ts";
 import { describeDemand } from "../clients/demand.ts";
 import {
   createQuotaLookup,
+  type LimitedRow,
   listDenialPeriods,
   listManualChanges,
   listNetworkBanned,
@@ -64,6 +65,7 @@ function useAddressBan(
   const { store, model } = useDashboard();
   const [ban, setBan] = useState({ key: "", until: 0 });
   const lastChangeAt = listManualChanges(store.state)[0]?.at;
+
   useEffect(() => {
     let isLatest = true;
     if (key !== undefined) {
@@ -76,67 +78,124 @@ function useAddressBan(
       isLatest = false;
     };
   }, [key, lastChangeAt, Math.floor(model.now / BAN_POLL_INTERVAL_MS)]);
+
   return ban.key === key && ban.until > model.now ? ban : undefined;
 }
 
-export function ClientPanel({ selected }: { readonly selected: SelectedClient }): VNode {
-  const dashboard = useDashboard();
+const isSameClient = (a: Pick<SelectedClient, "rule" | "hash">, b: SelectedClient): boolean =>
+  a.rule === b.rule && a.hash === b.hash;
+
+const findActiveChange = (
+  { model }: Dashboard,
+  client: SelectedClient,
+  kind: "block" | "override",
+): ActiveManualChange | undefined =>
+  model.activeChanges.find((change) => change.what === kind && isSameClient(change, client));
+
+interface ClientUsage {
+  /** Exists while the client is limited. */
+  readonly row: LimitedRow | undefined;
+  readonly override: ActiveManualChange | undefined;
+  readonly account: ReturnType<typeof getBusiestAccount>;
+  readonly quota: LimitedRow["quota"] | undefined;
+  /** The limit without top-ups and credits. */
+  readonly baseLimit: number | undefined;
+  readonly limit: number | undefined;
+  readonly used: number | undefined;
+}
+
+function getClientUsage(dashboard: Dashboard, client: SelectedClient): ClientUsage {
   const { store, model } = dashboard;
-  const { state } = store;
-  const { now } = model;
-  const [action, setAction] = useState<OperatorActionKind | undefined>(undefined);
-  const client = resolveClient(dashboard, selected);
-  const isClient = ({ rule, hash }: Pick<SelectedClient, "rule" | "hash">): boolean =>
-    rule === client.rule && hash === client.hash;
-  const row = model.limited.find(isClient);
-  const [ban, override] = ["block", "override"].map((kind) =>
-    model.activeChanges.find((change) => change.what === kind && isClient(change)),
-  );
-  const account = getBusiestAccount(state.client);
+  const row = model.limited.find((entry) => isSameClient(entry, client));
+  const override = findActiveChange(dashboard, client, "override");
+  const account = getBusiestAccount(store.state.client);
   const quota =
-    row?.quota ?? createQuotaLookup(state, now)({ version: "", rule: client.rule, hash: client.hash });
+    row?.quota ??
+    createQuotaLookup(store.state, model.now)({ version: "", rule: client.rule, hash: client.hash });
+
   const topUp = (account?.topUp ?? 0) + (account?.creditQuota ?? 0);
-  // The stream reports a new override before the owner's account does.
+  // An override takes precedence, because the stream reports a new one before the owner's account does.
   const baseLimit = override?.limit ?? (account ? Math.max(0, account.limit - topUp) : quota?.limit);
   const limit = baseLimit === undefined ? undefined : baseLimit + topUp;
   const used = account?.count ?? model.snapshot.chosen?.used;
-  const networkBan = listNetworkBanned(state, now).find(isClient)?.networkBan;
+  return { row, override, account, quota, baseLimit, limit, used };
+}
+
+interface ClientBans {
+  /** Whether the client itself is banned under its rule. */
+  readonly hasOwnBan: boolean;
+  readonly networkBan: ReturnType<typeof listNetworkBanned>[number]["networkBan"] | undefined;
+  /** The end of the site-wide ban of a hashed client's IP address. */
+  readonly addressBanUntil: number | undefined;
+  /** The keys of the site-wide bans that apply to the client. */
+  readonly siteBans: readonly string[];
+  /** The one among them that bans only this client. */
+  readonly ownSiteBan: string | undefined;
+  /** The key with which a site-wide ban is set. */
+  readonly siteKey: string | undefined;
+  /** The key with which `ownSiteBan` is lifted. */
+  readonly liftKey: string | undefined;
+}
+
+function useClientBans(client: SelectedClient, { account }: ClientUsage): ClientBans {
+  const dashboard = useDashboard();
+  const { state } = dashboard.store;
+  const { now, rules } = dashboard.model;
+
+  const networkBan = listNetworkBanned(state, now).find((entry) => isSameClient(entry, client))?.networkBan;
   // The account of a client that was selected by its key includes the ban of its network.
-  const hasOwnBan = ban || ((account?.bannedUntil ?? 0) > now && account?.bannedUntil !== networkBan?.until);
-  const period = listDenialPeriods(state, new Set([client.hash])).find(isClient);
+  const isAccountBanned = (account?.bannedUntil ?? 0) > now && account?.bannedUntil !== networkBan?.until;
+  const hasOwnBan = findActiveChange(dashboard, client, "block") !== undefined || isAccountBanned;
+
+  const period = listDenialPeriods(state, new Set([client.hash])).find((entry) =>
+    isSameClient(entry, client),
+  );
   const addressBan = useAddressBan(period?.siteKeys?.[0]);
   const siteBans = state.client?.siteBans ?? [
     ...(addressBan ? [addressBan.key] : []),
     ...(networkBan?.isSiteWide ? [networkBan.network] : []),
   ];
   const ownSiteBan = siteBans.find(isOneClient);
-  const siteKey =
-    getSiteKey(client, period?.isAddress, model.rules.get(client.rule)) ?? period?.siteKeys?.[0];
-  // With the name by which it has found the ban, the Worker also finds what remains after the lift.
-  const liftKey =
-    ownSiteBan && (state.client?.siteBans || isSiteKeyOf(client, ownSiteBan))
-      ? (siteKey ?? ownSiteBan)
-      : ownSiteBan;
-  const status: ClientStatus =
-    hasOwnBan || networkBan || siteBans.length > 0
-      ? "banned"
-      : row
-        ? "over"
-        : getUsageStatus({ used, limit }, (account?.blockedUntil ?? 0) > now);
+
+  const siteKey = getSiteKey(client, period?.isAddress, rules.get(client.rule)) ?? period?.siteKeys?.[0];
+  // Lift the ban under the name by which the Worker has found it, so that the Worker also finds what remains afterwards.
+  const isFoundBySiteKey = ownSiteBan && (state.client?.siteBans || isSiteKeyOf(client, ownSiteBan));
+  const liftKey = isFoundBySiteKey ? (siteKey ?? ownSiteBan) : ownSiteBan;
+
+  return {
+    hasOwnBan,
+    networkBan,
+    addressBanUntil: addressBan?.until,
+    siteBans,
+    ownSiteBan,
+    siteKey,
+    liftKey,
+  };
+}
+
+function getStatus({ row, account, used, limit }: ClientUsage, bans: ClientBans, now: number): ClientStatus {
+  if (bans.hasOwnBan || bans.networkBan || bans.siteBans.length > 0) {
+    return "banned";
+  }
+  return row ? "over" : getUsageStatus({ used, limit }, (account?.blockedUntil ?? 0) > now);
+}
+
+export function ClientPanel({ selected }: { readonly selected: SelectedClient }): VNode {
+  const dashboard = useDashboard();
+  const { state } = dashboard.store;
+  const { now, limited } = dashboard.model;
+  const [action, setAction] = useState<OperatorActionKind | undefined>(undefined);
+
+  const client = resolveClient(dashboard, selected);
+  const usage = getClientUsage(dashboard, client);
+  const bans = useClientBans(client, usage);
+  const { row, override, baseLimit, used, limit } = usage;
+
+  const status = getStatus(usage, bans, now);
   const isLoading = state.client === null && row === undefined && canQueryOwner(client);
-  const sentence = describeClientStatus(
-    state,
-    model.limited,
-    client,
-    state.client?.accounts ?? [],
-    now,
-    addressBan?.until,
-  );
-  const line = model.current.lines.find((entry) => entry.kind === "client" && isClient(entry.row));
-  const reason = line?.kind === "client" && line.why ? REASONS[line.why] : undefined;
-  const pops = row?.pops.map(([pop, denied]) =>
-    row.pops.length > 1 ? `${pop}\u00a0(${formatCount(denied)})` : pop,
-  );
+  const accounts = state.client?.accounts ?? [];
+  const sentence = describeClientStatus(state, limited, client, accounts, now, bans.addressBanUntil);
+
   return (
     <Panel
       title={<Key text={client.key} />}
@@ -155,6 +214,56 @@ export function ClientPanel({ selected }: { readonly selected: SelectedClient })
           tone={status === "allowed" ? "accent" : STATUS_LABELS[status][1]}
         />
       </div>
+      <Callouts client={client} bans={bans} />
+      {override && <OverrideNote client={client} override={override} />}
+      {!canQueryOwner(client) ? (
+        <p class="callout">
+          Only a part of this key is known, because the client is below the threshold. Search for the whole
+          key to act on it.
+        </p>
+      ) : (
+        state.mayChange && <ActionButtons bans={bans} action={action} setAction={setAction} />
+      )}
+      {action && (
+        <ClientForm
+          key={action}
+          kind={action}
+          client={client}
+          row={row}
+          limit={baseLimit ?? 1}
+          siteKey={getActionSiteKey(action, bans)}
+          setKind={setAction}
+        />
+      )}
+      <UsageFacts usage={usage} />
+      <Timeline client={client} />
+      <CounterDetails client={client} />
+    </Panel>
+  );
+}
+
+/** Returns the key of the site-wide ban that an action can set or lift. */
+function getActionSiteKey(action: OperatorActionKind, { siteKey, liftKey }: ClientBans): string | undefined {
+  if (action === "block") {
+    return siteKey;
+  }
+  return action === "unban" ? liftKey : undefined;
+}
+
+/** The notes on wider bans, on why the client is listed, and on problems with its counter. */
+function Callouts({ client, bans }: { readonly client: SelectedClient; readonly bans: ClientBans }): VNode {
+  const { store, model } = useDashboard();
+  const { state } = store;
+  const { now } = model;
+  const { networkBan, siteBans, ownSiteBan } = bans;
+
+  const line = model.current.lines.find(
+    (entry) => entry.kind === "client" && isSameClient(entry.row, client),
+  );
+  const reason = line?.kind === "client" && line.why ? REASONS[line.why] : undefined;
+
+  return (
+    <>
       {siteBans.length > 0 && (
         <p id="site-ban" class="callout">
           {ownSiteBan === undefined
@@ -175,72 +284,67 @@ export function ClientPanel({ selected }: { readonly selected: SelectedClient })
       {state.client?.warning && !networkBan && siteBans.length === 0 && (
         <p class="callout warning">Warning: {state.client.warning}.</p>
       )}
-      {override && <OverrideNote client={client} override={override} />}
-      {!canQueryOwner(client) ? (
-        <p class="callout">
-          Only a part of this key is known, because the client is below the threshold. Search for the whole
-          key to act on it.
-        </p>
-      ) : (
-        state.mayChange && (
-          <div class="actions">
-            {ACTIONS.filter(([kind]) => kind !== "unban" || hasOwnBan || ownSiteBan).map(([kind, label]) => (
-              <button
-                key={kind}
-                type="button"
-                aria-expanded={action === kind}
-                onClick={() => setAction(action === kind ? undefined : kind)}
-              >
-                {label}
-              </button>
-            ))}
-          </div>
-        )
-      )}
-      {action && (
-        <ClientForm
-          key={action}
-          kind={action}
-          client={client}
-          row={row}
-          limit={baseLimit ?? 1}
-          siteKey={action === "block" ? siteKey : action === "unban" ? liftKey : undefined}
-          setKind={setAction}
-        />
-      )}
-      <Facts
-        facts={[
-          [
-            "Usage",
-            used !== undefined && limit !== undefined && `${formatCount(used)} of ${formatCount(limit)}`,
-          ],
-          [
-            "Limit",
-            isUnlimited(baseLimit, quota)
-              ? "No limit"
-              : quota && formatQuota({ ...quota, limit: baseLimit ?? quota.limit }),
-          ],
-          ["Top-ups", account?.topUp && `+${formatCount(account.topUp)} in this period`],
-          ["Credits", account && describeCredits(account, now)],
-          ["Plan", account?.plan && formatKey(account.plan)],
-          [
-            "Fully resets",
-            account &&
-              account.count > 0 &&
-              account.resetAt > now &&
-              !isForever(account.resetAt) &&
-              formatTimeOfDay(account.resetAt, now),
-          ],
-          ["Request rate", row && describeDemand(row, now)],
-          ["Rejected at", pops && formatList(pops, POPS_NAMED_MAX)],
-          ["Request", row?.about?.path && formatKey(row.about.path)],
-          ["Country", row?.about?.country && formatKey(row.about.country)],
-          ["User agent", row?.about?.agent && formatKey(row.about.agent)],
-        ]}
-      />
-      <Timeline client={client} />
-      <CounterDetails client={client} />
-    </Panel>
+    </>
+  );
+}
+
+interface ActionButtonsProps {
+  readonly bans: ClientBans;
+  /** The action whose form is open. */
+  readonly action: OperatorActionKind | undefined;
+  setAction(action: OperatorActionKind | undefined): void;
+}
+
+function ActionButtons({ bans, action, setAction }: ActionButtonsProps): VNode {
+  const hasBanToLift = bans.hasOwnBan || bans.ownSiteBan;
+  return (
+    <div class="actions">
+      {ACTIONS.filter(([kind]) => kind !== "unban" || hasBanToLift).map(([kind, label]) => (
+        <button
+          key={kind}
+          type="button"
+          aria-expanded={action === kind}
+          onClick={() => setAction(action === kind ? undefined : kind)}
+        >
+          {label}
+        </button>
+      ))}
+    </div>
+  );
+}
+
+function UsageFacts({ usage }: { readonly usage: ClientUsage }): VNode {
+  const { now } = useDashboard().model;
+  const { row, account, quota, baseLimit, limit, used } = usage;
+  const pops = row?.pops.map(([pop, denied]) =>
+    row.pops.length > 1 ? `${pop}\u00a0(${formatCount(denied)})` : pop,
+  );
+  const willReset = account && account.count > 0 && account.resetAt > now && !isForever(account.resetAt);
+
+  return (
+    <Facts
+      facts={[
+        [
+          "Usage",
+          used !== undefined && limit !== undefined && `${formatCount(used)} of ${formatCount(limit)}`,
+        ],
+        [
+          "Limit",
+          isUnlimited(baseLimit, quota)
+            ? "No limit"
+            : quota && formatQuota({ ...quota, limit: baseLimit ?? quota.limit }),
+        ],
+        ["Top-ups", account?.topUp && `+${formatCount(account.topUp)} in this period`],
+        ["Credits", account && describeCredits(account, now)],
+        ["Plan", account?.plan && formatKey(account.plan)],
+        ["Fully resets", willReset && formatTimeOfDay(account.resetAt, now)],
+        ["Request rate", row && describeDemand(row, now)],
+        ["Rejected at", pops && formatList(pops, POPS_NAMED_MAX)],
+        ["Request", row?.about?.path && formatKey(row.about.path)],
+        ["Country", row?.about?.country && formatKey(row.about.country)],
+        ["User agent", row?.about?.agent && formatKey(row.about.agent)],
+      ]}
+    />
   );
 }
 
@@ -256,6 +360,7 @@ function OverrideNote({
   const hasNoLimit = isUnlimited(override.limit, model.rules.get(client.rule));
   const remove = (): Promise<void> =>
     changeClient(store, [client], () => [{ kind: "override", limit: null }]);
+
   return (
     <>
       <div id="override" class="callout warning">
@@ -277,6 +382,7 @@ function OverrideNote({
 function Timeline({ client }: { readonly client: SelectedClient }): VNode {
   const { store, model } = useDashboard();
   const lines = buildTimeline(store.state, client, model.now).slice(0, EVENTS_MAX);
+
   return (
     <section>
       <h3>Timeline</h3>
@@ -293,15 +399,24 @@ function Timeline({ client }: { readonly client: SelectedClient }): VNode {
   );
 }
 
+function describeBlock(until: number, now: number): string {
+  if (isForever(until)) {
+    return "Permanently";
+  }
+  return until > now ? `For ${formatTimeLeft(until, now)}` : "No";
+}
+
 function CounterDetails({ client }: { readonly client: SelectedClient }): VNode {
   const { store, model } = useDashboard();
   const { chosen, now } = model.snapshot;
   const account = getBusiestAccount(store.state.client);
   const rule = model.rules.get(client.rule) ?? {};
+
   const { lent, threshold } = getSettingFacts(rule, chosen, account);
   const owner = chosen?.claimed || account?.claimed ? (chosen?.claimedBy ?? account?.claimedBy) : undefined;
   const blockedUntil = Math.max(chosen?.blockedUntil ?? 0, account?.blockedUntil ?? 0);
   const events = (store.state.client?.story ?? []).slice(-EVENTS_MAX);
+
   return (
     <details open={store.ui.view === "demo" || undefined}>
       <summary>How this client is counted</summary>
@@ -309,14 +424,7 @@ function CounterDetails({ client }: { readonly client: SelectedClient }): VNode 
         facts={[
           ["Owner", owner ? `${owner}${account?.busy ? " (under load)" : ""}` : "None, counted locally"],
           ["Epoch", account?.epoch ? String(account.epoch) : "–"],
-          [
-            "Blocked",
-            isForever(blockedUntil)
-              ? "Permanently"
-              : blockedUntil > now
-                ? `For ${formatTimeLeft(blockedUntil, now)}`
-                : "No",
-          ],
+          ["Blocked", describeBlock(blockedUntil, now)],
           ["Block propagation", chosen?.skewMs == null ? "–" : formatApproxDuration(chosen.skewMs)],
           ["Leased", lent],
           ["Threshold", threshold],

@@ -1,7 +1,8 @@
 /** The demo of the local cluster: three steps, the map, and the decision for each request. */
-import type { VNode } from "preact";
+import type { ComponentChildren, VNode } from "preact";
 import { useState } from "preact/hooks";
 import { formatKey } from "../../../../shared/keys/display.ts";
+import type { SelectedClient } from "../clients/selected-client.ts";
 import type { Cluster } from "../demo/cluster.ts";
 import type { DemoRule } from "../demo/cluster-info.ts";
 import { Demo, type DemoRequest, getLocalCounts } from "../demo/demo.ts";
@@ -28,28 +29,17 @@ export function DemoView(): VNode {
 
 function ClusterDemo({ cluster }: { readonly cluster: Cluster }): VNode {
   const { store } = useDashboard();
-  const { demo: rule, pops } = cluster.info;
+  const { demo: rule } = cluster.info;
   const [demo, setDemo] = useState<Demo | undefined>(undefined);
   const sender = useSender(cluster);
   const { client } = store.ui;
+
   // The map shows the demo's client, until the user selects another one.
   const isDemoShown =
     demo !== undefined && (client === undefined || client.key === `ip=${demo.ip}`) && !sender.hasSent;
-  const demoBadges = pops.map(({ name: pop }): PopBadge => {
-    const allowed = demo?.requests.filter((request) => request.pop === pop && request.isAllowed).length ?? 0;
-    const { owner, claimedAt = [], blockedAt = [] } = demo?.clientState ?? {};
-    return {
-      pop,
-      weight: allowed,
-      count: String(allowed),
-      label: `${pluralize(allowed, "request")} allowed`,
-      isOwner: owner === pop,
-      isForwarding: claimedAt.includes(pop),
-      isBlocking: blockedAt.includes(pop),
-    };
-  });
   const shown =
     isDemoShown && typeof rule !== "string" ? { rule: rule.rule, key: `ip=${demo.ip}`, hash: null } : client;
+
   return (
     <>
       {typeof rule === "string" ? (
@@ -67,54 +57,14 @@ function ClusterDemo({ cluster }: { readonly cluster: Cluster }): VNode {
         />
       )}
       <div class="columns demo-columns">
-        <Card
-          id="demo-map"
-          title="Allowed at each POP"
-          hint={
-            shown
-              ? `Requests of ${formatKey(shown.key)}`
-              : "Requests per second. Select a POP to send it one request."
-          }
-          actions={
-            shown && (
-              <button type="button" onClick={() => store.openClient(shown)}>
-                Inspect client
-              </button>
-            )
-          }
-        >
+        <MapCard client={shown}>
           {isDemoShown ? (
-            <WorldMap badges={demoBadges} arcs={buildForwardArcs(demoBadges)} />
+            <DemoMap cluster={cluster} demo={demo} />
           ) : (
             <TrafficMap followsClient onPop={sender.sendOne} />
           )}
-          <ul class="legend map-legend" aria-label="Legend">
-            {[
-              ["", "Counts locally"],
-              ["forwards owns", "Next to the owner"],
-              ["forwards", "Forwards to the owner"],
-              ["blocks", "Rejects locally"],
-            ].map(([kind, label]) => (
-              <li key={label} class={kind}>
-                <span class="shape" />
-                {label}
-              </li>
-            ))}
-          </ul>
-        </Card>
-        <Card title="Decisions" hint="As reported in the cluster’s responses">
-          {demo?.requests.length ? (
-            <Table
-              id="demo-requests"
-              label="Requests of the demo"
-              columns={REQUEST_COLUMNS}
-              rows={demo.requests.map((request, index) => ({ ...request, number: index + 1 }))}
-              getKey={({ number }) => String(number)}
-            />
-          ) : (
-            <Empty title="No requests yet">Start the demo to see how each request is decided.</Empty>
-          )}
-        </Card>
+        </MapCard>
+        <DecisionsCard demo={demo} />
       </div>
       <div class="columns">
         <SendCard sender={sender} />
@@ -123,6 +73,86 @@ function ClusterDemo({ cluster }: { readonly cluster: Cluster }): VNode {
     </>
   );
 }
+
+const MAP_LEGEND = [
+  ["", "Counts locally"],
+  ["forwards owns", "Next to the owner"],
+  ["forwards", "Forwards to the owner"],
+  ["blocks", "Rejects locally"],
+] as const;
+
+interface MapCardProps {
+  /** The client whose requests the map shows. */
+  readonly client: SelectedClient | undefined;
+  readonly children: ComponentChildren;
+}
+
+function MapCard({ client, children }: MapCardProps): VNode {
+  const { store } = useDashboard();
+
+  return (
+    <Card
+      id="demo-map"
+      title="Allowed at each POP"
+      hint={
+        client
+          ? `Requests of ${formatKey(client.key)}`
+          : "Requests per second. Select a POP to send it one request."
+      }
+      actions={
+        client && (
+          <button type="button" onClick={() => store.openClient(client)}>
+            Inspect client
+          </button>
+        )
+      }
+    >
+      {children}
+      <ul class="legend map-legend" aria-label="Legend">
+        {MAP_LEGEND.map(([kind, label]) => (
+          <li key={label} class={kind}>
+            <span class="shape" />
+            {label}
+          </li>
+        ))}
+      </ul>
+    </Card>
+  );
+}
+
+function DemoMap({ cluster, demo }: { readonly cluster: Cluster; readonly demo: Demo }): VNode {
+  const badges = cluster.info.pops.map(({ name: pop }): PopBadge => {
+    const allowed = demo.requests.filter((request) => request.pop === pop && request.isAllowed).length;
+    const { owner, claimedAt = [], blockedAt = [] } = demo.clientState ?? {};
+    return {
+      pop,
+      weight: allowed,
+      count: String(allowed),
+      label: `${pluralize(allowed, "request")} allowed`,
+      isOwner: owner === pop,
+      isForwarding: claimedAt.includes(pop),
+      isBlocking: blockedAt.includes(pop),
+    };
+  });
+
+  return <WorldMap badges={badges} arcs={buildForwardArcs(badges)} />;
+}
+
+const DecisionsCard = ({ demo }: { readonly demo: Demo | undefined }): VNode => (
+  <Card title="Decisions" hint="As reported in the cluster’s responses">
+    {demo?.requests.length ? (
+      <Table
+        id="demo-requests"
+        label="Requests of the demo"
+        columns={REQUEST_COLUMNS}
+        rows={demo.requests.map((request, index) => ({ ...request, number: index + 1 }))}
+        getKey={({ number }) => String(number)}
+      />
+    ) : (
+      <Empty title="No requests yet">Start the demo to see how each request is decided.</Empty>
+    )}
+  </Card>
+);
 
 const REQUEST_COLUMNS: readonly Column<DemoRequest & { readonly number: number }>[] = [
   { name: "No.", class: "number", render: ({ number }) => number },
@@ -142,19 +172,14 @@ const REQUEST_COLUMNS: readonly Column<DemoRequest & { readonly number: number }
   },
 ];
 
-interface StepsProps {
-  readonly cluster: Cluster;
-  readonly rule: DemoRule;
-  readonly demo: Demo | undefined;
-  onStart(demo: Demo): void;
-}
-
-function Steps({ cluster, rule, demo, onStart }: StepsProps): VNode {
-  const { store } = useDashboard();
-  const task = useTask();
+function describeSteps(
+  cluster: Cluster,
+  rule: DemoRule,
+): readonly (readonly [title: string, text: string])[] {
   const [first, second] = cluster.info.pops.map(({ name }) => name);
   const [atFirst, atSecond] = getLocalCounts(rule);
-  const steps = [
+
+  return [
     [
       "POPs count locally",
       `The client sends ${pluralize(atFirst, "request")} to ${first} and ${atSecond} to ${second}. Both POPs stay below the threshold of ${rule.threshold}, so no request waits.`,
@@ -168,8 +193,22 @@ function Steps({ cluster, rule, demo, onStart }: StepsProps): VNode {
       `The owner now approves every request, directly or in advance through a lease. After ${rule.limit} in total, the owner tells all POPs to reject the client.`,
     ],
   ];
+}
+
+interface StepsProps {
+  readonly cluster: Cluster;
+  readonly rule: DemoRule;
+  readonly demo: Demo | undefined;
+  onStart(demo: Demo): void;
+}
+
+function Steps({ cluster, rule, demo, onStart }: StepsProps): VNode {
+  const { store } = useDashboard();
+  const task = useTask();
+  const steps = describeSteps(cluster, rule);
   const done = demo?.results.length ?? 0;
   const isOver = done === steps.length || task.error !== undefined;
+
   const run = (): void =>
     task.run(() => {
       if (demo !== undefined && !isOver) {
@@ -180,14 +219,11 @@ function Steps({ cluster, rule, demo, onStart }: StepsProps): VNode {
       onStart(started);
       return started.runStep();
     });
+
   const quota = formatQuota({ ...rule, algorithm: "sliding-window" });
-  const label = task.isRunning
-    ? "Sending…"
-    : demo === undefined
-      ? "Start the demo"
-      : isOver
-        ? "Start again"
-        : `Run step ${done + 1}`;
+  const nextLabel = isOver ? "Start again" : `Run step ${done + 1}`;
+  const label = demo === undefined ? "Start the demo" : nextLabel;
+
   return (
     <Card
       id="demo"
@@ -195,7 +231,7 @@ function Steps({ cluster, rule, demo, onStart }: StepsProps): VNode {
       hint={`This cluster simulates ${cluster.info.pops.length} Cloudflare locations (POPs). The limit is ${quota} for each IP address, across all POPs together.`}
       actions={
         <button type="button" class="primary" aria-disabled={task.isRunning} onClick={run}>
-          {label}
+          {task.isRunning ? "Sending…" : label}
         </button>
       }
     >

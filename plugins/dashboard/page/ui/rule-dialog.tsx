@@ -10,7 +10,7 @@ import { formatCount, pluralize } from "../format.ts";
 import { formatAuthor, formatQuota, formatTimeOfDay } from "../phrases.ts";
 import { getRuleKey } from "../stream/state.ts";
 import { DURATIONS, ErrorText, handleSubmit, OperatorField, Select } from "./common.tsx";
-import { useDashboard, useTask } from "./context.ts";
+import { type Dashboard, useDashboard, useTask } from "./context.ts";
 
 /** A rule with all its plans, or one plan. */
 interface RuleOrPlan {
@@ -58,7 +58,46 @@ export function describeRuleChange(
     blockForMs !== undefined && `bans rejected clients for ${formatDuration(blockForMs)}`,
     mode !== undefined && (mode === "off" ? "is off" : "is in shadow mode"),
   ].filter(Boolean);
+
   return `${formatTarget(change)} ${effects.join(" and ")} until ${formatTimeOfDay(until, now)}, set by ${formatAuthor(change)}`;
+}
+
+interface Fields {
+  /** An index into the list of rules and plans. */
+  readonly target: number;
+  readonly kind: ChangeKind;
+  readonly limit: string;
+  readonly banLength: string;
+  readonly seconds: number;
+}
+
+/** Returns each rule, followed by its plans. */
+function listTargets({ store, model }: Dashboard): readonly RuleOrPlan[] {
+  const { deployed } = store.state;
+  return [...model.rules.keys()].flatMap((rule) => [
+    { rule },
+    ...deployed.flatMap(({ name, plan }) => (name === rule && plan !== undefined ? { rule, plan } : [])),
+  ]);
+}
+
+function getInitialFields(request: RuleDialogRequest, targets: readonly RuleOrPlan[]): Fields {
+  const index = targets.findIndex(({ rule, plan }) => rule === request.rule && plan === request.plan);
+  return { target: Math.max(0, index), kind: request.kind, limit: "", banLength: "", seconds: 3_600 };
+}
+
+/** Returns the change in the form that the API expects. */
+function toChange({ kind, limit, banLength, seconds }: Fields): Parameters<typeof changeRule>[2] {
+  if (kind === "end") {
+    return { seconds: 0 };
+  }
+  if (kind !== "limit") {
+    return { seconds, mode: kind };
+  }
+  return {
+    seconds,
+    ...(limit !== "" && { limit: Number(limit) }),
+    ...(banLength !== "" && { block_for: banLength }),
+  };
 }
 
 export function RuleDialog({
@@ -68,46 +107,27 @@ export function RuleDialog({
   readonly request: RuleDialogRequest;
   onClose(): void;
 }): VNode {
-  const { store, model } = useDashboard();
-  const { deployed } = store.state;
-  const targets: readonly RuleOrPlan[] = [...model.rules.keys()].flatMap((rule) => [
-    { rule },
-    ...deployed.flatMap(({ name, plan }) => (name === rule && plan !== undefined ? { rule, plan } : [])),
-  ]);
-  const [fields, setFields] = useState({
-    target: Math.max(
-      0,
-      targets.findIndex(({ rule, plan }) => rule === request.rule && plan === request.plan),
-    ),
-    kind: request.kind,
-    limit: "",
-    banLength: "",
-    seconds: 3_600,
-  });
+  const dashboard = useDashboard();
+  const { store } = dashboard;
+  const targets = listTargets(dashboard);
+
+  const [fields, setFields] = useState(getInitialFields(request, targets));
   /** The API's warning. Sending its `confirm` value shows that the operator has seen it. */
   const [warning, setWarning] = useState<UnconfirmedRuleChange | undefined>(undefined);
-  const edit = (change: Partial<typeof fields>): void => {
+  const edit = (change: Partial<Fields>): void => {
     setFields((before) => ({ ...before, ...change }));
     setWarning(undefined);
   };
+
   const task = useTask();
   const dialog = useRef<HTMLDialogElement>(null);
   useLayoutEffect(() => dialog.current?.showModal(), []);
 
-  const { kind, limit, banLength, seconds } = fields;
   const target = targets[fields.target] ?? { rule: "" };
-  const isTarget = (name: string, plan: string | undefined): boolean =>
-    name === target.rule && (target.plan === undefined || plan === target.plan);
-  const describe = (change: AttributedRuleChange): string => describeRuleChange(change, deployed, model.now);
+  const isRevert = fields.kind === "end";
   const submit = async (): Promise<void> => {
-    const terms = {
-      ...(limit !== "" && { limit: Number(limit) }),
-      ...(banLength !== "" && { block_for: banLength }),
-    };
-    const change =
-      kind === "end" ? { seconds: 0 } : kind === "limit" ? { seconds, ...terms } : { seconds, mode: kind };
     const body = {
-      ...change,
+      ...toChange(fields),
       plan: target.plan,
       who: store.operator.trim() || undefined,
       confirm: warning?.confirm,
@@ -117,80 +137,29 @@ export function RuleDialog({
     if (unconfirmed !== undefined) {
       return;
     }
+
     dialog.current?.close();
     store.update({
-      notice: { text: `${kind === "end" ? "Reverted" : "Changed"} ${formatTarget(target)} for all clients.` },
+      notice: { text: `${isRevert ? "Reverted" : "Changed"} ${formatTarget(target)} for all clients.` },
     });
   };
-  const limits = deployed
-    .filter(({ name, plan }) => isTarget(name, plan))
-    .map((rule) => `${formatQuota(rule)}${rule.plan === undefined ? "" : ` (${formatKey(rule.plan)})`}`);
-  const submitLabel = kind === "end" ? "Revert" : "Apply";
+
+  const verb = isRevert ? "Revert" : "Apply";
+  const submitLabel = warning ? `${verb} anyway` : verb;
   return (
     <dialog ref={dialog} aria-labelledby="rule-dialog-title" onClose={onClose}>
       <form class="form" onSubmit={handleSubmit(() => task.run(submit))}>
         <h2 id="rule-dialog-title">Change a rule for all clients</h2>
-        <p class="hint">
-          Deployed: {limits.join(", ")}.
-          {model.ruleChanges
-            .filter(({ rule, plan }) => isTarget(rule, plan))
-            .map((change) => ` Now ${describe(change)}.`)}
-        </p>
-        {/* A warning refers to the values as they were sent. */}
+        <CurrentLimits target={target} />
+        {/* The inputs are disabled while the change is sent, because a warning refers to the values as they were sent. */}
         <fieldset class="form" disabled={task.isRunning}>
-          <Select
-            label="Rule"
-            value={fields.target}
-            options={targets.map((entry, index) => [index, formatTarget(entry)])}
-            onChange={(index) => edit({ target: index })}
-          />
-          <Select label="Change" value={kind} options={KINDS} onChange={(value) => edit({ kind: value })} />
-          {kind === "limit" && (
-            <div class="fields">
-              <label class="field">
-                New limit
-                <input
-                  type="number"
-                  min={0}
-                  max={LIMIT_MAX}
-                  required={banLength === ""}
-                  value={limit}
-                  onInput={({ currentTarget }) => edit({ limit: currentTarget.value })}
-                />
-              </label>
-              <Select
-                label="Ban rejected clients for"
-                value={banLength}
-                options={BAN_LENGTHS}
-                onChange={(value) => edit({ banLength: value })}
-              />
-            </div>
-          )}
-          <div class="fields">
-            {kind !== "end" && (
-              <Select
-                label="Duration"
-                value={seconds}
-                options={DURATIONS.slice(1)}
-                onChange={(value) => edit({ seconds: value })}
-              />
-            )}
-            <OperatorField />
-          </div>
+          <ChangeInputs fields={fields} targets={targets} edit={edit} />
         </fieldset>
-        <div role="status">
-          {warning && (
-            <p class="callout warning">
-              {warning.clients > 0 &&
-                `At least ${pluralize(warning.clients, "client")} would be rejected immediately. `}
-              {warning.changes.map((change) => `This replaces a change: ${describe(change)}. `)}
-            </p>
-          )}
-        </div>
+        <div role="status">{warning && <ChangeWarning warning={warning} />}</div>
         <ErrorText text={task.error} />
         <div class="actions">
           <button type="submit" class="primary" aria-disabled={task.isRunning}>
-            {task.isRunning ? "Applying…" : warning ? `${submitLabel} anyway` : submitLabel}
+            {task.isRunning ? "Applying…" : submitLabel}
           </button>
           <button type="button" onClick={() => dialog.current?.close()}>
             Cancel
@@ -198,5 +167,93 @@ export function RuleDialog({
         </div>
       </form>
     </dialog>
+  );
+}
+
+/** The deployed limits of a rule or a plan, and its temporary changes. */
+function CurrentLimits({ target }: { readonly target: RuleOrPlan }): VNode {
+  const { store, model } = useDashboard();
+  const { deployed } = store.state;
+
+  const isTarget = (name: string, plan: string | undefined): boolean =>
+    name === target.rule && (target.plan === undefined || plan === target.plan);
+  const limits = deployed
+    .filter(({ name, plan }) => isTarget(name, plan))
+    .map((rule) => `${formatQuota(rule)}${rule.plan === undefined ? "" : ` (${formatKey(rule.plan)})`}`);
+  const changes = model.ruleChanges.filter(({ rule, plan }) => isTarget(rule, plan));
+
+  return (
+    <p class="hint">
+      Deployed: {limits.join(", ")}.
+      {changes.map((change) => ` Now ${describeRuleChange(change, deployed, model.now)}.`)}
+    </p>
+  );
+}
+
+interface ChangeInputsProps {
+  readonly fields: Fields;
+  readonly targets: readonly RuleOrPlan[];
+  edit(change: Partial<Fields>): void;
+}
+
+function ChangeInputs({ fields, targets, edit }: ChangeInputsProps): VNode {
+  const { kind, limit, banLength, seconds } = fields;
+
+  return (
+    <>
+      <Select
+        label="Rule"
+        value={fields.target}
+        options={targets.map((entry, index) => [index, formatTarget(entry)])}
+        onChange={(index) => edit({ target: index })}
+      />
+      <Select label="Change" value={kind} options={KINDS} onChange={(value) => edit({ kind: value })} />
+      {kind === "limit" && (
+        <div class="fields">
+          <label class="field">
+            New limit
+            <input
+              type="number"
+              min={0}
+              max={LIMIT_MAX}
+              required={banLength === ""}
+              value={limit}
+              onInput={({ currentTarget }) => edit({ limit: currentTarget.value })}
+            />
+          </label>
+          <Select
+            label="Ban rejected clients for"
+            value={banLength}
+            options={BAN_LENGTHS}
+            onChange={(value) => edit({ banLength: value })}
+          />
+        </div>
+      )}
+      <div class="fields">
+        {kind !== "end" && (
+          <Select
+            label="Duration"
+            value={seconds}
+            options={DURATIONS.slice(1)}
+            onChange={(value) => edit({ seconds: value })}
+          />
+        )}
+        <OperatorField />
+      </div>
+    </>
+  );
+}
+
+function ChangeWarning({ warning }: { readonly warning: UnconfirmedRuleChange }): VNode {
+  const { store, model } = useDashboard();
+  const describe = (change: AttributedRuleChange): string =>
+    describeRuleChange(change, store.state.deployed, model.now);
+
+  return (
+    <p class="callout warning">
+      {warning.clients > 0 &&
+        `At least ${pluralize(warning.clients, "client")} would be rejected immediately. `}
+      {warning.changes.map((change) => `This replaces a change: ${describe(change)}. `)}
+    </p>
   );
 }

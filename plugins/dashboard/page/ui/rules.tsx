@@ -9,7 +9,7 @@ import { formatSettings } from "../rules/rule-settings.ts";
 import { RULES_LOADED_MAX } from "../traffic/rule-traffic.ts";
 import { buildBars, RANGES, sumTraffic, type Traffic } from "../traffic/traffic.ts";
 import { Card, type Column, Empty, Meter, Pill, sortRows, Table, useSorting } from "./common.tsx";
-import { useDashboard } from "./context.ts";
+import { type Dashboard, useDashboard } from "./context.ts";
 import { describeRuleChange, formatTarget, RuleDialog, type RuleDialogRequest } from "./rule-dialog.tsx";
 
 /** The live range has no history by rule, so the table sums the current and the two previous minutes. */
@@ -31,16 +31,50 @@ function describeSettings(rule: LiveRule): string {
   return [threshold, formatSettings(rule)].filter(Boolean).join(" · ");
 }
 
-export function RulesCard(): VNode {
-  const { store, model } = useDashboard();
+const COLUMNS: readonly Column<RuleTableRow>[] = [
+  {
+    name: "Rule",
+    class: "grow",
+    getSortValue: ({ rule }) => rule.name,
+    render: ({ rule }) => <RuleName rule={rule} />,
+  },
+  {
+    name: "Limit",
+    render: renderLimit,
+  },
+  {
+    name: "Mode",
+    class: "wide",
+    render: renderMode,
+  },
+  {
+    name: "Requests",
+    class: "number wide",
+    getSortValue: ({ traffic }) => traffic?.requests,
+    render: ({ traffic }) => traffic && formatCount(traffic.requests),
+  },
+  {
+    name: "Rejected",
+    class: "number",
+    getSortValue: getRejectionRate,
+    render: renderRejectionRate,
+  },
+  {
+    name: "Limited",
+    class: "number wide",
+    getSortValue: ({ limited }) => limited,
+    render: ({ limited }) => formatCount(limited),
+  },
+];
+
+function buildRows({ store, model }: Dashboard): readonly RuleTableRow[] {
   const { state, past, ui } = store;
-  const [sorting, setSorting] = useSorting();
-  const [dialog, setDialog] = useState<RuleDialogRequest | undefined>(undefined);
   const range = ui.range === "2m" ? RECENT_MINUTES : RANGES[ui.range];
   const rules = [...model.rules.values()].filter(
     ({ name }) => ui.ruleFilter === undefined || name === ui.ruleFilter,
   );
-  const rows = rules.map((rule): RuleTableRow => {
+
+  return rules.map((rule): RuleTableRow => {
     const history = store.getTraffic(rule.name);
     const bars = history && buildBars(history, range, model.now);
     return {
@@ -51,127 +85,42 @@ export function RulesCard(): VNode {
       limited: model.shown.rules.find((entry) => entry.rule === rule.name)?.clients ?? 0,
     };
   });
-  const columns: readonly Column<RuleTableRow>[] = [
-    {
-      name: "Rule",
-      class: "grow",
-      getSortValue: ({ rule }) => rule.name,
-      render: ({ rule }) => (
-        <button
-          type="button"
-          class="link strong"
-          title={rule.guarantee}
-          onClick={() => store.update({ ruleFilter: rule.name })}
-        >
-          {rule.name}
-        </button>
-      ),
-    },
-    {
-      name: "Limit",
-      render: ({ rule, plans }) => (
-        <span
-          title={
-            plans.map((plan) => `${formatKey(plan.plan ?? "")}: ${formatQuota(plan)}`).join("\n") || undefined
-          }
-        >
-          {formatQuota(rule)}
-          {plans.length > 0 && (
-            <span class="dim wide"> · {plans.length === 1 ? "1 plan" : `${plans.length} plans`}</span>
-          )}
-        </span>
-      ),
-    },
-    {
-      name: "Mode",
-      class: "wide",
-      render: ({ rule, changes }) =>
-        changes.some(({ mode, plan }) => mode === "off" && plan === undefined) ? (
-          <Pill tone="warning">Off</Pill>
-        ) : rule.mode === "shadow" ? (
-          <Pill tone="accent">Shadow</Pill>
-        ) : (
-          <Pill tone="neutral">Enforce</Pill>
-        ),
-    },
-    {
-      name: "Requests",
-      class: "number wide",
-      getSortValue: ({ traffic }) => traffic?.requests,
-      render: ({ traffic }) => traffic && formatCount(traffic.requests),
-    },
-    {
-      name: "Rejected",
-      class: "number",
-      getSortValue: getRejectionRate,
-      render: (row) => {
-        const rate = getRejectionRate(row);
-        return rate === undefined ? undefined : (
-          <span class="usage" title={`${formatCount(row.traffic?.rejected ?? 0)} rejected`}>
-            <Meter fraction={rate} tone="danger" />
-            <span class="percent">{formatPercent(rate)}</span>
-          </span>
-        );
-      },
-    },
-    {
-      name: "Limited",
-      class: "number wide",
-      getSortValue: ({ limited }) => limited,
-      render: ({ limited }) => formatCount(limited),
-    },
-  ];
+}
+
+export function RulesCard(): VNode {
+  const dashboard = useDashboard();
+  const { state, ui } = dashboard.store;
+  const [sorting, setSorting] = useSorting();
+  const [dialog, setDialog] = useState<RuleDialogRequest | undefined>(undefined);
+
+  const rows = buildRows(dashboard);
   const changes = rows.flatMap((row) => row.changes);
   const changeButton = state.mayChange && rows.length > 0 && (
     <button type="button" onClick={() => setDialog({ kind: "limit", rule: ui.ruleFilter })}>
       Change a rule
     </button>
   );
+
   return (
     <Card title="Rules" actions={changeButton}>
-      {changes.length > 0 && (
-        <ul id="rule-changes" aria-label="Temporary changes">
-          {changes.map((change) => (
-            <li key={`${change.id} ${change.ruleVersion}`} class="callout warning">
-              <p>
-                <b>Temporary change:</b> {describeRuleChange(change, state.deployed, model.now)}.
-              </p>
-              {state.mayChange && (
-                <button
-                  type="button"
-                  aria-label={`Revert ${formatTarget(change)}`}
-                  onClick={() => setDialog({ kind: "end", rule: change.rule, plan: change.plan })}
-                >
-                  Revert
-                </button>
-              )}
-            </li>
-          ))}
-        </ul>
-      )}
+      {changes.length > 0 && <TemporaryChanges changes={changes} openDialog={setDialog} />}
       {rows.length > 0 ? (
         <Table
           id="rules"
           label="Rules"
-          columns={columns}
-          rows={sortRows(rows, columns, sorting)}
+          columns={COLUMNS}
+          rows={sortRows(rows, COLUMNS, sorting)}
           sorting={sorting}
           onSort={setSorting}
           getKey={({ rule }) => rule.name}
           getClass={(row) => (row.changes.length > 0 ? "is-changed" : undefined)}
         />
-      ) : state.beganAt === 0 ? (
-        <Empty title="Loading rules…" />
-      ) : ui.ruleFilter === undefined ? (
-        <Empty title="No rules">Add a rule to your limiter, and deploy the Worker.</Empty>
       ) : (
-        <Empty title={`There is no rule named ${ui.ruleFilter}`}>
-          Select “All rules” at the top of the page.
-        </Empty>
+        <NoRules />
       )}
-      {ui.ruleFilter !== undefined && rules[0] && (
+      {ui.ruleFilter !== undefined && rows[0] && (
         <p id="rule-settings" class="footnote">
-          Settings: {describeSettings(rules[0])}
+          Settings: {describeSettings(rows[0].rule)}
         </p>
       )}
       {rows.length > RULES_LOADED_MAX && (
@@ -181,5 +130,96 @@ export function RulesCard(): VNode {
       )}
       {dialog && <RuleDialog request={dialog} onClose={() => setDialog(undefined)} />}
     </Card>
+  );
+}
+
+interface TemporaryChangesProps {
+  readonly changes: readonly AttributedRuleChange[];
+  openDialog(request: RuleDialogRequest): void;
+}
+
+function TemporaryChanges({ changes, openDialog }: TemporaryChangesProps): VNode {
+  const { store, model } = useDashboard();
+  const { state } = store;
+
+  return (
+    <ul id="rule-changes" aria-label="Temporary changes">
+      {changes.map((change) => (
+        <li key={`${change.id} ${change.ruleVersion}`} class="callout warning">
+          <p>
+            <b>Temporary change:</b> {describeRuleChange(change, state.deployed, model.now)}.
+          </p>
+          {state.mayChange && (
+            <button
+              type="button"
+              aria-label={`Revert ${formatTarget(change)}`}
+              onClick={() => openDialog({ kind: "end", rule: change.rule, plan: change.plan })}
+            >
+              Revert
+            </button>
+          )}
+        </li>
+      ))}
+    </ul>
+  );
+}
+
+function NoRules(): VNode {
+  const { state, ui } = useDashboard().store;
+
+  if (state.beganAt === 0) {
+    return <Empty title="Loading rules…" />;
+  }
+  if (ui.ruleFilter === undefined) {
+    return <Empty title="No rules">Add a rule to your limiter, and deploy the Worker.</Empty>;
+  }
+  return (
+    <Empty title={`There is no rule named ${ui.ruleFilter}`}>
+      Select “All rules” at the top of the page.
+    </Empty>
+  );
+}
+
+function RuleName({ rule }: { readonly rule: LiveRule }): VNode {
+  const { store } = useDashboard();
+  return (
+    <button
+      type="button"
+      class="link strong"
+      title={rule.guarantee}
+      onClick={() => store.update({ ruleFilter: rule.name })}
+    >
+      {rule.name}
+    </button>
+  );
+}
+
+function renderLimit({ rule, plans }: RuleTableRow): VNode {
+  const planLimits = plans.map((plan) => `${formatKey(plan.plan ?? "")}: ${formatQuota(plan)}`);
+  return (
+    <span title={planLimits.join("\n") || undefined}>
+      {formatQuota(rule)}
+      {plans.length > 0 && (
+        <span class="dim wide"> · {plans.length === 1 ? "1 plan" : `${plans.length} plans`}</span>
+      )}
+    </span>
+  );
+}
+
+function renderMode({ rule, changes }: RuleTableRow): VNode {
+  const isOff = changes.some(({ mode, plan }) => mode === "off" && plan === undefined);
+  if (isOff) {
+    return <Pill tone="warning">Off</Pill>;
+  }
+  return rule.mode === "shadow" ? <Pill tone="accent">Shadow</Pill> : <Pill tone="neutral">Enforce</Pill>;
+}
+
+function renderRejectionRate(row: RuleTableRow): VNode | undefined {
+  const rate = getRejectionRate(row);
+  return rate === undefined ? undefined : (
+    <span class="usage" title={`${formatCount(row.traffic?.rejected ?? 0)} rejected`}>
+      <Meter fraction={rate} tone="danger" />
+      <span class="percent">{formatPercent(rate)}</span>
+    </span>
   );
 }
