@@ -34,6 +34,12 @@ export const REPORT_INTERVAL_MAX: DurationMs = durationMs(28_000);
 export const REPORT_INTERVAL_QUIET: DurationMs = durationMs(900_000);
 export const REPORTS_PROMPT = 3;
 
+/**
+ * A report is repeated at this interval until its receipt arrives. A hub that is over its budget of rows has the report only in
+ * memory, and would lose it by hibernating after 10 s without a message.
+ */
+export const REPORT_REPEAT_INTERVAL: DurationMs = durationMs(8_000);
+
 /** An isolate reports promptly for this long after an operator has used the dashboard or the API. */
 const OBSERVED_FOR: DurationMs = durationMs(900_000);
 
@@ -106,7 +112,7 @@ export class Reporter {
       return durationMs(0);
     }
     if (!hasChanges) {
-      return undefined;
+      return this.#inFlight === undefined ? undefined : REPORT_REPEAT_INTERVAL;
     }
     if (requests >= REPORT_BUSY_REQUESTS) {
       return REPORT_INTERVAL_MIN;

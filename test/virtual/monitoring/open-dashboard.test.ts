@@ -110,3 +110,18 @@ it("a hub keeps the last report of an isolate that never returns", async () => {
   await site.advance(10 * SECOND);
   expect(readTotals()).toEqual([8, 8, 0]);
 });
+
+it("a hub keeps the reports of a short visit, and the dashboard counts each request once", async () => {
+  const { site, page, readTotals } = await start({ start: "2027-01-05T00:00:40Z" });
+  void page.readStream();
+  await site.advance(5 * SECOND);
+  // The reports exceed the hub's burst of rows, and the next request arrives in another minute.
+  const isolate = site.startIsolate("CDG");
+  for (let sent = 0; sent < 8; sent += 1) {
+    await Promise.all([isolate.fetch("/api/items"), site.advance(SECOND)]);
+  }
+  await site.advance(MINUTE);
+  await isolate.fetch("/login");
+  await site.advance(5 * SECOND);
+  expect(readTotals()).toEqual([9, 8, 1]);
+});

@@ -17,6 +17,7 @@ import {
   REPORT_IDLE_MAX,
   REPORT_INTERVAL_MAX,
   REPORT_INTERVAL_MIN,
+  REPORT_REPEAT_INTERVAL,
   Reporter,
 } from "../../../../../plugins/metrics/logic/reporter.ts";
 import {
@@ -184,7 +185,7 @@ describe("an isolate's reports", () => {
     expect([readMessage(again).seq, readMessage(again).unlimited]).toEqual([2, 1]);
     // No report with this sequence number was sent.
     reporter.onReply({ source: "x.1", seq: 3 });
-    expect(reporter.getInterval(at(90_000))).toBeUndefined();
+    expect(reporter.getInterval(at(90_000))).toBe(REPORT_REPEAT_INTERVAL);
     reporter.markLost();
     expect(reporter.getInterval(at(90_000))).toBe(REPORT_INTERVAL_MAX);
     // A receipt may arrive twice.
