@@ -135,6 +135,7 @@ export function handleLeaseRequest(
 
   // Only a new lease request states the account's limit. A late copy would bring back a limit that has been replaced.
   const isChanged = applyRequestLimit(account, request, now);
+  // The isolate's ceiling according to the owner's record, before the report is applied.
   const credit = previous === undefined ? request.spent : previous.spent + getHeldCost(previous);
   const isUsageChanged = applyUsageReport(account, request, previous, now);
   enqueue(account, request, call, after(now, request.patienceMs));
@@ -253,11 +254,12 @@ export function servePending(account: Account, now: EpochMs, options: ServePendi
     (limit) => createQuotaProbe(limit === undefined ? account : viewAccount(account, limit, now), now),
     now,
   );
-  // The isolates that need quota which others hold. An empty string stands for the account itself.
+  // The isolates that need quota which others hold. An empty string stands for the account itself, here for its queue.
   const revokeFor = new Set<string>(needsRevocation ? [""] : []);
   const setAsideBefore = listSetAside(account);
   const decided = decidePending(account, revokeFor, options.repeatSource, now);
-  // Quota that is no longer set aside needs a write. The row may hold it, and a restarted owner would count it as spent.
+  // Store the row if less quota is now set aside for a pending request. Otherwise a restarted owner could find the old
+  // amount in the row, and count it as spent.
   const isSetAsideFreed = setAsideBefore.some(({ record, cost }) => (record.granted?.cost ?? 0) < cost);
 
   // This scans hundreds of usage entries, so it is computed once for all messages of this step.
@@ -282,13 +284,15 @@ export function servePending(account: Account, now: EpochMs, options: ServePendi
     now,
     overLimitUntil,
   );
+  // Isolates also cache the over-limit time from a reply. Remember it, so that an earlier end is announced to them.
   if (decided.length > 0 && overLimitUntil > account.announced.sentOverLimitUntil) {
     account.announced = { ...account.announced, sentOverLimitUntil: overLimitUntil };
   }
 
   const isGranted = decided.some(({ grant }) => grant !== undefined && grant.granted + grant.leased > 0);
   const isChanged = isGranted || isBanned || isSetAsideFreed || tickets.length > 0;
-  // A rejection that changes nothing is sent in the stored epoch, as a survey is. It then needs no write.
+  // Loading an account starts a new epoch, which has to be stored before a reply states it. A rejection that changes
+  // nothing avoids that write by stating the stored epoch, as a survey does (`commands/survey.ts`).
   const isOnlyRejection = isDenied && !isChanged && announcement === undefined;
   const keepsEpoch = isOnlyRejection && mayReplyInStoredEpoch(account, decided);
   const replies = buildReplies(account, decided, keepsEpoch, overLimitUntil, now);
@@ -322,6 +326,7 @@ function revokeLeases(
   if (overLimitUntil > now && hasUnannouncedOvershoot(account, now)) {
     revokeFor.add("");
   }
+  // Credits pay for usage while an isolate still holds a lease, whose quota has to be spent first.
   if (isSpendingCreditsEarly(account, now)) {
     revokeFor.add("");
   }
@@ -426,8 +431,9 @@ const isPlainRejection = ({ pending: { request }, grant }: DecidedRequest, store
 const FREQUENT_WINDOW_MAX = 5_000;
 
 /**
- * Whether the client was rejected within the last window, and that window is very short. A lease would soon be revoked
- * through all hubs, in every window. An owner under high load needs leases anyway.
+ * True if the client gets no lease, because its window is very short and it was rejected within the last one. Such a
+ * lease would soon be revoked through all hubs, in every window. An owner under high load needs leases, and still
+ * grants them.
  */
 const isAtShortLimit = ({ policy: { grid }, deniedAt, isBusy }: Account, now: EpochMs): boolean =>
   grid.lengthMs <= FREQUENT_WINDOW_MAX && after(deniedAt, grid.lengthMs) > now && !isBusy;
@@ -457,9 +463,9 @@ function decidePending(
     }
 
     const priorGrant = request.source === repeatSource ? getPriorGrant(record, reserved) : undefined;
+    const keptOpen = Math.min(reserved, request.keptOpen ?? 0);
     // A request that has no reply yet, or was told to retry, is evaluated from scratch: its isolate knows of
     // no earlier grant.
-    const keptOpen = Math.min(reserved, request.keptOpen ?? 0);
     if (priorGrant === undefined) {
       record.granted = toGrantedCost(now, reserved, keptOpen);
     }
@@ -512,7 +518,7 @@ function decidePending(
       if (decision.leased > 0) {
         record.leaseLimit = getLimitValue(view);
       }
-      // Only a new lease is sure to be stored, so only that may last longer.
+      // Allow the longer lifetime of `leaseMax` only with a new lease, because only then is the row sure to be stored.
       record.until = getLeaseExpiry(policy, now, request.leaseMax !== undefined && decision.leased > 0);
     }
 

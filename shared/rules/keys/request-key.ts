@@ -69,7 +69,7 @@ export interface CountedRequest extends KeyAndCost {
   isSkipped(ruleIndex: number): boolean;
   /** Returns the key in readable form. */
   getKeyText(ruleIndex: number): string;
-  /** Returns `undefined` if the rule can tell the request's key, or if code has supplied it. */
+  /** Returns `undefined` if the request's key is unambiguous, or if the application's code has supplied it. */
   findAmbiguity(ruleIndex: number): KeyAmbiguity | undefined;
 }
 
@@ -81,8 +81,11 @@ export interface KeyAmbiguity {
 }
 
 /**
- * What a rule does with a request. It leaves an `exempt` one alone. It does not count a `skipped` one either, but
- * rejects it while its network is banned.
+ * What a rule does with a request:
+ * - `counted`: the client's counter decides.
+ * - `exempt`: the client is on an allow list, so the rule neither counts nor rejects the request.
+ * - `skipped`: the key is missing under `missing = "skip"`. The request is not counted, but a network ban rejects it.
+ * - `refused`: the client is on a deny list, or the key is missing under `missing = "deny"`. The request is rejected.
  */
 export type Treatment = "counted" | "exempt" | "skipped" | "refused";
 
@@ -198,14 +201,14 @@ export class KeyExtractor {
       return true;
     }
 
-    // Customers can buy quota in fixed windows, so the preflight is free there. An IP address is no customer, unless
-    // all of its quota has to be bought.
+    // A preflight must not use up purchased credits, which exist only in fixed windows. A key with an IP address is
+    // assumed to have no credits, unless the limit is 0 and all of its quota has to be bought.
     return (
       ALGORITHMS[algorithm].hasFixedWindows && (rule.limit === 0 || parts.every(({ kind }) => kind !== "ip"))
     );
   }
 
-  /** Notes in `attributes` if the request has a header of the key that no preflight has. */
+  /** Sets `attributes.hasCredentials` if the key uses a header that this request has, but a real preflight never does. */
   detectCredentials(attributes: RequestAttributes): void {
     attributes.hasCredentials ||= this.parts.some(
       (part) => part.kind === "header" && !isKnownHeader(part.name) && attributes.header(part.name),
@@ -234,7 +237,10 @@ export class KeyExtractor {
     return this.rule.missing === "skip" && this.isMissingPart(attributes);
   }
 
-  /** Returns a part that refuses the request, or else one that makes it count by IP address. */
+  /**
+   * Finds a part of the key for which the request has several values. A part that causes a refusal takes precedence over
+   * one that makes the request count by IP address.
+   */
   findAmbiguity(attributes: RequestAttributes): KeyAmbiguity | undefined {
     if (this.isPlain) {
       return undefined;
