@@ -3,7 +3,7 @@
 import type { Decision } from "../../shared/isolate/decision.ts";
 import { rejectIfFailsClosed } from "../../shared/isolate/request-decider.ts";
 import { Limiter } from "./limiter.ts";
-import type { PendingRequest } from "./pipeline.ts";
+import type { RequestToDecide } from "./pipeline.ts";
 
 /**
  * It matches requests as usual, but counts nothing, because it cannot hash keys as the other isolates do. It rejects a
@@ -12,7 +12,7 @@ import type { PendingRequest } from "./pipeline.ts";
 export class SuspendedLimiter extends Limiter {
   override keepHubConnected(): void {}
 
-  protected override runPipeline({ set, arrivedAt }: PendingRequest): Decision | undefined {
+  protected override runPipeline({ set, arrivedAt }: RequestToDecide): Decision | undefined {
     return rejectIfFailsClosed(set, arrivedAt);
   }
 }
