@@ -107,7 +107,10 @@ export async function verifyPassword(email: string, password: string): Promise<U
 /** With these modules, the routes build before `init`. */
 const PLACEHOLDERS = {
   limiter: `const allow = async (...args: unknown[]) => ({ success: args.length > 0 });
-const attempt = async (...args: unknown[]) => ({ value: args[0], rejection: args[1] });
+const attempt = async (keys: object, work: () => unknown, options: { failed(value: unknown): boolean }) => ({
+  value: await work(),
+  rejection: options.failed(keys),
+});
 export const limiter = { limit: allow, peek: allow, block: allow, attempt };
 `,
   users: VERIFY_PASSWORD,
@@ -266,8 +269,10 @@ function observeWorker(folder: string, project: LoginProject): void {
 }
 
 async function checkInWorkerd(folder: string, project: LoginProject): Promise<void> {
-  const { isPages, check, hasMiddleware } = project;
-  const commands = isPages ? [START_LIMITER, "npx wrangler pages dev"] : ["npx wrangler dev"];
+  const { isPages, main, check, hasMiddleware } = project;
+  // Vite has made a production build of the limiter, which reports a missing secret.
+  const secret = main === undefined ? "" : ` --var KEY_SECRET:${crypto.randomUUID()}`;
+  const commands = isPages ? [START_LIMITER, "npx wrangler pages dev"] : [`npx wrangler dev${secret}`];
   const site = new LoginSite();
   const output = await withServers(folder, commands, async (url) => {
     if (isWrapped(project)) {
