@@ -50,8 +50,11 @@ const listFields = (value: unknown, path = ""): readonly string[] =>
 
 /** The routes that each release does not have. */
 const NEW_ROUTES = [
-  [RELEASE_0_1, /^\/v1\/(top-up|set-count|refund|blocks|overrides|import|prune|unban|credits)$/],
-  [RELEASE_0_2, /^\/v1\/(unban|credits)$/],
+  [
+    RELEASE_0_1,
+    /^\/v1\/(top-up|set-count|refund|blocks|overrides|import|prune|unban|credits|previous-hashes)$/,
+  ],
+  [RELEASE_0_2, /^\/v1\/(unban|credits|previous-hashes)$/],
 ] as const;
 
 describe.skipIf(latest === "the current HTTP API")("today's API", () => {
