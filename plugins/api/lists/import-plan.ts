@@ -159,7 +159,7 @@ function planSiteBan(
   const handle = importer.rules.handles[0] as RuleHandle;
   const key = entry.key ?? entry.network ?? "";
   const target = resolveSiteTarget(importer, key, order);
-  // An address is hashed anew, so only a key that is a hash depends on the secret.
+  // An address is hashed again, so only a key that is a hash depends on the secret.
   const isHash = isHashedSiteVersion(target.ruleVersion) && parseAddress(key) === undefined;
   if (isHash && entry.hashId && entry.hashId !== handle.limiter.siteBans.hashId) {
     throw new BadRequest("the entry's address was hashed with another KEY_SECRET");
