@@ -23,7 +23,7 @@ import { withProgress } from "../terminal/progress.ts";
 import { fail, parseOptions } from "../terminal/run.ts";
 import { requireArgument } from "./arguments.ts";
 import { describeKeyless, type ExportedEntry, fillKeys, readKeysFile } from "./fill-keys.ts";
-import { formatRows, formatTime, timeSchema } from "./format.ts";
+import { formatRows, formatTime, isHash, timeSchema } from "./format.ts";
 import { buildListNotes } from "./list-notes.ts";
 
 export const LIST_OPTIONS = {
@@ -90,7 +90,7 @@ async function fetchCredits(values: ListValues, onPage: OnPage): Promise<readonl
 export async function listEntries(list: ListName, values: ListValues): Promise<void> {
   const entries = await fetchAll(list, values);
   const state = values.inactive ? "inactive" : "in force";
-  const hasHashes = entries.some(({ label }) => label === null);
+  const hasHashes = entries.some(({ label }) => label === null || isHash(label));
   const notes = values.json ? [] : await buildListNotes(values, entries, hasHashes);
   print(values, { [list]: entries }, () =>
     entries.length === 0

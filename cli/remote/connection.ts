@@ -124,7 +124,10 @@ function readUrl(option: string | undefined): string {
 /** There is no option for the token, because every user of the machine can see a command line. */
 function readToken(): string {
   const token =
-    process.env.ONECOUNT_TOKEN?.trim() || fail("set ONECOUNT_TOKEN to a token of the Worker's HTTP API");
+    process.env.ONECOUNT_TOKEN?.trim() ||
+    fail(
+      "set ONECOUNT_TOKEN to the Worker's ADMIN_TOKEN, or to its VIEW_TOKEN for a command that only reads",
+    );
   // `fetch` would print an invalid header value in its error.
   if (!/^[ -~]+$/.test(token)) {
     fail("ONECOUNT_TOKEN: expected printable ASCII characters on one line");

@@ -79,7 +79,7 @@ export function describeBans(
     networks[0] &&
       `the ${subject} is in the banned ${noun} ${networks.join(", ")}. To let it in, unban the ${noun}, or add it to the rule's allow list`,
     siteWide[0] &&
-      `the ${subject} has the site-wide ban ${siteWide.join(", ")}. To let it in, unban that key under the rule "*"`,
+      `the ${subject} has the site-wide ban ${siteWide.join(", ")}. To let it in, unban that key under the rule "*", or with --all-rules in the CLI`,
   ]
     .filter(Boolean)
     .join(". Also, ");

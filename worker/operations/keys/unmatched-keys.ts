@@ -72,7 +72,7 @@ function findDoubt({ caller }: Scope, candidates: Candidates, operation: Operati
   }
   if (!countsRequests || handle.hasKeyFunction) {
     return isAddress || needsUsage
-      ? `If ${countsRequests ? "the key function returns" : "your code passes"} another key, such as a user id or a list, use that key${isAddress && operation === "block" ? ", or ban the address as a network" : ""}`
+      ? `If ${countsRequests ? "the key function returns" : "your code passes"} another key, such as a user id or a list, use that key${isAddress && operation === "block" ? ", or ban the address as a network" : ""}. Otherwise you can ignore this warning`
       : undefined;
   }
   const isCustom = counters.every((text) => text.startsWith(CUSTOM_PREFIX));

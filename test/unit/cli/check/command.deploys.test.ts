@@ -56,6 +56,23 @@ it.each([
   expect(stdout.split("\n")[1]).toBe(`home: all methods on /, ${description}`);
 });
 
+it.each([
+  ["failures", "only failed attempts"],
+  ["successes", "only successful attempts"],
+])(
+  "the output describes count = %s by the outcome if only attempt applies the rule",
+  (count, description) => {
+    const code = `import { createLimiter } from "onecount";
+export { KeyOwner } from "onecount";
+const limiter = createLimiter({ rules: { login: { match: false, limit: 5, window: "1h", count: "${count}" } } });
+export default { fetch: (request) => limiter.attempt({ login: request }, () => true, { failed: (ok) => !ok }) };
+`;
+    const files = { "wrangler.jsonc": { ...shop, vars: {} }, "src/index.ts": code };
+    expect(check(files).stdout).toContain(`worldwide, counting ${description}\n`);
+    expect(check(files, "--verbose").stdout).toContain(description);
+  },
+);
+
 describe("classes and bindings", () => {
   it.each<[string, object]>([
     ["declared by exports, with both classes", { ...shop, exports: { KeyOwner: owner, RegionHub: owner } }],
