@@ -7,7 +7,7 @@ import { addRuleIds } from "../../cli/ids/command.ts";
 import { init } from "../../cli/init/command.ts";
 import { KEY_HELP } from "../../cli/operate/clients.ts";
 import { OPERATOR_COMMANDS } from "../../cli/operate/commands.ts";
-import { formatCommonHelp, READ_TOKENS } from "../../cli/remote/connection.ts";
+import { formatCommonHelp, READ_TOKENS, WHO_HELP } from "../../cli/remote/connection.ts";
 import { createSecrets } from "../../cli/secrets/command.ts";
 import { replayLogs } from "../../cli/traffic/replay/command.ts";
 import { ROOT } from "../entries.ts";
@@ -24,10 +24,13 @@ const PROJECT_COMMANDS: Readonly<Record<string, Command>> = {
 };
 
 /** The page explains these parts once, before the commands for a running Worker. */
-const SHARED_PARTS: readonly string[] = [
+const SHARED_PARTS: readonly (string | RegExp)[] = [
   `${KEY_HELP}\n\n`,
+  `${WHO_HELP}\n`,
   formatCommonHelp("ADMIN_TOKEN"),
   formatCommonHelp(READ_TOKENS),
+  // A command may have no other options.
+  /Options:\s*$/,
 ];
 
 /** Calls the command in this process, because starting a process for each one would take half a minute. */
@@ -68,7 +71,10 @@ export async function buildCliSections(): Promise<Record<string, string>> {
     if (name === "block") {
       continue;
     }
-    const help = SHARED_PARTS.reduce((text, part) => text.replace(part, ""), await readHelp(name, command));
+    const help = SHARED_PARTS.reduce<string>(
+      (text, part) => text.replace(part, ""),
+      await readHelp(name, command),
+    );
     operatorSections.push(`### ${name}`, formatBlock(help));
   }
   return { ...sections, "operator commands": operatorSections.join("\n\n") };
