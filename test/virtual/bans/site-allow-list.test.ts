@@ -147,6 +147,19 @@ it("inspect says that an address is on a list", async () => {
   expect((await cli("inspect", "198.51.100.144")).stdout).not.toContain("is on the site-wide allow list");
 });
 
+it("inspect does not report a listed network as banned by a wider ban", async () => {
+  const { cli } = await start();
+  const inspect = async (...args: string[]) => (await cli("inspect", ...args)).stdout;
+  const [office, withNeighbors] = ["198.51.100.128/28", "198.51.100.128/27"];
+  expect(await inspect("web", office)).toContain("is on the site-wide allow list");
+
+  await cli("block", "--all-rules", "198.51.100.0/24", "--for", "1d");
+  await cli("block", "web", "198.51.100.0/23", "--for", "1d");
+  expect(await inspect("web", office)).toMatch(/not blocked.*is on the site-wide allow list/s);
+  expect(await inspect(office)).not.toContain("To let it in");
+  expect(await inspect("web", withNeighbors)).toMatch(/banned until.*To let it in/s);
+});
+
 it.each([
   ["*", OFFICE, "the address is on the site-wide allow list"],
   ["*", "198.51.100.0/24", "the ban overlaps the site-wide allow list"],

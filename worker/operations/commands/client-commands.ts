@@ -51,6 +51,7 @@ import {
   describeAllowedClient,
   findAllowList,
   findBypass,
+  findCoveringList,
   findPartialBan,
   findPartialOverlap,
 } from "./ineffective-commands.ts";
@@ -512,15 +513,16 @@ async function sendToNetwork(
     range && handle.limiter.siteBans.isEnforced
       ? findSiteBans(handle.limiter, range.text, { ruleVersion: SITE_VERSION, network: range.text })
       : [];
-  const wider = [...findBans().filter((other) => !isOwn(other)), ...siteWide];
-  const outcome = describeAccount(
-    rule,
-    account,
-    hash,
-    (!handle.isEnforced && siteWide.length === 0) || undefined,
-    wider,
-  );
-  return { ...outcome, warning: describeMissed(reply) ?? describeBans("range", wider, action) };
+  const allowList = findCoveringList(rule, range);
+  const wider = allowList ? [] : [...findBans().filter((other) => !isOwn(other)), ...siteWide];
+  const isAllowed = allowList !== undefined || (!handle.isEnforced && siteWide.length === 0);
+  const outcome = describeAccount(rule, account, hash, isAllowed || undefined, wider);
+
+  const status =
+    allowList && order.kind === "read"
+      ? describeAllowedClient(allowList)
+      : describeBans("range", wider, action);
+  return { ...outcome, warning: describeMissed(reply) ?? status };
 }
 
 async function sendToCounter(

@@ -3,7 +3,7 @@
 import { looksLikeIpAddress } from "../../../shared/request/key-text.ts";
 import { checkCallAccess, type ScreenedCall } from "../../../shared/rules/lists/allow-deny.ts";
 import { getIpRanges } from "../../../shared/rules/lists/ip-ranges.ts";
-import { isWithinClient, parseNetwork } from "../../../shared/rules/lists/network.ts";
+import { isWithinClient, type Network, parseNetwork } from "../../../shared/rules/lists/network.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
 import type { NetworkTarget } from "../bans/network-commands.ts";
 import type { Counter } from "../counter.ts";
@@ -31,6 +31,10 @@ const listOverlaps = (
   ...(siteAllow && getIpRanges(siteAllow).findOverlap(network) === extent ? [SITE_ALLOW_LIST] : []),
   ...(getIpRanges(allow).findOverlap(network) === extent ? ["the rule's allow list"] : []),
 ];
+
+/** Returns the name of an allow list that covers the whole of a network. */
+export const findCoveringList = (rule: Rule, network: Network | undefined): string | undefined =>
+  network && listOverlaps(rule, network.text, "whole")[0];
 
 /** Returns a warning if an allow list exempts some of the IP addresses of a ban. */
 export function findPartialOverlap(target: Counter | NetworkTarget): string | undefined {
@@ -73,7 +77,7 @@ export function findBypass(
   if (kind !== "block") {
     return undefined;
   }
-  const [coveringList] = range ? listOverlaps(rule, range.text, "whole") : [];
+  const coveringList = findCoveringList(rule, range);
   if (coveringList !== undefined) {
     return `the network is on ${coveringList}, so the ban rejects nothing`;
   }
