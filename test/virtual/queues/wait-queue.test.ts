@@ -221,3 +221,38 @@ it("a token bucket queues an expensive request behind cheap ones if all of them 
   });
   expect(await Promise.all(statuses)).toEqual(Array(5).fill(200));
 });
+
+/** Returns a queue whose bucket is empty, and refills 10 units within `wait_max`. */
+async function deployEmptyBucket() {
+  const queue = await deployQueue(1, {
+    algorithm: "token-bucket",
+    limit: 60,
+    window: "1m",
+    burst: 10,
+    cost: { by: "header:x-cost", max: 10 },
+  });
+  async function send(afterMs: number, cost: number): Promise<number> {
+    await queue.site.advance(afterMs);
+    return (await queue.post(0, { headers: { "x-cost": `${cost}` } })).status;
+  }
+
+  await send(0, 10);
+  await queue.site.advance(100);
+  return { ...queue, send };
+}
+
+it("queues cheap requests after an expensive one that cannot be served in time", async () => {
+  const { send } = await deployEmptyBucket();
+  const statuses = await Promise.all([send(0, 4), send(1, 8), send(100, 1), send(200, 1)]);
+  expect(statuses).toEqual([200, 429, 200, 200]);
+});
+
+it("does not call the owner for requests that cost as much as one that it has just refused", async () => {
+  const { send, listTickets } = await deployEmptyBucket();
+  const before = listTickets("acquire").size;
+  const flood = Array.from({ length: 50 }, (_, index) => send(100 + 2 * index, 8 + (index % 3)));
+
+  const [first, ...others] = await Promise.all([send(0, 4), send(1, 8), ...flood]);
+  expect([first, new Set(others)]).toEqual([200, new Set([429])]);
+  expect(listTickets("acquire").size - before).toBe(2);
+});
