@@ -358,6 +358,9 @@ export class HubRole implements HubCoreMethods {
 
   async forget(hashes: readonly string[]): Promise<number> {
     const now = epochMs(Date.now());
+    this.#lists.deleteEnded(hashes, now);
+    this.#networks.eraseEndedReasons(now);
+
     let deleted = 0;
     for (const extension of this.#listExtensions()) {
       deleted += extension.deleteClient?.(hashes, now) ?? 0;

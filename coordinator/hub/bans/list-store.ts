@@ -211,18 +211,35 @@ export class ListStore {
     return [...new Set(this.#listFirstEntries().flatMap(({ rule }) => rule ?? []))];
   }
 
-  /** Reads one row for each list and rule id. */
+  /** Deletes these clients' entries that have ended. `record` skips them once their tags have been dropped. */
+  deleteEnded(hashes: readonly string[], now: EpochMs): void {
+    for (const group of this.#readFirstEntries().keys()) {
+      for (const hash of hashes) {
+        const entry = this.#kv.get(`${group}.${hash}`) as StoredEntry | undefined;
+        if (entry !== undefined && entry.until <= now) {
+          this.#kv.delete(`${group}.${hash}`);
+        }
+      }
+    }
+  }
+
   #listFirstEntries(): readonly StoredEntry[] {
-    const entries: StoredEntry[] = [];
+    return [...this.#readFirstEntries().values()];
+  }
+
+  /** Reads one row for each list and rule id. The map's keys are the rows' names up to the client's hash. */
+  #readFirstEntries(): ReadonlyMap<string, StoredEntry> {
+    const entries = new Map<string, StoredEntry>();
     for (let startAfter = PREFIX; ; ) {
       const [row] = this.#kv.list<StoredEntry>({ prefix: PREFIX, startAfter, limit: 1 });
       if (row === undefined) {
         return entries;
       }
       const [name, entry] = row;
-      entries.push(entry);
+      const group = name.slice(0, name.indexOf("."));
+      entries.set(group, entry);
       // A slash sorts directly after the dot that ends the rule id.
-      startAfter = `${name.slice(0, name.indexOf("."))}/`;
+      startAfter = `${group}/`;
     }
   }
 

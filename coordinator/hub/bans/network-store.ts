@@ -229,6 +229,17 @@ export class NetworkStore {
     }
   }
 
+  /** Erases the reasons of all bans that have ended. No list shows them, and a hub cannot tell whose bans they were. */
+  eraseEndedReasons(now: EpochMs): void {
+    const ended = [...this.#bans.values()].filter(({ until, stamp }) => until <= now && stamp?.reason);
+    for (const ban of ended) {
+      this.#set(omitReason(ban));
+    }
+    if (ended.length > 0) {
+      this.save(now);
+    }
+  }
+
   /** Stores the changes, and deletes the bans that have ended. Returns true if any bans remain. */
   save(now: EpochMs): boolean {
     const { ended, deleted } = this.#deleteEnded(now);
