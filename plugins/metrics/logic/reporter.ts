@@ -35,8 +35,8 @@ export const REPORT_INTERVAL_QUIET: DurationMs = durationMs(900_000);
 export const REPORTS_PROMPT = 3;
 
 /**
- * A report is repeated at this interval until its receipt arrives. A hub that is over its budget of rows has the report only in
- * memory, and would lose it by hibernating after 10 s without a message.
+ * A report is repeated or replaced at this interval until its receipt arrives. A hub that is over its budget of rows has the report
+ * only in memory, and would lose it by hibernating after 10 s without a message.
  */
 export const REPORT_REPEAT_INTERVAL: DurationMs = durationMs(8_000);
 
@@ -111,12 +111,16 @@ export class Reporter {
     if (this.isWatched(now) && (hasChanges || this.#isDirty)) {
       return durationMs(0);
     }
-    if (!hasChanges) {
-      return this.#inFlight === undefined ? undefined : REPORT_REPEAT_INTERVAL;
-    }
     if (requests >= REPORT_BUSY_REQUESTS) {
       return REPORT_INTERVAL_MIN;
     }
+    if (this.#inFlight !== undefined) {
+      return REPORT_REPEAT_INTERVAL;
+    }
+    if (!hasChanges) {
+      return undefined;
+    }
+
     const canWait =
       this.#storedReports >= REPORTS_PROMPT &&
       this.#unacked.length === 0 &&
@@ -151,7 +155,8 @@ export class Reporter {
       this.#tally.drainPaidByLease(paidByLease);
     }
     const snapshot = this.#tally.snapshot();
-    const report = { source: this.source, seq: this.#seq, ...status, ...this.#tally.toReading(snapshot) };
+    const reading = this.#tally.toReading(snapshot);
+    const report = { source: this.source, seq: this.#seq, isRepeated: true, ...status, ...reading };
     const built = { seq: this.#seq, frame: encodeReport(report), snapshot, builtAt: now };
     this.#unacked = [...this.#unacked, built];
     return built;

@@ -1,5 +1,6 @@
 /** What an open dashboard costs, and what it shows if its stream is cut again and again. */
 import { expect, it } from "vitest";
+import { buildModel } from "../../../plugins/dashboard/page/model.ts";
 import { buildBars, RANGES, sumTraffic } from "../../../plugins/dashboard/page/traffic/traffic.ts";
 import { VirtualDashboard } from "../../../simulation/bill/dashboard.ts";
 import { deploy, MINUTE, SECOND } from "../support/deployment.ts";
@@ -125,3 +126,31 @@ it("a hub keeps the reports of a short visit, and the dashboard counts each requ
   await site.advance(5 * SECOND);
   expect(readTotals()).toEqual([9, 8, 1]);
 });
+
+// The length of the burst decides whether the hub is over its budget of rows when the last report arrives.
+it.each([35, 39, 43, 57, 61, 67])(
+  "a hub keeps a client that was limited at the end of a burst of %i s",
+  async (seconds) => {
+    const rules = {
+      api: { match: { path: "/api/*" }, limit: 10_000, window: "1m" },
+      login: { match: { path: "/login" }, limit: 2, window: "1h" },
+    };
+    const { site, page } = await start({ rules, start: "2027-01-05T00:00:40Z" });
+    const isolate = site.startIsolate("CDG");
+    const send = (count: number, path: string, ip: string) =>
+      Array.from({ length: count }, () => isolate.fetch(path, { ip }));
+
+    for (let left = seconds; left > 0; left -= 1) {
+      const logins = send(left === 5 ? 4 : 0, "/login", "198.51.100.7");
+      await Promise.all([...send(8, "/api/items", "192.0.2.1"), ...logins, site.advance(SECOND)]);
+    }
+    await site.advance(2 * SECOND);
+    await isolate.fetch("/api/items");
+    await site.advance(2 * MINUTE);
+
+    void page.readStream();
+    await site.advance(10 * SECOND);
+    const selection = { client: undefined, ruleFilter: undefined, past: undefined };
+    expect(buildModel(page.state, selection, site.now).current.clients).toBe(1);
+  },
+);
