@@ -135,9 +135,12 @@ async function respondForWorkers(state: AccountState, path: string, request: Req
       default_environment: { script: { tag: `tag-${name}`, last_deployed_from: "wrangler" } },
     });
   }
+
+  // The id of a Worker is its tag, which Wrangler compares with that of the running build.
+  const isWorker = path.endsWith(`/workers/workers/${name}`);
   return succeed({
     ...SUBDOMAIN,
-    id: ID,
+    id: isWorker ? `tag-${name}` : ID,
     deployment_id: ID,
     subdomain: SUBDOMAIN,
     deployments: [],
