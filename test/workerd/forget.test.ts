@@ -1,12 +1,14 @@
 /** Erasing a client deletes its data in every object, and data that was still in transit does not bring it back. */
-import { evictDurableObject } from "cloudflare:test";
+import { evictDurableObject, runInDurableObject } from "cloudflare:test";
 import { env } from "cloudflare:workers";
-import { expect, it } from "vitest";
+import { expect, it, onTestFinished, vi } from "vitest";
 import { getAuditorName } from "../../plugins/accuracy/logic/report.ts";
 import type { Report } from "../../plugins/metrics/logic/report.ts";
 import { toEpochHour } from "../../plugins/usage/logic/parts.ts";
+import { REGIONS } from "../../shared/places/region.ts";
 import type { UsageResultRow } from "../../shared/protocol/usage-query.ts";
 import { after, durationMs, epochMs } from "../../shared/time.ts";
+import { createRule, freshWorker } from "./fresh-worker.ts";
 import { buildReport, RULE } from "./reports.ts";
 
 const [ANN, BOB] = ["00112233445566778899aabbccddeeff", "ffeeddccbbaa99887766554433221100"];
@@ -91,4 +93,36 @@ it("both collectors erase a client's usage, and neither replication nor a late r
 
 it("an auditor erases nothing for an unknown client", async () => {
   expect(await env.KEY_OWNER.getByName(getAuditorName(RULE)).forget([ANN.slice(0, 16)])).toBe(0);
+});
+
+it("hubs erase the reasons of a client's bans that have ended", async () => {
+  const ADMIN_TOKEN = "the token of this test";
+  const reason = crypto.randomUUID();
+  const worker = await freshWorker({ RULES: [createRule()], ADMIN_TOKEN });
+  const command = async (route: string, fields = {}) => {
+    const response = await worker.fetch(`/_onecount/v1/${route}`, {
+      method: "POST",
+      headers: { Authorization: `Bearer ${ADMIN_TOKEN}` },
+      body: JSON.stringify({ key: "192.0.2.31", ...fields }),
+    });
+    return response.json();
+  };
+  const countRowsWithReason = async (): Promise<number> => {
+    const hubs = REGIONS.map((region) => env.REGION_HUB.getByName(region));
+    const rows = await Promise.all(
+      hubs.map((hub) => runInDurableObject(hub, (_, { storage }) => [...storage.kv.list()])),
+    );
+    return rows.flat().filter((row) => JSON.stringify(row).includes(reason)).length;
+  };
+
+  vi.useFakeTimers({ toFake: ["Date"], now: Date.now() - 120_000 });
+  onTestFinished(() => void vi.useRealTimers());
+  for (const rule of ["*", "test"]) {
+    await command("block", { rule, seconds: 60, reason });
+  }
+  await expect.poll(countRowsWithReason, { timeout: 20_000 }).toBeGreaterThanOrEqual(2 * REGIONS.length);
+
+  vi.useRealTimers();
+  expect(await command("forget")).toMatchObject({ complete: true });
+  await expect.poll(countRowsWithReason, { timeout: 20_000 }).toBe(0);
 });

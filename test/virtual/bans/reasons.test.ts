@@ -195,3 +195,14 @@ it("forget erases the reasons of bans that have ended", async () => {
   await advance(SECOND);
   expect(listRowsWithSecret()).toEqual([]);
 });
+
+it("forget keeps the bans of other clients, with their reasons", async () => {
+  for (const rule of ["*", "api"]) {
+    await http("block", { rule, key: ADDRESS, seconds: 30, reason: SECRET });
+    await http("block", { rule, key: "198.51.100.200", seconds: 3_600, reason: "a scraper" });
+  }
+  await advance(MINUTE);
+
+  await at("CDG").http("forget", { key: ADDRESS });
+  expect(Object.values(await readReasons())).toEqual(["a scraper", "a scraper"]);
+});

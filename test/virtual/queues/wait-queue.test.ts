@@ -256,3 +256,32 @@ it("does not call the owner for requests that cost as much as one that it has ju
   expect([first, new Set(others)]).toEqual([200, new Set([429])]);
   expect(listTickets("acquire").size - before).toBe(2);
 });
+
+it("a client that keeps lowering its cost does not flood the queue, and another client is still served", async () => {
+  const { site, post, listTickets } = await deployQueue(1, {
+    algorithm: "token-bucket",
+    limit: 6_000,
+    window: "1m",
+    burst: 1_000,
+    cost: { by: "header:x-cost", max: 1_000 },
+  });
+  async function send(afterMs: number, cost: number, options?: RequestOptions): Promise<number> {
+    await site.advance(afterMs);
+    return (await post(0, { ...options, headers: { "x-cost": `${cost}` } })).status;
+  }
+  await Promise.all([send(0, 1_000), send(0, 1_000, OTHER_CLIENT)]);
+  await site.advance(100);
+  const before = listTickets("acquire").size;
+
+  // The first request takes most of what refills within `wait_max`, so the owner refuses the rest.
+  const falling = Array.from({ length: 500 }, (_, index) => send(100 + index, 900 - index));
+  const [first, bystander, ...others] = await Promise.all([
+    send(0, 900),
+    send(300, 100, OTHER_CLIENT),
+    ...falling,
+  ]);
+
+  expect([first, bystander, new Set(others)]).toEqual([200, 200, new Set([429])]);
+  // Only the two served requests and the first refused one have asked for a slot.
+  expect(listTickets("acquire").size - before).toBe(3);
+});
