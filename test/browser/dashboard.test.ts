@@ -419,6 +419,26 @@ describeInBrowser("the dashboard of a deployed Worker, after login", () => {
     await row.and(page.locator(":focus")).waitFor();
     expect(await page.locator("#panel").count()).toBe(0);
   });
+
+  it("closes the side panel on an Escape that is pressed before the panel is painted", async () => {
+    const { page } = opened;
+    await goTo(page, "Clients");
+    await page.evaluate(() => {
+      const observer = new MutationObserver(() => {
+        const title = document.querySelector("#panel-title");
+        if (title !== null) {
+          observer.disconnect();
+          title.dispatchEvent(new KeyboardEvent("keydown", { key: "Escape", bubbles: true }));
+          document.body.dataset.pressed = "Escape";
+        }
+      });
+      observer.observe(document.body, { childList: true, subtree: true });
+    });
+
+    await page.locator("#clients .who").first().click();
+    await page.locator("body[data-pressed]").waitFor();
+    await expect.poll(() => page.locator("#panel").count(), { timeout: 10_000 }).toBe(0);
+  });
 });
 
 describeInBrowser("each view of a deployed Worker's dashboard", () => {

@@ -1,6 +1,6 @@
 /** The frame of the side panel, and the frame of the forms in it. */
 import type { ComponentChildren, VNode } from "preact";
-import { useEffect } from "preact/hooks";
+import { useLayoutEffect } from "preact/hooks";
 import { CloseButton, ErrorText, handleSubmit, NoticeLine, OperatorField } from "./common.tsx";
 import { type Task, useDashboard, useFocusOnMount } from "./context.ts";
 
@@ -13,7 +13,9 @@ interface PanelProps {
 export function Panel({ title, subtitle, children }: PanelProps): VNode {
   const { store } = useDashboard();
   const heading = useFocusOnMount<HTMLHeadingElement>();
-  useEffect(() => {
+
+  // `useEffect` runs only after the panel is painted, so it would miss a quick Escape.
+  useLayoutEffect(() => {
     const closeOnEscape = ({ key }: KeyboardEvent): void => {
       if (key === "Escape" && document.querySelector("dialog[open]") === null) {
         store.closePanel();
@@ -22,6 +24,7 @@ export function Panel({ title, subtitle, children }: PanelProps): VNode {
     addEventListener("keydown", closeOnEscape);
     return () => removeEventListener("keydown", closeOnEscape);
   }, [store]);
+
   return (
     <aside id="panel" class="panel" aria-labelledby="panel-title">
       <header>
