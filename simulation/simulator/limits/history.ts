@@ -1,6 +1,7 @@
 /** Keeps the ledgers of a limit world. It watches requests, decisions and messages, and never reads an account or a client's record. */
 import type { Decision } from "../../../shared/isolate/decision.ts";
 import type { KeyHasher } from "../../../shared/keys/key.ts";
+import type { Account } from "../../../shared/owner/account.ts";
 import { getLimitValue } from "../../../shared/owner/quota/quota.ts";
 import { decodeRow } from "../../../shared/owner/row.ts";
 import type { RuleChange } from "../../../shared/protocol/change.ts";
@@ -52,6 +53,7 @@ export class History extends Observer {
   readonly #awaited = new Map<string, number>();
   /** By isolate and client: the lease request whose reply last raised the isolate's credit. */
   readonly #lastGrants = new Map<string, { readonly sentAt: number; readonly receivedAt: number }>();
+  readonly #storedAccounts = new Map<Ledger, Account>();
   /** By isolate and tag: how often the client was evicted. */
   readonly #evictions = new Map<Isolate, Map<string, number>>();
 
@@ -394,6 +396,15 @@ export class History extends Observer {
     if (account === undefined || ledger === undefined) {
       return;
     }
+
+    // One request can bring both a temporary change and the limit that replaces it, so that no row has the changed limit.
+    const previous = this.#storedAccounts.get(ledger);
+    const isNewChange = account.change !== undefined && account.change.id !== previous?.change?.id;
+    if (previous !== undefined && isNewChange && previous.policy.plan === account.policy.plan) {
+      ledger.replacedLimits.set(getLimitValue({ ...previous, change: account.change }).limit, this.now);
+    }
+
+    this.#storedAccounts.set(ledger, account);
     ledger.replacedLimits.set(ledger.storedLimit, this.now);
     ledger.storedLimit = getLimitValue(account).limit;
   }

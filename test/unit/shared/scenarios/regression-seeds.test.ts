@@ -114,6 +114,7 @@ const LIMIT_WORLDS = [
   [45_847_052, "a late copy of a replaced lease request does not make room for queued requests"],
   [169_539_394, "of two requests that are rejected together, the one whose rule has block_for earns the ban"],
   [169_539_939, "the local fallback counts a bucket's debt after the client moves to a higher plan"],
+  [5_703_067, "a bucket refills under a temporary change until a request replaces it with a lower limit"],
 ] as const;
 
 const BILLING_WORLDS = [
