@@ -68,8 +68,24 @@ export class Bans extends LimitChecker {
       const sent = this.history.findSentRequest(leaseRequest);
       if (sent !== undefined) {
         this.#addMessage(sent.ledger, listRecentRequests(sent), leaseRequest.change?.id);
+      } else if (leaseRequest.sample !== undefined) {
+        this.#addSample(leaseRequest);
       }
     }
+  }
+
+  /** A sample speaks for a recent request that was allowed locally, and that had the limit which the sample states. */
+  #addSample({ key, codeLimit }: LeaseRequest): void {
+    const ledger = this.history.findLedger(key);
+    if (ledger === undefined || codeLimit === undefined) {
+      return;
+    }
+
+    const since = this.history.now - ACTIVE_TIMEOUT;
+    const sampled = ledger.entries.filter(
+      ({ paidBy, limit, until }) => paidBy === "local" && limit === (codeLimit ?? "rule") && until >= since,
+    );
+    this.#addMessage(ledger, sampled, undefined);
   }
 
   override onCommandExecuted(

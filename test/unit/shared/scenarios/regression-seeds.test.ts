@@ -115,6 +115,7 @@ const LIMIT_WORLDS = [
   [169_539_394, "of two requests that are rejected together, the one whose rule has block_for earns the ban"],
   [169_539_939, "the local fallback counts a bucket's debt after the client moves to a higher plan"],
   [5_703_067, "a bucket refills under a temporary change until a request replaces it with a lower limit"],
+  [202_131_022, "a sample with a higher limit lifts a ban, so that the client can earn a new one"],
 ] as const;
 
 const BILLING_WORLDS = [
