@@ -1,4 +1,4 @@
-/** Keeps the ledgers of a limit world. It watches requests, decisions and messages, and never reads an account or a client's record. */
+/** Keeps the ledgers of a limit world. It watches requests, decisions and messages. From an owner's rows, it reads only a bucket's limits. */
 import type { Decision } from "../../../shared/isolate/decision.ts";
 import type { KeyHasher } from "../../../shared/keys/key.ts";
 import type { Account } from "../../../shared/owner/account.ts";
