@@ -1,2 +1,0 @@
-/** The entry `onecount/live-page`. */
-export { livePage } from "../plugins/dashboard/isolate.ts";
