@@ -4,11 +4,9 @@ import * as v from "valibot";
 import { isTable } from "../../shared/rules/parsing/rule-schema.ts";
 import { FIELDS, type FieldDoc } from "../schema/fields.ts";
 
-/** docs/upgrading/deprecated.md describes these fields, which only older projects have. */
-const DEPRECATED_FIELDS: readonly string[] = ["name", "strict"];
-
+/** The page shows the name as the key of a rule, so the field `name` gets no entry. */
 export const formatFields = (): string =>
-  FIELDS.filter(({ path }) => !DEPRECATED_FIELDS.includes(path))
+  FIELDS.filter(({ path }) => path !== "name")
     .map(formatField)
     .join("\n\n");
 

@@ -9,8 +9,6 @@ export interface RuleSettings {
   readonly excessMax?: number | undefined;
   readonly lease?: "auto" | number;
   readonly grace?: number;
-  /** The value as configured in the rule. A strict rule's threshold is 1, whatever this number is. */
-  readonly strict?: number;
   readonly spread?: "auto" | "off";
   /** Set only for calendar windows. */
   readonly calendar?: Calendar | undefined;

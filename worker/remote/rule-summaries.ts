@@ -30,7 +30,6 @@ export function summarizeRules(rules: readonly Rule[]): readonly RuleSummary[] {
     excessMax: rule.excessMax,
     lease: rule.lease,
     grace: rule.grace,
-    strict: rule.strict,
     spread: rule.spread ?? "auto",
     algorithm: toConfiguredAlgorithm(rule.algorithm, rule.atOnce),
     mode: rule.mode,

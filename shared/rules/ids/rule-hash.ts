@@ -43,7 +43,6 @@ function getOptionalHashFields(rule: Omit<Rule, "name" | "version">): unknown[] 
     ...(rule.blockAgain !== undefined && { blockAgain: rule.blockAgain }),
     ...(rule.waitMax !== undefined && { waitMax: rule.waitMax }),
     ...(owners !== 0 && { owners }),
-    ...(rule.strict !== 0 && { strict: rule.strict }),
     ...(rule.spread === "auto" && { spread: rule.spread }),
     ...(paths.length === 0 && { byName: true }),
     ...(paths.length > 1 && { paths: paths.slice(1).map(canonicalizePattern) }),

@@ -22,13 +22,7 @@ import { getAutoThresholdAndGrace, getDefaultThreshold, MIN_ISOLATE_ESTIMATE } f
 import { DEBT_FACTOR_MAX } from "../costs/response-cost.ts";
 import { formatValuePattern, isPattern } from "../matching/value-pattern.ts";
 import { RULE_FIELDS, type RuleConfig } from "./rule-fields.ts";
-import {
-  createProblem,
-  formatFieldPath,
-  type ProblemPath,
-  type RuleProblem,
-  STRICT_SOURCES,
-} from "./rule-problem.ts";
+import { createProblem, formatFieldPath, type ProblemPath, type RuleProblem } from "./rule-problem.ts";
 import {
   EXCESS_DEFAULT,
   LIMIT_MAX,
@@ -167,24 +161,7 @@ function checkGrace(subject: Subject): void {
   }
 }
 
-function checkStrict({ get, report, limit, definition }: Subject): void {
-  const strict = get("strict");
-  if (limit === undefined || !strict) {
-    return;
-  }
-  const sources = strict === true ? STRICT_SOURCES : strict;
-  if (definition?.refillsEvenly) {
-    report(["strict"], sources, "no value. For an exact token bucket, set exact to true");
-  } else if (get("threshold") === "auto") {
-    report(
-      ["strict"],
-      sources,
-      'no value. It conflicts with the threshold "auto". For an exact limit, set exact to true instead of both',
-    );
-  }
-}
-
-function checkExact({ raw, get, report }: Subject): void {
+function checkExact({ get, report }: Subject): void {
   const [exact, threshold, grace] = [get("exact"), get("threshold"), get("grace")];
   const hasGrace = typeof grace === "number" && grace > 0;
   if (exact === true && ((threshold !== undefined && threshold !== 1) || hasGrace)) {
@@ -194,7 +171,7 @@ function checkExact({ raw, get, report }: Subject): void {
       "no value, because the rule's threshold or grace lets isolates decide on their own",
     );
   }
-  if (exact === false && (raw.strict || (threshold === 1 && !hasGrace))) {
+  if (exact === false && threshold === 1 && !hasGrace) {
     report(["exact"], exact, "true or no value, because the rule's other fields make it exact");
   }
 }
@@ -268,7 +245,6 @@ const CHECKS: readonly (readonly [field: keyof RuleConfig, check: (subject: Subj
   ["burst", checkRefillTime],
   ["threshold", checkThreshold],
   ["grace", checkGrace],
-  ["strict", checkStrict],
   ["exact", checkExact],
   ["align", checkAlign],
   ["cost", checkCost],

@@ -10,9 +10,6 @@ import { formatMismatch, UNKNOWN_FIELD } from "./mismatch.ts";
 import { matchNot, RULE_FIELDS } from "./rule-fields.ts";
 import { isTable } from "./rule-schema.ts";
 
-/** The number of isolates that `strict = true` stands for. This number is part of the rule's version. */
-export const STRICT_SOURCES = 8;
-
 /** Object keys and array indexes, outermost first. */
 export type ProblemPath = readonly (string | number)[];
 
@@ -20,7 +17,7 @@ export type ProblemPath = readonly (string | number)[];
 export interface RuleProblem {
   /**
    * The rule's name. It is `#3` (counted from 1) if the rule has no valid name, and `RULES` for a problem
-   * with the whole list.
+   * with all rules.
    */
   readonly rule: string;
   /** The dotted path, such as `match.path`; empty for a problem with the whole rule. */
@@ -29,8 +26,7 @@ export interface RuleProblem {
   /** Describes the valid values. Sentences of advice may follow. */
   readonly allowed: string;
   /**
-   * The path within the list of rules: the rule's index, then the field names as configured. It is empty for
-   * the whole list.
+   * The rule's position in its table, then the field names as configured. It is empty for a problem with all rules.
    */
   readonly at: ProblemPath;
 }
