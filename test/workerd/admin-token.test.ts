@@ -53,7 +53,7 @@ describe("without a valid token", () => {
   it.each(CASES)(
     "if %s, every route responds exactly like an unknown path",
     async (_case, token, headers) => {
-      const worker = await freshWorker({ RULES: [createRule()], ADMIN_TOKEN: token });
+      const worker = await freshWorker({ RULES: { test: createRule() }, ADMIN_TOKEN: token });
       const notFound = await serializeResponse(
         await worker.fetch("/_onecount/nothing", { ...(headers && { headers }) }),
       );
@@ -72,7 +72,7 @@ describe("without a valid token", () => {
   );
 
   it("invalid rules are not revealed: the response is 404, and 503 with the details only with the token", async () => {
-    const worker = await freshWorker({ RULES: [{ name: "bad" }], ADMIN_TOKEN: TOKEN });
+    const worker = await freshWorker({ RULES: { bad: { match: { path: "/**" } } }, ADMIN_TOKEN: TOKEN });
     expect((await worker.fetch("/_onecount/v1/rules")).status).toBe(404);
     const response = await worker.fetch("/_onecount/v1/rules", { headers: validHeaders });
     expect([response.status, await response.json()]).toMatchObject([
@@ -84,7 +84,7 @@ describe("without a valid token", () => {
 
 describe("an API response", () => {
   it("has Cache-Control: no-store, whatever its status", async () => {
-    const worker = await freshWorker({ RULES: [createRule()], ADMIN_TOKEN: TOKEN });
+    const worker = await freshWorker({ RULES: { test: createRule() }, ADMIN_TOKEN: TOKEN });
     const results: unknown[] = [];
     for (const [path, headers] of [
       ...["/healthz", "/metrics", "/v1/live", "/v1/rules", "/v1/claims?rule=none", "/none"].map(
@@ -100,7 +100,7 @@ describe("an API response", () => {
   });
 
   it("has the Content-Type of its format", async () => {
-    const worker = await freshWorker({ RULES: [createRule()], ADMIN_TOKEN: TOKEN });
+    const worker = await freshWorker({ RULES: { test: createRule() }, ADMIN_TOKEN: TOKEN });
     const types: unknown[] = [];
     for (const path of ["/metrics", "/v1/live", "/v1/rules", "/none"]) {
       const response = await worker.fetch(`/_onecount${path}`, { headers: validHeaders });
@@ -122,14 +122,14 @@ describe("with the token", () => {
     ["bearer", `bearer ${TOKEN}`],
     ["surrounding whitespace", `  BEARER   ${TOKEN}  `],
   ])("the API accepts this form of the Authorization header: %s", async (_how, Authorization) => {
-    const worker = await freshWorker({ RULES: [createRule()], ADMIN_TOKEN: ` ${TOKEN}\n` });
+    const worker = await freshWorker({ RULES: { test: createRule() }, ADMIN_TOKEN: ` ${TOKEN}\n` });
     const response = await worker.fetch("/_onecount/v1/rules", { headers: { Authorization } });
     expect([response.status, await response.json()]).toMatchObject([200, { rules: [{ name: "test" }] }]);
   });
 
   it("a number or a single character works as a token", async () => {
     for (const token of [1, "x"]) {
-      const worker = await freshWorker({ RULES: [createRule()], ADMIN_TOKEN: token });
+      const worker = await freshWorker({ RULES: { test: createRule() }, ADMIN_TOKEN: token });
       const sendWith = (Authorization: string) =>
         worker.fetch("/_onecount/v1/rules", { headers: { Authorization } });
       expect((await sendWith(`Bearer ${token}`)).status).toBe(200);
@@ -145,7 +145,7 @@ describe("with the token", () => {
   });
 
   it("calls to /v1/limit connect the isolate to its hub, so that it receives bans", async () => {
-    const worker = await freshWorker({ RULES: [createRule()], ADMIN_TOKEN: TOKEN });
+    const worker = await freshWorker({ RULES: { test: createRule() }, ADMIN_TOKEN: TOKEN });
     const body = JSON.stringify({ rule: "test", key: "a" });
     for (let call = 0; call < 2; call += 1) {
       await (
@@ -189,7 +189,7 @@ describe("API_PREFIX", () => {
   ])("%j serves the API at %s, and forwards %s to the origin", async (prefix, inside, outside) => {
     const ORIGIN = { fetch: async () => new Response("origin") };
     const worker = await freshWorker({
-      RULES: [createRule()],
+      RULES: { test: createRule() },
       ADMIN_TOKEN: TOKEN,
       API_PREFIX: prefix,
       ORIGIN,
@@ -205,7 +205,7 @@ describe("API_PREFIX", () => {
   it.each(["", "/"])("%j forwards every path that is not an API route to the origin", async (prefix) => {
     const ORIGIN = { fetch: async () => new Response("origin") };
     const worker = await freshWorker({
-      RULES: [createRule()],
+      RULES: { test: createRule() },
       ADMIN_TOKEN: TOKEN,
       API_PREFIX: prefix,
       ORIGIN,

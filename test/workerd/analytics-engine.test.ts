@@ -22,7 +22,7 @@ const hash = expect.stringMatching(/^[0-9a-f]{32}$/);
 describe("the data point of a rejection", () => {
   it("has the rule, the POP, the decision's source, the key hash and the cost", async () => {
     const { points, ANALYTICS } = createDataset();
-    const rules = [createRule({ limit: 5, threshold: 1, cost: 2 })];
+    const rules = { test: createRule({ limit: 5, threshold: 1, cost: 2 }) };
     const worker = await freshWorker({ ANALYTICS, RULES: rules });
     expect(await getStatuses(worker, 4)).toEqual([200, 200, 429, 429]);
     const point = (how: string) => ({
@@ -36,7 +36,10 @@ describe("the data point of a rejection", () => {
 
   it("is also written for a client on a deny list", async () => {
     const { points, ANALYTICS } = createDataset();
-    const worker = await freshWorker({ ANALYTICS, RULES: [createRule({ deny: ["203.0.113.0/24"] })] });
+    const worker = await freshWorker({
+      ANALYTICS,
+      RULES: { test: createRule({ deny: ["203.0.113.0/24"] }) },
+    });
     await worker.fetch("/");
     expect(points).toMatchObject([{ blobs: ["denial", "test", getPop(), "blocked", hash] }]);
   });
@@ -47,7 +50,7 @@ describe("the data point of a rejection", () => {
         throw new Error("full");
       },
     };
-    const worker = await freshWorker({ ANALYTICS, RULES: [createRule({ limit: 1, threshold: 1 })] });
+    const worker = await freshWorker({ ANALYTICS, RULES: { test: createRule({ limit: 1, threshold: 1 }) } });
     expect(await getStatuses(worker, 2)).toEqual([200, 429]);
   });
 });
@@ -76,7 +79,7 @@ describe("with WRITE_ANALYTICS turned off", () => {
   it("neither a rejection nor a claim is written", async () => {
     const { points, ANALYTICS } = createDataset();
     const env = { ANALYTICS: ANALYTICS as unknown as AnalyticsEngineDataset, WRITE_ANALYTICS: "false" };
-    const worker = await freshWorker({ ...env, RULES: [createRule({ limit: 1, threshold: 1 })] });
+    const worker = await freshWorker({ ...env, RULES: { test: createRule({ limit: 1, threshold: 1 }) } });
     expect(await getStatuses(worker, 2)).toEqual([200, 429]);
     const claim = {
       event: "claim",

@@ -2,7 +2,7 @@
 import { describe, expect, it } from "vitest";
 import { api } from "../../plugins/api/isolate.ts";
 import { router } from "../../plugins/api/routes.ts";
-import { withRateLimit } from "../../presets/core.ts";
+import { createLimiter } from "../../presets/core.ts";
 import document from "../../schema/openapi.json";
 import { captureLog, serializeResponse } from "./black-box.ts";
 import { createApiClient } from "./fresh-api.ts";
@@ -16,7 +16,7 @@ const getToken = (name: string): string => `the secret ${name} of this test`;
 const TOKENS = Object.fromEntries(NAMES.map((name) => [name, getToken(name)]));
 
 const exact = { threshold: 1, usage: true };
-const RULES = [createRule({ ...exact, name: "mail", limit: 100 }), createRule({ ...exact, name: "login" })];
+const RULES = { mail: createRule({ ...exact, limit: 100 }), login: createRule({ ...exact }) };
 const createWorker = (overrides: object = {}) =>
   freshWorker({ RULES, ...TOKENS, KEY_SECRET_PREVIOUS: "the previous secret", ...overrides });
 
@@ -215,8 +215,8 @@ describe("COUNT_TOKEN", () => {
     "with COUNT_TOKEN_RULES = %j gets %s, also without the dashboard",
     async (COUNT_TOKEN_RULES, expected) => {
       captureLog("error");
-      const app = freshApp(getFetch(withRateLimit(() => new Response(), { plugins: [api] })), {
-        RULES: [createRule({ name: "mail" })],
+      const app = freshApp(getFetch(createLimiter({ plugins: [api] }).protect(() => new Response())), {
+        RULES: { mail: createRule() },
         ...TOKENS,
         COUNT_TOKEN_RULES,
       });

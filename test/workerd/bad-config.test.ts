@@ -1,8 +1,8 @@
 /** A configuration error is logged, and disables as little protection as possible. */
 import { withExports } from "cloudflare:workers";
 import { beforeEach, describe, expect, it, vi } from "vitest";
-import { withRateLimit } from "../../presets/plain.ts";
-import { freshApp } from "./fresh-app.ts";
+import { createLimiter } from "../../presets/library.ts";
+import { freshApp, getFetch } from "./fresh-app.ts";
 import { createRule, freshWorker } from "./fresh-worker.ts";
 
 let lines: Record<string, unknown>[];
@@ -18,11 +18,12 @@ beforeEach(() => {
   }
 });
 
-const ONE = createRule({ limit: 1, threshold: 1 });
+const ONE = createRule({ limit: 1 });
+const hello = (): Response => new Response("hello");
 
 describe("a limiter", () => {
-  const sendTwo = async (options: object, overrides: Record<string, unknown> = {}) => {
-    const app = freshApp(withRateLimit(() => new Response("hello"), options).fetch as never, overrides);
+  const sendTwo = async (variables: Record<string, unknown>) => {
+    const app = freshApp(getFetch(createLimiter().protect(hello)), { RULES: { test: ONE }, ...variables });
     const responses = [await app.fetch(), await app.fetch()];
     return {
       statuses: responses.map(({ status }) => status),
@@ -34,34 +35,20 @@ describe("a limiter", () => {
   it.each([
     [
       { HEADERS: "Legacy" },
-      {},
       'HEADERS: expected one of draft-10, draft-12, draft-7, draft-6, legacy, both, near, none, got "Legacy"',
     ],
-    [
-      {},
-      { headers: "draft-5" },
-      'HEADERS: expected one of draft-10, draft-12, draft-7, draft-6, legacy, both, near, none, got "draft-5"',
-    ],
-    [
-      {},
-      { header: "legacy" },
-      'options: expected one of rules, headers, corsOrigins, onDenied, keyOf, costOf, costAfter, livePage, skip, customerOf, timeoutMs, plugins, got "header"',
-    ],
-    [{ ENFORCE: "ture" }, {}, 'ENFORCE: expected one of true, false, got "ture"'],
-    [{ KEY_DISPLAY: "all" }, {}, 'KEY_DISPLAY: expected one of hash, masked, plain, got "all"'],
-  ])(
-    "still limits with the variables %j and the options %j, and logs the problem",
-    async (overrides, options, problem) => {
-      expect(await sendTwo({ rules: [ONE], ...options }, overrides)).toEqual(limited);
-      expect(lines).toEqual([{ problems: [problem], leftOut: [] }]);
-    },
-  );
+    [{ ENFORCE: "ture" }, 'ENFORCE: expected one of true, false, got "ture"'],
+    [{ KEY_DISPLAY: "all" }, 'KEY_DISPLAY: expected one of hash, masked, plain, got "all"'],
+  ])("still limits with the variables %j , and logs the problem", async (variables, problem) => {
+    expect(await sendTwo(variables)).toEqual(limited);
+    expect(lines).toEqual([{ problems: [problem], leftOut: [] }]);
+  });
 
   it.each([
     [-1, "-1"],
     [() => 2, "a function"],
   ])("applies the other rules if one rule has the invalid limit %s", async (limit, found) => {
-    expect(await sendTwo({ rules: [{ ...ONE, name: "bad", limit }, ONE] })).toEqual(limited);
+    expect(await sendTwo({ RULES: { bad: { ...ONE, limit }, test: ONE } })).toEqual(limited);
     const problem = expect.stringContaining(
       `rule "bad", limit: expected an integer from 0 to 10000000000000, got ${found}`,
     );
@@ -70,16 +57,18 @@ describe("a limiter", () => {
 
   it("with FAIL_CLOSED_ON_BAD_CONFIG, returns 503 if a rule is unusable, but not for lesser problems", async () => {
     const closed = { FAIL_CLOSED_ON_BAD_CONFIG: "TRUE" };
-    expect((await sendTwo({ rules: [{ ...ONE, name: "bad", limit: -1 }, ONE] }, closed)).statuses).toEqual([
-      503, 503,
-    ]);
-    expect(await sendTwo({ rules: [{ ...ONE, grace: 9 }], headers: "x" }, closed)).toEqual(limited);
+    expect((await sendTwo({ ...closed, RULES: { bad: { ...ONE, limit: -1 }, test: ONE } })).statuses).toEqual(
+      [503, 503],
+    );
+    expect(
+      await sendTwo({ ...closed, RULES: { test: { ...ONE, threshold: 1, grace: 9 } }, HEADERS: "x" }),
+    ).toEqual(limited);
   });
 });
 
 it("logs the binding to add if the compatibility date is too old for automatic bindings", async () => {
   vi.stubGlobal("Cloudflare", { compatibilityFlags: {} });
-  const app = freshApp(withRateLimit(() => new Response("hello"), { rules: [ONE] }).fetch as never, {
+  const app = freshApp(getFetch(createLimiter({ rules: { test: ONE } }).protect(hello)), {
     KEY_OWNER: undefined,
     REGION_HUB: undefined,
   });
@@ -102,7 +91,7 @@ describe("ENFORCE", () => {
     ["off", 200],
     [false, 200],
   ])("= %j gives a request over the limit the status %i", async (ENFORCE, status) => {
-    const worker = await freshWorker({ RULES: [ONE], ENFORCE });
+    const worker = await freshWorker({ RULES: { test: ONE }, ENFORCE });
     await worker.fetch("/");
     expect((await worker.fetch("/")).status).toBe(status);
   });

@@ -1,30 +1,32 @@
 /** Callbacks that read a request's or a response's body, and rules that take the cost from the response body. */
 import { describe, expect, it, vi } from "vitest";
-import { withRateLimit } from "../../presets/plain.ts";
-import type { Options } from "../../worker/compat/options.ts";
-import { REFUSE, type SmallBody } from "../../worker/http/small-body.ts";
-import { FRAMEWORKS, freshApp } from "./fresh-app.ts";
+import { createLimiter, type LimiterOptions, REFUSE, type SmallBody } from "../../presets/library.ts";
+
+import { type App, type Callbacks, FRAMEWORKS, freshApp, getFetch } from "./fresh-app.ts";
 import { createRule } from "./fresh-worker.ts";
 
-const rules = [createRule({ limit: 2, threshold: 1 })];
+const rules = { test: createRule({ limit: 2, threshold: 1 }) };
 const post = (body: BodyInit) => ({ method: "POST", body });
 const getRemaining = ({ headers }: Response) => /r=(\d+)/.exec(headers.get("RateLimit") ?? "")?.[1];
 
 /** Creates an application with this handler. */
-function createApp(handler: (request: Request) => Response | Promise<Response>, options: Options) {
-  const { fetch } = withRateLimit({ fetch: handler as never }, options);
-  return freshApp((request, bindings, ctx) => fetch(request as never, bindings, ctx) as Promise<Response>);
-}
+const createApp = (
+  handler: (request: Request) => Response | Promise<Response>,
+  options: LimiterOptions,
+  callbacks?: Callbacks,
+): App => freshApp(getFetch(createLimiter(options).protect(handler, callbacks)));
 
 describe.each(Object.entries(FRAMEWORKS))("%s", (_name, createFetch) => {
   it("takes the key and the decision to skip from the request body, with async callbacks", async () => {
     const readAccount = async (body: SmallBody) => ((await body.json()) as { account?: string })?.account;
     const app = freshApp(
-      createFetch({
-        rules,
-        keyOf: async (_request, _rule, body) => readAccount(body),
-        skip: async (_request, body) => (await readAccount(body)) === "monitor",
-      }),
+      createFetch(
+        { rules },
+        {
+          key: async (_context, { body }) => readAccount(body),
+          skip: async (_context, { body }) => (await readAccount(body)) === "monitor",
+        },
+      ),
     );
     const sendAs = async (account: string) =>
       (await app.fetch("/", post(JSON.stringify({ account })))).status;
@@ -41,7 +43,7 @@ describe.each(Object.entries(FRAMEWORKS))("%s", (_name, createFetch) => {
       ({ status }: Response) => (status === 401 ? 1 : 0),
       async ({ status }: Response) => (status === 401 ? 1 : 0),
     ]) {
-      const app = freshApp(createFetch({ rules, costAfter }));
+      const app = freshApp(createFetch({ rules }, { costAfter }));
       const statuses: number[] = [];
       for (const status of [200, 401, 200, 401, 200]) {
         const response = await app.fetch(`/?status=${status}`);
@@ -55,13 +57,18 @@ describe.each(Object.entries(FRAMEWORKS))("%s", (_name, createFetch) => {
 
 it("passes a body of any length to the handler, and gives callbacks undefined for one above 64 KiB", async () => {
   const texts: (number | undefined)[] = [];
-  const app = createApp(async (request) => new Response(String((await request.text()).length)), {
-    rules: [createRule({ limit: 100 })],
-    keyOf: async (_request, _rule, body) => {
-      texts.push((await body.text())?.length);
-      return "ann";
+  const app = createApp(
+    async (request) => new Response(String((await request.text()).length)),
+    {
+      rules: { test: createRule({ limit: 100 }) },
     },
-  });
+    {
+      key: async (_context, { body }) => {
+        texts.push((await body.text())?.length);
+        return "ann";
+      },
+    },
+  );
   const lengths = [0, 10, 65_536, 65_537, 1_000_000];
   for (const length of lengths) {
     const body = "x".repeat(length);
@@ -74,14 +81,14 @@ it("passes a body of any length to the handler, and gives callbacks undefined fo
   expect(texts).toEqual([0, 0, 10, 10, 65_536, 65_536, undefined, undefined, undefined, undefined]);
 });
 
-it.each<[string, NonNullable<Options["keyOf"]>]>([
+it.each<[string, NonNullable<Callbacks["key"]>]>([
   ["synchronously", () => REFUSE],
-  ["after reading the body", async (_request, _rule, body) => ((await body.formData()) ? "form" : REFUSE)],
+  ["after reading the body", async (_context, { body }) => ((await body.formData()) ? "form" : REFUSE)],
 ])(
-  "responds with 403 if keyOf returns REFUSE %s, except in shadow mode and for preflights",
-  async (_when, keyOf) => {
+  "responds with 403 if the key function returns REFUSE %s, except in shadow mode and for preflights",
+  async (_when, key) => {
     const app = (mode: "enforce" | "shadow") =>
-      createApp(() => new Response(null), { rules: [createRule({ limit: 2, mode })], keyOf });
+      createApp(() => new Response(null), { rules: { test: createRule({ limit: 2, mode }) } }, { key });
     const refused = await app("enforce").fetch("/", post("no form"));
     expect([refused.status, refused.headers.get("Retry-After")]).toEqual([403, null]);
     expect((await app("shadow").fetch("/", post("no form"))).status).toBe(200);
@@ -97,8 +104,10 @@ it("gives callbacks the same form data as the handler, and undefined for a body 
   const app = createApp(
     async (request) => Response.json(entries(await request.formData().catch(() => undefined)) ?? "none"),
     {
-      rules: [createRule({ limit: 100 })],
-      keyOf: async (_request, _rule, body) => {
+      rules: { test: createRule({ limit: 100 }) },
+    },
+    {
+      key: async (_context, { body }) => {
         read.push(entries(await body.formData()) ?? "none");
         return undefined;
       },
@@ -125,16 +134,17 @@ it("gives callbacks the same form data as the handler, and undefined for a body 
 const COST_FROM_BODY = { by: "response-json:usage.total_tokens", hold: 2, max: 50 };
 
 describe("a response with its cost in the body", () => {
-  const tokens = [createRule({ limit: 100, threshold: 1, cost: COST_FROM_BODY })];
+  const tokens = { test: createRule({ limit: 100, threshold: 1, cost: COST_FROM_BODY }) };
   const usage = (cost: unknown) => Response.json({ text: "hello", usage: { total_tokens: cost } });
 
   /** Returns the remaining quota after this response. A second request reads it, and reserves 2 itself. */
   async function getRemainingAfter(
     respond: () => Response,
-    options: Options = { rules: tokens },
+    options: LimiterOptions = { rules: tokens },
+    callbacks?: Callbacks,
   ): Promise<number> {
     let calls = 0;
-    const app = createApp(() => (calls++ === 0 ? respond() : new Response(null)), options);
+    const app = createApp(() => (calls++ === 0 ? respond() : new Response(null)), options, callbacks);
     await (await app.fetch()).text();
     return Number(getRemaining(await app.fetch())) + 2;
   }
@@ -161,19 +171,19 @@ describe("a response with its cost in the body", () => {
   );
 
   it("is charged the cost that costAfter computes from the body", async () => {
-    const costAfter = async (_response: Response, _request: Request, body: SmallBody) => {
+    const costAfter: Callbacks["costAfter"] = async (_response, _context, { body }) => {
       const { usage } = (await body.json()) as { usage: { input: number; output: number } };
       return usage.input + usage.output;
     };
     const respond = () => Response.json({ usage: { input: 30, output: 12 } });
-    const plain = [createRule({ limit: 100, threshold: 1 })];
-    expect(await getRemainingAfter(respond, { rules: plain, costAfter })).toBe(100 - 42 + 2);
+    const plain = { test: createRule({ limit: 100, threshold: 1 }) };
+    expect(await getRemainingAfter(respond, { rules: plain }, { costAfter })).toBe(100 - 42 + 2);
   });
 });
 
 describe("a response whose body the limiter reads", () => {
-  const tokens = [createRule({ limit: 100, threshold: 1, cost: COST_FROM_BODY })];
-  const plain = [createRule({ limit: 100, threshold: 1 })];
+  const tokens = { test: createRule({ limit: 100, threshold: 1, cost: COST_FROM_BODY }) };
+  const plain = { test: createRule({ limit: 100, threshold: 1 }) };
 
   it.each([3, 300])("reaches the client intact with the wrong Content-Length %i", async (length) => {
     const headers = { "Content-Length": String(length) };
@@ -196,13 +206,13 @@ describe("a response whose body the limiter reads", () => {
     expect(await (await app.fetch()).text()).toBe("ab");
   });
 
-  it.each<[string, Options["costAfter"], number]>([
+  it.each<[string, Callbacks["costAfter"], number]>([
     ["reads the response itself", async (response) => response.json(), 99],
     ["returns an invalid cost", () => Number.NaN, 99],
     ["resolves to an invalid cost", async () => -1, 99],
     [
       "reads the body after it has been sent",
-      async (_response, _request, body) => {
+      async (_response, _context, { body }) => {
         await scheduler.wait(20);
         return ((await body.json()) as { cost: number }).cost;
       },
@@ -212,12 +222,15 @@ describe("a response whose body the limiter reads", () => {
     "reaches the client, and is charged its real cost or else the reserved one, if costAfter %s",
     async (_what, costAfter, expected) => {
       vi.spyOn(console, "error").mockImplementation(() => undefined);
-      const app = createApp(() => Response.json({ cost: 7 }), {
-        rules: plain,
-        // The request that reads the remaining quota is free.
-        costAfter: (response, request, body) =>
-          request.url.endsWith("/look") ? 0 : costAfter?.(response, request, body),
-      });
+      const app = createApp(
+        () => Response.json({ cost: 7 }),
+        { rules: plain },
+        {
+          // The request that reads the remaining quota is free.
+          costAfter: (response, context, info) =>
+            info.request.url.endsWith("/look") ? 0 : costAfter?.(response, context, info),
+        },
+      );
       expect(await (await app.fetch()).json()).toEqual({ cost: 7 });
       await vi.waitFor(async () => expect(getRemaining(await app.fetch("/look"))).toBe(String(expected)));
     },
@@ -228,7 +241,7 @@ describe("an event stream", () => {
   const event = (data: unknown) => new TextEncoder().encode(`data: ${JSON.stringify(data)}\n\n`);
   const streamed = (body: ReadableStream) =>
     new Response(body, { headers: { "Content-Type": "text/event-stream" } });
-  const tokens = [createRule({ limit: 100, threshold: 1, cost: COST_FROM_BODY })];
+  const tokens = { test: createRule({ limit: 100, threshold: 1, cost: COST_FROM_BODY }) };
 
   it("is passed on chunk by chunk with backpressure, and is charged the usage in its last event", async () => {
     let produced = 0;

@@ -1,9 +1,9 @@
 /** A daily quota in a time zone, in the proxy Worker. */
 
 import { expect, it, vi } from "vitest";
-import { withRateLimit } from "../../presets/plain.ts";
+import { createLimiter } from "../../presets/library.ts";
 import { captureLog } from "./black-box.ts";
-import { freshApp } from "./fresh-app.ts";
+import { freshApp, getFetch } from "./fresh-app.ts";
 import { createRule, freshWorker } from "./fresh-worker.ts";
 
 /** In New York 7 November 2027 has 25 hours. */
@@ -12,7 +12,7 @@ const RULE = createRule({ threshold: 1, limit: 3, window: "day", time_zone: "Ame
 
 it("a daily quota resets at midnight in the rule's time zone, also on a 25-hour day", async () => {
   vi.useFakeTimers({ toFake: ["Date"], now: END - 90_000 });
-  const worker = await freshWorker({ RULES: [RULE] });
+  const worker = await freshWorker({ RULES: { test: RULE } });
   const send = async () => {
     const { status, headers } = await worker.fetch("/");
     return [status, headers.get("RateLimit"), headers.get("RateLimit-Policy"), headers.get("Retry-After")];
@@ -35,7 +35,7 @@ it("a daily quota resets at midnight in the rule's time zone, also on a 25-hour 
 it("/v1/rules lists a daily rule with its time zone and the length of the current day", async () => {
   vi.useFakeTimers({ toFake: ["Date"], now: END - 90_000 });
   const token = "a token that nobody guesses, of so many characters";
-  const worker = await freshWorker({ RULES: [RULE], ADMIN_TOKEN: token });
+  const worker = await freshWorker({ RULES: { test: RULE }, ADMIN_TOKEN: token });
   const listed = await worker.fetch("/_onecount/v1/rules", { headers: { Authorization: `Bearer ${token}` } });
   expect(await listed.json()).toMatchObject({
     rules: [{ limit: 3, windowMs: 90_000_000, calendar: { unit: "day", timeZone: "America/New_York" } }],
@@ -44,9 +44,8 @@ it("/v1/rules lists a daily rule with its time zone and the length of the curren
 
 it("a rule with an unknown time zone is ignored and logged", async () => {
   const lines = captureLog("info", "warn", "error");
-  const other = createRule({ name: "other" });
-  const rules = [{ ...RULE, time_zone: "America/Gotham" }, other];
-  const app = freshApp(withRateLimit(() => new Response("hello"), { rules }).fetch as never);
+  const RULES = { test: { ...RULE, time_zone: "America/Gotham" }, other: createRule() };
+  const app = freshApp(getFetch(createLimiter().protect(() => new Response("hello"))), { RULES });
   const { headers } = await app.fetch();
   expect(headers.get("RateLimit-Policy")).toBe('"other";q=5;w=2592000');
   expect(JSON.stringify(lines)).toMatch(/bad-config.*time_zone.*America\/Gotham/);

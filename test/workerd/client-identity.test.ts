@@ -7,7 +7,7 @@ import { beforeEach, describe, expect, it } from "vitest";
 import { captureLog, getStatuses, type LogLine } from "./black-box.ts";
 import { createRule, freshWorker } from "./fresh-worker.ts";
 
-const RULES = [createRule({ algorithm: "sliding-window", limit: 2, threshold: 1 })];
+const RULES = { test: createRule({ algorithm: "sliding-window", limit: 2, threshold: 1 }) };
 const WORKERS = "2a06:98c0:3600::103";
 
 let warnings: LogLine[];
@@ -131,7 +131,9 @@ describe("preflights", () => {
   });
 
   it("are not refused for a missing key header, which browsers omit from them", async () => {
-    const rules = [createRule({ limit: 2, threshold: 1, key: ["header:x-api-key"], missing: "deny" })];
+    const rules = {
+      test: createRule({ limit: 2, threshold: 1, key: ["header:x-api-key"], missing: "deny" }),
+    };
     const worker = await freshWorker({ RULES: rules });
     expect(await getStatuses(worker, 3, preflight)).toEqual([200, 200, 200]);
     expect((await worker.fetch("/", { method: "OPTIONS" })).status).toBe(403);
@@ -142,7 +144,7 @@ describe("a rule with a condition on the country or the network", () => {
   const FROM_CLOUDFLARE = { headers: { "CF-Ray": "9d5f0c1e2a3b4c5d" } };
 
   async function getProblems(match: object, init: FetchInit): Promise<LogLine[]> {
-    const worker = await freshWorker({ RULES: [createRule({ name: "local", match })] });
+    const worker = await freshWorker({ RULES: { local: createRule({ match }) } });
     const errors = captureLog("error");
     await getStatuses(worker, 3, init);
     return errors.filter(({ event }) => event === "bad-config");
@@ -169,7 +171,7 @@ describe("a rule with a condition on the country or the network", () => {
 it("applies ipv4_prefix, a list of exceptions and a method override", async () => {
   const match = { methods: ["DELETE"], not: [{ path: "/static/**" }, { headers: { "x-exempt": "*" } }] };
   const worker = await freshWorker({
-    RULES: [createRule({ match, limit: 2, threshold: 1, ipv4_prefix: 24 })],
+    RULES: { test: createRule({ match, limit: 2, threshold: 1, ipv4_prefix: 24 }) },
   });
   const send = (ip: string, headers = {}) =>
     getStatuses(worker, 2, {

@@ -6,15 +6,15 @@ import { Hono } from "hono";
 import { cors } from "hono/cors";
 import { AutoRouter, cors as ittyCors } from "itty-router";
 import { describe, expect, it } from "vitest";
-import { rateLimiter } from "../../presets/hono.ts";
-import { rateLimit } from "../../presets/itty.ts";
-import { withRateLimit } from "../../presets/plain.ts";
+import { rateLimit } from "../../presets/hono.ts";
+import { rateLimit as ittyRateLimit } from "../../presets/itty.ts";
+import { createLimiter } from "../../presets/library.ts";
 import { buildConfig } from "../../worker/engine/config/config.ts";
-import { freshApp } from "./fresh-app.ts";
+import { freshApp, getFetch } from "./fresh-app.ts";
 import { createRule, freshWorker } from "./fresh-worker.ts";
 
 const APP = "https://app.example.com";
-const RULES = [createRule({ limit: 1, threshold: 1 })];
+const RULES = { test: createRule({ limit: 1, threshold: 1 }) };
 const from = (origin: string, fetchSite = "cross-site") => ({
   headers: { Origin: origin, "Sec-Fetch-Site": fetchSite },
 });
@@ -106,8 +106,8 @@ describe("a rejection", () => {
   it("is readable if it is caused by a deny list, an unreachable owner or invalid rules", async () => {
     const unreachable = { getByName: () => ({ ask: () => Promise.reject(new Error("gone")) }) };
     for (const [status, variables] of [
-      [403, { RULES: [createRule({ deny: ["203.0.113.9"] })] }],
-      [503, { RULES: [createRule({ threshold: 1, on_failure: "closed" })], KEY_OWNER: unreachable }],
+      [403, { RULES: { test: createRule({ deny: ["203.0.113.9"] }) } }],
+      [503, { RULES: { test: createRule({ threshold: 1, on_failure: "closed" }) }, KEY_OWNER: unreachable }],
       [503, { RULES: "?", FAIL_CLOSED_ON_BAD_CONFIG: "true" }],
     ] as const) {
       const response = await (await freshWorker(variables)).fetch("/", from(APP));
@@ -123,7 +123,7 @@ describe("a rejection", () => {
     const readCustomRejection = async (headers: HeadersInit) => {
       const onDenied = () => new Response("slow down", { status: 429, headers });
       const app = freshApp(
-        withRateLimit({ fetch: () => new Response("") }, { rules: RULES, onDenied }).fetch as never,
+        getFetch(createLimiter({ rules: RULES }).protect(() => new Response(""), { onDenied })),
         { DEBUG_HEADERS: "false" },
       );
       await app.fetch("/");
@@ -168,10 +168,10 @@ it.each(["https://a.example/path", "example.com", "https://*.example.com", 7, [7
 describe("with a router's own CORS middleware, quota headers and rejections are readable", () => {
   const app = new Hono();
   app.use(cors({ origin: APP, exposeHeaders: ["X-Mine"] }));
-  app.use(rateLimiter({ rules: RULES }));
+  app.use(rateLimit(createLimiter({ rules: RULES })));
   app.all("*", (c) => c.text(""));
 
-  const limit = rateLimit({ rules: RULES });
+  const limit = ittyRateLimit(createLimiter({ rules: RULES }));
   const { preflight, corsify } = ittyCors({ origin: APP });
   const router = AutoRouter({
     before: [preflight, ...limit.before],

@@ -5,8 +5,8 @@ import { Hono } from "hono";
 import { AutoRouter } from "itty-router";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { createLimiter, type DecisionEvent, type Limiter, LimiterError } from "../../presets/core.ts";
-import { rateLimit } from "../../presets/core-hono.ts";
-import { rateLimit as ittyRateLimit } from "../../presets/core-itty.ts";
+import { rateLimit } from "../../presets/hono.ts";
+import { rateLimit as ittyRateLimit } from "../../presets/itty.ts";
 import { countAllowed } from "../count-allowed.ts";
 import { FRAMEWORKS, freshApp, getFetch } from "./fresh-app.ts";
 
@@ -79,15 +79,24 @@ describe("at startup", () => {
     expect(create).toThrow(expect.objectContaining({ name: "LimiterError", code: "invalid-config" }));
   });
 
+  it("createLimiter names a value that cannot be serialized", () => {
+    const circular: Record<string, unknown> = { ...rule, limit: 5n };
+    circular.match = circular;
+    expect(() => createLimiter({ rules: { api: circular as never } })).toThrow(
+      /"api", limit: expected an integer/,
+    );
+  });
+
   it.each([
     [[], /none of the rules login, api has "match"/],
     [[{ key: () => "k" }], /none of the rules/],
     [[5], /expected the name of a rule/],
-    [["login", { keyOf: () => "k" }], /got "keyOf"/],
+    [["login", { keys: () => "k" }], /got "keys"/],
     [["login", { key: "ip" }], /key: expected a function/],
     [["login", { rules: { api: {} } }], /expected one of the middleware's rules \(login\), got "api"/],
     [["login", { rules: { login: { costs: () => 1 } } }], /got "costs"/],
     [["login", { timeoutMs: 0 }], /timeoutMs/],
+    [["login", { timeoutMs: "1s" }], /timeoutMs: expected a number from 1 to 60000, got "1s"/],
   ])("a middleware with the arguments %j throws", (args, message) => {
     const limiter = createLimiter({ rules: { login: rule, api: rule } });
     for (const create of [rateLimit, ittyRateLimit]) {
@@ -106,19 +115,11 @@ describe("at startup", () => {
 });
 
 describe("the variable RULES", () => {
-  const RULES = [{ name: "site", ...rule, threshold: 1 }];
+  const RULES = { site: { ...rule, match: { path: "/**" } } };
 
   it("is all that createLimiter() needs", async () => {
     const app = freshApp(getFetch(createLimiter().protect(handler)), { RULES });
     expect(await countAllowed(3, () => app.fetch())).toBe(2);
-  });
-
-  it("yields to a rule in code with the same name", async () => {
-    const error = vi.spyOn(console, "error").mockImplementation(() => {});
-    const limiter = createLimiter({ rules: { site: { ...rule, limit: 4 } }, env: createEnv({ RULES }) });
-    expect(await countAllowed(6, () => limiter.limit("site", "k"))).toBe(4);
-    expect(String(error.mock.calls)).toContain("both in code and in RULES");
-    error.mockRestore();
   });
 
   it("is reported as missing if there are no rules in code either", async () => {
@@ -186,7 +187,7 @@ it("a limiter's only rule needs no match, in every framework", async () => {
     new Hono().use(rateLimit(create())).all("*", handler),
     router,
   ]) {
-    const limitedApp = freshApp(getFetch(app), { RULES: undefined });
+    const limitedApp = freshApp(getFetch(app));
     expect(await countAllowed(3, () => limitedApp.fetch())).toBe(2);
   }
 });
@@ -297,11 +298,11 @@ describe("while the Secrets Store cannot be read", () => {
 
   describe.each(Object.entries(FRAMEWORKS))("%s", (_name, createFetch) => {
     const closed = { ...rule, on_failure: "closed" } as const;
-    const RULES = [
-      { name: "login", match: { path: "/login" }, ...closed },
-      { name: "trial", match: { path: "/trial" }, ...closed, mode: "shadow" },
-      { name: "tagged", match: { path: "/**" }, ...rule, action: { kind: "tag", header: "x-over" } },
-    ];
+    const RULES = {
+      login: { match: { path: "/login" }, ...closed },
+      trial: { match: { path: "/trial" }, ...closed, mode: "shadow" },
+      tagged: { match: { path: "/**" }, ...rule, action: { kind: "tag", header: "x-over" } },
+    };
     const open = (variables: object = {}) => freshApp(createFetch({}), { KEY_SECRET, RULES, ...variables });
 
     it("rejects only the requests that an enforced rule with on_failure = closed matches", async () => {

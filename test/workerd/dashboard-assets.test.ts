@@ -6,7 +6,7 @@ import { serializeResponse } from "./black-box.ts";
 import { createRule, freshWorker } from "./fresh-worker.ts";
 
 const ADMIN_TOKEN = "correct horse battery staple";
-const RULES = [createRule()];
+const RULES = { test: createRule() };
 
 describe("with a token and the ASSETS binding, the dashboard", () => {
   it("is served under the API prefix, and links to its files with relative URLs", async () => {

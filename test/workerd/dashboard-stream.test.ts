@@ -6,7 +6,7 @@ import { REGIONS } from "../../shared/places/region.ts";
 import { createRule, freshWorker } from "./fresh-worker.ts";
 
 const ADMIN_TOKEN = "correct horse battery staple";
-const RULES = [createRule()];
+const RULES = { test: createRule() };
 const headers = { Authorization: `Bearer ${ADMIN_TOKEN}` };
 
 /** Returns the number of dashboard connections that the hubs hold open. */

@@ -13,7 +13,7 @@ it("gets its owner's grant while the hub's call is pending, and responds after b
     onOwnerReply = resolve;
   });
   const worker = await freshWorker({
-    RULES: [createRule({ threshold: 1 })],
+    RULES: { test: createRule({ threshold: 1 }) },
     KEY_OWNER: {
       getByName: (name: string) => ({
         async ask(frame: Uint8Array) {

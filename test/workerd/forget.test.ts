@@ -98,7 +98,7 @@ it("an auditor erases nothing for an unknown client", async () => {
 it("hubs erase the reasons of a client's bans that have ended", async () => {
   const ADMIN_TOKEN = "the token of this test";
   const reason = crypto.randomUUID();
-  const worker = await freshWorker({ RULES: [createRule()], ADMIN_TOKEN });
+  const worker = await freshWorker({ RULES: { test: createRule() }, ADMIN_TOKEN });
   const command = async (route: string, fields = {}) => {
     const response = await worker.fetch(`/_onecount/v1/${route}`, {
       method: "POST",

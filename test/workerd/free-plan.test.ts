@@ -23,7 +23,7 @@ const createWorker = (rule = {}) =>
     KEY_OWNER: exhausted,
     REGION_HUB: exhausted,
     ADMIN_TOKEN,
-    RULES: [createRule({ threshold: 1, ...rule })],
+    RULES: { test: createRule({ threshold: 1, ...rule }) },
   });
 
 let lines: LogLine[];

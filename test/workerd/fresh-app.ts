@@ -3,16 +3,18 @@ import { createExecutionContext } from "cloudflare:test";
 import { env } from "cloudflare:workers";
 import { Hono } from "hono";
 import { AutoRouter, Router } from "itty-router";
-import { rateLimiter } from "../../presets/hono.ts";
-import { rateLimit } from "../../presets/itty.ts";
-import { withRateLimit } from "../../presets/plain.ts";
-import type { Options } from "../../worker/compat/options.ts";
+import { rateLimit } from "../../presets/hono.ts";
+import { rateLimit as ittyRateLimit } from "../../presets/itty.ts";
+import { createLimiter, type LimiterOptions, type MiddlewareOptions } from "../../presets/library.ts";
 
 export interface App {
   fetch(path?: string, init?: RequestInit & { ip?: string }): Promise<Response>;
 }
 
-type Fetch = (request: Request, env: unknown, ctx: ExecutionContext) => Response | Promise<Response>;
+/** Middleware options that suit every framework. Their functions read the request from their `info` argument. */
+export type Callbacks = MiddlewareOptions<string, unknown>;
+
+export type Fetch = (request: Request, env: unknown, ctx: ExecutionContext) => Response | Promise<Response>;
 
 /**
  * Echoes the request's path and tag header. The query parameter `status` sets the status. The path `/stream` responds
@@ -27,37 +29,48 @@ function echo(request: Request): Response {
   return Response.json({ path: pathname, over: request.headers.get("x-over") }, { status });
 }
 
-/** Returns the `fetch` function of a Hono app, or of the result of `withRateLimit`. */
+/** Returns the `fetch` function of a Hono app, or of the result of `limiter.protect`. */
 export const getFetch =
   (app: { fetch(request: never, env: never, ctx: never): Response | Promise<Response> }): Fetch =>
   (request, bindings, ctx) =>
     app.fetch(request as never, bindings as never, ctx as never);
 
 /** The same application, built with each middleware. */
-export const FRAMEWORKS: Readonly<Record<string, (options: Options) => Fetch>> = {
-  "a plain handler": (options) => getFetch(withRateLimit({ fetch: (request) => echo(request) }, options)),
-  "itty-router's AutoRouter": (options) => {
-    const router = AutoRouter({ ...rateLimit(options) });
-    router.all("*", (request) => echo(request as unknown as Request));
-    return router.fetch;
-  },
-  "itty-router's Router": (options) => {
-    const router = Router({ ...rateLimit(options) });
-    router.all("*", (request) => echo(request as unknown as Request));
-    return router.fetch;
-  },
-  Hono: (options) => {
-    const app = new Hono();
-    app.use(rateLimiter(options));
-    app.all("*", (c) => echo(c.req.raw));
-    return getFetch(app);
-  },
-};
+export const FRAMEWORKS: Readonly<Record<string, (options: LimiterOptions, callbacks?: Callbacks) => Fetch>> =
+  {
+    "a plain handler": (options, callbacks) =>
+      getFetch(createLimiter(options).protect({ fetch: (request) => echo(request) }, callbacks)),
+    "itty-router's AutoRouter": (options, callbacks) => {
+      const router = AutoRouter({ ...ittyRateLimit(createLimiter(options), callbacks) });
+      router.all("*", (request) => echo(request as unknown as Request));
+      return router.fetch;
+    },
+    "itty-router's Router": (options, callbacks) => {
+      const router = Router({ ...ittyRateLimit(createLimiter(options), callbacks) });
+      router.all("*", (request) => echo(request as unknown as Request));
+      return router.fetch;
+    },
+    Hono: (options, callbacks) => {
+      const app = new Hono();
+      app.use(rateLimit(createLimiter(options), callbacks));
+      app.all("*", (c) => echo(c.req.raw));
+      return getFetch(app);
+    },
+  };
 
-/** @param overrides bindings and variables that replace those of wrangler.toml; `undefined` removes one */
+/**
+ * The application has the bindings and variables of wrangler.toml, except for its RULES.
+ * @param overrides bindings and variables that replace those; `undefined` removes one
+ */
 export function freshApp(fetch: Fetch, overrides: Record<string, unknown> = {}): App {
   // Durable Objects outlive a test, so each test gets its own secret, and therefore its own counters.
-  const bindings = { ...env, DEBUG_HEADERS: "true", KEY_SECRET: crypto.randomUUID(), ...overrides };
+  const bindings = {
+    ...env,
+    RULES: undefined,
+    DEBUG_HEADERS: "true",
+    KEY_SECRET: crypto.randomUUID(),
+    ...overrides,
+  };
   return {
     fetch: async (path = "/", { ip = "203.0.113.9", ...init } = {}) => {
       const headers = new Headers(init.headers);

@@ -8,11 +8,11 @@ import { createRule, freshWorker } from "./fresh-worker.ts";
 const DRAFT = ["ratelimit", "ratelimit-policy"];
 const DRAFT_6 = ["ratelimit-limit", "ratelimit-policy", "ratelimit-remaining", "ratelimit-reset"];
 const LEGACY = ["x-ratelimit-limit", "x-ratelimit-remaining", "x-ratelimit-reset"];
-const RULES = [
-  createRule({ name: "wide", limit: 100, window: "30d" }),
-  createRule({ name: "narrow", limit: 2, threshold: 1, window: "20d" }),
-  createRule({ name: "watched", limit: 1, threshold: 1, mode: "shadow" }),
-];
+const RULES = {
+  wide: createRule({ limit: 100, threshold: 1, window: "30d" }),
+  narrow: createRule({ limit: 2, threshold: 1, window: "20d" }),
+  watched: createRule({ limit: 1, threshold: 1, mode: "shadow" }),
+};
 
 /** Returns the names of the rate limit headers. */
 const listQuotaHeaders = ({ headers }: Response): string[] =>
@@ -37,7 +37,7 @@ describe.each([
 
   it("sends no quota headers if no rule matches, and Retry-After with a rejection", async () => {
     const worker = await freshWorker({
-      RULES: [createRule({ match: { path: "/a" }, limit: 1, threshold: 1 })],
+      RULES: { test: createRule({ match: { path: "/a" }, limit: 1, threshold: 1 }) },
       HEADERS,
     });
     expect(listQuotaHeaders(await worker.fetch("/b"))).toEqual([]);
@@ -60,7 +60,7 @@ describe("near", () => {
   it("reports all quotas once half of one is used, and on a rejection", async () => {
     const ORIGIN = { fetch: async () => new Response("") };
     const worker = await freshWorker({
-      RULES: [RULES[0], createRule({ limit: 6 })],
+      RULES: { wide: RULES.wide, test: createRule({ limit: 6 }) },
       HEADERS: "near",
       ORIGIN,
     });
@@ -74,7 +74,7 @@ describe("near", () => {
 
   it("reports the quota on a rejection, even if most of it remains", async () => {
     const worker = await freshWorker({
-      RULES: [createRule({ cost: { by: "header:x-cost", max: 5 } })],
+      RULES: { test: createRule({ cost: { by: "header:x-cost", max: 5 } }) },
       HEADERS: "near",
     });
     expect(listQuotaHeaders(await worker.fetch("/"))).toEqual([]);
@@ -107,7 +107,11 @@ describe("the legacy X-RateLimit headers", () => {
       ["3", "3"],
     ] as const) {
       const ORIGIN = { fetch: async () => new Response("", { headers: { "X-RateLimit-Limit": own } }) };
-      const worker = await freshWorker({ RULES: [createRule({ limit: 5 })], HEADERS: "legacy", ORIGIN });
+      const worker = await freshWorker({
+        RULES: { test: createRule({ limit: 5 }) },
+        HEADERS: "legacy",
+        ORIGIN,
+      });
       expect((await worker.fetch("/")).headers.get("X-RateLimit-Limit")).toBe(expected);
     }
   });
@@ -116,7 +120,7 @@ describe("the legacy X-RateLimit headers", () => {
 it("the origin's own RateLimit headers are merged with the limiter's", async () => {
   const headers = { RateLimit: '"app";r=1;t=9', "RateLimit-Policy": '"app";q=2;w=10', "Retry-After": "9" };
   const ORIGIN = { fetch: async () => new Response("", { status: 429, headers }) };
-  const worker = await freshWorker({ RULES: [createRule({ limit: 5 })], ORIGIN });
+  const worker = await freshWorker({ RULES: { test: createRule({ limit: 5 }) }, ORIGIN });
   const response = await worker.fetch("/");
   const names = (field: string) => parseList(response.headers.get(field) ?? "").map(([name]) => name);
   expect([names("RateLimit"), names("RateLimit-Policy")]).toEqual([
@@ -130,7 +134,7 @@ describe("draft-12", () => {
   const HEADERS = "draft-12";
 
   it("reports the available quota as a, and the time until more is available as w", async () => {
-    const worker = await freshWorker({ RULES: [createRule({ limit: 1, threshold: 1 })], HEADERS });
+    const worker = await freshWorker({ RULES: { test: createRule({ limit: 1, threshold: 1 }) }, HEADERS });
     await worker.fetch("/");
     const { headers } = await worker.fetch("/");
     expect(headers.get("RateLimit-Policy")).toBe('"test";q=1;w=2592000');
@@ -141,21 +145,21 @@ describe("draft-12", () => {
 
   it("omits RateLimit from a redirect, so that clients still follow it", async () => {
     const ORIGIN = { fetch: async () => new Response(null, { status: 302, headers: { Location: "/" } }) };
-    const worker = await freshWorker({ RULES: [createRule()], HEADERS, ORIGIN });
+    const worker = await freshWorker({ RULES: { test: createRule() }, HEADERS, ORIGIN });
     expect(listQuotaHeaders(await worker.fetch("/"))).toEqual(["ratelimit-policy"]);
   });
 });
 
-describe("the older drafts", () => {
-  const OLDER = [
-    createRule({ name: "wide", limit: 100, threshold: 1, window: "30d" }),
-    createRule({ name: "narrow", limit: 2, threshold: 1, window: "20d" }),
-    { name: "at-once", limit: 1, algorithm: "concurrent", hold_max: "1h", deadline: "10s" },
-  ];
+describe("draft-6 and draft-7", () => {
+  const MIXED = {
+    wide: createRule({ limit: 100, threshold: 1, window: "30d" }),
+    narrow: createRule({ limit: 2, threshold: 1, window: "20d" }),
+    "at-once": { match: { path: "/**" }, limit: 1, algorithm: "concurrent", hold_max: "1h", deadline: "10s" },
+  };
   const POLICY = "2;w=1728000";
 
   it("draft-6 reports the quota with the least remaining in separate headers", async () => {
-    const worker = await freshWorker({ RULES: OLDER, HEADERS: "draft-6" });
+    const worker = await freshWorker({ RULES: MIXED, HEADERS: "draft-6" });
     const first = await worker.fetch("/");
     expect(listQuotaHeaders(first)).toEqual(DRAFT_6);
     expect([first.headers.get("RateLimit-Limit"), first.headers.get("RateLimit-Remaining")]).toEqual([
@@ -171,7 +175,7 @@ describe("the older drafts", () => {
   });
 
   it("draft-7 reports the quota with the least remaining in one header", async () => {
-    const worker = await freshWorker({ RULES: OLDER, HEADERS: "draft-7" });
+    const worker = await freshWorker({ RULES: MIXED, HEADERS: "draft-7" });
     const first = await worker.fetch("/");
     expect(listQuotaHeaders(first)).toEqual(DRAFT);
     expect(first.headers.get("RateLimit-Policy")).toBe(POLICY);
@@ -186,7 +190,7 @@ describe("the older drafts", () => {
   });
 
   it.each(["draft-6", "draft-7"])("%s sends no headers for a concurrency rule", async (HEADERS) => {
-    const worker = await freshWorker({ RULES: OLDER.slice(2), HEADERS });
+    const worker = await freshWorker({ RULES: { "at-once": MIXED["at-once"] }, HEADERS });
     expect(listQuotaHeaders(await worker.fetch("/"))).toEqual([]);
   });
 
@@ -196,7 +200,11 @@ describe("the older drafts", () => {
   ])("if the origin reports %s remaining, draft-6 reports %s", async (remaining, expected) => {
     const headers = { "RateLimit-Limit": "9", "RateLimit-Remaining": remaining, "RateLimit-Reset": "5" };
     const ORIGIN = { fetch: async () => new Response("", { headers }) };
-    const worker = await freshWorker({ RULES: [createRule({ limit: 5 })], HEADERS: "draft-6", ORIGIN });
+    const worker = await freshWorker({
+      RULES: { test: createRule({ limit: 5 }) },
+      HEADERS: "draft-6",
+      ORIGIN,
+    });
     const response = await worker.fetch("/");
     expect(response.headers.get("RateLimit-Remaining")).toBe(expected);
     expect(response.headers.get("RateLimit-Limit")).toBe(remaining === expected ? "9" : "5");

@@ -4,14 +4,14 @@ import { HTTPException } from "hono/http-exception";
 import { validator } from "hono/validator";
 import { describe, expect, it } from "vitest";
 import { createLimiter } from "../../presets/core.ts";
-import { rateLimit } from "../../presets/core-hono.ts";
+import { rateLimit } from "../../presets/hono.ts";
 import { SMALL_BODY_MAX, type SmallBody } from "../../worker/http/small-body.ts";
 import { captureLog } from "./black-box.ts";
 import { type App, freshApp, getFetch } from "./fresh-app.ts";
 
 const create = () =>
   createLimiter({ rules: { guesses: { match: false, limit: 1, window: "1h", deadline: "10s" } } });
-const start = (app: Parameters<typeof getFetch>[0]): App => freshApp(getFetch(app), { RULES: undefined });
+const start = (app: Parameters<typeof getFetch>[0]): App => freshApp(getFetch(app));
 const ok = (): Response => new Response("ok");
 
 describe("a key function that reads the body", () => {

@@ -8,10 +8,10 @@ const request = { rule: "test", key: "ip=203.0.113.9" };
 
 async function createClient(token = "secret") {
   const worker = await freshWorker({
-    RULES: [
-      createRule({ limit: 2, threshold: 1 }),
-      createRule({ name: "other", limit: 3, threshold: 1, match: { path: "/other" } }),
-    ],
+    RULES: {
+      test: createRule({ limit: 2, threshold: 1 }),
+      other: createRule({ limit: 3, threshold: 1, match: { path: "/other" } }),
+    },
     ADMIN_TOKEN: "secret",
   });
   return { worker, client: createApiClient(worker, token) };
@@ -92,7 +92,10 @@ describe("the client and the API", () => {
   });
 
   it("pass the anchor of a reset, as the service binding does", async () => {
-    const bindings = { RULES: [{ name: "test", limit: 5, window: "year" }], KEY_SECRET: crypto.randomUUID() };
+    const bindings = {
+      RULES: { test: { match: { path: "/**" }, limit: 5, window: "year" } },
+      KEY_SECRET: crypto.randomUUID(),
+    };
     const client = createApiClient(await freshWorker({ ...bindings, ADMIN_TOKEN: "secret" }), "secret");
     const binding = await freshBinding(bindings);
     const [first, second] = [Date.now() - 2 * 86_400_000, Date.now() - 86_400_000];

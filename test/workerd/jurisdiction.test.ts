@@ -49,7 +49,7 @@ afterEach(() => {
 
 const ADMIN_TOKEN = "correct horse battery staple";
 const headers = { Authorization: `Bearer ${ADMIN_TOKEN}` };
-const RULES = [createRule({ name: "api", threshold: 1, usage: true })];
+const RULES = { api: createRule({ threshold: 1, usage: true }) };
 
 it.each([
   ["eu", ["weur", "eeur"]],

@@ -214,7 +214,10 @@ it("an owner that is rolled back to older code recovers its count from a running
       },
     }),
   };
-  const worker = await freshWorker({ RULES: [createRule({ limit: 6, threshold: 2 })], KEY_OWNER });
+  const worker = await freshWorker({
+    RULES: { test: createRule({ limit: 6, threshold: 2, grace: 0 }) },
+    KEY_OWNER,
+  });
   const statuses: number[] = [];
   for (let request = 1; request <= 4; request += 1) {
     statuses.push((await worker.fetch("/")).status);

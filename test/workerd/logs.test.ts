@@ -21,7 +21,7 @@ const hash = expect.stringMatching(/^[0-9a-f]{32}$/);
 describe("the log", () => {
   it("has one line for a claim and one for a block, however many isolates see them, with hashed keys", async () => {
     const shared = {
-      RULES: [createRule({ limit: 3, threshold: 2 })],
+      RULES: { test: createRule({ limit: 3, threshold: 2, grace: 0 }) },
       KEY_SECRET: crypto.randomUUID(),
       KEY_DISPLAY: "plain",
     };
@@ -42,7 +42,7 @@ describe("the log", () => {
     let ahead = 0;
     vi.spyOn(Date, "now").mockImplementation(() => clock() + ahead);
     const rule = createRule({ limit: 1, threshold: 1, window: "1m", algorithm: "sliding-window" });
-    const worker = await freshWorker({ RULES: [rule] });
+    const worker = await freshWorker({ RULES: { test: rule } });
     for (const offset of [0, 61_000, 122_000]) {
       ahead = offset;
       expect((await worker.fetch("/", { ip: IP })).ok).toBe(true);
@@ -59,7 +59,7 @@ describe("the log", () => {
           isReachable ? env.KEY_OWNER.getByName(name).ask(frame) : Promise.reject(new Error("gone")),
       }),
     };
-    const rules = [createRule({ limit: 50, threshold: 1 })];
+    const rules = { test: createRule({ limit: 50, threshold: 1 }) };
     const worker = await freshWorker({ KEY_OWNER, RULES: rules });
     for (let sent = 0; sent < 3; sent += 1) {
       await worker.fetch("/", { ip: IP });
@@ -76,7 +76,7 @@ describe("the log", () => {
     let ahead = 0;
     vi.spyOn(Date, "now").mockImplementation(() => clock() + ahead);
     const KEY_OWNER = { getByName: () => ({ ask: () => Promise.reject(new Error("gone")) }) };
-    const rules = [createRule({ limit: 50, threshold: 2, deadline: "50ms" })];
+    const rules = { test: createRule({ limit: 50, threshold: 2, grace: 0, deadline: "50ms" }) };
     const worker = await freshWorker({ KEY_OWNER, RULES: rules });
     for (let sent = 0; sent < 2; sent += 1) {
       await worker.fetch("/", { ip: IP });
@@ -89,7 +89,10 @@ describe("the log", () => {
   });
 
   it("reports all configuration problems in one line", async () => {
-    const broken = { ...env, RULES: [{ name: "bad", limit: -1, window: "0s" }] } as unknown as Env;
+    const broken = {
+      ...env,
+      RULES: { bad: { match: { path: "/**" }, limit: -1, window: "0s" } },
+    } as unknown as Env;
     const configuration = new ConfigLoader();
     for (let request = 0; request < 3; request += 1) {
       await configuration.for(broken);

@@ -2,19 +2,23 @@
 
 import { createExecutionContext } from "cloudflare:test";
 import { env, withExports } from "cloudflare:workers";
-import { Hono } from "hono";
+import { type Context, Hono } from "hono";
 import { Router } from "itty-router";
 import { describe, expect, it, vi } from "vitest";
-import { rateLimiter } from "../../presets/hono.ts";
-import { rateLimit } from "../../presets/itty.ts";
-import { withRateLimit } from "../../presets/plain.ts";
-import type { Denied } from "../../worker/compat/options.ts";
+import { rateLimit } from "../../presets/hono.ts";
+import { rateLimit as ittyRateLimit } from "../../presets/itty.ts";
+import { createLimiter, type LimitResult } from "../../presets/library.ts";
 import { captureLog, getStatuses } from "./black-box.ts";
-import { FRAMEWORKS, freshApp, getFetch } from "./fresh-app.ts";
+import { type Callbacks, FRAMEWORKS, freshApp, getFetch } from "./fresh-app.ts";
 import { createRule } from "./fresh-worker.ts";
 
-const ONE = { rules: [createRule({ limit: 1, threshold: 1 })] };
-const TWO = { rules: [createRule({ limit: 2, threshold: 1 })] };
+const ONE = { rules: { test: createRule({ limit: 1, threshold: 1 }) } };
+const TWO = { rules: { test: createRule({ limit: 2, threshold: 1 }) } };
+
+const isHealthCheck: Callbacks["skip"] = (_context, { request }) => request.url.endsWith("/health");
+/** A function's context is Hono's `c`, or else the request. */
+const getUrl = (context: unknown): string =>
+  (context as Partial<Context>).req?.url ?? (context as Request).url;
 
 describe.each(Object.entries(FRAMEWORKS))("%s", (_name, createFetch) => {
   it("allows requests up to the limit with quota headers, and rejects further ones before the handler runs", async () => {
@@ -32,7 +36,7 @@ describe.each(Object.entries(FRAMEWORKS))("%s", (_name, createFetch) => {
 
   it("rejects every request under a limit of 0, and logs a warning", async () => {
     const warned = vi.spyOn(console, "warn").mockImplementation(() => undefined);
-    const app = freshApp(createFetch({ rules: [{ name: "a", limit: 0, window: "1m" }] }));
+    const app = freshApp(createFetch({ rules: { a: { match: { path: "/**" }, limit: 0, window: "1m" } } }));
     const denied = await app.fetch();
     expect([denied.status, denied.headers.get("RateLimit-Policy")]).toEqual([429, '"a";q=0;w=60']);
     expect(await denied.json()).toMatchObject({ detail: "Rate limit exceeded: 0 requests per minute." });
@@ -42,7 +46,9 @@ describe.each(Object.entries(FRAMEWORKS))("%s", (_name, createFetch) => {
   it("matches requests and selects plans by header patterns", async () => {
     const limits = { by: "header:x-tenant", like: { "acme-*": 2 } };
     const match = { headers: { "user-agent": { like: "*bot*" } } };
-    const app = freshApp(createFetch({ rules: [createRule({ limit: 1, threshold: 1, match, limits })] }));
+    const app = freshApp(
+      createFetch({ rules: { test: createRule({ limit: 1, threshold: 1, match, limits }) } }),
+    );
     const policyFor = async (agent: string, tenant: string) => {
       const { headers } = await app.fetch("/", { headers: { "User-Agent": agent, "X-Tenant": tenant } });
       return headers.get("RateLimit-Policy")?.replace(/;w.*/, "");
@@ -53,7 +59,7 @@ describe.each(Object.entries(FRAMEWORKS))("%s", (_name, createFetch) => {
   });
 
   it("charges only the statuses that a rule counts, and reports the remaining quota accordingly", async () => {
-    const rules = [createRule({ limit: 2, threshold: 1, count: { status: [401, "5xx"] } })];
+    const rules = { test: createRule({ limit: 2, threshold: 1, count: { status: [401, "5xx"] } }) };
     const app = freshApp(createFetch({ rules }));
     const results: [number, string | undefined][] = [];
     for (const status of [200, 404, 401, 200, 500, 200]) {
@@ -71,7 +77,9 @@ describe.each(Object.entries(FRAMEWORKS))("%s", (_name, createFetch) => {
   });
 
   it("holds a concurrency slot until the response body has been read", async () => {
-    const rules = [{ name: "one", limit: 1, algorithm: "concurrent", hold_max: "1h", deadline: "10s" }];
+    const rules = {
+      one: { match: { path: "/**" }, limit: 1, algorithm: "concurrent", hold_max: "1h", deadline: "10s" },
+    } as const;
     const app = freshApp(createFetch({ rules }));
     // A short body of known length would end at once, because the runtime reads one chunk ahead.
     const first = await app.fetch("/stream");
@@ -89,16 +97,15 @@ describe.each(Object.entries(FRAMEWORKS))("%s", (_name, createFetch) => {
     expect((await second).status).toBe(200);
   });
 
-  it("accepts rules as a JSON string, and the headers option", async () => {
-    const app = freshApp(createFetch({ rules: JSON.stringify(TWO.rules), headers: "legacy" }));
+  it("accepts RULES as a JSON string, and the headers option", async () => {
+    const app = freshApp(createFetch({ headers: "legacy" }), { RULES: JSON.stringify(TWO.rules) });
     const { headers } = await app.fetch();
     expect([headers.get("RateLimit"), headers.get("X-RateLimit-Limit")]).toEqual([null, "2"]);
   });
 
-  it("prefers options in code to variables", async () => {
+  it("prefers the options headers and corsOrigins to their variables", async () => {
     const options = { ...ONE, headers: "legacy", corsOrigins: "https://a.example" } as const;
     const app = freshApp(createFetch(options), {
-      RULES: TWO.rules,
       HEADERS: "draft-12",
       CORS_ORIGINS: "none",
     });
@@ -109,55 +116,63 @@ describe.each(Object.entries(FRAMEWORKS))("%s", (_name, createFetch) => {
   });
 
   it("returns the response of onDenied, and adds the headers that it does not set", async () => {
-    let denial: Denied | undefined;
-    const onDenied = (denied: Denied, request: Request) => {
-      denial = denied;
-      const { pathname } = new URL(request.url);
+    let denial: LimitResult | undefined;
+    const onDenied: Callbacks["onDenied"] = (context, result) => {
+      denial = result;
+      const { pathname } = new URL(getUrl(context));
       return new Response(`slow down: ${pathname}`, { status: 420, headers: { RateLimit: "mine" } });
     };
-    const app = freshApp(createFetch({ ...ONE, onDenied }));
+    const app = freshApp(createFetch(ONE, { onDenied }));
     await app.fetch();
     const response = await app.fetch("/b");
     expect([response.status, await response.text()]).toEqual([420, "slow down: /b"]);
     expect(response.headers.get("RateLimit")).toBe("mine");
     expect(response.headers.get("Content-Type")).toMatch(/^text\/plain/);
-    expect(response.headers.get("Retry-After")).toBe(String(denial?.retryAfterSeconds));
+    expect(response.headers.get("Retry-After")).toBe(String(denial?.retryAfter));
     expect(denial).toMatchObject({
+      success: false,
       rule: "test",
-      status: 429,
-      how: expect.stringMatching(/^(owner|blocked)$/),
+      reason: "limit",
+      source: expect.stringMatching(/^(owner|local)$/),
     });
   });
 
-  it("counts by the key from keyOf, which receives the rule's name, and by the cost from costOf", async () => {
-    const keyOf = (request: Request, rule: string) =>
-      rule === "test" ? (request.headers.get("x-user") ?? undefined) : undefined;
-    const costOf = (request: Request) => Number(request.headers.get("x-cost") ?? 1);
-    const app = freshApp(createFetch({ rules: [createRule({ limit: 3, threshold: 1 })], keyOf, costOf }));
+  it("counts by the results of the functions key and cost, which receive the rule's name", async () => {
+    const callbacks: Callbacks = {
+      key: (_context, { request, rule }) => (rule === "test" ? request.headers.get("x-user") : undefined),
+      cost: (_context, { request }) => Number(request.headers.get("x-cost") ?? 1),
+    };
+    const app = freshApp(createFetch({ rules: { test: createRule({ limit: 3, threshold: 1 }) } }, callbacks));
     const sendAs = async (user: string, cost: number) =>
       (await app.fetch("/", { headers: { "x-user": user, "x-cost": String(cost) } })).status;
     expect([await sendAs("ann", 3), await sendAs("ann", 1), await sendAs("bob", 1)]).toEqual([200, 429, 200]);
-    // If keyOf returns undefined, the rule's own key applies.
+    // Without a key from the function, the rule's own key applies.
     expect((await app.fetch("/")).status).toBe(200);
   });
 
-  it("calls keyOf once per rule and costOf once per request", async () => {
+  it("calls key and cost once for each rule of a request", async () => {
     const calls: string[] = [];
-    const keyOf = (request: Request, rule: string) => `${calls.push(`key ${rule} ${request.url.slice(-1)}`)}`;
-    const costOf = (request: Request) => calls.push(`cost ${request.url.slice(-1)}`) && 1;
+    const callbacks: Callbacks = {
+      key: (_context, { request, rule }) => calls.push(`key ${rule} ${request.url.slice(-1)}`),
+      cost: (_context, { request, rule }) => calls.push(`cost ${rule} ${request.url.slice(-1)}`) && 1,
+    };
     // The lease request and the key's label both read the key again.
-    const rules = [createRule({ name: "a", threshold: 1 }), createRule({ name: "b", threshold: 1 })];
-    const app = freshApp(createFetch({ rules, keyOf, costOf }), { KEY_DISPLAY: "plain" });
+    const rules = { a: createRule({ threshold: 1 }), b: createRule({ threshold: 1 }) };
+    const app = freshApp(createFetch({ rules }, callbacks), { KEY_DISPLAY: "plain" });
     for (const path of ["/1", "/2"]) {
       expect((await app.fetch(path)).status).toBe(200);
     }
-    expect(calls.toSorted()).toEqual(["cost 1", "cost 2", "key a 1", "key a 2", "key b 1", "key b 2"]);
+    expect(calls.toSorted()).toEqual([
+      ...["cost a 1", "cost a 2", "cost b 1", "cost b 2"],
+      ...["key a 1", "key a 2", "key b 1", "key b 2"],
+    ]);
   });
 
   it("rejects a cost above the limit without counting it", async () => {
-    const costOf = (request: Request) => (request.url.endsWith("/huge") ? Number.MAX_SAFE_INTEGER : 1);
-    const rules = [createRule({ limit: 3, threshold: 2, cost: 2 })];
-    const app = freshApp(createFetch({ rules, costOf }));
+    const cost: Callbacks["cost"] = (_context, { request }) =>
+      request.url.endsWith("/huge") ? Number.MAX_SAFE_INTEGER : 1;
+    const rules = { test: createRule({ limit: 3, threshold: 2, grace: 0, cost: 2 }) };
+    const app = freshApp(createFetch({ rules }, { cost }));
     const statuses: number[] = [];
     for (const path of ["/huge", "/"]) {
       statuses.push((await app.fetch(path)).status);
@@ -173,7 +188,7 @@ describe.each(Object.entries(FRAMEWORKS))("%s", (_name, createFetch) => {
   });
 
   it("allows a skipped request without counting it or adding headers", async () => {
-    const app = freshApp(createFetch({ ...ONE, skip: (request) => request.url.endsWith("/health") }));
+    const app = freshApp(createFetch(ONE, { skip: isHealthCheck }));
     for (let request = 0; request < 3; request += 1) {
       const response = await app.fetch("/health");
       expect([response.status, response.headers.get("RateLimit")]).toEqual([200, null]);
@@ -186,18 +201,18 @@ describe.each(Object.entries(FRAMEWORKS))("%s", (_name, createFetch) => {
     const boom = () => {
       throw new Error("boom");
     };
-    const app = freshApp(createFetch({ ...ONE, onDenied: boom, keyOf: boom, costOf: boom, skip: boom }));
+    const app = freshApp(createFetch(ONE, { onDenied: boom, key: boom, cost: boom, skip: boom }));
     expect(await getStatuses(app, 3)).toEqual([200, 429, 429]);
     expect(errors.map(({ callback, problem }) => [callback, problem]).toSorted()).toEqual(
-      ["costOf", "keyOf", "onDenied", "skip"].map((name) => [name, "threw Error: boom"]),
+      ["cost", "key", "onDenied", "skip"].map((name) => [name, "threw Error: boom"]),
     );
   });
 
   it("ignores a callback that rejects or returns an invalid value, and logs that", async () => {
     const errors = captureLog("error");
     const later = async () => Promise.reject(new Error("late"));
-    const wrong = { onDenied: () => "no", keyOf: later, costOf: later, skip: async () => "no" } as object;
-    const app = freshApp(createFetch({ ...ONE, ...wrong }));
+    const wrong = { onDenied: () => "no", key: later, cost: later, skip: async () => "no" } as object;
+    const app = freshApp(createFetch(ONE, wrong));
     expect(await getStatuses(app, 3)).toEqual([200, 429, 429]);
     expect(errors.map(({ problem }) => problem).toSorted()).toEqual([
       'returned "no", not a Response',
@@ -235,23 +250,25 @@ describe.each(Object.entries(FRAMEWORKS))("%s", (_name, createFetch) => {
   });
 
   it("with FAIL_CLOSED_ON_BAD_CONFIG and invalid rules, returns 503 unless the request is skipped", async () => {
-    const options = { rules: [], skip: (request: Request) => request.url.endsWith("/health") };
-    const app = freshApp(createFetch(options), { FAIL_CLOSED_ON_BAD_CONFIG: "true" });
+    const app = freshApp(createFetch({}, { skip: isHealthCheck }), {
+      RULES: { bad: createRule({ limit: -1 }) },
+      FAIL_CLOSED_ON_BAD_CONFIG: "true",
+    });
     expect([(await app.fetch("/")).status, (await app.fetch("/health")).status]).toEqual([503, 200]);
   });
 
   it("sets the tag header on a request over the limit, and removes a forged one", async () => {
     const rule = createRule({ limit: 1, threshold: 1, action: { kind: "tag", header: "x-over" } });
-    const app = freshApp(createFetch({ rules: [rule], skip: (request) => request.url.endsWith("/health") }));
+    const app = freshApp(createFetch({ rules: { test: rule } }, { skip: isHealthCheck }));
     const over = async (path: string) =>
       ((await (await app.fetch(path, { headers: { "x-over": "forged" } })).json()) as { over: unknown }).over;
     expect([await over("/"), await over("/"), await over("/health")]).toEqual([null, "test", null]);
   });
 });
 
-describe("withRateLimit", () => {
+describe("limiter.protect", () => {
   it("accepts a fetch function as the handler", async () => {
-    const app = freshApp(withRateLimit(() => new Response("hello"), ONE).fetch as never);
+    const app = freshApp(createLimiter(ONE).protect(() => new Response("hello")).fetch as never);
     expect([await (await app.fetch()).text(), (await app.fetch()).status]).toEqual(["hello", 429]);
   });
 
@@ -264,7 +281,7 @@ describe("withRateLimit", () => {
       }
       queue = () => this.#name;
     }
-    const wrapped = withRateLimit(new Handler() as object as ExportedHandler, ONE);
+    const wrapped = createLimiter(ONE).protect(new Handler() as object as ExportedHandler);
     const { scheduled, queue } = wrapped as unknown as { scheduled: () => string; queue: () => string };
     expect([scheduled(), queue()]).toEqual(["mine", "mine"]);
   });
@@ -272,7 +289,7 @@ describe("withRateLimit", () => {
   it("keeps Hono's request method, which calls the routes without a limit", async () => {
     const app = new Hono<{ Bindings: { GREETING: string } }>();
     app.get("/", (c) => c.text(c.env.GREETING));
-    const limited = withRateLimit(app, ONE);
+    const limited = createLimiter(ONE).protect(app);
     for (let request = 0; request < 3; request += 1) {
       expect(await (await limited.request("/", {}, { GREETING: "hello" })).text()).toBe("hello");
     }
@@ -282,7 +299,7 @@ describe("withRateLimit", () => {
     const boom = () => {
       throw new Error("the handler failed");
     };
-    await expect(freshApp(withRateLimit(boom, ONE).fetch as never).fetch()).rejects.toThrow(
+    await expect(freshApp(createLimiter(ONE).protect(boom).fetch as never).fetch()).rejects.toThrow(
       "the handler failed",
     );
   });
@@ -290,7 +307,7 @@ describe("withRateLimit", () => {
 
 describe("the middleware", () => {
   it("responds with 400 to an invalid URL, which no rule could match", async () => {
-    const { fetch } = withRateLimit(() => new Response("passed"), ONE);
+    const { fetch } = createLimiter(ONE).protect(() => new Response("passed"));
     const request = new Request("https://site.example/");
     Object.defineProperty(request, "url", { value: "https://a b/" });
     const response = await fetch(request as never, env, createExecutionContext());
@@ -299,21 +316,18 @@ describe("the middleware", () => {
 });
 
 describe("rateLimit for itty-router", () => {
-  it("fails open and logs one line if the router is called without a context", async () => {
+  it("limits if the router is called without a context", async () => {
     const errors = captureLog("error");
-    const router = Router({ ...rateLimit(ONE) });
+    const router = Router({ ...ittyRateLimit(createLimiter(ONE)) });
     router.all("*", () => new Response("hello"));
-    for (let request = 0; request < 3; request += 1) {
-      expect((await router.fetch(new Request("https://site.example/"), env)).status).toBe(200);
-    }
-    expect(errors.map((line) => JSON.stringify(line))).toEqual([
-      expect.stringContaining("Call the handler with (request, env, ctx)"),
-    ]);
+    const app = freshApp((request, bindings) => router.fetch(request, bindings));
+    expect(await getStatuses(app, 3)).toEqual([200, 429, 429]);
+    expect(errors).toEqual([]);
   });
 
   it("passes on a route's result that is not a Response, invents none for a missing route, and counts both", async () => {
     const result = { ok: true };
-    const router = Router({ ...rateLimit(TWO) }).get("/object", () => result);
+    const router = Router({ ...ittyRateLimit(createLimiter(TWO)) }).get("/object", () => result);
     const app = freshApp(router.fetch);
     expect(await app.fetch("/object")).toBe(result);
     expect(await app.fetch("/missing")).toBeUndefined();
@@ -321,10 +335,10 @@ describe("rateLimit for itty-router", () => {
   });
 });
 
-describe("rateLimiter for Hono", () => {
+describe("rateLimit for Hono", () => {
   it("adds quota headers to error responses and to 404s", async () => {
     const app = new Hono();
-    app.use(rateLimiter(TWO));
+    app.use(rateLimit(createLimiter(TWO)));
     app.get("/boom", () => {
       throw new Error("boom");
     });
@@ -348,11 +362,8 @@ describe("rateLimiter for Hono", () => {
       await c.req.text();
       await next();
     });
-    app.use(
-      rateLimiter({
-        rules: [createRule({ limit: 1, threshold: 1, action: { kind: "tag", header: "x-over" } })],
-      }),
-    );
+    const rule = createRule({ limit: 1, threshold: 1, action: { kind: "tag", header: "x-over" } });
+    app.use(rateLimit(createLimiter({ rules: { test: rule } })));
     app.post("/", async (c) => c.text(`${await c.req.text()} ${c.req.raw.headers.get("x-over")}`));
     const limitedApp = freshApp(getFetch(app));
     const post = async () => (await limitedApp.fetch("/", { method: "POST", body: "body" })).text();
@@ -366,13 +377,13 @@ it.each([
 ])(
   "a plain handler that throws counts as a 502, under a rule that counts the status %i",
   async (counted, expected) => {
-    const rules = [createRule({ limit: 1, threshold: 1, count: { status: counted } })];
+    const rules = { test: createRule({ limit: 1, threshold: 1, count: { status: counted } }) };
     const fails = (): Response => {
       throw new Error("the handler failed");
     };
-    const handler = withRateLimit(fails, { rules });
+    const handler = createLimiter({ rules }).protect(fails);
     const app = freshApp((request, bindings, ctx) =>
-      Promise.resolve(handler.fetch(request as never, bindings, ctx)).catch(
+      Promise.resolve(getFetch(handler)(request, bindings, ctx)).catch(
         () => new Response(null, { status: 502 }),
       ),
     );

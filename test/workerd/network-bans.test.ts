@@ -63,7 +63,7 @@ it("resets and bans a client of Better Auth by its IP address", async () => {
 it("imports more networks than one row holds, and undoes the import", { timeout: 120_000 }, async () => {
   const rule = "imported-networks";
   const worker = await freshWorker({
-    RULES: [createRule({ name: rule, key: ["header:x-api-key"], missing: "skip", match: { path: "/" } })],
+    RULES: { [rule]: createRule({ key: ["header:x-api-key"], missing: "skip", match: { path: "/" } }) },
     ADMIN_TOKEN,
     ORIGIN: { fetch: async () => new Response("ok") },
   });

@@ -6,13 +6,13 @@ import { createRule, freshWorker } from "./fresh-worker.ts";
 
 const ADMIN_TOKEN = "the token of this test";
 const exact = (name: string, key: readonly string[]) =>
-  createRule({ name, key, match: { path: `/${name}` }, limit: 1_000, threshold: 1 });
-const RULES = [
-  exact("address", ["ip"]),
-  exact("token", ["header:x-api-key"]),
-  exact("page", ["ip", "path"]),
-  exact("verb", ["method"]),
-];
+  createRule({ key, match: { path: `/${name}` }, limit: 1_000, threshold: 1 });
+const RULES = {
+  address: exact("address", ["ip"]),
+  token: exact("token", ["header:x-api-key"]),
+  page: exact("page", ["ip", "path"]),
+  verb: exact("verb", ["method"]),
+};
 
 type Command = "block" | "override" | "import";
 

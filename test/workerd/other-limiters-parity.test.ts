@@ -3,11 +3,11 @@
  * suggested the topics. The cases were written for Onecount.
  */
 
-import { Hono } from "hono";
+import { type Context, Hono } from "hono";
 import { beforeEach, describe, expect, it, vi } from "vitest";
-import { rateLimiter } from "../../presets/hono.ts";
+import { rateLimit } from "../../presets/hono.ts";
+import { createLimiter, getLimitResult } from "../../presets/library.ts";
 import type { RateLimiter } from "../../presets/service-binding.ts";
-import type { Options } from "../../worker/compat/options.ts";
 import { freshBinding } from "./fresh-api.ts";
 import { type App, FRAMEWORKS, freshApp, getFetch } from "./fresh-app.ts";
 import { createRule } from "./fresh-worker.ts";
@@ -24,7 +24,9 @@ const getStatuses = async (app: App, ...paths: readonly string[]): Promise<numbe
 describe.each(Object.entries(FRAMEWORKS))("%s", (_name, createFetch) => {
   it("restores the full quota in each window, however many requests were rejected", async () => {
     vi.useFakeTimers({ toFake: ["Date"] });
-    const app = freshApp(createFetch({ rules: [createRule({ limit: 2, window: "1h" })] }));
+    const app = freshApp(
+      createFetch({ rules: { test: createRule({ limit: 2, window: "1h", threshold: 3, grace: 0 }) } }),
+    );
     for (let window = 0; window < 3; window += 1) {
       expect(await getStatuses(app, "/", "/", "/", "/", "/")).toEqual([200, 200, 429, 429, 429]);
       vi.setSystemTime(Date.now() + HOUR_MS);
@@ -32,36 +34,37 @@ describe.each(Object.entries(FRAMEWORKS))("%s", (_name, createFetch) => {
   });
 
   it("allows exactly the limit out of a burst of concurrent requests", async () => {
-    const app = freshApp(createFetch({ rules: [createRule({ limit: 7, deadline: "20s" })] }));
+    const app = freshApp(
+      createFetch({ rules: { test: createRule({ limit: 7, threshold: 3, grace: 0, deadline: "20s" }) } }),
+    );
     const responses = await Promise.all(Array.from({ length: 20 }, () => app.fetch()));
     expect(responses.filter(({ status }) => status === 200)).toHaveLength(7);
   });
 
   it("does not mutate its options", async () => {
     const rule = Object.freeze(createRule({ limit: 1, threshold: 1 }));
-    const app = freshApp(createFetch(Object.freeze({ rules: Object.freeze([rule]) }) as Options));
+    const app = freshApp(
+      createFetch(Object.freeze({ rules: Object.freeze({ test: rule }) }), Object.freeze({})),
+    );
     expect(await getStatuses(app, "/", "/")).toEqual([200, 429]);
   });
 });
 
 describe("a per-key limiter in front of a global limiter", () => {
-  const keyOf = ({ url }: Request) => new URL(url).searchParams.get("key") ?? undefined;
+  const key = (c: Context) => c.req.query("key");
   const respondWith = (status: number) => () => new Response(null, { status });
   let limitedApp: App;
   beforeEach(() => {
     const app = new Hono();
+    const each = createLimiter({ rules: { each: createRule({ limit: 2, threshold: 1 }) } });
+    const all = createLimiter({
+      rules: { all: createRule({ key: ["all"], limit: 5, threshold: 3, grace: 0 }) },
+    });
     app.use(
-      rateLimiter({
-        rules: [createRule({ name: "each", limit: 2, threshold: 1 })],
-        keyOf,
-        onDenied: respondWith(420),
-      }),
-      rateLimiter({
-        rules: [createRule({ name: "all", key: ["all"], limit: 5 })],
-        onDenied: respondWith(503),
-      }),
+      rateLimit(each, { key, onDenied: respondWith(420) }),
+      rateLimit(all, { onDenied: respondWith(503) }),
     );
-    app.get("/", (c) => c.json(c.get("rateLimit")));
+    app.get("/", (c) => c.json(getLimitResult(c)));
     limitedApp = freshApp(getFetch(app));
   });
 
@@ -96,9 +99,10 @@ describe("a per-key limiter in front of a global limiter", () => {
 
 describe("a caller of the service binding", () => {
   const rule = "named";
+  const named = createRule({ match: false, limit: 10, threshold: 3, grace: 0 });
   let limiter: RateLimiter;
   beforeEach(async () => {
-    const RULES = [createRule({ name: rule, match: false, limit: 10 })];
+    const RULES = { [rule]: named };
     limiter = await freshBinding({ RULES, KEY_SECRET: crypto.randomUUID() });
   });
 
@@ -113,7 +117,7 @@ describe("a caller of the service binding", () => {
 
   it("can use limit, peek and reset with special characters in the key, without affecting other keys", async () => {
     const keys = ["user*", "user?[1]", "user\\", "2001:db8::1", "über 😀", "a/b c%2F"];
-    const RULES = keys.map((_, at) => createRule({ name: `named-${at}`, match: false, limit: 10 }));
+    const RULES = Object.fromEntries(keys.map((_, at) => [`named-${at}`, named]));
     limiter = await freshBinding({ RULES, KEY_SECRET: crypto.randomUUID() });
     // These run concurrently, because each reset waits for the isolates that other files left behind.
     const checks = keys.map(async (key, at) => {

@@ -3,7 +3,7 @@ import { describe, expect, it } from "vitest";
 import { createLimiter } from "../../presets/library.ts";
 import { SMALL_BODY_MAX, type SmallBody } from "../../worker/http/small-body.ts";
 import { captureLog } from "./black-box.ts";
-import { type App, FRAMEWORKS, freshApp, getFetch } from "./fresh-app.ts";
+import { type App, freshApp, getFetch } from "./fresh-app.ts";
 
 interface Payload {
   readonly account?: string;
@@ -24,7 +24,7 @@ const PADDING = " ".repeat(SMALL_BODY_MAX);
 
 const readPayload = (body: SmallBody) => body.json() as Promise<Payload>;
 
-const createWithLimiter = ({ key, cost, skip, costAfter }: Functions): App =>
+const create = ({ key, cost, skip, costAfter }: Functions): App =>
   freshApp(
     getFetch(
       createLimiter({ rules: { login: RULE } }).protect(() => new Response("ok"), "login", {
@@ -34,18 +34,6 @@ const createWithLimiter = ({ key, cost, skip, costAfter }: Functions): App =>
         costAfter,
       }),
     ),
-    { RULES: undefined },
-  );
-
-const createStandalone = ({ key, cost, skip, costAfter }: Functions): App =>
-  freshApp(
-    (FRAMEWORKS.Hono as (typeof FRAMEWORKS)[string])({
-      rules: [{ name: "login", ...RULE }],
-      ...(key && { keyOf: (_request, _rule, body) => key(body) }),
-      ...(cost && { costOf: (_request, body) => cost(body) }),
-      ...(skip && { skip: (_request, body) => skip(body) }),
-      ...(costAfter && { costAfter }),
-    }),
   );
 
 /** Sends the same account three times. */
@@ -65,10 +53,7 @@ async function post(app: App, { padding = PADDING, isChunked = false, rotatesIp 
   return statuses;
 }
 
-describe.each([
-  ["createLimiter", createWithLimiter],
-  ["the standalone middleware", createStandalone],
-])("with %s, a body above 64 KiB", (_name, create) => {
+describe("a body above 64 KiB", () => {
   it.each<[string, NonNullable<Functions["key"]>]>([
     ["returns undefined", async (body) => (await readPayload(body))?.account],
     ["returns an empty string", async (body) => (await readPayload(body))?.account ?? ""],
@@ -115,7 +100,7 @@ describe.each([
 });
 
 it("a body that breaks off is refused if the key function reads it", async () => {
-  const app = createWithLimiter({ key: async (body) => (await readPayload(body))?.account });
+  const app = create({ key: async (body) => (await readPayload(body))?.account });
   const body = new ReadableStream({
     start: (controller) => controller.enqueue(new TextEncoder().encode('{"account":"ann"}')),
     pull: (controller) => controller.error(new Error("The client has disconnected.")),

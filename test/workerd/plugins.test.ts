@@ -7,16 +7,10 @@ import { describe, expect, it, vi } from "vitest";
 import { api } from "../../plugins/api/isolate.ts";
 import { metrics } from "../../plugins/metrics/isolate.ts";
 import { usage, usageObjects } from "../../plugins/usage/index.ts";
-import {
-  type DecisionEvent,
-  messageLimiter,
-  type Observer,
-  type Options,
-  withRateLimit,
-} from "../../presets/core.ts";
-import { rateLimiter } from "../../presets/core-hono.ts";
-import { rateLimit } from "../../presets/core-itty.ts";
-import { withRateLimit as withPreset } from "../../presets/plain.ts";
+import { createLimiter, type DecisionEvent, type LimiterOptions, type Observer } from "../../presets/core.ts";
+import { rateLimit } from "../../presets/hono.ts";
+import { rateLimit as ittyRateLimit } from "../../presets/itty.ts";
+import { createLimiter as createPresetLimiter } from "../../presets/library.ts";
 import { buildConfig } from "../../worker/engine/config/config.ts";
 import type { PluginDefinition } from "../../worker/engine/hooks/plugin-hooks.ts";
 import { createRule } from "./fresh-worker.ts";
@@ -34,7 +28,7 @@ function createClient(getApp: () => App, rule: Record<string, unknown> = {}) {
     ...env,
     ADMIN_TOKEN,
     KEY_SECRET: crypto.randomUUID(),
-    RULES: [createRule({ limit: 3, threshold: 1, ...rule })],
+    RULES: { test: createRule({ limit: 3, threshold: 1, ...rule }) },
   };
   const send = async (path = "/page", init: RequestInit = {}): Promise<Response> => {
     const headers = { "CF-Connecting-IP": "203.0.113.9", Authorization: `Bearer ${ADMIN_TOKEN}` };
@@ -51,8 +45,8 @@ function createClient(getApp: () => App, rule: Record<string, unknown> = {}) {
   return { bindings, send, sendMany };
 }
 
-function createCoreClient(plugins: Options["plugins"], rule?: Record<string, unknown>) {
-  const app = withRateLimit(respond, { plugins });
+function createCoreClient(plugins: LimiterOptions["plugins"], rule?: Record<string, unknown>) {
+  const app = createLimiter({ plugins }).protect(respond);
   return createClient(() => app, rule);
 }
 
@@ -107,9 +101,12 @@ describe("an observer", () => {
   });
 
   it.each<[string, (plugins: Observer[]) => App]>([
-    ["the preset", (plugins) => withPreset(respond, { plugins })],
-    ["Hono", (plugins) => new Hono().use(rateLimiter({ plugins })).get("*", respond)],
-    ["itty-router", (plugins) => AutoRouter({ ...rateLimit({ plugins }) }).get("*", respond)],
+    ["the preset", (plugins) => createPresetLimiter({ plugins }).protect(respond)],
+    ["Hono", (plugins) => new Hono().use(rateLimit(createLimiter({ plugins }))).get("*", respond)],
+    [
+      "itty-router",
+      (plugins) => AutoRouter({ ...ittyRateLimit(createLimiter({ plugins })) }).get("*", respond),
+    ],
   ])("works with %s", async (_, createApp) => {
     const recorder = createRecorder();
     const app = createApp([recorder]);
@@ -117,10 +114,13 @@ describe("an observer", () => {
     expect(recorder.events).toHaveLength(5);
   });
 
-  it("receives the decisions of messageLimiter", async () => {
+  it("receives the decisions for WebSocket messages", async () => {
     const recorder = createRecorder();
     const { bindings } = createCoreClient([]);
-    await messageLimiter({ plugins: [recorder] })({}, bindings, { rule: "test", key: "ann", cost: 2 });
+    await createLimiter({ plugins: [recorder], env: bindings }).limit("test", "ann", {
+      connection: {},
+      cost: 2,
+    });
     expect(recorder.events).toMatchObject([{ allowed: true, cost: 2, request: undefined }]);
   });
 
@@ -144,9 +144,14 @@ describe("an observer", () => {
 
   it("that changes its own fields does not reset a limiter that is created in the handler", async () => {
     const plugins = [createRecorder()];
-    expect(await createClient(() => withRateLimit(respond, { plugins })).sendMany(5)).toEqual(LIMITED);
+    expect(await createClient(() => createLimiter({ plugins }).protect(respond)).sendMany(5)).toEqual(
+      LIMITED,
+    );
     expect(plugins[0]?.events).toHaveLength(5);
-    const { sendMany } = createClient(() => withRateLimit(respond, { plugins }), { limit: 4, threshold: 4 });
+    const { sendMany } = createClient(() => createLimiter({ plugins }).protect(respond), {
+      limit: 4,
+      threshold: 4,
+    });
     expect(await sendMany(5)).toEqual([200, 200, 200, 200, 429]);
   });
 });

@@ -8,12 +8,21 @@ const BROWSER = { headers: { Origin: "https://app.example" } };
 /** Each case has bindings, and requests that are sent in sequence. */
 const CASES: Readonly<Record<string, [Record<string, unknown>, RequestInit[]]>> = {
   "up to the limit and above it": [
-    { RULES: [createRule({ limit: 2, threshold: 1 })] },
+    { RULES: { test: createRule({ limit: 2, threshold: 1 }) } },
     [{}, {}, {}, BROWSER],
   ],
-  "with both header styles": [{ RULES: [createRule({ limit: 1, threshold: 1 })], HEADERS: "both" }, [{}, {}]],
-  "for a client on a deny list": [{ RULES: [createRule({ deny: ["203.0.113.0/24"] })] }, [{}, BROWSER]],
-  "for a request that no rule matches": [{ RULES: [createRule({ match: { path: "/other" } })] }, [{}]],
+  "with both header styles": [
+    { RULES: { test: createRule({ limit: 1, threshold: 1 }) }, HEADERS: "both" },
+    [{}, {}],
+  ],
+  "for a client on a deny list": [
+    { RULES: { test: createRule({ deny: ["203.0.113.0/24"] }) } },
+    [{}, BROWSER],
+  ],
+  "for a request that no rule matches": [
+    { RULES: { test: createRule({ match: { path: "/other" } }) } },
+    [{}],
+  ],
   "with an invalid configuration that fails closed": [
     { RULES: "none", FAIL_CLOSED_ON_BAD_CONFIG: "true" },
     [{}, BROWSER],

@@ -2,13 +2,17 @@ import { env, withExports } from "cloudflare:workers";
 import { describe, expect, it, vi } from "vitest";
 import type { Env } from "../../platform/env.ts";
 import { buildConfig, type ResolvedConfig } from "../../worker/engine/config/config.ts";
+import { getStatuses } from "./black-box.ts";
 import { createRule, freshWorker } from "./fresh-worker.ts";
+
+/** An isolate decides a client's first two requests locally. */
+const RULES = { test: createRule({ threshold: 3, grace: 0 }) };
 
 const getDecision = (response: Response): string => response.headers.get("x-onecount") ?? "";
 
 describe("the proxy Worker", () => {
   it("allows clients below the threshold without calling an owner, and opens one hub connection for all", async () => {
-    const worker = await freshWorker({ RULES: [createRule()] });
+    const worker = await freshWorker({ RULES });
     for (const ip of ["203.0.113.1", "203.0.113.2", "203.0.113.1", "203.0.113.2"]) {
       const response = await worker.fetch("/", { ip });
       expect([response.status, getDecision(response)]).toEqual([
@@ -21,7 +25,7 @@ describe("the proxy Worker", () => {
   });
 
   it("calls the owner from the threshold on, allows exactly the limit, and then rejects locally", async () => {
-    const worker = await freshWorker({ RULES: [createRule()] });
+    const worker = await freshWorker({ RULES });
     const results: [number, string][] = [];
     for (let request = 1; request <= 8; request += 1) {
       const response = await worker.fetch("/");
@@ -40,7 +44,7 @@ describe("the proxy Worker", () => {
   });
 
   it("counts the remaining quota down to 0 at the last allowed request, and keeps it at 0", async () => {
-    const worker = await freshWorker({ RULES: [createRule()] });
+    const worker = await freshWorker({ RULES });
     const remaining: (string | undefined)[] = [];
     for (let request = 1; request <= 7; request += 1) {
       const response = await worker.fetch("/");
@@ -50,7 +54,7 @@ describe("the proxy Worker", () => {
   });
 
   it("sends a rejected client the policy, the remaining quota, Retry-After and the reason", async () => {
-    const worker = await freshWorker({ RULES: [createRule({ limit: 1, threshold: 1 })] });
+    const worker = await freshWorker({ RULES: { test: createRule({ limit: 1, threshold: 1 }) } });
     await worker.fetch("/");
     const response = await worker.fetch("/");
     expect(response.status).toBe(429);
@@ -69,17 +73,17 @@ describe("the proxy Worker", () => {
   });
 
   it("sends no quota headers if no rule matches", async () => {
-    const worker = await freshWorker({ RULES: [createRule({ match: { path: "/login" } })] });
+    const worker = await freshWorker({ RULES: { test: createRule({ match: { path: "/login" } }) } });
     const response = await worker.fetch("/about");
     expect(getDecision(response)).toBe("decision=unlimited; pop=local");
     expect(response.headers.has("RateLimit")).toBe(false);
   });
 
   it("charges either all matching rules or none", async () => {
-    const rules = [
-      createRule({ name: "wide", limit: 100, threshold: 50 }),
-      createRule({ name: "narrow", limit: 1, threshold: 1 }),
-    ];
+    const rules = {
+      wide: createRule({ limit: 100, threshold: 50 }),
+      narrow: createRule({ limit: 1, threshold: 1 }),
+    };
     const worker = await freshWorker({ RULES: rules });
     await worker.fetch("/");
     for (let request = 0; request < 3; request += 1) {
@@ -90,10 +94,10 @@ describe("the proxy Worker", () => {
   });
 
   it("keeps concurrent clients apart when each request calls two owners in turn", async () => {
-    const rules = [
-      createRule({ name: "wide", limit: 100, threshold: 1 }),
-      createRule({ name: "narrow", limit: 1, threshold: 1 }),
-    ];
+    const rules = {
+      wide: createRule({ limit: 100, threshold: 1 }),
+      narrow: createRule({ limit: 1, threshold: 1 }),
+    };
     const worker = await freshWorker({ RULES: rules });
     const ips = ["203.0.113.1", "2001:db8::1", "203.0.113.2", "203.0.113.3"];
     const once = await Promise.all(ips.map((ip) => worker.fetch("/", { ip })));
@@ -103,7 +107,9 @@ describe("the proxy Worker", () => {
   });
 
   it("counts in shadow mode, but rejects nothing and sends no quota headers", async () => {
-    const worker = await freshWorker({ RULES: [createRule({ limit: 1, threshold: 1, mode: "shadow" })] });
+    const worker = await freshWorker({
+      RULES: { test: createRule({ limit: 1, threshold: 1, mode: "shadow" }) },
+    });
     await worker.fetch("/");
     const response = await worker.fetch("/");
     expect(response.status).toBe(200);
@@ -115,7 +121,7 @@ describe("the proxy Worker", () => {
     const ORIGIN = {
       fetch: async (request: Request) => new Response(`origin got ${await request.text()}`, { status: 201 }),
     };
-    const worker = await freshWorker({ RULES: [createRule()], ORIGIN });
+    const worker = await freshWorker({ RULES: { test: createRule() }, ORIGIN });
     const response = await worker.fetch("/", { method: "POST", body: "hello" });
     expect([response.status, await response.text()]).toEqual([201, "origin got hello"]);
     expect(response.headers.has("RateLimit")).toBe(true);
@@ -129,7 +135,7 @@ describe("the proxy Worker", () => {
         return new Response("origin");
       },
     };
-    const worker = await freshWorker({ RULES: [createRule()], ORIGIN });
+    const worker = await freshWorker({ RULES: { test: createRule() }, ORIGIN });
     await worker.fetch("/");
     expect(looped?.status).toBe(508);
     // A client cannot compute the loop marker.
@@ -144,14 +150,14 @@ describe("a rule that is edited and redeployed", () => {
     return (await worker.fetch("/")).status;
   };
 
-  it("keeps its counters and blocks if it is renamed, and resets them if its limit changes", async () => {
+  it("keeps its counter if its limit changes, and starts a new one if it is renamed", async () => {
     const KEY_SECRET = crypto.randomUUID();
     const rule = createRule({ limit: 1, threshold: 1 });
-    expect(await exhaust({ KEY_SECRET, RULES: [rule] })).toBe(429);
-    const renamed = await freshWorker({ KEY_SECRET, RULES: [{ ...rule, name: "renamed" }] });
-    expect((await renamed.fetch("/")).status).toBe(429);
-    const changed = await freshWorker({ KEY_SECRET, RULES: [{ ...rule, limit: 2 }] });
-    expect((await changed.fetch("/")).status).toBe(200);
+    expect(await exhaust({ KEY_SECRET, RULES: { test: rule } })).toBe(429);
+    const changed = await freshWorker({ KEY_SECRET, RULES: { test: { ...rule, limit: 2 } } });
+    expect(await getStatuses(changed, 2)).toEqual([200, 429]);
+    const renamed = await freshWorker({ KEY_SECRET, RULES: { renamed: rule } });
+    expect(await getStatuses(renamed, 2)).toEqual([200, 429]);
   });
 });
 
@@ -166,7 +172,7 @@ describe("unusual requests are limited, and never cause a 500", () => {
     ["a malformed header", { headers: { "X-Forwarded-For": "\x01", cookie: ";;;==" } }],
     ["a forged X-Forwarded-For", { headers: { "X-Forwarded-For": "9.9.9.9" } }],
   ])("%s", async (_what, { ip, headers, path }) => {
-    const worker = await freshWorker({ RULES: [createRule({ limit: 2, threshold: 1 })] });
+    const worker = await freshWorker({ RULES: { test: createRule({ limit: 2, threshold: 1 }) } });
     const send = () =>
       worker.fetch(path ?? "/", { ...(ip !== undefined && { ip }), ...(headers && { headers }) });
     expect([(await send()).status, (await send()).status, (await send()).status]).toEqual([200, 200, 429]);
@@ -175,7 +181,7 @@ describe("unusual requests are limited, and never cause a 500", () => {
 
 describe("a Worker with an internal error", () => {
   it("logs the error and fails open", async () => {
-    const worker = await freshWorker({ RULES: [createRule()] });
+    const worker = await freshWorker({ RULES });
     const log = vi.spyOn(console, "error").mockImplementation(() => {});
     const broken = vi.spyOn(Date, "now").mockImplementationOnce(() => {
       throw new Error("no clock");
@@ -188,7 +194,10 @@ describe("a Worker with an internal error", () => {
 
 describe("a Worker with an invalid configuration", () => {
   it("fails open, and reports all problems together", async () => {
-    const overrides = { RULES: [{ name: "bad", limit: -1, window: "0s" }], KEY_OWNER: undefined };
+    const overrides = {
+      RULES: { bad: { match: { path: "/**" }, limit: -1, window: "0s" } },
+      KEY_OWNER: undefined,
+    };
     const worker = await freshWorker(overrides);
     expect((await worker.fetch("/")).status).toBe(200);
     const bindings = { ...env, ...overrides } as unknown as Env;
@@ -201,7 +210,7 @@ describe("a Worker with an invalid configuration", () => {
   });
 
   it("responds with 503 if FAIL_CLOSED_ON_BAD_CONFIG is set", async () => {
-    const worker = await freshWorker({ RULES: [], FAIL_CLOSED_ON_BAD_CONFIG: "true" });
+    const worker = await freshWorker({ RULES: {}, FAIL_CLOSED_ON_BAD_CONFIG: "true" });
     const { status, headers } = await worker.fetch("/");
     expect([status, headers.get("Retry-After")]).toEqual([503, "60"]);
   });

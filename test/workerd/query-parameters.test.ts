@@ -6,7 +6,7 @@ import { createRule, freshWorker } from "./fresh-worker.ts";
 
 const ADMIN_TOKEN = "0123456789abcdef0123456789abcdef";
 const headers = { Authorization: `Bearer ${ADMIN_TOKEN}` };
-const RULES = [createRule({ usage: true })];
+const RULES = { test: createRule({ usage: true }) };
 
 it("every route under /v1 refuses an unknown query parameter", async () => {
   const worker = await freshWorker({ RULES, ADMIN_TOKEN });

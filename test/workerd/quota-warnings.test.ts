@@ -17,7 +17,10 @@ afterEach(() => {
 it("the origin gets x-near-limit once warn_at is reached, and a forged header is removed", async () => {
   const received: (string | null)[] = [];
   const fetch = async ({ headers }: Request) => new Response(`${received.push(headers.get("x-near-limit"))}`);
-  const worker = await freshWorker({ RULES: [createRule({ warn_at: 0.8 })], ORIGIN: { fetch } });
+  const worker = await freshWorker({
+    RULES: { test: createRule({ warn_at: 0.8, threshold: 3, grace: 0 }) },
+    ORIGIN: { fetch },
+  });
   for (let sent = 0; sent < 6; sent += 1) {
     await worker.fetch("/", { headers: { "x-near-limit": "forged" } });
   }

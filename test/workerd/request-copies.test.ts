@@ -3,13 +3,13 @@ import { createExecutionContext } from "cloudflare:test";
 import { env } from "cloudflare:workers";
 import { Hono } from "hono";
 import { expect, it } from "vitest";
-import { rateLimiter } from "../../presets/hono.ts";
-import { withRateLimit } from "../../presets/plain.ts";
+import { rateLimit } from "../../presets/hono.ts";
+import { createLimiter } from "../../presets/library.ts";
 import { getFetch } from "./fresh-app.ts";
 import { createRule } from "./fresh-worker.ts";
 
 const options = {
-  rules: [createRule({ limit: 1, threshold: 1, action: { kind: "tag", header: "x-over" } })],
+  rules: { test: createRule({ limit: 1, threshold: 1, action: { kind: "tag", header: "x-over" } }) },
 };
 type Respond = (request: Request, readBody: () => Promise<string>) => Promise<Response>;
 
@@ -22,7 +22,7 @@ const createHono = (respond: Respond, readsFirst: boolean) =>
         }
         await next();
       })
-      .use(rateLimiter(options))
+      .use(rateLimit(createLimiter(options)))
       .all("*", (c) => respond(c.req.raw, () => c.req.text())),
   );
 
@@ -30,7 +30,7 @@ it.each([
   [
     "a plain Worker",
     (respond: Respond) =>
-      getFetch(withRateLimit((request) => respond(request, () => request.text()), options)),
+      getFetch(createLimiter(options).protect((request) => respond(request, () => request.text()))),
   ],
   ["Hono", (respond: Respond) => createHono(respond, false)],
   ["Hono after the body was read", (respond: Respond) => createHono(respond, true)],
@@ -40,7 +40,7 @@ it.each([
     seen.push(request);
     return new Response(await readBody());
   });
-  const bindings = { ...env, KEY_SECRET: crypto.randomUUID() };
+  const bindings = { ...env, RULES: undefined, KEY_SECRET: crypto.randomUUID() };
   const client = new AbortController();
   const init = {
     method: "POST",

@@ -1,13 +1,13 @@
 /** The limiter reuses response heads, and handlers reuse responses. No client may get another client's headers. */
 import { expect, it } from "vitest";
-import { withRateLimit } from "../../presets/plain.ts";
+import { createLimiter } from "../../presets/library.ts";
 import { freshApp } from "./fresh-app.ts";
 import { createRule, freshWorker } from "./fresh-worker.ts";
 
 it("gives each rejection its own headers, however many identical ones came before", async () => {
   const [a, b] = ["https://a.example", "https://b.example"];
   const worker = await freshWorker({
-    RULES: [createRule({ limit: 0 })],
+    RULES: { test: createRule({ limit: 0 }) },
     DEBUG_HEADERS: "false",
     CORS_ORIGINS: [a, b],
   });
@@ -27,8 +27,8 @@ it.each<[string, () => Promise<Response | undefined>]>([
   ["one response without a body for all", async () => (shared ??= new Response(null, { status: 204 }))],
   ["a response with immutable headers", async () => Response.redirect("https://site.example/other")],
 ])("reports each client's own quota with %s", async (_, handler) => {
-  const { fetch } = withRateLimit(handler as () => Promise<Response>, { headers: "draft-10" });
-  const app = freshApp(fetch as never, { RULES: [createRule({ limit: 100 })] });
+  const { fetch } = createLimiter({ headers: "draft-10" }).protect(handler as () => Promise<Response>);
+  const app = freshApp(fetch as never, { RULES: { test: createRule({ limit: 100, exact: true }) } });
   const remaining = [];
   for (const ip of ["203.0.113.1", "203.0.113.1", "203.0.113.2"]) {
     remaining.push((await app.fetch("/", { ip })).headers.get("RateLimit")?.match(/r=(\d+)/)?.[1]);
@@ -38,7 +38,9 @@ it.each<[string, () => Promise<Response | undefined>]>([
 
 it("adds no quota to a response from the cache, which other shared caches may store as well", async () => {
   await caches.default.put(CACHED, new Response("page", { headers: { "Cache-Control": "max-age=60" } }));
-  const { fetch } = withRateLimit(async () => (await caches.default.match(CACHED)) as Response);
-  const response = await freshApp(fetch as never, { RULES: [createRule({ limit: 100 })] }).fetch();
+  const { fetch } = createLimiter().protect(async () => (await caches.default.match(CACHED)) as Response);
+  const response = await freshApp(fetch as never, {
+    RULES: { test: createRule({ limit: 100, exact: true }) },
+  }).fetch();
   expect([await response.text(), response.headers.get("RateLimit")]).toEqual(["page", null]);
 });

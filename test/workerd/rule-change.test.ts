@@ -16,13 +16,13 @@ it.each([{ mode: "shadow" }, { limit: 9 }])(
   async (change) => {
     // The clock stands still, so the wait for the hub's first frame cannot time out on a slow machine.
     vi.spyOn(Date, "now").mockReturnValue(Date.now());
-    // Hubs outlive the test. A unique path gives the rule a unique version.
-    const path = `/${crypto.randomUUID()}`;
-    const RULES = [createRule({ limit: 1, threshold: 1, match: { path } })];
+    // Hubs outlive the test. A unique name gives the rule a unique id.
+    const name = `r${crypto.randomUUID().slice(0, 8)}`;
+    const RULES = { [name]: createRule({ limit: 1, threshold: 1 }) };
     const shared = { RULES, ADMIN_TOKEN, KEY_SECRET: crypto.randomUUID() };
     const first = await freshWorker(shared);
-    expect((await first.fetch(path)).status).toBe(200);
-    const changed = await first.fetch("/_onecount/v1/rules/test", {
+    expect((await first.fetch("/")).status).toBe(200);
+    const changed = await first.fetch(`/_onecount/v1/rules/${name}`, {
       method: "POST",
       headers: { Authorization: `Bearer ${ADMIN_TOKEN}` },
       body: JSON.stringify({ ...change, seconds: 60 }),
@@ -30,6 +30,6 @@ it.each([{ mode: "shadow" }, { limit: 9 }])(
     expect(changed.status).toBe(200);
 
     const later = await freshWorker(shared);
-    expect((await later.fetch(path)).status).toBe(200);
+    expect((await later.fetch("/")).status).toBe(200);
   },
 );

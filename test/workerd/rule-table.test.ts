@@ -2,7 +2,7 @@
 import { createExecutionContext } from "cloudflare:test";
 import { env } from "cloudflare:workers";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
-import { createLimiter, withRateLimit } from "../../presets/core.ts";
+import { createLimiter } from "../../presets/core.ts";
 
 const rule = { limit: 2, window: "30d", deadline: "10s" } as const;
 const handler = () => new Response("ok");
@@ -76,11 +76,6 @@ describe("a rule in the table", () => {
     expect(await limiter.limit("api", "bob")).toMatchObject({ success: true, source });
   });
 
-  it("applies under a deprecated middleware", async () => {
-    const bindings = createEnv({ site: { ...rule, match: { path: "/**" } } });
-    expect(await send(withRateLimit(handler), bindings, "/", 3)).toEqual([200, 200, 429]);
-  });
-
   it("stays in force beside an invalid one", async () => {
     const listProblems = watchLog("error", "bad-config");
     const RULES = { valid: { ...rule, name: "other" }, broken: { limit: 5 } };
@@ -112,15 +107,6 @@ describe("an entry with the name of a rule in code", () => {
     expect(await limiter.limit("kept", "bob")).toMatchObject({ limit: 2 });
     expect(listProblems()).toEqual([expect.stringMatching(/^rule "kept", limit: expected an integer/)]);
   });
-});
-
-it("the only rule in code still applies if the middleware has functions for a rule of the list form", async () => {
-  watchLog("warn", "misplaced-limiter");
-  const worker = createLimiter({ rules: { api: rule } }).protect(handler, {
-    rules: { other: { key: () => "bob" } } as never,
-  });
-  const bindings = createEnv([{ name: "other", limit: 100, window: "30d" }]);
-  expect(await send(worker, bindings, "/", 3)).toEqual([200, 200, 429]);
 });
 
 describe.each(["code", "RULES"])("with rules in %s, the log warns once", (place) => {

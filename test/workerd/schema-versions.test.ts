@@ -47,7 +47,7 @@ describe("a Worker whose owners run another release", () => {
         }
         return encode({ error: "unknown-schema", speaks }, SCHEMA_MIN);
       };
-      const rules = [createRule({ threshold: 1, on_failure: "closed" })];
+      const rules = { test: createRule({ threshold: 1, on_failure: "closed" }) };
       const worker = await freshWorker({ RULES: rules, KEY_OWNER: { getByName: () => ({ ask }) } });
       expect((await worker.fetch("/")).status).toBe(503);
       // The lease request and one retry.
@@ -75,7 +75,7 @@ describe("a command to an owner of commit 314bc4d, whose reply has only the coun
   const KEY_OWNER = { getByName: () => ({ command: async () => encode({ result }) }) };
   const ADMIN_TOKEN = "a token of the test, long enough";
   const call = async (what: string): Promise<number> => {
-    const worker = await freshWorker({ RULES: [createRule()], KEY_OWNER, ADMIN_TOKEN });
+    const worker = await freshWorker({ RULES: { test: createRule() }, KEY_OWNER, ADMIN_TOKEN });
     const body = JSON.stringify({ rule: "test", key: "203.0.113.9" });
     const headers = { Authorization: `Bearer ${ADMIN_TOKEN}` };
     return (await worker.fetch(`/_onecount/v1/${what}`, { method: "POST", headers, body })).status;

@@ -291,7 +291,9 @@ describe("errors of the service binding", () => {
   });
 
   it("an invalid configuration: every method throws an error that names the problem", async () => {
-    const broken = await freshBinding({ RULES: [{ name: "bad", limit: -1, window: "1m" }] });
+    const broken = await freshBinding({
+      RULES: { bad: { match: { path: "/**" }, limit: -1, window: "1m" } },
+    });
     for (const call of [
       () => broken.limit({ rule: "bad", key: "a" }),
       () => broken.peek({ rule: "bad", key: "a" }),

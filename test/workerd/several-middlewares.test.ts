@@ -5,8 +5,8 @@ import { Hono } from "hono";
 import { AutoRouter } from "itty-router";
 import { expect, it } from "vitest";
 import { createLimiter, getLimitResult, REFUSE } from "../../presets/core.ts";
-import { rateLimit } from "../../presets/core-hono.ts";
-import { finishRateLimit, rateLimit as ittyRateLimit } from "../../presets/core-itty.ts";
+import { rateLimit } from "../../presets/hono.ts";
+import { finishRateLimit, rateLimit as ittyRateLimit } from "../../presets/itty.ts";
 import { captureLog } from "./black-box.ts";
 import { freshApp, getFetch } from "./fresh-app.ts";
 
@@ -61,19 +61,19 @@ it("charges the cost of one middleware once", async () => {
 });
 
 it("still applies the other rules of the second middleware", async () => {
-  const limiter = createLimiter({ rules: { api: RULE, strict: { ...RULE, limit: 4 } }, env: createEnv() });
+  const limiter = createLimiter({ rules: { api: RULE, narrow: { ...RULE, limit: 4 } }, env: createEnv() });
   expect(await countAllowed(new Hono().get("/", rateLimit(limiter, "api"), rateLimit(limiter), ok))).toBe(4);
 });
 
 it("gives the handler the result and the tags of the middleware that has counted", async () => {
   const limiter = create({ ...RULE, warn_at: 0.1 });
   const app = new Hono().get("/", rateLimit(limiter, "api"), (c) =>
-    c.json([getLimitResult(c)?.remaining, c.get("rateLimit")?.remaining, c.req.header("x-near-limit")]),
+    c.json([getLimitResult(c)?.remaining, c.req.header("x-near-limit")]),
   );
   const response = await freshApp(getFetch(limiter.protect(app))).fetch("/", {
     headers: { "x-near-limit": "forged" },
   });
-  expect(await response.json()).toEqual([5, 5, "api"]);
+  expect(await response.json()).toEqual([5, "api"]);
 });
 
 it("removes a forged tag that only the second limiter sets", async () => {

@@ -5,7 +5,7 @@ import { Hono } from "hono";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { api } from "../../plugins/api/index.ts";
 import { createLimiter, getLimitResult } from "../../presets/core.ts";
-import { rateLimit } from "../../presets/core-hono.ts";
+import { rateLimit } from "../../presets/hono.ts";
 
 const ADMIN_TOKEN = "a-token-that-is-long-enough-for-tests";
 const RULE = { limit: 3, window: "1m", threshold: 1, lease: 0, deadline: "10s" } as const;

@@ -1,8 +1,8 @@
 /** A shared cache must never serve one client's quota to other clients. */
 import { Hono } from "hono";
 import { expect, it } from "vitest";
-import { rateLimiter } from "../../presets/hono.ts";
-import { withRateLimit } from "../../presets/plain.ts";
+import { rateLimit } from "../../presets/hono.ts";
+import { createLimiter } from "../../presets/library.ts";
 import { freshApp, getFetch } from "./fresh-app.ts";
 import { createRule } from "./fresh-worker.ts";
 
@@ -12,10 +12,9 @@ const control = (value: string) => ({ "Cache-Control": value });
 
 /** Returns the names of the headers that the limiter adds to a response with these headers. */
 async function getAddedHeaders(headers: Record<string, string>): Promise<string[]> {
-  const handler = withRateLimit(() => new Response(null, { headers }), {
-    rules: [createRule()],
-    headers: "both",
-  });
+  const handler = createLimiter({ rules: { test: createRule() }, headers: "both" }).protect(
+    () => new Response(null, { headers }),
+  );
   const response = await freshApp(getFetch(handler), { SERVER_TIMING: "true" }).fetch();
   return [...response.headers.keys()].filter((name) => !new Headers(headers).has(name));
 }
@@ -60,7 +59,7 @@ it("a 429 stays uncacheable if an earlier Hono middleware has set caching header
     c.res.headers.set("CDN-Cache-Control", "max-age=60");
     await next();
   });
-  app.use(rateLimiter({ rules: [createRule({ limit: 1, threshold: 1 })] }));
+  app.use(rateLimit(createLimiter({ rules: { test: createRule({ limit: 1, threshold: 1 }) } })));
   app.get("/", (c) => c.text("page"));
   const limitedApp = freshApp(getFetch(app));
   expect((await limitedApp.fetch()).headers.has("RateLimit")).toBe(false);
@@ -74,7 +73,10 @@ it("a 429 stays uncacheable if an earlier Hono middleware has set caching header
 
 it("a cacheable response from onDenied gets no per-client headers", async () => {
   const onDenied = () => new Response("a fallback page", { headers: control("public, max-age=60") });
-  const handler = withRateLimit(() => new Response("page"), { rules: [createRule({ limit: 0 })], onDenied });
+  const handler = createLimiter({ rules: { test: createRule({ limit: 0 }) } }).protect(
+    () => new Response("page"),
+    { onDenied },
+  );
   const { headers } = await freshApp(getFetch(handler), { SERVER_TIMING: "true" }).fetch();
   expect([...headers.keys()]).toEqual(["cache-control", "content-type"]);
 });

@@ -2,9 +2,9 @@
 
 import { env } from "cloudflare:workers";
 import { describe, expect, it, vi } from "vitest";
-import { withRateLimit } from "../../presets/plain.ts";
+import { createLimiter } from "../../presets/library.ts";
 import { createOrigin } from "./black-box.ts";
-import { freshApp } from "./fresh-app.ts";
+import { freshApp, getFetch } from "./fresh-app.ts";
 import { createRule, freshWorker } from "./fresh-worker.ts";
 
 const TRACE = {
@@ -20,9 +20,9 @@ async function withOrigin(vars: Record<string, unknown>, responseHeaders: Header
 
 describe("the trace context", () => {
   it.each([
-    ["a rule matches", [createRule()]],
-    ["a rule tags the request", [createRule({ limit: 1, threshold: 1, action: { kind: "tag" } })]],
-    ["no rule matches", [createRule({ match: { path: "/other" } })]],
+    ["a rule matches", { test: createRule() }],
+    ["a rule tags the request", { test: createRule({ limit: 1, threshold: 1, action: { kind: "tag" } }) }],
+    ["no rule matches", { test: createRule({ match: { path: "/other" } }) }],
   ])("reaches the origin unchanged if %s", async (_, RULES) => {
     const { worker, received } = await withOrigin({ RULES });
     for (let sent = 0; sent < 2; sent += 1) {
@@ -37,7 +37,7 @@ describe("the trace context", () => {
 
 describe("SERVER_TIMING = true", () => {
   const on = { SERVER_TIMING: "true" };
-  const RULES = [createRule({ limit: 4, threshold: 3 })];
+  const RULES = { test: createRule({ limit: 4, threshold: 3, grace: 0 }) };
 
   it("reports how each request was decided, and the duration in milliseconds", async () => {
     const { worker } = await withOrigin({ ...on, RULES });
@@ -62,7 +62,7 @@ describe("SERVER_TIMING = true", () => {
         },
       }),
     };
-    const rules = [createRule({ threshold: 1, deadline: "10s" })];
+    const rules = { test: createRule({ threshold: 1, deadline: "10s" }) };
     const { worker } = await withOrigin({ ...on, KEY_OWNER: slow, RULES: rules });
     const timing = (await worker.fetch("/")).headers.get("Server-Timing") ?? "";
     expect(Number(/dur=(.*)$/.exec(timing)?.[1])).toBeGreaterThanOrEqual(1_500);
@@ -77,8 +77,11 @@ describe("SERVER_TIMING = true", () => {
   it("works in a middleware, also with a response from onDenied", async () => {
     const onDenied = () => new Response("no", { status: 420, headers: { "Server-Timing": "own" } });
     const fetch = () => new Response("site", { headers: { "Server-Timing": "site" } });
-    const app = withRateLimit({ fetch }, { rules: [createRule({ limit: 1, threshold: 1 })], onDenied });
-    const { fetch: send } = freshApp((...call) => app.fetch(call[0] as never, call[1], call[2]), on);
+    const app = createLimiter({ rules: { test: createRule({ limit: 1, threshold: 1 }) } }).protect(
+      { fetch },
+      { onDenied },
+    );
+    const { fetch: send } = freshApp(getFetch(app), on);
     const timings = [await send(), await send()].map(({ headers }) => headers.get("Server-Timing"));
     expect(timings[0]).toMatch(/^site, onecount;desc="owner";dur=\d/);
     expect(timings[1]).toMatch(/^own, onecount;desc="(owner|blocked)";dur=\d/);

@@ -2,17 +2,20 @@
 import { Hono } from "hono";
 import { AutoRouter, Router } from "itty-router";
 import { describe, expect, it, vi } from "vitest";
-import { rateLimiter } from "../../presets/hono.ts";
-import { rateLimit } from "../../presets/itty.ts";
-import { withRateLimit } from "../../presets/plain.ts";
-import type { Options } from "../../worker/compat/options.ts";
+import { rateLimit } from "../../presets/hono.ts";
+import { rateLimit as ittyRateLimit } from "../../presets/itty.ts";
+import { createLimiter, type LimiterOptions } from "../../presets/library.ts";
 import { freshApp, getFetch } from "./fresh-app.ts";
 import { createRule } from "./fresh-worker.ts";
 
 const ONE_SLOT = {
-  rules: [{ name: "slots", algorithm: "concurrent", limit: 1, hold_max: "10m", deadline: "10s" }],
+  rules: {
+    slots: { match: { path: "/**" }, algorithm: "concurrent", limit: 1, hold_max: "10m", deadline: "10s" },
+  },
 } as const;
-const byBytes = (cost: object): Options => ({ rules: [createRule({ limit: 1_000, threshold: 1, cost })] });
+const byBytes = (cost: object): LimiterOptions => ({
+  rules: { test: createRule({ limit: 1_000, threshold: 1, cost }) },
+});
 const getRemaining = ({ headers }: Response): number =>
   Number(/;r=(\d+)/.exec(headers.get("RateLimit") ?? "")?.[1]);
 
@@ -28,9 +31,11 @@ function respond({ url }: { readonly url: string }): Response {
 }
 
 const FRAMEWORKS = {
-  plain: (options: Options) => getFetch(withRateLimit(respond, options)),
-  Hono: (options: Options) => getFetch(new Hono().use(rateLimiter(options)).all("*", (c) => respond(c.req))),
-  itty: (options: Options) => AutoRouter({ ...rateLimit(options) }).all("*", respond).fetch,
+  plain: (options: LimiterOptions) => getFetch(createLimiter(options).protect(respond)),
+  Hono: (options: LimiterOptions) =>
+    getFetch(new Hono().use(rateLimit(createLimiter(options))).all("*", (c) => respond(c.req))),
+  itty: (options: LimiterOptions) =>
+    AutoRouter({ ...ittyRateLimit(createLimiter(options)) }).all("*", respond).fetch,
 };
 
 describe.each(Object.entries(FRAMEWORKS))("%s", (_name, create) => {
@@ -76,7 +81,7 @@ it("keeps the slot for as long as a client reads the body", async () => {
 });
 
 it("releases the slot if an itty route returns a value that is formatted later", async () => {
-  const router = Router({ ...rateLimit(ONE_SLOT) }).all("*", () => ({ ok: true }));
+  const router = Router({ ...ittyRateLimit(createLimiter(ONE_SLOT)) }).all("*", () => ({ ok: true }));
   const app = freshApp(async (...args) => {
     const result = await router.fetch(...args);
     return result instanceof Response ? result : Response.json(result);
@@ -89,7 +94,7 @@ it.each([
   ["a WebSocket", () => new Response(null, { status: 101, webSocket: new WebSocketPair()[0] })],
 ])("releases the slot of a disconnected client when the handler returns %s", async (_, respondLate) => {
   const handle = (request: Request) => (request.signal.aborted ? respondLate() : respond(request));
-  const limited = getFetch(withRateLimit(handle, ONE_SLOT));
+  const limited = getFetch(createLimiter(ONE_SLOT).protect(handle));
   const app = freshApp(async (...args) => Response.json((await limited(...args)).status));
   await app.fetch("/", { signal: AbortSignal.abort() });
   expect(await (await app.fetch()).json()).toBe(200);

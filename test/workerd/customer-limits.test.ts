@@ -1,4 +1,4 @@
-/** The `customerOf` callback, which returns a request's key and limit. */
+/** A middleware's functions `key`, `plan` and `limit`, which identify a customer and set its limit. */
 
 import { createExecutionContext } from "cloudflare:test";
 import { env, RpcStub } from "cloudflare:workers";
@@ -6,25 +6,28 @@ import { Hono } from "hono";
 import { afterEach, describe, expect, it, vi } from "vitest";
 import type { Env } from "../../platform/env.ts";
 import { deployedConfig } from "../../presets/deployed-config.ts";
-import { rateLimiter } from "../../presets/hono.ts";
-import { withRateLimit } from "../../presets/plain.ts";
+import { rateLimit } from "../../presets/hono.ts";
+import { createLimiter, REFUSE } from "../../presets/library.ts";
 import { PRESET_PLUGINS } from "../../presets/plugins.ts";
 import { RateLimiter } from "../../presets/service-binding.ts";
-import type { Customer, Options } from "../../worker/compat/options.ts";
 import { buildConfig } from "../../worker/engine/config/config.ts";
-import { REFUSE } from "../../worker/http/small-body.ts";
-import { type App, freshApp } from "./fresh-app.ts";
+
+import { type App, type Callbacks, freshApp, getFetch } from "./fresh-app.ts";
 import { createRule } from "./fresh-worker.ts";
 
 afterEach(() => vi.restoreAllMocks());
 
 // With a threshold of 1, a new isolate calls the owner before it allows anything.
-const RULES = [createRule({ limit: 3, threshold: 1, limits: { by: "code", pro: 6, like: { "team-*": 4 } } })];
+const RULES = {
+  test: createRule({ limit: 3, threshold: 1, limits: { by: "code", pro: 6, like: { "team-*": 4 } } }),
+};
 
-function createApp(options: Options<unknown, Request>, bindings: Record<string, unknown> = {}): App {
-  const app = withRateLimit(() => new Response(null), { rules: RULES, timeoutMs: 30_000, ...options });
-  return freshApp((request, env, ctx) => app.fetch(request as never, env, ctx), bindings);
+function createApp(callbacks: Callbacks, bindings: Record<string, unknown> = {}): App {
+  const app = createLimiter().protect(() => new Response(null), { timeoutMs: 30_000, ...callbacks });
+  return freshApp(getFetch(app), { RULES, ...bindings });
 }
+
+const key = (): string => "ann";
 
 /** Returns how many requests are allowed before the first rejection. */
 async function countAllowed(app: App): Promise<number> {
@@ -41,31 +44,36 @@ function captureProblems(): () => readonly string[] {
 }
 
 /** Returns a factory for isolates of one Worker, and that Worker's service binding. */
-async function deploy(bindings: Record<string, unknown> = {}, options: Options = {}) {
-  const variables = { KEY_SECRET: crypto.randomUUID(), RULES };
+async function deploy(bindings: Record<string, unknown> = {}, rules: object = RULES) {
+  const variables = { KEY_SECRET: crypto.randomUUID(), RULES: rules };
   const all = { ...env, ...variables } as unknown as Env;
   vi.spyOn(deployedConfig, "for").mockReturnValue(await buildConfig(all, { plugins: PRESET_PLUGINS }));
-  const ann: { limit: Customer["limit"] } = { limit: undefined };
-  const customerOf = () => ({ key: "ann", ...ann });
+  const ann: { limit: number | undefined } = { limit: undefined };
   // Limiters with identical bindings would share their state, so each isolate gets a copy of RULES.
   const startIsolate = () =>
-    createApp({ customerOf, ...options }, { ...variables, RULES: [...RULES], ...bindings });
+    createApp({ key, limit: () => ann.limit }, { ...variables, RULES: { ...rules }, ...bindings });
   return { ann, startIsolate, api: new RateLimiter(createExecutionContext(), all) };
 }
 
 describe("a limit from code", () => {
-  it.each<[Customer["limit"], number]>([
+  it.each([
     ["pro", 6],
     ["team-7", 4],
     ["unlisted", 3],
     ["constructor", 3],
+    [null, 3],
+  ])("for the plan %j allows %i requests", async (plan, allowed) => {
+    expect(await countAllowed(createApp({ key: () => 7, plan: () => plan }))).toBe(allowed);
+  });
+
+  it.each([
     [null, 3],
     [3, 3],
     [8, 8],
     [1, 1],
     [0, 0],
   ])("that is %j allows %i requests", async (limit, allowed) => {
-    expect(await countAllowed(createApp({ customerOf: () => ({ key: 7, limit }) }))).toBe(allowed);
+    expect(await countAllowed(createApp({ key: () => 7, limit: () => limit }))).toBe(allowed);
   });
 
   it("takes precedence over a plan header, and does not change a candidate's limit", async () => {
@@ -75,7 +83,7 @@ describe("a limit from code", () => {
       limits: { by: "header:x-plan", pro: 6 },
       candidate: { limit: 1, window: "30d" },
     };
-    const app = createApp({ rules: [createRule(rule)], customerOf: () => ({ key: "ann", limit: "free" }) });
+    const app = createApp({ key, plan: () => "free" }, { RULES: { test: createRule(rule) } });
     const { headers } = await app.fetch("/", { headers: { "x-plan": "pro" } });
     expect(headers.get("RateLimit-Policy")).toContain(";q=3;");
     expect((await app.fetch()).headers.get("x-onecount")).toContain("test.candidate");
@@ -94,7 +102,10 @@ describe("a limit from code", () => {
   });
 
   it("applies at a new isolate, even below the threshold", async () => {
-    const { ann, startIsolate } = await deploy({}, { rules: [createRule({ limit: 3, threshold: 3 })] });
+    const { ann, startIsolate } = await deploy(
+      {},
+      { test: createRule({ limit: 3, threshold: 3, grace: 0 }) },
+    );
     ann.limit = 1;
     expect([await countAllowed(startIsolate()), await countAllowed(startIsolate())]).toEqual([1, 0]);
   });
@@ -130,8 +141,8 @@ describe("a limit from code", () => {
   it("neither lifts a long ban nor resets its escalation when the client returns", async () => {
     let now = Date.now();
     vi.spyOn(Date, "now").mockImplementation(() => now);
-    const rules = [createRule({ limit: 1, window: "1m", threshold: 1, block_for: ["3h", "1d"] })];
-    const app = createApp({ rules, customerOf: () => ({ key: "ann", limit: 2 }) });
+    const rules = { test: createRule({ limit: 1, window: "1m", threshold: 1, block_for: ["3h", "1d"] }) };
+    const app = createApp({ key, limit: () => 2 }, { RULES: rules });
     const sendAfter = async (hours: number) => {
       now += hours * 3_600_000;
       return [await countAllowed(app), Number((await app.fetch()).headers.get("Retry-After")) / 3_600];
@@ -164,64 +175,51 @@ describe("a limit from code", () => {
   it("applies while the owner is unreachable", async () => {
     vi.spyOn(console, "warn").mockImplementation(() => undefined);
     const fail = () => Promise.reject(new Error("unreachable"));
-    const rules = [createRule({ limit: 3, deadline: "100ms" })];
+    const rules = { test: createRule({ limit: 3, threshold: 3, grace: 0, deadline: "100ms" }) };
     const KEY_OWNER = { getByName: () => ({ ask: fail, command: fail }) };
-    expect(await countAllowed(createApp({ rules, customerOf: () => ({ limit: 9 }) }, { KEY_OWNER }))).toBe(9);
+    expect(await countAllowed(createApp({ limit: () => 9 }, { RULES: rules, KEY_OWNER }))).toBe(9);
   });
 });
 
-describe("customerOf", () => {
-  it("can return REFUSE, and falls back to keyOf if it returns undefined", async () => {
-    expect((await createApp({ customerOf: () => REFUSE }).fetch()).status).toBe(403);
-    const app = createApp({ customerOf: () => undefined, keyOf: () => "all" });
+describe("a function", () => {
+  it("can refuse a request, and can supply the key although there is no limit", async () => {
+    expect((await createApp({ key: () => REFUSE }).fetch()).status).toBe(403);
+    const app = createApp({ key: () => "all", limit: () => undefined });
     await countAllowed(app);
     expect((await app.fetch("/", { ip: "192.0.2.1" })).status).toBe(429);
   });
 
   it("can return an RPC result, which is not a native Promise", async () => {
     const getProblems = captureProblems();
-    const accounts = new RpcStub((key?: string) => key && { key, limit: "pro" }) as unknown as (
-      key?: string,
-    ) => never;
-    expect(await countAllowed(createApp({ customerOf: () => accounts("ann") }))).toBe(6);
-    expect(await countAllowed(createApp({ customerOf: () => accounts() }))).toBe(3);
+    const echo = new RpcStub((value?: string) => value) as unknown as (value?: string) => never;
+    expect(await countAllowed(createApp({ key: () => echo("ann"), plan: () => echo("pro") }))).toBe(6);
+    expect(await countAllowed(createApp({ key: () => echo(), plan: () => echo() }))).toBe(3);
     expect(getProblems()).toEqual([]);
   });
-
-  it.each([[RULES], [[createRule({ limit: 3, threshold: 1 })]]])(
-    "with a number in a string is logged once, and the rule's limit applies",
-    async (rules) => {
-      const getProblems = captureProblems();
-      expect(await countAllowed(createApp({ rules, customerOf: () => ({ key: "ann", limit: "500" }) }))).toBe(
-        3,
-      );
-      expect(getProblems()).toEqual([expect.stringContaining('returned the limit "500", which is a string')]);
-    },
-  );
 
   it.each([
     ["500", { "500": 6 }, 6],
     ["1", { "2": 6 }, 3],
     ["4711", { like: { "47*": 6 } }, 6],
     ["free", { pro: 6 }, 3],
-  ])("with the plan %j is not logged if the plans are %j", async (limit, plans, allowed) => {
+  ])("with the plan %j is not logged if the plans are %j", async (plan, plans, allowed) => {
     const getProblems = captureProblems();
-    const rules = [createRule({ limit: 3, threshold: 1, limits: { by: "code", ...plans } })];
-    expect(await countAllowed(createApp({ rules, customerOf: () => ({ key: "ann", limit }) }))).toBe(allowed);
+    const rules = { test: createRule({ limit: 3, threshold: 1, limits: { by: "code", ...plans } }) };
+    expect(await countAllowed(createApp({ key, plan: () => plan }, { RULES: rules }))).toBe(allowed);
     expect(getProblems()).toEqual([]);
   });
 
   it("with a fractional limit is logged, and gets the next integer", async () => {
     const getProblems = captureProblems();
-    expect(await countAllowed(createApp({ customerOf: () => ({ key: "ann", limit: 4.5 }) }))).toBe(5);
+    expect(await countAllowed(createApp({ key, limit: () => 4.5 }))).toBe(5);
     expect(getProblems()).toEqual([expect.stringContaining("The limit 5 applies instead")]);
   });
 
-  it.each([-1, -0.5, NaN, Infinity, false])(
-    "with the invalid limit %s is logged, and its key still applies",
+  it.each([-1, -0.5, NaN, Infinity])(
+    "with the invalid limit %s is logged, and the key still applies",
     async (limit) => {
       const getProblems = captureProblems();
-      const app = createApp({ customerOf: () => ({ key: "ann", limit }) as Customer });
+      const app = createApp({ key, limit: () => limit });
       expect(await countAllowed(app)).toBe(3);
       expect((await app.fetch("/", { ip: "192.0.2.1" })).status).toBe(429);
       expect(getProblems()).toEqual([
@@ -230,43 +228,39 @@ describe("customerOf", () => {
     },
   );
 
-  it.each<[unknown]>([["pro"], [{ plan: "pro" }], [{ key: {} }]])(
-    "that returns %j is logged, and the rule's limit applies",
-    async (customer) => {
+  it.each([
+    ["limit", "500", 'returned "500", not a number or undefined'],
+    ["limit", false, "returned false, not a number or undefined"],
+    ["plan", { plan: "pro" }, "not a string or undefined"],
+    ["key", {}, "not a string, a number, REFUSE or undefined"],
+  ])("%s that returns %j is logged once, and the rule's limit applies", async (name, value, problem) => {
+    const getProblems = captureProblems();
+    expect(await countAllowed(createApp({ key, [name]: () => value }))).toBe(3);
+    expect(getProblems()).toEqual([expect.stringContaining(problem)]);
+  });
+
+  it.each(["key", "plan", "limit"])(
+    "%s that never resolves is logged, and the rule's limit applies",
+    async (name) => {
       const getProblems = captureProblems();
-      expect(await countAllowed(createApp({ customerOf: () => customer as Customer }))).toBe(3);
-      expect(getProblems()).toEqual([
-        expect.stringContaining("not REFUSE, undefined, or an object with only key"),
-      ]);
+      const app = createApp({ timeoutMs: 5, [name]: () => new Promise(() => {}) });
+      expect((await app.fetch("/", { method: "POST", body: "{}" })).status).toBe(200);
+      expect(await countAllowed(app)).toBe(2);
+      expect(getProblems()).toEqual(["took longer than timeoutMs (5 ms)"]);
     },
   );
-
-  it("that never resolves is logged, and the rule's limit applies", async () => {
-    const getProblems = captureProblems();
-    const app = createApp({ timeoutMs: 5, customerOf: () => new Promise(() => {}) });
-    expect((await app.fetch("/", { method: "POST", body: "{}" })).status).toBe(200);
-    expect(await countAllowed(app)).toBe(2);
-    expect(getProblems()).toEqual(["took longer than timeoutMs (5 ms)"]);
-  });
-});
-
-it("an invalid timeoutMs is logged with the valid range", async () => {
-  const getProblems = captureProblems();
-  await createApp({ timeoutMs: "1s" as never }).fetch();
-  expect(getProblems()).toEqual(['options, timeoutMs: expected a number from 1 to 60000, got "1s"']);
 });
 
 it.each(["the limiter's copy", "Hono's context"])(
-  "a slow upload cannot bypass a keyOf that reads the body from %s",
+  "a slow upload cannot bypass a key function that reads the body from %s",
   async (from) => {
     const app = new Hono();
-    const keyOf: Options<unknown, { req: { text(): Promise<string> } }>["keyOf"] = (
-      _request,
-      _rule,
-      body,
-      c,
-    ) => (from === "Hono's context" ? c.req.text() : body.text());
-    app.use(rateLimiter({ rules: [createRule({ limit: 1, threshold: 1 })], timeoutMs: 20, keyOf }));
+    app.use(
+      rateLimit(createLimiter({ rules: { test: createRule({ limit: 1, threshold: 1 }) } }), {
+        timeoutMs: 20,
+        key: (c, { body }) => (from === "Hono's context" ? c.req.text() : body.text()),
+      }),
+    );
     app.all("*", async (c) => c.text(await c.req.text()));
     const limitedApp = freshApp((request, env, ctx) => app.fetch(request, env as object, ctx as never));
     expect(await (await limitedApp.fetch("/", { method: "POST", body: "ann" })).text()).toBe("ann");
