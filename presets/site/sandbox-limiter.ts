@@ -37,6 +37,6 @@ export function createSandboxLimiter(methods: readonly string[]): object {
     limitAll: allow,
     attempt: createAttempt(async () => ({})),
     protect: (handler: object) => (typeof handler === "function" ? { fetch: handler } : handler),
-    [CREATE_ROUTE]: (): Gate<unknown, unknown> => ({ enter: () => undefined }),
+    [CREATE_ROUTE]: (): Gate => ({ enter: () => undefined }),
   };
 }

@@ -2,8 +2,8 @@ import type { IRequest } from "itty-router";
 import type { NotInferred } from "../http/middleware/handler-types.ts";
 import { createRouteHandler } from "../http/middleware/itty-stages.ts";
 import type { IttyMiddleware } from "../http/middleware/itty-types.ts";
+import type { CheckedPlan, MiddlewareOptions } from "../http/middleware/middleware-types.ts";
 import { createRoute } from "../http/middleware/route-factory.ts";
-import type { CheckedPlan, MiddlewareOptions } from "./middleware-types.ts";
 import type { OnecountLimiter, RuleNameHint, RulePlanNames } from "./types.ts";
 
 /**

@@ -1,14 +1,9 @@
 /** Validates the arguments of a middleware. It needs no rules, so that `connectLimiter` can use it too. */
 import { formatValue } from "../../shared/format-value.ts";
 import { isTable } from "../../shared/table.ts";
-import { findTimeoutProblems } from "../http/middleware/options.ts";
+import { CALLBACK_NAMES, findTimeoutProblems, type RouteOptions } from "../http/middleware/options.ts";
 import { checkOptionNames } from "./check-options.ts";
 import { LimiterError } from "./error.ts";
-import type { MiddlewareOptions } from "./middleware-types.ts";
-
-export const CALLBACK_NAMES = ["key", "plan", "limit", "anchor", "cost", "costAfter", "skip"] as const;
-
-export type RouteOptions<Env, Context> = MiddlewareOptions<string, Context, Env>;
 
 export const createConfigError = (message: string): LimiterError =>
   new LimiterError("invalid-config", `Rate limit middleware: ${message}`);
@@ -17,19 +12,17 @@ export const createConfigError = (message: string): LimiterError =>
  * Throws if the arguments are invalid.
  * @param args the rule names, the options, or both
  */
-export function parseRouteArguments<Env, Context>(
-  args: readonly unknown[],
-): {
+export function parseRouteArguments(args: readonly unknown[]): {
   readonly names: readonly string[] | undefined;
-  readonly options: RouteOptions<Env, Context>;
+  readonly options: RouteOptions;
 } {
   const hasNames = !isTable(args[0]) && (args[0] !== undefined || args[1] !== undefined);
-  const options = (args[hasNames ? 1 : 0] ?? {}) as RouteOptions<Env, Context>;
+  const options = (args[hasNames ? 1 : 0] ?? {}) as RouteOptions;
   validateOptions(options);
   return { names: hasNames ? parseNames(args[0], Object.keys(options.rules ?? {})) : undefined, options };
 }
 
-function validateOptions<Env, Context>(options: RouteOptions<Env, Context>): void {
+function validateOptions(options: RouteOptions): void {
   const subject = "Rate limit middleware, options";
   checkOptionNames(options, [...CALLBACK_NAMES, "rules", "onDenied", "timeoutMs"], subject);
   const { rules = {}, timeoutMs, ...callbacks } = options;

@@ -1,6 +1,7 @@
 /** The middleware in the application. It decides nothing itself, unless the call to the limiter's Worker fails. */
-import type { RouterHooks } from "../http/middleware/callback-runner.ts";
+
 import type { Gate, GateResult } from "../http/middleware/gate.ts";
+import type { RouterHooks } from "../http/middleware/router-hooks.ts";
 import { createConfigError, parseRouteArguments } from "../library/route-arguments.ts";
 import { AllowedRemoteRequest } from "./allowed-request.ts";
 import { findCalls } from "./call-group.ts";
@@ -35,8 +36,8 @@ interface Decision {
   readonly link?: Link | undefined;
 }
 
-export class ClientMiddleware implements Gate<object, object> {
-  router: RouterHooks<object> | undefined;
+export class ClientMiddleware implements Gate {
+  router: RouterHooks | undefined;
   readonly #connection: Connection;
   readonly #functions: AppFunction[] = [];
   readonly #route: string;
@@ -145,7 +146,7 @@ export class ClientMiddleware implements Gate<object, object> {
       head: toRequestHead(request),
       id: this.#id,
       route: this.#route,
-      hasOwnCors: request.headers.has("Origin") && this.router?.hasOwnCors?.(context),
+      hasOwnCors: request.headers.has("Origin") && this.router?.hasOwnCors(context),
       isStacked: this.#hasFunctions || middlewareCount > 1 || mayRunAgain,
     };
   }

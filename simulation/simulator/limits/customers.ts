@@ -61,7 +61,7 @@ export class Customers {
     this.#periods = new Map(plan.clients.map((client) => [client, drawPeriods()]));
   }
 
-  /** Chooses as `worker/http/middleware/rule-overrides.ts` does. A plan that the isolate's version does not have gets the rule's limit. */
+  /** Chooses as `worker/http/middleware/apply-callbacks.ts` does. A plan that the isolate's version does not have gets the rule's limit. */
   choose(isolate: Isolate, client: string): Choice {
     if (this.#random() < this.#failureRate) {
       return { index: 0, limit: "unknown" };

@@ -114,9 +114,11 @@ export interface PluginDefinition extends BuiltInPlugin {
   readonly includes?: BuiltInPlugin["name"];
   /** Called once for each limiter. */
   attach?(host: IsolateHost): IsolateHooks;
-  /**
-   * Responds to the plug-in's own HTTP requests, and returns `undefined` for all others.
-   * @param context a `ServeContext`
-   */
-  readonly serve?: (request: Request, context: object) => Promise<Response> | undefined;
+  readonly serve?: ServeRequest;
 }
+
+/**
+ * Responds to a plug-in's own HTTP requests, and returns `undefined` for all others.
+ * @param context a `ServeContext`
+ */
+export type ServeRequest = (request: Request, context: object) => Promise<Response> | undefined;

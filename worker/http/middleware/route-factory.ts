@@ -9,12 +9,12 @@ export const CREATE_ROUTE: unique symbol = Symbol.for("onecount.route");
 
 export interface RouteFactory {
   /** @param args the rule names, the options, or both */
-  [CREATE_ROUTE]<Env, Context>(args: readonly unknown[]): Gate<Env, Context>;
+  [CREATE_ROUTE](args: readonly unknown[]): Gate;
 }
 
 export const isRouteFactory = (value: unknown): value is RouteFactory => CREATE_ROUTE in Object(value);
 
-export function createRoute<Env, Context>(limiter: unknown, args: readonly unknown[]): Gate<Env, Context> {
+export function createRoute(limiter: unknown, args: readonly unknown[]): Gate {
   if (isRouteFactory(limiter)) {
     return limiter[CREATE_ROUTE](args);
   }

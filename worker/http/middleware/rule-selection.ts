@@ -14,6 +14,10 @@ export interface RuleSelection {
 
 export const ALL_RULES: RuleSelection = { named: [], keepsOthers: true, skipped: [] };
 
+/** True if the limiter's own matcher finds the selected rules. */
+export const isAllRules = ({ named, keepsOthers, skipped }: RuleSelection): boolean =>
+  keepsOthers && named.length === 0 && skipped.length === 0;
+
 /**
  * Bounds the cache, because requests can cause many combinations of skipped rules. Further matchers are
  * compiled on each use.

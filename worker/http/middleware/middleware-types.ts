@@ -1,6 +1,7 @@
 /** The options of a limiter's middlewares: `limiter.protect`, and `rateLimit` for Hono and itty-router. */
-import type { REFUSE, SmallBody } from "../http/small-body.ts";
-import type { LimitResult } from "../operations/result-types.ts";
+
+import type { LimitResult } from "../../operations/result-types.ts";
+import type { REFUSE, SmallBody } from "../small-body.ts";
 
 type MaybePromise<T> = T | PromiseLike<T>;
 

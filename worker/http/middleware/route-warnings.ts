@@ -2,19 +2,19 @@
  * Finds the ways in which a middleware does something other than its author probably meant. `onecount check`
  * reports them too.
  */
-import { quote } from "../../shared/quote.ts";
-import { getDefinition, type RuleTable } from "../../shared/rules/parsing/rule-table.ts";
-import type { Rule } from "../../shared/rules/rule.ts";
-import { startupSettings } from "../engine/config/rule-reader.ts";
-import type { RuleUses } from "../engine/warnings/rule-uses.ts";
-import type { RuleSelection } from "../http/middleware/rule-selection.ts";
-import type { MiddlewareOptions } from "./middleware-types.ts";
+import { quote } from "../../../shared/quote.ts";
+import { getDefinition, type RuleTable } from "../../../shared/rules/parsing/rule-table.ts";
+import type { Rule } from "../../../shared/rules/rule.ts";
+import { startupSettings } from "../../engine/config/rule-reader.ts";
+import type { RuleUses } from "../../engine/warnings/rule-uses.ts";
+import type { RouteOptions } from "./options.ts";
+import type { RuleSelection } from "./rule-selection.ts";
 
-export interface Route {
+interface Route {
   readonly selection: RuleSelection;
   /** The rule that the middleware applies only because the limiter has no other. */
   readonly implicitRule: string | undefined;
-  readonly options: Pick<MiddlewareOptions<string, never, never>, "key" | "costAfter" | "rules">;
+  readonly options: RouteOptions;
   /** What all middlewares of the limiter apply. */
   readonly uses: RuleUses;
 }
@@ -31,7 +31,7 @@ export function recordAppliesAll(uses: RuleUses): void {
   }
 }
 
-export interface RouteWarnings {
+interface RouteWarnings {
   readonly warnings: readonly string[];
   /** By rule name. These apply only once the `key` function returns a key for that rule. */
   readonly keyWarnings: ReadonlyMap<string, string>;
