@@ -4,7 +4,7 @@ import type { ClientStore } from "../../../../shared/isolate/clients/clients.ts"
 import { listClientStates } from "../../../../shared/isolate/view.ts";
 import { restoreAnnouncement, retainAnnouncement } from "../../../../shared/protocol/announcements.ts";
 import type { Rule } from "../../../../shared/rules/rule.ts";
-import { durationMs, type EpochMs } from "../../../../shared/time.ts";
+import type { EpochMs } from "../../../../shared/time.ts";
 import { getOutcome, isAdmitted, ManualWorld, type Request, ruleWith } from "../../support/manual-world.ts";
 import { MINUTE } from "../../support/test-owner.ts";
 
@@ -108,8 +108,7 @@ describe("grace", () => {
     expect(retained.overLimitUntil).toBe(world.now + MINUTE);
     const other = new ManualWorld({ rules: [leasing] });
     other.tick(2 * MINUTE);
-    // Hubs of earlier releases send 0 for an expired duration.
-    const announcement = { ...restoreAnnouncement(retained, other.now), fullMs: durationMs(0) };
+    const announcement = restoreAnnouncement(retained, other.now);
     other.deliver({ kind: "announcement", node: other.node(0), announcement });
     expect(getOutcome(other.request(0))).toBe("credit");
   });

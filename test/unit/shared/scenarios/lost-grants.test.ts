@@ -155,19 +155,4 @@ describe("a grant from the end of a month", () => {
     world.pass(5_000);
     expect(isAdmitted(request)).toBe(false);
   });
-
-  it("counts in the next month if its isolate runs an older release, which may hold it for longer", () => {
-    const world = new ManualWorld({ nodes: 2, clients: ALWAYS_LEASES, rules: readRules([RULE]) });
-    world.now = epochMs(MIDNIGHT - 3_600_000);
-    world.requestAndDeliver(0);
-    world.pass(3_600_000 - 25_000);
-    world.request(0, { cost: 600 });
-    const message = world.takeMessage("lease-request");
-    world.deliver({
-      ...message,
-      leaseRequest: { ...message.leaseRequest, shortHold: undefined, grants: undefined, once: undefined },
-    });
-    world.now = epochMs(MIDNIGHT);
-    expect([requestElsewhere(world, 401), requestElsewhere(world, 400)]).toEqual([false, true]);
-  });
 });

@@ -13,7 +13,7 @@ describe("a rule with limit = 0", () => {
     {},
     { threshold: 4, grace: 2, cost: 3 },
     { threshold: "auto" },
-    { strict: true },
+    { exact: true },
     { algorithm: "fixed-window" },
     { algorithm: "token-bucket", burst: 9 },
     { window: "month" },
@@ -31,7 +31,7 @@ describe("a rule with limit = 0", () => {
   });
 
   it("rejects only the clients of the plan whose limit is 0", () => {
-    const rules = createZeroRules({ limit: 5, limits: { by: "country", XX: 0 } });
+    const rules = createZeroRules({ limit: 5, exact: false, limits: { by: "country", XX: 0 } });
     const world = new ManualWorld({ rules });
     expect([0, 1].map((rule) => isAdmitted(world.request(0, { rules: [rule] })))).toEqual([true, false]);
   });
@@ -54,7 +54,7 @@ describe("an override of 0", () => {
   const zeroOverride = { kind: "override", limit: 1, none: true, until: at(90_000) } as const;
 
   it("rejects the client at every isolate until it ends, and then the rule's limit applies again", () => {
-    const world = new ManualWorld({ nodes: 2, rules: createZeroRules({ limit: 10 }) });
+    const world = new ManualWorld({ nodes: 2, rules: createZeroRules({ limit: 10, exact: false }) });
     expect(isAdmitted(world.request(0))).toBe(true);
     world.command(zeroOverride);
     world.deliverAll();
