@@ -95,6 +95,7 @@ export class ModelWorld extends World {
     this.checks = new Checks(
       this,
       Object.values(script.faults).every((max) => max === 0),
+      script.rules,
     );
     this.#eventLog = new EventLog(this, print);
     this.observer = new ObserverGroup([this.#eventLog, this.checks]);

@@ -10,7 +10,7 @@ export const FOUND_IN: Readonly<Record<string, readonly string[]>> = {
     "the simulated owner replies before its write is durable",
     "owners never delete their accounts",
     "the local allowance is one request too large",
-    "a strict rule has a local allowance",
+    "an exact rule has a local allowance",
     "request contexts wake each other forever instead of sending",
     "an owner grants one more than the limit",
     "Retry-After is too short",

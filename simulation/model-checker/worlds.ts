@@ -6,9 +6,14 @@
 import type { WorldSpec } from "./scripts.ts";
 
 /** The owner decides every request. */
-const exact = (limit: number, more: object = {}): object => ({ limit, window: "10s", threshold: 1, ...more });
-/** The defaults: an isolate allows requests locally, up to the limit. */
-const inexact = (limit: number, more: object = {}): object => ({ limit, window: "10s", ...more });
+const exact = (limit: number, more: object = {}): object => ({ limit, window: "10s", exact: true, ...more });
+/** The default threshold: an isolate allows requests locally, up to the limit. */
+const inexact = (limit: number, more: object = {}): object => ({
+  limit,
+  window: "10s",
+  exact: false,
+  ...more,
+});
 /** The first request is allowed locally. The second sends a lease request, and grace covers it and the third. */
 const grace = (limit: number, more: object = {}): object =>
   inexact(limit, { threshold: 2, grace: 2, ...more });
@@ -47,7 +52,7 @@ export const WORLDS: readonly WorldSpec[] = [
     "retry",
     "Exact and inexact limits; the client retries at `Retry-After`",
     [2, 2, 1],
-    each(exact(1), grace(3), inexact(2, { strict: true }), exact(1, BUCKET)),
+    each(exact(1), grace(3), exact(2), exact(1, BUCKET)),
     { clientReturns: true },
   ),
   world(

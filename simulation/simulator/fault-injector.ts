@@ -41,8 +41,8 @@ export class FaultInjector {
     world.drawCrash = () => this.#drawCrash();
     world.configureOwner = (owner) => this.#configureOwner(owner);
     for (const hub of world.hubs) {
-      if (this.#chance("old", 0.3)) {
-        hub.isOlder = true;
+      if (this.#chance("broken", 0.3)) {
+        hub.isBroken = true;
       }
       this.clock(hub.clock);
     }
@@ -70,7 +70,7 @@ export class FaultInjector {
       table: { sets: this.#plan.sets, first: 1 },
       idle: this.#chance("idle", 0.4),
       unlimited: this.#if("rules", 1) > this.#random() * 20,
-      ...(this.#chance("old", 0.3) && { isOlder: true, idle: true }),
+      ...(this.#chance("broken", 0.3) && { isBroken: true, idle: true }),
     };
   }
 
@@ -88,8 +88,8 @@ export class FaultInjector {
 
   #configureOwner(owner: Owner): void {
     this.clock(owner.clock);
-    if (this.#chance("old", 0.3)) {
-      owner.isOlder = true;
+    if (this.#chance("broken", 0.3)) {
+      owner.isBroken = true;
     }
   }
 
@@ -235,7 +235,7 @@ export class FaultInjector {
     clock.step((2 * this.#random() - 1) * SKEW_MS);
   }
 
-  /** Ends all faults. Clock offsets shrink to what the protocol allows, and old releases are upgraded. */
+  /** Ends all faults. Clock offsets shrink to what the protocol allows. */
   clearFaults(): void {
     this.#over = true;
     this.#world.network.faultRates = NO_FAULTS;
@@ -253,7 +253,7 @@ export class FaultInjector {
       this.#correctClock(one.clock);
     }
     for (const one of [...this.#world.isolates, ...this.#world.hubs, ...this.#world.owners.values()]) {
-      one.isOlder = false;
+      one.isBroken = false;
     }
   }
 

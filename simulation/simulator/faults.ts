@@ -15,7 +15,7 @@ export const FAULTS = {
   skew: "a clock is up to 2 s off",
   drift: "a clock runs fast or slow",
   step: "a clock jumps back or forward by up to 2 s",
-  old: "an isolate, owner or hub runs an incompatible release, and is therefore unreachable",
+  broken: "all lease requests of an isolate or an owner fail, or a hub drops all announcements",
   overload: "an owner reports that it is overloaded",
   evict: "a flood of new clients evicts other clients from a small table",
   rules: "a request reaches an isolate whose rules are invalid",

@@ -31,8 +31,8 @@ export interface IsolateOptions extends ClientStoreOptions {
   readonly region: Region;
   readonly links: Links;
   readonly clock: Clock;
-  /** True if it runs a release whose messages owners cannot decode. Such an isolate must also be `idle`. */
-  readonly isOlder?: boolean;
+  /** True if all its lease requests fail. Such an isolate must also be `idle`. */
+  readonly isBroken?: boolean;
   /** It opens no connection to its hub. */
   readonly idle: boolean;
   /** True if its rules are invalid, so that requests pass without being limited. */
@@ -67,7 +67,7 @@ export class Isolate extends VirtualRuntime implements Caller, Subscriber, Queue
   readonly place: number;
   readonly links: Links;
   readonly clock: Clock;
-  isOlder: boolean;
+  isBroken: boolean;
   readonly idle: boolean;
   readonly unlimited: boolean;
   /** The kind of the context whose code is running. */
@@ -92,7 +92,7 @@ export class Isolate extends VirtualRuntime implements Caller, Subscriber, Queue
     this.links = options.links;
     this.clock = options.clock;
     this.idle = options.idle;
-    this.isOlder = options.isOlder ?? false;
+    this.isBroken = options.isBroken ?? false;
     this.unlimited = options.unlimited;
     this.#noRules = RuleSet.empty(options.rules);
     this.#transport = new LeaseTransport(this);

@@ -1,14 +1,12 @@
 /**
  * Sends lease requests as encoded frames, as `coordinator/hub/lease-client.ts` does in production. An unreadable frame is a
- * bug and ends the run, unless one side runs an incompatible release.
+ * bug and ends the run.
  */
 
-import { encode } from "../../shared/protocol/codec.ts";
 import {
   decodeLeaseRequests,
   decodeReply,
   encodeLeaseRequests,
-  encodeRefusal,
   encodeReply,
 } from "../../shared/protocol/lease-codec.ts";
 import type { LeaseRequest } from "../../shared/protocol/messages.ts";
@@ -21,37 +19,29 @@ type Call = (frame: Uint8Array, end: (result: FrameResult) => void) => void;
 /** @param call delivers a frame to the owner, and returns its reply */
 export function sendEncoded(
   leaseRequests: readonly LeaseRequest[],
-  isOlder: boolean,
   call: Call,
   end: (result: CallResult) => void,
 ): void {
-  call(isOlder ? encode(leaseRequests) : encodeLeaseRequests(leaseRequests), (result) => {
+  call(encodeLeaseRequests(leaseRequests), (result) => {
     if (typeof result === "string") {
       end(result);
       return;
     }
     const reply = decodeReply(result, leaseRequests);
-    if (reply.ok) {
-      end(reply.replies);
-    } else if (reply.speaks !== undefined) {
-      end("failed");
-    } else {
+    if (!reply.ok) {
       throw new Error(`an isolate cannot decode its owner's reply: ${reply.error}`);
     }
+    end(reply.replies);
   });
 }
 
 /** Decodes a frame at the owner, and encodes the reply. */
 export function receiveEncoded(owner: Owner, frame: Uint8Array, reply: (result: FrameResult) => void): void {
   const read = decodeLeaseRequests(frame);
-  if (!read.ok && read.error === "malformed") {
+  if (!read.ok) {
     throw new Error("an owner cannot decode a lease request");
   }
-  if (!read.ok || owner.isOlder) {
-    reply(encodeRefusal("unknown-schema"));
-  } else {
-    owner.receiveRequests(read.value, (result) =>
-      reply(typeof result === "string" ? result : encodeReply(result)),
-    );
-  }
+  owner.receiveRequests(read.value, (result) =>
+    reply(typeof result === "string" ? result : encodeReply(result)),
+  );
 }

@@ -42,8 +42,8 @@ Trials: each seed draws small worlds, injects faults, and checks invariants at e
 --store        with --seed: prints the world as a regression test stores it (main, limit and billing worlds)
 --faults LIST  all, none, or a comma-separated list (default: all). Each trial draws a subset of these:
 ${FAULT_NAMES.map((name) => `                 ${name.padEnd(10)} ${FAULTS[name]}`).join("\n")}
---strict WHICH all: each trial has a single strict rule; none: no rule is strict or detects thinly spread clients
-               (default: each applies to a third of the rules)
+--exact WHICH  all: each trial has a single exact rule; none: no rule sets exact or spread
+               (default: a fifth of the rules set exact, and a third send no samples)
 --ahead none   no rule has leases or grace (default: half of the rules)
 --auto drawn   every sixth rule has an automatic threshold (default: no rule)
 --changes WHEN temporary rule changes. all: in every trial; none: in no trial (default: in a quarter of the trials)
@@ -120,7 +120,7 @@ const SPEC = {
   core: TEXT,
   faults: TEXT,
   ahead: TEXT,
-  strict: TEXT,
+  exact: TEXT,
   auto: TEXT,
   changes: TEXT,
   brief: TEXT,
@@ -154,7 +154,7 @@ function parseTrials(flags: Flags): TrialsInvocation | TranscriptInvocation {
   const ahead = parseChoice(flags, "ahead", ["none"], "expected none");
   const auto = parseChoice(flags, "auto", ["drawn"], "expected drawn");
   const plan: PlanOptions = {
-    strict: parseChoice(flags, "strict", ["none", "all"], "expected all or none") ?? "drawn",
+    exact: parseChoice(flags, "exact", ["none", "all"], "expected all or none") ?? "drawn",
     calendar: "drawn",
     claims: "drawn",
     changes: parseChoice(flags, "changes", ["none", "all"], "expected all or none") ?? "drawn",
@@ -175,9 +175,7 @@ function parseTrials(flags: Flags): TrialsInvocation | TranscriptInvocation {
   if (flags.seed !== undefined && (flags.transcript || flags.store)) {
     return { kind: flags.store ? "store" : "transcript", seed: parseNumber(flags, "seed"), ...plan };
   }
-  const more = (
-    ["faults", "ahead", "strict", "auto", "changes", "brief", "limits", "pops", "planet"] as const
-  )
+  const more = (["faults", "ahead", "exact", "auto", "changes", "brief", "limits", "pops", "planet"] as const)
     .map((name) => (flags[name] === undefined ? "" : ` --${name} ${flags[name]}`))
     .join("");
   const size =
@@ -275,7 +273,7 @@ function rejectConflicts(flags: Flags): void {
     both(name, ["seeds", "from"], "a planet run has one seed, --seed N");
     both(name, ["transcript"], "only a trial has a transcript");
     both(name, ["faults"], "a planet run has no faults");
-    both(name, ["ahead", "strict", "auto", "changes", "brief", "limits"], "a planet run has fixed rules");
+    both(name, ["ahead", "exact", "auto", "changes", "brief", "limits"], "a planet run has fixed rules");
   }
   both("seed", ["seeds"], "choose either one trial or many");
   both("seed", ["from"], "--from is for many trials");

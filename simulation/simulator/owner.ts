@@ -84,8 +84,8 @@ export class Owner {
   /** The index of its place. */
   readonly place: number;
   readonly clock: Clock;
-  /** True if it runs a release that cannot decode lease requests. */
-  isOlder = false;
+  /** True if it fails all lease requests. */
+  isBroken = false;
   /** Its channel to the hubs. */
   readonly toHubs: Channel = createChannel();
   /** The durable rows, by account name. */

@@ -1,25 +1,36 @@
 /**
  * Stores the world of a regression seed as one line of JSON, so that later changes of the generator do not replace it.
  *
- * The line holds the plan: rules, places, clients, faults and settings. The seed still draws the requests and the times of faults
+ * The line holds the plan: the rules as they are written, places, clients, faults and settings. The seed still draws the requests and the times of faults
  * within that plan. The line therefore also holds a hash of the requests, which shows if the seed starts to draw other ones.
  */
 import { createHash } from "node:crypto";
+import { parseRuleIds } from "../../shared/rules/ids/rule-ids.ts";
+import { epochMs } from "../../shared/time.ts";
+import { readRules } from "../tools/read-rules.ts";
 import type { Violation } from "./checks/checker.ts";
 import type { Fault } from "./faults.ts";
-import type { LimitPlan } from "./limits/plan.ts";
+import { parseVersion, type Version } from "./limits/plan.ts";
 import { Observer } from "./observer.ts";
-import type { Plan, PlanSettings } from "./plan.ts";
+import type { Plan, PlanSettings, RuleDefinition } from "./plan.ts";
 import type { Request } from "./request.ts";
 import { runTrial } from "./trial.ts";
 import type { TrialOptions } from "./trial-types.ts";
 
 export interface StoredWorld extends Required<Pick<TrialOptions, "seed" | "limits" | "brief">> {
   readonly requestHash: string;
-  /** A limit world has no `rules`, because they are those of its first version. */
   readonly plan: Omit<Plan & PlanSettings, "faults" | "rules"> &
-    Partial<Pick<LimitPlan, "rules" | "versions">> & { readonly faults: readonly Fault[] };
+    StoredRules & { readonly faults: readonly Fault[] };
 }
+
+/** The rules of a main world, or the versions of a limit world. */
+type StoredRules =
+  | {
+      readonly definitions: readonly RuleDefinition[];
+      /** The variable RULE_IDS. A rule's id decides where its clients' windows start, and which owners they share. */
+      readonly ruleIds?: Readonly<Record<string, string>>;
+    }
+  | { readonly versions: readonly Omit<Version, "rules">[] };
 
 /** Later requests may be dropped by faults, whose course depends on the code under test. */
 const HASHED_REQUESTS = 5;
@@ -43,13 +54,25 @@ export function storeWorld(options: TrialOptions): string {
   const { seed, limits = "none" } = options;
   const observer = new RequestHasher();
   const { plan, tally } = runTrial({ ...options, limits, observer });
-  return JSON.stringify({
+  const world = {
     seed,
     limits,
     brief: tally.briefWorlds > 0 ? "all" : "none",
     requestHash: observer.hash,
-    plan: { ...plan, faults: [...plan.faults], ...("versions" in plan && { rules: undefined }) },
-  });
+    plan: { ...plan, faults: [...plan.faults] },
+  };
+  return JSON.stringify(world, (field, value) => (field === "rules" ? undefined : value));
+}
+
+function parseStoredRules(
+  stored: StoredRules,
+): Pick<Plan, "rules"> & { readonly versions?: readonly Version[] } {
+  if ("definitions" in stored) {
+    return { rules: readRules(stored.definitions, parseRuleIds(stored.ruleIds, epochMs(0)).ids) };
+  }
+
+  const versions = stored.versions.map(parseVersion);
+  return { versions, rules: versions[0]?.rules ?? [] };
 }
 
 export function runStoredWorld({ plan, ...options }: StoredWorld): {
@@ -57,8 +80,7 @@ export function runStoredWorld({ plan, ...options }: StoredWorld): {
   readonly requestHash: string;
 } {
   const observer = new RequestHasher();
-  const rules = plan.rules ?? plan.versions?.[0].rules ?? [];
-  const restored = { ...plan, rules, faults: new Set(plan.faults) };
+  const restored = { ...plan, ...parseStoredRules(plan), faults: new Set(plan.faults) };
   const { violation } = runTrial({ ...options, faults: plan.faults, plan: restored, observer });
   return { violation, requestHash: observer.hash };
 }

@@ -5,6 +5,7 @@
 
 import { getErrorMessage } from "../../cli/terminal/run.ts";
 import { drawBelow, type Random, seededRandom, seedFor, shuffled } from "../tools/random.ts";
+import { readRules } from "../tools/read-rules.ts";
 import { Checks, ObserverGroup } from "./checks/all.ts";
 import { command } from "./commands.ts";
 import { FaultInjector } from "./fault-injector.ts";
@@ -18,6 +19,7 @@ import {
   drawPlan,
   getContextStream,
   getLiftKind,
+  type MainPlan,
   type Plan,
   type PlanSettings,
   withLateClaims,
@@ -66,22 +68,25 @@ const FIRST_REQUESTS = 6;
 const CHANGING = { none: 0, drawn: 1 / 4, all: 1 } as const;
 
 /** Draws the plan of a seed's main world. */
-export function drawMainPlan(options: TrialOptions): Plan & PlanSettings {
+export function drawMainPlan(options: TrialOptions): MainPlan {
   const { seed } = options;
   const getStream = (name: string): Random => seededRandom(seedFor(seed, name));
   const later = {
     commands: getStream("commands"),
     ahead: getStream("ahead"),
-    strict: getStream("strict"),
+    exact: getStream("exact"),
     auto: getStream("auto"),
     calendar: getStream("calendar"),
     leases: getStream("loans"),
   };
-  const plan = drawPlan(getStream("plan"), later, options);
+  const drawn = drawPlan(getStream("plan"), later, options);
+  const plan =
+    options.claims === undefined
+      ? drawn
+      : withSmallHubs(withLateClaims(drawn, getStream("claims")), getStream("hubs"));
   return {
-    ...(options.claims === undefined
-      ? plan
-      : withSmallHubs(withLateClaims(plan, getStream("claims")), getStream("hubs"))),
+    ...plan,
+    rules: readRules(plan.definitions),
     leaseAfter: drawLeaseAfter(getStream("pace")),
     lift: getLiftKind(seed),
     hasChanges: getStream("changes")() < CHANGING[options.changes ?? "none"],
@@ -134,7 +139,8 @@ export function runTrial(options: TrialOptions): TrialResult {
 }
 
 function runMainTrial(options: TrialOptions): TrialResult {
-  const { seed, print, observer, plan = drawMainPlan(options) } = options;
+  const { seed, print, observer } = options;
+  const plan = (options.plan as MainPlan | undefined) ?? drawMainPlan(options);
   const commands = resumeStream(seed, "commands");
   const overrides = seededRandom(seedFor(seed, "overrides"));
   const random = seededRandom(seedFor(seed, "world"));
@@ -150,7 +156,7 @@ function runMainTrial(options: TrialOptions): TrialResult {
     contexts: getContextStream(seed, options, "main"),
     ...(begin !== undefined && { start: begin }),
   });
-  const checks = new Checks(world, nothingFails);
+  const checks = new Checks(world, nothingFails, plan.definitions);
   const others = [print && new Transcript(world, print), observer].filter((one) => one !== undefined);
   world.observer = others.length === 0 ? checks : new ObserverGroup([...others, checks]);
   const start = world.scheduler.now;
@@ -298,7 +304,7 @@ function probe(world: World, plan: Plan, random: Random): void {
 /** Each client returns with one request per isolate, at as many isolates as its limits allow. */
 function sendReturningClients(world: World, plan: Plan, random: Random): readonly Request[] {
   // A disconnected isolate keeps its lease, because it receives no revocation.
-  const keeps = plan.faults.has("idle") || plan.faults.has("old");
+  const keeps = plan.faults.has("idle") || plan.faults.has("broken");
   const max = keeps ? 1 : Math.min(...plan.rules.map(({ limit }) => limit));
   const limiting = world.isolates.filter(({ unlimited }) => !unlimited);
   const rules = plan.rules.map((_, index) => index);

@@ -203,14 +203,24 @@ export class World implements IsolateWorld, OwnerWorld {
     leaseRequests: readonly LeaseRequest[],
     end: (result: CallResult) => void,
   ): void {
+    const { isBroken } = isolate;
+    const send = <Result>(
+      reach: (owner: Owner, reply: (result: Result | "failed" | "overloaded") => void) => void,
+      read: (result: Result | "failed" | "overloaded") => void,
+    ): void =>
+      this.#call<Result>(
+        isolate,
+        name,
+        (owner, reply) => (isBroken || owner.isBroken ? reply("failed") : reach(owner, reply)),
+        read,
+      );
+
     if (this.wire === "values") {
-      this.#call(isolate, name, (owner, reply) => owner.receiveRequests(leaseRequests, reply), end);
+      send((owner, reply) => owner.receiveRequests(leaseRequests, reply), end);
     } else {
       sendEncoded(
         leaseRequests,
-        isolate.isOlder,
-        (frame, read) =>
-          this.#call(isolate, name, (owner, reply) => receiveEncoded(owner, frame, reply), read),
+        (frame, read) => send((owner, reply) => receiveEncoded(owner, frame, reply), read),
         end,
       );
     }

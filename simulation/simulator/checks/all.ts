@@ -143,14 +143,17 @@ export class Checks extends ObserverGroup {
   readonly violations: Violation[];
   readonly #checkers: readonly Checker[];
 
-  /** @param nothingFails true if the run has no fault that may cost accuracy */
-  constructor(world: World, nothingFails: boolean) {
+  /**
+   * @param nothingFails true if the run has no fault that may cost accuracy
+   * @param definitions the world's rules as they are written
+   */
+  constructor(world: World, nothingFails: boolean, definitions: readonly object[] = []) {
     const start = world.scheduler.now;
     const violations: Violation[] = [];
     const report = (checker: string, text: string): void => {
       violations.push({ checker, text, atMs: world.scheduler.now - start });
     };
-    const truth = new GroundTruth(world);
+    const truth = new GroundTruth(world, definitions);
     const checkers: readonly Checker[] = [
       new MaxOvershoot(truth, report),
       new SpendingWithinLease(truth, report),

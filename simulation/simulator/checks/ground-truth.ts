@@ -115,9 +115,6 @@ export class ClientHistory {
   }
 }
 
-/** Returns T − 1 + N, the cost that an isolate may allow without a grant. It is 0 for a strict rule. */
-export const getUnreportedAllowance = (rule: Rule): number => (rule.strict > 0 ? 0 : getLocalAllowance(rule));
-
 /** Clocks have a resolution of 1 ms, so a duration may be off by one at either end. */
 export const CLOCK_ROUNDING_MS = 2;
 
@@ -131,6 +128,8 @@ export class GroundTruth extends Observer {
   readonly world: World;
   /** By rule. */
   readonly ruleChanges: readonly ChangeHistory[];
+  /** The names of the rules that are written with `exact = true`. */
+  readonly #exactRules: readonly string[];
   #maxLatencyMs: number | undefined;
   readonly #byClient = new Map<string, ClientHistory>();
   readonly #byAccount = new Map<string, ClientHistory>();
@@ -139,10 +138,19 @@ export class GroundTruth extends Observer {
   /** When each isolate last had no connection to its hub. */
   readonly #getLastDisconnectedAt = new Map<Isolate, number>();
 
-  constructor(world: World) {
+  /** @param definitions the world's rules as they are written */
+  constructor(world: World, definitions: readonly object[] = []) {
     super();
     this.world = world;
+    this.#exactRules = definitions.flatMap((definition: { exact?: boolean }, index) =>
+      definition.exact === true ? (world.rules[index]?.name ?? []) : [],
+    );
     this.ruleChanges = world.rules.map((rule) => new ChangeHistory(rule));
+  }
+
+  /** Returns T − 1 + N, the cost that an isolate may allow without a grant. It is 0 for an exact rule, whatever the parser made of it. */
+  getUnreportedAllowance(rule: Rule): number {
+    return this.#exactRules.includes(rule.name) ? 0 : getLocalAllowance(rule);
   }
 
   /** The highest one-way latency between two places, or between a place and a hub. */

@@ -152,8 +152,8 @@ export class UsageReported extends Checker {
       account.leases.foldedUntil > now ? (this.#charged.get(record.source) ?? 0) : leaseRequest.confirmed;
     const counted = share === undefined ? known : getCeiling(share);
     const unreported = Math.min(own(0, since), leaseRequest.spent + own(last.admissions, since) - counted);
-    const allowance =
-      isolate.clients.getClaimEnd(record.slot) > isolate.now() || rule.strict > 0 ? 0 : rule.threshold - 1;
+    const isClaimed = isolate.clients.getClaimEnd(record.slot) > isolate.now();
+    const allowance = isClaimed ? 0 : Math.min(rule.threshold - 1, this.truth.getUnreportedAllowance(rule));
     if (unreported > allowance) {
       this.fail(
         `the owner of ${client} under ${rule.name} does not count ${unreported} that ${isolate.name} allowed`,

@@ -21,12 +21,7 @@ import type { Decision } from "../../../shared/isolate/decision.ts";
 import { epochMs, windowAt, windowStart } from "../../../shared/time.ts";
 import type { Request } from "../request.ts";
 import { Checker } from "./checker.ts";
-import {
-  type AllowedRequest,
-  CLOCK_ROUNDING_MS,
-  type ClientHistory,
-  getUnreportedAllowance,
-} from "./ground-truth.ts";
+import { type AllowedRequest, CLOCK_ROUNDING_MS, type ClientHistory } from "./ground-truth.ts";
 
 export class MaxOvershoot extends Checker {
   readonly name = "max-overshoot";
@@ -73,7 +68,7 @@ export class MaxOvershoot extends Checker {
     const leasedSince = windowSince - clockErrorMs - (rule.algorithm === "sliding-window" ? rule.window : 0);
     const quotas = this.#quotas(history, leasedSince);
     const limits = quotas.filter(({ isOverride }) => isOverride).map((one) => one.limit);
-    let limit = Math.max(getUnreportedAllowance(rule), ...limits) + granted;
+    let limit = Math.max(this.truth.getUnreportedAllowance(rule), ...limits) + granted;
     const isolates = new IsolateCounter((isolate) => this.#hasShiftedPeriods(history, isolate));
     let sum = 0;
     let isBackdated = false;
@@ -92,7 +87,7 @@ export class MaxOvershoot extends Checker {
           limit = Math.max(limit, capacity + granted);
         }
       }
-      const max = limit + (isolates.size - (isBackdated ? 0 : 1)) * getUnreportedAllowance(rule);
+      const max = limit + (isolates.size - (isBackdated ? 0 : 1)) * this.truth.getUnreportedAllowance(rule);
       if (sum <= max) {
         continue;
       }
@@ -181,7 +176,8 @@ export class MaxOvershoot extends Checker {
       const measuredSince = Math.min(one.cameAt - window, ...overrideStarts);
       const clockErrorMs = this.truth.getErrorSince(history, measuredSince) + CLOCK_ROUNDING_MS;
       const windows = (now - one.cameAt + clockErrorMs) / window;
-      const allowances = isolates.add(one) * getUnreportedAllowance(rule) * (Math.ceil(windows) + 1);
+      const allowances =
+        isolates.add(one) * this.truth.getUnreportedAllowance(rule) * (Math.ceil(windows) + 1);
       const flowed = isChanged ? limit * (now - one.cameAt) : orders.flowed(one.cameAt, now);
       const max = burst + (flowed + limit * clockErrorMs) / window + allowances;
       if (sum <= max) {

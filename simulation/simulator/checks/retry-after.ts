@@ -10,7 +10,6 @@ import type { Request } from "../request.ts";
 import { advance } from "./advance.ts";
 import { getCapacity } from "./capacity.ts";
 import { Checker } from "./checker.ts";
-import { getUnreportedAllowance } from "./ground-truth.ts";
 
 /** Within this time all usage is reported, and all unused leases are returned. */
 const SETTLE_MS = 2_000;
@@ -36,7 +35,7 @@ export class RetryAfter extends Checker {
     world.rules.forEach((rule, index) => {
       // An owner learns of other isolates' local allowances too late to compute an exact retry time.
       const only = draw();
-      const anyone = getUnreportedAllowance(rule) > 0 ? () => only : draw;
+      const anyone = this.truth.getUnreportedAllowance(rule) > 0 ? () => only : draw;
       const count = getCapacity(rule) + 2;
       // For a banned client, the isolate estimates the retry time of other costs. The requests are spaced so that they
       // expire one by one.

@@ -9,12 +9,7 @@ import { after, durationMs, type EpochMs, later } from "../../../shared/time.ts"
 import type { Isolate } from "../isolate.ts";
 import type { Request } from "../request.ts";
 import { Checker } from "./checker.ts";
-import {
-  type AllowedRequest,
-  CLOCK_ROUNDING_MS,
-  type ClientHistory,
-  getUnreportedAllowance,
-} from "./ground-truth.ts";
+import { type AllowedRequest, CLOCK_ROUNDING_MS, type ClientHistory } from "./ground-truth.ts";
 
 /** The state of a source according to its latest lease request and reply. */
 interface SourceState {
@@ -105,7 +100,7 @@ export class SpendingWithinLease extends Checker {
       const isLeased = state !== undefined && state.spent <= state.credit && state.until > now;
       const isInFlight = !request.waited && record?.sender.isInFlight(now) === true;
       const localUsage = sumLocalUsage(history, one, request.waited ? request.at : Number.POSITIVE_INFINITY);
-      const max = getUnreportedAllowance(history.rule);
+      const max = this.truth.getUnreportedAllowance(history.rule);
       if (isGranted || isLeased || (!isInFlight && localUsage <= max)) {
         continue;
       }

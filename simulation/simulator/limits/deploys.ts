@@ -43,7 +43,7 @@ export function scheduleDeploys(
       tally.features.gradual += 1;
     }
     world.observer.note(
-      () => `version ${plan.versions.indexOf(version)} is deployed: ${JSON.stringify(version.rules)}`,
+      () => `version ${plan.versions.indexOf(version)} is deployed: ${JSON.stringify(version.definition)}`,
     );
     for (const isolate of world.isolates) {
       scheduler.after(isGradual ? random() * GRADUAL_MS : 0, () => replace(isolate));

@@ -12,7 +12,7 @@ import { getOwnerName } from "../../../shared/rules/ids/owner-name.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
 import { getWindowAlignment } from "../../../shared/rules/window-alignment.ts";
 import { epochMs, NEVER, windowAt, windowStart } from "../../../shared/time.ts";
-import { CLOCK_ROUNDING_MS, GroundTruth, getUnreportedAllowance } from "../checks/ground-truth.ts";
+import { CLOCK_ROUNDING_MS, GroundTruth } from "../checks/ground-truth.ts";
 import type { Isolate } from "../isolate.ts";
 import { Observer } from "../observer.ts";
 import type { ExecutedCommand, Owner } from "../owner.ts";
@@ -326,7 +326,7 @@ export class History extends Observer {
       ...(entry.limit === "unknown" ? this.oracle.getRuleLimits(entry, span) : []),
     ];
     const allowance = Math.min(
-      Math.max(...isolate.clients.rules.map(getUnreportedAllowance)),
+      Math.max(...isolate.clients.rules.map((rule) => this.network.getUnreportedAllowance(rule))),
       getMaxCapacity(limits),
     );
     const recent = this.getLocalWindow(ledger, entry);

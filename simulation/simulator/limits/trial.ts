@@ -96,7 +96,7 @@ export function runLimitTrial({ seed, print, observer, ...options }: TrialOption
     plan,
     [...plan.faults].every((fault) => HARMLESS.includes(fault)),
   );
-  const others = [print && new Transcript(world, print), observer].filter((one) => one !== undefined);
+  const others = [print && new Transcript(world, print, true), observer].filter((one) => one !== undefined);
   world.observer = new ObserverGroup([...others, history, ...createCheckers(history, report)]);
 
   const runUntil = (time: number): boolean => {

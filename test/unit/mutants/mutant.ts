@@ -25,8 +25,8 @@ export interface Mutant {
   readonly caughtBy: readonly string[];
   /** The faults that the trials inject. The default is all faults. */
   readonly faults?: readonly Fault[];
-  /** With `all`, each trial has a single, strict rule. With `drawn`, some rules are strict. By default, none is. */
-  readonly strict?: "all" | "drawn";
+  /** With `all`, each trial has a single rule with `exact = true`. With `drawn`, some rules have it. By default, none does. */
+  readonly exact?: "all" | "drawn";
   /** Set if rules may have calendar windows. */
   readonly calendar?: "drawn";
   /** Set if rules may claim late, and hubs may shed load. */

@@ -182,16 +182,10 @@ export const ISOLATE_MUTANTS: readonly Mutant[] = [
     caughtBy: ["idle-state-deleted", "decided-in-time"],
   },
   {
-    name: "a strict rule has a local allowance",
-    edits: [
-      {
-        file: "shared/rules/parsing/rule-variants.ts",
-        find: "config.strict === false ? resolveThresholdAndGrace(config) : { threshold: 1, grace: 0 }",
-        replace: "resolveThresholdAndGrace(config)",
-      },
-    ],
+    name: "an exact rule has a local allowance",
+    edits: [edit("rules/rule.ts", "const exactDefaults = raw.exact === true", "const exactDefaults = false")],
     caughtBy: ["spending", "max-overshoot"],
-    strict: "all",
+    exact: "all",
   },
 ];
 

@@ -45,12 +45,12 @@ async function runOnThread(trials: MutantTrials): Promise<MutantResult> {
 
 /** Returns the checkers that reported a violation for a mutant, up to the first expected one. */
 async function runMutant(
-  { edits, caughtBy, faults = FAULT_NAMES, strict, calendar, claims, changes, limits }: Mutant,
+  { edits, caughtBy, faults = FAULT_NAMES, exact, calendar, claims, changes, limits }: Mutant,
   seeds: Iterable<number>,
 ): Promise<readonly string[]> {
   const plan = {
     faults,
-    ...(strict !== undefined && { strict }),
+    ...(exact !== undefined && { exact }),
     ...(calendar !== undefined && { calendar }),
     ...(claims !== undefined && { claims }),
     ...(changes !== undefined && { changes }),

@@ -45,7 +45,7 @@ export function runCreditTrial({ seed, print, ...options }: TrialOptions): Trial
   };
   const checker = new CreditChecker(world, plan, report);
   world.observer = new ObserverGroup([
-    ...(print === undefined ? [] : [new Transcript(world, print)]),
+    ...(print === undefined ? [] : [new Transcript(world, print, true)]),
     checker,
   ]);
   try {

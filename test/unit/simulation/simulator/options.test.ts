@@ -46,7 +46,7 @@ describe("simulate", () => {
     ["--limits none", { kind: "trials", limits: "none", more: " --limits none" }],
     ["--seed 7 --transcript", { kind: "transcript", limits: "none" }],
     ["--seed 7 --transcript --limits only", { kind: "transcript", limits: "only" }],
-    ["--faults old,loss", { kind: "trials", faults: ["loss", "old"] }],
+    ["--faults broken,loss", { kind: "trials", faults: ["loss", "broken"] }],
     ["--seed 7", { kind: "trials", from: 7, seeds: 1 }],
     ["--seed 7 --transcript --faults none", { kind: "transcript", seed: 7, faults: [] }],
     [`--seeds 3 --planet ${FILE}`, { kind: "trials", seeds: 3, places: [{ code: "LIS" }, { code: "MRS" }] }],

@@ -4,7 +4,7 @@ import { FAULT_NAMES, Tally } from "../../../../../simulation/simulator/faults.t
 import { formatTrials } from "../../../../../simulation/simulator/format-trials.ts";
 import { runTrial } from "../../../../../simulation/simulator/trial.ts";
 
-const DRAWN = { faults: FAULT_NAMES, strict: "drawn", calendar: "drawn", changes: "drawn" } as const;
+const DRAWN = { faults: FAULT_NAMES, exact: "drawn", calendar: "drawn", changes: "drawn" } as const;
 
 function transcribe(seed: number, limits: "drawn" | "only" | "billing" | "none"): readonly string[] {
   const lines: string[] = [];
