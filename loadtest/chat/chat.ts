@@ -31,7 +31,7 @@ export interface ChatOptions {
   /** Multiplies all round trips. The default is 1. */
   readonly distance?: number;
   /** Replaces the example's rules. */
-  readonly rules?: readonly unknown[];
+  readonly rules?: object;
   /** Receives each line that the Workers print. */
   readonly onOutput?: (line: string) => void;
   /** Cancels the startup. */
@@ -101,7 +101,7 @@ function createConfig(
   distance: number,
   controlPort: number,
   storageFolder: string,
-  rules?: readonly unknown[],
+  rules?: object,
 ): string {
   const {
     vars,

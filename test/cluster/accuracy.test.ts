@@ -5,7 +5,7 @@ import { newAddress, send, until } from "./client.ts";
 import { ownCluster } from "./clusters.ts";
 
 const cluster = await ownCluster({
-  rules: [{ name: "api", limit: 4, threshold: 3, window: "1h" }],
+  rules: { api: { match: { path: "/**" }, limit: 4, threshold: 3, window: "1h" } },
   pops: ["LHR"],
   distance: 0,
   // Every client is audited, instead of 1 %.

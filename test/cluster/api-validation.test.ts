@@ -6,10 +6,11 @@ import { describe, expect, it } from "vitest";
 import { callApi, parseAuditLog } from "./api-client.ts";
 import { ownCluster } from "./clusters.ts";
 
-const RULES = [
-  { name: "ip", limit: 5, window: "30d", threshold: 1, algorithm: "fixed-window", deadline: "10s" },
-  { name: "plans", limit: 5, window: "30d", threshold: 1, limits: { by: "header:x-plan", pro: 6 } },
-];
+const exact = { match: { path: "/**" }, limit: 5, window: "30d", threshold: 1 };
+const RULES = {
+  ip: { ...exact, algorithm: "fixed-window", deadline: "10s" },
+  plans: { ...exact, limits: { by: "header:x-plan", pro: 6 } },
+};
 const lines: string[] = [];
 const onOutput = (line: string) => lines.push(line);
 const cluster = await ownCluster({ rules: RULES, pops: ["LHR"], distance: 0, onOutput });

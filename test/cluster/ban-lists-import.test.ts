@@ -5,10 +5,7 @@ import { BASE_RULE, cleanUpAfterAll, deploy } from "./ban-lists-deployment.ts";
 cleanUpAfterAll();
 const exact = { ...BASE_RULE, limit: 100, threshold: 1 };
 const worker = await deploy({
-  rules: [
-    { ...exact, name: "login", match: { path: "/login" } },
-    { ...exact, name: "api" },
-  ],
+  rules: { login: { ...exact, match: { path: "/login" } }, api: exact },
 });
 
 const getStatuses = (...ips: readonly string[]): Promise<number[]> =>

@@ -24,9 +24,7 @@ const getProgram = (release: string): string =>
   `export { default, KeyOwner, RegionHub } from ${JSON.stringify(join(releasedSource(release) ?? "", "worker/index.ts"))};`;
 
 /** An isolate allows 4 requests of a client before it waits for the owner. */
-const rules = [
-  { ...BASE_RULE, name: "api", limit: 8, threshold: 5, grace: 0, lease: 0, match: { path: "/api" } },
-];
+const rules = { api: { ...BASE_RULE, limit: 8, threshold: 5, grace: 0, lease: 0, match: { path: "/api" } } };
 const variables = { KEY_DISPLAY: "plain" };
 const [BANNED, LOWERED, RAISED, COUNTED, IMPORTED] = [1, 2, 3, 4, 5].map((host) => `203.0.113.${host}`) as [
   ...[string, string, string, string, string],

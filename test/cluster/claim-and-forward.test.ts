@@ -5,7 +5,7 @@ import { ownCluster, POPS } from "./clusters.ts";
 
 const cluster = await ownCluster({
   // The long deadline keeps a slow machine from looking like an outage.
-  rules: [{ name: "site", limit: 12, threshold: 4, window: "30d", deadline: "10s" }],
+  rules: { site: { match: { path: "/**" }, limit: 12, threshold: 4, window: "30d", deadline: "10s" } },
   pops: POPS,
   distance: 0.1,
 });

@@ -9,10 +9,11 @@ const from = (...path: string[]): string => JSON.stringify(join(ROOT, ...path));
 /** `/call` reaches the other members of the class from outside, as a service binding does. */
 const CODE = `
 import { env, exports, WorkerEntrypoint } from "cloudflare:workers";
-import { rateLimitOf, withRateLimit } from ${from("presets", "library.ts")};
+import { createLimiter, getLimitResult } from ${from("presets", "library.ts")};
 import { wrapLikeSentry } from ${from("test", "fixtures", "like-sentry.js")};
 export { KeyOwner, RegionHub } from ${from("presets", "library.ts")};
 
+const limiter = createLimiter();
 const events = [];
 class Api extends WorkerEntrypoint {
   #base = 40;
@@ -26,7 +27,7 @@ class Api extends WorkerEntrypoint {
       await scheduler.wait(1);
       return this.fetch(new Request("http://example.com/limited/page", request));
     }
-    if (pathname !== "/call") return new Response(this.#base + this.env.VARIANT + rateLimitOf(request)?.limit);
+    if (pathname !== "/call") return new Response(this.#base + this.env.VARIANT + getLimitResult(request)?.limit);
     const api = exports.default;
     // Only an experimental flag lets a Worker send these events, so the class is constructed as the runtime does it.
     await new Exported(this.ctx, this.env).scheduled({ cron: "cron" });
@@ -36,21 +37,21 @@ class Api extends WorkerEntrypoint {
 }
 
 const VARIANTS = {
-  plain: () => withRateLimit(Api),
-  inherited: () => withRateLimit(class extends Api {}),
-  field: () => withRateLimit(class extends Api { fetch = (request) => super.fetch(request); }),
-  extended: () => class extends withRateLimit(Api) { #zero = 0; add(amount) { return super.add(amount) + this.#zero; } },
-  "sentry-inside": () => withRateLimit(wrapLikeSentry(Api)),
-  "sentry-outside": () => wrapLikeSentry(withRateLimit(Api)),
+  plain: () => limiter.protect(Api),
+  inherited: () => limiter.protect(class extends Api {}),
+  field: () => limiter.protect(class extends Api { fetch = (request) => super.fetch(request); }),
+  extended: () => class extends limiter.protect(Api) { #zero = 0; add(amount) { return super.add(amount) + this.#zero; } },
+  "sentry-inside": () => limiter.protect(wrapLikeSentry(Api)),
+  "sentry-outside": () => wrapLikeSentry(limiter.protect(Api)),
 };
 const Exported = VARIANTS[env.VARIANT]();
 export default Exported;
 `;
 
 const VARIANTS = ["plain", "inherited", "field", "extended", "sentry-inside", "sentry-outside"];
-const RULES = [
-  { name: "pages", match: { path: "/limited/*" }, limit: 2, window: "1h", threshold: 1, deadline: "10s" },
-];
+const RULES = {
+  pages: { match: { path: "/limited/*" }, limit: 2, window: "1h", threshold: 1, deadline: "10s" },
+};
 const urls = await startWorkers(
   Object.fromEntries(VARIANTS.map((VARIANT) => [VARIANT, { code: CODE, variables: { RULES, VARIANT } }])),
 );

@@ -8,30 +8,26 @@ export const POPS = ["LHR", "CDG", "CHI", "TYO"] as const;
 const base = { window: "30d", algorithm: "fixed-window", deadline: "10s" };
 /** The owner decides every request. */
 const exact = { ...base, limit: 5, threshold: 1, lease: 0, grace: 0 };
-const createRule = (path: string, fields: object): object => ({
-  name: path.slice(1),
-  match: { path },
-  ...fields,
+const byResponse = { window: "15m", deadline: "10s" };
+const byTokens = (by: string): object => ({
+  ...byResponse,
+  limit: 10_000,
+  cost: { by, hold: 500, max: 8_000 },
 });
 
-const byResponse = { window: "15m", deadline: "10s" };
 /** Each path has its own rule, so that tests do not interfere with each other. */
-const RULES = [
-  createRule("/exact", exact),
-  createRule("/quiet", { ...exact, limit: 50, threshold: 10 }),
-  createRule("/shared", { ...exact, owners: 2 }),
-  createRule("/header", { ...exact, key: ["header:x-api-key"] }),
-  createRule("/both", { ...exact, key: ["ip", "header:x-api-key"] }),
+const RULES = {
+  exact: { ...exact, match: { path: "/exact" } },
+  quiet: { ...exact, match: { path: "/quiet" }, limit: 50, threshold: 10 },
+  shared: { ...exact, match: { path: "/shared" }, owners: 2 },
+  header: { ...exact, match: { path: "/header" }, key: ["header:x-api-key"] },
+  both: { ...exact, match: { path: "/both" }, key: ["ip", "header:x-api-key"] },
   // These rules charge by the origin's response.
-  createRule("/login", { ...byResponse, limit: 5, threshold: 1, count: { status: [401, 403] } }),
-  ...[
-    { name: "chat", by: "response-header:x-tokens" },
-    { name: "stream", by: "response-json:usage.total_tokens" },
-  ].map(({ name, by }) =>
-    createRule(`/${name}`, { ...byResponse, limit: 10_000, cost: { by, hold: 500, max: 8_000 } }),
-  ),
-  createRule("/export", { limit: 3, algorithm: "concurrent", hold_max: "20s", deadline: "10s" }),
-];
+  login: { ...byResponse, match: { path: "/login" }, limit: 5, threshold: 1, count: { status: [401, 403] } },
+  chat: { ...byTokens("response-header:x-tokens"), match: { path: "/chat" } },
+  stream: { ...byTokens("response-json:usage.total_tokens"), match: { path: "/stream" } },
+  export: { match: { path: "/export" }, limit: 3, algorithm: "concurrent", hold_max: "20s", deadline: "10s" },
+};
 
 /** A POP caches a block for so long that only an announcement can lift it during a test. */
 const LIMITS = { BLOCK_TTL: 120_000 };

@@ -39,17 +39,17 @@ export default {
     return new Response(response.body.pipeThrough(new TransformStream()), { headers: { "Content-Type": "text/event-stream" } });
   },
 };`;
-const RULES = [
-  { name: "slots", algorithm: "concurrent", limit: 1, hold_max: "10m", deadline: "10s" },
-  {
-    name: "tokens",
+const RULES = {
+  slots: { match: { path: "/slots" }, algorithm: "concurrent", limit: 1, hold_max: "10m", deadline: "10s" },
+  tokens: {
+    match: { path: "/tokens" },
     limit: 1_000,
     window: "1h",
     threshold: 1,
     deadline: "10s",
     cost: { by: "response-json:usage", hold: 10, max: 900 },
   },
-].map((rule) => ({ match: { path: `/${rule.name}` }, ...rule }));
+};
 const log: string[] = [];
 const urls = await startWorkers(
   {

@@ -8,9 +8,8 @@ import { ownCluster } from "./clusters.ts";
 
 const SHELL_TOKEN = "the-token-of-the-shell";
 const cluster = await ownCluster({
-  rules: [
-    {
-      name: "exact",
+  rules: {
+    exact: {
       match: { path: "/exact" },
       limit: 1_000,
       window: "1h",
@@ -18,7 +17,7 @@ const cluster = await ownCluster({
       lease: 0,
       deadline: "10s",
     },
-  ],
+  },
   pops: ["LHR", "CDG"],
   distance: 0,
   inspector: true,

@@ -1,13 +1,13 @@
-/** Workers that use `onecount/core`, compared with the default preset and with the last release. */
+/** Workers that use `onecount/core`, compared with the default preset and with the previous release. */
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { overrideConstants } from "../../loadtest/cluster/bundle.ts";
-import { NO_HISTORY, RELEASE_0_1, releasedSource } from "../../loadtest/tools/released.ts";
+import { NO_HISTORY, RELEASE_0_10, releasedSource } from "../../loadtest/tools/released.ts";
 import { ENTRIES, ROOT } from "../../scripts/entries.ts";
 import { until } from "./client.ts";
 import { startWorkers, type WorkerSpec } from "./workers.ts";
 
-const released = releasedSource(RELEASE_0_1);
+const released = releasedSource(RELEASE_0_10);
 if (released === undefined) {
   console.warn(NO_HISTORY);
 }
@@ -16,7 +16,6 @@ const ADMIN_TOKEN = "a token that nobody guesses, for a test";
 const SECRETS = { ADMIN_TOKEN, KEY_SECRET: "the secret of a test" };
 
 const createRule = (name: string, fields: object) => ({
-  name,
   match: { path: `/${name}` },
   window: "30d",
   deadline: "10s",
@@ -29,41 +28,45 @@ const createRule = (name: string, fields: object) => ({
 
 /** Each rule, and how many of a client's requests it allows. */
 const CASES = [
-  { rule: createRule("fixed", { algorithm: "fixed-window" }), allowed: 5 },
-  { rule: createRule("sliding", { algorithm: "sliding-window" }), allowed: 5 },
-  { rule: createRule("bucket", { algorithm: "token-bucket" }), allowed: 5 },
-  { rule: createRule("cost", { cost: 2 }), allowed: 2 },
-  { rule: createRule("ban", { block_for: "1h" }), allowed: 5 },
-  { rule: createRule("response", { count: { status: [200] } }), allowed: 5 },
-  { rule: createRule("other-response", { count: { status: [404] } }), allowed: 8 },
-  { rule: createRule("queue", { over: "wait", wait_max: "1s" }), allowed: 5 },
-  { rule: createRule("shadow", { mode: "shadow" }), allowed: 8 },
+  { name: "fixed", fields: { algorithm: "fixed-window" }, allowed: 5 },
+  { name: "sliding", fields: { algorithm: "sliding-window" }, allowed: 5 },
+  { name: "bucket", fields: { algorithm: "token-bucket" }, allowed: 5 },
+  { name: "cost", fields: { cost: 2 }, allowed: 2 },
+  { name: "ban", fields: { block_for: "1h" }, allowed: 5 },
+  { name: "response", fields: { count: { status: [200] } }, allowed: 5 },
+  { name: "other-response", fields: { count: { status: [404] } }, allowed: 8 },
+  { name: "queue", fields: { over: "wait", wait_max: "1s" }, allowed: 5 },
+  { name: "shadow", fields: { mode: "shadow" }, allowed: 8 },
 ];
 const REQUESTS = 8;
 
 const variables = {
   ...SECRETS,
-  RULES: [
-    ...CASES.map(({ rule }) => rule),
-    createRule("local", { limit: 12, threshold: 4 }),
-    createRule("changed", { limit: 1_000, threshold: 500 }),
-    createRule("spread", { limit: 12, threshold: 4 }),
-  ],
+  HEADERS: "draft-10",
+  RULES: {
+    ...Object.fromEntries(CASES.map(({ name, fields }) => [name, createRule(name, fields)])),
+    local: createRule("local", { limit: 12, threshold: 4 }),
+    changed: createRule("changed", { limit: 1_000, threshold: 500 }),
+    spread: createRule("spread", { limit: 12, threshold: 4 }),
+  },
 };
 
 const createWorker = (entry: string): WorkerSpec => ({
   variables,
   code: `
-    import { withRateLimit } from "${entry}";
+    import { createLimiter } from "${entry}";
     export { KeyOwner, RegionHub } from "${entry}";
-    export default withRateLimit(() => new Response("ok"));`,
+    export default createLimiter().protect(() => new Response("ok"));`,
 });
 
 const useObjects = (name: string) => ({ objects: { KeyOwner: name, RegionHub: name } });
 
 /** Sends 600 clients' requests to the limiter, and reports what reached the Durable Objects. They share the Worker's isolate. */
 const createMeasuredWorker = (entry: string): WorkerSpec => ({
-  variables: { ...SECRETS, RULES: [{ name: "site", limit: 100, window: "1h", spread: "off" }] },
+  variables: {
+    ...SECRETS,
+    RULES: { site: { match: { path: "/**" }, limit: 100, window: "1h", spread: "off" } },
+  },
   code: `
     import * as onecount from "${entry}";
     const objects = [];
@@ -83,7 +86,7 @@ const createMeasuredWorker = (entry: string): WorkerSpec => ({
     };
     export const KeyOwner = measure(onecount.KeyOwner, "KEY_OWNER");
     export const RegionHub = measure(onecount.RegionHub, "REGION_HUB");
-    const limited = onecount.withRateLimit(() => new Response("ok"));
+    const limited = onecount.createLimiter().protect(() => new Response("ok"));
     export default {
       async fetch(request, env, ctx) {
         if (request.method === "POST") {
@@ -107,20 +110,20 @@ const preset = createWorker("onecount");
 const FAMILIES = {
   core,
   preset,
-  ...(released !== undefined && { released: createWorker(join(released, "package/index.ts")) }),
+  ...(released !== undefined && { released: createWorker(join(released, ENTRIES.index)) }),
 };
 const NAMES = Object.keys(FAMILIES);
 
 const withPlugins = (objectPlugins: string): WorkerSpec => ({
-  variables: { ...variables, RULES: [...variables.RULES, createRule("metered", { usage: true })] },
+  variables: { ...variables, RULES: { ...variables.RULES, metered: createRule("metered", { usage: true }) } },
   code: `
-    import { createKeyOwner, createRegionHub, withRateLimit } from "onecount/core";
+    import { createKeyOwner, createLimiter, createRegionHub } from "onecount/core";
     import { api, apiObjects } from "onecount/api";
     import { metrics } from "onecount/metrics";
     import { usage, usageObjects } from "onecount/usage";
     export class KeyOwner extends createKeyOwner([${objectPlugins}]) {}
     export class RegionHub extends createRegionHub([${objectPlugins}]) {}
-    export default withRateLimit(() => new Response("ok"), { plugins: [api, metrics, usage] });`,
+    export default createLimiter({ plugins: [api, metrics, usage] }).protect(() => new Response("ok"));`,
 });
 
 const toPath = (entry: keyof typeof ENTRIES): string => join(ROOT, ENTRIES[entry]);
@@ -142,7 +145,7 @@ const urls = await startWorkers(
     spread: {
       variables,
       code: `
-        import { KeyOwner as Owner, withRateLimit } from "onecount/core";
+        import { createLimiter, KeyOwner as Owner } from "onecount/core";
         export { RegionHub } from "onecount/core";
         export class KeyOwner extends Owner {
           ask(frame) {
@@ -150,7 +153,7 @@ const urls = await startWorkers(
             return super.ask(frame);
           }
         }
-        export default withRateLimit(() => new Response("ok"));`,
+        export default createLimiter().protect(() => new Response("ok"));`,
     },
     example: {
       variables: SECRETS,
@@ -213,15 +216,15 @@ async function listDecisions(workers: readonly string[], rule: string, count: nu
   return decisions;
 }
 
-describe.concurrent.each([...CASES, { rule: { name: "local" }, allowed: 12 }])(
-  "the rule $rule.name",
-  ({ rule, allowed }) => {
-    const count = Math.max(REQUESTS, rule.name === "local" ? allowed + 3 : 0);
+describe.concurrent.each([...CASES, { name: "local", allowed: 12 }])(
+  "the rule $name",
+  ({ name: rule, allowed }) => {
+    const count = Math.max(REQUESTS, rule === "local" ? allowed + 3 : 0);
     const expected = Array.from({ length: count }, (_, index) => (index < allowed ? 200 : 429));
 
-    it("decides the same in the core, the preset and the last release", async () => {
+    it("decides the same in the core, the preset and the previous release", async () => {
       const [ofCore = [], ...others] = await Promise.all(
-        NAMES.map((name) => listDecisions([name], rule.name, count)),
+        NAMES.map((name) => listDecisions([name], rule, count)),
       );
       expect(ofCore.map(({ status }) => status)).toEqual(expected);
       for (const decisions of others) {
@@ -230,11 +233,11 @@ describe.concurrent.each([...CASES, { rule: { name: "local" }, allowed: 12 }])(
     });
 
     // With a local allowance, several isolates may overshoot.
-    if (rule.name !== "local") {
+    if (rule !== "local") {
       it.each(NAMES)("has one counter for all kinds of isolates, on the objects of %s", async (objects) => {
         const decisions = await listDecisions(
           NAMES.map((name) => `${name}-on-${objects}`),
-          rule.name,
+          rule,
           count,
         );
         expect(decisions.map(({ status }) => status)).toEqual(expected);
@@ -293,9 +296,9 @@ describe.concurrent("the core with chosen plug-ins", () => {
     await listDecisions(["complete"], "metered", 2);
     await until("the usage to be stored", async () => {
       const { usage } = (await (await callApi("complete", "/v1/usage?rule=metered")).json()) as {
-        usage: { admitted: number }[];
+        usage: { allowed: number }[];
       };
-      return usage[0]?.admitted === 2;
+      return usage[0]?.allowed === 2;
     });
     await listDecisions(["complete"], "changed", 40);
     await until("the decisions to be counted", async () =>

@@ -144,7 +144,7 @@ describe("all rules of the Worker", () => {
     const { rules, details } = (await (await send("/_onecount/v1/rules?details", auth)).json()) as Named & {
       details: { limiters: Named[] };
     };
-    const expected = expect.arrayContaining(["login", "from-vars", "older"]);
+    const expected = expect.arrayContaining(["login", "from-vars", "second"]);
     const identities = details.limiters.flatMap((limiter) => limiter.rules);
     expect(rules.map(({ name }) => name)).toEqual(expected);
     expect(rules.filter(({ name }) => name === "from-vars")).toHaveLength(1);
@@ -154,7 +154,7 @@ describe("all rules of the Worker", () => {
 
   it.each([
     ["login", "/hono/login", 5],
-    ["older", "/older", 2],
+    ["second", "/second", 2],
   ])("let support unblock a client under %s", async (rule, path, limit) => {
     const headers = fromNewIp();
     expect((await sendMany(limit + 1, path, headers)).at(-1)).toBe(429);
@@ -178,7 +178,7 @@ describe("all rules of the Worker", () => {
   });
 
   it("cannot be counted together if they belong to different limiters", async () => {
-    const all = ["login", "older"].map((rule) => ({ rule, key: "k" }));
+    const all = ["login", "second"].map((rule) => ({ rule, key: "k" }));
     expect(await post("/_onecount/v1/limit", { all }, "LHR", auth)).toMatchObject({
       status: 400,
       detail: expect.stringContaining("expected rules of one limiter"),

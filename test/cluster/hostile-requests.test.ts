@@ -9,7 +9,6 @@ import { type RawRequest, sendRaw } from "./raw-request.ts";
 
 /** Each rule allows one request per client, so a second counter shows immediately. */
 const createRule = (path: string, fields: object = {}) => ({
-  name: path.slice(1).replace("/**", ""),
   match: { path },
   limit: 1,
   threshold: 1,
@@ -22,22 +21,24 @@ const createRule = (path: string, fields: object = {}) => ({
   ...fields,
 });
 const cluster = await ownCluster({
-  rules: [
-    createRule("/one"),
-    createRule("/header", { key: ["header:x-key"] }),
-    createRule("/auth", { key: ["header:authorization"] }),
-    createRule("/cookie", { key: ["cookie:sid"] }),
-    createRule("/query", { key: ["query:k"] }),
-    createRule("/path/**", { key: ["ip", "path"] }),
-    createRule("/host", { key: ["ip", "host"] }),
-    createRule("/combo", { key: ["header:a", "header:b"] }),
-    createRule("/proto", { key: ["header:__proto__", "cookie:__proto__", "query:__proto__"] }),
-    createRule("/hosts", { match: { path: "/hosts", hosts: ["example.com"] } }),
-    createRule("/strict", { key: ["header:x-key"], missing: "deny" }),
-    createRule("/teapot", { action: { kind: "deny", status: 418, body: "no", content_type: "text/plain" } }),
-    createRule("/shadow", { mode: "shadow" }),
-    createRule("/tag", { action: { kind: "tag" } }),
-  ],
+  rules: {
+    one: createRule("/one"),
+    header: createRule("/header", { key: ["header:x-key"] }),
+    auth: createRule("/auth", { key: ["header:authorization"] }),
+    cookie: createRule("/cookie", { key: ["cookie:sid"] }),
+    query: createRule("/query", { key: ["query:k"] }),
+    path: createRule("/path/**", { key: ["ip", "path"] }),
+    host: createRule("/host", { key: ["ip", "host"] }),
+    combo: createRule("/combo", { key: ["header:a", "header:b"] }),
+    proto: createRule("/proto", { key: ["header:__proto__", "cookie:__proto__", "query:__proto__"] }),
+    hosts: createRule("/hosts", { match: { path: "/hosts", hosts: ["example.com"] } }),
+    strict: createRule("/strict", { key: ["header:x-key"], missing: "deny" }),
+    teapot: createRule("/teapot", {
+      action: { kind: "deny", status: 418, body: "no", content_type: "text/plain" },
+    }),
+    shadow: createRule("/shadow", { mode: "shadow" }),
+    tag: createRule("/tag", { action: { kind: "tag" } }),
+  },
   pops: ["LHR"],
   distance: 0,
 });

@@ -9,7 +9,7 @@ import { startWorkers } from "./workers.ts";
 
 /** The hub counts the connections of isolates, which live in the same isolate here. */
 const CODE = `
-import { messageLimiter, RegionHub as Hub, withRateLimit } from "onecount";
+import { createLimiter, RegionHub as Hub } from "onecount";
 export { KeyOwner } from "onecount";
 
 const hub = { opened: 0, closed: 0 };
@@ -24,8 +24,8 @@ export class RegionHub extends Hub {
   }
 }
 
-const limitMessage = messageLimiter();
-const limited = withRateLimit({ fetch: () => Response.json(hub) });
+const limiter = createLimiter();
+const limited = limiter.protect({ fetch: () => Response.json(hub) });
 
 export default {
   fetch(request, env, ctx) {
@@ -36,9 +36,9 @@ export default {
     const { 0: client, 1: server } = new WebSocketPair();
     server.accept();
     server.addEventListener("message", async ({ data }) => {
-      const { ownCalls, ...message } = JSON.parse(data);
+      const { ownCalls, rule, key } = JSON.parse(data);
       for (let call = 0; call < (ownCalls ?? 0); call += 1) await env.REGION_HUB.getByName("enam").moment(0);
-      const decision = await limitMessage(server, env, message);
+      const decision = await limiter.limit(rule, key, { connection: server });
       server.send(JSON.stringify(decision));
     });
     return new Response(null, { status: 101, webSocket: client });
@@ -46,12 +46,12 @@ export default {
 };
 `;
 /** Each message under these rules costs one call. */
-const exact = { match: false, window: "30d", algorithm: "fixed-window", threshold: 1, lease: 0, grace: 0 };
-const RULES = [
-  { name: "site", limit: 100_000, window: "1h" },
-  { ...exact, name: "patient", limit: 100_000, deadline: "10s" },
-  { ...exact, name: "small", limit: 5, deadline: "2s" },
-];
+const exact = { window: "30d", algorithm: "fixed-window", threshold: 1, lease: 0, grace: 0 };
+const RULES = {
+  site: { match: { path: "/**" }, limit: 100_000, window: "1h" },
+  patient: { ...exact, limit: 100_000, deadline: "10s" },
+  small: { ...exact, limit: 5, deadline: "2s" },
+};
 const worker = { code: CODE, variables: { RULES } };
 const output: string[] = [];
 const urls = await startWorkers(
@@ -63,8 +63,8 @@ const getHub = async (url: string): Promise<{ opened: number; closed: number }> 
   (await fetch(url)).json() as never;
 
 interface Reply {
-  readonly admitted?: boolean;
-  readonly how?: string;
+  readonly success?: boolean;
+  readonly source?: string;
   readonly reconnect?: true;
 }
 
@@ -90,18 +90,18 @@ it("a connection without calls left is rejected, and does not disturb other conn
   const send = await connect(`${urls.exhausted}/socket`);
   // The host's own code uses up the calls before the limiter has connected to its hub.
   const first = await send({ ownCalls: 1_000, rule: "small", key: "ann" });
-  expect(first).toMatchObject({ admitted: false, how: "degraded", reconnect: true });
+  expect(first).toMatchObject({ success: false, source: "fallback", reconnect: true });
   await vi.waitFor(() => expect(takeViolations()).toEqual([expect.stringContaining("call-limit")]), 20_000);
   const replies = [first];
   while (replies.length < 30) {
     replies.push(await send({ rule: "small", key: "ann" }));
   }
-  expect(replies.filter(({ admitted }) => admitted)).toHaveLength(0);
+  expect(replies.filter(({ success }) => success)).toHaveLength(0);
   expect(replies.every(({ reconnect }) => reconnect)).toBe(true);
   expect(output.filter((line) => line.includes('"event":"call-limit"'))).toHaveLength(1);
 
   const sendOnNew = await connect(`${urls.exhausted}/socket`);
-  expect(await sendOnNew({ rule: "small", key: "ann" })).toMatchObject({ admitted: true, how: "owner" });
-  expect(await sendOnNew({ rule: "patient", key: "bob" })).toMatchObject({ admitted: true, how: "owner" });
+  expect(await sendOnNew({ rule: "small", key: "ann" })).toMatchObject({ success: true, source: "owner" });
+  expect(await sendOnNew({ rule: "patient", key: "bob" })).toMatchObject({ success: true, source: "owner" });
   await vi.waitUntil(async () => (await getHub(`${urls.exhausted}/hub`)).opened === 1, 15_000);
 });

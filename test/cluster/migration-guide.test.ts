@@ -113,9 +113,7 @@ const HONO_ROWS_BEFORE = `
   });`;
 
 const TOKEN = "a token of a test";
-const RULES = LIMITS.map(
-  ([, rule], index) => `{ name: "row-${index}", match: false, deadline: "10s", ${rule} }`,
-);
+const RULES = LIMITS.map(([, rule], index) => `"row-${index}": { deadline: "10s", ${rule} }`);
 const [expressAfter = ""] = listPrograms(express);
 const [honoAfter = ""] = listPrograms(hono);
 const [upstashAfter = "", upstashClient = ""] = listPrograms(upstash);
@@ -150,9 +148,9 @@ const before = {
 
 /** The same app without its limiter. */
 const bare = EXPRESS_BEFORE.replace(/^app\.use\(rateLimit.*\n/m, "");
-const { rules } = await load<{ rules: object[] }>("rules", `export const rules = [${RULES}];`);
+const { rules } = await load<{ rules: object }>("rules", `export const rules = { ${RULES} };`);
 const DEPLOYABLE = 'export * from "onecount/worker"; export { default } from "onecount/worker";';
-const user = [{ name: "user", match: false, limit: 3, window: "1h", deadline: "10s" }];
+const user = { limit: 3, window: "1h", deadline: "10s" };
 const createWorker = (code: string, variables: object = {}): WorkerSpec => ({
   code,
   classes: ["KeyOwner"],
@@ -170,7 +168,7 @@ const urls = await startWorkers(
     "hono-rows": createWorker(buildRowsWorker(HONO_ROWS, 'headers: "draft-6"', HONO_AFTER)),
     upstash: createWorker(upstashAfter),
     "upstash-calls": createWorker(WORKER_CALLS),
-    api: createWorker(DEPLOYABLE, { RULES: [...user, ...rules], ADMIN_TOKEN: TOKEN }),
+    api: createWorker(DEPLOYABLE, { RULES: { user, ...rules }, ADMIN_TOKEN: TOKEN }),
   },
   {
     alias: { ...Object.fromEntries(ALIAS), hono: join(ROOT, "node_modules/hono") },

@@ -5,12 +5,12 @@
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { overrideConstants } from "../../loadtest/cluster/bundle.ts";
-import { NO_HISTORY, releasedSource } from "../../loadtest/tools/released.ts";
+import { NO_HISTORY, RELEASE_0_10, releasedSource } from "../../loadtest/tools/released.ts";
 import { ROOT } from "../../scripts/entries.ts";
 import { until } from "./client.ts";
 import { startWorkers, type WorkerSpec } from "./workers.ts";
 
-const previous = releasedSource();
+const previous = releasedSource(RELEASE_0_10);
 if (previous === undefined) {
   console.warn(NO_HISTORY);
 }
@@ -24,12 +24,11 @@ const exportWorker = (source: string): string => {
  * the variable RULES.
  */
 const buildLimiterWorker = (source: string): string => `
-  import { withRateLimit } from "${source}/${source === previous ? "worker/middleware" : "presets"}/plain.ts";
-  export { KeyOwner } from "${source}/${source === previous ? "coordinator/key-owner.ts" : "presets/objects.ts"}";
-  export { RegionHub } from "${source}/${source === previous ? "coordinator/region-hub.ts" : "presets/objects.ts"}";
+  import { createLimiter } from "${source}/presets/library.ts";
+  export { KeyOwner, RegionHub } from "${source}/presets/library.ts";
   const limited = (name, limit = 3) =>
-    withRateLimit(() => new Response(name), { rules: [{ name, limit, window: "1h", threshold: 1, deadline: "10s" }] });
-  const shared = () => withRateLimit(() => new Response("shared"));
+    createLimiter({ rules: { [name]: { limit, window: "1h", deadline: "10s" } } }).protect(() => new Response(name), name);
+  const shared = () => createLimiter().protect(() => new Response("shared"));
   const made = { login: limited("login"), search: limited("search"), shared: shared() };
   export default {
     fetch(request, env, ctx) {
@@ -40,11 +39,11 @@ const buildLimiterWorker = (source: string): string => `
     },
   };`;
 
-const RULES = [{ name: "site", limit: 1_000, window: "1m" }];
+const RULES = { site: { match: { path: "/**" }, limit: 1_000, window: "1m" } };
 const ADMIN_TOKEN = "a token that nobody guesses, for a test";
 const API = {
   // Clients stay below this threshold, so a rejection proves that the hub has announced the ban.
-  RULES: [{ name: "api", limit: 10_000, window: "1h", threshold: 5_000, usage: true }],
+  RULES: { api: { match: { path: "/**" }, limit: 10_000, window: "1h", threshold: 5_000, usage: true } },
   ADMIN_TOKEN,
   KEY_SECRET: "the secret of a test",
   KEY_DISPLAY: "plain",
@@ -53,7 +52,7 @@ const current = { code: exportWorker(ROOT), variables: { RULES } };
 const limiters = {
   code: buildLimiterWorker(ROOT.replace(/\/$/, "")),
   variables: {
-    RULES: [{ name: "variable", limit: 3, window: "1h", threshold: 1, deadline: "10s" }],
+    RULES: { variable: { match: { path: "/**" }, limit: 3, window: "1h", threshold: 1, deadline: "10s" } },
     KEY_SECRET: "0123456789abcdef",
   },
 };
@@ -100,9 +99,8 @@ const urls = await startWorkers(
       ...withOldObjects("RegionHub"),
     }),
   },
-  // Earlier releases call the interval USAGE_PAUSE.
   {
-    plugins: [overrideConstants({ USAGE_INTERVAL: 1_000, USAGE_PAUSE: 1_000 }, new Set())],
+    plugins: [overrideConstants({ USAGE_INTERVAL: 1_000 }, new Set())],
     onOutput: (line) => lines.push(line),
   },
 );
@@ -128,9 +126,7 @@ describe("a request", () => {
     ["to another version of that Worker, from the new one", "new"],
     ...(previous === undefined ? [] : older),
   ])("that loops back %s gets status 508", async (_how, name) => {
-    // In "upgraded" it is the earlier release that detects the loop, in its own words.
-    const text = name === "upgraded" ? "came back" : "loop detected";
-    expect(await fetchResult(name)).toEqual([508, expect.stringContaining(text)]);
+    expect(await fetchResult(name)).toEqual([508, expect.stringContaining("loop detected")]);
   });
 });
 
@@ -193,7 +189,7 @@ describe.skipIf(previous === undefined).concurrent.each(["KeyOwner", "RegionHub"
         return usage.length > 0 && usage;
       };
       const [client] = await until("the client's usage", getUsage, 40);
-      expect((client as { admitted: number }).admitted).toBeGreaterThan(0);
+      expect((client as { allowed: number }).allowed).toBeGreaterThan(0);
       expect(lines.filter((line) => /unreadable|exception/.test(line))).toEqual([]);
     });
   },

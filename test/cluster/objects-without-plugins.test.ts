@@ -2,23 +2,23 @@
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { overrideConstants } from "../../loadtest/cluster/bundle.ts";
-import { NO_HISTORY, releasedSource } from "../../loadtest/tools/released.ts";
+import { NO_HISTORY, RELEASE_0_10, releasedSource } from "../../loadtest/tools/released.ts";
 import { ROOT } from "../../scripts/entries.ts";
 import { until } from "./client.ts";
 import { startWorkers, type WorkerSpec } from "./workers.ts";
 
-const released = releasedSource();
+const released = releasedSource(RELEASE_0_10);
 if (released === undefined) {
   console.warn(NO_HISTORY);
 }
 
 const ADMIN_TOKEN = "a token that nobody guesses, for a test";
 const variables = {
-  RULES: [
-    { name: "login", match: { path: "/login" }, limit: 3, window: "30d", threshold: 1, deadline: "10s" },
+  RULES: {
+    login: { match: { path: "/login" }, limit: 3, window: "30d", threshold: 1, deadline: "10s" },
     // Clients stay below this threshold, so an isolate can learn of a ban only from its hub.
-    { name: "api", match: { path: "/api" }, limit: 10_000, window: "1h", threshold: 5_000, usage: true },
-  ],
+    api: { match: { path: "/api" }, limit: 10_000, window: "1h", threshold: 5_000, usage: true },
+  },
   ADMIN_TOKEN,
   KEY_SECRET: "the secret of a test",
 };
@@ -53,9 +53,8 @@ const urls = await startWorkers(
     today: defineWorker(ROOT),
     ...(released !== undefined && { released: defineWorker(released) }),
   },
-  // Earlier releases call the interval USAGE_PAUSE.
   {
-    plugins: [overrideConstants({ USAGE_INTERVAL: 1_000, USAGE_PAUSE: 1_000 }, new Set())],
+    plugins: [overrideConstants({ USAGE_INTERVAL: 1_000 }, new Set())],
     onOutput: (line) => lines.push(line),
   },
 );

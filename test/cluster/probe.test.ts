@@ -8,10 +8,7 @@ import { ownCluster } from "./clusters.ts";
 
 const rule = { match: false, limit: 100_000, window: "30d", exact: true, usage: true, deadline: "10s" };
 const cluster = await ownCluster({
-  rules: [
-    { ...rule, name: "quota" },
-    { ...rule, name: "priced", cost: 5, usage: false },
-  ],
+  rules: { quota: rule, priced: { ...rule, cost: 5, usage: false } },
   pops: ["LHR", "CDG"],
   distance: 0,
   limits: { USAGE_INTERVAL: 1_000 },

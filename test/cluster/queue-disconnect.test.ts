@@ -22,18 +22,17 @@ export default {
     return response;
   },
 };`;
-const RULES = [
-  {
-    name: "hooks",
+const RULES = {
+  hooks: {
     match: { path: "/hook" },
     limit: 1,
+    exact: false,
     window: "20s",
     over: "wait",
     wait_max: "1m",
     deadline: "10s",
   },
-  {
-    name: "uploads",
+  uploads: {
     match: { path: "/upload" },
     limit: 1_000,
     window: "1h",
@@ -41,7 +40,7 @@ const RULES = [
     deadline: "10s",
     cost: { by: "header:content-length", max: 900 },
   },
-];
+};
 const log = new EventEmitter();
 const { site } = await startWorkers(
   {

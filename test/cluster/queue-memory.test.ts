@@ -7,15 +7,15 @@ import { ownCluster } from "./clusters.ts";
 import { getStatus } from "./wire.ts";
 
 const rule = {
-  name: "flood",
   match: { path: "/flood" },
   limit: 5,
+  exact: false,
   window: "1s",
   over: "wait",
   wait_max: "3s",
   deadline: "10s",
 };
-const cluster = await ownCluster({ rules: [rule], distance: 0.1, inspector: true });
+const cluster = await ownCluster({ rules: { flood: rule }, distance: 0.1, inspector: true });
 const sendAt = (index: number, ip: string) =>
   getStatus(`${cluster.pops[index % 4]?.url}/flood`, { "CF-Connecting-IP": ip });
 

@@ -10,7 +10,7 @@ import { ownCluster } from "./clusters.ts";
 
 const PROXY = "192.0.2.7";
 const vars = { TRUSTED_PROXIES: PROXY };
-const rules = [{ name: "login", match: { path: "/login" }, limit: 20, window: "1h", deadline: "10s" }];
+const rules = { login: { match: { path: "/login" }, limit: 20, window: "1h", deadline: "10s" } };
 const cluster = await ownCluster({ rules, vars, pops: ["LHR"], distance: 0 });
 const folder = mkdtempSync(join(tmpdir(), "onecount-senders-"));
 afterAll(() => rmSync(folder, { recursive: true }));

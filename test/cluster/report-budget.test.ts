@@ -7,7 +7,7 @@ import { ownCluster } from "./clusters.ts";
 
 const POPS = ["LHR", "CDG"];
 const cluster = await ownCluster({
-  rules: [{ name: "site", limit: 1_000, spread: "off", window: "30d", deadline: "10s" }],
+  rules: { site: { match: { path: "/**" }, limit: 1_000, spread: "off", window: "30d", deadline: "10s" } },
   pops: POPS,
   distance: 0,
   // The two isolates share a hub, so each gets a turn every three seconds.

@@ -16,8 +16,8 @@ const source = (path: string): string =>
 
 /** Each program lets the test move its clock, and call the service binding. */
 const createProgram = (handler: string): string => `
-import { withRateLimit } from ${source("presets/plain.ts")};
-import { livePage } from ${source("plugins/dashboard/isolate.ts")};
+import { createLimiter } from ${source("presets/library.ts")};
+import { dashboard } from ${source("plugins/dashboard/index.ts")};
 import deployable from ${source("worker/index.ts")};
 export * from ${source("worker/index.ts")};
 const handler = ${handler};
@@ -35,7 +35,7 @@ export default {
 };`;
 const PROGRAMS = {
   worker: createProgram("deployable"),
-  middleware: createProgram('withRateLimit(() => new Response("hello"), { livePage })'),
+  middleware: createProgram('createLimiter({ plugins: [dashboard] }).protect(() => new Response("hello"))'),
 };
 const withoutPage: Plugin = {
   name: "without-page",
@@ -59,10 +59,10 @@ const SECRETS = {
 type SecretName = keyof typeof SECRETS;
 const NAMES = Object.keys(SECRETS) as SecretName[];
 const rule = { window: "30d", threshold: 1, lease: 0, grace: 0, deadline: "10s", algorithm: "fixed-window" };
-const RULES = [
-  { ...rule, name: "test", match: { path: "/" }, limit: 2 },
-  { ...rule, name: "warned", match: { path: "/warned" }, limit: 4, warn_at: 0.5 },
-];
+const RULES = {
+  test: { ...rule, match: { path: "/" }, limit: 2 },
+  warned: { ...rule, match: { path: "/warned" }, limit: 4, warn_at: 0.5 },
+};
 
 const folder = await mkdtemp(join(tmpdir(), "onecount-secrets-"));
 for (const [name, code] of Object.entries(PROGRAMS)) {
@@ -186,7 +186,7 @@ describe.each(programs)("a %s with secrets in the store", async (program) => {
   });
 
   it("shares its counters with the service binding", async () => {
-    expect(await worker.limit("203.0.113.2")).toMatchObject({ admitted: true });
+    expect(await worker.limit("203.0.113.2")).toMatchObject({ success: true });
     expect(await visitThrice(worker, "203.0.113.2")).toEqual([200, 429, 429]);
   });
 
@@ -260,7 +260,7 @@ describe.each(programs)("a %s with secrets in the store", async (program) => {
       status: 503,
       text: expect.stringContaining("KEY_SECRET_PREVIOUS could not be read"),
     });
-    expect(await worker.limit("unaffected")).toMatchObject({ admitted: true, how: "owner" });
+    expect(await worker.limit("unaffected")).toMatchObject({ success: true, source: "owner" });
     await worker.set("KEY_SECRET_PREVIOUS");
     expect(JSON.parse((await forget()).text).found.rules).toEqual(["test"]);
   });
@@ -285,7 +285,7 @@ describe.each(programs)("a %s whose store is empty", async (program) => {
     await worker.advanceClock(10_000);
     await vi.waitFor(async () => expect((await worker.api(SECRETS.ADMIN_TOKEN)).status).toBe(200), POLL);
     expect(await visitThrice(worker, "203.0.113.7")).toEqual([200, 200, 429]);
-    expect(await worker.limit("ann")).toMatchObject({ admitted: true });
+    expect(await worker.limit("ann")).toMatchObject({ success: true });
     expect(logs.join()).not.toContain("0123456789abcdef");
   });
 });

@@ -3,7 +3,6 @@ import { once } from "node:events";
 import { join } from "node:path";
 import { build } from "esbuild";
 import { describe, expect, it, vi } from "vitest";
-import { RELEASE_0_7, releasedSource } from "../../loadtest/tools/released.ts";
 import { ROOT } from "../../scripts/entries.ts";
 import { takeViolations } from "./violations.ts";
 import { sendOnWire } from "./wire.ts";
@@ -23,18 +22,18 @@ const RULES = {
 const variables = { RULES, KEY_SECRET: "c0ffee12345678900987654321eeff0c5a5b5c5d" };
 const PATIENT = { timeout: 10_000 };
 
-const path = (file: string, root = ROOT): string => JSON.stringify(join(root, file));
+const path = (file: string): string => JSON.stringify(join(ROOT, file));
 const PROGRAM = `import { createProgram } from ${path("test/fixtures/service-program.js")};`;
-const describeEngine = (code: string, root = ROOT): WorkerSpec => ({
-  code: `import { createLimiter, KeyOwner } from ${path("presets/library.ts", root)}; export { KeyOwner }; ${code}`,
+const describeEngine = (code: string): WorkerSpec => ({
+  code: `import { createLimiter, KeyOwner } from ${path("presets/library.ts")}; export { KeyOwner }; ${code}`,
   classes: ["KeyOwner"],
   variables,
 });
-const describeLimiter = (root: string): WorkerSpec =>
+const describeLimiter = (methods = ""): WorkerSpec =>
   describeEngine(
-    `import { serveLimiter } from ${path("presets/service.ts", root)};
-    export const RateLimiter = serveLimiter(createLimiter()); export default {};`,
-    root,
+    `import { serveLimiter } from ${path("presets/service.ts")};
+    export class RateLimiter extends serveLimiter(createLimiter()) { ${methods} }
+    export default {};`,
   );
 const describeClient = (handler: string, limiter = "limiter"): WorkerSpec => ({
   code: `${PROGRAM} import { connectLimiter } from ${path("presets/service.ts")}; export default ${handler};`,
@@ -43,13 +42,12 @@ const describeClient = (handler: string, limiter = "limiter"): WorkerSpec => ({
 });
 
 // In one process, the limiter's timers could not fire while the application computes.
-const { limiter = "" } = await startWorkers({ limiter: { ...describeLimiter(ROOT), servesRpc: true } });
-const released = releasedSource(RELEASE_0_7);
+const { limiter = "" } = await startWorkers({ limiter: { ...describeLimiter(), servesRpc: true } });
 const lines: string[] = [];
 const urls = await startWorkers(
   {
     embedded: describeEngine(`${PROGRAM} export default createProgram(createLimiter);`),
-    limiter: describeLimiter(ROOT),
+    limiter: describeLimiter(),
     connected: describeClient("createProgram(connectLimiter)"),
     distant: describeClient("createProgram(connectLimiter)", limiter),
     misspelled: describeClient(
@@ -58,10 +56,10 @@ const urls = await startWorkers(
     oversized: describeClient(
       'connectLimiter().protect(() => new Response(), "paid", { plan: () => "p".repeat(5e6) })',
     ),
-    ...(released && {
-      "old-limiter": describeLimiter(released),
-      "rolled-back": describeClient("createProgram(connectLimiter)", "old-limiter"),
-    }),
+    "other-protocol": describeLimiter(
+      "exchange(version, ...args) { return super.exchange(version + 1, ...args); }",
+    ),
+    mismatched: describeClient("createProgram(connectLimiter)", "other-protocol"),
   },
   { onOutput: (line) => void lines.push(line) },
 );
@@ -185,8 +183,8 @@ describe("connectLimiter", { timeout: 60_000 }, () => {
     expect(outputFiles[0]?.contents.length).toBeLessThan(8_000);
   });
 
-  it.runIf(released)("says why it cannot use a limiter of 0.7.0", async () => {
-    expect(await createClient("rolled-back")("/login")).toBe("ok");
+  it("says why it cannot use a limiter with another protocol version", async () => {
+    expect(await createClient("mismatched")("/login")).toBe("ok");
     await expectLogged(/service-unreachable.*Deploy both with the same version/);
   });
 });

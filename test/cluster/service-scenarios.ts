@@ -220,7 +220,7 @@ export const SCENARIOS: readonly Scenario[] = [
       return [
         await go(`/plain/a${query({ headers: [["cache-control", "public, max-age=60"]] })}`),
         await go(`/plain/a${query({ status: 302, headers })}`),
-        await go("/plain/variable", { ip: "198.18.3.1", method: "HEAD" }),
+        await go("/plain/head", { ip: "198.18.3.1", method: "HEAD" }),
       ];
     },
   },

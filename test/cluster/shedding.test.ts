@@ -7,7 +7,17 @@ import { ownCluster } from "./clusters.ts";
 const lines: string[] = [];
 const cluster = await ownCluster({
   // The long deadline keeps a slow machine from looking like an outage.
-  rules: [{ name: "site", limit: 3, threshold: 3, grace: 0, spread: "off", window: "30d", deadline: "10s" }],
+  rules: {
+    site: {
+      match: { path: "/**" },
+      limit: 3,
+      threshold: 3,
+      grace: 0,
+      spread: "off",
+      window: "30d",
+      deadline: "10s",
+    },
+  },
   pops: ["LHR", "TYO"],
   distance: 0,
   // One announcement overloads these hubs, however slow the machine is.

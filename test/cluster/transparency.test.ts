@@ -53,12 +53,12 @@ const RULE_KINDS = {
   tag: { ...EXHAUSTED, action: { kind: "tag", header: "x-over" } },
   shadow: { ...EXHAUSTED, mode: "shadow" },
 };
-const RULES = Object.entries(RULE_KINDS).map(([name, rule]) => ({
-  name,
-  match: { path: `/${name}` },
-  deadline: "10s",
-  ...rule,
-}));
+const RULES = Object.fromEntries(
+  Object.entries(RULE_KINDS).map(([name, rule]) => [
+    name,
+    { match: { path: `/${name}` }, deadline: "10s", ...rule },
+  ]),
+);
 
 const ADDED_TO_RESPONSE = ["ratelimit", "ratelimit-policy", "access-control-expose-headers"];
 /** `host` differs because each Worker has its own port. */
@@ -70,7 +70,13 @@ for (const STYLE of STYLES) {
   for (const LIMITER of ["none", "rules", "callbacks"]) {
     workers[`${STYLE}-${LIMITER}`] = {
       code: `export * from ${path}; export { default } from ${path};`,
-      variables: { STYLE, LIMITER, RULES, KEY_SECRET: "a secret for the transparency test" },
+      variables: {
+        STYLE,
+        LIMITER,
+        RULES,
+        HEADERS: "draft-10",
+        KEY_SECRET: "a secret for the transparency test",
+      },
       compatibilityFlags: LIMITER === "callbacks" ? [] : ["disable_request_signal"],
       ...(STYLE === "gateway" && { origin: "object-none" }),
     };

@@ -8,17 +8,16 @@ import { startWorkers } from "./workers.ts";
 
 /**
  * Replies to each message with its number and its decision. The hub's class also stands in for the app's own Durable
- * Object. It imports `env`, because a hub's own bindings cannot open WebSockets.
+ * Object.
  */
 const CODE = `
-import { env } from "cloudflare:workers";
-import { messageLimiter, RegionHub as Hub } from "onecount";
+import { createLimiter, RegionHub as Hub } from "onecount";
 export { KeyOwner } from "onecount";
 
-const limitMessage = messageLimiter();
-async function reply(socket, env, data) {
-  const { number, ...message } = JSON.parse(data);
-  const decision = await limitMessage(socket, env, message).catch((error) => ({ error: error.message }));
+const limiter = createLimiter();
+async function reply(socket, data) {
+  const { number, rule, key } = JSON.parse(data);
+  const decision = await limiter.limit(rule, key, { connection: socket }).catch((error) => ({ error: error.message }));
   socket.send(JSON.stringify({ number, ...decision }));
 }
 
@@ -30,7 +29,7 @@ export class RegionHub extends Hub {
     return new Response(null, { status: 101, webSocket: client });
   }
   webSocketMessage(socket, data) {
-    return this.ctx.id.name === "room" ? reply(socket, env, data) : super.webSocketMessage(socket, data);
+    return this.ctx.id.name === "room" ? reply(socket, data) : super.webSocketMessage(socket, data);
   }
 }
 
@@ -39,16 +38,13 @@ export default {
     if (request.url.endsWith("/room")) return env.REGION_HUB.getByName("room").fetch(request);
     const { 0: client, 1: server } = new WebSocketPair();
     server.accept();
-    server.addEventListener("message", ({ data }) => reply(server, env, data));
+    server.addEventListener("message", ({ data }) => reply(server, data));
     return new Response(null, { status: 101, webSocket: client });
   },
 };
 `;
-const rule = { match: false, window: "1h", threshold: 1, deadline: "10s" };
-const RULES = [
-  { ...rule, name: "small", limit: 40, lease: 0 },
-  { ...rule, name: "quiet", limit: 40, threshold: 40 },
-];
+const rule = { window: "1h", threshold: 1, deadline: "10s" };
+const RULES = { small: { ...rule, limit: 40, lease: 0 }, quiet: { ...rule, limit: 40, threshold: 40 } };
 const worker = { code: CODE, variables: { RULES }, objects: { KeyOwner: POPS[0], RegionHub: POPS[0] } };
 const urls = await startWorkers(Object.fromEntries(POPS.map((pop) => [pop, worker])), {
   alias: { onecount: join(ROOT, ENTRIES.index) },
@@ -56,8 +52,8 @@ const urls = await startWorkers(Object.fromEntries(POPS.map((pop) => [pop, worke
 
 interface Reply {
   readonly number: number;
-  readonly admitted?: boolean;
-  readonly how?: string;
+  readonly success?: boolean;
+  readonly source?: string;
   readonly error?: string;
 }
 
@@ -100,10 +96,10 @@ it.each([
     true,
   );
   expect(mixed).toMatchObject([
-    { number: 0, how: "owner" },
-    { number: 1, how: "credit" },
+    { number: 0, source: "owner" },
+    { number: 1, source: "local" },
     { number: 2, error: 'unknown rule "none"; the rules are small, quiet' },
-    { number: 3, how: "credit" },
+    { number: 3, source: "local" },
   ]);
 });
 
@@ -112,5 +108,5 @@ it("connections at four POPs share one limit exactly", async () => {
   const replies = await Promise.all(
     POPS.map((pop, index) => sendMessages(urls[pop] ?? "", messages, index % 2 === 0)),
   );
-  expect(replies.flat().filter(({ admitted }) => admitted)).toHaveLength(40);
+  expect(replies.flat().filter(({ success }) => success)).toHaveLength(40);
 });
