@@ -31,27 +31,31 @@ import { T0 } from "./test-owner.ts";
 
 export const SECRET = new Uint32Array([1, 2, 3, 4, 5, 6, 7, 8]);
 
-const [BASE_RULE] = readRules([
-  {
-    name: "login",
-    limit: 10,
-    window: "60s",
-    threshold: 4,
-    lease: 0,
-    grace: 0,
-    algorithm: "fixed-window",
-    on_failure: "closed",
-    deadline: "200ms",
-    align: "clock",
-  },
-]) as [Rule];
-
-/** Returns a rule without leases. Its windows are aligned to the clock, and it fails closed. */
-export const ruleWith = (fields: Partial<Rule> = {}): Rule => ({
-  ...BASE_RULE,
-  version: "0123456789abcdef",
-  ...fields,
-});
+/**
+ * Returns a rule without leases. Its windows are aligned to the clock, and it fails closed. The fields that decide how
+ * much it allows go through the parser, which throws if users cannot combine them. All others replace the parsed ones.
+ */
+export function ruleWith(fields: Partial<Rule> = {}): Rule {
+  const { limit = 10, burst, window = 60_000, algorithm = "fixed-window", ...rest } = fields;
+  const { threshold = Math.min(4, limit), grace = 0, lease = 0, cost, ...others } = rest;
+  const [rule] = readRules([
+    {
+      name: "login",
+      limit,
+      burst,
+      window: `${window}ms`,
+      algorithm,
+      threshold,
+      grace,
+      lease,
+      cost,
+      on_failure: "closed",
+      deadline: "200ms",
+      align: "clock",
+    },
+  ]) as [Rule];
+  return { ...rule, version: "0123456789abcdef", ...others };
+}
 
 /** Returns rules named `a`, `b`, … with the given fields. */
 export const createRules = (...ruleFields: readonly Partial<Rule>[]): Rule[] =>

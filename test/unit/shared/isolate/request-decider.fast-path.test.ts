@@ -23,7 +23,7 @@ const ruleShape: fc.Arbitrary<Partial<Rule>> = fc
     grace: fc.constantFrom(0, 0, 1),
     lease: fc.constantFrom(0, "auto" as const, 0.5),
     algorithm: fc.constantFrom("sliding-window" as const, "fixed-window" as const, "token-bucket" as const),
-    window: fc.constantFrom(700, 1_000, MINUTE).map(durationMs),
+    window: fc.constantFrom(1_000, 1_300, MINUTE).map(durationMs),
     cost: fc.constantFrom(1, 1, 2),
     mode: fc.constantFrom("enforce" as const, "enforce" as const, "shadow" as const),
     onFailure: fc.constantFrom("closed" as const, "local" as const, "open" as const),
@@ -31,7 +31,6 @@ const ruleShape: fc.Arbitrary<Partial<Rule>> = fc
   })
   .map((rule) => ({
     ...rule,
-    burst: rule.limit,
     threshold: Math.min(rule.limit, rule.threshold),
     cost: Math.min(rule.limit, rule.cost),
     // A record keeps a token bucket's unreported usage for more than a window, so no window may end in this

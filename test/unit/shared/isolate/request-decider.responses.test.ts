@@ -261,7 +261,7 @@ it.each([
 ])(
   "produces audit events only if the response does not matter: a rule that charges requests %s",
   (_, fields, samples) => {
-    const world = new ManualWorld({ rules: createRules({ limit: 5, threshold: 6, ...fields }) });
+    const world = new ManualWorld({ rules: createRules({ limit: 5, threshold: 5, grace: 1, ...fields }) });
     const requests = new RequestDecider(world.node(0).clients, {
       enforce: true,
       getAuditEvent: buildAuditEvent,
@@ -287,7 +287,7 @@ it.each<[string, Partial<Rule>, number, number]>([
   const ruleFields =
     fields.atOnce === true ? fields : { ...fields, costAfter: { header: "x-tokens", max: 1_000 } };
   const world = new ManualWorld({
-    rules: createRules({ limit: 5, threshold: 6, usage: true, ...ruleFields }),
+    rules: createRules({ limit: 5, threshold: 5, grace: 1, usage: true, ...ruleFields }),
   });
   const used: number[] = [];
   const meter: Meter = {

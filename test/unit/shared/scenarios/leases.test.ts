@@ -292,7 +292,10 @@ describe("a lease", () => {
 
   it("is not granted with the first request under two rules either", () => {
     const hour = { window: durationMs(60 * MINUTE), algorithm: "sliding-window" } as const;
-    const rules = createRules(leasing(20, hour), { limit: 20, threshold: 10 });
+    const rules = createRules(
+      { limit: 20, threshold: 1, lease: "auto", ...hour },
+      { limit: 20, threshold: 10 },
+    );
     const world = new ManualWorld({ nodes: 2, rules, announces: false });
     expect(isAdmitted(send(world, 0))).toBe(true);
     world.pass(5_000);

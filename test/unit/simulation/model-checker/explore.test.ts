@@ -20,7 +20,7 @@ const World = await load();
 
 const [EXACT, INEXACT] = [
   { limit: 1, window: "10s" },
-  { limit: 2, window: "10s" },
+  { limit: 2, window: "10s", exact: false },
 ];
 const tiny = (spec: Partial<WorldSpec>): WorldSpec => ({
   name: "tiny",
@@ -86,7 +86,7 @@ describe("the optimizations of the model checker", () => {
     ["a message is lost and a party crashes", { requests: 1, faults: { loss: 1, death: 1 } }],
     ["a message is duplicated", { isolates: 1, faults: { copy: 1 } }],
     ["a message is late", { requests: 1, faults: { late: 1 } }],
-    ["two rules have separate owners", { requests: 1, rules: [[EXACT, { ...INEXACT, threshold: 1 }]] }],
+    ["two rules have separate owners", { requests: 1, rules: [[EXACT, { ...EXACT, limit: 2 }]] }],
     [
       "three isolates allow requests locally and one is evicted",
       { isolates: 3, rules: [[INEXACT]], faults: { death: 1 } },
@@ -112,7 +112,7 @@ describe("the optimizations of the model checker", () => {
     ["an owner crashes", { rules: [[INEXACT]], isolates: 1, faults: { death: 1 } }],
     [
       "two rules have separate owners",
-      { requests: 1, rules: [[EXACT, { ...INEXACT, threshold: 1 }]], faults: { loss: 1 } },
+      { requests: 1, rules: [[EXACT, { ...EXACT, limit: 2 }]], faults: { loss: 1 } },
     ],
   ])("reach the same result in fewer steps by ignoring irrelevant fields if %s", (_, spec) => {
     class Counting extends World {
