@@ -111,8 +111,8 @@ export class ObjectRoles {
 
   async #routeAlarm(): Promise<void> {
     const { ctx, alarm } = this.#host;
-    // A hub is recognized by its name or by its reports. An object woken by an alarm may not know its name, and hubs
-    // before version 0.1.0 did not store it.
+    // A hub is recognized by its name or by its reports. An object woken by an alarm may not know its name, and the
+    // storage of a hub from before version 0.1.0 lacks it.
     const name = getObjectName(this.#host);
     if (REGIONS.some((region) => region === name) || hasReports(ctx.storage)) {
       return this.#cleanUpHub();

@@ -1,6 +1,6 @@
 /**
- * The end of a permanent ban or override. It is an ordinary time in the year 9999, so that releases without
- * permanent entries read it as a very long one, and every date library can format it.
+ * The end of a permanent ban or override. It is an ordinary time in the year 9999, so that it compares like
+ * any other end, and every date library can format it.
  */
 import type { Rule } from "./rules/rule-types.ts";
 import { type EpochMs, epochMs, secondsUntil } from "./time.ts";

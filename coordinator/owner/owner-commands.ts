@@ -26,7 +26,7 @@ import {
   isCreditMark,
 } from "../../shared/protocol/commands.ts";
 import { type Announcement, type LeaseRequest, REVOKE_TIMEOUT } from "../../shared/protocol/messages.ts";
-import { SCHEMA, SCHEMA_MIN } from "../../shared/protocol/schema.ts";
+import { SCHEMA } from "../../shared/protocol/schema.ts";
 import {
   after,
   between,
@@ -90,7 +90,7 @@ async function waitForDelivery(sent: Promise<boolean>): Promise<boolean> {
 
 /** True if the action sets an entry in the hubs' lists of bans, overrides and clients with credits. */
 const setsListEntry = (action: Command["action"]): boolean =>
-  action.kind === "block" || (action.kind === "override" && !action.byCode) || changesCredits(action);
+  action.kind === "block" || action.kind === "override" || changesCredits(action);
 
 export type SurveyTarget = Pick<Command, "rule" | "key"> & Partial<Pick<Command, "action">>;
 
@@ -163,12 +163,12 @@ export class OwnerCommands {
   async execute(frame: Uint8Array): Promise<Uint8Array> {
     const decoded = decodeCommand(frame);
     if (!decoded.ok) {
-      return encodeCommandReply({ error: decoded.error, speaks: SCHEMA }, SCHEMA_MIN);
+      return encodeCommandReply({ error: decoded.error, speaks: SCHEMA });
     }
-    const { value: command, schema } = decoded;
+    const command = decoded.value;
     const { action } = command;
     if (isQueueAction(action)) {
-      return encodeCommandReply(await this.#handleSlotCommand(command, action), schema);
+      return encodeCommandReply(await this.#handleSlotCommand(command, action));
     }
 
     this.#store.load([command]);
@@ -197,7 +197,7 @@ export class OwnerCommands {
 
     // Send the announcements, unless the caller has offered to deliver them.
     if (command.returnsNews && setsEntry) {
-      return encodeCommandReply({ ...reply, news: announcements }, schema);
+      return encodeCommandReply({ ...reply, news: announcements });
     }
     const liftsBan = isReleaseAction(action) || action.kind === "unban";
     const listed = setsEntry || liftsBan ? command : undefined;
@@ -207,16 +207,16 @@ export class OwnerCommands {
 
     // Only an inspection and a lifted ban return the client's links.
     if ("error" in reply || !(liftsBan || isInspection(action))) {
-      return encodeCommandReply(reply, schema);
+      return encodeCommandReply(reply);
     }
     const links = readLinks(this.#ctx.storage.kv, command.key, now);
     if (!liftsBan) {
-      return encodeCommandReply({ ...reply, links }, schema);
+      return encodeCommandReply({ ...reply, links });
     }
 
     // An isolate that missed the announcement stops trusting its cached block after this time.
     const everywhereBy = isDelivered ? epochMs(Date.now()) : after(now, BLOCK_TTL);
-    return encodeCommandReply({ result: { ...reply.result, everywhereBy }, links }, schema);
+    return encodeCommandReply({ result: { ...reply.result, everywhereBy }, links });
   }
 
   /** Adds a survey's findings to a reply, and the state of the credit transfer if the command concerns one. */
@@ -296,7 +296,7 @@ export class OwnerCommands {
     const now = epochMs(Date.now());
     const poll = buildFinalPoll(action, between(since, now));
     // A caller that confirms its slot polls by itself, except at the end of its wait, when it would not poll again.
-    if (event === "granted" && action.confirms && (poll.remainingMs ?? 0) > POLL_GRACE) {
+    if (event === "granted" && action.confirms && poll.remainingMs > POLL_GRACE) {
       return reply;
     }
     return execute(poll, now).applied;

@@ -97,8 +97,7 @@ export class RefusedAnnouncements {
     }
 
     const ask = async () => getHub(this.#env, asked).getSheddingMs(ruleVersions);
-    // If the call fails, nothing is sent again. A hub that is still overloaded must get no more calls. One of version 0.6.0
-    // lacks the method, and sheds for long anyway.
+    // If the call fails, nothing is sent again. A hub that is still overloaded must get no more calls.
     const sheddingMs = await ask().catch(() => undefined);
 
     // Send only the claims that outlast their rule's shedding.

@@ -18,7 +18,7 @@ export type Decoded<T> =
   | { readonly ok: false; readonly schema: number; readonly error: "unknown-schema" | "malformed" };
 
 /**
- * Writes plain MessagePack without msgpackr's extensions, so that every release can read it. An undefined field is
+ * Writes plain MessagePack without msgpackr's extensions, so that any MessagePack library can read it. An undefined field is
  * omitted, and any other undefined value becomes nil.
  */
 const OPTIONS = { useRecords: false, skipValues: [undefined], encodeUndefinedAsNil: true };

@@ -12,20 +12,13 @@ import { transferStepSchema } from "./transfer.ts";
 /**
  * A different limit for one client, until it expires or is removed. The client's usage is kept. `none` marks
  * a limit of 0, as in a policy.
- *
- * `byCode` marks a limit from the Worker's code, which never replaces a manual override. Workers up to
- * version 0.1.0 set such a limit with a command, and expect it to be announced. Later releases send it with each
- * lease request, and it is then marked `unannounced`.
  */
 export const overrideSchema = v.object({
   limit: positive,
   until: time,
   none: flag,
-  byCode: flag,
-  unannounced: flag,
   stamp: stampSchema,
 });
-export type Override = Readonly<v.InferOutput<typeof overrideSchema>>;
 
 const usageTarget = v.object({ rule: v.string(), key: hex(16), shadow: v.boolean() });
 
@@ -35,7 +28,7 @@ const actionSchema = v.union([
    * cost would get. With `forTransfer`, the reply has the field `transfer`.
    */
   v.object({ kind: v.literal("peek"), cost: v.optional(positive), forTransfer: flag }),
-  /** One step of a move of credits. Owners up to version 0.3.0 refuse it. */
+  /** One step of a move of credits. */
   v.object({ kind: v.literal("transfer"), step: transferStepSchema }),
   v.object({
     /** Resets the counter: earlier grants and reported usage no longer count, and any block is lifted. */
@@ -57,8 +50,7 @@ const actionSchema = v.union([
   v.object({ kind: v.literal("refund"), cost: positive }),
   /**
    * Adjusts the quota (`owner/commands/adjustments.ts`). `id` is the hash of an idempotency key. A refund with such a
-   * key uses this kind too, because an older owner would ignore the key in a `refund`, whereas it refuses an
-   * unknown kind. For the same reason, each use of a newer field has its own type.
+   * key uses this kind too.
    */
   v.object({
     kind: v.literal("adjust"),
@@ -84,13 +76,13 @@ const actionSchema = v.union([
   }),
   /**
    * Bans the key until this time, whatever its counter. Replaces a current ban or block, even a longer one,
-   * unless `keepsLonger` is set. Owners of older releases ignore that field.
+   * unless `keepsLonger` is set.
    */
   v.object({ kind: v.literal("block"), until: time, keepsLonger: flag, stamp: stampSchema }),
   /** Overrides the key's limit until `until`. A token bucket's burst changes in proportion. */
   v.object({ kind: v.literal("override"), ...overrideSchema.entries }),
   /** Removes the override, so that the rule's limit applies again. */
-  v.object({ kind: v.literal("override"), limit: v.null(), byCode: flag }),
+  v.object({ kind: v.literal("override"), limit: v.null() }),
   v.object({
     /**
      * Requests a queue slot, or polls for it. A granted slot is reserved until it is settled, or for
@@ -104,17 +96,14 @@ const actionSchema = v.union([
     waitedMs: length,
     /** How long the caller waits in this call. 0 means that it does not wait. */
     waitMs: length,
-    /** How long the caller waits in this and all later calls. Versions up to 0.3.0 neither send nor read it. */
-    remainingMs: v.optional(length),
+    /** How long the caller waits in this and all later calls. */
+    remainingMs: length,
     /** The caller leaves unless it gets its slot now. The owner sets this itself, at the end of the last call. */
     leaves: flag,
     holdMs: length,
-    /** The cost counts from the grant instead of the settlement. Owners up to version 0.3.0 ignore it. */
+    /** The cost counts from the grant instead of the settlement. */
     countsFromGrant: flag,
-    /**
-     * The maximum queue length: a new ticket is refused while this many callers wait. Owners before version
-     * 0.1.0 ignore it.
-     */
+    /** The maximum queue length: a new ticket is refused while this many callers wait. */
     places: v.optional(positive),
     /**
      * When the request arrived, by its isolate's clock. It is only used to order the queue: clocks differ by
@@ -123,17 +112,14 @@ const actionSchema = v.union([
     cameAt: v.optional(time),
     /**
      * The owner records the settled cost in the usage records of this rule and key. With `shadow`, it does so
-     * even if it grants no slot. Older owners ignore the field.
+     * even if it grants no slot.
      */
     usage: v.optional(usageTarget),
-    /**
-     * Like `usage`, for a concurrency slot. Owners up to version 0.6.0 ignore the field, and those of 0.7.0 record the
-     * slot when they grant it.
-     */
+    /** Like `usage`, for a concurrency slot. */
     slotUsage: v.optional(usageTarget),
     /**
      * A grant only ends this poll, and the next poll collects the slot. The slot of a caller that has been cancelled thus
-     * expires after POLL_GRACE. Owners up to version 0.7.0 ignore the field.
+     * expires after POLL_GRACE.
      */
     confirms: flag,
   }),
@@ -142,10 +128,7 @@ const actionSchema = v.union([
     kind: v.literal("settle"),
     ticket: hex(16),
     cost: v.optional(count),
-    /**
-     * When the slot was settled, by the isolate's clock. An owner whose clock lags waits for that time. Older
-     * owners ignore it.
-     */
+    /** When the slot was settled, by the isolate's clock. An owner whose clock lags waits for that time. */
     sentAt: v.optional(time),
   }),
 ]);
@@ -166,8 +149,7 @@ const commandSchema = v.object({
   /** The readable key, only where `KEY_DISPLAY` allows it. */
   label: v.optional(v.string()),
   action: actionSchema,
-  /** Versions up to 0.3.0 neither send nor read it. */
-  call: v.optional(callSchema),
+  call: callSchema,
   /**
    * The owner returns its announcements in `news` instead of sending them. An import sends those of many
    * owners in one call per hub.
@@ -176,6 +158,7 @@ const commandSchema = v.object({
 });
 export type Command = Readonly<v.InferOutput<typeof commandSchema>>;
 
+/** Workers of version 0.10.0 wrap some commands in `guarded`. */
 const frameSchema = v.union([
   commandSchema,
   v.pipe(

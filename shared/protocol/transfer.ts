@@ -27,7 +27,7 @@ export function parseTransferId(id: string): { readonly source: string; readonly
 }
 
 export const transferStepSchema = v.union([
-  // `staysActive` says that purchases can still reach the source. Owners up to version 0.5.0 ignore it.
+  // `staysActive` says that purchases can still reach the source.
   v.object({ type: v.picklist(["open", "withdraw"]), to: addressSchema, staysActive: flag }),
   v.object({ type: v.literal("deposit"), transfer: transferSchema }),
   v.object({ type: v.literal("confirm"), id: v.string() }),
@@ -63,9 +63,9 @@ export const transferStatusSchema = v.object({
   usedAt: time,
   /** The credits that reservations hold. */
   held: count,
-  /** Whether requests or reservations have reached the account. Owners up to version 0.4.0 omit it. */
-  isUsed: v.optional(v.boolean()),
-  /** Whether an operator has banned or suspended the client. Owners up to version 0.5.0 omit it. */
-  isBlocked: v.optional(v.boolean()),
+  /** Whether requests or reservations have reached the account. */
+  isUsed: v.boolean(),
+  /** Whether an operator has banned or suspended the client. */
+  isBlocked: v.boolean(),
 });
 export type TransferStatus = Readonly<v.InferOutput<typeof transferStatusSchema>>;

@@ -4,7 +4,7 @@
  */
 import { Accounts, getAccountName } from "../../shared/owner/accounts.ts";
 import type { CommandResult, QueueSlotResult } from "../../shared/protocol/command-result.ts";
-import type { CommandAction } from "../../shared/protocol/commands.ts";
+import { type CommandAction, SLOT_WAIT_MAX } from "../../shared/protocol/commands.ts";
 import type { RulePolicy } from "../../shared/protocol/policy.ts";
 import { type DurationMs, durationMs, type EpochMs, epochMs, NEVER } from "../../shared/time.ts";
 import { START } from "./world.ts";
@@ -27,6 +27,7 @@ export class ManualOwner {
   readonly #holdMs: DurationMs;
   #accounts = new Accounts();
   #row: Uint8Array | undefined;
+  #callCount = 0;
 
   /** @param holdMs how long a slot is reserved */
   constructor(rule: RulePolicy, holdMs: DurationMs) {
@@ -35,7 +36,9 @@ export class ManualOwner {
   }
 
   execute(action: CommandAction): CommandResult {
-    const command = { rule: this.#rule, key: KEY, action };
+    this.#callCount += 1;
+    const call = { id: formatTicket(this.#callCount), sentAt: this.now };
+    const command = { rule: this.#rule, key: KEY, action, call };
     if (this.#row !== undefined) {
       this.#accounts.load(getAccountName(command), this.#row);
     }
@@ -65,6 +68,7 @@ export class ManualOwner {
       holdMs: this.#holdMs,
       waitMs: durationMs(waitMs),
       waitedMs: durationMs(waitedMs),
+      remainingMs: waitMs + waitedMs > 0 ? SLOT_WAIT_MAX : durationMs(0),
     }).turn;
   }
 

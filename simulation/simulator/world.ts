@@ -25,7 +25,7 @@ import { getOwnerName } from "../../shared/rules/ids/owner-name.ts";
 import { buildPolicy } from "../../shared/rules/policy.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import { getWindowAlignment } from "../../shared/rules/window-alignment.ts";
-import { epochMs } from "../../shared/time.ts";
+import { type EpochMs, epochMs } from "../../shared/time.ts";
 import { drawBelow, type Random } from "../tools/random.ts";
 import { type ContextKind, drawContexts } from "./brief-contexts.ts";
 import { Clock } from "./clock.ts";
@@ -124,6 +124,7 @@ export class World implements IsolateWorld, OwnerWorld {
   readonly #waysToHubs: Float64Array;
   readonly #leaseAfter: number | undefined;
   #born = 0;
+  #commandCount = 0;
 
   constructor(options: WorldOptions) {
     this.rules = options.rules;
@@ -276,8 +277,9 @@ export class World implements IsolateWorld, OwnerWorld {
     const key = hasher.hash(client);
     const owner = this.#owner(getOwnerName(targetRule, key), place);
     const oneWayMs = this.oneWayMs(place, owner.place);
+    const call = this.#createCall(epochMs(Math.floor(this.scheduler.now)));
     this.network.carry(links.toOwner, oneWayMs, () =>
-      owner.command({ rule: policy, key, action }, (result) => {
+      owner.command({ rule: policy, key, action, call }, (result) => {
         if (result !== "failed") {
           this.network.carry(links.fromOwner, oneWayMs, end);
         }
@@ -289,15 +291,20 @@ export class World implements IsolateWorld, OwnerWorld {
   send(
     isolate: Isolate,
     rule: Rule,
-    command: Command,
+    command: Omit<Command, "call">,
     end: (reply: CommandReply | "failed" | "overloaded") => void,
   ): void {
     const name = getOwnerName(rule, command.key);
-    const read = decodeCommand(encodeCommand(command));
+    const read = decodeCommand(encodeCommand({ ...command, call: this.#createCall(isolate.now()) }));
     if (!read.ok) {
       throw new Error(`an owner cannot read a command: ${read.error}`);
     }
     this.#call<CommandReply>(isolate, name, (owner, reply) => owner.receive(read.value, reply), end);
+  }
+
+  #createCall(sentAt: EpochMs): Command["call"] {
+    this.#commandCount += 1;
+    return { id: this.#commandCount.toString(16).padStart(16, "0"), sentAt };
   }
 
   /** Sends a rule change from a place to every hub. */

@@ -163,6 +163,7 @@ export class Feed {
           claimedBy: "LHR",
           sources: POPS_PER_CLIENT,
           blockedUntil: addHalfWindow(now),
+          bannedUntil: null,
           override: null,
         },
       ],

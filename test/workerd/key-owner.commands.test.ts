@@ -13,15 +13,18 @@ import {
   type CommandResult,
   decodeCommandReply,
   encodeCommand,
+  SLOT_WAIT_MAX,
 } from "../../shared/protocol/commands.ts";
 import { SCHEMA, SCHEMA_MIN } from "../../shared/protocol/schema.ts";
 import { durationMs, epochMs } from "../../shared/time.ts";
+import { createCall } from "../unit/support/lease-request-fixtures.ts";
 import { createLeaseRequest, newOwner, type Owner, policy, requestLease } from "./owners.ts";
 
 const { key } = createLeaseRequest();
 const MINUTE_MS = 60_000;
 const soon = () => epochMs(Date.now() + MINUTE_MS);
-const encodeAction = (action: CommandAction) => encodeCommand({ rule: policy, key, action });
+const encodeAction = (action: CommandAction) =>
+  encodeCommand({ rule: policy, key, action, call: createCall(Date.now()) });
 
 async function sendCommand(owner: Owner, action: CommandAction): Promise<CommandReply> {
   const reply = decodeCommandReply(await owner.command(encodeAction(action)));
@@ -84,7 +87,11 @@ it("peek counts the lease of an isolate that has been silent for a minute, and d
   const rule = { ...policy, limit: 1_000, lease: 0.1 };
   const { credit } = await requestLease(owner, { rule, want: [1], refill: true, leaseMax: 32 });
   const peek = async () =>
-    decodeCommandReply(await owner.command(encodeCommand({ rule, key, action: { kind: "peek", cost: 1 } })));
+    decodeCommandReply(
+      await owner.command(
+        encodeCommand({ rule, key, action: { kind: "peek", cost: 1 }, call: createCall(Date.now()) }),
+      ),
+    );
   expect(credit).toBeGreaterThan(1);
   expect(await peek()).toMatchObject({ value: { result: { count: 1 } } });
   const { now } = Date;
@@ -150,7 +157,12 @@ describe("a command", () => {
     const until = soon();
     const version = "00000000000000ad";
     await newOwner().command(
-      encodeCommand({ rule: { ...policy, version }, key, action: { kind: "block", until } }),
+      encodeCommand({
+        rule: { ...policy, version },
+        key,
+        action: { kind: "block", until },
+        call: createCall(Date.now()),
+      }),
     );
     for (const region of REGIONS) {
       const hub = env.REGION_HUB.getByName(region);
@@ -189,7 +201,7 @@ describe("a command", () => {
     ] as const) {
       const owner = newOwner();
       vi.setSystemTime(start);
-      await owner.command(encodeCommand({ rule, key, action }));
+      await owner.command(encodeCommand({ rule, key, action, call: createCall(Date.now()) }));
       // Isolates cache an announcement for two windows.
       vi.setSystemTime(start + 90_000 + 2 * MINUTE_MS);
       await runDurableObjectAlarm(owner);
@@ -213,6 +225,7 @@ it("does not queue a ticket again that was settled while its call was waiting fo
       cost: policy.limit,
       holdMs: durationMs(MINUTE_MS),
       waitMs: durationMs(waitMs),
+      remainingMs: SLOT_WAIT_MAX,
       waitedMs: durationMs(0),
     });
   const [holder, waiter] = ["00000000000000aa", "00000000000000bb"];
@@ -234,6 +247,7 @@ describe("just as a caller starts to wait for a slot", () => {
     cost: policy.limit,
     waitedMs: durationMs(0),
     waitMs: minute,
+    remainingMs: SLOT_WAIT_MAX,
     holdMs: minute,
   } as const;
 

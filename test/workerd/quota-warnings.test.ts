@@ -7,7 +7,7 @@ import type { Env } from "../../platform/env.ts";
 import { getAccountName } from "../../shared/owner/accounts.ts";
 import { encodeCommand } from "../../shared/protocol/commands.ts";
 import { epochMs } from "../../shared/time.ts";
-import { buildLeaseRequest } from "../unit/support/lease-request-fixtures.ts";
+import { buildLeaseRequest, createCall } from "../unit/support/lease-request-fixtures.ts";
 import { createRule, freshWorker } from "./fresh-worker.ts";
 
 afterEach(() => {
@@ -71,7 +71,13 @@ it("an owner keeps an undelivered warning after the client's row has expired, un
     await storage.getAlarm(),
   ]);
   expect(stored).toEqual([1, repeatAt]);
-  await owner.command(encodeCommand({ ...buildLeaseRequest(), action: { kind: "reset", forget: true } }));
+  await owner.command(
+    encodeCommand({
+      ...buildLeaseRequest(),
+      action: { kind: "reset", forget: true },
+      call: createCall(Date.now()),
+    }),
+  );
   expect(await runInDurableObject(owner, (_owner, { storage }) => [...storage.kv.list()])).toEqual([]);
 });
 

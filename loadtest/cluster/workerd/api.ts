@@ -117,14 +117,14 @@ async function inspectOwner(env: CoreEnv, name: string): Promise<CommandResult[]
     window: row.window,
     count: row.count,
     lent: row.lent ?? 0,
-    reserved: row.reserved ?? 0,
     busy: row.busy ?? false,
     limit: row.limit,
     resetAt: row.resetAt,
     claimed: row.claimed,
     claimedBy: row.claimedBy,
     sources: row.sources,
-    blockedUntil: row.blockedUntil ?? null,
+    blockedUntil: row.blockedUntil,
+    bannedUntil: row.bannedUntil,
     override: row.override === null ? null : { limit: row.override.limit, until: row.override.until },
   }));
 }

@@ -10,7 +10,12 @@
 import { type ClientCalendar, getUsageExpiry, snapToWindowEnd } from "../../calendar.ts";
 import { isForever } from "../../forever.ts";
 import { isWithinLimit, type LimitValue } from "../../protocol/limit.ts";
-import { type Announcement, type LimitStatus, SHORT_WAIT_MAX } from "../../protocol/messages.ts";
+import {
+  type Announcement,
+  type GrantReply,
+  type LimitStatus,
+  SHORT_WAIT_MAX,
+} from "../../protocol/messages.ts";
 import { isEnforced } from "../../rules/rule.ts";
 import {
   after,
@@ -56,7 +61,7 @@ export class BlockState {
   limits: LocalLimits;
   /** The client's calendar: as the owner last reported it, or before a reply, as a request stated it. */
   calendar: ClientCalendar | undefined;
-  /** The limit that the owner last applied; `undefined` if the owner did not report it. */
+  /** The limit that the owner last applied; `undefined` until a notice states it. */
   #quota: LimitValue | undefined;
   #autoBan: LimitStatus["penalty"];
   #override: LimitValue | undefined;
@@ -72,7 +77,7 @@ export class BlockState {
   bannedUntil: EpochMs = NEVER;
   /** When this isolate learned of the ban. */
   #bannedSince: EpochMs = NEVER;
-  /** The usage that still counts when the ban ends; infinite if the owner did not report it. */
+  /** The usage that still counts when the ban ends; infinite if the notice did not state it. */
   #usedAfterBan = 0;
   /** True if the ban is automatic (`block_for`) rather than manual. For display only. */
   isAutoBan = false;
@@ -233,7 +238,7 @@ export class BlockState {
    * Caches the owner's retry time for a cost.
    * @param status has the limit and the top-up that the owner applied
    */
-  rememberDenial(denial: Denial, status: Pick<LimitStatus, "quota" | "topUp"> = {}): void {
+  rememberDenial(denial: Denial, status: Pick<GrantReply, "quota" | "topUp">): void {
     if (!isSameLimit(status.quota, this.#quota) || status.topUp?.amount !== this.#topUp?.amount) {
       return;
     }
@@ -310,6 +315,7 @@ export class BlockState {
     this.#version = version;
     this.#receivedAt = now;
     const { fullMs = 0, barredMs = 0, askFirstMs = 0 } = notice;
+    // A ban that a hub has stored may state an override only by `limit`.
     const { quota, limit, overrideMs = limit === undefined ? 0 : askFirstMs } = notice;
     // The cached retry times include the ban.
     const isBanLifted = barredMs === 0 && this.bannedUntil > now;

@@ -1,7 +1,7 @@
 /** The hub's list of the clients that have a ban or an override (`coordinator/hub/bans/list-store.ts`). They get no local allowance. */
 import { getListTag, LIST_TAGS_MAX } from "../../protocol/manual-state.ts";
 import type { FeedFrame } from "../../protocol/messages.ts";
-import { encodeTags, TagTable } from "../../protocol/tag-table.ts";
+import { TagTable } from "../../protocol/tag-table.ts";
 import type { ClientTable } from "../clients/client-table.ts";
 
 /** Equals `getListTag` of the hash of the client in this slot. */
@@ -60,7 +60,7 @@ export class ListedClients {
       return;
     }
     this.id = listed.id;
-    this.table = new TagTable(listed.table ?? encodeTags(listed.tags));
+    this.table = new TagTable(listed.table);
     this.changed.clear();
   }
 }

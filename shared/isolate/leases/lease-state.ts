@@ -16,7 +16,7 @@
  */
 
 import { getUsageExpiry } from "../../calendar.ts";
-import { type LimitValue, maxLimit } from "../../protocol/limit.ts";
+import { maxLimit } from "../../protocol/limit.ts";
 import type { Announcement, GrantReply, LeaseRequest } from "../../protocol/messages.ts";
 import { getLeaseTtl, getMaxLeased, isLongWindow } from "../../rules/bounds/lease-limits.ts";
 import { dependsOnResponse } from "../../rules/costs/response-cost.ts";
@@ -90,11 +90,6 @@ export class LeaseState {
   readonly usage: LocalUsage;
   readonly balance: LeaseBalance;
   #grantedAt: EpochMs = NEVER;
-  /**
-   * The limit in force when the last lease request was sent. An owner of an older release does not report
-   * which limit it applied.
-   */
-  #requestedLimit: LimitValue = NO_LIMIT;
   /** When a request last specified its limit; NEVER once the owner has received that limit. */
   #selectedAt: EpochMs = NEVER;
   /** An owner has replied, so the client's usage at other isolates is known. */
@@ -464,10 +459,9 @@ export class LeaseState {
       balance.leaseUntil = after(now, getLeaseTtl(window, between(now, expiry)));
     }
     balance.ceiling = usage.spent + kept + unused;
-    const { limit, capacity } = this.blocks.getLimit(now);
-    this.#requestedLimit = { limit, capacity };
     if (unused > leased) {
-      balance.leaseLimit = this.#requestedLimit;
+      const { limit, capacity } = this.blocks.getLimit(now);
+      balance.leaseLimit = { limit, capacity };
     } else if (unused === 0) {
       balance.leaseLimit = NO_LIMIT;
     }
@@ -501,9 +495,7 @@ export class LeaseState {
     // In a short window, only a fast client reaches the threshold in one isolate.
     const demand = want.reduce((sum, cost) => sum + cost, this.balance.getUsedOrReserved(now));
     const isFast = localAllowance > 0 && demand > reportThreshold && !isLongWindow(rule.window);
-    const size = this.#pace.chooseLease(want, isFast, now);
-    // An owner of version 0.3.0 sizes leases by the limit alone, so it could lease a whole token bucket.
-    return capacity < limit ? Math.min(size, maxLeased) : size;
+    return this.#pace.chooseLease(want, isFast, now);
   }
 
   /** Returns the usage part of a lease request, and changes nothing. */
@@ -545,7 +537,7 @@ export class LeaseState {
     if (this.#selectedAt <= sentAt) {
       this.#selectedAt = NEVER;
     }
-    const { limit, quota = limit === undefined ? this.#requestedLimit : { limit, capacity: limit } } = reply;
+    const { quota } = reply;
     // The new lease includes the part of the previous lease that the lease request retained.
     balance.leaseLimit = maxLimit(balance.leaseLimit, quota);
     if (this.limits.requestLimit === "unknown" && codeLimit === undefined) {

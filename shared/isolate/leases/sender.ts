@@ -370,7 +370,7 @@ export class LeaseSender {
         );
     const cutoff = this.#clients.knownClaims.cutoffs.get(rule.version, now);
     const isCostKnown = !dependsOnResponse(rule);
-    const once = isCostKnown && !report.refill && waiters.length > 0 && report.kept === 0;
+    const isOnce = isCostKnown && !report.refill && waiters.length > 0 && report.kept === 0;
     const shortHold = isCostKnown && waiters.length + report.kept > 0;
     const fallback = lease.fallback?.getTotals(now);
     const request: LeaseRequest = {
@@ -391,16 +391,15 @@ export class LeaseSender {
       ...(label !== undefined && { label }),
       ...report,
       ...(isCostKnown && !passive && { grants: this.#grants.onRequest(seq, sumCosts(waiters)) }),
-      ...(once && { once }),
       ...(shortHold && { shortHold }),
       ...(isCostKnown && algorithm.refillsEvenly && waitedMs.some((ms) => ms > 0) && { waitedMs }),
       ...(keptOpen > 0 && { keptOpen }),
       ...(!isCostKnown && !passive && lease.balance.takeRenewal(now)),
-      ...(wantOpen.length > 0 && (once ? { mayRelease: true } : { wantOpen })),
+      ...(wantOpen.length > 0 && { wantOpen }),
       ...(fallback && { fallback }),
       ...(isLast && { isLast }),
       ...(cutoff && { cutoff }),
-      ...(!passive && this.usageHandover?.getFields(seq, once)),
+      ...(!passive && this.usageHandover?.getFields(seq, isOnce)),
     };
     const giveUpMs = this.deadline + revokeMs;
     const giveUpAt = after(now, durationMs(giveUpMs));
@@ -546,8 +545,7 @@ export class LeaseSender {
     const available = lease.onReply(request, reply, sentAt, now);
     this.usageHandover?.onGrant(request.seq, reply.recorded ?? 0);
     const entry = this.#grants.onReply(request.seq, request.grants ?? []);
-    // An owner up to version 0.3.0 needs no report of a grant with `once` either.
-    const grant = reply.chargedAt !== undefined || request.once === true ? entry : undefined;
+    const grant = reply.chargedAt === undefined ? undefined : entry;
     const undecided = this.#queue.distribute(waiters, { reply, available, grant, sentAt }, now);
     if (reply.revoked === true) {
       lease.dropLease(now);

@@ -57,13 +57,10 @@ export function applyBan(account: Account, { until, keepsLonger, stamp }: Action
   return true;
 }
 
-/** Sets or removes the override. Returns false if nothing changed. */
-export function applyOverride(account: Account, action: ActionByKind<"override">, now: EpochMs): boolean {
+/** Sets or removes the override. */
+export function applyOverride(account: Account, action: ActionByKind<"override">, now: EpochMs): void {
   if (action.limit === null && account.override === undefined) {
-    return false;
-  }
-  if (action.byCode === true && keepsCurrentOverride(account, action, now)) {
-    return false;
+    return;
   }
   const { kind: _, ...requested } = action;
   const before = getQuota(account).limit;
@@ -73,25 +70,4 @@ export function applyOverride(account: Account, action: ActionByKind<"override">
   if (getQuota(account).limit > before) {
     clearAutoBan(account);
   }
-  return true;
-}
-
-/**
- * Whether the current override stays although the Worker's code sets one. It stays if it is manual, or if it
- * has the same limit and most of its lifetime remains.
- */
-function keepsCurrentOverride(
-  { override }: Account,
-  requested: ActionByKind<"override">,
-  now: EpochMs,
-): boolean {
-  if (override?.byCode !== true) {
-    return override !== undefined;
-  }
-  return (
-    override.unannounced !== true &&
-    requested.limit !== null &&
-    requested.limit === override.limit &&
-    override.until - now > 0.75 * (requested.until - now)
-  );
 }

@@ -37,7 +37,7 @@ export function shouldClaim(account: Account, now: EpochMs): boolean {
   if (isExactPolicy(policy)) {
     return false;
   }
-  if ((override && override.unannounced !== true) || getExtraQuota(account) !== undefined) {
+  if ((override && override.byCode !== true) || getExtraQuota(account) !== undefined) {
     return true;
   }
   // A client that was blocked manually before its first request is not claimed.

@@ -12,14 +12,13 @@ import type {
   CommandAction,
   CommandRefusal,
   CommandReply,
-  Override,
 } from "../../protocol/commands.ts";
 import { needsDeduplication } from "../../protocol/commands.ts";
 import type { StatedLimit } from "../../protocol/messages.ts";
 import { getMaxLimit } from "../../rules/bounds/capacity.ts";
 import type { DurationMs } from "../../time.ts";
 import { after, durationMs, type EpochMs, later, NEVER } from "../../time.ts";
-import type { Account } from "../account.ts";
+import type { Account, Override } from "../account.ts";
 import { inspectAccount, peek } from "../account-status.ts";
 import { type AnnouncementTriggers, announceIfNeeded } from "../announcements.ts";
 import { applyBan, applyOverride, forgetClient, liftBan, resetAccount } from "../bans/manual-changes.ts";
@@ -96,7 +95,7 @@ export function inspectMissingAccount(fresh: Account, command: Command, now: Epo
 export function applyCommand(account: Account, command: Command, now: EpochMs): CommandOutcome {
   const { action, call } = command;
   // A ticket has one slot, so `acquire` needs no record.
-  if (call === undefined || action.kind === "acquire") {
+  if (action.kind === "acquire") {
     return dispatchCommand(account, command, now);
   }
   const record = account.executed?.find(([id]) => id === call.id);
@@ -175,7 +174,7 @@ function handleAcquire(
 ): CommandOutcome {
   const isLimitChanged = applyRequestLimit(account, command, now);
   const isRefunded =
-    command.call?.isRepeat === true && refundLostSlot(account, action, command.call.sentAt, now);
+    command.call.isRepeat === true && refundLostSlot(account, action, command.call.sentAt, now);
   return replyWithSlot(
     account,
     acquireSlot(account, action, command, now),
@@ -254,13 +253,10 @@ function handleOverride(
   };
   const buildResult = () => ({ ...inspectAccount(account, now), ...removal });
   // The account stores a limit from code in the same field, and a manual removal must keep it.
-  if (removal && !removal.found && action.byCode !== true) {
+  if (removal && !removal.found) {
     return confirmUnchanged(buildResult());
   }
-  // Code repeats its override with later requests, so it needs no confirmation.
-  if (!applyOverride(account, action, now)) {
-    return (action.byCode === true ? replyUnchanged : confirmUnchanged)(buildResult());
-  }
+  applyOverride(account, action, now);
   const effect = isReleased(account, before, now) ? "releases" : "other";
   return commitChange(account, command, { command: effect }, buildResult, now);
 }

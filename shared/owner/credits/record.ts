@@ -1,27 +1,21 @@
-/**
- * Stores a client's credits among the idempotency records of its row. Version 0.2.0 drops unknown fields when
- * it writes a row, and deletes the row of an idle client. It does keep these records, and the row with them,
- * so the credits survive a rollback.
- */
+/** Stores a client's credits among the idempotency records of its row, because version 0.10.0 reads them only there. */
 
 import * as v from "valibot";
 import { tryParseJson } from "../../json.ts";
 import { lotsSchema } from "../../protocol/credits.ts";
 import { count } from "../../protocol/fields.ts";
-import { later, NEVER } from "../../time.ts";
-import { type Account, getIdempotencyExpiry, type IdempotencyRecord, takeRecord } from "../account.ts";
+import { NEVER } from "../../time.ts";
+import { type Account, type IdempotencyRecord, takeRecord } from "../account.ts";
 import { deposit } from "./balance.ts";
-import { acceptCounter, getCreditsExpiry } from "./credits.ts";
 import { addHeldCredits } from "./holds.ts";
-import { holdCredits } from "./reservations.ts";
 import { type Credits, creditsSchema } from "./state.ts";
 
 /** The id of any other record is a hash. */
 const RECORD_ID = "credits";
 
 /**
- * Version 0.3.0 expects reserved credits in the balance, so the record's `lots` and `owed` include them. `holds` has
- * the balance without them, and the credits of each ticket. That version drops the field when it writes the row.
+ * The record's `lots` and `owed` include reserved credits. If the account has queue slots, `holds` has the balance
+ * without those credits, and the credits of each ticket.
  */
 const recordSchema = v.object({
   ...creditsSchema.entries,
@@ -29,6 +23,7 @@ const recordSchema = v.object({
     v.object({ lots: lotsSchema, owed: count, slots: v.array(v.strictTuple([v.string(), lotsSchema])) }),
   ),
 });
+export type CreditRecord = v.InferOutput<typeof recordSchema>;
 
 function encodeCredits(account: Account, credits: Credits): string {
   const { all } = account.leases.queue;
@@ -37,29 +32,21 @@ function encodeCredits(account: Account, credits: Credits): string {
   return JSON.stringify({ ...credits, ...addHeldCredits(account, credits, NEVER), holds });
 }
 
-function restoreCredits(account: Account, { holds, ...credits }: v.InferOutput<typeof recordSchema>): void {
-  const reserved = account.leases.queue.all.filter(({ isNotified }) => isNotified);
-  account.credits = credits;
+export function restoreCredits(account: Account, { holds, ...credits }: CreditRecord): void {
   if (holds === undefined) {
-    // Each reservation gets what the earlier ones have left.
-    for (const slot of reserved) {
-      slot.isNotified = false;
-    }
-    for (const slot of reserved) {
-      holdCredits(account, slot);
-    }
+    account.credits = credits;
     return;
   }
+  const reserved = account.leases.queue.all.filter(({ isNotified }) => isNotified);
   const held = new Map(holds.slots);
   for (const slot of reserved) {
     slot.credits = held.get(slot.ticket);
     held.delete(slot.ticket);
   }
-  // The other reservations have ended under a release without credits.
+  // The balance gets back the credits of the reservations that the row no longer has.
   account.credits = { ...credits, ...deposit(holds, [...held.values()].flat(), NEVER) };
 }
 
-/** The record goes last, because the last record decides how long the row is kept. */
 export function appendCreditRecord(
   records: readonly IdempotencyRecord[] | undefined,
   account: Account,
@@ -67,27 +54,15 @@ export function appendCreditRecord(
   if (account.credits === undefined) {
     return records;
   }
-  const until = later(getCreditsExpiry(account), getIdempotencyExpiry(account));
-  return [...(records ?? []), [RECORD_ID, encodeCredits(account, account.credits), 0, until]];
+  return [...(records ?? []), [RECORD_ID, encodeCredits(account, account.credits), 0, NEVER]];
 }
 
-/**
- * Moves the credits from a decoded account's records to its field `credits`. Returns false if they are unreadable.
- * @param isCharged false if a release without credits has written the row. The usage that it counted then
- *   costs no credits.
- */
-export function extractCreditRecord(account: Account, isCharged: boolean): boolean {
+/** Removes the credits from a decoded account's records, and returns them. */
+export function takeCreditRecord(account: Account): CreditRecord | "unreadable" | undefined {
   const record = takeRecord(account, RECORD_ID);
   if (record === undefined) {
-    return true;
+    return undefined;
   }
   const parsed = v.safeParse(recordSchema, tryParseJson(record));
-  if (!parsed.success) {
-    return false;
-  }
-  restoreCredits(account, parsed.output);
-  if (!isCharged) {
-    acceptCounter(account, false);
-  }
-  return true;
+  return parsed.success ? parsed.output : "unreadable";
 }

@@ -1,6 +1,6 @@
 /**
  * What an account remembers about the credits that have arrived or left. Like the credits, the log is stored among
- * the idempotency records of the row (`credits/record.ts`), which versions 0.2.0 and 0.3.0 keep after a rollback.
+ * the idempotency records of the row (`credits/record.ts`).
  */
 
 import * as v from "valibot";
@@ -63,12 +63,12 @@ export function getBalanceExpiry(account: Account): EpochMs {
 
 /** Returns the account's idempotency records, followed by its log. */
 export function encodeRecords(account: Account, now: EpochMs): readonly IdempotencyRecord[] | undefined {
-  const [keysUntil, until] = [getIdempotencyExpiry(account), getBalanceExpiry(account)];
-  const records = keysUntil > now ? encodePurchases(account.idempotency ?? []) : undefined;
-  if (account.transfers === undefined || until <= now) {
+  const records =
+    getIdempotencyExpiry(account) > now ? encodePurchases(account.idempotency ?? []) : undefined;
+  if (account.transfers === undefined || getBalanceExpiry(account) <= now) {
     return records;
   }
-  return [...(records ?? []), [RECORD_ID, JSON.stringify(account.transfers), 0, later(until, keysUntil)]];
+  return [...(records ?? []), [RECORD_ID, JSON.stringify(account.transfers), 0, NEVER]];
 }
 
 /** Moves the log from a decoded account's records to its field `transfers`. Returns false if it is unreadable. */

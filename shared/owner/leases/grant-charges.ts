@@ -20,9 +20,7 @@ import { getQuota } from "../quota/quota.ts";
 import type { Grant } from "./grant.ts";
 import type { GrantCharge, LeaseRecord } from "./leases.ts";
 
-/** Isolates up to version 0.3.0 send no `grants`. Without `once`, they report when they have spent a grant. */
-export const isChargedAtGrant = ({ grants, once }: LeaseRequest): boolean =>
-  grants !== undefined || once === true;
+export const isChargedAtGrant = ({ grants }: LeaseRequest): boolean => grants !== undefined;
 
 const toReleasable = (cost: number, now: EpochMs): GrantCharge["open"] =>
   cost > 0 ? { cost, until: after(now, RELEASE_TIMEOUT) } : undefined;
@@ -93,7 +91,7 @@ export function settleCharges(
   now: EpochMs,
 ): number {
   const { grants, keptOpen = 0 } = request;
-  // An older isolate adds a grant to `confirmed` when it spends it.
+  // A passive report lists no grants. Its `confirmed` includes those that the isolate has spent.
   const total = grants === undefined ? request.confirmed : request.spent;
   let newlySpent = Math.max(0, total - (record.spent - sumCosts(record.charges)));
   let refunded = 0;

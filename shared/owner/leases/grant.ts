@@ -40,9 +40,6 @@ export const REVOKE_COOLDOWN: DurationMs = durationMs(300);
  */
 export const RETRY_NOW = durationMs(0);
 
-/** How many requests may keep waiting behind one that is granted at the end of its wait (`endsAllWaits`). */
-const FOLLOWERS_MAX = 3;
-
 export interface Grant {
   /**
    * The total cost of the waiting requests that are granted. They are granted in order, each in full or not
@@ -92,7 +89,7 @@ export interface GrantContext {
 /** The fields of a lease request that determine its grant. */
 type LeaseDemand = Pick<
   LeaseRequest,
-  "source" | "want" | "waitedMs" | "wantOpen" | "mayRelease" | "shortHold" | "isLast" | "refill" | "leaseMax"
+  "source" | "want" | "waitedMs" | "wantOpen" | "mayRelease" | "isLast" | "refill" | "leaseMax"
 >;
 
 /**
@@ -133,8 +130,7 @@ export function computeGrant(
   const isScarce = queuedCost > 0 || after(leases.lastRevokedAt, REVOKE_COOLDOWN) > now;
   const shouldLease =
     request.refill && mayLease && !isScarce && previousGrant === undefined && unpaid.length === 0;
-  const wanted =
-    (request.leaseMax ?? Number.POSITIVE_INFINITY) - (leases.all.get(request.source)?.unused ?? 0);
+  const wanted = (request.leaseMax ?? 0) - (leases.all.get(request.source)?.unused ?? 0);
   const leasable = getLeasableQuota(account, free - granted) - getUnleasedReserve(account);
   const leased = shouldLease ? Math.max(0, Math.min(wanted, computeLeaseSize(account, leasable))) : 0;
 
@@ -175,16 +171,6 @@ interface UnpaidRequest {
 }
 
 /**
- * Up to version 0.8.0, an isolate also sets `isLast` if only its first request has waited long enough for a response. If
- * that one is granted, the others ask again. A long queue may not, because its round trips could add up to `WAIT_MAX`.
- */
-function endsAllWaits({ isLast, shortHold }: LeaseDemand, unpaid: readonly UnpaidRequest[]): boolean {
-  const isFirstGranted = unpaid[0]?.index !== 0;
-  const mayAskAgain = isFirstGranted && shortHold !== true && unpaid.length <= FOLLOWERS_MAX;
-  return isLast === true && !mayAskAgain;
-}
-
-/**
  * Computes a retry delay for each request that is not granted. A request is rejected if the quota is used up.
  * It gets RETRY_NOW if others only hold the quota that it needs, if they may still release that quota, or if
  * it fits in a moment.
@@ -203,8 +189,7 @@ function computeRetryDelays(
     return { retryMs: [], needsRevocation: false, wakeAt };
   }
 
-  const { source } = request;
-  const isLast = endsAllWaits(request, unpaid);
+  const { source, isLast } = request;
   const isHeld = leases.getHolders(source).length > 0;
   const hasOpenCharges = leases.getOpenCharges(now).length > 0;
   const briefCost = leases.queue.getBrieflyWaitingCost(now);

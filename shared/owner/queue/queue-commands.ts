@@ -58,10 +58,8 @@ export function buildFinalPoll(
     ...action,
     waitMs: durationMs(0),
     waitedMs: durationMs(waitedMs + elapsedMs),
-    ...(remainingMs !== undefined && {
-      remainingMs: durationMs(Math.max(0, remainingMs - elapsedMs)),
-      leaves: remainingMs <= waitMs,
-    }),
+    remainingMs: durationMs(Math.max(0, remainingMs - elapsedMs)),
+    leaves: remainingMs <= waitMs,
   };
 }
 
@@ -81,7 +79,7 @@ export function acquireSlot(
     holdMs,
     limit,
     requestedAt: cameAt ?? after(now, durationMs(-waitedMs)),
-    givesUpAt: remainingMs === undefined ? undefined : after(now, remainingMs),
+    givesUpAt: after(now, remainingMs),
     // Credits outlast the period of the grant, so they have to stay reserved until they are charged.
     countsFromGrant: action.countsFromGrant === true && account.credits === undefined,
   };
@@ -128,9 +126,9 @@ export function acquireSlot(
  * True if a new request cannot get its slot in time, because the waiting callers take the quota that returns until then.
  * It assumes that all reservations are released. Of a window algorithm's quota, it considers only one full limit.
  */
-function isTooFarBack(account: Account, cost: number, givesUpAt: EpochMs | undefined, now: EpochMs): boolean {
+function isTooFarBack(account: Account, cost: number, givesUpAt: EpochMs, now: EpochMs): boolean {
   const ahead = account.leases.queue.getWaitingCost(now);
-  if (ahead === 0 || givesUpAt === undefined) {
+  if (ahead === 0) {
     return false;
   }
 

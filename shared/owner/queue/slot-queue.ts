@@ -73,7 +73,7 @@ export interface QueueSlot {
   limit?: StatedLimit | undefined;
   /** The cost counts from `heldAt`. Like the fields below, this is not stored. A restart only dates the cost later. */
   countsFromGrant?: boolean | undefined;
-  /** When the caller stops waiting, if it has said so. */
+  /** When the caller stops waiting. It is unknown after a restart, and for a caller that has returned with its ticket. */
   givesUpAt?: EpochMs | undefined;
   /** Set once a wait has timed out. A caller that has returned with its ticket is expected to do so again. */
   afterTimeout?: "left" | "returned";

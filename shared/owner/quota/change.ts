@@ -11,7 +11,7 @@ import { expireTemporaryLimits, getLimitValue, getQuota, recordFormerLimit } fro
 
 /**
  * Applies a change if it is newer than the account's, and returns true in that case. An isolate that has not
- * received the change yet, or runs an older release, therefore cannot undo it.
+ * received the change yet therefore cannot undo it.
  */
 export function adoptRuleChange(account: Account, change: ChangeTerms | undefined, now: EpochMs): boolean {
   if (change === undefined || change.id <= (account.change?.id ?? 0)) {

@@ -3,17 +3,16 @@
  *
  * The account stores the limit of its latest request: the rule or plan in `policy`, and a limit from the
  * Worker's code in `override`, marked `byCode`. The limit from code is stored so that the API can use it, and
- * so can requests whose callback failed. Versions up to 0.1.0 also read it there. It is never announced.
+ * so can requests whose callback failed. It is never announced.
  *
  * A token bucket refills at a lower limit only from the first request that states it. A request with a higher limit
  * sees the bucket as if that limit had always applied.
  */
 
-import type { Override } from "../../protocol/commands.ts";
 import type { StatedLimit } from "../../protocol/messages.ts";
 import type { RulePolicy } from "../../protocol/policy.ts";
 import { after, between, type DurationMs, durationMs, type EpochMs, NEVER } from "../../time.ts";
-import type { Account } from "../account.ts";
+import type { Account, Override } from "../account.ts";
 import { exceedsPenalty, isAutoBanned } from "../bans/auto-ban.ts";
 import { keepAnchor, noteAnchor } from "./anchor.ts";
 import { adoptRuleChange } from "./change.ts";
@@ -113,7 +112,7 @@ function chooseOverride(
     return current;
   }
   const limit = { limit: Math.max(1, codeLimit), ...(codeLimit === 0 && { none: true }) };
-  return { ...limit, until: after(now, ttlMs), byCode: true, unannounced: true };
+  return { ...limit, until: after(now, ttlMs), byCode: true };
 }
 
 /**

@@ -31,7 +31,7 @@ export const BILLING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "the row lacks the idempotency keys",
-    edits: [edit("owner/credits/transfer-log.ts", "keysUntil > now ?", "now < 0 ?")],
+    edits: [edit("owner/credits/transfer-log.ts", "getIdempotencyExpiry(account) > now ?", "now < 0 ?")],
     caughtBy: ["write-ahead"],
     ...NO_FAULTS,
   },

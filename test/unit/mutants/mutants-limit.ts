@@ -144,7 +144,7 @@ export const LIMIT_MUTANTS: readonly Mutant[] = [
   {
     name: "a limit from code is announced",
     seed: 3,
-    edits: [edit("owner/quota/request-limit.ts", "byCode: true, unannounced: true }", "byCode: true }")],
+    edits: [edit("owner/announcements.ts", "override?.byCode === true ? undefined : override;", "override;")],
     caughtBy: ["announcements"],
     ...NO_FAULTS,
   },

@@ -1,4 +1,5 @@
 /** Lease requests for tests of owners. */
+import type { CommandCall } from "../../../shared/protocol/commands.ts";
 import type { LeaseRequest } from "../../../shared/protocol/messages.ts";
 import type { RulePolicy } from "../../../shared/protocol/policy.ts";
 import { durationMs, epochMs } from "../../../shared/time.ts";
@@ -30,5 +31,14 @@ export const buildLeaseRequest = (fields: Partial<LeaseRequest> = {}): LeaseRequ
   want: [],
   refill: false,
   patienceMs: durationMs(0),
+  ...(fields.refill && { leaseMax: Number.MAX_SAFE_INTEGER }),
   ...fields,
 });
+
+let callCount = 0;
+
+/** Returns the `call` of a command's first attempt, with a new ID. */
+export function createCall(sentAt: number = NOW): CommandCall {
+  callCount += 1;
+  return { id: callCount.toString(16).padStart(16, "0"), sentAt: epochMs(sentAt) };
+}

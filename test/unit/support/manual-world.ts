@@ -27,6 +27,7 @@ import { RuleSet } from "../../../shared/rules/rule-set.ts";
 import { getWindowAlignment } from "../../../shared/rules/window-alignment.ts";
 import { type EpochMs, epochMs, NEVER } from "../../../shared/time.ts";
 import { readRules } from "../../../simulation/tools/read-rules.ts";
+import { createCall } from "./lease-request-fixtures.ts";
 import { T0 } from "./test-owner.ts";
 
 export const SECRET = new Uint32Array([1, 2, 3, 4, 5, 6, 7, 8]);
@@ -135,7 +136,12 @@ export function buildCommand(rule: Rule, client: string, action: CommandAction, 
   const hasher = new KeyHasher(SECRET, rule.version);
   const key = hasher.hash(`ip=${client}`);
   hasher.tag(`ip=${client}`);
-  return { rule: buildPolicy(rule, getWindowAlignment(rule, hasher.lo, now)), key, action };
+  return {
+    rule: buildPolicy(rule, getWindowAlignment(rule, hasher.lo, now)),
+    key,
+    action,
+    call: createCall(now),
+  };
 }
 
 export class ManualWorld {

@@ -16,7 +16,7 @@ import type {
 } from "../../../shared/protocol/messages.ts";
 import type { RulePolicy } from "../../../shared/protocol/policy.ts";
 import { durationMs, type EpochMs, epochMs, NEVER } from "../../../shared/time.ts";
-import { buildLeaseRequest, POLICY } from "./lease-request-fixtures.ts";
+import { buildLeaseRequest, createCall, POLICY } from "./lease-request-fixtures.ts";
 
 export const MINUTE = durationMs(60_000);
 /** The first millisecond of a minute, and so the start of a fixed window. */
@@ -84,6 +84,7 @@ export class TestOwner {
       rule: this.rule,
       key: buildLeaseRequest().key,
       action,
+      call: createCall(at(ms)),
       ...(label !== undefined && { label }),
     };
     const effects = this.accounts.executeCommand(command, at(ms));

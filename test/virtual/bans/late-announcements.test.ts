@@ -4,6 +4,7 @@ import { FOREVER } from "../../../shared/forever.ts";
 import { type CommandAction, encodeCommand } from "../../../shared/protocol/commands.ts";
 import { durationMs } from "../../../shared/time.ts";
 import type { Fault } from "../../../simulation/virtual-platform/faults.ts";
+import { createCall } from "../../unit/support/lease-request-fixtures.ts";
 import { createOverloadError, deploy, MINUTE, SECOND } from "../support/deployment.ts";
 import type { Code } from "../support/package.ts";
 
@@ -23,7 +24,7 @@ async function deployObjects(code?: Code) {
     /** Executes a command whose announcements to one hub have this fault. */
     async send(action: CommandAction, fault: Fault): Promise<void> {
       const heal = site.network.inject(LINK, () => fault);
-      const frame = encodeCommand({ rule, key: "a".repeat(32), action });
+      const frame = encodeCommand({ rule, key: "a".repeat(32), action, call: createCall(site.now) });
       await Promise.all([isolate.object("ann").command(frame), site.advance(1_500)]);
       heal();
     },

@@ -68,7 +68,7 @@ export async function adjustOnce(
   for (const [index, request] of candidates.slice(0, -1).entries()) {
     const isPassed = index < candidates.indexOf(picked);
     const found = await visit(request, isPassed);
-    // Version 0.3.0 adjusted every candidate, and described the one in use.
+    // Version 0.3.0 stored an adjustment in every candidate, so the reply describes the one in use if it has it too.
     if (found) {
       return (isPassed && (await visit(picked, true))) || found;
     }

@@ -71,7 +71,12 @@ export class Payments {
     const reserved = 1 + drawBelow(this.#random, 24);
     const [ticket, cost] = [toId(this.#tickets++), drawBelow(this.#random, reserved + 1)];
     const settleAt = from + drawBelow(this.#random, 3) * ROUND.lengthMs + ROUND.settleAt;
-    const times = { waitedMs: durationMs(0), waitMs: durationMs(0), holdMs: durationMs(60_000) };
+    const times = {
+      waitedMs: durationMs(0),
+      waitMs: durationMs(0),
+      remainingMs: durationMs(0),
+      holdMs: durationMs(60_000),
+    };
     const settle = (): void =>
       this.#send({ kind: "settle", ticket, cost }, "unknown", ({ turn }) => {
         if (turn?.state === "settled") {

@@ -198,7 +198,6 @@ describe("an account", () => {
       claimedBy: "LHR",
       sources: 1,
       lent: 0,
-      reserved: 0,
       busy: false,
       blockedUntil: null,
       bannedUntil: null,

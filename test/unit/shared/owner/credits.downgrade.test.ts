@@ -1,5 +1,6 @@
 /** Credits and a lease that an isolate still holds from before a downgrade. */
 import { expect, it } from "vitest";
+import { createCall } from "../../support/lease-request-fixtures.ts";
 import { A, ago, at, B, TestOwner } from "../../support/test-owner.ts";
 
 it("does not report an unused lease above the new limit as remaining quota", () => {
@@ -7,7 +8,10 @@ it("does not report an unused lease above the new limit as remaining quota", () 
   owner.getReply({ source: A, spent: 11, credit: 11, recent: [ago(0, 11)], refill: true, leaseMax: 3 });
   const rule = { ...owner.rule, limit: 8 };
   const command = (action: Parameters<TestOwner["command"]>[0]) => {
-    const { reply } = owner.accounts.executeCommand({ rule, key: owner.account.key, action }, at(10));
+    const { reply } = owner.accounts.executeCommand(
+      { rule, key: owner.account.key, action, call: createCall(at(10)) },
+      at(10),
+    );
     return "result" in reply ? reply.result : undefined;
   };
   command({ kind: "adjust", type: "add-credits", amount: 21 });

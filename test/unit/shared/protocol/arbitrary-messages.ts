@@ -1,5 +1,6 @@
 /** fast-check generators for messages of every kind, with the full range of each field. */
 import fc from "fast-check";
+import { CALENDAR_UNITS } from "../../../../shared/calendar.ts";
 import type { Command, CommandAction, CommandReply } from "../../../../shared/protocol/commands.ts";
 import type {
   Announcement,
@@ -30,7 +31,7 @@ export const policy = fc.record(
     limit: positive,
     grid: fc.record({ lengthMs: positive.map(durationMs), offsetMs: fc.nat().map(durationMs) }),
     calendar: fc.record({
-      unit: fc.constantFrom("day" as const, "month" as const),
+      unit: fc.constantFrom(...CALENDAR_UNITS),
       timeZone: fc.constantFrom("UTC", "Europe/Berlin"),
     }),
     threshold: positive,
@@ -79,6 +80,7 @@ const notice = {
   fullMs: length,
   barredMs: length,
   askFirstMs: length,
+  quota: fc.record({ limit: count, capacity: count }),
   limit: positive,
 };
 
@@ -98,7 +100,7 @@ const granted = fc.record(
   },
   {
     requiredKeys: [
-      ...(["kind", "epoch", "version", "seq", "credit"] as const),
+      ...(["kind", "epoch", "version", "quota", "seq", "credit"] as const),
       ...(["creditMs", "retryMs", "remaining", "resetMs"] as const),
     ],
   },
@@ -140,10 +142,10 @@ const action: fc.Arbitrary<CommandAction> = fc.oneof(
   fc.constant({ kind: "override", limit: null } as const),
 );
 export const command = fc.record(
-  { rule: policy, key: hex(32), label: text, action },
-  { requiredKeys: ["rule", "key", "action"] },
+  { rule: policy, key: hex(32), label: text, action, call: fc.record({ id: hex(16), sentAt: time }) },
+  { requiredKeys: ["rule", "key", "action", "call"] },
 ) as fc.Arbitrary<Command>;
-const requiredStatusFields = {
+const result = fc.record({
   rule: text,
   key: text,
   epoch: count,
@@ -154,13 +156,12 @@ const requiredStatusFields = {
   claimed: fc.boolean(),
   claimedBy: text,
   sources: count,
+  lent: count,
+  busy: fc.boolean(),
   blockedUntil: fc.option(time),
+  bannedUntil: fc.option(time),
   override: fc.option(fc.record({ limit: positive, until: time })),
-};
-const result = fc.record(
-  { ...requiredStatusFields, lent: count, reserved: count, busy: fc.boolean() },
-  { requiredKeys: Object.keys(requiredStatusFields) as (keyof typeof requiredStatusFields)[] },
-);
+});
 export const commandReply: fc.Arbitrary<CommandReply> = fc.oneof(
   fc.record({ result }),
   fc.record({ error: fc.constantFrom("until-passed", "until-too-far", "limit-too-large") }),

@@ -24,10 +24,11 @@ import {
   encodeLeaseRequests,
   encodeReply,
 } from "../../../../shared/protocol/lease-codec.ts";
-import { LEASE_SCHEMA, SCHEMA } from "../../../../shared/protocol/schema.ts";
+import { LEASE_SCHEMA, SCHEMA, SCHEMA_MIN } from "../../../../shared/protocol/schema.ts";
 import { durationMs, epochMs } from "../../../../shared/time.ts";
 import { cases } from "../../../length.ts";
-import { buildLeaseRequest, NOW } from "../../support/lease-request-fixtures.ts";
+import { buildLeaseRequest, NOW, POLICY } from "../../support/lease-request-fixtures.ts";
+import { TestOwner } from "../../support/test-owner.ts";
 import {
   announcement,
   command,
@@ -87,11 +88,28 @@ describe("a message", () => {
     fc.assert(
       fc.property(command, commandReply, (command, reply) => {
         expect(decodeCommand(encodeCommand(command))).toEqual({ ok: true, schema: SCHEMA, value: command });
-        const read = { ok: true, schema: SCHEMA, value: reply };
+        const read = { ok: true, schema: "speaks" in reply ? SCHEMA_MIN : SCHEMA, value: reply };
         expect(decodeCommandReply(encodeCommandReply(reply))).toEqual(read);
       }),
       { numRuns: cases(1_000) },
     );
+  });
+
+  it("of version 0.10.0 is decoded with a `guarded` command, and with a calendar in `period`", () => {
+    const period = { unit: "week", timeZone: "UTC" };
+    const plain = { ...sample(command), rule: { ...POLICY, calendar: period } };
+    const guarded = { ...plain, rule: { ...POLICY, calendar: null, period } };
+    expect(decodeCommand(encode({ guarded }))).toEqual({ ok: true, schema: SCHEMA, value: plain });
+  });
+
+  it("may carry an announcement without `quota`, as hubs store and send them, but no such grant", () => {
+    const { quota: _, ...stored } = sample(announcement);
+    expect(decodeFeed(encodeFeed({ feed: "f", after: 0, upTo: 1, news: [stored] })).ok).toBe(true);
+
+    const { quota, ...grant } = new TestOwner().getReply({ want: [1] });
+    const decodeGrant = (fields: object) =>
+      decodeReply(pack([3, { answers: [fields] }]), [buildLeaseRequest()]);
+    expect([decodeGrant({ ...grant, quota }).ok, decodeGrant(grant)]).toEqual([true, malformed]);
   });
 
   it("that a hub has retained carries only the remaining durations", () => {

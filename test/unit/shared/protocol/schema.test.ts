@@ -1,4 +1,4 @@
-/** A message in an unknown schema is refused, in a format that every release can decode. */
+/** A message in an unknown schema is refused, in a format that a peer of any schema can decode. */
 import { Packr } from "msgpackr";
 import { describe, expect, it } from "vitest";
 import { decodeAnnouncements, decodeFeed } from "../../../../shared/protocol/announcements.ts";

@@ -352,7 +352,6 @@ function describeAccount(
     override: override && { limit: override.limit, until: toTime(override.until) },
     found,
     lent: 0,
-    reserved: 0,
     // These describe the protocol and the machine's load, and are meant for debugging.
     everywhereBy: operation.kind === "reset" || operation.kind === "unban" ? anyOfType("number") : undefined,
     key: anyOfType("string"),

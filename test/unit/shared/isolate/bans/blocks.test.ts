@@ -15,6 +15,8 @@ type Notice = Partial<
   Record<Exclude<keyof LimitStatus, "ordered" | "quota" | "penalty" | "topUp" | "credits">, number>
 >;
 
+const QUOTA = { limit: 10, capacity: 10 };
+
 /**
  * Returns a state that has applied the notices. Each has its arrival time and its lease request's time, in ms
  * after T0.
@@ -24,7 +26,12 @@ function createState(
 ): BlockState {
   const blocks = new BlockState(new LocalLimits(ruleWith()));
   for (const [notice, ms = 0, requestedMs = ms] of all) {
-    blocks.applyNotice({ epoch: 1, version: 1, ...notice } as LimitStatus, at(requestedMs), true, at(ms));
+    blocks.applyNotice(
+      { epoch: 1, version: 1, quota: QUOTA, ...notice } as LimitStatus,
+      at(requestedMs),
+      true,
+      at(ms),
+    );
   }
   return blocks;
 }
@@ -79,10 +86,10 @@ describe("an isolate's cached block state", () => {
   it("applies to a cost of 1, and to a larger cost only after the owner has rejected that cost", () => {
     const blocks = createState([{ fullMs: 5_000 }]);
     expect(blocks.getBlockedUntil(T0, 3)).toBe(NEVER);
-    blocks.rememberDenial({ cost: 3, retryAt: at(8_000), limits: blocks.limits });
+    blocks.rememberDenial({ cost: 3, retryAt: at(8_000), limits: blocks.limits }, { quota: QUOTA });
     expect([blocks.getBlockedUntil(T0, 1), blocks.getBlockedUntil(T0, 3)]).toEqual([at(5_000), at(8_000)]);
     // The client is no longer over its limit, so the cached rejection ends too.
-    blocks.applyNotice({ epoch: 1, version: 2 } as LimitStatus, T0, true, T0);
+    blocks.applyNotice({ epoch: 1, version: 2, quota: QUOTA }, T0, true, T0);
     expect(blocks.getBlockedUntil(T0, 3)).toBe(NEVER);
   });
 
@@ -90,7 +97,7 @@ describe("an isolate's cached block state", () => {
     const blocks = createState([{ fullMs: 5_000 }]);
     const costs = Array.from({ length: 3 * DENIALS_MAX }, (_, n) => 2 + n);
     for (const cost of costs) {
-      blocks.rememberDenial({ cost, retryAt: at(8_000), limits: blocks.limits });
+      blocks.rememberDenial({ cost, retryAt: at(8_000), limits: blocks.limits }, { quota: QUOTA });
     }
     expect(costs.filter((cost) => blocks.getBlockedUntil(T0, cost) !== NEVER)).toEqual(
       costs.slice(-DENIALS_MAX),

@@ -71,6 +71,7 @@ const grant = ({ request }: SentLeaseRequest, fields: Partial<GrantReply> = {}):
   seq: request.seq,
   epoch: 1,
   version: request.seq,
+  quota: { limit: request.rule.limit, capacity: request.rule.burst ?? request.rule.limit },
   retryMs: [],
   remaining: 5,
   resetMs: MINUTE,

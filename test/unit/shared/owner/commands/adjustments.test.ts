@@ -7,12 +7,13 @@ import {
   IDEMPOTENCY_TTL,
 } from "../../../../../shared/protocol/commands.ts";
 import type { LeaseRequest } from "../../../../../shared/protocol/messages.ts";
+import { getLeaseTtl } from "../../../../../shared/rules/bounds/lease-limits.ts";
 import { LIMIT_MAX } from "../../../../../shared/rules/parsing/rule-schema.ts";
 import { durationMs } from "../../../../../shared/time.ts";
 import { readRules } from "../../../../../simulation/tools/read-rules.ts";
 import { hashIdempotencyKey } from "../../../../../worker/operations/adjustments/idempotency-key.ts";
 import { isFull } from "../../../../length.ts";
-import { buildLeaseRequest } from "../../../support/lease-request-fixtures.ts";
+import { buildLeaseRequest, createCall } from "../../../support/lease-request-fixtures.ts";
 import { getOutcome, ManualWorld } from "../../../support/manual-world.ts";
 import { ago, at, B, MINUTE, T0, TestOwner } from "../../../support/test-owner.ts";
 
@@ -219,8 +220,9 @@ describe("a set count", () => {
       grid: { lengthMs: durationMs(DAY), offsetMs: durationMs(0) },
     });
     expect(owner.getReply({ want: [1], refill: true }).credit).toBeGreaterThan(1);
-    owner.command(setCount(990), MINUTE);
-    expect(owner.getReply({ source: B, want: [10] }, MINUTE).credit).toBe(10);
+    const expiredMs = getLeaseTtl(durationMs(DAY), durationMs(DAY), true) + MINUTE;
+    owner.command(setCount(990), expiredMs);
+    expect(owner.getReply({ source: B, want: [10] }, expiredMs).credit).toBe(10);
   });
 
   it("revokes all leases, so that no isolate spends beyond the new count", () => {
@@ -257,7 +259,8 @@ describe("quota warnings", () => {
     const list = (effects: ReturnType<typeof accounts.handleLeaseRequests>) =>
       effects === "stale" ? effects : effects.warnings.map(([, { used, limit }]) => `${used} of ${limit}`);
     return {
-      adjust: (action: Adjustment) => list(accounts.executeCommand({ rule, key, action }, at(0))),
+      adjust: (action: Adjustment) =>
+        list(accounts.executeCommand({ rule, key, action, call: createCall(at(0)) }, at(0))),
       spend: (fields: Partial<LeaseRequest>, ms = 1) =>
         list(
           accounts.handleLeaseRequests(
@@ -329,9 +332,11 @@ describe("an idempotency key", () => {
       codeLimit: null,
       action: topUp(5, "a"),
     };
-    owner.accounts.executeCommand(command, at(0));
+    owner.accounts.executeCommand({ ...command, call: createCall(at(0)) }, at(0));
     owner.getReply({ rule: { ...owner.rule, plan: "pro", limit: 100 }, codeLimit: null });
-    expect(owner.accounts.executeCommand(command, at(1)).reply).toMatchObject({ result: { limit: 105 } });
+    expect(owner.accounts.executeCommand({ ...command, call: createCall(at(1)) }, at(1)).reply).toMatchObject(
+      { result: { limit: 105 } },
+    );
   });
 
   it("lasts until the end of a period that is longer than its usual lifetime", () => {

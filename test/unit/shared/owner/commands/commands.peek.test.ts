@@ -4,6 +4,7 @@ import { applyCommand } from "../../../../../shared/owner/commands/commands.ts";
 import { durationMs } from "../../../../../shared/time.ts";
 import { formatTicket } from "../../../../../simulation/simulator/manual-owner.ts";
 import { readRules } from "../../../../../simulation/tools/read-rules.ts";
+import { createCall } from "../../../support/lease-request-fixtures.ts";
 import { ManualWorld } from "../../../support/manual-world.ts";
 import { MINUTE, TestOwner } from "../../../support/test-owner.ts";
 
@@ -15,6 +16,7 @@ function reserve(world: ManualWorld, cost: number): void {
     cost,
     waitedMs: zero,
     waitMs: zero,
+    remainingMs: zero,
     holdMs: durationMs(MINUTE),
   });
   world.deliverAll();
@@ -24,7 +26,7 @@ function reserve(world: ManualWorld, cost: number): void {
 function peekAndRequest(world: ManualWorld, cost: number): (number | null)[] {
   const account = world.account();
   const command = { rule: account.policy, key: account.key, action: { kind: "peek", cost } } as const;
-  const { reply } = applyCommand(account, command, world.now);
+  const { reply } = applyCommand(account, { ...command, call: createCall(world.now) }, world.now);
   if (!("result" in reply)) {
     throw new Error(reply.error);
   }
@@ -76,12 +78,12 @@ it.each([
 });
 
 it("a grant that its isolate may still release gives the same retry time as a final one", () => {
-  const [open, final] = [{ mayRelease: true } as const, {}].map((fields) => {
+  const [open, openInAnyRequest, final] = [{ wantOpen: [0] }, { mayRelease: true }, {}].map((fields) => {
     const owner = new TestOwner();
-    owner.getReply({ want: [9], once: true, ...fields });
+    owner.getReply({ want: [9], grants: [], ...fields });
     const { reply } = owner.command({ kind: "peek", cost: 2 }, 100);
     return "result" in reply ? reply.result.retryAt : undefined;
   });
   expect(final).toBeTypeOf("number");
-  expect(open).toBe(final);
+  expect([open, openInAnyRequest]).toEqual([final, final]);
 });

@@ -5,6 +5,7 @@ import { type KeyHasher, parseTag } from "../../../../../shared/keys/key.ts";
 import { durationMs } from "../../../../../shared/time.ts";
 import { readRules } from "../../../../../simulation/tools/read-rules.ts";
 import { cases } from "../../../../length.ts";
+import { createCall } from "../../../support/lease-request-fixtures.ts";
 import { getOutcome, isAdmitted, ManualWorld } from "../../../support/manual-world.ts";
 import { ago, at, MINUTE, TestOwner } from "../../../support/test-owner.ts";
 
@@ -55,7 +56,7 @@ describe("the owner", () => {
     expect(owner.getReply({ spent: 10, credit: 10, recent: [ago(0, 10)], want: [1] }).fullMs).toBe(MINUTE);
     const rule = { ...owner.rule, limit: 5 };
     const command = { rule, key: owner.account.key, action: { kind: "refund", cost: 2 } } as const;
-    const { announcements } = owner.accounts.executeCommand(command, at(0));
+    const { announcements } = owner.accounts.executeCommand({ ...command, call: createCall(at(0)) }, at(0));
     expect(announcements).toMatchObject([{ quota: { limit: 5 } }]);
   });
 
@@ -63,14 +64,17 @@ describe("the owner", () => {
     const owner = new TestOwner();
     const { rule, accounts } = owner;
     const needsSurvey = (cost: number): boolean =>
-      accounts.needsSurvey({ rule, key: owner.account.key, action: { kind: "refund", cost } }, at(0));
+      accounts.needsSurvey(
+        { rule, key: owner.account.key, action: { kind: "refund", cost }, call: createCall(at(0)) },
+        at(0),
+      );
     owner.getReply({ spent: 3, credit: 3, recent: [ago(0, 3)] });
     expect([3, 4].map(needsSurvey)).toEqual([false, true]);
   });
 
   it("refunds a client's first request in a long window, which the isolate never reports", () => {
     const owner = new TestOwner({ grid: { lengthMs: durationMs(60 * MINUTE), offsetMs: durationMs(0) } });
-    expect(owner.getReply({ want: [3], once: true })).toMatchObject({ credit: 3 });
+    expect(owner.getReply({ want: [3], grants: [] })).toMatchObject({ credit: 3 });
     expect(owner.result({ kind: "refund", cost: 3 }, 2_000)).toMatchObject({ count: 0, remaining: 10 });
     expect(owner.getReply({ source: "b.1", want: [10] }, 2_000)).toMatchObject({ credit: 10 });
   });
@@ -79,7 +83,7 @@ describe("the owner", () => {
     const second = { lengthMs: durationMs(1_000), offsetMs: durationMs(0) };
     const owner = new TestOwner({ algorithm: "token-bucket", limit: 100, grid: second });
     owner.getReply({ spent: 90, credit: 90, recent: [ago(0, 90)] });
-    expect(owner.getReply({ source: "b.1", want: [10], once: true })).toMatchObject({ credit: 10 });
+    expect(owner.getReply({ source: "b.1", want: [10], grants: [] })).toMatchObject({ credit: 10 });
     expect(owner.result({ kind: "refund", cost: 1 })).toMatchObject({ count: 99, remaining: 1 });
     expect(owner.restart().getReply({ source: "c.1", want: [50, 1] })).toMatchObject({ credit: 1 });
   });

@@ -1,7 +1,7 @@
 /** A set count that is the first message to bring a temporary rule change to the owner. */
 import { describe, expect, it } from "vitest";
 import type { CommandReply } from "../../../../../shared/protocol/commands.ts";
-import { buildLeaseRequest } from "../../../support/lease-request-fixtures.ts";
+import { buildLeaseRequest, createCall } from "../../../support/lease-request-fixtures.ts";
 import { at, MINUTE, T0, TestOwner } from "../../../support/test-owner.ts";
 
 /** Sets a count in a token bucket of 10 tokens, whose limit a temporary change replaces. */
@@ -10,7 +10,7 @@ function setCount(amount: number, changedLimit: number, keepsLimit: boolean): Co
   const change = { id: T0 * 1_000, until: at(MINUTE), limit: changedLimit };
   const action = { kind: "adjust", type: "set-count", amount } as const;
   const command = { rule, key: buildLeaseRequest().key, change, action, ...(keepsLimit && { keepsLimit }) };
-  return accounts.executeCommand(command, at(1_000)).reply;
+  return accounts.executeCommand({ ...command, call: createCall(at(1_000)) }, at(1_000)).reply;
 }
 
 describe.each([false, true])("a set count with a new temporary change (keepsLimit: %s)", (keepsLimit) => {

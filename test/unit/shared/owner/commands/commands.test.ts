@@ -16,7 +16,7 @@ import type { RulePolicy } from "../../../../../shared/protocol/policy.ts";
 import { AUTO_LEASE_FRACTION } from "../../../../../shared/rules/policy.ts";
 import { CLOCK_SKEW_MAX, durationMs, windowAt } from "../../../../../shared/time.ts";
 import { cases } from "../../../../length.ts";
-import { buildLeaseRequest } from "../../../support/lease-request-fixtures.ts";
+import { buildLeaseRequest, createCall } from "../../../support/lease-request-fixtures.ts";
 import { ruleWith } from "../../../support/manual-world.ts";
 import { A, ago, at, B, C, MINUTE, T0, TestOwner } from "../../../support/test-owner.ts";
 
@@ -32,7 +32,6 @@ const STATUS = {
   claimed: true,
   claimedBy: "LHR",
   lent: 0,
-  reserved: 0,
   busy: false,
   sources: 1,
   blockedUntil: null,
@@ -191,7 +190,7 @@ describe("block and unblock", () => {
     const owner = new TestOwner({ limit: 4 });
     const action = { kind: "block", until: at(90_000) } as const;
     const { reply, rows, alarmAt, announcements } = owner.accounts.executeCommand(
-      { rule: owner.rule, key: KEY, action },
+      { rule: owner.rule, key: KEY, action, call: createCall(T0) },
       T0,
     );
     const window = windowAt(owner.rule.grid, T0);
@@ -326,7 +325,10 @@ describe("override", () => {
     // The write shows that this instance of the owner has not been replaced.
     const onlyStored = { stored: true, announcement: undefined };
     expect(owner.command({ kind: "override", limit: null })).toMatchObject(onlyStored);
-    expect(structuredClone(owner.account)).toEqual(before);
+    expect(structuredClone(owner.account)).toEqual({
+      ...before,
+      executed: [[expect.any(String), T0, false]],
+    });
     const overridden = owner.command({ kind: "override", limit: 9, until: at(600_000) });
     expect(overridden.announcement).toMatchObject({ askFirstMs: 600_000 });
     const { reply, stored, announcement } = owner.command({ kind: "override", limit: null });
@@ -408,8 +410,10 @@ describe("a command", () => {
     owner.getReply({ want: [1] });
     const block = (label: string) => {
       const action = { kind: "block", until: at(5_000) } as const;
-      return owner.accounts.executeCommand({ rule: owner.rule, key: KEY, label, action }, T0).announcements[0]
-        ?.label;
+      return owner.accounts.executeCommand(
+        { rule: owner.rule, key: KEY, label, action, call: createCall(T0) },
+        T0,
+      ).announcements[0]?.label;
     };
     expect([block("ip=203.0.113.9"), block("another")]).toEqual(["ip=203.0.113.9", "ip=203.0.113.9"]);
     expect(owner.inspect().key).toBe("ip=203.0.113.9");
@@ -424,7 +428,10 @@ describe("a command", () => {
     expect(structuredClone(owner.account)).toEqual(before);
     const { accounts, rule } = new TestOwner({ limit: 4 });
     for (const action of [{ kind: "peek" }, { kind: "override", limit: null }] as const) {
-      const { reply, rows, alarmAt, announcements } = accounts.executeCommand({ rule, key: KEY, action }, T0);
+      const { reply, rows, alarmAt, announcements } = accounts.executeCommand(
+        { rule, key: KEY, action, call: createCall(T0) },
+        T0,
+      );
       expect(reply).toMatchObject({ result: { epoch: 0, count: 0, limit: 4, sources: 0, claimed: false } });
       expect([rows.size, alarmAt, announcements, accounts.size]).toEqual([0, undefined, [], 0]);
     }
@@ -527,7 +534,7 @@ describe("a command", () => {
     expect(owner.command(action)).toMatchObject({ reply: { error }, stored: false, announcement: undefined });
     expect(structuredClone(owner.account)).toEqual(before);
     const { accounts, rule } = new TestOwner({ limit: 4 });
-    expect(accounts.executeCommand({ rule, key: KEY, action }, T0)).toEqual({
+    expect(accounts.executeCommand({ rule, key: KEY, action, call: createCall(T0) }, T0)).toEqual({
       rows: new Map(),
       replies: [],
       grantedTickets: [],

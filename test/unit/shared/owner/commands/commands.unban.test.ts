@@ -7,6 +7,7 @@ import type { CommandAction } from "../../../../../shared/protocol/commands.ts";
 import { buildPolicy } from "../../../../../shared/rules/policy.ts";
 import { getWindowAlignment } from "../../../../../shared/rules/window-alignment.ts";
 import { durationMs, NEVER } from "../../../../../shared/time.ts";
+import { createCall } from "../../../support/lease-request-fixtures.ts";
 import { ManualWorld, ruleWith } from "../../../support/manual-world.ts";
 import { at, MINUTE, T0 } from "../../../support/test-owner.ts";
 
@@ -19,7 +20,8 @@ function createOwner() {
   const rule = buildPolicy(ruleWith(), getWindowAlignment(ruleWith(), 0, T0));
   return {
     accounts,
-    send: (action: CommandAction) => accounts.executeCommand({ rule, key: KEY, action }, T0),
+    send: (action: CommandAction) =>
+      accounts.executeCommand({ rule, key: KEY, action, call: createCall(T0) }, T0),
   };
 }
 
@@ -37,7 +39,15 @@ describe("at the owner", () => {
     send({ kind: "override", limit: 20, until: at(MINUTE) });
     send({ kind: "adjust", type: "top-up", amount: 5 });
     send({ kind: "adjust", type: "set-count", amount: 4 });
-    send({ kind: "acquire", ticket, cost: 3, waitedMs: zero, waitMs: zero, holdMs: durationMs(MINUTE) });
+    send({
+      kind: "acquire",
+      ticket,
+      cost: 3,
+      waitedMs: zero,
+      waitMs: zero,
+      remainingMs: zero,
+      holdMs: durationMs(MINUTE),
+    });
     send(BAN);
     const { reply, rows } = send(UNBAN);
     expect(reply).toMatchObject({

@@ -13,6 +13,7 @@ const acquire = (ticket: number, waitMs: number) =>
     cost: 10,
     waitedMs: durationMs(0),
     waitMs: durationMs(waitMs),
+    remainingMs: durationMs(waitMs),
     holdMs: durationMs(MINUTE),
   }) as const;
 

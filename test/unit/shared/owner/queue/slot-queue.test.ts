@@ -2,6 +2,7 @@
 import { describe, expect, it } from "vitest";
 import { Accounts } from "../../../../../shared/owner/accounts.ts";
 import { QUEUE_SLOTS_MAX } from "../../../../../shared/owner/queue/slot-queue.ts";
+import { SLOT_WAIT_MAX } from "../../../../../shared/protocol/commands.ts";
 import { buildPolicy } from "../../../../../shared/rules/policy.ts";
 import { getWindowAlignment } from "../../../../../shared/rules/window-alignment.ts";
 import { durationMs, epochMs, NEVER } from "../../../../../shared/time.ts";
@@ -9,7 +10,7 @@ import { formatTicket, ManualOwner } from "../../../../../simulation/simulator/m
 import { runQueueSlots } from "../../../../../simulation/simulator/queue-slots.ts";
 import { seededRandom } from "../../../../../simulation/tools/random.ts";
 import { cases } from "../../../../length.ts";
-import { buildLeaseRequest, NOW, POLICY } from "../../../support/lease-request-fixtures.ts";
+import { buildLeaseRequest, createCall, NOW, POLICY } from "../../../support/lease-request-fixtures.ts";
 import { createRules, isAdmitted, ManualWorld, ruleWith } from "../../../support/manual-world.ts";
 import { at, TestOwner } from "../../../support/test-owner.ts";
 
@@ -28,6 +29,7 @@ const acquire = (ticket: number, cost = 1, waitMs = 3_000) => ({
   cost,
   holdMs: HOLD,
   waitMs: durationMs(waitMs),
+  remainingMs: SLOT_WAIT_MAX,
   waitedMs: durationMs(0),
 });
 
@@ -245,7 +247,12 @@ it("a caller without waiting time still waits for revoked leases, and then gets 
   const action = { kind: "acquire", ticket: formatTicket(1), cost: 19, holdMs: HOLD } as const;
   const none = durationMs(0);
   const { reply, announcements } = accounts.executeCommand(
-    { rule, key: buildLeaseRequest().key, action: { ...action, waitMs: none, waitedMs: none } },
+    {
+      rule,
+      key: buildLeaseRequest().key,
+      action: { ...action, waitMs: none, waitedMs: none, remainingMs: none },
+      call: createCall(),
+    },
     NOW,
   );
   expect([reply, announcements]).toMatchObject([

@@ -1,5 +1,6 @@
 /** Requests with different limits at one owner: the cases that the simulator's limit worlds reach too rarely. */
 import { expect, it } from "vitest";
+import { SLOT_WAIT_MAX } from "../../../../../shared/protocol/commands.ts";
 import type { LeaseRequest } from "../../../../../shared/protocol/messages.ts";
 import { durationMs } from "../../../../../shared/time.ts";
 import { A, ago, at, B, MINUTE, TestOwner } from "../../../support/test-owner.ts";
@@ -49,7 +50,12 @@ it("lifts an automatic ban when a client moves to a plan that a change has raise
 it("does not turn a slot's cost into a debt if a lower limit applies when it is settled", () => {
   const owner = new TestOwner({ algorithm: "sliding-window" });
   const ticket = "0".repeat(16);
-  const times = { waitedMs: durationMs(0), waitMs: durationMs(0), holdMs: durationMs(5_000) };
+  const times = {
+    waitedMs: durationMs(0),
+    waitMs: durationMs(0),
+    remainingMs: durationMs(0),
+    holdMs: durationMs(5_000),
+  };
   owner.result({ kind: "acquire", ticket, cost: 6, ...times });
   owner.result({ kind: "override", limit: 1, until: at(1_000) });
   owner.result({ kind: "settle", ticket }, 10);
@@ -64,6 +70,7 @@ it("keeps a queued request waiting after a restart, even if another request brin
     cost: 1,
     waitedMs: durationMs(0),
     waitMs: durationMs(3_000),
+    remainingMs: SLOT_WAIT_MAX,
     holdMs: durationMs(5_000),
   } as const;
   owner.getReply(exceed(10));
