@@ -27,9 +27,6 @@ The default rules are those of this repository.
   --thresholds LIST  Print one table that compares these thresholds, such as 1,2,4 or auto. They replace each rule's
                      threshold, up to its limit. auto uses the rule's excess_max, or 0.05.
   --spreads LIST     With --thresholds, run each threshold with each of these spreads.
-  --virtual          Deprecated, because every run uses simulated time.
-  --speed N          Deprecated for the same reason, and ignored.
-  --cluster URL      Removed. Use --pops to simulate a cluster's POPs, or npm run loadtest to send real requests.
 `;
 
 /** The most values in `--thresholds` or `--spreads`. */
@@ -56,24 +53,14 @@ export interface ReplayOptions extends ReplayCliOptions {
 export function readOptions(args?: string[]): ReplayOptions {
   const text = { type: "string" } as const;
   const own = { spread: text, seed: text, pops: text, thresholds: text, spreads: text };
-  const spec = { ...OPTION_SPEC, ...own, speed: text, cluster: text, virtual: { type: "boolean" } } as const;
+  const spec = { ...OPTION_SPEC, ...own } as const;
   const { values, positionals } = parseOptions(
     spec,
     formatReplayHelp(USAGE, DESCRIPTION, EXTRA_HELP),
     LOGS_MAX,
     args,
   );
-  if (values.cluster !== undefined) {
-    fail(
-      "--cluster was removed. Use --pops to simulate a cluster's POPs, or npm run loadtest to send real requests",
-    );
-  }
   const common = toReplayOptions(values, positionals, USAGE);
-  for (const flag of ["virtual", "speed"] as const) {
-    if (values[flag] !== undefined) {
-      console.error(`--${flag} is no longer needed, because every run uses simulated time.`);
-    }
-  }
   const { thresholds, spreads, pops } = values;
   if (spreads !== undefined && thresholds === undefined) {
     fail("--spreads requires --thresholds. For a single run, use --spread");
