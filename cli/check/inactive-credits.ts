@@ -19,10 +19,6 @@ export async function findInactiveCredits(url: string): Promise<readonly ResetFi
   let cursor: string | null = null;
   do {
     const response = await sendToApi({ url }, buildListPath("credits", { inactive: true, cursor }));
-    // Releases up to 0.2.0 have no credits.
-    if (response.kind === "failed" && response.message.startsWith("status 404")) {
-      return [];
-    }
     if (response.kind === "failed") {
       return [{ kind, text: `it is unknown whether credits are inactive: ${response.message}` }];
     }

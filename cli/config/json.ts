@@ -23,8 +23,8 @@ import { formatLookalikeHint } from "./text.ts";
 const DEPTH_MAX = 100;
 
 /**
- * A top-level array is read as a list of rules. Exits with a one-line error if the text is invalid JSON, or
- * is neither an object nor an array.
+ * A top-level array is read as the field `rules`, so that the parser explains what to do with a list. Exits with a
+ * one-line error if the text is invalid JSON, or is neither an object nor an array.
  */
 export function readJson(
   file: string,
@@ -49,7 +49,7 @@ export function readJson(
   const isList = Array.isArray(value);
   const config = isList ? { rules: value } : value;
   if (root === undefined || !isTable(config)) {
-    return fail(`${file}: expected an object, such as { "rules": […] }`);
+    return fail(`${file}: expected an object, such as { "rules": { … } }`);
   }
   const [duplicate] = findDuplicateKeyNodes(root);
   if (duplicate !== undefined) {
@@ -59,7 +59,7 @@ export function readJson(
     );
   }
   const find = (path: ProblemPath): Position | undefined => {
-    const node = findClosestNode(root, isList ? path.slice(1) : path);
+    const node = isList ? root : findClosestNode(root, path);
     return node && toPosition(lines, node.offset);
   };
   return { config, places: { find } };

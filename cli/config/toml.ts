@@ -58,7 +58,7 @@ const getStartPosition = ({ loc }: AST.TOMLNode): Position => ({
   column: loc.start.column + 1,
 });
 
-/** Handles `[vars]` or `[[vars.RULES]]`. For an array of tables, `resolvedKey` includes the index. */
+/** Handles `[vars]` or `[[migrations]]`. For an array of tables, `resolvedKey` includes the index. */
 function recordTable(positions: PositionMap, table: AST.TOMLTable): void {
   positions.add(table.resolvedKey, getStartPosition(table));
   recordKey(positions, table.resolvedKey, table.key);

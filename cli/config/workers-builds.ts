@@ -23,13 +23,6 @@ const MAY_UPLOAD = "!['dev', 'types'].includes(process.env.WRANGLER_COMMAND) && 
 export const formatGuardCommand = (name: string): string =>
   `node -e "if (${MAY_UPLOAD}process.env.${BUILD_NAME_VARIABLE}?.startsWith('${name}') === false) throw '${formatRefusal(name)}'"`;
 
-/** Replaces the guard of 0.7.0, which stops every command. */
-export const updateGuardCommand = (command: string): string =>
-  command.replace(
-    `node -e "if (process.env.${BUILD_NAME_VARIABLE}`,
-    `node -e "if (${MAY_UPLOAD}process.env.${BUILD_NAME_VARIABLE}`,
-  );
-
 /** Returns the same guard for a configuration that is a program. */
 export const formatGuardStatement = (name: string): string =>
   `// In the application's build, this Worker must not be uploaded under the application's name.

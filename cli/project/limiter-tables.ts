@@ -28,7 +28,7 @@ export interface LimiterTables {
 
 export function listLimiterTables(code: CodeAnalysis, variable: unknown): LimiterTables {
   const limiters = listLimiters(code).filter(
-    (limiter) => limiter?.list ?? limiter?.unreadableNames?.length !== 0,
+    (limiter) => limiter?.table ?? limiter?.unreadableNames?.length !== 0,
   );
   const rules = extractRules(variable);
   const includesVariable =
@@ -50,7 +50,7 @@ export function listLimiterTables(code: CodeAnalysis, variable: unknown): Limite
     const entries = selectEntries(getCodeRules(limiter));
     return {
       limiter,
-      code: limiter?.list?.source,
+      code: limiter?.table,
       entries,
       ...mergeRuleTables(getCodeRules(limiter), entries),
     };
@@ -65,11 +65,11 @@ export function listLimiterTables(code: CodeAnalysis, variable: unknown): Limite
 
 /** Returns the constant rules in the code of a limiter of `createLimiter`. */
 export const getCodeRules = (limiter: SourceLimiter | undefined): RuleTable =>
-  (limiter?.list?.source.config.rules ?? {}) as RuleTable;
+  (limiter?.table?.config.rules ?? {}) as RuleTable;
 
-function listLimiters({ sourceRules, ownRules }: CodeAnalysis): readonly (SourceLimiter | undefined)[] {
+function listLimiters({ sourceRules }: CodeAnalysis): readonly (SourceLimiter | undefined)[] {
   const limiters = sourceRules?.limiters?.filter(({ creator }) => creator === "createLimiter");
-  return limiters ?? (ownRules === undefined ? [] : [undefined]);
+  return limiters ?? (sourceRules?.unreadable.length ? [undefined] : []);
 }
 
 const isPartialRule = (entry: unknown): boolean =>

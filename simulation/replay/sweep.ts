@@ -8,7 +8,8 @@ import type { ReplaySetup } from "../../cli/traffic/replay/rules.ts";
 import { type LiveRules, runReplay } from "../../cli/traffic/replay/run.ts";
 import { getAutoThresholdAndGrace, getDefaultGrace } from "../../shared/rules/bounds/threshold.ts";
 import { EXCESS_DEFAULT } from "../../shared/rules/parsing/rule-schema.ts";
-import type { Rule } from "../../shared/rules/rule.ts";
+import { getDefinition } from "../../shared/rules/parsing/rule-table.ts";
+import { getConfiguredName, type Rule } from "../../shared/rules/rule.ts";
 import { chargeAll } from "./charges.ts";
 import {
   type DesignResult,
@@ -125,13 +126,11 @@ export async function runSweep(
 }
 
 /** Returns the rule with another threshold. It keeps its version, which determines where each key's windows start. */
-function withThreshold({ tables }: ReplaySetup, rule: Rule, threshold: SweptThreshold): Rule {
+function withThreshold({ table }: ReplaySetup, rule: Rule, threshold: SweptThreshold): Rule {
   const { excessMax = EXCESS_DEFAULT, ...fixed } = rule;
   const { algorithm, limit } = rule;
   // A candidate's grace is configured in its parent rule.
-  const isAutomatic = tables.some(
-    ({ name, grace = "auto" }) => grace === "auto" && [name, `${name}.candidate`].includes(rule.name),
-  );
+  const isAutomatic = (getDefinition(table, getConfiguredName(rule))?.grace ?? "auto") === "auto";
   const grace = isAutomatic ? "auto" : rule.grace;
   if (threshold === "auto") {
     return {

@@ -11,7 +11,7 @@ import { findGeneratedConfig, findIgnoredConfigs, isCfConfig } from "../../confi
 import { findDeployDoubts } from "../../project/deployed-config.ts";
 import type { WarningCode } from "../../project/warning-codes.ts";
 import { tryReadConfigFile } from "../../project/workers.ts";
-import type { CodeAnalysis } from "../../source/analysis.ts";
+import { type CodeAnalysis, findBundledRules } from "../../source/analysis.ts";
 import type { CheckReport } from "../check.ts";
 
 type WarningsAndNotes = Pick<CheckReport, "warnings" | "notes">;
@@ -35,7 +35,7 @@ export function checkOtherConfigs(file: string, code?: CodeAnalysis, client?: st
   const hasUppercaseExtension = /\.(toml|jsonc?)$/i.test(file) && !/\.(toml|jsonc?)$/.test(file);
   const built = client !== undefined || isCfConfig(file) ? undefined : findGeneratedConfig(dirname(file));
   const doubts = findDeployDoubts(client ?? file);
-  const hasRulesInCode = code !== undefined && (code.files.length > 0 || code.ownRules !== undefined);
+  const hasRulesInCode = code !== undefined && findBundledRules(code) !== undefined;
   const siblings = listSiblingConfigs(file).filter((other) => !hasLimiter(other, hasRulesInCode));
   const isDeployable = (other: string): boolean =>
     !NOT_DEPLOYED.test(basename(other)) && hasSameMain(file, other);

@@ -18,7 +18,6 @@ type RuleTuning = Pick<
   | "excessMax"
   | "lease"
   | "grace"
-  | "strict"
   | "spread"
   | "algorithm"
   | "warnAt"
@@ -30,7 +29,6 @@ export const explainRuleOptions = (rule: RuleTuning): readonly string[] => [
   ...explainAutoThreshold(rule),
   ...explainGrace(rule),
   ...explainLease(rule),
-  ...explainStrict(rule),
   ...explainSpread(rule),
   ...explainWarnAt(rule),
   ...explainWaiting(rule),
@@ -71,13 +69,6 @@ function explainLease({ lease: fraction, limit, window, burst }: RuleTuning): re
   return [
     `lease = ${fraction}: adds no overshoot; if a client sends often enough to one isolate, the owner grants that isolate ${amount} in advance, and revokes it when others need it. Slower clients wait for the owner once they have no local allowance`,
   ];
-}
-
-function explainStrict({ strict: isolates }: RuleTuning): readonly string[] {
-  if (isolates === 0) {
-    return [];
-  }
-  return [`strict = ${isolates}: means exact = true, for any number of isolates; write that instead`];
 }
 
 function explainSpread(rule: RuleTuning): readonly string[] {

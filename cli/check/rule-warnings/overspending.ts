@@ -3,7 +3,6 @@
 import { getLocalAllowance } from "../../../shared/rules/bounds/bound.ts";
 import { isTable } from "../../../shared/rules/parsing/rule-schema.ts";
 import type { RawRule } from "../../../shared/rules/parsing/rule-table.ts";
-import { hasDefaultAccuracy } from "../../../shared/rules/parsing/rule-table.ts";
 import { isEnforced, type Rule } from "../../../shared/rules/rule.ts";
 import type { Finding } from "./finding.ts";
 
@@ -24,10 +23,6 @@ export function findOverspendingWarnings(rule: Rule, raw: unknown, choosesCosts 
 function findInexactQuota(rule: Rule, raw: RawRule): readonly Finding[] {
   const allowance = getLocalAllowance(rule);
   if (rule.window < LONG_WINDOW_MS || allowance === 0 || raw.exact === false) {
-    return [];
-  }
-  // Only the deprecated list form leaves such a quota inexact, and editing it there could reset its counters.
-  if (rule.calendar !== undefined && hasDefaultAccuracy(raw)) {
     return [];
   }
   const text = `each new isolate may allow ${allowance} beyond this quota, and a client reaches many isolates in such a long window. Set exact = true, without a threshold, or accept the extra requests with exact = false`;

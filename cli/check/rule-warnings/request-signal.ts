@@ -15,7 +15,7 @@ const hasSignal = ({ compatibilityDate: date, compatibilityFlags: flags }: Scope
   (typeof date === "string" && date >= DEFAULT_SINCE && !flags.includes("disable_request_signal"));
 
 /**
- * The paths of the warnings are relative to the list of rules.
+ * The paths of the warnings start with the rule's index.
  * @param scope `undefined` for a standalone rules file
  * @param file the configuration of `scope`, if it is not the one that has the rules
  */

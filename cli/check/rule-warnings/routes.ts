@@ -41,7 +41,7 @@ function mayShareHosts(routeHost: string, ruleHost: string): boolean {
   );
 }
 
-/** The paths of the warnings are relative to the list of rules. */
+/** The paths of the warnings start with the rule's index. */
 export function findRouteWarnings(
   rules: readonly RuleWithPlans[],
   scope: Scope | undefined,

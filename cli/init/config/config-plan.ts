@@ -12,7 +12,7 @@ import { buildDemoRule, chooseDemoPath, findDemoPath, toShadowRule } from "./sta
 const OWNER_BINDING = { name: "KEY_OWNER", class_name: "KeyOwner" } as const;
 
 export interface ProjectContext {
-  /** Whether the Worker's code defines rules. Those take precedence over the rules in the configuration. */
+  /** Whether the Worker's code defines rules. No rule is then added to the configuration. */
   readonly hasRules?: boolean;
   /** By default, those of the latest Wrangler. */
   readonly features?: WranglerFeatures;
@@ -121,7 +121,7 @@ function planRules(
     // Copied rules get the ids of their originals.
     const ids = scope.vars.RULE_IDS === undefined ? existing?.RULE_IDS : undefined;
     return [
-      ...(Array.isArray(base) ? [{ at, value: base }] : planEntries(at, base)),
+      ...planEntries(at, base),
       ...planAdditions(at, base, rules),
       ...(ids === undefined ? [] : [{ at: [...toKeyPath(scope.at), "vars", "RULE_IDS"], value: ids }]),
       ...planDemoRouting(scope, findDemoPath(base)),
@@ -129,16 +129,13 @@ function planRules(
   });
 }
 
-/** Adds the missing rules in the form of the existing ones. */
 function planAdditions(
   at: readonly string[],
   existing: unknown,
   rules: readonly RawRule[],
 ): readonly ConfigChange[] {
   const missing = isEditable(existing) ? findMissingRules(existing, rules) : [];
-  return Array.isArray(existing)
-    ? missing.map((value) => ({ at, value, isItem: true }))
-    : planEntries(at, toRulesByName(missing));
+  return planEntries(at, toRulesByName(missing));
 }
 
 /** One change for each rule gives it its own header in TOML. */
@@ -148,10 +145,8 @@ const planEntries = (at: readonly string[], table: object): readonly ConfigChang
 /** An environment that had no rules must not start rejecting requests. */
 function copyRules(rules: unknown): object {
   const copy = (rule: unknown): unknown =>
-    isTable(rule) && findDemoPath([rule]) === undefined ? toShadowRule(rule) : rule;
-  return Array.isArray(rules)
-    ? rules.map(copy)
-    : Object.fromEntries(Object.entries(Object(rules)).map(([name, rule]) => [name, copy(rule)]));
+    isTable(rule) && findDemoPath({ rule }) === undefined ? toShadowRule(rule) : rule;
+  return Object.fromEntries(Object.entries(Object(rules)).map(([name, rule]) => [name, copy(rule)]));
 }
 
 /** `init` routes only Onecount's own paths to the Worker. All others stay with the static assets. */

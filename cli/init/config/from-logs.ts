@@ -1,7 +1,7 @@
 /** `onecount init LOG`: proposes rules from access logs. */
 
 import type { RawRule } from "../../../shared/rules/parsing/rule-table.ts";
-import { getRuleLists } from "../../check/check.ts";
+import { readRuleSets } from "../../check/rule-sets.ts";
 import { readConfigFile } from "../../config/config-file.ts";
 import { isFile } from "../../config/manifest.ts";
 import { readScopes } from "../../config/worker-config.ts";
@@ -23,8 +23,8 @@ export async function proposeRules(
   file: string | undefined,
 ): Promise<readonly RawRule[]> {
   const source = file !== undefined && isFile(file) ? readConfigFile(file) : undefined;
-  const [list] = source === undefined ? [] : getRuleLists(source, { code: analyzeCode(source) });
-  const target = source === undefined ? DEFAULT_DESTINATION : findRulesDestination(source, list);
+  const [ruleSet] = source === undefined ? [] : readRuleSets(source, { code: analyzeCode(source) }).parts;
+  const target = source === undefined ? DEFAULT_DESTINATION : findRulesDestination(source, ruleSet);
   const vars = source && readScopes(source.config)[0]?.vars;
   const proposal = await proposeFromLogs(logs, { ...fieldOptions, proxies: getTrustedProxies(vars) }, target);
   const rules = proposal.rules.map(({ rule }) => rule);

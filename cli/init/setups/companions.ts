@@ -13,7 +13,7 @@ import { type FileChange, readTextIfExists } from "../../config/edit/files.ts";
 import { isFile } from "../../config/manifest.ts";
 import { listEntries, OBJECTS_FOLDER, PROXY_FOLDER } from "../../config/project-files.ts";
 import { type Config, readScopes, type Scope } from "../../config/worker-config.ts";
-import { formatGuardCommand, isWorkerName, updateGuardCommand } from "../../config/workers-builds.ts";
+import { formatGuardCommand, isWorkerName } from "../../config/workers-builds.ts";
 import type { WranglerFeatures } from "../../config/wrangler-version.ts";
 import { LEAN_ENTRY, renderEntry } from "../code/new-entry.ts";
 import { planConfigFile } from "../config/config-file.ts";
@@ -183,14 +183,14 @@ function planCompanion(
   };
 }
 
-/** Makes the application's build refuse a second Worker, also one that an earlier release has created. */
+/** Makes the application's build refuse a second Worker, also one that already exists. */
 export function planBuildGuard(site: ConfigFile, companion: ConfigFile): readonly ConfigChange[] {
+  if (!isUnguarded(site, companion)) {
+    return [];
+  }
+
   const { name, main, build } = companion.config;
   const [guard, { command }] = [formatGuardCommand(String(name)), Object(build)];
-  if (!isUnguarded(site, companion)) {
-    const value = typeof command === "string" ? updateGuardCommand(command) : command;
-    return value === command ? [] : [{ at: ["build", "command"], value }];
-  }
   if (command !== undefined) {
     return [{ at: ["build", "command"], value: `${guard} && ${command}` }];
   }

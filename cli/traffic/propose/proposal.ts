@@ -23,7 +23,7 @@ export interface ProposedRule {
   readonly outlierCount: number;
   /** Reasons why the log is insufficient evidence. If there are any, the rule is proposed in shadow mode. */
   readonly doubts: readonly string[];
-  /** The rule with its name, as an item of the list form. `Proposal.text` has the form for the project. */
+  /** The fields of the rule as in `Proposal.text`, and its `name`. */
   readonly rule: RawRule;
 }
 

@@ -178,7 +178,7 @@ describe("an environment's own main module", () => {
       "src/index.js": protect({ top: RULE }),
       "production.js": protect({ own: RULE }),
     });
-    expect(findRules(undefined, "production").tables).toMatchObject([{ name: "own" }]);
+    expect(findRules(undefined, "production").table).toEqual({ own: expect.any(Object) });
   });
 });
 

@@ -75,10 +75,10 @@ test.each([
     "Set threshold to 5, or replace it with exact = true",
   ],
   [{ limit: 15, threshold: 5 }, "threshold-high login threshold", "Set threshold to 3 or less"],
-  [{ limit: 7 }, "threshold-high login threshold", "Set exact = true"],
-  [{ limit: 3 }, "threshold-at-limit login threshold", "Set exact = true"],
+  [{ limit: 7, exact: false }, "threshold-high login threshold", "Set exact = true"],
+  [{ limit: 3, exact: false }, "threshold-at-limit login threshold", "Set exact = true"],
   [
-    { limit: 100, limits: { by: "country", DE: 10, FR: 50 } },
+    { limit: 100, limits: { by: "country", DE: 10, FR: 50 }, exact: false },
     "threshold-high login threshold",
     'the limit 10 of plan "DE", so 4 isolates may allow 12 requests',
   ],

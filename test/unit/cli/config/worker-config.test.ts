@@ -8,7 +8,7 @@ describe("scopes", () => {
     compatibility_date: "2025-01-01",
     assets: { directory: "public", run_worker_first: ["/api/*"] },
     exports: { KeyOwner: { type: "durable-object", storage: "sqlite" } },
-    vars: { RULES: [] },
+    vars: { RULES: {} },
     durable_objects: { bindings: [binding] },
     routes: [{ pattern: "example.com", custom_domain: true }],
     previews: { vars: { A: "1" } },
@@ -28,7 +28,7 @@ describe("scopes", () => {
   it("inherit classes, assets and routes, but neither variables nor bindings", () => {
     const [top, previews, staging] = readScopes(config);
     expect(top).toMatchObject({
-      vars: { RULES: [] },
+      vars: { RULES: {} },
       objects: [{ name: "KEY_OWNER", scriptName: undefined }],
     });
     for (const other of [previews, staging]) {

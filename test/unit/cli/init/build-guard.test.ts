@@ -32,11 +32,10 @@ it.each([
   expect(spawnSync(readLimiter().build.command, { shell: true, env }).status).toBe(status);
 });
 
-it("init replaces the guard of 0.7.0, and keeps the user's own command", async () => {
+it("init adds a missing guard, and keeps the user's own command", async () => {
   await init("--service");
   const config = readLimiter();
-  const command = `node -e "if (process.env.WRANGLER_CI_OVERRIDE_NAME?.startsWith('shop-limiter') === false) throw 'Only a build of shop-limiter may upload this Worker. See Workers Builds in docs/operations/deployments.md of Onecount.'" && make`;
-  write({ "limiter/wrangler.json": { ...config, build: { command } } });
+  write({ "limiter/wrangler.json": { ...config, build: { command: "make" } } });
   await init();
   expect(readLimiter().build.command).toBe(`${config.build.command} && make`);
 });

@@ -117,7 +117,7 @@ describe("a handler that a package creates", () => {
   });
 
   it("is refused if the package may already apply the project's rules", async () => {
-    const vars = { RULES: [{ name: "all", limit: 100, window: "1m" }] };
+    const vars = { RULES: { all: { match: { path: "/**" }, limit: 100, window: "1m" } } };
     write({ "wrangler.json": { ...SHOP, vars }, "src/index.ts": MCP });
     expect(await init()).toMatchObject({ status: 1, stderr: expect.stringContaining("cannot tell whether") });
   });

@@ -138,7 +138,7 @@ const projects = fc.record({
     vars: optional<object>(
       { STAGE: "live" },
       { HEADERS: "mine" },
-      { RULES: '[{"name":"a","limit":50,"window":"1m"}]' },
+      { RULES: '{"a":{"match":{"path":"/**"},"limit":50,"window":"1m"}}' },
     ),
     migrations: optional<object>(
       [],

@@ -113,7 +113,7 @@ describe("the saved file", () => {
     "  KEY_SECRET = VALUE",
     "export KEY_SECRET='VALUE' # it's shared",
     "\ufeffKEY_SECRET=VALUE\r\n# KEY_SECRET=old\r\nKEY_SECRET_PREVIOUS=old\r\nOLD_KEY_SECRET=old",
-    // Version 0.8.0 appended its value like this, also after a line that it could not read.
+    // Version 0.8.0 stored its value in the file like this, also after a line that it could not read.
     "KEY_SECRET=VALUE\nADMIN_TOKEN=other\n",
     "export KEY_SECRET=unread\nKEY_SECRET=VALUE\n",
     "KEY_SECRET: 'unread\nKEY_SECRET=\nKEY_SECRET=VALUE\n",

@@ -15,7 +15,8 @@ import { parseTestRule } from "../../../shared/rules/rule-fixtures.ts";
 
 const START = 1_000_000_000_000;
 
-const parseExactRule = (fields: object): Rule => parseTestRule({ threshold: 1, ...fields });
+const parseExactRule = (fields: object): Rule =>
+  parseTestRule({ match: { path: "/**" }, threshold: 1, ...fields });
 
 const isRedundant = (rule: Record<string, unknown>, other: Record<string, unknown>): boolean =>
   isMadeRedundantBy(parseExactRule(rule), parseExactRule(other));

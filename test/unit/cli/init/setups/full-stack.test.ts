@@ -266,7 +266,7 @@ it("check names the site's entry for a missing plug-in", async () => {
   expect((stdout + stderr).replace(/\s+/g, " ")).toContain('Import { api } from "onecount/site"');
 });
 
-it("init leaves a project of 0.8.0 as it is, and can add the dashboard to it", async () => {
+it("init leaves a project that imports onecount/core as it is, and can add the dashboard to it", async () => {
   createSite(SVELTEKIT);
   await init();
   write({

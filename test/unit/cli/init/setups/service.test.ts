@@ -143,7 +143,7 @@ it.each(["--proxy", "--separate-objects"])("refuses --service with and after %s"
   expect((await init("--service")).stderr).toContain("already has a limiter");
 });
 
-it("adds only the guard for Workers Builds to a project of 0.6.0, and points it to the client", async () => {
+it("adds only the guard for Workers Builds to a limiter without serveLimiter, and points it to the client", async () => {
   writeWorker(bind("shop-limiter"));
   writeCall("demo");
   write({

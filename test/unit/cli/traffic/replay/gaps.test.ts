@@ -7,7 +7,8 @@ import { parseTestRules } from "../../../shared/rules/rule-fixtures.ts";
 const NOTHING: AvailableFields = { host: false, status: false, country: false, hasHeader: () => false };
 const ALL: AvailableFields = { host: true, status: true, country: true, hasHeader: () => true };
 
-const parseRule = (table: object): readonly Rule[] => parseTestRules({ name: "r", limit: 5, ...table });
+const parseRule = (table: object): readonly Rule[] =>
+  parseTestRules({ name: "r", match: { path: "/**" }, limit: 5, ...table });
 
 describe("a rule that needs a field that the log lacks", () => {
   it.each([
@@ -48,7 +49,7 @@ describe("a rule that needs a field that the log lacks", () => {
     const fields = { ...NOTHING, hasHeader: (name: string) => name === "x-b" };
     expect(adaptRuleToLog(rule as Rule, fields).rule?.match).toEqual({
       paths: ["/a"],
-      methods: ["GET"],
+      methods: ["GET", "HEAD"],
       headers: { "x-b": ["2"] },
     });
   });

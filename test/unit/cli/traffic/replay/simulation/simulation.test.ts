@@ -118,8 +118,15 @@ describe("the replay's simulation", () => {
         fc.nat(10),
         (sent, kind, limit, low) => {
           const rules = readRules([
-            { name: "login", match: { path: "/login" }, limit: 1 + low, window: "10s", algorithm: kind },
-            { name: "site", limit, window: "1m", algorithm: kind },
+            {
+              name: "login",
+              match: { path: "/login" },
+              limit: 1 + low,
+              window: "10s",
+              algorithm: kind,
+              exact: false,
+            },
+            { name: "site", match: { path: "/**" }, limit, window: "1m", algorithm: kind, exact: false },
           ]);
           const decided = decide(rules, sent);
           expect(decided).toHaveLength(sent.length);
@@ -134,7 +141,14 @@ describe("the replay's simulation", () => {
 
   it("charges only the logged responses that match `count`", () => {
     const rules = readRules([
-      { name: "login", match: { path: "/login" }, limit: 3, window: "1m", count: { status: 401 } },
+      {
+        name: "login",
+        match: { path: "/login" },
+        limit: 3,
+        window: "1m",
+        count: { status: 401 },
+        exact: false,
+      },
     ]);
     const statuses = [200, 401, 200, 401, 200, 401, 200, 401];
     const sent = statuses.map((status, at) => ({
@@ -148,7 +162,9 @@ describe("the replay's simulation", () => {
   });
 
   it("shares a client's counter between isolates, with at most their local allowances as overshoot", () => {
-    const rules = readRules([{ name: "site", limit: 20, window: "1h", threshold: 4, grace: 0 }]);
+    const rules = readRules([
+      { name: "site", match: { path: "/**" }, limit: 20, window: "1h", threshold: 4, grace: 0 },
+    ]);
     const sent = Array.from({ length: 80 }, (_, at) => ({
       at: at * 1_000,
       client: "203.0.113.1",
@@ -161,7 +177,7 @@ describe("the replay's simulation", () => {
   });
 
   it("deletes the counters of clients whose usage has expired", () => {
-    const rules = readRules([{ name: "site", limit: 1, window: "1s" }]);
+    const rules = readRules([{ name: "site", match: { path: "/**" }, limit: 1, window: "1s" }]);
     const simulation = new ReplaySimulation({
       rules,
       secret: SECRET,
