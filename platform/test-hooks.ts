@@ -16,8 +16,8 @@ export interface TestHooks {
   readonly isInTest: boolean;
   /** Takes the place of the logs of isolates and owners. */
   readonly log: Pick<EventLog, "formatLine"> & {
-    /** Called with the key of a request whose IP address may be missing. An older copy of the package lacks it. */
-    checkKey?(key: string, request: RequestAttributes): void;
+    /** Called with the key of a request whose IP address may be missing. */
+    checkKey(key: string, request: RequestAttributes): void;
   };
   /** Set in a Node test. Returns a stand-in for the service binding of `connectLimiter`. */
   getService?: () => Promise<object>;
@@ -25,8 +25,8 @@ export interface TestHooks {
   stopTimer(timer: unknown): void;
   /** Registers a function that discards state when the limiters are next reset. */
   onReset(discard: () => void): void;
-  /** Calls those functions, and keeps the Durable Objects. An older copy of the package lacks it. */
-  discardLimiters?(): void;
+  /** Calls those functions, and keeps the Durable Objects. */
+  discardLimiters(): void;
   /** Called when a lease request has failed, so that it can be repeated as soon as a simulated outage ends. */
   onLeaseFailure(client: Client, flusher: ClientFlusher): void;
   /**

@@ -31,7 +31,7 @@ function replaceInNode(options: LimiterOptions): object {
   ownOptions = serialize(options);
   const isEdited = earlierOptions !== undefined && earlierOptions !== ownOptions;
   if (isEdited && hooks?.isInTest === false) {
-    hooks.discardLimiters?.();
+    hooks.discardLimiters();
   }
   return limiter;
 }

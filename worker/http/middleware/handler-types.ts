@@ -1,10 +1,10 @@
 /** The types of the handlers that a limiter can wrap, and of the result. */
 
-export type AppHandler<Env, Message> = ExportedHandler<Env, Message>;
+type AppHandler<Env, Message> = ExportedHandler<Env, Message>;
 export type Fetch<Env> = ExportedHandlerFetchHandler<Env>;
 
 /** A handler whose other members do not have the platform's exact types, such as `scheduled(event: ScheduledEvent)`. */
-export type LooseHandler<Env> = { fetch: Fetch<Env> };
+type LooseHandler<Env> = { fetch: Fetch<Env> };
 
 /** `NoInfer`, also for TypeScript before 5.4. Without it, an expected result type leaves inline handlers untyped. */
 export type NotInferred<T> = [T][T extends unknown ? 0 : never];
@@ -24,7 +24,7 @@ type ChainingMethod<Router> = {
 }[keyof Router];
 
 /** The members of a handler with the types that it declares. itty-router creates its methods on access, so it loses them. */
-export type Preserved<Handler> = unknown extends Handler
+type Preserved<Handler> = unknown extends Handler
   ? unknown
   : [Handler] extends [never]
     ? unknown

@@ -1,6 +1,6 @@
 import type { RequestHandler, ResponseHandler } from "itty-router";
 
-export type Stages = { before: RequestHandler[]; finally: ResponseHandler[] };
+type Stages = { before: RequestHandler[]; finally: ResponseHandler[] };
 
 /** Use it as a route's handler, or spread it into a router's options. */
 export type IttyMiddleware = RequestHandler & Stages;
