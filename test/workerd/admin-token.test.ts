@@ -145,7 +145,7 @@ describe("with the token", () => {
   });
 
   it("calls to /v1/limit connect the isolate to its hub, so that it receives bans", async () => {
-    const worker = await freshWorker({ RULES: { test: createRule() }, ADMIN_TOKEN: TOKEN });
+    const worker = await freshWorker({ RULES: { test: createRule({ threshold: 3 }) }, ADMIN_TOKEN: TOKEN });
     const body = JSON.stringify({ rule: "test", key: "a" });
     for (let call = 0; call < 2; call += 1) {
       await (

@@ -1,7 +1,8 @@
 /** A configuration error is logged, and disables as little protection as possible. */
-import { withExports } from "cloudflare:workers";
+import { env, withExports } from "cloudflare:workers";
 import { beforeEach, describe, expect, it, vi } from "vitest";
-import { createLimiter } from "../../presets/library.ts";
+import { createLimiter, type RuleDefinitions } from "../../presets/library.ts";
+import { getStatuses } from "./black-box.ts";
 import { freshApp, getFetch } from "./fresh-app.ts";
 import { createRule, freshWorker } from "./fresh-worker.ts";
 
@@ -63,6 +64,42 @@ describe("a limiter", () => {
     expect(
       await sendTwo({ ...closed, RULES: { test: { ...ONE, threshold: 1, grace: 9 } }, HEADERS: "x" }),
     ).toEqual(limited);
+  });
+});
+
+describe.each<[string, unknown, RegExp]>([
+  ["a list", [{ name: "test", ...ONE }], /^RULES: .*got a list.*"onecount convert"/],
+  ["a list as JSON text", JSON.stringify([{ name: "test", ...ONE }]), /^RULES: .*got a list/],
+  ["a rule with strict", { test: { ...ONE, strict: true } }, /^rule "test", strict: .*exact = true/],
+  [
+    "strict beside a valid rule",
+    { test: { ...ONE, strict: 4 }, valid: createRule({ limit: 7 }) },
+    /^rule "test", strict: /,
+  ],
+])("a limiter that a handler creates, with %s in RULES", (_what, RULES, problem) => {
+  it.each<[string, RuleDefinitions, object]>([
+    ["no rules in code", {}, {}],
+    ["a rule in code", { code: ONE }, {}],
+    ["a rule of the same name in code", { test: ONE }, {}],
+    ["FAIL_CLOSED_ON_BAD_CONFIG = false", {}, { FAIL_CLOSED_ON_BAD_CONFIG: "false" }],
+  ])("and %s, responds with 503 and logs the problem once", async (_case, rules, variables) => {
+    const handler = vi.fn(hello);
+    const app = freshApp(
+      (...args) => getFetch(createLimiter({ rules }).protect({ fetch: handler }))(...args),
+      {
+        RULES,
+        ...variables,
+      },
+    );
+
+    expect(await getStatuses(app, 3)).toEqual([503, 503, 503]);
+    expect(handler).not.toHaveBeenCalled();
+    expect(lines).toEqual([{ problems: [expect.stringMatching(problem)], leftOut: undefined }]);
+  });
+
+  it("throws from a call", async () => {
+    const limiter = createLimiter({ rules: { code: ONE }, env: { ...env, RULES } });
+    await expect(limiter.limit("code", "ann")).rejects.toMatchObject({ code: "invalid-config" });
   });
 });
 

@@ -51,7 +51,7 @@ export async function connect<Message>(
   path: string,
   read: (data: string | Uint8Array) => Message,
 ) {
-  const { headers, webSocket: socket } = await hub.fetch(`https://hub${path}`, {
+  const { webSocket: socket } = await hub.fetch(`https://hub${path}`, {
     headers: { Upgrade: "websocket" },
   });
   if (socket === null) {
@@ -71,7 +71,7 @@ export async function connect<Message>(
     }
     return messages.splice(messages.findIndex(matches), 1)[0] as Message;
   };
-  return { socket, headers, next };
+  return { socket, next };
 }
 
 /** Decodes a message from a hub to an isolate. */

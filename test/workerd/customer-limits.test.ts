@@ -13,18 +13,16 @@ import { RateLimiter } from "../../presets/service-binding.ts";
 import { buildConfig } from "../../worker/engine/config/config.ts";
 
 import { type App, type Callbacks, freshApp, getFetch } from "./fresh-app.ts";
-import { createRule } from "./fresh-worker.ts";
+import { createRule, createRuleName } from "./fresh-worker.ts";
 
 afterEach(() => vi.restoreAllMocks());
 
 // With a threshold of 1, a new isolate calls the owner before it allows anything.
-const RULES = {
-  test: createRule({ limit: 3, threshold: 1, limits: { by: "code", pro: 6, like: { "team-*": 4 } } }),
-};
+const RULE = createRule({ limit: 3, threshold: 1, limits: { pro: 6, like: { "team-*": 4 } } });
 
 function createApp(callbacks: Callbacks, bindings: Record<string, unknown> = {}): App {
   const app = createLimiter().protect(() => new Response(null), { timeoutMs: 30_000, ...callbacks });
-  return freshApp(getFetch(app), { RULES, ...bindings });
+  return freshApp(getFetch(app), { RULES: { [createRuleName()]: RULE }, ...bindings });
 }
 
 const key = (): string => "ann";
@@ -44,7 +42,7 @@ function captureProblems(): () => readonly string[] {
 }
 
 /** Returns a factory for isolates of one Worker, and that Worker's service binding. */
-async function deploy(bindings: Record<string, unknown> = {}, rules: object = RULES) {
+async function deploy(bindings: Record<string, unknown> = {}, rules: object = { test: RULE }) {
   const variables = { KEY_SECRET: crypto.randomUUID(), RULES: rules };
   const all = { ...env, ...variables } as unknown as Env;
   vi.spyOn(deployedConfig, "for").mockReturnValue(await buildConfig(all, { plugins: PRESET_PLUGINS }));
@@ -204,7 +202,7 @@ describe("a function", () => {
     ["free", { pro: 6 }, 3],
   ])("with the plan %j is not logged if the plans are %j", async (plan, plans, allowed) => {
     const getProblems = captureProblems();
-    const rules = { test: createRule({ limit: 3, threshold: 1, limits: { by: "code", ...plans } }) };
+    const rules = { [createRuleName()]: createRule({ limit: 3, threshold: 1, limits: plans }) };
     expect(await countAllowed(createApp({ key, plan: () => plan }, { RULES: rules }))).toBe(allowed);
     expect(getProblems()).toEqual([]);
   });

@@ -8,12 +8,12 @@ import { env } from "cloudflare:workers";
 import { Packr } from "msgpackr/pack";
 import { beforeEach, describe, expect, it, vi } from "vitest";
 import { toEpochHour } from "../../plugins/usage/logic/parts.ts";
-import { Accounts } from "../../shared/owner/accounts.ts";
+
 import { ROW_RETENTION_MAX } from "../../shared/owner/row.ts";
 import { encodeLeaseRequests } from "../../shared/protocol/lease-codec.ts";
 import { SCHEMA } from "../../shared/protocol/schema.ts";
 import { epochMs } from "../../shared/time.ts";
-import { schema2 } from "../unit/shared/protocol/legacy/schema-2-fixtures.ts";
+
 import { captureLog, type LogLine } from "./black-box.ts";
 import { createRule, freshWorker } from "./fresh-worker.ts";
 import { createLeaseRequest, policy, reportSpent, requestLease as send } from "./owners.ts";
@@ -94,7 +94,7 @@ describe.each<[string, () => unknown]>([
   ["of a future schema, without an expiry time", () => packr.pack([99, {}])],
   ["that is truncated", () => createSchema1Row().slice(0, 40)],
   ["that contains a lease request", () => encodeLeaseRequests([createLeaseRequest()])],
-  ["that contains a message of the previous release", () => schema2.asks],
+  ["that contains a message of another schema", () => packr.pack([2, [createLeaseRequest()]])],
   ["of garbage", () => new Uint8Array([0xc1, 0xff])],
   ["that is a string", () => "row"],
   ["that is a number", () => 7],
@@ -201,7 +201,7 @@ it("many unreadable rows are logged only once, by inspect, the alarm and lease r
   expect(errors).toHaveLength(1);
 });
 
-it("an owner that is rolled back to older code recovers its count from a running isolate, and enforces the limit", async () => {
+it("an owner that finds a row of a future release recovers its count from a running isolate, and enforces the limit", async () => {
   const ownerNames = new Set<string>();
   const calls: Promise<unknown>[] = [];
   const KEY_OWNER = {
@@ -242,18 +242,16 @@ it("an owner that is rolled back to older code recovers its count from a running
   expect(errors).toHaveLength(1);
 });
 
-it("a collector that is rolled back to code that knows only accounts keeps its usage data", async () => {
+it("a collector keeps its usage data beside the placeholder row that version 0.10.0 stored", async () => {
   const collector = env.KEY_OWNER.getByName("usage:a:rows");
   const hour = toEpochHour(epochMs(Date.now()));
-  /** Returns when the older code would set its next alarm. If it sets none, it deletes all storage. */
-  const getNextAlarm = () =>
-    runInDurableObject(collector, (_instance, { storage }) => {
-      const rows = Array.from(storage.kv.list({ prefix: "account:" }), ([name, row]) => [name, row] as const);
-      return new Accounts().sweep(rows, epochMs(Date.now())).nextAt;
-    });
   await collector.used(JSON.stringify([{ source: "a", seq: 1, hour, rows: [["a", 7, 0]] }]));
-  expect(await getNextAlarm()).toBeGreaterThan(Date.now() + 86_400_000);
-  await runDurableObjectAlarm(collector);
-  expect(await getNextAlarm()).toBeGreaterThan(Date.now() + 86_400_000);
+  await runInDurableObject(collector, (_instance, { storage }) =>
+    storage.kv.put("account:usage", packr.pack([2 ** 31 - 1, null, Date.now() + ROW_RETENTION_MAX])),
+  );
+  await evictDurableObject(collector);
+
+  expect(await runDurableObjectAlarm(collector)).toBe(true);
   expect(await collector.usage({ from: hour, to: hour + 1, by: "hour" })).toEqual([["a", hour, 7, 0, null]]);
+  expect(errors).toEqual([]);
 });

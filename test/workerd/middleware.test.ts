@@ -10,9 +10,11 @@ import { rateLimit as ittyRateLimit } from "../../presets/itty.ts";
 import { createLimiter, type LimitResult } from "../../presets/library.ts";
 import { captureLog, getStatuses } from "./black-box.ts";
 import { type Callbacks, FRAMEWORKS, freshApp, getFetch } from "./fresh-app.ts";
-import { createRule } from "./fresh-worker.ts";
+import { createRule, createRuleName } from "./fresh-worker.ts";
 
 const ONE = { rules: { test: createRule({ limit: 1, threshold: 1 }) } };
+/** For tests that read the error log, which must not report that another test's rule has the same name. */
+const UNIQUE = { rules: { [createRuleName()]: ONE.rules.test } };
 const TWO = { rules: { test: createRule({ limit: 2, threshold: 1 }) } };
 
 const isHealthCheck: Callbacks["skip"] = (_context, { request }) => request.url.endsWith("/health");
@@ -201,7 +203,7 @@ describe.each(Object.entries(FRAMEWORKS))("%s", (_name, createFetch) => {
     const boom = () => {
       throw new Error("boom");
     };
-    const app = freshApp(createFetch(ONE, { onDenied: boom, key: boom, cost: boom, skip: boom }));
+    const app = freshApp(createFetch(UNIQUE, { onDenied: boom, key: boom, cost: boom, skip: boom }));
     expect(await getStatuses(app, 3)).toEqual([200, 429, 429]);
     expect(errors.map(({ callback, problem }) => [callback, problem]).toSorted()).toEqual(
       ["cost", "key", "onDenied", "skip"].map((name) => [name, "threw Error: boom"]),
@@ -212,7 +214,7 @@ describe.each(Object.entries(FRAMEWORKS))("%s", (_name, createFetch) => {
     const errors = captureLog("error");
     const later = async () => Promise.reject(new Error("late"));
     const wrong = { onDenied: () => "no", key: later, cost: later, skip: async () => "no" } as object;
-    const app = freshApp(createFetch(ONE, wrong));
+    const app = freshApp(createFetch(UNIQUE, wrong));
     expect(await getStatuses(app, 3)).toEqual([200, 429, 429]);
     expect(errors.map(({ problem }) => problem).toSorted()).toEqual([
       'returned "no", not a Response',
@@ -224,14 +226,14 @@ describe.each(Object.entries(FRAMEWORKS))("%s", (_name, createFetch) => {
 
   it("uses the Worker's exported Durable Object classes if they have no binding", async () => {
     const errors = captureLog("error");
-    const app = freshApp(createFetch(ONE), { KEY_OWNER: undefined, REGION_HUB: undefined });
+    const app = freshApp(createFetch(UNIQUE), { KEY_OWNER: undefined, REGION_HUB: undefined });
     expect([(await app.fetch()).status, (await app.fetch()).status]).toEqual([200, 429]);
     expect(errors).toEqual([]);
   });
 
   it("fails open without Durable Objects, and logs the missing configuration once", async () => {
     const errors = captureLog("error");
-    const app = freshApp(createFetch(ONE), { KEY_OWNER: undefined, REGION_HUB: undefined });
+    const app = freshApp(createFetch(UNIQUE), { KEY_OWNER: undefined, REGION_HUB: undefined });
     // A Worker whose configuration declares no class has empty exports.
     const fetch = (): Promise<Response> => withExports({}, () => app.fetch()) as Promise<Response>;
     for (let request = 0; request < 3; request += 1) {
@@ -249,12 +251,12 @@ describe.each(Object.entries(FRAMEWORKS))("%s", (_name, createFetch) => {
     expect(message).not.toContain("compatibility_date");
   });
 
-  it("with FAIL_CLOSED_ON_BAD_CONFIG and invalid rules, returns 503 unless the request is skipped", async () => {
+  it("with FAIL_CLOSED_ON_BAD_CONFIG and invalid rules, returns 503 to all requests, also those that a function would skip", async () => {
     const app = freshApp(createFetch({}, { skip: isHealthCheck }), {
       RULES: { bad: createRule({ limit: -1 }) },
       FAIL_CLOSED_ON_BAD_CONFIG: "true",
     });
-    expect([(await app.fetch("/")).status, (await app.fetch("/health")).status]).toEqual([503, 200]);
+    expect([(await app.fetch("/")).status, (await app.fetch("/health")).status]).toEqual([503, 503]);
   });
 
   it("sets the tag header on a request over the limit, and removes a forged one", async () => {
@@ -318,7 +320,7 @@ describe("the middleware", () => {
 describe("rateLimit for itty-router", () => {
   it("limits if the router is called without a context", async () => {
     const errors = captureLog("error");
-    const router = Router({ ...ittyRateLimit(createLimiter(ONE)) });
+    const router = Router({ ...ittyRateLimit(createLimiter(UNIQUE)) });
     router.all("*", () => new Response("hello"));
     const app = freshApp((request, bindings) => router.fetch(request, bindings));
     expect(await getStatuses(app, 3)).toEqual([200, 429, 429]);

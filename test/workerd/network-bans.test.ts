@@ -93,9 +93,8 @@ it("sends only the changes to an isolate that has the list, in another region to
     return (await socket.next()).networks ?? readList(socket);
   }
   await limiter.block("*", "172.16.0.0/24", "1h", { network: true });
-  const [current, released] = [await watch("networks&tables=partial"), await watch("networks&tables")];
+  const current = await watch("networks&tables=partial");
   const whole = await readList(current);
-  expect(await readList(released)).toEqual(whole);
 
   await limiter.block("*", "172.16.1.0/24", "1h", { network: true });
   await limiter.unban("*", "172.16.0.0/24", { network: true });
@@ -104,7 +103,7 @@ it("sends only the changes to an isolate that has the list, in another region to
   const partial = { id: expect.any(String), isPartial: true };
   expect(await readList(current)).toEqual({ ...partial, bans: [ban] });
   expect(await readList(current)).toEqual({ ...partial, bans: [lift] });
-  expect(await readList(released)).toMatchObject({ bans: [], tables: expect.any(Object) });
+
   expect(await readList(await watch(`networks=${whole.id}&tables=partial`))).toEqual({
     ...partial,
     bans: [ban, lift],

@@ -25,7 +25,7 @@ describe.each(Object.entries(FRAMEWORKS))("%s", (_name, createFetch) => {
   it("restores the full quota in each window, however many requests were rejected", async () => {
     vi.useFakeTimers({ toFake: ["Date"] });
     const app = freshApp(
-      createFetch({ rules: { test: createRule({ limit: 2, window: "1h", threshold: 3, grace: 0 }) } }),
+      createFetch({ rules: { test: createRule({ limit: 2, window: "1h", threshold: 2, grace: 0 }) } }),
     );
     for (let window = 0; window < 3; window += 1) {
       expect(await getStatuses(app, "/", "/", "/", "/", "/")).toEqual([200, 200, 429, 429, 429]);
@@ -34,9 +34,7 @@ describe.each(Object.entries(FRAMEWORKS))("%s", (_name, createFetch) => {
   });
 
   it("allows exactly the limit out of a burst of concurrent requests", async () => {
-    const app = freshApp(
-      createFetch({ rules: { test: createRule({ limit: 7, threshold: 3, grace: 0, deadline: "20s" }) } }),
-    );
+    const app = freshApp(createFetch({ rules: { test: createRule({ limit: 7, threshold: 3, grace: 0 }) } }));
     const responses = await Promise.all(Array.from({ length: 20 }, () => app.fetch()));
     expect(responses.filter(({ status }) => status === 200)).toHaveLength(7);
   });

@@ -13,7 +13,7 @@ import { rateLimit as ittyRateLimit } from "../../presets/itty.ts";
 import { createLimiter as createPresetLimiter } from "../../presets/library.ts";
 import { buildConfig } from "../../worker/engine/config/config.ts";
 import type { PluginDefinition } from "../../worker/engine/hooks/plugin-hooks.ts";
-import { createRule } from "./fresh-worker.ts";
+import { createRule, createRuleName } from "./fresh-worker.ts";
 
 const ADMIN_TOKEN = "a token that nobody guesses, for a test";
 const respond = (): Response => new Response("ok");
@@ -23,12 +23,12 @@ interface App {
 }
 
 /** Each call has its own KEY_SECRET, and therefore its own limiter and counters. */
-function createClient(getApp: () => App, rule: Record<string, unknown> = {}) {
+function createClient(getApp: () => App, rule: Record<string, unknown> = {}, name = "test") {
   const bindings = {
     ...env,
     ADMIN_TOKEN,
     KEY_SECRET: crypto.randomUUID(),
-    RULES: { test: createRule({ limit: 3, threshold: 1, ...rule }) },
+    RULES: { [name]: createRule({ limit: 3, threshold: 1, ...rule }) },
   };
   const send = async (path = "/page", init: RequestInit = {}): Promise<Response> => {
     const headers = { "CF-Connecting-IP": "203.0.113.9", Authorization: `Bearer ${ADMIN_TOKEN}` };
@@ -190,7 +190,8 @@ describe("a missing plug-in", () => {
 
   it("is logged for a rule with usage = true, which still limits", async () => {
     const listErrors = captureErrors();
-    expect(await createCoreClient([], { usage: true }).sendMany(5)).toEqual(LIMITED);
+    const app = createLimiter().protect(respond);
+    expect(await createClient(() => app, { usage: true }, createRuleName()).sendMany(5)).toEqual(LIMITED);
     expect(listErrors("bad-config")).toMatchObject([{ problems: [expect.stringContaining(USAGE_IMPORT)] }]);
   });
 

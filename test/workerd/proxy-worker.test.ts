@@ -43,15 +43,24 @@ describe("the proxy Worker", () => {
     ]);
   });
 
-  it("counts the remaining quota down to 0 at the last allowed request, and keeps it at 0", async () => {
-    const worker = await freshWorker({ RULES });
-    const remaining: (string | undefined)[] = [];
-    for (let request = 1; request <= 7; request += 1) {
-      const response = await worker.fetch("/");
-      remaining.push(/;r=(\d+);/.exec(response.headers.get("RateLimit") ?? "")?.[1]);
-    }
-    expect(remaining).toEqual(["4", "3", "2", "1", "0", "0", "0"]);
-  });
+  it.each([
+    ["1m", ["4", "3"]],
+    // In a long window, the estimate of a new isolate can be far too high, so clients do not get it.
+    ["30d", [undefined, undefined]],
+  ])(
+    "counts the remaining quota of %s down to 0 at the last allowed request, and keeps it at 0",
+    async (window, local) => {
+      const worker = await freshWorker({
+        RULES: { test: { ...RULES.test, window, algorithm: "sliding-window" } },
+      });
+      const remaining: (string | undefined)[] = [];
+      for (let request = 1; request <= 7; request += 1) {
+        const response = await worker.fetch("/");
+        remaining.push(/;r=(\d+);/.exec(response.headers.get("RateLimit") ?? "")?.[1]);
+      }
+      expect(remaining).toEqual([...local, "2", "1", "0", "0", "0"]);
+    },
+  );
 
   it("sends a rejected client the policy, the remaining quota, Retry-After and the reason", async () => {
     const worker = await freshWorker({ RULES: { test: createRule({ limit: 1, threshold: 1 }) } });
@@ -81,7 +90,7 @@ describe("the proxy Worker", () => {
 
   it("charges either all matching rules or none", async () => {
     const rules = {
-      wide: createRule({ limit: 100, threshold: 50 }),
+      wide: createRule({ limit: 100, threshold: 50, window: "2m", algorithm: "sliding-window" }),
       narrow: createRule({ limit: 1, threshold: 1 }),
     };
     const worker = await freshWorker({ RULES: rules });

@@ -4,12 +4,7 @@ import { evictDurableObject } from "cloudflare:test";
 import { env } from "cloudflare:workers";
 import { describe, expect, it, vi } from "vitest";
 import { LimitedClientSet } from "../../plugins/metrics/logic/limited-client-set.ts";
-import {
-  ACCEPTS_REPORTS_HEADER,
-  decodeReceipt,
-  parseReceipt,
-  type Report,
-} from "../../plugins/metrics/logic/report.ts";
+import { decodeReceipt, parseReceipt, type Report } from "../../plugins/metrics/logic/report.ts";
 import { REPORTS_PER_SECOND } from "../../shared/hub/report-budget.ts";
 import { parseTag } from "../../shared/keys/key.ts";
 import { REGIONS } from "../../shared/places/region.ts";
@@ -97,9 +92,7 @@ describe("a hub", () => {
 
   it("accepts and acknowledges reports over an isolate's WebSocket, and closes it after an invalid message", async () => {
     const hub = createHub();
-    const { headers, socket: webSocket, next } = await connect(hub, "/watch?schema=3", (data) => data);
-    // Hubs of the first release do not accept reports over the WebSocket.
-    expect(headers.get(ACCEPTS_REPORTS_HEADER)).toBe("1");
+    const { socket: webSocket, next } = await connect(hub, "/watch?schema=3", (data) => data);
     webSocket.send(buildReport(1, 10));
     // Binary messages carry announcements. The receipt is a text message.
     const receipt = await next((data) => typeof data === "string");

@@ -5,6 +5,7 @@ import { expect, it, vi } from "vitest";
 import { encodeAnnouncements } from "../../shared/protocol/announcements.ts";
 import type { Announcement } from "../../shared/protocol/messages.ts";
 import { LEASE_SCHEMA } from "../../shared/protocol/schema.ts";
+import { TagTable } from "../../shared/protocol/tag-table.ts";
 import { durationMs } from "../../shared/time.ts";
 import { connect, decodeFeedFrame } from "./black-box.ts";
 
@@ -59,7 +60,7 @@ it.each([
 it("reads only a few rows for an isolate that connects, and sends it the tag of every banned client", async () => {
   const { hub, countReads } = await createSleepingHub();
   const { next, socket } = await connect(hub, `/watch?schema=${LEASE_SCHEMA}&listed=`, decodeFeedFrame);
-  expect((await next()).listed?.tags).toHaveLength(BANS);
+  expect(new TagTable((await next()).listed?.table).size).toBe(BANS);
   expect(countReads()).toBeLessThan(20);
   socket.close();
 });

@@ -2,8 +2,10 @@ import { evictDurableObject, runDurableObjectAlarm, runInDurableObject } from "c
 import { env } from "cloudflare:workers";
 import { beforeEach, describe, expect, it, vi } from "vitest";
 import { encodeAnnouncements } from "../../shared/protocol/announcements.ts";
-import type { Announcement } from "../../shared/protocol/messages.ts";
+import { getListTag } from "../../shared/protocol/manual-state.ts";
+import type { Announcement, FeedFrame } from "../../shared/protocol/messages.ts";
 import { LEASE_SCHEMA } from "../../shared/protocol/schema.ts";
+import { TagTable } from "../../shared/protocol/tag-table.ts";
 import { durationMs } from "../../shared/time.ts";
 import { connect, decodeFeedFrame } from "./black-box.ts";
 import { buildReport } from "./reports.ts";
@@ -19,8 +21,11 @@ const newHub = () => {
   return hubs.getByName(`hub-${hubCount}`);
 };
 
+/** Returns the key hash of a client from 1 to 9. */
+const getKey = (client: number): string => `${client}`.repeat(32);
+
 const createClaim = (key: number, version: number): Announcement => ({
-  key: key.toString(16).padStart(32, "0"),
+  key: getKey(key),
   ruleVersion: "00112233445566aa",
   epoch: 1,
   version,
@@ -30,7 +35,7 @@ const createClaim = (key: number, version: number): Announcement => ({
 
 /** Returns the announcement of a manual or an automatic ban. A duration of 0 lifts the ban. */
 const createBan = (key: number, version: number, forMs: number, byHand = true): Announcement => ({
-  key: key.toString(16).padStart(32, "0"),
+  key: getKey(key),
   ruleVersion: "00112233445566aa",
   epoch: 1,
   version,
@@ -41,8 +46,18 @@ const createBan = (key: number, version: number, forMs: number, byHand = true): 
 
 type Hub = ReturnType<typeof newHub>;
 
-const subscribe = (hub: Hub, feed = "", number = 0) =>
-  connect(hub, `/watch?feed=${feed}&number=${number}&schema=${LEASE_SCHEMA}`, decodeFeedFrame);
+const subscribe = (hub: Hub, feed = "", number = 0, listId = "") =>
+  connect(
+    hub,
+    `/watch?feed=${feed}&number=${number}&schema=${LEASE_SCHEMA}&listed=${listId}`,
+    decodeFeedFrame,
+  );
+
+/** Returns the clients that a frame lists as manually banned. */
+function listBanned({ listed }: FeedFrame): number[] {
+  const table = new TagTable(listed?.table);
+  return [1, 2, 3, 4, 5].filter((client) => table.has(getListTag(getKey(client))));
+}
 
 describe.each([
   ["RegionHub", HUBS],
@@ -115,11 +130,16 @@ describe.each([
     const newcomer = await subscribe(hub);
     const frame = await newcomer.next();
     expect(frame).toMatchObject({ after: 0, upTo: 0 });
-    expect(frame.news.map(({ key }) => key.at(-1))).toEqual(["1"]);
-    // A subscriber that already has a ban receives only the newer one.
+    expect(listBanned(frame)).toEqual([1]);
+    // A returning subscriber receives only the newer announcement, and the changed list.
     await announce(createBan(5, 1, HOUR));
-    const returning = await subscribe(hub, frame.feed, frame.upTo);
-    expect((await returning.next()).news.map(({ key }) => key.at(-1))).toEqual(["5"]);
+    const returning = await subscribe(hub, frame.feed, frame.upTo, frame.listed?.id);
+    const missed = await returning.next();
+    expect(missed.news.map(({ key }) => key.at(-1))).toEqual(["5"]);
+    expect(listBanned(missed)).toEqual([1, 5]);
+    // Listing the claims reads the stored bans, and deletes those that have ended.
+    const claims = await hub.claims(["00112233445566aa"], 9);
+    expect(claims.map(({ key }) => key.at(-1)).sort()).toEqual(["1", "5"]);
     const rows = await runInDurableObject(hub, (_hub, { storage }) => [
       ...storage.kv.list({ prefix: "blocked:" }),
     ]);
@@ -146,7 +166,8 @@ describe.each([
     await vi.waitUntil(() => runDurableObjectAlarm(hub));
     await evictDurableObject(hub);
     const subscriber = await subscribe(hub);
-    expect((await subscriber.next()).news).toHaveLength(1);
+    expect(listBanned(await subscriber.next())).toEqual([1]);
+    expect(await hub.claims(["00112233445566aa"], 9)).toHaveLength(1);
     subscriber.socket.close();
   });
 

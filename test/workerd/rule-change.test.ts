@@ -3,7 +3,7 @@
  * request.
  */
 import { afterEach, expect, it, vi } from "vitest";
-import { createRule, freshWorker } from "./fresh-worker.ts";
+import { createRule, createRuleName, freshWorker } from "./fresh-worker.ts";
 
 afterEach(() => {
   vi.restoreAllMocks();
@@ -16,8 +16,7 @@ it.each([{ mode: "shadow" }, { limit: 9 }])(
   async (change) => {
     // The clock stands still, so the wait for the hub's first frame cannot time out on a slow machine.
     vi.spyOn(Date, "now").mockReturnValue(Date.now());
-    // Hubs outlive the test. A unique name gives the rule a unique id.
-    const name = `r${crypto.randomUUID().slice(0, 8)}`;
+    const name = createRuleName();
     const RULES = { [name]: createRule({ limit: 1, threshold: 1 }) };
     const shared = { RULES, ADMIN_TOKEN, KEY_SECRET: crypto.randomUUID() };
     const first = await freshWorker(shared);

@@ -57,42 +57,12 @@ describe("a Worker whose owners run another release", () => {
   );
 });
 
-describe("a command to an owner of commit 314bc4d, whose reply has only the count", () => {
-  const result = {
-    rule: "test",
-    key: "1",
-    epoch: 1,
-    window: 1,
-    count: 1,
-    limit: 5,
-    resetAt: Date.now() + 60_000,
-    claimed: true,
-    claimedBy: "",
-    sources: 1,
-    blockedUntil: null,
-    override: null,
-  };
-  const KEY_OWNER = { getByName: () => ({ command: async () => encode({ result }) }) };
-  const ADMIN_TOKEN = "a token of the test, long enough";
-  const call = async (what: string): Promise<number> => {
-    const worker = await freshWorker({ RULES: { test: createRule() }, KEY_OWNER, ADMIN_TOKEN });
-    const body = JSON.stringify({ rule: "test", key: "203.0.113.9" });
-    const headers = { Authorization: `Bearer ${ADMIN_TOKEN}` };
-    return (await worker.fetch(`/_onecount/v1/${what}`, { method: "POST", headers, body })).status;
-  };
-
-  it("returns 503 for peek and unblock, whose outcome is unknown, and succeeds for inspect and reset", async () => {
-    expect([await call("peek"), await call("unblock")]).toEqual([503, 503]);
-    expect([await call("inspect"), await call("reset")]).toEqual([200, 200]);
-  });
-});
-
 describe("an owner's announcement", () => {
   /** Creates hubs that reply with `reply()`. `received` counts the calls to one of them. */
-  function createHubs(reply: () => number | undefined) {
+  function createHubs(reply: () => number) {
     const received = { calls: 0 };
     const getByName = (region: string) => ({
-      async announce(frame: Uint8Array): Promise<number | undefined> {
+      async announce(frame: Uint8Array): Promise<number> {
         expect(decodeAnnouncements(frame).ok).toBe(true);
         if (region === REGIONS[0]) {
           received.calls += 1;
@@ -104,8 +74,7 @@ describe("an owner's announcement", () => {
   }
 
   it.each([
-    ["of the first release, which return nothing", undefined, false],
-    ["with an older schema", SCHEMA, false],
+    ["with a lower schema", SCHEMA, false],
     ["of the current release", LEASE_SCHEMA, true],
     ["of a future release", LEASE_SCHEMA + 1, true],
   ])("is sent once to hubs %s", async (_what, speaks, isDelivered) => {

@@ -6,6 +6,7 @@ import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { api } from "../../plugins/api/index.ts";
 import { createLimiter, getLimitResult } from "../../presets/core.ts";
 import { rateLimit } from "../../presets/hono.ts";
+import { createRuleName } from "./fresh-worker.ts";
 
 const ADMIN_TOKEN = "a-token-that-is-long-enough-for-tests";
 const RULE = { limit: 3, window: "1m", threshold: 1, lease: 0, deadline: "10s" } as const;
@@ -24,7 +25,7 @@ interface Setup {
 
 /** Durable Objects outlive a test, so each limiter has its own rule name and secret. */
 async function start({ fields, variables, mode }: Setup) {
-  const name = `r${crypto.randomUUID().slice(0, 8)}`;
+  const name = createRuleName();
   let isReachable = true;
   const getByName = (owner: string) => {
     if (!isReachable) {
@@ -150,7 +151,7 @@ it("block and reset report the decision of the allow and deny lists", async () =
 });
 
 it("a ban from code outlasts a longer automatic ban that was imposed under ENFORCE = false", async () => {
-  const rules = { [`r${crypto.randomUUID().slice(0, 8)}`]: { ...RULE, block_for: "7d" } } as const;
+  const rules = { [createRuleName()]: { ...RULE, block_for: "7d" } } as const;
   const [name = ""] = Object.keys(rules);
   const bindings = { ...env, RULES: undefined, KEY_SECRET: crypto.randomUUID() };
   const trial = createLimiter({ rules, env: { ...bindings, ENFORCE: "false" } });
