@@ -25,7 +25,7 @@ import { getOwnerName } from "../../shared/rules/ids/owner-name.ts";
 import { buildPolicy } from "../../shared/rules/policy.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import { getWindowAlignment } from "../../shared/rules/window-alignment.ts";
-import { type EpochMs, epochMs } from "../../shared/time.ts";
+import { epochMs } from "../../shared/time.ts";
 import { drawBelow, type Random } from "../tools/random.ts";
 import { type ContextKind, drawContexts } from "./brief-contexts.ts";
 import { Clock } from "./clock.ts";
@@ -277,9 +277,8 @@ export class World implements IsolateWorld, OwnerWorld {
     const key = hasher.hash(client);
     const owner = this.#owner(getOwnerName(targetRule, key), place);
     const oneWayMs = this.oneWayMs(place, owner.place);
-    const call = this.#createCall(epochMs(Math.floor(this.scheduler.now)));
     this.network.carry(links.toOwner, oneWayMs, () =>
-      owner.command({ rule: policy, key, action, call }, (result) => {
+      owner.command({ rule: policy, key, action, call: this.#createCall() }, (result) => {
         if (result !== "failed") {
           this.network.carry(links.fromOwner, oneWayMs, end);
         }
@@ -295,16 +294,25 @@ export class World implements IsolateWorld, OwnerWorld {
     end: (reply: CommandReply | "failed" | "overloaded") => void,
   ): void {
     const name = getOwnerName(rule, command.key);
-    const read = decodeCommand(encodeCommand({ ...command, call: this.#createCall(isolate.now()) }));
+    const read = decodeCommand(encodeCommand({ ...command, call: this.#createCall() }));
     if (!read.ok) {
       throw new Error(`an owner cannot read a command: ${read.error}`);
     }
-    this.#call<CommandReply>(isolate, name, (owner, reply) => owner.receive(read.value, reply), end);
+    this.#call<CommandReply>(
+      isolate,
+      name,
+      (owner, reply) => owner.receive({ ...read.value, call: this.#createCall() }, reply),
+      end,
+    );
   }
 
-  #createCall(sentAt: EpochMs): Command["call"] {
+  /** Each copy of a duplicated command arrives as a new call, so that the owner executes it again. */
+  #createCall(): Command["call"] {
     this.#commandCount += 1;
-    return { id: this.#commandCount.toString(16).padStart(16, "0"), sentAt };
+    return {
+      id: this.#commandCount.toString(16).padStart(16, "0"),
+      sentAt: epochMs(Math.floor(this.scheduler.now)),
+    };
   }
 
   /** Sends a rule change from a place to every hub. */
