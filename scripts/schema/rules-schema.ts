@@ -9,32 +9,38 @@ import { ruleSchema } from "../../shared/rules/parsing/rule-fields.ts";
 import { RULES_MAX } from "../../shared/rules/parsing/rule-schema.ts";
 import { type Schema, toJsonSchema } from "./json-schema.ts";
 
+/** The validator sees `limits` after the default of `by` has been added. Users may leave that field out. */
+function makeSelectorOptional({ required = [], minProperties, maxProperties, ...limits }: Schema): Schema {
+  const withSelector = { required, minProperties, maxProperties };
+  const withoutSelector = {
+    not: { required },
+    minProperties: Number(minProperties) - 1,
+    maxProperties: Number(maxProperties) - 1,
+  };
+  return { ...limits, anyOf: [withSelector, withoutSelector] };
+}
+
 /**
  * Builds the schema of a rules file or a Wrangler configuration. In a Wrangler configuration, only the rules
  * are validated.
  */
 export function buildRulesFileSchema(): Schema {
-  const { required = [], ...fields } = toJsonSchema(ruleSchema);
-  // A concurrency limit has `hold_max` in place of `window`.
-  const rule = {
-    type: "object",
-    allOf: [{ $ref: "#/definitions/fields" }],
-    required: required.filter((name) => name !== "window"),
-    anyOf: [{ required: ["window"] }, { required: ["hold_max"] }],
-  };
-  const list = { type: "array", minItems: 1, maxItems: RULES_MAX, items: { $ref: "#/definitions/rule" } };
   // An entry requires no field, because it may change single fields of a rule in code.
-  const table = {
+  const { required: _required, ...rule } = toJsonSchema(ruleSchema);
+  const limits = makeSelectorOptional(rule.properties?.limits ?? {});
+  const fields = { ...rule, properties: { ...rule.properties, limits } };
+
+  const rules = {
     type: "object",
     maxProperties: RULES_MAX,
+    propertyNames: { $ref: "#/definitions/fields/properties/name" },
     additionalProperties: { $ref: "#/definitions/fields" },
   };
-  const rules = { anyOf: [{ $ref: "#/definitions/table" }, list] };
   const vars = {
     type: "object",
     properties: { RULES: { anyOf: [{ $ref: "#/definitions/rules" }, { type: "string" }] } },
   };
-  const bundlerRule = { required: ["globs"] };
+  const bundlerRules = { type: "array", items: { type: "object", required: ["globs"] } };
   return {
     $schema: "http://json-schema.org/draft-07/schema#",
     title: "Rules of Onecount",
@@ -43,14 +49,11 @@ export function buildRulesFileSchema(): Schema {
       RULES: { $ref: "#/definitions/rules" },
       rules: {
         description: "The rules; in a Worker's configuration, how its modules are bundled.",
-        anyOf: [
-          { $ref: "#/definitions/table" },
-          { type: "array", items: { if: bundlerRule, else: { $ref: "#/definitions/rule" } } },
-        ],
+        anyOf: [{ $ref: "#/definitions/rules" }, bundlerRules],
       },
       vars: { $ref: "#/definitions/vars" },
       env: { type: "object", additionalProperties: { properties: { vars: { $ref: "#/definitions/vars" } } } },
     },
-    definitions: { vars, rules, table, rule, fields },
+    definitions: { vars, rules, fields },
   };
 }
