@@ -54,7 +54,7 @@ function createHttpLimiter(pops: readonly HttpClient[]): LatencyLimiter {
  */
 export async function startOnecount(scope: Scope, lease: 0 | "auto"): Promise<LatencyLimiter> {
   const limit = { limit: LIMIT, threshold: THRESHOLD, window: `${WINDOW_S}s`, lease, grace: lease };
-  const rules = [{ name: "bench", match: { path: "/limited" }, ...limit }];
+  const rules = { bench: { match: { path: "/limited" }, ...limit } };
   const { pops } = scope.keep(await startCluster({ rules, signal: scope.signal }));
   return createHttpLimiter(pops.map(({ url }) => scope.keep(new HttpClient(url))));
 }

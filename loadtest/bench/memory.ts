@@ -58,7 +58,9 @@ const REQUEST: Omit<RequestAttributes, "client"> = {
 
 /** Returns a function that decides one request of the client with the given index. */
 function createIsolate(): (client: number) => void {
-  const rules = readRules([{ limit: LIMIT, threshold: LIMIT, window: `${WINDOW_S}s` }]);
+  const rules = readRules([
+    { match: { path: "/**" }, limit: LIMIT, threshold: LIMIT, window: `${WINDOW_S}s` },
+  ]);
   const secret = new Uint32Array([1, 2, 3, 4, 5, 6, 7, 8]);
   const hashers = rules.map(({ version }) => new KeyHasher(secret, version));
   const clients = new ClientStore({ isolate: "0123456789abcdef", seed: 1, pop: "LHR", rules, hashers });

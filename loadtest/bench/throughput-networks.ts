@@ -7,7 +7,7 @@ import type { HttpClient } from "./http-client.ts";
 import type { Scope } from "./scope.ts";
 import { createProxyService, SOURCE, serve } from "./servers.ts";
 import { Comparison, type RelativeResult, SERVER_COLUMNS } from "./throughput-comparison.ts";
-import { type Scenario, SITE, SITE_BANS } from "./throughput-scenarios.ts";
+import { getVariables, type Scenario, SITE_BANS } from "./throughput-scenarios.ts";
 
 const ADMIN_TOKEN = "the-admin-token-of-a-benchmark";
 
@@ -21,13 +21,15 @@ const getNetwork = (index: number): string =>
 const getEntry = (scenario: Scenario, index: number): { readonly rule: string; readonly key: string } =>
   scenario === SITE_BANS
     ? { rule: "*", key: index % 2 === 0 ? getNetwork(index) : (getNetwork(index).split("/")[0] as string) }
-    : { rule: SITE.name, key: getNetwork(index) };
+    : { rule: "site", key: getNetwork(index) };
 
 export async function compareNetworks(scope: Scope, scenario: Scenario, context: Context): Promise<Outcome> {
-  const { name, text, vars, path } = scenario;
+  const { name, text, path } = scenario;
   // All nine hubs share one process, and their copies of the list do not fit into the small heap.
   const start = (source = SOURCE) =>
-    serve(scope, [createProxyService(source, { ...vars, ADMIN_TOKEN })], { hasDefaultHeap: true });
+    serve(scope, [createProxyService(source, { ...getVariables(scenario, source), ADMIN_TOKEN })], {
+      hasDefaultHeap: true,
+    });
   const comparison = new Comparison(scope);
   // Both Workers run the import, so that they differ only in its result. The second one's entries have ended.
   const add = async (label: string, until: string, expected: number): Promise<HttpClient> => {

@@ -1,4 +1,6 @@
 /** The scenarios of the throughput benchmark: their rules, their clients and the expected response. */
+import { globSync } from "node:fs";
+import { type RuleTable, toRawRules } from "../../shared/rules/parsing/rule-table.ts";
 import { getClientAddress } from "./addresses.ts";
 
 export interface Scenario {
@@ -9,7 +11,7 @@ export interface Scenario {
   /** Goals that ignore the noise: the same share, and a multiple of the trivial limiter's throughput. */
   readonly minShare?: number;
   readonly timesTrivial?: number;
-  readonly vars: { readonly RULES: readonly object[]; readonly HEADERS?: "near" };
+  readonly vars: { readonly RULES: RuleTable; readonly HEADERS?: "near" };
   readonly path: string;
   /** Returns the IP address of the client that sends the scenario's request number `index`. */
   readonly address: (index: number) => string;
@@ -18,39 +20,54 @@ export interface Scenario {
   readonly owners: number;
 }
 
+/**
+ * Returns a scenario's variables for the proxy Worker in a source folder. The default baseline reads rules only as a
+ * list. With a table, it would run without limits and look fast.
+ */
+export function getVariables({ vars }: Scenario, source: string): Readonly<Record<string, unknown>> {
+  const readsTables = globSync("shared/rules/**/rule-table.ts", { cwd: source }).length > 0;
+  return readsTables ? vars : { ...vars, RULES: toRawRules(vars.RULES) };
+}
+
 /** With this many returning clients, each sends a few requests per minute, and stays in the compact client table. */
 const CLIENTS = 50_000;
 /** The rules that do not match, in the scenarios with many rules. */
 const OTHER_RULES = 39;
 
 /** The window is so short that no client reaches the default threshold, even on a fast machine. */
-export const SITE = { name: "site", limit: 300, window: "10s" } as const;
+export const SITE = { match: { path: "/**" }, limit: 300, window: "10s" } as const;
 
 const getReturningClient = (index: number): string => getClientAddress(index % CLIENTS);
 
 /** These rules do not match `/api/orders/17`. Some of them differ only in the last path segment. */
-const createOtherRules = (): readonly object[] =>
-  Array.from({ length: OTHER_RULES }, (_, index) => {
-    const path = [`/api/x${index}`, `/api/*/x${index}`, `/x${index}/**`, `/api/**/x${index}`][index % 4];
-    return { ...SITE, name: `other-${index}`, match: { path } };
-  });
+const createOtherRules = (): RuleTable =>
+  Object.fromEntries(
+    Array.from({ length: OTHER_RULES }, (_, index) => {
+      const path = [`/api/x${index}`, `/api/*/x${index}`, `/x${index}/**`, `/api/**/x${index}`][index % 4];
+      return [`other-${index}`, { ...SITE, match: { path } }];
+    }),
+  );
 
 export const QUIET: Scenario = {
   name: "quiet",
   text: "clients below the threshold",
   goal: 0.9,
-  vars: { RULES: [SITE] },
+  vars: { RULES: { site: SITE } },
   path: "/orders/17",
   address: getReturningClient,
   status: 200,
   owners: 0,
 };
 
-const MANY_RULES = { goal: 0.85, vars: { RULES: [...createOtherRules(), SITE] }, path: "/api/orders/17" };
+const MANY_RULES = {
+  goal: 0.85,
+  vars: { RULES: { ...createOtherRules(), site: SITE } },
+  path: "/api/orders/17",
+};
 /** The ban outlasts the benchmark, so that the client stays rejected when its window ends. */
-const LOGIN = { ...SITE, name: "login", limit: 20, window: "1m", threshold: 1, block_for: "1h" };
+const LOGIN = { ...SITE, limit: 20, window: "1m", threshold: 1, block_for: "1h" };
 const BLOCKED = {
-  vars: { RULES: [LOGIN] },
+  vars: { RULES: { login: LOGIN } },
   address: () => getClientAddress(0),
   status: 429,
   owners: 1,
@@ -75,7 +92,7 @@ export const SITE_BANS: Scenario = {
   ...QUIET,
   name: "site-bans",
   text: "the maximum of site-wide bans, for requests that match no rule",
-  vars: { RULES: [{ ...SITE, match: { path: "/other" } }] },
+  vars: { RULES: { site: { ...SITE, match: { path: "/other" } } } },
 };
 
 export const SCENARIOS: readonly Scenario[] = [

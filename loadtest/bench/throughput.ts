@@ -33,7 +33,7 @@ import {
 } from "./throughput-comparison.ts";
 import { compareSites } from "./throughput-middleware.ts";
 import { compareNetworks } from "./throughput-networks.ts";
-import { NETWORKS, SCENARIOS, type Scenario, SITE_BANS } from "./throughput-scenarios.ts";
+import { getVariables, NETWORKS, SCENARIOS, type Scenario, SITE_BANS } from "./throughput-scenarios.ts";
 
 interface ScenarioFigures {
   readonly name: string;
@@ -99,7 +99,8 @@ async function compare(scope: Scope, scenario: Scenario, context: Context): Prom
   await add("no limiter", { entry: getEntryPath("plain"), vars: { RESPONSE: response } });
   await add("a trivial limiter", { entry: getEntryPath("trivial"), vars: { RESPONSE: response } });
   if (context.beside) {
-    await add(context.beside.name, createProxyService(context.beside.source, vars));
+    const { name: label, source } = context.beside;
+    await add(label, createProxyService(source, getVariables(scenario, source)));
   }
   const { onecount, others } = await comparison.measure(context);
   await checkOwners(scenario, server);

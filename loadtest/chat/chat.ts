@@ -4,6 +4,7 @@ import { mkdir, mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { ENTRIES, ROOT } from "../../scripts/entries.ts";
+import type { RuleTable } from "../../shared/rules/parsing/rule-table.ts";
 import { DEFAULT_POPS, resolvePops } from "../../simulation/tools/pops.ts";
 import { bundle } from "../cluster/bundle.ts";
 import {
@@ -31,7 +32,7 @@ export interface ChatOptions {
   /** Multiplies all round trips. The default is 1. */
   readonly distance?: number;
   /** Replaces the example's rules. */
-  readonly rules?: object;
+  readonly rules?: RuleTable;
   /** Receives each line that the Workers print. */
   readonly onOutput?: (line: string) => void;
   /** Cancels the startup. */
@@ -101,7 +102,7 @@ function createConfig(
   distance: number,
   controlPort: number,
   storageFolder: string,
-  rules?: object,
+  rules?: RuleTable,
 ): string {
   const {
     vars,

@@ -40,8 +40,8 @@ export interface PopState {
   /** The isolate's source id. */
   readonly source: string;
   readonly keys: readonly PopKey[];
-  /** The tags of the clients with a manual ban or override. A POP of an older release omits them. */
-  readonly listed?: readonly number[] | undefined;
+  /** The tags of the clients with a manual ban or override. */
+  readonly listed: readonly number[];
 }
 
 /** The response to `GET /api/waiting`. */

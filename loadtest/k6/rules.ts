@@ -2,14 +2,14 @@
 
 import { getWindowBound } from "../../shared/rules/bounds/bound.ts";
 import { getDefaultGrace } from "../../shared/rules/bounds/threshold.ts";
+import type { RuleTable } from "../../shared/rules/parsing/rule-table.ts";
 import { type Plan, type RuleSettings, type ScriptName, SOAK_LOGIN } from "./plans.ts";
 
 /** How long a run may continue after its planned end, because of k6's startup time and long iterations. */
 const MARGIN_SECONDS = 10;
 
 /** Returns the rule as it would be written in wrangler.toml. */
-const createRule = (name: string, plan: RuleSettings) => ({
-  name,
+const createRule = (plan: RuleSettings) => ({
   match: { path: plan.path, methods: [plan.method] },
   limit: plan.limit,
   threshold: plan.threshold,
@@ -24,8 +24,10 @@ const createRule = (name: string, plan: RuleSettings) => ({
 });
 
 /** Returns the script's rule, and for the soak test also its login rule. */
-export const createRules = (name: ScriptName, plan: Plan) =>
-  name === "soak" ? [createRule(name, plan), createRule("login", SOAK_LOGIN)] : [createRule(name, plan)];
+export const createRules = (name: ScriptName, plan: Plan): RuleTable => ({
+  [name]: createRule(plan),
+  ...(name === "soak" && { login: createRule(SOAK_LOGIN) }),
+});
 
 /** Returns the most windows that a run touches if it starts at `nowMs`. */
 export function countTouchedWindows(plan: Plan, nowMs: number): number {

@@ -38,12 +38,12 @@ it("missing settings get Wrangler's defaults, and explicit settings are kept", (
 });
 
 it.each([
-  ["rules.json", '{ "rules": [{ "name": "a" }] }'],
-  ["mine.json", '{ "$schema": "x", "RULES": [{ "name": "a" }] }'],
-  ["rules.toml", '[[rules]]\nname = "a"'],
-  ["mine.toml", '[[vars.RULES]]\nname = "a"'],
+  ["rules.json", '{ "rules": { "a": { "limit": 5 } } }'],
+  ["mine.json", '{ "$schema": "x", "RULES": { "a": { "limit": 5 } } }'],
+  ["rules.toml", "[rules.a]\nlimit = 5"],
+  ["mine.toml", "[vars.RULES.a]\nlimit = 5"],
 ])("reads the rules from %s: %s", (name, text) => {
-  expect(read(name, text)).toMatchObject({ vars: { RULES: [{ name: "a" }] } });
+  expect(read(name, text)).toMatchObject({ vars: { RULES: { a: { limit: 5 } } } });
 });
 
 it('ignores the field "rules" in wrangler.json, which configures the bundler', () => {
