@@ -21,13 +21,14 @@ const LIMIT = 3;
 
 /** No window ends during the test, and no slow machine misses a deadline. */
 const base = { match: false, limit: LIMIT, window: "30d", deadline: "10s" };
-const RULES = [
-  { ...base, name: "mail", threshold: 1, lease: 0, grace: 0, usage: true },
-  { ...base, name: "plans", limits: { by: "header:x-plan", pro: 50 }, block_for: "1m" },
-  { ...base, name: "bucket", algorithm: "token-bucket", key: ["header:x-api-key"] },
-  { name: "slots", match: false, limit: LIMIT, algorithm: "concurrent", hold_max: "30s", deadline: "10s" },
-  { ...base, name: "monthly", window: "month", usage: true },
-];
+const local = { ...base, exact: false };
+const RULES = {
+  mail: { ...base, threshold: 1, lease: 0, grace: 0, usage: true },
+  plans: { ...local, limits: { by: "header:x-plan", pro: 50 }, block_for: "1m" },
+  bucket: { ...local, algorithm: "token-bucket", key: ["header:x-api-key"] },
+  slots: { match: false, limit: LIMIT, algorithm: "concurrent", hold_max: "30s", deadline: "10s" },
+  monthly: { ...local, window: "month", usage: true },
+};
 
 interface Part {
   readonly title: string;

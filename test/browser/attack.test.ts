@@ -27,11 +27,11 @@ import { act, filterByRule, getCell, getLimitedRows, goTo, search, waitForText }
 
 const VIEW_TOKEN = "the read-only token of this test";
 const base = { window: "1h", threshold: 1, deadline: "10s", owners: 64 };
-const RULES = [
-  { ...base, name: "search", match: { path: "/search" }, key: ["ip"], limit: 1 },
-  { ...base, name: "api", match: { path: "/api" }, key: ["header:x-api-key"], limit: 10 },
-  { ...base, name: "site", match: { path: "/**" }, key: ["ip"], limit: 10_000, threshold: 100 },
-];
+const RULES = {
+  search: { ...base, match: { path: "/search" }, key: ["ip"], limit: 1 },
+  api: { ...base, match: { path: "/api" }, key: ["header:x-api-key"], limit: 10 },
+  site: { ...base, match: { path: "/**" }, key: ["ip"], limit: 10_000, threshold: 100 },
+};
 /** A hub lists 100 clients of its region, and half of the bots are in one region. The full run exceeds that number. */
 const BOTS = { plain: 2_000, hash: isFull ? 450 : 40 };
 /** More concurrent requests would only queue up, and delay the reports. */

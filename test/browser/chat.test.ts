@@ -23,16 +23,15 @@ import {
 /** Returns chat options with the example's rule for senders, but another limit. */
 const createOptions = (limit: number, window: string) => ({
   distance: 0.1,
-  rules: [
-    {
-      name: "sending",
+  rules: {
+    sending: {
       match: { path: "/:name/to/:addressee", methods: ["POST"] },
       limit,
       window,
       threshold: 1,
       deadline: "10s",
     },
-  ],
+  },
 });
 
 let chat: Chat;

@@ -18,7 +18,7 @@ export default {
 
 const RULE = { limit: 2, threshold: 1, lease: 0, window: "30d", algorithm: "fixed-window", deadline: "10s" };
 const PATHS = ["plain", "preflight", "credentials", "cross-site"];
-const RULES = PATHS.map((name) => ({ ...RULE, name, match: { path: `/${name}/**` } }));
+const RULES = Object.fromEntries(PATHS.map((name) => [name, { ...RULE, match: { path: `/${name}/**` } }]));
 
 let api: DeployedWorker;
 let pages: Awaited<ReturnType<typeof serveHtml>>;

@@ -32,17 +32,16 @@ import { act, getCell, getFact, getLimitedRows, goTo, search, waitForText } from
 const [SCRAPER, ATTACKER] = ["203.0.113.9", "198.51.100.7"];
 const ORDINARY = Array.from({ length: 100 }, (_, index) => `192.0.2.${1 + index}`);
 /** One limit for logins and one for all pages. Their windows outlast the test. */
-const RULES = [
-  {
-    name: "login",
+const RULES = {
+  login: {
     match: { path: "/login", methods: ["POST"] },
     key: ["ip"],
     limit: 5,
     window: "1h",
     threshold: 2,
   },
-  { name: "site", match: { path: "/**" }, key: ["ip"], limit: 60, window: "1h", threshold: 10 },
-];
+  site: { match: { path: "/**" }, key: ["ip"], limit: 60, window: "1h", threshold: 10 },
+};
 const SHOWN: Readonly<Record<string, readonly [scraper: string, attacker: string]>> = {
   plain: [`ip=${SCRAPER}`, `ip=${ATTACKER}`],
   masked: ["ip=203.0.113.*", "ip=198.51.100.*"],
@@ -333,10 +332,10 @@ describeInBrowser("an on-call engineer", CONCURRENT, () => {
 
 describeInBrowser("credits", CONCURRENT, () => {
   it("are shown in the client's panel, apart from its limit", async (test) => {
-    const rule = { name: "api", match: { path: "/**" }, limit: 5, window: "365d", algorithm: "fixed-window" };
+    const rule = { match: { path: "/**" }, limit: 5, window: "365d", algorithm: "fixed-window" };
     const cluster = await startTestCluster(test, {
-      rules: [{ ...rule, threshold: 1, deadline: "10s" }],
-      vars: { KEY_DISPLAY: "plain", RULE_IDS: "{}" },
+      rules: { api: { ...rule, threshold: 1, deadline: "10s" } },
+      vars: { KEY_DISPLAY: "plain" },
     });
     for (const [route, fields] of [
       ["top-up", { amount: 20, carryOver: true }],
@@ -360,9 +359,8 @@ describeInBrowser("credits", CONCURRENT, () => {
 describeInBrowser("bans and overrides", CONCURRENT, () => {
   it("are listed with their author and end, can be permanent, and can be removed", async (test) => {
     const cluster = await startTestCluster(test, {
-      rules: [
-        {
-          name: "api",
+      rules: {
+        api: {
           match: { path: "/**" },
           limit: 5,
           window: "365d",
@@ -370,7 +368,7 @@ describeInBrowser("bans and overrides", CONCURRENT, () => {
           threshold: 1,
           deadline: "10s",
         },
-      ],
+      },
       vars: { KEY_DISPLAY: "plain" },
     });
     await send(cluster, ["LHR"], "/", SCRAPER);
@@ -419,7 +417,7 @@ describeInBrowser("bans and overrides", CONCURRENT, () => {
 describeInBrowser("usage", CONCURRENT, () => {
   it("is listed by customer and can be exported, also on a phone", async (test) => {
     const cluster = await startTestCluster(test, {
-      rules: [{ name: "api", match: { path: "/**" }, limit: 5, window: "1h", threshold: 1, usage: true }],
+      rules: { api: { match: { path: "/**" }, limit: 5, window: "1h", threshold: 1, usage: true } },
       limits: { USAGE_INTERVAL: 1_000 },
     });
     const statuses = await Promise.all(

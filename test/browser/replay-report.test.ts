@@ -82,14 +82,13 @@ const formatLine = ({ second, client, request, status, agent }: Visit): string =
 };
 
 const RULES = `
-[[rules]]
-name = "login"
+[rules.login]
 match = { path = "/login", methods = ["POST"] }
 limit = 10
 window = "1m"
 
-[[rules]]
-name = "site"
+[rules.site]
+match = { path = "/**" }
 limit = 60
 window = "1m"
 `;

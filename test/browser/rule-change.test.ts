@@ -11,7 +11,7 @@ import {
 } from "./browser.ts";
 import { getCell, getClientRows, goTo, waitForText } from "./dashboard.ts";
 
-const RULES = [{ name: "api", match: { path: "/api" }, limit: 100, window: "1h", deadline: "10s" }];
+const RULES = { api: { match: { path: "/api" }, limit: 100, window: "1h", deadline: "10s" } };
 useBrowser();
 
 describeInBrowser("a rule", () => {

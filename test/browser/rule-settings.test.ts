@@ -16,10 +16,9 @@ import {
 import { filterByRule, getFact, goTo, waitForText } from "./dashboard.ts";
 
 const RULE = { lease: 0, grace: 0, window: "30d", algorithm: "fixed-window", deadline: "10s" };
-const RULES = [
-  {
+const RULES = {
+  api: {
     ...RULE,
-    name: "api",
     match: { path: "/api" },
     limit: 1_000,
     threshold: "auto",
@@ -28,17 +27,16 @@ const RULES = [
     grace: "auto",
     spread: "off",
   },
-  { ...RULE, name: "exact", match: { path: "/exact" }, limit: 20, threshold: 4, strict: 3 },
-  { ...RULE, name: "plain", match: { path: "/plain" }, limit: 20, threshold: 4 },
-  {
+  exact: { ...RULE, match: { path: "/exact" }, limit: 20, exact: true },
+  plain: { ...RULE, match: { path: "/plain" }, limit: 20, threshold: 4 },
+  plans: {
     ...RULE,
-    name: "plans",
     match: { path: "/plans" },
     limit: 20,
     threshold: 1,
     limits: { by: "header:x-plan", pro: 100, team: 50 },
   },
-];
+};
 
 let cluster: Cluster;
 useBrowser();
@@ -88,15 +86,14 @@ describeInBrowser("the settings of a rule", () => {
     expect(await getFact(page, "Leased").textContent()).toMatch(/^\d+/);
     const basics = ["Owner", "Epoch", "Blocked", "Block propagation"];
     await selectClient(page, "203.0.113.2");
-    await waitForText(getFact(page, "Rule settings"), "strict 3");
-    expect(await listCounterFacts(page)).toEqual([...basics, "Rule settings"]);
+    expect(await listCounterFacts(page)).toEqual(basics);
     await selectClient(page, "203.0.113.3");
     expect(await listCounterFacts(page)).toEqual(basics);
     await goTo(page, "Overview");
     expect(await page.locator("main").textContent()).not.toMatch(/threshold|lease auto|No measurements/i);
     for (const [name, settings] of [
       ["api", "threshold auto ≤ 4 · excess_max 0.02 · lease auto · grace 3 · spread off"],
-      ["exact", "threshold 1 · strict 3"],
+      ["exact", "threshold 1"],
       ["plain", "threshold 4"],
     ] as const) {
       await filterByRule(page, name);
