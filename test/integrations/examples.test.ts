@@ -1,8 +1,9 @@
 /** The Workers of examples/integrations under `wrangler dev`, called by each library's own client where it has one. */
-import { readFileSync } from "node:fs";
+import { cpSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, inject, it, onTestFinished } from "vitest";
 import { tsc } from "../package/compile.ts";
+import { RELEASED_SOURCE } from "../package/released-package.ts";
 import { copyExample, type DevServer, getStatuses, onecount, ROOT, replaceInFile } from "../package/tools.ts";
 import { createSignIn, importPackage, startWorker } from "./projects.ts";
 
@@ -20,6 +21,12 @@ describe.runIf(inject("isInstalled"))("with the real packages", () => {
     const folder = createProject("types");
     expect(tsc(folder, "-p", ".")).toBe("");
     expect(await onecount(folder, "check", "--strict")).toMatchObject({ code: 0, stderr: "" });
+  });
+
+  it.skipIf(RELEASED_SOURCE === undefined)("the example of version 0.10.0 compiles", () => {
+    const folder = join(inject("projects"), "third-party/released");
+    cpSync(join(RELEASED_SOURCE ?? "", "examples/integrations"), folder, { recursive: true });
+    expect(tsc(folder, "-p", ".")).toBe("");
   });
 
   it("Better Auth applies its built-in and custom limits, for each IP address", async () => {

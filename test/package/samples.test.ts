@@ -2,15 +2,13 @@
  * Compiles every code sample of the documentation against the packed package, and runs the complete ones in workerd.
  * guides.test.ts also checks that the guides' Workers behave as their pages describe.
  */
-import { once } from "node:events";
-import { createServer } from "node:http";
-import type { AddressInfo } from "node:net";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, inject, it } from "vitest";
-import { runWorkers, type WorkerSpec, type Workers } from "../cluster/workers.ts";
+import type { Workers } from "../cluster/workers.ts";
 import { tsc } from "./compile.ts";
 import { readRepositoryFile } from "./docs.ts";
 import { findHoverExamples, HOVER_FILES } from "./hover-examples.ts";
+import { listRoutes, requestRoute, runSamples } from "./sample-workers.ts";
 import {
   explainNotRunnable,
   findAllSamples,
@@ -36,9 +34,6 @@ const MISTAKES = findSamples(
     "<!-- sample\ndeclare const id: string | undefined;\n-->\n```ts\nid.trim();\n```",
   ].join("\n\n"),
 );
-
-/** For the samples that read their rules from the Wrangler configuration. */
-const WRANGLER_RULES = { configured: { match: { path: "/configured" }, limit: 100, window: "1m" } };
 
 let project: string;
 beforeAll(() => {
@@ -99,48 +94,13 @@ it("a sample that quotes a file has that file's lines, in the same order", () =>
 });
 
 describe("in workerd", () => {
-  /** The only server that the samples can reach. It stands in for their origins and third-party APIs. */
-  const mockServer = createServer((_request, response) => response.end("{}"));
   const output: string[] = [];
   let workers: Workers;
 
-  const nameWorker = ({ location }: Sample): string => location.toLowerCase().replace(/\W+/g, "-");
-
-  /** A module without a `fetch` handler is still loaded, which validates its rules and options. */
-  function createWorker({ file, code }: Sample): WorkerSpec {
-    const path = JSON.stringify(join(project, file));
-    const isWorker = /^export (default|\{ default)/m.test(code);
-    const hasOwnRules = /createLimiter\(\{\s*rules\b|from "\.\/limiter"/.test(code);
-    return {
-      code: `
-        import * as sample from ${path};
-        import * as onecount from ${JSON.stringify(join(project, "main.ts"))};
-        ${isWorker ? `export * from ${path};` : ""}
-        const { default: handler, KeyOwner = onecount.KeyOwner } = { ...sample };
-        export { KeyOwner };
-        export default typeof handler === "function" || handler?.fetch ? handler : onecount.default;
-      `,
-      variables: { KEY_SECRET: "0123456789abcdef".repeat(4), ...(!hasOwnRules && { RULES: WRANGLER_RULES }) },
-      compatibilityDate: "2026-01-01",
-      classes: ["KeyOwner"],
-      isBound: false,
-    };
-  }
-
   beforeAll(async () => {
-    await once(mockServer.listen(0, "127.0.0.1"), "listening");
-    workers = await runWorkers(
-      Object.fromEntries(RUNNABLE.map((sample) => [nameWorker(sample), createWorker(sample)])),
-      {
-        externalAddress: `127.0.0.1:${(mockServer.address() as AddressInfo).port}`,
-        onOutput: (line) => output.push(line),
-      },
-    );
+    workers = await runSamples(project, RUNNABLE, (line) => output.push(line));
   }, 300_000);
-  afterAll(async () => {
-    await workers?.stop();
-    mockServer.close();
-  });
+  afterAll(() => workers?.stop());
 
   for (const sample of SAMPLES) {
     const reason = explainNotRunnable(sample);
@@ -149,17 +109,9 @@ describe("in workerd", () => {
       continue;
     }
     it(`${sample.location} starts, and none of its routes fails`, async () => {
-      const routes = Array.from(
-        sample.code.matchAll(/\.(get|post|put|delete)\(\s*"(\/[^"]*)"/g),
-        ([, method = "", path = ""]) => [method.toUpperCase(), path.replace(/\*|:\w+/g, "x")] as const,
-      );
-      for (const [method, path] of [["GET", "/"], ...routes]) {
-        const response = await fetch(`${workers.urls[nameWorker(sample)]}${path}`, {
-          method,
-          headers: { "CF-Connecting-IP": "192.0.2.1", "Content-Type": "application/json" },
-          body: method === "GET" ? null : "{}",
-        });
-        const described = `${method} ${path}: ${await response.text()}\n${output.slice(-10).join("\n")}`;
+      for (const route of listRoutes(sample)) {
+        const response = await requestRoute(workers, sample, route);
+        const described = `${route.join(" ")}: ${await response.text()}\n${output.slice(-10).join("\n")}`;
         expect(response.status, described).toBeLessThan(500);
       }
     });

@@ -23,6 +23,7 @@ export interface Exchange {
 }
 
 export interface Site {
+  readonly url: string;
   send(request: RawRequest, ip: string): Promise<Exchange>;
   /** Calls a method of the limiter under the case's rule. Without a key, the method gets a request from this IP address. */
   call(
@@ -139,11 +140,14 @@ function describeWorkers(
   };
 }
 
-/** Each setup has its own counters. */
-export async function deploy(program: Program, testCase: Case): Promise<Deployment> {
+/**
+ * Each setup has its own counters.
+ * @param parent the folder in which to create the project, if it has its own packages
+ */
+export async function deploy(program: Program, testCase: Case, parent = ""): Promise<Deployment> {
   const { when = "true", isFullWork = "true" } = testCase;
   const probed = { ...testCase, when: `(${when}) && (probe.round.state !== "fresh" || (${isFullWork}))` };
-  const project = createProject(`bypass-${randomUUID()}`, {
+  const project = createProject(join(parent, `bypass-${randomUUID()}`), {
     ...instrument(program, probed),
     "probe.js": readRepositoryFile("test/fixtures/bypass-probe.js"),
     "entry.js": buildEntry(program.main, probed),
@@ -218,6 +222,7 @@ function connectSite(ports: readonly number[], probe: EventEmitter, { rule }: Ca
     await Promise.all(ports.map((target) => runCommand({ advanceMs, state }, target)));
   }
   return {
+    url: `http://127.0.0.1:${port}`,
     send,
     call: (method, key, args, ip) => runCommand({ method, rule, key, args }, port, ip),
     advance,

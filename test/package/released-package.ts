@@ -1,0 +1,42 @@
+/** The package of version 0.10.0, built from the Git history, for comparisons with the packed one. */
+import { execFileSync } from "node:child_process";
+import { cpSync, existsSync, mkdirSync, mkdtempSync, renameSync, rmSync, symlinkSync } from "node:fs";
+import { join } from "node:path";
+import { inject } from "vitest";
+import { CACHE, NO_HISTORY, RELEASE_0_10, releasedSource } from "../../loadtest/tools/released.ts";
+import { ROOT } from "./tools.ts";
+
+/** It is `undefined` without Git history. */
+export const RELEASED_SOURCE = releasedSource(RELEASE_0_10);
+if (RELEASED_SOURCE === undefined) {
+  console.warn(NO_HISTORY);
+}
+
+/** Builds the package with its own script, unless an earlier run has. Returns the package's folder. */
+export function buildReleasedPackage(): string {
+  const built = join(CACHE, `${RELEASE_0_10}-package`);
+  if (!existsSync(built)) {
+    const fresh = mkdtempSync(join(CACHE, "new-"));
+    const checkout = join(fresh, "onecount");
+    try {
+      cpSync(RELEASED_SOURCE ?? "", checkout, { recursive: true });
+      symlinkSync(join(ROOT, "node_modules"), join(checkout, "node_modules"));
+      execFileSync(process.execPath, ["scripts/build.ts"], { cwd: checkout });
+      // Another test file may have built it meanwhile.
+      if (!existsSync(built)) {
+        renameSync(fresh, built);
+      }
+    } finally {
+      rmSync(fresh, { recursive: true, force: true });
+    }
+  }
+  return join(built, "onecount");
+}
+
+/** Makes a folder of test projects use version 0.10.0. Its other packages stay the same. Returns the folder's path. */
+export function installReleasedPackage(name: string): string {
+  const folder = join(inject("projects"), name);
+  mkdirSync(join(folder, "node_modules"), { recursive: true });
+  symlinkSync(buildReleasedPackage(), join(folder, "node_modules/onecount"));
+  return folder;
+}
