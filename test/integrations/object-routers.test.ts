@@ -7,7 +7,7 @@ import { startWorker } from "./projects.ts";
 /** `X-Forwarded-Origin` lets a visitor choose the URL's origin, as a forged `Host` header could behind a proxy. */
 const CODE = `
 import { routeAgentRequest } from "agents";
-import { KeyOwner as Owner, withRateLimit } from "onecount";
+import { createLimiter, KeyOwner as Owner } from "onecount";
 import { routePartykitRequest } from "partyserver";
 
 export class KeyOwner extends Owner {
@@ -16,7 +16,7 @@ export class KeyOwner extends Owner {
   }
 }
 
-export default withRateLimit({
+export default createLimiter().protect({
   async fetch(incoming, env) {
     const { origin, pathname, search } = new URL(incoming.url);
     if (pathname === "/rows")

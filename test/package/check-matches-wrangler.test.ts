@@ -7,9 +7,9 @@ import { isFull } from "../length.ts";
 import { applyAdvice } from "../unit/cli/check/apply-advice.ts";
 import { bin, type CommandResult, createProject, onecount, run } from "./tools.ts";
 
-const CODE = `import { withRateLimit } from "onecount";
+const CODE = `import { createLimiter } from "onecount";
 export { KeyOwner, RegionHub } from "onecount";
-export default withRateLimit({ fetch: () => new Response("hello") });
+export default createLimiter().protect({ fetch: () => new Response("hello") });
 `;
 
 const owner = { type: "durable-object", storage: "sqlite" };
@@ -23,7 +23,7 @@ const shop = {
   name: "shop",
   main: "index.ts",
   compatibility_date: "2026-01-01",
-  vars: { RULES: [{ name: "all", limit: 5, window: "1m" }] },
+  vars: { RULES: { all: { match: { path: "/**" }, limit: 5, window: "1m" } } },
 };
 
 const runCheck = (folder: string): Promise<CommandResult> => onecount(folder, "check");

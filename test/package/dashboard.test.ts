@@ -1,4 +1,4 @@
-/** The `livePage` option adds the dashboard and the API to a Worker that has its own static assets. */
+/** The plug-in `dashboard` adds the dashboard and the API to a Worker that has its own static assets. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, inject, it } from "vitest";
@@ -13,15 +13,15 @@ import {
 } from "./tools.ts";
 
 const [ADMIN_TOKEN, VIEW_TOKEN] = ["0123456789abcdef0123456789abcdef", "0123456789abcdef0123456789abcdee"];
-const RULES = [{ name: "site", limit: 2, window: "1h", threshold: 1 }];
+const RULES = { site: { match: { path: "/**" }, limit: 2, window: "1h" } };
 const MAIN = `
-  import { withRateLimit } from "onecount";
-  import { livePage } from "onecount/live-page";
+  import { createLimiter } from "onecount";
+  import { dashboard } from "onecount/dashboard";
 
   export { KeyOwner } from "onecount";
 
   const site = { fetch: async (request) => new Response("the site: " + new URL(request.url).pathname) };
-  export default withRateLimit(site, { livePage });
+  export default createLimiter({ plugins: [dashboard] }).protect(site);
 `;
 const FILES = {
   "src/index.ts": MAIN,
@@ -35,7 +35,7 @@ const FILES = {
 
 let worker: DevServer;
 beforeAll(async () => {
-  worker = await startDevServer(createProject("live-page", FILES), bin("wrangler"), "dev");
+  worker = await startDevServer(createProject("dashboard", FILES), bin("wrangler"), "dev");
 });
 afterAll(() => worker?.stop());
 
@@ -93,8 +93,8 @@ describe("a Worker with static assets and the dashboard", () => {
 });
 
 it("the dashboard is not bundled into a Worker that does not import it", async () => {
-  const without = MAIN.replace(/^.*live-page.*$/m, "").replace(", { livePage }", "");
-  const folder = createProject("no-live-page", { ...FILES, "src/index.ts": without });
+  const without = MAIN.replace(/^.*onecount\/dashboard.*$/m, "").replace("{ plugins: [dashboard] }", "");
+  const folder = createProject("no-dashboard", { ...FILES, "src/index.ts": without });
   const { code, stderr } = await run(folder, bin("wrangler"), "deploy", "--dry-run", "--outdir", "out");
   expect([code, stderr]).toEqual([0, ""]);
   expect(readFileSync(join(folder, "out/index.js"), "utf8")).not.toMatch(/v1\/together|<!doctype/i);

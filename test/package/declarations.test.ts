@@ -5,12 +5,11 @@ import { createStrictProject, tsc } from "./compile.ts";
 it("a project that emits declarations can export a limiter and the handlers that it wraps", () => {
   const folder = createStrictProject(
     "declarations",
-    `import { createLimiter, withRateLimit } from "onecount";
+    `import { createLimiter } from "onecount";
 
 const handler = { async fetch(request: Request) { return new Response(request.url); } };
 export const limiter = createLimiter({ rules: { api: { limit: 5, window: "1m" } } });
 export const wrappedFunction = limiter.protect(handler.fetch);
-export const deprecated = withRateLimit(handler);
 export default limiter.protect(handler);
 `,
     { declaration: true },

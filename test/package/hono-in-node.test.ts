@@ -1,13 +1,15 @@
 import { expect, it } from "vitest";
 import { createProject, run } from "./tools.ts";
 
-it("a Hono app with the rateLimiter middleware runs in Node, where cloudflare:workers does not exist", async () => {
+it("a Hono app with the middleware runs in Node, where cloudflare:workers does not exist", async () => {
   const folder = createProject("template-node", {
     "site.test.mjs": `
       import { Hono } from "hono";
-      import { rateLimiter } from "onecount/hono";
+      import { createLimiter } from "onecount";
+      import { rateLimit } from "onecount/hono";
       const app = new Hono();
-      app.use(rateLimiter({ rules: [{ name: "site", limit: 5, window: "1m", threshold: 2 }] }));
+      const limiter = createLimiter({ rules: { site: { limit: 5, window: "1m", threshold: 2 } }, headers: "draft-10" });
+      app.use(rateLimit(limiter, "site"));
       app.get("/", (c) => c.text("hello"));
       const ctx = { waitUntil() {}, passThroughOnException() {}, props: {} };
       const objects = { getByName: () => { throw new Error("there are no objects in Node") } };

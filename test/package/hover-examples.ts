@@ -9,8 +9,8 @@ const CONTEXT = `
   import { createLimiter, type Reservation } from "onecount";
   export { WorkerEntrypoint } from "cloudflare:workers";
   export { AutoRouter } from "itty-router";
-  export { createLimiter, getLimitResult, LimiterError, toResponse, withRateLimit } from "onecount";
-  export type { Observer, PerRuleOptions, RuleDefinition, RuleName, RulesOption } from "onecount";
+  export { createLimiter, getLimitResult, LimiterError, toResponse } from "onecount";
+  export type { Observer, RuleDefinition, RuleName } from "onecount";
   export { accuracy, accuracyObjects } from "onecount/accuracy";
   export { createBetterAuthStorage, createRateLimitBinding } from "onecount/adapters";
   export { api, apiObjects } from "onecount/api";
@@ -63,11 +63,8 @@ function completeExample(declarations: string, example: string): string {
       : 'import { rateLimit } from "onecount/hono";',
   );
   // The example of a rule's field is an object with only that field.
-  const ruleType = declarations.includes("rules-option")
-    ? "Extract<RulesOption, readonly unknown[]>[number]"
-    : "RuleDefinition";
   if (example.startsWith("{")) {
-    return `${imports.join("\n")}\nconst fields: Partial<${ruleType}> = ${example};`;
+    return `${imports.join("\n")}\nconst fields: Partial<RuleDefinition> = ${example};`;
   }
   const isModule = /^(import|export) /m.test(example);
   return [...imports, isModule ? example : `async function example() {\n${example}\n}`].join("\n");

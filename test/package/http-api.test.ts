@@ -7,17 +7,17 @@ import { buildConfig, createProject, run } from "./tools.ts";
 import { startInWorkerd } from "./workerd.ts";
 
 const [ADMIN_TOKEN, COUNT_TOKEN] = ["admin-0123456789abcdef", "count-0123456789abcdef"];
-const RULES = [{ name: "mail", match: false, limit: 2, window: "30d", threshold: 1, deadline: "10s" }];
+const RULES = { mail: { match: false, limit: 2, window: "30d", deadline: "10s" } };
 
 it.each(["onecount/core", "onecount"])(
   "the HTTP API and the unblock command work with %s, without the dashboard",
   async (entry) => {
     const folder = createProject(`http-api-${entry.length}`, {
       "src/index.ts": `
-      import { withRateLimit } from "${entry}";
+      import { createLimiter } from "${entry}";
       import { api } from "onecount/api";
       export { KeyOwner } from "${entry}";
-      export default withRateLimit({ fetch: () => new Response("Hello") }, { plugins: [api] });`,
+      export default createLimiter({ plugins: [api] }).protect({ fetch: () => new Response("Hello") });`,
       "wrangler.jsonc": buildConfig("site", {
         vars: { RULES, ADMIN_TOKEN, COUNT_TOKEN, COUNT_TOKEN_RULES: ["mail"] },
       }),

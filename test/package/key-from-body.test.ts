@@ -1,4 +1,4 @@
-/** Runs a `keyOf` callback that reads the request body against attempts to bypass the limit. */
+/** Runs a `key` function that reads the request body against attempts to bypass the limit. */
 
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { buildConfig, createProject, type DevServer } from "./tools.ts";
@@ -6,11 +6,10 @@ import { startInWorkerd } from "./workerd.ts";
 
 /** A Worker that parses its login form with `request.formData()`. */
 const WORKER = `
-import { REFUSE, type SmallBody, withRateLimit } from "onecount";
+import { createLimiter, REFUSE, type SmallBody } from "onecount";
 export { KeyOwner } from "onecount";
 
-async function keyOf(_request: Request, rule: string, body: SmallBody) {
-  if (rule !== "login") return undefined;
+async function key(_request: Request, { body }: { body: SmallBody }) {
   const accounts = (await body.formData())?.getAll("account") ?? [];
   return accounts.length === 1 ? String(accounts[0]).trim().toLowerCase() : REFUSE;
 }
@@ -21,17 +20,17 @@ async function site(request: Request): Promise<Response> {
   return new Response(account, { status: form.get("password") === "correct horse" ? 200 : 401 });
 }
 
-export default withRateLimit(site, { keyOf });
+export default createLimiter().protect(site, { key });
 `;
 const LIMIT = 5;
 
 let worker: DevServer;
 beforeAll(async () => {
-  const rule = { name: "login", match: { path: "/login", methods: ["POST"] }, window: "1h" };
+  const rule = { match: { path: "/login", methods: ["POST"] }, window: "1h" };
   const folder = createProject("key-from-body", {
     "src/index.ts": WORKER,
     "wrangler.jsonc": buildConfig("key-from-body", {
-      vars: { RULES: [{ ...rule, limit: LIMIT, threshold: 1 }] },
+      vars: { RULES: { login: { ...rule, limit: LIMIT } } },
     }),
   });
   worker = await startInWorkerd(folder);
@@ -57,7 +56,7 @@ const multipart = (...accounts: readonly string[]): FormData => {
   return form;
 };
 
-it("a `keyOf` that reads the form allows five login attempts per account, however the form is encoded", async () => {
+it("a `key` function that reads the form allows five login attempts per account, however the form is encoded", async () => {
   const results: string[] = [];
   for (const account of ["ann", "Ann", " ANN"]) {
     results.push(await guess(new URLSearchParams({ account })));

@@ -130,7 +130,6 @@ describe.each<Compiler>(isFull ? ["typescript", "typescript-api"] : ["typescript
 const API_RULE = { limit: 100, limits: { by: "code", pro: 1_000 }, window: "1m" };
 
 it.each([
-  ["list", { vars: { RULES: [{ name: "api", ...API_RULE }] } }],
   ["table", { vars: { RULES: { api: API_RULE } } }],
   [
     "environments",
@@ -165,25 +164,27 @@ it.each([
   },
 );
 
-it('windows of "1 h" and "1 minute" are enforced, in code and in the option `rules`', async () => {
+it('windows of "1 h" and "1 minute" are enforced, in code and in the variable RULES', async () => {
   const folder = createProject("limiter-types-spellings", {
-    "wrangler.jsonc": buildConfig("spellings", {}),
+    "wrangler.jsonc": buildConfig("spellings", {
+      vars: { RULES: { variable: { limit: 2, window: "1 h" } } },
+    }),
     "src/index.ts": `
       import { Hono } from "hono";
       import { createLimiter } from "onecount/core";
-      import { rateLimit, rateLimiter } from "onecount/core/hono";
+      import { rateLimit } from "onecount/core/hono";
       export { KeyOwner } from "onecount/core";
       const limiter = createLimiter({ rules: { hour: { limit: 2, window: "1 h" }, minute: { limit: 2, window: "1 minute" } } });
       export default new Hono()
         .use("/hour", rateLimit(limiter, "hour"))
         .use("/minute", rateLimit(limiter, "minute"))
-        .use("/option", rateLimiter({ rules: [{ name: "option", limit: 2, window: "1 h", threshold: 1 }] }))
+        .use("/variable", rateLimit(limiter, "variable"))
         .get("*", (c) => c.text("ok"));
     `,
   });
   const worker = await startInWorkerd(folder);
   try {
-    for (const path of ["/hour", "/minute", "/option"]) {
+    for (const path of ["/hour", "/minute", "/variable"]) {
       expect(await getStatuses(5, worker.url + path), path).toEqual([200, 200, 429, 429, 429]);
     }
     expect(worker.printed()).not.toContain("bad-config");

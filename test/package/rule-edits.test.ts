@@ -13,41 +13,42 @@ const FIELDS = (Object.keys(EXPECTED_VALUES) as Field[]).filter((field) => EDITS
 const [COUNTED, BANNED, OVERRIDDEN, REPEATING] = ["192.0.3.1", "192.0.3.2", "192.0.3.3", "192.0.3.4"];
 
 /** A full month would hide the end of a ban, so bans escalate under a second rule with a shorter window. */
-const LISTS = {
+const GROUPS = {
   monthly: { window: "month", time_zone: TIME_ZONE },
   escalating: { window: "1d", block_for: ["1s", "7d"] },
 } as const;
-type List = keyof typeof LISTS;
+type Group = keyof typeof GROUPS;
 
-function buildRule(list: List, field: Field, isEdited: boolean): Table {
+function buildRule(group: Group, field: Field, isEdited: boolean): Table {
   const { given, set } = EDITS[field];
-  const window = list === "monthly" && given?.window ? { window: given.window, time_zone: undefined } : {};
-  const base = { name: `${list}-${field}`, match: { path: "/api/*" }, limit: 100, lease: 0, deadline: "10s" };
-  const threshold = isEdited && set.strict ? {} : { threshold: 1 };
-  const rule = { ...base, ...threshold, ...given, ...LISTS[list], ...window, ...(isEdited && set) };
+  const window = group === "monthly" && given?.window ? { window: given.window, time_zone: undefined } : {};
+  const base = { match: { path: "/api/*" }, limit: 100, lease: 0, deadline: "10s" };
+  const rule = { ...base, threshold: 1, ...given, ...GROUPS[group], ...window, ...(isEdited && set) };
   return JSON.parse(JSON.stringify(rule).replaceAll("/api/", `/${field}/`));
 }
 
-/** One list is in a file, and one in the code. */
+/** One group of rules is in a file, and one in the code. */
 function writeProject(isEdited: boolean): string {
-  const buildList = (list: List): string =>
-    JSON.stringify(FIELDS.map((field) => buildRule(list, field, isEdited)));
+  const buildTable = (group: Group): string =>
+    JSON.stringify(
+      Object.fromEntries(FIELDS.map((field) => [`${group}-${field}`, buildRule(group, field, isEdited)])),
+    );
   return createProject("rule-edits", {
-    "wrangler.jsonc": buildConfig("rule-edits", { vars: { RULE_IDS: {}, ADMIN_TOKEN, KEY_SECRET } }),
-    "rules.json": `{ "rules": ${buildList("monthly")} }`,
+    "wrangler.jsonc": buildConfig("rule-edits", { vars: { ADMIN_TOKEN, KEY_SECRET } }),
+    "rules.json": buildTable("monthly"),
     "src/index.ts": `
-      import { withRateLimit } from "onecount";
-      import { livePage } from "onecount/live-page";
+      import { createLimiter } from "onecount";
+      import { api } from "onecount/api";
       import rules from "../rules.json";
       export { KeyOwner } from "onecount";
 
       const app = { fetch: () => new Response("ok") };
-      const costOf = (request) => Number(request.headers.get("x-weight") ?? 1);
-      const lists = {
-        monthly: withRateLimit(app, { livePage, costOf, rules }),
-        escalating: withRateLimit(app, { livePage, costOf, rules: ${buildList("escalating")} }),
+      const cost = (request) => Number(request.headers.get("x-weight") ?? 1);
+      const groups = {
+        monthly: createLimiter({ rules, plugins: [api] }).protect(app, { cost }),
+        escalating: createLimiter({ rules: ${buildTable("escalating")}, plugins: [api] }).protect(app, { cost }),
       };
-      export default { fetch: (request, env, ctx) => lists[request.headers.get("x-list")].fetch(request, env, ctx) };`,
+      export default { fetch: (request, env, ctx) => groups[request.headers.get("x-group")].fetch(request, env, ctx) };`,
   });
 }
 
@@ -59,15 +60,15 @@ async function deploy(isEdited: boolean): Promise<void> {
   worker = await startInWorkerd(writeProject(isEdited));
 }
 
-const request = (list: List, field: Field, ip: string, weight = 1): Promise<Response> =>
-  send(`${worker?.url}/${field}/x?v=1`, ip, { "x-list": list, "x-app": "1", "x-weight": String(weight) });
+const request = (group: Group, field: Field, ip: string, weight = 1): Promise<Response> =>
+  send(`${worker?.url}/${field}/x?v=1`, ip, { "x-group": group, "x-app": "1", "x-weight": String(weight) });
 
-async function call(action: string, list: List, field: Field, key: string, fields: object = {}) {
+async function call(action: string, group: Group, field: Field, key: string, fields: object = {}) {
   const [account] = await callAdminApi(
     `${worker?.url}`,
     action,
-    { rule: `${list}-${field}`, key, ...fields },
-    { "x-list": list },
+    { rule: `${group}-${field}`, key, ...fields },
+    { "x-group": group },
   );
   return account;
 }

@@ -1,11 +1,11 @@
-/** A project that runs version 0.1.0 upgrades, opts in to stable ids, edits its rules, and rolls back. */
-import { readFileSync, rmSync } from "node:fs";
+/** A project edits and renames its rules, and `check --url` warns before a deployment resets their state. */
+import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, describe, expect, inject, it, vi } from "vitest";
 import { formatTime } from "../../cli/ids/entry.ts";
-import { RELEASE_0_1, releasedSource } from "../../loadtest/tools/released.ts";
 import { countAllowed } from "../count-allowed.ts";
 import { ADMIN_TOKEN, callAdminApi, DAY_MS, KEY_SECRET, send, TIME_ZONE, WEEK_SECONDS } from "./admin-api.ts";
+import { buildReleasedPackage, RELEASED_SOURCE } from "./released-package.ts";
 import {
   buildConfig,
   type CommandResult,
@@ -16,11 +16,8 @@ import {
 } from "./tools.ts";
 import { startInWorkerd } from "./workerd.ts";
 
-const RELEASED = releasedSource(RELEASE_0_1);
-
 const EXACT = { threshold: 1, lease: 0, deadline: "10s" };
 const API = {
-  name: "api",
   match: { path: "/api" },
   limit: 100,
   limits: { by: "code", pro: 200, like: { "acme-*": 300 } },
@@ -28,17 +25,24 @@ const API = {
   time_zone: TIME_ZONE,
   ...EXACT,
 };
-const LOGIN = { name: "login", match: { path: "/login" }, limit: 1, window: "1h", block_for: "7d", ...EXACT };
-const RULES = [API, LOGIN];
+const LOGIN = { match: { path: "/login" }, limit: 1, window: "1h", block_for: "7d", ...EXACT };
+const RULES = { api: API, login: LOGIN };
 
-const buildCode = (options = ""): string => `
-  import { withRateLimit } from "onecount";
-  import { livePage } from "onecount/live-page";
+interface Variables {
+  RULES: Record<string, Record<string, unknown>>;
+  RULE_IDS?: unknown;
+}
+
+const CODE = `
+  import { createLimiter } from "onecount";
+  import { api } from "onecount/api";
   export { KeyOwner } from "onecount";
 
-  const app = { fetch: () => new Response("ok") };
-  const customerOf = ({ headers }) => ({ limit: Number(headers.get("x-plan")) || headers.get("x-plan") });
-  export default withRateLimit(app, { livePage, customerOf, ${options} });`;
+  const limiter = createLimiter({ plugins: [api] });
+  const limit = ({ headers }) => Number(headers.get("x-plan")) || undefined;
+  const plan = (request) => (limit(request) ? undefined : request.headers.get("x-plan") || undefined);
+  const limited = limiter.protect(() => new Response("ok"), { limit, plan });
+  export default limited;`;
 
 /** The plan of each client: none, a named plan, a plan that matches a pattern, and a numeric limit from the code. */
 const PLANS = { "192.0.3.1": "", "192.0.3.2": "pro", "192.0.3.3": "acme-eu", "192.0.3.4": "5000" };
@@ -54,7 +58,7 @@ class Project {
   readonly folder: string;
   readonly config: string;
 
-  constructor(name: string, vars: object, code = buildCode()) {
+  constructor(name: string, vars: object, code = CODE) {
     this.folder = createProject(`rule-ids-${name}`, {
       "src/index.ts": code,
       "wrangler.jsonc": buildConfig(name, { vars }),
@@ -62,17 +66,15 @@ class Project {
     this.config = join(this.folder, "wrangler.jsonc");
   }
 
-  /** Runs the project with the packed package or with version 0.1.0. Its objects keep their storage. */
+  /** Runs the project with the packed package or with version 0.10.0. Its objects keep their storage. */
   async deploy(release: "released" | "packed", secrets: object = { KEY_SECRET }): Promise<void> {
     await worker?.stop();
-    const page = createProject("rule-ids-page", { "page.js": 'export const FILES = {}, VERSION = "";' });
-    const alias = {
-      onecount: `${RELEASED}/package/index.ts`,
-      "onecount/live-page": `${RELEASED}/worker/middleware/live-page.ts`,
-      "onecount:page": join(page, "page.js"),
-    };
     const variables = { ADMIN_TOKEN, HEADERS: "legacy", ...secrets };
-    worker = await startInWorkerd(this.folder, variables, release === "released" ? { alias } : {});
+    const dist = release === "released" ? join(buildReleasedPackage(), "dist") : undefined;
+    const options = dist
+      ? { alias: { onecount: join(dist, "index.js"), "onecount/api": join(dist, "api.js") } }
+      : {};
+    worker = await startInWorkerd(this.folder, variables, options);
   }
 
   run(...args: string[]): Promise<CommandResult> {
@@ -95,7 +97,7 @@ class Project {
     return warnings;
   }
 
-  edit(change: (vars: { RULES: Record<string, unknown>[]; RULE_IDS?: unknown }) => void): void {
+  edit(change: (vars: Variables) => void): void {
     const text = readFileSync(this.config, "utf8");
     const config = JSON.parse(text);
     change(config.vars);
@@ -139,125 +141,108 @@ async function expectState(used: number): Promise<void> {
   expect(attacker?.blockedUntil).toBeGreaterThan(Date.now() + 6 * DAY_MS);
 }
 
-const denyOne = ({ RULES: rules }: { RULES: Record<string, unknown>[] }): void => {
-  for (const rule of rules) {
+const denyOne = ({ RULES: rules }: Variables): void => {
+  for (const rule of Object.values(rules)) {
     rule.deny = ["198.51.100.7"];
   }
 };
 
-describe.skipIf(RELEASED === undefined)(`state that ${RELEASE_0_1} wrote`, { timeout: 120_000 }, () => {
-  async function startReleased(name: string, vars: object = { RULES }, code?: string): Promise<Project> {
-    const project = new Project(name, vars, code);
-    await project.deploy("released");
-    await writeState();
-    return project;
-  }
+/** Sets RULE_IDS to the entries that `check --url` has printed in these warnings. */
+function addEntries(project: Project, warnings: readonly string[]): void {
+  const entries = warnings.map((warning) => /keeps its state: (.*)$/.exec(warning)?.[1]);
+  project.edit((vars) => Object.assign(vars, { RULE_IDS: JSON.parse(`{ ${entries.join()} }`) }));
+}
 
-  it("survives an upgrade without RULE_IDS, and `check` warns about the rules that an edit would reset", async () => {
-    const project = await startReleased("upgrade");
-    expect(await project.findWarnings()).toEqual([]);
-    await project.deploy("packed");
-    await expectState(3);
-    expect(await project.findWarnings()).toEqual([]);
-    project.edit(denyOne);
-    expect(await project.findWarnings()).toEqual([
-      expect.stringMatching(/rule "api": a deploy would reset .* no stable id/),
-      expect.stringMatching(/rule "login": a deploy would reset .* no stable id/),
-    ]);
-    // The rules are edited already, so only the deployed Worker has the versions.
-    expect((await project.run("ids", "--url")).code).toBe(0);
-    expect(await project.findWarnings()).toEqual([]);
-    await project.deploy("packed");
-    await expectState(4);
-  });
+describe.skipIf(RELEASED_SOURCE === undefined)(
+  "state that 0.10.0 stored for a list",
+  { timeout: 120_000 },
+  () => {
+    /** Returns a project whose rules are already a table, while its Worker still runs the list. */
+    async function startReleased(name: string): Promise<Project> {
+      const project = new Project(name, {
+        RULES: Object.entries(RULES).map(([name, rule]) => ({ name, ...rule })),
+      });
+      await project.deploy("released");
+      await writeState();
+      project.edit((vars) => Object.assign(vars, { RULES }));
+      return project;
+    }
 
-  it("survives `onecount ids`, an upgrade together with edits, and a rollback", async () => {
-    const project = await startReleased("opt-in");
-    const original = readFileSync(project.config, "utf8");
-    project.edit((vars) => Object.assign(vars, { RULE_IDS: {} }));
-    expect(await project.findWarnings()).toEqual(
-      Array(2).fill(expect.stringContaining("does not give it its deployed id")),
-    );
-    project.edit((vars) => Object.assign(vars, { RULE_IDS: undefined }));
-    expect((await project.run("ids")).code).toBe(0);
-    expect((await project.run("ids", "--url")).stdout).toContain("nothing to change");
-    project.edit(denyOne);
-    expect(await project.findWarnings()).toEqual([]);
-    await project.deploy("packed");
-    await expectState(3);
-    replaceInFile(project.config, readFileSync(project.config, "utf8"), original);
-    await project.deploy("released");
-    await expectState(4);
-  });
+    it("survives an upgrade with edits and a rollback, with the entries that `check --url` prints", async () => {
+      const project = await startReleased("upgrade");
+      project.edit(denyOne);
+      const warnings = await project.findWarnings();
+      expect(warnings).toEqual([
+        expect.stringMatching(/rule "api": a deploy would reset .* its deployed id/),
+        expect.stringMatching(/rule "login": a deploy would reset .* its deployed id/),
+      ]);
+      addEntries(project, warnings);
+      expect(await project.findWarnings()).toEqual([]);
 
-  it("survives an edit of rules in code, after `ids --url` has read them from the upgraded Worker", async () => {
-    const project = await startReleased("code", {}, buildCode(`rules: ${JSON.stringify(RULES)}`));
-    expect(await project.run("ids")).toMatchObject({ code: 1, stderr: expect.stringContaining("--url") });
-    expect(await project.run("ids", "--url")).toMatchObject({
-      code: 1,
-      stderr: expect.stringContaining("Deploy this release"),
+      await project.deploy("packed");
+      await expectState(3);
+      expect(await project.findWarnings()).toEqual([]);
+      await project.deploy("released");
+      await expectState(4);
     });
-    await project.deploy("packed");
-    project.edit((vars) => Object.assign(vars, { RULE_IDS: {} }));
-    expect(await project.findWarnings()).toEqual(Array(2).fill(expect.stringContaining("the deployed id")));
-    expect(await project.run("ids", "--url")).toMatchObject({ code: 0 });
-    expect(await project.findWarnings()).toEqual([]);
-    replaceInFile(join(project.folder, "src/index.ts"), '"threshold"', '"deny":["198.51.100.7"],"threshold"');
-    await project.deploy("packed");
-    await expectState(3);
-  });
 
-  it("gets no ids from `ids --url` if a rule was edited after that release was deployed", async () => {
-    const project = await startReleased("edited");
-    project.edit(denyOne);
-    expect(await project.findWarnings()).toHaveLength(2);
-    expect(await project.run("ids", "--url")).toMatchObject({
-      code: 1,
-      stderr: expect.stringContaining("Undo the edit"),
+    it("survives a move of the rules into code, together with an edit", async () => {
+      const project = await startReleased("code");
+      const rules = JSON.stringify(RULES).replaceAll('"threshold"', '"deny":["198.51.100.7"],"threshold"');
+      writeFileSync(
+        join(project.folder, "src/index.ts"),
+        CODE.replace("plugins:", `rules: ${rules}, plugins:`),
+      );
+      project.edit((vars) => Object.assign(vars, { RULES: undefined }));
+      const warnings = await project.findWarnings();
+      expect(warnings).toEqual(Array(2).fill(expect.stringContaining("deployed id")));
+      addEntries(project, warnings);
+      expect(await project.findWarnings()).toEqual([]);
+
+      await project.deploy("packed");
+      await expectState(3);
     });
-  });
 
-  it("keeps a counter per plan until merge_at, when a running isolate switches to the shared counter", async () => {
-    const project = await startReleased("merge");
-    await project.run("ids");
-    const [, mergeAt = ""] = /"merge_at": ?"(.*?)"/.exec(readFileSync(project.config, "utf8")) ?? [];
-    replaceInFile(project.config, mergeAt, "2026-01-01T00:00:00Z");
-    expect(await project.findWarnings()).toEqual([
-      expect.stringMatching(/plans "pro", "like:acme-\*".* passed before its entry was deployed/),
-    ]);
-    expect((await project.run("ids", "--url")).stdout).toContain(mergeAt);
-    expect(await project.findWarnings()).toEqual([]);
+    it("keeps a counter per plan until merge_at, when a running isolate switches to the shared counter", async () => {
+      const project = await startReleased("merge");
+      addEntries(project, await project.findWarnings());
+      const [, mergeAt = ""] = /"merge_at": ?"(.*?)"/.exec(readFileSync(project.config, "utf8")) ?? [];
+      replaceInFile(project.config, mergeAt, "2026-01-01T00:00:00Z");
+      const warnings = await project.findWarnings();
+      expect(warnings).toEqual([
+        expect.stringMatching(/plans "pro", "like:acme-\*".* passed before its entry was deployed/),
+      ]);
+      expect(warnings[0]).toContain(mergeAt);
+      replaceInFile(project.config, "2026-01-01T00:00:00Z", mergeAt);
+      expect(await project.findWarnings()).toEqual([]);
 
-    // The Worker's clock jumps to the time in a request's header.
-    const clock = `const realNow = Date.now; let shift = 0;
+      // The Worker's clock jumps to the time in a request's header.
+      replaceInFile(
+        join(project.folder, "src/index.ts"),
+        "export default limited;",
+        `const realNow = Date.now; let shift = 0;
       Date.now = () => realNow() + shift;
-      const limited = withRateLimit`;
-    const main = join(project.folder, "src/index.ts");
-    replaceInFile(main, "export default withRateLimit", clock);
-    replaceInFile(
-      main,
-      "customerOf,  });",
-      `customerOf });
       export default { fetch(request, env, ctx) {
         if (request.headers.has("x-now")) shift = Date.parse(request.headers.get("x-now")) - realNow();
         return limited.fetch(request, env, ctx);
       } };`,
-    );
-    await project.deploy("packed");
-    await expectState(3);
-    const url = `${worker?.url}`;
-    await send(`${url}/`, "192.0.3.9", { "x-now": formatTime(Date.parse(mergeAt) + 1_000) });
-    for (const plan of ["", "pro", "acme-eu"]) {
-      await send(`${url}/api`, "192.0.3.2", { "x-plan": plan });
-    }
-    const accounts = await callAdminApi(url, "inspect", { rule: "api", key: "192.0.3.2" });
-    expect(new Set(accounts.map(({ count }) => count))).toEqual(new Set([3]));
-  });
-});
+      );
+      await project.deploy("packed");
+      await expectState(3);
+      const url = `${worker?.url}`;
+      await send(`${url}/`, "192.0.3.9", { "x-now": formatTime(Date.parse(mergeAt) + 1_000) });
+      for (const plan of ["", "pro", "acme-eu"]) {
+        await send(`${url}/api`, "192.0.3.2", { "x-plan": plan });
+      }
+      const accounts = await callAdminApi(url, "inspect", { rule: "api", key: "192.0.3.2" });
+      expect(new Set(accounts.map(({ count }) => count))).toEqual(new Set([3]));
+    });
+  },
+);
 
 describe("a new project", { timeout: 120_000 }, () => {
   it("gets a warning that explains why a deploy would reset a rule, and how a renamed rule keeps its state", async () => {
-    const project = new Project("new", { RULES, RULE_IDS: {} });
+    const project = new Project("new", { RULES });
     await project.deploy("packed");
     await send(`${worker?.url}/login`, ATTACKER);
     const original = readFileSync(project.config, "utf8");
@@ -266,25 +251,28 @@ describe("a new project", { timeout: 120_000 }, () => {
       project.edit(change);
       return project.findWarnings();
     };
-    const set = (fields: object) => (vars: { RULES: object[] }) => Object.assign(vars.RULES[1] ?? {}, fields);
+    const set = (fields: object) => (vars: Variables) => Object.assign(vars.RULES.login ?? {}, fields);
     expect(await findAfter(denyOne)).toEqual([]);
-    expect(await findAfter((vars) => vars.RULES.pop())).toEqual([]);
+    expect(await findAfter((vars) => delete vars.RULES.login)).toEqual([]);
     expect(await findAfter(set({ owners: 64, window: "2h" }))).toEqual([
       expect.stringContaining("counts differently (window, owners)"),
     ]);
-    expect(await findAfter((vars) => delete vars.RULE_IDS)).toEqual(
-      Array(2).fill(expect.stringContaining("Restore it")),
-    );
     expect(await findAfter((vars) => Object.assign(vars, { JURISDICTION: "eu" }))).toEqual([
       expect.stringContaining("JURISDICTION"),
     ]);
-    const [renamed = ""] = await findAfter(set({ name: "sign-in" }));
+    const [renamed = ""] = await findAfter((vars) =>
+      Object.assign(vars, { RULES: { api: API, "sign-in": LOGIN } }),
+    );
     project.edit((vars) =>
       Object.assign(vars, { RULE_IDS: `{ ${/keeps its state: (.*)$/.exec(renamed)?.[1]} }` }),
     );
     expect(await project.findWarnings()).toEqual([]);
     await project.deploy("packed");
     expect((await send(`${worker?.url}/login`, ATTACKER)).status).toBe(429);
+    project.edit((vars) => delete vars.RULE_IDS);
+    expect(await project.findWarnings()).toEqual([
+      expect.stringContaining("does not give it its deployed id"),
+    ]);
   });
 
   it("gets warnings about missing secrets and an invalid RULE_IDS, even without a local configuration", async () => {
@@ -308,12 +296,12 @@ describe("a new project", { timeout: 120_000 }, () => {
 
   it("keeps a customer's counter when the plan changes, and applies a ban to a plan that is added later", async () => {
     const rule = { ...API, limit: 5, limits: { by: "code", pro: 10 } };
-    const project = new Project("plans", { RULES: [rule], RULE_IDS: {} });
+    const project = new Project("plans", { RULES: { api: rule } });
     await project.deploy("packed");
     expect([await countAllowedFrom(7, ATTACKER), await countAllowedFrom(7, ATTACKER, "pro")]).toEqual([5, 5]);
     await callAdminApi(`${worker?.url}`, "block", { rule: "api", key: BANNED, seconds: WEEK_SECONDS });
     project.edit((vars) =>
-      Object.assign(vars, { RULES: [{ ...rule, limits: { ...rule.limits, max: 20 } }] }),
+      Object.assign(vars, { RULES: { api: { ...rule, limits: { ...rule.limits, max: 20 } } } }),
     );
     expect(await project.findWarnings()).toEqual([]);
     await project.deploy("packed");
@@ -333,7 +321,7 @@ describe("a new project", { timeout: 120_000 }, () => {
       burst: 6,
       limits,
     };
-    const project = new Project("bucket", { RULES: [bucket], RULE_IDS: {} });
+    const project = new Project("bucket", { RULES: { api: bucket } });
     await project.deploy("packed");
     expect([await countAllowedFrom(4, ATTACKER), await countAllowedFrom(1, ATTACKER, "suspended")]).toEqual([
       4, 0,
@@ -343,7 +331,7 @@ describe("a new project", { timeout: 120_000 }, () => {
       [0, 0],
       [2, 2],
     ]) {
-      project.edit((vars) => Object.assign(vars, { RULES: [{ ...bucket, limit }] }));
+      project.edit((vars) => Object.assign(vars, { RULES: { api: { ...bucket, limit } } }));
       await project.deploy("packed");
       expect([limit, await countAllowedFrom(4, ATTACKER)]).toEqual([limit, allowed]);
     }
@@ -357,25 +345,24 @@ describe("a new project", { timeout: 120_000 }, () => {
           return super.metrics();
         }
       }`;
-    const code = buildCode().replace('export { KeyOwner } from "onecount";', failing);
-    const project = new Project("hubs", { RULES, RULE_IDS: {} }, code);
+    const code = CODE.replace('export { KeyOwner } from "onecount";', failing);
+    const project = new Project("hubs", { RULES }, code);
     await project.deploy("packed");
     expect(await project.findWarnings()).toEqual([expect.stringContaining("region apac is unreachable")]);
   });
 
   const buildTwoLimiters = (create: string): string => `
-    import { withRateLimit } from "onecount";
-    import { livePage } from "onecount/live-page";
+    import { createLimiter } from "onecount";
     export { KeyOwner } from "onecount";
     const app = { fetch: () => new Response("ok") };
-    const rule = { name: "all", window: "1h", threshold: 1, lease: 0, deadline: "10s" };
-    const low = ${create} withRateLimit(app, { livePage, rules: [{ ...rule, limit: 2 }] });
-    const high = ${create} withRateLimit(app, { rules: [{ ...rule, limit: 100 }] });
+    const rule = { match: { path: "/**" }, window: "1h", threshold: 1, lease: 0, deadline: "10s" };
+    const low = ${create} createLimiter({ rules: { all: { ...rule, limit: 2 } } }).protect(app);
+    const high = ${create} createLimiter({ rules: { all: { ...rule, limit: 100 } } }).protect(app);
     const use = (limited) => (limited.fetch ? limited : limited());
     export default { fetch: (request, env, ctx) => use(request.url.endsWith("/high") ? high : low).fetch(request, env, ctx) };`;
 
   it("has separate counters for two different rules with the same name, and logs the conflict", async () => {
-    const project = new Project("same-name", { RULE_IDS: {} }, buildTwoLimiters(""));
+    const project = new Project("same-name", {}, buildTwoLimiters(""));
     await project.deploy("packed");
     const statuses: number[] = [];
     for (const path of ["high", "high", "high", "low", "low", "low"]) {
@@ -383,22 +370,14 @@ describe("a new project", { timeout: 120_000 }, () => {
     }
     expect(statuses).toEqual([200, 200, 200, 200, 200, 429]);
     await vi.waitFor(() => expect(worker?.printed()).toContain("a different rule in another limiter"));
-    expect(await project.run("ids", "--url")).toMatchObject({
-      code: 1,
-      stderr: expect.stringContaining("two different rules"),
-    });
   });
 
   it("logs that two rules with the same name share a counter if their limiters are created inside handlers", async () => {
-    const project = new Project("in-handlers", { RULE_IDS: {} }, buildTwoLimiters("() =>"));
+    const project = new Project("in-handlers", {}, buildTwoLimiters("() =>"));
     await project.deploy("packed");
     for (const path of ["high", "low"]) {
       await send(`${worker?.url}/${path}`, ATTACKER);
     }
     await vi.waitFor(() => expect(worker?.printed()).toContain("share one counter"));
-    expect(await project.run("ids", "--url")).toMatchObject({
-      code: 1,
-      stderr: expect.stringContaining("handlers create"),
-    });
   });
 });

@@ -7,7 +7,9 @@ async function startWorker(name: string, code: string) {
   const worker = await startInWorkerd(
     createProject(name, {
       "src/index.ts": `export { KeyOwner } from "onecount";\n${code}`,
-      "wrangler.jsonc": buildConfig(name, { vars: { RULES: [{ name: "site", limit: 100, window: "1h" }] } }),
+      "wrangler.jsonc": buildConfig(name, {
+        vars: { RULES: { site: { match: { path: "/**" }, limit: 100, window: "1h" } } },
+      }),
     }),
   );
   onTestFinished(worker.stop);
@@ -15,11 +17,11 @@ async function startWorker(name: string, code: string) {
   return { ...worker, getJson: async (path: string) => (await fetch(worker.url + path, { headers })).json() };
 }
 
-it("rateLimitOf returns the quota in a plain handler", async () => {
+it("getLimitResult returns the quota in a plain handler", async () => {
   const worker = await startWorker(
     "alone-plain",
-    `import { rateLimitOf, withRateLimit } from "onecount";
-    export default withRateLimit((request) => Response.json(rateLimitOf(request) ?? null));`,
+    `import { createLimiter, getLimitResult } from "onecount";
+    export default createLimiter().protect((request) => Response.json(getLimitResult(request) ?? null));`,
   );
   expect(await worker.getJson("/")).toMatchObject({ rule: "site", remaining: 99 });
 });
@@ -28,10 +30,11 @@ it("the Hono middleware sets the quota in the context, and counts once if it run
   const worker = await startWorker(
     "alone-hono",
     `import { Hono } from "hono";
-    import { rateLimiter } from "onecount/hono";
-    const limiter = rateLimiter();
-    export default new Hono().use(limiter).use("/twice", limiter)
-      .get("*", (c) => c.json(c.get("rateLimit").remaining));`,
+    import { createLimiter, getLimitResult } from "onecount";
+    import { rateLimit } from "onecount/hono";
+    const limit = rateLimit(createLimiter());
+    export default new Hono().use(limit).use("/twice", limit)
+      .get("*", (c) => c.json(getLimitResult(c).remaining));`,
   );
   expect(await worker.getJson("/")).toBe(99);
   expect(await worker.getJson("/twice")).toBe(98);

@@ -54,7 +54,7 @@ describe("a Worker's project", () => {
     const options = ["--ignoreConfig", ...STRICT, ...BUNDLED];
     const typed = createProject("generated-types/more", {
       "typed.ts": `
-        import { type RateLimitEnv, withRateLimit } from "onecount";
+        import { createLimiter, type RateLimitEnv } from "onecount";
         export { default } from "onecount/worker";
         const handler = {
           async fetch(request, env, ctx) {
@@ -64,10 +64,12 @@ describe("a Worker's project", () => {
           },
           async queue(batch) { void batch.messages[0]?.body.id; },
         } satisfies ExportedHandler<Env, { id: string }>;
-        export const wrapped = withRateLimit(handler, {
-          onDenied: ({ rule, status }, request, env) => new Response(rule + request.url + env.RULES, { status }),
+        const limiter = createLimiter();
+        export const wrapped = limiter.protect(handler, {
+          key: (request, { env }) => request.url + env.RULES,
+          onDenied: (request, { rule }) => new Response(rule + request.url, { status: 429 }),
         });
-        export const bare = withRateLimit((request: Request, env: Env) => new Response(request.url + env.RULES));
+        export const bare = limiter.protect((request: Request, env: Env) => new Response(request.url + env.RULES));
       `,
     });
     const sources = ["src/index.ts", "worker-configuration.d.ts", join(typed, "typed.ts")];
@@ -96,18 +98,19 @@ describe("a Worker's project", () => {
     const folder = createProject("quota", {
       "site.ts": `
         import { Hono } from "hono";
-        import { AutoRouter, type IRequest } from "itty-router";
-        import { rateLimitOf, withRateLimit } from "onecount";
-        import { type RateLimitInfo, rateLimiter } from "onecount/hono";
-        import { rateLimit } from "onecount/itty";
+        import { AutoRouter } from "itty-router";
+        import { createLimiter, getLimitResult } from "onecount";
+        import { rateLimit } from "onecount/hono";
+        import { rateLimit as ittyRateLimit } from "onecount/itty";
+        const limiter = createLimiter();
         const app = new Hono<{ Bindings: { readonly GREETING: string }; Variables: { readonly user: string } }>();
-        app.use(rateLimiter());
-        app.get("/", (c) => c.text(c.env.GREETING + c.get("user") + c.get("rateLimit")?.remaining.toFixed()));
+        app.use(rateLimit(limiter));
+        app.get("/", (c) => c.text(c.env.GREETING + c.get("user") + getLimitResult(c)?.remaining.toFixed()));
         // @ts-expect-error no rule may cover the request
-        app.get("/sure", (c) => c.text(c.var.rateLimit.remaining.toFixed()));
-        const router = AutoRouter({ ...rateLimit() });
-        router.get("/", ({ rateLimit }: IRequest & { rateLimit?: RateLimitInfo }) => rateLimit?.resetTime);
-        export const site = withRateLimit((request) => new Response(rateLimitOf(request)?.rule));
+        app.get("/sure", (c) => c.text(getLimitResult(c).remaining.toFixed()));
+        const router = AutoRouter({ ...ittyRateLimit(limiter) });
+        router.get("/", (request) => getLimitResult(request)?.reset);
+        export const site = limiter.protect((request) => new Response(getLimitResult(request)?.rule));
       `,
     });
     expect(tsc(folder, ...STRICT, ...WORKER, "site.ts")).toBe("");
@@ -133,7 +136,8 @@ describe("a Worker's project", () => {
         import { WorkerEntrypoint } from "cloudflare:workers";
         import { Hono } from "hono";
         import { AutoRouter } from "itty-router";
-        import { type Options, withRateLimit } from "onecount";
+        import { createLimiter } from "onecount";
+        const limiter = createLimiter();
         interface Env { readonly NAME: string }
         declare const request: Request;
         declare const incoming: Request<unknown, IncomingRequestCfProperties>;
@@ -141,7 +145,7 @@ describe("a Worker's project", () => {
         declare const ctx: ExecutionContext;
         declare const controller: ScheduledController;
 
-        const worker = withRateLimit({
+        const worker = limiter.protect({
           async fetch(request: Request, _env: unknown, _ctx: ExecutionContext) { return new Response(request.url); },
           async scheduled(_controller: ScheduledController) { return; },
           version: () => 7,
@@ -151,35 +155,28 @@ describe("a Worker's project", () => {
         export const version: number = worker.version();
         // @ts-expect-error a string is not a request
         worker.fetch("/", {}, ctx);
-        const bare = withRateLimit((request: Request, env: Env) => new Response(request.url + env.NAME));
+        const bare = limiter.protect((request: Request, env: Env) => new Response(request.url + env.NAME));
         export const promised: Promise<Response> = bare.fetch(request, env);
-        withRateLimit(new Hono<{ Bindings: Env }>()).fetch(request, env, ctx);
-        withRateLimit(AutoRouter()).fetch(request, env, ctx);
+        limiter.protect(new Hono<{ Bindings: Env }>()).fetch(request, env, ctx);
+        limiter.protect(AutoRouter()).fetch(request, env, ctx);
 
         class Api extends WorkerEntrypoint<Env> {
           override async fetch(request: Request) { return new Response(request.url); }
           add(a: number, b: number) { return a + b; }
         }
-        const Limited = withRateLimit(Api, { onDenied: (_denied, _request, env) => new Response(env.NAME) });
+        const Limited = limiter.protect(Api, { key: (_request, { env }) => env.NAME });
         export const same: typeof Api = Limited;
         export const sum = (service: Service<InstanceType<typeof Limited>>): Promise<number> => service.add(1, 2);
-        export class Derived extends withRateLimit(Api) { twice(a: number) { return this.add(a, a); } }
-        withRateLimit<Env>(Api);
+        export class Derived extends limiter.protect(Api) { twice(a: number) { return this.add(a, a); } }
 
-        // Programs that were written against earlier signatures.
         bare.fetch(incoming, env, ctx);
-        export const one: ExportedHandler<Env> = withRateLimit<Env>({ fetch: (request, env) => new Response(request.cf?.colo + env.NAME) });
-        export const two = withRateLimit<Env, { id: string }>({ queue(batch) { void batch.messages[0]?.body.id; } });
-        export const three: number = withRateLimit<Env, unknown, number>({ request: 1 }).request;
-        export const inferred = withRateLimit({ fetch: (request, _env, ctx) => { ctx.waitUntil(Promise.resolve()); return new Response(request.cf?.colo); } });
-        export const contextual: ExportedHandler<Env> = withRateLimit({ fetch: (_request, env) => new Response(env.NAME) });
-        export const satisfied = withRateLimit({ fetch: (_request, env) => new Response(env.NAME) }) satisfies ExportedHandler<Env>;
-        export const declared = (handler: ExportedHandler<Env>) => withRateLimit(handler).fetch(incoming, env, ctx);
-        export const generic = <E>(handler: ExportedHandler<E>, options: Options<E>): ExportedHandler<E> => withRateLimit(handler, options);
-        export const options: Parameters<typeof withRateLimit>[1] = { timeoutMs: 5 };
-        export const returned: ReturnType<typeof withRateLimit<Env>> = bare;
+        export const inferred = limiter.protect({ fetch: (request, _env, ctx) => { ctx.waitUntil(Promise.resolve()); return new Response(request.cf?.colo); } });
+        export const contextual: ExportedHandler<Env> = limiter.protect({ fetch: (_request, env) => new Response(env.NAME) });
+        export const satisfied = limiter.protect({ fetch: (_request, env) => new Response(env.NAME) }) satisfies ExportedHandler<Env>;
+        export const declared = (handler: ExportedHandler<Env>) => limiter.protect(handler).fetch(incoming, env, ctx);
+        export const generic = <E>(handler: ExportedHandler<E>): ExportedHandler<E> => limiter.protect(handler);
         // @ts-expect-error fetch must return a response
-        withRateLimit({ fetch: () => 7 });
+        limiter.protect({ fetch: () => 7 });
       `,
       });
       expect(compileWith(compiler, folder, [folder])).toBe("");
@@ -190,10 +187,10 @@ describe("a Worker's project", () => {
     const folder = createProject("asked", {
       "site.ts": `
         import { Hono } from "hono";
-        import { withRateLimit } from "onecount";
+        import { createLimiter } from "onecount";
         const app = new Hono<{ Bindings: { readonly GREETING: string } }>();
         app.get("/", (c) => c.text(c.env.GREETING));
-        export const site = withRateLimit(app);
+        export const site = createLimiter().protect(app);
       `,
       "site.test.ts": `
         import { site } from "./site";

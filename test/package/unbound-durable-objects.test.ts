@@ -9,13 +9,16 @@ import { bin, buildConfig, createProject, type DevServer, getStatuses, startDevS
 import { startInWorkerd } from "./workerd.ts";
 
 const TOKEN = "0123456789abcdef0123456789abcdef";
-const RULE = { name: "site", limit: 5, window: "30d", threshold: 1, lease: 0, usage: true };
+const RULE = { match: { path: "/**" }, limit: 5, window: "30d", threshold: 1, lease: 0, usage: true };
 const WORKER = {
   "src/index.ts": 'export * from "onecount/worker";\nexport { default } from "onecount/worker";\n',
 };
 
 const buildObjectsConfig = (objects: object): string =>
-  buildConfig("objects", { vars: { RULES: [RULE], ADMIN_TOKEN: TOKEN, KEY_DISPLAY: "plain" }, ...objects });
+  buildConfig("objects", {
+    vars: { RULES: { site: RULE }, ADMIN_TOKEN: TOKEN, KEY_DISPLAY: "plain" },
+    ...objects,
+  });
 const declareClasses = (...classes: string[]): object => ({
   exports: Object.fromEntries(classes.map((name) => [name, { type: "durable-object", storage: "sqlite" }])),
 });
