@@ -1,6 +1,6 @@
 /** The package of version 0.10.0, built from the Git history, for comparisons with the packed one. */
 import { execFileSync } from "node:child_process";
-import { cpSync, existsSync, mkdirSync, mkdtempSync, renameSync, rmSync, symlinkSync } from "node:fs";
+import { cpSync, existsSync, mkdtempSync, renameSync, rmSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { inject } from "vitest";
 import { CACHE, NO_HISTORY, RELEASE_0_10, releasedSource } from "../../loadtest/tools/released.ts";
@@ -15,28 +15,33 @@ if (RELEASED_SOURCE === undefined) {
 /** Builds the package with its own script, unless an earlier run has. Returns the package's folder. */
 export function buildReleasedPackage(): string {
   const built = join(CACHE, `${RELEASE_0_10}-package`);
-  if (!existsSync(built)) {
-    const fresh = mkdtempSync(join(CACHE, "new-"));
-    const checkout = join(fresh, "onecount");
-    try {
-      cpSync(RELEASED_SOURCE ?? "", checkout, { recursive: true });
-      symlinkSync(join(ROOT, "node_modules"), join(checkout, "node_modules"));
-      execFileSync(process.execPath, ["scripts/build.ts"], { cwd: checkout });
-      // Another test file may have built it meanwhile.
-      if (!existsSync(built)) {
-        renameSync(fresh, built);
-      }
-    } finally {
-      rmSync(fresh, { recursive: true, force: true });
-    }
+  if (existsSync(built)) {
+    return built;
   }
-  return join(built, "onecount");
+
+  const checkout = mkdtempSync(join(CACHE, "new-"));
+  try {
+    cpSync(RELEASED_SOURCE ?? "", checkout, { recursive: true });
+    symlinkSync(join(ROOT, "node_modules"), join(checkout, "node_modules"));
+    execFileSync(process.execPath, ["scripts/build.ts"], { cwd: checkout });
+    rmSync(join(checkout, "node_modules"));
+    // Another test file may have built it meanwhile.
+    if (!existsSync(built)) {
+      renameSync(checkout, built);
+    }
+  } finally {
+    rmSync(checkout, { recursive: true, force: true });
+  }
+  return built;
 }
 
 /** Makes a folder of test projects use version 0.10.0. Its other packages stay the same. Returns the folder's path. */
 export function installReleasedPackage(name: string): string {
   const folder = join(inject("projects"), name);
-  mkdirSync(join(folder, "node_modules"), { recursive: true });
-  symlinkSync(buildReleasedPackage(), join(folder, "node_modules/onecount"));
+  for (const path of ["package.json", "dist"]) {
+    cpSync(join(buildReleasedPackage(), path), join(folder, "node_modules/onecount", path), {
+      recursive: true,
+    });
+  }
   return folder;
 }
