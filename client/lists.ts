@@ -124,13 +124,13 @@ async function checkNetworks(
   let free = Number.POSITIVE_INFINITY;
   for (const [, batch] of splitIntoBatches(ranges, BATCH_ENTRIES_MAX)) {
     const reply = await send({ blocks: batch, checkOnly: true });
-    // A Worker up to version 0.4.0 refuses the field. Any other bad request fails again in the import.
+    // A bad request fails again in the import, whose failure says how far it got.
     if (reply.kind === "failed") {
       return reply.reason === "bad-request" ? undefined : reply;
     }
     const { networks }: Partial<ImportResult> = Object(reply.json);
     if (!Array.isArray(networks?.added)) {
-      return undefined;
+      return createFailure("server", "the response has no result of the check");
     }
     for (const hash of networks.added) {
       added.add(hash);

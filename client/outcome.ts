@@ -16,8 +16,6 @@ export interface Quota {
   readonly credits?: number;
   /** When the quota resets, as Unix time in milliseconds. */
   readonly reset: number;
-  /** @deprecated Use `reset`. */
-  readonly resetAtMs: number;
 }
 
 /** The fields that all decisions of the limiter have. */
@@ -45,10 +43,6 @@ interface DecisionFields {
   readonly quotas: readonly Quota[];
   /** After `peek`: why the rule's requests may use another counter than this key's. */
   readonly warning?: string;
-  /** @deprecated Use `source`. */
-  readonly how: string;
-  /** @deprecated Use `reset`. */
-  readonly resetAtMs: number | undefined;
 }
 
 export interface Admitted extends DecisionFields {
@@ -66,10 +60,8 @@ export interface Turn extends Admitted {
 export interface Denied extends DecisionFields {
   readonly kind: "denied";
   readonly success: false;
-  /** Why the request was rejected. A Worker of version 0.1.0 does not report it. */
+  /** Why the request was rejected. */
   readonly reason?: "limit" | "blocked" | "denied" | "too-large" | "unavailable";
-  /** @deprecated Use `retryAfter`. */
-  readonly retryAfterSeconds: number | undefined;
   /**
    * Set if `acquire` stopped waiting while the request was still queued. Pass it to `acquire` within a minute
    * to keep the position in the queue.
@@ -133,8 +125,6 @@ export interface Adjusted extends Quota {
   readonly account?: string;
   /** Why the rule's requests may use another counter than this key's. */
   readonly warning?: string;
-  /** @deprecated Use `duplicate`. */
-  readonly isDuplicate: boolean;
 }
 
 /** One client's usage in one period. */
@@ -146,10 +136,6 @@ export interface Used {
   readonly allowed: number;
   /** The total cost of the rejected requests. */
   readonly rejected: number;
-  /** @deprecated Use `allowed`. */
-  readonly admitted: number;
-  /** @deprecated Use `rejected`. */
-  readonly denied: number;
 }
 
 /**

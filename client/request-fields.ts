@@ -9,8 +9,8 @@ export const hasSeveralRules = (request: LimitRequest | LimitTogether): request 
   "all" in request && request.all !== undefined;
 
 /**
- * Keeps only the fields that the API knows, and warns once about each other field. The API would refuse those, but
- * released programs may pass them.
+ * Keeps only the fields that the API knows, and warns once about each other field. The API would refuse the
+ * whole request because of such a field.
  */
 export class RequestFields {
   readonly #reported = new Set<string>();

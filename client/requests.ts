@@ -28,20 +28,15 @@ export interface LimitRequest {
   readonly drain?: boolean | undefined;
 }
 
-export interface TurnRequest extends LimitRequest {
+export interface TurnRequest extends Omit<LimitRequest, "drain"> {
   /** The maximum time to wait, in milliseconds, up to 15 minutes. By default, the call does not wait. */
   readonly waitMs?: number | undefined;
   /** The ticket of an earlier denied outcome. Pass it to keep the same position in the queue. */
   readonly ticket?: string | undefined;
-  /** @deprecated Only `limit` accepts `drain`. */
-  readonly drain?: boolean | undefined;
 }
 
 /** The input of `peek`. */
-export interface PeekRequest extends LimitRequest {
-  /** @deprecated Only `limit` accepts `drain`. */
-  readonly drain?: boolean | undefined;
-}
+export type PeekRequest = Omit<LimitRequest, "drain">;
 
 /**
  * A request that counts against several rules, each named once. Either all rules allow it, or none counts it.

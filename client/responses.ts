@@ -44,42 +44,40 @@ function parseDecision(decision: unknown): Outcome {
   if (isObject(decision.error)) {
     return parseBatchError(decision.error);
   }
-  const { admitted, rule, how, limit, remaining, resetAt, retryAfterSeconds, quotas } = decision;
-  const { reason, receipt, ticket } = decision;
-  if (
-    typeof admitted !== "boolean" ||
-    typeof rule !== "string" ||
-    typeof how !== "string" ||
-    typeof limit !== "number"
-  ) {
+  const { success, rule, limit, remaining, reset, retryAfter, source, quotas, reason, receipt, ticket } =
+    decision;
+  const isComplete =
+    typeof success === "boolean" &&
+    typeof rule === "string" &&
+    typeof limit === "number" &&
+    typeof reset === "number" &&
+    typeof retryAfter === "number" &&
+    typeof source === "string" &&
+    Array.isArray(quotas);
+  if (!isComplete) {
     return createFailure("server", "the decision in the response is incomplete");
   }
-  // The new names are derived from the deprecated ones, because a Worker of an older release sends only those.
-  const resetAtMs = toUnixMs(resetAt);
-  const retryAfter = asNumber(retryAfterSeconds);
+
   const decided = {
     rule,
     limit,
     remaining: asNumber(remaining),
     ...readCredits(decision),
     ...readWarning(decision),
-    reset: toUnixMs(decision.reset) ?? resetAtMs ?? Date.now(),
-    retryAfter: retryAfter ?? 0,
-    source: how === "owner" ? how : how === "degraded" ? "fallback" : "local",
-    quotas: (Array.isArray(quotas) ? quotas : [decision]).flatMap(readQuotas),
-    how,
-    resetAtMs,
-  } as const;
-  if (admitted) {
-    return { kind: "admitted", success: true, ...decided, ...(typeof receipt === "string" && { receipt }) };
+    reset,
+    retryAfter,
+    source: source as Denied["source"],
+    quotas: quotas.flatMap(readQuotas),
+  };
+  if (success) {
+    return { kind: "admitted", success, ...decided, ...(typeof receipt === "string" && { receipt }) };
   }
   return {
     kind: "denied",
-    success: false,
+    success,
     ...decided,
     ...(typeof reason === "string" && { reason: reason as NonNullable<Denied["reason"]> }),
     ...(typeof ticket === "string" && { ticket }),
-    retryAfterSeconds: retryAfter,
   };
 }
 
@@ -122,7 +120,6 @@ export function parseAdjusted(body: unknown): Adjusted | Failed {
     kind: "adjusted",
     ...quota,
     duplicate,
-    isDuplicate: duplicate,
     ...readWarning(decision),
     ...(typeof account === "string" && { account }),
   };
@@ -132,13 +129,11 @@ function readQuotas(quota: unknown): readonly Quota[] {
   if (!isObject(quota) || typeof quota.rule !== "string") {
     return [];
   }
-  const [limit, remaining] = [asNumber(quota.limit), asNumber(quota.remaining)];
-  const resetAtMs = toUnixMs(quota.resetAt);
-  if (limit === undefined || remaining === undefined || resetAtMs === undefined) {
+  const [limit, remaining, reset] = [quota.limit, quota.remaining, quota.reset].map(asNumber);
+  if (limit === undefined || remaining === undefined || reset === undefined) {
     return [];
   }
-  const reset = toUnixMs(quota.reset) ?? resetAtMs;
-  return [{ rule: quota.rule, limit, remaining, ...readCredits(quota), reset, resetAtMs }];
+  return [{ rule: quota.rule, limit, remaining, ...readCredits(quota), reset }];
 }
 
 const readCredits = ({ credits }: Json): Pick<Quota, "credits"> =>
@@ -149,7 +144,7 @@ export function parseUsage(body: unknown): Usage {
   if (!Array.isArray(usage) || !usage.every(isUsed)) {
     return createFailure("server", "the response has no usage report");
   }
-  const rows = usage.map((row) => ({ ...row, allowed: row.admitted, rejected: row.denied }));
+  const rows = usage.map(({ key, from, allowed, rejected }) => ({ key, from, allowed, rejected }));
   return {
     kind: "usage",
     usage: rows,
@@ -161,7 +156,7 @@ export function parseUsage(body: unknown): Usage {
 const isUsed = (value: unknown): value is Used =>
   isObject(value) &&
   [value.key, value.from].every((value) => typeof value === "string") &&
-  [value.admitted, value.denied].every((value) => typeof value === "number");
+  [value.allowed, value.rejected].every((value) => typeof value === "number");
 
 /** Converts the error of a batch item that could not be decided. */
 function parseBatchError({ code, message }: Json): Outcome {
@@ -174,9 +169,3 @@ function parseBatchError({ code, message }: Json): Outcome {
 }
 
 const asNumber = (value: unknown): number | undefined => (typeof value === "number" ? value : undefined);
-
-/** Accepts Unix time in milliseconds or an ISO 8601 string. */
-function toUnixMs(time: unknown): number | undefined {
-  const milliseconds = asNumber(typeof time === "string" ? Date.parse(time) : time);
-  return Number.isFinite(milliseconds) ? milliseconds : undefined;
-}

@@ -33,17 +33,9 @@ const json =
   (response) =>
     response.writeHead(status, { "Content-Type": "application/json" }).end(JSON.stringify(value));
 
-const DECISION = { admitted: true, how: "owner", rule: "login", limit: 20, remaining: 3, resetAt: 1_000 };
-const QUOTA = { rule: "login", limit: 20, remaining: 3, reset: 1_000, resetAtMs: 1_000 };
-const ADMITTED = {
-  kind: "admitted",
-  success: true,
-  ...QUOTA,
-  retryAfter: 0,
-  source: "owner",
-  quotas: [QUOTA],
-  how: "owner",
-};
+const QUOTA = { rule: "login", limit: 20, remaining: 3, reset: 1_000 };
+const DECISION = { success: true, ...QUOTA, retryAfter: 0, source: "owner", quotas: [QUOTA] };
+const ADMITTED = { kind: "admitted", ...DECISION };
 const request = { rule: "login", key: "ip=203.0.113.9" };
 
 describe("a rate limit decision", () => {
@@ -66,33 +58,16 @@ describe("a rate limit decision", () => {
   });
 
   it('has the kind "denied" and the retry time if the server rejects the request', async () => {
-    const denied = {
-      ...DECISION,
-      admitted: false,
-      resetAt: "1970-01-01T00:00:01.000Z",
-      retryAfterSeconds: 7,
-    };
+    const denied = { ...DECISION, success: false, retryAfter: 7, reason: "limit" };
     const { client, requests } = await startClient(json({ decision: denied }));
-    expect(await client.peek(request)).toEqual({
-      ...ADMITTED,
-      kind: "denied",
-      success: false,
-      retryAfter: 7,
-      retryAfterSeconds: 7,
-    });
+    expect(await client.peek(request)).toEqual({ kind: "denied", ...denied });
     expect(requests[0]?.line).toBe("POST /_onecount/v1/peek");
   });
 
-  it("may omit the remaining quota and the reset time", async () => {
-    const { remaining: _, resetAt: __, ...shadow } = DECISION;
+  it("may omit the remaining quota", async () => {
+    const { remaining: _, ...shadow } = { ...DECISION, quotas: [] };
     const { client } = await startClient(json({ decision: shadow }));
-    expect(await client.limit(request)).toEqual({
-      ...ADMITTED,
-      remaining: undefined,
-      reset: expect.any(Number),
-      quotas: [],
-      resetAtMs: undefined,
-    });
+    expect(await client.limit(request)).toEqual({ ...ADMITTED, remaining: undefined, quotas: [] });
   });
 
   it("is returned for each request of a batch in order, even if some requests fail", async () => {
@@ -112,6 +87,36 @@ describe("a rate limit decision", () => {
     const { client } = await startClient(json({ decisions: [DECISION] }));
     const outcomes = await client.limitBatch([request, request]);
     expect(outcomes.map(({ kind }) => kind)).toEqual(["failed", "failed"]);
+  });
+});
+
+// The API also sends the names that the client of version 0.10.0 reads. Here they contradict the current ones.
+describe.each([
+  ["without", {}],
+  ["with", { admitted: 0, denied: 0, how: "degraded", resetAt: 5, retryAfterSeconds: 5 }],
+])("a response %s the second name of each field", (_, extra) => {
+  const quota = { ...QUOTA, ...extra };
+  const decision = { ...DECISION, ...extra, quotas: [quota] };
+
+  it("gives a decision and a reservation", async () => {
+    const { client } = await startClient(json({ decision: { ...decision, receipt: "r" } }));
+    expect(await client.limit(request)).toEqual({ ...ADMITTED, receipt: "r" });
+    expect(await client.acquire(request)).toEqual({ ...ADMITTED, receipt: "r" });
+  });
+
+  it("gives the quota after an adjustment", async () => {
+    const { client } = await startClient(json({ decision, duplicate: true }));
+    expect(await client.topUp({ ...request, amount: 1 })).toEqual({
+      kind: "adjusted",
+      ...QUOTA,
+      duplicate: true,
+    });
+  });
+
+  it("gives a usage report", async () => {
+    const row = { key: "ann", from: "2027-01-01T00:00:00Z", allowed: 7, rejected: 2 };
+    const { client } = await startClient(json({ usage: [{ ...row, ...extra }], differs: [] }));
+    expect(await client.usage({ rule: "login" })).toEqual({ kind: "usage", usage: [row], differs: [] });
   });
 });
 
@@ -154,7 +159,7 @@ describe("a failed call returns the reason instead of throwing", () => {
     ],
     ["an empty body", (response) => response.end(), "server", /no decision/],
     ["a decision without its required fields", json({ decision: { rule: "login" } }), "server", /incomplete/],
-    ["a string instead of a boolean", json({ decision: { ...DECISION, admitted: "no" } }), "server", /./],
+    ["a string instead of a boolean", json({ decision: { ...DECISION, success: "no" } }), "server", /./],
     ["an array instead of an object", json([DECISION]), "server", /no decision/],
     [
       "a redirect",

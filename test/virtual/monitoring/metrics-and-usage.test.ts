@@ -113,7 +113,7 @@ async function getUsage(rule: string): Promise<Record<string, readonly [admitted
     throw new Error(result.message);
   }
   expect(result.differs).toEqual([]);
-  return Object.fromEntries(result.usage.map(({ key, admitted, denied }) => [key, [admitted, denied]]));
+  return Object.fromEntries(result.usage.map(({ key, allowed, rejected }) => [key, [allowed, rejected]]));
 }
 
 it("usage includes the decisions of all POPs, costs from responses, and amounts from `record`", async () => {
