@@ -123,7 +123,7 @@ export class AuditStore {
     if (this.#auditor !== undefined) {
       return this.#auditor;
     }
-    // After a rollback the state may be unreadable. The statistics then reset, which is safe because no
+    // The state may be corrupt, or of a newer format. The statistics then reset, which is safe because no
     // decision depends on them.
     const auditor = new Auditor(decodeAudit(this.#storage.kv.get(STATE_ROW)));
     this.#reportCount = 0;

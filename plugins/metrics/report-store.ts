@@ -33,15 +33,10 @@ const UNARCHIVED_MAX = 16;
 const ROWS_PREFIX = "reporters:";
 /** This row holds the totals of all isolates that have not reported for a long time. */
 const BASE_ROW = "reports";
-/** An older release had a row for each report. */
-const LEGACY_PREFIX = "report:";
 
 interface StoredReport {
   readonly at: number;
-  /**
-   * Empty if the entry holds derived state (`beside`) instead of a report. Every release skips an empty
-   * report.
-   */
+  /** Empty if the entry holds derived state (`beside`) instead of a report. */
   readonly report: Uint8Array;
   readonly beside?: Uint8Array;
 }
@@ -74,7 +69,6 @@ export class ReportStore {
   >();
   #isDirty = false;
   #rowCount = 0;
-  #hasLegacyRows = false;
 
   constructor({ kv }: { readonly kv: Kv }, reports: Reports, now: EpochMs, derived?: DerivedState) {
     this.#storage = kv;
@@ -84,10 +78,6 @@ export class ReportStore {
   }
 
   *#readStored(now: EpochMs): Iterable<LastReport> {
-    for (const [, row] of this.#storage.list<StoredReport>({ prefix: LEGACY_PREFIX })) {
-      this.#hasLegacyRows = true;
-      yield* decodeStoredReport(row);
-    }
     for (const [, row] of this.#storage.list<readonly StoredReport[]>({ prefix: ROWS_PREFIX })) {
       this.#rowCount += 1;
       for (const entry of row) {
@@ -141,7 +131,7 @@ export class ReportStore {
   }
 
   get hasRows(): boolean {
-    return this.#rowCount > 0 || this.#hasLegacyRows;
+    return this.#rowCount > 0;
   }
 
   /** Stores everything, regardless of the budget. */
@@ -215,12 +205,6 @@ export class ReportStore {
     for (let extra = this.#rowCount; extra < previousRowCount; extra += 1) {
       this.#storage.delete(ROWS_PREFIX + extra);
     }
-    if (this.#hasLegacyRows) {
-      for (const [name] of [...this.#storage.list({ prefix: LEGACY_PREFIX })]) {
-        this.#storage.delete(name);
-      }
-    }
-    this.#hasLegacyRows = false;
   }
 
   #put(row: readonly StoredReport[]): void {

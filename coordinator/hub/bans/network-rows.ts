@@ -1,7 +1,4 @@
-/**
- * The rows in which a hub stores the banned networks: `network-bans`, `network-bans:1` and so on. Version 0.4.0 reads
- * and writes only the first one, so the bans in force come first.
- */
+/** The rows in which a hub stores the banned networks: `network-bans`, `network-bans:1` and so on. */
 import {
   NETWORK_BANS_MAX,
   NETWORK_BANS_RESERVE,
@@ -10,9 +7,9 @@ import {
 } from "../../../shared/protocol/network-bans.ts";
 import type { Kv } from "../../kv.ts";
 
-const PREFIX = "network-bans";
+export const NETWORK_PREFIX = "network-bans";
 
-/** The maximum of version 0.4.0. Such a row has about 250 KB, and 1 MB with the longest reasons and names. */
+/** A full row has about 250 KB, and 1 MB with the longest reasons and names. */
 const BANS_PER_ROW = 1_000;
 
 /**
@@ -30,11 +27,9 @@ export interface StoredBan extends NetworkBan {
   readonly isUnsent?: boolean;
 }
 
-interface Row {
-  /** Identifies `bans` for version 0.4.0. */
-  readonly id: string;
+export interface NetworkRow {
   readonly bans: readonly StoredBan[];
-  /** Only in the first row: the bans of all rows. Version 0.4.0 drops this field with any change. */
+  /** Only in the first row: the bans of all rows. */
   readonly list?: NetworkList;
 }
 
@@ -48,7 +43,7 @@ function keepPlaces(bans: readonly StoredBan[], stored: readonly StoredBan[]): r
 
 export class NetworkRows {
   readonly #kv: Kv;
-  #rows = new Map<string, Row>();
+  #rows = new Map<string, NetworkRow>();
   /** The list in the first row. */
   #list: NetworkList | undefined;
 
@@ -56,15 +51,15 @@ export class NetworkRows {
     this.#kv = kv;
   }
 
-  /** Reads one row. Returns `undefined` if the list has to be rebuilt from the bans. */
-  readList(): NetworkList | undefined {
-    const [first] = this.#kv.list<Row>({ prefix: PREFIX, limit: 1 });
-    this.#list = first ? first[1].list : { id: "", bans: [] };
+  /** Reads only the first row. */
+  readList(): NetworkList {
+    const [first] = this.#kv.list<NetworkRow>({ prefix: NETWORK_PREFIX, limit: 1 });
+    this.#list = first?.[1].list ?? { id: "", bans: [] };
     return this.#list;
   }
 
   readBans(): readonly StoredBan[] {
-    this.#rows = new Map(this.#kv.list<Row>({ prefix: PREFIX }));
+    this.#rows = new Map(this.#kv.list<NetworkRow>({ prefix: NETWORK_PREFIX }));
     return [...this.#rows.values()].flatMap(({ bans }) => bans);
   }
 
@@ -73,12 +68,12 @@ export class NetworkRows {
     const before = [...this.#rows.values()].flatMap(({ bans }) => bans);
     const all = [...keepPlaces(active, before), ...keepPlaces(ended, before.slice(active.length))];
 
-    const rows = new Map<string, Row>();
+    const rows = new Map<string, NetworkRow>();
     const firstRowSize = active.length > USUAL_BANS_MAX ? BANS_PER_ROW / 2 : BANS_PER_ROW;
     for (let start = 0, end = firstRowSize; start < all.length; start = end, end += BANS_PER_ROW) {
-      const name = start === 0 ? PREFIX : `${PREFIX}:${rows.size.toString(36)}`;
+      const name = start === 0 ? NETWORK_PREFIX : `${NETWORK_PREFIX}:${rows.size.toString(36)}`;
       const bans = all.slice(start, end);
-      const row: Row = { id: list.id && `${list.id}-row`, bans, ...(start === 0 && { list }) };
+      const row: NetworkRow = { bans, ...(start === 0 && { list }) };
       const stored = this.#rows.get(name);
       const isSame = stored?.bans.length === bans.length && bans.every((ban, at) => ban === stored.bans[at]);
       if (!isSame || (start === 0 && list !== this.#list)) {

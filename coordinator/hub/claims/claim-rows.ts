@@ -1,25 +1,21 @@
 /**
- * Stores a hub's claims in one row, because a flood can add thousands. The row maps key hashes to end times, as in version
- * 0.5.0, so a rollback keeps the claims. Each rule's keys follow a heading whose value is the negated end of its shedding.
- * A heading consists of the rule's version, a space and the rule's name. Version 0.5.0 takes it for a claim that has ended.
+ * Stores a hub's claims in one row, because a flood can add thousands. The row maps key hashes to end times. Each rule's
+ * keys follow a heading whose value is the negated end of its shedding. A heading consists of the rule's version, a space
+ * and the rule's name. Keys before the first heading have `UNKNOWN_RULE`.
  */
 import { type ClaimSet, UNKNOWN_RULE } from "../../../shared/claim-set.ts";
 import { type EpochMs, epochMs, NEVER } from "../../../shared/time.ts";
 import type { Kv } from "../../kv.ts";
 
-const ROW = "claims";
+export const CLAIMS_ROW = "claims";
 
-/** Versions up to 0.5.0 keep automatic bans in this row, by their tags. */
-const OLD_BANS_ROW = "auto-bans";
-
-/** The hex digits of a key that its tag consists of. */
+/** A claim under `UNKNOWN_RULE` may have only this many hex digits of its key, which make up the tag. */
 export const TAG_DIGITS = 13;
 
 export class ClaimRows {
   /** By rule version. */
   readonly ruleNames: Map<string, string> = new Map();
   readonly #kv: Kv;
-  #hasOldBans = false;
 
   constructor(kv: Kv) {
     this.#kv = kv;
@@ -28,7 +24,7 @@ export class ClaimRows {
   /** Also reads the claims that have ended, so that the next cleanup finds them. */
   read(claims: ClaimSet<string>): void {
     let ruleVersion = UNKNOWN_RULE;
-    for (const [name, end] of (this.#kv.get(ROW) as Map<string, EpochMs> | undefined) ?? []) {
+    for (const [name, end] of (this.#kv.get(CLAIMS_ROW) as Map<string, EpochMs> | undefined) ?? []) {
       if (end > 0) {
         claims.set(ruleVersion, name, end, NEVER);
       } else {
@@ -38,11 +34,6 @@ export class ClaimRows {
         }
         claims.shed(ruleVersion, epochMs(-end));
       }
-    }
-
-    for (const [tag, end] of (this.#kv.get(OLD_BANS_ROW) as Map<number, EpochMs> | undefined) ?? []) {
-      claims.set(UNKNOWN_RULE, tag.toString(16).padStart(TAG_DIGITS, "0"), end, NEVER);
-      this.#hasOldBans = true;
     }
   }
 
@@ -57,14 +48,9 @@ export class ClaimRows {
     }
 
     if (row.size === 0) {
-      this.#kv.delete(ROW);
+      this.#kv.delete(CLAIMS_ROW);
     } else {
-      this.#kv.put(ROW, row);
+      this.#kv.put(CLAIMS_ROW, row);
     }
-
-    if (this.#hasOldBans) {
-      this.#kv.delete(OLD_BANS_ROW);
-    }
-    this.#hasOldBans = false;
   }
 }

@@ -116,7 +116,7 @@ export class ClaimStore {
       return;
     }
 
-    // Drop the client's claims from older rows, which name no rule.
+    // The announcement replaces a stored claim whose rule is unknown.
     for (const name of [key, key.slice(0, TAG_DIGITS)]) {
       if (claims.rules.get(UNKNOWN_RULE)?.ends.delete(name)) {
         this.isChanged = true;

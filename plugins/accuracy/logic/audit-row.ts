@@ -38,12 +38,12 @@ const keySchema = v.object({
   ...keyFields,
   actual: countSchema,
   exact: countSchema,
-  // Older releases stored neither this nor `demands`.
+  // Earlier releases stored neither this nor `demands`.
   wanted: v.exactOptional(countSchema),
   before: v.exactOptional(v.object({ window: count, sources: v.array(count), unowned: count })),
 });
 
-/** The format of older releases, which estimated a sliding window from two counters. */
+/** The stored format of the previews, which estimated a sliding window from two counters. */
 const legacyKeySchema = v.object({ ...keyFields, exact: v.object({ meter: v.object({ window: count }) }) });
 
 const stateSchema = v.object({
@@ -94,11 +94,16 @@ export function decodeAudit(bytes: unknown): AuditState | undefined {
   const { keys, sources, demands, ...rest } = decoded.value;
   return {
     ...rest,
+    policy: convertPolicy(rest.policy),
     demands: new DemandTracker(demands),
     sources: new Map(sources),
     keys: new Map(keys.map(([tag, key]) => [tag, deserializeKey(key, rest.policy)])),
   };
 }
+
+/** Preview 1 stored an exact rule with `reserve`, and with a threshold that did not apply. */
+const convertPolicy = ({ reserve, ...policy }: RulePolicy): RulePolicy =>
+  reserve === undefined ? policy : { ...policy, threshold: 1, grace: 0 };
 
 function deserializeKey(
   key: StoredKey | v.InferOutput<typeof legacyKeySchema>,

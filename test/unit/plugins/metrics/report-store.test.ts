@@ -5,16 +5,16 @@
 
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { encodeReport, type Receipt, type Report } from "../../../../plugins/metrics/logic/report.ts";
+import type { Receipt, Report } from "../../../../plugins/metrics/logic/report.ts";
 import { REPORT_IDLE_MAX, Reporter } from "../../../../plugins/metrics/logic/reporter.ts";
-import { REPORTER_RETENTION, Reports } from "../../../../plugins/metrics/logic/reports.ts";
+import { REPORTER_RETENTION } from "../../../../plugins/metrics/logic/reports.ts";
 import { Tally } from "../../../../plugins/metrics/logic/tally.ts";
-import { REPORT_ROWS_BURST, ReportStore } from "../../../../plugins/metrics/report-store.ts";
+import { REPORT_ROWS_BURST } from "../../../../plugins/metrics/report-store.ts";
 import { type FlushScheduler, POLL_INTERVAL } from "../../../../shared/hub/flush-scheduler.ts";
 import { after, type EpochMs, epochMs, NEVER } from "../../../../shared/time.ts";
 import { cases } from "../../../length.ts";
 import { T0 } from "../../support/test-owner.ts";
-import { CountingStorage, createReport, Hub, ISOLATE_STATUS, readReport } from "./test-hub.ts";
+import { createReport, Hub, ISOLATE_STATUS, readReport } from "./test-hub.ts";
 import { createScheduler } from "./test-scheduler.ts";
 
 /** Builds the first report of the isolate with this number. */
@@ -210,20 +210,5 @@ describe("reports that isolates send to a hub", () => {
       hub.store.enqueue(createReport(`r${number}.1`, {}), () => {}, epochMs(T0));
     }
     expect(hub.storage.writes).toBe(20);
-  });
-
-  it("are migrated from the previous release's format, which has a row for each isolate", () => {
-    const storage = new CountingStorage();
-    for (let number = 0; number < 3; number += 1) {
-      storage.put(`report:r${number}.1`, { at: T0, report: encodeReport(createNthReport(number, 7)) });
-    }
-    const reports = new Reports();
-    const store = new ReportStore({ kv: storage }, reports, epochMs(T0));
-    expect(reports.getMetrics(epochMs(T0)).unlimited).toBe(21);
-    store.store(createNthReport(9, 2), epochMs(T0));
-    expect([...storage.rows.keys()]).toEqual(["reporters:0"]);
-    const again = new Reports();
-    new ReportStore({ kv: storage }, again, epochMs(T0));
-    expect(again.getMetrics(epochMs(T0)).unlimited).toBe(23);
   });
 });

@@ -23,7 +23,9 @@ describe("a hub's feed", () => {
     // One announcement per second, each valid for 100 s.
     const second = (n: number): EpochMs => at(1_000 * n);
     const countReplayed = (after: number, now: EpochMs): number =>
-      feed.catchUp("f", after, now).reduce((sum, { announcements }) => sum + announcements.length, 0);
+      feed
+        .catchUp("f", after, now, FEED_RECENT_MAX)
+        .reduce((sum, { announcements }) => sum + announcements.length, 0);
     let max = 0;
     for (let n = 1; n <= FEED_RECENT_MAX; n += 1) {
       feed.publish(createClaim(n, n + 100), second(n));

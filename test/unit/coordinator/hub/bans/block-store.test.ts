@@ -30,12 +30,7 @@ function start(kv: MemoryRows, ms = 0) {
     feed.enqueue(retained, at(ms));
     store.record(retained, at(ms));
   };
-  const listBanned = () => {
-    store.load(at(ms));
-    return feed
-      .catchUp("", 0, at(ms))
-      .flatMap(({ announcements }) => announcements.map(({ key }) => Number(`0x${key}`)));
-  };
+  const listBanned = () => feed.listActive(Infinity, at(ms)).map(({ key }) => Number(`0x${key}`));
   return { receive, listBanned };
 }
 const countRows = (kv: MemoryRows): number => [...kv.list({ prefix: "" })].length;

@@ -142,7 +142,7 @@ describe("the accuracy of a fixed window", () => {
     });
   });
 
-  it("has a bound of 0 for a strict rule, also in the previous release's policy format", () => {
+  it("has a bound of 0 for an exact rule, also if Preview 1 has stored it with a reserve", () => {
     const rule = createRule();
     const policy = buildPolicy(rule, { lengthMs: rule.window, offsetMs: durationMs(0) });
     const reserve = { sources: 4, each: 3, claimed: 0 };
@@ -154,6 +154,7 @@ describe("the accuracy of a fixed window", () => {
       audit.auditor = new Auditor();
       const first = { source: "first", seq: 1, rule: reported, stepMs: durationMs(1_000), windows: [] };
       audit.deliver(encodeReport(first), at(-1));
+      audit.auditor = new Auditor(decodeAudit(encodeAudit(audit.auditor.state ?? fail())));
       audit.observe("a", 10, { at: at(0) }).observe("b", 1, { at: at(1_000) });
       expect(audit.getTotals()).toMatchObject({ over: 1, bound: 0 });
     }
@@ -518,7 +519,7 @@ describe("an auditor that restarts from its stored row", () => {
     expect(audit.getTotals()).toMatchObject({ admitted: 20, over: 6, worst: 6 });
   });
 
-  it("reads the previous release's row, and evaluates a key again once its history is complete", () => {
+  it("reads a stored row with `meter` counters, and evaluates a key again once its history is complete", () => {
     const audit = new AuditFixture(createRule({ algorithm: "sliding-window" }));
     audit.observe("a", 12, { at: at(0) }).getTotals(at(3 * MINUTE));
     const { keys: _, demands: __, sources, ...state } = audit.auditor.state ?? fail();
