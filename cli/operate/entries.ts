@@ -7,13 +7,11 @@ import {
   COMMON_OPTIONS,
   type CommonValues,
   callApi,
-  failCall,
   formatCommonHelp,
   getOperatorName,
   parseResponse,
   print,
   READ_TOKENS,
-  sendToApi,
   WHO_HELP,
   WHO_OPTION,
 } from "../remote/connection.ts";
@@ -69,20 +67,14 @@ async function fetchAll(list: ListName, values: ListValues, onPage?: OnPage): Pr
   return all;
 }
 
-/** Returns no entries for a Worker of version 0.2.0, which has no credits. */
 async function fetchCredits(values: ListValues, onPage: OnPage): Promise<readonly ExportedEntry[]> {
   const all: ExportedEntry[] = [];
   let cursor: string | null = null;
   do {
-    const response = await sendToApi(values, buildListPath("credits", { ...values, cursor }));
-    if (response.kind === "failed") {
-      return response.reason === "bad-request" && response.message.startsWith("status 404")
-        ? all
-        : failCall(values, response);
-    }
-    all.push(...parseResponse(v.array(creditSchema), Object(response.json).credits));
+    const json = await callApi(values, buildListPath("credits", { ...values, cursor }));
+    all.push(...parseResponse(v.array(creditSchema), Object(json).credits));
     onPage(all.length);
-    cursor = parseResponse(text, Object(response.json).cursor);
+    cursor = parseResponse(text, Object(json).cursor);
   } while (cursor !== null);
   return all;
 }

@@ -10,7 +10,7 @@ const searchSchema = v.object({
   found: v.array(
     v.object({
       rule: v.string(),
-      key: v.optional(v.string()),
+      key: v.string(),
       isDecoded: v.optional(v.boolean()),
       accounts: v.array(v.looseObject({ count: v.number() })),
     }),
@@ -34,7 +34,7 @@ export async function findKey(values: CommonValues, rule: string, key: string): 
   const response = await sendToApi(values, "/v1/find", { key, rule });
   const parsed = v.safeParse(searchSchema, response.kind === "failed" ? undefined : response.json);
   const client = parsed.success ? parsed.output.found.find((found) => found.rule === rule) : undefined;
-  if (client?.isDecoded && client.key !== undefined) {
+  if (client?.isDecoded) {
     console.error(escapeUnsafe(`The key is decoded, so the client is ${client.key}`));
     return { key: client.key, isUnknown: false };
   }

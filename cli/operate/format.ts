@@ -14,18 +14,15 @@ export const formatTime = (ms: number): string => new Date(ms).toISOString().rep
 /** Formats the end of a ban or an override. */
 export const formatEnd = (ms: number): string => (isForever(ms) ? "forever" : `until ${formatTime(ms)}`);
 
-/** The fields of an account or a claim that say why the client is rejected. Version 0.1.0 omits `bannedUntil`. */
+/** The fields of an account or a claim that say why the client is rejected. */
 export const statusSchema = v.object({
   blockedUntil: v.nullable(timeSchema),
-  bannedUntil: v.nullish(timeSchema),
+  bannedUntil: v.nullable(timeSchema),
 });
 
 export function formatStatus({ blockedUntil, bannedUntil }: v.InferOutput<typeof statusSchema>): string {
   if (blockedUntil === null) {
     return "not blocked";
-  }
-  if (bannedUntil === undefined) {
-    return `blocked ${formatEnd(blockedUntil)}`;
   }
   const overLimit = `over its limit ${formatEnd(blockedUntil)}`;
   if (bannedUntil === null) {

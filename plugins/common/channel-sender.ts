@@ -80,7 +80,6 @@ class ChannelSender implements OutboxSender {
   async #call(channel: OutboxChannel, message: OutboundMessage, session: FlushSession): Promise<void> {
     const { hub, background: ctx, isBrief } = session;
     const timeoutMs = getTimeout(channel, session);
-    // A hub of an older release may lack the method, which counts as a failed call.
     const call = async () => ({
       value: await countCall(ctx, () => channel.call(message, hub, isBrief, timeoutMs)),
     });

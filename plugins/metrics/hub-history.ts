@@ -41,7 +41,7 @@ export const HISTORY_RETENTION_MS: number = 7 * DAY_MS;
 /** The number of denial periods in one row, about 400 bytes each. All rows together hold 4,096. */
 export const DENIAL_PERIODS_PER_ROW = 256;
 const DENIAL_PERIOD_ROWS = 16;
-/** Older releases read this as one more row of denial periods. Its number is lower than all others. */
+/** This is read as one more row of denial periods. Its number is lower than all others. */
 const TOP_PERIODS_ROW = "episodes:most";
 
 /** The number of recent manual changes that are retained, in addition to the active ones. */
@@ -71,7 +71,7 @@ const currentStateSchema = v.object({
   minute: count,
   cells: v.instance(Uint8Array),
   open: v.array(denialPeriodSchema),
-  // Missing in rows of older releases.
+  // Omitted if no client is limited.
   roster: v.exactOptional(limitedSetDeltaSchema),
 });
 
@@ -169,7 +169,7 @@ export class HubHistory {
     const blockedUntil = later(later(overLimitUntil, bannedUntil), now);
     const isRejectedAgain = hasEndedEarly(known) && overLimitUntil > now && !undenied && !tell;
     const isExplicit = released || unbanned || shortened || bannedUntil > NEVER || isRejectedAgain;
-    // Owners up to version 0.9.0 do not send `shortened`, and no owner does after it has rejected only a large cost.
+    // An owner does not send `shortened` after it has rejected only a large cost.
     const recentUntil = later(after(known.at, LIMITED_FOR), now);
     const hasQuota = blockedUntil === now && known.until > recentUntil;
     if (!isExplicit && !hasQuota) {

@@ -16,10 +16,7 @@ import {
 } from "./logic/parts.ts";
 import { createUsageTopic, type PendingUsage, type UsageMessage } from "./logic/topic.ts";
 
-/**
- * A hub replies only after it has stored the usage, and a hub of an older release first batches usage for
- * USAGE_INTERVAL.
- */
+/** A hub replies only after it has gathered other isolates' usage, and the collectors have replied or timed out. */
 const HUB_TIMEOUT: DurationMs = durationMs(USAGE_INTERVAL + CALL_TIMEOUT);
 
 const TOTAL_TIMEOUT: DurationMs = durationMs(HUB_TIMEOUT + COLLECTOR_TIMEOUT);

@@ -32,7 +32,7 @@ export class UsageMonths {
     return validParts.length === 0 ? undefined : validParts.flat();
   }
 
-  /** Older releases stored `null` for months with more clients than one query result can hold. */
+  /** Earlier releases stored `null` for months with more clients than one query result can hold. */
   #isMarkedTooLarge(month: number): boolean {
     const rows = this.#database.exec("SELECT 1 FROM usage_months WHERE month = ? AND sums = 'null'", month);
     return [...rows].length > 0;

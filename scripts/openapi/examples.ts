@@ -9,12 +9,19 @@ export const REQUEST = { rule: "mail", key: "user-42" };
 export const CLIENT = { rule: "login", key: "203.0.113.9" };
 
 const reset = NOW + 60_000;
+
+/** Returns a decision's own quota, and the same as the only entry of `quotas`. */
+export const buildQuota = (rule: string, limit: number, remaining: number): object => ({
+  rule,
+  limit,
+  remaining,
+  reset,
+  quotas: [{ rule, limit, remaining, reset, resetAt: reset }],
+});
+
 export const ALLOWED = {
   success: true,
-  rule: "mail",
-  limit: 20,
-  remaining: 19,
-  reset,
+  ...buildQuota("mail", 20, 19),
   retryAfter: 0,
   source: "local",
   admitted: true,
@@ -23,10 +30,7 @@ export const ALLOWED = {
 };
 export const REJECTED = {
   success: false,
-  rule: "mail",
-  limit: 20,
-  remaining: 0,
-  reset,
+  ...buildQuota("mail", 20, 0),
   retryAfter: 53,
   reason: "limit",
   source: "owner",
@@ -43,6 +47,7 @@ export const ACCOUNT = {
   limit: 20,
   resetAt: reset,
   blockedUntil: null,
+  bannedUntil: null,
   override: null,
   claimed: true,
   claimedBy: "LHR",

@@ -16,7 +16,7 @@ The [OpenAPI document](${OPENAPI_FILE}) describes all other fields of the respon
 
 Read [HTTP API](http-api.md) first: it shows how to turn the API on, how to authenticate, and how to [write a key](http-api.md#keys).
 
-In the samples, you can ignore the [deprecated fields](../upgrading/deprecated.md#deprecated-field-names), and the debugging fields
+In the samples, you can ignore the deprecated fields of a [decision](#decision), and the debugging fields
 \`claimed\`, \`claimedBy\`, \`sources\`, \`window\` and \`epoch\`.
 
 The descriptions use the terms of [How it works](../concepts/how-it-works.md), and two more:

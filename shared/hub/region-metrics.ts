@@ -13,7 +13,7 @@ export interface TallyReading {
   readonly rules: readonly RuleCounts[];
   readonly unlimited: number;
   readonly faults: number;
-  /** Requests that were charged an estimate. Hubs of older releases omit it. */
+  /** Requests that were charged an estimate. An isolate omits 0. */
   readonly unreadCosts?: number;
   readonly heard: number;
   /** The number of replies from busy owners. */
@@ -27,15 +27,16 @@ export interface TallyReading {
 
 /** All counters of a hub. */
 export interface RegionMetrics extends TallyReading {
+  readonly unreadCosts: number;
   readonly pops: readonly PopGauges[];
-  /** The lowest automatic threshold in effect, by rule name. Hubs of older releases omit it. */
-  readonly thresholds?: ReadonlyMap<string, number>;
+  /** The lowest automatic threshold in effect, by rule name. */
+  readonly thresholds: ReadonlyMap<string, number>;
   /**
    * The number of clients that this hub detected and claimed because many isolates saw them, by rule name.
    */
-  readonly found?: ReadonlyMap<string, number>;
-  /** Includes periods that have ended. Hubs of older releases omit it. */
-  readonly shedding?: readonly SheddingPeriod[];
+  readonly found: ReadonlyMap<string, number>;
+  /** Includes periods that have ended. */
+  readonly shedding: readonly SheddingPeriod[];
 }
 
 /** The current state of a POP's isolates. */
@@ -65,6 +66,6 @@ export interface RuleCounts {
   readonly counts: readonly number[];
   /** Degraded decisions, in the order of `DEGRADED_CAUSES`. */
   readonly degraded: readonly number[];
-  /** Additional counters, indexed by `PAID_BY_LEASE` and `DENIED_BY_RESERVE`. */
+  /** Additional counters, such as the one at `PAID_BY_LEASE`. */
   readonly further: readonly number[];
 }

@@ -92,7 +92,7 @@ export interface Stamp {
   readonly label?: string;
   readonly by: string;
   readonly who?: string | undefined;
-  /** See `reasons.ts`. Releases up to 0.9.0 may drop it. */
+  /** See `reasons.ts`. */
   readonly reason?: string | undefined;
   readonly at: number;
   readonly hashId: string;
@@ -105,7 +105,7 @@ export interface StoredEntry {
   readonly ruleVersion: string;
   /** The key's hash. */
   readonly key: string;
-  /** The rule's name. An announcement of version 0.1.0 has none. */
+  /** The rule's name. An entry that version 0.1.0 stored has none. */
   readonly rule?: string | undefined;
   readonly label?: string | undefined;
   /** The CIDR range, if the entry is the ban of a network. */
@@ -120,8 +120,8 @@ export interface ListQuery {
   readonly list: ExportedList;
   /** The `hashId` of each current rule, by its version. An entry is active if it matches one of them. */
   readonly hashIds: Readonly<Record<string, string>>;
-  /** Adds the banned networks. A Worker of version 0.3.0 does not ask for them, and could not lift them. */
-  readonly withNetworks?: boolean;
+  /** True for the list `blocks`. A hub of version 0.10.0 leaves out the banned networks otherwise. */
+  readonly withNetworks: boolean;
   /** Selects the entries that are not active. */
   readonly inactive: boolean;
   /** Selects the entries that were set under this rule name. */

@@ -9,7 +9,7 @@ export interface UsageQuery {
   readonly by: "hour" | "day" | "month";
   /** Restricts the query to one client. */
   readonly key?: string;
-  /** Requests a `UsageReply`. Collectors of older releases ignore this, and return the rows. */
+  /** Without this field, a collector of version 0.10.0 returns only the rows instead of a `UsageReply`. */
   readonly countsPending?: true;
 }
 
@@ -25,12 +25,11 @@ export type UsageResultRow = readonly [
 /** A checksum of all usage in each hour, by hours since the Unix epoch. A missing hour stands for 0. */
 export type HourChecksums = Record<number, number>;
 
-/** The reply to a query with `countsPending`. */
 export interface UsageReply {
   readonly rows: readonly UsageResultRow[] | null;
   /** The number of owners that may hold usage of the range which `rows` lacks. */
   readonly pending: number;
-  /** Present if `rows` has all clients by day or month. Collectors up to version 0.5.0 omit it. */
+  /** Present if `rows` has all clients by day or month. */
   readonly checksums?: HourChecksums;
   /** Present if the collector could not fetch the other collector's parts. From this hour on, `rows` may still grow. */
   readonly unsyncedFrom?: number;

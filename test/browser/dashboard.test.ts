@@ -154,6 +154,8 @@ describeInBrowser("the dashboard of a deployed Worker", () => {
     const [markup = "", long = "", reversed = ""] = names;
     few.addInitialMessage({
       kind: "limited",
+      ruleChanges: [],
+      shedding: [],
       at: now,
       region: "oc",
       adrift: [{ pop: markup, rule: "1".repeat(16), since: now }],
@@ -232,7 +234,16 @@ describeInBrowser("the dashboard of a deployed Worker", () => {
       until: epochMs(at + 60_000 * minutes),
     }));
     for (const region of REGIONS) {
-      few.addInitialMessage({ kind: "limited", at, region, clients: [], adrift: [], changes: [], shedding });
+      few.addInitialMessage({
+        kind: "limited",
+        ruleChanges: [],
+        at,
+        region,
+        clients: [],
+        adrift: [],
+        changes: [],
+        shedding,
+      });
     }
     const { page, problems } = await logIn(few.url);
     const notices = page.getByRole("status").filter({ hasText: "high load" });
@@ -268,9 +279,16 @@ describeInBrowser("the dashboard of a deployed Worker", () => {
       algorithm: "sliding-window",
       mode: "enforce",
       guarantee: "",
+      onFailure: "local",
       usage: true,
     }));
-    few.addInitialMessage({ kind: "hello", now: Date.now(), pop: "LHR", rules } as LiveMessage);
+    few.addInitialMessage({
+      kind: "hello",
+      mayChange: true,
+      now: Date.now(),
+      pop: "LHR",
+      rules,
+    } as LiveMessage);
     const { page } = await logIn(`${few.url}#only=search`);
     const preview = page.getByLabel("Rule to preview").locator("option:checked");
     await waitForText(preview, "search");
@@ -319,10 +337,10 @@ describeInBrowser("the dashboard of a deployed Worker", () => {
       limit: 20,
       windowMs: 60_000,
       threshold: 4,
-      ...({ algorithm: "sliding-window", mode: "enforce", guarantee: "" } as const),
+      ...({ algorithm: "sliding-window", mode: "enforce", guarantee: "", onFailure: "local" } as const),
     };
     const rules = [rule, { ...rule, version: "2".repeat(16), plan: "pro\u202e\u001b" }];
-    few.addInitialMessage({ kind: "hello", now: Date.now(), pop: "LHR", rules });
+    few.addInitialMessage({ kind: "hello", mayChange: true, now: Date.now(), pop: "LHR", rules });
     const { page } = await logIn(few.url);
     await page.locator('[title^="pro"]').waitFor();
     await page.getByRole("button", { name: "Change a rule" }).click();
@@ -336,9 +354,16 @@ describeInBrowser("the dashboard of a deployed Worker", () => {
     const few = await startServer(0);
     const rule = { version: "1".repeat(16), name: "api", limit: 20, windowMs: 60_000, threshold: 4 };
     const rules = [
-      { ...rule, algorithm: "sliding-window", mode: "enforce", guarantee: "", usage: true } as const,
+      {
+        ...rule,
+        algorithm: "sliding-window",
+        mode: "enforce",
+        guarantee: "",
+        onFailure: "local",
+        usage: true,
+      } as const,
     ];
-    few.addInitialMessage({ kind: "hello", now: Date.now(), pop: "LHR", rules });
+    few.addInitialMessage({ kind: "hello", mayChange: true, now: Date.now(), pop: "LHR", rules });
     const { page } = await openPage(`${few.url}#view=usage`);
     const headers = { "access-control-allow-origin": "*" };
     await page.route(/\/v1\/(usage|blocks)\?/, (route) =>

@@ -46,6 +46,7 @@ const RULES: readonly LiveRule[] = [
   algorithm: "sliding-window",
   mode: "enforce",
   guarantee: `at most ${limit} in every window of 1m worldwide`,
+  onFailure: "local",
 }));
 /** The share of requests for each of `OUTCOMES`. */
 const SHARES = [0, 0.42, 0.05, 0.22, 0.28, 0, 0, 0.03] as const;
@@ -90,7 +91,7 @@ export class Feed {
       this.#createAnnouncement(index, now),
     );
     return [
-      { kind: "hello", now, pop: "LHR", rules: RULES },
+      { kind: "hello", mayChange: true, now, pop: "LHR", rules: RULES },
       { kind: "news", at: now, standing: true, news },
       ...this.next(now),
     ];
@@ -150,6 +151,7 @@ export class Feed {
       at: now,
       rule,
       key,
+      hash: findHash(key),
       accounts: [
         {
           rule,
@@ -187,7 +189,7 @@ export class Feed {
       ),
       unlimited: 0,
     }));
-    return { kind: "counts", at, region, pops };
+    return { kind: "counts", minutes: [], at, region, pops };
   }
 
   #createKeys(region: Region, at: number): Keys {
@@ -230,7 +232,7 @@ export class Feed {
             ]
           : [],
     );
-    return { kind: "limited", at, region, clients, adrift: [], changes: [] };
+    return { kind: "limited", ruleChanges: [], shedding: [], at, region, clients, adrift: [], changes: [] };
   }
 
   /** Returns the history that the first region's hub would have stored. */
@@ -269,6 +271,12 @@ const identify = (
   key: `ip=198.51.${100 + (client >> 8)}.${client & 255}`,
   hash: client.toString(16).padStart(16, "0").repeat(2),
 });
+
+/** Returns the hash of a client that the page has selected by its key or by its hash. */
+function findHash(key: string): string {
+  const [, third, fourth] = /198\.51\.(\d+)\.(\d+)$/.exec(key) ?? [];
+  return third === undefined ? key : identify(256 * (Number(third) - 100) + Number(fourth)).hash;
+}
 
 function createKeyCount(client: number, pop: string, place: number, at: number): KeyCount {
   const blockedUntil = (getWindow(at) + 1) * WINDOW_MS;

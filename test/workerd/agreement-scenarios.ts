@@ -264,7 +264,7 @@ export const SCENARIOS: Readonly<Record<string, (runtime: Runtime) => Promise<vo
       );
       await reset("KEY_OWNER", name);
     }
-    const rows = await env.KEY_OWNER.getByName(name).usage({ from: hour, to: hour + 1, by: "hour" });
+    const { rows } = await env.KEY_OWNER.getByName(name).usage({ from: hour, to: hour + 1, by: "hour" });
     expect(rows).toEqual([["0a", hour, 14, 2, null]]);
   },
 

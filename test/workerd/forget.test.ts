@@ -69,7 +69,7 @@ it("both collectors erase a client's usage, and neither replication nor a late r
   await a.used(JSON.stringify(parts));
   const query = { from: now - 31, to: now + 1, by: "month" } as const;
   const listUsage = async (collector: typeof a): Promise<readonly string[]> => {
-    const rows = (await collector.usage(query)) as unknown as readonly UsageResultRow[];
+    const rows = (await collector.usage(query)).rows as readonly UsageResultRow[];
     // At the start of a month, a client has two rows.
     const sum = (client: string) =>
       rows.reduce((total, [key, , admitted]) => total + (key === client ? admitted : 0), 0);

@@ -252,6 +252,8 @@ it("a collector keeps its usage data beside the placeholder row that version 0.1
   await evictDurableObject(collector);
 
   expect(await runDurableObjectAlarm(collector)).toBe(true);
-  expect(await collector.usage({ from: hour, to: hour + 1, by: "hour" })).toEqual([["a", hour, 7, 0, null]]);
+  expect((await collector.usage({ from: hour, to: hour + 1, by: "hour" })).rows).toEqual([
+    ["a", hour, 7, 0, null],
+  ]);
   expect(errors).toEqual([]);
 });

@@ -139,7 +139,7 @@ export interface Claim {
   readonly claimedUntil: number | null;
   readonly blockedUntil: number | null;
   /** The end of a manual or automatic ban. Null if the key is not banned. */
-  readonly bannedUntil?: number | null;
+  readonly bannedUntil: number | null;
   /** The last rejection of a client whose current state is unknown. The other times are null then. */
   readonly rejectedAt?: number;
 }

@@ -23,13 +23,13 @@ export async function fetchCreditPage(
   const credits = await Promise.all(
     entries.map(async (entry): Promise<CreditEntry[]> => {
       const account = await fetchAccount(call, entry);
-      const { outgoing, isOpen } = account.status?.log ?? {};
+      const { outgoing, isOpen } = account.status.log ?? {};
       // An entry has the balance as it would be if all reservations were cancelled.
-      let balance = { lots: account.lots, owed: Math.max(0, -account.balance - (account.status?.held ?? 0)) };
+      let balance = { lots: account.lots, owed: Math.max(0, -account.balance - (account.status.held ?? 0)) };
       if (outgoing !== undefined) {
         // Credits belong to their source until they arrive.
         const { status } = await fetchAccount(call, { ...entry, ...outgoing.to });
-        if (!status?.log?.received.includes(outgoing.id)) {
+        if (!status.log?.received.includes(outgoing.id)) {
           balance = withdraw(deposit(balance, outgoing.lots, epochMs(Date.now())), outgoing.owed);
         }
       }

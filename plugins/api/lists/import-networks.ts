@@ -3,13 +3,13 @@
 import { getOperatorEnd } from "../../../shared/hub/ban-capacity.ts";
 import type { ImportResult } from "../../../shared/protocol/list-entries.ts";
 import { isFromCode, NETWORK_BANS_MAX } from "../../../shared/protocol/network-bans.ts";
-import { BadRequest, Unavailable } from "../../../worker/engine/errors.ts";
+import { BadRequest } from "../../../worker/engine/errors.ts";
 import {
   commandNetworks,
   describeMissed,
   TOO_MANY_NETWORKS,
 } from "../../../worker/operations/bans/network-commands.ts";
-import type { AddFailure, Importer, NetworkJob, Position } from "./import-jobs.ts";
+import type { Importer, NetworkJob, Position } from "./import-jobs.ts";
 
 const LIST_FULL =
   "the list of banned networks and site-wide bans is now full, so no further import can add to it";
@@ -32,7 +32,7 @@ export async function checkNetworks(
     const ban = results[index]?.ban;
     return ban && getOperatorEnd(ban) > Date.now() ? [] : key;
   });
-  return free === undefined ? {} : { networks: { added, free } };
+  return { networks: { added, free } };
 }
 
 /**
@@ -42,7 +42,6 @@ export async function checkNetworks(
 export async function importNetworks(
   importer: Importer,
   jobs: readonly NetworkJob[],
-  addFailure: AddFailure,
   found: Set<Position>,
 ): Promise<readonly (string | undefined)[]> {
   if (jobs.length === 0) {
@@ -56,12 +55,6 @@ export async function importNetworks(
   for (const [index, { position }] of jobs.entries()) {
     if (reply.results[index]?.found) {
       found.add(position);
-    }
-    if (reply.results[index]?.ban === undefined) {
-      addFailure(
-        position,
-        new Unavailable("the hub runs an older release that stores fewer networks; retry in a few minutes"),
-      );
     }
   }
   const isFull = reply.free === 0 && commands.some(({ kind }) => kind === "ban");

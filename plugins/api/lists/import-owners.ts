@@ -6,7 +6,6 @@ import { encodeAnnouncements } from "../../../shared/protocol/announcements.ts";
 import type { Announcement } from "../../../shared/protocol/messages.ts";
 import { quote } from "../../../shared/quote.ts";
 import { type EpochMs, NEVER } from "../../../shared/time.ts";
-import { OTHER_RELEASE, Unavailable } from "../../../worker/engine/errors.ts";
 import { callOwner, callWithTimeout } from "../../../worker/engine/owners/command.ts";
 import { pickAccount } from "../../../worker/operations/adjustments/deposit.ts";
 import { listCandidates } from "../../../worker/operations/keys/candidates.ts";
@@ -91,10 +90,7 @@ export async function runJobs(
         ...FEW_RETRIES,
         returnsNews: true,
       });
-      if (news === undefined) {
-        throw new Unavailable(OTHER_RELEASE);
-      }
-      announcements.push(...news);
+      announcements.push(...(news as readonly Announcement[]));
     },
   );
   return announcements;

@@ -177,12 +177,8 @@ class LiveStream {
   async #forwardMessages(socket: WebSocket): Promise<void> {
     const ended = new Promise<void>((resolve) => {
       socket.addEventListener("message", ({ data }) => {
-        // Binary messages come from a hub of an older release, which treats every connection as an isolate's.
-        if (typeof data !== "string") {
-          return;
-        }
         this.#isClientStale = true;
-        this.#write(omitTokenGuesses(data));
+        this.#write(omitTokenGuesses(data as string));
       });
       socket.addEventListener("close", () => resolve());
       socket.addEventListener("error", () => resolve());

@@ -25,7 +25,7 @@ export class SecretRecords {
     return this.#cached;
   }
 
-  /** @param query the query of an isolate's connection. An isolate of version 0.1.0 names no secret. */
+  /** @param query the query of an isolate's connection. */
   record(query: URLSearchParams, now: number): void {
     const [id, rule] = [query.get("secret"), query.get("rule")];
     if (id === null || rule === null) {

@@ -15,7 +15,7 @@ import { loadHashKey } from "../../usage/previous-secret.ts";
 
 /**
  * Returns the latest rotation, or `undefined` if the hubs have seen only the current secret. A hub that is
- * unreachable or runs version 0.1.0 is left out.
+ * unreachable is left out.
  */
 export async function describeRotation(
   env: Env,

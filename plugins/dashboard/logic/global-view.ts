@@ -40,7 +40,7 @@ export interface LimitedTotals extends LimitedSummary {
   readonly deniedPerSecond: number | undefined;
   /** Denials per second, by the name of each rule that is rejecting requests. */
   readonly deniedBy: ReadonlyMap<string, number>;
-  /** Regions without data about limited clients: their hub is unreachable, or runs an older release. */
+  /** Regions without data about limited clients: their hub is unreachable, or has not reported yet. */
   readonly missing: readonly Region[];
 }
 
@@ -157,7 +157,7 @@ export class GlobalView {
   }
 
   #updateRuleChanges(): void {
-    const reported = [...this.#limited.values()].flatMap(({ ruleChanges = [] }) => ruleChanges);
+    const reported = [...this.#limited.values()].flatMap(({ ruleChanges }) => ruleChanges);
     this.#ruleChanges = new Map(keepNewestChanges(reported).map((change) => [change.ruleVersion, change]));
   }
 

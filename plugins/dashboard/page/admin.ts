@@ -45,8 +45,8 @@ const toApiClient = (selected: SelectedClient) => ({
 });
 
 /**
- * Returns true if the client's owner can be queried. For a client below the threshold, an isolate of version 0.5.0
- * reports only the displayed key, which may be incomplete.
+ * Returns true if the client's owner can be queried. If an isolate reports no hash, the page knows only the
+ * displayed key, which may be incomplete.
  */
 export const canQueryOwner = ({ key, hash }: SelectedClient): boolean => hash !== null || isReadable(key);
 

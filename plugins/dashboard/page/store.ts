@@ -261,12 +261,7 @@ export class Store {
     this.#clockOffsetMs = this.state.now - this.#lastMessageAt;
     const { client } = this.ui;
     // The URL needs the hash of a client that was selected by its key.
-    if (
-      message.kind === "client" &&
-      message.hash !== undefined &&
-      client?.hash === null &&
-      client.rule === message.rule
-    ) {
+    if (message.kind === "client" && client?.hash === null && client.rule === message.rule) {
       this.ui = { ...this.ui, client: { ...client, hash: message.hash } };
       this.#writeUrl();
     }

@@ -53,7 +53,7 @@ export interface DeniedIdentity {
   readonly hash: KeyHash;
   /** The readable key, only where KEY_DISPLAY allows it. */
   readonly label: string | null;
-  /** True if the hash is that of an IP address, which a site-wide ban can match. Older releases omit it. */
+  /** True if the hash is that of an IP address, which a site-wide ban can match. */
   readonly isAddress?: boolean | undefined;
   /** The key of a site-wide ban of the client's IP address, if the client is counted by that address. */
   readonly siteKey?: string | undefined;
@@ -67,7 +67,7 @@ export interface DeniedClient extends DeniedIdentity {
   readonly denied: number;
   /** The limit of the latest rejected request, if that was not the rule's own. */
   readonly limit?: number | undefined;
-  /** When the latest rejected request could be retried. Older releases omit it. */
+  /** When the latest rejected request could be retried. */
   readonly retryAt?: number | undefined;
   /** Set if the latest request was rejected because its network is banned. */
   readonly networkBan?: FoundBan | undefined;

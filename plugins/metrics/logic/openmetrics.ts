@@ -11,7 +11,7 @@ import {
 } from "../../../shared/protocol/dashboard-stream.ts";
 import { SCHEMA } from "../../../shared/protocol/schema.ts";
 import { VERSION } from "../../../shared/version.ts";
-import { DEGRADED_CAUSES, DENIED_BY_RESERVE, LATENCY_BUCKETS_MS, PAID_BY_LEASE } from "./outcomes.ts";
+import { DEGRADED_CAUSES, LATENCY_BUCKETS_MS, PAID_BY_LEASE } from "./outcomes.ts";
 
 export const OPENMETRICS_TYPE = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
@@ -49,11 +49,6 @@ export const METRICS = [
     name: "onecount_ahead",
     type: "counter",
     help: "Requests that were allowed from a lease, without waiting for the owner.",
-  },
-  {
-    name: "onecount_kept_back",
-    type: "counter",
-    help: "Requests that an older release rejected only because a strict rule had reserved quota. This release never increments it.",
   },
   {
     name: "onecount_threshold",
@@ -205,7 +200,7 @@ function addRegion(add: AddSample, region: Region, metrics: RegionMetrics): void
       add(name, "_total", labels, value);
     }
   };
-  for (const { name: rule, mode, counts, degraded, further = [] } of metrics.rules) {
+  for (const { name: rule, mode, counts, degraded, further } of metrics.rules) {
     OUTCOMES.forEach(({ decision, admitted }, index) => {
       const labels = { rule, mode, decision, admitted: String(admitted), region };
       addNonZero("onecount_decisions", labels, counts[index]);
@@ -214,18 +209,16 @@ function addRegion(add: AddSample, region: Region, metrics: RegionMetrics): void
       addNonZero("onecount_degraded", { rule, mode, cause, region }, degraded[index]);
     });
     addNonZero("onecount_ahead", { rule, mode, region }, further[PAID_BY_LEASE]);
-    // Existing dashboards read this counter, so it is written even at 0.
-    add("onecount_kept_back", "_total", { rule, mode, region }, further[DENIED_BY_RESERVE] ?? 0);
   }
-  for (const [rule, threshold] of metrics.thresholds ?? []) {
+  for (const [rule, threshold] of metrics.thresholds) {
     add("onecount_threshold", "", { rule, region }, threshold);
   }
-  for (const [rule, found] of metrics.found ?? []) {
+  for (const [rule, found] of metrics.found) {
     addNonZero("onecount_found", { rule, region }, found);
   }
   add("onecount_unlimited", "_total", { region }, metrics.unlimited);
   add("onecount_faults", "_total", { region }, metrics.faults);
-  add("onecount_unread_costs", "_total", { region }, metrics.unreadCosts ?? 0);
+  add("onecount_unread_costs", "_total", { region }, metrics.unreadCosts);
   add("onecount_announcements_heard", "_total", { region }, metrics.heard);
   add("onecount_owner_busy", "_total", { region }, metrics.busy);
   add("onecount_table_replacements", "_total", { region }, metrics.replacements);

@@ -12,13 +12,10 @@ export const DEGRADED_CAUSES: readonly FailureCause[] = [
   "claim-budget",
 ];
 
-/**
- * The indexes of a rule's extra counters (the field `further`): requests paid from a lease, and denials
- * caused by the reserve of a strict rule. Only older releases produce such denials, but their isolates and
- * hubs still exchange the counter.
- */
+/** The index of the requests paid from a lease, among a rule's extra counters (the field `further`). */
 export const PAID_BY_LEASE = 0;
-export const DENIED_BY_RESERVE = 1;
+
+/** The second counter is unused. Stored reports have it, and hubs of version 0.10.0 require it. */
 export const EMPTY_EXTRA_COUNTERS = [0, 0];
 export const EXTRA_COUNTER_COUNT = EMPTY_EXTRA_COUNTERS.length;
 

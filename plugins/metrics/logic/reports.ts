@@ -69,7 +69,7 @@ const rowSchema = v.object({
   mode: v.picklist(["enforce", "shadow"]),
   counts: v.pipe(v.array(count), v.length(OUTCOME_COUNT)),
   degraded: v.pipe(v.array(count), v.length(DEGRADED_CAUSES.length)),
-  // Missing in rows of older releases.
+  // A stored base may lack these extra counters.
   further: v.exactOptional(v.array(count), EMPTY_EXTRA_COUNTERS),
 });
 type CountsRow = v.InferOutput<typeof rowSchema>;
@@ -249,7 +249,7 @@ export class Reports {
   }
 
   /** Returns all counters of the region, and the state of its isolates. */
-  getMetrics(now: EpochMs): RegionMetrics {
+  getMetrics(now: EpochMs): Omit<RegionMetrics, "found" | "shedding"> {
     const rules = new Map<string, CountsRow>();
     for (const row of this.#allRows()) {
       const known = rules.get(`${row.name}\n${row.mode}`);

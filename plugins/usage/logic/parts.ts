@@ -13,12 +13,6 @@ import { type DurationMs, durationMs, type EpochMs } from "../../../shared/time.
 /** How long isolates batch usage before they send it. */
 export const USAGE_INTERVAL: DurationMs = durationMs(10_000);
 
-/**
- * A hub sends this header if it accepts usage over the connection. Isolates of Preview 2 check
- * for it.
- */
-export const ACCEPTS_USAGE_HEADER = "onecount-takes-usage";
-
 export const HOUR_MS = 3_600_000;
 
 /** Usage is kept for this many days. */
@@ -41,7 +35,7 @@ export interface UsagePart {
   /** The hour of all this usage, in hours since the Unix epoch. */
   readonly hour: number;
   /**
-   * None of this usage is older, in Unix milliseconds. Older releases omit it, and then the start of the hour applies.
+   * None of this usage is older, in Unix milliseconds. A stored part may lack it. The start of the hour then applies.
    */
   readonly since?: number;
   readonly rows: readonly UsagePartRow[];
@@ -51,7 +45,7 @@ export interface UsagePart {
 export interface RuleParts {
   readonly rule: string;
   readonly parts: readonly UsagePart[];
-  /** The isolate cannot wait long for the acknowledgement. Hubs of older releases ignore this. */
+  /** The isolate cannot wait long for the acknowledgement. */
   readonly isUrgent?: boolean | undefined;
 }
 
@@ -84,8 +78,7 @@ export const stringifyUsageAck = (usage: AckedSeqs): string => JSON.stringify({ 
 
 /**
  * A hub sends this to its isolates after a client was erased. A collector keeps or drops a client's row as a
- * whole, so isolates must not add later usage to a part that holds earlier usage. Older releases ignore the
- * message.
+ * whole, so isolates must not add later usage to a part that holds earlier usage.
  */
 export const stringifyUsageCut = (cutUsageAt: EpochMs): string => JSON.stringify({ cutUsageAt });
 

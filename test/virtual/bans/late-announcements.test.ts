@@ -29,9 +29,14 @@ async function deployObjects(code?: Code) {
       heal();
     },
     listBans: () =>
-      isolate
-        .object("weur")
-        .listEntries({ list: "blocks", hashIds: {}, inactive: true, cursor: "", limit: 10 }),
+      isolate.object("weur").listEntries({
+        list: "blocks",
+        withNetworks: true,
+        hashIds: {},
+        inactive: true,
+        cursor: "",
+        limit: 10,
+      }),
   };
 }
 

@@ -24,7 +24,7 @@ export interface BanRow {
   /** Only for an override. */
   readonly limit: number | undefined;
   readonly until: number;
-  /** `undefined` for an entry from an older release. */
+  /** `undefined` for an entry that was stored without its time. */
   readonly at: number | undefined;
   readonly author: { readonly by: string; readonly who?: string | undefined } | undefined;
   /** Only the API's list has reasons. The stream's changes do not. */

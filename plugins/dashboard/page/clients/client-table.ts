@@ -178,7 +178,7 @@ function buildBusyRow(
   // Isolates keep counting what a client used before its counter was reset. Only the owner knows the real count.
   const isReset =
     (change?.what === "unblock" || change?.what === "reset") && change.at + (rule?.windowMs ?? 0) > now;
-  // Isolates do not report a client's plan. Those up to version 0.5.0 do not report a limit from code either.
+  // Isolates do not report a client's plan.
   const hasPlans = state.deployed.some(({ version, variantId }) => version === client.version && variantId);
   const ruleLimit = hasPlans || client.used > (rule?.limit ?? 0) + client.topUp ? undefined : rule?.limit;
   const baseLimit =

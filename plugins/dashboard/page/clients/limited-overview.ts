@@ -62,7 +62,7 @@ export interface LimitedOverview {
   readonly more: number;
 }
 
-/** Hubs report the limited clients within this time after `hello`. Hubs of older releases never do. */
+/** Hubs report the limited clients within this time after `hello`. */
 const HUB_REPLY_MS = 1_500;
 
 /** Hubs list and store at least this many clients. A list of this length may be incomplete. */

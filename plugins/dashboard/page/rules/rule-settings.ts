@@ -5,15 +5,14 @@ import { formatCount } from "../format.ts";
 import type { ClientRow } from "../snapshot.ts";
 
 /**
- * Formats the notable settings with their names in the configuration: `lease auto · strict 4`. Empty if there
+ * Formats the notable settings with their names in the configuration: `lease auto · grace 2`. Empty if there
  * are none.
  */
-export function formatSettings({ excessMax, lease, grace, strict, spread }: RuleSettings): string {
+export function formatSettings({ excessMax, lease, grace, spread }: RuleSettings): string {
   const settings: readonly (readonly [name: string, value: string | number | undefined])[] = [
     ["excess_max", excessMax],
     ["lease", lease],
     ["grace", grace],
-    ["strict", strict],
     ["spread", spread === "off" ? spread : undefined],
   ];
   return settings.flatMap(([name, value]) => (isOn(value) ? [`${name} ${value}`] : [])).join(" · ");

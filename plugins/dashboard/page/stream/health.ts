@@ -67,7 +67,7 @@ export function describeOutages(state: State, now: number): readonly string[] {
       open: "The rule fails open there: requests that need a Durable Object are allowed.",
       closed: "The rule fails closed there: requests that need a Durable Object get a 503 response.",
     };
-    return `${outage} ${fallbackText[rule.onFailure ?? "local"]}`;
+    return `${outage} ${fallbackText[rule.onFailure]}`;
   });
 }
 
@@ -97,7 +97,7 @@ export interface SheddingNotice {
 /** Returns one notice for each rule that sheds load, or has recently stopped. */
 export function describeShedding({ limited, deployed }: State, now: number): readonly SheddingNotice[] {
   const periods = [...limited.values()]
-    .flatMap(({ shedding = [] }) => shedding)
+    .flatMap(({ shedding }) => shedding)
     .filter(({ until }) => now - until < SHEDDING_SHOWN_FOR);
   return Array.from(mergeShedding(periods, deployed), ([rule, { since, until }]) => {
     const start = formatTimeOfDay(since, now);

@@ -26,7 +26,7 @@ export function applyMessage(state: State, message: LiveMessage): readonly LiveA
     case "hello":
       state.pop = message.pop;
       state.beganAt ||= message.now;
-      state.mayChange = message.mayChange !== false;
+      state.mayChange = message.mayChange;
       state.deployed = message.rules;
       state.rules = new Map(message.rules.map((rule) => [getRuleKey(rule), rule]));
       // After `hello`, all active announcements are sent again.
@@ -69,7 +69,7 @@ export function applyMessage(state: State, message: LiveMessage): readonly LiveA
 }
 
 function applyCounts(state: State, counts: Counts): void {
-  const { region, minutes = [] } = counts;
+  const { region, minutes } = counts;
   state.series.add(state.counts.get(region), counts);
   state.counts.set(region, counts);
 
@@ -80,7 +80,7 @@ function applyCounts(state: State, counts: Counts): void {
 
 /** Applies the active temporary changes to the rules, and returns these changes. */
 export function applyChanges(state: State, now: number): readonly AttributedRuleChange[] {
-  const known = keepNewestChanges([...state.limited.values()].flatMap(({ ruleChanges = [] }) => ruleChanges));
+  const known = keepNewestChanges([...state.limited.values()].flatMap(({ ruleChanges }) => ruleChanges));
   const changes = known.filter(({ until, ruleVersion }) => until > now && state.rules.has(ruleVersion));
   const withChange = (rule: LiveRule): LiveRule => {
     const change = changes.find(({ ruleVersion }) => ruleVersion === getRuleKey(rule));

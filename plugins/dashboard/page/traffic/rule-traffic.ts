@@ -49,7 +49,7 @@ export class RuleTraffic {
       return;
     }
     for (const [rule, history] of this.#rules) {
-      mergeTraffic(history.getRegion(message.region).minutes, selectMinutes(message.minutes ?? [], rule));
+      mergeTraffic(history.getRegion(message.region).minutes, selectMinutes(message.minutes, rule));
     }
   }
 
@@ -84,10 +84,6 @@ export class RuleTraffic {
 
     const views = await query<HistoryView>(`from=${history.from}&rule=${encodeURIComponent(rule)}`);
     for (const [region, view] of Object.entries(views)) {
-      // Hubs of older releases ignore the rule.
-      if (view.rule !== rule) {
-        continue;
-      }
       mergeHistory(history.getRegion(region), { ...view, episodes: [] });
       history.isLoaded = true;
     }

@@ -85,10 +85,7 @@ async function search({ store }: Dashboard, text: string): Promise<SearchResult>
     .map(({ rule, hash, key, accounts }) => {
       // Rules that count by the same key are linked to each other.
       const others = found.filter((other) => other.rule !== rule && other.key === key);
-      return toMatch(
-        { rule, hash, key: key ?? text, others: others.map((other) => [other.rule, other.hash]) },
-        accounts,
-      );
+      return toMatch({ rule, hash, key, others: others.map((other) => [other.rule, other.hash]) }, accounts);
     });
   // Prefer the rule that rejects the client.
   const best = exact.find(({ status }) => !/^(?:allowed|not)\b/.test(status)) ?? exact[0];

@@ -86,6 +86,7 @@ const RULE: LiveRule = {
   algorithm: "sliding-window",
   mode: "enforce",
   guarantee: "",
+  onFailure: "local",
 };
 
 it("the dashboard and the replay find the same clients in the same requests", async () => {

@@ -15,6 +15,7 @@ const rules = [
 /** @param denied the cumulative number of rejections for each rule version */
 const createCounts = (region: Region, at: number, denied: Readonly<Record<string, number>>): Counts => ({
   kind: "counts",
+  minutes: [],
   region,
   at: T0 + at,
   pops: [
@@ -32,7 +33,7 @@ const createCounts = (region: Region, at: number, denied: Readonly<Record<string
 describe("the rate of rejections", () => {
   it("is unknown until the isolates' earlier counts have arrived, and then is the current rate", () => {
     const view = new GlobalView();
-    view.onMessage({ kind: "hello", now: T0, pop: "LHR", rules });
+    view.onMessage({ kind: "hello", mayChange: true, now: T0, pop: "LHR", rules });
     // One region rejects 10 per second under the new version, and another 5 under the old one. Of the 1,000 earlier
     // rejections, 400 are reported late.
     for (let second = 0; second <= 10; second += 1) {
@@ -53,7 +54,7 @@ describe("the rate of rejections", () => {
     const view = new GlobalView();
     for (let second = 0; second <= 20; second += 1) {
       if (second % 10 === 0) {
-        view.onMessage({ kind: "hello", now: T0 + 1_000 * second, pop: "LHR", rules });
+        view.onMessage({ kind: "hello", mayChange: true, now: T0 + 1_000 * second, pop: "LHR", rules });
       }
       view.onMessage(createCounts("weur", 1_000 * second, { a: 10 * second }));
     }
@@ -78,7 +79,7 @@ it("counts limited clients only under the current rule versions, because a chang
   const hashes = ["1", "2", "3"].map((digit) => digit.repeat(32));
   // All three clients are limited for an hour.
   const numbers = [1, 2, 3].flatMap((id) => [id, 0, 0, 3_600_000, 0, 1, 0, id, 0, 0, 0, 0]);
-  view.onMessage({ kind: "hello", now: T0, pop: "LHR", rules });
+  view.onMessage({ kind: "hello", mayChange: true, now: T0, pop: "LHR", rules });
   view.onMessage({
     kind: "roster",
     region: "weur",
@@ -90,11 +91,11 @@ it("counts limited clients only under the current rule versions, because a chang
   expect(view.getTotals(T0)).toMatchObject({ clients: 2, rules: [{ rule: "search", clients: 2 }] });
   expect(view.listGroupHashes("search", {}, new Set([hashes[0] ?? ""]), T0)).toEqual([hashes[1]]);
   expect(hashes.map((hash) => view.isLimited(hash, T0))).toEqual([true, true, false]);
-  view.onMessage({ kind: "hello", now: T0, pop: "LHR", rules: rules.slice(0, 1) });
+  view.onMessage({ kind: "hello", mayChange: true, now: T0, pop: "LHR", rules: rules.slice(0, 1) });
   expect(view.getTotals(T0).clients).toBe(1);
 
   // After a pause, only the new stream's sets count.
-  view.onMessage({ kind: "hello", now: T0 + 120_000, pop: "LHR", rules });
+  view.onMessage({ kind: "hello", mayChange: true, now: T0 + 120_000, pop: "LHR", rules });
   expect(view.getTotals(T0).clients).toBe(0);
 });
 
@@ -115,7 +116,16 @@ describe("the list of active manual changes", () => {
   const createView = (changes: Partial<Record<Region, readonly ManualChangeView[]>>): GlobalView => {
     const view = new GlobalView();
     for (const [region, reported] of Object.entries(changes) as [Region, readonly ManualChangeView[]][]) {
-      view.onMessage({ kind: "limited", at: T0, region, clients: [], adrift: [], changes: reported });
+      view.onMessage({
+        kind: "limited",
+        ruleChanges: [],
+        shedding: [],
+        at: T0,
+        region,
+        clients: [],
+        adrift: [],
+        changes: reported,
+      });
     }
     return view;
   };
@@ -139,7 +149,14 @@ describe("the list of active manual changes", () => {
     const view = createView({ weur: [] });
     view.addOwnChange(createChange("block", 900, group), T0);
     expect(view.listActiveChanges(T0 + 1_000)).toMatchObject([{ clients: 200 }]);
-    const report = { kind: "limited", region: "weur", clients: [], adrift: [] } as const;
+    const report = {
+      kind: "limited",
+      ruleChanges: [],
+      shedding: [],
+      region: "weur",
+      clients: [],
+      adrift: [],
+    } as const;
     view.onMessage({ ...report, at: T0 + 1_500, changes: [createChange("block", 500, group)] });
     expect(view.listActiveChanges(T0 + 2_000)).toMatchObject([{ clients: 200, at: T0 + 500 }]);
   });

@@ -17,6 +17,7 @@ const createRule = (name: string, limit: number): LiveRule => ({
   algorithm: "sliding-window",
   mode: "enforce",
   guarantee: "",
+  onFailure: "local",
 });
 export const RULES = [createRule("search", 20), createRule("api", 100)];
 
@@ -38,6 +39,8 @@ export const createPeriod = (client: number, fields: Partial<DenialPeriodView> =
 
 export const createLimitedMessage = (at: number, clients: readonly DenialPeriodView[]): LimitedClients => ({
   kind: "limited",
+  ruleChanges: [],
+  shedding: [],
   at,
   region: "weur",
   clients,
@@ -47,7 +50,7 @@ export const createLimitedMessage = (at: number, clients: readonly DenialPeriodV
 
 export function createStateWith(clients: readonly DenialPeriodView[]): State {
   const state = createState();
-  applyMessage(state, { kind: "hello", now: T0, pop: "LHR", rules: RULES });
+  applyMessage(state, { kind: "hello", mayChange: true, now: T0, pop: "LHR", rules: RULES });
   applyMessage(state, createLimitedMessage(T0 + 10_000, clients));
   return state;
 }

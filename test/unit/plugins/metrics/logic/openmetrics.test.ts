@@ -46,7 +46,7 @@ function buildHubMetrics() {
       source: "isolate.1",
       seq: 1,
       ...counted,
-      // Only isolates of the previous release report reserved quota, in the second element of `further`.
+      // A stored report can have a second extra counter, which no metric shows.
       rules: rules.map((one) => (one.name === rule.name ? { ...one, further: [0, 2] } : one)),
       pop: "LHR",
       watchAgeMs: 1_500,
@@ -65,7 +65,7 @@ function buildHubMetrics() {
   if (report.ok) {
     reports.addReport(report.value, T0);
   }
-  return { ...reports.getMetrics(T0), found: new Map([["follows", 6]]) };
+  return { ...reports.getMetrics(T0), found: new Map([["follows", 6]]), shedding: [] };
 }
 
 const accuracy = { rule: "quiet", admitted: 50, over: 2, under: 1, worst: 2, bound: 6 };
@@ -100,8 +100,6 @@ describe("the OpenMetrics output", () => {
       'onecount_unread_costs_total{region="weur"} 0',
       'onecount_degraded_total{rule="lo\\"g\\\\in",mode="enforce",cause="overloaded",region="weur"} 1',
       'onecount_ahead_total{rule="quiet",mode="shadow",region="weur"} 7',
-      'onecount_kept_back_total{rule="lo\\"g\\\\in",mode="enforce",region="weur"} 2',
-      'onecount_kept_back_total{rule="quiet",mode="shadow",region="weur"} 0',
       'onecount_threshold{rule="follows",region="weur"} 2',
       'onecount_found_total{rule="follows",region="weur"} 6',
       ...[

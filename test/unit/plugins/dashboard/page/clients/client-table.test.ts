@@ -16,6 +16,7 @@ describe("clients that are not limited", () => {
     algorithm: "sliding-window",
     mode: "enforce",
     guarantee: "",
+    onFailure: "local",
   } as const;
   const rules: readonly LiveRule[] = [
     { ...base, name: "small", version: "small", limit: 10 },
@@ -29,7 +30,7 @@ describe("clients that are not limited", () => {
     change?: Partial<ManualChangeView>,
   ) {
     const state = createState();
-    applyMessage(state, { kind: "hello", now: NOW, pop: "LHR", rules });
+    applyMessage(state, { kind: "hello", mayChange: true, now: NOW, pop: "LHR", rules });
     const keys = usage.map(([rule, used], index) => ({
       pop: "LHR",
       source: "a",

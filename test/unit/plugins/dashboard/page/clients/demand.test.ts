@@ -52,6 +52,8 @@ describe("the forecast for an unblock", () => {
     };
     applyMessage(state, {
       kind: "limited",
+      ruleChanges: [],
+      shedding: [],
       at: NOW,
       region: "enam",
       clients: [],

@@ -58,6 +58,8 @@ const createLimitedMessage = (
   changes: ManualChangeView[] = [],
 ): LimitedClients => ({
   kind: "limited",
+  ruleChanges: [],
+  shedding: [],
   at: T0 + 10_000,
   region,
   clients,
@@ -76,7 +78,7 @@ const createChange = (fields: Partial<ManualChangeView>): ManualChangeView => ({
 
 function createStateWith(...messages: readonly LimitedClients[]): State {
   const state = createState();
-  applyMessage(state, { kind: "hello", now: T0, pop: "LHR", rules: [RULE] });
+  applyMessage(state, { kind: "hello", mayChange: true, now: T0, pop: "LHR", rules: [RULE] });
   for (const message of messages) {
     applyMessage(state, message);
   }

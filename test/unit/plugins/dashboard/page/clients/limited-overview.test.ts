@@ -31,13 +31,13 @@ describe("the overview of limited clients", () => {
 
   it("has no count until a region has reported, or a few seconds have passed", () => {
     const state = createState();
-    applyMessage(state, { kind: "hello", now: T0, pop: "LHR", rules: RULES });
+    applyMessage(state, { kind: "hello", mayChange: true, now: T0, pop: "LHR", rules: RULES });
     expect(getCurrentOverview(state, [], T0 + 100).clients).toBeUndefined();
-    // Hubs of the previous release never report a count.
+    // The page stops waiting for hubs that report no count.
     expect(getCurrentOverview(state, [], T0 + 5_000).clients).toBe(0);
   });
 
-  it("groups similar clients from the previous release's messages, too", () => {
+  it("groups similar clients before any hub has sent its set of limited clients", () => {
     const overview = getOverview(createStateWith([...bots, customer]));
     expect(overview).toMatchObject({ clients: 61, more: 0, isAtLeast: false });
     expect(overview.lines.map(({ kind }) => kind)).toEqual(["client", "group"]);

@@ -24,6 +24,7 @@ const rule = (name: string, version: string): LiveRule => ({
   algorithm: "fixed-window",
   mode: "enforce",
   guarantee: "at most 10",
+  onFailure: "local",
 });
 const createAnnouncement = (fields: Partial<LiveAnnouncement> = {}): LiveAnnouncement => ({
   rule: "v1",
@@ -58,6 +59,7 @@ const keys = (region: Keys["region"], ...all: KeyCount[]): Keys => ({
 });
 const counts = (at: number, pops: Readonly<Record<string, readonly number[]>>): Counts => ({
   kind: "counts",
+  minutes: [],
   at,
   region: "weur",
   pops: Object.entries(pops).map(([pop, numbers]) => ({
@@ -72,6 +74,7 @@ function createConnectedState(): State {
   const state = createState();
   applyMessage(state, {
     kind: "hello",
+    mayChange: true,
     now: NOW,
     pop: "LHR",
     rules: [rule("slide", "v1"), rule("site", "v2")],
@@ -114,7 +117,7 @@ describe("announcements", () => {
   it("are cleared when the stream reconnects", () => {
     const state = createConnectedState();
     announce(state, true, createAnnouncement());
-    applyMessage(state, { kind: "hello", now: NOW, pop: "CDG", rules: [] });
+    applyMessage(state, { kind: "hello", mayChange: true, now: NOW, pop: "CDG", rules: [] });
     expect([state.claims.size, state.pop]).toEqual([0, "CDG"]);
   });
 });
