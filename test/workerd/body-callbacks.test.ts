@@ -1,7 +1,6 @@
 /** Callbacks that read a request's or a response's body, and rules that take the cost from the response body. */
 import { describe, expect, it, vi } from "vitest";
 import { createLimiter, type LimiterOptions, REFUSE, type SmallBody } from "../../presets/library.ts";
-
 import { type App, type Callbacks, FRAMEWORKS, freshApp, getFetch } from "./fresh-app.ts";
 import { createRule } from "./fresh-worker.ts";
 

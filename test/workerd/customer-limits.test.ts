@@ -11,7 +11,6 @@ import { createLimiter, REFUSE } from "../../presets/library.ts";
 import { PRESET_PLUGINS } from "../../presets/plugins.ts";
 import { RateLimiter } from "../../presets/service-binding.ts";
 import { buildConfig } from "../../worker/engine/config/config.ts";
-
 import { type App, type Callbacks, freshApp, getFetch } from "./fresh-app.ts";
 import { createRule, createRuleName } from "./fresh-worker.ts";
 

@@ -2,7 +2,6 @@
 import { env } from "cloudflare:workers";
 import { describe, expect, it } from "vitest";
 import { createLimiter } from "../../presets/core.ts";
-
 import { createApiClient, freshBinding } from "./fresh-api.ts";
 import { type Callbacks, freshApp, getFetch } from "./fresh-app.ts";
 import { createRule, freshWorker } from "./fresh-worker.ts";

@@ -8,12 +8,10 @@ import { env } from "cloudflare:workers";
 import { Packr } from "msgpackr/pack";
 import { beforeEach, describe, expect, it, vi } from "vitest";
 import { toEpochHour } from "../../plugins/usage/logic/parts.ts";
-
 import { ROW_RETENTION_MAX } from "../../shared/owner/row.ts";
 import { encodeLeaseRequests } from "../../shared/protocol/lease-codec.ts";
 import { SCHEMA } from "../../shared/protocol/schema.ts";
 import { epochMs } from "../../shared/time.ts";
-
 import { captureLog, type LogLine } from "./black-box.ts";
 import { createRule, freshWorker } from "./fresh-worker.ts";
 import { createLeaseRequest, policy, reportSpent, requestLease as send } from "./owners.ts";

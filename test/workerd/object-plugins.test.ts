@@ -167,7 +167,7 @@ describe("a hub without plug-ins", () => {
       expect([...storage.kv.list()]).toEqual([]);
     }));
 
-  it("stores its name with a rule change, because the alarm of an older release needs it", () =>
+  it("stores its name with a rule change, so that its alarm does not take it for an empty owner", () =>
     runNameless("me", async (hub, { storage }) => {
       const until = epochMs(Date.now() + 60_000);
       const change = {
