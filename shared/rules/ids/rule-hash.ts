@@ -1,4 +1,9 @@
-/** Decides which fields of a rule make up its version. A change here resets the counters of existing rules. */
+/**
+ * Hashes the fields of a rule. The hash tells two rules with one name apart, and is part of the second one's id. It also
+ * replaces a malformed entry of RULE_IDS (rule-ids.ts).
+ *
+ * Counters and bans are stored under it in both cases, so it is frozen. A new field does not have to join it.
+ */
 
 import { ALGORITHMS } from "../../algorithms/table.ts";
 import { IPV6_PREFIX_DEFAULT } from "../../request/address.ts";
@@ -20,10 +25,7 @@ export function computeVersion(rule: Omit<Rule, "name" | "version">): string {
   return hashVersion(JSON.stringify([...baseFields, ...getOptionalHashFields(rule)]));
 }
 
-/**
- * Returns the fields that are hashed only if a rule uses them. A new field that should affect the version
- * belongs here, not among the base fields. Otherwise an upgrade would reset the counters of existing rules.
- */
+/** Returns the fields that are hashed only if a rule uses them. */
 function getOptionalHashFields(rule: Omit<Rule, "name" | "version">): unknown[] {
   const { limit, burst, lease, grace, cost, costBy, blockFor, owners, missing, ipv6Prefix, plan } = rule;
   const { isCandidate, action } = rule;
@@ -35,7 +37,7 @@ function getOptionalHashFields(rule: Omit<Rule, "name" | "version">): unknown[] 
   const used = {
     ...(rule.excessMax !== undefined && { excessMax: rule.excessMax }),
     ...(burst !== limit && { burst }),
-    // Token buckets had no leases up to version 0.3.0, and must keep their counters.
+    // Version 0.3.0 stored the counters of token buckets under a hash without `lease`.
     ...(lease !== 0 && !ALGORITHMS[rule.algorithm].refillsEvenly && { lease }),
     ...(grace !== 0 && { grace }),
     ...(cost !== 1 && { cost }),

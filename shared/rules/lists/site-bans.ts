@@ -1,6 +1,6 @@
 /**
- * The format of site-wide bans. Hubs store them as the banned networks of a rule version that no rule has, so a hub of
- * version 0.4.0 or later keeps and delivers them, and its isolates ignore them.
+ * The format of site-wide bans. Hubs store them as the banned networks of a rule version that no rule has, so they need no rows or
+ * messages of their own.
  *
  *     the ban of         its key                             rule version              network
  *     a network          ip=198.51.100.0/24                  ffffffffffff 0000         198.51.100.0/24

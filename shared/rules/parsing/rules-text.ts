@@ -3,8 +3,8 @@ import { tryParseJson } from "../../json.ts";
 import { isTable } from "./rule-schema.ts";
 
 /**
- * Accepts a table of rules by name or a list, either of them under `rules` or `RULES`, or one of these as
- * JSON text. Anything else is returned unchanged, so that `parseRules` can report the problem.
+ * Accepts a table of rules by name, that table under `rules` or `RULES`, or either as JSON text. Anything else is
+ * returned too, so that `parseRules` can report the problem.
  */
 export function extractRules(raw: unknown): unknown {
   const parsed = typeof raw === "string" ? tryParseJson(raw, raw) : raw;

@@ -77,7 +77,6 @@ export const EDITS: Readonly<Record<Field, Edit>> = {
   wait_max: { set: { over: "wait", wait_max: "1s", block_for: undefined } },
   on_failure: { set: { on_failure: "closed" } },
   deadline: { set: { deadline: "9s" } },
-  strict: { set: { strict: true } },
   spread: { set: { spread: "auto" } },
   mode: { set: { mode: "shadow" } },
   usage: { set: { usage: true } },

@@ -239,9 +239,10 @@ describe("the rules that match a request", () => {
     expect(names("GET", "/x")).toEqual(["r1"]);
   });
 
-  test("match only the methods that they list, so GET does not include HEAD", () => {
+  test("match only the methods that they list, and HEAD if they list GET", () => {
     expect(names("GET", "/login")).toEqual(["r1"]);
-    expect(names("HEAD", "/api/x")).toEqual(["r1"]);
+    expect(names("HEAD", "/api/x")).toEqual(["r1", "r2"]);
+    expect(names("HEAD", "/login")).toEqual(["r1"]);
     expect(names("post", "/login")).toEqual(["r1"]);
   });
 

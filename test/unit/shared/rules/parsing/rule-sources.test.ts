@@ -48,7 +48,6 @@ describe("exact", () => {
     { exact: true, threshold: "auto" },
     { exact: true, grace: 2 },
     { exact: false, threshold: 1 },
-    { exact: false, strict: true },
     { exact: "yes" },
   ])("%j is reported", (fields) => {
     expect(parse(fields)).toMatchObject({ ok: false, problems: [{ rule: "api", field: "exact" }] });
