@@ -172,7 +172,6 @@ it("the handler sees a proxy's header in the preflight of a client over its limi
   expect([await count("POST", PROXY), await count("OPTIONS", PROXY)]).toEqual([3, 3]);
 });
 
-// Copies of the recipe accounts.ts up to 0.7.0 count a list only together with the IP address.
 it("a preflight that is part of a key list also counts in the later calls", async () => {
   const { count } = await start({}, (limiter, work) => ({
     async fetch(request: Request) {

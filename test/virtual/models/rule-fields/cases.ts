@@ -150,7 +150,6 @@ export const CASES: Record<Exclude<keyof typeof RULE_FIELDS, "name">, readonly C
       steps: [...repeat(3), { afterMs: HOUR - MINUTE }, { afterMs: MINUTE + SECOND }],
     },
   ],
-  strict: [tuning({ strict: true }, {})],
   spread: [
     {
       ...tuning({ spread: "auto" }, { limit: 20 }),

@@ -15,7 +15,9 @@ test.each([[LIST], [JSON.stringify(LIST)], [{ rules: LIST }], [JSON.stringify({ 
   "the list %j is refused with the command that converts it, with and without rules in code",
   (variable) => {
     const messages = findMessages(variable);
-    expect(messages).toEqual([expect.stringMatching(/got a list\. Run "onecount convert" of version 0\.10\.0/)]);
+    expect(messages).toEqual([
+      expect.stringMatching(/got a list\. Run "onecount convert" of version 0\.10\.0/),
+    ]);
     expect(listMessages(parseLimiterRules({}, variable))).toEqual(messages);
     expect(listMessages(parseLimiterRules({ login: LOGIN }, variable))).toEqual(messages);
   },
@@ -27,7 +29,9 @@ test.each([
   [false, "exact = false"],
 ])("strict = %j is refused with the advice %s, also if it changes a rule in code", (strict, advice) => {
   const messages = findMessages({ login: { strict } });
-  expect(messages).toEqual([expect.stringContaining(`strict: expected no value, got ${strict}. Replace it with ${advice}`)]);
+  expect(messages).toEqual([
+    expect.stringContaining(`strict: expected no value, got ${strict}. Replace it with ${advice}`),
+  ]);
   expect(listMessages(parseLogin({ strict }))).toEqual(messages);
   expect(listMessages(parseLimiterRules({ login: LOGIN }, { login: { strict } }))).toEqual(messages);
 });
