@@ -116,14 +116,12 @@ export function readSections(pages: readonly Page[]): Section[] {
     .map((page) => ({ title: readTitle(page), path: page.path, summary: "" }));
   const listFolder = (folder: string) => others.filter(({ path }) => path.startsWith(folder));
   const examples = listFolder("examples/");
-  const upgrading = listFolder("upgrading/");
   const contributing = listFolder("contributing/");
-  const grouped = new Set([...examples, ...upgrading, ...contributing]);
+  const grouped = new Set([...examples, ...contributing]);
   return [
     start,
     ...listed,
     { title: "Examples", entries: examples },
-    { title: "Earlier versions", entries: upgrading },
     { title: "Project", entries: others.filter((entry) => !grouped.has(entry)) },
     { title: "Contributing", entries: contributing },
   ];
