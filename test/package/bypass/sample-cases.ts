@@ -214,14 +214,6 @@ const MANUAL: Readonly<Record<string, Case | Case[]>> = {
     embeddedOnly: USES_COST_AFTER,
   },
   "docs/reference/typescript-api.md: Observers": { ...HELLO, rule: "requests", allowed: 100 },
-  "docs/upgrading/deprecated.md: Switch to `createLimiter`": {
-    ...HELLO,
-    rule: "requests",
-    allowed: 100,
-    embeddedOnly: "withRateLimit creates its own limiter",
-    withoutBan: "withRateLimit has no methods",
-  },
-  "docs/upgrading/deprecated.md: Switch to `createLimiter` (2)": { ...HELLO, rule: "requests", allowed: 100 },
 };
 
 const EXAMPLES: Readonly<Record<string, Case | Case[]>> = {
