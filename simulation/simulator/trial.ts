@@ -64,6 +64,11 @@ const HOT_KEY_EVERY = 20;
 const FIRST_REQUESTS_EVERY = 3;
 const FIRST_REQUESTS = 6;
 
+/** The share of main worlds in which requests may cost nearly the whole limit. */
+const COSTLY_SHARE = 1 / 8;
+/** Such a world has few requests. Otherwise cheap ones would spend what an expensive one waits for. */
+const COSTLY_REQUESTS = 25;
+
 /** The share of trials in which rules are changed. */
 const CHANGING = { none: 0, drawn: 1 / 4, all: 1 } as const;
 
@@ -90,6 +95,7 @@ export function drawMainPlan(options: TrialOptions): MainPlan {
     leaseAfter: drawLeaseAfter(getStream("pace")),
     lift: getLiftKind(seed),
     hasChanges: getStream("changes")() < CHANGING[options.changes ?? "none"],
+    ...(getStream("costs")() < COSTLY_SHARE && { isCostly: true, requests: COSTLY_REQUESTS }),
     ...(options.claims !== undefined &&
       seed % FIRST_REQUESTS_EVERY === 0 && { firstRequests: FIRST_REQUESTS }),
   };
@@ -153,6 +159,7 @@ function runMainTrial(options: TrialOptions): TrialResult {
     wire: "bytes",
     leaseAfter: plan.leaseAfter,
     hubLimits: plan.hubLimits,
+    smallHubRegion: plan.smallHubRegion,
     contexts: getContextStream(seed, options, "main"),
     ...(begin !== undefined && { start: begin }),
   });
@@ -243,8 +250,8 @@ function runPhases(
   }
 }
 
-/** Requests arrive alone and in bursts, at any isolate, with costs of 1 to 3. */
-function scheduleRequests(world: World, plan: Plan, random: Random): void {
+/** Requests arrive alone and in bursts, at any isolate. */
+function scheduleRequests(world: World, plan: Plan & PlanSettings, random: Random): void {
   const from = world.scheduler.now + LEAD_MS;
   let left = plan.requests;
   while (left > 0) {
@@ -252,7 +259,7 @@ function scheduleRequests(world: World, plan: Plan, random: Random): void {
     const at = from + random() * plan.lengthMs;
     const client = plan.clients[drawBelow(random, plan.clients.length)] ?? "";
     for (let one = 0; one < burst; one += 1) {
-      const cost = random() < 0.85 ? 1 : 1 + drawBelow(random, 3);
+      const cost = drawCost(plan, random);
       const rules = plan.rules.map((_, index) => index).filter(() => random() < 0.8);
       const isolate = random();
       world.scheduler.at(at + random() * 30, () => {
@@ -264,6 +271,14 @@ function scheduleRequests(world: World, plan: Plan, random: Random): void {
     }
     left -= burst;
   }
+}
+
+function drawCost({ rules, isCostly }: Plan & PlanSettings, random: Random): number {
+  if (isCostly === true && random() < 1 / 2) {
+    const limit = Math.min(...rules.map((rule) => rule.limit));
+    return Math.max(1, limit - drawBelow(random, 3));
+  }
+  return random() < 0.85 ? 1 : 1 + drawBelow(random, 3);
 }
 
 /** Each of these requests starts an isolate, which asks its hub and the owners at once. */

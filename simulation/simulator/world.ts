@@ -55,6 +55,8 @@ export interface WorldOptions {
   readonly wire?: "bytes" | "values";
   readonly isCrowded?: boolean;
   readonly hubLimits?: HubLimits | undefined;
+  /** The only region whose hub has `hubLimits`. By default, all hubs have them. */
+  readonly smallHubRegion?: Region | undefined;
   /** The virtual time at the start, as Unix time in milliseconds. */
   readonly start?: number;
   /** A factor on all latencies. With 0, messages take no time. */
@@ -148,7 +150,12 @@ export class World implements IsolateWorld, OwnerWorld {
     const { length } = options.places;
     this.#ways = new Float64Array(length * length).fill(Number.NaN);
     this.#waysToHubs = new Float64Array(length * REGIONS.length).fill(Number.NaN);
-    this.#hubs = new Map(REGIONS.map((region) => [region, new Hub(this, new Clock(this.scheduler))]));
+    this.#hubs = new Map(
+      REGIONS.map((region) => {
+        const isSmall = region === (options.smallHubRegion ?? region);
+        return [region, new Hub(this, new Clock(this.scheduler), isSmall ? options.hubLimits : undefined)];
+      }),
+    );
   }
 
   /** Starts a new isolate at a place. */

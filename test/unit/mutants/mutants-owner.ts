@@ -171,7 +171,7 @@ export const OWNER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "a lease that is too small for the waiting requests is not returned",
-    seed: 314,
+    seed: 60,
     edits: [
       edit(
         "owner/leases/usage-report.ts",
