@@ -46,7 +46,8 @@ const variables = {
   RULES: {
     ...Object.fromEntries(CASES.map(({ name, fields }) => [name, createRule(name, fields)])),
     local: createRule("local", { limit: 12, threshold: 4 }),
-    changed: createRule("changed", { limit: 1_000, threshold: 500 }),
+    // Under a long window, a response has no quota headers until the owner has replied.
+    changed: createRule("changed", { limit: 1_000, threshold: 500, window: "1m" }),
     spread: createRule("spread", { limit: 12, threshold: 4 }),
   },
 };
