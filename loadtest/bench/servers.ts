@@ -2,7 +2,6 @@
 
 import { mkdir, writeFile } from "node:fs/promises";
 import { join } from "node:path";
-import type { Plugin } from "esbuild";
 import { LATEST_FEATURES } from "../../cli/config/wrangler-version.ts";
 import { DEFAULT_WRANGLER_FILE } from "../../simulation/tools/default-config.ts";
 import { bundle } from "../cluster/bundle.ts";
@@ -18,15 +17,6 @@ import type { Scope } from "./scope.ts";
  * requests. A small heap spreads the same work evenly over the measurements.
  */
 const SMALL_HEAP = ["--max-heap-size=24"];
-
-/** The source of another commit lacks this file, because Git ignores it. */
-const GENERATED_FILES: Plugin = {
-  name: "generated files",
-  setup: ({ onResolve }) =>
-    onResolve({ filter: /\/openapi-text\.json$/ }, () => ({
-      path: join(import.meta.dirname, "../../plugins/api/openapi-text.json"),
-    })),
-};
 
 /** Maps the internal modules of Miniflare's Workers to names that any Worker can import. */
 const MINIFLARE = {
@@ -89,7 +79,6 @@ export async function serve(
     minify: file.minify,
     keepNames: file.keepNames,
     alias: MINIFLARE,
-    plugins: [GENERATED_FILES],
   });
   const workers = named.map(({ name, vars, objects = {}, bindings = [] }) => {
     const namespaces = Object.entries(objects).map(

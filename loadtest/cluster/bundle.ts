@@ -101,6 +101,15 @@ interface BundleOptions extends Pick<BuildOptions, "alias" | "plugins" | "minify
   readonly emulation?: EmulationOptions;
 }
 
+/** The source of another commit lacks this file, because Git ignores it. */
+const GENERATED_FILES: Plugin = {
+  name: "generated files",
+  setup: ({ onResolve }) =>
+    onResolve({ filter: /\/openapi-text\.json$/ }, () => ({
+      path: join(SOURCE, "plugins/api/openapi-text.json"),
+    })),
+};
+
 /** Bundles each entry point into `folder`, under its name. */
 export async function bundle(
   entryPoints: Record<string, string>,
@@ -116,7 +125,7 @@ export async function bundle(
     conditions: ["workerd", "worker", "browser"],
     external: ["cloudflare:workers", "node:assert", "node:async_hooks", "node:buffer"],
     logLevel: "silent",
-    plugins: hasProductionRules() ? [emulateProduction(emulation), ...plugins] : plugins,
+    plugins: [...(hasProductionRules() ? [emulateProduction(emulation)] : []), ...plugins, GENERATED_FILES],
     ...more,
   }).catch((error: unknown) => {
     throw new ClusterError(`the Worker does not build: ${getErrorMessage(error)}`);
