@@ -60,7 +60,7 @@ const MAIN_WORLDS = [
   [107_637_253, "a repeated lease request does not restore a reservation that a reset has cleared"],
   [99, "a claim of two months does not end after the twelve days that a hub's table can state"],
   [257, "a nearby owner that holds a slow lease request replies before the deadline"],
-  [731_090_465, "a distant owner that holds a slow lease request replies before the deadline"],
+  [731_090_553, "a distant owner that holds a slow lease request replies before the deadline"],
   [8_664_599, "a rejection that ends while the request waits for another rule does not apply"],
   [8_664_919, "usage from a lease is not dated to a later grant in the next window"],
   [134_311_361, "an owner that waits for revoked leases replies in time, although both trips are slow"],
