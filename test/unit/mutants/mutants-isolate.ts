@@ -107,7 +107,7 @@ export const ISOLATE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "requests that on_failure allowed are never reported",
-    seed: 219,
+    seed: 150,
     edits: [
       edit(
         "isolate/leases/lease-state.ts",

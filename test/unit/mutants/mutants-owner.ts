@@ -104,7 +104,7 @@ export const OWNER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "an isolate is counted twice after the owner has evicted its record",
-    seed: 54,
+    seed: 4,
     trace: "a lease request states its confirmed usage",
     edits: [
       ...EARLY_EVICTION,
@@ -115,7 +115,6 @@ export const OWNER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "a command is acknowledged without being stored",
-    seed: 36,
     trace: "write-ahead",
     edits: [edit("owner/commands/commands.ts", "store: true, announcement:", "store: false, announcement:")],
     caughtBy: ["bans-enforced", "no-false-rejections", "write-ahead", "max-overshoot"],

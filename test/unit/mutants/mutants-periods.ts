@@ -40,7 +40,7 @@ export const PERIOD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "a request with an anchor uses the local allowance",
-    seed: 80,
+    seed: 113,
     edits: [
       edit("isolate/clients/local-limits.ts", "this.anchored !== undefined || ", ""),
       edit("isolate/leases/lease-balance.ts", "this.#blocks.calendar?.anchor !== undefined", "false"),

@@ -31,20 +31,20 @@ export const SHEDDING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "a full hub forgets a dropped claim",
-    seed: 6,
+    seed: 17,
     edits: [edit("claim-set.ts", "rule.shedsUntil = later(rule.shedsUntil, end);", "")],
     ...SMALL_HUBS,
   },
   {
     name: "a restarted hub forgets that a rule sheds",
-    seed: 48,
+    seed: 80,
     edits: [edit("../coordinator/hub/claims/claim-rows.ts", "claims.shed(ruleVersion, epochMs(-end));", "")],
     ...SMALL_HUBS,
     faults: ["hub"],
   },
   {
     name: "an isolate keeps the local allowance while a rule sheds",
-    seed: 5,
+    seed: 6,
     edits: [edit("isolate/clients/clients.ts", "this.knownClaims.isShedding(rule.version, now)", "false")],
     ...SMALL_HUBS,
   },
