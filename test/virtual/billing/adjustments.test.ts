@@ -103,7 +103,7 @@ describe("setCount", () => {
     expect(await setCount()).toMatchObject({ duplicate: true, remaining: 2 });
     await code("refund", "api", "eve", { cost: 2, plan: "pro", idempotencyKey: "job-1" });
     await advance(MINUTE);
-    expect(await client.usage({ rule: "api", key: "eve" })).toMatchObject({ usage: [{ admitted: 1 }] });
+    expect(await client.usage({ rule: "api", key: "eve" })).toMatchObject({ usage: [{ allowed: 1 }] });
   });
 
   it.each(["sliding", "bucket"])("works under the rule %s", async (rule) => {
@@ -121,13 +121,11 @@ describe("the service binding, the HTTP API and the Node client", () => {
       rule: "api",
       limit: 30,
       reset: expect.any(Number),
-      resetAtMs: expect.any(Number),
     };
     expect(await client.topUp({ ...topUp, who: "Anna" })).toEqual({
       ...quota,
       remaining: 30,
       duplicate: false,
-      isDuplicate: false,
     });
     expect(await binding("topUp", topUp)).toMatchObject({ limit: 30, duplicate: true });
     expect(await code("topUp", "api", "gus", 10, { idempotencyKey: "pay-3" })).toMatchObject({
@@ -143,13 +141,11 @@ describe("the service binding, the HTTP API and the Node client", () => {
       ...quota,
       remaining: 14,
       duplicate: true,
-      isDuplicate: true,
     });
     expect(await client.refund(request)).toEqual({
       ...quota,
       remaining: 15,
       duplicate: false,
-      isDuplicate: false,
     });
     expect(
       getSite()
@@ -191,7 +187,7 @@ describe("the service binding, the HTTP API and the Node client", () => {
     const headers = { "Idempotency-Key": header };
     const request = { rule: "api", key: "quoted" };
     expect(await http("refund", request, { headers })).toMatchObject({ duplicate: false });
-    expect(await client.refund({ ...request, idempotencyKey })).toMatchObject({ isDuplicate: true });
+    expect(await client.refund({ ...request, idempotencyKey })).toMatchObject({ duplicate: true });
   });
 
   it.each(["topUp", "setCount", "refund"] as const)("refuse %s with COUNT_TOKEN", async (method) => {
