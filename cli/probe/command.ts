@@ -20,7 +20,7 @@ async function fetchRules(url: string): Promise<DeployedRules> {
       : failCall({ url }, response);
   }
   const deployed = (response.json ?? {}) as DeployedRules;
-  return Array.isArray(deployed.rules)
+  return Array.isArray(deployed.rules) && deployed.details !== undefined
     ? deployed
     : fail("the response has no rules. Is this the URL of the API?");
 }

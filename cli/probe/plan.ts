@@ -21,12 +21,12 @@ export interface PlannedClient {
 }
 
 export interface Plan {
-  readonly rule: LiveRule & Required<Pick<LiveRule, "onFailure">>;
+  readonly rule: LiveRule;
   /** True if the rule has `block_for`. */
   readonly hasBans: boolean;
   readonly hasPlans: boolean;
-  /** How long a request waits for the first reply of an owner. It is null if the Worker does not report it. */
-  readonly deadlineMs: number | null;
+  /** How long a request waits for the first reply of an owner. */
+  readonly deadlineMs: number;
   /** The start of all keys. */
   readonly prefix: string;
   /** Sends one request. Its cost exceeds the local allowance, so that it waits for a new owner. */
@@ -45,15 +45,12 @@ export function createPlan(name: string, { rules, changes, details }: DeployedRu
     fail(escapeUnsafe(`--probe ${quote(name)}: ${reason}`));
   const variants = rules.filter((rule) => rule.name === name);
   const rule = variants.find(({ plan }) => plan === undefined);
-  if (rule === undefined) {
+  const identities = details.limiters.flatMap(({ rules }) => rules).filter((rule) => rule.name === name);
+  const [identity] = identities;
+  if (rule === undefined || identity === undefined) {
     refuse(`unknown rule; the rules are ${[...new Set(rules.map(({ name }) => name))].join(", ")}`);
   }
-  const { limit, algorithm, onFailure } = rule;
-  if (details === undefined || onFailure === undefined) {
-    refuse(
-      "the Worker runs an older release, which does not report all of the rule's settings. Upgrade it first",
-    );
-  }
+  const { limit, algorithm } = rule;
   if (algorithm !== "sliding-window" && algorithm !== "fixed-window") {
     refuse(
       `the probe tests sliding, fixed and calendar windows, and this rule's algorithm is "${algorithm}"`,
@@ -70,11 +67,10 @@ export function createPlan(name: string, { rules, changes, details }: DeployedRu
   }
   const prefix = `onecount-probe-${randomBytes(8).toString("hex")}`;
   const burstLimit = Math.min(limit, BURST_LIMIT_MAX);
-  const { deadline = null } =
-    details.limiters.flatMap(({ rules }) => rules).find((rule) => rule.name === name) ?? {};
+  const { deadline } = identity;
   return {
-    rule: { ...rule, onFailure },
-    hasBans: details.limiters.some(({ rules }) => rules.some((rule) => rule.name === name && rule.hasBans)),
+    rule,
+    hasBans: identities.some(({ hasBans }) => hasBans),
     hasPlans: variants.length > 1,
     deadlineMs: deadline === "auto" ? DEADLINE_FIRST_CONTACT : deadline,
     prefix,

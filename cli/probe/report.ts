@@ -33,7 +33,7 @@ export interface Report {
   readonly firstContact: {
     readonly addedMs: number | null;
     readonly isFallback: boolean;
-    readonly deadlineMs: number | null;
+    readonly deadlineMs: number;
   };
   readonly overshoot: number | null;
   /** The number of requests for each kind of failure. */
@@ -128,7 +128,7 @@ const formatSpread = (spread: Spread | null): string =>
 function formatFirstContact({ addedMs, isFallback, deadlineMs }: Report["firstContact"]): string {
   const time =
     addedMs === null ? "not measured" : `${isFallback ? "no reply after " : ""}${formatMs(addedMs)} ms`;
-  return `${time} (deadline ${deadlineMs === null ? "unknown" : `${formatNumber(deadlineMs)} ms`})`;
+  return `${time} (deadline ${formatNumber(deadlineMs)} ms)`;
 }
 
 function formatRule(rule: Report["rule"]): string {

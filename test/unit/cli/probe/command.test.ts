@@ -20,6 +20,9 @@ const RULE = {
   mode: "enforce",
   onFailure: "local",
 };
+const withDetails = (fields: object): object => ({
+  details: { limiters: [{ rules: [{ name: "api", deadline: "auto", hasBans: false, ...fields }] }] },
+});
 const INEXACT = { threshold: 4, grace: 2 };
 
 interface Stub {
@@ -57,7 +60,7 @@ function serveApi(stub: Stub): Promise<string> {
     },
   });
   const routes: Record<string, (key: string, limit: number) => unknown> = {
-    "/v1/rules?details": () => ({ rules: [rule], changes: [], details: { limiters: [] }, ...stub.list }),
+    "/v1/rules?details": () => ({ rules: [rule], changes: [], ...withDetails({}), ...stub.list }),
     "/v1/peek": () => decide(stub.cost === undefined, "too-large"),
     "/v1/block": (key) => void (stub.ignoresBans || limits.set(key, -Infinity)),
     "/v1/override": (key, limit) => void limits.set(key, limit),
@@ -124,18 +127,18 @@ it("makes no more calls than it announces, and erases each key at the end", asyn
 it.each([
   ["auto", "owner", /First contact +650(\.0)? ms \(deadline 2,000 ms\)/],
   [600, "degraded", /First contact +no reply after 650(\.0)? ms \(deadline 600 ms\)/],
-  [undefined, "local", /First contact +not measured \(deadline unknown\)/],
+  [600, "local", /First contact +not measured \(deadline 600 ms\)/],
 ])("reports the first contact separately, beside the deadline %s", async (deadline, how, line) => {
   const { stdout } = await probe({
     how,
-    list: { details: { limiters: [{ rules: [{ name: "api", deadline }] }] } },
+    list: withDetails({ deadline }),
     onLimit: () => void (listKeys("/v1/limit").length === 1 && timers.setTimeout(650)),
   });
   expect(stdout).toMatch(line);
   expect(stdout).not.toMatch(/Added latency.*650/);
 });
 
-const BANS = { details: { limiters: [{ rules: [{ name: "api", hasBans: true }] }] } };
+const BANS = withDetails({ hasBans: true });
 const FIXED = { algorithm: "fixed-window" };
 
 it.each<[string, Stub, check: string, result: string]>([
@@ -218,7 +221,7 @@ describe("refuses, and counts nothing", () => {
     ["limit is 0", { rule: { limit: 0 } }],
     ["is above 1", { cost: 5 }],
     ["temporary change", { list: { changes: [{ ruleVersion: "1" }] } }],
-    ["older release", { list: { details: undefined } }],
+    ["Is this the URL of the API?", { list: { details: undefined } }],
     ["needs the Worker's ADMIN_TOKEN", { errors: { "/v1/rules?details": [403, "COUNT_TOKEN cannot"] } }],
     ["use ADMIN_TOKEN", { errors: { "/v1/block": [403, "use ADMIN_TOKEN"] } }],
   ])("with the message: %s", async (message, stub) => {
