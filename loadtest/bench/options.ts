@@ -3,11 +3,14 @@
 import { fail, parseOptions } from "../../cli/terminal/run.ts";
 import { parseIntegerOption } from "../../cli/terminal/values.ts";
 import { quote } from "../../shared/quote.ts";
-import { RELEASE, releasedSource } from "../tools/released.ts";
+import { releasedSource } from "../tools/released.ts";
 import type { Context } from "./benchmark.ts";
 import { SITE_CASES } from "./sites.ts";
 import { STARTUP_CASES } from "./startup-workers.ts";
 import { SCENARIOS } from "./throughput-scenarios.ts";
+
+/** The commit that `--beside` measures by default. */
+const RELEASE = "3700643";
 
 /** The median of fewer rounds is too noisy. */
 export const ROUNDS_MIN = 7;
@@ -98,7 +101,8 @@ function parseWorkloads(pattern: string): RegExp {
 }
 
 function parseBeside(commit: string | undefined): Context["beside"] {
-  const source = commit === undefined || /^[0-9a-f]{7,40}$/.test(commit) ? releasedSource(commit) : undefined;
+  const source =
+    commit === undefined || /^[0-9a-f]{7,40}$/.test(commit) ? releasedSource(commit ?? RELEASE) : undefined;
   if (source !== undefined) {
     return { name: commit ?? `release ${RELEASE}`, source, isRequested: commit !== undefined };
   }

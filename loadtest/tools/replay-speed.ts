@@ -9,7 +9,9 @@ import { join, resolve } from "node:path";
 import { promisify } from "node:util";
 import { formatTable } from "../../cli/terminal/columns.ts";
 import { fail, parseOptions, runCli } from "../../cli/terminal/run.ts";
-import { NO_HISTORY, RELEASE, releasedSource } from "./released.ts";
+import { releasedSource } from "./released.ts";
+
+const RELEASE = "3700643";
 
 const HELP = `node loadtest/tools/replay-speed.ts LOG
 
@@ -46,7 +48,10 @@ async function measureGoAccess(log: string, cwd: string): Promise<number | undef
 
 void runCli(async () => {
   const [log = fail("no log file given (see --help)")] = parseOptions({}, HELP, 1).positionals;
-  const sources = [releasedSource() ?? fail(NO_HISTORY), resolve(import.meta.dirname, "../..")];
+  const sources = [
+    releasedSource(RELEASE) ?? fail(`the Git history does not contain ${RELEASE}`),
+    resolve(import.meta.dirname, "../.."),
+  ];
   // Without a configuration, both versions count clients by IP address.
   const empty = mkdtempSync(join(tmpdir(), "onecount-speed-"));
   try {

@@ -1,8 +1,8 @@
-/** An application can use `limiter.attempt` before its limiter is upgraded, and after that is rolled back. */
+/** `limiter.attempt` works while only the application or only its limiter runs version 0.10.0. */
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { RELEASE_0_9, releasedSource } from "../../loadtest/tools/released.ts";
 import { ROOT } from "../../scripts/entries.ts";
+import { PREVIOUS } from "../previous-release.ts";
 import { sendOnWire } from "./wire.ts";
 import { startWorkers, type WorkerSpec } from "./workers.ts";
 
@@ -22,8 +22,8 @@ const describeLimiter = (root: string): WorkerSpec => ({
 });
 
 /** Makes `calls` attempts at once, and responds with how many had each outcome. */
-const describeApplication = (limiter: string): WorkerSpec => ({
-  code: `import { connectLimiter } from ${preset(ROOT, "service.ts")};
+const describeApplication = (root: string, limiter: string): WorkerSpec => ({
+  code: `import { connectLimiter } from ${preset(root, "service.ts")};
     const limiter = connectLimiter();
     async function logIn(request, { email, password, isList }) {
       const check = async () => {
@@ -46,15 +46,14 @@ const describeApplication = (limiter: string): WorkerSpec => ({
   limiter,
 });
 
-const released = releasedSource(RELEASE_0_9);
 const urls =
-  released === undefined
+  PREVIOUS === undefined
     ? {}
     : await startWorkers({
         "new-limiter": describeLimiter(ROOT),
-        "old-limiter": describeLimiter(released),
-        "with-new": describeApplication("new-limiter"),
-        "with-old": describeApplication("old-limiter"),
+        "old-limiter": describeLimiter(PREVIOUS),
+        "old-application": describeApplication(PREVIOUS, "new-limiter"),
+        "new-application": describeApplication(ROOT, "old-limiter"),
       });
 
 async function send(worker: string, client: number, query: string, isPreflight = false): Promise<unknown> {
@@ -65,21 +64,23 @@ async function send(worker: string, client: number, query: string, isPreflight =
   return JSON.parse(body.toString());
 }
 
-describe.runIf(released)("beside version 0.9.0", { timeout: 60_000 }, () => {
-  it.each(["with-new", "with-old"])("%s, attempts count by their outcome", async (worker) => {
-    expect(await send(worker, 1, "email=ann&password=right&calls=8")).toEqual({ in: 8 });
-    expect(await send(worker, 1, "email=ann&password=throw")).toEqual({ threw: 1 });
-    expect(await send(worker, 1, "email=ann&calls=50", true)).toEqual({ wrong: 2, "limit of ip": 48 });
-    expect(await send(worker, 2, "email=ann")).toEqual({ wrong: 1 });
-    expect(await send(worker, 3, "email=ann&password=right")).toEqual({ "limit of account": 1 });
-    expect(await send(worker, 3, "email=bob&password=right")).toEqual({ in: 1 });
-  });
+describe.runIf(PREVIOUS)("beside version 0.10.0", { timeout: 60_000 }, () => {
+  it.each(["old-application", "new-application"])(
+    "in the %s, attempts count by their outcome",
+    async (worker) => {
+      expect(await send(worker, 1, "email=ann&password=right&calls=8")).toEqual({ in: 8 });
+      expect(await send(worker, 1, "email=ann&password=throw")).toEqual({ threw: 1 });
+      expect(await send(worker, 1, "email=ann&calls=50", true)).toEqual({ wrong: 2, "limit of ip": 48 });
+      expect(await send(worker, 2, "email=ann")).toEqual({ wrong: 1 });
+      expect(await send(worker, 3, "email=ann&password=right")).toEqual({ "limit of account": 1 });
+      expect(await send(worker, 3, "email=bob&password=right")).toEqual({ in: 1 });
+    },
+  );
 
-  it("a key list throws before the work runs, unless the limiter is upgraded", async () => {
-    const query = "email=eve&isList=yes";
-    expect(await send("with-new", 4, query)).toEqual({ wrong: 1 });
-    expect(await send("with-old", 4, query)).toEqual({
-      "attempt: upgrade the limiter's Worker to use such a key": 1,
-    });
-  });
+  it.each(["old-application", "new-application"])(
+    "in the %s, an attempt takes a key list",
+    async (worker) => {
+      expect(await send(worker, 4, "email=eve&isList=yes")).toEqual({ wrong: 1 });
+    },
+  );
 });

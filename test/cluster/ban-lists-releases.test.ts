@@ -1,8 +1,8 @@
-/** Bans and overrides across an upgrade and a rollback, with the real code of earlier releases. */
+/** Bans and overrides beside version 0.10.0, and across a rollback to it. */
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { NO_HISTORY, RELEASE, RELEASE_0_1, releasedSource } from "../../loadtest/tools/released.ts";
 import { countAllowed } from "../count-allowed.ts";
+import { PREVIOUS } from "../previous-release.ts";
 import {
   BASE_RULE,
   cleanUpAfterAll,
@@ -15,13 +15,7 @@ import { until } from "./client.ts";
 
 cleanUpAfterAll();
 
-const hasHistory = releasedSource(RELEASE_0_1) !== undefined;
-if (!hasHistory) {
-  console.warn(NO_HISTORY);
-}
-
-const getProgram = (release: string): string =>
-  `export { default, KeyOwner, RegionHub } from ${JSON.stringify(join(releasedSource(release) ?? "", "worker/index.ts"))};`;
+const program = `export { default, KeyOwner, RegionHub } from ${JSON.stringify(join(`${PREVIOUS}`, "worker/index.ts"))};`;
 
 /** An isolate allows 4 requests of a client before it waits for the owner. */
 const rules = { api: { ...BASE_RULE, limit: 8, threshold: 5, grace: 0, lease: 0, match: { path: "/api" } } };
@@ -44,45 +38,8 @@ async function stop(deployment: Deployment): Promise<void> {
   await deployment.stop();
 }
 
-describe.skipIf(!hasHistory)("bans and overrides", () => {
-  it.each([RELEASE, RELEASE_0_1])(
-    "from release %s are listed, and apply at new isolates after `inspect`",
-    async (release) => {
-      const options = { rules, variables, storage: await createStorage() };
-      const old = await deploy({ ...options, objects: getProgram(release) });
-      await old.api("block", { rule: "api", key: BANNED, seconds: 3_600 });
-      await old.api("block", { rule: "api", key: COUNTED, seconds: 3_600 });
-      await old.api("override", { rule: "api", key: LOWERED, limit: 1, seconds: 3_600 });
-      await stop(old);
-
-      const upgraded = await deploy({ ...options, isolates: 1 });
-      // The hubs of 0.1.0 have stored its bans.
-      await waitForKeys(upgraded, "blocks", release === RELEASE ? [] : [BANNED, COUNTED]);
-      for (const ip of [BANNED, LOWERED]) {
-        expect((await upgraded.runCli(["inspect", "api", ip])).code).toBe(0);
-      }
-      // A client that reaches its owner needs no `inspect`.
-      expect(await countAllowedAt(await upgraded.takeConnectedIsolate(), COUNTED, 6)).toBe(
-        release === RELEASE ? 4 : 0,
-      );
-      await waitForKeys(upgraded, "blocks", [BANNED, COUNTED]);
-      await waitForKeys(upgraded, "overrides", [LOWERED]);
-      expect(await upgraded.list("overrides", "rule=api")).toMatchObject([
-        { limit: 1, by: null, who: null, at: null },
-      ]);
-      await stop(upgraded);
-
-      const restarted = await deploy({ ...options, isolates: 1 });
-      const isolate = await restarted.takeConnectedIsolate();
-      expect(
-        await Promise.all([BANNED, COUNTED, LOWERED].map((ip) => countAllowedAt(isolate, ip, 4))),
-      ).toEqual([0, 0, 1]);
-      await stop(restarted);
-    },
-  );
-
-  it(`that are permanent work with Workers of ${RELEASE_0_1}, and survive a rollback`, async () => {
-    const program = getProgram(RELEASE_0_1);
+describe.skipIf(PREVIOUS === undefined)("bans and overrides", () => {
+  it("that are permanent work with Workers of 0.10.0, and survive a rollback", async () => {
     const options = { rules, variables, storage: await createStorage(), isolates: 1 };
     const mixed = await deploy({ ...options, workers: program });
     await mixed.client.block("api", BANNED, "forever");
@@ -104,24 +61,18 @@ describe.skipIf(!hasHistory)("bans and overrides", () => {
     expect(await inspect(COUNTED)).toMatchObject({ count: 8 });
     expect(new Date((await inspect(IMPORTED)).blockedUntil).getUTCFullYear()).toBe(9999);
     expect(await countAllowedAt(newWorker, BANNED, 3)).toBe(0);
-    for (const ip of [BANNED, IMPORTED]) {
-      await countAllowedAt(rolledBack, ip, 5);
-      expect(await countAllowedAt(rolledBack, ip, 3)).toBe(0);
-    }
-    // Today's Worker tells the operator to wait for the objects' upgrade.
-    expect((await newWorker.api("block", { rule: "api", key: COUNTED, seconds: "forever" })).status).toBe(
-      503,
-    );
-    expect((await newWorker.api("blocks")).status).toBe(503);
+    expect(await countAllowedAt(newWorker, IMPORTED, 3)).toBe(0);
+    await waitForKeys(rolledBack, "overrides", [RAISED]);
     const blocks = [{ rule: "api", key: COUNTED, until: "forever" }];
-    expect((await newWorker.api("import", { blocks })).body.failed).toMatchObject([{ code: "unavailable" }]);
+    expect((await newWorker.api("import", { blocks })).body).toMatchObject({ imported: 1, failed: [] });
+    expect((await newWorker.api("blocks?rule=api")).body.blocks).toHaveLength(4);
     expect((await newWorker.api("forget", { key: "203.0.113.99" })).status).toBe(200);
     expect((await rolledBack.api("unblock", { rule: "api", key: BANNED })).status).toBe(200);
+    await waitForKeys(rolledBack, "blocks", [LOWERED, COUNTED, IMPORTED]);
     await stop(rolledBack);
 
     const upgraded = await deploy(options);
-    await upgraded.api("inspect", { rule: "api", key: BANNED });
-    await waitForKeys(upgraded, "blocks", [LOWERED, IMPORTED]);
+    await waitForKeys(upgraded, "blocks", [LOWERED, COUNTED, IMPORTED]);
     const isolate = await upgraded.takeConnectedIsolate();
     expect(await Promise.all([BANNED, RAISED, IMPORTED].map((ip) => countAllowedAt(isolate, ip, 3)))).toEqual(
       [3, 2, 0],

@@ -1,5 +1,5 @@
 /**
- * The ids that version 0.2.0 gives to rules, in each way of writing them. An id names a rule's counters and bans, so a
+ * The ids under which rules have stored their data since version 0.2.0. An id names a rule's counters and bans, so a
  * changed id resets them. Never update these values from newer code.
  */
 import { mkdtemp, rm, writeFile } from "node:fs/promises";
@@ -8,25 +8,24 @@ import { join } from "node:path";
 import { afterAll, describe, expect, it } from "vitest";
 import { ROOT } from "../../scripts/entries.ts";
 import { isFull } from "../length.ts";
-import { importFromSource, RELEASE_0_2, SOURCE_0_2 } from "../release-0.2.ts";
+import { importFromSource, PREVIOUS } from "../previous-release.ts";
 import { startWorkers } from "./workers.ts";
 
 const ADMIN_TOKEN = "0123456789abcdef0123456789abcdef";
 
-const LIST = [
-  { name: "login", match: { path: "/login", methods: ["POST"] }, limit: 5, window: "15m", block_for: "1h" },
-  { name: "api", key: ["header:x-api-key"], limit: 100, limits: { by: "code", pro: 500 }, window: "month" },
-];
+const TABLE = {
+  login: { match: { path: "/login", methods: ["POST"] }, limit: 5, window: "15m", block_for: "1h" },
+  api: { key: ["header:x-api-key"], limit: 100, limits: { pro: 500 }, window: "month" },
+};
 
 /** Exports a function that creates the middleware which the variable SETUP names. */
 const SETUPS = `
   import { env } from "cloudflare:workers";
-  import { createLimiter, withRateLimit } from "onecount";
+  import { createLimiter } from "onecount";
   import { api } from "onecount/api";
 
   const app = { fetch: () => new Response("ok") };
   const plugins = [api];
-  const list = ${JSON.stringify(LIST)};
   const rules = {
     login: { match: { path: "/login", methods: ["POST"] }, limit: 5, window: "15m", block_for: "1h" },
     api: { key: ["header:x-api-key"], limit: 100, limits: { pro: 500 }, window: "month" },
@@ -44,18 +43,10 @@ const SETUPS = `
     code: () => createLimiter({ rules, plugins }).protect(app),
     windows: () => serveWindows(createLimiter({ rules })),
     variable: () => createLimiter({ plugins }).protect(app),
-    olderVariable: () => withRateLimit(app, { plugins }),
-    older: () => withRateLimit(app, { rules: list, plugins }),
-    olderWithKey: () => withRateLimit(app, { rules: list, plugins, keyOf: () => "ann" }),
     twoLimiters() {
       const first = createLimiter({ rules: { login: { limit: 5, window: "15m" } }, plugins });
       createLimiter({ rules: { login: { limit: 50, window: "15m" } } });
       return first.protect(app, []);
-    },
-    twoOlder() {
-      const first = withRateLimit(app, { rules: [list[0]], plugins });
-      withRateLimit(app, { rules: [list[0]], keyOf: () => "ann" });
-      return first;
     },
   };
   export const create = setups[env.SETUP];`;
@@ -85,44 +76,36 @@ interface Case {
 // Each entry has a rule's name, its plan if it has one, and its id.
 const STABLE = ["login c752d171c1551e68", "api ac743ed852e1baa9", "api pro ac743ed852e1baa9"];
 const IN_CODE = [...STABLE, "burst ea2872659d1e37f4", "slots 4e3d58d52110f828", "auth 7b2c95985dc169e8"];
-const BY_CONTENT = ["login 12c05f16c4ca6cfc", "api 52ea08821eb5c489", "api pro db050893fc0e7bc2"];
-const IN_HANDLER = ["login 28a69e910ed92812", "api 49b3d3e12735943c", "api pro 0f9cddab2ee51238"];
+const RECORDED = ["login 12c05f16c4ca6cfc", "api 52ea08821eb5c489", "api pro db050893fc0e7bc2"];
 
 const CASES: readonly (readonly [title: string, variables: Case, ids: readonly string[]])[] = [
   ["rules in code", { SETUP: "code", PLACE: "module" }, IN_CODE],
   ["rules in code, in a handler", { SETUP: "code", PLACE: "handler" }, IN_CODE],
   ["rules in code, imported lazily", { SETUP: "code", PLACE: "import" }, IN_CODE],
-  ["a list in RULES", { SETUP: "variable", PLACE: "module", RULES: LIST }, BY_CONTENT],
+  ["a table in RULES", { SETUP: "variable", PLACE: "module", RULES: TABLE }, STABLE],
   [
-    "a list in RULES, with RULE_IDS",
-    { SETUP: "variable", PLACE: "module", RULES: LIST, RULE_IDS: {} },
+    "a table in RULES, with an empty RULE_IDS",
+    { SETUP: "variable", PLACE: "module", RULES: TABLE, RULE_IDS: {} },
     STABLE,
   ],
   [
-    "an edited list in RULES, with recorded ids",
+    "a table in RULES, with recorded ids",
     {
       SETUP: "variable",
       PLACE: "module",
-      RULES: LIST.map((rule) => ({ ...rule, limit: 7 })),
+      RULES: TABLE,
       RULE_IDS: {
         login: "12c05f16c4ca6cfc.ef1e6cdb",
         api: { id: "52ea08821eb5c489.c467dea3", plans: { pro: "db050893fc0e7bc2" } },
       },
     },
-    BY_CONTENT,
+    RECORDED,
   ],
-  ["withRateLimit and RULES", { SETUP: "olderVariable", PLACE: "module", RULES: LIST }, BY_CONTENT],
-  ["withRateLimit", { SETUP: "older", PLACE: "module" }, BY_CONTENT],
-  ["withRateLimit with RULE_IDS", { SETUP: "older", PLACE: "module", RULE_IDS: {} }, STABLE],
-  ["withRateLimit with keyOf", { SETUP: "olderWithKey", PLACE: "module" }, BY_CONTENT],
-  ["withRateLimit in a handler", { SETUP: "older", PLACE: "handler" }, IN_HANDLER],
-  ["withRateLimit, imported lazily", { SETUP: "older", PLACE: "import" }, IN_HANDLER],
   [
     "two limiters with one rule name",
     { SETUP: "twoLimiters", PLACE: "module" },
     ["login c752d171c1551e68", "login 8df03340487e06ee"],
   ],
-  ["two middlewares with one rule", { SETUP: "twoOlder", PLACE: "module" }, ["login 12c05f16c4ca6cfc"]],
 ];
 
 /** The option `window` of a call under the rule `auth`, and the rule id and key hash of its counter. */
@@ -136,8 +119,8 @@ const WINDOWS: readonly (readonly [window: string | number, counter: string])[] 
 ];
 
 const BUILDS: [string, string][] = [["the current build", ROOT]];
-if (isFull && SOURCE_0_2 !== undefined) {
-  BUILDS.push([RELEASE_0_2, SOURCE_0_2]);
+if (isFull && PREVIOUS !== undefined) {
+  BUILDS.push(["version 0.10.0", PREVIOUS]);
 }
 
 describe.each(BUILDS)("rule ids in %s", async (_build, source) => {

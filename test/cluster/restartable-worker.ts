@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll } from "vitest";
 import { ROOT } from "../../scripts/entries.ts";
-import { importFromSource } from "../release-0.2.ts";
+import { importFromSource } from "../previous-release.ts";
 import { runCli } from "./cli.ts";
 import { useTestClock } from "./test-clock.ts";
 import { runWorkers, type WorkerSpec, type Workers } from "./workers.ts";

@@ -1,5 +1,5 @@
 /**
- * A rolling upgrade from an earlier release. Its Workers and Durable Objects first count and ban by themselves. The
+ * A rolling upgrade from version 0.10.0. Its Workers and Durable Objects first count and ban by themselves. The
  * objects are then upgraded and rolled back, while half of the Workers run each release. Clients keep sending
  * requests throughout.
  */
@@ -9,45 +9,38 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { type Cluster, startCluster } from "../../loadtest/cluster/cluster.ts";
-import { NO_HISTORY, RELEASE, RELEASE_0_1, releasedSource } from "../../loadtest/tools/released.ts";
 import { getListTag } from "../../shared/protocol/manual-state.ts";
 import { SCHEMA } from "../../shared/protocol/schema.ts";
 import { getWindowBound } from "../../shared/rules/bounds/bound.ts";
 import { countAllowed } from "../count-allowed.ts";
 import { isFull } from "../length.ts";
+import { PREVIOUS } from "../previous-release.ts";
 import { callApi, fetchMetrics, keyPath, waitForAllPops } from "./api-client.ts";
 import { getOwnerState, newAddress, send, until } from "./client.ts";
 import { POPS } from "./clusters.ts";
 
-const RELEASES = isFull ? [RELEASE_0_1, RELEASE] : [RELEASE_0_1];
-const hasHistory = releasedSource(RELEASE_0_1) !== undefined;
-if (!hasHistory) {
-  console.warn(NO_HISTORY);
-}
-
-/** The POPs that run the earlier release. */
+/** The POPs that run version 0.10.0. */
 const OLDER = ["LHR", "CHI"];
 const HOUR_S = 3_600;
 const LIMIT = 20;
 // A long deadline: these runs must not depend on how fast this machine is.
 const base = { limit: LIMIT, lease: 0, grace: 0, window: "30d", algorithm: "fixed-window", deadline: "10s" };
-const RULES = [
-  { ...base, name: "quiet", match: { path: "/quiet" }, threshold: 4 },
-  { ...base, name: "exact", match: { path: "/exact" }, threshold: 1 },
-  { ...base, name: "shared", match: { path: "/shared" }, threshold: 1, owners: 2 },
-  { ...base, name: "banning", match: { path: "/banning" }, threshold: 1, block_for: "1h" },
-  { ...base, name: "leased", match: { path: "/leased" }, threshold: 4, lease: "auto", grace: "auto" },
+const RULES = {
+  quiet: { ...base, match: { path: "/quiet" }, threshold: 4 },
+  exact: { ...base, match: { path: "/exact" }, threshold: 1 },
+  shared: { ...base, match: { path: "/shared" }, threshold: 1, owners: 2 },
+  banning: { ...base, match: { path: "/banning" }, threshold: 1, block_for: "1h" },
+  leased: { ...base, match: { path: "/leased" }, threshold: 4, lease: "auto", grace: "auto" },
   // Each locally allowed request is reported, and three reports claim the client.
-  {
+  reported: {
     ...base,
-    name: "reported",
     match: { path: "/reported" },
     limit: 12,
     threshold: 4,
     spread: "auto",
     usage: true,
   },
-];
+};
 
 let cluster: Cluster;
 
@@ -120,17 +113,13 @@ async function createClients(): Promise<KnownClient[]> {
   ];
 }
 
-/** A restarted hub sends an older POP the announcement of a stored ban, and any other POP the client's tag. */
+/** A restarted hub sends each POP the tag of a client with a stored ban. */
 async function waitForStoredBan(ip: string): Promise<void> {
   const { body } = await callApi(cluster, "GET", "/v1/blocks?rule=exact", undefined, { pop: "CDG" });
   const { blocks } = body as { blocks: readonly { label: string | null; hash: string }[] };
   const tag = getListTag(blocks.find(({ label }) => label === `ip=${ip}`)?.hash ?? "");
   await until(`the ban of ${ip} at every POP`, async () =>
-    (await cluster.state()).pops.every(({ name, keys, listed }) =>
-      OLDER.includes(name)
-        ? keys.some(({ key, blockedUntil }) => key === `ip=${ip}` && blockedUntil != null)
-        : listed?.includes(tag),
-    ),
+    (await cluster.state()).pops.every(({ listed }) => listed.includes(tag)),
   );
 }
 
@@ -142,33 +131,26 @@ async function runCommands(pop: string): Promise<void> {
   const block = keyPath("blocks", "exact", ip);
   // A request that was granted within REVOKE_TIMEOUT still counts after `unblock`, so these come first.
   expect([await countAllowedOn("/exact", ip, 4), await countAllowedOn("/exact", reset, 4)]).toEqual([4, 4]);
-  const decision = { admitted: true, remaining: LIMIT - 4 };
+  const decision = { success: true, remaining: LIMIT - 4 };
   const peek = await call("POST", "/v1/peek", { rule: "exact", key: ip });
   expect(peek).toMatchObject({ status: 200, body: { decision } });
   expect(await call("PUT", block, { seconds: HOUR_S })).toMatchObject(done({ count: 4 }));
   expect(await countAllowedOn("/exact", ip, 4)).toBe(0);
-  // If both the Worker and the owner run the earlier release, the counter is kept.
-  const isNew = !OLDER.includes(pop);
-  expect(await call("DELETE", block)).toMatchObject(done({ blockedUntil: null, ...(isNew && { count: 0 }) }));
+  expect(await call("DELETE", block)).toMatchObject(done({ blockedUntil: null, count: 0 }));
   await until("the client to be allowed again", async () => (await countAllowedOn("/exact", ip, 4)) === 4);
   // By now, the isolates have reported all requests of this client.
   expect(await call("DELETE", keyPath("keys", "exact", reset))).toMatchObject(done({ count: 0 }));
   expect(await countAllowedOn("/exact", reset, LIMIT + 2)).toBe(LIMIT);
 }
 
-for (const commit of RELEASES) {
-  describe.skipIf(!hasHistory)(`alongside release ${commit}`, { shuffle: false }, () => testRelease(commit));
-}
-
-function testRelease(commit: string): void {
-  const before = releasedSource(commit);
+describe.skipIf(PREVIOUS === undefined)("alongside version 0.10.0", { shuffle: false }, () => {
   let storage: string;
   let isRunning = true;
   const lines: string[] = [];
   /** The statuses that the background clients have received, by POP. */
   const statusesByPop = new Map<string, number[]>();
   let known: KnownClient[] = [];
-  /** Clients that were banned manually while the hubs ran this release, which stores such bans. */
+  /** Clients that were banned manually. */
   const storedBans: string[] = [];
   /** The number of requests under the rule "reported" since the first deploy. */
   let reportedTotal = 0;
@@ -184,7 +166,7 @@ function testRelease(commit: string): void {
 
   async function deploy(objects: string | undefined, older: readonly string[]): Promise<void> {
     await cluster?.stop();
-    const pops = Object.fromEntries(older.map((pop) => [pop, before as string]));
+    const pops = Object.fromEntries(older.map((pop) => [pop, PREVIOUS as string]));
     const onOutput = (line: string) => lines.push(line);
     // Half the latency gives the same results in less time.
     cluster = await startCluster({
@@ -209,8 +191,8 @@ function testRelease(commit: string): void {
     }
   }
 
-  it("the earlier release counts and blocks by itself", async () => {
-    await deploy(before, POPS);
+  it("version 0.10.0 counts and blocks by itself", async () => {
+    await deploy(PREVIOUS, POPS);
     known = await createClients();
     for (const pop of POPS) {
       void keepSending(pop);
@@ -223,17 +205,15 @@ function testRelease(commit: string): void {
   describe.each(
     [
       { what: "after the Durable Objects are upgraded", objects: undefined },
-      { what: "after the Durable Objects are rolled back", objects: before },
+      { what: "after the Durable Objects are rolled back", objects: PREVIOUS },
       { what: "after the Durable Objects are upgraded again", objects: undefined },
     ].slice(0, isFull ? 3 : 1),
   )("$what, with Workers of both releases", ({ objects }) => {
     beforeAll(() => deploy(objects, OLDER));
 
     it("every counter, ban and override is kept", async () => {
-      if (objects === undefined) {
-        for (const ip of storedBans) {
-          await waitForStoredBan(ip);
-        }
+      for (const ip of storedBans) {
+        await waitForStoredBan(ip);
       }
       const actual = known.map(async (item) => ({
         ...item,
@@ -242,9 +222,7 @@ function testRelease(commit: string): void {
       expect(await Promise.all(actual)).toEqual(known);
       const created = await createClients();
       known = [...known.map((item) => ({ ...item, remaining: 0 })), ...created];
-      if (objects === undefined) {
-        storedBans.push(...created.flatMap(({ what, ip }) => (/manually/.test(what) ? [ip] : [])));
-      }
+      storedBans.push(...created.flatMap(({ what, ip }) => (/manually/.test(what) ? [ip] : [])));
     });
 
     testCounting();
@@ -264,8 +242,8 @@ function testRelease(commit: string): void {
       };
       const getUsage = async () => {
         const { body } = await callApi(cluster, "GET", `/v1/usage?rule=reported&key=${ip}`);
-        const { usage = [] } = body as { usage?: readonly { readonly admitted: number }[] };
-        return sum(usage.map((item) => item.admitted));
+        const { usage = [] } = body as { usage?: readonly { readonly allowed: number }[] };
+        return sum(usage.map((item) => item.allowed));
       };
       await until("all reports of metrics", async () => (await getDecisions()) >= reportedTotal, 60);
       await until("all reports of usage", async () => (await getUsage()) >= 4, 60);
@@ -286,7 +264,7 @@ function testRelease(commit: string): void {
       expect(lines.filter((line) => /unreadable|degraded/.test(line))).toEqual([]);
     });
   });
-}
+});
 
 // test/workerd/schema-versions.test.ts and test/workerd/key-owner.stored-rows.test.ts check the same for each message and each row.
 describe.runIf(isFull).each([{ objects: SCHEMA + 1 }, { workers: SCHEMA + 1 }])(

@@ -1,8 +1,8 @@
 /** An application and its limiter are deployed in any order, so each must limit correctly beside the previous release. */
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { RELEASE_0_8, releasedSource } from "../../loadtest/tools/released.ts";
 import { ROOT } from "../../scripts/entries.ts";
+import { PREVIOUS } from "../previous-release.ts";
 import { sendOnWire } from "./wire.ts";
 import { startWorkers, type WorkerSpec } from "./workers.ts";
 
@@ -50,15 +50,14 @@ const describeApplication = (root: string, limiter: string): WorkerSpec => ({
   limiter,
 });
 
-const released = releasedSource(RELEASE_0_8);
 const urls =
-  released === undefined
+  PREVIOUS === undefined
     ? {}
     : await startWorkers({
         "new-limiter": describeLimiter(ROOT),
-        "old-limiter": describeLimiter(released),
+        "old-limiter": describeLimiter(PREVIOUS),
         "new-application": describeApplication(ROOT, "old-limiter"),
-        "old-application": describeApplication(released, "new-limiter"),
+        "old-application": describeApplication(PREVIOUS, "new-limiter"),
       });
 
 /** Returns the body, or the status of a rejection. */
@@ -70,7 +69,7 @@ async function send(worker: string, target: string, headers = {}, method = "GET"
   return status === 200 ? body.toString() : status;
 }
 
-describe.runIf(released)("beside version 0.8.0", { timeout: 60_000 }, () => {
+describe.runIf(PREVIOUS)("beside version 0.10.0", { timeout: 60_000 }, () => {
   describe.each(["new-application", "old-application"])("the %s", (worker) => {
     it("limits requests and batches", async () => {
       for (const result of ["ok", "ok", 429]) {

@@ -1,5 +1,5 @@
 /**
- * An upgrade from version 0.2.0 that also moves the rules into the table RULES, and a rollback to the old
+ * An upgrade from version 0.10.0 that also moves the rules into the table RULES, and a rollback to the old
  * configuration. All deployments share one storage folder.
  */
 import { mkdtemp, rm } from "node:fs/promises";
@@ -7,7 +7,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, describe, expect, it } from "vitest";
 import { ROOT } from "../../scripts/entries.ts";
-import { importFromSource, RELEASE_0_2, SOURCE_0_2 } from "../release-0.2.ts";
+import { importFromSource, PREVIOUS } from "../previous-release.ts";
 import { until } from "./client.ts";
 import { useTestClock } from "./test-clock.ts";
 import { runWorkers, type WorkerSpec, type Workers } from "./workers.ts";
@@ -20,7 +20,7 @@ const TABLE = {
   api: { ...EXACT, limit: 10, limits: { pro: 20 }, window: "month" },
   login: { ...EXACT, match: { path: "/login" }, limit: 5, window: "day" },
   keyed: { ...EXACT, match: { path: "/keyed" }, key: ["header:x-api-key"], limit: 10, window: "month" },
-  strict: { ...EXACT, limit: 1, window: "1h", block_for: "7d" },
+  guarded: { ...EXACT, limit: 1, window: "1h", block_for: "7d" },
   slots: { limit: 2, algorithm: "concurrent", hold_max: "1h", deadline: "10s" },
 };
 const LIST = Object.entries(TABLE).map(([name, rule]) => ({
@@ -29,7 +29,6 @@ const LIST = Object.entries(TABLE).map(([name, rule]) => ({
   ...rule,
   ...("limits" in rule && { limits: { by: "code", ...rule.limits } }),
 }));
-/** In version 0.2.0, only a rule in code accepts the option `window`. */
 const AUTH = { auth: { ...EXACT, limit: 10, window: "1h" } };
 
 const buildProgram = (source: string, rules: object | undefined): string =>
@@ -71,8 +70,8 @@ type Build = "old" | "new";
 
 const bundles = new Map<string, Buffer>();
 
-describe.skipIf(SOURCE_0_2 === undefined).each(OLD_CONFIGURATIONS)(
-  `from ${RELEASE_0_2} with %s to the table RULES`,
+describe.skipIf(PREVIOUS === undefined).each(OLD_CONFIGURATIONS)(
+  "from 0.10.0 with %s to the table RULES",
   async (_configuration, oldRules, oldVariables) => {
     const storage = await mkdtemp(join(tmpdir(), "onecount-storage-"));
     // No day or month ends during the test.
@@ -85,7 +84,7 @@ describe.skipIf(SOURCE_0_2 === undefined).each(OLD_CONFIGURATIONS)(
     });
 
     const WORKERS: Record<Build, WorkerSpec> = {
-      old: { code: buildProgram(SOURCE_0_2 ?? "", oldRules), variables: oldVariables },
+      old: { code: buildProgram(PREVIOUS ?? "", oldRules), variables: oldVariables },
       new: { code: buildProgram(ROOT, undefined), variables: { RULES: { ...TABLE, ...AUTH } } },
     };
 
@@ -288,15 +287,14 @@ describe.skipIf(SOURCE_0_2 === undefined).each(OLD_CONFIGURATIONS)(
     });
 
     it("the current build bans a client automatically", async () => {
-      await call("new", "limit", "strict", "eve");
-      await call("new", "limit", "strict", "eve");
-      expect(summarize(await call("new", "peek", "strict", "eve"))).toBe("blocked");
+      await call("new", "limit", "guarded", "eve");
+      await call("new", "limit", "guarded", "eve");
+      expect(summarize(await call("new", "peek", "guarded", "eve"))).toBe("blocked");
     });
 
     it("a rollback with the old configuration keeps the counters, bans and reservations", async () => {
       await deploy("old");
-      expect(summarize(await call("old", "limit", "strict", "eve"))).toBe("blocked");
-      // The hubs, which have stored the automatic ban in a row that the old release does not know, still reply.
+      expect(summarize(await call("old", "limit", "guarded", "eve"))).toBe("blocked");
       const { blocks } = await call<{ blocks: object[] }>("old", "listBlocks", { rule: "api" });
       expect(blocks).toContainEqual(expect.objectContaining({ until: expect.any(Number) }));
       expect(await readClients("old")).toEqual(AFTER_UPGRADE);

@@ -1,11 +1,11 @@
-/** Bans and overrides with reasons next to version 0.9.0, which knows no reasons. */
+/** Bans and overrides with reasons next to version 0.10.0. */
 import { serialize } from "node:v8";
 import { expect, it } from "vitest";
-import { RELEASE_0_9, releasedSource } from "../../../loadtest/tools/released.ts";
+import { PREVIOUS } from "../../previous-release.ts";
 import { DAY, deploy, SECOND } from "../support/deployment.ts";
 import { ADMIN_TOKEN, createFrontEnds } from "../support/front-ends.ts";
 
-const source = releasedSource(RELEASE_0_9);
+const source = PREVIOUS;
 const rules = { web: { match: { path: "/" }, limit: 1_000, window: "1m" } } as const;
 
 const REASON = "credential-stuffing";
@@ -22,13 +22,14 @@ const STATUSES = [429, 429, 429, 429, 429, 200];
 
 it.skipIf(source === undefined).each([
   ["today's", undefined],
-  ["old", source],
+  ["0.10.0's", source],
 ])(
   "entries with reasons apply in both versions with %s objects, and outlast a rollback",
   async (_, objects) => {
     const site = await deploy({ rules, source, env: { ADMIN_TOKEN } });
     const { http, list } = createFrontEnds(() => site.startIsolate());
-    const countEntries = async () => (await list("blocks", "")).length + (await list("overrides", "")).length;
+    const listReasons = async () =>
+      [...(await list("blocks", "")), ...(await list("overrides", ""))].map(({ reason }) => reason);
     const connect = async () => {
       const isolate = site.startIsolate("NRT");
       await isolate.fetch("/", { ip: "192.0.2.200" });
@@ -44,7 +45,7 @@ it.skipIf(source === undefined).each([
     }
     const observeNew = await connect();
     expect([await observeOld(), await observeNew()]).toEqual([STATUSES, STATUSES]);
-    expect(await countEntries()).toBe(ENTRIES.length);
+    expect(await listReasons()).toEqual(ENTRIES.map(() => REASON));
 
     for (const version of [source, undefined]) {
       await site.redeploy({ source: version });
@@ -52,7 +53,7 @@ it.skipIf(source === undefined).each([
       // Meanwhile the alarms rewrite or delete rows.
       await site.advance(3 * DAY);
       expect(await (await connect())()).toEqual(STATUSES);
-      expect(await countEntries()).toBe(ENTRIES.length);
+      expect(await listReasons()).toEqual(ENTRIES.map(() => REASON));
     }
 
     const frames = site.network.calls({ method: "frame-out" });

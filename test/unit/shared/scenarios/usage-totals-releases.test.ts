@@ -3,14 +3,13 @@
  * the usage.
  */
 import { describe, expect, test } from "vitest";
-import { releasedSource } from "../../../../loadtest/tools/released.ts";
 import { DAY, HOUR, MINUTE, SECOND } from "../../../../simulation/bill/traffic.ts";
 import { drawBelow, seededRandom } from "../../../../simulation/tools/random.ts";
 import { type Bundle, buildBundle } from "../../../../simulation/virtual-platform/bundle.ts";
 import type { ObjectClass } from "../../../../simulation/virtual-platform/durable-object.ts";
 import { POPS } from "../../../../simulation/virtual-platform/places.ts";
 import { Platform } from "../../../../simulation/virtual-platform/platform.ts";
-import { RELEASE_0_2 } from "../../../release-0.2.ts";
+import { PREVIOUS } from "../../../previous-release.ts";
 
 interface Package {
   readonly KeyOwner: ObjectClass;
@@ -29,8 +28,7 @@ interface Scenario {
 }
 
 const current = await buildBundle();
-const source = releasedSource(RELEASE_0_2);
-const released = source === undefined ? current : await buildBundle(source);
+const released = PREVIOUS === undefined ? current : await buildBundle(PREVIOUS);
 const rules = {
   burst: { limit: 20, window: "1m", threshold: 1, grace: 0 },
   api: { limit: 1_000_000, window: "day", usage: true },
@@ -115,7 +113,7 @@ async function expectExactInvoices({
 
 test.each([1, 2])("invoices are exact with seed %i", (seed) => expectExactInvoices({ seed }));
 
-describe.skipIf(source === undefined)("with version 0.2.0, invoices are exact", () => {
+describe.skipIf(PREVIOUS === undefined)("with version 0.10.0, invoices are exact", () => {
   test("when half of the isolates run that version", () =>
     expectExactInvoices({ seed: 3, otherIsolates: released }));
   test("after a day of rollback", () => expectExactInvoices({ seed: 4, rollback: released }));
