@@ -38,7 +38,7 @@ interface Stub {
   readonly endsWindow?: boolean;
   /** The status and the message of the routes that fail. */
   readonly errors?: Readonly<Record<string, readonly [number, string]>>;
-  readonly how?: string;
+  readonly source?: string;
   readonly onLimit?: () => void;
 }
 
@@ -49,14 +49,16 @@ const listKeys = (route: string): string[] =>
 function serveApi(stub: Stub): Promise<string> {
   const rule = { ...RULE, ...stub.rule };
   const [counts, limits] = [new Map<string, number>(), new Map<string, number>()];
-  const decide = (admitted: boolean, reason = "limit"): object => ({
+  const decide = (success: boolean, reason = "limit"): object => ({
     decision: {
-      admitted,
+      success,
       reason,
       rule: "api",
-      how: stub.how ?? "owner",
+      source: stub.source ?? "owner",
       limit: 8,
-      retryAfterSeconds: stub.retryAfter ?? 60,
+      reset: Date.now() + 60_000,
+      retryAfter: stub.retryAfter ?? 60,
+      quotas: [],
     },
   });
   const routes: Record<string, (key: string, limit: number) => unknown> = {
@@ -65,7 +67,7 @@ function serveApi(stub: Stub): Promise<string> {
     "/v1/block": (key) => void (stub.ignoresBans || limits.set(key, -Infinity)),
     "/v1/override": (key, limit) => void limits.set(key, limit),
     "/v1/inspect": () => ({ accounts: [{ window: stub.endsWindow ? calls.length : 1 }] }),
-    "/v1/usage": () => ({ usage: [{ key: "", from: "", admitted: stub.usage, denied: 0 }] }),
+    "/v1/usage": () => ({ usage: [{ key: "", from: "", allowed: stub.usage, rejected: 0 }] }),
     "/v1/limit": (key) => {
       stub.onLimit?.();
       const count = (counts.get(key) ?? 0) + 1;
@@ -126,11 +128,11 @@ it("makes no more calls than it announces, and erases each key at the end", asyn
 
 it.each([
   ["auto", "owner", /First contact +650(\.0)? ms \(deadline 2,000 ms\)/],
-  [600, "degraded", /First contact +no reply after 650(\.0)? ms \(deadline 600 ms\)/],
+  [600, "fallback", /First contact +no reply after 650(\.0)? ms \(deadline 600 ms\)/],
   [600, "local", /First contact +not measured \(deadline 600 ms\)/],
-])("reports the first contact separately, beside the deadline %s", async (deadline, how, line) => {
+])("reports the first contact separately, beside the deadline %s", async (deadline, source, line) => {
   const { stdout } = await probe({
-    how,
+    source,
     list: withDetails({ deadline }),
     onLimit: () => void (listKeys("/v1/limit").length === 1 && timers.setTimeout(650)),
   });
