@@ -1,8 +1,8 @@
 /**
  * Converts the rows that earlier releases stored in a hub. It runs at each start, before any store reads a row.
  *
- * Each step recognizes its old rows with at most two reads, so a hub without any writes nothing. A step removes the sign
- * of the old form with its last write, so an interrupted step is repeated. Version 0.10.0 reads all results.
+ * A hub without old rows needs at most five reads for this, and no write. Each step is safe to repeat, and runs again if it
+ * was interrupted. Version 0.10.0 reads all results.
  */
 import { Feed } from "../../shared/hub/feed.ts";
 import type { StoredEntry } from "../../shared/protocol/list-entries.ts";
@@ -11,7 +11,7 @@ import { applyBans } from "../../shared/rules/lists/network-table.ts";
 import type { EpochMs } from "../../shared/time.ts";
 import type { Kv } from "../kv.ts";
 import { BLOCK_PREFIX, BLOCKS_STORED_MAX, BlockStore } from "./bans/block-store.ts";
-import { getEntryRowName, TAGS_ROW, type TagsRow } from "./bans/list-store.ts";
+import { getEntryRowName, LIST_PREFIX, TAGS_ROW, type TagsRow } from "./bans/list-store.ts";
 import { NETWORK_PREFIX, type NetworkRow, type StoredBan } from "./bans/network-rows.ts";
 import { compareChanges, getNetworkName, toChange } from "./bans/network-store.ts";
 import { CLAIMS_ROW, TAG_DIGITS } from "./claims/claim-rows.ts";
@@ -19,47 +19,65 @@ import { CLAIMS_ROW, TAG_DIGITS } from "./claims/claim-rows.ts";
 /** The bytes of reports that are moved into one row. The platform's limit is 2 MB. */
 const REPORT_ROW_BYTES = 1_000_000;
 
+const AUTO_BANS_ROW = "auto-bans";
+
 export function migrateHub(kv: Kv, now: EpochMs): void {
-  listManualBans(kv, now);
-  moveAutomaticBans(kv);
+  const [first] = kv.list({ prefix: "", limit: 1 });
+  if (first === undefined) {
+    return;
+  }
+
+  // Rows are sorted by name, so the first row rules out all names before its own. That saves a read for each of these steps.
+  const [firstName] = first;
+  const mayExist = (prefix: string): boolean => firstName < prefix || firstName.startsWith(prefix);
+  if (mayExist(BLOCK_PREFIX)) {
+    listManualBans(kv, now);
+  }
+  if (mayExist(AUTO_BANS_ROW)) {
+    moveAutomaticBans(kv);
+  }
+
   addNetworkList(kv, now);
   joinReports(kv);
 }
 
-function readFirstRow<Row>(kv: Kv, prefix: string): Row | undefined {
-  const [first] = kv.list<Row>({ prefix, limit: 1 });
-  return first?.[1];
-}
-
 /**
  * Version 0.1.0 stored a manual ban only as an announcement, without an entry in the list of bans. Finding those bans
- * takes a scan, which is skipped once the list store has cached its tags after this step.
+ * takes a scan, which runs if the hub has no entries, or if an earlier release has cached their tags.
  */
 function listManualBans(kv: Kv, now: EpochMs): void {
-  if (readFirstRow(kv, BLOCK_PREFIX) === undefined) {
-    return;
-  }
-  const [, , isMigrated] = (kv.get(TAGS_ROW) as TagsRow | undefined) ?? [];
+  const cached = kv.get(TAGS_ROW) as TagsRow | undefined;
+  const hasEntries = (): boolean => [...kv.list({ prefix: LIST_PREFIX, limit: 1 })].length > 0;
+  const isMigrated = cached === undefined ? hasEntries() : cached[2];
   if (isMigrated) {
     return;
   }
 
-  // Without this row, the list store collects the tags from the entries.
-  kv.delete(TAGS_ROW);
-
   const feed = new Feed("");
   new BlockStore({ kv }, feed).load(now);
-  for (const { ruleVersion, key, label, manual, bannedUntil } of feed.listActive(BLOCKS_STORED_MAX, now)) {
+  const bans = feed.listActive(BLOCKS_STORED_MAX, now).filter(({ manual }) => manual === undefined);
+  if (cached === undefined) {
+    if (bans.length === 0) {
+      return;
+    }
+    // Otherwise, after an interruption, the first entries would make this step look finished.
+    kv.put(TAGS_ROW, [{ id: "", until: 0 }, new Map()] satisfies TagsRow);
+  }
+
+  for (const { ruleVersion, key, label, bannedUntil } of bans) {
     const name = getEntryRowName("blocks", ruleVersion, key);
-    if (manual === undefined && kv.get(name) === undefined) {
+    if (kv.get(name) === undefined) {
       kv.put(name, { ruleVersion, key, label, until: bannedUntil } satisfies StoredEntry);
     }
   }
+
+  // Without this row, the list store collects the tags from the entries.
+  kv.delete(TAGS_ROW);
 }
 
 /** Versions up to 0.5.0 stored automatic bans in the row `auto-bans`, by their tags. They become claims without a rule. */
 function moveAutomaticBans(kv: Kv): void {
-  const bans = kv.get("auto-bans") as Map<number, EpochMs> | undefined;
+  const bans = kv.get(AUTO_BANS_ROW) as Map<number, EpochMs> | undefined;
   if (bans === undefined) {
     return;
   }
@@ -68,7 +86,7 @@ function moveAutomaticBans(kv: Kv): void {
   const stored = (kv.get(CLAIMS_ROW) as Map<string, number> | undefined) ?? new Map<string, number>();
   // The added claims go before the first heading. Their ends replace those of any stored claims with the same tags.
   kv.put(CLAIMS_ROW, new Map([...added, ...stored, ...added]));
-  kv.delete("auto-bans");
+  kv.delete(AUTO_BANS_ROW);
 }
 
 /**
@@ -76,8 +94,8 @@ function moveAutomaticBans(kv: Kv): void {
  * to it, that row can be missing, or have a network that a later row has too.
  */
 function addNetworkList(kv: Kv, now: EpochMs): void {
-  const first = readFirstRow<NetworkRow>(kv, NETWORK_PREFIX);
-  if (first === undefined || first.list !== undefined) {
+  const [first] = kv.list<NetworkRow>({ prefix: NETWORK_PREFIX, limit: 1 });
+  if (first === undefined || first[1].list !== undefined) {
     return;
   }
 

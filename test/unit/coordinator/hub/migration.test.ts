@@ -118,6 +118,12 @@ const CASES: readonly [name: string, rows: Rows, read: (kv: Kv) => unknown, expe
     { entries: [REASONED_ENTRY, createEntry(2)], tagged: [1, 2] },
   ],
   [
+    "a manual ban beside automatic bans",
+    { ...storeBan(1), "auto-bans": new Map([[0xabc, at(HOUR)]]) },
+    readBans,
+    { entries: [createEntry(1)], tagged: [1] },
+  ],
+  [
     "automatic bans beside claims with and without a rule",
     {
       "auto-bans": new Map([[0xabc, at(HOUR)]]),
@@ -200,15 +206,24 @@ describe.each(CASES)("%s", (_, rows, read, expected) => {
     }
   });
 
-  it("need no write and no scan at the next start", () => {
+  it("need no write and at most four reads at the next start", () => {
     const kv = createStorage(rows);
     migrateHub(kv, NOW);
     read(kv);
-    const list = vi.spyOn(kv, "list");
+    const [get, list] = [vi.spyOn(kv, "get"), vi.spyOn(kv, "list")];
 
     expect(migrateUpTo(kv, 0)).toBe(true);
-    expect(list.mock.results.flatMap(({ value }) => value).length).toBeLessThanOrEqual(1);
+    // A query without a result is billed as one row.
+    const listed = list.mock.results.reduce((sum, { value }) => sum + Math.max(1, value.length), 0);
+    expect(get.mock.calls.length + listed).toBeLessThanOrEqual(4);
   });
+});
+
+it("does not scan the manual bans just because the hub has hibernated before it cached their tags", () => {
+  const kv = createStorage({ ...storeBan(1), [`list:blocks:${RULE}.${getKey(1)}`]: REASONED_ENTRY });
+  const list = vi.spyOn(kv, "list");
+  migrateHub(kv, NOW);
+  expect(list).not.toHaveBeenCalledWith({ prefix: "blocked:" });
 });
 
 it("writes nothing to an empty hub", () => {
