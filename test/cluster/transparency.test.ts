@@ -35,7 +35,8 @@ const RESPONSES = [
   ...Object.keys(ORIGIN_RESPONSES).map((name) => `origin: ${name}`),
 ];
 
-const AMPLE = { limit: 1_000_000, window: "1h" };
+/** Under a long window, a client far below the limit would get no quota headers. */
+const AMPLE = { limit: 1_000_000, window: "1m" };
 const EXHAUSTED = { limit: 1, window: "1h", threshold: 1 };
 const RULE_KINDS = {
   sliding: AMPLE,
