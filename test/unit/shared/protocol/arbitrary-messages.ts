@@ -128,11 +128,6 @@ export const announcement = fc.record(
   { requiredKeys: ["key", "ruleVersion", "epoch", "version", "claimedMs", "recall"] },
 ) as fc.Arbitrary<Announcement>;
 
-/** Announcements with realistic durations, from 5 s to 90 days. */
-export const realisticAnnouncement: fc.Arbitrary<Announcement> = fc
-  .tuple(announcement, fc.integer({ min: 5_000, max: 90 * 86_400_000 }).map(durationMs))
-  .map(([item, ms]) => ({ ...item, fullMs: ms, barredMs: ms, askFirstMs: ms, claimedMs: ms }));
-
 // ── Commands ────────────────────────────────────────────────────────────────────────────────────
 
 const action: fc.Arbitrary<CommandAction> = fc.oneof(

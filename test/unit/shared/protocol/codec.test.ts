@@ -11,7 +11,7 @@ import {
   restoreAnnouncement,
   retainAnnouncement,
 } from "../../../../shared/protocol/announcements.ts";
-import { encode } from "../../../../shared/protocol/codec.ts";
+import { decodeEnvelope, encode, encodeEnvelope } from "../../../../shared/protocol/codec.ts";
 import { decodeCommand } from "../../../../shared/protocol/command-schema.ts";
 import {
   decodeCommandReply,
@@ -239,4 +239,10 @@ describe("a message", () => {
       { numRuns: cases(2_000) },
     );
   });
+});
+
+it("an envelope has its own buffer, because storage would keep the whole of a shared one", () => {
+  const bytes = encodeEnvelope(2, "first");
+  encodeEnvelope(2, "second");
+  expect([bytes.buffer.byteLength, decodeEnvelope(bytes)?.value]).toEqual([bytes.length, "first"]);
 });
