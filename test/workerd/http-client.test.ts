@@ -25,7 +25,6 @@ describe("the client and the API", () => {
       limit: 2,
       remaining: 1,
       reset: expect.any(Number),
-      resetAtMs: expect.any(Number),
     };
     expect(await client.limit(request)).toEqual({
       kind: "admitted",
@@ -34,13 +33,12 @@ describe("the client and the API", () => {
       retryAfter: 0,
       source: "owner",
       quotas: [quota],
-      how: "owner",
     });
     expect((await worker.fetch("/", { ip: "203.0.113.9" })).status).toBe(200);
     expect(await client.limit(request)).toMatchObject({
       kind: "denied",
       remaining: 0,
-      retryAfterSeconds: expect.any(Number),
+      retryAfter: expect.any(Number),
     });
   });
 
@@ -61,13 +59,13 @@ describe("the client and the API", () => {
       rule,
       limit,
       remaining,
-      resetAtMs: expect.any(Number),
+      reset: expect.any(Number),
     });
     expect(await client.limit({ all })).toMatchObject({
       kind: "admitted",
       quotas: [quota("test", 2, 1), quota("other", 3, 1)],
     });
-    const denied = { kind: "denied", rule: "other", remaining: 1, retryAfterSeconds: expect.any(Number) };
+    const denied = { kind: "denied", rule: "other", remaining: 1, retryAfter: expect.any(Number) };
     expect(await client.peek({ all })).toMatchObject(denied);
     expect(await client.limitBatch([{ all }])).toMatchObject([
       { ...denied, quotas: [quota("test", 2, 1), quota("other", 3, 1)] },

@@ -6,7 +6,7 @@ import { encodeAnnouncements } from "../../shared/protocol/announcements.ts";
 import type { Announcement } from "../../shared/protocol/messages.ts";
 import { LEASE_SCHEMA } from "../../shared/protocol/schema.ts";
 import { TagTable } from "../../shared/protocol/tag-table.ts";
-import { durationMs } from "../../shared/time.ts";
+import { durationMs, epochMs } from "../../shared/time.ts";
 import { connect, decodeFeedFrame } from "./black-box.ts";
 
 const BANS = 600;
@@ -24,6 +24,7 @@ const createBan = (client: number, version = 1): Announcement => ({
   ...createClaim(client, version),
   barredMs: durationMs(3_600_000),
   byHand: true,
+  manual: { rule: "test", blocks: { until: epochMs(Date.now() + 3_600_000) } },
 });
 
 /** Returns a hub that has left memory, and a function that counts the rows that it has read since. */

@@ -6,7 +6,7 @@ import { getListTag } from "../../shared/protocol/manual-state.ts";
 import type { Announcement, FeedFrame } from "../../shared/protocol/messages.ts";
 import { LEASE_SCHEMA } from "../../shared/protocol/schema.ts";
 import { TagTable } from "../../shared/protocol/tag-table.ts";
-import { durationMs } from "../../shared/time.ts";
+import { durationMs, epochMs } from "../../shared/time.ts";
 import { connect, decodeFeedFrame } from "./black-box.ts";
 import { buildReport } from "./reports.ts";
 
@@ -41,7 +41,12 @@ const createBan = (key: number, version: number, forMs: number, byHand = true): 
   version,
   claimedMs: durationMs(0),
   recall: [],
-  ...(forMs > 0 ? { barredMs: durationMs(forMs), ...(byHand && { byHand }) } : { released: true }),
+  ...(forMs > 0
+    ? {
+        barredMs: durationMs(forMs),
+        ...(byHand && { byHand, manual: { rule: "test", blocks: { until: epochMs(Date.now() + forMs) } } }),
+      }
+    : { released: true }),
 });
 
 type Hub = ReturnType<typeof newHub>;
@@ -156,7 +161,7 @@ describe.each([
     await hub.announce(encodeAnnouncements([createBan(1, 1, 3_600_000)]));
     await subscriber.next();
     const cached = await runInDurableObject(hub, (_hub, { storage }) => storage.kv.get("list-tags"));
-    expect(cached).toMatchObject([{}, { size: 1 }]);
+    expect(cached).toMatchObject([{}, { size: 1 }, true]);
     subscriber.socket.close();
   });
 

@@ -26,7 +26,7 @@ it("if the collectors kept different clients in an overflowing hour, the report 
   };
   const query = async (rowsByCollector: Record<string, readonly unknown[]>) => {
     const getByName = (name: string) => ({
-      usage: () => Promise.resolve(rowsByCollector[name.split(":")[1] ?? ""]),
+      usage: () => Promise.resolve({ rows: rowsByCollector[name.split(":")[1] ?? ""], pending: 0 }),
     });
     const period = { from: hour, to: hour + 2, by: "hour" } as const;
     const { usage, differs } = await fetchUsageReport({ KEY_OWNER: { getByName } } as never, "api", period);
