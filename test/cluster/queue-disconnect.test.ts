@@ -26,7 +26,6 @@ const RULES = {
   hooks: {
     match: { path: "/hook" },
     limit: 1,
-    exact: false,
     window: "20s",
     over: "wait",
     wait_max: "1m",

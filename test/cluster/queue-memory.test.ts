@@ -9,7 +9,6 @@ import { getStatus } from "./wire.ts";
 const rule = {
   match: { path: "/flood" },
   limit: 5,
-  exact: false,
   window: "1s",
   over: "wait",
   wait_max: "3s",
