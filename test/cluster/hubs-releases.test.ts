@@ -39,7 +39,7 @@ const buildProgram = (entry: string, hasApi: boolean): string => `
 describe.skipIf(PREVIOUS === undefined).each([
   ["onecount", true],
   ["onecount/core", false],
-])("%s", { shuffle: false }, async (entry, hasApi) => {
+])("%s", async (entry, hasApi) => {
   const storageFolder = await mkdtemp(join(tmpdir(), "onecount-storage-"));
   const bundles = new Map<string, Buffer>();
   const log: string[] = [];
