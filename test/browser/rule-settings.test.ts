@@ -31,10 +31,11 @@ const RULES = {
   plain: { ...RULE, match: { path: "/plain" }, limit: 20, threshold: 4 },
   plans: {
     ...RULE,
-    match: { path: "/plans" },
+    match: { path: "/plans/*" },
     limit: 20,
     threshold: 1,
-    limits: { by: "header:x-plan", pro: 100, team: 50 },
+    // Plans by path have separate counters.
+    limits: { by: "path", "/plans/pro": 100, "/plans/team": 50 },
   },
 };
 
@@ -46,13 +47,8 @@ beforeAll(async () => {
 afterEach(closePages);
 afterAll(() => cluster?.stop());
 
-async function send(
-  count: number,
-  path: string,
-  ip: string,
-  extraHeaders: Record<string, string> = {},
-): Promise<void> {
-  const headers = { "CF-Connecting-IP": ip, ...extraHeaders };
+async function send(count: number, path: string, ip: string): Promise<void> {
+  const headers = { "CF-Connecting-IP": ip };
   for (let sent = 0; sent < count; sent += 1) {
     await (await fetch(`${cluster.pops[0]?.url}${path}`, { headers })).text();
   }
@@ -103,8 +99,8 @@ describeInBrowser("the settings of a rule", () => {
   });
 
   it("include plans, of which the panel shows the one that a client uses most", async () => {
-    await send(1, "/plans", "203.0.113.5", { "x-plan": "pro" });
-    await send(3, "/plans", "203.0.113.5", { "x-plan": "team" });
+    await send(1, "/plans/pro", "203.0.113.5");
+    await send(3, "/plans/team", "203.0.113.5");
     const { page, problems } = await openClients();
     await selectClient(page, "203.0.113.5");
     await waitForText(getFact(page, "Usage"), "3 of 50");
