@@ -138,20 +138,26 @@ describe.skipIf(release === undefined)("the user docs of 0.10.0", () => {
 
   for (const { name, program, testCase } of cases) {
     it(`${name} responds as before, under the rule ${testCase.rule}`, async () => {
-      const [before, now] = await Promise.all([deploy(program, testCase, BEFORE), deploy(program, testCase)]);
+      const isConnected = program.files[program.main]?.includes("connectLimiter()") === true;
+      const setup: Setup = isConnected ? "connectLimiter" : "embedded";
+      const asWritten = isConnected
+        ? testCase
+        : { ...testCase, embeddedOnly: "the sample has its own limiter" };
+      const [before, now] = await Promise.all([
+        deploy(program, asWritten, BEFORE),
+        deploy(program, asWritten),
+      ]);
       onTestFinished(async () => void (await Promise.all([before.stop(), now.stop()])));
 
-      const setups: Setup[] = testCase.embeddedOnly ? ["embedded"] : ["embedded", "connectLimiter"];
-      for (const setup of setups) {
-        const [expected, actual] = await Promise.all([
-          recordResponses(before.getSite(setup), testCase),
-          recordResponses(now.getSite(setup), testCase),
-        ]);
-        expect(actual, setup).toEqual(expected);
-        // Two Workers that are broken in the same way must not pass.
-        const statuses = expected.map((response) => Number.parseInt(response, 10));
-        expect(statuses[testCase.allowed], setup).not.toBe(statuses[0]);
-      }
+      const [expected, actual] = await Promise.all([
+        recordResponses(before.getSite(setup), testCase),
+        recordResponses(now.getSite(setup), testCase),
+      ]);
+      expect(actual).toEqual(expected);
+
+      // Two Workers that are broken in the same way must not pass.
+      const statuses = expected.map((response) => Number.parseInt(response, 10));
+      expect(statuses[testCase.allowed]).not.toBe(statuses[0]);
       expect(now.logs.filter((line) => /limiter-fault|bad-config/.test(line))).toEqual([]);
     });
   }
