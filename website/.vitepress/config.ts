@@ -59,7 +59,7 @@ export default defineConfig({
     ],
     sidebar: sections.map(({ title, entries }) => ({
       text: title,
-      collapsed: ["Contributing", "Earlier versions", "Examples", "Project"].includes(title),
+      collapsed: ["Contributing", "Examples", "Project"].includes(title),
       items: entries.map(({ title, path }) => ({
         text: title,
         link: `/${path.replace(/(index)?\.md$/, "")}`,
