@@ -25,7 +25,7 @@ export function recordViolation(line: string): void {
 export const addEmulationFlags = (flags: readonly string[]): readonly string[] =>
   hasProductionRules() && !flags.includes("nodejs_als") ? [...flags, "nodejs_als"] : flags;
 
-/** Releases up to `a346ff38` enter a busy loop under production's clock, so their code runs without the emulation. */
+/** Released code runs without the emulation, because a violation in it cannot be fixed. */
 const hasReleasedCode = (entry: string): boolean =>
   entry.startsWith(RELEASES) || readFileSync(entry, "utf8").includes(RELEASES);
 
