@@ -17,7 +17,7 @@ import { type LastReport, REPORT_ROWS_PER_SECOND, type Reports } from "./logic/r
 export const REPORT_ROWS_BURST = 3;
 
 /**
- * The further writes for reports that may never be sent again, because their isolate has disconnected or does not repeat them.
+ * The further writes for reports that may never be sent again, because their isolate has disconnected.
  * The hub may hibernate next, and would lose them. Hibernation refills this budget. A hub that stays awake hardly needs it.
  */
 const DEPARTURE_ROWS_BURST = 17;
@@ -110,13 +110,9 @@ export class ReportStore {
       receipt: this.#reports.buildReceipt(report),
       onReceipt: onStored,
     });
-    if (!this.#isDirty || this.#takeWrite(report, now)) {
+    if (!this.#isDirty || this.#budget.take(now)) {
       this.#save(now);
     }
-  }
-
-  #takeWrite({ isRepeated }: Report, now: EpochMs): boolean {
-    return this.#budget.take(now) || (!isRepeated && this.#departureBudget.take(now));
   }
 
   /**

@@ -156,7 +156,7 @@ export class Reporter {
     }
     const snapshot = this.#tally.snapshot();
     const reading = this.#tally.toReading(snapshot);
-    const report = { source: this.source, seq: this.#seq, isRepeated: true, ...status, ...reading };
+    const report = { source: this.source, seq: this.#seq, ...status, ...reading };
     const built = { seq: this.#seq, frame: encodeReport(report), snapshot, builtAt: now };
     this.#unacked = [...this.#unacked, built];
     return built;

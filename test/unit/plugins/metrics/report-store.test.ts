@@ -19,7 +19,7 @@ import { createScheduler } from "./test-scheduler.ts";
 
 /** Builds the first report of the isolate with this number. */
 const createNthReport = (number: number, unlimited = 0): Report =>
-  createReport(`r${number}.1`, { unlimited, isRepeated: true });
+  createReport(`r${number}.1`, { unlimited });
 
 /** An isolate that connects to a hub for 27 seconds at a time. */
 class Isolate {
@@ -202,13 +202,5 @@ describe("reports that isolates send to a hub", () => {
     hub.store.enqueue(createNthReport(500), ({ source }) => receipts.push(source), epochMs(T0 + 20_000));
     expect(hub.storage.writes).toBe(REPORT_ROWS_BURST + 1);
     expect(receipts).toHaveLength(501);
-  });
-
-  it("get a larger burst of row writes if their isolates do not repeat them", () => {
-    const hub = new Hub(epochMs(T0));
-    for (let number = 0; number < 500; number += 1) {
-      hub.store.enqueue(createReport(`r${number}.1`, {}), () => {}, epochMs(T0));
-    }
-    expect(hub.storage.writes).toBe(20);
   });
 });

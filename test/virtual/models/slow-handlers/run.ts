@@ -11,7 +11,7 @@ export interface Scenario {
   readonly isRemote: boolean;
   /** A deployment resets the objects, and lets running requests finish. */
   readonly event: "none" | "disconnects" | "evictions" | "deployment";
-  /** The source of an earlier release, which the isolates run, or the objects until a deployment. */
+  /** The source of version 0.10.0, which the isolates run, or the objects until a deployment. */
   readonly oldIsolates?: string | undefined;
   readonly oldObjects?: string | undefined;
 }
@@ -135,9 +135,7 @@ export async function run(program: Program, scenario: Scenario): Promise<Problem
   await site.advance(event === "evictions" ? HOLD_MAX_MS + MINUTE : 3 * MINUTE);
 
   const problems: Problem[] = site.logs("degraded-start").map((line) => ["degraded", JSON.stringify(line)]);
-  // An application of 0.8.0 keeps an abandoned request alive until the platform cancels it.
-  const leavesWork = scenario.oldIsolates !== undefined && scenario.isRemote && event === "disconnects";
-  for (const { hasEnded, cancelledInvocations } of leavesWork ? [] : jobsByIsolate.keys()) {
+  for (const { hasEnded, cancelledInvocations } of jobsByIsolate.keys()) {
     if (!hasEnded && cancelledInvocations > 0) {
       problems.push(["cancelled", `${cancelledInvocations} invocations`]);
     }
@@ -155,11 +153,9 @@ export async function run(program: Program, scenario: Scenario): Promise<Problem
     const own = [
       ...counter.checkOvershoot(),
       ...counter.checkTotals(isBanned ? undefined : remaining, usage?.allowed),
+      ...counter.checkRejections(),
+      ...(isBanned ? counter.checkBan() : []),
     ];
-    // An owner of 0.8.0 takes reserved quota for spent quota, whatever its isolates report.
-    if (scenario.oldObjects === undefined) {
-      own.push(...counter.checkRejections(), ...(isBanned ? counter.checkBan() : []));
-    }
     problems.push(...own.map(([kind, detail]): Problem => [kind, `${key}: ${detail}`]));
   }
   return problems;
