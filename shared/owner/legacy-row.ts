@@ -22,7 +22,6 @@ import type { CreditRecord } from "./credits/record.ts";
 import { holdCredits } from "./credits/reservations.ts";
 import { chargeGrant } from "./leases/grant-charges.ts";
 import { getRequestLimit } from "./quota/quota.ts";
-import type { Row } from "./row.ts";
 
 /**
  * A legacy counter is split into at most this many usage entries. More would not be worth their space in the
@@ -51,8 +50,14 @@ export const legacyFields = {
   longClaimUntil: v.exactOptional(time, NEVER),
 };
 
+/** A decoded row. Of its current fields, this file only asks whether they are missing. */
+type StoredRow = v.InferOutput<v.ObjectSchema<typeof legacyFields, undefined>> &
+  Partial<Record<"slots" | "charges" | "chargesCredits", unknown>>;
+
+type StoredAutoBan = Partial<AutoBan> & Pick<AutoBan, "until" | "forgottenAt">;
+
 /** Rows up to version 0.7.0 lack the start of an automatic ban, and the oldest ones also lack its limit. */
-export function readAutoBan(account: Account, penalty: NonNullable<Row["penalty"]>): AutoBan {
+export function readAutoBan(account: Account, penalty: StoredAutoBan): AutoBan {
   const changedLimit = penalty.limit === undefined ? account.change?.limit : undefined;
   return {
     at: NEVER,
@@ -63,7 +68,11 @@ export function readAutoBan(account: Account, penalty: NonNullable<Row["penalty"
 }
 
 /** Completes an account that was decoded from `row`. It changes nothing if the row has today's form. */
-export function upgradeAccount(account: Account, row: Row, creditRecord: CreditRecord | undefined): void {
+export function upgradeAccount(
+  account: Account,
+  row: StoredRow,
+  creditRecord: CreditRecord | undefined,
+): void {
   const { policy, announced, leases } = account;
   if (row.slots === undefined && row.meter !== undefined) {
     account.slots = convertLegacyCounters(row.meter, policy);
