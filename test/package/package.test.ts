@@ -70,7 +70,7 @@ describe("the package", () => {
     for (const bundled of ["valibot", "msgpackr", "itty-router"]) {
       expect(licenses).toContain(`${bundled}\n\n`);
     }
-    expect(licenses).not.toContain("@msgpack/msgpack");
+    expect(licenses).not.toContain("fast-check");
   });
 
   it.each(["valibot", "msgpackr", "preact", "@babel/parser"])(

@@ -25,8 +25,8 @@ const CLIENT_IP = "192.0.2.1";
 /** The times in a response. They are compared too, unless a case needs a running clock. */
 const TIMES = /(?<=;t=|retry-after: |until )[\dT:.-]+/g;
 
-/** A program that follows this page has to be converted. */
-const DEPRECATED_PAGE = "docs/upgrading/deprecated.md";
+/** A program that follows the page on the deprecated API has to be converted. */
+const isDeprecated = (page: string): boolean => page.includes("upgrading/deprecated");
 
 async function readRelease(source: string) {
   const load = (file: string) =>
@@ -35,7 +35,7 @@ async function readRelease(source: string) {
   const cases: Readonly<Record<string, Case | Case[]>> = (await load("sample-cases.ts")).SAMPLE_CASES;
 
   const pages = listPages(source)
-    .filter((page) => !isContributorPage(page) && page !== DEPRECATED_PAGE)
+    .filter((page) => !isContributorPage(page) && !isDeprecated(page))
     .map((page) => ({ page, text: readFileSync(join(source, page), "utf8") }));
   return {
     source,
@@ -44,7 +44,7 @@ async function readRelease(source: string) {
       .map(({ code }) => code.trim()),
     samples: pages.flatMap(({ page, text }) => findSamples(page, text)),
     cases: [...programs]
-      .filter(([name]) => !name.startsWith(DEPRECATED_PAGE))
+      .filter(([name]) => !isDeprecated(name))
       .flatMap(([name, program]) =>
         [cases[name] ?? []].flat().map((testCase) => ({ name, program, testCase })),
       ),

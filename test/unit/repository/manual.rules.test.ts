@@ -119,8 +119,6 @@ it("every sample of a rule says `match` or `match: false`", () => {
   });
   const inVariables = parseBlocks().flatMap(({ location, value }) =>
     findRules(value)
-      // In the deprecated list form, a rule without `match` always applies to every request.
-      .filter((rules) => !Array.isArray(rules))
       .flatMap((rules) => Object.entries<object>(Object(rules)))
       .filter(([, rule]) => ("window" in rule || "hold_max" in rule) && !("match" in rule))
       .map(([name]) => `${location}: ${name}`),

@@ -34,7 +34,7 @@ const { api, fetchApi } = at("LHR");
 /** While a dashboard is open, a change reaches it within this time. */
 const UPDATE_MS = 5 * SECOND;
 
-/** @param client the client to follow: a query string as in the first release, or a request body */
+/** @param client the client to follow: a query string, or a request body */
 async function followStream(client: string | object = "") {
   const response = await (typeof client === "string"
     ? fetchApi(`/v1/live${client}`)

@@ -5,8 +5,8 @@
  * statement or an alarm, with the names of the objects that have it. Bytes are percent-encoded.
  *
  * Never edit such a file. If it is missing, its test runs the commit from the Git history, and writes the file. The commits
- * before 0.2.0 were recorded with two local changes to the platform: their libraries `@msgpack/msgpack` and `ipaddr.js`
- * counted as pure modules with a real `Math.random`, and timers were rounded up to whole milliseconds.
+ * before 0.2.0 were recorded with `@msgpack/msgpack` installed, and two local changes to the platform: that library and
+ * `ipaddr.js` counted as pure modules with a real `Math.random`, and timers were rounded up to whole milliseconds.
  */
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
