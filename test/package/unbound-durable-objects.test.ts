@@ -90,6 +90,8 @@ it("a Worker keeps its counters and bans after replacing bindings and migrations
   await start(folder);
   expect(await sendRequests(3)).toEqual([200, 200, 200]);
   expect((await call("v1/block", block)).status).toBe(200);
+  // The Worker reports the ban's author to its hub after the response.
+  await vi.waitUntil(async () => (await readDashboard()).includes('"who":"Anna"'), { timeout: 60_000 });
   await worker?.stop();
   writeFileSync(join(folder, "wrangler.jsonc"), buildObjectsConfig(declareClasses(...classes)));
   await start(folder);
