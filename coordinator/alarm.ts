@@ -7,6 +7,7 @@ const CLEANUP_INTERVAL: DurationMs = durationMs(86_400_000);
 
 export class Alarm {
   readonly #storage: DurableObjectStorage;
+  /** True if `ensure` was called since the object started or the alarm last fired. */
   #isSet = false;
   /** The alarm is known to fire by this time. */
   #firesBy = Number.POSITIVE_INFINITY;
@@ -15,11 +16,6 @@ export class Alarm {
 
   constructor(storage: DurableObjectStorage) {
     this.#storage = storage;
-  }
-
-  /** True if `ensure` was called since the object started or the alarm last fired. */
-  get isSet(): boolean {
-    return this.#isSet;
   }
 
   /** Sets the alarm unless there is one. An earlier alarm does no harm, because it sets the next one itself. */
