@@ -56,14 +56,19 @@ type StoredRow = v.InferOutput<v.ObjectSchema<typeof legacyFields, undefined>> &
 
 type StoredAutoBan = Partial<AutoBan> & Pick<AutoBan, "until" | "forgottenAt">;
 
-/** Rows up to version 0.7.0 lack the start of an automatic ban, and the oldest ones also lack its limit. */
-export function readAutoBan(account: Account, penalty: StoredAutoBan): AutoBan {
+/**
+ * Rows up to version 0.7.0 lack the start of an automatic ban, and the oldest ones also lack its limit. Rows up to 0.10.0
+ * keep the end of an automatic ban that a shorter manual ban has replaced.
+ * @param bannedUntil the end of the ban that was in force when the row was written
+ */
+export function readAutoBan(account: Account, penalty: StoredAutoBan, bannedUntil: EpochMs): AutoBan {
   const changedLimit = penalty.limit === undefined ? account.change?.limit : undefined;
   return {
     at: NEVER,
     limit: getRequestLimit(account),
     ...(changedLimit !== undefined && { changedLimit }),
     ...penalty,
+    until: penalty.until > bannedUntil ? NEVER : penalty.until,
   };
 }
 

@@ -31,20 +31,20 @@ const actionSchema = v.union([
   /** One step of a move of credits. */
   v.object({ kind: v.literal("transfer"), step: transferStepSchema }),
   v.object({
-    /** Resets the counter: earlier grants and reported usage no longer count, and any block is lifted. */
+    /** Resets the counter: earlier grants and reported usage no longer count, and an automatic ban is lifted. */
     kind: v.literal("reset"),
     /**
-     * Also removes the override and the readable key. Only the hash is retained, for as long as late messages
+     * Also removes a manual ban, the override and the readable key. Only the hash is retained, for as long as late messages
      * may arrive.
      */
     forget: v.optional(v.literal(true)),
   }),
   /**
-   * Allows the key again, whatever blocked it. Works like `reset`, but immediately, without first collecting
-   * usage from the isolates.
+   * Allows the key again, whatever blocked it. Works like `reset`, but also lifts a manual ban, and does not first
+   * collect usage from the isolates.
    */
   v.object({ kind: v.literal("unblock") }),
-  /** Lifts a manual or automatic ban, and resets the escalation. The counter and the limit stay as they are. */
+  /** Lifts a manual or automatic ban, and resets the escalation. The counter stays, but earns no new ban. */
   v.object({ kind: v.literal("unban") }),
   /** Subtracts this cost from the usage, but not below 0. Not idempotent: a repeat refunds the cost again. */
   v.object({ kind: v.literal("refund"), cost: positive }),

@@ -1,6 +1,6 @@
 /** Prints an order of events, with one line for each event and its effects. */
 import type { Decision } from "../../shared/isolate/decision.ts";
-import type { Account } from "../../shared/owner/account.ts";
+import { type Account, getBannedUntil } from "../../shared/owner/account.ts";
 import type { Announcement, LeaseReply, LeaseRequest } from "../../shared/protocol/messages.ts";
 import { NEVER } from "../../shared/time.ts";
 import type { Isolate } from "../simulator/isolate.ts";
@@ -100,7 +100,8 @@ export class EventLog extends Observer {
     });
   }
 
-  override onServed(_owner: Owner, { bannedUntil }: Account): void {
+  override onServed(_owner: Owner, account: Account): void {
+    const bannedUntil = getBannedUntil(account);
     if (bannedUntil !== NEVER) {
       this.isObserved = true;
     }

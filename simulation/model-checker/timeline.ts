@@ -4,6 +4,7 @@
  * and two windows after a decision.
  */
 
+import { getBannedUntil } from "../../shared/owner/account.ts";
 import { decodeRow } from "../../shared/owner/row.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import { getIdleMs, getRetentionMs } from "../simulator/retention.ts";
@@ -20,9 +21,9 @@ export const listStoredTimes = ({ owners }: World): readonly number[] =>
   [...owners.values()]
     .flatMap(({ rows, current }) => (current === undefined ? [...rows.values()] : []))
     .flatMap((row) => decodeRow(row) ?? [])
-    .flatMap(({ leases, bannedUntil }) => [
-      bannedUntil,
-      ...[...leases.all.values()].map(({ until }) => until),
+    .flatMap((account) => [
+      getBannedUntil(account),
+      ...[...account.leases.all.values()].map(({ until }) => until),
     ]);
 
 export class Timeline {

@@ -6,7 +6,7 @@ import { POPS, sharedCluster } from "./clusters.ts";
 
 const cluster = await sharedCluster();
 
-it("a bare API key with special characters is banned and reset at every POP", async () => {
+it("a bare API key with special characters is banned and unblocked at every POP", async () => {
   const client = { rule: "header", key: "a&b%c\tü" };
   const headers = { "x-api-key": Buffer.from(client.key).toString("latin1") };
   const getStatus = async (pop: string) =>
@@ -15,7 +15,7 @@ it("a bare API key with special characters is banned and reset at every POP", as
   for (const pop of POPS) {
     expect(await getStatus(pop)).toBe(429);
   }
-  await callApi(cluster, "POST", "/v1/reset", client);
+  await callApi(cluster, "POST", "/v1/unblock", client);
   for (const pop of POPS) {
     await until(`the release at ${pop}`, async () => (await getStatus(pop)) === 200);
   }

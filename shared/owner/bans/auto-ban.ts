@@ -19,22 +19,26 @@ import {
   later,
   NEVER,
 } from "../../time.ts";
-import type { Account, AutoBan } from "../account.ts";
+import { type Account, type AutoBan, getBannedUntil, omitBans } from "../account.ts";
 import { findEarliestFit, getQuota, getRequestLimit } from "../quota/quota.ts";
 
 /**
  * Returns the ban for a client whose requests with these costs are being rejected. Returns `undefined` if the rule has no
- * `block_for`, the client is already banned, or its own usage is not the cause. A rule that a temporary change has put in
- * shadow mode or turned off bans no client, because the ban would outlast the change.
+ * `block_for`, the client is already banned or has been pardoned, or its own usage is not the cause. A rule that a temporary
+ * change has put in shadow mode or turned off bans no client, because the ban would outlast the change.
  */
 export function computeAutoBan(
   account: Account,
   costs: readonly number[],
   now: EpochMs,
 ): AutoBan | undefined {
-  const { policy, override, bannedUntil, autoBan, change } = account;
-  const isNew = (policy.blockForMs ?? change?.blockForMs) !== undefined && bannedUntil <= now;
-  if (!isNew || change?.mode !== undefined || !exceedsByUsage(account, costs, now)) {
+  const { policy, override, autoBan, change } = account;
+  const ruleBans = (policy.blockForMs ?? change?.blockForMs) !== undefined && change?.mode === undefined;
+  if (
+    !ruleBans ||
+    later(getBannedUntil(account), account.pardonedUntil) > now ||
+    !exceedsByUsage(account, costs, now)
+  ) {
     return undefined;
   }
   // If the rule has no `block_for`, the temporary change alone sets the duration.
@@ -68,20 +72,13 @@ export const mayPrecedeHub = ({ rule, change, mayRelease, wantOpen }: LeaseReque
 function exceedsByUsage(account: Account, costs: readonly number[], now: EpochMs): boolean {
   const capacity = getCapacity(getQuota(account));
   const largest = costs.reduce((max, cost) => (cost <= capacity ? Math.max(max, cost) : max), 0);
-  return largest > 0 && findEarliestFit({ ...account, bannedUntil: NEVER }, largest, 0, now) > now;
+  return largest > 0 && findEarliestFit(omitBans(account), largest, 0, now) > now;
 }
 
-/** True if the client's ban is automatic, not manual. */
-export const isAutoBanned = ({ autoBan, bannedUntil }: Account): boolean => autoBan?.until === bannedUntil;
+/** Returns the automatic ban if it is in force, and outlasts any manual ban. */
+export const getDecidingAutoBan = ({ autoBan, manualBan }: Account, now: EpochMs): AutoBan | undefined =>
+  autoBan !== undefined && autoBan.until > later(now, manualBan?.until ?? NEVER) ? autoBan : undefined;
 
 /** True if a temporary change to this limit allows more than the limit under which the client earned its penalty. */
 export const exceedsPenalty = ({ autoBan }: Account, limit: number): boolean =>
   autoBan !== undefined && limit > (autoBan.changedLimit ?? autoBan.limit);
-
-/** Lifts an automatic ban and resets its escalation. A manual block stays. */
-export function clearAutoBan(account: Account): void {
-  if (isAutoBanned(account)) {
-    account.bannedUntil = NEVER;
-  }
-  account.autoBan = undefined;
-}

@@ -6,11 +6,11 @@ import { type EpochMs, NEVER } from "../../time.ts";
 import type { Account } from "../account.ts";
 import { clearUsage } from "../commands/adjustments.ts";
 import { forgetAnchor } from "../quota/anchor.ts";
-import { getQuota, recordFormerLimit } from "../quota/quota.ts";
-import { clearAutoBan, isAutoBanned } from "./auto-ban.ts";
+import { getOverLimitUntil, getQuota, getUsedQuota, recordFormerLimit } from "../quota/quota.ts";
 
-/** Removes what a reset alone would keep: the anchor, the override, top-ups, credits and idempotency keys. */
+/** Removes what a reset alone would keep: the manual ban, the anchor, the override, top-ups, credits and idempotency keys. */
 export function forgetClient(account: Account, now: EpochMs): void {
+  account.manualBan = undefined;
   forgetAnchor(account, now);
   applyOverride(account, { kind: "override", limit: null }, now);
   account.topUp = undefined;
@@ -19,41 +19,52 @@ export function forgetClient(account: Account, now: EpochMs): void {
   account.idempotency = undefined;
 }
 
-/** Clears the usage and the reservations that hold no credits, and lifts any ban. */
+/** Clears the usage and the reservations that hold no credits, and lifts an automatic ban. A manual ban stays. */
 export function resetAccount(account: Account, now: EpochMs): void {
   clearUsage(account, now);
   account.leases.queue.clearReservations(account.credits !== undefined);
   for (const pending of account.waiting) {
     pending.reserved = 0;
   }
-  liftBan(account);
-}
-
-/** Lifts a manual or automatic ban, and resets the escalation. */
-export function liftBan(account: Account): void {
-  account.bannedUntil = NEVER;
-  account.banStamp = undefined;
   account.autoBan = undefined;
 }
 
-/** Returns false if a longer ban stays in force unchanged. */
+/**
+ * Lifts both kinds of ban, and resets the escalation. The counter stays, so the client's next request may be rejected.
+ * The client is pardoned until that usage has expired, because the rejection would otherwise ban it again.
+ */
+export function liftBans(account: Account, now: EpochMs): void {
+  const { manualBan, autoBan } = account;
+  const liftsAutoBan = autoBan !== undefined && autoBan.until > now;
+  const liftsManualBan = manualBan !== undefined && manualBan.until > now;
+  if (liftsAutoBan || (liftsManualBan && getOverLimitUntil(account, now) > now)) {
+    account.pardonedUntil = getUsedQuota(account, now).resetAt;
+  }
+
+  account.manualBan = undefined;
+  account.autoBan = undefined;
+}
+
+/**
+ * Sets the manual ban. Without `keepsLonger`, it replaces both kinds of ban.
+ * @returns false if a longer manual ban stays in force unchanged
+ */
 export function applyBan(account: Account, { until, keepsLonger, stamp }: ActionByKind<"block">): boolean {
-  // An automatic ban from shadow mode ends when the rule is enforced, so it must not stand in for this ban.
+  // Isolates of a rule that is enforced by now would take an automatic ban from shadow mode for the only one.
   if (account.autoBan?.shadow === true) {
-    clearAutoBan(account);
+    account.autoBan = undefined;
   }
 
-  if (keepsLonger === true && account.bannedUntil >= until) {
-    if (isAutoBanned(account)) {
-      return false;
-    }
-    const kept = { until: account.bannedUntil, stamp: account.banStamp };
-    account.banStamp = adoptReason(kept, { until, stamp });
-    return account.banStamp !== kept.stamp;
+  const { manualBan, autoBan } = account;
+  if (keepsLonger === true && manualBan !== undefined && manualBan.until >= until) {
+    account.manualBan = { ...manualBan, stamp: adoptReason(manualBan, { until, stamp }) };
+    return account.manualBan.stamp !== manualBan.stamp;
   }
 
-  account.bannedUntil = until;
-  account.banStamp = stamp;
+  account.manualBan = { until, stamp };
+  if (keepsLonger !== true && autoBan !== undefined) {
+    account.autoBan = { ...autoBan, until: NEVER };
+  }
   return true;
 }
 
@@ -68,6 +79,6 @@ export function applyOverride(account: Account, action: ActionByKind<"override">
   account.override = requested.limit === null ? undefined : requested;
   // The automatic ban was for exceeding a limit that no longer applies.
   if (getQuota(account).limit > before) {
-    clearAutoBan(account);
+    account.autoBan = undefined;
   }
 }

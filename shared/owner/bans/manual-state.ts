@@ -3,12 +3,11 @@ import type { ManualState } from "../../protocol/manual-state.ts";
 import type { EpochMs } from "../../time.ts";
 import type { Account } from "../account.ts";
 import { getBalanceExpiry } from "../credits/transfer-log.ts";
-import { isAutoBanned } from "./auto-ban.ts";
 
 /** Returns `undefined` if the client has no manual ban, no manual override and no credits. */
 export function getManualState(account: Account, now: EpochMs): ManualState | undefined {
-  const { bannedUntil, banStamp, override, policy } = account;
-  const isBanned = bannedUntil > now && !isAutoBanned(account);
+  const { manualBan, override, policy } = account;
+  const isBanned = manualBan !== undefined && manualBan.until > now;
   const isOverridden = override !== undefined && override.until > now && override.byCode !== true;
   const creditsUntil = getBalanceExpiry(account);
   if (!isBanned && !isOverridden && creditsUntil <= now) {
@@ -16,7 +15,7 @@ export function getManualState(account: Account, now: EpochMs): ManualState | un
   }
   return {
     rule: policy.name,
-    ...(isBanned && { blocks: { until: bannedUntil, stamp: banStamp } }),
+    ...(isBanned && { blocks: manualBan }),
     ...(isOverridden && {
       overrides: { until: override.until, limit: override.none ? 0 : override.limit, stamp: override.stamp },
     }),

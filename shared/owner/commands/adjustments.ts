@@ -15,7 +15,6 @@ import { getCapacity } from "../../rules/bounds/capacity.ts";
 import { LIMIT_MAX } from "../../rules/parsing/rule-schema.ts";
 import { type EpochMs, earlier, epochMs, later, NEVER } from "../../time.ts";
 import type { Account } from "../account.ts";
-import { clearAutoBan } from "../bans/auto-ban.ts";
 import { type Balance, deposit, withdraw } from "../credits/balance.ts";
 import { acceptCounter, getBalance, openCredits, refundCredits } from "../credits/credits.ts";
 import { releaseLot } from "../credits/reservations.ts";
@@ -130,7 +129,7 @@ function adjustCredits(account: Account, adjustment: Adjustment, now: EpochMs): 
 
 export function applyRaisedLimit(account: Account, now: EpochMs): void {
   rechargeDebt(account, now);
-  clearAutoBan(account);
+  account.autoBan = undefined;
 }
 
 function setCount(account: Account, count: number, now: EpochMs): void {
@@ -149,7 +148,7 @@ function setCount(account: Account, count: number, now: EpochMs): void {
   acceptCounter(account, true);
   account.setCount = { amount: count, at: now };
   if (count < getCapacity(getQuota(account))) {
-    clearAutoBan(account);
+    account.autoBan = undefined;
   }
 }
 
@@ -168,6 +167,7 @@ export function clearUsage(account: Account, now: EpochMs): void {
   account.slots.length = 0;
   account.setCount = undefined;
   account.forgivenUntil = epochMs(now + 1);
+  account.pardonedUntil = NEVER;
   for (const record of account.leases.all.values()) {
     record.granted = undefined;
     record.charges = record.charges.map((charge) => ({ ...charge, at: NEVER }));

@@ -18,10 +18,11 @@ import type { StatedLimit } from "../../protocol/messages.ts";
 import { getMaxLimit } from "../../rules/bounds/capacity.ts";
 import type { DurationMs } from "../../time.ts";
 import { after, durationMs, type EpochMs, later, NEVER } from "../../time.ts";
-import type { Account, Override } from "../account.ts";
+import { type Account, getBannedUntil, type Override } from "../account.ts";
 import { inspectAccount, peek } from "../account-status.ts";
 import { type AnnouncementTriggers, announceIfNeeded } from "../announcements.ts";
-import { applyBan, applyOverride, forgetClient, liftBan, resetAccount } from "../bans/manual-changes.ts";
+import { getDecidingAutoBan } from "../bans/auto-ban.ts";
+import { applyBan, applyOverride, forgetClient, liftBans, resetAccount } from "../bans/manual-changes.ts";
 import { chargeCredits } from "../credits/credits.ts";
 import { applyTransferStep } from "../credits/transfer.ts";
 import { type AccountStep, EMPTY_STEP, getNextWakeAt, servePending } from "../leases/lease-requests.ts";
@@ -29,7 +30,7 @@ import { acquireSlot, type QueueOutcome, refundLostSlot, settleSlot } from "../q
 import { noteAnchor } from "../quota/anchor.ts";
 import { adoptRuleChange } from "../quota/change.ts";
 import { expireOverdue } from "../quota/charges.ts";
-import { getOverLimitUntil } from "../quota/quota.ts";
+import { getOverLimitUntil, getUsedQuota } from "../quota/quota.ts";
 import { applyRequestLimit, viewAccount } from "../quota/request-limit.ts";
 import {
   applyAdjustment,
@@ -193,26 +194,33 @@ function handleSettle(
   return replyWithSlot(account, settleSlot(account, action, now), isLimitChanged, now);
 }
 
-/** Handles `reset` and `unblock`. */
+/** Handles `reset`, which keeps a manual ban, and `unblock`, which lifts it. */
 function handleReset(account: Account, command: Command, now: EpochMs): CommandOutcome {
   const { action } = command;
-  beginChange(account, keepPlan(account, command), now);
-  const { blockedUntil, count } = inspectAccount(account, now);
-  const found = isForgetAction(action) || blockedUntil !== null || (action.kind === "reset" && count > 0);
+  const { wasBanned, wasOverLimit } = beginChange(account, keepPlan(account, command), now);
+  const wasAutoBanned = (account.autoBan?.until ?? NEVER) > now;
+  const hasEffect =
+    action.kind === "reset" ? wasAutoBanned || getUsedQuota(account, now).cost > 0 : wasBanned;
+  const found = isForgetAction(action) || wasOverLimit || hasEffect;
+
   if (isForgetAction(action)) {
     forgetClient(account, now);
   } else if (action.kind === "reset") {
     noteAnchor(account, command.rule, now, true);
+  } else {
+    liftBans(account, now);
   }
   resetAccount(account, now);
+
+  const effect = getBannedUntil(account) > now ? "other" : "releases";
   const buildResult = () => ({ ...inspectAccount(account, now), found });
-  return commitChange(account, command, { command: "releases" }, buildResult, now);
+  return commitChange(account, command, { command: effect }, buildResult, now);
 }
 
 function handleUnban(account: Account, command: Command, now: EpochMs): CommandOutcome {
   beginChange(account, keepPlan(account, command), now);
-  const found = account.bannedUntil > now;
-  liftBan(account);
+  const found = getBannedUntil(account) > now;
+  liftBans(account, now);
   const buildResult = () => ({ ...inspectAccount(account, now), found });
   // This is announced even without a ban, so that a repeat reaches hubs that missed the first announcement.
   return commitChange(account, command, { command: found ? "unbans" : "other" }, buildResult, now);
@@ -233,7 +241,7 @@ function handleBlock(
   if (!applyBan(account, action)) {
     return confirmUnchanged(buildResult());
   }
-  const effect = isReleased(account, before, now) ? "releases" : "blocks";
+  const effect = isReleased(account, before, now) ? "releases" : getBanEffect(account, now);
   return commitChange(account, command, { command: effect }, buildResult, now);
 }
 
@@ -357,7 +365,7 @@ function handleRetry(
   let effect: AnnouncementTriggers["command"] = "other";
   // A later command or later requests may have undone the change.
   if (action.kind === "block" && wasBanned) {
-    effect = "blocks";
+    effect = getBanEffect(account, now);
   } else if (action.kind === "unban" && outcome && !wasBanned) {
     effect = "unbans";
   } else if (isReleaseAction(action) && !wasBanned && !wasOverLimit) {
@@ -426,7 +434,7 @@ function beginChange(account: Account, request: StatedLimit, now: EpochMs): Stat
   return {
     hadCredits: account.credits !== undefined,
     wasOverLimit: getOverLimitUntil(account, now) > now,
-    wasBanned: account.bannedUntil > now,
+    wasBanned: getBannedUntil(account) > now,
   };
 }
 
@@ -463,9 +471,16 @@ function commitChange(
  * quota as remaining. That would be wrong after a top-up, a set count or an unban, so those are never a release.
  */
 function isReleased(account: Account, { wasOverLimit, wasBanned }: StateBeforeChange, now: EpochMs): boolean {
-  const wasBlocked = wasOverLimit || (wasBanned && account.bannedUntil <= now);
+  const wasBlocked = wasOverLimit || (wasBanned && getBannedUntil(account) <= now);
   return wasBlocked && getOverLimitUntil(account, now) <= now;
 }
+
+/**
+ * Hubs store an announcement of the kind `blocks` until the end that it states. Under a longer automatic ban, that is
+ * not the end of the manual one.
+ */
+const getBanEffect = (account: Account, now: EpochMs): "blocks" | "other" =>
+  getDecidingAutoBan(account, now) === undefined ? "blocks" : "other";
 
 /** Makes a change, and returns `found: false` if the client's usage and credits are the same afterwards. */
 function detectNoChange(account: Account, now: EpochMs, change: () => void): Pick<CommandResult, "found"> {
@@ -512,7 +527,7 @@ function getRefundTriggers(
 export const isInspection = (action?: CommandAction): boolean =>
   action?.kind === "peek" && action.cost === undefined;
 
-/** Whether an action lets the client in again, whatever blocked it before. */
+/** Whether an action clears the client's counter and its automatic ban. */
 export const isReleaseAction = ({ kind }: CommandAction): boolean => kind === "reset" || kind === "unblock";
 
 function validateEndTime(until: EpochMs, maxMs: DurationMs, now: EpochMs): CommandRefusal | undefined {

@@ -10,7 +10,7 @@ import type { LeaseRequest } from "../../protocol/messages.ts";
 import { getCapacity } from "../../rules/bounds/capacity.ts";
 import { type Spending, sumCosts } from "../../spending.ts";
 import { type EpochMs, epochMs, later, NEVER } from "../../time.ts";
-import type { Account } from "../account.ts";
+import { type Account, getBannedUntil } from "../account.ts";
 import { computeDeficit, getAlgorithm, getMergedUntil } from "../quota/algorithms.ts";
 import { getLimitValue, getQuota } from "../quota/quota.ts";
 
@@ -42,7 +42,7 @@ export function scheduleRequests(
   if (waitedMs === undefined) {
     return undefined;
   }
-  const { leases, bannedUntil, commandedAt, former } = account;
+  const { leases, commandedAt, former } = account;
   const quota = getQuota(account);
   const capacity =
     getCapacity(quota) - sumCosts(leases.getPotentialUsage(now)) - leases.queue.getWaitingCost(now);
@@ -51,7 +51,7 @@ export function scheduleRequests(
     getGrantRun(account).since,
     getMergedUntil(account.slots),
     former.at(-1)?.until ?? NEVER,
-    bannedUntil,
+    getBannedUntil(account),
     commandedAt,
   ].reduce(later);
   // The isolate divides a grant by cost, so it would give several bursts to a request that never fits.

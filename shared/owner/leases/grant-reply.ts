@@ -6,7 +6,7 @@ import { getCapacity } from "../../rules/bounds/capacity.ts";
 import { sumCosts } from "../../spending.ts";
 import type { DurationMs, EpochMs } from "../../time.ts";
 import { between, durationMs, earlier, later, NEVER } from "../../time.ts";
-import type { Account } from "../account.ts";
+import { type Account, getBannedUntil } from "../account.ts";
 import { buildLimitStatus } from "../announcements.ts";
 import {
   findEarliestFit,
@@ -40,7 +40,7 @@ export function buildGrantReply(
   now: EpochMs,
   overLimitUntil: EpochMs = getOverLimitUntil(account, now),
 ): GrantReply {
-  const { policy, leases, bannedUntil, override, change } = account;
+  const { policy, leases, override, change } = account;
   const quota = getQuota(account);
   const record = leases.all.get(request.source);
   const charge = record && getLatestCharge(record);
@@ -60,7 +60,7 @@ export function buildGrantReply(
   const limitUntil = override?.until ?? (change?.limit === undefined ? until : change.until);
   const usableUntil = earlier(until, limitUntil);
   // If the client is banned, the retry delay covers the ban.
-  const banMs = between(now, later(now, bannedUntil));
+  const banMs = between(now, later(now, getBannedUntil(account)));
   // A repeated reply states today's limit. It may be lower than the limit under which the lease was granted.
   const isLeaseRevoked =
     unused > Math.max(0, request.credit - request.spent - request.kept) &&

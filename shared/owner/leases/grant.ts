@@ -10,7 +10,7 @@ import { getMaxLeased, isLongWindow } from "../../rules/bounds/lease-limits.ts";
 import { AUTO_LEASE_FRACTION } from "../../rules/policy.ts";
 import type { Spending } from "../../spending.ts";
 import { after, between, type DurationMs, durationMs, type EpochMs, earlier, later } from "../../time.ts";
-import type { Account } from "../account.ts";
+import { type Account, getBannedUntil } from "../account.ts";
 import { getLeasableQuota, hasOnlyCredits } from "../credits/credits.ts";
 import type { QuotaProbe } from "../queue/slot-queue.ts";
 import { countUsage, findEarliestFit, getQuota, getRetryTime, SLOT_RETRY_DELAY } from "../quota/quota.ts";
@@ -154,7 +154,7 @@ export function computeGrant(
 
 /** Returns the quota that is not spent, leased or reserved. It is negative if the limit is exceeded. */
 function getFreeQuota(account: Account, now: EpochMs): number {
-  if (account.bannedUntil > now) {
+  if (getBannedUntil(account) > now) {
     return 0;
   }
   return getCapacity(getQuota(account)) - countUsage(account, account.leases.getPotentialUsage(now), now);
@@ -183,7 +183,7 @@ function computeRetryDelays(
   awaited: PendingCosts,
   now: EpochMs,
 ): Pick<Grant, "retryMs" | "needsRevocation" | "wakeAt"> {
-  const { policy, leases, bannedUntil } = account;
+  const { policy, leases } = account;
   let wakeAt = leases.getNextCheckAt(now);
   if (unpaid.length === 0) {
     return { retryMs: [], needsRevocation: false, wakeAt };
@@ -224,7 +224,7 @@ function computeRetryDelays(
     // A request that has already waited for long gets no further wait. A fast bucket always refills soon, so short
     // waits would add up for a request that keeps losing to others.
     const waitsUntil = waitedMs > 2 * SHORT_WAIT_MAX ? now : soon;
-    const isOverLimit = !isElsewhere && (fitsAt > waitsUntil || bannedUntil > now);
+    const isOverLimit = !isElsewhere && (fitsAt > waitsUntil || getBannedUntil(account) > now);
     if (policy.waits === true || isOverLimit) {
       return durationMs(Math.max(1, between(now, getRetryTime(account, cost, fitsAt, now))));
     }

@@ -6,7 +6,7 @@ import { type ChangeTerms, getChangeTime } from "../../protocol/change.ts";
 import { getCapacity } from "../../rules/bounds/capacity.ts";
 import { type EpochMs, earlier, NEVER } from "../../time.ts";
 import type { Account } from "../account.ts";
-import { clearAutoBan, exceedsPenalty } from "../bans/auto-ban.ts";
+import { exceedsPenalty } from "../bans/auto-ban.ts";
 import { expireTemporaryLimits, getLimitValue, getQuota, recordFormerLimit } from "./quota.ts";
 
 /**
@@ -28,12 +28,12 @@ export function adoptRuleChange(account: Account, change: ChangeTerms | undefine
   const isRaised =
     getCapacity(getQuota(account)) > before.capacity && exceedsPenalty(account, getLimitValue(account).limit);
   if (isRaised || (account.change.blockForMs ?? 0) < before.blockForMs) {
-    clearAutoBan(account);
+    account.autoBan = undefined;
   }
   // An isolate that had missed the change has caused a ban while the rule was not enforced.
   const bannedAt = account.autoBan?.at ?? NEVER;
   if (change.mode !== undefined && bannedAt > since && bannedAt < change.until) {
-    clearAutoBan(account);
+    account.autoBan = undefined;
   }
   return true;
 }

@@ -8,7 +8,7 @@ import { getCapacity } from "../../rules/bounds/capacity.ts";
 import type { Spending } from "../../spending.ts";
 import type { DurationMs, EpochMs } from "../../time.ts";
 import { after, durationMs, earlier, later, NEVER, soonest } from "../../time.ts";
-import type { Account } from "../account.ts";
+import { type Account, getBannedUntil, omitBans } from "../account.ts";
 import {
   advanceCredits,
   getCreditPeriodEnd,
@@ -215,7 +215,8 @@ export function findEarliestFit(
   now: EpochMs,
   reserved: readonly Spending[] = [],
 ): EpochMs {
-  const { policy, leases, bannedUntil } = account;
+  const { policy, leases } = account;
+  const bannedUntil = getBannedUntil(account);
   const slots = omitCharges(account, leases.getOpenCharges(now));
   const others = leases.getAssumedUsage(now);
   const afterLost = leases.getUsageAfterLostGrants(policy.grid.lengthMs);
@@ -301,6 +302,6 @@ function findFitAfterLostLeases(account: Account, cost: number, fitsAt: EpochMs,
  * fits now.
  */
 export function getOverLimitUntil(account: Account, now: EpochMs): EpochMs {
-  const until = findEarliestFit({ ...account, bannedUntil: NEVER }, 1, 0, now);
+  const until = findEarliestFit(omitBans(account), 1, 0, now);
   return until > now ? until : NEVER;
 }

@@ -11,9 +11,9 @@
 
 import type { StatedLimit } from "../../protocol/messages.ts";
 import type { RulePolicy } from "../../protocol/policy.ts";
-import { after, between, type DurationMs, durationMs, type EpochMs, NEVER } from "../../time.ts";
+import { after, between, type DurationMs, durationMs, type EpochMs } from "../../time.ts";
 import type { Account, Override } from "../account.ts";
-import { exceedsPenalty, isAutoBanned } from "../bans/auto-ban.ts";
+import { exceedsPenalty, getDecidingAutoBan } from "../bans/auto-ban.ts";
 import { keepAnchor, noteAnchor } from "./anchor.ts";
 import { adoptRuleChange } from "./change.ts";
 import { keepWindow } from "./first-request-window.ts";
@@ -81,14 +81,13 @@ function findChanges(account: Account, request: StatedLimit, now: EpochMs): Part
   if (!liftsBan) {
     return { override };
   }
-  if (!isAutoBanned(account)) {
+  const lifted = getDecidingAutoBan(account, now);
+  if (lifted === undefined) {
     return { override, autoBan: undefined };
   }
   // After a restart the account does not remember that it announced the ban, but isolates do, so its end has
   // to be announced.
-  const { bannedUntil } = account;
-  const announced = bannedUntil > now ? { ...account.announced, bannedUntil } : account.announced;
-  return { override, autoBan: undefined, bannedUntil: NEVER, announced };
+  return { override, autoBan: undefined, announced: { ...account.announced, bannedUntil: lifted.until } };
 }
 
 const hasSameLimit = (a: RulePolicy, b: RulePolicy): boolean =>

@@ -1,6 +1,6 @@
 /** A banned client gets no grant from its owner, and is rejected by every isolate that has received the ban. */
 import type { Decision } from "../../../shared/isolate/decision.ts";
-import type { Account } from "../../../shared/owner/account.ts";
+import { type Account, getBannedUntil } from "../../../shared/owner/account.ts";
 import { getAccountName } from "../../../shared/owner/accounts.ts";
 import type {
   Announcement,
@@ -58,11 +58,14 @@ export class BansEnforced extends Checker {
       this.#manualBanEnd.set(done.account, until);
     }
     const isManual = before === this.#manualBanEnd.get(done.account);
-    if (action.kind === "override" && before > clock.now() && until !== before && isManual) {
-      this.fail(`${name} had a manual ban until ${before}, which an override changed to ${until}`);
+    const keepsManualBan = action.kind === "override" || action.kind === "reset";
+    if (keepsManualBan && before > clock.now() && until !== before && isManual) {
+      this.fail(
+        `${name} had a manual ban until ${before}, which the command ${action.kind} changed to ${until}`,
+      );
     }
     // A waiting request may be rejected immediately, and cause a new ban.
-    if (until === NEVER && before > clock.now() && done.account.bannedUntil === before) {
+    if (until === NEVER && before > clock.now() && getBannedUntil(done.account) === before) {
       this.fail(`${name} still bans a client until ${before} after a ${done.command.action.kind}`);
     }
     this.#until.set(done.account, until);
@@ -71,7 +74,7 @@ export class BansEnforced extends Checker {
   /** A ban keeps its end unless a command changes it. A rule change may lift an automatic ban, but not a manual one. */
   override onServed({ name, clock }: Owner, account: Account): void {
     const before = this.#until.get(account) ?? NEVER;
-    const { bannedUntil } = account;
+    const bannedUntil = getBannedUntil(account);
     this.#until.set(account, bannedUntil);
     const mayBeLifted =
       this.#changeIds.get(account) !== account.change?.id && this.#manualBanEnd.get(account) !== before;

@@ -1,4 +1,5 @@
 /** The manual commands for one client that have become durable. */
+import { getBannedUntil } from "../../../shared/owner/account.ts";
 import { isReleaseAction } from "../../../shared/owner/commands/commands.ts";
 import type { CommandAction } from "../../../shared/protocol/commands.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
@@ -37,9 +38,12 @@ export function getBanEnd({ command: { action }, reply, account }: ExecutedComma
   }
   // A higher limit lifts an automatic ban. `BansEnforced` checks that it lifts no manual one.
   if (action.kind === "override" && account && (account.policy.blockForMs ?? account.change) !== undefined) {
-    return account.bannedUntil;
+    return getBannedUntil(account);
   }
-  return isReleaseAction(action) || action.kind === "unban" ? NEVER : undefined;
+  if (action.kind === "reset") {
+    return account?.manualBan?.until ?? NEVER;
+  }
+  return action.kind === "unblock" || action.kind === "unban" ? NEVER : undefined;
 }
 
 export class CommandHistory {

@@ -3,7 +3,7 @@
  * a rejection, unless an isolate that holds one is unreachable.
  */
 import type { Decision } from "../../../shared/isolate/decision.ts";
-import type { Account } from "../../../shared/owner/account.ts";
+import { type Account, getBannedUntil } from "../../../shared/owner/account.ts";
 import { getAccountName } from "../../../shared/owner/accounts.ts";
 import { REVOKE_TIMEOUT } from "../../../shared/protocol/messages.ts";
 import { between, epochMs, windowAt, windowStart } from "../../../shared/time.ts";
@@ -33,13 +33,14 @@ export class NoFalseRejections extends Checker {
     }
   }
 
-  override onServed({ clock }: Owner, { policy, key, bannedUntil, leases }: Account): void {
+  override onServed({ clock }: Owner, account: Account): void {
+    const { policy, key, leases } = account;
     const history = this.truth.byAccount(`${policy.version}.${key}`);
     if (history === undefined) {
       return;
     }
     const { now } = this.truth.world.scheduler;
-    const until = now + between(clock.now(), bannedUntil);
+    const until = now + between(clock.now(), getBannedUntil(account));
     this.#bannedUntilByClient.set(history, Math.max(until, this.#bannedUntilByClient.get(history) ?? 0));
     // A connected isolate returns its lease when it is revoked.
     const connectedSince = now - REVOKE_TIMEOUT - this.truth.propagationMs;

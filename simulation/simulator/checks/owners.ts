@@ -1,7 +1,7 @@
 /** The invariants of owners: they never grant more than the limit, and never send a grant before it is durable. */
 import { isDeepStrictEqual } from "node:util";
 import { getAlignmentAt } from "../../../shared/calendar.ts";
-import type { Account } from "../../../shared/owner/account.ts";
+import { type Account, getBannedUntil } from "../../../shared/owner/account.ts";
 import { type Accounts, getAccountName } from "../../../shared/owner/accounts.ts";
 import type { LeaseRecord } from "../../../shared/owner/leases/leases.ts";
 import { getQuota } from "../../../shared/owner/quota/quota.ts";
@@ -89,10 +89,10 @@ export class GrantsWithinLimit extends Checker {
     }
     const lastBanEnd = this.#lastBanEnd.get(account) ?? NEVER;
     const isLifted =
-      this.#changeIds.get(account) !== account.change?.id && account.bannedUntil !== lastBanEnd;
+      this.#changeIds.get(account) !== account.change?.id && getBannedUntil(account) !== lastBanEnd;
     const isBanned = !isLifted && lastBanEnd > now;
     this.#changeIds.set(account, account.change?.id);
-    this.#lastBanEnd.set(account, account.bannedUntil);
+    this.#lastBanEnd.set(account, getBannedUntil(account));
     const rule = this.truth.byAccount(getName(account))?.rule;
     const counted = countUsage(account, rule === undefined || dependsOnResponse(rule), now);
     const max = isBanned ? 0 : getCapacity(getQuota(account));
@@ -252,8 +252,9 @@ const getDurableState = (account: Account, now: EpochMs): object => {
     topUp: account.topUp,
     setCount: account.setCount,
     idempotency: account.idempotency,
-    bannedUntil: still(account.bannedUntil),
-    penalty: account.autoBan,
+    manualBanUntil: still(account.manualBan?.until ?? NEVER),
+    penalty: account.autoBan && { ...account.autoBan, until: still(account.autoBan.until) },
+    pardonedUntil: still(account.pardonedUntil),
     warnedUntil: account.warnedUntil,
     forgivenUntil: account.forgivenUntil,
     foldedUntil: still(leases.foldedUntil),

@@ -85,7 +85,7 @@ export const BILLING_MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         "owner/commands/adjustments.ts",
-        "rechargeDebt(account, now);\n  clearAutoBan(account);",
+        "rechargeDebt(account, now);\n  account.autoBan = undefined;",
         "rechargeDebt(account, now);",
       ),
     ],

@@ -198,7 +198,7 @@ export const LIMIT_MUTANTS: readonly Mutant[] = [
       edit(
         "owner/quota/request-limit.ts",
         APPLY,
-        `  if (request.rule.limit < account.policy.limit && account.bannedUntil <= now) account.autoBan = undefined;\n${APPLY}`,
+        `  if (request.rule.limit < account.policy.limit && (account.autoBan?.until ?? 0) <= now) account.autoBan = undefined;\n${APPLY}`,
       ),
     ],
     caughtBy: ["escalation"],
@@ -255,7 +255,7 @@ export const LIMIT_MUTANTS: readonly Mutant[] = [
       edit(
         "owner/quota/request-limit.ts",
         "return { override };",
-        "return { override, ...(!isAutoBanned(account) && { bannedUntil: NEVER }) };",
+        "return { override, manualBan: undefined };",
       ),
     ],
     caughtBy: ["bans"],

@@ -159,7 +159,13 @@ export const OWNER_MUTANTS: readonly Mutant[] = [
   {
     name: "every rejection extends an automatic ban",
     seed: 34,
-    edits: [edit("owner/bans/auto-ban.ts", "!== undefined && bannedUntil <= now;", "!== undefined;")],
+    edits: [
+      edit(
+        "owner/bans/auto-ban.ts",
+        "later(getBannedUntil(account), account.pardonedUntil)",
+        "account.pardonedUntil",
+      ),
+    ],
     caughtBy: ["bans-enforced"],
   },
   {

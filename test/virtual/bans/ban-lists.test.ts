@@ -84,7 +84,7 @@ describe("createLimiter", () => {
     const { overrides } = await code("listOverrides", { rule: "api" });
     expect(overrides).toEqual([{ ...common, key: "key=ann", label: "key=ann", who: null, limit: 2 }]);
 
-    await code("reset", "api", blocks[0].hash, { by: "hash" });
+    await code("unban", "api", blocks[0].hash, { by: "hash" });
     await code("removeOverride", "api", "ann");
     await expectBlocks("rule=api", 0);
     expect(await list("overrides", "rule=api")).toEqual([]);

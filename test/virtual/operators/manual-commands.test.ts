@@ -80,10 +80,12 @@ describe("a manual release", () => {
     RULES.filter((_, rule) => isFull || rule === index).map((rule) => [call, rule] as const),
   );
   it.each(pairs)(
-    "by %s under the rule %s allows a client that was both over its limit and banned",
+    "by %s under the rule %s allows a client that was over its limit, and banned if the call lifts bans",
     async (call, rule) => {
       await exhaustQuota(`/${rule}`, ip);
-      await sendCommand("POST block", rule, ip, { seconds: 600 });
+      if (call.includes("block")) {
+        await sendCommand("POST block", rule, ip, { seconds: 600 });
+      }
       expect(await sendToAllPops(`/${rule}`, ip)).toEqual(BLOCKED);
       const { found, accounts } = await sendCommand(call, rule, ip);
       expect(found).toBe(true);
@@ -190,7 +192,7 @@ it.each<[rule: string, key: string, path: string, headers?: Record<string, strin
   ["query", `query:user=${VALUE}`, `/query?user=${encodeURIComponent(VALUE)}`],
   ["path", `path=/path/${encodeURIComponent(VALUE)}`, `/path/${encodeURIComponent(VALUE)}`],
 ])(
-  "a client whose %s has special characters is banned and reset by the unescaped value",
+  "a client whose %s has special characters is banned and unblocked by the unescaped value",
   async (rule, key, path, headers) => {
     let host = 0;
     const status = async () =>
@@ -198,7 +200,7 @@ it.each<[rule: string, key: string, path: string, headers?: Record<string, strin
     expect(await status()).toBe(200);
     await sendCommand("POST block", rule, key, { seconds: 60 });
     expect(await status()).toBe(429);
-    await sendCommand("POST reset", rule, key);
+    await sendCommand("POST unblock", rule, key);
     expect(await status()).toBe(200);
   },
 );

@@ -24,11 +24,11 @@ it.skipIf(PREVIOUS === undefined).each([
   expect({ found, success }).toEqual({ found: true, success: true });
 });
 
-it("`reset` lifts the ban of a client under ipv4_prefix", async () => {
+it("`unban` lifts the ban of a client under ipv4_prefix", async () => {
   const site = await deploy({ rules: { login: { ...rule, ipv4_prefix: 24 } } });
   const { limiter } = site.startIsolate();
   await limiter.block("login", "203.0.113.0/24", "1h", confirm);
-  expect(await limiter.reset("login", "203.0.113.9")).toMatchObject({ success: true });
+  expect(await limiter.unban("login", "203.0.113.9")).toMatchObject({ success: true });
   await site.advance(5 * SECOND);
   expect(await limiter.limit("login", "203.0.113.9")).toMatchObject({ success: true });
 });

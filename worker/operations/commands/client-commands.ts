@@ -233,7 +233,7 @@ export async function command(
     return { ...inspected, warning };
   }
 
-  const liftsBan = order.kind !== "block" && order.kind !== "override";
+  const liftsBan = order.kind === "unban" || order.kind === "unblock";
   const hadRangeBan = liftsBan && first instanceof Counter && (await liftOwnRange(scope, call, first));
 
   // Send the change, log it and publish it.
@@ -394,14 +394,14 @@ async function addRejections(
   };
 }
 
-/** Repeats a reset or an unban for the counters that are linked to the client, and adds their `found` to its own. */
+/** Repeats a reset, an unban or an unblock for the counters that are linked to the client, and adds their `found` to its own. */
 async function followLinks(
   getScope: () => Scope,
   groups: readonly Group<CounterOutcome>[],
   order: ClientCommand,
 ): Promise<readonly Group<CounterOutcome>[]> {
   const follow = async ([first, ...others]: Group<CounterOutcome>): Promise<Group<CounterOutcome>> => {
-    const kind = order.kind === "unban" ? "unban" : "reset";
+    const kind = order.kind === "unban" || order.kind === "unblock" ? order.kind : "reset";
     const linked = await Promise.all(
       (first.links ?? []).map(({ rule, hash }) =>
         commandUnlogged(getScope(), { rule, key: hash, byHash: true }, { kind }),

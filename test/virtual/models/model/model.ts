@@ -162,11 +162,10 @@ export class Model {
         return { ...this.#describe(), found };
       }
       case "reset": {
-        const isFound = this.#used > 0 || this.#describe().account.blockedUntil !== null;
+        const isFound = this.#used > 0 || this.#findFit(1, client.count) > client.now;
         const mayFindSecond = this.#rule.hasSecondCounter === true && client.lastSetCount > 0;
         const found = isFound || (mayFindSecond && oneOf(true, false));
         setCount(client, 0);
-        client.bannedUntil = 0;
         client.reservations = [];
         return { ...this.#describe(), found };
       }

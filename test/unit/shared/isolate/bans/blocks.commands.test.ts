@@ -44,15 +44,17 @@ describe("an isolate that receives a ban", () => {
 });
 
 describe("an isolate that learns that a client was reset or unblocked", () => {
-  it.each(["reset", "unblock"] as const)(
-    "asks the owner again for a previously banned client, and allows it (%s)",
-    (kind) => {
+  it.each([[["unban", "reset"]], [["unblock"]]] as const)(
+    "asks the owner again for a previously banned client, and allows it (%j)",
+    (kinds) => {
       const world = new ManualWorld({ nodes: 2, rules: [ruleWith({ threshold: 1 })] });
       world.requestAndDeliver(0);
       world.command({ kind: "block", until: at(30_000) });
       world.deliverAll();
       expect(world.request(1).decision).toMatchObject({ how: "blocked" });
-      world.command({ kind });
+      for (const kind of kinds) {
+        world.command({ kind });
+      }
       world.deliverAll();
       // The client is still claimed, so it has no local allowance.
       const back = world.request(1);

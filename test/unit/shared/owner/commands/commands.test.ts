@@ -6,6 +6,7 @@ import { FOREVER } from "../../../../../shared/forever.ts";
 import { Feed } from "../../../../../shared/hub/feed.ts";
 import { BlockState } from "../../../../../shared/isolate/bans/blocks.ts";
 import { LocalLimits } from "../../../../../shared/isolate/clients/local-limits.ts";
+import { getBannedUntil } from "../../../../../shared/owner/account.ts";
 import { BLOCK_MAX, OVERRIDE_MAX } from "../../../../../shared/owner/commands/commands.ts";
 import { getAccountExpiry } from "../../../../../shared/owner/leases/lease-requests.ts";
 import { ROW_RETENTION_MAX } from "../../../../../shared/owner/row.ts";
@@ -47,10 +48,10 @@ function createExhaustedOwner(rule: ConstructorParameters<typeof TestOwner>[0] =
 }
 
 describe("reset", () => {
-  it("clears the counter, lifts every ban, and announces that with a higher version", () => {
+  it("clears the counter, and announces that with a higher version", () => {
     const owner = createExhaustedOwner();
     expect(owner.inspect()).toMatchObject({ count: 4, blockedUntil: at(MINUTE) });
-    const { announcement: ban } = owner.command({ kind: "block", until: at(5_000) });
+    const { announcement: earlier } = owner.command({ kind: "unban" });
     const { reply, stored, announcement } = owner.command({ kind: "reset" });
     expect(stored).toBe(true);
     const window = windowAt(owner.rule.grid, T0);
@@ -61,12 +62,21 @@ describe("reset", () => {
       ruleVersion: owner.rule.version,
       claimedBy: "LHR",
       epoch: 1,
-      version: 1 + (ban?.version ?? 0),
+      version: 1 + (earlier?.version ?? 0),
       // The claim stays.
       claimedMs: 2 * MINUTE,
       recall: [],
       released: true,
     });
+  });
+
+  it("keeps a manual ban, and does not announce the client as released", () => {
+    const owner = createExhaustedOwner();
+    owner.command({ kind: "block", until: at(5_000) });
+    const { reply, announcement } = owner.command({ kind: "reset" });
+    expect(reply).toMatchObject({ result: { count: 0, bannedUntil: at(5_000), found: true } });
+    expect(announcement).toMatchObject({ barredMs: 5_000, manual: { blocks: { until: at(5_000) } } });
+    expect(announcement).not.toHaveProperty("released");
   });
 
   it("forgives unreported usage from before the reset, and charges only later usage", () => {
@@ -142,7 +152,7 @@ describe("reset", () => {
       blocks.applyNotice(ban, T0, true, T0);
     }
     expect(blocks.getBlockedUntil(T0)).toBe(at(MINUTE));
-    owner.command({ kind: "reset" });
+    owner.command({ kind: "unblock" });
     blocks.applyNotice(
       owner.getReply({ seq: 2, spent: 3, credit: 3, recent: [ago(1, 3)] }, 1),
       T0,
@@ -229,7 +239,7 @@ describe("block and unblock", () => {
 
   it("replaces an automatic ban with a longer or shorter one, which rejections do not extend", () => {
     const owner = createExhaustedOwner({ blockForMs: durationMs(20_000) });
-    expect(owner.account.bannedUntil).toBe(at(20_000));
+    expect(getBannedUntil(owner.account)).toBe(at(20_000));
     // The client is over its limit for longer than it is banned.
     expect(owner.result({ kind: "block", until: at(50_000) }).blockedUntil).toBe(at(MINUTE));
     expect(owner.command({ kind: "block", until: at(10_000) }).announcement).toMatchObject({
@@ -237,7 +247,7 @@ describe("block and unblock", () => {
     });
     const report = { seq: 2, spent: 4, credit: 4, recent: [ago(5_000, 4)] };
     expect(owner.getReply({ ...report, want: [1] }, 5_000)).toMatchObject({ credit: 4, barredMs: 5_000 });
-    expect(owner.account.bannedUntil).toBe(at(10_000));
+    expect(getBannedUntil(owner.account)).toBe(at(10_000));
   });
 
   it("keeps a longer ban if asked to, and confirms that with a write, which fails in a replaced instance", () => {
@@ -245,7 +255,7 @@ describe("block and unblock", () => {
     owner.command({ kind: "block", until: at(90_000) });
     const outcome = owner.command({ kind: "block", until: at(10_000), keepsLonger: true });
     expect(outcome).toMatchObject({ stored: true, announcement: undefined });
-    expect(owner.account.bannedUntil).toBe(at(90_000));
+    expect(getBannedUntil(owner.account)).toBe(at(90_000));
   });
 
   it("unblock lifts the ban and resets the counter", () => {

@@ -1,6 +1,8 @@
 /** The command `unban` lifts a ban and changes nothing else. */
+
 import { describe, expect, it } from "vitest";
 import { HubHistory } from "../../../../../plugins/metrics/hub-history.ts";
+import { getBannedUntil } from "../../../../../shared/owner/account.ts";
 import { Accounts } from "../../../../../shared/owner/accounts.ts";
 import { retainAnnouncement } from "../../../../../shared/protocol/announcements.ts";
 import type { CommandAction } from "../../../../../shared/protocol/commands.ts";
@@ -81,11 +83,11 @@ describe("at the owner", () => {
     const world = new ManualWorld({ rules: [ruleWith({ limit: 1, threshold: 1, ...bans })] });
     world.requestAndDeliver(0);
     world.requestAndDeliver(0);
-    expect(world.account().bannedUntil).toBe(at(5 * MINUTE));
+    expect(getBannedUntil(world.account())).toBe(at(5 * MINUTE));
     world.pass(MINUTE);
     world.command(UNBAN);
     world.deliverAll();
-    expect(world.account().bannedUntil).toBe(NEVER);
+    expect(getBannedUntil(world.account())).toBe(NEVER);
     expect(world.requestAndDeliver(0).decision?.admitted).toBe(true);
     expect(world.requestAndDeliver(0).decision).toMatchObject({ admitted: false, retryAt: at(6 * MINUTE) });
   });
