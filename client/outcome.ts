@@ -107,6 +107,17 @@ export type Done =
     }
   | Failed;
 
+/** The result of `block`. */
+export type Blocked =
+  | {
+      readonly kind: "done";
+      /** Set if the key already had a longer ban, which stays in force. To shorten that ban, pass `replace`. */
+      readonly keptLongerBan?: true;
+      /** Why the call may not have the effect that you expect. */
+      readonly warning?: string;
+    }
+  | Failed;
+
 /** The result of `unban`. `found` is false if the key was not banned. */
 export type Unbanned = { readonly kind: "done"; readonly found: boolean; readonly warning?: string } | Failed;
 

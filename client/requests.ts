@@ -123,6 +123,14 @@ export interface EntryOptions {
 
 /** The options of a call that sets a ban or an override. */
 export interface NewEntryOptions extends EntryOptions {
-  /** Why the entry is set, in 1 to 200 characters. It appears only in the lists. */
-  readonly reason?: string | undefined;
+  /** Why the entry is set. It appears only in the lists, shortened to 200 characters. An empty reason is left out. */
+  readonly reason?: string | null | undefined;
+}
+
+/** The options of `block`. */
+export interface BlockOptions extends NewEntryOptions {
+  /** Replaces the key's current ban, even if that would last longer. */
+  readonly replace?: boolean | undefined;
+  /** Confirms the ban of a network that is wider than /16, or /32 for IPv6. */
+  readonly confirm?: boolean | undefined;
 }

@@ -5,6 +5,7 @@
 import { createFailure } from "./http.ts";
 import type {
   Adjusted,
+  Blocked,
   Denied,
   Failed,
   Outcome,
@@ -102,6 +103,12 @@ export function parseSettled(body: unknown): Settled {
 
 export const readWarning = (body: unknown): { readonly warning?: string } =>
   isObject(body) && typeof body.warning === "string" ? { warning: body.warning } : {};
+
+export const parseBlocked = (body: unknown): Blocked => ({
+  kind: "done",
+  ...(isObject(body) && body.keptLongerBan === true && { keptLongerBan: true }),
+  ...readWarning(body),
+});
 
 export function parseUnbanned(body: unknown): Unbanned {
   const found = isObject(body) ? body.found : undefined;

@@ -9,10 +9,14 @@ import { isFromCode } from "./network-bans.ts";
 
 export const REASON_MAX = 200;
 
-export const EXPECTED_REASON: string = `a string of 1 to ${REASON_MAX} characters`;
-
-export const isReason = (value: unknown): value is string =>
-  typeof value === "string" && value !== "" && value.length <= REASON_MAX;
+/**
+ * Returns a reason as it is stored. A reason often quotes a request, so an empty or a long one must not keep the client from
+ * being banned. The cut does not split a surrogate pair.
+ */
+export const shortenReason = (reason: string | null | undefined): string | undefined =>
+  typeof reason === "string" && reason.length > REASON_MAX
+    ? `${reason.slice(0, REASON_MAX - 1).replace(/[\ud800-\udbff]$/, "")}…`
+    : reason || undefined;
 
 export function omitReason<Entry extends { readonly stamp?: Stamp | undefined }>(entry: Entry): Entry {
   if (entry.stamp?.reason === undefined) {

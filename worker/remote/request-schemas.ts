@@ -5,7 +5,6 @@
 
 import * as v from "valibot";
 import { BULK_CHANGE_MAX } from "../../shared/protocol/bulk-change.ts";
-import { REASON_MAX } from "../../shared/protocol/reasons.ts";
 import { BLOCK_FOR_MAX, BLOCK_FOR_MIN, durationSchema } from "../../shared/rules/parsing/rule-schema.ts";
 import { KEY_HASH_PATTERN } from "../engine/owners/named-key.ts";
 import {
@@ -86,10 +85,13 @@ export const keySchema = v.strictObject({ key: clientFields.key });
 export const forgetRequestSchema = v.strictObject({ key: clientFields.key, who: clientFields.who });
 
 const secondsUpTo = (max: number) => v.union([integerUpTo(max), v.literal("forever")]);
-const reason = v.exactOptional(stringUpTo(REASON_MAX));
+/** It has no bounds, because `shortenReason` makes any text fit. */
+const reason = v.exactOptional(v.nullable(v.string()));
+const replace = v.exactOptional(v.boolean());
 
 export const blockSchema = v.strictObject({
   seconds: secondsUpTo(BLOCK_SECONDS_MAX),
+  replace,
   confirm: v.exactOptional(v.boolean()),
   reason,
 });
@@ -110,6 +112,7 @@ export const bulkChangeSchema = v.strictObject({
   ),
   common: v.record(v.string(), v.string()),
   seconds: v.exactOptional(secondsUpTo(BLOCK_SECONDS_MAX)),
+  replace,
   reason,
 });
 

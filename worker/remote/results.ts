@@ -103,6 +103,8 @@ export interface AccountResult
   extends AccountState,
     Pick<LimitDecision, "success" | "reset" | "retryAfter" | "reason" | "source" | "quotas"> {
   readonly remaining: number;
+  /** After `block`: set if the key already had a longer ban, which stays in force. To shorten that ban, pass `replace`. */
+  readonly keptLongerBan?: true;
   /** Why the call may not have the effect that you expect. */
   readonly warning?: string;
 }

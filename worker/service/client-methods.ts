@@ -1,4 +1,5 @@
 /** The limiter's methods in the application. */
+import { shortenReason } from "../../shared/protocol/reasons.ts";
 import { ADAPTER_HOOKS } from "../library/adapter-hooks.ts";
 import { LimiterError } from "../library/error.ts";
 import type { OnecountLimiter } from "../library/types.ts";
@@ -126,7 +127,7 @@ export function encodeCall({ routes }: Connection, method: Method, args: unknown
       findCalls(request).pending.checkCapacity();
     }
   };
-  const { value, length } = encode(args, (found) => {
+  const { value, length } = encode(shortenReasonOption(method, args), (found) => {
     // The option `request` comes after the key, and takes precedence.
     request = found;
     checkCapacity();
@@ -134,6 +135,15 @@ export function encodeCall({ routes }: Connection, method: Method, args: unknown
   checkCapacity();
   const adapter = encode(options[ADAPTER_HOOKS]).value as MethodCall["adapter"];
   return { message: { method, args: value as unknown[], routes: [...routes], adapter }, request, length };
+}
+
+/** A reason may quote a request's body, which could make the call too large. */
+function shortenReasonOption(method: Method, args: unknown[]): unknown[] {
+  const index = method === "block" ? 3 : 4;
+  const options = Object(args[index]);
+  return typeof options.reason === "string"
+    ? args.with(index, { ...options, reason: shortenReason(options.reason) })
+    : args;
 }
 
 async function sendCall(

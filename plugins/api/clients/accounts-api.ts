@@ -63,8 +63,12 @@ export class AccountsApi {
   }
 
   /** One part of a bulk change, which its caller logs. */
-  async commandInBulk(kind: ClientCommand["kind"], client: ClientCall, params: unknown): Promise<void> {
-    await commandUnlogged(this.#scope, client, parseCommand(kind, params));
+  async commandInBulk(
+    kind: ClientCommand["kind"],
+    client: ClientCall,
+    params: unknown,
+  ): Promise<ClientOutcome> {
+    return commandUnlogged(this.#scope, client, parseCommand(kind, params));
   }
 
   async adjust(type: AdjustmentType, input: unknown): Promise<AdjustmentDecision> {

@@ -1,6 +1,7 @@
 /** The dashboard's calls to the HTTP API. */
 
 import { findAlgorithm } from "../../../shared/algorithms/table.ts";
+import { isForever } from "../../../shared/forever.ts";
 import type { CommandResult } from "../../../shared/protocol/command-result.ts";
 import type {
   AttributedRuleChange,
@@ -73,16 +74,19 @@ export interface OperatorAction {
   readonly limit?: number | null;
   readonly who?: string;
   readonly reason?: string;
+  /** Lets a ban replace a longer one. */
+  readonly replace?: true;
   /** Confirms the ban of a very wide network, or that a hash is that of an IP address. */
   readonly confirm?: boolean;
 }
 
 interface OperatorActionResponse {
   readonly accounts: readonly Partial<
-    Pick<CommandResult, "key" | "everywhereBy" | "blockedUntil" | "override">
+    Pick<CommandResult, "rule" | "key" | "everywhereBy" | "blockedUntil" | "override">
   >[];
   readonly warning?: string;
   readonly found?: boolean;
+  readonly keptLongerBan?: boolean;
   readonly bannedNetworks?: readonly string[];
   readonly siteBans?: readonly string[];
 }
@@ -94,6 +98,8 @@ export interface ActionResult {
   readonly warning: string | undefined;
   /** False if there was nothing to undo. */
   readonly found?: boolean | undefined;
+  /** True if the client already had a longer ban, which stays. */
+  readonly keptLongerBan?: boolean | undefined;
   /** The key as the Worker displays it. */
   readonly key?: string | undefined;
   /** Until when the client is rejected after the change. */
@@ -109,11 +115,12 @@ export async function executeAction(
   { kind, ...action }: OperatorAction,
 ): Promise<ActionResult> {
   const response = await postJson(access, kind, { ...toApiClient(client), ...action });
-  const { accounts, warning, found } = response as OperatorActionResponse;
+  const { accounts, warning, found, keptLongerBan } = response as OperatorActionResponse;
   return {
     effectiveAt: Math.max(0, ...accounts.map(({ everywhereBy = 0 }) => everywhereBy)),
     warning,
     found,
+    keptLongerBan,
     key: accounts[0]?.key,
     blockedUntil: Math.max(0, ...accounts.map(({ blockedUntil }) => blockedUntil ?? 0)) || undefined,
     overrideLimit: accounts[0]?.override?.limit,
@@ -143,6 +150,17 @@ export async function fetchBanWarning(
   }
   const response = (await postJson(access, "inspect", toApiClient(client))) as OperatorActionResponse;
   return response.bannedNetworks || response.siteBans ? response.warning : undefined;
+}
+
+/** Returns the limit of the client's override, if that is permanent. */
+export async function fetchPermanentLimit(
+  access: ApiAccess,
+  client: SelectedClient,
+): Promise<number | undefined> {
+  const { accounts } = (await postJson(access, "inspect", toApiClient(client))) as OperatorActionResponse;
+  // Further accounts are those of other rules that reject the client.
+  return accounts.find(({ rule, override }) => rule === client.rule && isForever(override?.until ?? 0))
+    ?.override?.limit;
 }
 
 /** Changes several clients at once. */

@@ -5,6 +5,7 @@ import {
   isNetworkHash,
   NETWORK_HASH_SUFFIX,
   type NetworkCommand,
+  type NetworkReply,
   type NetworkResult,
   type NetworkSelector,
 } from "../../../shared/protocol/network-bans.ts";
@@ -37,6 +38,7 @@ import {
   describeAccount,
   describeBans,
   getReason,
+  hasKeptLongerBan,
   toAction,
 } from "../commands/command-results.ts";
 import type { NetworkOption } from "../commands/command-types.ts";
@@ -299,7 +301,7 @@ export async function commandSite(
   const client = parseAddress(key);
   const findBans = (entry: SiteEntry) => findSiteBans(limiter, key, entry);
   const targets = client && kind !== "block" ? listEntries(limiter, client, own) : [own];
-  const action = toAction(scope, order);
+  const action = toAction(order);
   const stamp = "until" in action && {
     stamp: { ...handle.createStamp(caller.by, who, getReason(order)), ...(label && { label }) },
   };
@@ -320,8 +322,12 @@ export async function commandSite(
     rule: WHOLE_SITE,
   };
   const keys = describeKeys(targets.map(({ hash }) => hash));
-  const reply = await (kind === "inspect" ? sent : runAudited({ ...change, ...keys }, sent, () => ({})));
   const rule = getSiteRule();
+  const describeKept = ({ results }: NetworkReply): Pick<ClientOutcome, "keptLongerBan"> => ({
+    keptLongerBan: hasKeptLongerBan(action, results[0]?.ban?.until),
+  });
+  const reply = await (kind === "inspect" ? sent : runAudited({ ...change, ...keys }, sent, describeKept));
+  const { keptLongerBan } = describeKept(reply);
   const entries = targets.map((target, index) => {
     const { ban, found } = reply.results[index] as NetworkResult;
     const network = ban?.network ?? target.network;
@@ -337,7 +343,7 @@ export async function commandSite(
   const isOwn = (shown: string): boolean => entries.some((one) => one.account.key === shown);
   const isLift = kind !== "block" && kind !== "inspect";
   if (kind !== "inspect") {
-    for (const one of entries) {
+    for (const one of keptLongerBan ? [] : entries) {
       caller.publish?.({ ...change, key: one.hash }, one.account.key);
     }
     // What remains after a lift is read from this isolate's list.
@@ -366,5 +372,5 @@ export async function commandSite(
     describeMissed(reply) ??
     (bypass && warnIneffective(rule, bypass)) ??
     (isAllowed ? describeAllowedClient(SITE_ALLOW_LIST) : describeBans("client", wider, action));
-  return { ...outcome, warning, counters: [outcome], found: isLift ? found : undefined };
+  return { ...outcome, warning, keptLongerBan, counters: [outcome], found: isLift ? found : undefined };
 }

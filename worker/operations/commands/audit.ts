@@ -30,6 +30,10 @@ export interface AuditEntry extends Omit<ManualChange, "key" | "rule"> {
   readonly key?: string;
   /** The hashes of the other counters that an ambiguous key stands for. */
   readonly otherKeys?: readonly string[];
+  /** Set if a longer ban stays in force, so that `seconds` is only what the caller asked for. */
+  readonly keptLongerBan?: true | undefined;
+  /** For a bulk change: how many clients keep a longer ban. `clients` does not include them. */
+  readonly keptLongerBans?: number;
   readonly plan?: string | undefined;
   /** Set if a top-up adds credits, or takes them back with a negative `amount`. */
   readonly carryOver?: true | undefined;

@@ -45,6 +45,7 @@ import {
   describeAccount,
   describeBans,
   getReason,
+  hasKeptLongerBan,
   toAction,
 } from "./command-results.ts";
 import {
@@ -176,7 +177,7 @@ async function liftPreflightBans(scope: Scope, targets: Targets, order: ClientCo
     return PREFLIGHT_PREFIXES.flatMap((prefix) => lookUp(handle, prefix + resolved.text) ?? []);
   });
 
-  const action = toAction(scope, order);
+  const action = toAction(order);
   const outcomes = await Promise.all(
     counters.map((counter) => sendToCounter(scope, counter, action, undefined)),
   );
@@ -248,12 +249,16 @@ export async function command(
   const [outcomes, isHash] = await runAudited(
     { ...change, ...describeKeys(hashes) },
     sendChange(resolved),
-    ([groups, isHash]) => (isHash ? undefined : describeKeys(hashes, summarize(groups).hash)),
+    ([groups, isHash]) => {
+      const { hash, keptLongerBan } = summarize(groups);
+      return isHash ? undefined : { ...describeKeys(hashes, hash), keptLongerBan };
+    },
   );
   if (isHash) {
     return repeatForHash(resolved);
   }
-  for (const [{ hash, account }] of outcomes) {
+  const changedGroups = outcomes.filter((group) => !group.every(({ keptLongerBan }) => keptLongerBan));
+  for (const [{ hash, account }] of changedGroups) {
     publish?.({ ...change, key: hash }, account.key);
   }
 
@@ -441,6 +446,7 @@ function summarize(groups: readonly Group<CounterOutcome>[]): ClientOutcome {
     bannedNetworks,
     siteBans,
     counters,
+    keptLongerBan: groups.flat().some(({ keptLongerBan }) => keptLongerBan) || undefined,
     found: found.length > 0 ? found.includes(true) : undefined,
   };
 }
@@ -452,7 +458,7 @@ async function sendToAll(
   order: ClientCommand,
   who: string | undefined,
 ): Promise<readonly Group<CounterOutcome>[]> {
-  const action = toAction(scope, order);
+  const action = toAction(order);
   for (const { rule } of targets.flat()) {
     assertOverrideFits(rule, action);
   }
@@ -522,7 +528,11 @@ async function sendToNetwork(
     allowList && order.kind === "read"
       ? describeAllowedClient(allowList)
       : describeBans("range", wider, action);
-  return { ...outcome, warning: describeMissed(reply) ?? status };
+  return {
+    ...outcome,
+    warning: describeMissed(reply) ?? status,
+    keptLongerBan: hasKeptLongerBan(action, account.bannedUntil),
+  };
 }
 
 async function sendToCounter(
@@ -563,7 +573,12 @@ async function sendToCounter(
   // A site-wide ban also applies under a rule that is not enforced.
   const isAllowed = (!handle.isEnforced && bans.length === 0) || target.checkAccessLists();
   const outcome = describeAccount(rule, account, hash, isAllowed, bans);
-  return { ...outcome, links, warning: describeBans("client", bans, action) };
+  return {
+    ...outcome,
+    links,
+    warning: describeBans("client", bans, action),
+    keptLongerBan: hasKeptLongerBan(action, account.bannedUntil),
+  };
 }
 
 /**

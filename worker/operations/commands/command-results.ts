@@ -7,7 +7,7 @@ import type { FoundBan } from "../../../shared/rules/lists/network-table.ts";
 import { getCapacity, type Rule } from "../../../shared/rules/rule.ts";
 import { type EpochMs, epochMs } from "../../../shared/time.ts";
 import { getOwnerReason } from "../../engine/owners/verdict.ts";
-import type { Call, Scope } from "../call.ts";
+import type { Call } from "../call.ts";
 import { buildOutcome, type CallOutcome, readAccount } from "../outcome.ts";
 import type { NetworkOption, Seconds } from "./command-types.ts";
 
@@ -20,18 +20,18 @@ export type ClientCommand =
       readonly kind: "block";
       readonly seconds: Seconds;
       readonly replace?: boolean | undefined;
-      readonly reason?: string | undefined;
+      readonly reason?: string | null | undefined;
     })
   | {
       readonly kind: "override";
       readonly limit: number;
       readonly seconds: Seconds;
-      readonly reason?: string | undefined;
+      readonly reason?: string | null | undefined;
     }
   | { readonly kind: "override"; readonly limit: null };
 
 export const getReason = (order: ClientCommand): string | undefined =>
-  "seconds" in order ? order.reason : undefined;
+  "seconds" in order ? (order.reason ?? undefined) : undefined;
 
 export type ClientCall = Omit<Call, "cost" | "plan" | "limit">;
 
@@ -46,6 +46,8 @@ export interface CounterOutcome extends CallOutcome {
   readonly links?: readonly Omit<CounterLink, "until">[] | undefined;
   /** Set if the key looks like a mistake, or if the command does not have its whole effect on requests. */
   readonly warning?: string | undefined;
+  /** Set if a ban has found a longer one, which stays. In a `ClientOutcome`, that is so for any of the client's counters. */
+  readonly keptLongerBan?: true | undefined;
 }
 
 /** The outcome under the rule's own counter. */
@@ -116,10 +118,9 @@ export function describeAccount(
   return { ...outcome, account, hash, ...listBans(bans) };
 }
 
-export function toAction({ caller }: Scope, order: ClientCommand): CommandAction {
+export function toAction(order: ClientCommand): CommandAction {
   if (order.kind === "block") {
-    const keepsLonger = !(order.replace ?? caller.frontEnd.replacesLongerBan);
-    return { kind: "block", until: toEnd(order.seconds), keepsLonger };
+    return { kind: "block", until: toEnd(order.seconds), keepsLonger: order.replace !== true };
   }
   if (order.kind !== "override") {
     return { kind: order.kind === "inspect" ? "peek" : order.kind };
@@ -129,6 +130,13 @@ export function toAction({ caller }: Scope, order: ClientCommand): CommandAction
   }
   return { kind: "override", ...toOverrideLimit(order.limit), until: toEnd(order.seconds) };
 }
+
+/** @param bannedUntil the end of the target's own ban after the action, regardless of the bans of wider networks */
+export const hasKeptLongerBan = (
+  action: CommandAction,
+  bannedUntil: number | null | undefined,
+): true | undefined =>
+  (action.kind === "block" && action.keepsLonger && (bannedUntil ?? 0) > action.until) || undefined;
 
 const toEnd = (seconds: Seconds): EpochMs =>
   seconds === "forever" ? FOREVER : epochMs(Date.now() + Math.round(1_000 * seconds));

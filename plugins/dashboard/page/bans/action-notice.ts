@@ -13,6 +13,9 @@ export const DONE_TEXTS = {
   unblock: "Reset the counter of",
 } as const;
 
+export const REPLACE_LABEL = "Replace a longer ban";
+export const REPLACE_ADVICE = `select “${REPLACE_LABEL}” and ban again`;
+
 export type RuleResult = ActionResult & { readonly rule: string };
 
 export const describeRules = (rules: readonly string[]): string =>
@@ -73,9 +76,17 @@ export function buildNotice(
     effectiveAt <= now + CLOCK_SLACK_MS
       ? ""
       : ` All locations apply the change within ${formatTimeLeft(effectiveAt, now)}.`;
-  const rules = describeRules(results.map(({ rule }) => rule));
+
+  const describeWhere = (some: readonly RuleResult[]): string => describeRules(some.map(({ rule }) => rule));
+  const changed = results.filter(({ keptLongerBan }) => !keptLongerBan);
+  const kept = results.filter(({ keptLongerBan }) => keptLongerBan);
+  const sentences = [
+    changed.length > 0 && `${describeAction(action, name, changed)} ${describeWhere(changed)}.${delay}`,
+    kept.length > 0 &&
+      `A longer ban of ${name} stays in force ${describeWhere(kept)}. To replace it, ${REPLACE_ADVICE}.`,
+  ];
   return {
-    text: `${describeAction(action, name, results)} ${rules}.${delay}${warnings.join("")}`,
-    isError: warnings.length > 0,
+    text: `${sentences.filter(Boolean).join(" ")}${warnings.join("")}`,
+    isError: warnings.length + kept.length > 0,
   };
 }

@@ -14,7 +14,7 @@ import { listNetworkBanned } from "../clients/denial-history.ts";
 import type { SelectedClient } from "../clients/selected-client.ts";
 import { formatCount, getErrorMessage, pluralize } from "../format.ts";
 import type { Store } from "../store.ts";
-import { buildNotice, DONE_TEXTS } from "./action-notice.ts";
+import { buildNotice, DONE_TEXTS, REPLACE_ADVICE } from "./action-notice.ts";
 import { AnnouncedBans } from "./announced-bans.ts";
 
 const getAuthor = ({ operator }: Store): { readonly who?: string } =>
@@ -35,7 +35,7 @@ async function executeOne(
   const { kind: what, ...fields } = { ...action, ...getAuthor(store) };
   const result = await executeAction(store.requireAccess(), client, { kind: what, ...fields });
   const { rule, key, hash } = client;
-  if (hash !== null) {
+  if (hash !== null && !result.keptLongerBan) {
     store.state.everywhere.addOwnChange(
       { ...toChangeFields(fields), what, rule, key, hash, at: store.now, by: "you" },
       sentAt,
@@ -120,6 +120,7 @@ export interface GroupAction {
   readonly rule: string;
   readonly common: CommonAttributes;
   readonly seconds?: ActionDuration;
+  readonly replace?: true;
   readonly reason?: string;
 }
 
@@ -133,24 +134,34 @@ export async function changeGroup(
   const { common, ...fields } = { ...action, ...getAuthor(store) };
   const sentAt = store.now;
   let reached = 0;
+  let kept = 0;
   const summarize = (): string =>
-    `${DONE_TEXTS[action.what]} ${formatCount(reached)} of ${pluralize(hashes.length, "client")} under ${action.rule}.`;
+    `${DONE_TEXTS[action.what]} ${formatCount(reached - kept)} of ${pluralize(hashes.length, "client")} under ${action.rule}.`;
   for (let from = 0; from < hashes.length; from += BULK_CHANGE_MAX) {
     onProgress(from);
     const body = { ...fields, common, keys: hashes.slice(from, from + BULK_CHANGE_MAX) };
     try {
-      reached += (await changeInBulk(store.requireAccess(), body)).reached;
+      const result = await changeInBulk(store.requireAccess(), body);
+      reached += result.reached;
+      kept += result.keptLongerBans ?? 0;
     } catch (error) {
       throw new Error(`${reached === 0 ? "" : `${summarize()} `}${getErrorMessage(error)}`);
     }
   }
   const hash = JSON.stringify(common);
-  store.state.everywhere.addOwnChange(
-    { ...toChangeFields(fields), hash, key: hash, clients: reached, at: store.now, by: "you" },
-    sentAt,
-  );
+  if (reached > kept) {
+    store.state.everywhere.addOwnChange(
+      { ...toChangeFields(fields), hash, key: hash, clients: reached - kept, at: store.now, by: "you" },
+      sentAt,
+    );
+  }
+
   const missed = hashes.length - reached;
   const hint =
     missed === 0 ? "" : ` ${pluralize(missed, "client")} could not be reached. It is safe to try again.`;
-  store.update({ notice: { text: `${summarize()}${hint}`, isError: missed > 0 } });
+  const keptHint =
+    kept === 0
+      ? ""
+      : ` A longer ban stays in force for ${pluralize(kept, "client")}. To replace it, ${REPLACE_ADVICE}.`;
+  store.update({ notice: { text: `${summarize()}${keptHint}${hint}`, isError: missed + kept > 0 } });
 }

@@ -13,6 +13,9 @@ import { parseClientName } from "./site-ban.ts";
 
 const PAGES_MAX = 10;
 
+/** Clocks differ, and banning a group takes several calls. So its bans may end this much later than its change. */
+const GROUP_SLACK_MS = 60_000;
+
 export interface BanRow {
   readonly id: string;
   readonly rule: string;
@@ -108,7 +111,12 @@ export function buildBanRows(
     if (common === undefined) {
       return [];
     }
-    const similar = state.everywhere.listGroupHashes(rule, common, except, now);
+    // A client that has kept a longer ban has its own row. Otherwise removing the group's ban would lift that one too.
+    const hasLongerBan = (hash: string): boolean =>
+      (rows.get(`${rule} ${hash}`)?.until ?? 0) > change.until + GROUP_SLACK_MS;
+    const similar = state.everywhere
+      .listGroupHashes(rule, common, except, now)
+      .filter((hash) => !hasLongerBan(hash));
     const reasons = new Set(similar.flatMap((hash) => rows.get(`${rule} ${hash}`)?.reason ?? []));
     const reason = [...reasons].join("; ") || undefined;
     const hashes = listed === undefined ? similar : similar.filter((hash) => rows.delete(`${rule} ${hash}`));

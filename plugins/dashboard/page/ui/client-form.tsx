@@ -15,6 +15,7 @@ import { DURATIONS, ENTRY_DURATIONS, Select } from "./common.tsx";
 import { useDashboard, useTask } from "./context.ts";
 import { ActionForm } from "./panel.tsx";
 import { useReasonField } from "./reason-field.tsx";
+import { useOverrideConsent, useReplaceField } from "./replace-field.tsx";
 
 const LABELS: Readonly<Record<OperatorActionKind, readonly [title: string, hint: string, submit: string]>> = {
   unban: [
@@ -101,15 +102,16 @@ interface Fields {
   readonly seconds: ActionDuration;
   readonly limit: string;
   readonly reason: { readonly reason?: string };
+  readonly replace: { readonly replace?: true };
 }
 
 /** Returns the actions to send for one rule. */
 function buildActions(
-  { kind, scope, seconds, limit, reason }: Fields,
+  { kind, scope, seconds, limit, reason, replace }: Fields,
   rule: Parameters<typeof getMaxLimit>[0],
 ): readonly [...OperatorAction[], OperatorAction] {
   if (kind === "block") {
-    return [{ kind, seconds, ...reason, ...(scope === "site" && { confirm: true }) }];
+    return [{ kind, seconds, ...reason, ...replace, ...(scope === "site" && { confirm: true }) }];
   }
   if (kind === "override") {
     return [{ kind, seconds, limit: Number(limit), ...reason }];
@@ -130,6 +132,8 @@ export function ClientForm(props: ClientFormProps): VNode {
   const [limit, setLimit] = useState(String(suggested ?? Math.min(LIMIT_MAX, Math.max(1, 2 * currentLimit))));
   const [seconds, setSeconds] = useState<ActionDuration>(isRelease ? 0 : 3_600);
   const [reason, reasonInput] = useReasonField();
+  const [replace, replaceInput] = useReplaceField();
+  const [checkOverrides, consentInput] = useOverrideConsent();
   const [chosenScope, setScope] = useState<ActionScope | undefined>(undefined);
   // In the demo, a ban applies to one rule by default, because the demo shows how such a ban spreads.
   const defaultsToSite = siteKey !== undefined && (kind === "unban" || store.ui.view !== "demo");
@@ -137,11 +141,19 @@ export function ClientForm(props: ClientFormProps): VNode {
 
   const others = (client.others ?? []).map(([rule, hash]) => ({ rule, hash, key: hash }));
   const getActions = (rule: string) =>
-    buildActions({ kind, scope, seconds, limit, reason }, model.rules.get(rule));
-  const submit = (): Promise<void> =>
-    scope === "site" && siteKey !== undefined
-      ? changeClient(store, [toSiteClient(siteKey)], getActions, client)
-      : changeClient(store, [client, ...(scope === "rules" ? others : [])], getActions);
+    buildActions({ kind, scope, seconds, limit, reason, replace }, model.rules.get(rule));
+  const setsTemporaryOverride = seconds !== "forever" && getActions(client.rule)[0].kind === "override";
+  const submit = async (): Promise<void> => {
+    if (scope === "site" && siteKey !== undefined) {
+      return changeClient(store, [toSiteClient(siteKey)], getActions, client);
+    }
+
+    const clients = [client, ...(scope === "rules" ? others : [])] as const;
+    if (setsTemporaryOverride) {
+      await checkOverrides(clients);
+    }
+    return changeClient(store, clients, getActions);
+  };
 
   const [title, hint, submitLabel] = LABELS[kind];
   const scopes = listScopes(props);
@@ -174,6 +186,8 @@ export function ClientForm(props: ClientFormProps): VNode {
       </div>
       {scopes.length > 1 && <Select label="Apply to" value={scope} options={scopes} onChange={setScope} />}
       {hasReason && reasonInput}
+      {kind === "block" && replaceInput}
+      {setsTemporaryOverride && consentInput}
     </ActionForm>
   );
 }

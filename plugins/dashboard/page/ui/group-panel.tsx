@@ -13,6 +13,7 @@ import { ENTRY_DURATIONS, Facts, Select } from "./common.tsx";
 import { useDashboard, useTask } from "./context.ts";
 import { ActionForm, Panel } from "./panel.tsx";
 import { useReasonField } from "./reason-field.tsx";
+import { useReplaceField } from "./replace-field.tsx";
 
 const LABELS: Readonly<
   Record<GroupAction["what"], readonly [button: string, title: string, effect: string]>
@@ -103,6 +104,7 @@ function GroupForm({ what, group: { rule, common, clients }, onClose }: GroupFor
   const task = useTask();
   const [seconds, setSeconds] = useState<ActionDuration>(3_600);
   const [reason, reasonInput] = useReasonField();
+  const [replace, replaceInput] = useReplaceField();
   const [done, setDone] = useState(0);
   // The action applies to the clients that the form has announced, even if the group changes meanwhile.
   const [hashes] = useState(() => {
@@ -127,11 +129,17 @@ function GroupForm({ what, group: { rule, common, clients }, onClose }: GroupFor
       submitLabel={task.isRunning ? `${formatCount(done)} of ${formatCount(hashes.length)}…` : title}
       isDangerous={isBan}
       submit={() =>
-        changeGroup(store, { what, rule, common, ...(isBan && { seconds, ...reason }) }, hashes, setDone)
+        changeGroup(
+          store,
+          { what, rule, common, ...(isBan && { seconds, ...reason, ...replace }) },
+          hashes,
+          setDone,
+        )
       }
     >
       {isBan && <Select label="Duration" value={seconds} options={ENTRY_DURATIONS} onChange={setSeconds} />}
       {isBan && reasonInput}
+      {isBan && replaceInput}
     </ActionForm>
   );
 }

@@ -11,6 +11,7 @@ import { ENTRY_DURATIONS, Select } from "./common.tsx";
 import { useDashboard, useTask } from "./context.ts";
 import { ActionForm } from "./panel.tsx";
 import { useReasonField } from "./reason-field.tsx";
+import { useReplaceField } from "./replace-field.tsx";
 
 export function NetworkForm({ onClose }: { onClose(): void }): VNode {
   const { store, model } = useDashboard();
@@ -20,6 +21,7 @@ export function NetworkForm({ onClose }: { onClose(): void }): VNode {
   const [rule, setRule] = useState(store.ui.ruleFilter ?? WHOLE_SITE);
   const [seconds, setSeconds] = useState<ActionDuration>(3_600);
   const [reason, reasonInput] = useReasonField();
+  const [replace, replaceInput] = useReplaceField();
   const network = parseNetwork(text.trim());
   const submit = async (): Promise<void> => {
     const address = new ClientAddress().read(text.trim()).format(64);
@@ -31,7 +33,7 @@ export function NetworkForm({ onClose }: { onClose(): void }): VNode {
       throw new Error("Enter an IP address, or a network such as 198.51.100.0/24 or 2001:db8::/48.");
     }
     await changeClient(store, [{ rule, key, hash: null }], () => [
-      { kind: "block", seconds, ...reason, ...(network?.isWide && { confirm: true }) },
+      { kind: "block", seconds, ...reason, ...replace, ...(network?.isWide && { confirm: true }) },
     ]);
   };
   return (
@@ -63,6 +65,7 @@ export function NetworkForm({ onClose }: { onClose(): void }): VNode {
         <Select label="Duration" value={seconds} options={ENTRY_DURATIONS} onChange={setSeconds} />
       </div>
       {reasonInput}
+      {replaceInput}
       {network?.isWide && (
         <div key={network.text} class="callout warning">
           <label>

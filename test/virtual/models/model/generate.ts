@@ -173,7 +173,7 @@ export class CallGenerator {
           return this.#drawOperation(client, via);
         }
         return kind === "block"
-          ? { kind, seconds, replace: via === "library" && this.#random() < 0.3 }
+          ? { kind, seconds, replace: this.#random() < 0.3 }
           : { kind, limit: override?.limit ?? 0, seconds };
       }
       default:

@@ -9,12 +9,11 @@ import { HOLD_MS, HOUR, MODEL_RULES, type Plan, type RuleName } from "./rules.ts
 export type Interface = "library" | "middleware" | "binding" | "http";
 
 /**
- * The only differences between the interfaces, as `worker/operations/front-ends.ts` lists them. The first four affect the
+ * The only differences between the interfaces, as `worker/operations/front-ends.ts` lists them. The first three affect the
  * calls of this test. The others concern input that it does not send, such as the option `limit`.
  */
 export const DIFFERENCES = {
   code: {
-    replacesLongerBan: false,
     costOfZero: "peek",
     negativeCost: "invalid",
     hasDeprecatedNames: false,
@@ -25,7 +24,6 @@ export const DIFFERENCES = {
     toleratesConcurrencyLimit: false,
   },
   api: {
-    replacesLongerBan: true,
     costOfZero: "invalid",
     negativeCost: "refund",
     hasDeprecatedNames: true,
@@ -55,10 +53,7 @@ export interface Call {
 
 /** Returns the operation that a call stands for, or `undefined` if its interface refuses it. */
 export function interpret({ via, rule, operation }: Call): Operation | undefined {
-  const { replacesLongerBan, costOfZero, negativeCost } = getDifferences(via);
-  if (operation.kind === "block") {
-    return { ...operation, replace: replacesLongerBan || operation.replace === true };
-  }
+  const { costOfZero, negativeCost } = getDifferences(via);
   if (operation.kind !== "limit" || via === "middleware") {
     return operation;
   }
@@ -125,8 +120,10 @@ function toApiCall({ rule, key, operation, receipt }: Call): readonly [string, o
       const { kind, amount, plan, idempotencyKey } = operation;
       return [kind, { rule, key, [AMOUNT_FIELDS[kind]]: amount, plan, idempotencyKey }];
     }
-    case "block":
-      return ["block", { rule, key, seconds: operation.seconds }, [rule, key, operation.seconds]];
+    case "block": {
+      const { seconds, replace } = operation;
+      return ["block", { rule, key, seconds, replace }, [rule, key, seconds, { replace }]];
+    }
     case "override": {
       const { limit, seconds } = operation;
       return ["override", { rule, key, limit, seconds }, [rule, key, { limit, seconds }]];
@@ -225,7 +222,7 @@ const NOTHING_REFUNDED = new Accepted("the warning of a refund without effect", 
 /** Returns the whole reply that a call must get. */
 export function buildExpectation(call: Call, plan: Plan, outcome: Outcome, observed: Observed): object {
   const { via, rule, operation } = call;
-  const { decision, account, found, duplicate } = outcome;
+  const { decision, account, found, duplicate, keptLongerBan } = outcome;
   const createReply = (body: unknown) => ({ status: 200, retryAfter: null, body });
   if (outcome.isInvalid) {
     return { status: 400, retryAfter: null, body: describeError(via) };
@@ -245,7 +242,7 @@ export function buildExpectation(call: Call, plan: Plan, outcome: Outcome, obser
   };
   const isUnban = operation.kind === "unban";
   // A negative cost in `limit` is a refund without an idempotency key.
-  const extra = operation.kind === "limit" ? {} : { duplicate };
+  const extra = operation.kind === "limit" ? {} : { duplicate, keptLongerBan };
   const state = account && describeAccount(call, plan, decision, account, found, observed);
   // An operator is warned about a ban if no request is known to have used the counter.
   const warning = operation.kind === "block" && account?.count === 0 ? MAY_WARN : undefined;
@@ -258,7 +255,7 @@ export function buildExpectation(call: Call, plan: Plan, outcome: Outcome, obser
     });
   }
   if (via === "binding" && state !== undefined && !isUnban) {
-    return createReply([{ ...state, ...result, warning, quotas: named.quotas }]);
+    return createReply([{ ...state, ...result, warning, keptLongerBan, quotas: named.quotas }]);
   }
   return createReply({ ...named, ...extra, ...(isUnban && { found }) });
 }

@@ -78,6 +78,7 @@ export interface Outcome {
   readonly account?: Account;
   readonly found?: boolean | Accepted;
   readonly duplicate?: boolean;
+  readonly keptLongerBan?: true | undefined;
   /** True for a refund that changes nothing. */
   readonly isIneffective?: boolean;
 }
@@ -154,7 +155,7 @@ export class Model {
       case "block": {
         const until = getEnd(client, operation.seconds);
         client.bannedUntil = operation.replace ? until : Math.max(until, client.bannedUntil);
-        return this.#describe();
+        return { ...this.#describe(), keptLongerBan: client.bannedUntil > until || undefined };
       }
       case "unban": {
         const found = this.#isBanned;

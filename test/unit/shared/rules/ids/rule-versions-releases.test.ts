@@ -12,7 +12,10 @@ const LOGIN = { limit: 20, window: "1m" };
  * Returns a rule's ids, or `undefined` if it is invalid. The first ones depend on its name and its shape. With a malformed
  * entry in RULE_IDS, or beside another rule of the same name, they depend on almost all fields.
  */
-function getIds({ parseRuleTable, parseRuleIds }: Code, login: Record<string, unknown>): readonly string[] | undefined {
+function getIds(
+  { parseRuleTable, parseRuleIds }: Code,
+  login: Record<string, unknown>,
+): readonly string[] | undefined {
   const shared = parseRuleIds({}, epochMs(0)).ids;
   const results = [
     parseRuleTable({ login }, shared),
