@@ -337,6 +337,15 @@ function defineAttackTests(display: keyof typeof BOTS): void {
       expect(await getCell(group, "Status").textContent()).toMatch(/banned$/i);
       await waitForText(getCell(group, "Status"), "Banned");
 
+      // A shorter ban changes nothing.
+      await act(page, "Ban all", (form) => form.getByLabel("Duration").selectOption({ index: 0 }));
+      await waitForText(
+        page.locator("#notice"),
+        new RegExp(
+          `^Banned 0 of ${bots} clients under search. A longer ban stays in force for ${bots} clients`,
+        ),
+      );
+
       await goTo(page, "Bans and overrides");
       const rows = page.locator("#bans tbody tr");
       await waitForText(rows, new RegExp(`^${bots} similar clients · GET /search · “botnet/1”searchAnna`));

@@ -1,6 +1,6 @@
 /** The reasons of bans and overrides, through every interface. */
 import { serialize } from "node:v8";
-import { expect, it } from "vitest";
+import { describe, expect, it } from "vitest";
 import { REGIONS } from "../../../shared/places/region.ts";
 import { RULE } from "../support/ban-lists.ts";
 import { writeInput } from "../support/command.ts";
@@ -31,7 +31,7 @@ const listRowsWithSecret = (): string[] =>
     .objects()
     .flatMap(({ storage }) => [...storage.rows].flatMap(([name, row]) => (mentionsSecret(row) ? name : [])));
 
-type Setter = (rule: string, key: string, reason: string, limit?: number) => Promise<unknown>;
+type Setter = (rule: string, key: string, reason: string | null, limit?: number) => Promise<unknown>;
 
 const SETTERS: Readonly<Record<string, Setter>> = {
   code: (rule, key, reason, limit) =>
@@ -44,6 +44,12 @@ const SETTERS: Readonly<Record<string, Setter>> = {
       : binding("block", rule, key, 3_600, { reason }),
   "the HTTP API": (rule, key, reason, limit) =>
     http(limit ? "override" : "block", { rule, key, limit, seconds: 3_600, reason }),
+  "a path route": (rule, key, reason, limit) =>
+    http(
+      `${limit ? "overrides" : "blocks"}/${rule}/${key}`,
+      { limit, seconds: 3_600, reason },
+      { method: "PUT" },
+    ),
   "the API's client": (rule, key, reason, limit) =>
     limit ? client.override(rule, key, limit, 3_600, { reason }) : client.block(rule, key, 3_600, { reason }),
   "the CLI": (rule, key, reason, limit) =>
@@ -52,7 +58,7 @@ const SETTERS: Readonly<Record<string, Setter>> = {
       rule,
       key,
       "--for=1h",
-      `--reason=${reason}`,
+      `--reason=${reason ?? ""}`,
     ),
   "an import": (rule, key, reason, limit) =>
     http("import", { [limit ? "overrides" : "blocks"]: [{ rule, key, limit, until: "forever", reason }] }),
@@ -77,13 +83,34 @@ it.each(Object.entries(SETTERS))("%s stores a reason with each kind of entry", a
   });
 });
 
-it.each(Object.entries(SETTERS))("%s refuses an empty or long reason, and sets nothing", async (_, set) => {
-  for (const reason of ["", "x".repeat(201)]) {
-    for (const limit of [undefined, 50]) {
-      expect(JSON.stringify(await set("api", ADDRESS, reason, limit))).toContain(
-        "reason: expected a string of 1 to 200 characters",
-      );
+describe.each([
+  ["an empty", "", undefined],
+  ["a missing", null, undefined],
+  ["a long", "x".repeat(201), `${"x".repeat(199)}…`],
+  ["a long emoji", "🤖".repeat(101), `${"🤖".repeat(99)}…`],
+])("%s reason", (_, reason, stored) => {
+  it.each(Object.entries(SETTERS))("does not keep %s from setting each kind of entry", async (_, set) => {
+    await set("api", "192.0.2.1", reason);
+    await set("api", NETWORK, reason);
+    await set("*", ADDRESS, reason);
+    await set("api", "192.0.2.2", reason, 1);
+
+    expect(Object.values(await readReasons())).toEqual([stored, stored, stored, stored]);
+    const statuses = [];
+    for (const ip of ["192.0.2.1", "198.51.100.1", ADDRESS, "192.0.2.2", "192.0.2.2", "192.0.2.3"]) {
+      statuses.push((await at("ORD").fetch("/", { ip })).status);
     }
+    expect(statuses).toEqual([429, 429, 429, 200, 429, 200]);
+  });
+});
+
+it("refuses a reason that is not a text", async () => {
+  const results = [
+    await code("block", "api", ADDRESS, "1h", { reason: 5 }),
+    await http("block", { rule: "api", key: ADDRESS, seconds: 60, reason: 5 }),
+  ];
+  for (const result of results) {
+    expect(JSON.stringify(result)).toContain("reason: expected a string, got 5");
   }
   expect(await readReasons()).toEqual({});
 });

@@ -15,6 +15,16 @@ it("gives a warning once, however many rules have it", () => {
   );
 });
 
+it("names the rules under which a longer ban stays", () => {
+  const results = [
+    { ...done, rule: "a" },
+    { ...done, rule: "b", keptLongerBan: true },
+  ];
+  expect(buildNotice({ kind: "block", seconds: 60 }, "ann", results, NOW).text).toBe(
+    "Banned ann under a. A longer ban of ann stays in force under b. To replace it, select “Replace a longer ban” and ban again.",
+  );
+});
+
 it("says that a client is still rejected after its ban is lifted", () => {
   const lift = (blockedUntil: number) =>
     buildNotice({ kind: "unban" }, "ann", [{ ...done, rule: "a", blockedUntil }], NOW);
