@@ -124,7 +124,7 @@ export interface EntryOptions {
 /** The options of a call that sets a ban or an override. */
 export interface NewEntryOptions extends EntryOptions {
   /** Why the entry is set. It appears only in the lists, shortened to 200 characters. An empty reason is left out. */
-  readonly reason?: string | null | undefined;
+  readonly reason?: string | undefined;
 }
 
 /** The options of `block`. */

@@ -31,7 +31,7 @@ const listRowsWithSecret = (): string[] =>
     .objects()
     .flatMap(({ storage }) => [...storage.rows].flatMap(([name, row]) => (mentionsSecret(row) ? name : [])));
 
-type Setter = (rule: string, key: string, reason: string | null, limit?: number) => Promise<unknown>;
+type Setter = (rule: string, key: string, reason: string, limit?: number) => Promise<unknown>;
 
 const SETTERS: Readonly<Record<string, Setter>> = {
   code: (rule, key, reason, limit) =>
@@ -85,7 +85,8 @@ it.each(Object.entries(SETTERS))("%s stores a reason with each kind of entry", a
 
 describe.each([
   ["an empty", "", undefined],
-  ["a missing", null, undefined],
+  // JavaScript can pass on a header that the request lacks.
+  ["a missing", null as never, undefined],
   ["a long", "x".repeat(201), `${"x".repeat(199)}…`],
   ["a long emoji", "🤖".repeat(101), `${"🤖".repeat(99)}…`],
 ])("%s reason", (_, reason, stored) => {
