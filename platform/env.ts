@@ -37,12 +37,9 @@ export interface Env<Secret extends string | SecretBinding = string> {
   readonly KEY_OWNER: DurableObjectNamespace<KeyOwnerObject>;
   /** The hubs: one Durable Object for each region, named by its location hint. */
   readonly REGION_HUB: DurableObjectNamespace<RegionHubObject>;
-  /** `[[vars.RULES]]`: a list of rules, or the same as JSON text. */
+  /** A table of rules by name, such as `[vars.RULES.login]`, or the same as JSON text. */
   readonly RULES?: unknown;
-  /**
-   * Preserves a rule's counters when the rule is edited. Use `{}` in a new project, and otherwise the output
-   * of `onecount ids`. A table, or JSON text.
-   */
+  /** Keeps a rule's counters after a rename, or after the conversion of a list. A table, or JSON text. */
   readonly RULE_IDS?: unknown;
   /**
    * The origin that receives allowed requests. Without this binding, requests are forwarded to their own URL.

@@ -1,4 +1,4 @@
-/** The field `details` of `GET /v1/rules?details`, which `onecount check --url` and `onecount ids --url` read. */
+/** The field `details` of `GET /v1/rules?details`, which `onecount check --url` reads. */
 
 import { type Env, readSecret } from "../../platform/env.ts";
 import type { DeploymentDetails } from "../../shared/rules/ids/counter-identity.ts";
