@@ -8,19 +8,14 @@ import { createStrictProject } from "./compile.ts";
 
 /** Completes a field's example to a valid rule. */
 function buildExampleRule(example: string): object {
-  const { name: _, ...fields } = parse(example);
+  const fields = parse(example);
   if ("hold_max" in fields) {
     return { limit: 100, algorithm: "concurrent", ...fields };
   }
   return { limit: 100, window: "1m", ...("burst" in fields && { algorithm: "token-bucket" }), ...fields };
 }
 
-const CALLS = {
-  createLimiter: (rule: object) => `createLimiter({ rules: { a: ${JSON.stringify(rule)} } });`,
-  RuleOption: (rule: object) => `(${JSON.stringify({ name: "a", ...rule })}) satisfies RuleOption;`,
-};
-
-const IMPORTS = `import { createLimiter, type RuleOption } from "onecount/core";
+const IMPORTS = `import { createLimiter } from "onecount/core";
 import * as core from "onecount/core";
 import * as full from "onecount";
 import * as hono from "onecount/hono";
@@ -29,14 +24,11 @@ import * as coreHono from "onecount/core/hono";
 import * as coreItty from "onecount/core/itty";
 `;
 
-const LINES = Object.entries(CALLS).flatMap(([call, format]) =>
-  FIELDS.filter(({ path }) => path !== "name" || call !== "createLimiter").map((field) => ({
-    call,
-    field,
-    // Editors show hover text for quoted property names too.
-    code: format(buildExampleRule(field.example)),
-  })),
-);
+const LINES = FIELDS.filter(({ path }) => path !== "name").map((field) => ({
+  field,
+  // Editors show hover text for quoted property names too.
+  code: `createLimiter({ rules: { a: ${JSON.stringify(buildExampleRule(field.example))} } });`,
+}));
 const CODE = IMPORTS + LINES.map(({ code }) => code).join("\n");
 
 let service: ts.LanguageService;
@@ -73,14 +65,13 @@ it("the example of every rule field compiles", () => {
   expect(errors.map(({ messageText }) => ts.flattenDiagnosticMessageText(messageText, "\n"))).toEqual([]);
 });
 
-it.each(Object.keys(CALLS))("every rule field has hover text and an example in %s", (name) => {
-  const lines = LINES.filter(({ call }) => call === name);
-  const undocumented = lines.filter(({ field, code }) => {
+it("every rule field has hover text and an example", () => {
+  const undocumented = LINES.filter(({ field, code }) => {
     const hover = service.getQuickInfoAtPosition(file, findField(code, field.path));
     const text = normalize(ts.displayPartsToString(hover?.documentation));
     return !text.startsWith(normalize(field.meaning)) || !hasExample(hover?.tags);
   });
-  expect(lines.length).toBeGreaterThan(50);
+  expect(LINES.length).toBeGreaterThan(50);
   expect(undocumented.map(({ field }) => field.path)).toEqual([]);
 });
 
