@@ -1,6 +1,7 @@
 /** Top-ups, set counts and idempotency keys at the owner, and their effect on isolates. */
 import { describe, expect, it } from "vitest";
 import { getAccountName } from "../../../../../shared/owner/accounts.ts";
+import { encodeRow } from "../../../../../shared/owner/row.ts";
 import {
   type Adjustment,
   IDEMPOTENCY_KEYS_MAX,
@@ -359,7 +360,8 @@ describe("an idempotency key", () => {
     for (let index = 0; index < IDEMPOTENCY_KEYS_MAX; index += 1) {
       owner.result(refund(LIMIT_MAX, `${index}`));
     }
-    expect(owner.row?.byteLength).toBeLessThan(45_000);
+    // A minute later, the row no longer has the ids of the commands, which only their retries need.
+    expect(encodeRow(owner.account, at(MINUTE)).byteLength).toBeLessThan(45_000);
     expect(owner.command(refund(1, "one more")).reply).toEqual({ error: "too-many-keys" });
     expect(owner.result(refund(LIMIT_MAX, "0")).duplicate).toBe(true);
     expect(owner.result(topUp(5, "payment")).limit).toBe(15);
