@@ -3,7 +3,6 @@
  * operations in `worker/operations/`, and converts the outcome.
  */
 
-import { getTagDigits } from "../../../shared/keys/key.ts";
 import { ceilCost } from "../../../shared/rules/costs/cost.ts";
 import { WHOLE_SITE } from "../../../shared/rules/lists/site-bans.ts";
 import { adjust } from "../../../worker/operations/adjustments/adjustments.ts";
@@ -19,6 +18,7 @@ import type {
   ClientCommand,
   ClientOutcome,
 } from "../../../worker/operations/commands/command-results.ts";
+import type { Counter } from "../../../worker/operations/counter.ts";
 import { describeAdjustment } from "../../../worker/operations/outcome.ts";
 import type { AdjustmentType } from "../../../worker/operations/request-bounds.ts";
 import { parseBlock, parseKey, parseOverride } from "../../../worker/remote/limit-request.ts";
@@ -87,11 +87,9 @@ export class AccountsApi {
     return { ...toDecision(outcome), ...describeAdjustment(outcome) };
   }
 
-  /** Returns the ids under which hubs know a client, as `<rule version>.<tag>`: one for each of its counters. */
-  getTags(client: ClientCall): readonly string[] {
-    return listTargets(this.#scope, this.#validate(client))
-      .flat()
-      .map(({ rule, hash }) => `${rule.version}.${getTagDigits(hash)}`);
+  /** Returns each counter that the key may stand for, including those of plans. */
+  listCounters(client: ClientCall): readonly Counter[] {
+    return listTargets(this.#scope, this.#validate(client)).flat();
   }
 
   /** The hash of the counter that the key itself names. */

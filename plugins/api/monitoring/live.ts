@@ -5,6 +5,7 @@
 
 import type { Env } from "../../../platform/env.ts";
 import { withTimeout } from "../../../platform/timer.ts";
+import { getTagDigits } from "../../../shared/keys/key.ts";
 import { REGIONS, type Region } from "../../../shared/places/region.ts";
 import type { LiveClient, LiveMessage } from "../../../shared/protocol/dashboard-stream.ts";
 import { LIVE_UPDATE_INTERVAL } from "../../../shared/protocol/dashboard-stream.ts";
@@ -22,13 +23,11 @@ import type { TokenKind } from "../auth/permissions.ts";
 import { listAccounts } from "../clients/accounts-api.ts";
 import type { LimiterApi } from "../limiter-api.ts";
 import { fetchAccuracy } from "./accuracy.ts";
+import { ClientWatch } from "./client-watch.ts";
 import { scrapeHub } from "./metrics.ts";
 
 /** The stream sends a heartbeat if it has sent nothing for this long. */
 export const LIVE_HEARTBEAT_INTERVAL: DurationMs = durationMs(5_000);
-
-/** The selected client is refreshed at least this often, and sooner after a message from a hub. */
-export const LIVE_CLIENT_INTERVAL: DurationMs = durationMs(5_000);
 
 /** How often accuracy statistics are sent. They change only when a window ends, and each rule costs a call. */
 export const LIVE_ACCURACY_INTERVAL: DurationMs = durationMs(60_000);
@@ -80,13 +79,16 @@ class LiveStream {
   #controller: ReadableStreamDefaultController<Uint8Array> | undefined;
   #calls = 0;
   #lastSentAt = 0;
-  /** True if a message has arrived that may concern the selected client. */
-  #isClientStale = true;
+  readonly #watch: ClientWatch | undefined;
+  /** The last message about the selected client. */
+  #client: LiveClient | undefined;
 
   constructor(context: LiveContext, selected: ClientSelector | undefined) {
     this.#context = context;
     this.#selected = selected;
-    this.#selectedTags = selected === undefined ? [] : context.api.accounts.getTags(selected);
+    const counters = selected === undefined ? [] : context.api.accounts.listCounters(selected);
+    this.#selectedTags = counters.map(({ rule, hash }) => `${rule.version}.${getTagDigits(hash)}`);
+    this.#watch = selected && new ClientWatch(counters.map(({ hash }) => hash));
     this.body = new ReadableStream<Uint8Array>(
       {
         start: (controller) => {
@@ -177,7 +179,7 @@ class LiveStream {
   async #forwardMessages(socket: WebSocket): Promise<void> {
     const ended = new Promise<void>((resolve) => {
       socket.addEventListener("message", ({ data }) => {
-        this.#isClientStale = true;
+        this.#watch?.onMessage(JSON.parse(data as string), Date.now());
         this.#write(omitTokenGuesses(data as string));
       });
       socket.addEventListener("close", () => resolve());
@@ -197,21 +199,13 @@ class LiveStream {
    * been idle.
    */
   async #tick(endsAt: number): Promise<void> {
-    let clientSentAt = 0;
     while (this.#isOpen) {
       const now = Date.now();
       // A request may make only a limited number of subrequests. The dashboard will reconnect.
       if (now > endsAt || this.#calls > LIVE_CALLS_MAX) {
         return this.#end();
       }
-      if (
-        this.#selected !== undefined &&
-        (this.#isClientStale || now - clientSentAt >= LIVE_CLIENT_INTERVAL)
-      ) {
-        this.#isClientStale = false;
-        clientSentAt = now;
-        this.#send(await this.#fetchClient(this.#selected));
-      }
+      await this.#updateClient(now);
       if (now - this.#lastSentAt >= LIVE_HEARTBEAT_INTERVAL) {
         this.#send({ kind: "beat", at: now });
       }
@@ -219,6 +213,18 @@ class LiveStream {
       // Each timer uses CPU time, of which the Free plan allows little.
       const idleMs = this.#selected === undefined ? this.#lastSentAt + LIVE_HEARTBEAT_INTERVAL - now : 0;
       await this.#sleep(Math.max(LIVE_UPDATE_INTERVAL, Math.min(LIVE_HEARTBEAT_INTERVAL, idleMs)));
+    }
+  }
+
+  async #updateClient(now: number): Promise<void> {
+    const step = this.#watch?.poll(now);
+    if (step === "read" && this.#selected !== undefined) {
+      this.#client = await this.#fetchClient(this.#selected);
+      this.#watch?.onRead(this.#client);
+      this.#send(this.#client);
+    } else if (step === "outdated" && this.#client !== undefined && !this.#client.isOutdated) {
+      this.#client = { ...this.#client, isOutdated: true };
+      this.#send(this.#client);
     }
   }
 

@@ -34,8 +34,6 @@ import { Panel } from "./panel.tsx";
 
 const POPS_NAMED_MAX = 6;
 const EVENTS_MAX = 50;
-/** The stream does not report the bans and lifts that code makes. */
-const BAN_POLL_INTERVAL_MS = 30_000;
 
 const ACTIONS: readonly (readonly [OperatorActionKind, string])[] = [
   ["unban", "Lift ban"],
@@ -77,7 +75,7 @@ function useAddressBan(
     return () => {
       isLatest = false;
     };
-  }, [key, lastChangeAt, Math.floor(model.now / BAN_POLL_INTERVAL_MS)]);
+  }, [key, lastChangeAt, [...store.state.limited.values()][0]?.networksId]);
 
   return ban.key === key && ban.until > model.now ? ban : undefined;
 }
@@ -276,6 +274,17 @@ function Callouts({ client, bans }: { readonly client: SelectedClient; readonly 
           The client's network {networkBan.network} is banned {formatUntil(networkBan.until, now)}. To let the
           client in, remove that ban under Bans and overrides.
         </p>
+      )}
+      {state.client?.isOutdated && (
+        <div id="client-age" class="callout">
+          <p>
+            This client keeps changing. Its counter was read {formatApproxDuration(now - state.client.at)}{" "}
+            ago.
+          </p>
+          <button type="button" onClick={() => store.connect()}>
+            Refresh
+          </button>
+        </div>
       )}
       {reason && <p class="callout accent">{reason.join(". ")}</p>}
       {state.client?.problem && (
