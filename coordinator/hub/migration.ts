@@ -12,8 +12,9 @@ import type { EpochMs } from "../../shared/time.ts";
 import type { Kv } from "../kv.ts";
 import { BLOCK_PREFIX, BLOCKS_STORED_MAX, BlockStore } from "./bans/block-store.ts";
 import { getEntryRowName, LIST_PREFIX, TAGS_ROW, type TagsRow } from "./bans/list-store.ts";
+import { getNetworkName } from "./bans/network-index.ts";
 import { NETWORK_PREFIX, type NetworkRow, type StoredBan } from "./bans/network-rows.ts";
-import { compareChanges, getNetworkName, toChange } from "./bans/network-store.ts";
+import { compareChanges, toChange } from "./bans/network-store.ts";
 import { CLAIMS_ROW, TAG_DIGITS } from "./claims/claim-rows.ts";
 
 /** The bytes of reports that are moved into one row. The platform's limit is 2 MB. */

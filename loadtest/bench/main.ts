@@ -17,6 +17,7 @@ const BENCHMARKS: Readonly<Record<string, () => Promise<{ bench(context: Context
   "large-site": () => import("./large-site.ts"),
   "crowded-hub": () => import("./crowded-hub.ts"),
   botnet: () => import("./botnet.ts"),
+  "network-bans": () => import("./network-bans.ts"),
   waits: () => import("./waits.ts"),
   latency: () => import("./latency.ts"),
   processes: () => import("./processes.ts"),

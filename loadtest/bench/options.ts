@@ -32,6 +32,8 @@ bill        what Cloudflare would charge, simulated in virtual time
 large-site  the load that 100,000 ordinary users put on the hubs, scaled down and in virtual time
 crowded-hub how many isolates one hub serves, with and without a dashboard, in virtual time
 botnet      what up to a million bots do to the hubs and to other clients, in virtual time
+network-bans
+            how the CPU time for adding network bans grows with their number
 waits       how long requests wait under the README's rules on sites of three sizes, in virtual time
 latency     the latency that each limiter adds at four POPs, in running isolates
 processes   throughput and latency on one to three workerd processes, if SeaweedFS is installed

@@ -1,4 +1,4 @@
-/** Decides whether new bans of networks fit into a hub's list, and which bans from code are evicted for them. */
+/** Decides whether new bans of networks fit into a hub's list, and whose ban counts if two are simultaneous. */
 import { isForever } from "../forever.ts";
 import {
   isFromCode,
@@ -12,40 +12,10 @@ import {
 export const getOperatorEnd = (ban: NetworkBan): number =>
   isFromCode(ban) ? Math.min(ban.until, ban.operatorUntil ?? 0) : ban.until;
 
-/** Returns how many bans an operator can add with these commands. */
-export function countFree(
-  bans: Iterable<NetworkBan>,
-  commands: readonly NetworkCommand[],
-  now: number,
-): number {
-  let free = NETWORK_BANS_MAX + (commands.some(({ isImported }) => isImported) ? 0 : NETWORK_BANS_RESERVE);
-  for (const ban of bans) {
-    if (getOperatorEnd(ban) > now) {
-      free -= 1;
-    }
-  }
-  return Math.max(0, free);
-}
-
-/**
- * Returns the bans from code that end first, so that `remaining` are left. Returns `undefined` if too many are permanent.
- * @param spared the bans that the current call changes
- */
-export function selectEvicted(
-  active: readonly NetworkBan[],
-  remaining: number,
-  now: number,
-  spared?: ReadonlySet<NetworkBan | undefined>,
-): readonly NetworkBan[] | undefined {
-  const fromCode = active.filter((ban) => getOperatorEnd(ban) <= now);
-  const excess = fromCode.length - remaining;
-  if (excess <= 0) {
-    return [];
-  }
-  const candidates = fromCode.filter((ban) => !isForever(ban.until) && !spared?.has(ban));
-  return candidates.length < excess
-    ? undefined
-    : candidates.sort((a, b) => a.until - b.until).slice(0, excess);
+/** Returns how many bans an operator can add with these commands, beside those in force. */
+export function countFree(operatorBans: number, commands: readonly NetworkCommand[]): number {
+  const reserve = commands.some(({ isImported }) => isImported) ? 0 : NETWORK_BANS_RESERVE;
+  return Math.max(0, NETWORK_BANS_MAX + reserve - operatorBans);
 }
 
 export const getBaseRevision = (ban: NetworkBan | undefined): number => ban?.basedOn ?? ban?.revision ?? 0;

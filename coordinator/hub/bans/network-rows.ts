@@ -1,10 +1,8 @@
-/** The rows in which a hub stores the banned networks: `network-bans`, `network-bans:1` and so on. */
-import {
-  NETWORK_BANS_MAX,
-  NETWORK_BANS_RESERVE,
-  type NetworkBan,
-  type NetworkList,
-} from "../../../shared/protocol/network-bans.ts";
+/**
+ * The rows in which a hub stores the banned networks: `network-bans`, `network-bans:1` and so on. The first row holds the
+ * list for isolates, so every change writes it. New bans therefore go there too, and move to another row in groups.
+ */
+import type { NetworkBan, NetworkList } from "../../../shared/protocol/network-bans.ts";
 import type { Kv } from "../../kv.ts";
 
 export const NETWORK_PREFIX = "network-bans";
@@ -12,11 +10,8 @@ export const NETWORK_PREFIX = "network-bans";
 /** A full row has about 250 KB, and 1 MB with the longest reasons and names. */
 const BANS_PER_ROW = 1_000;
 
-/**
- * The first row also holds the list for isolates, which takes 30 bytes per ban. More bans than this are in force only after
- * hubs could not reach each other. The first row then holds fewer bans, so that it stays below 2 MB.
- */
-const USUAL_BANS_MAX = 2 * NETWORK_BANS_MAX + NETWORK_BANS_RESERVE;
+/** A larger number would make every write slower. The list takes up to 1 MB of the row's 2 MB. */
+const FIRST_ROW_BANS = 250;
 
 export interface StoredBan extends NetworkBan {
   /** The command that made the last change, and its result, for a retry of that command. */
@@ -33,17 +28,12 @@ export interface NetworkRow {
   readonly list?: NetworkList;
 }
 
-/** Leaves each ban in its stored place, and fills the gaps with the others. Closing a gap would rewrite all later rows. */
-function keepPlaces(bans: readonly StoredBan[], stored: readonly StoredBan[]): readonly StoredBan[] {
-  const unplaced = new Set<StoredBan | undefined>(bans);
-  const kept = bans.map((_, at) => unplaced.delete(stored[at]) && stored[at]);
-  const others = unplaced.values();
-  return kept.map((ban) => ban || (others.next().value as StoredBan));
-}
-
 export class NetworkRows {
   readonly #kv: Kv;
-  #rows = new Map<string, NetworkRow>();
+  /** The bans of each row, by the row's name. */
+  readonly #rows = new Map<string, Set<StoredBan>>();
+  readonly #rowNames = new Map<StoredBan, string>();
+  readonly #changedRows = new Set<string>();
   /** The list in the first row. */
   #list: NetworkList | undefined;
 
@@ -58,36 +48,77 @@ export class NetworkRows {
     return this.#list;
   }
 
+  /** Call this once, before any change. */
   readBans(): readonly StoredBan[] {
-    this.#rows = new Map(this.#kv.list<NetworkRow>({ prefix: NETWORK_PREFIX }));
-    return [...this.#rows.values()].flatMap(({ bans }) => bans);
+    for (const [name, { bans }] of this.#kv.list<NetworkRow>({ prefix: NETWORK_PREFIX })) {
+      this.#rows.set(name, new Set());
+      for (const ban of bans) {
+        this.#add(ban, name);
+      }
+    }
+    this.#changedRows.clear();
+    return [...this.#rowNames.keys()];
   }
 
-  /** Writes the rows that have changed since `readBans`. */
-  write(active: readonly StoredBan[], ended: readonly StoredBan[], list: NetworkList): void {
-    const before = [...this.#rows.values()].flatMap(({ bans }) => bans);
-    const all = [...keepPlaces(active, before), ...keepPlaces(ended, before.slice(active.length))];
+  /** Adds, replaces or deletes a ban. A replacement stays in its row. */
+  replace(previous: StoredBan | undefined, ban: StoredBan | undefined): void {
+    const name = previous ? this.#remove(previous) : NETWORK_PREFIX;
+    if (ban) {
+      this.#add(ban, name);
+    }
+  }
 
-    const rows = new Map<string, NetworkRow>();
-    const firstRowSize = active.length > USUAL_BANS_MAX ? BANS_PER_ROW / 2 : BANS_PER_ROW;
-    for (let start = 0, end = firstRowSize; start < all.length; start = end, end += BANS_PER_ROW) {
-      const name = start === 0 ? NETWORK_PREFIX : `${NETWORK_PREFIX}:${rows.size.toString(36)}`;
-      const bans = all.slice(start, end);
-      const row: NetworkRow = { bans, ...(start === 0 && { list }) };
-      const stored = this.#rows.get(name);
-      const isSame = stored?.bans.length === bans.length && bans.every((ban, at) => ban === stored.bans[at]);
-      if (!isSame || (start === 0 && list !== this.#list)) {
-        this.#kv.put(name, row);
-      }
-      rows.set(name, row);
+  #add(ban: StoredBan, name: string): void {
+    this.#rows.set(name, (this.#rows.get(name) ?? new Set<StoredBan>()).add(ban));
+    this.#rowNames.set(ban, name);
+    this.#changedRows.add(name);
+  }
+
+  /** Returns the name of the ban's row. */
+  #remove(ban: StoredBan): string {
+    const name = this.#rowNames.get(ban) as string;
+    this.#rows.get(name)?.delete(ban);
+    this.#rowNames.delete(ban);
+    this.#changedRows.add(name);
+    return name;
+  }
+
+  /** Writes the rows that have changed. */
+  write(list: NetworkList): void {
+    const isEmpty = this.#rowNames.size === 0;
+    if (list !== this.#list || (isEmpty && this.#rows.has(NETWORK_PREFIX))) {
+      this.#changedRows.add(NETWORK_PREFIX);
+    }
+    if (this.#changedRows.has(NETWORK_PREFIX)) {
+      this.#shrinkFirstRow();
     }
 
-    for (const name of this.#rows.keys()) {
-      if (!rows.has(name)) {
+    for (const name of this.#changedRows) {
+      const bans = [...(this.#rows.get(name) ?? [])];
+      const hasList = name === NETWORK_PREFIX && !isEmpty;
+      if (hasList || bans.length > 0) {
+        this.#kv.put(name, { bans, ...(hasList && { list }) } satisfies NetworkRow);
+      } else if (this.#rows.delete(name)) {
         this.#kv.delete(name);
       }
     }
-    this.#rows = rows;
+    this.#changedRows.clear();
     this.#list = list;
+  }
+
+  #shrinkFirstRow(): void {
+    const first = this.#rows.get(NETWORK_PREFIX) ?? new Set();
+    for (let number = 1; first.size > FIRST_ROW_BANS; ) {
+      const name = `${NETWORK_PREFIX}:${number.toString(36)}`;
+      if ((this.#rows.get(name)?.size ?? 0) + FIRST_ROW_BANS > BANS_PER_ROW) {
+        number += 1;
+        continue;
+      }
+
+      for (const ban of [...first].slice(0, FIRST_ROW_BANS)) {
+        this.#remove(ban);
+        this.#add(ban, name);
+      }
+    }
   }
 }

@@ -143,7 +143,7 @@ export async function addHiddenBans(
 function warnOfNetworks(scope: Scope, { key }: ClientCall, outcome: ClientOutcome): ClientOutcome {
   const isHash =
     listRuleCalls(scope, key).every(({ byHash }) => byHash) && !parseNetwork(outcome.account.key);
-  const { tables } = (scope.rules.handles[0] as RuleHandle).limiter.networks.list;
+  const tables = (scope.rules.handles[0] as RuleHandle).limiter.networks.merge();
   const hasNetworks = Object.keys(tables).some((name) => !isHashedSiteVersion(name.split(".")[0] as string));
   if (!isHash || !hasNetworks || !outcome.result.success) {
     return outcome;

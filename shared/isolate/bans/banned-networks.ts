@@ -2,11 +2,23 @@
 import { countChanges, type NetworkList, type NetworkTables } from "../../protocol/network-bans.ts";
 import type { ClientAddress } from "../../request/address.ts";
 import type { CountedRequest } from "../../rules/keys/request-key.ts";
-import type { Prefix } from "../../rules/lists/network.ts";
-import { applyBans, type FoundBan, searchTables } from "../../rules/lists/network-table.ts";
+import { containsPrefix, type Prefix } from "../../rules/lists/network.ts";
+import {
+  buildTables,
+  type FoundBan,
+  parseBans,
+  searchTables,
+  type TableEntry,
+} from "../../rules/lists/network-table.ts";
 import type { Rule } from "../../rules/rule.ts";
 import { type EpochMs, epochMs } from "../../time.ts";
 import { createAdmission, type Decision } from "../decision.ts";
+
+/**
+ * A merge copies the whole table, so it waits for this many changes or lookups. Otherwise adding bans one at a time would
+ * take quadratic time. Until the merge, each lookup scans the changes.
+ */
+const MERGE_AFTER = 128;
 
 /** Scratch buffer for the IP address that is being looked up. */
 const address = new Uint32Array(4);
@@ -21,9 +33,11 @@ export const createBanRejection = (rule: Rule, ban: FoundBan): Decision => ({
 });
 
 export class BannedNetworks {
-  #list: { readonly id: string; readonly tables: NetworkTables } = { id: "", tables: {} };
-  /** The changes that the tables lack. An isolate without requests spends no time on them. */
-  #unmerged: NetworkList["bans"] = [];
+  #id = "";
+  #tables: NetworkTables = {};
+  /** The changes that the tables lack. */
+  #unmerged: TableEntry[] = [];
+  #lookupsSinceMerge = 0;
   #receivedAt = 0;
   /** By rule name. A ban is stored under the rule for clients without a plan, and applies to all plans. */
   readonly #versions: ReadonlyMap<string, string>;
@@ -32,36 +46,64 @@ export class BannedNetworks {
     this.#versions = new Map(rules.toReversed().map(({ name, version }) => [name, version]));
   }
 
-  get isEmpty(): boolean {
-    return this.list.id === "";
+  get id(): string {
+    return this.#id;
   }
 
-  get list(): { readonly id: string; readonly tables: NetworkTables } {
-    if (this.#unmerged.length > 0) {
-      this.#list = { ...this.#list, tables: applyBans(this.#unmerged, this.#list.tables, this.#receivedAt) };
-      this.#unmerged = [];
-    }
-    return this.#list;
+  get isEmpty(): boolean {
+    return this.#id === "";
+  }
+
+  /** The tables, and the changes that they lack. */
+  get parts(): readonly [NetworkTables, readonly TableEntry[]] {
+    return [this.#tables, this.#unmerged];
+  }
+
+  /** Returns the tables with all changes. */
+  merge(): NetworkTables {
+    this.#tables = buildTables(this.#unmerged, this.#tables, this.#receivedAt);
+    this.#unmerged = [];
+    this.#lookupsSinceMerge = 0;
+    return this.#tables;
   }
 
   /** Returns false if earlier changes are missing. Overlapping connections deliver each change twice. */
   receive({ id, bans, tables = {}, isPartial }: NetworkList, now: EpochMs): boolean {
-    const missing = countChanges(this.#list.id, id);
+    const missing = countChanges(this.#id, id);
     if (missing <= 0) {
       return true;
     }
     if (isPartial && !(missing <= bans.length)) {
       return false;
     }
-    this.#list = { id, tables: isPartial ? this.#list.tables : tables };
-    this.#unmerged = isPartial ? [...this.#unmerged, ...bans.slice(-missing)] : bans;
+    this.#id = id;
+    this.#tables = isPartial ? this.#tables : tables;
+    this.#unmerged = isPartial ? this.#unmerged.concat(parseBans(bans.slice(-missing))) : parseBans(bans);
     this.#receivedAt = now;
+
+    if (this.#unmerged.length > MERGE_AFTER) {
+      this.merge();
+    }
     return true;
   }
 
   /** Returns the bans that contain a whole range, widest first. */
+  search(version: string, range: Prefix, now: number): FoundBan[] {
+    if (this.#unmerged.length > 0 && ++this.#lookupsSinceMerge > MERGE_AFTER) {
+      this.merge();
+    }
+    const found = searchTables(this.#tables, version, range, now);
+    if (this.#unmerged.length === 0) {
+      return found;
+    }
+
+    const changes = this.#unmerged.filter(([, prefix]) => containsPrefix(prefix, range));
+    const earlier = parseBans(found.map(({ network, until }) => [version, network, until]));
+    return searchTables(buildTables([...earlier, ...changes]), version, range, now);
+  }
+
   findByRange({ name }: Rule, range: Prefix, now: number): FoundBan[] {
-    return searchTables(this.list.tables, this.#versions.get(name) ?? "", range, now);
+    return this.search(this.#versions.get(name) ?? "", range, now);
   }
 
   findByAddress({ name }: Rule, client: ClientAddress, now: number): FoundBan[] {
@@ -74,7 +116,7 @@ export class BannedNetworks {
       return [];
     }
     const words = client.bytes === 4 ? [address[3] as number] : [...address];
-    const found = searchTables(this.list.tables, version, { words, bits: 128 }, now);
+    const found = this.search(version, { words, bits: 128 }, now);
     const ipv4 = client.unwrapNat64();
     return ipv4 ? found.concat(this.findByVersion(version, ipv4, now)) : found;
   }

@@ -1,10 +1,11 @@
 /** Finds the site-wide bans in an isolate's banned networks. `shared/rules/lists/site-bans.ts` has their format. */
 import { hex64 } from "../../keys/hash.ts";
 import { KeyHasher } from "../../keys/key.ts";
+import type { NetworkTables } from "../../protocol/network-bans.ts";
 import type { ClientAddress } from "../../request/address.ts";
 import type { CountedRequest } from "../../rules/keys/request-key.ts";
 import { type Prefix, parseNetwork } from "../../rules/lists/network.ts";
-import { type FoundBan, listFirstHalves, searchTables } from "../../rules/lists/network-table.ts";
+import { type FoundBan, listFirstHalves } from "../../rules/lists/network-table.ts";
 import {
   formatSiteKey,
   isSiteVersion,
@@ -52,10 +53,11 @@ export class SiteBans {
   readonly isEnforced: boolean;
   readonly #networks: BannedNetworks;
   readonly #secret: Readonly<ArrayLike<number>>;
-  /** The id of the list that the next two fields describe. */
+  /** The list that the next two fields describe, and the tables in which it was last read. */
   #listId = "";
+  #tables: NetworkTables | undefined;
   #hasNetworks = false;
-  #groups: readonly HashedGroup[] = [];
+  #groups: HashedGroup[] = [];
 
   constructor(networks: BannedNetworks, secret: Readonly<ArrayLike<number>>, isEnforced: boolean) {
     this.hasher = new KeyHasher(secret, SITE_VERSION);
@@ -70,48 +72,70 @@ export class SiteBans {
   }
 
   get isEmpty(): boolean {
-    if (this.#listId !== this.#networks.list.id) {
+    if (this.#listId !== this.#networks.id) {
       this.#readList();
     }
     return !this.#hasNetworks && this.#groups.length === 0;
   }
 
   #readList(): void {
-    const { id, tables } = this.#networks.list;
-    const own = Object.entries(tables).filter(([name]) => isSiteVersion(name));
-    this.#listId = id;
-    this.#hasNetworks = own.some(([name]) => name.startsWith(SITE_VERSION));
-    this.#groups = own.flatMap(([name, table]) => {
-      const [ruleVersion = "", words] = name.split(".");
+    const [tables, unmerged] = this.#networks.parts;
+    this.#listId = this.#networks.id;
+
+    if (tables !== this.#tables) {
+      this.#tables = tables;
+      this.#hasNetworks = false;
+      this.#groups = [];
+      for (const [name, table] of Object.entries(tables).filter(([name]) => isSiteVersion(name))) {
+        const [ruleVersion = ""] = name.split(".");
+        for (const words of ruleVersion === SITE_VERSION ? [[]] : listFirstHalves(table)) {
+          this.#noteBan(ruleVersion, words);
+        }
+      }
+    }
+
+    for (const [ruleVersion, { words }] of unmerged) {
+      if (isSiteVersion(ruleVersion)) {
+        this.#noteBan(ruleVersion, words);
+      }
+    }
+  }
+
+  /** @param words the ban's address, of which a hashed one starts with the version of its hasher */
+  #noteBan(ruleVersion: string, [high = 0, low = 0]: readonly number[]): void {
+    const isKnown = (group: HashedGroup): boolean =>
+      group.ruleVersion === ruleVersion && group.hasherWords[0] === high && group.hasherWords[1] === low;
+    if (ruleVersion === SITE_VERSION) {
+      this.#hasNetworks = true;
+    } else if (!this.#groups.some(isKnown)) {
       const prefixes = Number.parseInt(ruleVersion.slice(-4), 16);
-      return (prefixes > 0 && words === "4" ? listFirstHalves(table) : []).map((hasherWords) => ({
+      this.#groups.push({
         ruleVersion,
-        hasherWords,
-        hasher: new KeyHasher(this.#secret, hex64(...hasherWords)),
+        hasherWords: [high, low],
+        hasher: new KeyHasher(this.#secret, hex64(high, low)),
         ipv4Prefix: prefixes >> 8,
         ipv6Prefix: prefixes & 0xff,
-      }));
-    });
+      });
+    }
   }
 
   /** Returns the ban of an entry, and those of the networks that contain it. */
   findByEntry({ ruleVersion, network }: SiteEntry, now: number): FoundBan[] {
     const range = parseNetwork(network) as Prefix;
-    return toSiteBans(ruleVersion, searchTables(this.#networks.list.tables, ruleVersion, range, now));
+    return toSiteBans(ruleVersion, this.#networks.search(ruleVersion, range, now));
   }
 
   findByAddress(client: ClientAddress, now: number): FoundBan[] {
     if (this.isEmpty) {
       return [];
     }
-    const { tables } = this.#networks.list;
     const found = this.#hasNetworks
       ? toSiteBans(SITE_VERSION, this.#networks.findByVersion(SITE_VERSION, client, now))
       : [];
     for (const { ruleVersion, hasherWords, hasher, ipv4Prefix, ipv6Prefix } of this.#groups) {
       hasher.tag(client.toKey(ipv6Prefix, ipv4Prefix));
       const words = [hasherWords[0], hasherWords[1], hasher.hi >>> 0, hasher.lo >>> 0];
-      const bans = searchTables(tables, ruleVersion, { words, bits: 128 }, now);
+      const bans = this.#networks.search(ruleVersion, { words, bits: 128 }, now);
       if (bans.length > 0) {
         found.push(...toSiteBans(ruleVersion, bans));
       }

@@ -129,13 +129,12 @@ function mergeTable(base: Table, sorted: readonly TableEntry[], now: number): Ta
   return { records: new Uint8Array(view.buffer.slice(0, count * size)), ends };
 }
 
+export const parseBans = (bans: NetworkList["bans"]): TableEntry[] =>
+  bans.map(([version, network, until]) => [version, parseNetwork(network) as Prefix, until]);
+
 /** Applies bans and lifts in the text form. */
 export const applyBans = (bans: NetworkList["bans"], base?: NetworkTables, now?: number): NetworkTables =>
-  buildTables(
-    bans.map(([version, network, until]) => [version, parseNetwork(network) as Prefix, until]),
-    base,
-    now,
-  );
+  buildTables(parseBans(bans), base, now);
 
 /** Returns the bans in force that contain a range, widest first. */
 export function searchTables(
