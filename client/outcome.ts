@@ -10,6 +10,11 @@ export interface Quota {
   /** The remaining quota, in units of cost. */
   readonly remaining: number;
   /**
+   * The cost that counts against `limit`, including open reservations. It can exceed `limit`, for example after a
+   * downgrade. It is absent unless the key's Durable Object has reported it for this call, as it does for `peek`.
+   */
+  readonly used?: number;
+  /**
    * The balance of credits, which `limit` and `remaining` include. It is negative if the key owes credits,
    * and absent if the key has none.
    */
@@ -25,6 +30,11 @@ interface DecisionFields {
   readonly limit: number;
   /** The remaining quota, in units of cost. `undefined` if the rule does not report it, as in shadow mode. */
   readonly remaining: number | undefined;
+  /**
+   * The cost that counts against `limit`, including open reservations. It can exceed `limit`, for example after a
+   * downgrade. It is absent unless the key's Durable Object has reported it for this call, as it does for `peek`.
+   */
+  readonly used?: number;
   /**
    * The balance of credits, which `limit` and `remaining` include. It is negative if the key owes credits,
    * and absent if the key has none.

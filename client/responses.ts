@@ -63,7 +63,7 @@ function parseDecision(decision: unknown): Outcome {
     rule,
     limit,
     remaining: asNumber(remaining),
-    ...readCredits(decision),
+    ...readOptionalAmounts(decision),
     ...readWarning(decision),
     reset,
     retryAfter,
@@ -140,11 +140,13 @@ function readQuotas(quota: unknown): readonly Quota[] {
   if (limit === undefined || remaining === undefined || reset === undefined) {
     return [];
   }
-  return [{ rule: quota.rule, limit, remaining, ...readCredits(quota), reset }];
+  return [{ rule: quota.rule, limit, remaining, ...readOptionalAmounts(quota), reset }];
 }
 
-const readCredits = ({ credits }: Json): Pick<Quota, "credits"> =>
-  typeof credits === "number" ? { credits } : {};
+const readOptionalAmounts = ({ used, credits }: Json): Pick<Quota, "used" | "credits"> => ({
+  ...(typeof used === "number" && { used }),
+  ...(typeof credits === "number" && { credits }),
+});
 
 export function parseUsage(body: unknown): Usage {
   const { usage, differs, pending } = isObject(body) ? body : {};

@@ -8,6 +8,8 @@ export interface Quota {
   /** The client's limit: the rule's, unless another one applies to this client. */
   readonly limit: number;
   readonly remaining: number;
+  /** The cost that counts against the limit. Only set if the owner has decided the request. */
+  readonly used?: number | undefined;
   /** When the full quota is available again. For the rule that rejected a request: when that request fits. */
   readonly resetAt: EpochMs;
   /** When more quota is available, and enough for another request of this cost. The default is `resetAt`. */

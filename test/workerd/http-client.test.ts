@@ -24,6 +24,7 @@ describe("the client and the API", () => {
       rule: "test",
       limit: 2,
       remaining: 1,
+      used: 1,
       reset: expect.any(Number),
     };
     expect(await client.limit(request)).toEqual({

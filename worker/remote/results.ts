@@ -13,6 +13,11 @@ export interface RuleQuota {
   /** The remaining quota, in units of cost. */
   readonly remaining: number;
   /**
+   * The cost that counts against `limit`, including open reservations. It can exceed `limit`, for example after a
+   * downgrade. It is absent unless the key's Durable Object has reported it for this call, as it does for `peek`.
+   */
+  readonly used?: number;
+  /**
    * The balance of credits, which `limit` and `remaining` include. It is negative if the key owes credits,
    * and absent if the key has none.
    */
@@ -35,6 +40,11 @@ export interface LimitDecision {
   readonly limit: number;
   /** The remaining quota, in units of cost. Absent if the rule does not report it, as in shadow mode. */
   readonly remaining?: number;
+  /**
+   * The cost that counts against `limit`, including open reservations. It can exceed `limit`, for example after a
+   * downgrade. It is absent unless the key's Durable Object has reported it for this call, as it does for `peek`.
+   */
+  readonly used?: number;
   /**
    * The balance of credits, which `limit` and `remaining` include. It is negative if the key owes credits,
    * and absent if the key has none.
@@ -101,7 +111,7 @@ export interface AccountState extends CommandResult {
 /** An account as the service binding returns it: with the fields of a decision on the key's next request. */
 export interface AccountResult
   extends AccountState,
-    Pick<LimitDecision, "success" | "reset" | "retryAfter" | "reason" | "source" | "quotas"> {
+    Pick<LimitDecision, "success" | "used" | "reset" | "retryAfter" | "reason" | "source" | "quotas"> {
   readonly remaining: number;
   /** After `block`: set if the key already had a longer ban, which stays in force. To shorten that ban, pass `replace`. */
   readonly keptLongerBan?: true;

@@ -96,6 +96,8 @@ export class LeaseState {
   hasReply = false;
   /** True from a reply until an announcement shows that quota has become free early, as after a refund. */
   isEstimateValid = false;
+  /** The usage in the latest reply, minus the total that this isolate had spent when it asked. */
+  usedOffset: number | undefined;
   /** Few clients ever need these, so they are created on demand. */
   fallback: FallbackShare | undefined;
   delayed: DelayedUsage | undefined;
@@ -532,6 +534,7 @@ export class LeaseState {
     this.#grantedAt = now;
     this.hasReply = true;
     this.isEstimateValid = true;
+    this.usedOffset = reply.used === undefined ? undefined : reply.used - spent;
     this.#hotPace = (reply.busy ? UNLEASED_PER_SECOND_BUSY : UNLEASED_PER_SECOND) / (reply.sources || 1);
     usage.setCalendar(reply.calendar ?? this.limits.rule.calendar);
     if (this.#selectedAt <= sentAt) {

@@ -2,9 +2,12 @@
 
 import { type Command, type CommandAction, isCreditMark } from "../../protocol/commands.ts";
 import type { Announcement } from "../../protocol/messages.ts";
+import type { RulePolicy } from "../../protocol/policy.ts";
+import { isExactPolicy } from "../../rules/bounds/bound.ts";
 import type { EpochMs } from "../../time.ts";
 import type { Account } from "../account.ts";
 import { buildAnnouncement } from "../announcements.ts";
+import { getHeldCost } from "../leases/leases.ts";
 import { countUsage } from "../quota/quota.ts";
 import { isRefund } from "./adjustments.ts";
 
@@ -25,8 +28,8 @@ export function buildSurvey(account: Account, now: EpochMs, overLimitUntil?: Epo
  * Whether a command depends on usage that isolates have not reported yet.
  * @param account the client's account, if it has one
  */
-export function needsSurvey({ action }: Command, account: Account | undefined, now: EpochMs): boolean {
-  if (isCreditMark(action)) {
+export function needsSurvey({ action, rule }: Command, account: Account | undefined, now: EpochMs): boolean {
+  if (isCreditMark(action) || knowsAllUsage(rule, account, now)) {
     return false;
   }
   const refundCost = getRefundCost(action);
@@ -34,6 +37,23 @@ export function needsSurvey({ action }: Command, account: Account | undefined, n
     return action.kind === "peek" || action.kind === "reset" || action.kind === "adjust";
   }
   return account === undefined || countUsage(account, [], now) < refundCost;
+}
+
+/**
+ * Under an exact rule, an isolate can only spend what the owner has given it. The owner's count is therefore complete,
+ * unless an isolate still holds quota, may release a grant, or uses its local fallback.
+ */
+function knowsAllUsage(rule: RulePolicy, account: Account | undefined, now: EpochMs): boolean {
+  if (!isExactPolicy(rule) || rule.hasInexactPlan === true) {
+    return false;
+  }
+  if (account === undefined) {
+    return true;
+  }
+
+  const { leases, overload } = account;
+  const isQuotaHeld = [...leases.all.values()].some((record) => getHeldCost(record) > 0);
+  return !isQuotaHeld && leases.getOpenCharges(now).length === 0 && overload === undefined;
 }
 
 /** Returns the cost that an action refunds, or `undefined` if it is no refund. */

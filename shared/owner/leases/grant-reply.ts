@@ -75,6 +75,7 @@ export function buildGrantReply(
     retryMs: retryMs.map((ms) => (ms > 0 ? durationMs(Math.max(ms, banMs)) : ms)),
     remaining: Math.max(0, getCapacity(getShownQuota(account, now)) - used.cost),
     resetMs: between(now, used.resetAt),
+    used: used.cost,
     ...buildLimitStatus(account, now, overLimitUntil),
     ...(charge !== undefined && { chargedAt: (entries ?? [charge]).map(({ at }) => at) }),
     ...((isLeaseRevoked || (isOvercommitted && unused > 0)) && { revoked: true }),

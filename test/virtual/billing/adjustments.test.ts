@@ -125,6 +125,7 @@ describe("the service binding, the HTTP API and the Node client", () => {
     expect(await client.topUp({ ...topUp, who: "Anna" })).toEqual({
       ...quota,
       remaining: 30,
+      used: 0,
       duplicate: false,
     });
     expect(await binding("topUp", topUp)).toMatchObject({ limit: 30, duplicate: true });
@@ -138,6 +139,7 @@ describe("the service binding, the HTTP API and the Node client", () => {
     const refund = { ...request, cost: 4, idempotencyKey: "job-2" };
     expect(await binding("refund", refund)).toMatchObject({ remaining: 14, duplicate: false });
     expect(await client.refund(refund)).toEqual({
+      used: 16,
       ...quota,
       remaining: 14,
       duplicate: true,
@@ -145,6 +147,7 @@ describe("the service binding, the HTTP API and the Node client", () => {
     expect(await client.refund(request)).toEqual({
       ...quota,
       remaining: 15,
+      used: 15,
       duplicate: false,
     });
     expect(

@@ -270,7 +270,7 @@ function describeError(via: Interface): unknown {
 
 function describeResult(call: Call, decision: Decision, observed: Observed) {
   const { rule, operation } = call;
-  const { success, limit, remaining, retryAt, reason } = decision;
+  const { success, limit, remaining, used, retryAt, reason } = decision;
   const { kind, longestPeriodMs } = MODEL_RULES[rule];
   const getRange = (time: number): [number, number] => {
     const [from, to] = getTimeRange(time, call, success, observed);
@@ -288,7 +288,13 @@ function describeResult(call: Call, decision: Decision, observed: Observed) {
   });
   // The manual calls the remaining quota in a local result an estimate. Any other must be exact.
   const isEstimate = observed.isLocal && !success && (reason === "limit" || reason === "too-large");
-  const quota = { rule, limit, remaining: isEstimate ? between(0, limit) : remaining, reset: either(resets) };
+  const quota = {
+    rule,
+    limit,
+    remaining: isEstimate ? between(0, limit) : remaining,
+    used: observed.isLocal ? undefined : used,
+    reset: either(resets),
+  };
   const [earliest, latest] = getRange(retryAt ?? 0);
   const getWait = (from: number, to: number): number => Math.max(1, Math.ceil((to - from) / 1_000));
   // An isolate may repeat the owner's rejection, and may refund a cost that only it knows of.

@@ -53,6 +53,7 @@ export interface Decision {
   readonly success: boolean;
   readonly limit: number;
   readonly remaining: number;
+  readonly used: number;
   /** The times that `reset` may be. There are several only where the manual leaves a choice. */
   readonly resets: readonly number[];
   /** `undefined` if the request is allowed, or if waiting does not help. */
@@ -221,12 +222,13 @@ export class Model {
     return times.find(fits) ?? FOREVER;
   }
 
-  #getQuota(): Pick<Decision, "limit" | "remaining" | "resets"> {
+  #getQuota(): Pick<Decision, "limit" | "remaining" | "used" | "resets"> {
     const limit = this.#getLimit();
     const reset = this.#rule.kind === "calendar" ? this.#periodEnd : this.#clearAt;
     return {
       limit,
       remaining: this.#isBanned ? 0 : Math.max(0, limit - this.#used),
+      used: this.#used,
       resets: this.#isBanned ? [reset, this.#client.bannedUntil] : [reset],
     };
   }

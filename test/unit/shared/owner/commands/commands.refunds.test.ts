@@ -61,7 +61,7 @@ describe("the owner", () => {
   });
 
   it("asks isolates for reports first if the refund exceeds the known usage", () => {
-    const owner = new TestOwner();
+    const owner = new TestOwner({ threshold: 4 });
     const { rule, accounts } = owner;
     const needsSurvey = (cost: number): boolean =>
       accounts.needsSurvey(
