@@ -49,7 +49,7 @@ export interface BadConfigEvent {
   readonly event: "bad-config";
   /** One sentence for each problem. */
   readonly problems: readonly string[];
-  /** The names of the invalid rules, if all other rules are in effect. */
+  /** The names of the invalid rules, whose requests are decided as in an outage. It is set if all other rules are in effect. */
   readonly leftOut?: readonly string[];
 }
 

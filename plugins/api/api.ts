@@ -92,7 +92,10 @@ export async function handleApiRequest(
         )
       : buildNotFoundResponse();
   }
-  if (!config.ok) {
+  const prefix = getApiPrefix(bindings);
+  const path = url.pathname.slice(prefix.length);
+  // Only `limit` has a result without the Durable Objects.
+  if (!config.ok || (config.outage !== undefined && path !== "/v1/limit")) {
     return buildProblemResponse("bad-config", config.problems.join("; "));
   }
   // An isolate that serves only API calls must also receive announcements of blocks.
@@ -100,8 +103,6 @@ export async function handleApiRequest(
   const { continent, longitude } = readLocation(request);
   const region = getRegion(continent, longitude);
   const env = { ...bindings, ...config.objects };
-  const prefix = getApiPrefix(bindings);
-  const path = url.pathname.slice(prefix.length);
   try {
     const rules = await loadWorkerRules(config, background, request);
     const api = new LimiterApi(rules, env, background, region, match.id, request);

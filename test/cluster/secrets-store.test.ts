@@ -275,9 +275,7 @@ describe.each(programs)("a %s whose store is empty", async (program) => {
     for (const token of ["[object Fetcher]", "undefined", "null"]) {
       expect((await worker.api(token)).status).toBe(503);
     }
-    expect(await worker.limit("ann")).toEqual({
-      error: expect.stringContaining("KEY_SECRET could not be read"),
-    });
+    expect(await worker.limit("ann")).toMatchObject({ success: true, source: "fallback" });
 
     for (const name of NAMES) {
       await worker.set(name);
@@ -285,7 +283,7 @@ describe.each(programs)("a %s whose store is empty", async (program) => {
     await worker.advanceClock(10_000);
     await vi.waitFor(async () => expect((await worker.api(SECRETS.ADMIN_TOKEN)).status).toBe(200), POLL);
     expect(await visitThrice(worker, "203.0.113.7")).toEqual([200, 200, 429]);
-    expect(await worker.limit("ann")).toMatchObject({ success: true });
+    expect(await worker.limit("ann")).toMatchObject({ success: true, source: "owner" });
     expect(logs.join()).not.toContain("0123456789abcdef");
   });
 });

@@ -68,8 +68,9 @@ describe("in workerd", () => {
     export default {
       async fetch(request, env) {
         const used = request.url.endsWith("/env") ? createLimiter({ rules, env }) : limiter;
-        const result = await used.limit("api", "ann").catch((error) => error);
-        return new Response(result.message ?? result.success + (result.source === "fallback" ? " by fallback" : ""));
+        const { success, source } = await used.limit("api", "ann");
+        const { message } = source === "fallback" ? await used.peek("api", "ann").catch((error) => error) : {};
+        return new Response(success + (source === "fallback" ? " by fallback: " + message : ""));
       },
     };`;
 
@@ -105,11 +106,13 @@ describe("in workerd", () => {
     }
   }
 
-  it("a bundle for Node uses the real Durable Object, and throws if the class is not declared", async () => {
+  it("a bundle for Node uses the real Durable Object, and counts locally if the class is not declared", async () => {
     const spec = { code: await bundle(WORKER, "node"), compatibilityFlags: ["nodejs_compat"] };
     expect(spec.code).toContain("the counters are in the memory of this process");
     expect(await callWorker(spec)).toEqual(["true", "true", "false"]);
-    expect((await callWorker({ ...spec, classes: [] }))[0]).toContain("the class KeyOwner is not declared");
+    const [first, , third] = await callWorker({ ...spec, classes: [] });
+    expect(first).toMatch(/^true by fallback: .*the class KeyOwner is not declared/);
+    expect(third).toMatch(/^false/);
   });
 
   it("under nodejs_compat, the limiter does not load Buffer, and the application can still use it", async () => {

@@ -109,7 +109,7 @@ it("a Vitest setup without KeyOwner is a configuration error, with and without o
   const test = `import { createLimiter } from "onecount/core";
     import { expect, it } from "vitest";
     const limiter = createLimiter({ rules: { login: { match: false, limit: 5, window: "1m" } } });
-    it("throws", () => expect(limiter.limit("login", "ann")).rejects.toThrow(/KeyOwner is not declared.*configPath/s));`;
+    it("throws", () => expect(limiter.peek("login", "ann")).rejects.toThrow(/KeyOwner is not declared.*configPath/s));`;
   const { stdout, stderr } = await runTests("undeclared-in-vitest", {
     "vitest.config.ts": `import { cloudflareTest } from "@cloudflare/vitest-plugin";
       export default { plugins: [cloudflareTest({ main: "./index.ts", miniflare: { compatibilityDate: "2026-12-01" } })] };`,

@@ -67,6 +67,17 @@ describe("a limiter", () => {
   });
 });
 
+it.each([
+  ["local", [200, 429, 429]],
+  ["closed", [503, 503, 503]],
+])("a misspelled rule with on_failure = %s responds with %j after startup", async (on_failure, statuses) => {
+  const RULES = { test: { ...ONE, on_failure, blok_for: "1h" } };
+  const app = freshApp(getFetch(createLimiter().protect(hello)), { RULES });
+
+  expect(await getStatuses(app, 3)).toEqual(statuses);
+  expect(lines).toEqual([{ problems: [expect.stringContaining("blok_for")], leftOut: ["test"] }]);
+});
+
 describe.each<[string, unknown, RegExp]>([
   ["a list", [{ name: "test", ...ONE }], /^RULES: .*got a list.*"onecount convert"/],
   ["a list as JSON text", JSON.stringify([{ name: "test", ...ONE }]), /^RULES: .*got a list/],
@@ -113,7 +124,7 @@ it("logs the binding to add if the compatibility date is too old for automatic b
   vi.unstubAllGlobals();
   const binding = '"durable_objects": { "bindings": [{ "name": "KEY_OWNER", "class_name": "KeyOwner" }] }';
   const advice = `a compatibility_date before 2025-11-17. Add to wrangler.jsonc:\n\n${binding}\n`;
-  expect(lines).toEqual([{ problems: [expect.stringContaining(advice)], leftOut: undefined }]);
+  expect(lines).toEqual([{ problems: [expect.stringContaining(advice)], leftOut: [] }]);
 });
 
 describe("ENFORCE", () => {

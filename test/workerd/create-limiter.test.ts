@@ -251,7 +251,7 @@ describe("while the Secrets Store cannot be read", () => {
   const KEY_SECRET = { get: () => Promise.reject(new Error("the store is down")) };
   const rules = { open: rule, closed: { ...rule, on_failure: "closed" } } as const;
 
-  it("limit fails open unless a rule fails closed, and the other methods throw", async () => {
+  it("limit counts locally unless a rule fails closed, and the other methods throw", async () => {
     const limiter = createLimiter({ rules, env: createEnv({ KEY_SECRET }) });
     expect(await limiter.limit("open", "k")).toMatchObject({ success: true, source: "fallback", limit: 2 });
     expect(await limiter.limit("open", "k", { window: 10 })).toMatchObject({ success: true, rule: "open" });
@@ -318,9 +318,9 @@ describe("while the Secrets Store cannot be read", () => {
     });
   });
 
-  it("a secret of the wrong type still throws", async () => {
+  it("with a secret of the wrong type, the other methods throw invalid-config", async () => {
     const limiter = createLimiter({ rules, env: createEnv({ KEY_SECRET: ["a"] }) });
-    await expect(limiter.limit("open", "k")).rejects.toMatchObject({ code: "invalid-config" });
+    await expect(limiter.peek("open", "k")).rejects.toMatchObject({ code: "invalid-config" });
   });
 });
 

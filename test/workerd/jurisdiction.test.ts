@@ -109,12 +109,14 @@ it("limiting works in a local runtime, which does not implement jurisdictions", 
 });
 
 it.each(["EU", "", "de"])(
-  "with the invalid value %o, no object is called, and the error lists the valid values",
+  "with the invalid value %o, the isolate counts alone, no object is called, and the error lists the valid values",
   async (JURISDICTION) => {
     const worker = await freshWorker({ JURISDICTION, ADMIN_TOKEN, RULES });
+    const statuses = new Set<number>();
     for (let times = 0; times < 8; times += 1) {
-      expect((await worker.fetch("/")).status).toBe(200);
+      statuses.add((await worker.fetch("/")).status);
     }
+    expect([...statuses]).toEqual([200, 429]);
     const response = await worker.fetch("/_onecount/v1/rules", { headers });
     expect(response.status).toBe(503);
     const { detail } = await response.json<{ detail: string }>();

@@ -106,6 +106,7 @@ describe("the log", () => {
           expect.stringContaining("limit: expected an integer"),
           expect.stringContaining('got "0s"'),
         ],
+        leftOut: ["bad"],
       },
     ]);
   });

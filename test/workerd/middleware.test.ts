@@ -231,13 +231,13 @@ describe.each(Object.entries(FRAMEWORKS))("%s", (_name, createFetch) => {
     expect(errors).toEqual([]);
   });
 
-  it("fails open without Durable Objects, and logs the missing configuration once", async () => {
+  it("counts locally without Durable Objects, and logs the missing configuration once", async () => {
     const errors = captureLog("error");
     const app = freshApp(createFetch(UNIQUE), { KEY_OWNER: undefined, REGION_HUB: undefined });
     // A Worker whose configuration declares no class has empty exports.
     const fetch = (): Promise<Response> => withExports({}, () => app.fetch()) as Promise<Response>;
-    for (let request = 0; request < 3; request += 1) {
-      expect((await fetch()).status).toBe(200);
+    for (const status of [200, 429, 429]) {
+      expect((await fetch()).status).toBe(status);
     }
     expect(errors).toMatchObject([{ event: "bad-config" }]);
     const message = String(errors[0]?.problems);

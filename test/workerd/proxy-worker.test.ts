@@ -211,7 +211,7 @@ describe("a Worker with an invalid configuration", () => {
     expect((await worker.fetch("/")).status).toBe(200);
     const bindings = { ...env, ...overrides } as unknown as Env;
     const config = (await withExports({}, () => buildConfig(bindings))) as ResolvedConfig;
-    expect(config.ok ? [] : config.problems).toEqual([
+    expect(config.problems).toEqual([
       expect.stringContaining("the class KeyOwner is not declared"),
       expect.stringContaining('rule "bad", limit: expected an integer from 0 to 10000000000000, got -1'),
       expect.stringContaining('rule "bad", window: expected a duration such as "1h"'),

@@ -293,6 +293,7 @@ describe("errors of the service binding", () => {
   it("an invalid configuration: every method throws an error that names the problem", async () => {
     const broken = await freshBinding({
       RULES: { bad: { match: { path: "/**" }, limit: -1, window: "1m" } },
+      FAIL_CLOSED_ON_BAD_CONFIG: true,
     });
     for (const call of [
       () => broken.limit({ rule: "bad", key: "a" }),
@@ -361,6 +362,6 @@ it("gives an invalid argument another error code than an unknown rule or an inva
   await freshBinding({ RULES: { mail: { limit: 1, window: "1m" } } });
   expect(await getCode(limiter.limit({ rule: "mail", key: "ann", cost: Number.NaN }))).toBe("bad-request");
   expect(await getCode(limiter.limit({ rule: "missing", key: "ann" }))).toBe("unknown-rule");
-  await freshBinding({ RULES: { mail: { limit: -1, window: "1m" } } });
+  await freshBinding({ RULES: "none" });
   expect(await getCode(limiter.limit({ rule: "mail", key: "ann" }))).toBe("invalid-config");
 });

@@ -10,7 +10,6 @@ import { type CallSession, countAsOrdinary } from "./arguments.ts";
 import type { DecidedAttempt } from "./attempt.ts";
 import type { Engine } from "./engine.ts";
 import { parseKeys } from "./keys-by-rule.ts";
-import { fromFailure } from "./results.ts";
 import type { RequestOption } from "./types.ts";
 
 export interface LocalAttempt extends DecidedAttempt {
@@ -50,5 +49,5 @@ export async function decideAttempt(
     };
   };
 
-  return engine.run(target, decide, (rules, env) => withoutReservations(fromFailure(rules, env)));
+  return engine.run(target, decide, true);
 }

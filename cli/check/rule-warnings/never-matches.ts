@@ -4,11 +4,11 @@
  */
 
 import { createRequire } from "node:module";
+import { formatDidYouMean } from "../../../shared/nearest.ts";
 import { listExceptions } from "../../../shared/rules/matching/exceptions.ts";
 import type { ProblemPath } from "../../../shared/rules/parsing/rule-problem.ts";
 import { parseHeaderEntry } from "../../../shared/rules/parsing/rule-schema.ts";
 import type { Conditions, Rule } from "../../../shared/rules/rule.ts";
-import { formatDidYouMean } from "../nearest.ts";
 import { isCountry, suggestCountry } from "./countries.ts";
 import type { Finding } from "./finding.ts";
 import { coversConditions } from "./overlaps.ts";

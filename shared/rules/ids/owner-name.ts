@@ -11,11 +11,17 @@ import type { Rule } from "../rule.ts";
  */
 const SHARD_HEX_DIGITS = 8;
 
+/** The owner of a rule with `lacksOwners`. Every call to it fails inside the isolate. */
+export const NO_OWNER = "no-owner";
+
 /**
  * Returns the name of the owner of `key`: a dedicated object, or with `owners = N` one of N shared objects.
  * The name includes the rule's version, so a new version starts with new counters.
  */
-export function getOwnerName(rule: Pick<Rule, "version" | "owners">, key: KeyHash): string {
+export function getOwnerName(rule: Pick<Rule, "version" | "owners" | "lacksOwners">, key: KeyHash): string {
+  if (rule.lacksOwners) {
+    return NO_OWNER;
+  }
   if (rule.owners === 0) {
     return `${rule.version}.${key}`;
   }

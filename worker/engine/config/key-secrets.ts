@@ -6,7 +6,13 @@ import type { SecretSources } from "./secret.ts";
 
 export type KeySecrets =
   | ({ readonly ok: true; readonly trustedProxies: unknown } & SecretSources)
-  | { readonly ok: false; readonly problems: readonly string[] };
+  | {
+      readonly ok: false;
+      readonly problems: readonly string[];
+      readonly trustedProxies: unknown;
+      /** True if TRUSTED_PROXIES could not be read. */
+      readonly lacksProxies: boolean;
+    };
 
 /**
  * Returns the secret that is derived from the namespace. The platform computes ids with a key that belongs to the
@@ -38,5 +44,7 @@ export async function loadKeySecrets(env: Env, known?: KeySecrets): Promise<KeyS
     return { ok: true, keySecret: key.value, trustedProxies: proxies.value, ...(await previous) };
   }
   const errors: Error[] = results.flatMap((result) => (result.status === "rejected" ? [result.reason] : []));
-  return { ok: false, problems: errors.map(({ message }) => message) };
+  const lacksProxies = proxies.status === "rejected";
+  const trustedProxies = lacksProxies ? undefined : proxies.value;
+  return { ok: false, problems: errors.map(({ message }) => message), trustedProxies, lacksProxies };
 }

@@ -7,6 +7,7 @@ import type { Meter } from "../../../shared/isolate/request-decider.ts";
 import { getVariantId } from "../../../shared/rules/ids/variant-id.ts";
 import type { CountedRequest, KeyAndCost } from "../../../shared/rules/keys/request-key.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
+import { removeLocalQuota } from "../../../shared/rules/without-owners.ts";
 import { type EpochMs, epochMs } from "../../../shared/time.ts";
 import type { WorkingConfig } from "../config/config.ts";
 import { Limiter, SMALL_TABLE } from "../limiter.ts";
@@ -77,13 +78,6 @@ export class WindowLimiter extends Limiter {
     }
   }
 }
-
-const removeLocalQuota = ({ excessMax: _, ...rule }: Rule): Rule => ({
-  ...rule,
-  threshold: 1,
-  grace: 0,
-  lease: 0,
-});
 
 function forwardUsage(base: Limiter, baseIndex: number, rules: readonly Rule[]): Meter | undefined {
   const { meter } = base.plugins;

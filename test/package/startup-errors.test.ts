@@ -1,4 +1,4 @@
-/** A Worker whose RULES is a list, or has the field `strict`, must never run without limits. It does not start. */
+/** A Worker whose RULES has a typo or a removed form must never run without limits. It does not start. */
 import { describe, expect, it, onTestFinished } from "vitest";
 import { bin, buildConfig, createProject, type DevServer, getStatuses, startDevServer } from "./tools.ts";
 import { startInWorkerd } from "./workerd.ts";
@@ -15,6 +15,14 @@ const REMOVED_FORMS = [
   { form: "`strict`", rules: STRICT, advice: USE_EXACT },
   { form: "`strict` in JSON text", rules: JSON.stringify(STRICT), advice: USE_EXACT },
 ];
+const MISTAKES = [
+  ...REMOVED_FORMS,
+  {
+    form: "a misspelled field",
+    rules: { site: { ...SITE, blok_for: "1h" } },
+    advice: /cannot start: .*blok_for/,
+  },
+];
 
 const buildCode = (entry: string): string => `
   import { createLimiter } from "${entry}";
@@ -28,7 +36,7 @@ const WORKERS = {
 };
 
 const writeProject = (code: string, rules: unknown): string =>
-  createProject(`removed-forms-${crypto.randomUUID()}`, {
+  createProject(`startup-errors-${crypto.randomUUID()}`, {
     "src/index.ts": code,
     "wrangler.jsonc": buildConfig("site", { vars: { RULES: rules } }),
   });
@@ -49,7 +57,7 @@ describe.each(Object.entries(WORKERS))("in workerd, a Worker from %s", (_entry, 
     expect(await getOutcome(startInWorkerd(writeProject(code, { site: SITE })))).toBe("200,200,429");
   });
 
-  it.each(REMOVED_FORMS)("does not start with $form, and says what to do", async ({ rules, advice }) => {
+  it.each(MISTAKES)("does not start with $form, and says what to do", async ({ rules, advice }) => {
     expect(await getOutcome(startInWorkerd(writeProject(code, rules)))).toMatch(advice);
   });
 });

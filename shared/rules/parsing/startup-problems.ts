@@ -1,0 +1,45 @@
+/** Finds the mistakes in the variable RULES that stop the Worker at startup, as a mistake in a rule in code does. */
+import * as v from "valibot";
+import { describeNonTable, parseRuleTable } from "../rule.ts";
+import type { FieldTable } from "./field.ts";
+import { UNKNOWN_FIELD } from "./mismatch.ts";
+import { RULE_FIELDS } from "./rule-fields.ts";
+import type { RuleProblem } from "./rule-problem.ts";
+import { isTable } from "./rule-schema.ts";
+import { mergeRuleTables } from "./rule-sources.ts";
+import { applyDefaults, isRuleTable, type RuleTable } from "./rule-table.ts";
+import { extractRules } from "./rules-text.ts";
+
+/**
+ * An entry for a rule that is not in `code` may change single fields of a limiter that is created later. A missing field or
+ * a conflict between fields may therefore be no mistake, and is left to the first request.
+ * @param code the limiter's rules in code
+ * @param variable the variable RULES, in any form
+ */
+export function findStartupProblems(code: RuleTable, variable: unknown): readonly RuleProblem[] {
+  const entries = extractRules(variable) ?? {};
+  if (!isRuleTable(entries)) {
+    const isEmpty = entries === "" || (typeof entries === "object" && Object.keys(entries).length === 0);
+    return isEmpty ? [] : [describeNonTable(entries)];
+  }
+
+  const others = Object.entries(entries).filter(([name]) => !Object.hasOwn(code, name));
+  const parsed = parseRuleTable(Object.fromEntries(others));
+  const certain = (parsed.ok ? [] : parsed.problems).filter((problem) =>
+    isWrongInAnyRule(problem, others[problem.at[0] as number]),
+  );
+  return [...mergeRuleTables(code, variable).problems, ...certain];
+}
+
+/** @param entry `undefined` for a problem with all rules */
+function isWrongInAnyRule({ at, found }: RuleProblem, entry: [string, unknown] | undefined): boolean {
+  const [name = "", definition] = entry ?? [];
+  if (!isTable(definition) || found === UNKNOWN_FIELD) {
+    return true;
+  }
+
+  const field = String(at[1]);
+  const value = applyDefaults(name, definition)[field];
+  const schema = (RULE_FIELDS as FieldTable)[field];
+  return value !== undefined && (schema === undefined || !v.is(schema, value));
+}

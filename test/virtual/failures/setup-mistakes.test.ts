@@ -1,0 +1,229 @@
+/** A mistake in the setup never turns the limits off. It stops the Worker at startup, or else it acts as an outage. */
+import { describe, expect, it } from "vitest";
+import { deploy, type Isolate, MINUTE, type Scope, SECOND } from "../support/deployment.ts";
+
+const LOGIN = { match: { path: "/login" }, limit: 5, window: "15m" } as const;
+const PAY = { match: { path: "/pay" }, limit: 500, window: "15m", on_failure: "closed" } as const;
+const ADMIN_TOKEN = "0123456789abcdef0123456789abcdef";
+
+async function sendEight(isolate: Isolate, path: string, ip = "203.0.113.1"): Promise<string> {
+  const statuses: number[] = [];
+  while (statuses.length < 8) {
+    statuses.push((await isolate.fetch(path, { ip })).status);
+  }
+  return statuses.join(" ");
+}
+
+const LIMITED = "200 200 200 200 200 429 429 429";
+const ALLOWED = "200 200 200 200 200 200 200 200";
+const UNAVAILABLE = "503 503 503 503 503 503 503 503";
+
+const callApi = (isolate: Isolate, route: string, body: object): Promise<Response> =>
+  isolate.fetch(`/_onecount/v1/${route}`, {
+    method: "POST",
+    headers: { Authorization: `Bearer ${ADMIN_TOKEN}` },
+    body: JSON.stringify(body),
+  });
+
+function refuseJurisdiction(): never {
+  throw new Error("this account cannot use that jurisdiction");
+}
+
+const FAILING_STORE = { get: () => Promise.reject(new Error("no such secret")) };
+
+describe.each<[string, object, string]>([
+  ["KeyOwner is not declared", { KEY_OWNER: undefined }, "KeyOwner"],
+  ["JURISDICTION is misspelled", { JURISDICTION: "europe" }, "JURISDICTION"],
+  [
+    "Cloudflare refuses the jurisdiction",
+    { JURISDICTION: "fedramp", KEY_OWNER: { getByName() {}, jurisdiction: refuseJurisdiction } },
+    "JURISDICTION: .*cannot use that jurisdiction",
+  ],
+  ["KEY_SECRET is a list", { KEY_SECRET: ["a"] }, "KEY_SECRET"],
+  ["KEY_SECRET is not in the Secrets Store", { KEY_SECRET: FAILING_STORE }, "KEY_SECRET"],
+])("if %s", (_mistake, variables, problem) => {
+  const start = async (env: object = {}) => {
+    const site = await deploy({
+      rules: { login: LOGIN, pay: PAY },
+      env: { ADMIN_TOKEN, ...variables, ...env },
+    });
+    return { site, isolate: site.startIsolate() };
+  };
+
+  it("each isolate counts alone, at once, and calls no Durable Object", async () => {
+    const { site, isolate } = await start();
+    const startedAt = site.now;
+    expect(await sendEight(isolate, "/login")).toBe(LIMITED);
+    expect(await sendEight(isolate, "/login", "203.0.113.2")).toBe(LIMITED);
+    expect(await sendEight(isolate, "/pay")).toBe(UNAVAILABLE);
+    expect(await sendEight(isolate, "/other")).toBe(ALLOWED);
+    expect(site.now - startedAt).toBeLessThan(SECOND);
+
+    await site.advance(31 * MINUTE);
+    expect(await sendEight(isolate, "/login")).toBe(LIMITED);
+    expect(site.objects()).toEqual([]);
+    expect(JSON.stringify(site.logs("bad-config")[0])).toMatch(new RegExp(problem));
+  });
+
+  it("`limit` and `attempt` share that counter with the service binding and the HTTP API", async () => {
+    const { isolate } = await start();
+    const call = { rule: "login", key: "ann" };
+    const callEach = async () => [
+      (await isolate.limiter.limit("login", "ann")).success,
+      (await isolate.service.limit(call)).success,
+      (await (await callApi(isolate, "limit", call)).json<{ decision: { success: boolean } }>()).decision
+        .success,
+    ];
+    expect([...(await callEach()), ...(await callEach())]).toEqual([true, true, true, true, true, false]);
+    expect(await isolate.limiter.attempt({ login: "ann" }, () => 1, { failed: () => true })).toHaveProperty(
+      "rejection.success",
+      false,
+    );
+    expect(await isolate.limiter.attempt({ login: "bob" }, () => 1, { failed: () => true })).toMatchObject({
+      value: 1,
+    });
+    for (const options of [{}, { window: "1m" }] as const) {
+      expect(await isolate.limiter.limit("pay", "ann", options)).toMatchObject({ reason: "unavailable" });
+    }
+  });
+
+  it("all other calls fail, and name the mistake", async () => {
+    const { isolate } = await start();
+    await expect(isolate.limiter.peek("login", "ann")).rejects.toThrow(new RegExp(problem));
+    await expect(isolate.service.block("login", "ann", 60)).rejects.toThrow(new RegExp(problem));
+    const response = await callApi(isolate, "find", { key: "ann" });
+    expect([response.status, await response.text()]).toEqual([503, expect.stringMatching(problem)]);
+  });
+
+  it("FAIL_CLOSED_ON_BAD_CONFIG rejects everything, and ENFORCE = false nothing", async () => {
+    const { isolate } = await start({ FAIL_CLOSED_ON_BAD_CONFIG: true });
+    expect(await sendEight(isolate, "/other")).toBe(UNAVAILABLE);
+    expect(await isolate.limiter.limit("login", "ann")).toMatchObject({ reason: "unavailable" });
+    expect(await sendEight((await start({ ENFORCE: false })).isolate, "/pay")).toBe(ALLOWED);
+  });
+});
+
+it("while TRUSTED_PROXIES cannot be read, the clients behind a proxy are not counted as one", async () => {
+  const site = await deploy({ rules: { login: LOGIN, pay: PAY }, env: { TRUSTED_PROXIES: FAILING_STORE } });
+  const isolate = site.startIsolate();
+  expect([await sendEight(isolate, "/login"), await sendEight(isolate, "/pay")]).toEqual([
+    ALLOWED,
+    UNAVAILABLE,
+  ]);
+});
+
+const CHANGEABLE = { match: false, limit: 5, window: "1h", algorithm: "token-bucket" } as const;
+
+function createTwoLimiters({ createLimiter }: Scope) {
+  const first = createLimiter({ rules: { first: CHANGEABLE } });
+  const limiter = createLimiter({ rules: { second: CHANGEABLE } });
+  return { limiter, fetch: first.protect(() => new Response()).fetch };
+}
+
+describe("at startup", () => {
+  it.each<[unknown, string]>([
+    [{ login: { ...LOGIN, blok_for: "1h" } }, 'rule "login", blok_for'],
+    [{ login: { match: LOGIN.match, limt: 5, window: "15m" } }, 'rule "login", limt'],
+    [{ login: { ...LOGIN, match: { pth: "/login" } } }, 'rule "login", match.pth'],
+    [{ login: { ...LOGIN, window: "15 moons" } }, 'rule "login", window'],
+    [{ login: { ...LOGIN, on_failure: "close" } }, 'rule "login", on_failure'],
+    [{ login: { ...LOGIN, allow: ["203.0.113.256"] } }, 'rule "login", allow'],
+    [{ login: LOGIN, pay: 5 }, 'rule "pay"'],
+    [{ first: { algorithm: "concurrent" } }, 'rule "first", window'],
+    [{ second: { limit: "50" } }, 'rule "second", limit'],
+    [{ limit: 5, window: "1m" }, "RULES"],
+    ['{ "login": { "limit": 5, }', "RULES"],
+  ])("RULES = %j stops the Worker", async (RULES, problem) => {
+    const starting = deploy({ worker: createTwoLimiters, env: { RULES } }).then((site) =>
+      site.startIsolate(),
+    );
+    await expect(starting).rejects.toThrow(`Onecount cannot start: ${problem}`);
+  });
+
+  it("an entry may change single fields of a limiter that is created later", async () => {
+    const RULES = { login: LOGIN, second: { match: false, limit: 50, window: "1m", burst: 60 } };
+    const site = await deploy({ worker: createTwoLimiters, env: { RULES } });
+    const isolate = site.startIsolate();
+    expect(await sendEight(isolate, "/login")).toBe(LIMITED);
+    expect(await isolate.limiter.limit("second", "ann")).toMatchObject({ success: true, remaining: 59 });
+    expect(site.logs("bad-config")).toEqual([]);
+  });
+
+  it.each([undefined, "", {}])("RULES = %j does not stop the Worker", async (RULES) => {
+    const site = await deploy({ rules: { login: LOGIN }, env: { RULES } });
+    expect(await sendEight(site.startIsolate(), "/login")).toBe(LIMITED);
+  });
+});
+
+describe("in a limiter that a handler creates", () => {
+  const worker = ({ createLimiter }: Scope) => ({
+    fetch: (request: Request, env: never, ctx: ExecutionContext) =>
+      createLimiter()
+        .protect(() => new Response())
+        .fetch(request as never, env, ctx),
+    limiter: {
+      limit: (rule: string, key: string, options?: object) => createLimiter().limit(rule, key, options),
+    },
+  });
+
+  /** The variable appears after startup, as if the Worker had no limiter and no service binding until then. */
+  const start = async (RULES: object) => {
+    const site = await deploy({ worker });
+    const startIsolate = () => {
+      const isolate = site.startIsolate();
+      Object.assign(isolate.env, { RULES });
+      return isolate;
+    };
+    return { site, startIsolate };
+  };
+  const { match, limit, window } = LOGIN;
+
+  it.each([
+    { ...LOGIN, blok_for: "1h" },
+    { match, limt: limit, window },
+    { mtach: match, limit, window },
+    { match: { pth: "/login" }, limit, window },
+  ])("the misspelled rule %j is counted by each isolate alone", async (login) => {
+    const { site, startIsolate } = await start({ login, valid: { ...LOGIN, match: { path: "/valid" } } });
+    const [first, second] = [startIsolate(), startIsolate()];
+    expect([await sendEight(first, "/login"), await sendEight(second, "/login")]).toEqual([LIMITED, LIMITED]);
+    expect(await sendEight(first, "/other")).toBe(ALLOWED);
+    expect(await first.limiter.limit("login", "ann", { window: "1m" })).toMatchObject({ source: "fallback" });
+    expect(site.objects("owner")).toEqual([]);
+    expect(site.logs("bad-config")[0]).toMatchObject({ leftOut: ["login"] });
+
+    expect(await sendEight(first, "/valid")).toBe(LIMITED);
+    expect(await sendEight(second, "/valid")).toBe("429 429 429 429 429 429 429 429");
+  });
+
+  it.each([
+    { ...LOGIN, blok_for: "1h" },
+    { ...LOGIN, limit: "five" },
+    { ...LOGIN, key: ["user"] },
+    { ...LOGIN, methods: ["POST"] },
+    { match, limit },
+  ])("the invalid rule %j rejects only its own requests if it fails closed", async (login) => {
+    const isolate = (await start({ login: { ...login, on_failure: "closed" } })).startIsolate();
+    expect([await sendEight(isolate, "/login"), await sendEight(isolate, "/")]).toEqual([
+      UNAVAILABLE,
+      ALLOWED,
+    ]);
+    expect(await isolate.limiter.limit("login", "ann")).toMatchObject({ reason: "unavailable" });
+  });
+
+  it.each([
+    { ...LOGIN, key: ["user"] },
+    { ...LOGIN, methods: ["POST"] },
+    { path: "/login", limit, window },
+    { ...LOGIN, mode: "shadw" },
+  ])("the rule %j rejects no client, because a guess could reject one below its limit", async (login) => {
+    const isolate = (await start({ login })).startIsolate();
+    expect(await sendEight(isolate, "/login")).toBe(ALLOWED);
+    expect(await isolate.limiter.limit("login", "ann", { cost: 50 })).toMatchObject({ success: true });
+  });
+
+  it("a rule whose requests are unknown does not close the whole site", async () => {
+    const { startIsolate } = await start({ login: { path: "/login", limit, window, on_failure: "closed" } });
+    expect(await sendEight(startIsolate(), "/")).toBe(ALLOWED);
+  });
+});
