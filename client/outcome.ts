@@ -137,7 +137,7 @@ export type Unbanned = { readonly kind: "done"; readonly found: boolean; readonl
  */
 export type Settled = { readonly kind: "settled"; readonly isFound: boolean } | Failed;
 
-/** The key's quota after `topUp`, `setCount` or `refund`. */
+/** The key's quota after `charge`, `topUp`, `setCount` or `refund`. */
 export interface Adjusted extends Quota {
   readonly kind: "adjusted";
   /** True if the idempotency key was used before, so that this call changed nothing. */

@@ -52,6 +52,11 @@ export interface AdjustmentRequest extends Omit<LimitRequest, "cost" | "holdMs" 
   readonly who?: string | undefined;
 }
 
+export interface ChargeRequest extends Omit<AdjustmentRequest, "who"> {
+  /** The cost of the work. A fraction is rounded up. */
+  readonly cost: number;
+}
+
 export interface TopUpRequest extends AdjustmentRequest {
   /** The quota to add until the current period ends, or the credits to add. */
   readonly amount: number;

@@ -18,7 +18,7 @@ import {
 } from "../../shared/owner/queue/queue-commands.ts";
 import { POLL_GRACE } from "../../shared/owner/queue/slot-queue.ts";
 import { decodeCommand } from "../../shared/protocol/command-schema.ts";
-import type { Command, CommandReply } from "../../shared/protocol/commands.ts";
+import type { ActionByKind, Command, CommandReply } from "../../shared/protocol/commands.ts";
 import {
   COMMAND_TIMEOUT,
   changesCredits,
@@ -41,6 +41,7 @@ import type { Announcer } from "../announcer.ts";
 import { Batcher } from "../batcher.ts";
 import type { AccountsWrapper, ObjectHost } from "../plugin.ts";
 import type { ObjectPluginSet } from "../plugin-set.ts";
+import { addChargeKey, checkChargeKey, deleteChargeKeys } from "./charge-keys.ts";
 import { LINKS_PREFIX, readLinks } from "./counter-links.ts";
 import { addRetry } from "./list-retries.ts";
 import { WARNING_PREFIX } from "./warnings.ts";
@@ -170,6 +171,9 @@ export class OwnerCommands {
     if (isQueueAction(action)) {
       return encodeCommandReply(await this.#handleSlotCommand(command, action));
     }
+    if (action.kind === "charge") {
+      return encodeCommandReply(await this.#handleCharge(command, action));
+    }
 
     this.#store.load([command]);
     let findings: SurveyFindings | undefined;
@@ -192,6 +196,7 @@ export class OwnerCommands {
 
     if (action.kind === "reset" && action.forget) {
       this.#deleteWarningAndLinks(command);
+      deleteChargeKeys(this.#ctx.storage.kv, getAccountName(command), now);
     }
     await this.#store.apply({ ...effects, announcements: [] }, now);
 
@@ -243,6 +248,40 @@ export class OwnerCommands {
   #deleteWarningAndLinks(command: Command): void {
     this.#ctx.storage.kv.delete(WARNING_PREFIX + getAccountName(command));
     this.#ctx.storage.kv.delete(LINKS_PREFIX + command.key);
+  }
+
+  /** Counts a charge, and stores its idempotency key with it. A charge needs no survey, because it is never rejected. */
+  async #handleCharge(command: Command, action: ActionByKind<"charge">): Promise<CommandReply> {
+    const { amount, id, usage } = action;
+    // Otherwise the caller would believe that the charge will be billed.
+    if (usage !== undefined && this.#store.extended === undefined) {
+      this.#plugins.throwMissing("usage");
+    }
+
+    const { kv } = this.#ctx.storage;
+    const [name, now] = [getAccountName(command), epochMs(Date.now())];
+    const keyStatus = id === undefined ? undefined : checkChargeKey(kv, name, id, amount, now);
+    const isDuplicate = keyStatus === "duplicate";
+    if (keyStatus !== undefined && !isDuplicate) {
+      return { error: keyStatus };
+    }
+
+    this.#store.load([command]);
+    const { reply, announcements, ...effects } = (
+      this.#store.extended ?? this.#store.accounts
+    ).executeCommand({ ...command, action: { ...action, isDuplicate } }, now);
+    const hasNewKey = id !== undefined && !isDuplicate && "result" in reply;
+    const keyExpiresAt = hasNewKey ? addChargeKey(kv, name, id, amount, now) : undefined;
+    await this.#store.apply({ ...effects, announcements: [] }, now);
+    if (keyExpiresAt !== undefined) {
+      await this.#alarm.advanceTo(keyExpiresAt);
+    }
+
+    // The caller's next request must not be allowed from a lease or a local allowance that the charge has used up.
+    if (announcements.length > 0) {
+      await waitForDelivery(this.#announceCommand(announcements, undefined));
+    }
+    return reply;
   }
 
   /**

@@ -33,6 +33,7 @@ import { Announcer } from "../announcer.ts";
 import { Batcher } from "../batcher.ts";
 import type { AccountsWrapper, ObjectHost, ObjectPluginName, OwnerObserver } from "../plugin.ts";
 import type { ObjectPluginSet } from "../plugin-set.ts";
+import { deleteExpiredChargeKeys } from "./charge-keys.ts";
 import { addLink, deleteExpiredLinks } from "./counter-links.ts";
 import { Journal } from "./journal.ts";
 import { runRetries } from "./list-retries.ts";
@@ -244,6 +245,7 @@ export class OwnerRole implements OwnerMethods {
     // account for an outdated one.
     const accountsDueAt = announceAt ?? (await this.#deleteExpired());
     const times = [accountsDueAt, this.#warnings.retryDue(epochMs(Date.now()))];
+    times.push(deleteExpiredChargeKeys(this.#ctx.storage.kv, epochMs(Date.now())));
     const linksExpireAt = deleteExpiredLinks(this.#ctx.storage.kv, Date.now());
     if (linksExpireAt !== undefined) {
       times.push(after(linksExpireAt, SWEEP_INTERVAL));

@@ -19,6 +19,7 @@ import {
   getNextDeliveryAt,
   getRecordedCost,
   getSlotExpiry,
+  recordCost,
   recordExpiredSlots,
   recordGrant,
   recordSettlement,
@@ -120,6 +121,11 @@ export class UsageOwner implements OwnerExtension {
       account.pluginData = undefined;
     }
     expireSlots(account, now);
+    if (action.kind === "charge" && action.usage !== undefined && result.turn?.state === "settled") {
+      const usage = this.#getOrCreate(account, action.usage.rule, action.usage.key);
+      account.pluginData = usage && recordCost(usage, action.amount, account.policy, now);
+      return result;
+    }
     if (action.kind === "acquire") {
       const target = action.usage ?? action.slotUsage;
       const { turn } = result;

@@ -15,6 +15,7 @@ const ASYNC_METHODS: readonly (keyof OnecountLimiter)[] = [
   "peek",
   "reserve",
   "settle",
+  "charge",
   "refund",
   "topUp",
   "setCount",

@@ -75,6 +75,19 @@ const actionSchema = v.union([
     stamp: stampSchema,
   }),
   /**
+   * Counts work that is done, even above the limit. `id` is the hash of an idempotency key. An amount of 0 only stores
+   * that key.
+   */
+  v.object({
+    kind: v.literal("charge"),
+    amount: count,
+    id: v.optional(hex(16)),
+    /** The owner records the amount in the usage records of this rule and key. */
+    usage: v.optional(usageTarget),
+    /** The idempotency key was used before. The owner sets this itself (`coordinator/owner/charge-keys.ts`). */
+    isDuplicate: flag,
+  }),
+  /**
    * Bans the key until this time, whatever its counter. Replaces a current ban or block, even a longer one,
    * unless `keepsLonger` is set.
    */

@@ -52,6 +52,7 @@ const TABLE: readonly [route: string, permitted: readonly string[], body?: objec
   ["POST /v1/limit", [ADMIN, COUNT], ann],
   ["POST /v1/acquire", [ADMIN, COUNT], ann],
   ["POST /v1/settle", [ADMIN, COUNT], { receipt: `${"0".repeat(16)}.${hash}.${"1".repeat(16)}` }],
+  ["POST /v1/charge", [ADMIN, COUNT], { ...ann, cost: 1 }],
   ["POST /v1/record", [ADMIN, COUNT], { ...ann, amount: 1 }],
   ["GET /metrics", [ADMIN, VIEW]],
   ["GET /v1/live", [ADMIN, VIEW]],

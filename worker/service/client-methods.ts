@@ -19,6 +19,7 @@ const METHODS = [
   "reserve",
   "settle",
   "reset",
+  "charge",
   "refund",
   "topUp",
   "setCount",

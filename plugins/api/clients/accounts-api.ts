@@ -6,6 +6,7 @@
 import { ceilCost } from "../../../shared/rules/costs/cost.ts";
 import { WHOLE_SITE } from "../../../shared/rules/lists/site-bans.ts";
 import { adjust } from "../../../worker/operations/adjustments/adjustments.ts";
+import { charge } from "../../../worker/operations/adjustments/charge.ts";
 import { commandSite } from "../../../worker/operations/bans/site-commands.ts";
 import type { Scope } from "../../../worker/operations/call.ts";
 import {
@@ -21,11 +22,12 @@ import type {
 import type { Counter } from "../../../worker/operations/counter.ts";
 import { describeAdjustment } from "../../../worker/operations/outcome.ts";
 import type { AdjustmentType } from "../../../worker/operations/request-bounds.ts";
+import { parseBindingOptions } from "../../../worker/remote/binding-options.ts";
 import { parseBlock, parseKey, parseOverride } from "../../../worker/remote/limit-request.ts";
 import { toDecision } from "../../../worker/remote/requests-api.ts";
 import type { AccountState, AdjustmentDecision } from "../../../worker/remote/results.ts";
 import type { HubsApi } from "../hubs-api.ts";
-import { parseAdjustment } from "./adjustment-schemas.ts";
+import { parseAdjustment, parseCharge } from "./adjustment-schemas.ts";
 import { addHiddenBans } from "./client-status.ts";
 import { commandByAddress } from "./counter-address.ts";
 
@@ -84,6 +86,16 @@ export class AccountsApi {
         isDefaultAmount: type === "refund" && (input as { cost?: unknown }).cost === undefined,
       },
     );
+    return { ...toDecision(outcome), ...describeAdjustment(outcome) };
+  }
+
+  /** @param limit only the service binding accepts it */
+  async charge(input: unknown, limit?: number | null): Promise<AdjustmentDecision> {
+    const { idempotencyKey, ...request } = parseCharge(input);
+    const [{ rule }] = this.#scope.rules.listByName(request.rule);
+    const call = { ...request, ...parseBindingOptions(rule, { limit }) };
+
+    const outcome = await charge(this.#scope, call, idempotencyKey);
     return { ...toDecision(outcome), ...describeAdjustment(outcome) };
   }
 

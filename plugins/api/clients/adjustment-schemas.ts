@@ -1,4 +1,4 @@
-/** Validates top-ups, set counts, refunds and resets. The OpenAPI document is generated from these schemas. */
+/** Validates charges, top-ups, set counts, refunds and resets. The OpenAPI document is generated from these schemas. */
 
 import * as v from "valibot";
 import { EXPECTED_ANCHOR } from "../../../shared/anchor.ts";
@@ -37,6 +37,14 @@ export const topUpSchema = v.strictObject({
 });
 export const setCountSchema = v.strictObject({ rule, key, count: amountFrom(0), ...options });
 export const refundSchema = v.strictObject({ rule, key, cost, chargedAt: anchor, ...options });
+export const chargeSchema = v.strictObject({
+  rule,
+  key,
+  cost: v.pipe(v.number(), v.minValue(0), v.maxValue(LIMIT_MAX)),
+  plan,
+  anchor,
+  idempotencyKey: options.idempotencyKey,
+});
 export const resetSchema = v.strictObject({ ...clientSchema.entries, anchor });
 
 /**
@@ -53,6 +61,9 @@ const EXPECTED = {
   count: `an integer from 0 to ${LIMIT_MAX}`,
   idempotencyKey: `a string of 1 to ${IDEMPOTENCY_KEY_LENGTH_MAX} characters`,
 };
+
+export const parseCharge = (input: unknown): v.InferOutput<typeof chargeSchema> =>
+  parseInput(chargeSchema, input, { ...EXPECTED, cost: `a number from 0 to ${LIMIT_MAX}` });
 
 /** Parses the input of an adjustment. The result has its number in `amount`, whatever the input calls it. */
 export function parseAdjustment(

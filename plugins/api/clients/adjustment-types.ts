@@ -1,4 +1,4 @@
-/** The inputs of the service binding's `topUp`, `setCount` and `refund`. */
+/** The inputs of the service binding's `charge`, `topUp`, `setCount` and `refund`. */
 import type { LimitRequest } from "../../../worker/remote/limit-request.ts";
 
 export interface AdjustmentRequest extends Omit<LimitRequest, "cost" | "holdMs" | "drain"> {
@@ -8,6 +8,13 @@ export interface AdjustmentRequest extends Omit<LimitRequest, "cost" | "holdMs" 
   readonly idempotencyKey?: string | undefined;
   /** Your name, for the audit log. */
   readonly who?: string | undefined;
+}
+
+export interface ChargeRequest extends Omit<AdjustmentRequest, "who"> {
+  /** The cost of the work. A fraction is rounded up. */
+  readonly cost: number;
+  /** The limit for this call, which takes precedence over the plan's. */
+  readonly limit?: number | null | undefined;
 }
 
 export interface TopUpRequest extends AdjustmentRequest {

@@ -1,5 +1,5 @@
 /**
- * What an owner records in an account's `pluginData`: the grants of slow clients, and the settled cost of
+ * What an owner records in an account's `pluginData`: the grants of slow clients, charges, and the settled cost of
  * reservations. Each function returns its input if the row need not change.
  */
 import { getCalendarWindow } from "../../../shared/calendar.ts";
@@ -195,7 +195,7 @@ export function recordExpiredSlots(usage: AccountUsage, now: EpochMs): AccountUs
 export function recordSettlement(
   usage: AccountUsage,
   { ticket, cost }: ActionByKind<"settle">,
-  { calendar, atOnce }: RulePolicy,
+  policy: RulePolicy,
   now: EpochMs,
 ): AccountUsage {
   const reservation = usage.reservations.find(([other]) => other === ticket);
@@ -203,12 +203,20 @@ export function recordSettlement(
     return usage;
   }
   const [, reservedCost] = reservation;
-  const finalCost = atOnce && cost !== 0 ? reservedCost : (cost ?? reservedCost);
+  const finalCost = policy.atOnce && cost !== 0 ? reservedCost : (cost ?? reservedCost);
+  const reservations = usage.reservations.filter((other) => other !== reservation);
+  return recordCost({ ...usage, reservations }, finalCost, policy, now);
+}
+
+/** Records the final cost of a reservation, or a charge. */
+export function recordCost(
+  usage: AccountUsage,
+  cost: number,
+  { calendar }: RulePolicy,
+  now: EpochMs,
+): AccountUsage {
   const logs = isPeriodStartHour(calendar, now) ? [usage.rule, getPeriodStartLog(usage.rule)] : [usage.rule];
-  return logs.reduce<AccountUsage>((next, log) => addUsage(next, log, toEpochHour(now), finalCost, now), {
-    ...usage,
-    reservations: usage.reservations.filter((other) => other !== reservation),
-  });
+  return logs.reduce((next, log) => addUsage(next, log, toEpochHour(now), cost, now), usage);
 }
 
 /** Returns when to deliver next: shortly after midnight UTC, or after the hour in which the client's period ends. */

@@ -40,6 +40,7 @@ import {
   isRefund,
   validateAmount,
 } from "./adjustments.ts";
+import { applyCharge, takeBackLeases, validateCharge } from "./charge.ts";
 import { mayBeForgotten, recordExecuted } from "./executed-commands.ts";
 import { checkIdempotencyKey } from "./idempotency.ts";
 import { addRecall } from "./survey.ts";
@@ -109,7 +110,7 @@ export function applyCommand(account: Account, command: Command, now: EpochMs): 
   const { reply, step } = dispatchCommand(account, command, now);
   if (step.store && "result" in reply) {
     const { turn, found, duplicate } = reply.result;
-    const outcome = turn === undefined ? (found ?? duplicate ?? null) : turn.state === "settled";
+    const outcome = action.kind === "settle" ? turn?.state === "settled" : (found ?? duplicate ?? null);
     recordExecuted(account, [call.id, call.sentAt, outcome], now);
   }
   return { reply, step };
@@ -137,6 +138,8 @@ function dispatchCommand(account: Account, command: Command, now: EpochMs): Comm
       return handleRefund(account, command, action, now);
     case "adjust":
       return handleAdjustment(account, command, action, now);
+    case "charge":
+      return handleCharge(account, command, action, now);
     case "transfer":
       return handleTransfer(account, command, action, now);
   }
@@ -285,6 +288,28 @@ function handleRefund(
   );
 }
 
+function handleCharge(
+  account: Account,
+  command: Command,
+  { amount, isDuplicate }: ActionByKind<"charge">,
+  now: EpochMs,
+): CommandOutcome {
+  if (isDuplicate || amount === 0) {
+    beginChange(account, keepLimitAndAnchor(command), now);
+    return confirmUnchanged({ ...peek(account, 1, now), ...(isDuplicate && { duplicate: true }) });
+  }
+  const error = validateCharge(account, amount, now);
+  if (error !== undefined) {
+    return refuse(error);
+  }
+
+  // A background job may not know the client's plan.
+  beginChange(account, command.codeLimit === undefined ? keepPlan(account, command) : command, now);
+  applyCharge(account, amount, now);
+  const buildResult = (): CommandResult => ({ ...peek(account, 1, now), turn: { state: "settled" } });
+  return commitChange(account, command, { isRevocation: takeBackLeases(account, now) }, buildResult, now);
+}
+
 function handleTransfer(
   account: Account,
   command: Command,
@@ -362,6 +387,10 @@ function handleRetry(
     return replyUnchanged({ ...inspectAccount(account, now), turn: { state: outcome ? "settled" : "none" } });
   }
   const { wasOverLimit, wasBanned } = beginChange(account, keepLimitAndAnchor(command), now);
+  if (action.kind === "charge") {
+    const buildResult = () => ({ ...peek(account, 1, now), ...(outcome && { duplicate: true }) });
+    return commitChange(account, command, { isRevocation: takeBackLeases(account, now) }, buildResult, now);
+  }
   let effect: AnnouncementTriggers["command"] = "other";
   // A later command or later requests may have undone the change.
   if (action.kind === "block" && wasBanned) {

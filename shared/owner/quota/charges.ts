@@ -16,9 +16,9 @@ import { expireTemporaryLimits, getOwnLimit, getPeriodEnd, getQuota } from "./qu
 
 /**
  * Adds usage to the account's usage log.
- * @param carries if true, cost above the limit is carried over to later windows as debt
+ * @param carries whether cost above the limit is carried over to later windows as debt. By default, the rule decides.
  */
-export function chargeAccount(account: Account, spending: Spending, now: EpochMs, carries = false): void {
+export function chargeAccount(account: Account, spending: Spending, now: EpochMs, carries?: boolean): void {
   if (spending.at < account.forgivenUntil) {
     return;
   }
@@ -27,11 +27,11 @@ export function chargeAccount(account: Account, spending: Spending, now: EpochMs
   account.grantRun = undefined;
   const { slots } = account;
   const { add } = getAlgorithm(quota);
-  if ((carries || quota.keepsDebt) && ALGORITHMS[quota.algorithm].refillsEvenly) {
+  if ((carries ?? quota.keepsDebt) && ALGORITHMS[quota.algorithm].refillsEvenly) {
     add(slots, { ...spending, isDebt: true }, quota, now);
     return;
   }
-  const carriesDebt = carries || quota.carries === true;
+  const carriesDebt = carries ?? quota.carries === true;
   // Under a limit of 0, no later window could pay a debt. The client owes credits instead.
   const isPrepaid = account.credits !== undefined && getOwnLimit(account) === 0;
   // The quota of an earlier period pays only for its own reservations.

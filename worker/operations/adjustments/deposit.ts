@@ -1,6 +1,6 @@
-/** Adds credits to one account, or takes them back from one, even if the key can stand for several counters. */
+/** Sends a change of credits or a charge to one account, even if the key can stand for several counters. */
 
-import type { Adjustment, CommandResult } from "../../../shared/protocol/commands.ts";
+import type { ActionByKind, CommandResult } from "../../../shared/protocol/commands.ts";
 import { RefusedCommand } from "../../engine/owners/command.ts";
 import { type Scope, sendToOwner } from "../call.ts";
 import type { Counter } from "../counter.ts";
@@ -47,13 +47,14 @@ export async function adjustOnce(
   scope: Scope,
   candidates: Candidates,
   picked: Counter,
-  action: Adjustment,
+  buildAction: (request: Counter) => ActionByKind<"adjust" | "charge">,
 ): Promise<readonly [Counter, CommandResult]> {
-  if (action.id === undefined) {
-    return [picked, await sendToOwner(scope, picked, action)];
+  if (buildAction(picked).id === undefined) {
+    return [picked, await sendToOwner(scope, picked, buildAction(picked))];
   }
   /** Returns `undefined` if the candidate has only the mark. */
   const visit = async (request: Counter, prefersMark: boolean) => {
+    const action = buildAction(request);
     const send = async (isMark: boolean) => {
       const account = await sendToOwner(scope, request, isMark ? { ...action, amount: 0 } : action);
       return isMark ? undefined : ([request, account] as const);
@@ -74,5 +75,5 @@ export async function adjustOnce(
     }
   }
   const last = candidates.at(-1) as Counter;
-  return [last, await sendToOwner(scope, last, action)];
+  return [last, await sendToOwner(scope, last, buildAction(last))];
 }

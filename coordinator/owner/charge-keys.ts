@@ -1,0 +1,103 @@
+/**
+ * Remembers the idempotency keys of charges. A client can have millions, so they are not in the account's row, which every
+ * request rewrites. They are written in the same turn as that row, so a charge and its key become durable together.
+ *
+ *     charges:<week>:<account>:<first digits of the key's hash>  ──▶  { the key's hash: the amount, … }
+ *
+ * The week comes first, so that the alarm finds the expired rows without reading the others.
+ */
+
+import { SWEEP_INTERVAL } from "../../shared/owner/accounts.ts";
+import { IDEMPOTENCY_TTL } from "../../shared/protocol/commands.ts";
+import { after, type EpochMs, epochMs } from "../../shared/time.ts";
+import type { Kv } from "../kv.ts";
+
+const PREFIX = "charges:";
+const WEEK_MS = 7 * 86_400_000;
+
+/** A week's keys are kept for IDEMPOTENCY_TTL after its end. */
+const KEPT_WEEKS = 1 + Math.ceil(IDEMPOTENCY_TTL / WEEK_MS);
+
+/**
+ * Three digits spread a client's keys over 4,096 rows a week. The documented capacity of a million keys puts 244 into the
+ * average row, so no row is full by then.
+ */
+const ROW_DIGITS = 3;
+const ROW_KEYS_MAX = 512;
+
+/** An alarm deletes at most this many rows, so that it does not hold up the requests of a shared owner. */
+const DELETE_BATCH_MAX = 5_000;
+
+type AmountsById = Readonly<Record<string, number>>;
+
+const getWeek = (now: EpochMs): number => Math.floor(now / WEEK_MS);
+const getExpiry = (week: number): EpochMs => epochMs((week + KEPT_WEEKS) * WEEK_MS);
+const parseWeek = (rowName: string): number => Number.parseInt(rowName.slice(PREFIX.length), 10);
+
+const getAccountPrefix = (week: number, account: string): string =>
+  `${PREFIX}${String(week).padStart(5, "0")}:${account}:`;
+const getRowName = (week: number, account: string, id: string): string =>
+  getAccountPrefix(week, account) + id.slice(0, ROW_DIGITS);
+const readRow = (kv: Kv, name: string): AmountsById => (kv.get(name) ?? {}) as AmountsById;
+
+/** Returns `duplicate` if the charge was counted before, a refusal if its key cannot be used, and otherwise `undefined`. */
+export function checkChargeKey(
+  kv: Kv,
+  account: string,
+  id: string,
+  amount: number,
+  now: EpochMs,
+): "duplicate" | "key-reused" | "too-many-charges" | undefined {
+  const week = getWeek(now);
+  // An object that has moved may have a clock that is behind, so this also reads the next week.
+  const rows = Array.from({ length: KEPT_WEEKS + 1 }, (_, index) =>
+    readRow(kv, getRowName(week + 1 - index, account, id)),
+  );
+  const known = rows.find((row) => row[id] !== undefined)?.[id];
+  if (known !== undefined) {
+    return known === amount ? "duplicate" : "key-reused";
+  }
+  return Object.keys(rows[1] as AmountsById).length >= ROW_KEYS_MAX ? "too-many-charges" : undefined;
+}
+
+/** Returns when the alarm has to delete the key. */
+export function addChargeKey(kv: Kv, account: string, id: string, amount: number, now: EpochMs): EpochMs {
+  const week = getWeek(now);
+  const name = getRowName(week, account, id);
+  kv.put(name, { ...readRow(kv, name), [id]: amount });
+  return getExpiry(week);
+}
+
+function findOldestRow(kv: Kv): string | undefined {
+  const [oldest] = kv.list({ prefix: PREFIX, limit: 1 });
+  return oldest?.[0];
+}
+
+/** Erases the keys of one account. */
+export function deleteChargeKeys(kv: Kv, account: string, now: EpochMs): void {
+  const oldest = findOldestRow(kv);
+  if (oldest === undefined) {
+    return;
+  }
+  for (let week = parseWeek(oldest); week <= getWeek(now) + 1; week += 1) {
+    for (const name of Array.from(kv.list({ prefix: getAccountPrefix(week, account) }), ([row]) => row)) {
+      kv.delete(name);
+    }
+  }
+}
+
+/** Returns when to call this again, or `undefined` if no key remains. */
+export function deleteExpiredChargeKeys(kv: Kv, now: EpochMs): EpochMs | undefined {
+  for (let deleted = 0; deleted < DELETE_BATCH_MAX; deleted += 1) {
+    const oldest = findOldestRow(kv);
+    if (oldest === undefined) {
+      return undefined;
+    }
+    const expiresAt = getExpiry(parseWeek(oldest));
+    if (expiresAt > now) {
+      return expiresAt;
+    }
+    kv.delete(oldest);
+  }
+  return after(now, SWEEP_INTERVAL);
+}
