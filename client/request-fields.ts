@@ -15,14 +15,14 @@ export const hasSeveralRules = (request: LimitRequest | LimitTogether): request 
 export class RequestFields {
   readonly #reported = new Set<string>();
 
-  toBody(request: LimitRequest | LimitTogether): object {
+  /** @param more the method's own fields */
+  toBody(request: LimitRequest | LimitTogether, more?: object): object {
     return hasSeveralRules(request)
-      ? this.#reportDropped(request, { all: request.all.map((entry) => this.pick(entry)) })
-      : this.pick(request);
+      ? this.#reportDropped(request, { all: request.all.map((entry) => this.#pick(entry)), ...more })
+      : this.#pick(request, more);
   }
 
-  /** @param more the method's own fields */
-  pick(request: LimitRequest, more?: object): object {
+  #pick(request: LimitRequest, more?: object): object {
     const { rule, key, cost = 1, plan, anchor, holdMs, drain } = request;
     return this.#reportDropped(request, { rule, key, cost, plan, anchor, holdMs, drain, ...more });
   }

@@ -45,6 +45,11 @@ export interface LimitTogether {
   readonly all: readonly LimitRequest[];
 }
 
+/** The input of `acquire` for several rules, each named once. Either all rules hold their cost, or none does. */
+export interface TurnTogether extends Pick<TurnRequest, "waitMs" | "holdMs"> {
+  readonly all: readonly Omit<LimitRequest, "holdMs" | "drain">[];
+}
+
 export interface AdjustmentRequest extends Omit<LimitRequest, "cost" | "holdMs" | "drain"> {
   /** Identifies the call, for example by a payment's id. With an idempotency key, a failed call is safe to repeat. */
   readonly idempotencyKey?: string | undefined;

@@ -54,6 +54,8 @@ export class CallShapeReader {
         );
       case "limitAll":
         return this.#readEntry("limit", readEntry(), readOptions(second));
+      case "reserveAll":
+        return this.#readEntry("reserve", readEntry(), readOptions(second));
       case "attempt":
         return this.#readEntry(name, readEntry(), readOptions(third));
       case "createRateLimitBinding":
@@ -80,9 +82,9 @@ export class CallShapeReader {
     return buildShape(method, key === "unknown" ? "text" : key, has);
   }
 
-  /** Reads one rule's entry in `limitAll` or `attempt`, which is a key, an object with the key and options, or `undefined`. */
+  /** Reads one rule's entry in `limitAll`, `reserveAll` or `attempt`, which is a key, an object with the key and options, or `undefined`. */
   #readEntry(
-    method: "limit" | "attempt",
+    method: "limit" | "reserve" | "attempt",
     entry: NodePath | undefined,
     hasShared: HasOption,
   ): CallShape | undefined {

@@ -14,6 +14,7 @@ const ASYNC_METHODS: readonly (keyof OnecountLimiter)[] = [
   "attempt",
   "peek",
   "reserve",
+  "reserveAll",
   "settle",
   "charge",
   "refund",

@@ -125,7 +125,7 @@ describe("invalid calls", () => {
           { rule: "plans", key: "a" },
         ],
       },
-      "applies to one rule",
+      "call acquire with",
     ],
     ["POST /v1/forget", {}, "key"],
     ["GET /v1/live?rule=ip", undefined, "or neither"],

@@ -10,7 +10,7 @@ import type { KeyOptions, RequestOption } from "./types.ts";
 
 export const COUNT_FIELDS: readonly string[] = ["cost", "plan", "limit", "anchor"];
 
-/** Validates the keys of `limitAll` and `attempt`. `resolve` returns one call for each rule. */
+/** Validates the keys of `limitAll`, `reserveAll` and `attempt`. `resolve` returns one call for each rule. */
 export function parseKeys(
   keys: unknown,
   options: RequestOption,

@@ -7,6 +7,7 @@ import * as v from "valibot";
 import { BULK_CHANGE_MAX } from "../../shared/protocol/bulk-change.ts";
 import { BLOCK_FOR_MAX, BLOCK_FOR_MIN, durationSchema } from "../../shared/rules/parsing/rule-schema.ts";
 import { KEY_HASH_PATTERN } from "../engine/owners/named-key.ts";
+import { MULTI_RECEIPT } from "../operations/multi-receipt.ts";
 import {
   BATCH_REQUESTS_MAX,
   BLOCK_SECONDS_MAX,
@@ -56,6 +57,11 @@ export const acquireRequestSchema = v.strictObject({
 /** The items of a list are validated one by one, so that an error can name the item. */
 const listSchema = v.pipe(v.array(v.unknown()), v.minLength(1), v.maxLength(BATCH_REQUESTS_MAX));
 export const multiRuleSchema = v.strictObject({ all: listSchema });
+export const multiAcquireSchema = v.strictObject({
+  all: listSchema,
+  waitMs: acquireRequestSchema.entries.waitMs,
+  holdMs: acquireRequestSchema.entries.holdMs,
+});
 export const batchSchema = v.strictObject({ requests: listSchema });
 
 export const usageRecordSchema = v.strictObject({
@@ -70,6 +76,12 @@ const RECEIPT = /^[0-9a-f]{16}\.[0-9a-f]{32}\.[0-9a-f]{16}$/;
 export const settlementSchema = v.strictObject({
   receipt: v.pipe(v.string(), v.regex(RECEIPT)),
   cost: v.exactOptional(costFrom(0)),
+});
+
+export const multiSettlementSchema = v.strictObject({
+  receipt: v.pipe(v.string(), v.regex(MULTI_RECEIPT)),
+  cost: v.exactOptional(v.literal(0)),
+  costs: v.exactOptional(v.record(v.string(), costFrom(0))),
 });
 
 /** The fields that identify one client, by its key or by its displayed hash. */

@@ -9,7 +9,7 @@ import { type Connection, RETRY_SECONDS } from "./connection.ts";
 import { encode } from "./encode.ts";
 import { BatchTooLargeError, TooLargeError } from "./failures.ts";
 import { keepAlive } from "./lifetime.ts";
-import { dispose, type MethodCall, type MethodResult } from "./protocol.ts";
+import { dispose, isReserving, type MethodCall, type MethodResult } from "./protocol.ts";
 import { awaitReply, awaitResult } from "./replies.ts";
 
 const METHODS = [
@@ -17,6 +17,7 @@ const METHODS = [
   "limitAll",
   "peek",
   "reserve",
+  "reserveAll",
   "settle",
   "reset",
   "charge",
@@ -35,7 +36,7 @@ const METHODS = [
 type Method = (typeof METHODS)[number];
 
 /** A refusal of any other method could lose a ban or a payment, or keep a slot. */
-const DECIDING_METHODS: readonly Method[] = ["limit", "limitAll", "peek", "reserve"];
+const DECIDING_METHODS: readonly Method[] = ["limit", "limitAll", "peek", "reserve", "reserveAll"];
 
 export interface EncodedCall {
   readonly message: MethodCall;
@@ -52,7 +53,7 @@ export const createMethods = (connection: Connection): object =>
 async function call(connection: Connection, method: Method, args: unknown[]): Promise<unknown> {
   try {
     const encoded = encodeCall(connection, method, args);
-    return method === "reserve"
+    return isReserving(method)
       ? reserve(connection, encoded)
       : getValue(connection, encoded).finally(keepAlive());
   } catch (error) {
@@ -118,7 +119,7 @@ export function handleFailure(
 
 /** Throws if the arguments cannot be sent. */
 export function encodeCall({ routes }: Connection, method: Method, args: unknown[]): EncodedCall {
-  const options = Object(args[method === "limitAll" ? 1 : 2]);
+  const options = Object(args[method.endsWith("All") ? 1 : 2]);
   if (options.connection !== undefined) {
     throw new LimiterError("invalid-argument", "connection does not work with connectLimiter");
   }

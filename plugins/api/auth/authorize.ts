@@ -39,15 +39,17 @@ export function authorizeCounting(call: ApiCall, input: unknown): unknown {
   return input;
 }
 
-/** Checks the rule that a receipt belongs to, and returns the input. */
+/** Checks the rules that a receipt belongs to, and returns the input. */
 export function authorizeSettlement(call: ApiCall, input: unknown): unknown {
   if (call.token !== "COUNT_TOKEN") {
     return input;
   }
-  const [version = ""] = parseSettlement(input).receipt.split(".");
-  const rule = call.api.rules.findByVersion(version);
-  if (rule !== undefined) {
-    authorizeRule(call, rule.name);
+  for (const { receipt } of parseSettlement(input)) {
+    const [version = ""] = receipt.split(".");
+    const rule = call.api.rules.findByVersion(version);
+    if (rule !== undefined) {
+      authorizeRule(call, rule.name);
+    }
   }
   return input;
 }

@@ -55,7 +55,8 @@ describe("a charge", () => {
     expect(await code("charge", "api", "ann", 90)).toMatchObject({ success: true, remaining: 0, credits: 0 });
 
     expect(await code("limit", "api", "ann")).toMatchObject({ success: false, reason: "limit" });
-    expect([await getCount(), await getBilled()]).toEqual([210, 210]);
+    expect(await code("charge", "api", "ann", 0)).toMatchObject({ used: 210 });
+    expect(await getBilled()).toBe(210);
   });
 
   it.each(["api", "tokens"])("leaves no debt for the next period or the next purchase (%s)", async (rule) => {
