@@ -195,7 +195,7 @@ export class OwnerCommands {
         : effects.announcements;
 
     if (action.kind === "reset" && action.forget) {
-      this.#deleteWarningAndLinks(command);
+      this.#deleteWarningsAndLinks(command);
       deleteChargeKeys(this.#ctx.storage.kv, getAccountName(command), now);
     }
     await this.#store.apply({ ...effects, announcements: [] }, now);
@@ -245,9 +245,12 @@ export class OwnerCommands {
       : reply;
   }
 
-  #deleteWarningAndLinks(command: Command): void {
-    this.#ctx.storage.kv.delete(WARNING_PREFIX + getAccountName(command));
-    this.#ctx.storage.kv.delete(LINKS_PREFIX + command.key);
+  #deleteWarningsAndLinks(command: Command): void {
+    const { kv } = this.#ctx.storage;
+    for (const [row] of [...kv.list({ prefix: WARNING_PREFIX + getAccountName(command) })]) {
+      kv.delete(row);
+    }
+    kv.delete(LINKS_PREFIX + command.key);
   }
 
   /** Counts a charge, and stores its idempotency key with it. A charge needs no survey, because it is never rejected. */

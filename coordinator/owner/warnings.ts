@@ -6,7 +6,7 @@
  *                                        └──────────────────────────────────────────────────────────┘
  *
  * The platform sends nothing before the rows are durable, so every retry has the same id as the first
- * attempt. Each client has at most one stored warning: a new warning replaces an undelivered one.
+ * attempt. Each client has at most one stored warning for each level: a new warning replaces an undelivered one.
  */
 
 import { type Env, isEnabled, readSecret } from "../../platform/env.ts";
@@ -16,7 +16,7 @@ import { type DurationMs, durationMs, type EpochMs, epochMs } from "../../shared
 import { CALL_TIMEOUT } from "../calls.ts";
 import type { Kv } from "../kv.ts";
 
-/** A warning's row name is this prefix followed by the account's name. */
+/** A warning's row name is this prefix, the account's name and the level. Version 0.10.0 omits the level. */
 export const WARNING_PREFIX = "warning:";
 
 /** A warning that is still undelivered after this time gets one last attempt. */
@@ -44,7 +44,9 @@ export class WarningSender {
   add(account: string, warning: QuotaWarning, now: EpochMs): EpochMs | undefined {
     const { WARN_QUEUE, WARN_URL, ENFORCE } = this.#env;
     const hasReceiver = (WARN_QUEUE || WARN_URL) && isEnabled(ENFORCE, true);
-    return hasReceiver ? this.#attempt(WARNING_PREFIX + account, warning, now) : undefined;
+    return hasReceiver
+      ? this.#attempt(`${WARNING_PREFIX}${account}:${warning.level}`, warning, now)
+      : undefined;
   }
 
   /**

@@ -36,10 +36,14 @@ export class ClientNameStore implements ClientNames {
       return;
     }
     for (const ruleIndex of set.indexes) {
+      const label = this.#getLabel(parsedRequest, ruleIndex);
+      if (label === undefined) {
+        continue;
+      }
       const hasher = this.#clients.hashers[ruleIndex] as KeyHasher;
       hasher.tag(parsedRequest.getKey(ruleIndex));
       if (this.#clients.table.lookup(hasher.hi, hasher.lo) >= 0) {
-        this.#labels.set(hex64(hasher.hi, hasher.lo), this.#getLabel(parsedRequest, ruleIndex));
+        this.#labels.set(hex64(hasher.hi, hasher.lo), label);
       }
     }
   }

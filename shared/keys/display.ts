@@ -12,6 +12,13 @@ export type KeyDisplay = (typeof KEY_DISPLAYS)[number];
 export const parseKeyDisplay = (value: string | undefined): KeyDisplay =>
   KEY_DISPLAYS.find((known) => known === value) ?? "hash";
 
+const IPV4 = /\d\.\d{1,3}\.\d{1,3}\.\d/;
+/** Eight groups, or fewer around `::`. A name such as `org::42` does not match, because `org` is no group. */
+const IPV6 = /(?:[\da-f]{1,4}:){7}|(?<![\da-z])(?:[\da-f]{1,4}:|:):(?![\da-f]{0,4}[g-z])/i;
+
+/** True if a key from the application's code seems to have an IP address in it, as in `ann:203.0.113.9`. */
+export const containsIpAddress = (text: string): boolean => IPV4.test(text) || IPV6.test(text);
+
 /**
  * Formats a key for display on a page. Invisible characters and those that change the text direction are
  * escaped, so that different keys never look the same. Spaces are escaped where a browser would drop them.

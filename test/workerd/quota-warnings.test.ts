@@ -1,11 +1,13 @@
 /** `warn_at`: the header that the origin receives, and the warnings that are sent to a queue. */
 import { runDurableObjectAlarm, runInDurableObject } from "cloudflare:test";
 import { env } from "cloudflare:workers";
-import { afterEach, expect, it, vi } from "vitest";
+import { afterEach, expect, it, onTestFinished, vi } from "vitest";
 import { WarningSender } from "../../coordinator/owner/warnings.ts";
 import type { Env } from "../../platform/env.ts";
+import { createLimiter } from "../../presets/library.ts";
 import { getAccountName } from "../../shared/owner/accounts.ts";
 import { encodeCommand } from "../../shared/protocol/commands.ts";
+import type { QuotaWarning } from "../../shared/protocol/quota-warning.ts";
 import { epochMs } from "../../shared/time.ts";
 import { buildLeaseRequest, createCall } from "../unit/support/lease-request-fixtures.ts";
 import { createRule, freshWorker } from "./fresh-worker.ts";
@@ -30,7 +32,7 @@ it("the origin gets x-near-limit once warn_at is reached, and a forged header is
 it("a warning for a failing queue is retried with exponential backoff for a day, and then dropped", async () => {
   const error = vi.spyOn(console, "error").mockImplementation(() => {});
   const start = Date.now();
-  const warning = { id: "one", rule: "api", key: "k", used: 4, limit: 5, at: start };
+  const warning = { id: "one", rule: "api", key: "k", level: 0.8, used: 4, limit: 5, at: start };
   const owner = env.KEY_OWNER.getByName(crypto.randomUUID());
   const seconds = await runInDurableObject(owner, async (_owner, state) => {
     let now: number | undefined = start;
@@ -107,7 +109,7 @@ it("a delivered warning is deleted, but the client's next warning is kept", asyn
       const warnings = new WarningSender(state, { WARN_QUEUE: { send } } as unknown as Env);
       const now = epochMs(Date.now());
       for (const id of ["one", "two"]) {
-        warnings.add("account", { id, rule: "api", key: "k", used: 4, limit: 5, at: now }, now);
+        warnings.add("account", { id, rule: "api", key: "k", level: 0.8, used: 4, limit: 5, at: now }, now);
       }
       const stored: boolean[] = [];
       for (const deliver of deliveries) {
@@ -119,4 +121,23 @@ it("a delivered warning is deleted, but the client's next warning is kept", asyn
     },
   );
   expect(isStored).toEqual([true, false]);
+});
+
+it("an owner sends each level with the customer's name, and the level 1 at the first rejection", async () => {
+  const api = { match: false, limit: 10, window: "month", warn_at: [0.5, 1], key_display: "plain" } as const;
+  const limiter = createLimiter({ rules: { api } });
+  const warnings: QuotaWarning[] = [];
+  // The objects of this test run share the Worker's bindings.
+  Object.assign(env, { WARN_QUEUE: { send: async (warning: QuotaWarning) => void warnings.push(warning) } });
+  onTestFinished(() => void Object.assign(env, { WARN_QUEUE: undefined }));
+
+  const id = crypto.randomUUID();
+  for (const _ of [1, 2, 3]) {
+    await limiter.limit("api", id, { cost: 6 });
+  }
+  await vi.waitFor(() =>
+    expect(warnings).toMatchObject(
+      [0.5, 1].map((level) => ({ key: `key=${id}`, level, used: 6, limit: 10 })),
+    ),
+  );
 });

@@ -21,6 +21,7 @@ type RuleTuning = Pick<
   | "spread"
   | "algorithm"
   | "warnAt"
+  | "warnAgainAt"
   | "waitMax"
 >;
 
@@ -88,12 +89,13 @@ function explainSpread(rule: RuleTuning): readonly string[] {
   ];
 }
 
-function explainWarnAt({ warnAt }: RuleTuning): readonly string[] {
+function explainWarnAt({ warnAt, warnAgainAt }: RuleTuning): readonly string[] {
   if (warnAt === undefined) {
     return [];
   }
+  const levels = warnAgainAt === undefined ? warnAt : `[${[warnAt, ...warnAgainAt].join(", ")}]`;
   return [
-    `warn_at = ${warnAt}: your handler gets the header x-near-limit; a warning is sent only if the Worker has WARN_QUEUE, or WARN_URL and the secret WARN_SECRET`,
+    `warn_at = ${levels}: your handler gets the header x-near-limit; a warning is sent only if the Worker has WARN_QUEUE, or WARN_URL and the secret WARN_SECRET`,
   ];
 }
 

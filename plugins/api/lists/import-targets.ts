@@ -61,7 +61,7 @@ export function findTargets(
       `the entry has no "key", and its hash was computed with another KEY_SECRET or another id of the rule ${quote(entry.rule)}. After a change of KEY_SECRET, export --inactive --keys FILE fills in the keys`,
     );
   }
-  const shown = label ? named.limiter.keyLabels.formatLabel(label) : undefined;
+  const shown = label ? named.limiter.keyLabels.formatLabel(label, named.rule) : undefined;
   return [[named, { ...parseKeyHash(hash), label: shown, change: named.change }]];
 }
 

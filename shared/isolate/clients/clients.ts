@@ -43,7 +43,7 @@ export const HOT_KEYS_MAX = 16_384;
 const SAMPLER_SEED = 0x5bd1e995;
 
 /** Returns the readable form of a key that is sent to owners. */
-export type GetLabel = (keyAndCost: KeyAndCost, ruleIndex: number) => string;
+export type GetLabel = (keyAndCost: KeyAndCost, ruleIndex: number) => string | undefined;
 
 export interface ClientStoreOptions {
   /** The isolate's unique id: 64 random bits as hex. */

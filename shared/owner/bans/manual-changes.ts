@@ -7,6 +7,7 @@ import type { Account } from "../account.ts";
 import { clearUsage } from "../commands/adjustments.ts";
 import { forgetAnchor } from "../quota/anchor.ts";
 import { getOverLimitUntil, getQuota, getUsedQuota, recordFormerLimit } from "../quota/quota.ts";
+import { rearmWarnings } from "../quota/warning.ts";
 
 /** Removes what a reset alone would keep: the manual ban, the anchor, the override, top-ups, credits and idempotency keys. */
 export function forgetClient(account: Account, now: EpochMs): void {
@@ -27,6 +28,7 @@ export function resetAccount(account: Account, now: EpochMs): void {
     pending.reserved = 0;
   }
   account.autoBan = undefined;
+  rearmWarnings(account, now);
 }
 
 /**
@@ -80,5 +82,6 @@ export function applyOverride(account: Account, action: ActionByKind<"override">
   // The automatic ban was for exceeding a limit that no longer applies.
   if (getQuota(account).limit > before) {
     account.autoBan = undefined;
+    rearmWarnings(account, now);
   }
 }

@@ -25,6 +25,7 @@ import { getAlgorithm, refundUsage, refundUsageAt } from "../quota/algorithms.ts
 import { chargeAccount, rechargeDebt } from "../quota/charges.ts";
 import { alignChargeTime } from "../quota/first-request-window.ts";
 import { countUsage, getPeriodEnd, getQuota, getUsedQuota } from "../quota/quota.ts";
+import { rearmWarnings } from "../quota/warning.ts";
 import { recordIdempotencyKey } from "./idempotency.ts";
 
 export const isRefund = ({ type }: Adjustment): boolean => type.startsWith("refund");
@@ -95,10 +96,7 @@ export function applyAdjustment(account: Account, adjustment: Adjustment, now: E
   if (type !== "set-count") {
     applyRaisedLimit(account, now);
   }
-  // The client is below the warning level again, so reaching that level is worth another warning.
-  if (countUsage(account, [], now) / getCapacity(getQuota(account)) < (account.policy.warnAt ?? 0)) {
-    account.warnedUntil = NEVER;
-  }
+  rearmWarnings(account, now);
 }
 
 function applyTopUp(account: Account, amount: number, now: EpochMs): void {

@@ -143,6 +143,12 @@ export class LeaseTable {
     return entries;
   }
 
+  /** Returns the time from which none of the current charges is open. */
+  getOpenChargesEnd(): EpochMs {
+    const charges = [...this.all.values()].flatMap((record) => record.charges);
+    return charges.map(({ open }) => open?.until ?? NEVER).reduce(later, NEVER);
+  }
+
   /**
    * Returns everything that isolates may still spend or may have spent since their last report, plus the
    * queue's reservations.

@@ -9,7 +9,7 @@ import { REVOKE_TIMEOUT, type StatedLimit } from "../../protocol/messages.ts";
 import { getCapacity } from "../../rules/bounds/capacity.ts";
 import { LIMIT_MAX } from "../../rules/parsing/rule-schema.ts";
 import { after, type DurationMs, durationMs, type EpochMs, earlier, later, NEVER } from "../../time.ts";
-import type { Account } from "../account.ts";
+import { type Account, getBannedUntil } from "../account.ts";
 import { sumLots } from "../credits/balance.ts";
 import { chargeCredits, isSpendingCreditsEarly, refundCredits } from "../credits/credits.ts";
 import { contains } from "../credits/holds.ts";
@@ -115,9 +115,11 @@ export function acquireSlot(
     queue.leave(slot, now);
   }
   const keepsWaiting = isWaiting && (!waitsOnlyForLeases || probe.wouldFit(cost));
+  const isRejected = !isWaiting && getBannedUntil(account) <= now;
+  const rejectedCosts = [...(step.rejectedCosts ?? []), ...(isRejected ? [cost] : [])];
   const retryAt = keepsWaiting || isQueueFull ? probe.fitsAt(cost) : findFitAfterRelease(account, cost, now);
   return {
-    step: { ...step, store: step.store || (isNew && isWaiting) },
+    step: { ...step, store: step.store || (isNew && isWaiting), rejectedCosts },
     slotResult: { state: isWaiting ? "waits" : "none", retryAt: getRetryTime(account, cost, retryAt, now) },
   };
 }

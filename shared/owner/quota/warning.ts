@@ -1,11 +1,15 @@
 /**
- * Quota warnings (`warn_at`). Only the client's owner issues them, so there is one warning per client and
- * window worldwide.
+ * Quota warnings (`warn_at`). Only the client's owner issues them, so each level is announced once worldwide.
+ *
+ * A level is announced again after its window has ended, or after more quota has put the client below it. A refund or
+ * expiring usage is no such reason. Otherwise usage that hovers around a level would cause a flood.
  */
+import type { RulePolicy } from "../../protocol/policy.ts";
 import type { QuotaWarning } from "../../protocol/quota-warning.ts";
 import { getCapacity } from "../../rules/bounds/capacity.ts";
-import { type DurationMs, durationMs, type EpochMs } from "../../time.ts";
-import type { Account } from "../account.ts";
+import { type Spending, sumCosts } from "../../spending.ts";
+import { type DurationMs, durationMs, type EpochMs, later, NEVER } from "../../time.ts";
+import type { Account, WarnedLevel } from "../account.ts";
 import { getAlgorithm } from "./algorithms.ts";
 import { getPeriodEnd, getQuota, omitCharges } from "./quota.ts";
 
@@ -15,26 +19,116 @@ import { getPeriodEnd, getQuota, omitCharges } from "./quota.ts";
  */
 export const WARNING_RETRY_MIN: DurationMs = durationMs(10_000);
 
-/** Returns the warning that is due now, if any. It is recorded in the account, so the row must be stored. */
-export function takeDueWarning(account: Account, now: EpochMs): QuotaWarning | undefined {
-  const { policy, key, label = key, leases, warnedUntil, setCount } = account;
-  if (policy.warnAt === undefined || warnedUntil > now) {
-    return undefined;
-  }
+const NO_WARNINGS: readonly QuotaWarning[] = [];
+
+interface Usage {
+  readonly used: number;
+  readonly limit: number;
+}
+
+const listLevels = ({ warnAt, warnAgainAt = [] }: RulePolicy): readonly number[] =>
+  warnAt === undefined ? [] : [warnAt, ...warnAgainAt];
+
+/** Divides instead of multiplying: in floating point, 0.55 × 100 is more than 55. */
+const hasReached = (level: number, { used, limit }: Usage): boolean => limit > 0 && used / limit >= level;
+
+/** @param open the charges to leave out, because another rule may still reject their requests */
+function measureUsage(account: Account, open: readonly Spending[], now: EpochMs): Usage {
   const quota = getQuota(account);
-  const limit = getCapacity(quota);
-  const slots = omitCharges(account, leases.getOpenCharges(now));
-  const used = getAlgorithm(quota).count(slots, leases.getAssumedUsage(now), quota, now);
-  // Divide instead of multiplying: in floating point, 0.55 × 100 is more than 55.
-  if (limit === 0 || used / limit < policy.warnAt) {
-    return undefined;
+  const others = account.leases.getAssumedUsage(now);
+  const used = getAlgorithm(quota).count(omitCharges(account, open), others, quota, now);
+  return { used, limit: getCapacity(quota) };
+}
+
+/** Returns the levels that were announced in a window that has not ended. */
+function listWarned({ policy, warned, warnedUntil }: Account, usage: Usage, now: EpochMs): WarnedLevel[] {
+  // Version 0.10.0 stores only the end, for the lowest level.
+  const all = warned ?? [{ level: policy.warnAt ?? 0, until: warnedUntil, ...usage }];
+  return all.filter(({ until }) => until > now);
+}
+
+function setWarned(account: Account, warned: readonly WarnedLevel[]): void {
+  account.warned = warned.length > 0 ? warned : undefined;
+  account.warnedUntil = warned.map(({ until }) => until).reduce(later, NEVER);
+}
+
+/**
+ * True if a higher limit has put the client below a level that was announced. The record stays until the level is
+ * announced under that limit, so that requests with alternating plans cause no further warnings.
+ */
+const isOutgrown = ({ level, used, limit: formerLimit }: WarnedLevel, { limit }: Usage): boolean =>
+  limit > formerLimit && !hasReached(level, { used, limit });
+
+/** Call this after a command has added quota or replaced the count. The levels above the usage can be announced again. */
+export function rearmWarnings(account: Account, now: EpochMs): void {
+  if (account.warnedUntil <= now) {
+    return;
   }
-  // A count that was set above the warning level sends no warning. This is checked here, because the client's
-  // plan may have been unknown when the count was set.
-  if (setCount && setCount.amount / limit >= policy.warnAt && getPeriodEnd(policy, setCount.at) > now) {
-    return undefined;
+  const usage = measureUsage(account, [], now);
+  const reached = listWarned(account, usage, now).filter(({ level }) => hasReached(level, usage));
+  setWarned(account, reached);
+}
+
+/** True if a cost was rejected because the quota is used up, and not because it is reserved or can never be enough. */
+function hasRunOut({ credits }: Account, { used, limit }: Usage, rejectedCosts: readonly number[]): boolean {
+  // A client with credits can buy enough for any cost.
+  const couldFit = (cost: number): boolean => cost <= limit || credits !== undefined;
+  return limit > 0 && rejectedCosts.some((cost) => used + cost > limit && couldFit(cost));
+}
+
+/**
+ * Returns the warnings that are due now. They are recorded in the account, so the row must be stored.
+ * @param rejectedCosts the costs that were just rejected, unless the client was banned
+ */
+export function takeDueWarnings(
+  account: Account,
+  rejectedCosts: readonly number[],
+  now: EpochMs,
+): readonly QuotaWarning[] {
+  const { policy, key, label = key, leases, setCount } = account;
+  account.warningCheckAt = NEVER;
+  if (policy.warnAt === undefined) {
+    return NO_WARNINGS;
   }
-  // Suppress further warnings until the fixed window ends, or for one window length with other algorithms.
-  account.warnedUntil = getPeriodEnd(policy, now);
-  return { id: `${policy.version}-${key}-${now}`, rule: policy.name, key: label, used, limit, at: now };
+
+  const open = leases.getOpenCharges(now);
+  const usage = measureUsage(account, open, now);
+  const { used, limit } = usage;
+  const warned = listWarned(account, usage, now).map((record) =>
+    isOutgrown(record, usage) ? record : { ...record, used, limit: Math.max(limit, record.limit) },
+  );
+
+  // A count that was set above a level sends no warning. This is checked here, because the client's plan may have been
+  // unknown when the count was set.
+  const setAmount = setCount && getPeriodEnd(policy, setCount.at) > now ? setCount.amount : 0;
+  const armed = listLevels(policy).filter((level) => {
+    const record = warned.find((other) => other.level === level);
+    const isNew = record === undefined || isOutgrown(record, usage);
+    return isNew && !hasReached(level, { used: setAmount, limit });
+  });
+  const due = armed.filter(
+    (level) => hasReached(level, usage) || (level === 1 && hasRunOut(account, usage, rejectedCosts)),
+  );
+
+  // An isolate does not report that it has spent a grant, so no later step may follow.
+  const usageWithOpen = { used: used + sumCosts(open), limit };
+  if (armed.some((level) => !due.includes(level) && hasReached(level, usageWithOpen))) {
+    account.warningCheckAt = leases.getOpenChargesEnd();
+  }
+
+  // The window is the fixed one, or one window length under other algorithms.
+  const until = getPeriodEnd(policy, now);
+  setWarned(account, [
+    ...warned.filter(({ level }) => !due.includes(level)),
+    ...due.map((level) => ({ level, until, used, limit })),
+  ]);
+  return due.map((level) => ({
+    id: `${policy.version}-${key}-${now}-${level}`,
+    rule: policy.name,
+    key: label,
+    level,
+    used,
+    limit,
+    at: now,
+  }));
 }

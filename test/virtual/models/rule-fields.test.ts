@@ -66,6 +66,7 @@ async function run(
     samples: () => callsOwner.includes(true),
     owners: () => owners,
     warnings: () => warnings.length,
+    names: () => Promise.all(warnings.map(async (warning) => (await warning.text()).includes('"key=acme'))),
     metrics: async () => {
       const lines = (await (await fetchApi("/metrics")).text()).matchAll(
         /^onecount_decisions_total.*"api\.candidate".* (\d+)$/gm,

@@ -42,6 +42,7 @@ it("four POPs cause one signed warning, whose retries keep its id after an owner
       id,
       rule: "api",
       key: "ip=203.0.113.1",
+      level: 0.8,
       used: 16,
       limit: 20,
       at: expect.any(Number),

@@ -119,12 +119,14 @@ export function toListEntry({ counters, rules }: ListSource, entry: StoredEntry)
   const handle = counter ?? (rules.handles[0] as RuleHandle);
   const plan = counter?.rule.plan?.name;
   const isHashed = isHashedSiteVersion(ruleVersion);
+  // An inactive entry has no counter, but its rule may still exist.
+  const named = counter ?? rules.handles.find(({ rule }) => rule.name === entry.rule);
   // KEY_DISPLAY may have become stricter since the entry was set.
   const label = network
     ? isHashed
       ? formatSiteKey({ ruleVersion, network })
       : `ip=${network}`
-    : (entry.label && handle.limiter.keyLabels.formatLabel(entry.label)) || null;
+    : (entry.label && handle.limiter.keyLabels.formatLabel(entry.label, named?.rule)) || null;
   // A whole key can end with an asterisk too, and then has the entry's hash.
   const isWhole = label !== null && (!PARTIAL_LABEL.test(label) || lookUp(handle, label)?.hash === hash);
   return {

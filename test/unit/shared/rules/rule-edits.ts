@@ -72,7 +72,7 @@ export const EDITS: Readonly<Record<Field, Edit>> = {
   "action.content_type": deny({ body: "<p>Slow down.", content_type: "text/html" }),
   "action.header": { set: { action: { kind: "tag", header: "x-suspect" } } },
   block_for: { set: { block_for: ["2h", "2d", "9d"] } },
-  warn_at: { set: { warn_at: 0.9 } },
+  warn_at: { set: { warn_at: [0.9, 1] } },
   over: { set: { over: "wait", block_for: undefined } },
   wait_max: { set: { over: "wait", wait_max: "1s", block_for: undefined } },
   on_failure: { set: { on_failure: "closed" } },
@@ -80,4 +80,5 @@ export const EDITS: Readonly<Record<Field, Edit>> = {
   spread: { set: { spread: "auto" } },
   mode: { set: { mode: "shadow" } },
   usage: { set: { usage: true } },
+  key_display: { set: { key_display: "plain" } },
 };

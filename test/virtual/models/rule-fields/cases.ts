@@ -8,6 +8,8 @@ export interface Step extends RequestOptions {
   readonly path?: string;
   /** The time that passes before the request. */
   readonly afterMs?: number;
+  /** The key that the application's code supplies, under a rule with `match: false`. */
+  readonly customer?: string;
   readonly status?: number;
   /** The response's header `x-tokens`. */
   readonly tokens?: number;
@@ -26,7 +28,7 @@ export interface Case {
   readonly otherwise?: object;
   readonly steps: readonly Step[];
   /** What the result includes besides the responses. */
-  readonly observes?: "owner calls" | "samples" | "owners" | "metrics" | "usage" | "warnings";
+  readonly observes?: "owner calls" | "samples" | "owners" | "metrics" | "usage" | "warnings" | "names";
   readonly fault?: (site: Deployment<unknown>) => unknown;
 }
 
@@ -164,6 +166,14 @@ export const CASES: Record<Exclude<keyof typeof RULE_FIELDS, "name">, readonly C
   usage: [
     { set: { usage: true }, steps: repeat(3), observes: "usage" },
     { subject: "preflight", set: { usage: true }, steps: [PREFLIGHT, {}], observes: "usage" },
+  ],
+  key_display: [
+    {
+      set: { key_display: "plain" },
+      rule: { match: false, warn_at: 0.5 },
+      steps: repeat(2, { customer: "acme" }),
+      observes: "names",
+    },
   ],
   allow: [
     { set: { allow: ["203.0.113.0/24"] }, steps: repeat(3) },

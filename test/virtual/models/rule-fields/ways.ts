@@ -6,12 +6,16 @@ import type { Step } from "./cases.ts";
 
 export function createWorker({ createLimiter, load, rules }: Scope) {
   const limiter = createLimiter({ rules, plugins: [load("api").api] });
+  const handle = (request: Request): Response | Promise<Response> => worker.handle(request);
+  const byCustomer = { key: ({ headers }: Request) => headers.get("x-customer") ?? undefined };
+  const handler =
+    rules.api?.match === false ? limiter.protect(handle, "api", byCustomer) : limiter.protect(handle);
   const worker = {
     limiter,
     rule: rules.api as { key?: string[]; limit: number; window: "1h"; count?: object; algorithm?: string },
     adapters: load("adapters"),
     handle: (_request: Request): Response | Promise<Response> => new Response(),
-    fetch: limiter.protect((request): Response | Promise<Response> => worker.handle(request)).fetch,
+    fetch: handler.fetch,
   };
   return worker;
 }
@@ -49,10 +53,16 @@ function toResult(decision: Decision): Result {
 const toRequest = (isolate: TestIsolate, step: Step): Request =>
   isolate.createRequest(step.path ?? "/api/", step);
 
+const toKey = (isolate: TestIsolate, step: Step): Request | string =>
+  step.customer ?? toRequest(isolate, step);
+
 const getIp = ({ ip }: Step): string => ip ?? "203.0.113.1";
 
 /** Writes a request's key as the manual describes it. */
 function writeKey({ worker: { rule } }: TestIsolate, step: Step): string {
+  if (step.customer !== undefined) {
+    return step.customer;
+  }
   if (rule.key?.[0] === "all") {
     return "all=1";
   }
@@ -85,7 +95,9 @@ export function sendToMiddleware(isolate: TestIsolate, step: Step): Promise<Resu
       resolve(result);
       return new Promise(() => {});
     };
-    isolate.fetch(step.path ?? "/api/", step).then(({ status }) => resolve(result ?? status), reject);
+    const options =
+      step.customer === undefined ? step : { ...step, headers: { "x-customer": step.customer } };
+    isolate.fetch(step.path ?? "/api/", options).then(({ status }) => resolve(result ?? status), reject);
   });
 }
 
@@ -108,7 +120,7 @@ const remote = (name: "binding" | "http", method: "limit" | "acquire"): Way => (
 export const WAYS: Readonly<Record<string, Way>> = {
   limit: {
     names: [],
-    send: async (isolate, step) => toResult(await isolate.limiter.limit("api", toRequest(isolate, step))),
+    send: async (isolate, step) => toResult(await isolate.limiter.limit("api", toKey(isolate, step))),
   },
   "limit with a key": {
     names: ["own key"],
@@ -119,8 +131,7 @@ export const WAYS: Readonly<Record<string, Way>> = {
   },
   limitAll: {
     names: [],
-    send: async (isolate, step) =>
-      toResult(await isolate.limiter.limitAll({ api: toRequest(isolate, step) })),
+    send: async (isolate, step) => toResult(await isolate.limiter.limitAll({ api: toKey(isolate, step) })),
   },
   attempt: {
     names: ["attempt"],
@@ -129,7 +140,7 @@ export const WAYS: Readonly<Record<string, Way>> = {
         const work = (): Promise<void> | undefined =>
           step.hangs ? new Promise(() => resolve("allowed")) : undefined;
         isolate.limiter
-          .attempt({ api: toRequest(isolate, step) }, work, { failed: () => step.status === 401 })
+          .attempt({ api: toKey(isolate, step) }, work, { failed: () => step.status === 401 })
           .then(({ rejection }) => resolve(toResult(rejection ?? { success: true })), reject);
       }),
   },
@@ -137,7 +148,7 @@ export const WAYS: Readonly<Record<string, Way>> = {
   peek: {
     names: ["peek"],
     async send(isolate, step) {
-      const decision = await isolate.limiter.peek("api", toRequest(isolate, step));
+      const decision = await isolate.limiter.peek("api", toKey(isolate, step));
       await sendToMiddleware(isolate, step);
       return toResult(decision);
     },
@@ -145,12 +156,8 @@ export const WAYS: Readonly<Record<string, Way>> = {
   reserve: {
     names: ["reserve"],
     send: async (isolate, step) =>
-      settle(
-        isolate,
-        step,
-        await isolate.limiter.reserve("api", toRequest(isolate, step)),
-        (receipt, cost) =>
-          cost === undefined ? isolate.limiter.settle(receipt) : isolate.limiter.settle(receipt, cost),
+      settle(isolate, step, await isolate.limiter.reserve("api", toKey(isolate, step)), (receipt, cost) =>
+        cost === undefined ? isolate.limiter.settle(receipt) : isolate.limiter.settle(receipt, cost),
       ),
   },
   "the binding adapter": {
@@ -170,7 +177,7 @@ export const WAYS: Readonly<Record<string, Way>> = {
         const storage = adapters.createBetterAuthStorage(limiter, "api", {
           request: toRequest(isolate, step),
         });
-        const { allowed } = await storage.consume(`${getIp(step)}|/sign-in`, {
+        const { allowed } = await storage.consume(`${step.customer ?? getIp(step)}|/sign-in`, {
           max: limit,
           window: window as never,
         });
