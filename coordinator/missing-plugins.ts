@@ -5,8 +5,7 @@
  * - Reports and accuracy observations are acknowledged and dropped, so that isolates do not resend them.
  * - Usage is never acknowledged, because it may be billed. Isolates keep it and resend it at their usual pace.
  * - Queries fail with an error that names the import.
- * - Stored data is neither read nor deleted. The alarm keeps firing once a day, so that the data expires when
- *   the plug-in is back. A request to erase a client fails while such data exists.
+ * - Stored personal data still expires, and can be erased; see `plugin-data/removed-plugins.ts`.
  */
 
 import * as v from "valibot";
@@ -22,23 +21,16 @@ export type RolePluginName = (typeof ROLE_PLUGINS)[number];
 export const findRolePlugin = (objectName: string | undefined): RolePluginName | undefined =>
   ROLE_PLUGINS.find((plugin) => objectName?.startsWith(`${plugin}:`));
 
-/** True if the object is a hub that has stored reports from isolates. */
-export const hasReports = ({ kv }: DurableObjectStorage): boolean => kv.get("reporters:0") !== undefined;
+export const FIRST_REPORTS_ROW = "reporters:0";
 
-/** True if the object holds data that the plug-in wrote. The other plug-ins store nothing of their own. */
-export function hasPluginData(storage: DurableObjectStorage, plugin: RolePluginName | "metrics"): boolean {
-  const hasRows = (prefix: string): boolean => [...storage.kv.list({ prefix, limit: 1 })].length > 0;
-  switch (plugin) {
-    case "metrics":
-      return hasReports(storage) || hasRows("changes");
-    case "accuracy":
-      return hasRows("audit:");
-    case "usage":
-      return (
-        storage.sql.exec("SELECT 1 FROM sqlite_master WHERE name = 'usage_journal'").toArray().length > 0
-      );
-  }
-}
+/** True if the object is a hub that has stored reports from isolates. */
+export const hasReports = ({ kv }: DurableObjectStorage): boolean => kv.get(FIRST_REPORTS_ROW) !== undefined;
+
+export const hasTable = ({ sql }: DurableObjectStorage, name: string): boolean =>
+  sql.exec(`SELECT 1 FROM sqlite_master WHERE name = '${name}'`).toArray().length > 0;
+
+/** True if the object is a collector. */
+export const hasUsageTables = (storage: DurableObjectStorage): boolean => hasTable(storage, "usage_journal");
 
 /** Builds the receipt for a report that is dropped. Only the report's source and sequence number are read. */
 export function buildEmptyReceipt(frame: Uint8Array): object {

@@ -14,16 +14,18 @@ import { REGIONS } from "../shared/places/region.ts";
 import { epochMs } from "../shared/time.ts";
 import { Alarm } from "./alarm.ts";
 import { HubRole } from "./hub/hub-role.ts";
+import { hasDataRows } from "./kv.ts";
 import {
   findRolePlugin,
-  hasPluginData,
   hasReports,
+  hasUsageTables,
   ROLE_PLUGINS,
   type RolePluginName,
 } from "./missing-plugins.ts";
 import { getObjectName, requireName, storeName } from "./object-name.ts";
 import { OwnerRole } from "./owner/owner-role.ts";
 import type { ObjectHost, PluginRole } from "./plugin.ts";
+import { deleteExpiredUsage, eraseUsage } from "./plugin-data/removed-plugins.ts";
 import type { ObjectPluginSet } from "./plugin-set.ts";
 
 export class ObjectRoles {
@@ -87,10 +89,19 @@ export class ObjectRoles {
       return this.hub.forget(names);
     }
     const role = this.findRole(plugin);
-    if (role === undefined) {
-      return hasPluginData(this.#host.ctx.storage, plugin) ? this.plugins.throwMissing(plugin) : 0;
+    if (role !== undefined) {
+      return role.deleteClient(names);
     }
-    return role.deleteClient(names);
+
+    const { ctx, alarm } = this.#host;
+    if (plugin === "usage") {
+      return hasUsageTables(ctx.storage) ? eraseUsage(ctx.storage, names, epochMs(Date.now())) : 0;
+    }
+    // Only the plug-in can take one client out of its statistics, and no decision depends on them.
+    if (hasDataRows(ctx.storage)) {
+      await alarm.deleteWithStorage();
+    }
+    return 0;
   }
 
   /** Handles a hub's alarm. Skips the name check, because an object woken by an alarm may not know its name. */
@@ -118,17 +129,19 @@ export class ObjectRoles {
       return this.#cleanUpHub();
     }
 
-    // The owner comes last, because it deletes the whole storage if it finds no account.
     for (const plugin of ROLE_PLUGINS) {
-      const role = this.findRole(plugin);
-      if (await role?.handleAlarm()) {
+      if (await this.findRole(plugin)?.handleAlarm()) {
         return;
       }
-      if (role === undefined && hasPluginData(ctx.storage, plugin)) {
-        this.plugins.reportMissing(plugin);
-        return alarm.scheduleCleanup(epochMs(Date.now()));
-      }
     }
+
+    if (this.findRole("usage") === undefined && hasUsageTables(ctx.storage)) {
+      const now = epochMs(Date.now());
+      return deleteExpiredUsage(ctx.storage, now) ? alarm.scheduleCleanup(now) : alarm.deleteWithStorage();
+    }
+
+    // The owner deletes the whole storage if it finds no account. That includes an auditor without its plug-in, whose alarm
+    // is never later than its expiry.
     return this.owner.handleAlarm();
   }
 }

@@ -14,6 +14,16 @@
 
 import * as v from "valibot";
 import type { Kv } from "../../coordinator/kv.ts";
+import {
+  CHANGES_ROW,
+  type DenialPeriodsRow,
+  deleteExpiredHistory,
+  eraseHistory,
+  HISTORY_RETENTION_MS,
+  isChangeActive,
+  isOfClients,
+  PERIODS_PREFIX,
+} from "../../coordinator/plugin-data/history-rows.ts";
 import type { RetainedAnnouncement } from "../../shared/protocol/announcements.ts";
 import { decode, encode } from "../../shared/protocol/codec.ts";
 import type {
@@ -35,8 +45,6 @@ import { type CountedSpan, decodeCells, HOUR_MS, MINUTE_MS, MinuteCells, sumCell
 import { limitedSetDeltaSchema, type Report } from "./logic/report.ts";
 
 const DAY_MS = 24 * HOUR_MS;
-/** Denial periods and changes can identify people, so they are deleted after this time. */
-export const HISTORY_RETENTION_MS: number = 7 * DAY_MS;
 
 /** The number of denial periods in one row, about 400 bytes each. All rows together hold 4,096. */
 export const DENIAL_PERIODS_PER_ROW = 256;
@@ -47,19 +55,11 @@ const TOP_PERIODS_ROW = "episodes:most";
 /** The number of recent manual changes that are retained, in addition to the active ones. */
 export const CHANGES_MAX = 256;
 
-/** True if a manual change is still in effect. */
-export const isChangeActive = (
-  { at, seconds = 0, forever, isOver }: ManualChangeView,
-  now: number,
-): boolean => isOver !== true && (forever === true || at + 1_000 * seconds > now);
-
 /**
  * The maximum number of manual changes retained, including active ones. Code can ban thousands of clients,
  * and then the oldest changes are dropped.
  */
 export const ACTIVE_CHANGES_MAX = 1_024;
-
-const CHANGES_ROW = "changes";
 
 /** The spans of one hour or day. `number` counts those hours or days since the Unix epoch. */
 interface SpansRow {
@@ -74,15 +74,6 @@ const currentStateSchema = v.object({
   // Omitted if no client is limited.
   roster: v.exactOptional(limitedSetDeltaSchema),
 });
-
-/**
- * A row of ended denial periods (`episodes`). Each is encoded separately, so that one can be appended without
- * decoding the others.
- */
-interface DenialPeriodsRow {
-  readonly number: number;
-  readonly episodes: readonly Uint8Array[];
-}
 
 export class HubHistory {
   readonly denialPeriods = new DenialPeriods();
@@ -261,7 +252,7 @@ export class HubHistory {
   }
 
   #listPeriodRows(): readonly (readonly [name: string, row: DenialPeriodsRow])[] {
-    return Array.from(this.#kv.list<DenialPeriodsRow>({ prefix: "episodes:" }));
+    return Array.from(this.#kv.list<DenialPeriodsRow>({ prefix: PERIODS_PREFIX }));
   }
 
   /**
@@ -305,30 +296,13 @@ export class HubHistory {
    * reports afterwards.
    */
   deleteClients(hashes: ReadonlySet<string>): number {
-    const matchesClient = ({
-      hash,
-      others = [],
-    }: Pick<ManualChangeView, "hash"> & Partial<Pick<DenialPeriod, "others">>) =>
-      // If the rule was edited in the meantime, the client also appears under another hash.
-      hashes.has(hash) || others.some(([, other]) => hashes.has(other));
     this.#storeEndedPeriods(this.#endedPeriods.splice(0));
     for (const hash of hashes) {
       this.limitedClients.delete(hash);
     }
-    let deleted = this.denialPeriods.delete(matchesClient);
-    for (const [name, { number, episodes }] of this.#listPeriodRows()) {
-      const retained = episodes.filter((bytes) => !decodePeriods([bytes]).some(matchesClient));
-      if (retained.length < episodes.length) {
-        this.#kv.put(name, { number, episodes: retained });
-      }
-      deleted += episodes.length - retained.length;
-    }
-    const changes = this.getChanges();
-    const retained = changes.filter((change) => !matchesClient(change));
-    if (retained.length < changes.length) {
-      this.#kv.put(CHANGES_ROW, retained);
-    }
-    return deleted + changes.length - retained.length;
+    return (
+      this.denialPeriods.delete((period) => isOfClients(period, hashes)) + eraseHistory(this.#kv, hashes)
+    );
   }
 
   /**
@@ -337,26 +311,9 @@ export class HubHistory {
    */
   deleteExpired(now: EpochMs): boolean {
     this.#storeEndedPeriods([...this.#endedPeriods.splice(0), ...this.denialPeriods.drainEnded(now)]);
-    const isRetained = (time: number): boolean => time > now - HISTORY_RETENTION_MS;
-    const changes = this.getChanges().filter(
-      (change) => isRetained(change.at) || isChangeActive(change, now),
-    );
-    this.#saveChanges(changes);
     const known =
       this.denialPeriods.serializeOpen().length + this.limitedClients.getDelta(NEVER, now).hashes.length;
-    let hasData = changes.length + known > 0;
-    for (const [name, { number, episodes }] of this.#listPeriodRows()) {
-      const retained = episodes.filter((bytes) =>
-        decodePeriods([bytes]).some(({ last }) => isRetained(last)),
-      );
-      if (retained.length === 0) {
-        this.#kv.delete(name);
-      } else {
-        this.#kv.put(name, { number, episodes: retained });
-      }
-      hasData ||= retained.length > 0;
-    }
-    return hasData;
+    return deleteExpiredHistory(this.#kv, now) || known > 0;
   }
 
   /**

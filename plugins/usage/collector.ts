@@ -9,17 +9,19 @@
  * The usage that owners hold goes straight into `usage`. Each collector receives it from the owners.
  */
 
+import { ERASE_CLIENT } from "../../coordinator/plugin-data/usage-tables.ts";
 import type {
   HeldUsage,
   HourChecksums,
   UsageQuery,
   UsageResultRow,
 } from "../../shared/protocol/usage-query.ts";
+import { RETENTION_DAYS } from "../../shared/protocol/usage-query.ts";
 import type { Database } from "./database.ts";
 import { FinalUsageTable } from "./final-usage.ts";
 import { isHourExpired, Ledger, type SourcePositions } from "./logic/ledger.ts";
 import { foldIntoOthers, OTHERS } from "./logic/others.ts";
-import { type AckedSeqs, HOUR_MS, parseUsageParts, RETENTION_DAYS, type UsagePart } from "./logic/parts.ts";
+import { type AckedSeqs, HOUR_MS, parseUsageParts, type UsagePart } from "./logic/parts.ts";
 import { UsageDays } from "./usage-days.ts";
 import { UsageHolders } from "./usage-holders.ts";
 
@@ -258,10 +260,7 @@ export class Collector {
   deleteClient(key: string, hour: number): readonly number[] {
     const state = this.#open();
     this.#flush(state, hour);
-    this.#database.exec(
-      "UPDATE usage_journal SET parts = (SELECT json_group_array(json_set(part.value, '$.rows', (SELECT json_group_array(json(value)) FROM json_each(part.value, '$.rows') WHERE value ->> 0 <> ?1))) FROM json_each(parts) AS part) WHERE INSTR(parts, ?1)",
-      key,
-    );
+    this.#database.exec(ERASE_CLIENT.usage_journal, key);
     state.holders.deleteClient(key);
     state.finalUsage.deleteClient(key);
     return state.days.deleteClient(key, hour);

@@ -1,4 +1,6 @@
 /** A collector's table of the results that `limiter.usage` has reported as final. A result is never changed. */
+
+import { DELETE_EXPIRED, ERASE_CLIENT } from "../../coordinator/plugin-data/usage-tables.ts";
 import type { FinalUsage } from "../../shared/protocol/usage-query.ts";
 import type { Database } from "./database.ts";
 
@@ -28,12 +30,12 @@ export class FinalUsageTable {
   }
 
   deleteClient(key: string): void {
-    this.#database.exec("DELETE FROM usage_final WHERE key = ?", key);
+    this.#database.exec(ERASE_CLIENT.usage_final, key);
   }
 
   /** Deletes the ranges that start before a time. Returns true if others remain. */
   deleteBefore(time: number): boolean {
-    this.#database.exec("DELETE FROM usage_final WHERE start < ?", time);
+    this.#database.exec(DELETE_EXPIRED.usage_final, time);
     return [...this.#database.exec("SELECT 1 FROM usage_final LIMIT 1")].length > 0;
   }
 }

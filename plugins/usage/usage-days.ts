@@ -3,10 +3,12 @@
  * are also added up by month.
  */
 
+import { buildEraseDays, DELETE_EXPIRED, listLastDays } from "../../coordinator/plugin-data/usage-tables.ts";
 import type { HourChecksums, UsageQuery, UsageResultRow } from "../../shared/protocol/usage-query.ts";
+import { RETENTION_DAYS } from "../../shared/protocol/usage-query.ts";
 import type { Database } from "./database.ts";
 import { type HourlyUsage, isHourExpired } from "./logic/ledger.ts";
-import { RETENTION_DAYS, USAGE_RESULT_ROWS_MAX } from "./logic/parts.ts";
+import { USAGE_RESULT_ROWS_MAX } from "./logic/parts.ts";
 import { addToChecksums, UsageChecksums } from "./usage-checksums.ts";
 import { UsageMonths } from "./usage-months.ts";
 import { type ClientUsageSum, keepTopClients, mergeSums, ResultTooLargeError } from "./usage-sums.ts";
@@ -117,7 +119,7 @@ export class UsageDays {
    */
   compact(hour: number): number {
     const oldestDay = Math.floor(hour / HOURS_PER_DAY) - RETENTION_DAYS;
-    this.#database.exec("DELETE FROM usage WHERE day < ?", oldestDay);
+    this.#database.exec(DELETE_EXPIRED.usage, oldestDay);
     this.#months.deleteBefore(oldestDay * HOURS_PER_DAY);
     this.#checksums.delete(0, oldestDay - 1);
     let firstOpenDay = Math.floor(hour / HOURS_PER_DAY);
@@ -139,8 +141,7 @@ export class UsageDays {
   /** Returns the days that were deleted. */
   deleteClient(key: string, hour: number): readonly number[] {
     this.#months.deleteClient(key);
-    const days = listLastDays(Math.floor(hour / HOURS_PER_DAY), RETENTION_DAYS + 1);
-    const query = `DELETE FROM usage WHERE day IN (${days}) AND key = ? RETURNING day`;
+    const query = buildEraseDays(Math.floor(hour / HOURS_PER_DAY), RETENTION_DAYS + 1);
     const deleted = Array.from(this.#database.exec(query, key), ({ day }) => Number(day));
     for (const day of deleted) {
       this.#checksums.delete(day);
@@ -264,9 +265,6 @@ export class UsageDays {
     return Array.from(rows, (row) => [day * HOURS_PER_DAY + Number(row.hour), parseSum(row)]);
   }
 }
-
-const listLastDays = (day: number, length: number): string =>
-  Array.from({ length }, (_, ago) => day - ago).join();
 
 const toSum = ({ key, admitted, denied, label }: HourlyUsage): ClientUsageSum => [
   key,

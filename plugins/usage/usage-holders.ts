@@ -1,4 +1,6 @@
 /** A collector's table of the owners that hold usage (`logic/book.ts`), with the last snapshot of each. */
+
+import { DELETE_EXPIRED, ERASE_CLIENT } from "../../coordinator/plugin-data/usage-tables.ts";
 import type { HeldUsage, HeldUsageEntry } from "../../shared/protocol/usage-query.ts";
 import type { Database } from "./database.ts";
 import { subtractEntries } from "./logic/book.ts";
@@ -64,12 +66,12 @@ export class UsageHolders {
   }
 
   deleteClient(key: string): void {
-    this.#database.exec("DELETE FROM usage_holders WHERE key = ?", key);
+    this.#database.exec(ERASE_CLIENT.usage_holders, key);
   }
 
   /** Deletes the owners that have been silent since a time. Returns true if others remain. */
   deleteBefore(time: number): boolean {
-    this.#database.exec("DELETE FROM usage_holders WHERE at < ?", time);
+    this.#database.exec(DELETE_EXPIRED.usage_holders, time);
     return [...this.#database.exec("SELECT 1 FROM usage_holders LIMIT 1")].length > 0;
   }
 }

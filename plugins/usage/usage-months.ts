@@ -2,6 +2,7 @@
  * Monthly sums of all clients. Reading a few long rows is much faster than reading 30 daily rows for each
  * client.
  */
+import { DELETE_EXPIRED, ERASE_CLIENT } from "../../coordinator/plugin-data/usage-tables.ts";
 import type { Database } from "./database.ts";
 import { type ClientUsageSum, keepTopClients, mergeSums } from "./usage-sums.ts";
 
@@ -59,14 +60,11 @@ export class UsageMonths {
   }
 
   deleteClient(key: string): void {
-    this.#database.exec(
-      "UPDATE usage_months SET sums = (SELECT json_group_array(json(value)) FROM json_each(sums) WHERE value ->> 0 <> ?1) WHERE INSTR(sums, ?1)",
-      key,
-    );
+    this.#database.exec(ERASE_CLIENT.usage_months, key);
   }
 
   /** Deletes the months before this one. */
   deleteBefore(month: number): void {
-    this.#database.exec("DELETE FROM usage_months WHERE month < ?", month);
+    this.#database.exec(DELETE_EXPIRED.usage_months, month);
   }
 }

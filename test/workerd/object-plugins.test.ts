@@ -109,30 +109,40 @@ describe("an object without plug-ins", () => {
     },
   );
 
-  it.each<[plugin: string, name: string, write: (stub: Owner) => Promise<unknown>]>([
-    ["metrics", "hub-with-reports", (stub) => stub.report(buildReport(1, 10))],
-    ["accuracy", getAuditorName("with-data"), (stub) => stub.observe(buildObservations())],
-    ["usage", getCollectorName("with-data", "a"), (stub) => stub.used(buildUsage())],
-  ])(
-    "keeps the data of the %s plug-in, and does not claim to have erased it",
-    async (plugin, name, write) => {
-      const stub = env.KEY_OWNER.getByName(name);
-      await write(stub);
-      await evictDurableObject(stub);
-      const listErrors = captureErrors();
-      // By then, every row has expired.
-      vi.useFakeTimers({ toFake: ["Date"], now: Date.now() + 1_000 * 86_400_000 });
-      await runWith([], stub, async (object, state) => {
-        const stored = readStorage(state);
-        await state.storage.deleteAlarm();
-        await object.alarm();
-        expect(await state.storage.getAlarm()).toBe(Date.now() + 86_400_000);
-        await expect(object.forget([CLIENT])).rejects.toThrow(`${plugin}Objects`);
-        expect(readStorage(state)).toEqual(stored);
-      });
-      expect(listErrors()).toEqual([`missing-plugin ${plugin}`]);
-    },
-  );
+  const WRITES: [data: string, name: string, write: (stub: Owner) => Promise<unknown>][] = [
+    ["an auditor", getAuditorName("with-data"), (stub) => stub.observe(buildObservations())],
+    ["a collector", getCollectorName("with-data", "a"), (stub) => stub.used(buildUsage())],
+  ];
+
+  it.each(WRITES)("empties %s whose data has expired", async (_, name, write) => {
+    const stub = env.KEY_OWNER.getByName(name);
+    await write(stub);
+    await evictDurableObject(stub);
+    vi.useFakeTimers({ toFake: ["Date"], now: Date.now() + 1_000 * 86_400_000 });
+    await runWith([], stub, async (object, state) => {
+      await object.alarm();
+      expect(readStorage(state)).toEqual({ rows: [], tables: [] });
+    });
+  });
+
+  it("erases a client in an auditor and in a collector", async () => {
+    const auditor = env.KEY_OWNER.getByName(getAuditorName("erased"));
+    await auditor.observe(buildObservations());
+    await runWith([], auditor, async (object, state) => {
+      await object.forget([CLIENT], getAuditorName("erased"));
+      expect(readStorage(state)).toEqual({ rows: [], tables: [] });
+    });
+
+    const collector = env.KEY_OWNER.getByName(getCollectorName("erased", "a"));
+    await collector.used(buildUsage());
+    await runWith([], collector, async (object, { storage }) => {
+      const readJournal = (): string =>
+        JSON.stringify(storage.sql.exec("SELECT parts FROM usage_journal").toArray());
+      expect(readJournal()).toContain(CLIENT);
+      await object.forget([CLIENT], getCollectorName("erased", "a"));
+      expect(readJournal()).not.toContain(CLIENT);
+    });
+  });
 
   it("empties the storage of an owner whose accounts have expired", async () => {
     await runWith([], newOwner(), async (object, state) => {

@@ -15,9 +15,6 @@ export const USAGE_INTERVAL: DurationMs = durationMs(10_000);
 
 export const HOUR_MS = 3_600_000;
 
-/** Usage is kept for this many days. */
-export const RETENTION_DAYS = 400;
-
 /** The key, the allowed cost, the rejected cost, and the readable key if it may be displayed. */
 export type UsagePartRow = readonly [key: string, admitted: number, denied: number, label?: string];
 

@@ -1,13 +1,8 @@
 /** A hub's history counts each request once despite restarts and duplicate reports, and its storage is bounded. */
 
 import { describe, expect, it } from "vitest";
-import {
-  ACTIVE_CHANGES_MAX,
-  CHANGES_MAX,
-  HISTORY_RETENTION_MS,
-  HubHistory,
-  isChangeActive,
-} from "../../../../plugins/metrics/hub-history.ts";
+import { HISTORY_RETENTION_MS, isChangeActive } from "../../../../coordinator/plugin-data/history-rows.ts";
+import { ACTIVE_CHANGES_MAX, CHANGES_MAX, HubHistory } from "../../../../plugins/metrics/hub-history.ts";
 import { DENIAL_PERIOD_GAP, DenialTracker } from "../../../../plugins/metrics/logic/denials.ts";
 import { LimitedClientSet } from "../../../../plugins/metrics/logic/limited-client-set.ts";
 import { HOUR_MS, MINUTE_MS } from "../../../../plugins/metrics/logic/minutes.ts";

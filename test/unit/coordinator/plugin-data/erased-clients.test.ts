@@ -1,8 +1,8 @@
 /** A hub that receives no calls deletes personal data only in its alarm, so `add` reports whether data is left. */
 import { expect, it } from "vitest";
-import { ErasedClients } from "../../../../plugins/common/erased-clients.ts";
+import { ErasedClients } from "../../../../coordinator/plugin-data/erased-clients.ts";
 import { durationMs, epochMs } from "../../../../shared/time.ts";
-import { CountingStorage } from "../metrics/test-hub.ts";
+import { CountingStorage } from "../../plugins/metrics/test-hub.ts";
 
 const T0 = epochMs(Date.UTC(2026, 11, 24));
 const at = (ms: number) => epochMs(T0 + ms);

@@ -3,8 +3,8 @@
  * client, and collectors fill each other's gaps, so erased data could come back. The tombstones prevent that.
  */
 
-import type { Kv } from "../../coordinator/kv.ts";
 import { after, type DurationMs, durationMs, type EpochMs, NEVER } from "../../shared/time.ts";
+import type { Kv } from "../kv.ts";
 
 const ROW = "forgotten";
 
