@@ -40,6 +40,8 @@ export interface OutboundTopic<Message extends OutboundMessage = OutboundMessage
    * that turn.
    */
   readonly turn?: "waits" | "borrows";
+  /** True if a request stays alive to send the data again, in case the last message of a context fails. */
+  readonly needsStandby?: boolean;
   /** True if there is data that must not wait for the next request. */
   needsContext(now: EpochMs): boolean;
   /** True if the data of a request that arrives now could not wait for the next poll of an idle isolate. */

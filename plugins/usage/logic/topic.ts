@@ -26,6 +26,7 @@ export const createUsageTopic = (usage: PendingUsage): OutboundTopic<UsageMessag
   method: "usage",
   // An evicted isolate loses its unsent usage, so usage is never delayed.
   turn: "borrows",
+  needsStandby: true,
   needsContext: () => usage.batchDelayMs !== undefined,
   needsFrequentPolls: () => true,
   // All isolates send new usage in the same second, so that their hub can sleep for the rest of the interval.

@@ -1,6 +1,6 @@
 /** The delivery of usage from an isolate through a hub to the collectors, and usage queries. */
 
-import { expect, it } from "vitest";
+import { describe, expect, it } from "vitest";
 import {
   parseRuleParts,
   type RuleParts,
@@ -10,6 +10,7 @@ import {
 import { epochMs } from "../../../shared/time.ts";
 import { sum } from "../../../simulation/tools/statistics.ts";
 import { isFull } from "../../length.ts";
+import { SETUPS, setUpLimiter } from "../support/attempts.ts";
 import { type Deployment, deploy, MINUTE, SECOND } from "../support/deployment.ts";
 import { deployRule } from "../support/single-rule.ts";
 
@@ -111,4 +112,49 @@ it("a query whose result would not fit in memory is refused with advice to short
   const query = (from: string) => isolate.service.usage({ rule: "api", from, by: "hour" });
   await expect(query("2027-01-05T08:00Z")).rejects.toThrow("a shorter range");
   expect((await query("2027-01-05T12:00Z")).usage).toHaveLength(rows.length);
+});
+
+describe.each(SETUPS)("the last request of an isolate, in the %s setup,", (setup) => {
+  /** Serves two requests, and evicts the isolate once it is idle. The first request's connection ends after 27 s. */
+  async function serve(gapMs: number, fault?: { readonly to: string; readonly fromMs: number }) {
+    const { site, isolate } = await deployRule(
+      { limit: 1_000, window: "1m", usage: true },
+      {
+        start: "2027-01-05T03:10:00Z",
+        worker(scope) {
+          const limiter = setUpLimiter(setup, scope);
+          return { limiter, fetch: limiter.protect(() => new Response(), { key: () => "ann" }).fetch };
+        },
+      },
+    );
+    if (fault !== undefined) {
+      void site.advance(fault.fromMs).then(async () => {
+        const heal = site.network.fail({ to: fault.to });
+        await site.advance(2 * SECOND);
+        heal();
+      });
+    }
+
+    await isolate.fetch();
+    await site.advance(gapMs);
+    await isolate.fetch();
+    await site.advance(5 * MINUTE);
+    isolate.evict();
+    return { site, allowed: (await site.startIsolate().limiter.usage("api", "ann")).allowed };
+  }
+
+  it.each(["hub", "collector"])("is billed once if the %s fails for two seconds", async (to) => {
+    for (const gapMs of [6 * SECOND, 12 * SECOND, 22 * SECOND, 26 * SECOND]) {
+      for (const fromMs of [9 * SECOND, 19 * SECOND, 26 * SECOND, 28 * SECOND]) {
+        const { allowed } = await serve(gapMs, { to, fromMs });
+        expect(allowed, `a gap of ${gapMs} ms, a fault from ${fromMs} ms`).toBe(2);
+      }
+    }
+  });
+
+  it("is sent only once without a fault", async () => {
+    const { site, allowed } = await serve(22 * SECOND);
+    expect(allowed).toBe(2);
+    expect(countAllowed([...listSent(site, "usage"), ...listSent(site, "frame-in")])).toBe(2);
+  });
 });
