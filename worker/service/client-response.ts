@@ -39,8 +39,14 @@ const trySend = <Step extends keyof Steps>(
   ...args: Parameters<Steps[Step]>
 ): Promise<Reply<Step> | undefined> => awaitReply<Reply<Step>>(() => next(step, ...args)).catch(report);
 
-export async function relayResponse(given: Response, signal: AbortSignal, relay: Relay): Promise<Response> {
-  const { headers, needs } = (await trySend(relay, "finish", toResponseHead(given))) ?? {};
+export async function relayResponse(
+  given: Response,
+  signal: AbortSignal,
+  relay: Relay,
+  hasThrown?: boolean,
+): Promise<Response> {
+  const head = { ...toResponseHead(given), ...(hasThrown && { hasThrown }) };
+  const { headers, needs } = (await trySend(relay, "finish", head)) ?? {};
   const response = setHeaders(given, headers);
   if (needs) {
     return relayBody(response, signal, relay, needs === "content" ? new BodyCopy() : undefined);

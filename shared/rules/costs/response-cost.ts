@@ -50,6 +50,8 @@ export interface ResponseAttributes {
    * response ends, and `undefined` if the code returned no cost.
    */
   readonly ownCost?: string | undefined;
+  /** True if the handler has thrown. It may have done its work before, so this response is never free for lack of a cost. */
+  readonly hasThrown?: boolean | undefined;
 }
 
 export function isCounted(
@@ -131,24 +133,37 @@ export function getCostAtHeaders(
     return parseCost(costAfter, String(response.sentBytes), onUnreadCost);
   }
   const value = "header" in costAfter ? (response.header(costAfter.header) ?? undefined) : undefined;
-  if (response.isEmpty === true && value === undefined) {
-    return reserved;
+  if ("field" in costAfter && response.isEmpty !== true) {
+    return undefined;
   }
-  return "field" in costAfter ? undefined : parseCost(costAfter, value, onUnreadCost);
+  if (value === undefined && (isError(response) || response.isEmpty === true)) {
+    return getUnstatedCost(response, reserved);
+  }
+  return parseCost(costAfter, value, onUnreadCost);
 }
+
+const isError = ({ status }: ResponseOutcome): boolean => status >= 400;
+
+/** Returns the cost of a complete response that does not have to state one. An error is free. */
+const getUnstatedCost = (response: ResponseOutcome, reserved: number): number =>
+  isError(response) && response.hasThrown !== true ? 0 : reserved;
 
 export const isContentLengthCost = (cost: ResponseCost): boolean =>
   "header" in cost && cost.header === "content-length";
 
-/** Without a cost from code, the reserved cost is charged. */
+/** Without a cost from code, the reserved cost is charged, unless the response is a complete error. */
 function getCostFromCode(
   cost: ResponseCost,
-  { ownCost, isEmpty, isComplete, hasMissedBody }: Partial<ResponseEnd>,
+  response: ResponseOutcome & Partial<ResponseEnd>,
   reserved: number,
   onUnreadCost: UnreadCostHandler,
 ): number {
+  const { ownCost, isEmpty, isComplete, hasMissedBody } = response;
   if (ownCost !== undefined) {
     return Math.max(hasMissedBody ? reserved : 0, parseCost(cost, ownCost, onUnreadCost));
+  }
+  if (isError(response) && isComplete !== false) {
+    return getUnstatedCost(response, reserved);
   }
   if (isEmpty !== true) {
     onUnreadCost(undefined, isComplete === false ? "cut-short" : "no-cost");
@@ -156,8 +171,10 @@ function getCostFromCode(
   return reserved;
 }
 
+type ResponseOutcome = Pick<ResponseAttributes, "status" | "hasThrown">;
+
 /** The information that rules need when a response ends. */
-export interface ResponseEnd {
+export interface ResponseEnd extends ResponseOutcome {
   /** False if the response was cut off, for example because the client disconnected. */
   readonly isComplete: boolean;
   /** See `ResponseAttributes.isEmpty`. */
@@ -190,7 +207,9 @@ export function getCostAtEnd(
     return 0;
   }
   if (responseEnd.isComplete) {
-    return parseCost(costAfter, last, onUnreadCost);
+    return last === undefined && isError(responseEnd)
+      ? getUnstatedCost(responseEnd, reserved)
+      : parseCost(costAfter, last, onUnreadCost);
   }
   if (last === undefined) {
     onUnreadCost(undefined, "cut-short");
