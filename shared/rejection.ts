@@ -92,6 +92,15 @@ export const buildLengthRequiredBody = (): string =>
     detail: "Uploads are limited by their size. Send a Content-Length header.",
   });
 
+/** The body of a 413: a rule limits uploaded bytes, and the request has more than its `cost.max`. */
+export const buildContentTooLargeBody = (max: number): string =>
+  JSON.stringify({
+    type: "about:blank",
+    title: "Content Too Large",
+    status: 413,
+    detail: `An upload can have at most ${max} bytes.`,
+  });
+
 export const buildQuotaExceededBody = (policy: string, detail: string, status = 429): string =>
   buildProblemBody({ title: "Quota exceeded", status, detail, violated: [policy] });
 

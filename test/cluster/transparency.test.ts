@@ -45,7 +45,7 @@ const RULE_KINDS = {
   // With a single slot, a request that does not release it makes the next one fail.
   concurrent: { algorithm: "concurrent", limit: 1, hold_max: "10m" },
   count: { ...AMPLE, count: { status: ["2xx", "5xx"] } },
-  "request-header": { ...AMPLE, cost: { by: "header:content-length", max: 9 } },
+  "request-header": { ...AMPLE, limit: 1e10, cost: { by: "header:content-length", max: 70_000 } },
   "response-header": { ...AMPLE, cost: { by: "response-header:content-length", hold: 1, max: 9 } },
   "response-json": { ...AMPLE, cost: { by: "response-json:usage", hold: 1, max: 9 } },
   queue: { ...AMPLE, over: "wait" },

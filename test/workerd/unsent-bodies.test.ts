@@ -58,6 +58,18 @@ describe.each(Object.entries(FRAMEWORKS))("%s", (_name, create) => {
     expect(getRemaining(await app.fetch("/", { method: "PUT", headers, body: "x".repeat(300) }))).toBe(699);
   });
 
+  it("rejects an upload above max with 413, and neither charges it nor bans the client", async () => {
+    const cost = { by: "header:content-length", max: 900 };
+    const rules = { test: createRule({ limit: 1_000, threshold: 1, block_for: "1h", cost }) };
+    const app = freshApp(create({ rules }));
+    const upload = (bytes: number) =>
+      app.fetch("/", { method: "PUT", headers: { "Content-Length": `${bytes}` }, body: "x".repeat(bytes) });
+    expect([(await upload(901)).status, (await upload(90_000)).status]).toEqual([413, 413]);
+
+    const allowed = await upload(900);
+    expect([allowed.status, getRemaining(allowed)]).toEqual([200, 100]);
+  });
+
   it.each([
     ["HEAD", "/"],
     ["HEAD", "/endless"],

@@ -35,16 +35,22 @@ const parseHighestCost = (text = ""): number =>
  * The rule's default applies then, so that a client cannot pay less by sending an invalid header.
  *
  * An upload without `Content-Length` costs the length of its body. If that is unknown, the upload could have
- * any size, so it costs more than any limit.
+ * any size, so it costs more than any limit. So does an upload above `max`. Both are rejected without asking an owner,
+ * so they start no ban.
  */
 export function getHeaderCost(
   { header, max }: { readonly header: string; readonly max: number },
   attributes: { header(name: string): string | undefined; readonly bodyLength?: number },
 ): number {
   const text = attributes.header(header);
-  if (text !== undefined || header !== "content-length") {
+  if (header !== "content-length") {
     return Math.min(max, parseHighestCost(text));
   }
-  const { bodyLength = 0 } = attributes;
-  return Number.isFinite(bodyLength) ? Math.min(max, bodyLength) : LIMIT_MAX + 1;
+
+  const length = text === undefined ? (attributes.bodyLength ?? 0) : parseHighestCost(text);
+  return length <= max ? length : LIMIT_MAX + 1;
 }
+
+/** Returns the cost for usage records and events. An upload that costs more than any limit appears there with `max`. */
+export const toRecordedCost = ({ costBy }: Rule, cost: number): number =>
+  cost > LIMIT_MAX ? (costBy?.max ?? cost) : cost;

@@ -8,6 +8,7 @@ import type { AuditEvent } from "../../../shared/isolate/claims/sample-buffer.ts
 import type { ClientStore } from "../../../shared/isolate/clients/clients.ts";
 import type { Decision } from "../../../shared/isolate/decision.ts";
 import type { Meter } from "../../../shared/isolate/request-decider.ts";
+import { toRecordedCost } from "../../../shared/rules/costs/cost.ts";
 import type { CountedRequest } from "../../../shared/rules/keys/request-key.ts";
 import type { RuleSet } from "../../../shared/rules/rule-set.ts";
 import type { EpochMs } from "../../../shared/time.ts";
@@ -193,17 +194,18 @@ const UNKNOWN_USER = {};
 
 function buildDecisionEvent(
   { rules, hashers, pop }: ClientStore,
-  { rule, admitted, how, quotas }: Decision,
+  { rule, admitted, how, quotas, reservedCharges }: Decision,
   request: CountedRequest,
   now: EpochMs,
 ): DecisionEvent {
   const ruleIndex = rules.indexOf(rule);
   const attributes = request.attributes;
+  const reserved = reservedCharges?.find(({ part }) => part.index === ruleIndex)?.part.cost;
   return Object.freeze({
     allowed: admitted,
     rule: rule.name,
     keyHash: hashers[ruleIndex]?.hash(request.getKey(ruleIndex)) ?? "",
-    cost: request.getCost(ruleIndex),
+    cost: toRecordedCost(rule, reserved ?? request.getCost(ruleIndex)),
     how,
     quotas: Object.freeze(
       quotas.map(({ rule: { name }, limit, remaining, resetAt }) =>
