@@ -56,9 +56,7 @@ export async function probeRule(urls: readonly string[], name: string, json: boo
   const interruption = new AbortController();
   const probe = new Probe(plan, urls, token, interruption.signal);
   if (!(await probe.hasUnitCost())) {
-    fail(
-      `--probe ${quote(name)}: the rule's cost, or its cost.hold, is above 1. Choose a rule that counts requests`,
-    );
+    fail(`--probe ${quote(name)}: the rule's cost is above 1. Choose a rule that counts requests`);
   }
   // One Ctrl-C can arrive twice, from the terminal and from npx. A second signal must not end the erasure.
   const interrupt = (): void => {

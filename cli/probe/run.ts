@@ -171,7 +171,7 @@ export class Probe {
   }
 
   /** A response does not identify its isolate, so each request is assumed to reach a new one. */
-  #limit(key: string, index: number, cost?: number): Promise<Call> {
+  #limit(key: string, index: number, cost = 1): Promise<Call> {
     const isolate = `url${(index % this.#urls.length) + 1}#${index + 1}`;
     return recordCall(this.#now, isolate, async () => {
       const seen = await callLimit(this.#getApi(index), this.#plan.rule.name, key, cost);

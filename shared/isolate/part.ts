@@ -28,6 +28,8 @@ export interface RulePart {
   hi: number;
   lo: number;
   cost: number;
+  /** Set if the request reserves the default hold. `cost` then follows the client's quota until the part is settled. */
+  holdMax: number | undefined;
   /** The client's record, if it has one. */
   client: Client | undefined;
   /** For a client without a record: the cost allowed here in the last window. */
@@ -78,6 +80,7 @@ export const createPart = (limits: LocalLimits, index: number): RulePart => ({
   hi: 0,
   lo: 0,
   cost: 0,
+  holdMax: undefined,
   client: undefined,
   used: 0,
   anchored: undefined,

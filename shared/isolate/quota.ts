@@ -18,6 +18,8 @@ export interface Quota {
   readonly retryAt?: EpochMs | undefined;
   /** The balance of credits, if the client has one. */
   readonly credits?: number | undefined;
+  /** For a queue slot that reserves the default hold: the size of that hold. */
+  readonly hold?: number | undefined;
   /** The client's calendar, if it has an anchor. */
   readonly calendar?: ClientCalendar;
 }

@@ -114,6 +114,8 @@ const actionSchema = v.union([
     /** The caller leaves unless it gets its slot now. The owner sets this itself, at the end of the last call. */
     leaves: flag,
     holdMs: length,
+    /** The slot reserves the default hold of up to this size, instead of `cost`. An owner of version 0.10.0 reserves `cost`. */
+    holdMax: v.optional(positive),
     /** The cost counts from the grant instead of the settlement. */
     countsFromGrant: flag,
     /** The maximum queue length: a new ticket is refused while this many callers wait. */

@@ -44,6 +44,9 @@ export function listUnappliedFields(rule: Rule, call: CallShape): readonly Unapp
       `it has no request to read header:${costBy.header} from, so it costs 1. Pass cost or request`,
     );
   }
+  if (method === "refund" && rule.defaultHoldMax !== undefined && !call.hasCost) {
+    add("cost", "the default hold has no fixed size, so it gives back 1. Pass cost");
+  }
   // A peek and a refund also look at the shared counter, and they charge and reject nothing.
   if (method === "peek" || method === "refund") {
     return fields;

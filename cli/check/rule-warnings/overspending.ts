@@ -1,39 +1,23 @@
-/** Warns about quotas and budgets that a client can exceed by far more than their author expects. */
+/** Warns about quotas that a client can exceed by far more than their author expects. */
 
 import { getLocalAllowance } from "../../../shared/rules/bounds/bound.ts";
 import { isTable } from "../../../shared/rules/parsing/rule-schema.ts";
-import type { RawRule } from "../../../shared/rules/parsing/rule-table.ts";
 import { isEnforced, type Rule } from "../../../shared/rules/rule.ts";
 import type { Finding } from "./finding.ts";
 
 /** A window of a week or more is a quota, and even a quiet client reaches many isolates in that time. */
 const LONG_WINDOW_MS = 7 * 86_400_000;
 
-/**
- * @param raw the rule as configured, because a value that the author has chosen needs no warning
- * @param choosesCosts true if the Worker's code may reserve its own estimate of a request's cost
- */
-export function findOverspendingWarnings(rule: Rule, raw: unknown, choosesCosts = false): readonly Finding[] {
+/** @param raw the rule as configured, because a value that the author has chosen needs no warning */
+export function findOverspendingWarnings(rule: Rule, raw: unknown): readonly Finding[] {
   if (!isTable(raw) || !isEnforced(rule)) {
     return [];
   }
-  return [...findInexactQuota(rule, raw), ...(choosesCosts ? [] : findMissingHold(rule, raw))];
-}
 
-function findInexactQuota(rule: Rule, raw: RawRule): readonly Finding[] {
   const allowance = getLocalAllowance(rule);
   if (rule.window < LONG_WINDOW_MS || allowance === 0 || raw.exact === false) {
     return [];
   }
   const text = `each new isolate may allow ${allowance} beyond this quota, and a client reaches many isolates in such a long window. Set exact = true, without a threshold, or accept the extra requests with exact = false`;
   return [{ kind: "quota-inexact", at: ["window"], text }];
-}
-
-function findMissingHold({ costAfter }: Rule, { cost }: RawRule): readonly Finding[] {
-  if (costAfter === undefined || !("field" in costAfter) || !isTable(cost) || cost.hold !== undefined) {
-    return [];
-  }
-  const text =
-    "a request reserves only 1 unit, so a client that disconnects before the response reports its cost pays only 1. Set cost.hold to the largest possible cost";
-  return [{ kind: "hold-missing", at: ["cost"], text }];
 }

@@ -95,6 +95,7 @@ function adaptCharging(rule: Rule, fields: AvailableFields, addGap: AddGap): Par
   if (costAfter !== undefined) {
     addGap([formatCostSource(costAfter)], `each request was charged ${rule.cost}`);
     changed.costAfter = undefined;
+    changed.defaultHoldMax = undefined;
   }
   if (count === undefined) {
     return changed as Partial<Rule>;

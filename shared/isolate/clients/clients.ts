@@ -26,7 +26,7 @@ import { LeaseSender } from "../leases/sender.ts";
 import { LocalFallback } from "../outages/local-fallback.ts";
 import { createPart, type RulePart } from "../part.ts";
 import type { Quota } from "../quota.ts";
-import { estimateQuota } from "../quota-estimate.ts";
+import { estimateHold, estimateQuota } from "../quota-estimate.ts";
 import type { Client } from "./client.ts";
 import { ClientRecords, isPinned } from "./client-records.ts";
 import { ClientTable, LINKS_MAX, type TableSize } from "./client-table.ts";
@@ -163,6 +163,7 @@ export class ClientStore {
     part.hi = hasher.hi;
     part.lo = hasher.lo;
     part.cost = keyAndCost.getCost(part.index);
+    part.holdMax = part.limits.rule.defaultHoldMax && keyAndCost.getHoldMax?.(part.index);
     part.requestLimit = keyAndCost.getLimit?.(part.index) ?? "rule";
     part.anchored = keyAndCost.getCalendar?.(part.index);
   }
@@ -177,6 +178,9 @@ export class ClientStore {
     if (settled?.reservation !== undefined && settled.reservation.until <= now) {
       settled.client?.lease.settle(settled.reservation, 0, now);
       part.settled = undefined;
+    }
+    if (part.holdMax !== undefined) {
+      part.cost = estimateHold(part, part.holdMax, now);
     }
     if (part.settled !== undefined) {
       part.verdict = "settled";

@@ -19,6 +19,7 @@ import { getUsageExpiry } from "../../calendar.ts";
 import { maxLimit } from "../../protocol/limit.ts";
 import type { Announcement, GrantReply, LeaseRequest } from "../../protocol/messages.ts";
 import { getLeaseTtl, getMaxLeased, isLongWindow } from "../../rules/bounds/lease-limits.ts";
+import { getDefaultHold } from "../../rules/costs/default-hold.ts";
 import { dependsOnResponse } from "../../rules/costs/response-cost.ts";
 import type { DurationMs, EpochMs } from "../../time.ts";
 import { after, between, durationMs, earlier, later, NEVER, soonest } from "../../time.ts";
@@ -221,6 +222,15 @@ export class LeaseState {
       return "needs-owner";
     }
     return this.blocks.rejects(now, cost) ? "denied" : "needs-owner";
+  }
+
+  /** Returns the default hold of a request, by what this isolate knows of the client. */
+  estimateHold(max: number, now: EpochMs): number {
+    const { blocks, balance } = this;
+    const { limit, capacity } = blocks.getLimit(now);
+    const remaining = balance.getRemaining(capacity + blocks.getTopUp(now), now);
+    // An estimate that is too low must not spread a lease over many requests.
+    return getDefaultHold(max, limit, blocks.isExhausted(now) ? 0 : Math.max(remaining, this.getLeased(now)));
   }
 
   /**

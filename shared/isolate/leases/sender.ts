@@ -170,7 +170,7 @@ export class LeaseSender {
   }
 
   /** Queues a request, or returns the reason why it cannot wait. */
-  enqueue(cost: number, now: EpochMs, isOpen = false): Waiter | FailureCause {
+  enqueue(cost: number, now: EpochMs, isOpen = false, holdMax?: number): Waiter | FailureCause {
     this.#forgetRoundTripIfIdle(now);
     this.#outage?.expire(now);
     if (this.cause !== undefined) {
@@ -180,7 +180,7 @@ export class LeaseSender {
     if (this.waiting >= WAITERS_MAX) {
       return "no-room";
     }
-    return this.#queue.add(cost, now, isOpen);
+    return this.#queue.add(cost, now, isOpen, holdMax);
   }
 
   /** A call whose context has ended says nothing about the owner. The next lease request repeats its report. */
@@ -346,6 +346,7 @@ export class LeaseSender {
     // An owner that has replied knows the anchor, so only a recent request states one.
     const calendar = lease.hasReply ? (keepsLimit ? undefined : anchored) : lease.blocks.calendar;
     const wantOpen = waiters.map(({ isOpen }, index) => (isOpen ? index : -1)).filter((index) => index >= 0);
+    const holds = waiters.flatMap(({ holdMax }, index) => (holdMax === undefined ? [] : index));
     // Each request waits for other requests' reservations until this time. The first lease request after that
     // sets `isLast`.
     const waitEnds = waiters.map(({ queuedAt }) => after(queuedAt, this.#queue.reservationWaitMax));
@@ -396,6 +397,7 @@ export class LeaseSender {
       ...(keptOpen > 0 && { keptOpen }),
       ...(!isCostKnown && !passive && lease.balance.takeRenewal(now)),
       ...(wantOpen.length > 0 && { wantOpen }),
+      ...(holds.length > 0 && { wantHolds: { indexes: holds, max: rule.defaultHoldMax as number } }),
       ...(fallback && { fallback }),
       ...(isLast && { isLast }),
       ...(cutoff && { cutoff }),

@@ -35,7 +35,9 @@ const RESPONSE_WAIT_MAX: DurationMs = durationMs(5_000);
 
 /** A request that waits for one client's owner. */
 export interface Waiter {
-  readonly cost: number;
+  cost: number;
+  /** Set if the request reserves the default hold. The owner's reply then sets `cost`. */
+  readonly holdMax?: number | undefined;
   /** The request's rule and limit. */
   readonly limits: LocalLimits;
   /** True if the cost may still be released, for example because another rule rejects the request. */
@@ -96,9 +98,10 @@ export class WaiterQueue {
     return this.#waiters[0];
   }
 
-  add(cost: number, now: EpochMs, isOpen: boolean): Waiter {
+  add(cost: number, now: EpochMs, isOpen: boolean, holdMax?: number): Waiter {
     const waiter: Waiter = {
       cost,
+      holdMax,
       isOpen,
       queuedAt: now,
       state: "waiting",
@@ -193,6 +196,9 @@ export class WaiterQueue {
     let chargedAt = now;
     const retries = reply.retryMs.values();
     for (const waiter of waiters) {
+      if (waiter.holdMax !== undefined) {
+        waiter.cost = reply.hold ?? waiter.cost;
+      }
       const isCovered = waiter.cost <= available;
       if (isCovered) {
         available -= waiter.cost;
@@ -230,6 +236,9 @@ export class WaiterQueue {
     for (const waiter of this.#waiters) {
       const { requestLimit, anchored } = waiter.limits;
       lease.limits = waiter.limits.forRequest(requestLimit, lease.limits.codeLimit, now, anchored);
+      if (waiter.holdMax !== undefined) {
+        waiter.cost = lease.estimateHold(waiter.holdMax, now);
+      }
       const verdict = lease.check(waiter.cost, floor(now), now);
       if (verdict === "fits") {
         this.#grant(waiter, lease.balance.getReservableUntil(waiter.cost, now));

@@ -36,7 +36,8 @@ export function buildGrantReply(
     retryMs,
     entries,
     isOvercommitted,
-  }: Pick<Grant, "granted" | "retryMs" | "entries" | "isOvercommitted">,
+    hold,
+  }: Pick<Grant, "hold" | "granted" | "retryMs" | "entries" | "isOvercommitted">,
   now: EpochMs,
   overLimitUntil: EpochMs = getOverLimitUntil(account, now),
 ): GrantReply {
@@ -77,6 +78,7 @@ export function buildGrantReply(
     resetMs: between(now, used.resetAt),
     used: used.cost,
     ...buildLimitStatus(account, now, overLimitUntil),
+    ...(hold !== undefined && { hold }),
     ...(charge !== undefined && { chargedAt: (entries ?? [charge]).map(({ at }) => at) }),
     ...((isLeaseRevoked || (isOvercommitted && unused > 0)) && { revoked: true }),
     ...(isLeaseExhausted && { moreMs: durationMs(moreMs) }),

@@ -13,7 +13,14 @@ import { after, between, type DurationMs, durationMs, type EpochMs, earlier, lat
 import { type Account, getBannedUntil } from "../account.ts";
 import { getLeasableQuota, hasOnlyCredits } from "../credits/credits.ts";
 import type { QuotaProbe } from "../queue/slot-queue.ts";
-import { countUsage, findEarliestFit, getQuota, getRetryTime, SLOT_RETRY_DELAY } from "../quota/quota.ts";
+import {
+  computeDefaultHold,
+  countUsage,
+  findEarliestFit,
+  getQuota,
+  getRetryTime,
+  SLOT_RETRY_DELAY,
+} from "../quota/quota.ts";
 import type { BucketSchedule } from "./bucket-schedule.ts";
 
 /**
@@ -54,6 +61,8 @@ export interface Grant {
   readonly retryMs: readonly DurationMs[];
   /** The costs of the requests that are rejected, as opposed to those that get RETRY_NOW. */
   readonly rejectedCosts: readonly number[];
+  /** The cost of each request that reserves the default hold, if there are any. */
+  readonly hold?: number | undefined;
   /** The size of the lease for future requests. */
   readonly leased: number;
   /** True if usage and leases exceed the limit, because isolates have declared local allowances that do not fit. */
@@ -89,7 +98,7 @@ export interface GrantContext {
 /** The fields of a lease request that determine its grant. */
 type LeaseDemand = Pick<
   LeaseRequest,
-  "source" | "want" | "waitedMs" | "wantOpen" | "mayRelease" | "isLast" | "refill" | "leaseMax"
+  "source" | "want" | "waitedMs" | "wantOpen" | "wantHolds" | "mayRelease" | "isLast" | "refill" | "leaseMax"
 >;
 
 /**
@@ -113,7 +122,11 @@ export function computeGrant(
   let open = 0;
   const unpaid: UnpaidRequest[] = [];
   const openIndexes = new Set(request.wantOpen);
-  for (const [index, cost] of request.want.entries()) {
+  const { wantHolds } = request;
+  const holdIndexes = wantHolds && new Set(wantHolds.indexes);
+  const hold = wantHolds && computeDefaultHold(account, wantHolds.max, now);
+  for (const [index, stated] of request.want.entries()) {
+    const cost = hold !== undefined && holdIndexes?.has(index) ? hold : stated;
     const isOpen = request.mayRelease === true || openIndexes.has(index);
     const fits = schedule === undefined ? granted + cost <= available : schedule.entries[index] !== undefined;
     if (!fits) {
@@ -144,6 +157,7 @@ export function computeGrant(
   return {
     granted,
     open,
+    hold,
     leased,
     rejectedCosts: unpaid.flatMap(({ cost }, index) => (delays.retryMs[index] === RETRY_NOW ? [] : cost)),
     isOvercommitted: free + queuedCost < 0,

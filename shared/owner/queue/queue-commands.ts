@@ -7,6 +7,7 @@ import type { QueueSlotResult } from "../../protocol/command-result.ts";
 import type { ActionByKind, CommandAction } from "../../protocol/commands.ts";
 import { REVOKE_TIMEOUT, type StatedLimit } from "../../protocol/messages.ts";
 import { getCapacity } from "../../rules/bounds/capacity.ts";
+import { getDefaultHold } from "../../rules/costs/default-hold.ts";
 import { LIMIT_MAX } from "../../rules/parsing/rule-schema.ts";
 import { after, type DurationMs, durationMs, type EpochMs, earlier, later, NEVER } from "../../time.ts";
 import { type Account, getBannedUntil } from "../account.ts";
@@ -18,7 +19,9 @@ import { createQuotaProbe } from "../leases/grant.ts";
 import { type AccountStep, servePending } from "../leases/lease-requests.ts";
 import { advanceAccount, chargeAccount, chargeSlots, rechargeDebt } from "../quota/charges.ts";
 import {
+  computeDefaultHold,
   findEarliestFit,
+  getLimitValue,
   getNextLimitChange,
   getQuota,
   getRetryTime,
@@ -69,8 +72,9 @@ export function acquireSlot(
   limit: StatedLimit,
   now: EpochMs,
 ): QueueOutcome {
-  const { ticket, cost, waitedMs, waitMs, remainingMs, holdMs, places, cameAt } = action;
+  const { ticket, waitedMs, waitMs, remainingMs, holdMs, holdMax, places, cameAt } = action;
   const { queue } = account.leases;
+  const cost = holdMax === undefined ? action.cost : sizeHold(account, action, holdMax, now);
   // Top-ups can raise a quota above LIMIT_MAX, but a larger cost has been capped and must not fit.
   const exceedsCapacity = cost > Math.min(getCapacity(getQuota(account)), LIMIT_MAX);
   const slotRequest = {
@@ -101,7 +105,7 @@ export function acquireSlot(
     const refill = cameAt !== undefined && { retryAt: findRefillTime(account, cost, now) };
     return {
       step: { ...step, store: step.store || !wasNotified },
-      slotResult: { state: "held", ...refill },
+      slotResult: { state: "held", ...refill, ...(holdMax && { hold: slot.cost }) },
     };
   }
   const probe = createQuotaProbe(account, now);
@@ -122,6 +126,35 @@ export function acquireSlot(
     step: { ...step, store: step.store || (isNew && isWaiting), rejectedCosts },
     slotResult: { state: isWaiting ? "waits" : "none", retryAt: getRetryTime(account, cost, retryAt, now) },
   };
+}
+
+/**
+ * Returns the default hold of a slot, and resizes the slot if its caller is waiting. A caller that has to wait asks for
+ * a whole hold. Otherwise many callers could wait for one unit each, and start together when the quota returns.
+ */
+function sizeHold(
+  account: Account,
+  { ticket, remainingMs }: ActionByKind<"acquire">,
+  max: number,
+  now: EpochMs,
+): number {
+  advanceAccount(account, now);
+  const { queue } = account.leases;
+  const slot = queue.find(ticket);
+  if (slot !== undefined && slot.heldAt !== NEVER) {
+    return slot.cost;
+  }
+
+  let cost = computeDefaultHold(account, max, now);
+  const [first = slot] = queue.getWaiting(now);
+  const mustWait = first !== slot || createQuotaProbe(account, now).fitsAt(cost) > now;
+  if (mustWait && remainingMs > 0) {
+    cost = getDefaultHold(max, getLimitValue(account).limit, getCapacity(getQuota(account)));
+  }
+  if (slot !== undefined) {
+    slot.cost = cost;
+  }
+  return cost;
 }
 
 /**

@@ -49,7 +49,8 @@ export const QUEUE_POSITION_TTL: DurationMs = durationMs(60_000);
 export interface QueueSlot {
   /** 16 hex digits, chosen by the caller. */
   readonly ticket: string;
-  readonly cost: number;
+  /** Only a default hold changes, while its caller waits. */
+  cost: number;
   readonly requestedAt: EpochMs;
   /** How long the reservation may be held. */
   holdMs: DurationMs;

@@ -5,6 +5,7 @@ import { isForever } from "../../forever.ts";
 import { BLOCK_TTL } from "../../isolate/bans/blocks.ts";
 import type { LimitValue } from "../../protocol/limit.ts";
 import { getCapacity } from "../../rules/bounds/capacity.ts";
+import { getDefaultHold } from "../../rules/costs/default-hold.ts";
 import type { Spending } from "../../spending.ts";
 import type { DurationMs, EpochMs } from "../../time.ts";
 import { after, durationMs, earlier, later, NEVER, soonest } from "../../time.ts";
@@ -166,6 +167,12 @@ export function projectAccount(account: Account, time: EpochMs): Account {
 export function countUsage(account: Account, others: readonly Spending[], now: EpochMs): number {
   const quota = getQuota(account);
   return getAlgorithm(quota).count(account.slots, others, quota, now);
+}
+
+/** Returns the client's default hold. Leases and reservations do not reduce it, because a request waits for them. */
+export function computeDefaultHold(account: Account, max: number, now: EpochMs): number {
+  const spent = countUsage(account, account.leases.getAssumedUsage(now), now);
+  return getDefaultHold(max, getLimitValue(account).limit, getCapacity(getQuota(account)) - spent);
 }
 
 /**

@@ -36,6 +36,8 @@ export interface KeyAndCost {
   getKey(ruleIndex: number): KeyMessage;
   /** The cost of the request. */
   getCost(ruleIndex: number): number;
+  /** Returns the rule's `defaultHoldMax` if the request reserves the default hold instead of its cost. */
+  getHoldMax?(ruleIndex: number): number | undefined;
   /** Returns the limit that applies to this request. If this method is absent, the limit is `"rule"`. */
   getLimit?(ruleIndex: number): RequestLimit;
   /** Returns the rule's calendar with the request's anchor, or `undefined` if the request has none. */

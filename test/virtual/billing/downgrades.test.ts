@@ -1,6 +1,7 @@
 /** A customer with credits moves to a smaller plan while an isolate still holds a lease of the larger one. */
-import { expect, it } from "vitest";
-import { SECOND } from "../support/deployment.ts";
+import { describe, expect, it } from "vitest";
+import { SETUPS, setUpLimiter } from "../support/attempts.ts";
+import { MINUTE, SECOND } from "../support/deployment.ts";
 import { deployRule } from "../support/single-rule.ts";
 
 const CREDITS = 500;
@@ -46,4 +47,52 @@ it("overlapping requests pay once while another POP still names the larger plan"
     );
     expect(spent, `after ${delay} ms`).toBe(6 + 12);
   }
+});
+
+describe.each(SETUPS)("a plan that ends while its requests run, in the %s setup", (setup) => {
+  /** Starts five slow requests under a plan, and then one under the small plan. Returns the spent credits. */
+  async function spendInFlight(way: "middleware" | "attempt", plan: string, status = 200): Promise<number> {
+    const { site, isolate: london } = await deployRule(
+      { window: "month", limit: 100, limits: { pro: 100_000 }, count: "successes" },
+      {
+        worker(scope) {
+          const limiter = setUpLimiter(setup, scope);
+          const handle = () => scope.sleep(10 * SECOND).then(() => new Response(null, { status }));
+          const getPlan = ({ headers }: Request) => headers.get("x-plan") ?? undefined;
+          const attempt = async (request: Request): Promise<Response> => {
+            const keys = { api: { key: "ann", plan: getPlan(request) } };
+            const { value } = await limiter.attempt(keys, handle, { failed: ({ ok }) => !ok });
+            return value as Response;
+          };
+          const { fetch } = limiter.protect(handle, { key: () => "ann", plan: getPlan });
+          return { limiter, fetch: way === "attempt" ? attempt : fetch };
+        },
+      },
+    );
+    await london.limiter.topUp("api", "ann", CREDITS, { carryOver: true });
+    await london.limiter.limit("api", "ann", { plan: "pro", cost: 200 });
+
+    const responses: Promise<Response>[] = [];
+    for (let sent = 0; sent < 5; sent += 1) {
+      responses.push(london.fetch("/", { headers: { "x-plan": plan } }));
+      await site.advance(SECOND);
+    }
+    responses.push(site.startIsolate("ORD").fetch("/"));
+    expect((await Promise.all(responses)).map((response) => response.status)).toEqual(Array(6).fill(status));
+
+    await site.advance(3 * MINUTE);
+    return CREDITS - ((await london.limiter.peek("api", "ann")).credits ?? 0);
+  }
+
+  it.each(["middleware", "attempt"] as const)("has covered those of a %s", async (way) => {
+    expect(await spendInFlight(way, "pro")).toBe(1);
+  });
+
+  it.each(["middleware", "attempt"] as const)(
+    "leaves the others of a %s to credits, if they count",
+    async (way) => {
+      expect(await spendInFlight(way, "free")).toBe(6);
+      expect(await spendInFlight(way, "free", 400)).toBe(0);
+    },
+  );
 });

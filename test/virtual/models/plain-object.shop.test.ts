@@ -44,7 +44,11 @@ async function runShop(seed: number, isPlain: boolean): Promise<object[]> {
       ...(hasKey && { authorization: testCase.keyPrefix + customer }),
     };
     const responses = await Promise.all(
-      Array.from({ length: count }, () => isolate.fetch("/", { ip: `${network}.7`, headers })),
+      Array.from({ length: count }, async () => {
+        const response = await isolate.fetch("/", { ip: `${network}.7`, headers });
+        await response.text();
+        return response;
+      }),
     );
     await site.advance(SECOND);
     results.push({

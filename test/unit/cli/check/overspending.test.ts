@@ -1,4 +1,4 @@
-/** `onecount check` warns about quotas and budgets that a client can exceed by far. */
+/** `onecount check` warns about quotas that a client can exceed by far. */
 import { beforeEach, expect, it } from "vitest";
 import type { CheckReport } from "../../../../cli/check/check.ts";
 import { enterProject } from "../../temp-project.ts";
@@ -6,15 +6,14 @@ import { BINDINGS, check, MIGRATIONS } from "./run-check.ts";
 
 beforeEach(enterProject);
 
-/** @param options the source text of the middleware's options */
-function listWarnings(fields: object, options = "{}"): readonly string[] {
+function listWarnings(fields: object): readonly string[] {
   const rules = { api: { limit: 100_000, window: "day", ...fields } };
   const files = {
     "wrangler.json": { main: "index.ts", durable_objects: { bindings: BINDINGS }, migrations: MIGRATIONS },
     "index.ts": `import { createLimiter } from "onecount";
       export { KeyOwner, RegionHub } from "onecount";
       const limiter = createLimiter({ rules: ${JSON.stringify(rules).replaceAll(/"(\w+)":/g, "$1: ")} });
-      export default limiter.protect(app, "api", ${options});`,
+      export default limiter.protect(app, "api");`,
   };
   const report: CheckReport = JSON.parse(check(files, "--json").stdout);
   expect(report.problems).toEqual([]);
@@ -27,7 +26,6 @@ it.each([
   ["quota-inexact", { window: "30d" }],
   ["quota-inexact", { window: "week", threshold: 2 }],
   ["quota-inexact", { window: "month", threshold: 50 }],
-  ["hold-missing", { cost: COST }],
 ])("reports %s for %j", (kind, fields) => {
   expect(listWarnings(fields)).toEqual([kind]);
 });
@@ -39,14 +37,7 @@ it.each([
   { window: "30d", exact: false },
   { window: "month", threshold: 50, exact: false },
   { window: "30d", mode: "shadow" },
-  { cost: { ...COST, hold: 1 } },
+  { cost: COST },
 ])("accepts %j", (fields) => {
   expect(listWarnings(fields)).toEqual([]);
 });
-
-it.each(["{ cost: () => 8_000 }", "{ cost() { return 8_000; } }", "{ cost }"])(
-  "needs no hold if the middleware has the options %s",
-  (options) => {
-    expect(listWarnings({ cost: COST }, options)).toEqual([]);
-  },
-);

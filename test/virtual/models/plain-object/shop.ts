@@ -24,6 +24,8 @@ export interface Step {
 export interface ShopCase {
   readonly limit: number;
   readonly hasResponseCosts: boolean;
+  /** True if the cost is in the JSON body, and the rule has no `hold`. */
+  readonly hasDefaultHold: boolean;
   readonly hasSlowStarts: boolean;
   /** With it, the first request has to move a purchase for the bare key to another counter. */
   readonly keyPrefix: string;
@@ -38,6 +40,7 @@ export function drawShopCase(seed: number): ShopCase {
   const random = seededRandom(seed);
   const pick = <T>(items: readonly T[]): T => items[drawBelow(random, items.length)] as T;
   const hasResponseCosts = seed % 2 === 0;
+  const hasDefaultHold = seed % 4 === 2;
   const steps = Array.from({ length: 24 }, (): Step => {
     const command = random() < 0.5 ? pick(KINDS) : undefined;
     const count = pick([1, 1, 4]);
@@ -54,8 +57,10 @@ export function drawShopCase(seed: number): ShopCase {
     };
   });
   return {
-    limit: pick([0, 6]),
+    // A tenth of the limit has to cover the largest cost. Otherwise the order of parallel requests would matter.
+    limit: pick([0, hasDefaultHold ? 10 * HOLD : 6]),
     hasResponseCosts,
+    hasDefaultHold,
     hasSlowStarts: random() < 0.5,
     keyPrefix: pick(["", "Bearer "]),
     steps,
@@ -78,7 +83,7 @@ export type CreateShop = (scope: Scope, testCase: ShopCase, observe: (isAllowed:
 
 export const createOnecountShop: CreateShop = (
   { createLimiter },
-  { limit, hasResponseCosts, keyPrefix },
+  { limit, hasResponseCosts, hasDefaultHold, keyPrefix },
   observe,
 ) => {
   const limiter = createLimiter({
@@ -92,12 +97,15 @@ export const createOnecountShop: CreateShop = (
         window: "month",
         usage: true,
         ...(hasResponseCosts && { cost: { by: "response-header:x-cost", hold: HOLD, max: HOLD } }),
+        ...(hasDefaultHold && { cost: { by: "response-json:cost", max: HOLD } }),
       },
     },
   });
   const getFullKey = (customer: string): string => `header:authorization=${keyPrefix}${customer}`;
+  const respond = ({ headers }: Request): Response =>
+    new Response(hasDefaultHold ? `{"cost":${headers.get("x-cost")}}` : null, { headers });
   return {
-    fetch: limiter.protect(({ headers }) => new Response(null, { headers })).fetch as Shop["fetch"],
+    fetch: limiter.protect(respond).fetch as Shop["fetch"],
     operate({ command, customer, network }) {
       if (command === "buy") {
         return limiter.topUp("api", customer, PURCHASE, { carryOver: true });
@@ -117,10 +125,11 @@ export const createOnecountShop: CreateShop = (
 };
 
 /** The state lives outside the instance, because the object hibernates between steps. */
-export function createPlainObject({ limit, hasResponseCosts }: ShopCase): unknown {
+export function createPlainObject({ limit, hasResponseCosts, hasDefaultHold }: ShopCase): unknown {
   const banned = new Set<string>();
   const accounts = new Map(CUSTOMERS.map((name) => [name, { quota: limit, allowed: 0, rejected: 0 }]));
-  const hold = hasResponseCosts ? HOLD : 1;
+  // A default hold shrinks to the last unit.
+  const hold = hasResponseCosts && !hasDefaultHold ? HOLD : 1;
   return class {
     getAccount(customer: string): Usage & { quota: number } {
       return accounts.get(customer) as Usage & { quota: number };
