@@ -8,6 +8,7 @@ import { type ConfigFile, readConfigFile } from "../config/config-file.ts";
 import { type Deployment, listDeployments } from "../config/deployments.ts";
 import { getValueAt } from "../config/edit/config-change.ts";
 import { isFile, readManifest } from "../config/manifest.ts";
+import { appendPrivately, readOrGenerate } from "../config/saved-secrets.ts";
 import { findScriptsFolder, listOwnCommands } from "../config/scripts.ts";
 import { formatSecretsFileFlag, getBackupName, getUploadName } from "../config/secret-files.ts";
 import { isDefaultConfig } from "../config/tool.ts";
@@ -16,15 +17,14 @@ import { findGeneratedConfig, getDefaultConfigFile } from "../config/wrangler-fi
 import { findLimiterConfig, listLimiterServices, tryReadConfigFile } from "../project/workers.ts";
 import { fail, parseOptions } from "../terminal/run.ts";
 import { listDeployedSecrets, listDeployedVariables, uploadSecrets } from "./deployed.ts";
-import { appendPrivately, readOrGenerate } from "./saved.ts";
 
 const NAMES: readonly string[] = ["KEY_SECRET", ...API_TOKEN_NAMES];
 const ACCOUNT_CHOICE = /CLOUDFLARE_ACCOUNT_ID|--env-file|--profile/;
 
 const formatHelp = (usage: string): string => `Usage: ${usage} NAME... [options]
 
-Generates the secrets that the limiter's deployed Worker does not have yet. NAME is KEY_SECRET, or an
-API token such as ADMIN_TOKEN. The command asks Wrangler or cf for the Worker's secrets, so log in first.
+Generates the secrets that the limiter's deployed Worker does not have yet. NAME is an API token such
+as ADMIN_TOKEN, or KEY_SECRET. The command asks Wrangler or cf for the Worker's secrets, so log in first.
 It never replaces a secret. It writes these files in your home folder:
 
   WORKER.secrets           Your copy of the values. A value in this file is reused, and never changed
@@ -46,7 +46,7 @@ export function createSecrets(args: string[], usage: string): number {
     args,
   );
   if (names.length === 0) {
-    fail("missing the name of a secret, such as KEY_SECRET (see --help)");
+    fail("missing the name of a secret, such as ADMIN_TOKEN (see --help)");
   }
   for (const name of names) {
     if (!NAMES.includes(name)) {
@@ -117,8 +117,7 @@ function adviseDeployingFirst(
   if (Array.isArray(required) && names.some((name) => required.includes(name))) {
     return `run this command without --upload. Then deploy as usual, and this once add: ${formatSecretsFileFlag(deployment)}`;
   }
-  const effect = names.includes("KEY_SECRET") ? " Adding KEY_SECRET then resets the counters." : "";
-  return `deploy as usual first, and run this command again right away.${effect}`;
+  return "deploy as usual first, and run this command again right away.";
 }
 
 /** @param deployed the names of the Worker's secrets, or `undefined` if it does not exist */
@@ -143,9 +142,6 @@ function generateMissing(
   }
   if (needed.length > 0) {
     console.log("Keep that file, because Cloudflare never shows a secret again.");
-  }
-  if (deployed !== undefined && "KEY_SECRET" in missing) {
-    console.log("If that Worker already runs Onecount, adding KEY_SECRET resets its counters and bans once.");
   }
   return missing;
 }

@@ -1,11 +1,8 @@
-/** Describes missing or weak secrets, for the log and for `onecount check`. */
+/** Describes weak secrets, for the log and for `onecount check`. */
 import { API_TOKEN_NAMES, type ApiTokenName } from "../rules/variables/variable-table.ts";
 
 /** 16 random hex digits have 64 bits. */
 const SECRET_LENGTH_MIN = 16;
-
-export const NO_KEY_SECRET =
-  "KEY_SECRET is not set: client keys are hashed with a public default. For the command that sets it, run: npx --no-install onecount check";
 
 /** Returns an empty string for a secret that is not set, or whose value is in the Secrets Store. */
 const toText = (secret: unknown): string =>
@@ -17,7 +14,7 @@ export function describeShortSecret(secret: unknown, name: ApiTokenName | "KEY_S
   if (length === 0 || length >= SECRET_LENGTH_MIN) {
     return [];
   }
-  const caveat = name === "KEY_SECRET" ? " (a new value resets all counters)" : "";
+  const caveat = name === "KEY_SECRET" ? ", and keep the old value in KEY_SECRET_PREVIOUS" : "";
   return [
     `${name} has fewer than ${SECRET_LENGTH_MIN} characters and can be guessed. Use 32 random bytes${caveat}`,
   ];

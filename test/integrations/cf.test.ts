@@ -89,7 +89,7 @@ describe.runIf(inject("isInstalled"))("cf", { timeout: 600_000 }, () => {
 
   it("the step for the secret stops at a missing Worker, a plain variable and an undeployed version", async () => {
     const folder = await createWithInit("variable");
-    const { stdout } = await onecount(folder, "init", "--yes");
+    const { stdout } = await onecount(folder, "init", "--dashboard");
     await expectSafeUpload(folder, stdout, "variable");
   });
 

@@ -43,9 +43,9 @@ describe.runIf(inject("isInstalled"))("the printed deployments", { timeout: 600_
         "index.js": 'export default { fetch: () => new Response("hello") };\n',
       });
       await runShell(folder, "npm install --ignore-scripts --no-audit --no-fund --prefer-offline");
-      const { code, stdout, stderr } = await onecount(folder, "init", "--no-verify");
+      const { code, stdout, stderr } = await onecount(folder, "init", "--no-verify", "--dashboard");
       expect(code, stderr).toBe(0);
-      const expected = [undefined, "staging"].map((env) => describeSetup("shop", "", env));
+      const expected = [undefined, "staging"].map((env) => describeSetup("shop", "--dashboard", env));
       await expectPrintedDeployments(await startAccount(folder), stdout, expected, { deploy });
       await expectSafeUpload(folder, stdout, "shop-staging");
     },

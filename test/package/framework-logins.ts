@@ -136,7 +136,7 @@ const cf = { colo: "SYD", continent: "OC", longitude: "151.2" };
 export default { fetch: (request, env, ctx) => limited.fetch(new Request(request, { cf }), env, ctx) };`;
 
 const MISTAKES =
-  /bad-config|missing-plugin|misplaced-limiter|service-unreachable|ineffective-call|limiter-fault|hidden-address|KEY_SECRET is not set/;
+  /bad-config|missing-plugin|misplaced-limiter|service-unreachable|ineffective-call|limiter-fault|hidden-address|weak-secret/;
 
 /** Whether `init` puts a `worker.js` around the build. */
 const isWrapped = ({ main, isPages }: LoginProject): boolean => main === undefined && !isPages;
@@ -269,10 +269,8 @@ function observeWorker(folder: string, project: LoginProject): void {
 }
 
 async function checkInWorkerd(folder: string, project: LoginProject): Promise<void> {
-  const { isPages, main, check, hasMiddleware } = project;
-  // Vite has made a production build of the limiter, which reports a missing secret.
-  const secret = main === undefined ? "" : ` --var KEY_SECRET:${crypto.randomUUID()}`;
-  const commands = isPages ? [START_LIMITER, "npx wrangler pages dev"] : [`npx wrangler dev${secret}`];
+  const { isPages, check, hasMiddleware } = project;
+  const commands = isPages ? [START_LIMITER, "npx wrangler pages dev"] : ["npx wrangler dev"];
   const site = new LoginSite();
   const output = await withServers(folder, commands, async (url) => {
     if (isWrapped(project)) {

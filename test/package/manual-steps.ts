@@ -116,6 +116,6 @@ export async function goLive(project: string, shell: Shell = bash): Promise<void
   const account = await startAccount(project);
   await runStep(account, code(deploy).replace("WORKER", "hello"), { shell });
   expect(await runStep(account, code(upload), { shell })).toContain("hello already has ADMIN_TOKEN");
-  expect(Object.keys(account.secrets.get("hello") ?? {})).toEqual(["KEY_SECRET", "ADMIN_TOKEN"]);
+  expect(Object.keys(account.secrets.get("hello") ?? {})).toEqual(["ADMIN_TOKEN"]);
   await runScript(project, "npx vitest run");
 }

@@ -1,8 +1,8 @@
-/** Runs every deploy and secret command that `init`, `check` and `secrets` print, against a mock of Cloudflare's API. */
+/** Runs every deploy and secret command that `init` and `secrets` print, against a mock of Cloudflare's API. */
 import { chmodSync, mkdirSync, readdirSync, statSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { type Account, getBindings, ID, SECOND_ID, startAccount } from "./cloudflare-api.ts";
+import { getBindings, ID, SECOND_ID, startAccount } from "./cloudflare-api.ts";
 import { readRepositoryFile } from "./docs.ts";
 import {
   describeSetup,
@@ -13,7 +13,7 @@ import {
   readSavedSecret,
   runStep,
 } from "./printed-deployment.ts";
-import { bash, SHELLS, type Shell } from "./shells.ts";
+import { bash, SHELLS } from "./shells.ts";
 import { bin, createProject, onecount } from "./tools.ts";
 
 const WORKER = { main: "index.js", env: { staging: {} } };
@@ -46,49 +46,35 @@ async function setUp(name: string, settings: object, flags: string) {
   return { folder, output: await runInit(folder, flags), account: await startAccount(folder) };
 }
 
-/** Runs the commands in the note of `check` about KEY_SECRET. */
-async function followCheck(account: Account, folder: string, shell: Shell): Promise<void> {
-  const { stdout } = await onecount(folder, "check");
-  const [, advice = ""] = /KEY_SECRET is a secret.*\((.+)\)/.exec(stdout) ?? [];
-  for (const command of advice.split(", and ")) {
-    await runStep(account, command, { shell });
-  }
-}
-
 /** The setups take turns in the installed shells, because each Wrangler process takes seconds. */
 const shells = SHELLS.filter(({ isInstalled }) => isInstalled);
-const SETUPS = ["--yes", "--proxy", "--service --dashboard", "--separate-objects"].map((flags, index) => ({
-  flags,
-  shell: bash,
-  ...shells[index % shells.length],
-}));
+const SETUPS = ["--dashboard", "--proxy --dashboard", "--service --dashboard", "--separate-objects"].map(
+  (flags, index) => ({
+    flags,
+    shell: bash,
+    ...shells[index % shells.length],
+  }),
+);
 
 it.each(SETUPS)(
   "after init $flags, each command in $name reaches the right Worker, and keeps its secret",
   async ({ flags, shell }) => {
-    const { folder, output, account } = await setUp(flags, WORKER, flags);
+    const { output, account } = await setUp(flags, WORKER, flags);
     const [production, staging] = [describeSetup("shop", flags), describeSetup("shop", flags, "staging")];
     await expectPrintedDeployments(account, output, [production, staging], { shell });
-
-    // Production's secret has been rotated since, and staging has lost its own.
-    Object(account.secrets.get(String(production.limiters[0]))).KEY_SECRET = "rotated";
-    const expected = structuredClone(account.secrets);
-    delete account.secrets.get(String(staging.limiters[0]))?.KEY_SECRET;
-    await followCheck(account, folder, shell);
-    expect(account.secrets).toEqual(expected);
   },
   600_000,
 );
 
 it("a Pages project is deployed after the limiters of all its environments", async () => {
   const pages = { pages_build_output_dir: "public", env: { production: {}, preview: {} } };
-  const { output, account } = await setUp("pages", pages, "--service");
+  const { output, account } = await setUp("pages", pages, "--service --dashboard");
   const limiters = ["shop-limiter", "shop-limiter-production", "shop-limiter-preview"];
   await runStep(account, joinFirstSteps(output, "npx wrangler pages deploy"));
   expect(account.uploads).toMatchObject([...limiters, "shop"].map((name) => ({ name, missingWorkers: [] })));
   expect(getBindings(account, "shop")).toHaveProperty("LIMITER");
   for (const name of limiters) {
-    expect(account.secrets.get(name)).toEqual({ KEY_SECRET: readSavedSecret(account, name) });
+    expect(account.secrets.get(name)).toEqual({ ADMIN_TOKEN: readSavedSecret(account, name) });
   }
 }, 600_000);
 
@@ -107,12 +93,12 @@ describe("a live Worker gains only Onecount's bindings", { timeout: 600_000 }, (
     const before = getBindings(account, "shop");
     return {
       account,
-      steps: joinFirstSteps(await runInit(folder), OWN_DEPLOY),
+      steps: joinFirstSteps(await runInit(folder, "--dashboard"), OWN_DEPLOY),
       expectBindings: (): void =>
         expect(getBindings(account, "shop")).toEqual({
           ...before,
           RULES: expect.anything(),
-          KEY_SECRET: readSavedSecret(account, "shop"),
+          ADMIN_TOKEN: readSavedSecret(account, "shop"),
         }),
     };
   }
@@ -173,18 +159,6 @@ OPEN_NEXT_DEPLOY=true exec wrangler $(echo "$*" | sed 's/ -- / /')
     expectBindings();
   });
 
-  it.each([
-    ["wrangler deploy --secrets-file .env", ".env"],
-    ["wrangler secret bulk .dev.vars && wrangler deploy", ".dev.vars"],
-  ])("and `%s` keeps the deployed KEY_SECRET", async (deploy, file) => {
-    const files = { ...withScripts({ deploy }), [file]: "PAYMENTS_KEY=in use\n", ".gitignore": `${file}\n` };
-    const { account, steps, expectBindings } = await adopt(
-      createShop(`upload ${file}`, { main: "index.js" }, files),
-    );
-    await runStep(account, steps);
-    expectBindings();
-  });
-
   it("after the advice for a latest version that is not deployed", async () => {
     const folder = createShop(
       "rollback",
@@ -226,9 +200,9 @@ it("the secret goes to the Worker that the command names, even if `.env` selects
   for (const name of ["shop", "shop-staging"]) {
     account.secrets.set(name, {});
   }
-  await runStep(account, "npx --no-install onecount secrets KEY_SECRET --upload");
+  await runStep(account, "npx --no-install onecount secrets ADMIN_TOKEN --upload");
   expect(Object.fromEntries(account.secrets)).toEqual({
-    shop: { KEY_SECRET: readSavedSecret(account, "shop") },
+    shop: { ADMIN_TOKEN: readSavedSecret(account, "shop") },
     "shop-staging": {},
   });
 });
@@ -247,26 +221,24 @@ it("an upgrade keeps a secret from `secret put`, whatever the saved file has, an
 });
 
 it("the step for the secret stops at a missing Worker, a plain variable and an undeployed version", async () => {
-  const { folder, output } = await setUp("variable", { ...WORKER, keep_vars: true }, "--yes");
+  const { folder, output } = await setUp("variable", { ...WORKER, keep_vars: true }, "--dashboard");
   await expectSafeUpload(folder, output, "shop-staging");
 }, 600_000);
 
 it.each([
   ["docs/operations/going-live.md", "hello"],
   ["docs/guides/proxy.md", "proxy"],
-  ["examples/README.md", "onecount-example-plain"],
-  ["examples/paid-api/README.md", "onecount-example-paid-api"],
 ])("the commands of %s, pasted into another project, keep its secret", async (page, earlier) => {
   const { account } = await setUp(earlier, WORKER, "--yes");
-  account.secrets.set("shop", { KEY_SECRET: "in use" });
-  writeFileSync(join(account.getHome(), `${earlier}.new-secrets.json`), '{ "KEY_SECRET": "another" }');
+  account.secrets.set("shop", { ADMIN_TOKEN: "in use" });
+  writeFileSync(join(account.getHome(), `${earlier}.new-secrets.json`), '{ "ADMIN_TOKEN": "another" }');
   const [script = ""] = /npx --no-install onecount secrets .* &&\n.*/.exec(readRepositoryFile(page)) ?? [];
   const { stdout } = await account.run(script);
-  expect(stdout).toContain("shop already has KEY_SECRET");
-  expect(account.secrets.get("shop")).toEqual({ KEY_SECRET: "in use" });
+  expect(stdout).toContain("shop already has ADMIN_TOKEN");
+  expect(account.secrets.get("shop")).toEqual({ ADMIN_TOKEN: "in use" });
 });
 
-it("a new Worker that gets the dashboard before its first deployment is deployed with both secrets", async () => {
+it("a new Worker that gets the dashboard before its first deployment is deployed with its token", async () => {
   const folder = createProject("printed commands/new dashboard", { "package.json": '{ "name": "shop" }' });
   linkWrangler(folder);
   await runInit(folder);
@@ -274,18 +246,18 @@ it("a new Worker that gets the dashboard before its first deployment is deployed
   const account = await startAccount(folder);
   await runStep(account, String(first?.script));
   expect(account.uploads).toHaveLength(1);
-  expect(Object.keys(account.secrets.get("shop") ?? {})).toEqual(["KEY_SECRET", "ADMIN_TOKEN"]);
+  expect(Object.keys(account.secrets.get("shop") ?? {})).toEqual(["ADMIN_TOKEN"]);
 }, 600_000);
 
 it("for a new Worker, an empty saved secret is replaced, and a failed run leaves no file to upload", async () => {
   const folder = createProject("printed commands/new", { "package.json": '{ "name": "shop" }' });
   linkWrangler(folder);
-  const first = joinFirstSteps(await runInit(folder), "");
+  const first = joinFirstSteps(await runInit(folder, "--dashboard"), "");
   const account = await startAccount(folder);
   const home = account.getHome();
-  writeFileSync(join(home, "shop.secrets"), "KEY_SECRET=\n");
+  writeFileSync(join(home, "shop.secrets"), "ADMIN_TOKEN=\n");
   await runStep(account, first);
-  expect(account.secrets.get("shop")).toEqual({ KEY_SECRET: readSavedSecret(account, "shop") });
+  expect(account.secrets.get("shop")).toEqual({ ADMIN_TOKEN: readSavedSecret(account, "shop") });
   expect(statSync(join(home, "shop.new-secrets.json")).mode & 0o777).toBe(0o600);
 
   expect(await account.run(`CLOUDFLARE_API_TOKEN=expired ${first}`)).toMatchObject({

@@ -56,30 +56,32 @@ export interface ExpectedDeployment {
   readonly site: string;
   /** The Workers that get code, in order. */
   readonly workers: readonly string[];
-  /** Those of them that run the limiter, and therefore get KEY_SECRET. */
+  /** Those of them that run the limiter. */
   readonly limiters: readonly string[];
+  /** True if the limiters get ADMIN_TOKEN. */
+  readonly hasDashboard: boolean;
 }
 
 /** Returns what a setup deploys for the application `name`. */
 export function describeSetup(name: string, flags: string, env?: string): ExpectedDeployment {
   const getName = (suffix: string): string => `${name}${suffix}${env === undefined ? "" : `-${env}`}`;
   const [site, limiter, objects] = [getName(""), getName("-limiter"), getName("-limiter-objects")];
+  const common = { env, site, hasDashboard: flags.includes("--dashboard") };
   if (flags.includes("--service")) {
-    return { env, site, workers: [limiter, site], limiters: [limiter] };
+    return { ...common, workers: [limiter, site], limiters: [limiter] };
   }
   if (flags.includes("--proxy")) {
-    return { env, site, workers: [site, limiter], limiters: [limiter] };
+    return { ...common, workers: [site, limiter], limiters: [limiter] };
   }
   return {
-    env,
-    site,
+    ...common,
     workers: flags.includes("--separate-objects") ? [objects, site] : [site],
     limiters: [site],
   };
 }
 
 /** Texts that only the limiter's engine, and the client of its service, put into a bundle. */
-const [ENGINE, CLIENT] = ["KEY_SECRET is not set", "service-unreachable"];
+const [ENGINE, CLIENT] = ["onecount: the default KEY_SECRET", "service-unreachable"];
 
 /**
  * Deploys each environment for the first time. A colleague, who has none of the secrets, then runs the same commands,
@@ -92,7 +94,7 @@ export async function expectPrintedDeployments(
   { shell = bash, deploy = deployWithWrangler }: { shell?: Shell; deploy?: OwnDeploy } = {},
 ): Promise<void> {
   const secrets = new Map<string, string | undefined>();
-  for (const { env, site, workers, limiters } of expected) {
+  for (const { env, site, workers, limiters, hasDashboard } of expected) {
     const { first, later } = findDeployment(output, deploy, env);
     account.secrets.set(site, {});
     for (const [script, user] of [
@@ -112,16 +114,16 @@ export async function expectPrintedDeployments(
         if (name === workers.at(-1) && !isLimiter) {
           expect(binds("LIMITER") && code.includes(CLIENT), `${name} calls the limiter`).toBe(true);
         }
-        secrets.set(name, isLimiter ? readSavedSecret(account, name) : undefined);
+        secrets.set(name, isLimiter && hasDashboard ? readSavedSecret(account, name) : undefined);
       }
-      expect(new Map([...account.secrets].map(([name, { KEY_SECRET }]) => [name, KEY_SECRET]))).toEqual(
+      expect(new Map([...account.secrets].map(([name, { ADMIN_TOKEN }]) => [name, ADMIN_TOKEN]))).toEqual(
         secrets,
       );
     }
   }
 }
 
-/** The last environment's step for the secret must stop, and change nothing, until its Worker can take KEY_SECRET. */
+/** The last environment's step for the secret must stop, and change nothing, until its Worker can take ADMIN_TOKEN. */
 export async function expectSafeUpload(folder: string, output: string, worker: string): Promise<void> {
   const account = await startAccount(folder);
   const { script } = listPrintedSteps(output, "").at(-1) as PrintedStep;
@@ -132,10 +134,10 @@ export async function expectSafeUpload(folder: string, output: string, worker: s
   expect(account.secrets.size).toBe(0);
 
   account.secrets.set(worker, {});
-  account.variables.set(worker, { KEY_SECRET: "value in use" });
+  account.variables.set(worker, { ADMIN_TOKEN: "value in use" });
   const { code, stdout, stderr } = await account.run(script);
   expect(account.secrets.get(worker)).toEqual({});
-  expect([code, stderr]).toEqual([1, expect.stringContaining(`${worker} has KEY_SECRET as a variable`)]);
+  expect([code, stderr]).toEqual([1, expect.stringContaining(`${worker} has ADMIN_TOKEN as a variable`)]);
   expect(stdout + stderr).not.toContain("value in use");
 
   account.variables.set(worker, { STAGE: "live" });
@@ -146,14 +148,14 @@ export async function expectSafeUpload(folder: string, output: string, worker: s
   });
 
   account.undeployed.clear();
-  expect(await runStep(account, script)).toContain(`Added KEY_SECRET to ${worker}.`);
+  expect(await runStep(account, script)).toContain(`Added ADMIN_TOKEN to ${worker}.`);
   expect(account.uploads).toEqual([]);
-  expect(account.secrets.get(worker)).toEqual({ KEY_SECRET: readSavedSecret(account, worker) });
+  expect(account.secrets.get(worker)).toEqual({ ADMIN_TOKEN: readSavedSecret(account, worker) });
 }
 
 export function readSavedSecret(account: Account, worker: string): string | undefined {
   const saved = readFileSync(join(account.getHome(), `${worker}.secrets`), "utf8").match(
-    /(?<=^KEY_SECRET=).+/gm,
+    /(?<=^ADMIN_TOKEN=).+/gm,
   );
   expect(saved).toEqual([expect.stringMatching(/^[\da-f]{64}$/)]);
   return saved?.[0];

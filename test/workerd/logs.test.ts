@@ -112,18 +112,13 @@ describe("the log", () => {
   });
 
   it("reports weak secrets in one line, once per isolate", async () => {
-    // As on Cloudflare, the namespace accepts a jurisdiction. A development server does not report a missing KEY_SECRET.
-    const KEY_OWNER = {
-      jurisdiction: () => env.KEY_OWNER,
-      getByName: (name: string) => env.KEY_OWNER.getByName(name),
-    };
-    const weak = { ...env, KEY_OWNER, KEY_SECRET: "", ADMIN_TOKEN: "x" } as unknown as Env;
+    const weak = { ...env, KEY_SECRET: "x", ADMIN_TOKEN: "x" } as unknown as Env;
     const isolate = new ConfigLoader({ hasApi: true });
     for (let request = 0; request < 3; request += 1) {
       await isolate.for(weak);
     }
     const problems = [
-      expect.stringMatching(/^KEY_SECRET is not set: /),
+      expect.stringMatching(/^KEY_SECRET has fewer than 16 characters/),
       expect.stringMatching(/^ADMIN_TOKEN has fewer than 16 characters/),
     ];
     expect(lines).toEqual([{ event: "weak-secret", at: common.at, docs, problems }]);
@@ -134,6 +129,7 @@ describe("the log", () => {
     ]);
     const strong = { KEY_SECRET: "0123456789abcdef", ADMIN_TOKEN: "0123456789abcdef" };
     await new ConfigLoader({ hasApi: true }).for({ ...weak, ...strong });
+    await new ConfigLoader().for({ ...weak, KEY_SECRET: "" });
     expect(lines).toHaveLength(2);
   });
 });

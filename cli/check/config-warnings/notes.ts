@@ -17,7 +17,7 @@ export const getDeployNotes = (
   { checked, withoutRules }: Scopes,
   { forwards }: CodeAnalysis,
 ): readonly string[] => [
-  ...getKeySecretNotes(checked.filter((scope) => !isInSecretsStore(scope, "KEY_SECRET"))),
+  ...getPlainSecretNotes(checked, "KEY_SECRET"),
   ...new Set(
     checked.flatMap((scope) => [
       // A secret is not visible here, so the Worker checks its value at run time.
@@ -69,13 +69,6 @@ const CUSTOM_DOMAIN_NOTE =
 
 const formatEnforceOffNote = (env: string | undefined): string =>
   `ENFORCE is off${env === undefined ? "" : ` in the environment ${quote(env)}`}, so requests are counted but never rejected`;
-
-function getKeySecretNotes(scopes: readonly Deployment[]): readonly string[] {
-  const plain = getPlainSecretNotes(scopes, "KEY_SECRET");
-  return plain.length > 0
-    ? plain
-    : getHiddenSecretNotes(scopes, "KEY_SECRET", "client keys are hashed with a public default");
-}
 
 function getHiddenSecretNotes(scopes: readonly Deployment[], name: string, harm: string): readonly string[] {
   const text = `${name} is a secret, so it cannot be checked here. Make sure that it is set. Without it, ${harm}`;

@@ -31,7 +31,6 @@ export function planConfigChanges(config: Config, context: ProjectContext = {}):
     ...(getObjectsWorker === undefined ? planClassDeclarations(config, features) : []),
     ...scopes.flatMap((scope) => planOwnerAccess(config, scope, features, getObjectsWorker?.(scope.env))),
     ...(hasRules ? [] : planRules(scopes, rules, context.demoPath)),
-    ...scopes.flatMap((scope) => planRequiredSecret(config, scope, "KEY_SECRET")),
   ]);
 }
 

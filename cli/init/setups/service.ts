@@ -36,7 +36,7 @@ import {
 } from "../project.ts";
 import { refuse } from "../refusal.ts";
 import { planNewGitignore } from "../secrets/local-secret.ts";
-import { planKeySecret } from "../secrets/secret-plan.ts";
+import { getKeySecretNotes } from "../secrets/secret-plan.ts";
 import { getServiceTestSteps } from "../test-setup.ts";
 import { getCompanionName, planBuildGuard, planServiceWorker } from "./companions.ts";
 import {
@@ -105,7 +105,6 @@ export function planForService(site: ConfigFile, options: InitOptions, created?:
     scopes.map(chooseDemoPath)[0],
   );
   const demoPath = isWrapped ? limiter.demoPath : undefined;
-  const secret = planKeySecret(source, code);
   const dev = planDevelopment(site, source, options.dashboard, existing === undefined);
   const siteChanges = planBinding(site, source, binding, demoPath, entries.config);
   const [main] = [
@@ -121,7 +120,7 @@ export function planForService(site: ConfigFile, options: InitOptions, created?:
     client: entries.changes.length > 0 && !isPages(site) ? site.file : undefined,
     notes: [
       ...limiter.notes,
-      ...secret.notes,
+      ...getKeySecretNotes(code),
       ...(isServed ? [] : [`To get the middleware in your application, ${CLIENT_ADVICE}.`]),
       ...dev.notes,
       ...getPreviewNotes(site, binding),
@@ -146,7 +145,7 @@ export function planForService(site: ConfigFile, options: InitOptions, created?:
     secondDev: dev.limiter,
     deploySteps: [],
     deployOrder: [source.file, site.file],
-    secrets: secret.deployed,
+    secrets: [],
   };
 }
 

@@ -69,22 +69,6 @@ describe("the configurations and guides that users copy", () => {
       expect(text).toMatch(/^invocation_logs = false$/m);
     }
   });
-
-  it("mention KEY_SECRET wherever a Worker is first deployed", () => {
-    for (const page of [
-      "README.md",
-      "docs/guides/proxy.md",
-      "docs/operations/going-live.md",
-      "examples/README.md",
-    ]) {
-      expect([page, read(page)]).toEqual([page, expect.stringContaining("KEY_SECRET")]);
-    }
-    for (const [file, text] of configurations) {
-      if (file.startsWith("examples/")) {
-        expect(text).toMatch(/^\[secrets\]\nrequired = \["KEY_SECRET"(, "\w+")*\]$/m);
-      }
-    }
-  });
 });
 
 describe("the source code", () => {

@@ -159,5 +159,5 @@ it("prints OpenNext's build command for a proxy, and the secret before the first
   expect(stdout).toContain(
     "run `npx --no-install opennextjs-cloudflare build && npx wrangler dev -c limiter/",
   );
-  expect(stdout).toMatch(/onecount secrets KEY_SECRET.*wrangler deploy -c \S+ --secrets-file/s);
+  expect(stdout).toMatch(/npx wrangler deploy -c limiter\S+\n/);
 });

@@ -30,29 +30,27 @@ it.each(["--yes", "--service", "--proxy", "--separate-objects"])(
 it("prints the first deployment of a Worker that it has created, also in a later run", async () => {
   write({ "package.json": { name: "hello" } });
   const steps = await printSteps();
-  expect(steps).toMatch(
-    /KEY_SECRET &&\n +npx wrangler deploy --secrets-file "\$HOME\/hello.new-secrets.json"\n/,
-  );
+  expect(steps).toMatch(/Deploy "hello":\n +npx wrangler deploy\n/);
   expect(steps).not.toContain("as usual");
   expect(await printSteps("--dashboard")).toMatch(
-    /has never been deployed:\n.*KEY_SECRET ADMIN_TOKEN &&\n.*--secrets-file.*\n.*Otherwise.*as usual:\n.*--upload\n/,
+    /has never been deployed:\n.*secrets ADMIN_TOKEN &&\n.*--secrets-file.*\n.*Otherwise.*as usual:\n.*--upload\n/,
   );
 });
 
 it("treats an Astro site without a configuration as an existing Worker", async () => {
   write({ "package.json": { name: "blog", dependencies: { "@astrojs/cloudflare": "^13.0.0" } } });
-  expect(await printSteps()).toMatch(/KEY_SECRET --upload\n.*as usual/);
+  expect(await printSteps("--dashboard")).toMatch(/ADMIN_TOKEN --upload\n.*as usual/);
 });
 
 it("leaves a second Worker to the project once it is deployed", async () => {
   write(SHOP);
   await printSteps("--service");
-  expect(await printSteps()).toMatch(
+  expect(await printSteps("--dashboard")).toMatch(
     /has never been deployed:\n.*\n.*--secrets-file.*\n.*Otherwise.*as usual:\n.*--upload\n/,
   );
 });
 
 it("uploads a new Worker's secrets after its code, if Wrangler has no --secrets-file", async () => {
   write({ "package.json": { devDependencies: { wrangler: "4.60.0" } } });
-  expect(await printSteps()).toMatch(/npx wrangler deploy &&\n.*secrets KEY_SECRET --upload\n/);
+  expect(await printSteps("--dashboard")).toMatch(/npx wrangler deploy &&\n.*secrets ADMIN_TOKEN --upload\n/);
 });

@@ -167,9 +167,7 @@ describe("--upload", () => {
     ["is not deployed", () => installWrangler("[]", 0, undefined, "[code: 10214]")],
   ])("advises --secrets-file only for a required secret, if the Worker %s", (message, prepare) => {
     prepare();
-    expect(upload().stderr).toMatch(
-      new RegExp(`${message}.*deploy as usual first.*resets the counters`, "s"),
-    );
+    expect(upload().stderr).toMatch(new RegExp(`${message}.*deploy as usual first`, "s"));
     write({ "wrangler.json": { ...CONFIG, secrets: { required: ["KEY_SECRET"] } } });
     expect(upload().stderr).toContain(`--secrets-file "$HOME/${UPLOAD}"`);
   });

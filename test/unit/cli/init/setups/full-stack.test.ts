@@ -255,7 +255,7 @@ it.each([
     });
     const { stdout, stderr } = await init("--dashboard");
     expect([existsSync(".dev.vars"), /No local ADMIN_TOKEN/.test(stderr)]).toEqual([isWritten, !isWritten]);
-    expect(stdout).toContain("onecount secrets KEY_SECRET ADMIN_TOKEN");
+    expect(stdout).toContain("onecount secrets ADMIN_TOKEN");
   },
 );
 

@@ -1,9 +1,9 @@
 /** Reads and extends `WORKER.secrets`, the user's copy of the values. */
 import { randomBytes } from "node:crypto";
 import { appendFileSync } from "node:fs";
-import { isFile } from "../config/manifest.ts";
-import { readUtf8 } from "../config/text.ts";
 import { fail, getErrorMessage } from "../terminal/run.ts";
+import { isFile } from "./manifest.ts";
+import { readUtf8 } from "./text.ts";
 
 const ASSIGNMENT = /^\s*(?:export\s+)?\w+\s*=(.*)$/;
 /** Parsers of `.env` files disagree on escapes and on a `#` inside a word, so these patterns match neither. */
@@ -12,15 +12,33 @@ const BARE_VALUE = /^(?!\s*["'`])([^#]*)(?:\s#.*)?$/;
 
 /** An empty value counts as missing. */
 export function readOrGenerate(file: string, name: string): string {
-  const text = isFile(file) ? readUtf8(file) : "";
+  const text = readSaved(file);
   const saved = findValue(file, text, name);
   if (saved) {
     return saved;
   }
   const value = randomBytes(32).toString("hex");
-  appendPrivately(file, `${text === "" || text.endsWith("\n") ? "" : "\n"}${name}=${value}\n`);
+  appendLine(file, text, `${name}=${value}`);
   return value;
 }
+
+/** Returns false if the file has the secret already. The secrets of other namespaces stay, because older backups need them. */
+export function saveDerivedSecret(file: string, secret: string, url: string): boolean {
+  const text = readSaved(file);
+  if (text.includes(secret)) {
+    return false;
+  }
+
+  const origin = `# Derived by ${url}, and saved on ${new Date().toISOString().slice(0, 10)}.`;
+  const advice = "# To import an export into a new namespace, set KEY_SECRET to this value there.";
+  appendLine(file, text, `${origin}\n${advice}\nDERIVED_SECRET=${secret}`);
+  return true;
+}
+
+const readSaved = (file: string): string => (isFile(file) ? readUtf8(file) : "");
+
+const appendLine = (file: string, text: string, line: string): void =>
+  appendPrivately(file, `${text === "" || text.endsWith("\n") ? "" : "\n"}${line}\n`);
 
 /** Of several lines for one name, the last applies, as in Wrangler. */
 function findValue(file: string, text: string, name: string): string | undefined {
